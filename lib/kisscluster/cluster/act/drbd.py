@@ -119,6 +119,5 @@ def has_diverged(runner: Runner, name: str) -> bool:
     DRBD then keeps the previous identifier in the second field of get-gi (docs/drbd.md, "Identifiers"). For a resource
     that is down, get-gi reads the metadata.
     """
-    result = _call(runner, runner.query, "get-gi", name)
-    bitmaps = [line.split(":")[1:2] for line in result.stdout.split()]
-    return bool(result.status) or not bitmaps or any(not field or field[0].strip("0") != "" for field in bitmaps)
+    known = identifiers(runner, name)
+    return not known or any(previous for _, previous in known)

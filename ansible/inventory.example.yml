@@ -26,6 +26,8 @@ kisscluster:
         - /dev/disk/by-id/nvme-EXAMPLE_1
       # The fence command, which the peer runs to switch this node off (exit 0: it is off). Set it for both nodes or neither.
       # kisscluster_fence: ""
+      # The command that the peer runs to switch this node on, for example after a power cut
+      # kisscluster_power_on: ""
 
     node2:
       # true while this machine is not installed yet: node1 then runs all guests, and nothing is mirrored

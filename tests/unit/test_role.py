@@ -47,7 +47,7 @@ def written(folder: Path, fence: str | None = None, before: str = "", **inventor
     had = settings(before)
     said = {"kisscluster_cluster": "demo", "kisscluster_ping": "192.0.2.1", "kisscluster_nodes": ["node1", "node2"],
             "kisscluster_newest": "5", "kisscluster_current": had["settings"],
-            "kisscluster_current_fences": had["fences"], **inventory}
+            "kisscluster_current_fences": had["fences"], "kisscluster_current_power_ons": had["power_ons"], **inventory}
     derived = yaml.safe_load((ROLE / "vars/main.yml").read_text())
     role = yaml.safe_load((ROLE / "defaults/main.yml").read_text())
     role |= {key: derived[key] for key in ("kisscluster_fence_seconds", "kisscluster_machine")}
@@ -55,6 +55,7 @@ def written(folder: Path, fence: str | None = None, before: str = "", **inventor
         is_template = str(value).startswith("{{")
         said.setdefault(name, environment.compile_expression(value[2:-2])(said) if is_template else value)
     fences = {} if fence is None else {"kisscluster_fence": fence}
+    fences |= {key: str(value) for key, value in inventory.items() if key == "kisscluster_power_on"}
     said["hostvars"] = {f"node{number}": {"kisscluster_production": f"192.0.2.1{number}", **fences,
                                           "kisscluster_storage": f"10.0.0.{number}"} for number in (1, 2)}
     template = environment.from_string((ROLE / "templates/kisscluster.conf.j2").read_text())
@@ -146,6 +147,16 @@ def test_a_pair_without_fence_commands_gets_a_fence_timeout(tmp_path: Path, fenc
 def test_a_misspelt_key_is_refused_and_not_dropped(tmp_path: Path) -> None:
     with pytest.raises(Failure, match="key bakup"):
         written(tmp_path, before=FILE.format(lines="bakup = /srv/backup", fence=""))
+
+
+def test_power_on_is_written_kept_and_removed(tmp_path: Path) -> None:
+    """Without a command there is no line, because an older version would refuse it."""
+    command = """ipmi -P 'secret#1' "on", now"""
+    assert written(tmp_path, kisscluster_power_on=command).peer.power_on == command
+    before = FILE.format(lines="", fence="power_on = ipmi -P secret#1 on  # the board")
+    assert written(tmp_path, before=before).peer.power_on == "ipmi -P secret#1 on"
+    written(tmp_path, before=before, kisscluster_power_on="")
+    assert "power_on" not in (tmp_path / "kisscluster.conf").read_text()
 
 
 @pytest.mark.parametrize(("lines", "fence", "why"), [

@@ -33,6 +33,10 @@ fences:
   description: The fence command of each node that has one, as it is written, with its quotes.
   type: dict
   returned: success
+power_ons:
+  description: The same for the key power_on.
+  type: dict
+  returned: success
 modified:
   description: When the file was last changed, in seconds since 1970; 0 if there is none.
   type: float
@@ -57,7 +61,8 @@ EMPTY = re.compile(r"""(""|''|"{6}|'{6})?\s*(#.*)?""")
 def read(text: str) -> dict[str, Any]:
     """Raises ValueError for a line that would be lost."""
     settings: dict[str, Any] = {}
-    fences, section = {}, ""
+    commands: dict[str, dict[str, str]] = {"fence": {}, "power_on": {}}
+    section = ""
     for line in LINE.finditer(text):
         key, where = line["key"], "line " + str(text.count("\n", 0, line.start()) + 1)
         section = line["section"] or section
@@ -67,11 +72,12 @@ def read(text: str) -> dict[str, Any]:
             raise ValueError(f"{where}: key {key}: expected it only once")
         if key and not section:
             settings[key] = parsed(line["value"], f"{where}: key {key}")
-        elif key == "fence" and not EMPTY.fullmatch(line["value"]):
-            fences[section] = line["value"].rstrip()
-        elif key not in (None, "fence", "production", "storage"):
-            raise ValueError(f"{where}: key {key}: expected production, storage or fence; others belong above [nodes]")
-    return {"settings": settings, "fences": fences}
+        elif key in commands and not EMPTY.fullmatch(line["value"]):
+            commands[key][section] = line["value"].rstrip()
+        elif key not in (None, "production", "storage", *commands):
+            known = "production, storage, fence or power_on"
+            raise ValueError(f"{where}: key {key}: expected {known}; others belong above [nodes]")
+    return {"settings": settings, "fences": commands["fence"], "power_ons": commands["power_on"]}
 
 
 def parsed(value: str, where: str) -> Any:

@@ -27,6 +27,7 @@ BACKUPS_RANGE = "a number from 1 to 10000"
 NIC_MODELS = "virtio, e1000e, rtl8139 or vmxnet3"
 DISK_MODELS = "scsi, virtio, ide or pvscsi"
 SLOTS = "a different slot number from 1 to 8191 for each bridge, like 192"
+COMMAND = "a command as typed in a shell (quote it if it contains commas)"
 NO_UEFI = "scsi or ide, because Debian's UEFI firmware cannot boot from pvscsi"
 
 
@@ -34,7 +35,8 @@ class Node(NamedTuple):
     name: str
     production: Annotated[str, "address", "an IPv4 address on the production LAN"]
     storage: Annotated[str, "address", "an IPv4 address on the storage link"]
-    fence: Annotated[str, "string(default='')", "a command as typed in a shell (quote it if it contains commas)"]
+    fence: Annotated[str, "string(default='')", COMMAND]
+    power_on: Annotated[str, "string(default='')", COMMAND] = ""
 
 
 class Config(NamedTuple):

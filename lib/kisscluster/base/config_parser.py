@@ -39,7 +39,7 @@ def _time_limit(file: str) -> Iterator[None]:
 # Matches comments, multi-line values and shell commands. configobj would cut `-P secret#1` off at the #.
 SHELL = re.compile(
     r"""(?m)^[ \t]*\#.*|=[ \t]*(?s:'''.*?'''|\"\"\".*?\"\"\")"""
-    r"""|^([ \t]*["']?(?:fence|extra)["']?[ \t]*=[ \t]*)(?!'''|\"\"\")([^\s#][^\r\n]*)"""
+    r"""|^([ \t]*["']?(?:fence|power_on|extra)["']?[ \t]*=[ \t]*)(?!'''|\"\"\")([^\s#][^\r\n]*)"""
 )
 WORDS = re.compile(r"""(?:'[^']*'|"(?:[^"\\]|\\.)*"|\\.|[^\s'"\\]|\s+(?!\#|\s|$))*""")
 
@@ -89,7 +89,7 @@ def parse(file: str, text: bytes, spec: list[str], keys: Keys) -> tuple[Values, 
 
     def describe(path: list[str], expected: str) -> str:
         value = _lookup(raw, path)
-        hidden = value is not None and (path[-1] == "fence" or path[-1] not in keys)
+        hidden = value is not None and (path[-1] in ("fence", "power_on") or path[-1] not in keys)
         return mistake(file, "/".join(path[:-1]), path[-1], SECRET if hidden else value, expected)
 
     result = found.validate(VALIDATOR, preserve_errors=True)

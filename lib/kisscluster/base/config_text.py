@@ -6,7 +6,7 @@ import re
 LARGEST = 64 << 10  # bytes; more than any real configuration needs
 MAX_VALUE_LENGTH = 100  # characters of a value in an error message
 UNREAD = "\ufffd"  # replaces bytes that are not valid UTF-8
-SECRET = object()  # hides the value of `fence`, also under a misspelt key: it may contain a password
+SECRET = object()  # hides `fence` and `power_on`, also under a misspelt key: they may contain a password
 
 
 def short(text: str) -> str:
@@ -28,7 +28,7 @@ def cut_off(text: str) -> list[tuple[str, str, str]]:
     """Find (key, value, comment) where `#` follows the value without a blank, and may be meant as part of it."""
     found = re.findall(r"""(?m)^[ \t]*(\w+)[ \t]*=[ \t]*([^\s'"#](?:[^'"#\r\n]*[^\s'"#])?)(#[^\r\n]*)""", text)
     # these follow shell rules
-    return [(key, value, rest) for key, value, rest in found if key not in ("fence", "extra")]
+    return [(key, value, rest) for key, value, rest in found if key not in ("fence", "power_on", "extra")]
 
 
 def contents(file: str) -> bytes:

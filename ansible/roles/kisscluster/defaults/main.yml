@@ -1,6 +1,7 @@
 ---
 kisscluster_missing: false
 kisscluster_fence: ""
+kisscluster_power_on: ""
 kisscluster_disks: []
 kisscluster_deb: ""
 

@@ -30,6 +30,10 @@ argument_specs:
         type: str
         default: ""
         description: The fence command, which the peer runs to switch this node off. Exit status 0 means that it is off.
+      kisscluster_power_on:
+        type: str
+        default: ""
+        description: The command that the peer runs to switch this node on. It must be harmless while the node is on.
       kisscluster_deb:
         type: str
         default: ""

@@ -49,6 +49,7 @@
   ansible.builtin.set_fact:
     kisscluster_current: "{{ kisscluster_files | map(attribute='settings') | list | combine }}"
     kisscluster_current_fences: "{{ kisscluster_files | map(attribute='fences') | list | combine }}"
+    kisscluster_current_power_ons: "{{ kisscluster_files | map(attribute='power_ons') | list | combine }}"
   vars:
     kisscluster_files: "{{ kisscluster_installed | map('extract', hostvars, 'kisscluster_read') | sort(attribute='modified') }}"
 

@@ -55,7 +55,7 @@ WANTED: dict[str, tuple[str, list[str]]] = {
                     ["lsisas1068 becomes SATA", "names no boot disk", "setup.iso"]),
     "two-disks.ovf": ("memory: 2048, cpus: 1, bridge: network=bridged, nic: e1000e, disk: ide, clock: localtime, "
                       "disks: [40G, 1G], import: [/i/books-disk1.vmdk, /i/books-disk2.vmdk]",
-                      ["up to 41.0 GiB: 8 min", "was e1000:", "serial0", "soundcard", "no MAC address", "by slot"]),
+                      ["up to 41.0 GiB: 7 min", "was e1000:", "serial0", "soundcard", "no MAC address", "by slot"]),
     "appliance.ovf": ("memory: 4096, cpus: 2, bridge: [network=Management, network=Workload], nic: vmxnet3, disk: ide, "
                       "slot: [160, 192], disks: [20G, 10G, 512M], import: [/i/proxy-disk1.vmdk]",
                       ["A load balancer", "also offers public", "Hard disk 2 has no image", "the properties"]),

@@ -83,8 +83,8 @@ class Node:
 
     # Power
 
-    def boot(self) -> None:
-        """Switch it on; returns when its units are started."""
+    def boot(self, whole: bool = True) -> None:
+        """Switch it on; returns when its units are started, or without `whole` as soon as systemd runs."""
         with self.lock:
             if self.process:
                 raise LabError(f"{self.name} runs already")
@@ -104,7 +104,8 @@ class Node:
                 self.process = isolate.spawn(command, log, lambda: self._join("nspawn"), environment)
             wait(self._find_leader, BOOT_SECONDS, f"{self.name} starts its systemd", 0.01)
             wait(self.root_path("/run/systemd/private").exists, BOOT_SECONDS, f"{self.name} boots", 0.01)
-            self.run("systemctl is-system-running --wait", BOOT_SECONDS, check=False)
+            if whole:
+                self.run("systemctl is-system-running --wait", BOOT_SECONDS, check=False)
             self.boots += 1
 
     def _join(self, part: str) -> None:

@@ -48,11 +48,13 @@ def kisscluster_conf(fences: Mapping[str, str] | None = None, /, **changes: obje
     settings: dict[str, object] = {
         "cluster": "lab", "ping": SWITCH, "port": 5324, "interval": 0.5, "deadtime": 3.0, "settle": 30,
         "failback": "migrate", "failback_after": 600, **({"fence_timeout": 30} if fences else {}), **changes}
+    power_on = settings.pop("power_on", "")  # the same for both nodes
     lines = [f"{key} = {value}" for key, value in settings.items()] + ["[nodes]"]
     for node in NODES:
         lines += [f"  [[{node}]]", f"    production = {PRODUCTION[node]}"]
         lines += [f"    storage = {STORAGE[node]}"]
         lines += [f'    fence = "{fences[node]}"'] if fences and node in fences else []
+        lines += [f'    power_on = "{power_on}"'] if power_on else []
     return "\n".join(lines) + "\n"
 
 

@@ -110,6 +110,12 @@ ALARMS = {
     "config:differs": Row(WARNING, "the nodes' configuration differs{files}", "{commands}", "{advice}"),
     "resources:differ": Row(WARNING, "the nodes' files in /etc/drbd.d differ: a guest may stay down after the next "
         "boot{files}", "{commands}", "{advice}"),
+    "power:battery": Row(WARNING, "{node} runs on battery"),
+    "power:low": Row(WARNING, "{node}'s battery is low: it shuts down"),
+    "power:off": Row(WARNING, "{node} went off during a power cut", "", "it starts again when the power is back"),
+    "power:unknown": Row(WARNING, "{node} cannot read its UPS: it would not notice a power cut", "kc-power"),
+    "power:waiting": Row(WARNING, "{node} starts no guest until the power is back and steady", "rm {file}",
+        "to start them now, type the command"),
     "unseen:file": Row(WARNING, "only root may read {file}"),
 
     # One node. The state rows and space:low also describe /run/kisscluster, under the topic run

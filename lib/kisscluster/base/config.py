@@ -66,6 +66,7 @@ class Config(NamedTuple):
     backup_at: Annotated[Words, "times(default=list('02:00'))", TIMES] = ("02:00",)
     backups: Annotated[int, "integer(1, 10000, default=14)", BACKUPS_RANGE] = 14
     missing: Annotated[str, "string(default='')", "the name of the node that is not installed yet"] = ""
+    battery_delay: Annotated[float, "float(0, 86400, default=120)", "seconds from 0 to 86400"] = 120.0
     mistake: str = ""  # the error that made cluster/observe/last_good_config.py fall back to a saved copy
 
     @property

@@ -20,6 +20,7 @@ from kisscluster.cluster.decide.facts import NodeFacts
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.hypervisor import agent, io_threads, multicast, qemu
+from kisscluster.power import nut
 from tests.scenario.sim.clock import Task
 from tests.scenario.sim.stage import here
 
@@ -121,6 +122,7 @@ DOORS: dict[ModuleType, dict[str, Any]] = {
     agent: {"listens": lambda where: False},
     io_threads: {"reset_priority": lambda qmp: None},
     multicast: {"ask": lambda interface, address: None},
+    nut: {"configuration": lambda: here().upsmon_conf},
     migrate_common: {"on_signal": on_signal},
     # what a node has against itself is no part of these stories
     periodic: {"publish_problems": lambda call, place: None,

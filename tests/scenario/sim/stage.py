@@ -33,6 +33,7 @@ from kisscluster.cluster.commands import (
     kc_vm_stop,
 )
 from kisscluster.monitoring.status import kc_status
+from kisscluster.power import kc_power
 from kisscluster.recovery import kc_resolve
 from tests.scenario.sim.clock import Task
 
@@ -42,7 +43,7 @@ if TYPE_CHECKING:
 PROGRAMS = {command.program: command for command in (
     kc_adjust.main, kc_demote.main, kc_failover.main, kc_fence.main, kc_fence_peer.main, kc_migrate.main,
     kc_outdate.main, kc_promote.main, kc_quorum.main, kc_resolve.main, kc_status.main, kc_vm_start.main,
-    kc_vm_stop.main, kc_standby_maintenance.maintenance, kc_standby_maintenance.standby)}
+    kc_vm_stop.main, kc_standby_maintenance.maintenance, kc_standby_maintenance.standby, kc_power.main)}
 
 
 class Bug(AssertionError):

@@ -61,6 +61,8 @@ class Pace:
 class World:
     """A pair, from healthy on."""
 
+    machine_type = Machine
+
     def __init__(self, settings: dict[str, str] | None = None, vms: tuple[str, ...] = ("web1", "web2"),
                  vm_settings: dict[str, dict[str, str]] | None = None, fences: dict[str, str] | None = None,
                  seed: int = 0, pace: Callable[[random.Random], Pace] = Pace) -> None:
@@ -93,7 +95,7 @@ class World:
                                     **{f"vm/{vm}.conf": vm_conf(vm, **(vm_settings or {}).get(vm, {})) for vm in vms}})
         self.machines: dict[str, Machine] = {}
         for name in NODES:
-            self.machines[name] = Machine(self, name, written)
+            self.machines[name] = self.machine_type(self, name, written)
         self.started = self.stagger = 0.0
 
     def fast(self) -> None:

@@ -43,7 +43,7 @@ def work(call: Call, name: str) -> int:
     local = load_node(call)
     asked, end = call.options.state, clock.monotonic() + call.timeout
     flag = read_own_flag(local, name) if name == "standby" else read_flag(local, name)
-    if asked != "status" and flag.yes != (asked == "on"):
+    if asked != "status" and (flag.yes != (asked == "on") or flag.text):  # kc-power would end a flag with its text
         call.note_typed()
         set_flag(call, local, name, asked == "on")
         for vm in local.run.names("local/missed"):  # give failed migrations a new chance

@@ -33,7 +33,7 @@ from kisscluster.cluster.observe.state_files import (
 )
 from kisscluster.guests.api import deleted_definitions
 from kisscluster.monitoring.notify.alarms import without_consequences
-from kisscluster.monitoring.status import peer_problems, problems, readiness
+from kisscluster.monitoring.status import peer_problems, power_supply, problems, readiness
 from kisscluster.monitoring.status.differing_files import describe, differences
 from kisscluster.monitoring.status.ping_target import find_inner_ping
 
@@ -141,6 +141,7 @@ def look(local: LocalNode) -> Overview:
     fix = kernel.why_unwritable(local.run.root).command(config.file, config.peer.name)
     differ = describe(config, CONFIG, differences(local, CONFIG)) if node.conflict else None
     found = [*problems.pair_problems(node, decision, differ, fix), *config_problems(local, errors)]
+    found = power_supply.with_power_problems(local, node, found)
     unready, deleted = find_unready(local, node, {vm.name for vm in vms}), deleted_definitions(config)
     names = config.me.name, config.peer.name
     for name, both in unready.items():
@@ -203,6 +204,7 @@ def gather(local: LocalNode) -> Facts:
         "peer_alive": node.alive,
         "peer_dead": node.dead,
         "peer_missing": node.missing,
+        "power": power_supply.states(local, node),
         "vms": seen.vms,
         "problems": [item.shown() for item in without_consequences(seen.problems) + seen.remarks],
     }

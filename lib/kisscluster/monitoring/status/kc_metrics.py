@@ -14,6 +14,7 @@ from kisscluster.cluster.commands.common import load_node
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.monitoring.notify.alarms import alarms_of
 from kisscluster.monitoring.status.cluster_status import Overview, look
+from kisscluster.monitoring.status.power_supply import states
 
 
 class Metric(NamedTuple):
@@ -46,6 +47,8 @@ def metrics(local: LocalNode, seen: Overview) -> Iterator[Metric]:
         links = {name: getattr(node.links, name) for name in ("storage", "production", "ping")}
         yield Metric("link_up", "Whether the peer or the ping address answers there.", links, "link")
         yield Metric("peer_alive", "Whether the peer is heard.", {"": node.alive})
+    if known := {name: state != "mains" for name, state in states(local, node).items() if state != "unknown"}:
+        yield Metric("on_battery", "Whether the node's UPS runs on battery.", known, "node")
     if not seen.vms:
         return
     here = {row["name"]: row["runs_on"] in (me, "both") for row in seen.vms}

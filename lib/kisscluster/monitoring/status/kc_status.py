@@ -19,6 +19,8 @@ def print_screen(facts: Facts) -> None:
     ways = " ".join(f"{name}={value}" for name, value in facts["links"].items())
     if whole:
         print(f"  links     {ways or 'not known'}; {facts['votes']} of 3 votes")
+    if facts["power"]:
+        print("  power    ", *(f"{name}={state}" for name, state in facts["power"].items()))
     if line := longest_ago(facts["vms"], "backup"):
         print(f"  backups   of {line}")
     if line := longest_ago(facts["vms"], "compared"):

@@ -1,0 +1,34 @@
+"""Show what kc-power has found out about each node's UPS."""
+
+from kisscluster.base.node_names import PEER
+from kisscluster.base.problem import Problem, problem
+from kisscluster.cluster.decide.facts import NodeFacts
+from kisscluster.cluster.observe.state_files import LocalNode
+
+UNKNOWN_DELAY = 60.0  # seconds; NUT needs some time after a boot
+KEYS = {"battery": "power:battery", "low": "power:low", "unknown": "power:unknown"}
+
+
+def _files(local: LocalNode, node: NodeFacts) -> dict[str, str]:
+    return {local.config.me.name: "local/ups"} | ({local.config.peer.name: "peer/local/ups"} if node.alive else {})
+
+
+def states(local: LocalNode, node: NodeFacts) -> dict[str, str]:
+    """By node: mains, battery, low or unknown. A node without a UPS and a silent peer are left out."""
+    found = {name: (local.run.read(file) or "").partition(" ")[0] for name, file in _files(local, node).items()}
+    return {name: state for name, state in found.items() if state in ("mains", *KEYS)}
+
+
+def with_power_problems(local: LocalNode, node: NodeFacts, found: list[Problem]) -> list[Problem]:
+    me, peer, out = local.config.me.name, local.config.peer.name, []
+    known = states(local, node)
+    for name, state in known.items():
+        new = state == "unknown" and (local.run.age(_files(local, node)[name]) or 0) < UNKNOWN_DELAY
+        if state in KEYS and not new:
+            out.append(problem(KEYS[state], name, PEER * (name == peer), node=name))
+    if known and node.stale and local.state.has("power/hold"):  # kc-heartbeat is held back on purpose
+        waiting = problem("power:waiting", me, node=me, file=local.state.path("power/hold"))
+        return [*out, waiting, *(one for one in found if one.key != "facts:stale")]
+    if known and not (node.alive or node.stale) and local.state.has("power/wake"):
+        out.append(problem("power:off", peer, node=peer))
+    return out + found

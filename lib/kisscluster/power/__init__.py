@@ -1,0 +1,1 @@
+"""Power cuts: what a node does while its UPS runs on battery."""

@@ -1,0 +1,163 @@
+"""Decide what a node does about a power cut. See docs/power.md."""
+
+from typing import NamedTuple
+
+from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
+from kisscluster.cluster.decide.migrate import refusal
+
+MAINS, BATTERY, LOW, UNKNOWN = STATES = ("mains", "battery", "low", "unknown")
+PRIMARY, SECONDARY = "primary", "secondary"  # as in upsmon.conf(5): the primary has the UPS's cable
+NOTHING, STANDBY, RESUME, POWER_OFF, SHUT_DOWN, WAKE = "nothing", "standby", "resume", "poweroff", "shutdown", "wake"
+OFF_DELAY = 20.0  # seconds from the command until a UPS cuts its outlets, if it reports none: NUT's default
+MARGIN = 10.0  # seconds added to that delay
+UNKNOWN_LIMIT = 300.0  # seconds after which a UPS that cannot be read no longer keeps guests or the peer off
+UPSMON_LIMIT = 20.0  # seconds in which a working upsmon reacts to a low battery: POLLFREQ and HOSTSYNC
+
+
+class Report(NamedTuple):
+    """The state file local/ups, which the heartbeat carries to the peer. Empty for a node without a UPS."""
+
+    state: str = ""
+    role: str = ""
+    since: float = 0.0  # that node's CLOCK_BOOTTIME when the state began
+    wakes: bool = False  # it will switch its peer on again, even after a reboot
+    room: bool = False  # it has memory for all guests; checked only during a cut
+
+    @classmethod
+    def parse(cls, line: str | None) -> "Report":
+        try:
+            state, role, since, *more = (line or "").split()
+            return cls(STATES[STATES.index(state)], role, float(since), "wakes" in more, "room" in more)
+        except ValueError:
+            return cls()
+
+    def __str__(self) -> str:
+        return f"{self.state} {self.role} {self.since:.1f}" + " wakes" * self.wakes + " room" * self.room
+
+    @property
+    def cut(self) -> bool:
+        return self.state in (BATTERY, LOW)
+
+
+class Facts(NamedTuple):
+    me: Report
+    peer: Report  # empty unless the peer is alive
+    node: NodeFacts
+    vms: list[VmFacts]  # read only during a cut
+    lasted: float  # seconds in this state
+    off_delay: float  # of the UPS
+    delay: float  # battery_delay
+    second: bool  # the second node in kisscluster.conf
+    our_standby: bool  # kc-power has set it, and no administrator
+    obstacle: str = ""  # one that `vms` does not show
+
+
+class Step(NamedTuple):
+    action: str
+    reason: str
+
+
+def state_of(status: str) -> str:
+    """Translate NUT's ups.status. A UPS that calibrates its battery has mains power."""
+    words = set(status.split())
+    if "FSD" in words or {"OB", "LB"} <= words:
+        return LOW
+    return MAINS if words & {"OL", "BYPASS", "CAL"} else BATTERY if "OB" in words else UNKNOWN
+
+
+def shared_state(state: str, role: str, peer: Report) -> str:
+    """A secondary that cannot read the UPS must still learn that the primary is about to cut the outlets."""
+    return LOW if role == SECONDARY and (peer.role, peer.state) == (PRIMARY, LOW) else state
+
+
+def is_back(state: str, lasted: float, off_delay: float) -> bool:
+    """The power is back, and a UPS that was told to cut its outlets has had the time to do so."""
+    return state == MAINS and lasted >= off_delay + MARGIN or state == UNKNOWN and lasted >= UNKNOWN_LIMIT
+
+
+def owes_wake(before: bool, me: Report, peer: Report, node: NodeFacts) -> bool:
+    """A peer that was on during a cut must be on after it. One that was off before stays off."""
+    if node.stale or not node.alive:
+        return before
+    return me.cut or peer.cut or before and node.peer.leaving
+
+
+def must_wait(me: Report, peer: Report, peer_stops_guests: bool) -> bool:
+    """True if a node at the battery's end must stay on for a peer on the same UPS.
+
+    The primary goes last, because it makes the UPS cut the outlets. The secondary mirrors the peer's last writes.
+    """
+    if me.role == PRIMARY:
+        return peer.role == SECONDARY
+    return peer_stops_guests
+
+
+def decide(facts: Facts) -> Step:
+    me, node = facts.me, facts.node
+    if me.state == LOW:
+        late = facts.lasted >= UPSMON_LIMIT
+        return Step(SHUT_DOWN, "the battery is low, and upsmon does nothing") if late else Step(NOTHING, "")
+    if node.stale or node.me.leaving:
+        return Step(NOTHING, "")
+    if me.state == BATTERY:
+        return _on_battery(facts)
+    if facts.our_standby:
+        return Step(RESUME, "this node is not on battery any more")
+    if me.wakes and not (node.alive or node.maintenance) and is_back(me.state, facts.lasted, facts.off_delay):
+        return Step(WAKE, "the power is back, and the peer is silent")
+    return Step(NOTHING, "")
+
+
+def _on_battery(facts: Facts) -> Step:
+    node = facts.node
+    if facts.lasted < facts.delay:
+        return Step(NOTHING, "")
+    if why := _no_gain(facts):
+        return Step(RESUME if facts.our_standby else NOTHING, why)
+    if why := _obstacle(facts):
+        return Step(NOTHING, why)
+    if not node.me.standby:
+        return Step(STANDBY, f"this node has been on battery for {facts.delay:g} s")
+    # With a UPS of its own it stays on: that keeps the second copies, and costs the peer's battery nothing
+    if _saves_battery(facts) and all(map(_has_left, facts.vms)):
+        return Step(POWER_OFF, "all guests have left, and the peer needs the battery")
+    return Step(NOTHING, "")
+
+
+def _saves_battery(facts: Facts) -> bool:
+    """True if this is the node to switch off. If a third machine has the UPS's cable, the second node is."""
+    me, peer = facts.me, facts.peer
+    return me.role == SECONDARY and peer.state == BATTERY and (peer.role == PRIMARY or facts.second)
+
+
+def _no_gain(facts: Facts) -> str:
+    """Why the guests would not run longer on the peer, or ""."""
+    if not facts.peer.state:
+        return "the peer reports no UPS" if facts.node.alive else "the peer is silent"
+    if _saves_battery(facts):
+        return "" if facts.peer.wakes else "the peer has not confirmed that it can switch this node on: see power_on"
+    return "" if facts.peer.state == MAINS else "the peer has no mains power either"
+
+
+def _obstacle(facts: Facts) -> str:
+    """Why not every guest can run on the peer without a restart, or ""."""
+    node = facts.node
+    if node.maintenance:
+        return "maintenance is on"
+    if not node.peer.fit:
+        return "the peer cannot run guests now"
+    if not facts.peer.room:
+        return "the peer has not confirmed that it has memory for all guests"
+    for vm in facts.vms:
+        if not vm.me.same or vm.unfinished:
+            return f"{vm.name}: its disks are not the same on both nodes"
+        if vm.me.running and not vm.moving:
+            why = "it has a snapshot" * vm.me.snapshot or "it cannot be live-migrated" * vm.me.stays
+            if why := why or refusal(node, vm):
+                return f"{vm.name}: {why}"
+    return facts.obstacle
+
+
+def _has_left(vm: VmFacts) -> bool:
+    elsewhere = vm.peer.running or vm.down or vm.peer.off or vm.peer.failed
+    return elsewhere and not (vm.me.running or vm.primary or vm.moving)

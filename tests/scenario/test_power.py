@@ -1,0 +1,174 @@
+"""Power cuts of random length and time in the simulator."""
+
+from __future__ import annotations
+
+import random
+from collections import Counter
+from collections.abc import Callable
+from functools import cache, partial
+
+import pytest
+
+from kisscluster.power import rules
+from tests.scenario.language import NODES
+from tests.scenario.sim import faults
+from tests.scenario.sim.forks import apart
+from tests.scenario.sim.power import DELAY, LOW, OWN_LOAD, TIMER, PoweredWorld, Ups
+
+RECOVERY = 400.0  # seconds from the return of the power until all is well
+# the nodes of each UPS; is there a power_on; are there fence commands
+ONE, TWO = (NODES,), (("node1",), ("node2",))
+SITES = [(ONE, True, False), (TWO, False, False), (ONE, True, True), (TWO, True, True), (ONE, False, False)]
+
+
+@cache
+def site(number: int) -> PoweredWorld:
+    """A healthy pair, which only copies of this process use up."""
+    upses, power_on, fenced = SITES[number]
+    return PoweredWorld([Ups(nodes) for nodes in upses], power_on, fenced, number)
+
+
+def cut(world: PoweredWorld, seconds: list[float]) -> None:
+    """The power of each UPS fails for so long."""
+    for ups, length in zip(world.upses, seconds, strict=True):
+        if length:
+            world.say("ups", f"the power of {' and '.join(ups.nodes)} fails for {length:.1f} s")
+            ups.fail()
+            world.clock.after(length, None, setattr, ups, "mains", True)
+    world.until(lambda: all(ups.mains for ups in world.upses), max(seconds) + 1)
+
+
+def is_well(world: PoweredWorld) -> bool:
+    settled = not any(ups.cuts_at for ups in world.upses) and not any(world.node(name).stopping for name in NODES)
+    return settled and all(world.node(name).on for name in NODES) and world.ready() and world.healthy()
+
+
+def recover(world: PoweredWorld) -> None:
+    if not world.until(lambda: is_well(world), RECOVERY):
+        off = [name for name in NODES if not world.node(name).on]
+        world.violated(f"{' and '.join(off)} stays off" if off else "the guests are not all at home and well")
+    for vm, mirror in world.mirrors.items():
+        history = mirror.history
+        if not all(history.contains(side.content, history.acknowledged) for side in mirror.sides.values()):
+            world.violated(f"{vm}: a copy lacks an acknowledged write")
+
+
+def stops(world: PoweredWorld) -> int:
+    """How often a guest was shut down. These guests ignore the power button."""
+    return sum("did not shut down" in line for _, _, line in world.lines)
+
+
+def play(world: PoweredWorld, seed: int) -> tuple[str, list[str]]:
+    """One cut, and after one in five a second. Returns what went wrong with its story, and what happened."""
+    rng = random.Random(seed)
+    world.rng.seed(seed)
+    world.pace.boot, world.switch_boot = rng.uniform(3, 15), rng.uniform(1, 40)
+    for ups in world.upses:
+        ups.capacity = ups.charge = (LOW + rng.uniform(2, 50)) * (OWN_LOAD + len(ups.nodes))
+        ups.off_delay, ups.cycles = rng.choice((3, 8, 25)), rng.random() < 0.5
+    world.run(rng.uniform(0, TIMER))
+    lengths = [rng.uniform(0.5, rng.choice((30, 90, 170)))] * len(world.upses)
+    if len(lengths) == 2 and rng.random() < 0.4:  # two circuits
+        lengths[rng.randrange(2)] = rng.choice((0.0, rng.uniform(0.5, 90)))
+    cut(world, lengths)
+    lows, stopped = sum(ups.was_low for ups in world.upses), stops(world)
+    if stopped and not lows:
+        world.violated("a guest was shut down, and no battery was low")
+    if stopped and lengths.count(0.0):
+        world.violated("a guest was shut down, and one node had mains power all the time")
+    if second := rng.random() < 0.2:
+        world.run(rng.uniform(1, 50))
+        cut(world, [rng.uniform(0.5, 60)] * len(world.upses))
+    recover(world)
+    seen = {"cuts": True, "second cut": second, "low": lows, "guests stopped": stops(world),
+            "switched off": ("node2", "poweroff") in world.ends,
+            "outlets cut": any("are off" in line for _, _, line in world.lines),
+            "fenced": any("switched off by its peer" in line for _, _, line in world.lines)}
+    wrong = f"seed {seed}: {world.judge.found[0]}\n{world.story()}" if world.judge.found else ""
+    return wrong, [name for name, happened in seen.items() if happened]
+
+
+def played(seed: int) -> tuple[str, list[str]]:
+    found: tuple[str, list[str]] = apart(partial(play, site(seed % len(SITES)), seed))
+    return found
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_a_cut(seed: int) -> None:
+    wrong, _ = played(seed)
+    assert not wrong, wrong
+
+
+@pytest.mark.hours
+def test_a_thousand_cuts() -> None:
+    seen: Counter[str] = Counter()
+    for seed in range(1000):
+        wrong, happened = played(seed)
+        assert not wrong, wrong
+        seen.update(happened)
+    print(dict(seen))
+    assert min(seen[name] for name in ("second cut", "low", "guests stopped", "switched off", "outlets cut")) >= 100
+    assert seen["fenced"], "no node was fenced while it booted"
+
+
+BROKEN = {
+    "nobody is switched on": ("owes_wake", lambda before, me, peer, node: me.cut, 0, "stays off"),
+    "the UPS does not wait for the peer": ("must_wait", lambda *_: False, 4, "still ran"),
+    "guests boot at once": ("is_back", lambda *_: True, 4, "still ran"),
+}
+
+
+@pytest.mark.hours
+@pytest.mark.parametrize("rule", BROKEN)
+def test_a_broken_rule_is_noticed(rule: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    name, broken, number, symptom = BROKEN[rule]
+    site(number)
+    monkeypatch.setattr(rules, name, broken)
+    assert any(symptom in played(seed)[0].partition("\n")[0] for seed in range(number, 500, len(SITES)))
+
+
+def story(number: int, steps: Callable[[PoweredWorld], None]) -> None:
+    """Plays steps on a copy of that pair."""
+    def run(world: PoweredWorld) -> str:
+        steps(world)
+        return f"{world.judge.found[0]}\n{world.story()}" if world.judge.found else ""
+    wrong = apart(partial(run, site(number)))
+    assert not wrong, wrong
+
+
+def test_the_battery_lasts_nearly_twice_as_long() -> None:
+    def steps(world: PoweredWorld) -> None:
+        (ups,) = world.upses
+        ups.fail()
+        assert world.until(lambda: not world.node("node2").on, DELAY + 4 * TIMER + 10), world.story()
+        world.run(5)
+        assert set(world.node("node1").guests) == set(world.mirrors) and not stops(world)
+        assert ups.load == OWN_LOAD + 1
+    story(0, steps)
+
+
+def test_a_standby_of_the_administrator_stays_and_a_node_that_was_off_stays_off() -> None:
+    def steps(world: PoweredWorld) -> None:
+        node2 = world.node("node2")
+        assert faults.typed(world, node2, ("kc-standby", "on")) == 0
+        cut(world, [45])
+        assert not node2.on and world.until(lambda: node2.on and world.mirrored(), 90), world.story()
+        world.run(2 * TIMER)
+        assert (node2.var.peek("words/standby") or "").startswith("yes")
+        node2.execute(("systemctl", "poweroff"), 1)
+        assert world.until(lambda: not node2.on, 30)
+        world.run(10)
+        cut(world, [15])
+        assert not world.until(lambda: node2.on, 45), world.story()
+    story(0, steps)
+
+
+@pytest.mark.hours
+@pytest.mark.parametrize("number", range(len(SITES)))
+def test_upsd_dies_on_battery(number: int) -> None:
+    def steps(world: PoweredWorld) -> None:
+        world.clock.after(12, None, setattr, world.node("node1"), "upsd", False)
+        cut(world, [120.0] * len(world.upses))
+        assert ("node1", "reboot") in world.ends
+        recover(world)
+    story(number, steps)

@@ -10,7 +10,7 @@ from contextlib import suppress
 import pytest
 
 from tests.container.conftest import healthy, runs
-from tests.lab import build, package, recipes, setup
+from tests.lab import build, container_root, package, recipes, setup
 from tests.lab.container import DISKS, ContainerPair
 from tests.lab.mains import DEVICE, POWER_ON, Mains, Ups
 from tests.lab.pair import NODES, VMS, wait
@@ -30,8 +30,9 @@ def typed(heading: str) -> str:
 
 
 @pytest.fixture(scope="module")
-def pair() -> Iterator[ContainerPair]:
-    found = ContainerPair(package.deb(), more=("nut-client", "nut-server"))
+def pair(request: pytest.FixtureRequest) -> Iterator[ContainerPair]:
+    suites = dict.fromkeys(NODES, getattr(request, "param", container_root.SUITE))
+    found = ContainerPair(package.deb(), more=("nut-client", "nut-server"), suites=suites)
     yield found
     found.close()
 
@@ -53,7 +54,7 @@ def site(pair: ContainerPair) -> Iterator[Site]:
             pair.run(ups.nodes[0], typed("The node with the cable"), timeout=120)
             for node in ups.nodes[1:]:
                 pair.run(node, typed("The node without a cable"), timeout=120)
-            until(lambda ups=ups: clients(pair, ups.nodes[0]) == len(ups.nodes), 60, "each upsmon has logged in")  # type: ignore[misc]
+        until(lambda: sum(clients(pair, ups.nodes[0]) for ups in upses) == len(NODES), 60, "each upsmon has logged in")
         recovers(made[0])
         return made[0]
     yield make
@@ -173,6 +174,7 @@ def test_the_power_returns(site: Site, moment: str) -> None:
     assert ups.cuts == (moment in ("ups_is_told", "outlets_are_cut"))
 
 
+@pytest.mark.parametrize("pair", [container_root.SUITE, "bookworm"], indirect=True)
 def test_without_power_on_both_stay_and_the_ups_waits_for_the_slower(site: Site, pair: ContainerPair) -> None:
     mains = site(ups := Ups(NODES), power_on="")
     ups.mains = False

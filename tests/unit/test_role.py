@@ -149,6 +149,11 @@ def test_a_misspelt_key_is_refused_and_not_dropped(tmp_path: Path) -> None:
         written(tmp_path, before=FILE.format(lines="bakup = /srv/backup", fence=""))
 
 
+def test_battery_delay_is_written_and_kept(tmp_path: Path) -> None:
+    assert written(tmp_path, kisscluster_battery_delay=0).battery_delay == 0
+    assert written(tmp_path, before=FILE.format(lines="battery_delay = 30", fence="")).battery_delay == 30
+
+
 def test_power_on_is_written_kept_and_removed(tmp_path: Path) -> None:
     """Without a command there is no line, because an older version would refuse it."""
     command = """ipmi -P 'secret#1' "on", now"""

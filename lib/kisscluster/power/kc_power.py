@@ -20,6 +20,12 @@ REPORT, LOGGED, OUTPUT = "local/ups", "lock/power.told", "lock/power.talk"  # on
 HOLD, OWED = "power/hold", "power/wake"  # these two survive a reboot
 OURS = "battery"  # the text of a standby flag that kc-power has set
 QUERY_TIMEOUT, POLL_INTERVAL, MAX_OUTPUT_LENGTH = 5.0, 1.0, 4000  # seconds; characters
+SENTENCES = {
+    rules.MAINS: "on mains power",
+    rules.BATTERY: "on battery",
+    rules.LOW: "the battery is low",
+    rules.UNKNOWN: "the UPS cannot be read",
+}
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -109,8 +115,8 @@ def act(call: Call, local: LocalNode, step: Step) -> str:
     return wake_peer(call, local) if step.action == rules.WAKE else ""
 
 
-def log_change(call: Call, *parts: str) -> None:
-    line = ": ".join(filter(None, parts))
+def log_change(call: Call, state: str, *parts: str) -> None:
+    line = ": ".join(filter(None, (SENTENCES[state], *parts)))
     with suppress(OSError):
         if not call.dry and call.run.write(LOGGED, line.encode("ascii", "replace").decode()[:MAX_OUTPUT_LENGTH]):
             call.log(line)
@@ -172,7 +178,8 @@ def wait_for_peer(call: Call) -> int:
 def work(call: Call) -> int:
     call.runner.timeout = QUERY_TIMEOUT
     if call.options.low:  # takes no lock: it must not wait for a power_on command
-        call.log("low: shutdown: upsmon asks for it")
+        if not call.dry:
+            call.syslog(f"{SENTENCES[rules.LOW]}: {rules.SHUT_DOWN}: upsmon asks for it")
         shut_down(call)
         return Exit.OK
     if call.options.boot:

@@ -96,7 +96,7 @@ def decide(facts: Facts) -> Step:
     me, node = facts.me, facts.node
     if me.state == LOW:
         late = facts.lasted >= UPSMON_LIMIT
-        return Step(SHUT_DOWN, "the battery is low, and upsmon does nothing") if late else Step(NOTHING, "")
+        return Step(SHUT_DOWN, "upsmon has not reacted") if late else Step(NOTHING, "")
     if node.stale or node.me.leaving:
         return Step(NOTHING, "")
     if me.state == BATTERY:
@@ -117,7 +117,7 @@ def _on_battery(facts: Facts) -> Step:
     if why := _obstacle(facts):
         return Step(NOTHING, why)
     if not node.me.standby:
-        return Step(STANDBY, f"this node has been on battery for {facts.delay:g} s")
+        return Step(STANDBY, f"battery_delay ({facts.delay:g} s) has passed")
     # With a UPS of its own it stays on: that keeps the second copies, and costs the peer's battery nothing
     if _saves_battery(facts) and all(map(_has_left, facts.vms)):
         return Step(POWER_OFF, "all guests have left, and the peer needs the battery")

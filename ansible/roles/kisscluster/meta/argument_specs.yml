@@ -71,6 +71,10 @@ argument_specs:
         type: float
         default: 0
         description: Seconds between the starts of guests with different values of order.
+      kisscluster_battery_delay:
+        type: float
+        default: 120
+        description: Seconds for which a node runs on a UPS's battery before its guests migrate to the peer.
       kisscluster_fence_timeout:
         type: str
         default: ""

@@ -72,10 +72,8 @@ def play(world: PoweredWorld, seed: int) -> tuple[str, list[str]]:
         lengths[rng.randrange(2)] = rng.choice((0.0, rng.uniform(0.5, 90)))
     cut(world, lengths)
     lows, stopped = sum(ups.was_low for ups in world.upses), stops(world)
-    if stopped and not lows:
-        world.violated("a guest was shut down, and no battery was low")
-    if stopped and lengths.count(0.0):
-        world.violated("a guest was shut down, and one node had mains power all the time")
+    if stopped and lows < len(world.upses):
+        world.violated("a guest was shut down while a battery lasted")
     if second := rng.random() < 0.2:
         world.run(rng.uniform(1, 50))
         cut(world, [rng.uniform(0.5, 60)] * len(world.upses))

@@ -44,7 +44,7 @@ class Machine:
         self.step = 0.0  # what somebody set the wall clock forward by
         self.slow = 0.0  # seconds that a sync takes on a slow disk
         self.memory: int = 1024  # MiB
-        self.upsmon_conf = ""
+        self.upsmon_conf: str = ""
         self.resets = 0
         self.looks = 0
         self.var = Memory("/var/lib/kisscluster", self.wall, self.clock.sleep, self._var_changed)

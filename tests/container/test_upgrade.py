@@ -42,6 +42,7 @@ def reached(pair: ContainerPair, top: Path) -> Site:
     for node in NODES:
         lines = "".join(f"{key}={value}\n" for key, value in container_root.ENVIRONMENT.items())
         pair.write(node, "/etc/environment", lines)
+        pair.write(node, *setup.LOSETUP)
         site.offer(node, "1")
         pair.run(node, "dpkg -i /srv/debs/kc-lab.deb", timeout=60)
     return site

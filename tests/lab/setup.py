@@ -15,6 +15,8 @@ SECRET = "/etc/kisscluster/secret"
 LVM = 'devices {\n    global_filter = [ "r|^/dev/drbd|" ]\n}\n'  # as docs/install-by-hand.md has it
 HANDLER = "/usr/bin/kc-fence-peer"
 SECTOR = 512
+# Containers have no loop devices, and the stand-in for DRBD takes the file itself: path, text and mode
+LOSETUP = "/usr/local/sbin/losetup", '#!/bin/sh\ntest "$1" != --find || echo "$3"\n', 0o755
 # of a pair on which scenarios run; under tcg it takes some seconds until the peer hears that a LAN is back
 SETTINGS: dict[str, object] = {"settle": 3}
 SLOW: dict[str, object] = {"settle": 10}

@@ -16,7 +16,8 @@ from tests.lab.pair import NODES, SWITCH, wait
 
 PORT = 2323
 ASK = f"socat -t 10 - TCP:{SWITCH}:{PORT},connect-timeout=3 | grep -qx off"
-BOARD = "board"
+BOARD, ON = "board", "on"
+POWER_ON = f"echo {{node}} {ON} | socat -t 30 - TCP:{SWITCH}:{PORT},connect-timeout=3"
 # by the state of a fence command, as the scenarios name it
 COMMANDS = {
     "works": f"echo {{node}} | {ASK}",
@@ -31,8 +32,8 @@ class PowerStrip:
     For a node's management board it answers only while that node has power. cut: says whether there was any to cut.
     """
 
-    def __init__(self, net: Net, cut: Callable[[str], bool]) -> None:
-        self.cut = cut
+    def __init__(self, net: Net, cut: Callable[[str], bool], switch_on: Callable[[str], None] | None = None) -> None:
+        self.cut, self.switch_on = cut, switch_on
         self.path = build.lab_dir() / f"strip-{os.getpid()}-{net.netns}"
         self.path.unlink(missing_ok=True)
         self.server = socket.socket(socket.AF_UNIX)
@@ -53,7 +54,9 @@ class PowerStrip:
 
     def _answer(self, line: str, write: Callable[[str], object]) -> None:
         node, _, device = line.partition(" ")
-        if node in NODES and (self.cut(node) or device != BOARD):
+        if node in NODES and device == ON and self.switch_on:
+            self.switch_on(node)
+        elif node in NODES and (self.cut(node) or device != BOARD):
             write("off\n")
 
     def close(self) -> None:

@@ -85,6 +85,9 @@ ALARMS = {
     "standby:on": Row(WARNING, "this node is in standby", "kc-standby off"),
     "maintenance:on": Row(WARNING, "maintenance is on: neither node starts or moves a guest by itself, "
         "not even when one dies", "kc-maintenance off"),
+    "drill:failed": Row(CRITICAL, "the drill of {node} failed: {reason}", "kc-drill",
+        "fix that and repeat the drill, or end this alarm with kc-drill --dismiss"),
+    "drill:running": Row(CRITICAL, "a drill is running: one node resets itself, and comes back", "kc-drill --wait"),
     "fences:one": Row(WARNING, "only one of the nodes has a fence command: that protects nothing", "",
         "set `fence` in kisscluster.conf for both or for none"),
     "fences:no_timeout": Row(WARNING, "kisscluster.conf has no line fence_timeout: add it above [nodes], on both "

@@ -13,6 +13,10 @@ argument_specs:
         default: always
         choices: [always, needed]
         description: With needed, a node reboots only for a new kernel or /run/reboot-required, and is skipped if it has nothing to upgrade.
+      upgrade_drill:
+        type: bool
+        default: true
+        description: Reset the empty node in a drill instead of rebooting it, to test the failover. See kc-drill(8).
       upgrade_empty_seconds:
         type: int
         default: 3600

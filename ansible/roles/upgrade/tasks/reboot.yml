@@ -8,8 +8,16 @@
   vars:
     upgrade_tries: 12
 
+- name: Reset the node in a drill
+  ansible.builtin.include_tasks: drill.yml
+  when:
+    - upgrade_reboots | bool
+    - upgrade_drill | bool
+
 - name: Reboot the node
   ansible.builtin.reboot:
     msg: Reboot by kisscluster.pair.upgrade
     reboot_timeout: "{{ upgrade_boot_seconds }}"
-  when: upgrade_reboot == 'always' or upgrade_due.rc == 0
+  when:
+    - upgrade_reboots | bool
+    - upgrade_boot_now.stdout | default(upgrade_boot.stdout) == upgrade_boot.stdout

@@ -10,6 +10,11 @@ upgrade_kernels: "{{ upgrade_packages | select('match', 'linux-(image|modules)-[
 upgrade_has_deb: "{{ (ansible_check_mode and upgrade_copied is changed) or upgrade_newer.rc | default(1) == 0 }}"
 upgrade_has_work: >-
   {{ upgrade_reboot == 'always' or upgrade_packages | length > 0 or upgrade_has_deb | bool or upgrade_due.rc == 0 }}
+upgrade_reboots: "{{ upgrade_reboot == 'always' or upgrade_due.rc == 0 }}"
+
+# The result of the kc-drill that knows the outcome
+upgrade_drilled: "{{ upgrade_drill_ended if upgrade_drill_begun.rc == 0 else upgrade_drill_begun }}"
+upgrade_drill_text: "{{ upgrade_drilled.stderr_lines | default(['no drill is possible: the installed release has no kc-drill'], true) | last }}"
 
 # The guests on the node before it is emptied
 upgrade_vms: >-

@@ -32,6 +32,10 @@ def secondary(runner: Runner, name: str) -> Completed:
     return _do(runner, "secondary", name)
 
 
+def down(runner: Runner, name: str) -> Completed:
+    return _do(runner, "down", name)
+
+
 def adjust(runner: Runner, name: str, fire_again: bool) -> Completed:
     """Apply the resource's file. `fire_again` makes the kernel call its fence handler once more."""
     if fire_again:

@@ -50,7 +50,7 @@ def merge_flags(call: Call, local: LocalNode) -> bool:
         on_peer = filter(is_vm_name, local.run.names(f"peer/local/{kind}"))  # the writer is not root: validate
         known |= {f"{kind}/{vm}" for vm in [*on_peer, *local.state.names(f"words/{kind}")]}
     changed = False
-    for name in sorted(known | {"maintenance", "standby"}):
+    for name in sorted(known | {"drilled", "maintenance", "standby"}):
         newest = read_own_flag(local, name) if name == "standby" else read_flag(local, name)
         if newest.yes and name.startswith("unfinished/") and is_abandoned(local, name.partition("/")[2]):
             newest = Flag(newest.counter + 1, False)  # a "yes" that the peer has just counted up wins over this
@@ -77,6 +77,7 @@ def record(call: Call, local: LocalNode) -> Decision:
     note_run(call, "kc-quorum")
     periodic.set_usermode_helper(call)
     periodic.publish_problems(call, local)
+    periodic.start_drill_unit(call, local)
     changed = merge_flags(call, local)
     facts = state_files.node_facts(local)
     changed |= publish_state(call, local, facts)

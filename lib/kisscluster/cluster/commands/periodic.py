@@ -47,6 +47,13 @@ def publish_problems(call: Call, local: LocalNode) -> None:
             call.log(what.text)
 
 
+def start_drill_unit(call: Call, local: LocalNode) -> None:
+    """Join the drill that the peer asks for, or clean up after an interrupted one: see drill/session.py."""
+    wanted = local.state.has("drill") or " asks " in (local.run.read("peer/local/drill") or "")
+    if wanted and not local.run.has("local/drill"):
+        enqueue(call.runner, "start", ["kc-drill.service"])
+
+
 def record_in_sync(local: LocalNode) -> None:
     """Record when the copies were last in sync, so that the age of an outdated copy can be shown."""
     for name, state in kernel.read().items():
@@ -98,5 +105,5 @@ def maintain_node(call: Call, local: LocalNode, digest: str) -> None:
         with suppress(OSError):  # the next tick reports it
             if save_config(local, lambda: failover_pending(call)):
                 call.write(local.run, "kept", version)
-    if local.run.read("rehearsed") != expected_fingerprint(local):
+    if local.run.read("rehearsed") != expected_fingerprint(local) and not local.run.has("local/drill"):
         enqueue(call.runner, "start", ["kc-rehearse.service"])

@@ -15,6 +15,7 @@ FLAGS = dict.fromkeys(("storage", "production", "ping", "trace"), UP_DOWN)
 FLAGS |= {"unbroken": YES_NO, "steady": YES_NO, "starting": YES_NO, "storage_ip": UP_DOWN, "production_ip": UP_DOWN}
 RARE = {"secret": ("other", "same"), "member": YES_NO}  # written only when they have the bad value
 FLAGS |= RARE
+DRILL_GUEST = "kc-drill"  # exists only during a drill
 SILENT = "silent"  # replaces QEMU's state of a guest if QEMU does not answer
 UNTHAWED = "unthawed"  # likewise: the guest runs, but a backup may have left it frozen
 

@@ -229,6 +229,7 @@ class Daemon:
         age = self.peer_absent_at - self.system.began
         fresh = {"local/age": f"{age:.1f}"} if now - self.peer_absent_at < UPTIME_WINDOW and age < MAX_UPTIME else {}
         lasting = {"local/lan": lan, "local/deadtime": f"{self.config.deadtime:g}", "local/version": VERSION}
+        lasting["local/drills"] = ""  # this release has kc-drill
         if others := self.liveness.identity.duplicates(now):
             lasting["local/duplicates"] = others
         return {**self.local, **faults, **fresh, **lasting}

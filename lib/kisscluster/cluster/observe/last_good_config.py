@@ -14,6 +14,7 @@ from kisscluster.base.config import HARDWARE, Config, Vm, load, load_vm, load_vm
 from kisscluster.base.config_text import contents
 from kisscluster.base.exits import Failure
 from kisscluster.base.state import State
+from kisscluster.cluster.decide.facts import DRILL_GUEST
 from kisscluster.cluster.observe.state_files import LocalNode
 
 GOOD, RUNNING, NODE = "good", "good/running", "good/node"
@@ -55,7 +56,7 @@ def known_vms(local: LocalNode) -> tuple[list[Vm], list[str]]:
     """
     vms, errors = load_vms(local.config)
     files, run = set(vm_names(local.config)), local.run
-    there = set(run.names("peer/local/running"))
+    there = set(run.names("peer/local/running")) - {DRILL_GUEST}  # it is removed while its node is still dead
     for name in sorted((files | there).union(run.names("local/running")) - {vm.name for vm in vms}):
         try:
             vms.append(load_vm(_copies(local, GOOD), name))

@@ -21,7 +21,7 @@ class Topic(NamedTuple):
 
 CAUSES = ("peer", "storage")
 TOPICS = {
-    **dict.fromkeys("backup down duplicate frozen maintenance power unseen".split(), Topic(without_peer=True)),
+    **dict.fromkeys("backup down drill duplicate frozen maintenance power unseen".split(), Topic(without_peer=True)),
     **dict.fromkeys("fence idle qemu secret".split(), Topic(own=True)),
     **dict.fromkeys("bridged config facts firewall heartbeat".split(), Topic(own=True, without_peer=True)),
     **dict.fromkeys("kernel restless run space standby state".split(), Topic(own=True, without_peer=True)),

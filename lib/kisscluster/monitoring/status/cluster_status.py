@@ -14,7 +14,7 @@ from kisscluster.base.finding import DISK_REMEDIES, Finding, finding
 from kisscluster.base.node_names import PEER
 from kisscluster.base.problem import Problem, problem
 from kisscluster.cluster.decide import start_order
-from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
+from kisscluster.cluster.decide.facts import DRILL_GUEST, NodeFacts, VmFacts
 from kisscluster.cluster.decide.quorum import Decision, decide
 from kisscluster.cluster.decide.safety_rules import running_where
 from kisscluster.cluster.observe import drbd_module, kernel, snapshots, state_files
@@ -31,6 +31,7 @@ from kisscluster.cluster.observe.state_files import (
     read_flag,
     vm_facts,
 )
+from kisscluster.drill.api import PROGRESS, RESULT, Record
 from kisscluster.guests.api import deleted_definitions
 from kisscluster.monitoring.notify.alarms import without_consequences
 from kisscluster.monitoring.status import peer_problems, power_supply, problems, readiness
@@ -117,6 +118,7 @@ class Overview(NamedTuple):
     remarks: list[Problem]  # shown, but they cause no alarm
     taken: list[str]  # guests that run here, and ran on the peer when it was last heard
     defined: dict[str, Vm]
+    drill: Record = Record()
 
 
 def config_problems(local: LocalNode, errors: list[str]) -> Iterator[Problem]:
@@ -136,6 +138,7 @@ def config_problems(local: LocalNode, errors: list[str]) -> Iterator[Problem]:
 
 def look(local: LocalNode) -> Overview:
     config, (vms, errors) = local.config, known_vms(local)
+    vms = [vm for vm in vms if vm.name != DRILL_GUEST]
     node = state_files.node_facts(local)
     decision = decide(node)
     fix = kernel.why_unwritable(local.run.root).command(config.file, config.peer.name)
@@ -152,7 +155,19 @@ def look(local: LocalNode) -> Overview:
     diskless = {name for name, both in unready.items() if DISK_REMEDIES & {one.remedy for one in both}}
     add_guests(local, seen, diskless)
     gone = [problem("definition:deleted", name, command=deleted[name]) for name in deleted if name not in diskless]
-    return seen._replace(remarks=named(local, seen.remarks + gone))
+    return with_drill(local, seen._replace(remarks=named(local, seen.remarks + gone)))
+
+
+def with_drill(local: LocalNode, seen: Overview) -> Overview:
+    """A node that a drill has reset counts as rebooting, so that kc-notify reports no death."""
+    record, node = Record.of(read_flag(local, RESULT)), seen.node
+    if record.reason:
+        there = record.node * (record.node != local.config.me.name)
+        seen.problems.append(problem("drill:failed", there=there, node=record.node, reason=record.reason))
+    if local.run.has(PROGRESS):
+        seen.remarks.append(problem("drill:running"))
+        node = node._replace(peer=node.peer._replace(leaving=node.peer.leaving or not node.alive))
+    return seen._replace(node=node, drill=record)
 
 
 def add_guests(local: LocalNode, seen: Overview, diskless: set[str]) -> None:
@@ -205,6 +220,7 @@ def gather(local: LocalNode) -> Facts:
         "peer_dead": node.dead,
         "peer_missing": node.missing,
         "power": power_supply.states(local, node),
+        "drill": seen.drill._asdict(),
         "vms": seen.vms,
         "problems": [item.shown() for item in without_consequences(seen.problems) + seen.remarks],
     }
@@ -281,6 +297,7 @@ def find_unready(local: LocalNode, node: NodeFacts, readable: set[str]) -> dict[
     found = {
         name: (own_reason(mine if name in {*readable, readiness.OTHER_FILES} else "", here), own_reason(theirs, there))
         for name, mine, theirs in from_both(local, node, "unready")
+        if name != DRILL_GUEST
     }
     return {
         name: both

@@ -12,6 +12,7 @@ from kisscluster.base.cli import Call, Command
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.cluster.commands.common import load_node
 from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.drill.api import Record
 from kisscluster.monitoring.notify.alarms import alarms_of
 from kisscluster.monitoring.status.cluster_status import Overview, look
 from kisscluster.monitoring.status.power_supply import states
@@ -20,7 +21,7 @@ from kisscluster.monitoring.status.power_supply import states
 class Metric(NamedTuple):
     name: str
     purpose: str
-    values: Mapping[str, int]
+    values: Mapping[str, float]
     label: str = ""
 
     def __str__(self) -> str:
@@ -28,12 +29,21 @@ class Metric(NamedTuple):
         lines = [f"# HELP {name} {self.purpose}", f"# TYPE {name} gauge"]
         for value, number in self.values.items():
             label = f'{{{self.label}="{value}"}}' if self.label else ""
-            lines.append(f"{name}{label} {number:d}")
+            lines.append(f"{name}{label} {number + 0}")
         return "\n".join(lines)
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--output", metavar="PATH", help="write to this file, atomically")
+
+
+def drill_metrics(drill: Record) -> Iterator[Metric]:
+    if drill.passed or drill.reason:
+        yield Metric("drill_failed", "Whether a failed drill is an alarm.", {"": bool(drill.reason)})
+    if drill.passed:
+        age = max(0, int(clock.wall() - drill.passed))
+        yield Metric("drill_age_seconds", "Seconds since the last drill that passed.", {"": age})
+        yield Metric("drill_failover_seconds", "Seconds that its failover took.", {"": drill.seconds})
 
 
 def metrics(local: LocalNode, seen: Overview) -> Iterator[Metric]:
@@ -49,6 +59,7 @@ def metrics(local: LocalNode, seen: Overview) -> Iterator[Metric]:
         yield Metric("peer_alive", "Whether the peer is heard.", {"": node.alive})
     if known := {name: state != "mains" for name, state in states(local, node).items() if state != "unknown"}:
         yield Metric("on_battery", "Whether the node's UPS runs on battery.", known, "node")
+    yield from drill_metrics(seen.drill)
     if not seen.vms:
         return
     here = {row["name"]: row["runs_on"] in (me, "both") for row in seen.vms}

@@ -5,6 +5,7 @@ from kisscluster.base.cli import Call, Command
 from kisscluster.base.exits import Exit
 from kisscluster.base.terminal import clean, paint, print_table
 from kisscluster.cluster.commands.common import load_node
+from kisscluster.drill.api import ago
 from kisscluster.monitoring.notify.alarms import names
 from kisscluster.monitoring.status.cluster_status import Facts, gather
 
@@ -21,6 +22,8 @@ def print_screen(facts: Facts) -> None:
         print(f"  links     {ways or 'not known'}; {facts['votes']} of 3 votes")
     if facts["power"]:
         print("  power    ", *(f"{name}={state}" for name, state in facts["power"].items()))
+    if (drill := facts["drill"])["passed"]:
+        print(f"  drill     last failover: {ago(clock.wall() - drill['passed'])}, {drill['seconds']:.1f} s")
     if line := longest_ago(facts["vms"], "backup"):
         print(f"  backups   of {line}")
     if line := longest_ago(facts["vms"], "compared"):

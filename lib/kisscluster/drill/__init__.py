@@ -1,0 +1,1 @@
+"""The drill: a real failover of a tiny guest, while no real guest depends on the node."""

@@ -1,0 +1,34 @@
+"""The results of past drills, for kc-status. They are kept in the flag `drilled`, which both nodes store."""
+
+from typing import NamedTuple
+
+from kisscluster.base.state import as_value
+from kisscluster.cluster.decide.operator_flags import Flag
+
+RESULT, PROGRESS = "drilled", "local/drill"
+UNITS = (("day", 86400), ("hour", 3600), ("minute", 60))
+
+
+class Record(NamedTuple):
+    passed: int = 0  # when the last drill passed, in seconds since 1970; 0: never
+    seconds: float = 0.0  # how long its failover took
+    node: str = ""  # a drill of this node has failed
+    reason: str = ""
+
+    @classmethod
+    def of(cls, flag: Flag) -> "Record":
+        """Damaged numbers must not hide a failure."""
+        passed, seconds, node, reason = (*flag.text.split(" ", 3), "", "", "")[:4]
+        known = passed.isdecimal() and seconds.replace(".", "", 1).isdecimal() and len(passed + seconds) < 20
+        last = cls(int(passed), float(seconds)) if known else cls()
+        return last._replace(node=node, reason=reason or "the reason is lost") if flag.yes else last
+
+    def __str__(self) -> str:
+        return as_value(f"{self.passed} {self.seconds:.1f} {self.node} {self.reason}")
+
+
+def ago(seconds: float) -> str:
+    for unit, length in UNITS:
+        if (count := int(seconds // length)) > 0:
+            return f"{count} {unit}{'s' * (count > 1)} ago"
+    return "just now"

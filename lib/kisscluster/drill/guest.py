@@ -1,0 +1,184 @@
+"""The drill's guest: its disk in memory, its DRBD resource and its configuration. Each node makes its own."""
+
+import os
+import re
+import struct
+from contextlib import suppress
+from glob import glob
+
+from kisscluster.base import clock
+from kisscluster.base.atomic_write import replace
+from kisscluster.base.cli import Call
+from kisscluster.base.config import MAX_NICS, Config, Vm, derived_mac
+from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.node_names import quoted
+from kisscluster.base.state import system_path
+from kisscluster.base.systemd import enqueue, unit
+from kisscluster.cluster.act import drbd
+from kisscluster.cluster.commands.common import POLL_INTERVAL
+from kisscluster.cluster.decide.facts import DRILL_GUEST as NAME
+from kisscluster.cluster.decide.migrate import FIRST_PORT, PORTS
+from kisscluster.cluster.observe import kernel
+from kisscluster.cluster.observe.last_good_config import GOOD, RUNNING, known_vms
+from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.hypervisor import qemu
+
+CODE = bytes.fromhex(  # guest.s
+    "31c08ed88ed0bc007c8816397cb80042e8180072f866ff06048066ff060080b80043e8060072f8fb"
+    "f4ebefbe3a7cc64402018a16397ccd13c30010000100008000000100000000000000"
+)
+SECTOR, DISK_SIZE, MEMORY = 512, 4 << 20, 32  # bytes, bytes, MiB
+# The last port for live migration is open in the firewall. Only a guest with this minor would use it.
+MINOR, PORT = PORTS - 1, FIRST_PORT + PORTS - 1
+IMAGE, DEVICE = "drill/image", "drill/disk"
+STOP_TIMEOUT = 15.0  # seconds
+HEADER = "# Written by kc-drill, and removed when the drill ends.\n"
+RESOURCE = """\
+resource {name} {{
+  protocol C;
+  disk {{ fencing resource-and-stonith; on-io-error detach; }}
+  options {{ on-no-data-accessible suspend-io; }}
+  net {{ ping-int 1; ping-timeout 5; timeout 30; connect-int 1; }}
+  handlers {{ fence-peer "/usr/bin/kc-fence-peer"; }}
+  volume 0 {{ device minor {minor}; disk {disk}; meta-disk internal; }}
+  on {nodes[0].name} {{ address {nodes[0].storage}:{port}; }}
+  on {nodes[1].name} {{ address {nodes[1].storage}:{port}; }}
+}}
+"""
+RUN_FILES = "local/running local/failed local/off local/unready local/unmovable local/definition claim pending begun"
+LASTING_FILES = (f"ahead/{NAME}", f"same/{NAME}", f"split-brain/{NAME}")
+
+
+def real_guests(local: LocalNode) -> list[Vm]:
+    return [vm for vm in known_vms(local)[0] if vm.name != NAME]
+
+
+def cards(local: LocalNode) -> dict[str, str]:
+    """The guest's MAC address on each bridge that real guests use. Another pair on the LAN has other ones."""
+    bridges = sorted({bridge for vm in real_guests(local) for bridge in vm.bridge})[:MAX_NICS]
+    pair = f"{NAME} {local.config.nodes[0].production}"
+    return {bridge: derived_mac(pair, index) for index, bridge in enumerate(bridges)}
+
+
+def card_socket(local: LocalNode, index: int) -> str:
+    return f"{qemu.folder(local.run.root, NAME)}/card{index}"
+
+
+def resource_file() -> str:
+    return system_path(f"/etc/drbd.d/{NAME}.res")
+
+
+def config_file(config: Config) -> str:
+    return f"{config.vm_folder}/{NAME}.conf"
+
+
+def check_free(local: LocalNode) -> None:
+    """Raises Failure if the name, port or minor is taken. A duplicate would break drbdadm for all guests."""
+    for file in (resource_file(), config_file(local.config)):
+        if os.path.lexists(file) and not kernel.text_of(file).startswith(HEADER):
+            raise Failure(Exit.UNAVAILABLE, f"no drill is possible: {file} exists, and the drill needs that name")
+    for file in set(glob(system_path("/etc/drbd.d/*.res"))) - {resource_file()}:
+        if re.search(rf":{PORT}\b|(minor\s+|drbd){MINOR}\b", kernel.text_of(file)):
+            raise Failure(Exit.UNAVAILABLE, f"no drill is possible: {file} uses port {PORT} or minor {MINOR}")
+
+
+def must(call: Call, *argv: str) -> str:
+    """Run a step of the preparation. Its failure shows no fault of the failover."""
+    done = call.runner.do(*argv)
+    if done.status:
+        raise Failure(Exit.UNAVAILABLE, f"no drill is possible: {' '.join(argv[:2])}: {quoted(done.message)}")
+    return done.stdout.strip()
+
+
+def make_disk(call: Call, local: LocalNode) -> None:
+    """Both nodes make the same image, so no resync is needed."""
+    image, device = local.run.path(IMAGE), local.run.path(DEVICE)
+    os.makedirs(os.path.dirname(image), exist_ok=True)
+    replace(image, CODE.ljust(SECTOR - 2, b"\0") + b"\x55\xaa", mode=0o600)
+    os.truncate(image, DISK_SIZE)
+    os.symlink(must(call, "losetup", "--find", "--show", image), device)
+    text = RESOURCE.format(name=NAME, minor=MINOR, port=PORT, disk=device, nodes=local.config.nodes)
+    replace(resource_file(), (HEADER + text).encode(), synced=True)
+    must(call, "drbdadm", "create-md", "--force", NAME)
+    must(call, "drbdadm", "adjust", NAME)
+
+
+def configuration(local: LocalNode, home: str) -> str:
+    """The guest takes its machine from a real guest. Its cards avoid vhost-net, which would bypass QEMU's filters."""
+    model, macs = min(real_guests(local), key=lambda vm: (vm.accel != "kvm", vm.name)), cards(local)
+    extra = [
+        f"-chardev socket,id=card{index},path={card_socket(local, index)},server=on,wait=off "
+        f"-object filter-redirector,id=send{index},netdev=net{index},queue=rx,indev=card{index}"
+        for index in range(len(macs))
+    ]
+    keys = {"node": home, "memory": MEMORY, "cpus": 1, "order": 0, "stop_timeout": 1, "backup": "no", "nic": "rtl8139"}
+    keys |= {"accel": model.accel, "hardware": model.hardware, "disk": model.disk}
+    keys |= {"bridge": ", ".join(macs), "mac": ", ".join(macs.values()), "extra": f'"{" ".join(extra)}"'}
+    return HEADER + "".join(f"{key} = {value}\n" for key, value in keys.items())
+
+
+def define(call: Call, local: LocalNode, home: str) -> None:
+    replace(config_file(local.config), configuration(local, home).encode(), synced=True)
+    call.wake("quorum")
+
+
+def counters(local: LocalNode) -> tuple[int, int]:
+    """The guest's writes and boots, read from this node's copy below DRBD."""
+    with open(local.run.path(IMAGE), "rb", buffering=0) as image:
+        writes, boots = struct.unpack("<II", os.pread(image.fileno(), 8, SECTOR))
+    return writes, boots
+
+
+def start_error(call: Call, since: float) -> str:
+    """QEMU's last message, as a suffix for a reason."""
+    error = qemu.last_error(call.runner, unit("vm", NAME), since)
+    return f": {quoted(error)}" if error else ""
+
+
+def _unlink(*files: str) -> None:
+    for file in files:
+        with suppress(FileNotFoundError):
+            os.unlink(file)
+
+
+def _stop(call: Call, local: LocalNode) -> None:
+    """Do not wait for systemd's job: during a shutdown it runs only after this command."""
+    units, process = [unit("vm", NAME), unit("promote", NAME)], qemu.Process(local.run, NAME)
+    enqueue(call.runner, "stop", units)
+    if not process.gone(0):
+        local.run.write(f"local/stopping/{NAME}", "")
+        with suppress(Failure), qemu.connect(local.run.root, NAME, 2.0) as qmp:
+            qmp.execute("quit")
+        if not process.gone(5.0):
+            process.kill()
+    end = clock.monotonic() + STOP_TIMEOUT
+    while clock.monotonic() < end:
+        if set(call.runner.query("systemctl", "is-active", *units).stdout.split()) <= {"inactive", "failed"}:
+            break
+        clock.sleep(2 * POLL_INTERVAL)
+    enqueue(call.runner, "reset-failed", units[:1])
+
+
+def remove(call: Call, local: LocalNode) -> None:
+    """Remove whatever exists of the guest. The configuration goes first, so that kc-failover leaves it alone."""
+    copies = [local.state.path(f"{folder}/vm/{NAME}.conf") for folder in (GOOD, RUNNING)]
+    _unlink(config_file(local.config), *copies)
+    if os.path.exists(resource_file()) and (local.run.has(IMAGE) or NAME in kernel.read()):
+        _stop(call, local)
+        done = drbd.down(call.runner, NAME)
+        if done.status and NAME in kernel.read():
+            raise Failure(Exit.AGAIN, f"the drill's disk is still in use: {done.message}")
+    _unlink(resource_file(), *copies)
+    if local.run.has(IMAGE):
+        loops = call.runner.query("losetup", "--noheadings", "--output", "NAME", "--associated", local.run.path(IMAGE))
+        for device in loops.stdout.split():
+            call.runner.do("losetup", "--detach", device)
+    for tap in qemu.own_interfaces(NAME, kernel.interfaces_with("tun_flags")):
+        call.runner.do("ip", "link", "delete", tap)
+    for name in LASTING_FILES:
+        local.state.remove(name, durable=True)
+    for name in [*(f"{folder}/{NAME}" for folder in RUN_FILES.split()), *local.run.below(f"vm/{NAME}")]:
+        local.run.remove(name)
+    for name in local.run.below("drill"):
+        local.run.remove(name)
+    call.wake("quorum")

@@ -1,0 +1,182 @@
+"""kc-drill: reset this node, and check that the peer brings a tiny guest back. Its unit does the work on both nodes."""
+
+import argparse
+import sys
+from contextlib import suppress
+
+from kisscluster.base import clock
+from kisscluster.base.cli import Call, Command, error_text
+from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.systemd import enqueue
+from kisscluster.cluster.commands.common import confirm, is_typed, load_node, set_flag, unit_option
+from kisscluster.cluster.observe import state_files
+from kisscluster.cluster.observe.state_files import LocalNode, read_flag, read_own_flag
+from kisscluster.drill import guest, lead, rules, watch
+from kisscluster.drill.api import PROGRESS, RESULT, Record
+from kisscluster.drill.session import (
+    ARMED,
+    ASKED,
+    ASKS,
+    NOTE,
+    OUTCOME,
+    POLL,
+    STANDBY,
+    Relayed,
+    Session,
+    parse_outcome,
+    phase_of,
+)
+
+UNIT = "kc-drill.service"
+START_TIME, PROGRAM_TIME, BOOT_TIME = 30.0, 30.0, 900  # seconds
+
+
+def arguments(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--yes", action="store_true", help="do not ask for confirmation")
+    how = parser.add_mutually_exclusive_group()
+    how.add_argument("--no-wait", action="store_true", help="exit once the peer has joined the drill")
+    how.add_argument("--wait", action="store_true", help="start nothing; wait for the drill and print its outcome")
+    how.add_argument("--dismiss", action="store_true", help="end the alarm of a failed drill")
+    unit_option(how, "--direct")
+    unit_option(how, "--ended")
+
+
+def steps(local: LocalNode, now: rules.Situation) -> list[str]:
+    """What the drill will do, for the administrator."""
+    here, standby = ", ".join(vm.name for vm in now.vms if vm.me.running), now.node.me.standby
+    out = [f"migrate {here} live to the peer"] * bool(here) + ["put this node in standby"] * (not standby)
+    out += [f"start a tiny guest on this node, and test its network on {', '.join(guest.cards(local))}"]
+    out += ["disconnect the real guests' disks: they have no second copy until this node is back"]
+    out += ["reset this node without a shutdown: every program and login on it ends"]
+    out += ["let the peer run the fence command of this node, and later power_on"] * now.node.me_fence
+    out += ["measure how long the peer needs to bring the tiny guest back, and remove that guest"]
+    return out + ["end the standby when this node is back; guests then return as set by failback"] * (not standby)
+
+
+def report(call: Call, local: LocalNode) -> int:
+    status, text = parse_outcome(local.run.read(OUTCOME) or "? this node has had no drill since its boot")
+    if status:
+        raise Failure(status, f"the drill failed: {text}" if status == Exit.NO else text)
+    call.log(text)
+    call.answer(passed=True, seconds=Record.of(read_flag(local, RESULT)).seconds)
+    return Exit.OK
+
+
+def wait(call: Call, local: LocalNode) -> int:
+    """The drill has its own time limits."""
+    while local.run.has(PROGRESS) and not call.dry:
+        clock.sleep(watch.LOOK)
+    return report(call, local)
+
+
+def begin(call: Call, local: LocalNode) -> int:
+    guest.check_free(local)
+    now = lead.situation(local)
+    if failure := rules.refusal(now):
+        raise failure
+    lines = ["The drill will:", *(f"  {number}. {step}" for number, step in enumerate(steps(local, now), 1))]
+    if not call.options.quiet:
+        print(call.named("\n".join(lines)), file=sys.stdout if call.dry else sys.stderr, flush=True)
+    if call.dry:
+        return Exit.OK
+    if not call.options.yes:
+        confirm(call.named("this node will be reset"))
+    with call.locked("lock/drill", 0):
+        call.note_typed()
+        local.run.remove(OUTCOME)
+        local.run.write(ASKED, f"{clock.boottime():.0f} {call.timeout:.0f}")
+        done, end = enqueue(call.runner, "start", [UNIT]), clock.monotonic() + START_TIME
+        while local.run.has(ASKED) and not done.status and clock.monotonic() < end:
+            clock.sleep(POLL)
+        if local.run.remove(ASKED):
+            raise Failure(Exit.UNAVAILABLE, f"no drill is possible: {UNIT} did not start: {done.message}".rstrip(": "))
+    call.log(f"the drill has begun; to see its outcome, type on {local.config.peer.name}: kc-drill --wait")
+    while ident := phase_of(local.run.read(PROGRESS))[0]:
+        if call.options.no_wait and phase_of(local.run.read(f"peer/{PROGRESS}"))[0] == ident:
+            return Exit.OK
+        clock.sleep(POLL)
+    return report(call, local)
+
+
+def dismiss(call: Call, local: LocalNode) -> int:
+    record = Record.of(read_flag(local, RESULT))
+    if record.reason:
+        call.note_typed()
+        set_flag(call, local, RESULT, False, str(Record(record.passed, record.seconds)))
+    call.answer(dismissed=bool(record.reason))
+    return Exit.OK
+
+
+def take_part(drill: Session, boot_time: str, leads: bool) -> None:
+    call, local, seconds = drill.call, drill.local, float(boot_time) if boot_time.isdecimal() else BOOT_TIME
+    local.run.remove(OUTCOME)
+    try:
+        drill.publish("begins")
+        local.run.remove(ASKED)
+        guest.check_free(local)
+        local.state.write(NOTE, "begun", durable=True)
+        guest.remove(call, local)
+        if leads:
+            lead.lead(drill, seconds)
+        else:
+            drill.finish(*watch.watch(drill, seconds), tell_peer=False)
+    except Relayed as failure:
+        drill.finish(failure.status, str(failure), tell_peer=False)
+    except Failure as failure:
+        if failure.status == Exit.NO:
+            drill.record_failure(failure)
+        drill.finish(failure.status, str(failure), tell_peer=True)
+    except OSError as error:
+        drill.finish(Exit.UNAVAILABLE, f"no drill is possible: {error_text(error)}", tell_peer=True)
+
+
+def direct(call: Call, local: LocalNode) -> int:
+    """Lead the drill that was just asked for, or join the peer's. A leftover is cleaned up first, by --ended."""
+    asked, _, boot_time = (local.run.read(ASKED) or "").partition(" ")
+    ident, phase, details = phase_of(local.run.read(f"peer/{PROGRESS}"))
+    if local.state.has(NOTE):
+        return Exit.OK
+    if asked.isdecimal() and clock.boottime() - int(asked) < START_TIME:
+        take_part(Session(call, local, lead.new_ident(), local.config.me.name), boot_time, leads=True)
+    elif phase == ASKS and state_files.node_facts(local).alive:
+        take_part(Session(call, local, ident, local.config.peer.name), details, leads=False)
+    return Exit.OK
+
+
+def clean_up(call: Call, local: LocalNode) -> int:
+    """Undo what a drill has changed, however it ended. The tick repeats this until the note is gone."""
+    note = local.state.read(NOTE)
+    try:
+        lead.withdraw(local)
+        if note is not None:
+            flag = read_own_flag(local, "standby")
+            if flag.yes and note == f"{STANDBY} {flag.counter}":  # a later standby is the administrator's
+                set_flag(call, local, "standby", False)
+            try:
+                guest.remove(call, local)
+            finally:
+                if note == ARMED and not state_files.node_facts(local).alive:
+                    watch.stop_fencing(call)
+                    watch.power_on(call, local)
+            local.state.remove(NOTE, durable=True)
+            call.wake("failover")
+    finally:
+        if local.run.has(PROGRESS) and not local.run.has(OUTCOME):
+            with suppress(OSError):
+                local.run.write(OUTCOME, f"{Exit.CANNOT_TELL:d} the drill has no result: it was interrupted")
+        local.run.remove(PROGRESS)
+    return Exit.OK
+
+
+def work(call: Call) -> int:
+    local, options = load_node(call), call.options
+    call.runner.timeout = PROGRAM_TIME
+    if options.direct or options.ended:
+        if is_typed(call) or call.dry:
+            raise Failure(Exit.USAGE, f"only {UNIT} may use this option; to call a drill off: systemctl stop {UNIT}")
+        call.timeout = PROGRAM_TIME
+        return direct(call, local) if options.direct else clean_up(call, local)
+    return dismiss(call, local) if options.dismiss else wait(call, local) if options.wait else begin(call, local)
+
+
+main = Command("kc-drill", "Reset this node, and test the failover with a tiny guest.", work, arguments, BOOT_TIME)

@@ -1,0 +1,169 @@
+"""The part of the node that is reset: empty it, start the drill's guest, disconnect the real disks, reset."""
+
+import os
+
+from kisscluster.base import clock
+from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.node_names import quoted
+from kisscluster.base.systemd import unit
+from kisscluster.cluster.act.reset import reset
+from kisscluster.cluster.commands.common import PROVING, facts_of_all, set_flag
+from kisscluster.cluster.commands.kc_failover import disconnect_disks
+from kisscluster.cluster.decide.facts import DRILL_GUEST
+from kisscluster.cluster.decide.safety_rules import leaves_behind
+from kisscluster.cluster.observe import kernel, state_files
+from kisscluster.cluster.observe.state_files import LocalNode, read_own_flag
+from kisscluster.drill import guest, network, rules
+from kisscluster.drill.api import PROGRESS
+from kisscluster.drill.session import ARMED, ASKS, EMPTYING, JOINED, NOTE, READY, RESETS, STANDBY, Session, failed
+
+LEAVING = "local/leaving"
+BY_DRILL = "drill"  # the text of LEAVING while the drill has set it
+MIGRATION_TIME, SYNC_TIME, PING_TIME, RESET_TIME = 3600.0, 300.0, 2.0, 10.0  # seconds
+JOBS = {PROVING: "a boot test", "lock/compare": "a comparison", "lock/configure": "kc-configure"}
+GUEST_JOBS = ("backup", "restore", "rewrite")
+
+
+def situation(local: LocalNode, ident: str = "") -> rules.Situation:
+    """`ident` names the running drill, which holds the locks of JOBS itself."""
+    run, vms = local.run, guest.real_guests(local)
+    names = {DRILL_GUEST, *(vm.name for vm in vms)}
+    used = [name for name, disk in kernel.read().items() if "Primary" in (disk.role, disk.peer_role)]
+    jobs = [job for lock, job in JOBS.items() if not ident and run.locked(lock)]
+    jobs += [f"a job for {vm.name}" for vm in vms if any(run.locked(f"lock/{vm.name}:{job}") for job in GUEST_JOBS)]
+    drills = {(run.read(f"{whose}{PROGRESS}") or ident).partition(" ")[0] for whose in ("", "peer/")}
+    return rules.Situation(
+        state_files.node_facts(local),
+        [facts for _, _, facts in facts_of_all(local, vms)],
+        peer_drills=run.has("peer/local/drills"),
+        power_on=bool(local.config.me.power_on),
+        foreign=tuple(name for name in used if name not in names),
+        jobs=tuple(jobs),
+        battery=any((run.read(f"{whose}local/ups") or "").startswith(("battery", "low")) for whose in ("", "peer/")),
+        other_drill=drills != {ident} or not ident and local.state.has(NOTE),
+    )
+
+
+def check(drill: Session, empty: bool = False, detached: bool = False, patience: float = 0.0) -> None:
+    """Raises Failure unless it is safe to continue. The peer's reports may need `patience` seconds to catch up."""
+
+    def refusal() -> Failure | None:
+        return rules.refusal(situation(drill.local, drill.ident), empty, detached)
+
+    if not drill.reached(lambda: not refusal(), patience) and (failure := refusal()):
+        raise failure
+
+
+def empty_node(drill: Session) -> None:
+    """kc-standby would restart a guest that it cannot migrate live, so kc-migrate comes first."""
+    call, local = drill.call, drill.local
+    for name in local.run.names("local/running"):
+        drill.log(f"{name} migrates to the peer")
+        kept = local.run.has(f"local/kept/{name}")
+        done = call.runner.do("kc-migrate", name, timeout=MIGRATION_TIME)
+        if not kept:
+            local.run.remove(f"local/kept/{name}")  # it would prevent the failback
+        if done.status:
+            raise Failure(Exit.UNSAFE, f"no drill now: {name} did not migrate: {quoted(done.message)}")
+    check(drill, empty=True, patience=rules.STEP_TIME)
+    if not (flag := read_own_flag(local, "standby")).yes:
+        local.state.write(NOTE, f"{STANDBY} {flag.counter + 1}", durable=True)
+        set_flag(call, local, "standby", True)
+
+
+def start_guest(drill: Session, boot_time: float) -> None:
+    call, local = drill.call, drill.local
+
+    def is_connected() -> bool:
+        return (disk := kernel.read().get(DRILL_GUEST)) is not None and disk.connection == "Connected"
+
+    drill.publish(ASKS, f"{boot_time:.0f}")
+    guest.make_disk(call, local)
+    drill.need(lambda: drill.heard()[0] == JOINED, "kc-drill.service did not start on the peer")
+    drill.need(is_connected, f"DRBD does not connect on TCP port {guest.PORT}", rules.STEP_TIME)
+    guest.must(call, "drbdadm", "new-current-uuid", "--clear-bitmap", f"{DRILL_GUEST}/0")
+    drill.need(lambda: drill.heard()[0] == READY, "the peer did not prepare the drill's guest")
+    guest.define(call, local, local.config.me.name)
+    since, failure = clock.wall(), f"local/failed/{DRILL_GUEST}"
+    done = call.runner.do("systemctl", "start", unit("vm", DRILL_GUEST))
+    if not done.status:
+        drill.reached(lambda: guest.counters(local)[0] > 1 or local.run.has(failure), rules.STEP_TIME)
+    if guest.counters(local)[0] <= 1:
+        error = guest.start_error(call, since) or f": {quoted(done.message)}" * bool(done.status)
+        raise failed(rules.QEMU, f"the guest did not run on this node before the reset{error}")
+
+
+def test_network(drill: Session) -> bool:
+    """Raises Failure if a bridge does not reach the peer. True if the ping address answers the guest."""
+    with network.Probe(drill.local) as probe:
+        wanted = set(filter(network.has_uplink, probe.cards))
+
+        def answered(who: str) -> set[str]:
+            probe.poll()
+            return probe.answers[who]
+
+        if not drill.reached(lambda: wanted <= answered(network.PEER), rules.STEP_TIME):
+            silent = ", ".join(sorted(wanted - probe.answers[network.PEER]))
+            raise failed(rules.NETWORK, f"the guest on this node did not reach the peer through {silent}")
+        return drill.reached(lambda: answered(network.PING), PING_TIME)
+
+
+def disconnect(drill: Session) -> None:
+    """Leave the real guests' disks as at a shutdown, so that they never wait for the failover.
+
+    The announcement is withdrawn afterwards: the peer would give a node that shuts down time to boot.
+    """
+    local = drill.local
+
+    def is_done() -> bool:
+        disconnect_disks(drill.call, local)
+        return not any(leaves_behind(node, facts) for _, node, facts in facts_of_all(local, guest.real_guests(local)))
+
+    local.run.write(LEAVING, BY_DRILL)
+    try:
+        drill.reached(is_done, rules.STEP_TIME)
+    finally:
+        withdraw(local)
+
+
+def withdraw(local: LocalNode) -> None:
+    if local.run.read(LEAVING) == BY_DRILL:
+        local.run.remove(LEAVING)
+
+
+def sync(drill: Session) -> None:
+    if drill.call.runner.do("sync", timeout=SYNC_TIME).status:
+        raise Failure(Exit.UNSAFE, "no drill now: the file systems could not be synced")
+
+
+def lead(drill: Session, boot_time: float) -> None:
+    """Ends with the reset, or raises Failure."""
+    call = drill.call
+
+    def is_safe() -> bool:
+        drill.check_peer()
+        check(drill, empty=True, detached=True)
+        return True
+
+    drill.publish(EMPTYING)
+    with drill.undisturbed():
+        check(drill)
+        empty_node(drill)
+        start_guest(drill, boot_time)
+        pinged = test_network(drill)
+        sync(drill)  # the slow part, while the disks are still mirrored
+        check(drill, empty=True, patience=rules.STEP_TIME)
+        with call.locked("lock/failover"):  # kc-failover would reconnect the disks
+            disconnect(drill)
+            check(drill, empty=True, detached=True, patience=rules.STEP_TIME)
+            drill.publish(RESETS, network.PING * pinged)
+            drill.need(lambda: drill.heard()[0] == ARMED, "the peer is not ready for the reset", rules.STEP_TIME)
+            drill.log("resetting this node")
+            sync(drill)
+            reset(call.runner, is_safe)
+            clock.sleep(RESET_TIME)
+    raise Failure(Exit.UNAVAILABLE, "no drill is possible: this node could not reset itself")
+
+
+def new_ident() -> str:
+    return os.urandom(4).hex()

@@ -1,0 +1,133 @@
+"""kc-drill: what it prints and refuses, how it cleans up, and how its result is shown."""
+
+from __future__ import annotations
+
+import fcntl
+import json
+import time
+
+import pytest
+
+from kisscluster.drill.guest import HEADER
+from tests.cli.node import DEAD, FakeNode, put
+
+FAILED = "yes 4 0 0.0 node2 fencing: the fence command on node1 ended with 1"
+
+
+@pytest.fixture
+def able(node: FakeNode) -> FakeNode:
+    """web1 runs here, web2 on the peer, and the peer's release has kc-drill."""
+    node.drbd("web1", "Connected Primary/Secondary UpToDate/UpToDate r")
+    node.drbd("web2", "Connected Secondary/Primary UpToDate/UpToDate r")
+    node.facts({"peer/local/drills": "", "local/running/web1": "", "peer/local/running/web2": ""})
+    return node
+
+
+@pytest.mark.parametrize(("options", "status"), [(["-n"], 0), ([], 107)])
+def test_it_prints_its_steps_and_does_nothing_unasked(able: FakeNode, options: list[str], status: int) -> None:
+    before = able.snapshot()
+    done = able.call("kc-drill", *options)
+    assert done.returncode == status and ("add --yes" in done.stderr) == bool(status)
+    for step in ("1. migrate web1 live to node2", "network on br0", "reset node1 without", "end the standby"):
+        assert step in done.stdout + done.stderr
+    assert able.snapshot() == before and able.called() == []
+
+
+@pytest.mark.parametrize(("facts", "status", "reason"), [
+    ({"peer/local/drills": None}, 69, "node2 runs a release without kc-drill"),
+    ({"peer/local/drill": "0a0b emptying"}, 107, "another drill"),
+    ({"local/ups": "battery 12"}, 107, "battery"),
+    ({"peer/local/ups": "low 12"}, 107, "battery"),
+    ({"peer/local/maintenance": "yes 1"}, 107, "maintenance"),
+])
+def test_refusals(able: FakeNode, facts: dict[str, str | None], status: int, reason: str) -> None:
+    able.facts(facts)
+    done = able.call("kc-drill", "--yes")
+    assert done.returncode == status and reason in done.stderr and able.called() == []
+
+
+def test_not_during_a_backup(able: FakeNode) -> None:
+    able.facts({"lock/web1:backup": ""})
+    with (able.run / "lock/web1:backup").open() as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        assert "busy with a job for web1" in able.call("kc-drill", "--yes").stderr
+
+
+@pytest.mark.parametrize(("file", "text"), [("etc/vm/kc-drill.conf", "node = node1"),
+                                            ("root/etc/drbd.d/nfs.res", "on node1 { address 10.0.0.1:31999; }")])
+def test_what_is_not_the_drills_stays(able: FakeNode, file: str, text: str) -> None:
+    put(able.base / file, text)
+    done = able.call("kc-drill", "--yes")
+    assert done.returncode == 69 and file in done.stderr
+    assert able.call("kc-drill", "--ended").returncode == 0 and (able.base / file).exists()
+
+
+def test_a_masked_unit_is_reported(able: FakeNode) -> None:
+    able.answer("systemctl", "--no-block", "echo Unit is masked. >&2; exit 1")
+    done = able.call("kc-drill", "--yes")
+    assert done.returncode == 69 and "did not start: Unit is masked" in done.stderr
+    assert not (able.run / "drill.asked").exists()
+
+
+@pytest.mark.parametrize(("standby", "after"), [("yes 3", "no 4"), ("yes 5", "yes 5")])
+def test_after_a_boot_the_tick_cleans_up(node: FakeNode, standby: str, after: str) -> None:
+    """Only the standby that the drill has set ends."""
+    left = [node.etc / "vm/kc-drill.conf", node.base / "root/etc/drbd.d/kc-drill.res", node.ahead("kc-drill"),
+            node.lib / "good/vm/kc-drill.conf"]
+    for file in left:
+        put(file, HEADER)
+    put(node.lib / "drill", "standby 3")
+    put(node.lib / "words/standby", standby)
+    node.call("kc-quorum")
+    assert "systemctl --no-block start kc-drill.service" in node.called()
+    assert [node.call("kc-drill", option).returncode for option in ("--direct", "--ended")] == [0, 0]
+    assert not any(file.exists() for file in [*left, node.lib / "drill"])
+    assert (node.lib / "words/standby").read_text() == f"{after}\n"
+    node.call("kc-quorum")
+    assert "systemctl --no-block start kc-drill.service" not in node.called()
+
+
+def test_a_killed_watcher_still_switches_the_peer_on(node: FakeNode) -> None:
+    with (node.etc / "kisscluster.conf").open("a") as file:
+        file.write(f"    power_on = touch {node.base}/on\n")
+    node.links(DEAD)
+    node.facts({"local/drill": "0a0b armed"})
+    put(node.lib / "drill", "armed")
+    assert node.call("kc-drill", "--ended", SYSTEMD_EXEC_PID="").returncode == 2
+    assert node.call("kc-drill", "--ended").returncode == 0 and (node.base / "on").exists()
+    done = node.call("kc-drill", "--wait")
+    assert done.returncode == 112 and "interrupted" in done.stderr
+
+
+def test_the_result_is_shown(able: FakeNode) -> None:
+    assert "drill" not in able.call("kc-status").stdout + able.call("kc-metrics").stdout
+    passed = int(time.time()) - 12 * 86400 - 5
+    able.facts({"peer/local/drilled": f"no 2 {passed} 4.1"})
+    able.call("kc-quorum")
+    able.facts({"peer/local/drilled": None, "local/drilled": None})  # this node has stored it
+    assert "  drill     last failover: 12 days ago, 4.1 s\n" in able.call("kc-status").stdout
+    shown = json.loads(able.call("kc-status", "--json").stdout)["drill"]
+    assert shown == {"passed": passed, "seconds": 4.1, "node": "", "reason": ""}
+    metrics = able.call("kc-metrics").stdout
+    for line in ("drill_failover_seconds 4.1\n", "drill_failed 0\n", "drill_age_seconds 10368"):
+        assert f"\nkisscluster_{line}" in metrics
+
+
+def test_a_failure_is_an_alarm_until_it_is_dismissed(able: FakeNode) -> None:
+    able.facts({"peer/local/drilled": FAILED})
+    done = able.call("kc-status")
+    assert done.returncode == 1 and "the drill of node2 failed: fencing: the fence command on node1" in done.stdout
+    assert "type on node2 [drill]\n    kc-drill\n" in done.stdout
+    assert able.call("kc-drill", "--dismiss").stdout == "dismissed=yes\n"
+    assert able.call("kc-status").returncode == 0
+
+
+def test_during_a_drill_its_guest_is_hidden_and_the_reset_is_no_death(able: FakeNode) -> None:
+    put(able.etc / "vm/kc-drill.conf", (able.etc / "vm/web2.conf").read_text())
+    able.links(DEAD)
+    able.drbd("web2", "WFConnection Primary/Unknown UpToDate/Outdated r")
+    able.facts({"peer/local/standby": "yes 1", "local/running/web2": ""})
+    assert json.loads(able.call("kc-metrics", "--json").stdout)["problems"]["critical"] == 1
+    able.facts({"local/drill": "0a0b armed"})
+    assert json.loads(able.call("kc-metrics", "--json").stdout)["problems"]["critical"] == 0
+    assert "kc-drill" not in able.call("kc-list").stdout

@@ -1,0 +1,259 @@
+"""kc-drill on two containers: it passes on a sound pair, finds faults, and never disturbs a real guest."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import time
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import NamedTuple
+
+import pytest
+
+from tests.container.conftest import connected, make_healthy, ready
+from tests.container.test_pair import nothing_lost
+from tests.container.test_upgrade import boots, reached, upgrade, version
+from tests.lab import bench, net, setup, strip
+from tests.lab.container import ContainerPair
+from tests.lab.guests import mark, marked
+from tests.lab.pair import NODES, VMS, slowness
+from tests.lab.site import DEBIAN_13, recap
+
+pytestmark = pytest.mark.hours
+FIRMWARE = 16.0  # seconds from a reset to the boot: longer than a failover may take
+LATE, PAUSE = 200, 1.5  # seconds: for a drill; that a real guest may pause, far below a failover's time
+LEFTOVERS = ("find /etc/kisscluster /etc/drbd.d /var/lib/kisscluster /dev/drbd/by-res /sys/class/net/ -name '*drill*'"
+             " ! -name drilled; find /run/kisscluster/local -name drill -o -name leaving")
+FENCES = {node: strip.COMMANDS["works"].format(node=node) for node in NODES}
+BIOS = "/usr/share/seabios/bios-256k.bin"
+
+
+def configure(pair: ContainerPair, fences: dict[str, str] | None = None, **changes: object) -> None:
+    text = setup.kisscluster_conf(fences, **{**setup.SETTINGS, **changes})
+    for node in NODES if fences else ():
+        text = text.replace(f"[[{node}]]\n", f'[[{node}]]\n    power_on = "{strip.POWER_ON.format(node=node)}"\n')
+    for node in NODES:
+        pair.write(node, setup.CONFIG, text)
+    pair.wait(lambda: ready(pair), 30, "the pair is healthy")
+
+
+@pytest.fixture
+def pair(containers: ContainerPair) -> Iterator[ContainerPair]:
+    """A new pair with a power strip. Its nodes need some time to boot."""
+    def cut(node: str) -> bool:
+        containers.power_off(node)
+        return True
+
+    def switch_on(node: str) -> None:
+        if not containers.is_on(node):
+            containers.power_on(node)
+
+    make_healthy(containers)
+    for node in NODES:
+        containers.write(node, *setup.LOSETUP)
+        containers.nodes[node].firmware = FIRMWARE * slowness()
+    power = strip.PowerStrip(containers.net, cut, switch_on)
+    yield containers
+    power.close()
+    containers.spoiled = True
+    for node in NODES:
+        containers.nodes[node].firmware = 0.0
+
+
+def drill(pair: ContainerPair, options: str = "") -> subprocess.CompletedProcess[str]:
+    """Reset node1; what node2 reports."""
+    begun = pair.run("node1", f"kc-drill --yes --no-wait {options}", timeout=LATE, check=False)
+    assert begun.returncode == 0, begun.stderr
+    return pair.run("node2", "kc-drill --wait", timeout=LATE, check=False)
+
+
+def is_clean(pair: ContainerPair) -> bool:
+    return connected(pair) and not any(pair.run(node, LEFTOVERS).stdout for node in NODES)
+
+
+def empty_node1(pair: ContainerPair) -> None:
+    pair.run("node1", "kc-standby on --wait", timeout=60)
+    pair.wait(lambda: pair.run("node1", "kc-drill -n", check=False).returncode == 0, 20, "a drill may begin")
+
+
+def add_network(pair: ContainerPair) -> None:
+    """A second bridge for web1, on which the nodes have no address. It lasts until a node reboots."""
+    first, second = (pair.net.prefix + node for node in NODES)
+    net.ip("link", "add", "lan2", "type", "veth", "peer", "name", "lan2", "netns", second, netns=first)
+    for node in NODES:
+        pair.run(node, "ip link add br1 up type bridge && ip link set lan2 master br1 up")
+    for node in NODES:
+        pair.write(node, "/etc/kisscluster/vm/web1.conf", setup.vm_conf("web1", bridge="br0, br1"))
+    for node in NODES:
+        pair.run(node, "kc-quorum")
+    same = "cd /run/kisscluster && cmp local/config peer/local/config"
+    pair.wait(lambda: not any(pair.run(node, same, check=False).returncode for node in NODES), 20, "both know it")
+
+
+def undisturbed(pair: ContainerPair, start: float) -> float:
+    """The real guests have written on node2 all the time; their longest pause."""
+    pause = max(pair.dots(vm).longest_pause(start) for vm in VMS)
+    assert pause < PAUSE * slowness()
+    for vm in VMS:
+        nothing_lost(pair, vm, "node2")
+    return pause
+
+
+def test_it_passes_and_everything_returns(pair: ContainerPair) -> None:
+    configure(pair, failback_after=3)
+    for vm, settings in VMS.items():
+        mark(pair, settings.home, vm)
+    before, start = pair.boots("node1"), time.monotonic()
+    done = drill(pair)
+    assert done.returncode == 0, done.stderr
+    pause = pair.dots("web2").longest_pause(start)
+    pair.wait(lambda: is_clean(pair) and ready(pair), 60, "nothing is left, and the standby has ended")
+    pair.wait(lambda: pair.dots("web1").after(time.monotonic() - 1, "node1"), 60, "web1 is at home")
+    assert pair.boots("node1") == before + 1 and pause < PAUSE * slowness()
+    assert all(marked(pair, settings.home, vm) for vm, settings in VMS.items())
+    seconds = json.loads(pair.run("node2", "kc-drill --wait --json").stdout)["seconds"]
+    for node in NODES:
+        assert f"last failover: just now, {seconds} s" in pair.run(node, "kc-status").stdout.replace(
+            "1 minute ago", "just now")
+        assert f"kisscluster_drill_failover_seconds {seconds}\n" in pair.run(node, "kc-metrics").stdout
+    benched = bench._failover(pair, "node1")
+    print(f"drill {seconds} s, bench {benched:.2f} s; web2 paused {pause:.2f} s")
+    assert abs(seconds - benched) < 1.0 * slowness()
+
+
+def test_it_passes_with_fencing_and_a_second_network(pair: ContainerPair) -> None:
+    configure(pair, FENCES)
+    empty_node1(pair)
+    add_network(pair)
+    start = time.monotonic()
+    done = drill(pair)
+    assert done.returncode == 0, done.stderr
+    pair.run("node2", "journalctl -b -t kc-failover -o cat | grep -q 'start kc-drill: .*proven off'")
+    pair.wait(lambda: is_clean(pair), 60, "nothing is left")
+    pair.run("node1", "kc-standby status")
+    print(f"{done.stdout.strip()}; real guests paused {undisturbed(pair, start):.2f} s")
+
+
+def test_a_node_that_is_back_at_once_gives_no_result(pair: ContainerPair) -> None:
+    pair.nodes["node1"].firmware = 0.0
+    done = drill(pair)
+    assert done.returncode == 112 and "was back before a failover was due" in done.stderr
+    pair.wait(lambda: is_clean(pair) and ready(pair), 60, "nothing is left, and there is no alarm")
+
+
+@pytest.mark.parametrize(("node", "phase"), [("node1", "resets"), ("node2", "ready")])
+def test_a_killed_drill_leaves_nothing(pair: ContainerPair, node: str, phase: str) -> None:
+    """In the phase `resets` the real disks are disconnected. node2 is slowed, so that it does not confirm at once."""
+    before, start = pair.boots("node1"), time.monotonic()
+    pair.run("node1", "kc-drill --yes --no-wait", timeout=LATE)
+    if node == "node1":
+        pair.run("node2", "until test -e /run/kisscluster/peer/local/leaving; do sleep 0.02; done; "
+                          "systemctl kill -s STOP kc-drill.service")
+    pair.run(node, f"until grep -q {phase} /run/kisscluster/local/drill; do sleep 0.02; done; "
+                   "systemctl kill -s KILL kc-drill.service")
+    pair.run("node2", "systemctl kill -s CONT kc-drill.service", check=False)
+    pair.wait(lambda: is_clean(pair) and ready(pair), 60, "nothing is left, and there is no alarm")
+    assert pair.boots("node1") == before and pair.dots("web2").longest_pause(start) < PAUSE * slowness()
+
+
+class Fault(NamedTuple):
+    reason: str  # what the drill reports
+    node: str = "node2"
+    command: str = ""
+    fence: str = ""  # node1's fence command
+    switch: str = ""  # a rule in the switch
+    rehearsed: bool = False  # kc-rehearse sees it, too
+    returns: bool = True
+
+
+def drop_in(unit: str, lines: str) -> str:
+    folder = f"/etc/systemd/system/{unit}.d"
+    return f"mkdir -p {folder} && printf '[Service]\\n{lines}\\n' > {folder}/local.conf && systemctl daemon-reload"
+
+
+FAULTS = {
+    "wrong fence password": Fault("fencing: the fence command on node2 ended with 1",
+                                  fence="echo Unable to establish IPMI session >&2; exit 1"),
+    "fence device does not answer": Fault("fencing: kc-fence.service on node2 did not start, or the fence command did",
+                                          fence="sleep 600"),
+    "masked kc-fence": Fault("fencing: kc-fence.service on node2 did not start", fence=FENCES["node1"],
+                             command="systemctl mask kc-fence.service"),
+    "blocked bridge port": Fault("network: the guest on node1 did not reach node2 through br1",
+                                 command="bridge link set dev lan2 state 0"),
+    "port security in the switch": Fault("network: the ping address answered the guest on node1, but not on node2",
+                                         switch='iifname "node2-prod" ether saddr != 02:00:64:65:32:00 drop'),
+    "missing firmware": Fault("QEMU: the guest did not start on node2", command=f"rm {BIOS}", rehearsed=True),
+    "damaged firmware": Fault("disk: the guest started on node2, but completed no write",
+                              command=f"rm {BIOS} && head -c 256K /dev/zero | tr '\\0' '\\364' > {BIOS}"),
+    "hardened guest unit": Fault("QEMU: the guest did not start on node2",
+                                 command=drop_in("kc-vm@.service", "PrivateNetwork=yes")),
+    "hardened promotion unit": Fault("promotion: ",
+                                     command=drop_in("kc-promote@.service", "ReadOnlyPaths=/var/lib/kisscluster")),
+    "fence handler not executable": Fault("promotion: ", command="chmod -x /usr/share/kisscluster/bin/kc-fence-peer"),
+    "not started at boot": Fault("return: node1 was not back 25 s after the failover", "node1",
+                                 "systemctl disable kisscluster.target", returns=False),
+}
+
+
+@pytest.mark.parametrize("name", FAULTS)
+def test_it_finds_a_fault(pair: ContainerPair, name: str) -> None:
+    fault = FAULTS[name]
+    if fault.fence:
+        configure(pair, {**FENCES, "node1": fault.fence}, fence_timeout=0)
+    empty_node1(pair)
+    if "lan2" in fault.command:
+        add_network(pair)
+    if fault.command:
+        pair.run(fault.node, fault.command)
+    if fault.switch:  # the real guests send no frames
+        pair.net.run("nft", f"add table bridge fault; add chain bridge fault in {{ type filter hook prerouting "
+                            f"priority 0; }}; add rule bridge fault in {fault.switch}")
+    try:
+        start = time.monotonic()
+        status = json.loads(pair.run("node2", "kc-status --json", check=False).stdout)
+        shown = [one["topic"] for one in status["problems"]]
+        done = drill(pair, "" if fault.returns else "--timeout 25")
+    finally:
+        with suppress(subprocess.CalledProcessError):
+            pair.net.run("nft", "add table bridge fault; delete table bridge fault")
+    assert done.returncode == 1 and f"the drill failed: {fault.reason}" in done.stderr, done.stderr
+    pause = undisturbed(pair, start)
+    for node in NODES if fault.returns else NODES[1:]:
+        alarm = f"kc-status | grep -F 'the drill of node1 failed: {fault.reason}'"
+        pair.wait(lambda: not pair.run(node, alarm, check=False).returncode, 30, f"{node} shows it")  # noqa: B023
+    pair.wait(lambda: not fault.returns or is_clean(pair), 60, "nothing is left")
+    rehearsed = pair.run(fault.node, "kc-rehearse web1", check=False).returncode
+    assert (rehearsed, shown) == (fault.rehearsed, ["unfit"]), "kc-status showed only the standby"
+    print(f"{name}: {done.stderr.strip()}; real guests paused {pause:.2f} s")
+
+
+def test_the_playbook_takes_at_most_a_minute_longer(pair: ContainerPair, tmp_path: Path) -> None:
+    site, seconds = reached(pair, tmp_path), {}
+    for drills in (False, True):
+        if drills:
+            pair.run("node2", "kc-migrate web1", timeout=60)
+        site.is_well(30)
+        before, start = boots(site), time.monotonic()
+        told = upgrade(site, "--limit", "node1", upgrade_drill=drills)
+        seconds[drills] = time.monotonic() - start
+        assert boots(site) == [before[0] + 1, before[1]] and ("the drill of node1 passed" in told) == drills
+        assert ("last failover" in pair.run("node1", "kc-status").stdout) == drills
+    print(f"one node without the drill: {seconds[False]:.0f} s, with it: {seconds[True]:.0f} s")
+    assert seconds[True] - seconds[False] < 60
+
+
+def test_the_playbook_stops_after_a_failed_drill(pair: ContainerPair, tmp_path: Path) -> None:
+    configure(pair, {**FENCES, "node1": "false"}, fence_timeout=5)
+    site = reached(pair, tmp_path)
+    for node in NODES:
+        site.offer(node, "2")
+    before = boots(site)
+    told = upgrade(site, expect=2, program=DEBIAN_13)
+    assert "the drill failed: fencing: the fence command on node2 ended with 1" in told
+    assert boots(site) == [before[0] + 1, before[1]] and not recap(told)["node2"]["changed"]
+    assert [version(site, node, "kc-lab") for node in NODES] == ["2", "1"]
+    pair.run("node1", "kc-standby status && kc-standby off")
+    pair.run("node2", "kc-drill --dismiss")
+    site.is_well(30)

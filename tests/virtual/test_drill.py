@@ -1,0 +1,40 @@
+"""kc-drill on the real kernel: a loop device, the real DRBD, and a reset by sysrq."""
+
+from __future__ import annotations
+
+import json
+import time
+
+from tests.lab import virtual
+from tests.lab.bench_virtual import power_losses
+from tests.lab.pair import NODES
+from tests.virtual.conftest import Kept
+
+LATE = 300  # seconds
+LEFTOVERS = ("losetup --list; grep 15999: /proc/drbd; "
+             "find /etc/kisscluster /etc/drbd.d /var/lib/kisscluster -name '*drill*' ! -name drilled")
+
+
+def test_it_passes_in_the_time_of_the_bench(kept: Kept) -> None:
+    pair = kept.take()
+    kept.spoiled = True
+    pair.run("node1", "kc-vm-stop --now web1", LATE)  # as in the bench, one other guest loads node2's only processor
+    before, start = pair.boots("node1"), time.monotonic()
+    pair.run("node1", "kc-drill --yes --no-wait", LATE)
+    seconds = json.loads(pair.run("node2", "kc-drill --wait --json", LATE).stdout)["seconds"]
+    took, pause = time.monotonic() - start, pair.dots("web2").longest_pause(start)
+    print(f"drill: {seconds} s, {took:.0f} s in all; web2 paused {pause:.2f} s")
+    assert pair.boots("node1") == before + 1
+    assert not pair.run("node2", "journalctl -b -t kc-fence-peer -o cat | grep '^web.*frozen'", check=False).stdout
+
+    def is_as_before(node: str) -> bool:
+        well = f"kc-status | grep -q 'last failover: .*, {seconds} s' && kc-status -q"
+        return not pair.run(node, LEFTOVERS).stdout and not pair.run(node, well, check=False).returncode
+
+    pair.wait(lambda: all(map(is_as_before, NODES)), 60, "nothing is left, and both nodes know the result")
+    written = pair.acknowledged("web2")
+    assert virtual.counts(pair, "web2", "node2") and pair.counter("node2", "web2") >= written
+    kept.close()
+    benched = next(power_losses())[1]
+    print(f"bench: {benched:.2f} s")
+    assert abs(seconds - benched) < 0.3 * benched

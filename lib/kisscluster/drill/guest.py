@@ -103,6 +103,10 @@ def make_disk(call: Call, local: LocalNode) -> None:
     must(call, "drbdadm", "adjust", NAME)
 
 
+def is_mirrored() -> bool:
+    return (disk := kernel.read().get(NAME)) is not None and disk.even
+
+
 def configuration(local: LocalNode, home: str) -> str:
     """The guest takes its machine from a real guest. Its cards avoid vhost-net, which would bypass QEMU's filters."""
     model, macs = min(real_guests(local), key=lambda vm: (vm.accel != "kvm", vm.name)), cards(local)

@@ -71,7 +71,7 @@ def empty_node(drill: Session) -> None:
         set_flag(call, local, "standby", True)
 
 
-def start_guest(drill: Session, boot_time: float) -> None:
+def mirror_disk(drill: Session, boot_time: float) -> None:
     call, local = drill.call, drill.local
 
     def is_connected() -> bool:
@@ -83,6 +83,14 @@ def start_guest(drill: Session, boot_time: float) -> None:
     drill.need(is_connected, f"DRBD does not connect on TCP port {guest.PORT}", rules.STEP_TIME)
     guest.must(call, "drbdadm", "new-current-uuid", "--clear-bitmap", f"{DRILL_GUEST}/0")
     drill.need(lambda: drill.heard()[0] == READY, "the peer did not prepare the drill's guest")
+    if not guest.is_mirrored():  # docs/drbd.md, "A skipped first resync"
+        guest.must(call, "drbdadm", "disconnect", DRILL_GUEST)
+        guest.must(call, "drbdadm", "connect", DRILL_GUEST)
+        drill.need(guest.is_mirrored, "the drill's disk is not mirrored", rules.STEP_TIME)
+
+
+def start_guest(drill: Session) -> None:
+    call, local = drill.call, drill.local
     guest.define(call, local, local.config.me.name)
     since, failure = clock.wall(), f"local/failed/{DRILL_GUEST}"
     done = call.runner.do("systemctl", "start", unit("vm", DRILL_GUEST))
@@ -149,7 +157,8 @@ def lead(drill: Session, boot_time: float) -> None:
     with drill.undisturbed():
         check(drill)
         empty_node(drill)
-        start_guest(drill, boot_time)
+        mirror_disk(drill, boot_time)
+        start_guest(drill)
         pinged = test_network(drill)
         sync(drill)  # the slow part, while the disks are still mirrored
         check(drill, empty=True, patience=rules.STEP_TIME)

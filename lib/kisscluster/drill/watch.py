@@ -6,7 +6,7 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.cluster.commands.kc_fence import LAST_LOGGED
 from kisscluster.cluster.decide.facts import DRILL_GUEST
 from kisscluster.cluster.decide.start_order import Guest, too_small
-from kisscluster.cluster.observe import kernel, state_files
+from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.capacity import all_guests, node_capacity
 from kisscluster.cluster.observe.state_files import LocalNode, peer_start, vm_facts
 from kisscluster.drill import guest, network, rules
@@ -22,9 +22,6 @@ def prepare(drill: Session) -> None:
     """Make this node's half of the guest. Ends when the peer may reset itself."""
     call, local = drill.call, drill.local
 
-    def is_mirrored() -> bool:
-        return (disk := kernel.read().get(DRILL_GUEST)) is not None and disk.even
-
     def is_announced() -> bool:
         echo.answer()
         ready = local.run.has(f"even/{DRILL_GUEST}") and not local.run.has("peer/local/leaving")
@@ -35,7 +32,7 @@ def prepare(drill: Session) -> None:
         raise Failure(Exit.UNAVAILABLE, "no drill is possible: this node has no room for one more guest")
     guest.make_disk(call, local)
     drill.publish(JOINED)
-    drill.need(is_mirrored, "the drill's disk is not mirrored")
+    drill.need(guest.is_mirrored, "the drill's disk is not mirrored")
     guest.define(call, local, local.config.peer.name)
     with network.Echo(local) as echo:
         drill.publish(READY)

@@ -12,7 +12,7 @@ from kisscluster.cluster.observe.state_files import LocalNode, peer_start, vm_fa
 from kisscluster.drill import guest, network, rules
 from kisscluster.drill.session import ARMED, JOINED, NOTE, OVER, POLL, READY, RESETS, Relayed, Session, failed
 
-SAMPLE, LOOK = 0.05, 0.5  # seconds between two reads of the guest's disk, and of the facts
+SAMPLE, LOOK = 0.1, 0.5  # seconds between two reads of the guest's disk, and of the facts
 MAX_LOAD = 0.03  # share of a processor for reading the facts: watching must not slow the failover
 POWER_ON_INTERVAL, POWER_ON_TIMEOUT = 30.0, 60.0  # seconds
 WAIT_FOR_RESET = 600.0  # seconds; the peer syncs its file systems first

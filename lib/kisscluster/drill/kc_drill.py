@@ -28,6 +28,7 @@ from kisscluster.drill.session import (
 )
 
 UNIT = "kc-drill.service"
+LAST_JOINED = "drill.joined"  # the peer may still be asking for a drill that was called off here
 START_TIME, PROGRAM_TIME, BOOT_TIME = 30.0, 30.0, 900  # seconds
 
 
@@ -138,7 +139,7 @@ def direct(call: Call, local: LocalNode) -> int:
         return Exit.OK
     if asked.isdecimal() and clock.boottime() - int(asked) < START_TIME:
         take_part(Session(call, local, lead.new_ident(), local.config.me.name), boot_time, leads=True)
-    elif phase == ASKS and state_files.node_facts(local).alive:
+    elif phase == ASKS and state_files.node_facts(local).alive and local.run.write(LAST_JOINED, ident):
         take_part(Session(call, local, ident, local.config.peer.name), details, leads=False)
     return Exit.OK
 

@@ -11,10 +11,12 @@ from typing import Any
 import pytest
 
 from kisscluster.power.rules import state_of
-from tests.cli.node import DEAD, FakeNode, put, within
+from tests.cli.node import DEAD, HEALTHY, FakeNode, put, within
 from tests.cli.test_status import healthy
+from tests.lab.pair import slowness
 
 OURS = 'SHUTDOWNCMD "/usr/bin/kc-power --low"'
+DEBIANS = 'SHUTDOWNCMD "/sbin/shutdown -h +0"'
 WILLING = "battery primary 1.0 wakes room"
 REBOOT, POWEROFF = (f"systemctl --no-block --check-inhibitors=no {verb}" for verb in ("reboot", "poweroff"))
 
@@ -39,7 +41,8 @@ def step(node: FakeNode, status: int = 0) -> dict[str, Any]:
 
 @pytest.mark.parametrize(("status", "state"), [
     ("OL CHRG", "mains"), ("OL LB", "mains"), ("OB CAL", "mains"), ("OB DISCHRG", "battery"), ("OB LB", "low"),
-    ("FSD OL", "low"), ("WAIT", "unknown"), ("", "unknown")])
+    ("OB LB CAL", "mains"), ("FSD OB CAL", "low"), ("FSD OL", "low"), ("WAIT", "unknown"), ("", "unknown"),
+    ("OL OFF", "unknown")])
 def test_the_states_of_nut(status: str, state: str) -> None:
     assert state_of(status) == state
 
@@ -86,6 +89,24 @@ def test_what_keeps_the_guests_here(node: FakeNode, fact: str, value: str | None
     assert found["action"] == "nothing" and why in found["reason"]
 
 
+def test_the_snapshot_of_a_stopped_guest_keeps_the_node_on(node: FakeNode) -> None:
+    with_ups(node, "OB")
+    node.drbd("web1", "Connected Secondary/Secondary UpToDate/UpToDate r")
+    node.facts({"local/running/web1": None, "local/stopped/web1": "yes 1", "snapshot/web1": "1",
+                "local/standby": "yes 1"})
+    assert step(node)["reason"] == "web1: it has a snapshot" and POWEROFF not in node.called()
+
+
+def test_the_peer_gets_time_to_notice_the_same_cut(node: FakeNode) -> None:
+    with_ups(node, "OB", "primary", "mains secondary 1.0 room")
+    file = node.etc / "kisscluster.conf"
+    file.write_text(file.read_text().replace("battery_delay = 5", "battery_delay = 0"))
+    node.facts({"local/ups": "mains primary 1.0"})
+    assert step(node)["action"] == "nothing"
+    node.facts({"local/ups": "battery primary -999.0", "peer/local/ups": "mains primary 1.0 room"})
+    assert step(node)["action"] == "standby"
+
+
 def test_the_peer_is_switched_on_until_it_is_heard(node: FakeNode) -> None:
     with_ups(node, "OB", "primary", "battery secondary 1.0")
     step(node)
@@ -100,6 +121,11 @@ def test_the_peer_is_switched_on_until_it_is_heard(node: FakeNode) -> None:
     file.write_text(file.read_text().replace("power_on = touch", "power_on = echo secret; false"))
     done = node.call("kc-power")
     assert done.returncode == 69 and "ended with 1" in done.stderr and "secret" not in done.stdout + done.stderr
+    node.links(HEALTHY)
+    node.facts({"peer/local/ups": "mains secondary 1.0"})
+    step(node)
+    node.links(DEAD)
+    assert step(node)["action"] == "nothing", "the peer was heard after the cut"
 
 
 def test_a_low_battery_reboots_even_without_a_configuration(node: FakeNode) -> None:
@@ -127,6 +153,33 @@ def test_exactly_one_ups_must_feed_the_node(node: FakeNode, lines: str) -> None:
     put(node.base / "root/etc/nut/upsmon.conf", f"{lines}\nMONITOR other@e 0 u secret secondary\n{OURS}")
     reason = step(node, 69)["reason"]
     assert "upsmon.conf" in reason and "expected one line" in reason and "secret" not in reason
+
+
+@pytest.mark.parametrize("monitor", [
+    "MONITOR ups@there 1 user pass\\ word primary", "MONITOR ups@there 1 \\\n  user password master # the cable",
+    '\tMONITOR "ups@there" "1" "user" "pass\\" word" "PRIMARY"\r'])
+def test_the_line_monitor_as_people_type_it(node: FakeNode, monitor: str) -> None:
+    with_ups(node, "OL")
+    put(node.base / "root/etc/nut/upsmon.conf", f"{monitor}\n{OURS}")
+    assert step(node)["power"] == "mains" and (node.run / "local/ups").read_text().split()[1] == "primary"
+
+
+@pytest.mark.parametrize(("lines", "status", "why"), [
+    (f"{DEBIANS}\n{OURS}", 0, ""), (f"{OURS}\n# {DEBIANS}", 0, ""), (f"{OURS}\n{DEBIANS}", 1, "last SHUTDOWNCMD"),
+    ("SHUTDOWNCMD /usr/bin/kc-power --low", 69, OURS), ('SHUTDOWNCMD "/usr/bin/kc-power"', 69, OURS)])
+def test_the_shutdown_command_is_read_as_upsmon_reads_it(node: FakeNode, lines: str, status: int, why: str) -> None:
+    with_ups(node, "OL")
+    put(node.base / "root/etc/nut/upsmon.conf", f"MONITOR ups@there 1 user password primary\n{lines}")
+    assert why in step(node, status)["reason"]
+
+
+def test_only_the_first_start_of_the_heartbeat_waits(node: FakeNode) -> None:
+    """A reboot that failed has left the file behind, and guests run."""
+    with_ups(node, "OB")
+    put(node.lib / "power/hold", "")
+    with node.started("kc-power", "--boot") as process:
+        assert process.wait(10 * slowness()) == 0
+    assert (node.lib / "power/hold").exists(), "the next boot must still wait"
 
 
 def test_what_kc_status_and_kc_metrics_show(node: FakeNode) -> None:

@@ -161,6 +161,21 @@ def test_a_standby_of_the_administrator_stays_and_a_node_that_was_off_stays_off(
     story(0, steps)
 
 
+def test_a_ups_that_often_fails_to_answer_holds_no_node_for_ever() -> None:
+    def steps(world: PoweredWorld) -> None:
+        node1 = world.node("node1")
+
+        def flap(answers: bool) -> None:
+            node1.upsd = answers
+            world.clock.after(8 if answers else 2, None, flap, not answers)
+        flap(True)
+        assert faults.typed(world, node1, ("kc-power", "--low")) == 0
+        assert world.until(lambda: not node1.stopping, 90), world.story()
+        assert not world.until(lambda: node1.units.target, rules.UNKNOWN_LIMIT), world.story()
+        assert world.until(lambda: node1.units.target, 60), world.story()
+    story(1, steps)
+
+
 @pytest.mark.hours
 @pytest.mark.parametrize("number", range(len(SITES)))
 def test_upsd_dies_on_battery(number: int) -> None:

@@ -129,7 +129,8 @@ def forget(call: Call, local: LocalNode) -> int:
         set_flag(call, local, "standby", False)
     for state, name in ((call.run, REPORT), (call.state, HOLD), (call.state, OWED)):
         call.remove(state, name)
-    call.answer(power="none", action=rules.NOTHING, reason=f"no SHUTDOWNCMD in {nut.UPSMON_CONF} calls kc-power")
+    reason = f"the last SHUTDOWNCMD in {nut.UPSMON_CONF}, if any, does not call kc-power"
+    call.answer(power="none", action=rules.NOTHING, reason=reason)
     return Exit.NO
 
 
@@ -150,10 +151,14 @@ def run_once(call: Call) -> int:
 
 def wait_for_power(call: Call) -> int:
     """Delay kc-heartbeat, and with it every guest, while the UPS may still cut this node's power."""
+    if call.run.has("alive"):  # each restart of kc-heartbeat starts this unit, and running guests need the heartbeat
+        return Exit.OK
+    last_cut = clock.boottime()
     while call.state.has(HOLD) and not call.dry and (ups := nut.read(call.runner)):
-        me = own_report(call, ups.state, ups.role)
+        me, now = own_report(call, ups.state, ups.role), clock.boottime()
+        last_cut = now if me.cut else last_cut
         call.write(call.run, REPORT, str(me))
-        if rules.is_back(me.state, clock.boottime() - me.since, ups.off_delay):
+        if rules.may_start(me.state, now - me.since, now - last_cut, ups.off_delay):
             break
         log_change(call, me.state, "guests start once the power is back and steady", ups.error)
         clock.sleep(POLL_INTERVAL)

@@ -10,10 +10,11 @@ from kisscluster.power.rules import OFF_DELAY, PRIMARY, SECONDARY, UNKNOWN, stat
 
 UPSMON_CONF = "/etc/nut/upsmon.conf"
 MAX_OFF_DELAY = 3600  # seconds; a higher value is a driver's mistake
-OURS = re.compile(r"^[ \t]*SHUTDOWNCMD[ \t][^#\n]*kc-power", re.M)
+WORD = r'(?:"(?:[^"\\\n]|\\.)*"|(?:[^\s\\]|\\.)+)'
+SHUTDOWNCMD = re.compile(rf"^[ \t]*SHUTDOWNCMD[ \t]+({WORD})", re.M)  # upsmon ignores further words
 # MONITOR system powervalue user password role. With a power value of 0 the UPS does not feed this node.
-WORD = r'[ \t]+(?:"(?:[^"\\\n]|\\.)*"|\S+)'
-MONITOR = re.compile(rf'^[ \t]*MONITOR[ \t]+"?(\w[^\s"]*)"?[ \t]+0*[1-9]\d*{WORD}{WORD}[ \t]+"?(\w+)', re.M)
+FEEDS = r'"?0*[1-9]\d*"?'
+MONITOR = re.compile(rf'^[ \t]*MONITOR[ \t]+"?(\w[^\s"]*)"?[ \t]+{FEEDS}(?:[ \t]+{WORD}){{2}}[ \t]+"?(\w+)', re.M)
 
 
 class Ups(NamedTuple):
@@ -32,8 +33,9 @@ def configuration() -> str:
 
 def read(runner: Runner) -> Ups | None:
     """Return None unless upsmon leaves the shutdown to kc-power. No error quotes the file: it holds a password."""
-    text = configuration()
-    if not OURS.search(text):
+    text = re.sub(r"(?m)^[ \t]*#.*|\\\n", "", configuration())  # a backslash continues a line, but not a comment
+    command = ["", *SHUTDOWNCMD.findall(text)][-1].strip('" ')  # the last one counts
+    if "kc-power" not in command:
         return None
     found = MONITOR.findall(text)
     if len(found) != 1:
@@ -46,5 +48,7 @@ def read(runner: Runner) -> Ups | None:
     values = dict(re.findall(r"^([\w.]+): (.*)", done.stdout, re.M))
     status, delay = values.get("ups.status", ""), re.match(r"\d{1,9}", values.get("ups.delay.shutdown", ""))
     state = state_of(status)
-    error = f"upsc {name}: ups.status is {status!r}: expected OL or OB" * (state == UNKNOWN)
+    error = f"upsc {name}: ups.status is {status!r}: expected OL without OFF, or OB" * (state == UNKNOWN)
+    if command.endswith("kc-power"):  # the timer still shuts this node down, but late
+        error = error or f'{UPSMON_CONF}: --low is missing or not quoted: expected SHUTDOWNCMD "{command} --low"'
     return Ups(state, role, min(int(delay[0]), MAX_OFF_DELAY) if delay else OFF_DELAY, error)

@@ -12,6 +12,7 @@ OFF_DELAY = 20.0  # seconds from the command until a UPS cuts its outlets, if it
 MARGIN = 10.0  # seconds added to that delay
 UNKNOWN_LIMIT = 300.0  # seconds after which a UPS that cannot be read no longer keeps guests or the peer off
 UPSMON_LIMIT = 20.0  # seconds in which a working upsmon reacts to a low battery: POLLFREQ and HOSTSYNC
+PEER_DELAY = 15.0  # seconds until the peer has reported a cut that hits both nodes: kc-power.timer, and a margin
 
 
 class Report(NamedTuple):
@@ -58,10 +59,12 @@ class Step(NamedTuple):
 
 
 def state_of(status: str) -> str:
-    """Translate NUT's ups.status. A UPS that calibrates its battery has mains power."""
+    """Translate NUT's ups.status. A UPS that calibrates its battery has mains power, even if that runs low."""
     words = set(status.split())
-    if "FSD" in words or {"OB", "LB"} <= words:
+    if "FSD" in words or {"OB", "LB"} <= words and "CAL" not in words:
         return LOW
+    if "OFF" in words and "OB" not in words:  # upsmon will shut this node down again, so its guests must not boot yet
+        return UNKNOWN
     return MAINS if words & {"OL", "BYPASS", "CAL"} else BATTERY if "OB" in words else UNKNOWN
 
 
@@ -73,6 +76,11 @@ def shared_state(state: str, role: str, peer: Report) -> str:
 def is_back(state: str, lasted: float, off_delay: float) -> bool:
     """The power is back, and a UPS that was told to cut its outlets has had the time to do so."""
     return state == MAINS and lasted >= off_delay + MARGIN or state == UNKNOWN and lasted >= UNKNOWN_LIMIT
+
+
+def may_start(state: str, lasted: float, since_cut: float, off_delay: float) -> bool:
+    """A UPS that often fails to answer never stays in one state for long, and must not keep the guests off for ever."""
+    return is_back(state, lasted, off_delay) or state == MAINS and since_cut >= UNKNOWN_LIMIT + off_delay
 
 
 def owes_wake(before: bool, me: Report, peer: Report, node: NodeFacts) -> bool:
@@ -110,7 +118,7 @@ def decide(facts: Facts) -> Step:
 
 def _on_battery(facts: Facts) -> Step:
     node = facts.node
-    if facts.lasted < facts.delay:
+    if facts.lasted < facts.delay or facts.peer.state == MAINS and facts.lasted < PEER_DELAY:
         return Step(NOTHING, "")
     if why := _no_gain(facts):
         return Step(RESUME if facts.our_standby else NOTHING, why)
@@ -151,10 +159,10 @@ def _obstacle(facts: Facts) -> str:
     for vm in facts.vms:
         if not vm.me.same or vm.unfinished:
             return f"{vm.name}: its disks are not the same on both nodes"
-        if vm.me.running and not vm.moving:
-            why = "it has a snapshot" * vm.me.snapshot or "it cannot be live-migrated" * vm.me.stays
-            if why := why or refusal(node, vm):
-                return f"{vm.name}: {why}"
+        if vm.me.snapshot:  # also of a stopped guest: switching off would end it
+            return f"{vm.name}: it has a snapshot"
+        if vm.me.running and not vm.moving and (why := "it cannot be live-migrated" * vm.me.stays or refusal(node, vm)):
+            return f"{vm.name}: {why}"
     return facts.obstacle
 
 

@@ -87,7 +87,8 @@ ALARMS = {
         "not even when one dies", "kc-maintenance off"),
     "drill:failed": Row(CRITICAL, "the drill of {node} failed: {reason}", "kc-drill",
         "fix that and repeat the drill, or end this alarm with kc-drill --dismiss"),
-    "drill:running": Row(CRITICAL, "a drill is running: one node resets itself, and comes back", "kc-drill --wait"),
+    "drill:running": Row(CRITICAL, "a drill is running, and resets one node: the standby and the disconnected disks "
+        "are part of it", "kc-drill --wait"),
     "fences:one": Row(WARNING, "only one of the nodes has a fence command: that protects nothing", "",
         "set `fence` in kisscluster.conf for both or for none"),
     "fences:no_timeout": Row(WARNING, "kisscluster.conf has no line fence_timeout: add it above [nodes], on both "
@@ -118,7 +119,7 @@ ALARMS = {
     "power:off": Row(WARNING, "{node} went off during a power cut", "", "it starts again when the power is back"),
     "power:unknown": Row(WARNING, "{node} cannot read its UPS: it would not notice a power cut", "kc-power"),
     "power:waiting": Row(WARNING, "{node} starts no guest until the power is back and steady", "rm {file}",
-        "to start them now, type the command"),
+        "to end the wait, type the command on both nodes"),
     "unseen:file": Row(WARNING, "only root may read {file}"),
 
     # One node. The state rows and space:low also describe /run/kisscluster, under the topic run

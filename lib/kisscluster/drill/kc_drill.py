@@ -55,7 +55,8 @@ def steps(local: LocalNode, now: rules.Situation) -> list[str]:
 
 
 def report(call: Call, local: LocalNode) -> int:
-    status, text = parse_outcome(local.run.read(OUTCOME) or "? this node has had no drill since its boot")
+    unknown = "? no drill has ended here since the boot; if this node was reset, type on the peer: kc-drill --wait"
+    status, text = parse_outcome(local.run.read(OUTCOME) or unknown)
     if status:
         raise Failure(status, f"the drill failed: {text}" if status == Exit.NO else text)
     call.log(text)

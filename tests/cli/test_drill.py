@@ -69,14 +69,14 @@ def test_a_masked_unit_is_reported(able: FakeNode) -> None:
     assert not (able.run / "drill.asked").exists()
 
 
-@pytest.mark.parametrize(("standby", "after"), [("yes 3", "no 4"), ("yes 5", "yes 5")])
+@pytest.mark.parametrize(("standby", "after"), [("yes 3 drill", "no 4"), ("yes 5", "yes 5")])
 def test_after_a_boot_the_tick_cleans_up(node: FakeNode, standby: str, after: str) -> None:
     """Only the standby that the drill has set ends."""
     left = [node.etc / "vm/kc-drill.conf", node.base / "root/etc/drbd.d/kc-drill.res", node.ahead("kc-drill"),
             node.lib / "good/vm/kc-drill.conf"]
     for file in left:
         put(file, HEADER)
-    put(node.lib / "drill", "standby 3")
+    put(node.lib / "drill", "begins")
     put(node.lib / "words/standby", standby)
     node.call("kc-quorum")
     assert "systemctl --no-block start kc-drill.service" in node.called()

@@ -17,10 +17,11 @@ from kisscluster.drill.session import (
     ARMED,
     ASKED,
     ASKS,
+    BEGUN,
+    BY_DRILL,
     NOTE,
     OUTCOME,
     POLL,
-    STANDBY,
     Relayed,
     Session,
     parse_outcome,
@@ -113,10 +114,10 @@ def take_part(drill: Session, boot_time: str, leads: bool) -> None:
     call, local, seconds = drill.call, drill.local, float(boot_time) if boot_time.isdecimal() else BOOT_TIME
     local.run.remove(OUTCOME)
     try:
-        drill.publish("begins")
+        drill.publish(BEGUN)
         local.run.remove(ASKED)
         guest.check_free(local)
-        local.state.write(NOTE, "begun", durable=True)
+        local.state.write(NOTE, BEGUN, durable=True)
         guest.remove(call, local)
         if leads:
             lead.lead(drill, seconds)
@@ -152,7 +153,7 @@ def clean_up(call: Call, local: LocalNode) -> int:
         lead.withdraw(local)
         if note is not None:
             flag = read_own_flag(local, "standby")
-            if flag.yes and note == f"{STANDBY} {flag.counter}":  # a later standby is the administrator's
+            if flag.yes and flag.text == BY_DRILL:  # kc-standby on removes the text
                 set_flag(call, local, "standby", False)
             try:
                 guest.remove(call, local)

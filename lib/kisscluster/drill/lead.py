@@ -15,10 +15,9 @@ from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.state_files import LocalNode, read_own_flag
 from kisscluster.drill import guest, network, rules
 from kisscluster.drill.api import PROGRESS
-from kisscluster.drill.session import ARMED, ASKS, EMPTYING, JOINED, NOTE, READY, RESETS, STANDBY, Session, failed
+from kisscluster.drill.session import ARMED, ASKS, BY_DRILL, EMPTYING, JOINED, NOTE, READY, RESETS, Session, failed
 
 LEAVING = "local/leaving"
-BY_DRILL = "drill"  # the text of LEAVING while the drill has set it
 MIGRATION_TIME, SYNC_TIME, PING_TIME, RESET_TIME = 3600.0, 300.0, 2.0, 10.0  # seconds
 JOBS = {PROVING: "a boot test", "lock/compare": "a comparison", "lock/configure": "kc-configure"}
 GUEST_JOBS = ("backup", "restore", "rewrite")
@@ -66,9 +65,8 @@ def empty_node(drill: Session) -> None:
         if done.status:
             raise Failure(Exit.UNSAFE, f"no drill now: {name} did not migrate: {quoted(done.message)}")
     check(drill, empty=True, patience=rules.STEP_TIME)
-    if not (flag := read_own_flag(local, "standby")).yes:
-        local.state.write(NOTE, f"{STANDBY} {flag.counter + 1}", durable=True)
-        set_flag(call, local, "standby", True)
+    if not read_own_flag(local, "standby").yes:
+        set_flag(call, local, "standby", True, BY_DRILL)
 
 
 def mirror_disk(drill: Session, boot_time: float) -> None:

@@ -5,10 +5,15 @@ from __future__ import annotations
 import fcntl
 import json
 import time
+from unittest.mock import MagicMock
 
 import pytest
 
+from kisscluster.base.exits import Failure
+from kisscluster.base.state import State
+from kisscluster.drill import lead
 from kisscluster.drill.guest import HEADER
+from kisscluster.drill.session import failed
 from tests.cli.node import DEAD, FakeNode, put
 
 FAILED = "yes 4 0 0.0 node2 fencing: the fence command on node1 ended with 1"
@@ -28,7 +33,7 @@ def test_it_prints_its_steps_and_does_nothing_unasked(able: FakeNode, options: l
     before = able.snapshot()
     done = able.call("kc-drill", *options)
     assert done.returncode == status and ("add --yes" in done.stderr) == bool(status)
-    for step in ("1. migrate web1 live to node2", "network on br0", "reset node1 without", "end the standby"):
+    for step in ("2. migrate web1 live to node2", "network on br0", "reset node1 without", "end the standby"):
         assert step in done.stdout + done.stderr
     assert able.snapshot() == before and able.called() == []
 
@@ -131,3 +136,27 @@ def test_during_a_drill_its_guest_is_hidden_and_the_reset_is_no_death(able: Fake
     able.facts({"local/drill": "0a0b armed"})
     assert json.loads(able.call("kc-metrics", "--json").stdout)["problems"]["critical"] == 0
     assert "kc-drill" not in able.call("kc-list").stdout
+
+
+def test_no_guest_fails_back_while_the_others_migrate(able: FakeNode, monkeypatch: pytest.MonkeyPatch) -> None:
+    def migrate(_: str, name: str, timeout: float) -> MagicMock:
+        able.facts({f"local/kept/{name}": ""})
+        return MagicMock(status=0)
+
+    able.facts({"local/running/web2": "", "local/running/kc-drill": ""})
+    drill = MagicMock()
+    drill.local.run, drill.local.state, drill.call.runner.do = State(str(able.run)), State(str(able.lib)), migrate
+    monkeypatch.setattr(lead, "check", MagicMock())
+    lead.empty_node(drill)
+    assert drill.local.run.names("local/kept") == ["web1", "web2"]
+    drill.call.write.assert_any_call(drill.call.state, "words/standby", "yes 1 drill", durable=True)
+
+
+def test_no_guest_migrates_if_the_network_test_fails(monkeypatch: pytest.MonkeyPatch) -> None:
+    steps = MagicMock()
+    for name in ("check", "mirror_disk", "start_guest", "test_network", "empty_node"):
+        monkeypatch.setattr(lead, name, getattr(steps, name))
+    steps.test_network.side_effect = failed("network", "br1")
+    with pytest.raises(Failure, match="br1"):
+        lead.lead(MagicMock(), 900)
+    steps.empty_node.assert_not_called()

@@ -46,8 +46,8 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 def steps(local: LocalNode, now: rules.Situation) -> list[str]:
     """What the drill will do, for the administrator."""
     here, standby = ", ".join(vm.name for vm in now.vms if vm.me.running), now.node.me.standby
-    out = [f"migrate {here} live to the peer"] * bool(here) + ["put this node in standby"] * (not standby)
-    out += [f"start a tiny guest on this node, and test its network on {', '.join(guest.cards(local))}"]
+    out = [f"start a tiny guest on this node, and test its network on {', '.join(guest.cards(local))}"]
+    out += [f"migrate {here} live to the peer"] * bool(here) + ["put this node in standby"] * (not standby)
     out += ["disconnect the real guests' disks: they have no second copy until this node is back"]
     out += ["reset this node without a shutdown: every program and login on it ends"]
     out += ["let the peer run the fence command of this node, and later power_on"] * now.node.me_fence

@@ -1,4 +1,4 @@
-"""The part of the node that is reset: empty it, start the drill's guest, disconnect the real disks, reset."""
+"""The part of the node that is reset: start the drill's guest, empty the node, disconnect the real disks, reset."""
 
 import os
 
@@ -18,7 +18,7 @@ from kisscluster.drill.api import PROGRESS
 from kisscluster.drill.session import ARMED, ASKS, BY_DRILL, EMPTYING, JOINED, NOTE, READY, RESETS, Session, failed
 
 LEAVING = "local/leaving"
-MIGRATION_TIME, SYNC_TIME, PING_TIME, RESET_TIME = 3600.0, 300.0, 2.0, 10.0  # seconds
+SYNC_TIME, PING_TIME, RESET_TIME = 300.0, 2.0, 10.0  # seconds
 JOBS = {PROVING: "a boot test", "lock/compare": "a comparison", "lock/configure": "kc-configure"}
 GUEST_JOBS = ("backup", "restore", "rewrite")
 
@@ -54,14 +54,15 @@ def check(drill: Session, empty: bool = False, detached: bool = False, patience:
 
 
 def empty_node(drill: Session) -> None:
-    """kc-standby would restart a guest that it cannot migrate live, so kc-migrate comes first."""
+    """kc-standby would restart a guest that it cannot migrate live, so kc-migrate comes first.
+
+    Its marker local/kept prevents a failback while other guests still migrate. The reset removes the marker.
+    """
     call, local = drill.call, drill.local
-    for name in local.run.names("local/running"):
+    for name in sorted(set(local.run.names("local/running")) - {DRILL_GUEST}):
+        drill.check_peer()
         drill.log(f"{name} migrates to the peer")
-        kept = local.run.has(f"local/kept/{name}")
-        done = call.runner.do("kc-migrate", name, timeout=MIGRATION_TIME)
-        if not kept:
-            local.run.remove(f"local/kept/{name}")  # it would prevent the failback
+        done = call.runner.do("kc-migrate", name, timeout=rules.MIGRATION_TIME)
         if done.status:
             raise Failure(Exit.UNSAFE, f"no drill now: {name} did not migrate: {quoted(done.message)}")
     check(drill, empty=True, patience=rules.STEP_TIME)
@@ -151,13 +152,14 @@ def lead(drill: Session, boot_time: float) -> None:
         check(drill, empty=True, detached=True)
         return True
 
-    drill.publish(EMPTYING)
     with drill.undisturbed():
         check(drill)
-        empty_node(drill)
         mirror_disk(drill, boot_time)
+        drill.publish(EMPTYING)
         start_guest(drill)
-        pinged = test_network(drill)
+        pinged = test_network(drill)  # first, so that no real guest migrates to a bridge that does not work
+        check(drill, patience=rules.STEP_TIME)
+        empty_node(drill)
         sync(drill)  # the slow part, while the disks are still mirrored
         check(drill, empty=True, patience=rules.STEP_TIME)
         with call.locked("lock/failover"):  # kc-failover would reconnect the disks

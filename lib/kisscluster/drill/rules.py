@@ -16,6 +16,7 @@ DETECTION, VOTES, FENCING, PROMOTION, QEMU, DISK, NETWORK = STEPS = (
     "network",
 )
 STEP_TIME = 25.0  # seconds for each step, in addition to the three deadtimes that a failover may wait on purpose
+MIGRATION_TIME = 3600.0  # seconds for each real guest
 
 
 class Situation(NamedTuple):

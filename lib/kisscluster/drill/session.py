@@ -13,7 +13,7 @@ from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.state_files import LocalNode, read_flag
 from kisscluster.drill.api import PROGRESS, RESULT, Record
 
-EMPTYING, ASKS, RESETS = "emptying", "asks", "resets"  # the phases of the node that is reset
+ASKS, EMPTYING, RESETS = "asks", "emptying", "resets"  # the phases of the node that is reset
 JOINED, READY, ARMED = "joined", "ready", "armed"  # those of its peer
 OVER = "over"  # followed by the exit status and the reason
 ASKED, OUTCOME = "drill.asked", "drill.outcome"  # below /run

@@ -36,7 +36,8 @@ def prepare(drill: Session) -> None:
     guest.define(call, local, local.config.peer.name)
     with network.Echo(local) as echo:
         drill.publish(READY)
-        drill.need(is_announced, "the peer did not get ready for its reset", WAIT_FOR_RESET)
+        seconds = WAIT_FOR_RESET + rules.MIGRATION_TIME * (len(guests) - 1)
+        drill.need(is_announced, "the peer did not get ready for its reset", seconds)
     local.state.write(NOTE, ARMED, durable=True)
 
 

@@ -129,6 +129,7 @@ def test_a_failure_is_an_alarm_until_it_is_dismissed(able: FakeNode) -> None:
 
 def test_during_a_drill_its_guest_is_hidden_and_the_reset_is_no_death(able: FakeNode) -> None:
     put(able.etc / "vm/kc-drill.conf", (able.etc / "vm/web2.conf").read_text())
+    put(able.lib / "drill", "armed")
     able.links(DEAD)
     able.drbd("web2", "WFConnection Primary/Unknown UpToDate/Outdated r")
     able.facts({"peer/local/standby": "yes 1", "local/running/web2": ""})
@@ -160,3 +161,12 @@ def test_no_guest_migrates_if_the_network_test_fails(monkeypatch: pytest.MonkeyP
     with pytest.raises(Failure, match="br1"):
         lead.lead(MagicMock(), 900)
     steps.empty_node.assert_not_called()
+
+
+@pytest.mark.parametrize("drill", [False, True])
+def test_an_administrators_guest_may_have_the_name(node: FakeNode, drill: bool) -> None:
+    put(node.etc / "vm/kc-drill.conf", (node.etc / "vm/web1.conf").read_text())
+    if drill:
+        put(node.lib / "drill", "begins")
+    assert ("adjust:kc-drill" in node.call("kc-failover").stdout) != drill
+    assert ("kc-drill" in node.call("kc-list").stdout) != drill

@@ -102,7 +102,7 @@ def test_a_quick_boot_excuses_no_error() -> None:
 
 def verbs(facts: NodeFacts, guest: VmFacts) -> list[set[str]]:
     """For a real guest, and for the drill's. The drill's guest comes first: it must not change the other's plan."""
-    actions = plan(decide(facts), facts, [guest._replace(name=DRILL_GUEST), guest], 6)
+    actions = plan(decide(facts), facts, [guest._replace(name=DRILL_GUEST, drill=True), guest], 6)
     return [{one.verb for one in actions if one.vm == name} & {SEND, START, STOP} for name in ("web1", DRILL_GUEST)]
 
 
@@ -113,7 +113,7 @@ def test_the_drills_guest_moves_only_when_its_node_is_dead() -> None:
 
 
 def test_its_disk_is_not_brought_up_after_a_boot() -> None:
-    actions = plan(decide(node()), node(), [vm(None)._replace(name=DRILL_GUEST), vm(None)], 6)
+    actions = plan(decide(node()), node(), [vm(None, drill=True)._replace(name=DRILL_GUEST), vm(None)], 6)
     assert [(one.verb, one.vm) for one in actions] == [("adjust", "web1")]
 
 

@@ -386,7 +386,7 @@ def _file_errors(name: str, values: Values) -> list[str]:
         out.append(f"{where}: key remove_disks, value {values['remove_disks']!r}: expected true or false")
     if values.get("state") == "absent":
         return out
-    for why, taken in (("DRBD", name in GRAMMAR), ("LVM", LVM.fullmatch(name)), ("the drill", name == "kc-drill")):
+    for why, taken in (("DRBD", name in GRAMMAR), ("LVM", LVM.fullmatch(name))):
         if taken:
             out.append(f"{where}: expected another name: {name} is reserved by {why}")
     if values.get("remove_disks"):

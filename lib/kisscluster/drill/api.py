@@ -6,6 +6,7 @@ from kisscluster.base.state import as_value
 from kisscluster.cluster.decide.operator_flags import Flag
 
 RESULT, PROGRESS = "drilled", "local/drill"
+NOTE = "drill"  # below /var/lib: a drill has begun, and is not cleaned up yet
 UNITS = (("day", 86400), ("hour", 3600), ("minute", 60))
 
 

@@ -12,14 +12,13 @@ from kisscluster.cluster.commands.common import confirm, is_typed, load_node, se
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.state_files import LocalNode, read_flag, read_own_flag
 from kisscluster.drill import guest, lead, rules, watch
-from kisscluster.drill.api import PROGRESS, RESULT, Record
+from kisscluster.drill.api import NOTE, PROGRESS, RESULT, Record
 from kisscluster.drill.session import (
     ARMED,
     ASKED,
     ASKS,
     BEGUN,
     BY_DRILL,
-    NOTE,
     OUTCOME,
     POLL,
     Relayed,

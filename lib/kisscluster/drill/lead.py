@@ -14,8 +14,8 @@ from kisscluster.cluster.decide.safety_rules import leaves_behind
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.state_files import LocalNode, read_own_flag
 from kisscluster.drill import guest, network, rules
-from kisscluster.drill.api import PROGRESS
-from kisscluster.drill.session import ARMED, ASKS, BY_DRILL, EMPTYING, JOINED, NOTE, READY, RESETS, Session, failed
+from kisscluster.drill.api import NOTE, PROGRESS
+from kisscluster.drill.session import ARMED, ASKS, BY_DRILL, EMPTYING, JOINED, READY, RESETS, Session, failed
 
 LEAVING = "local/leaving"
 SYNC_TIME, PING_TIME, RESET_TIME = 300.0, 2.0, 10.0  # seconds

@@ -17,7 +17,6 @@ ASKS, EMPTYING, RESETS = "asks", "emptying", "resets"  # the phases of the node 
 JOINED, READY, ARMED = "joined", "ready", "armed"  # those of its peer
 OVER = "over"  # followed by the exit status and the reason
 ASKED, OUTCOME = "drill.asked", "drill.outcome"  # below /run
-NOTE = "drill"  # below /var/lib: a drill has begun, and is not cleaned up yet
 BEGUN = "begins"  # the first phase of both nodes
 BY_DRILL = "drill"  # the text of the flag `standby` and of local/leaving if the drill has set them
 PREPARE_TIME, POLL, LOCK_TIMEOUT = 60.0, 0.2, 10.0  # seconds

@@ -10,7 +10,8 @@ from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.capacity import all_guests, node_capacity
 from kisscluster.cluster.observe.state_files import LocalNode, peer_start, vm_facts
 from kisscluster.drill import guest, network, rules
-from kisscluster.drill.session import ARMED, JOINED, NOTE, OVER, POLL, READY, RESETS, Relayed, Session, failed
+from kisscluster.drill.api import NOTE
+from kisscluster.drill.session import ARMED, JOINED, OVER, POLL, READY, RESETS, Relayed, Session, failed
 
 SAMPLE, LOOK = 0.1, 0.5  # seconds between two reads of the guest's disk, and of the facts
 MAX_LOAD = 0.03  # share of a processor for reading the facts: watching must not slow the failover

@@ -2,7 +2,7 @@
 
 from typing import NamedTuple
 
-from kisscluster.cluster.decide.facts import DRILL_GUEST, NodeFacts, VmFacts
+from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.migrate import LEFT, SENDING, in_progress, offered, refusal, should_move
 from kisscluster.cluster.decide.promote import CLAIM, may_promote, verdict
 from kisscluster.cluster.decide.quorum import HOLD, NONE, Decision
@@ -49,10 +49,10 @@ def plan(decision: Decision, node: NodeFacts, vms: list[VmFacts], max_freeze: fl
     out: list[Action] = []
     left, for_all = moves_left(vms), decision
     for vm in vms:
-        if vm.name == DRILL_GUEST and vm.me.drbd is None:
+        if vm.drill and vm.me.drbd is None:
             continue  # its disk was in memory, and is gone after a boot
         # the drill's guest stays on its node, even in standby, until that node dies
-        decision = for_all._replace(kind=HOLD) if vm.name == DRILL_GUEST and node.alive else for_all
+        decision = for_all._replace(kind=HOLD) if vm.drill and node.alive else for_all
         out += _bookkeeping(decision, node, vm)
         out += _storage(decision, node, vm, max_freeze)
         if why := in_progress(node, vm):

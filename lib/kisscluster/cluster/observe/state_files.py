@@ -7,7 +7,7 @@ from kisscluster.base.config import Config, digest
 from kisscluster.base.finding import Finding, finding
 from kisscluster.base.state import State
 from kisscluster.cluster.decide.drbd_state import Drbd
-from kisscluster.cluster.decide.facts import LOST, STEADY, UNABLE, Copy, Links, NodeFacts, Side, VmFacts
+from kisscluster.cluster.decide.facts import DRILL_GUEST, LOST, STEADY, UNABLE, Copy, Links, NodeFacts, Side, VmFacts
 from kisscluster.cluster.decide.operator_flags import NOT_BEGUN, Flag
 from kisscluster.cluster.observe import kernel, protocol_v1
 
@@ -196,4 +196,5 @@ def vm_facts(local: LocalNode, name: str, home: str, disks: dict[str, Drbd] | No
         # A user who cannot check the locks leaves a frozen disk to the handler
         handler=run.locked(f"lock/fence-{name}") is not False or run.locked(f"lock/asked:{name}") is not False,
         drbd_age=me.drbd == mine and run.age(f"drbd/{name}") or 0.0,
+        drill=name == DRILL_GUEST and state.has("drill"),
     )

@@ -31,7 +31,7 @@ from kisscluster.cluster.observe.state_files import (
     read_flag,
     vm_facts,
 )
-from kisscluster.drill.api import PROGRESS, RESULT, Record
+from kisscluster.drill.api import NOTE, PROGRESS, RESULT, Record
 from kisscluster.guests.api import deleted_definitions
 from kisscluster.monitoring.notify.alarms import without_consequences
 from kisscluster.monitoring.status import peer_problems, power_supply, problems, readiness
@@ -138,7 +138,7 @@ def config_problems(local: LocalNode, errors: list[str]) -> Iterator[Problem]:
 
 def look(local: LocalNode) -> Overview:
     config, (vms, errors) = local.config, known_vms(local)
-    vms = [vm for vm in vms if vm.name != DRILL_GUEST]
+    vms = [vm for vm in vms if vm.name != DRILL_GUEST or not local.state.has(NOTE)]
     node = state_files.node_facts(local)
     decision = decide(node)
     fix = kernel.why_unwritable(local.run.root).command(config.file, config.peer.name)
@@ -297,7 +297,7 @@ def find_unready(local: LocalNode, node: NodeFacts, readable: set[str]) -> dict[
     found = {
         name: (own_reason(mine if name in {*readable, readiness.OTHER_FILES} else "", here), own_reason(theirs, there))
         for name, mine, theirs in from_both(local, node, "unready")
-        if name != DRILL_GUEST
+        if name != DRILL_GUEST or name in readable
     }
     return {
         name: both

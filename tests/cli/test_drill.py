@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import fcntl
 import json
+import os
 import time
 from unittest.mock import MagicMock
 
@@ -170,3 +171,11 @@ def test_an_administrators_guest_may_have_the_name(node: FakeNode, drill: bool) 
         put(node.lib / "drill", "begins")
     assert ("adjust:kc-drill" in node.call("kc-failover").stdout) != drill
     assert ("kc-drill" in node.call("kc-list").stdout) != drill
+
+
+@pytest.mark.parametrize(("boot", "age", "status"), [("", 0, 107), ("", 200, 0), ("/dev/sda1 /boot ext4 rw", 0, 0)])
+def test_not_while_a_new_kernel_is_only_in_the_log_of_xfs(able: FakeNode, boot: str, age: int, status: int) -> None:
+    put(able.base / "root/proc/mounts", f"/dev/sda2 / xfs rw\n{boot}")
+    put(able.base / "root/boot/initrd.img", "")
+    os.utime(able.base / "root/boot", (time.time() - age,) * 2)
+    assert able.call("kc-drill", "-n").returncode == status

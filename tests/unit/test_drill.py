@@ -40,6 +40,7 @@ def refusal(now: Situation, **when: bool) -> str:
     ({"node": node(maintenance=True)}, 107, "maintenance"),
     ({"node": node(peer={"standby": True})}, 107, "the peer cannot run guests"),
     ({"node": node(me={"leaving": True})}, 107, "shutting down"),
+    ({"node": node(peer={"lan": "new"})}, 107, "has not settled"),
     ({"battery": True}, 107, "battery"),
     ({"other_drill": True}, 107, "another drill"),
     ({"jobs": ("a comparison",)}, 107, "busy with a comparison"),
@@ -56,6 +57,10 @@ def test_it_is_refused_at_the_start_and_before_the_reset(change: dict[str, Any],
             change = {"vms": change["vms"][-1:]}
         found = refusal(now._replace(**change), empty=last, detached=last)
         assert found.startswith(f"{status} ") and reason in found
+
+
+def test_it_may_begin_just_after_an_upgrade_has_restarted_the_heartbeat() -> None:
+    assert not refusal(SOUND._replace(node=node(Links(lan="new"))))
 
 
 def test_no_reset_while_a_real_guest_depends_on_the_node() -> None:

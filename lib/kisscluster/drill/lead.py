@@ -5,6 +5,7 @@ import os
 from kisscluster.base import clock
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.node_names import quoted
+from kisscluster.base.state import State, system_path
 from kisscluster.base.systemd import unit
 from kisscluster.cluster.act.reset import reset
 from kisscluster.cluster.commands.common import PROVING, facts_of_all, set_flag
@@ -21,6 +22,15 @@ LEAVING = "local/leaving"
 SYNC_TIME, PING_TIME, RESET_TIME = 300.0, 2.0, 10.0  # seconds
 JOBS = {PROVING: "a boot test", "lock/compare": "a comparison", "lock/configure": "kc-configure"}
 GUEST_JOBS = ("backup", "restore", "rewrite")
+XFS_TIME = 120.0  # seconds; XFS empties its log within three periods of 30 seconds
+
+
+def is_boot_in_log() -> bool:
+    """On XFS, sync writes only the log. After a reset, GRUB could find an empty grub.cfg or initrd."""
+    mounts = [line.split() for line in kernel.text_of(system_path("/proc/mounts")).splitlines()]
+    kinds = {fields[1]: fields[2] for fields in mounts if len(fields) > 2}
+    ages = [State(system_path("/boot")).age(name) for name in ("", "grub")]
+    return kinds.get("/boot", kinds.get("/")) == "xfs" and any(age is not None and age < XFS_TIME for age in ages)
 
 
 def situation(local: LocalNode, ident: str = "") -> rules.Situation:
@@ -40,6 +50,7 @@ def situation(local: LocalNode, ident: str = "") -> rules.Situation:
         jobs=tuple(jobs),
         battery=any((run.read(f"{whose}local/ups") or "").startswith(("battery", "low")) for whose in ("", "peer/")),
         other_drill=drills != {ident} or not ident and local.state.has(NOTE),
+        boot_in_log=is_boot_in_log(),
     )
 
 

@@ -3,7 +3,7 @@
 from typing import NamedTuple
 
 from kisscluster.base.exits import Exit, Failure
-from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
+from kisscluster.cluster.decide.facts import STEADY, NodeFacts, VmFacts
 from kisscluster.cluster.decide.quorum import ALL, decide, link_faults
 
 DETECTION, VOTES, FENCING, PROMOTION, QEMU, DISK, NETWORK = STEPS = (
@@ -30,6 +30,7 @@ class Situation(NamedTuple):
     jobs: tuple[str, ...] = ()  # what works on this node, and must not be cut off
     battery: bool = False  # on either node
     other_drill: bool = False
+    boot_in_log: bool = False  # changes to /boot may not have left the file system's log
 
 
 def impossible(now: Situation) -> str:
@@ -55,7 +56,9 @@ def _unhealthy(now: Situation) -> str:
         (node.maintenance, "maintenance is on"),
         (now.battery, "a node runs on battery"),
         (node.me.leaving, "this node is shutting down"),
-        (not (node.peer.fit and node.links.steady), "the peer cannot run guests now, or the LAN has not settled"),
+        # not this node's LAN: an upgrade has just restarted its heartbeat
+        (not node.peer.fit or node.peer.lan != STEADY, "the peer cannot run guests now, or its LAN has not settled"),
+        (now.boot_in_log, "/boot has just changed, and a boot loader does not read the log of XFS: wait two minutes"),
         (now.other_drill, "another drill is running"),
         (now.jobs, f"this node is busy with {', '.join(now.jobs)}"),
         *((True, reason) for _, _, reason in link_faults(node)),

@@ -179,3 +179,21 @@ def test_not_while_a_new_kernel_is_only_in_the_log_of_xfs(able: FakeNode, boot: 
     put(able.base / "root/boot/initrd.img", "")
     os.utime(able.base / "root/boot", (time.time() - age,) * 2)
     assert able.call("kc-drill", "-n").returncode == status
+
+
+def test_a_clean_up_that_keeps_failing_switches_the_peer_on_only_once(node: FakeNode) -> None:
+    with (node.etc / "kisscluster.conf").open("a") as file:
+        file.write(f"    power_on = echo >> {node.base}/on\n")
+    node.links(DEAD)
+    (node.etc / "vm/kc-drill.conf").mkdir()
+    put(node.lib / "drill", "armed")
+    assert all(node.call("kc-drill", "--ended").returncode for _ in range(2))
+    assert (node.base / "on").read_text() == "\n" and node.called().count("systemctl stop kc-fence.service") == 1
+
+
+@pytest.mark.parametrize("age", [0, 100])
+def test_the_tick_repeats_a_clean_up_that_was_killed(node: FakeNode, age: int) -> None:
+    node.facts({"local/drill": "0a0b armed"})
+    os.utime(node.run / "local/drill", (time.time() - age,) * 2)
+    node.call("kc-quorum")
+    assert ("systemctl --no-block start kc-drill.service" in node.called()) == bool(age)

@@ -12,7 +12,7 @@ from kisscluster.base.cli import Call
 from kisscluster.base.config import MAX_NICS, Config, Vm, derived_mac
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.node_names import quoted
-from kisscluster.base.state import system_path
+from kisscluster.base.state import State, system_path
 from kisscluster.base.systemd import enqueue, unit
 from kisscluster.cluster.act import drbd
 from kisscluster.cluster.commands.common import POLL_INTERVAL
@@ -143,6 +143,7 @@ def _unlink(*files: str) -> None:
     for file in files:
         with suppress(FileNotFoundError):
             os.unlink(file)
+            State.sync(os.path.dirname(file))  # the file must not outlast the drill's note
 
 
 def _stop(call: Call, local: LocalNode) -> None:

@@ -16,6 +16,7 @@ from kisscluster.cluster.observe.state_files import LocalNode
 
 PLAIN_DRBDADM = "/sbin/drbdadm"
 SYNC_RECORD_INTERVAL = 60.0  # seconds between two records that the copies are in sync
+DRILL_PHASE_AGE = 60.0  # seconds; the unit of an older phase may have been killed during its clean-up
 # the peer's network cards, the CPU features of its KVM, and that it exists
 SAVED = {
     "card/storage": "peer/card/storage",
@@ -50,7 +51,8 @@ def publish_problems(call: Call, local: LocalNode) -> None:
 def start_drill_unit(call: Call, local: LocalNode) -> None:
     """Join the drill that the peer asks for, or clean up after an interrupted one: see drill/session.py."""
     wanted = local.state.has("drill") or " asks " in (local.run.read("peer/local/drill") or "")
-    if wanted and not local.run.has("local/drill"):
+    age = local.run.age("local/drill")
+    if wanted if age is None else age > DRILL_PHASE_AGE:
         enqueue(call.runner, "start", ["kc-drill.service"])
 
 

@@ -12,7 +12,7 @@ import pytest
 
 from kisscluster.base.exits import Failure
 from kisscluster.base.state import State
-from kisscluster.drill import lead
+from kisscluster.drill import guest, lead
 from kisscluster.drill.guest import HEADER
 from kisscluster.drill.session import failed
 from tests.cli.node import DEAD, FakeNode, put
@@ -197,3 +197,12 @@ def test_the_tick_repeats_a_clean_up_that_was_killed(node: FakeNode, age: int) -
     os.utime(node.run / "local/drill", (time.time() - age,) * 2)
     node.call("kc-quorum")
     assert ("systemctl --no-block start kc-drill.service" in node.called()) == bool(age)
+
+
+def test_a_stop_in_an_earlier_drill_does_not_fail_the_next(node: FakeNode, monkeypatch: pytest.MonkeyPatch) -> None:
+    put(node.lib / "words/stopped/kc-drill", "yes 1")
+    call, local = MagicMock(), MagicMock(run=State(str(node.run)), state=State(str(node.lib)))
+    local.config.vm_folder = str(node.etc / "vm")
+    monkeypatch.setattr(guest, "configuration", lambda *_: HEADER)
+    guest.define(call, local, "node1")
+    call.write.assert_any_call(call.state, "words/stopped/kc-drill", "no 2", durable=True)

@@ -15,12 +15,12 @@ from kisscluster.base.node_names import quoted
 from kisscluster.base.state import State, system_path
 from kisscluster.base.systemd import enqueue, unit
 from kisscluster.cluster.act import drbd
-from kisscluster.cluster.commands.common import POLL_INTERVAL
+from kisscluster.cluster.commands.common import POLL_INTERVAL, set_flag
 from kisscluster.cluster.decide.facts import DRILL_GUEST as NAME
 from kisscluster.cluster.decide.migrate import FIRST_PORT, PORTS
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.last_good_config import GOOD, RUNNING, known_vms
-from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.cluster.observe.state_files import LocalNode, read_flag
 from kisscluster.hypervisor import qemu
 
 CODE = bytes.fromhex(  # guest.s
@@ -122,6 +122,8 @@ def configuration(local: LocalNode, home: str) -> str:
 
 
 def define(call: Call, local: LocalNode, home: str) -> None:
+    if read_flag(local, f"stopped/{NAME}").yes:  # kc-vm-stop was typed during an earlier drill
+        set_flag(call, local, f"stopped/{NAME}", False)
     replace(config_file(local.config), configuration(local, home).encode(), synced=True)
     call.wake("quorum")
 

@@ -102,11 +102,10 @@ def mirror_disk(drill: Session, boot_time: float) -> None:
 def start_guest(drill: Session) -> None:
     call, local = drill.call, drill.local
     guest.define(call, local, local.config.me.name)
-    since, failure = clock.wall(), f"local/failed/{DRILL_GUEST}"
+    since = clock.wall()
     done = call.runner.do("systemctl", "start", unit("vm", DRILL_GUEST))
-    if not done.status:
-        drill.reached(lambda: guest.counters(local)[0] > 1 or local.run.has(failure), rules.STEP_TIME)
-    if guest.counters(local)[0] <= 1:
+    # wait even after an error: its cause may be that the peer is calling the drill off
+    if not drill.reached(lambda: guest.counters(local)[0] > 1, rules.STEP_TIME):
         error = guest.start_error(call, since) or f": {quoted(done.message)}" * bool(done.status)
         raise failed(rules.QEMU, f"the guest did not run on this node before the reset{error}")
 

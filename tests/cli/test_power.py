@@ -114,7 +114,10 @@ def test_the_peer_is_switched_on_until_it_is_heard(node: FakeNode) -> None:
     node.links(DEAD)
     node.answer("upsc", "ups@there", "echo 'ups.status: OL'")
     assert step(node)["action"] == "nothing", "the power has only just returned"
-    assert "node2 went off during a power cut" in node.call("kc-status").stdout
+    for state in ("battery", "mains"):
+        node.facts({"local/ups": f"{state} primary 1.0"})
+        shown = node.call("kc-status").stdout
+        assert "node2 went off during a power cut" in shown and ("switch it on" in shown) == (state == "mains")
     node.facts({"local/ups": "mains primary -999.0"})
     assert step(node)["action"] == "wake" and (node.base / "woken").exists()
     file = node.etc / "kisscluster.conf"

@@ -31,4 +31,6 @@ def with_power_problems(local: LocalNode, node: NodeFacts, found: list[Problem])
         return [*out, waiting, *(one for one in found if one.key != "facts:stale")]
     if known and not (node.alive or node.stale) and local.state.has("power/wake"):
         out.append(problem("power:off", peer, node=peer))
+        if known.get(me) != "mains":  # switching the peer on would drain the battery
+            found = [one._replace(advice="") if one.key == "peer:dead" else one for one in found]
     return out + found

@@ -196,13 +196,14 @@ def test_a_node_that_does_not_come_back_ends_it(site: Site) -> None:
         site.offer(node, "3")
     old = version(site, "node2", "kc-lab")
     pair.run("node1", "systemctl disable kisscluster.target")
-    said = upgrade(site, upgrade_return_seconds=15, expect=2, program=DEBIAN_13)
-    assert "The upgrade of node1 has stopped" in said
+    said = upgrade(site, upgrade_boot_seconds=30, expect=2, program=DEBIAN_13)
+    assert "The upgrade of node1 has stopped" in said and "node1 was not back 30 s after" in said
     assert boots(site) == [before[0] + 1, before[1]] and version(site, "node2", "kc-lab") == old
     assert pair.run("node1", "kc-standby status", check=False).returncode == 0
     for vm in VMS:
         site.counts(vm, "node2", COUNTS)
     pair.run("node1", "systemctl enable --now kisscluster.target && kc-standby off")
+    pair.run("node2", "kc-drill --dismiss")
     site.is_well(WELL)
     assert changed(upgrade(site, "--limit", "node2", program=DEBIAN_13), ("node2",))[0] > 5
     assert version(site, "node2", "kc-lab") == "3"

@@ -105,7 +105,7 @@ def start_guest(drill: Session) -> None:
     since = clock.wall()
     done = call.runner.do("systemctl", "start", unit("vm", DRILL_GUEST))
     # wait even after an error: its cause may be that the peer is calling the drill off
-    if not drill.reached(lambda: guest.counters(local)[0] > 1, rules.STEP_TIME):
+    if not drill.reached(lambda: guest.counters(local)[0] > 1):
         error = guest.start_error(call, since) or f": {quoted(done.message)}" * bool(done.status)
         raise failed(rules.QEMU, f"the guest did not run on this node before the reset{error}")
 

@@ -21,6 +21,11 @@ def test_it_passes_in_the_time_of_the_bench(kept: Kept) -> None:
     pair.run("node1", "kc-vm-stop --now web1", LATE)  # as in the bench, one other guest loads node2's only processor
     before, start = pair.boots("node1"), time.monotonic()
     pair.run("node1", "kc-drill --yes --no-wait", LATE)
+    # node1 is off in the bench. Its boot would slow node2, because both share this machine's processors
+    pair.wait(lambda: pair.boots("node1") > before, LATE, "node1 resets itself")
+    pair.pause("node1")
+    pair.run("node2", "until test -e /var/lib/kisscluster/words/drilled; do sleep 2; done", LATE)
+    pair.resume("node1")
     seconds = json.loads(pair.run("node2", "kc-drill --wait --json", LATE).stdout)["seconds"]
     took, pause = time.monotonic() - start, pair.dots("web2").longest_pause(start)
     print(f"drill: {seconds} s, {took:.0f} s in all; web2 paused {pause:.2f} s")

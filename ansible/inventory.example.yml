@@ -49,7 +49,7 @@ kisscluster:
     # The ping address: one on the LAN that always answers, normally the switch; never a node or a guest
     kisscluster_ping: 192.0.2.1
     # The package file, here next to the inventory. If empty, the nodes' package sources are used.
-    kisscluster_deb: "{{ inventory_dir }}/kisscluster_0.3_all.deb"
+    kisscluster_deb: "{{ inventory_dir }}/kisscluster_0.4_all.deb"
 
     # More settings of kisscluster.conf(5). The defaults apply to a new pair; an existing pair keeps what is not set here.
     # kisscluster_port: 5324              # UDP port of the heartbeat

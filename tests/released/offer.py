@@ -93,7 +93,7 @@ def plain(value: Any) -> Any:
         return {key: plain(item) for key, item in value._asdict().items() if key != "file"}
     if isinstance(value, tuple | list):
         named = all(hasattr(item, "name") for item in value)
-        return {item.name: plain(item) for item in value} if named else " ".join(value)
+        return {item.name: plain(item) for item in value} if named else " ".join(map(str, value))
     return value
 
 
@@ -215,7 +215,7 @@ def module(name: str) -> dict[str, Any]:
     found = modules()[name]
     with mock.patch.object(found, "AnsibleModule", side_effect=StopIteration) as called, suppress(StopIteration):
         found.main()
-    return variables(called.call_args[0][0])
+    return variables(called.call_args.kwargs.get("argument_spec") or called.call_args.args[0])
 
 
 def definitions() -> dict[str, Any]:

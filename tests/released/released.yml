@@ -5,6 +5,7 @@ configuration highest:
   backup: backup@nas.example.com:/srv/backup
   backup_at: 00:00 12:30 23:59
   backups: 10000
+  battery_delay: 120.0
   cluster: The_longest-name-of-a-pair_is_32
   deadtime: 60.0
   failback: manual
@@ -12,29 +13,55 @@ configuration highest:
   fence_timeout: 3600.0
   hardware: 5
   interval: 10.0
+  missing: ''
   mistake: ''
   nodes:
     a-very-long-name-of-a-node-that-has-sixty-three-letters-in-all: {fence: 'ipmitool -H 192.0.2.22 -f /etc/ipmi -U kc power
-        off, or ''so'' # not a remark', name: a-very-long-name-of-a-node-that-has-sixty-three-letters-in-all, production: 192.0.2.12,
-      storage: 10.0.0.2}
+        off, or ''so'' # not a remark', name: a-very-long-name-of-a-node-that-has-sixty-three-letters-in-all, power_on: '',
+      production: 192.0.2.12, storage: 10.0.0.2}
     me: node1
-    node1: {fence: echo "off", name: node1, production: 192.0.2.11, storage: 10.0.0.1}
+    node1: {fence: echo "off", name: node1, power_on: '', production: 192.0.2.11, storage: 10.0.0.1}
   pause: 3600.0
   ping: 223.255.255.255
   port: 65535
   reserve: 16777216
   settle: 3600.0
   vms:
-    fifteen_letters: {accel: tcg, backup: /srv/mail, backup_at: '03:15 15:15', backups: 10000, bridge: br0 br1 lan.100-a_b0123,
-      clock: localtime, cpu: x86-64-v2, cpus: 1024, disk: ide, extra: '-device usb-tablet -smbios ''type=1,serial=a b''',
-      firmware: secureboot, hardware: 5, identity: 4c4c4544-0042-4b10-8053-b4c04f4a3132, mac: '02:00:c0:ff:ee:04 fe:ff:ff:ff:ff:ff
-        52:54:00:12:34:56', memory: 16777216, name: fifteen_letters, nic: rtl8139, node: node1, order: 1000000, shown: '',
-      stop_timeout: 86400.0, tpm: 'yes', vnc: '127.0.0.1:1', watchdog: 'yes'}
+    fifteen_letters:
+      accel: tcg
+      backup: /srv/mail
+      backup_at: 03:15 15:15
+      backups: 10000
+      boxed: false
+      bridge: br0 br1 lan.100-a_b0123
+      clock: localtime
+      cpu: x86-64-v2
+      cpus: 1024
+      disk: ide
+      extra: -device usb-tablet -smbios 'type=1,serial=a b'
+      firmware: secureboot
+      freeze: 'yes'
+      generation: ''
+      hardware: 5
+      identity: 4c4c4544-0042-4b10-8053-b4c04f4a3132
+      mac: 02:00:c0:ff:ee:04 fe:ff:ff:ff:ff:ff 52:54:00:12:34:56
+      memory: 16777216
+      name: fifteen_letters
+      nic: rtl8139
+      node: node1
+      order: 1000000
+      shown: ''
+      slot: {}
+      stop_timeout: 86400.0
+      tpm: 'yes'
+      vnc: 127.0.0.1:1
+      watchdog: 'yes'
     mail:
       accel: kvm
       backup: ''
       backup_at: {}
       backups: null
+      boxed: false
       bridge: br0 br1
       clock: utc
       cpu: host
@@ -42,6 +69,8 @@ configuration highest:
       disk: scsi
       extra: ''
       firmware: bios
+      freeze: 'yes'
+      generation: ''
       hardware: 5
       identity: ''
       mac: 02:51:26:ac:48:00 02:51:26:ac:48:01
@@ -51,6 +80,7 @@ configuration highest:
       node: node1
       order: 10
       shown: ''
+      slot: {}
       stop_timeout: 120.0
       tpm: 'no'
       vnc: ''
@@ -59,6 +89,7 @@ configuration lowest:
   backup: 'no'
   backup_at: 00:00
   backups: 1
+  battery_delay: 120.0
   cluster: a
   deadtime: 1.0
   failback: restart
@@ -66,25 +97,53 @@ configuration lowest:
   fence_timeout: 0.0
   hardware: 1
   interval: 0.1
+  missing: ''
   mistake: ''
   nodes:
-    '2': {fence: '', name: '2', production: 1.0.0.3, storage: 1.0.0.4}
+    '2': {fence: '', name: '2', power_on: '', production: 1.0.0.3, storage: 1.0.0.4}
     me: node1
-    node1: {fence: '', name: node1, production: 1.0.0.1, storage: 1.0.0.2}
+    node1: {fence: '', name: node1, power_on: '', production: 1.0.0.1, storage: 1.0.0.2}
   pause: 0.0
   ping: 1.0.0.0
   port: 1
   reserve: 0
   settle: 0.0
   vms:
-    a: {accel: kvm, backup: 'no', backup_at: '00:00', backups: 1, bridge: '0', clock: utc, cpu: host, cpus: 1, disk: scsi,
-      extra: '', firmware: bios, hardware: 1, identity: b, mac: '00:00:00:00:00:01', memory: 16, name: a, nic: e1000e, node: '2',
-      order: 0, shown: '', stop_timeout: 1.0, tpm: 'no', vnc: '', watchdog: 'no'}
+    a:
+      accel: kvm
+      backup: 'no'
+      backup_at: 00:00
+      backups: 1
+      boxed: false
+      bridge: '0'
+      clock: utc
+      cpu: host
+      cpus: 1
+      disk: scsi
+      extra: ''
+      firmware: bios
+      freeze: 'yes'
+      generation: ''
+      hardware: 1
+      identity: b
+      mac: 00:00:00:00:00:01
+      memory: 16
+      name: a
+      nic: e1000e
+      node: '2'
+      order: 0
+      shown: ''
+      slot: {}
+      stop_timeout: 1.0
+      tpm: 'no'
+      vnc: ''
+      watchdog: 'no'
     b:
       accel: kvm
       backup: ''
       backup_at: {}
       backups: null
+      boxed: false
       bridge: br0
       clock: utc
       cpu: host
@@ -92,6 +151,8 @@ configuration lowest:
       disk: virtio
       extra: ''
       firmware: bios
+      freeze: 'yes'
+      generation: ''
       hardware: 1
       identity: ''
       mac: 02:71:be:ef:f9:00
@@ -101,14 +162,99 @@ configuration lowest:
       node: node1
       order: 50
       shown: ''
+      slot: {}
       stop_timeout: 120.0
       tpm: 'no'
+      vnc: ''
+      watchdog: 'no'
+configuration moving:
+  backup: ''
+  backup_at: 02:00
+  backups: 14
+  battery_delay: 86400.0
+  cluster: office
+  deadtime: 3.0
+  failback: migrate
+  failback_after: 600.0
+  fence_timeout: null
+  hardware: 7
+  interval: 0.5
+  missing: node2
+  mistake: ''
+  nodes:
+    me: node1
+    node1: {fence: '', name: node1, power_on: ipmitool -H 192.0.2.21 -f /etc/ipmi -U kc power on, production: 192.0.2.11,
+      storage: 10.0.0.1}
+    node2: {fence: '', name: node2, power_on: 'wakeonlan 02:00:c0:ff:ee:02', production: 192.0.2.12, storage: 10.0.0.2}
+  pause: 0.0
+  ping: 192.0.2.1
+  port: 5324
+  reserve: 256
+  settle: 30.0
+  vms:
+    erp:
+      accel: kvm
+      backup: ''
+      backup_at: {}
+      backups: null
+      boxed: false
+      bridge: br0 br1
+      clock: utc
+      cpu: host
+      cpus: 4
+      disk: pvscsi
+      extra: ''
+      firmware: bios
+      freeze: 'no'
+      generation: ''
+      hardware: 7
+      identity: ''
+      mac: 02:fc:51:ba:91:00 02:fc:51:ba:91:01
+      memory: 8192
+      name: erp
+      nic: vmxnet3
+      node: node1
+      order: 50
+      shown: ''
+      slot: 192 161
+      stop_timeout: 120.0
+      tpm: 'no'
+      vnc: ''
+      watchdog: 'no'
+    windows:
+      accel: kvm
+      backup: ''
+      backup_at: {}
+      backups: null
+      boxed: false
+      bridge: br0
+      clock: localtime
+      cpu: x86-64-v2
+      cpus: 2
+      disk: scsi
+      extra: ''
+      firmware: secureboot
+      freeze: 'yes'
+      generation: ''
+      hardware: 6
+      identity: ''
+      mac: 02:e3:e7:85:9b:00
+      memory: 4096
+      name: windows
+      nic: virtio
+      node: node2
+      order: 50
+      shown: ''
+      slot: {}
+      stop_timeout: 120.0
+      tpm: 'yes'
       vnc: ''
       watchdog: 'no'
 configuration plain:
   backup: ''
   backup_at: 02:00
   backups: 14
+  battery_delay: 120.0
   cluster: demo
   deadtime: 3.0
   failback: migrate
@@ -116,11 +262,12 @@ configuration plain:
   fence_timeout: null
   hardware: 1
   interval: 0.5
+  missing: ''
   mistake: ''
   nodes:
     me: node1
-    node1: {fence: '', name: node1, production: 192.0.2.11, storage: 10.0.0.1}
-    node2: {fence: '', name: node2, production: 192.0.2.12, storage: 10.0.0.2}
+    node1: {fence: '', name: node1, power_on: '', production: 192.0.2.11, storage: 10.0.0.1}
+    node2: {fence: '', name: node2, power_on: '', production: 192.0.2.12, storage: 10.0.0.2}
   pause: 0.0
   ping: 192.0.2.1
   port: 5324
@@ -132,6 +279,7 @@ configuration plain:
       backup: ''
       backup_at: {}
       backups: null
+      boxed: false
       bridge: br0
       clock: utc
       cpu: host
@@ -139,6 +287,8 @@ configuration plain:
       disk: scsi
       extra: ''
       firmware: bios
+      freeze: 'yes'
+      generation: ''
       hardware: 1
       identity: ''
       mac: 02:9f:a5:47:ed:00
@@ -148,6 +298,7 @@ configuration plain:
       node: node1
       order: 50
       shown: ''
+      slot: {}
       stop_timeout: 120.0
       tpm: 'no'
       vnc: ''
@@ -161,11 +312,14 @@ definitions:
       nic = e1000e, hardware = 3, cpu = x86-64-v2, firmware = uefi, tpm = yes, backup = /srv/shop, 'backup_at = 03:00, 15:00',
       backups = 30]
     web1: [node = node1, memory = 2048, cpus = 2, bridge = br0]
+    wiki: [node = node1, memory = 2048, cpus = 2, bridge = br0, disk = pvscsi, nic = vmxnet3, hardware = 7, freeze = no,
+      'slot = 192,']
   numbers:
     mail: {/dev/vg0/mail: 12, port: 7795}
     old: {/dev/vg0/old: 11, port: 7791}
     shop: {/dev/vg0/shop: 10, /dev/vg0/shop.1: 13, port: 7790}
     web1: {/dev/vg0/web1: 16, /dev/vg0/web1.1: 17, port: 7792}
+    wiki: {/dev/vg0/wiki: 18, port: 7793}
 doctor:
   complaints: []
 exits: {AGAIN: 75, BUG: 70, CANNOT_TELL: 112, CONFIG: 78, 'NO': 1, NO_QUORUM: 106, OK: 0, PERMISSION: 77, TIMEOUT: 124,
@@ -197,17 +351,17 @@ kc-adjust:
   exit: 0
   exits: [0, 2, 69, 70, 75, 77, 78, 107]
   needs: ['1']
-  options: {--config: /etc/kisscluster/kisscluster.conf, --dry-run: false, --help: false, --json: false, --quiet: false,
-    --run-dir: /run/kisscluster, --timeout: 30, --verbose: false, --version: false, -V: false, -h: false, -n: false, -q: false,
-    -v: false}
+  options: {--config: /etc/kisscluster/kisscluster.conf, --dry-run: false, --first-copy: false, --help: false, --json: false,
+    --quiet: false, --run-dir: /run/kisscluster, --timeout: 30, --verbose: false, --version: false, -V: false, -h: false,
+    -n: false, -q: false, -v: false}
   words:
     '1': [any]
 kc-backup:
   environment: [KC_BY_RES, KC_NODE, KC_PROC_DRBD, KC_STATE_DIR]
-  exits: [0, 1, 2, 69, 70, 75, 77, 78]
+  exits: [0, 1, 2, 69, 70, 75, 77, 78, 124]
   needs: ['1']
   options: {--config: /etc/kisscluster/kisscluster.conf, --dry-run: false, --help: false, --json: false, --quiet: false,
-    --run-dir: /run/kisscluster, --scratch: /var/tmp, --speed: 0, --timeout: 86400, --verbose: false, --version: false,
+    --run-dir: /run/kisscluster, --scratch: /var/tmp, --speed: 0, --thaw: false, --timeout: 86400, --verbose: false, --version: false,
     -V: false, -h: false, -n: false, -q: false, -v: false}
   words:
     '1': [any]
@@ -272,6 +426,14 @@ kc-doctor:
   options: {--config: /etc/kisscluster/kisscluster.conf, --dry-run: false, --help: false, --json: false, --quiet: false,
     --run-dir: /run/kisscluster, --timeout: 10, --verbose: false, --version: false, -V: false, -h: false, -n: false, -q: false,
     -v: false}
+  words: {}
+kc-drill:
+  environment: [KC_BY_RES, KC_NODE, KC_PROC_DRBD, KC_ROOT, KC_STATE_DIR, KC_SYSRQ]
+  exits: [0, 1, 2, 69, 70, 75, 77, 78, 107, 112]
+  needs: []
+  options: {--config: /etc/kisscluster/kisscluster.conf, --direct: false, --dismiss: false, --dry-run: false, --ended: false,
+    --help: false, --json: false, --no-wait: false, --quiet: false, --run-dir: /run/kisscluster, --timeout: 900, --verbose: false,
+    --version: false, --wait: false, --yes: false, -V: false, -h: false, -n: false, -q: false, -v: false}
   words: {}
 kc-failover:
   answers: {actions: text, decision: text}
@@ -418,6 +580,14 @@ kc-outdate:
     -v: false}
   words:
     '1': [any]
+kc-power:
+  environment: [KC_BY_RES, KC_NODE, KC_PROC_DRBD, KC_ROOT, KC_STATE_DIR]
+  exits: [0, 1, 2, 69, 70, 75, 77, 78, 124]
+  needs: []
+  options: {--boot: false, --config: /etc/kisscluster/kisscluster.conf, --dry-run: false, --help: false, --json: false,
+    --leave: false, --low: false, --quiet: false, --run-dir: /run/kisscluster, --timeout: 30, --verbose: false, --version: false,
+    -V: false, -h: false, -n: false, -q: false, -v: false}
+  words: {}
 kc-promote:
   answers: {promoted: true or false, reason: text, vm: text}
   environment: [KC_BY_RES, KC_NODE, KC_PROC_DRBD, KC_STATE_DIR]
@@ -469,7 +639,7 @@ kc-resolve:
 kc-restore:
   environment: [KC_BY_RES, KC_NODE, KC_PROC_DRBD, KC_STATE_DIR]
   exits: [0, 1, 2, 69, 70, 75, 77, 78, 107, 124]
-  needs: ['1']
+  needs: []
   options: {--as: null, --config: /etc/kisscluster/kisscluster.conf, --dry-run: false, --help: false, --json: false, --quiet: false,
     --run-dir: /run/kisscluster, --scratch: /var/tmp, --timeout: 86400, --verbose: false, --version: false, --yes: false,
     -V: false, -h: false, -n: false, -q: false, -v: false}
@@ -508,12 +678,15 @@ kc-status:
   answers:
     cluster: text
     decision: text
+    drill: {node: text, passed: number, reason: text, seconds: number}
     healthy: true or false
     links: {ping: text, production: text, storage: text, trace: text}
     node: text
     peer: text
     peer_alive: true or false
     peer_dead: true or false
+    peer_missing: true or false
+    power: {}
     problems:
       each: {about: text, command: text, text: text, topic: text}
     reason: text
@@ -537,6 +710,7 @@ kc-status:
         runs_on: text
         snapshot: {}
         stopped: true or false
+        unproven: text
         wrong: {each: text}
     votes: number
   environment: [KC_BY_RES, KC_MEMINFO, KC_NODE, KC_PROC_DRBD, KC_STATE_DIR, NO_COLOR, TERM]
@@ -594,13 +768,32 @@ machines: {highest fifteen_letters: '-machine pc-q35-10.0,accel=tcg,smm=on -cpu 
     -device pvpanic -action panic=exit-failure', lowest b: '-machine pc-q35-7.2,accel=kvm -cpu host -smp 1 -m 16 -uuid 62000000-0000-8000-8000-000000000000
     -rtc base=utc,driftfix=slew -boot strict=on -serial chardev:serial -device virtio-blk-pci,drive=disk0,bootindex=1 -device
     virtio-blk-pci,drive=disk1,bootindex=2 -device ide-cd,bus=ide.5,id=cd0 -device ide-cd,bus=ide.4,id=cd1 -device virtio-net-pci,netdev=net0,mac=02:71:be:ef:f9:00,romfile=
-    -device pvpanic -action panic=exit-failure', plain web1: '-machine pc-q35-7.2,accel=kvm -cpu host -smp 2 -m 2048 -uuid
-    77656231-0000-8000-8000-000000000000 -rtc base=utc,driftfix=slew -boot strict=on -serial chardev:serial -device virtio-scsi-pci,id=scsi
-    -device scsi-hd,bus=scsi.0,drive=disk0,bootindex=1 -device scsi-hd,bus=scsi.0,drive=disk1,bootindex=2 -device ide-cd,bus=ide.5,id=cd0
-    -device ide-cd,bus=ide.4,id=cd1 -device virtio-net-pci,netdev=net0,mac=02:9f:a5:47:ed:00,romfile= -device pvpanic -action
-    panic=exit-failure'}
+    -device pvpanic -action panic=exit-failure', moving erp: '-machine pc-q35-10.0,accel=kvm -cpu host -smp 4 -m 8192 -uuid
+    65727000-0000-8000-8000-000000000000 -rtc base=utc,driftfix=slew -boot strict=on -serial chardev:serial -device pvscsi,id=scsi0,addr=0x10
+    -device scsi-hd,bus=scsi0.0,scsi-id=0,drive=disk0,bootindex=1 -device scsi-hd,bus=scsi0.0,scsi-id=1,drive=disk1,bootindex=2
+    -device ide-cd,bus=ide.5,id=cd0 -device ide-cd,bus=ide.4,id=cd1 -device pcie-root-port,id=port0,chassis=1,slot=192,addr=0x8
+    -device vmxnet3,netdev=net0,mac=02:fc:51:ba:91:00,romfile=,bus=port0 -device pcie-root-port,id=port1,chassis=2,slot=161,addr=0x9
+    -device vmxnet3,netdev=net1,mac=02:fc:51:ba:91:01,romfile=,bus=port1 -device pvpanic -action panic=exit-failure -device
+    virtio-rng-pci,rng=entropy,addr=0x4 -device virtio-serial-pci,id=ports,addr=0x3 -device virtserialport,bus=ports.0,chardev=agent,name=org.qemu.guest_agent.0
+    -device vmgenid,guid=65727000-0000-8000-8000-000000000000', moving windows: '-machine pc-q35-7.2,accel=kvm,hpet=off,smm=on
+    -cpu qemu64,enforce,aes=on,pclmulqdq=on,pni=on,ssse3=on,cx16=on,sse4.1=on,sse4.2=on,popcnt=on,lahf-lm=on,hv-relaxed,hv-vapic,hv-spinlocks=0x1fff,hv-vpindex,hv-runtime,hv-synic,hv-stimer,hv-reset,hv-time,hv-ipi,hv-tlbflush
+    -smp 2 -m 4096 -uuid 77696e64-6f77-8730-8000-000000000000 -rtc base=localtime,driftfix=slew -boot strict=on -machine
+    pflash0=firmware,pflash1=variables -serial chardev:serial -device virtio-scsi-pci,id=scsi0,iothread=thread0,addr=0x10
+    -device scsi-hd,bus=scsi0.0,drive=disk0,bootindex=1 -device virtio-scsi-pci,id=scsi1,iothread=thread1,addr=0x11 -device
+    scsi-hd,bus=scsi1.0,drive=disk1,bootindex=2 -device ide-cd,bus=ide.5,id=cd0 -device ide-cd,bus=ide.4,id=cd1 -device
+    virtio-net-pci,rx_queue_size=1024,mq=on,netdev=net0,mac=02:e3:e7:85:9b:00,romfile=,addr=0x8 -device pvpanic -action
+    panic=exit-failure -device virtio-rng-pci,rng=entropy,addr=0x4 -device virtio-serial-pci,id=ports,addr=0x3 -device virtserialport,bus=ports.0,chardev=agent,name=org.qemu.guest_agent.0
+    -device tpm-tis,tpmdev=tpm -device vmgenid,guid=77696e64-6f77-8730-8000-000000000000', plain web1: '-machine pc-q35-7.2,accel=kvm
+    -cpu host -smp 2 -m 2048 -uuid 77656231-0000-8000-8000-000000000000 -rtc base=utc,driftfix=slew -boot strict=on -serial
+    chardev:serial -device virtio-scsi-pci,id=scsi -device scsi-hd,bus=scsi.0,drive=disk0,bootindex=1 -device scsi-hd,bus=scsi.0,drive=disk1,bootindex=2
+    -device ide-cd,bus=ide.5,id=cd0 -device ide-cd,bus=ide.4,id=cd1 -device virtio-net-pci,netdev=net0,mac=02:9f:a5:47:ed:00,romfile=
+    -device pvpanic -action panic=exit-failure'}
 module check:
   absent: {any: true, elements: dict, type: list}
+  asks:
+    any: true
+    default: {}
+    type: dict
   by_hand:
     any: true
     default: {}
@@ -659,6 +852,10 @@ module look:
   lib: {any: true, default: /usr/share/kisscluster/lib, type: path}
   needs: []
   template: {any: true, default: '', type: str}
+module pieces:
+  copies: {any: true, elements: dict, type: list}
+  name: {any: true, type: str}
+  needs: [copies, name]
 module plan:
   first_minor: {any: true, type: int}
   first_port: {any: true, type: int}
@@ -668,6 +865,7 @@ module plan:
     default: []
     elements: dict
     type: list
+  missing: {any: true, default: '', type: str}
   needs: [first_minor, first_port, folder, pool, seen]
   numbers: {any: true, type: dict}
   only:
@@ -692,9 +890,12 @@ module resource:
   needs: [name, volumes]
   renewed: {any: true, default: false, type: bool}
   volumes: {any: true, elements: int, type: list}
+module settings:
+  needs: [path]
+  path: {any: true, type: path}
 playbooks:
   install: [kisscluster]
-  inventory: [localhost]
+  inventory: [kisscluster, localhost]
   upgrade: [kisscluster]
   vms: [kisscluster]
 roles:
@@ -712,6 +913,7 @@ roles:
         elements: str
         type: list
       kisscluster_backups: {any: true, default: 14, type: int}
+      kisscluster_battery_delay: {any: true, default: 120, type: float}
       kisscluster_bridge: {any: true, default: br0, type: str}
       kisscluster_bridges:
         any: true
@@ -750,6 +952,7 @@ roles:
       kisscluster_manage_lvm: {any: true, default: true, type: bool}
       kisscluster_manage_start: {any: true, default: true, type: bool}
       kisscluster_manage_time: {any: true, default: true, type: bool}
+      kisscluster_missing: {any: true, default: false, type: bool}
       kisscluster_network:
         choices: [networkd, ifupdown, leave]
         default: leave
@@ -758,6 +961,7 @@ roles:
       kisscluster_pause: {any: true, default: 0, type: float}
       kisscluster_ping: {any: true, type: str}
       kisscluster_port: {any: true, default: 5324, type: int}
+      kisscluster_power_on: {any: true, default: '', type: str}
       kisscluster_production: {any: true, type: str}
       kisscluster_production_interface: {any: true, default: '', type: str}
       kisscluster_production_prefix: {any: true, default: 24, type: int}
@@ -778,6 +982,7 @@ roles:
       needs: []
       upgrade_boot_seconds: {any: true, default: 900, type: int}
       upgrade_deb: {any: true, default: '{{ kisscluster_deb | default('''') }}', type: str}
+      upgrade_drill: {any: true, default: true, type: bool}
       upgrade_empty_seconds: {any: true, default: 3600, type: int}
       upgrade_reboot:
         choices: [always, needed]
@@ -801,25 +1006,28 @@ roles:
 state:
   /run/kisscluster: [alive, works_with, links, heartbeat/alive, heartbeat/links, heartbeat/failover, heartbeat/quorum, drbd/VM,
     even/VM, yields/VM, peer/drbd/VM, peer/even/VM, peer/yields/VM, peer/claim/VM, peer/ahead/VM, peer/local/..., peer/decision,
-    peer/boot, peer/local/lan, peer/card/storage, peer/card/production, peer/local/age, peer/local/version, peer/local/deadtime,
-    decision, local/fit, local/steady, local/config, local/processor, local/kvm, local/standby, local/maintenance, local/stopped/VM,
-    local/unfinished/VM, local/leaving, local/running/VM, local/definition/VM, local/shown/VM, local/halted/VM, local/comparing,
-    local/stopping/VM, local/failed/VM, local/off/VM, local/outgoing/VM, local/incoming/VM, local/missed/VM, local/kept/VM,
-    migration/VM, local/proven, local/confirmed, local/unreachable, local/unready/VM, local/unmovable/VM, local/wrong/...,
-    local/tells, silent/VM, series/TOPIC.NAME, news/TOPIC.NAME, told/TOPIC.NAME, local/queues/VM, local/qemu, local/resources,
-    processor, qemu, kvm, last/kc-quorum, last/kc-failover, last/kc-notify, listens/VM, retried/VM, kept, understood, rehearsal/,
-    rehearsed, rehearsing, proving, plan, claim/VM, pending/VM, begun/VM, tried/KIND/VM, exchanged, turn, wake/NAME, lock/VM,
-    'lock/VM:backup', 'lock/VM:restore', 'lock/VM:rewrite', 'lock/VM:snapshot', lock/fence-VM, 'lock/asked:VM', lock/failover,
-    lock/quorum, lock/fence, lock/configure, lock/notify, lock/night, lock/compare, inventory.json, refused, snapshot/VM,
-    vm/VM/]
-  /var/lib/kisscluster: [ahead/VM, card/storage, card/production, kvm, same/VM, good/, past/KIND/VM, screen/, import.VM,
-    snapshot/VM, split-brain/VM, words/standby, words/maintenance, words/stopped/VM, words/unfinished/VM, told/TOPIC.NAME,
-    definitions.git]
+    peer/boot, peer/local/snapshot/VM, peer/local/lan, peer/card/storage, peer/card/production, peer/duplicates, peer/local/duplicates,
+    peer/local/age, peer/local/version, peer/local/deadtime, decision, local/fit, local/steady, local/config, local/conffile/VM,
+    local/resfile/VM, local/processor, local/kvm, processor, qemu, kvm, local/halted/VM, local/queues/VM, silent/VM, kept,
+    understood, last/kc-quorum, last/kc-failover, last/kc-notify, local/standby, local/maintenance, local/stopped/VM, local/leaving,
+    plan, claim/VM, pending/VM, begun/VM, turn, local/running/VM, local/definition/VM, local/shown/VM, local/stopping/VM,
+    local/failed/VM, local/off/VM, local/outgoing/VM, local/incoming/VM, local/missed/VM, local/kept/VM, migration/VM, vm/VM/,
+    local/proven, local/confirmed, local/unreachable, local/ups, lock/power, lock/power.told, lock/power.talk, local/unready/VM,
+    local/unmovable/VM, local/qemu, local/resources, listens/VM, retried/VM, rehearsal/, rehearsed, rehearsing, local/tells,
+    local/told/TOPIC.NAME, told/TOPIC.NAME, news/TOPIC.NAME, series/TOPIC.NAME, local/unfinished/VM, local/generation/VM,
+    local/freezing/VM, backup/VM, snapshot/VM, local/comparing, proving, tried/KIND/VM, exchanged, local/drill, local/drilled,
+    peer/local/drills, drill.asked, drill.outcome, lock/drill, drill.joined, drill/, local/wrong/..., wake/NAME, lock/VM,
+    'lock/VM:backup', 'lock/VM:freeze', 'lock/VM:restore', 'lock/VM:rewrite', 'lock/VM:snapshot', lock/fence-VM, 'lock/asked:VM',
+    lock/failover, lock/quorum, lock/fence, lock/configure, lock/notify, lock/night, lock/compare, inventory.json, refused]
+  /var/lib/kisscluster: [ahead/VM, split-brain/VM, same/VM, drill, words/drilled, words/standby, words/maintenance, words/stopped/VM,
+    words/unfinished/VM, words/generation/VM, card/storage, card/production, kvm, met, good/, past/KIND/VM, power/hold,
+    power/wake, screen/, import.VM, snapshot/VM, told/TOPIC.NAME, definitions.git]
   links: [storage=up, production=up, ping=up, trace=up, unbroken=yes, steady=yes, starting=no, storage_ip=up, production_ip=up,
     lan=steady, silence=0.000]
 units:
   kc-adjust@.service: []
   kc-demote@.service: []
+  kc-drill.service: []
   kc-failover.path: []
   kc-failover.service: []
   kc-failover.timer: []
@@ -833,17 +1041,22 @@ units:
   kc-notify.timer: []
   kc-outdate@.service: []
   kc-pause.service: []
+  kc-power-boot.service: []
+  kc-power-leave.service: []
+  kc-power.service: []
+  kc-power.timer: []
   kc-promote@.service: []
   kc-quorum.path: []
   kc-quorum.service: []
   kc-quorum.timer: []
   kc-rehearse.service: []
   kc-snapshot@.service: []
+  kc-thaw@.service: []
   kc-vm-failed@.service: []
   kc-vm@.service: []
   kisscluster.target: [can be enabled]
   run-kisscluster.mount: []
-version: '0.2'
+version: '0.3'
 what_if:
   fence: ['yes', 'no']
   leaving: ['yes', 'no']

@@ -43,6 +43,7 @@ def test_a_change_has_the_node_rehearse(node: FakeNode) -> None:
         lambda: (root / "var/lib/dpkg/status").write_text("Package: qemu"),
         lambda: (root / "sys/class/net/br0/bridge").rmdir(),
         lambda: (root / "dev/kvm").write_text(""),
+        lambda: (root / "dev/kvm").chmod(0o660),
         lambda: vm.write_text(vm.read_text() + "order = 3\n"),
     ]
     for change in changes:
@@ -55,6 +56,17 @@ def test_a_change_has_the_node_rehearse(node: FakeNode) -> None:
             config = load(str(node.etc / "kisscluster.conf"))
             node.facts({"rehearsed": fingerprint(config, State(str(node.run)), False)})
         assert rehearsal(node) == []
+
+
+def test_a_rehearsal_is_not_repeated_because_udev_touches_dev_kvm(node: FakeNode) -> None:
+    """KVM reports each new VM to udev, also that of a rehearsal."""
+    kvm = node.base / "root/dev/kvm"
+    put(kvm, "")
+    node.answer("drbdadm", "sh-resources", f"touch {kvm}")
+    node.call("kc-rehearse")
+    node.call("kc-quorum")
+    node.call("kc-rehearse")
+    assert rehearsal(node) == []
 
 
 def test_what_changes_during_a_rehearsal_is_tried_again(node: FakeNode) -> None:

@@ -33,7 +33,7 @@ def fingerprint(config: Config, run: State, unready: bool) -> str:
     unready = unready or bool(failed)
     period = RETRY_INTERVAL if unready else REPEAT_INTERVAL
     inputs += [os.uname().nodename, str(int(clock.boottime()) // period), *kernel.bridges()]
-    files = ["dev/kvm", "var/lib/dpkg/status", "usr/bin/qemu-system-x86_64", "etc/systemd/system", "run/systemd/system"]
+    files = ["var/lib/dpkg/status", "usr/bin/qemu-system-x86_64", "etc/systemd/system", "run/systemd/system"]
     files += [f"etc/drbd.d/{name}" for name in root.names("etc/drbd.d")]
     # The backing device of a failed disk may have been replaced.
     files += [disk[1:] for name in failed for disk in BACKING_DISK.findall(root.read(f"etc/drbd.d/{name}.res") or "")]
@@ -42,6 +42,10 @@ def fingerprint(config: Config, run: State, unready: bool) -> str:
         with suppress(OSError):
             # The ctime also changes if a file was briefly moved away or its mode changed.
             inputs.append(f"{file} {os.stat(root.path(file)).st_ctime_ns}")
+    with suppress(OSError):
+        # Not its ctime: udev touches /dev/kvm whenever a VM starts or ends, and so at every rehearsal.
+        kvm = os.stat(root.path("dev/kvm"))
+        inputs.append(f"dev/kvm {kvm.st_ino} {kvm.st_mode} {kvm.st_uid} {kvm.st_gid}")
     return f"{zlib.crc32(' '.join(inputs).encode()):08x}"
 
 

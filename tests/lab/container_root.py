@@ -63,25 +63,27 @@ ENVIRONMENT = {
 
 def layers(deb: Path | None, more: Sequence[str] = (), suite: str = SUITE) -> list[Path]:
     """The lower layers of a node's root, the uppermost first; more: packages beside those of every node."""
-    base = _base(more, suite)
-    if deb is None:
-        return [base]
-    key = build.digest(base.parent.name, build.digest_files(deb.parent, [deb]))  # each base is called root
-    return [build.cached("node", key, lambda work: _install(work, base, deb)) / "upper", base]
+    lowers = [_base(suite)]
+    if more:
+        key = build.digest(lowers[0].parent.name, *more)
+        lowers.insert(0, build.cached("more", key, lambda work: _add(work, lowers, more)) / "upper")
+    if deb:
+        key = build.digest(lowers[0].parent.name, build.digest_files(deb.parent, [deb]))
+        lowers.insert(0, build.cached("node", key, lambda work: _install(work, lowers, deb)) / "upper")
+    return lowers
 
 
-def _base(more: Sequence[str], suite: str) -> Path:
-    packages = [*PACKAGES, *more]
+def _base(suite: str) -> Path:
     standin = Path(__file__).parent / "standin"
     sources = [file for file in standin.iterdir() if file.is_file()]
-    system = build.cached("root", build.digest(suite, *packages), lambda work: _bootstrap(work, packages, suite))
+    system = build.cached("root", build.digest(suite, *PACKAGES), lambda work: _bootstrap(work, suite))
     set_up = (*MASKED, *DISABLED, repr(FILES), repr(ENVIRONMENT))
     key = build.digest(system.name, *set_up, build.digest_files(standin, sources))
     return build.cached("base", key, lambda work: _equip(work, system / "root", sources)) / "root"
 
 
-def _bootstrap(work: Path, packages: Sequence[str], suite: str) -> None:
-    command = ["mmdebstrap", "--variant=minbase", f"--include={','.join(packages)}"]
+def _bootstrap(work: Path, suite: str) -> None:
+    command = ["mmdebstrap", "--variant=minbase", f"--include={','.join(PACKAGES)}"]
     if suite == "testing":  # a mirror may be older than its Release file lasts; signatures are checked all the same
         command += ["--aptopt=Acquire::Check-Valid-Until false"]
     suite, dash, _ = suite.partition("-backports")
@@ -122,12 +124,24 @@ def _replace(path: Path) -> Path:
     return path
 
 
-def _install(work: Path, base: Path, deb: Path) -> None:
-    (work / "upper").mkdir()
-    with overlay(work, [base]) as root:
+def _nspawn(root: Path) -> list[str]:
+    return ["systemd-nspawn", "-q", "-D", str(root), "--register=no", "--keep-unit", "--pipe"]
+
+
+def _add(work: Path, lowers: list[Path], packages: Sequence[str]) -> None:
+    """A layer takes seconds, and another root would take minutes. apt reaches the mirror as this machine does."""
+    network = ["--resolv-conf=bind-host", "--bind-ro=/etc/hosts", "--setenv=http_proxy"]
+    script = ("apt-get update --error-on=any && DEBIAN_FRONTEND=noninteractive"
+              f" apt-get install --yes --no-install-recommends {' '.join(packages)}"
+              " && apt-get clean && find /var/lib/apt/lists -type f -delete")
+    with overlay(work, lowers) as root:
+        run_logged([*_nspawn(root), *network, "sh", "-c", script], work / "log", "further packages into the root")
+
+
+def _install(work: Path, lowers: list[Path], deb: Path) -> None:
+    with overlay(work, lowers) as root:
         shutil.copy2(deb, root / deb.name)
-        command = ["systemd-nspawn", "-q", "-D", str(root), "--register=no", "--keep-unit", "--pipe",
-                   "apt-get", "install", "--yes", f"/{deb.name}"]
+        command = [*_nspawn(root), "apt-get", "install", "--yes", f"/{deb.name}"]
         run_logged(command, work / "log", "package into the root")
         (root / deb.name).unlink()
 

@@ -20,6 +20,7 @@ from tests.lab.site import Site
 
 pytestmark = pytest.mark.hours
 
+RELEASE = "8ce1793"  # 0.2, the first with nightly backups
 NIGHTS, KEPT, BY_HAND = 60, 14, 20
 UPGRADE, NEW_DISK, BUSY_DAY = 4, 8, 55  # each happens in the afternoon of that day
 # The nights without a backup
@@ -30,8 +31,8 @@ SOON = 120  # seconds
 
 @pytest.fixture
 def pair() -> Iterator[ContainerPair]:
-    """The last release, with the line `backup` typed in as docs/backup.md describes it."""
-    pair = ContainerPair(package.released(package.RELEASED[-1]))
+    """Release 0.2, with the line `backup` typed in as docs/backup.md describes it."""
+    pair = ContainerPair(package.released(RELEASE))
     try:
         make_healthy(pair)
         acquaint(pair)

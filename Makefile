@@ -44,11 +44,11 @@ $(DEPS): tests/packages Makefile
 test: $(DEPS)       ## after each change: linters, unit tests, commands, scenarios, real faults on two containers
 	@$(module) tests.runner short
 
-test-long: $(DEPS)  ## playbooks, upgrades, Debian guests, backups, the manual's commands
+test-long: $(DEPS)  ## a laboratory test of each feature, and one of KVM on the real DRBD
 	@$(module) tests.runner long
 
-worlds: $(DEPS)     ## takes hours: every scenario on containers and on virtual machines with the real DRBD
-	$(PYTEST) -m hours tests
+worlds: $(DEPS)     ## takes hours: the remaining tests; continues after an interruption, unless AFRESH=1
+	@$(module) tests.runner worlds $(if $(AFRESH),--afresh)
 
 scenarios: $(DEPS)  ## run every scenario in the simulator
 	$(PYTEST) tests/scenario/test_simulator.py tests/scenario/test_messages.py

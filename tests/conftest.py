@@ -2,13 +2,23 @@
 
 from __future__ import annotations
 
+import atexit
 import json
 import os
+import signal
 from typing import Any
 
 import pytest
 
 EVENTS = os.environ.pop("KC_EVENTS", "")  # a pytest that a test starts has its own
+RUNNER = os.getppid()
+
+
+@atexit.register  # before the laboratories register, so it runs after their tidying
+def _end_what_is_left() -> None:
+    """The runner ends the process group of each pytest. A runner that was killed cannot."""
+    if EVENTS and os.getpgrp() == os.getpid() and os.getppid() != RUNNER:
+        os.killpg(0, signal.SIGKILL)
 
 
 def _write(**event: Any) -> None:

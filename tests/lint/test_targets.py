@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import re
 
-from tests.lint.project import ROOT
-from tests.runner.__main__ import long, short
+from tests.lint.project import ROOT, text
+from tests.runner import worlds
+from tests.runner.targets import long, short
 
 FILES = sorted((ROOT / "tests").glob("*/test_*.py"))
 
@@ -25,3 +26,17 @@ def test_what_is_long_says_how_long() -> None:
 def test_each_part_has_a_name_of_its_own() -> None:
     names = [part.name for part in short() + long()]
     assert len(set(names)) == len(names) > 10
+
+
+def test_ci_keeps_the_laboratory_test_of_each_feature() -> None:
+    """The manual's table names them. A part fails the run if all its tests have moved to make worlds."""
+    table = text("docs/testing.md").partition("| subject |")[2].partition("\n\n")[0]
+    column = " ".join(row.split("|")[3] for row in table.splitlines()[2:])
+    found = re.findall(r"(?:(\w+)/)?(test_\w+)", column)
+    named = {f"tests/{folder or 'container'}/{name}.py" for folder, name in found}
+    files = {file for part in long() for file in part.tests}
+    assert {file for file in files if file.startswith(("tests/container/", "tests/virtual/"))} <= named <= files
+
+
+def test_the_files_that_make_worlds_treats_specially_exist() -> None:
+    assert not [name for name in (*worlds.ALONE, *worlds.WHOLE) if not (ROOT / name).exists()]

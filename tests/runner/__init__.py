@@ -1,1 +1,1 @@
-"""What `make test` and `make test-long` start: several pytests side by side, and one report of them all."""
+"""What `make test`, `make test-long` and `make worlds` start: several pytests side by side, and one report."""

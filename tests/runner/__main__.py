@@ -1,44 +1,30 @@
-"""Run the tests of a make target: `python3 -m tests.runner short` or `long`."""
+"""Run the tests of a make target: `python3 -m tests.runner short`, `long` or `worlds`."""
 
 from __future__ import annotations
 
+import argparse
 import os
-import re
 import signal
 import sys
 import time
 from collections.abc import Iterator
 
-from tests.runner.part import LOGS, ROOT, Part
+from tests.runner import targets, worlds
+from tests.runner.part import LOGS, Part
 from tests.runner.result import Outcome
 
-AT_ONCE = {"short": 6, "long": 4}  # two processors, and most parts wait for their nodes
+TARGETS = {"short": targets.short, "long": targets.long, "worlds": worlds.remaining}
+# For two processors. Most parts wait for their nodes, but the limits of the laboratories allow only so much load.
+AT_ONCE = {"short": 6, "long": 4, "worlds": 2}
 MINUTE, LOOK = 60.0, 0.2
 UNSTEADY = 3  # more of them fail the run
 SLOWEST = 10
-SHORT, LONG = "not long and not hours", "long and not hours"
+ENDINGS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+INTERRUPTED = 130  # the exit status
 
 
-def short() -> list[Part]:
-    """Those on containers wait most of the time; the others take what they leave of the processors."""
-    commands = sorted(str(file.relative_to(ROOT)) for file in (ROOT / "tests/cli").glob("test_*.py"))
-    return [Part("faults", ["tests/container"], SHORT),
-            Part("laboratory", ["tests/lab", "tests/net"], SHORT),
-            Part("commands-1", commands[::2], SHORT, nice=5),
-            Part("commands-2", commands[1::2], SHORT, nice=5),
-            Part("scenarios", ["tests/scenario"], SHORT, nice=5),
-            Part("rules", ["tests/unit", "tests/released", "tests/lint"], SHORT, nice=5)]
-
-
-def long() -> list[Part]:
-    """A part for each file, since each has a pair of its own; those that take longest begin first."""
-    found: dict[str, int] = {}
-    for file in sorted((ROOT / "tests").glob("*/test_*.py")):
-        minutes = [int(number) for number in re.findall(r"mark\.long\(minutes=(\d+)\)", file.read_text())]
-        if minutes:
-            found[str(file.relative_to(ROOT))] = sum(minutes)
-    return [Part(file[len("tests/"):-len(".py")].replace("/test_", "-"), [file], LONG)
-            for file in sorted(found, key=lambda file: -found[file])]
+def has_room(part: Part, running: list[Part], at_once: int) -> bool:
+    return not running or len(running) < at_once and not any(one.alone for one in (part, *running))
 
 
 def play(parts: list[Part], at_once: int = 1) -> None:
@@ -48,7 +34,7 @@ def play(parts: list[Part], at_once: int = 1) -> None:
     try:
         while waiting or running:
             running = [part for part in running if not part.is_over()]
-            while waiting and len(running) < at_once:
+            while waiting and has_room(waiting[0], running, at_once):
                 running.append(waiting.pop(0))
                 running[-1].start()
             if time.monotonic() - began >= shown:
@@ -56,6 +42,8 @@ def play(parts: list[Part], at_once: int = 1) -> None:
                 show(time.monotonic() - began, running, waiting)
             time.sleep(LOOK)
     finally:
+        for part in running:
+            part.interrupt()
         for part in running:
             part.end()
 
@@ -68,10 +56,10 @@ def show(seconds: float, running: list[Part], waiting: list[Part]) -> None:
     now = []
     for part in running:
         found = part.result
-        bad = f", {found.count('failed')} failed" * bool(found.count("failed"))
+        bad = f", {found.count('failed')} failed" if found.count("failed") else ""
         name = found.running.split("/")[-1].split("::")[-1] or "begins"
         now.append(f"{part.name} {len(found.tests)}/{found.planned or '?'}{bad} ({name[:50]})")
-    then = f"; {len(waiting)} parts wait" * bool(waiting)
+    then = f"; {len(waiting)} parts wait" if waiting else ""
     print(f"{clock(seconds)}  {', '.join(now)}{then}", flush=True)
 
 
@@ -95,9 +83,9 @@ def report(parts: list[Part], unsteady: list[Outcome]) -> bool:
     for part in broken:
         end = part.log.read_text(errors="replace")[-3000:]
         print(f"\n=== {part.name}: {part.broke}; the end of {part.log}:\n{end}")
-    print("\npart                      time   passed  failed  skipped")
+    print(f"\n{'part':32} time   passed  failed  skipped")
     for part, found in zip(parts, results, strict=True):
-        print(f"{part.name:24}{clock(part.seconds)}  {found.count('passed'):7} {len(found.failed()):7} "
+        print(f"{part.name:32}{clock(part.seconds)}  {found.count('passed'):7} {len(found.failed()):7} "
               f"{found.count('skipped'):8}")
     print("\nthe slowest tests")
     tests = [test for found in results for test in found.tests.values()]
@@ -116,17 +104,42 @@ def report(parts: list[Part], unsteady: list[Outcome]) -> bool:
     return not failed and not broken
 
 
-def main(target: str) -> int:
-    LOGS.mkdir(parents=True, exist_ok=True)
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    parts = {"short": short, "long": long}[target]()
+def run(target: str) -> int:
+    parts = TARGETS[target]()
+    if not parts:
+        return 0
     play(parts, AT_ONCE[target])
     unsteady: list[Outcome] = []
-    if os.environ.get("CI"):
+    if os.environ.get("CI") and target != "worlds":
         failed = [test for part in parts for test in part.result.failed() if test.is_laboratory]
         unsteady = list(again(failed)) if len(failed) <= UNSTEADY else []
     return 0 if report(parts, unsteady) else 1
 
 
+def interrupt(*_: object) -> None:
+    """Further signals must not cut the tidying short."""
+    for number in ENDINGS:
+        signal.signal(number, signal.SIG_IGN)
+    raise KeyboardInterrupt
+
+
+def main(*words: str) -> int:
+    parser = argparse.ArgumentParser(prog="tests.runner", description=__doc__)
+    parser.add_argument("target", choices=TARGETS)
+    parser.add_argument("--afresh", action="store_true", help="forget which tests of `worlds` have passed")
+    options = parser.parse_args(words)
+    LOGS.mkdir(parents=True, exist_ok=True)
+    if options.afresh:
+        worlds.forget()
+    for number in ENDINGS:
+        if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:  # nohup
+            signal.signal(number, interrupt)
+    try:
+        return run(options.target)
+    except KeyboardInterrupt:
+        print(f"\ninterrupted; the output so far is in {LOGS}")
+        return INTERRUPTED
+
+
 if __name__ == "__main__":
-    sys.exit(main(sys.argv[1]))
+    sys.exit(main(*sys.argv[1:]))

@@ -9,21 +9,28 @@ import subprocess
 import time
 from contextlib import suppress
 from pathlib import Path
+from typing import Any
 
 from tests.runner import result
 
 ROOT = Path(__file__).resolve().parents[2]
 LOGS = ROOT / "build/test"
+PYTEST = ["/usr/bin/python3", "-m", "pytest"]
 PR_SET_PDEATHSIG = 1
 NOTHING_RAN = 5  # pytest's exit status
-HANGS = 40 * 60  # seconds without a word of a test: twice what the longest one takes on a slow machine
+HANGS = 60 * 60  # seconds without a word of a test: twice what the longest one takes on a slow machine
 TIDIES = 60  # seconds for its laboratories
 _libc = ctypes.CDLL(None)
 
 
 def _end_with_parent() -> None:
     signal.signal(signal.SIGINT, signal.SIG_DFL)  # a shell's `make test &` ignores it
-    _libc.prctl(PR_SET_PDEATHSIG, signal.SIGTERM, 0, 0, 0)
+    _libc.prctl(PR_SET_PDEATHSIG, signal.SIGINT, 0, 0, 0)
+
+
+def name_of(file: str) -> str:
+    """tests/container/test_pair.py gives container-pair."""
+    return file.removeprefix("tests/").removesuffix(".py").replace("/test_", "-")
 
 
 class Part:
@@ -35,18 +42,23 @@ class Part:
         self.process: subprocess.Popen[bytes] | None = None
         self.began = self.ended = self.heard = 0.0
         self.said = 0  # bytes
+        self.alone = False  # no other part may run beside it
+        self.hangs = HANGS
+        self.interrupted = False
 
     def start(self) -> None:
         self.events.unlink(missing_ok=True)
-        words = ["nice", "-n", str(self.nice), "/usr/bin/python3", "-m", "pytest"]
-        words += ["-m", self.marked] * bool(self.marked) + self.tests
+        words = ["nice", "-n", str(self.nice), *PYTEST, "-m", self.marked, *self.tests]
         # make's own variables would reach the make that builds the package in a test
         environment = {key: value for key, value in os.environ.items() if key not in ("MAKEFLAGS", "MAKELEVEL")}
         environment["KC_EVENTS"] = str(self.events)
         self.began = self.heard = time.monotonic()
+        # Linux shares the processors by session, and every service of a container has its own. So a laboratory gets a
+        # session too, and the nice parts share ours.
+        apart: dict[str, Any] = {"process_group": 0} if self.nice else {"start_new_session": True}
         with self.log.open("wb") as log:
             self.process = subprocess.Popen(words, cwd=ROOT, env=environment, stdin=subprocess.DEVNULL, stdout=log,
-                                            stderr=log, preexec_fn=_end_with_parent, process_group=0)
+                                            stderr=log, preexec_fn=_end_with_parent, **apart)
 
     def is_over(self) -> bool:
         assert self.process
@@ -54,7 +66,7 @@ class Part:
             said = self.events.stat().st_size if self.events.exists() else 0
             if said != self.said:
                 self.said, self.heard = said, time.monotonic()
-            if time.monotonic() - self.heard < HANGS:
+            if time.monotonic() - self.heard < self.hangs:
                 return False
         self.end()
         self.ended = time.monotonic()
@@ -81,11 +93,17 @@ class Part:
             return f"of {found.planned} tests only {len(found.tests)} ran"
         return ""
 
+    def interrupt(self) -> None:
+        """Only once: a second signal would interrupt its tidying."""
+        if self.process and not self.interrupted:
+            self.interrupted = True
+            self.process.send_signal(signal.SIGINT)  # nothing where it has ended
+
     def end(self) -> None:
         """Its laboratories tidy up; whatever it started and left goes with it."""
         if not self.process:
             return
-        self.process.send_signal(signal.SIGINT)  # nothing where it has ended
+        self.interrupt()
         with suppress(subprocess.TimeoutExpired):
             self.process.wait(TIDIES)
         with suppress(ProcessLookupError):

@@ -9,7 +9,7 @@ import pytest
 
 from tests.cli.node import status, until
 from tests.runner import __main__ as runner
-from tests.runner import part
+from tests.runner import part, worlds
 
 TESTS = """\
 import os, subprocess, pytest
@@ -38,7 +38,7 @@ def test_a_failed_test(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: 
     (tmp_path / "tests" / folder / "test_it.py").write_text(TESTS.format(count=count, heals=heals))
     for name in ("ROOT", "LOGS"):
         monkeypatch.setattr(part, name, tmp_path)
-    monkeypatch.setattr(runner, "short", lambda: [part.Part("one", ["tests"])])
+    monkeypatch.setitem(runner.TARGETS, "short", lambda: [part.Part("one", ["tests"])])
     monkeypatch.setattr("signal.signal", lambda *_: None)
     monkeypatch.setenv("CI", ci)
     passes = last.endswith(" 0 failed")
@@ -46,3 +46,15 @@ def test_a_failed_test(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: 
     out = capsys.readouterr().out
     assert out.endswith(f"\n{last}, 0 skipped\n") and "the first failure" in out and ("unsteady tests" in out) == passes
     until(lambda: not any(status(int(pid)) for pid in (tmp_path / "left").read_text().split()))
+
+
+@pytest.mark.parametrize(("next_one", "running", "begins"), [
+    ("virtual", [], True),
+    ("virtual", ["container"], False),
+    ("container", ["virtual"], False),
+    ("container", ["container"], True),
+    ("container", ["container", "container"], False),
+])
+def test_virtual_machines_run_alone_in_make_worlds(next_one: str, running: list[str], begins: bool) -> None:
+    first, *others = (worlds.Recorded(f"tests/{folder}/test_it.py", []) for folder in (next_one, *running))
+    assert runner.has_room(first, list(others), 2) == begins

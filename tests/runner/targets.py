@@ -1,0 +1,40 @@
+"""The parts of `make test` and `make test-long`, in the order in which they begin."""
+
+from __future__ import annotations
+
+import re
+
+from tests.runner.part import ROOT, Part, name_of
+
+SHORT, LONG = "not long and not hours", "long and not hours"
+NICE = 5
+
+
+def files(folder: str) -> list[str]:
+    return sorted(str(file.relative_to(ROOT)) for file in (ROOT / "tests").glob(f"{folder}/test_*.py"))
+
+
+def shares(name: str, tests: list[str], count: int) -> list[Part]:
+    return [Part(f"{name}-{number + 1}", tests[number::count], SHORT, NICE) for number in range(count)]
+
+
+def short() -> list[Part]:
+    """The laboratories wait most of the time. The other parts queue for the processors, and the small ones come last.
+
+    A part for each file would cost more than it saves, because every pytest needs a second to start.
+    """
+    return [Part("faults", ["tests/container"], SHORT),
+            Part("laboratory", ["tests/lab", "tests/net"], SHORT),
+            *(Part(name_of(file), [file], SHORT, NICE) for file in files("scenario")),
+            Part("lint", ["tests/lint", "tests/released"], SHORT, NICE),
+            *shares("commands", files("cli"), 6),
+            *shares("unit", files("unit"), 3)]
+
+
+def long() -> list[Part]:
+    """A part for each file, since each has a pair of its own; those that take longest begin first."""
+    found: dict[str, int] = {}
+    for file in files("*"):
+        if minutes := re.findall(r"mark\.long\(minutes=(\d+)\)", (ROOT / file).read_text()):
+            found[file] = sum(map(int, minutes))
+    return [Part(name_of(file), [file], LONG) for file in sorted(found, key=lambda file: -found[file])]

@@ -1,0 +1,87 @@
+"""The parts of `make worlds`: the tests that have not yet passed with today's sources.
+
+The events of earlier runs are the only record. Each pytest writes them as it goes, so they survive any interruption.
+"""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+import time
+from pathlib import Path
+
+from tests.lab import build
+from tests.runner import part, result
+
+HOURS = "hours"
+HANGS = 4 * 3600  # seconds; a single test may take an hour
+# These keep both processors busy, and miss their limits beside other parts
+ALONE = ("tests/virtual/", "tests/container/test_scenarios.py")
+# Each test of these files builds on the one before, so they are repeated whole
+WHOLE = ("tests/virtual/test_install.py", "tests/container/test_upgrade.py")
+
+
+def records() -> Path:
+    return part.LOGS / "worlds"
+
+
+def record() -> Path:
+    """The folder for the sources as they are now: all that git knows or would add."""
+    command = ["git", "-c", "safe.directory=*", "ls-files", "-z", "-co", "--exclude-standard"]
+    names = subprocess.run(command, cwd=part.ROOT, capture_output=True, text=True, check=True).stdout.split("\0")
+    return records() / build.digest_files(part.ROOT, [part.ROOT / name for name in names if name])
+
+
+class Recorded(part.Part):
+    """Tests of one file, whose events are kept."""
+
+    def __init__(self, file: str, tests: list[str]) -> None:
+        super().__init__(f"worlds-{part.name_of(file)}", tests, HOURS)
+        self.alone, self.hangs = file.startswith(ALONE), HANGS
+
+    def start(self) -> None:
+        folder = record()  # the sources may have changed since the run began
+        folder.mkdir(parents=True, exist_ok=True)
+        self.events = folder / f"{self.name}-{time.time_ns()}.events"
+        super().start()
+
+
+def forget() -> None:
+    if records().exists():
+        shutil.rmtree(records())
+
+
+def passed() -> set[str]:
+    """The tests whose last run with these sources passed."""
+    last: dict[str, result.Outcome] = {}
+    for file in sorted(record().glob("*.events")):
+        last |= result.read(file).tests
+    return {name for name, test in last.items() if test.outcome == "passed"}
+
+
+def collect() -> dict[str, list[str]]:
+    """The names of all tests of this target, by file."""
+    command = [*part.PYTEST, "--collect-only", "--quiet", "-m", HOURS, "tests"]
+    done = subprocess.run(command, cwd=part.ROOT, capture_output=True, text=True)
+    if done.returncode:
+        raise SystemExit(f"{done.stdout[-3000:]}{done.stderr}pytest cannot list the tests: exit {done.returncode}")
+    found: dict[str, list[str]] = {}
+    for name in done.stdout.partition("\n\n")[0].splitlines():
+        found.setdefault(name.partition("::")[0], []).append(name)
+    return found
+
+
+def remaining() -> list[part.Part]:
+    """A part for each file. Those that run alone come last."""
+    known, parts, total, count = passed(), [], 0, 0
+    for file, tests in collect().items():
+        left = [test for test in tests if test not in known]
+        if left and file in WHOLE:
+            left = tests
+        if left:
+            parts.append(Recorded(file, [file] if left == tests else left))
+        total, count = total + len(tests), count + len(left)
+    if count < total:
+        print(f"{total - count} of {total} tests have passed with these sources. "
+              "To repeat them: make worlds AFRESH=1", flush=True)
+    return sorted(parts, key=lambda one: one.alone)

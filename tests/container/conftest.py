@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Generator, Iterator, Mapping
+from collections.abc import Generator, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any
 
@@ -14,9 +14,14 @@ from tests.lab.container import DISKS, OPEN, ContainerPair
 from tests.lab.pair import NODES, VMS, Vm, wait
 
 RECOVERY = 6.0  # seconds; a new pair takes eight
-RELEASES = [commit if commit in package.UPGRADED else pytest.param(commit, marks=pytest.mark.hours)
-            for commit in package.RELEASED]
 HANDLER = ". /etc/fence-answer"
+
+
+def sample(cases: Iterable[str], *in_ci: str) -> list[Any]:
+    """Parameters of a long test. CI runs the named cases, and `make worlds` runs the others."""
+    names = list(cases)
+    assert set(in_ci) <= set(names), f"no such case: {set(in_ci) - set(names)}"
+    return [name if name in in_ci else pytest.param(name, marks=pytest.mark.hours) for name in names]
 
 
 @pytest.fixture(scope="session")

@@ -17,7 +17,7 @@ from tests.lab.pair import NODES, PRODUCTION, STORAGE, Pair
 from tests.lab.setup import CONFIG
 from tests.lab.site import DEBIAN_13, Site, changed, recap
 
-pytestmark = pytest.mark.long(minutes=9)
+pytestmark = pytest.mark.long(minutes=6)
 # what a container cannot: it has the kernel of its host, and its networks are made for it
 ELSEWHERE = {f"kisscluster_manage_{part}": False for part in ("kernel", "lvm", "time")}
 
@@ -91,6 +91,7 @@ def reach_each_other(site: Site) -> None:
         assert site.pair.run(node, f"ssh -o BatchMode=yes {peer} hostname").stdout == f"{peer}\n"
 
 
+@pytest.mark.hours  # in test_weekend a new machine joins too
 def test_a_new_machine_takes_the_place_of_a_dead_node(site: Site) -> None:
     """It gets the secret that the other one has, and the lines that were typed there."""
     pair = site.pair

@@ -100,6 +100,7 @@ def test_a_wrong_value_of_any_key_is_refused_before_anything_is_written(pair: Co
     assert not files and written(pair) == before
 
 
+@pytest.mark.hours  # test_vms has a refused renaming too
 def test_a_guest_that_seems_to_have_got_another_name(pair: ContainerPair) -> None:
     """It would be a new one with empty disks."""
     before = written(pair)

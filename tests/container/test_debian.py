@@ -25,8 +25,6 @@ from tests.lab.ansible import Ansible
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES
 
-pytestmark = pytest.mark.long(minutes=20)
-
 BOOT = 240.0  # seconds under tcg, on a slow machine; it takes 30 to 60
 IMAGES = "/srv/images"
 # As Proxmox has it; SIZE is that of each disk. Its volumes lie in THERE, by the names of docs/import.md
@@ -144,15 +142,41 @@ def serial(pair: ContainerPair) -> Iterator[Serial]:
     made.close()
 
 
-def test_a_debian_server_moves_in(pair: ContainerPair, serial: Serial, tmp_path: Path) -> None:
-    ansible, definitions = Ansible(pair, tmp_path), tmp_path / "definitions"
-    (definitions / "vm").mkdir(parents=True)
-    (definitions / "defaults.yml").write_text(DEFAULTS)
+@pytest.fixture
+def definitions(tmp_path: Path) -> Path:
+    folder = tmp_path / "definitions"
+    (folder / "vm").mkdir(parents=True)
+    (folder / "defaults.yml").write_text(DEFAULTS)
+    return folder
 
-    def play() -> None:
+
+@pytest.fixture
+def play(pair: ContainerPair, definitions: Path, tmp_path: Path) -> Callable[[], None]:
+    ansible = Ansible(pair, tmp_path)
+
+    def run() -> None:
         done = ansible.play("vms", vms_definitions=str(definitions))
         assert done.returncode == 0, done.stdout + done.stderr
 
+    return run
+
+
+@pytest.mark.long(minutes=7)
+def test_a_server_with_uefi_and_tpm_is_imported_saved_and_migrated(pair: ContainerPair, serial: Serial,
+                                                                   definitions: Path, play: Callable[[], None]) -> None:
+    """The steps of the next test that need only one boot."""
+    pair.run("node1", "kc-vm-stop web1 && kc-vm-stop web2", timeout=60)  # they would only cost processor time
+    (definitions / "vm/shop.yml").write_text(from_proxmox(pair))
+    play()
+    serial.wait("has 3$", "node1")
+    assert serial.wait("^tpm 2", "node1")
+    back_up_at_rest(pair, serial)
+    move(pair, serial)
+
+
+@pytest.mark.hours
+def test_a_debian_server_moves_in(pair: ContainerPair, serial: Serial, definitions: Path,
+                                  play: Callable[[], None]) -> None:
     (definitions / "vm/shop.yml").write_text(from_proxmox(pair))
     (definitions / "vm/old.yml").write_text(from_libvirt(pair))
     old = Serial(pair, "old")
@@ -224,10 +248,8 @@ def rename(pair: ContainerPair, serial: Serial, definitions: Path, play: Callabl
     serial.wait(f"^has {last + 3}$", "node1", since)
 
 
-def back_up(pair: ContainerPair, serial: Serial, definitions: Path, play: Callable[[], None]) -> int:
-    """While it writes. Another guest on the other node finds every row that was committed before, and is shut down by
-    its agent. Answers with the last of these rows.
-    """
+def back_up_at_rest(pair: ContainerPair, serial: Serial) -> int:
+    """While it writes. Returns the last row that was committed before."""
     def listens() -> bool:
         ports = json.loads(pair.run("node1", f"kc-monitor {serial.name} qmp query-chardev").stdout)
         return any(port["label"] == "agent" and port["frontend-open"] for port in ports)
@@ -237,6 +259,14 @@ def back_up(pair: ContainerPair, serial: Serial, definitions: Path, play: Callab
     done = pair.run("node1", f"kc-backup {serial.name} {IMAGES}", timeout=300)
     assert "at_rest=yes" in done.stdout, done.stderr
     serial.wait(f"^has {serial.committed + 3}$", "node1")  # it still writes after its backup
+    return last
+
+
+def back_up(pair: ContainerPair, serial: Serial, definitions: Path, play: Callable[[], None]) -> int:
+    """Another guest on the other node finds every row that was committed before the backup, and is shut down by its
+    agent. Returns the last of these rows.
+    """
+    last = back_up_at_rest(pair, serial)
     [made] = (pair.nodes["node1"].root / IMAGES.lstrip("/")).glob(f"{serial.name}_*")
     shutil.copytree(made, pair.nodes["node2"].root / IMAGES.lstrip("/") / made.name)
     lines = (made / f"{serial.name}.yml").read_text().splitlines()

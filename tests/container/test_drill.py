@@ -21,7 +21,6 @@ from tests.lab.guests import mark, marked
 from tests.lab.pair import NODES, VMS, slowness
 from tests.lab.site import DEBIAN_13, recap
 
-pytestmark = pytest.mark.hours
 FIRMWARE = 16.0  # seconds from a reset to the boot: longer than a failover may take
 LATE, PAUSE = 200, 1.5  # seconds: for a drill; that a real guest may pause, far below a failover's time
 LEFTOVERS = ("find /etc/kisscluster /etc/drbd.d /var/lib/kisscluster /dev/drbd/by-res /sys/class/net/ -name '*drill*'"
@@ -101,6 +100,7 @@ def undisturbed(pair: ContainerPair, start: float) -> float:
     return pause
 
 
+@pytest.mark.hours
 def test_it_passes_and_everything_returns(pair: ContainerPair) -> None:
     configure(pair, failback_after=3)
     for vm, settings in VMS.items():
@@ -123,6 +123,7 @@ def test_it_passes_and_everything_returns(pair: ContainerPair) -> None:
     assert abs(seconds - benched) < 1.0 * slowness()
 
 
+@pytest.mark.long(minutes=2)
 def test_it_passes_with_fencing_and_a_second_network(pair: ContainerPair) -> None:
     configure(pair, FENCES)
     empty_node1(pair)
@@ -136,6 +137,7 @@ def test_it_passes_with_fencing_and_a_second_network(pair: ContainerPair) -> Non
     print(f"{done.stdout.strip()}; real guests paused {undisturbed(pair, start):.2f} s")
 
 
+@pytest.mark.hours
 def test_a_node_that_is_back_at_once_gives_no_result(pair: ContainerPair) -> None:
     pair.nodes["node1"].firmware = 0.0
     done = drill(pair)
@@ -143,6 +145,7 @@ def test_a_node_that_is_back_at_once_gives_no_result(pair: ContainerPair) -> Non
     pair.wait(lambda: is_clean(pair) and ready(pair), 60, "nothing is left, and there is no alarm")
 
 
+@pytest.mark.hours
 @pytest.mark.parametrize(("node", "phase"), [("node1", "resets"), ("node2", "ready")])
 def test_a_killed_drill_leaves_nothing(pair: ContainerPair, node: str, phase: str) -> None:
     """In the phase `resets` the real disks are disconnected. node2 is slowed, so that it does not confirm at once."""
@@ -197,6 +200,7 @@ FAULTS = {
 }
 
 
+@pytest.mark.hours
 @pytest.mark.parametrize("name", FAULTS)
 def test_it_finds_a_fault(pair: ContainerPair, name: str) -> None:
     fault = FAULTS[name]
@@ -229,6 +233,7 @@ def test_it_finds_a_fault(pair: ContainerPair, name: str) -> None:
     print(f"{name}: {done.stderr.strip()}; real guests paused {pause:.2f} s")
 
 
+@pytest.mark.hours
 def test_the_playbook_takes_at_most_a_minute_longer(pair: ContainerPair, tmp_path: Path) -> None:
     site, seconds = reached(pair, tmp_path), {}
     for drills in (False, True):
@@ -244,6 +249,7 @@ def test_the_playbook_takes_at_most_a_minute_longer(pair: ContainerPair, tmp_pat
     assert seconds[True] - seconds[False] < 60
 
 
+@pytest.mark.hours
 def test_the_playbook_stops_after_a_failed_drill(pair: ContainerPair, tmp_path: Path) -> None:
     configure(pair, {**FENCES, "node1": "false"}, fence_timeout=5)
     site = reached(pair, tmp_path)

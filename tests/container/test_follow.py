@@ -11,13 +11,13 @@ from typing import NamedTuple
 
 import pytest
 
-from tests.container.conftest import connected, make_healthy, third_guest
+from tests.container.conftest import connected, make_healthy, sample, third_guest
 from tests.lab import container_root, setup
 from tests.lab.container import DISK_MEBIBYTES, DISKS, ContainerPair
 from tests.lab.pair import NODES, VMS, other, slowness, wait
 from tests.scenario.faults import RUN, fill, free
 
-pytestmark = pytest.mark.long(minutes=9)
+pytestmark = pytest.mark.long(minutes=4)
 
 SOON, LONG = 30, 90  # seconds until a fault is told, and until the program has mended it
 SETTLES = 6.0  # seconds in which what was typed shows, before something else is tried
@@ -162,7 +162,7 @@ FAULTS = {
 }
 
 
-@pytest.mark.parametrize("name", FAULTS)
+@pytest.mark.parametrize("name", sample(FAULTS, "guest", "no-resource", "masked-failover", "secret", "state-full"))
 def test_a_mistake(pair: ContainerPair, name: str) -> None:
     fault, before = FAULTS[name], behind(pair)
     pair.run(fault.node, fault.typed)
@@ -265,6 +265,7 @@ def new_machine(pair: ContainerPair, *files: str) -> None:
     pair.run("node2", f"install -d {container_root.DISKS}")
 
 
+@pytest.mark.hours  # test_recipes replaces a machine too
 def test_a_node_is_replaced_by_a_new_machine(pair: ContainerPair) -> None:
     """It has what the installation gives it: the package, the pair's file and the secret; its disks are empty."""
     new_machine(pair, "/etc/environment", "/usr/local/bin/editor", setup.CONFIG, setup.SECRET)

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.container.conftest import RELEASES, make_healthy, ready, runs, third_guest
+from tests.container.conftest import make_healthy, ready, runs, sample, third_guest
 from tests.container.test_package import unpack
 from tests.container.test_pair import CALM, nothing_lost, steady
 from tests.lab import package
@@ -20,7 +20,7 @@ from tests.lab.guests import mark, marked
 from tests.lab.pair import NODES, VMS, other, slowness
 from tests.lab.setup import CONFIG
 
-pytestmark = pytest.mark.long(minutes=9)
+pytestmark = pytest.mark.long(minutes=5)
 
 SOON = 30.0  # seconds
 GUESTS = ("web1", "web2")
@@ -29,7 +29,7 @@ TICK = ("kc-failover.path", "kc-failover.timer")
 MACHINE = r"-(?:uuid|smp|m|rtc|drive|cpu) \S+|-machine [\w.-]+|-device \S+|mac=[\w:]+"
 
 
-@pytest.fixture(scope="module", params=RELEASES)
+@pytest.fixture(scope="module", params=sample(package.RELEASED, *package.UPGRADED))
 def release(request: pytest.FixtureRequest) -> Path:
     """Its package."""
     return package.released(request.param)
@@ -159,6 +159,7 @@ def take_over(pair: ContainerPair, victim: str) -> None:
         nothing_lost(pair, vm, VMS[vm].home)
 
 
+@pytest.mark.hours  # the next test has both takeovers too
 @pytest.mark.parametrize("victim", NODES)
 def test_then_each_takes_over(upgraded: ContainerPair, victim: str) -> None:
     take_over(upgraded, victim)

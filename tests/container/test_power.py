@@ -9,14 +9,13 @@ from contextlib import suppress
 
 import pytest
 
-from tests.container.conftest import healthy, runs
+from tests.container.conftest import healthy, runs, sample
 from tests.lab import build, container_root, package, recipes, setup
 from tests.lab.container import DISKS, ContainerPair
 from tests.lab.mains import DEVICE, POWER_ON, Mains, Ups
 from tests.lab.pair import NODES, VMS, wait
 from tests.lab.say import LabError
 
-pytestmark = pytest.mark.hours
 DELAY = 20  # battery_delay
 RECOVERY = 240  # seconds
 Site = Callable[..., Mains]
@@ -106,6 +105,7 @@ def node2_leaves(mains: Mains) -> None:
     assert all(runs(mains.pair, vm, "node1") for vm in VMS)
 
 
+@pytest.mark.hours
 def test_ten_seconds(site: Site, pair: ContainerPair) -> None:
     mains = site(ups := Ups(NODES))
     ups.mains, began = False, time.monotonic()
@@ -116,6 +116,7 @@ def test_ten_seconds(site: Site, pair: ContainerPair) -> None:
     assert not mains.ends and all(dot.node == VMS[vm].home for vm in VMS for dot in pair.dots(vm).after(began))
 
 
+@pytest.mark.hours
 def test_ten_minutes(site: Site, pair: ContainerPair) -> None:
     mains = site(ups := Ups(NODES))
     ups.mains, began = False, time.monotonic()
@@ -131,6 +132,7 @@ def test_ten_minutes(site: Site, pair: ContainerPair) -> None:
     assert mains.ends == [("node2", "poweroff")] and not ups.cuts and never_restarted(pair, began)
 
 
+@pytest.mark.hours
 def test_until_the_battery_is_empty(site: Site, pair: ContainerPair) -> None:
     """This UPS ignores the command to cut its outlets, so node1 boots again on the last of the battery."""
     mains = site(ups := Ups(NODES, obeys=False))
@@ -157,7 +159,8 @@ MOMENTS: dict[str, Callable[[Mains], object]] = {
 }
 
 
-@pytest.mark.parametrize("moment", MOMENTS)
+@pytest.mark.long(minutes=5)
+@pytest.mark.parametrize("moment", sample(MOMENTS, "outlets_are_cut"))
 def test_the_power_returns(site: Site, moment: str) -> None:
     """At guests_stop the UPS does not cut its outlets afterwards; at ups_is_told it does, and node1 is up by then."""
     mains = site(ups := Ups(NODES, cycles=moment != "guests_stop"))
@@ -174,6 +177,7 @@ def test_the_power_returns(site: Site, moment: str) -> None:
     assert ups.cuts == (moment in ("ups_is_told", "outlets_are_cut"))
 
 
+@pytest.mark.hours
 @pytest.mark.parametrize("pair", [container_root.SUITE, "bookworm"], indirect=True)
 def test_without_power_on_both_stay_and_the_ups_waits_for_the_slower(site: Site, pair: ContainerPair) -> None:
     mains = site(ups := Ups(NODES), power_on="")
@@ -186,6 +190,7 @@ def test_without_power_on_both_stay_and_the_ups_waits_for_the_slower(site: Site,
     recovers(mains)
 
 
+@pytest.mark.hours
 def test_a_ups_for_each_node(site: Site, pair: ContainerPair) -> None:
     mains = site(first := Ups(("node1",)), second := Ups(("node2",)))
     first.mains, began = False, time.monotonic()

@@ -11,11 +11,12 @@ from typing import NamedTuple
 
 import pytest
 
+from tests.container.conftest import sample
 from tests.lab import setup
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES
 
-pytestmark = pytest.mark.long(minutes=6)
+pytestmark = pytest.mark.long(minutes=4)
 
 SOON = 30  # seconds in which both nodes must have told it, or its end
 # The guest that runs has its display already, and the mount ends with the power; of the others nothing tries a start
@@ -91,7 +92,8 @@ def content(pair: ContainerPair) -> bool:
     return not any(pair.run(node, "kc-status -q", check=False).returncode for node in NODES)
 
 
-@pytest.mark.parametrize("name", mistakes())
+@pytest.mark.parametrize("name", sample(mistakes(), "another-port", "no-qemu", "state-read-only", "display", "paused",
+                                        "image-on-one-node", "retired-while-it-runs", "ping"))
 def test_both_nodes_tell_it_and_its_end(cluster: ContainerPair, name: str) -> None:
     mistake = mistakes()[name]
     where = NODES if mistake.node == "both" else (mistake.node,)

@@ -15,7 +15,7 @@ from tests.lab.container import ContainerPair
 from tests.lab.guests import mark, marked
 from tests.lab.pair import NODES, VMS, other, slowness
 
-pytestmark = pytest.mark.long(minutes=10)
+pytestmark = pytest.mark.long(minutes=5)
 
 NEW = "trixie", "10.0"  # Debian, QEMU
 OTHERS = {"bookworm": ("bookworm", "7.2"), "trixie-backports": ("trixie", "11."), "testing": ("forky", "11.")}

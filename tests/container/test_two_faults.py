@@ -11,7 +11,7 @@ from tests.container.test_follow import acquaint
 from tests.lab.container import DISK_MEBIBYTES, ContainerPair
 from tests.lab.pair import NODES, VMS, wait
 
-pytestmark = pytest.mark.long(minutes=5)
+pytestmark = pytest.mark.long(minutes=3)
 BETWEEN, LONGEST = 30, 60  # seconds
 STORE = "/srv/backup"
 BEFORE = {"restore": f"mkdir -p {STORE} && kc-backup web1 {STORE}", "rollback": "kc-snapshot web1"}
@@ -61,11 +61,11 @@ def at_work(pair: ContainerPair) -> str:
 @pytest.mark.parametrize(("command", "first", "second"), [
     ("restore", "off node1", "reboot node2"),
     pytest.param("restore", "kill", "storage node1", marks=pytest.mark.hours),
-    ("configure", "off node1", "on node1"),
+    pytest.param("configure", "off node1", "on node1", marks=pytest.mark.hours),
     pytest.param("configure", "storage node1", "off node2", marks=pytest.mark.hours),
     pytest.param("comparison", "off node2", "on node2", marks=pytest.mark.hours),
-    ("comparison", "kill", "off node1"),
-    ("rollback", "off node1", "on node1"),
+    pytest.param("comparison", "kill", "off node1", marks=pytest.mark.hours),
+    pytest.param("rollback", "off node1", "on node1", marks=pytest.mark.hours),
     pytest.param("rollback", "reboot node2", "storage node1", marks=pytest.mark.hours),
     ("move", "off node2", "on node2"),
     pytest.param("move", "storage node1", "off node2", marks=pytest.mark.hours),

@@ -17,7 +17,7 @@ from tests.lab.ansible import Ansible, changes
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES
 
-pytestmark = pytest.mark.long(minutes=15)
+pytestmark = pytest.mark.long(minutes=8)
 
 DEFAULTS = f"""\
 pool: {container_root.DISKS}
@@ -167,6 +167,7 @@ def remove_it(cluster: ContainerPair, play: Play, definitions: Path) -> None:
         cluster.run(node, f"test ! -e {container_root.DISKS}/web3")
 
 
+@pytest.mark.hours  # test_weekend runs the playbook on one node too
 def test_while_the_other_node_is_off(cluster: ContainerPair, play: Play, definitions: Path) -> None:
     """What can be done here is done; a new disk waits."""
     cluster.power_off("node2")

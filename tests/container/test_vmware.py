@@ -12,10 +12,9 @@ import pytest
 from tests.container.test_ansible import DEFINITIONS
 from tests.container.test_debian import BOOT, Serial, lose_power, move
 from tests.container.test_restore import STORE, new_pair
-from tests.lab import build, container_root, package, vmware_guest
+from tests.lab import build, container_root, package, setup, vmware_guest
 from tests.lab.container import ContainerPair
-
-pytestmark = pytest.mark.hours
+from tests.lab.guests import mark, marked
 
 MAC, MIB = "00:50:56:8a:1b:2c", 1 << 20
 SIZE = 1100 * MIB  # of the disk in the .vmx file: it is copied in two pieces
@@ -40,14 +39,14 @@ ethernet0.addressType = "vpx"
 ethernet0.generatedAddress = "{MAC}"
 ethernet0.pciSlotNumber = "192"
 """
-DESCRIPTOR = f"""# Disk DescriptorFile
+DESCRIPTOR = """# Disk DescriptorFile
 version=1
 CID=5c1e77a2
 parentCID=ffffffff
 createType="vmfs"
 
 # Extent description
-RW {SIZE // 512} VMFS "shop-flat.vmdk"
+RW {sectors} VMFS "shop-flat.vmdk"
 
 ddb.adapterType = "lsilogic"
 """
@@ -134,16 +133,40 @@ def boots(serial: Serial, since: int, card: str = "vmxnet3", controller: str = "
     return found
 
 
-def on_esxi(pair: ContainerPair, vmx: str) -> None:
+def on_esxi(pair: ContainerPair, vmx: str, disk: Path, size: int = SIZE) -> None:
     there = folder(pair, "/vmfs/volumes/datastore1/shop")
     (there / "shop.vmx").write_text(vmx)
-    (there / "shop.vmdk").write_text(DESCRIPTOR)
-    subprocess.run(["cp", "--sparse=always", vmware_guest.disk(), there / "shop-flat.vmdk"], check=True)
-    subprocess.run(["truncate", "-s", f">{SIZE}", there / "shop-flat.vmdk"], check=True)
+    (there / "shop.vmdk").write_text(DESCRIPTOR.format(sectors=size // 512))
+    subprocess.run(["cp", "--sparse=always", disk, there / "shop-flat.vmdk"], check=True)
+    subprocess.run(["truncate", "-s", f">{size}", there / "shop-flat.vmdk"], check=True)
 
 
+@pytest.mark.long(minutes=2)
+def test_a_boot_sector_writes_through_pvscsi_and_migrates(pair: ContainerPair, tmp_path: Path) -> None:
+    """The laboratory's guest needs no Debian: its BIOS drives the controller."""
+    def writes() -> None:
+        def count() -> int:
+            return int(pair.run("node2", f"od -An -tu4 -j512 -N4 {container_root.DISKS}/shop").stdout)
+
+        before = count()
+        pair.wait(lambda: count() > before + 3, 60, "shop writes to both copies")
+
+    disk = tmp_path / "guest.raw"
+    disk.write_bytes(setup.guest_disk(2))
+    on_esxi(pair, VMX, disk, 2 * MIB)
+    typed(pair, "As it is")
+    writes()
+    mark(pair, "node1", "shop")
+    pair.wait(lambda: not pair.run("node1", "kc-migrate shop", 120, check=False).returncode, 60, "shop migrates")
+    writes()
+    assert marked(pair, "node2", "shop"), "shop has booted"
+    command = pair.run("node2", "tr '\\0' ' ' < /proc/$(cat /run/kisscluster/vm/shop/pid)/cmdline").stdout
+    assert "-device pvscsi," in command and re.search(rf"-device vmxnet3,\S*mac={MAC}", command), command
+
+
+@pytest.mark.hours
 def test_from_a_vmx_file(pair: ContainerPair, serial: Serial) -> None:
-    on_esxi(pair, VMX)
+    on_esxi(pair, VMX, vmware_guest.disk())
     output = typed(pair, "As it is")
     steps = ("1.1 GiB to copy", r"1.0 GiB of 1.1 GiB copied, \d+ MiB/s, about", "1.1 GiB of 1.1 GiB copied")
     assert re.search(".*".join(f"shop: {step}" for step in steps), output, re.S), output
@@ -187,6 +210,7 @@ def roll_back(pair: ContainerPair, serial: Serial) -> None:
     assert before <= boots(serial, since) <= after
 
 
+@pytest.mark.hours
 def test_from_an_ova_file_then_virtio(pair: ContainerPair, serial: Serial, tmp_path: Path) -> None:
     disk = vmware_guest.disk()
     (tmp_path / "shop.ovf").write_text(OVF.replace("CAPACITY", str(disk.stat().st_size)))
@@ -201,7 +225,8 @@ def test_from_an_ova_file_then_virtio(pair: ContainerPair, serial: Serial, tmp_p
     assert boots(serial, since, "virtio_net", "virtio_scsi") >= last
 
 
+@pytest.mark.hours
 def test_with_uefi_it_boots_from_sata(pair: ContainerPair, serial: Serial) -> None:
-    on_esxi(pair, f'{VMX}firmware = "efi"\n')
+    on_esxi(pair, f'{VMX}firmware = "efi"\n', vmware_guest.disk())
     typed(pair, "As it is")
     assert boots(serial, 0, controller="ahci") == 0

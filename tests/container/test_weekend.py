@@ -18,9 +18,8 @@ from tests.container.test_follow import acquaint
 from tests.lab import build, container_root, recipes, setup
 from tests.lab.container import DISKS, ContainerPair
 from tests.lab.pair import NODES, PRODUCTION, STORAGE, VMS
-from tests.lab.site import DEBIAN_13, Site, changed
+from tests.lab.site import DEBIAN_13, Site, changed, kept_process
 
-pytestmark = pytest.mark.hours
 INSTALL, MOVE, CHECK, INSTALL_AGAIN, MIRROR = recipes.steps((build.CHECKOUT / "docs/weekend.md").read_text())
 LINE = "node2 is not installed yet: nothing is mirrored"
 PAGER = '#!/bin/sh\necho "$*" >> /var/tmp/alarms\n'
@@ -32,7 +31,8 @@ class Weekend(Site):
     missing = True
 
     def __init__(self, pair: ContainerPair, top: Path) -> None:
-        super().__init__(pair, top, {"kisscluster_network": "leave", "kisscluster_backup": "/srv/backup", **ELSEWHERE})
+        settings = {"kisscluster_network": "leave", "kisscluster_backup": "/srv/backup", **ELSEWHERE}
+        super().__init__(pair, top, settings, environment=kept_process())  # test_ansible has Ansible's defaults
         self.lab = pair
         self.typed: list[str] = []
 
@@ -93,6 +93,7 @@ def weekend(tmp_path: Path) -> Iterator[Weekend]:
         yield Weekend(pair, tmp_path)
 
 
+@pytest.mark.long(minutes=9)
 def test_the_weekend(weekend: Weekend) -> None:
     for stage in (first_machine, power_loss_alone, second_machine, power_loss_in_the_resync, failover):
         began = time.monotonic()
@@ -173,6 +174,7 @@ def failover(site: Weekend) -> None:
     site.has_all("node2", {vm: site.lab.acknowledged(vm) for vm in VMS})
 
 
+@pytest.mark.hours
 def test_by_hand(containers: ContainerPair) -> None:
     """docs/install-by-hand.md, "One machine first". The guests' disks hold their data already, and `missing` stays."""
     pair = containers
@@ -221,6 +223,7 @@ def third_guest_comes_and_goes(pair: ContainerPair) -> None:
     assert pair.run("node1", "ls /etc/kisscluster/vm /var/lib/kisscluster/ahead").stdout.count("web") == 2 * len(VMS)
 
 
+@pytest.mark.hours
 def test_an_interrupted_import_is_repeated_when_the_home_node_arrives(containers: ContainerPair) -> None:
     pair = containers
     pair.renew()

@@ -154,7 +154,6 @@ def told(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactor
     return {name: json.loads(text)["msg"] for name, text in said}
 
 
-@pytest.mark.long(minutes=1)
 def test_what_the_files_would_not_define_is_refused(told: Answers) -> None:
     refusals = {name: " ".join(said["refused"].split()) for name, said in told.items() if said["refused"]}
     assert set(told) == set(CASES) and set(refusals) == set(REFUSED)

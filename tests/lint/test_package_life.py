@@ -14,9 +14,10 @@ from tests.lab import build, package
 from tests.lab.say import run_logged
 from tests.lint.project import ROOT, text, tool
 
-pytestmark = pytest.mark.long(minutes=12)
+pytestmark = pytest.mark.long(minutes=4)
 
-RELEASES = ["bookworm", "trixie"]
+# CI installs the package on Debian 12 in container/test_releases
+RELEASES = [pytest.param("bookworm", marks=pytest.mark.hours), "trixie"]
 OPTIONS = [
     "--variant=minbase",
     "--aptopt=Apt::Install-Recommends false",

@@ -17,7 +17,7 @@ from tests.lab.pair import NODES, PRODUCTION, STORAGE, Pair
 from tests.lab.setup import CONFIG
 from tests.lab.site import DEBIAN_13, Site, changed, recap
 
-pytestmark = pytest.mark.long(minutes=6)
+pytestmark = pytest.mark.long(minutes=4)
 # what a container cannot: it has the kernel of its host, and its networks are made for it
 ELSEWHERE = {f"kisscluster_manage_{part}": False for part in ("kernel", "lvm", "time")}
 
@@ -55,6 +55,7 @@ def site(machines: Site, request: pytest.FixtureRequest) -> Site:
     return machines
 
 
+@pytest.mark.hours  # the next test runs the same tasks
 def test_dry_run_on_bare_machines_changes_nothing(bare: Site) -> None:
     listing = "find /etc /root /usr -type f ! -path '*/.ansible/*' -exec ls -ld {} + | cksum"
     before = [bare.pair.run(node, listing).stdout for node in NODES]

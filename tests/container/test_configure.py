@@ -15,7 +15,7 @@ from tests.lab.container import DISK_MEBIBYTES, ContainerPair
 from tests.lab.pair import NODES, VMS
 from tests.unit.test_ansible_planning import planning
 
-pytestmark = pytest.mark.long(minutes=4)
+pytestmark = pytest.mark.hours  # CI has unit/test_ansible_planning and cli/test_configure
 
 WEB1, MAC = identity("web1"), config.derived_mac("web1", 0)
 # Of each key values that are wrong, as they stand in a file, and a word of what is expected instead
@@ -100,7 +100,6 @@ def test_a_wrong_value_of_any_key_is_refused_before_anything_is_written(pair: Co
     assert not files and written(pair) == before
 
 
-@pytest.mark.hours  # test_vms has a refused renaming too
 def test_a_guest_that_seems_to_have_got_another_name(pair: ContainerPair) -> None:
     """It would be a new one with empty disks."""
     before = written(pair)
@@ -115,7 +114,6 @@ def test_a_guest_that_seems_to_have_got_another_name(pair: ContainerPair) -> Non
     pair.run("node1", f"cd {DEFINITIONS} && rm vm/shop.yml && git checkout vm/web1.yml")
 
 
-@pytest.mark.hours
 def test_what_is_wrong_with_one_guest_holds_up_no_other(pair: ContainerPair) -> None:
     """Nor does it reach the other node, until it is mended; a name on the command line is for that guest alone."""
     define(pair, "bad", "node: node1\nclock: local\n")
@@ -145,7 +143,6 @@ exec /usr/bin/qemu-img "$@"
 """
 
 
-@pytest.mark.hours
 def test_what_fails_on_the_way_holds_up_that_guest_alone(pair: ContainerPair) -> None:
     """No cluster starts it before it is whole; its definition is known to both nodes, so that either can go on."""
     image, program = "/root/amiss.qcow2", "/usr/local/bin/qemu-img"
@@ -163,7 +160,6 @@ def test_what_fails_on_the_way_holds_up_that_guest_alone(pair: ContainerPair) ->
         pair.run(node, f"test -e /etc/kisscluster/vm/amiss.conf && git -C {DEFINITIONS} diff --quiet HEAD")
 
 
-@pytest.mark.hours
 def test_what_can_be_done_while_the_other_node_is_off(pair: ContainerPair) -> None:
     """A new guest waits for it; one that is there is changed, and one that is wrong is named."""
     pair.power_off("node2")
@@ -210,7 +206,6 @@ def by_hand(pair: ContainerPair) -> ContainerPair:
     return pair
 
 
-@pytest.mark.hours
 def test_what_a_person_wrote_for_drbd_stays(by_hand: ContainerPair) -> None:
     pair, look = by_hand, "cksum /etc/drbd.d/*.res; drbdadm dstate db files"
     before = [pair.run(node, look).stdout for node in NODES]

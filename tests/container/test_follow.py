@@ -17,7 +17,7 @@ from tests.lab.container import DISK_MEBIBYTES, DISKS, ContainerPair
 from tests.lab.pair import NODES, VMS, other, slowness, wait
 from tests.scenario.faults import RUN, fill, free
 
-pytestmark = pytest.mark.long(minutes=4)
+pytestmark = pytest.mark.long(minutes=3)
 
 SOON, LONG = 30, 90  # seconds until a fault is told, and until the program has mended it
 SETTLES = 6.0  # seconds in which what was typed shows, before something else is tried
@@ -162,7 +162,7 @@ FAULTS = {
 }
 
 
-@pytest.mark.parametrize("name", sample(FAULTS, "guest", "no-resource", "masked-failover", "secret", "state-full"))
+@pytest.mark.parametrize("name", sample(FAULTS, "guest", "masked-failover", "secret"))
 def test_a_mistake(pair: ContainerPair, name: str) -> None:
     fault, before = FAULTS[name], behind(pair)
     pair.run(fault.node, fault.typed)
@@ -214,6 +214,7 @@ def runs_on(pair: ContainerPair, vm: str) -> str:
     return last.node
 
 
+@pytest.mark.hours  # the simulator plays this too
 def test_stale_copy_and_the_way_back(pair: ContainerPair) -> None:
     """The node with the newer data dies; the loss is accepted; then it returns with that data."""
     newer = runs_on(pair, "web1")

@@ -20,7 +20,7 @@ from tests.lab.guests import mark, marked
 from tests.lab.pair import NODES, VMS, other, slowness
 from tests.lab.setup import CONFIG
 
-pytestmark = pytest.mark.long(minutes=5)
+pytestmark = pytest.mark.long(minutes=4)
 
 SOON = 30.0  # seconds
 GUESTS = ("web1", "web2")
@@ -159,12 +159,13 @@ def take_over(pair: ContainerPair, victim: str) -> None:
         nothing_lost(pair, vm, VMS[vm].home)
 
 
-@pytest.mark.hours  # the next test has both takeovers too
+@pytest.mark.hours  # after an upgrade the pair is the one of test_pair
 @pytest.mark.parametrize("victim", NODES)
 def test_then_each_takes_over(upgraded: ContainerPair, victim: str) -> None:
     take_over(upgraded, victim)
 
 
+@pytest.mark.hours  # lint/test_package_life downgrades too
 def test_a_downgrade_by_mistake_and_forward_again(upgraded: ContainerPair, release: Path) -> None:
     """Between the two, each node loses its power once: the released one, and the new one."""
     pair = upgraded

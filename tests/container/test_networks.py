@@ -7,11 +7,12 @@ from pathlib import Path
 
 import pytest
 
+from tests.container.conftest import sample
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES, PRODUCTION, SWITCH
 from tests.lab.site import DEBIAN_13, Site, kept_process
 
-pytestmark = pytest.mark.long(minutes=3)
+pytestmark = pytest.mark.long(minutes=2)
 
 PLAY = """\
 - hosts: kisscluster
@@ -45,7 +46,7 @@ def machines() -> Iterator[ContainerPair]:
     pair.close()
 
 
-@pytest.mark.parametrize("kind", ["networkd", "ifupdown"])
+@pytest.mark.parametrize("kind", sample(["networkd", "ifupdown"], "ifupdown"))
 def test_what_the_machine_had_is_there_afterwards(machines: ContainerPair, tmp_path: Path, kind: str) -> None:
     machines.renew()
     for node in NODES:

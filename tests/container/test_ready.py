@@ -16,7 +16,7 @@ from tests.lab import setup
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES
 
-pytestmark = pytest.mark.long(minutes=4)
+pytestmark = pytest.mark.long(minutes=3)
 
 SOON = 30  # seconds in which both nodes must have told it, or its end
 # The guest that runs has its display already, and the mount ends with the power; of the others nothing tries a start
@@ -92,8 +92,7 @@ def content(pair: ContainerPair) -> bool:
     return not any(pair.run(node, "kc-status -q", check=False).returncode for node in NODES)
 
 
-@pytest.mark.parametrize("name", sample(mistakes(), "another-port", "no-qemu", "state-read-only", "display", "paused",
-                                        "image-on-one-node", "retired-while-it-runs", "ping"))
+@pytest.mark.parametrize("name", sample(mistakes(), "another-port", "image-on-one-node", "paused"))
 def test_both_nodes_tell_it_and_its_end(cluster: ContainerPair, name: str) -> None:
     mistake = mistakes()[name]
     where = NODES if mistake.node == "both" else (mistake.node,)

@@ -29,7 +29,7 @@ from tests.lab.pair import NODES, PRODUCTION, STORAGE, VMS, slowness
 from tests.lab.recipes import BY_HAND, DESK, EACH, WITH_ANSIBLE, Step
 from tests.lab.site import Site
 
-pytestmark = pytest.mark.long(minutes=3)
+pytestmark = pytest.mark.long(minutes=1)
 
 # This kernel has no LVM; tests/virtual/test_volumes.py does the same with a real one
 LVM = {
@@ -104,7 +104,7 @@ def define(pair: ContainerPair) -> None:
     pair.run("node1", "kc-configure", timeout=300)
 
 
-@pytest.mark.parametrize("name", sample(BY_HAND, "A machine", "An address on the storage cable", "The secret"))
+@pytest.mark.parametrize("name", sample(BY_HAND, "A machine"))
 def test_by_hand(pair: ContainerPair, name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     play(pair, name, BY_HAND[name], monkeypatch)
 

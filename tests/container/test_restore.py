@@ -18,7 +18,7 @@ from tests.lab import container_root, setup
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES, wait
 
-pytestmark = pytest.mark.long(minutes=5)
+pytestmark = pytest.mark.hours  # CI has cli/test_restore and virtual/test_real_stack
 
 STORE = "/srv/backup"
 MIB = 48  # of shop's disk: so much that a kill finds it half written
@@ -120,7 +120,6 @@ def test_by_one_command_each(pair: ContainerPair, tmp_path: Path) -> None:
     assert {line for line in there if line[0] != "#"} == set(DEFAULTS.replace("br0", "[br0]").splitlines())
 
 
-@pytest.mark.hours
 def test_killed_at_ten_points_and_typed_again(pair: ContainerPair) -> None:
     """At none of them a guest starts on a disk that is half written."""
     [name] = [path.name for path in (pair.nodes["node1"].root / STORE.lstrip("/")).iterdir()]

@@ -11,7 +11,7 @@ from tests.container.test_follow import acquaint
 from tests.lab.container import DISK_MEBIBYTES, ContainerPair
 from tests.lab.pair import NODES, VMS, wait
 
-pytestmark = pytest.mark.long(minutes=3)
+pytestmark = pytest.mark.long(minutes=2)
 BETWEEN, LONGEST = 30, 60  # seconds
 STORE = "/srv/backup"
 BEFORE = {"restore": f"mkdir -p {STORE} && kc-backup web1 {STORE}", "rollback": "kc-snapshot web1"}
@@ -67,7 +67,7 @@ def at_work(pair: ContainerPair) -> str:
     pytest.param("comparison", "kill", "off node1", marks=pytest.mark.hours),
     pytest.param("rollback", "off node1", "on node1", marks=pytest.mark.hours),
     pytest.param("rollback", "reboot node2", "storage node1", marks=pytest.mark.hours),
-    ("move", "off node2", "on node2"),
+    pytest.param("move", "off node2", "on node2", marks=pytest.mark.hours),
     pytest.param("move", "storage node1", "off node2", marks=pytest.mark.hours),
 ])
 def test_nothing_waits_for_what_no_longer_exists(pair: ContainerPair, command: str, first: str, second: str) -> None:

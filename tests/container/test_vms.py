@@ -80,6 +80,7 @@ def size_seen(pair: ContainerPair, node: str, vm: str) -> int:
     return next(int(node["image"]["virtual-size"]) for node in nodes if node.get("node-name") == "disk0")
 
 
+@pytest.mark.hours  # the next test adopts web1 too
 def test_vms_made_by_hand_are_taken_as_they_are(cluster: ContainerPair, play: Play, definitions: Path) -> None:
     start = time.monotonic()
     write(definitions, "web5", "node: node2\ndisks: [1M]\n")

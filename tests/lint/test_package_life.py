@@ -178,7 +178,7 @@ def test_upgraded_from_the_release_and_purged(release: str, deb: Path, released:
 CONF = "/etc/kisscluster/kisscluster.conf"
 
 
-@pytest.mark.parametrize("commit", package.UPGRADED)
+@pytest.mark.parametrize("commit", [package.RELEASED[0], pytest.param(package.RELEASED[-1], marks=pytest.mark.hours)])
 def test_nobody_is_asked_about_his_configuration(commit: str, deb: Path) -> None:
     """Whoever has written his own keeps it, to the byte, at every upgrade, by apt without a terminal."""
     machine = Machine(root("trixie", deb), deb, package.released(commit))

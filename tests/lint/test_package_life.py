@@ -14,9 +14,10 @@ from tests.lab import build, package
 from tests.lab.say import run_logged
 from tests.lint.project import ROOT, text, tool
 
-pytestmark = pytest.mark.long(minutes=12)
+pytestmark = pytest.mark.long(minutes=4)
 
-RELEASES = ["bookworm", "trixie"]
+# CI installs the package on Debian 12 in container/test_releases
+RELEASES = [pytest.param("bookworm", marks=pytest.mark.hours), "trixie"]
 OPTIONS = [
     "--variant=minbase",
     "--aptopt=Apt::Install-Recommends false",
@@ -177,7 +178,7 @@ def test_upgraded_from_the_release_and_purged(release: str, deb: Path, released:
 CONF = "/etc/kisscluster/kisscluster.conf"
 
 
-@pytest.mark.parametrize("commit", package.UPGRADED)
+@pytest.mark.parametrize("commit", [package.RELEASED[0], pytest.param(package.RELEASED[-1], marks=pytest.mark.hours)])
 def test_nobody_is_asked_about_his_configuration(commit: str, deb: Path) -> None:
     """Whoever has written his own keeps it, to the byte, at every upgrade, by apt without a terminal."""
     machine = Machine(root("trixie", deb), deb, package.released(commit))

@@ -26,7 +26,9 @@ from tests.lab.pair import NODES, VMS, Vm, other, wait
 from tests.lab.setup import kisscluster_conf
 from tests.net.hearts import Hearts
 
-DEADTIME = 3.0
+DEADTIME, INTERVAL = 3.0, 0.5
+LAN_GONE = 2 * DEADTIME + 2 * INTERVAL  # seconds for which a node waits before it gives up its LAN
+MIGRATION = {"container": 3.0, "virtual": 20.0}  # seconds that the whole migration of the test guest may take
 COMMANDS = {
     "kc-quorum": [], "kc-failover": ["-n"], "kc-promote": ["-n", "web1"], "kc-demote": ["-n", "web1"],
     "kc-outdate": ["-n", "web1"], "kc-adjust": ["-n", "web1"], "kc-fence-peer": ["-n", "web1"], "kc-status": [],
@@ -55,6 +57,7 @@ class Figure(NamedTuple):
     measured: float
     limit: float
     unit: str
+    remark: str = ""
 
 
 def commands() -> Iterator[Figure]:
@@ -213,9 +216,16 @@ def virtual() -> Iterator[Figure]:
 
 
 def others(world: str) -> Iterator[Figure]:
-    """Beside Pacemaker, whose figure is the limit; twice that where a program's start takes seconds (tcg)."""
+    """Beside Pacemaker. Its figure is the limit, or twice that where a program's start takes seconds (tcg).
+
+    A lost LAN has a limit of its own. Pacemaker is faster there, because our node first rules out a failed switch.
+    """
     for name, ours, theirs, unit in bench_beside.beside(world == "virtual"):
-        yield Figure(f"{world} pair beside Pacemaker, {name}", ours, theirs * (2 if world == "virtual" else 1), unit)
+        if name == bench_beside.LAN_LOST:
+            limit = LAN_GONE + MIGRATION[world] * slow()
+        else:
+            limit = theirs * (2 if world == "virtual" else 1)
+        yield Figure(f"{world} pair, {name}", ours, limit, unit, f"Pacemaker {theirs:.2f} {unit}")
 
 
 PARTS: dict[str, Callable[[], Iterator[Figure]]] = {
@@ -232,6 +242,8 @@ def main() -> int:
         for figure in PARTS[name]():
             within = figure.measured <= figure.limit
             line = f"{figure.name:40} {figure.measured:8.2f} {figure.unit:3} limit {figure.limit:g}"
+            if figure.remark:
+                line += f"; {figure.remark}"
             print(f"{'ok  ' if within else 'OVER'} {line}", flush=True)
             over += [] if within else [line]
     if over:

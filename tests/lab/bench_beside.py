@@ -1,6 +1,7 @@
 """The same faults with Pacemaker and corosync, on the same nodes, with the same guest.
 
-As fast as it can be set up, and less safe than anybody should run it: without fencing, and its guest on a plain disk.
+Pacemaker runs without fencing, and its guest has a plain disk. That is faster and less safe than a real setup.
+corosync keeps its default timeouts.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from functools import partial
 from tests.lab import container, package, setup, virtual
 from tests.lab.bench_virtual import BEFORE
 from tests.lab.container import ContainerPair
-from tests.lab.pair import NODES, PRODUCTION, STORAGE, SWITCH, Pair, longest_pause, wait
+from tests.lab.pair import NODES, PRODUCTION, STORAGE, SWITCH, Dot, Pair, longest_pause, wait
 
 PACKAGES = "corosync crmsh netbase pacemaker pacemaker-cli-utils resource-agents".split()
 VM, HOME, OTHER = "web1", "node1", "node2"
@@ -59,10 +60,11 @@ clone lans lan
 location home {VM} 50: {HOME}
 location needs-lan {VM} rule -inf: not_defined pingd or pingd lte 0
 """
+LAN_LOST = "LAN lost"
 FAULTS: dict[str, Callable[[Pair], object]] = {
     "power loss": lambda pair: pair.power_off(HOME),
     "hang": lambda pair: pair.pause(HOME),
-    "LAN lost": lambda pair: pair.cable(HOME, "production", False),
+    LAN_LOST: lambda pair: pair.cable(HOME, "production", False),
 }
 
 
@@ -129,20 +131,30 @@ def theirs() -> Iterator[Pair]:
 
 
 def measured(fresh: Fresh, move: str) -> Iterator[tuple[str, float, str]]:
-    """For how long the guest did nothing after each fault, and when a person moves it; and what the programs take."""
+    """How long the guest is away after each fault and in a planned move, and the memory that the programs take."""
     for fault, strike in FAULTS.items():
         with fresh() as pair:
-            yield fault, outage(pair, strike), "s"
+            yield fault, until_takeover(*moved(pair, strike)), "s"
     with fresh() as pair:
         yield "memory of the idle node's programs", resident(pair), "MiB"
-        yield "planned move", outage(pair, lambda pair: pair.run(HOME, move, SOON)), "s"
+        # Clients reach the guest during a planned move, so only its pause counts
+        yield "pause in a planned move", longest_pause(*moved(pair, lambda pair: pair.run(HOME, move, SOON))), "s"
 
 
-def outage(pair: Pair, strike: Callable[[Pair], object]) -> float:
+def moved(pair: Pair, strike: Callable[[Pair], object]) -> tuple[list[Dot], float]:
+    """Strike, and wait for the guest on the other node. Return its dots since the strike, and the strike's time."""
     began = time.monotonic()
     strike(pair)
     wait(lambda: pair.dots(VM).after(began, OTHER), SOON, "the guest runs on the other node", 0.02)
-    return longest_pause(pair.dots(VM).after(began), began)
+    return pair.dots(VM).after(began), began
+
+
+def until_takeover(dots: list[Dot], fault: float) -> float:
+    """Seconds from a fault to the guest's first write on the other node.
+
+    Writes at home do not count: a guest on a node without a LAN still writes, but no client reaches it.
+    """
+    return min(dot.time for dot in dots if dot.node == OTHER) - fault
 
 
 def resident(pair: Pair) -> float:

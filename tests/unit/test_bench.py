@@ -1,11 +1,15 @@
-"""What `make bench` says of a figure that is above its limit."""
+"""What `make bench` measures, and how it reports a figure beside its limit."""
 
 from __future__ import annotations
 
+from contextlib import nullcontext
+from unittest import mock
+
 import pytest
 
-from tests.lab import bench
+from tests.lab import bench, bench_beside
 from tests.lab.bench import Figure
+from tests.lab.pair import Dot
 
 
 def test_who_runs_it_sees_at_the_end_what_is_above_its_limit(
@@ -20,3 +24,27 @@ def test_who_runs_it_sees_at_the_end_what_is_above_its_limit(
     monkeypatch.setattr("sys.argv", ["bench", "quick"])
     assert bench.main() == 0
     assert not capsys.readouterr().err
+
+
+def test_a_fault_counts_until_the_takeover_and_a_planned_move_by_its_pause(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The guest keeps writing at home for nine seconds, pauses for half a second, and continues on node2."""
+    began = 100.0
+    dots = [Dot(began + tenth / 10, "node1", tenth) for tenth in range(1, 91)]
+    dots += [Dot(began + 9.5, "node2", 91), Dot(began + 9.6, "node2", 92)]
+    monkeypatch.setattr(bench_beside, "moved", lambda pair, strike: (dots, began))
+    monkeypatch.setattr(bench_beside, "resident", lambda pair: 22.0)
+    monkeypatch.setattr("tests.lab.pair.time", mock.Mock(monotonic=lambda: dots[-1].time))
+    figures = {name: value for name, value, _ in bench_beside.measured(lambda: nullcontext(mock.Mock()), "")}
+    assert figures["LAN lost"] == pytest.approx(9.5)
+    assert figures["pause in a planned move"] == pytest.approx(0.5)
+
+
+@pytest.mark.parametrize(("name", "ours", "status"), [("LAN lost", 9.5, 0), ("LAN lost", 12.0, 1), ("hang", 9.5, 1)])
+def test_pacemaker_is_shown_and_is_the_limit_except_for_a_lost_lan(
+        monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], name: str, ours: float, status: int
+) -> None:
+    monkeypatch.setattr(bench_beside, "beside", lambda on_virtual_machines: [(name, ours, 6.8, "s")])
+    monkeypatch.setattr(bench, "slow", lambda: 1.0)
+    monkeypatch.setattr("sys.argv", ["bench", "others"])
+    assert bench.main() == status
+    assert capsys.readouterr().out.endswith("; Pacemaker 6.80 s\n")

@@ -62,7 +62,8 @@ kisscluster:
     # kisscluster_pause: 0                # seconds between the starts of guests with different values of order
     # kisscluster_hardware: 7             # virtual hardware version of guests that set none
     # kisscluster_battery_delay: 120      # seconds on a UPS's battery before guests migrate
-    # kisscluster_fence_timeout: 30       # seconds for which a failing fence command is retried; 0: for ever
+    # kisscluster_fence_timeout: 30       # seconds for which a failing fence command is retried; 0: for ever.
+    #                                     # A new pair gets 30. That risks a split brain: see install.md, "Fence commands"
     # kisscluster_backup: /srv/backup     # store for nightly backups: a folder or backup@nas:/srv/backup; default: none
     # kisscluster_backup_at: ["02:00"]    # times of the backups, in quotes
     # kisscluster_backups: 14             # how many backups of each guest are kept

@@ -34,13 +34,15 @@ peer seems to have lost power. Both nodes run all guests, and clients may reach 
 
 When the nodes hear each other again, each guest keeps running only on its home node. The copies stay disconnected until
 you choose one copy of each disk; what was written to the other since the split is lost. A `fence` command for each node
-prevents this split brain: see kisscluster.conf(5).""",
+prevents this split brain if one of the two commands succeeds. If both keep failing, the split brain begins after
+`fence_timeout`, unless that is 0 or unset: see kisscluster.conf(5).""",
     "With a fence command": "Before a failover, a node fences its peer: it runs a command that switches the peer off.",
     "Administration": "",
     "A pair that begins with one machine": "",
 }
 FIGURES = """\
 **Longest pause** is the longest time in which a guest completed no write; "none" is less than half a second.
+A guest on a node without a LAN keeps writing, so clients miss it for much longer than this pause.
 "Still down" means that the test ended before the guest resumed. web1's home node is node1, web2's is node2.
 
 The times come from the [simulator](../docs/testing.md#the-simulator) with default settings. A simulated node
@@ -51,8 +53,10 @@ time. If a guest needs a repair or a command, the pause includes the test's wait
 A node that **resets itself** does a hard reboot, so that its frozen guests can never write to their old copies.
 """
 SUMMARY = {
-    "a node loses power, panics or hangs": "its guests boot on the peer after about `deadtime` (3 s)",
-    "a node loses its LAN": "its guests migrate to the peer, if the peer's LAN has been up for `settle` (30 s)",
+    "a node loses power, panics or hangs": "its guests begin to boot on the peer after about `deadtime` (3 s)",
+    "a node loses its LAN":
+        "its guests are unreachable until they have migrated to the peer. That begins after about 7 s, "
+        "if the peer's LAN has been up for `settle` (30 s)",
     "the storage link fails": "guests stay where they are; writes freeze for about two seconds",
     "a firewall, a lost address or a wrong route separates the nodes":
         "guests stay where they are; kc-status names the affected network",

@@ -79,8 +79,9 @@ argument_specs:
         type: str
         default: ""
         description: >-
-          Seconds for which a failing fence command is retried before the votes alone decide; 0 retries for ever. If empty, an
-          existing pair keeps its value and a new pair gets 30.
+          Seconds for which a failing fence command is retried before the votes alone decide; 0 retries for ever. If empty, a pair
+          keeps its value. A pair with neither a value nor a fence command, such as a new one, gets 30. With a value above 0,
+          both nodes run all guests if they lose each other and both fence commands keep failing.
       kisscluster_hardware:
         type: str
         default: ""

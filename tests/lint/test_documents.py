@@ -117,7 +117,7 @@ def test_numbers_are_those_of_the_code() -> None:
 
 
 def test_figures_of_the_readme_are_those_of_their_page() -> None:
-    (told,) = re.findall(r"^Its programs take .*", text("README.md"), re.M)
+    (told,) = re.findall(r"^Its programs take (?:.+\n)+", text("README.md"), re.M)
     figures = re.findall(r"\b\d+(?:\.\d+)? (?:s|MiB)\b", told)
     assert len(figures) > 1 and all(figure in text("docs/performance.md") for figure in figures)
 

@@ -1,0 +1,1 @@
+"""Disk images: whether one is whole, current and self-contained, and how it is copied to a disk."""

@@ -292,6 +292,7 @@ def test_a_folder_elsewhere_begins_with_its_texts(node: FakeNode, backup: Path) 
 @pytest.mark.parametrize(("spoil", "why"), [
     ("rm disk1.qcow2", "incomplete backup: disk 1"),
     ("truncate -s 300k disk1.qcow2", "disk1.qcow2: it is damaged or truncated"),
+    ("truncate -s -1000 disk1.qcow2", "disk1.qcow2: it is damaged or truncated: copy it again"),
     ("rm web1.yml", "expected a backup"),
     ("qemu-img resize -q -f qcow2 disk1.qcow2 3M", "disk1.qcow2: it has 3 MiB: expected at most 2"),
     ("qemu-img resize -q -f qcow2 disk1.qcow2 3M; sed -i s/2M]/3M]/ web1.yml", "disk 1 has 2M, but its image has 3M"),

@@ -19,13 +19,9 @@ from kisscluster.backup.store import nbd, write_image
 from kisscluster.backup.store.untrusted import BadFile
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import WITH_US, Running
+from kisscluster.images.api import DAMAGED_BACKUP, QCOW2, RAW, SECTOR, Content, backup_refusal, read_layout
 
-RAW, QCOW2 = "raw", "qcow2"
-# see QEMU's docs/interop/qcow2: magic, version, backing file, cluster bits, size, encryption, features, refcount order
-HEADER = struct.Struct(">4sIQ4xIQI36xQ16xI4x")
-MAGIC, SIZE_AT, DATA_FILE = b"QFI\xfb", 24, 1 << 2
-SECTOR, CLUSTER_BITS, REFCOUNT_ORDER = 512, 16, 4  # the last two are QEMU's defaults
-MAX_METADATA = 8 << 20  # bytes of metadata that even a small image may need
+HEADER, SIZE_AT = 104, 24  # the bytes of a qcow2 header that can refer to other files; the offset of the disk's size
 CHECK_MEMORY = 4 << 30  # address space for qemu-img check, which counts every cluster
 ENDLESS = 1 << 60  # export size of a file that is being written
 POLL_INTERVAL, CHECK_TIMEOUT = 0.2, 3600.0
@@ -42,10 +38,6 @@ def options(kind: str, prefix: str = "") -> str:
     return ",".join(prefix + option for option in (f"driver={kind}", *(f"file.{option}" for option in below)))
 
 
-def max_file_size(size: int) -> int:
-    return 2 * size + MAX_METADATA
-
-
 class Image:
     """An open image; `size`: bytes of its disk. Raises BadFile if the image refers to another file."""
 
@@ -55,14 +47,15 @@ class Image:
         self.header = bytearray()
         self.failed: OSError | None = None  # the first failed write: qemu-nbd does not report every one
         if kind == QCOW2:
-            self.header = bytearray(os.pread(file.fileno(), HEADER.size, 0).ljust(HEADER.size, b"\0"))
-            magic, version, backing, bits, self.size, encrypted, features, order = HEADER.unpack(self.header)
-            if magic != MAGIC:
-                raise BadFile(f"{name}: expected an image in the format qcow2")
-            if backing or encrypted or version > 2 and features & DATA_FILE:
-                raise BadFile(f"{name}: it needs another file or a key: expected a self-contained image")
-            if bits < CLUSTER_BITS or version > 2 and order > REFCOUNT_ORDER or self.length > max_file_size(self.size):
-                raise BadFile(f"{name}: expected clusters of 64 KiB or more, and at most twice the size of its disk")
+            self.header = bytearray(os.pread(file.fileno(), HEADER, 0).ljust(HEADER, b"\0"))
+            self.size = self._checked_size(tables=False)
+
+    def _checked_size(self, tables: bool) -> int:
+        content = Content(self.file.fileno(), bytes(self.header))
+        layout = read_layout(content, QCOW2, tables)
+        if why := backup_refusal(layout, content.length):
+            raise BadFile(f"{self.name}: {why}")
+        return layout.size
 
     @contextmanager
     def running(self, command: list[str], out: int | None = None, writes: bool = False) -> Iterator[Running]:
@@ -123,6 +116,7 @@ class Image:
         """Raise BadFile if the image is truncated: QEMU would read zeroes beyond the end of the file."""
         if self.format == RAW:
             return
+        self._checked_size(tables=True)  # qemu-img check misses a cut within the last cluster
         command = ["prlimit", f"--as={CHECK_MEMORY}", "qemu-img", "check", "-q", "--image-opts", options(self.format)]
         with self.running([*WITH_US, *command]) as program:
             if not program.ended(CHECK_TIMEOUT):
@@ -130,7 +124,7 @@ class Image:
             if program.status == NOT_FOUND:
                 raise Failure(Exit.UNAVAILABLE, f"{program.result().message}: apt install qemu-utils")
             if program.status not in good:
-                raise BadFile(f"{self.name}: it is damaged or truncated")
+                raise BadFile(f"{self.name}: {DAMAGED_BACKUP}")
 
     def convert(self, device: str, progress: Progress) -> None:
         """Copy the image to a device. Without a device, only read it."""

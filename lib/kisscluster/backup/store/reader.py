@@ -15,7 +15,7 @@ from collections.abc import Callable, Mapping
 from contextlib import ExitStack, closing
 from typing import IO, NamedTuple
 
-from kisscluster.backup.store.disk_image import RAW, Image, Progress, max_file_size
+from kisscluster.backup.store.disk_image import Image, Progress
 from kisscluster.backup.store.untrusted import BadFile, Directory, members, open_file
 from kisscluster.backup.store.write_image import copy_to_disk, zero_range
 from kisscluster.backup.store.writer import DEFAULTS, SMALL
@@ -24,6 +24,7 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import KILL, WITH_US, environment
 from kisscluster.base.scratch import leaves_room, own_folder
 from kisscluster.base.ssh import SSH, STREAM
+from kisscluster.images.api import RAW, max_file_size
 
 DISK = re.compile(r"disk([0-9]{1,2})\.(qcow2|raw)")
 MAX_FOREIGN_SIZE = 8 << 20  # limit in bytes for an unrelated file in an archive

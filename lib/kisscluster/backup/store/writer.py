@@ -9,7 +9,7 @@ from contextlib import ExitStack, closing, contextmanager, suppress
 from typing import IO
 
 from kisscluster.backup.store import untrusted, write_image
-from kisscluster.backup.store.disk_image import QCOW2, Image, options
+from kisscluster.backup.store.disk_image import Image, options
 from kisscluster.backup.store.nbd_to_pipe import PipeServer
 from kisscluster.backup.store.untrusted import BadFile, Directory, is_at, remove
 from kisscluster.base import clock, pipes
@@ -17,6 +17,7 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import Running, environment, run
 from kisscluster.base.state import State, errors_name_file
 from kisscluster.hypervisor.block_filters import Disk
+from kisscluster.images.api import QCOW2
 
 OPEN_TIMEOUT, CLOSE_TIMEOUT = 60.0, 600.0  # seconds for a server to open its image, and to flush it
 # The umask lets the guest's QEMU connect; the socket's folder keeps others out. The server exits when we do.

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import subprocess
 from collections.abc import Mapping
 from pathlib import Path
@@ -400,21 +399,17 @@ def images(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 class Home:
-    """node1, where a guest is new, with its programs."""
+    """node1, where a guest is new."""
 
-    params: ClassVar = {"look": {"vms": []}, "node": "node1"}
-
-    def run_command(self, argv: list[str]) -> tuple[int, str, str]:
-        done = subprocess.run(argv, capture_output=True, text=True, check=False)
-        return done.returncode, done.stdout, done.stderr
+    params: ClassVar = {"look": {"vms": []}, "node": "node1", "common": {}, "lib": str(ROOT / "lib")}
 
 
 @pytest.mark.parametrize(("said", "told"), [
     ({"import": "disk.raw"}, ""), ({"import": "disk.qcow2"}, ""), ({"import": "disk.img"}, ""),
     ({"import": {"file": "disk.img", "format": "raw"}}, ""),
-    ({"import": {"file": "disk.raw", "format": "qcow2"}}, "key import, value '{0}/disk.raw': expected an image: "),
+    ({"import": {"file": "disk.raw", "format": "qcow2"}}, "key import, value '{0}/disk.raw': it is not in the format "),
     ({"import": "large.qcow2"}, "key disks, value ['1M']: {0}/large.qcow2 has 9 MiB, but its disk only 1 MiB"),
-    ({"import": "alone.qcow2"}, "key import, value '{0}/alone.qcow2': its backing file /none/base.qcow2 is missing: "),
+    ({"import": "alone.qcow2"}, "key import, value '{0}/alone.qcow2': it needs /none/base.qcow2, which is in "),
     ({"import": "none.raw"}, "key import, value '{0}/none.raw': no such file on node1"),
     ({"nvram": "new.fd"}, ""), ({"nvram": "new-volume"}, ""),
     ({"nvram": "old.fd"}, "key nvram, value '{0}/old.fd': expected UEFI variables of the 4 MB firmware"),
@@ -444,17 +439,6 @@ def test_no_guest_starts_from_half_an_image(tmp_path: Path, monkeypatch: pytest.
     (tmp_path / "import.web1").touch()
     (told,) = check.missing_files(Home(), vm)
     assert told.startswith("vm/web1.yml: key import, missing: its disks hold only part of an image")
-
-
-def test_a_device_that_looks_like_an_image_is_asked_about(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Its guest may have written that."""
-    said = {"virtual-size": 1, "format": "qcow2"}
-    monkeypatch.setattr(Home, "run_command", lambda *_: (0, json.dumps(said), ""))
-    values = {"node": "node1", "memory": 64, "cpus": 1, "bridge": "br0", "pool": "vg0", "disks": ["1M"]}
-    for image, told in (("/dev/null", 1), ({"file": "/dev/null", "format": "raw"}, 0)):
-        (vm,) = plan({"web1": {**values, "import": image}}).vms
-        wrong = modules()["check"].missing_files(Home(), vm)
-        assert len(wrong) == told and all("expected {file: /dev/null, format: raw}" in line for line in wrong)
 
 
 def test_the_secret_is_written_as_the_heartbeat_takes_it(tmp_path: Path) -> None:

@@ -12,11 +12,13 @@ from typing import Any
 
 import pytest
 
+from kisscluster.images.api import Request, examine, pieces
+from kisscluster.images.archives import no_image
 from tests.released.offer import COLLECTION, modules, yaml
 from tests.unit.test_ansible_files import Home
-from tests.unit.test_ansible_planning import WEB, loaded, plan
+from tests.unit.test_ansible_planning import WEB, plan
 
-images, check = loaded("images"), modules()["check"]
+check = modules()["check"]
 MIB = 1 << 20
 DISK = bytes(510) + b"\x55\xaa" + random.Random(1).randbytes(MIB) + bytes(MIB) + b"end".ljust(MIB // 2 - 512, b".")
 FLAT = "qemu-img convert -O vmdk -o subformat=monolithicFlat disk.raw shop.vmdk"
@@ -72,10 +74,10 @@ def test_a_backup_of_proxmox_is_refused(folder: Path, name: str, pack: str, read
 
 
 def test_a_backup_of_proxmox_is_known_by_its_name_if_zstd_is_missing() -> None:
-    assert "vma extract" in images.no_image("/srv/a.vma.zst", b"\x28\xb5\x2f\xfd", b"")
+    assert "vma extract" in no_image("/srv/a.vma.zst", b"\x28\xb5\x2f\xfd", b"")
 
 
-@pytest.mark.parametrize("make", ["truncate -s 1M", "echo 'memSize = \"64\"' >", "touch"])
+@pytest.mark.parametrize("make", ["truncate -s 1M", "yes | head -c 4096 >"])
 def test_a_raw_file_with_nothing_known_on_it_is_questioned(folder: Path, make: str) -> None:
     shell(folder, f"{make} shop.raw")
     assert refusal(folder / "shop.raw").endswith(f'If it is one, write {{file: "{folder}/shop.raw", format: raw}}')
@@ -96,13 +98,13 @@ def test_a_file_system_needs_no_partition_table(folder: Path) -> None:
 
 
 @pytest.mark.parametrize(("make", "name", "told"), [
-    (f"{ESXI}; rm shop-flat.vmdk", "shop.vmdk", "shop-flat.vmdk': No such file"),
-    (f"{ESXI}; truncate -s 1M shop-flat.vmdk", "shop.vmdk", f"has {MIB} bytes: expected {len(DISK)}: copy it again"),
+    (f"{ESXI}; rm shop-flat.vmdk", "shop.vmdk", "shop-flat.vmdk, which is missing"),
+    (f"{ESXI}; truncate -s 1M shop-flat.vmdk", "shop.vmdk", f"expected at least {len(DISK)}: copy it again"),
     (f"{FLAT}; {SNAPSHOT}; truncate -s 1M shop-flat.vmdk", "shop-000001.vmdk", "copy it again"),
     (f"{ESXI}; {SNAPSHOT}", "shop.vmdk", "shop-000001.vmdk has newer data"),
     (f"{ESXI}; {SNAPSHOT}", "shop-flat.vmdk", "shop-000001.vmdk has newer data"),
     (f"{ESXI}; {SNAPSHOT}; {SECOND}", "shop-000001.vmdk", "shop-000002.vmdk has newer data"),
-    (f"{ESXI}; {SNAPSHOT}; {SECOND}; rm shop.vmdk", "shop-000002.vmdk", "expected all its backing files"),
+    (f"{ESXI}; {SNAPSHOT}; {SECOND}; rm shop.vmdk", "shop-000002.vmdk", "/shop.vmdk, which is missing"),
     ("printf COWD > shop-000001-delta.vmdk", "shop-000001-delta.vmdk", "only the changes since a snapshot")])
 def test_a_vmdk_that_lacks_data_is_refused(folder: Path, make: str, name: str, told: str) -> None:
     shell(folder, make)
@@ -120,14 +122,13 @@ def test_the_copy_is_exact(folder: Path, make: str, name: str, least: int) -> No
     """The disk is larger than the image, and is not empty."""
     shell(folder, make)
     vm, disk = guest(folder / name), folder / "disk"
-    assert not refusal(folder / name)
+    assert not check.missing_files(Home(), vm)
     assert check.to_copy(Home(), vm) == ["shop: 3 MiB to copy: about 1 s at 110 MiB/s (1 Gbit/s)"]
     disk.write_bytes(b"!" * 4 * MIB)
-    image, _ = images.info(Home(), vm["copies"][0])
-    pieces = images.pieces(str(folder / name), image["format"], image["virtual-size"], str(disk), least)
-    assert len(pieces) == (3 if least == MIB else 1) and sum(piece["bytes"] for piece in pieces) == len(DISK)
-    for piece in pieces:
-        subprocess.run(piece["argv"], check=True)
+    found = pieces(examine(Request(str(folder / name))), str(disk), least)
+    assert len(found) == (3 if least == MIB else 1) and sum(piece.size for piece in found) == len(DISK)
+    for piece in found:
+        subprocess.run(piece.argv, check=True)
     assert disk.read_bytes() == (folder / "disk.raw").read_bytes().ljust(4 * MIB, b"!")
 
 
@@ -140,16 +141,16 @@ def test_an_image_is_copied_past_the_page_cache(tmp_path: Path, piece_size: int)
     image.write_bytes(b"a disk".ljust(2 * MIB, b"\n"))
     with disk.open("wb") as stream:
         stream.truncate(2 * MIB)
-    for piece in images.pieces(str(image), "raw", 2 * MIB, str(disk), piece_size):
-        subprocess.run(piece["argv"], check=True)
+    for piece in pieces(examine(Request(str(image), "raw", named=True)), str(disk), piece_size):
+        subprocess.run(piece.argv, check=True)
     assert subprocess.run(["fincore", "-no", "PAGES", disk], capture_output=True, text=True).stdout.strip() == "0"
     assert disk.read_bytes() == image.read_bytes()
 
 
-def test_a_large_image_has_at_most_a_hundred_pieces() -> None:
+def test_a_large_image_has_at_most_a_hundred_pieces(folder: Path) -> None:
     for size in ((100 << 30) + 512, 16 << 40):
-        pieces = images.pieces("/a", "raw", size, "/b")
-        assert len(pieces) == 100 and sum(piece["bytes"] for piece in pieces) == size
+        found = pieces(examine(Request(str(folder / "disk.raw")))._replace(size=size), "/b")
+        assert len(found) == 100 and sum(piece.size for piece in found) == size
 
 
 @pytest.mark.hours

@@ -243,14 +243,15 @@ def _twins(files: Mapping[str, Values], others: Collection[str], numbers: Mappin
 
 
 def _images(name: str, values: Values, record: dict[str, Any], there: bool) -> list[str]:
-    """Only a new guest is filled from an image. Warn once if `import` is added or changed later."""
+    """Only a new guest is filled from an image. Warn in every run while `import` names another one."""
     images = listed(values.get("import"))
-    had = record.get("import", [])
-    if images:
+    if images and not there:
         record["import"] = images
-    if there and images and images != had:
-        return [f"vm/{name}.yml: key import, value {values['import']!r}: ignored, because {name} already has its disks"]
-    return []
+    if not images or images == record.get("import"):
+        return []
+    remedy = "Remove the key. To replace the disks, first apply state: absent and remove_disks: true"
+    return [f"vm/{name}.yml: key import, value {values['import']!r}: ignored, because {name} already has its disks. "
+            + remedy]
 
 
 def wrong(files: Mapping[str, Values], numbers: Mapping[str, Any]) -> list[str]:
@@ -345,11 +346,12 @@ def _vm(name: str, values: Values, numbers: Values) -> dict[str, Any]:
             "port": numbers["port"], "disks": disks, "sizes": values["disks"], "pool": values["pool"],
             "asks": {key: listed(conf[key]) if key == "bridge" else conf[key]
                      for key in ("bridge", *CREATION_KEYS, *OTHERS) if key in conf},
-            "copies": _copies(values), "iso": values.get("iso", "")}
+            "copies": _copies(values), "iso": values.get("iso", ""),
+            "blank": [key for key in ("import", *FILES) if key in values and not values[key] and values[key] != []]}
 
 
 def _copies(values: Values) -> list[dict[str, Any]]:
-    """The files that fill a new guest's volumes. `format` is empty if qemu-img has to detect it.
+    """The files that fill a new guest's volumes. `format` is empty if it has to be detected.
 
     `named`: the definition names the format.
     """

@@ -123,19 +123,12 @@ thin:
   returned: always
 """
 
-import json
 import os
 import shutil
 import sys
 from typing import Any
 
-from ansible_collections.kisscluster.pair.plugins.module_utils.images import (
-    announcement,
-    incomplete,
-    info,
-    is_a_disk,
-    packed,
-)
+from ansible_collections.kisscluster.pair.plugins.module_utils.images import announcement, examined
 from ansible_collections.kisscluster.pair.plugins.module_utils.node import identifiers
 from ansible_collections.kisscluster.pair.plugins.module_utils.planning import (
     CREATION_KEYS,
@@ -194,6 +187,9 @@ def missing_files(module: AnsibleModule, vm: dict[str, Any]) -> list[str]:
     """Errors in the files that a new guest is created from, checked on its home node."""
     if not is_new(module, vm):
         return []
+    if blank := [key for key in vm["blank"] if key not in module.params["common"].get(vm["name"], ())]:
+        return [f"vm/{vm['name']}.yml: key {key}, no value: expected a file's absolute path on the home node, "
+                "or remove the key" for key in blank]
     if not vm["copies"] and os.path.exists(IMPORT_FILE + vm["name"]):
         why = "its disks hold only part of an image: name the image, or first set state: absent and remove_disks: true"
         return [f"vm/{vm['name']}.yml: key import, missing: {why}"]
@@ -211,25 +207,12 @@ def missing_files(module: AnsibleModule, vm: dict[str, Any]) -> list[str]:
 def unfit(module: AnsibleModule, vm: dict[str, Any], copy: dict[str, Any]) -> str:
     """Why a file cannot fill its volume."""
     file, where = copy["file"], at(vm, copy["key"], copy["file"])
-    if copy["key"] == "import" and (why := packed(copy)):
+    source, why = examined(module.params["lib"], copy)
+    if why:
         return f"{where}: {why}"
-    image, why = info(module, copy)
-    if image is None:
-        return f"{where}: expected an image: {why}"
-    size, below = image["virtual-size"], image.get("full-backing-filename", "")
+    size = copy["size"] = source.size  # for to_copy()
     if copy["key"] != "import":
         return "" if is_machine_state(copy, size) else f"{where}: expected {EXPECTED_CONTENT[copy['key']]}"
-    if not copy["format"] and file.startswith("/dev/") and image["format"] != "raw":
-        return f"{where}: it looks like {image['format']}: expected {{file: {file}, format: raw}}, or that format"
-    if below.startswith("/") and not os.path.exists(below):
-        return f"{where}: its backing file {below} is missing: merge both into one image with `qemu-img convert`"
-    if why := incomplete(module, copy, image):
-        return f"{where}: {why}"
-    # A further disk may never have been formatted. Backups and Proxmox's volumes come as .raw files.
-    trusted = copy.get("named") or copy["volume"] > 0 and file.endswith(".raw")
-    if image["format"] == "raw" and not trusted and not is_a_disk(module, file):
-        why = "it has no partition table, boot sector or file system: expected a disk image"
-        return f"{where}: {why}. If it is one, write {{file: {json.dumps(file, ensure_ascii=False)}, format: raw}}"
     room = next(disk["size"] for disk in vm["disks"] if disk["volume"] == copy["volume"])
     why = f"{file} has {-(-size >> 20)} MiB, but its disk only {room >> 20} MiB"
     return f"{at(vm, 'disks', vm['sizes'])}: {why}" if size > room else ""
@@ -239,8 +222,7 @@ def to_copy(module: AnsibleModule, vm: dict[str, Any]) -> list[str]:
     """A message on how much is copied to a new guest, whose files are checked."""
     if not vm["copies"] or not is_new(module, vm) or vm["node"] != module.params["node"]:
         return []
-    found = [info(module, copy)[0] for copy in vm["copies"]]
-    return [announcement(vm["name"], sum(image["virtual-size"] for image in found if image))]
+    return [announcement(vm["name"], sum(copy["size"] for copy in vm["copies"]))]
 
 
 def is_machine_state(copy: dict[str, Any], size: int) -> bool:

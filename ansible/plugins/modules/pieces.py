@@ -18,6 +18,10 @@ options:
     type: list
     elements: dict
     required: true
+  lib:
+    description: Where the modules of the kisscluster package are.
+    type: path
+    default: /usr/share/kisscluster/lib
 author:
   - KISScluster maintainers
 """
@@ -38,24 +42,30 @@ pieces:
 """
 
 from itertools import accumulate
+from typing import Any
 
-from ansible_collections.kisscluster.pair.plugins.module_utils.images import info, pieces
+from ansible_collections.kisscluster.pair.plugins.module_utils.images import examined
 
 from ansible.module_utils.basic import AnsibleModule
 
 
+def pieces_of(module: AnsibleModule, copy: dict[str, Any]) -> list[dict[str, Any]]:
+    """Check the image again: the copies of other guests may have taken hours since the first check."""
+    name, (source, why) = module.params["name"], examined(module.params["lib"], copy)
+    if why:
+        module.fail_json(f"{copy['file']}: {why}")
+    from kisscluster.images.api import pieces
+
+    found = pieces(source, f"/dev/drbd/by-res/{name}/{copy['volume']}")
+    return [{"argv": piece.argv, "bytes": piece.size, "guest": name, "file": copy["file"]} for piece in found]
+
+
 def main() -> None:
-    """Ask qemu-img for each image's format and size."""
     options = {"name": {"type": "str", "required": True},
-               "copies": {"type": "list", "elements": "dict", "required": True}}
+               "copies": {"type": "list", "elements": "dict", "required": True},
+               "lib": {"type": "path", "default": "/usr/share/kisscluster/lib"}}
     module = AnsibleModule(options, supports_check_mode=True)
-    name, out = module.params["name"], []
-    for copy in module.params["copies"]:
-        file, (image, why) = copy["file"], info(module, copy)
-        if image is None:
-            module.fail_json(why)
-        found = pieces(file, image["format"], image["virtual-size"], f"/dev/drbd/by-res/{name}/{copy['volume']}")
-        out += [{**piece, "guest": name, "file": file} for piece in found]
+    out = [piece for copy in module.params["copies"] for piece in pieces_of(module, copy)]
     sums = list(accumulate(piece["bytes"] for piece in out))
     out = [{**piece, "done": done, "total": sums[-1]} for piece, done in zip(out, sums, strict=True)]
     module.exit_json(changed=False, pieces=out)

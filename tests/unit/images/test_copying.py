@@ -54,7 +54,7 @@ def test_a_vhd_is_not_cut_down_to_whole_cylinders(tmp_path: Path) -> None:
     footer = bytearray(image.read_bytes()[:512])
     footer[28:32], footer[56:60], footer[64:68] = b"vbox", struct.pack(">HBB", 60, 4, 17), bytes(4)
     struct.pack_into(">I", footer, 64, ~sum(footer) & 0xFFFFFFFF)
-    patch(image, 0, footer)
+    patch(image, 0, bytes(footer))
     subprocess.run(command(image), check=True)
     assert (tmp_path / "disk").read_bytes() == DISK
 

@@ -14,7 +14,16 @@ from pathlib import Path
 
 import pytest
 
-from kisscluster.images.api import DAMAGED_BACKUP, Content, Request, backup_refusal, examine, pieces, read_layout, refusal
+from kisscluster.images.api import (
+    DAMAGED_BACKUP,
+    Content,
+    Request,
+    backup_refusal,
+    examine,
+    pieces,
+    read_layout,
+    refusal,
+)
 from tests.unit.images.samples import DISK, MIB, SAMPLES, SIZE, descriptor, made, patch, sh
 
 ROUNDS = int(os.environ.get("KC_IMAGE_ROUNDS", "4"))

@@ -7,6 +7,7 @@ import struct
 import subprocess
 import sys
 from pathlib import Path
+from types import ModuleType
 from uuid import UUID
 
 import pytest
@@ -250,6 +251,6 @@ def test_a_key_without_a_value_is_refused_for_a_new_guest(key: str, monkeypatch:
 
 def test_a_node_with_an_older_package_refuses_every_image(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (tmp_path / "shop.raw").write_bytes(DISK)
-    monkeypatch.setitem(sys.modules, "kisscluster.images.api", None)
+    monkeypatch.setitem(sys.modules, "kisscluster.images.api", ModuleType("without these names"))
     assert refusal(tmp_path / "shop.raw").endswith("is older than 0.4: run kisscluster.pair.upgrade first")
     assert not refusals()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shutil
 import subprocess
 from pathlib import Path
 from typing import Any
@@ -49,17 +50,26 @@ def test_as_it_is_and_then_virtio(tmp_path: Path) -> None:
     assert play(tmp_path, lines("Change to virtio")) == {key: found[key] for key in found.keys() - {"disk", "nic"}}
 
 
-def test_converted_by_virt_v2v(tmp_path: Path) -> None:
-    """The sample is what virt-v2v 2.6 wrote for this .vmx; container/test_converted.py runs the real program."""
+@pytest.mark.parametrize("static", [False, True], ids=["generated MAC", "static MAC"])
+def test_converted_by_virt_v2v(tmp_path: Path, static: bool) -> None:
+    """The sample is what virt-v2v 2.6 wrote for this .vmx; container/test_converted.py runs the real program.
+
+    virt-v2v reads only generatedAddress, so it writes no <mac> for a static address.
+    """
     (tmp_path / "shop").mkdir()
-    (tmp_path / "shop/shop.vmx").write_text(VMX)
-    xml = (CHECKOUT / "tests/samples/virt-v2v.xml").read_text()
+    vmx, xml = VMX, (CHECKOUT / "tests/samples/virt-v2v.xml").read_text()
+    if static:
+        vmx = vmx.replace('"generated"', '"static"').replace("generatedAddress", "address")
+        xml = re.sub("<mac .*", "", xml)
+    (tmp_path / "shop/shop.vmx").write_text(vmx)
     (tmp_path / "shop/shop.xml").write_text(xml.replace("/srv/images", str(tmp_path)))
     typed = "virt-v2v() { qemu-img create -qf qcow2 shop/shop-sda 1G; }\n" + lines("Converted by virt-v2v")
     assert play(tmp_path, typed) == {
         "memory": 512, "cpus": 1, "bridge": "br0", "mac": ["00:0c:29:0c:5b:e3"], "slot": [192], "vnc": "socket",
         "identity": "6a1f4d56-7c30-9b42-8e15-d2a4770c5be3", "disk": "virtio", "disks": ["1G"],
         "import": [{"file": f"{tmp_path}/shop/shop-sda", "format": "qcow2"}]}
+    text = (tmp_path / "vm/shop.yml").read_text()
+    assert text.count("\nmac:") == 1 and "MAC address" not in text
 
 
 def test_an_ova(tmp_path: Path) -> None:
@@ -71,3 +81,22 @@ def test_an_ova(tmp_path: Path) -> None:
     assert found["bridge"] == "br0" and [Path(image).read_bytes() for image in found["import"]] == [b"1", b"2"]
     piped = subprocess.run([BIN / "kc-import", "-"], input=content, capture_output=True)
     assert (piped.returncode, piped.stdout) == (78, b"") and b"cannot be read from a pipe" in piped.stderr
+
+
+@pytest.mark.skipif(not shutil.which("pwsh"), reason="needs PowerShell, which Debian lacks")
+def test_from_hyper_v(tmp_path: Path) -> None:
+    def printed(state: str, *paths: str) -> str:
+        typed = (CHECKOUT / "docs/vmware.md").read_text().split("```powershell\n")[1].split("```")[0]
+        guest = f"$state = '{state}'; $paths = {', '.join(map(repr, paths))}\n"
+        host = (CHECKOUT / "tests/samples/hyperv.ps1").read_text()
+        (tmp_path / "a.ps1").write_text(f'{guest}{host}try {{\n{typed}}} catch {{ "stopped: $_" }}\n')
+        command = ["env", "POWERSHELL_TELEMETRY_OPTOUT=1", "pwsh", "-NoProfile", str(tmp_path / "a.ps1")]
+        return subprocess.run(command, capture_output=True, text=True, check=True).stdout
+
+    found = yaml.safe_load(printed("Off", "/v/a.vhdx"))
+    assert found["bridge"] == ['network=Lan "a",tag=20', "network=b", "network=c,tag=1,trunks=2-5"]
+    assert (found["disks"], found["import"]) == (["4096M"], ["/srv/images/shop/a.vhdx"])
+    assert printed("Off", "/v/b.vhdx", "/v/a_1.avhdx").startswith("stopped: /v/a_1.avhdx holds only the changes to")
+    assert printed("Off", "/v/a.vhdx", "/w/a.vhdx").startswith("stopped: Two disks have the same file name")
+    assert printed("Off", "Disk 0").startswith("stopped: Disk 0 is a physical disk")
+    assert printed("Saved", "/v/a.vhdx").startswith("stopped: The guest is Saved")

@@ -21,7 +21,7 @@ DISK = "<disk type='file'><source file='/i/a.img'/><target dev='vda' bus='virtio
 
 def definition(found: Draft) -> tuple[dict[str, Any], str]:
     """It is one that kc-configure takes once its owner has said how large the disks are, and where the images."""
-    text = found.text("elsewhere")
+    text = found.text()
     values = yaml.safe_load(text)
     said: dict[str, Any] = {"disks": ["1G" if size == "unknown" else size for size in values["disks"]]}
     if "import" in values:
@@ -67,6 +67,8 @@ def of_proxmox(text: str) -> tuple[dict[str, Any], str]:
     ("<controller type='scsi'/><disk><source file='/i/b'/><target dev='sda'/></disk>", "the disk controller lsilogic"),
     (DISK.replace("<target", "<backingStore><source file='/i/base'/></backingStore><serial>S7</serial><target"),
      "/i/a.img depends on /i/base"),
+    (DISK.replace("<target", "<backingStore><source file='/i/b'/><backingStore><source file='/i/c'/><backingStore/>"
+                  "</backingStore></backingStore><target"), "/i/a.img depends on /i/b, /i/c: copy these too"),
     (DISK.replace("<target", "<serial>S7</serial><target"), "/i/a.img: serial S7"),
     (DISK.replace("virtio", "usb"), "/i/a.img was on usb: not supported"),
     (DISK.replace("virtio", "ide"), "need the AHCI driver"),

@@ -63,18 +63,22 @@ WANTED: dict[str, tuple[str, list[str]]] = {
                    f"identity: 42010203-0405-0607-{TAIL}0a, disks: [8M, 4M], "
                    "import: [/i/tiny-disk1.vmdk, /i/tiny-disk2.vmdk]",
                    ["was pcnet32", "disk2.vmdk was on pvscsi", "GuestCustomizationSection", "up to 12 MiB"]),
+    "hardened.vmx": ("memory: 4096, cpus: 2, bridge: network=Office, nic: vmxnet3, disk: pvscsi, disks: [unknown], "
+                     "import: [/i/ledger.vmdk]", ["# ledger, from VMware"]),
+    "virtualbox.ovf": ("memory: 2048, cpus: 2, bridge: [network=eno1, 'network=backend,link=down'], nic: e1000e, "
+                       "mac: ['08:00:27:11:22:33', '08:00:27:aa:bb:cc'], disk: ide, firmware: uefi, disks: [8G], "
+                       f"identity: 04030201-0605-0847-{TAIL}0b, import: [/i/wiki-disk001.vmdk]",
+                       ["from VirtualBox", "Secure Boot", "serial numbers", "shared folder docs", "cc was virtio"]),
 }
 
 
 def read(text: str) -> tuple[dict[str, Any], str]:
-    found, origin = kc_import.parse(text, "/i", ["br0"])
-    printed = found.text(origin)
+    printed = kc_import.parse(text, "/i", ["br0"]).text()
     return yaml.safe_load(printed), printed
 
 
 def read_file(file: Path) -> tuple[dict[str, Any], str]:
-    found, origin = kc_import.read_guest(str(file), [])
-    printed = found.text(origin)
+    printed = kc_import.read_guest(str(file), [], print).text()
     return yaml.safe_load(printed), printed
 
 
@@ -129,6 +133,7 @@ def test_a_sample(name: str) -> None:
     ('vtpm.present = "TRUE"\nencryption.keySafe = "Tr0ub4dor"', {"tpm": "yes"}, "must be decrypted"),
     ('RemoteDisplay.vnc.password = "Tr0ub4dor"\nguestinfo.userdata = "Tr0ub4dor"', {}, "guestinfo.userdata"),
     ('pciPassthru0.present = "TRUE"\npciPassthru0.id = "03:00.0"', {}, "pcipassthru0.id=03:00.0"),
+    ('sata0:0.deviceType = "scsi-nonpassthru-rdm"', {"import": ["/i/files.vmdk"]}, ""),
     ('sata0:0.sharing = "multi-writer"', {}, "sharing=multi-writer"),
     ('bios.bootOrder = "ethernet0,hdd"', {}, "network boot"),
 ])
@@ -145,6 +150,7 @@ def test_a_setting_of_a_vmx(lines: str, wanted: dict[str, Any], comment: str) ->
     ('"40" ovf:capacityAllocationUnits="byte * 2^30"', '"1048577"', {"disks": ["2M", "1G"]}, ""),
     ('capacity="40"', 'capacity="${size}"', {"disks": ["unknown", "1G"]}, "plus the disks of unknown size"),
     ("byte * 2^20", "GigaBytes", {"memory": 2048 << 10}, ""),
+    ("/disk/vmdisk2", "/file/file2", {"disks": ["40G", "unknown"]}, "books-disk2.vmdk"),
     ("lsilogicsas", "VirtualSCSI", {"disk": "pvscsi"}, ""),
     ("books-disk1", "a%20b", {"import": ["/i/a b.vmdk", "/i/books-disk2.vmdk"]}, ""),
     ("books-disk1", "%2Fetc/a", {"import": ["there:/etc/a.vmdk", "/i/books-disk2.vmdk"]}, "outside"),
@@ -210,7 +216,7 @@ REFUSED: list[tuple[str | bytes, str]] = [
     (VMX + 'sata0:0.fileName = ""', "sata0:0 has no fileName"),
     (VMX + 'guestOS = "arm-debian12-64"', "for ARM"),
     (VMX + 'displayName = "cut', f"line {VMX.count(chr(10)) + 1}: "),
-    (VMX + "a =" + " " * 900000 + '"', "expected a line of a .vmx"),
+    (VMX + "memSize =" + " " * 900000 + '"\n', "memsize cannot be read"),
     (VMX + "".join(f"ethernet{card}.present = TRUE\n" for card in range(999)), "at most 500"),
     ('.encoding = "UTF-8"\nencryption.data = "x"', "the file is encrypted"),
     (OVF[:2000], "invalid XML"),

@@ -11,10 +11,13 @@ from configobj.validate import ValidateError
 from kisscluster.base.config_parser import VALIDATOR
 from kisscluster.base.definition_yaml import size_text, yaml_value
 from kisscluster.base.state import is_uuid
+from kisscluster.importing.text import some
 
 PAGE = "/usr/share/doc/kisscluster/import.md"
-KNOWN_FORMATS = "libvirt XML from `virsh dumpxml`, a Proxmox qemu-server/ID.conf, or VMware's .vmx, .ovf or .ova"
+KNOWN_FORMATS = "libvirt XML from `virsh dumpxml`, a Proxmox qemu-server/ID.conf, VMware's .vmx, an .ovf or an .ova"
 MAX_FILE_SIZE = 1 << 20  # bytes; Proxmox keeps no larger file
+# Many devices can refer to one value, so these two limits bound the output
+MAX_DEVICES, MAX_VALUE = 500, 4096
 # VMware's controllers that do not exist here. They become SATA, for which most guests have a driver.
 REPLACED = dict.fromkeys(("buslogic", "lsilogic", "lsisas1068", "nvme"), "ide")
 BUSES = {"virtio": "virtio", "scsi": "scsi", "sata": "ide", "ide": "ide", "pvscsi": "pvscsi", **REPLACED}
@@ -50,11 +53,19 @@ class Card(NamedTuple):
     slot: int | None = None  # VMware's pciSlotNumber
 
 
+class Exported(NamedTuple):
+    """A disk's file, as an OVF descriptor lists it."""
+
+    name: str  # relative to the descriptor
+    size: int | None  # bytes of the file
+    split: bool  # into NAME.000000000 and so on
+
+
 class Draft:
     """Collects settings while a file is read. text() is called last, when the disk sizes are known."""
 
-    def __init__(self, bridges: list[str], page: str = PAGE) -> None:
-        self.name, self.page = "", page
+    def __init__(self, origin: str, bridges: list[str], page: str = PAGE) -> None:
+        self.name, self.origin, self.page = "", origin, page
         self.values: dict[str, object] = {}
         self.notes: dict[str, list[str]] = {}
         self.disks: list[Disk] = []
@@ -62,10 +73,21 @@ class Draft:
         self.controllers: list[str] = []  # SCSI controller models
         self.unsupported: list[str] = []  # settings without an equivalent
         self.files: dict[str, str] = {}  # the sources of `nvram` and `tpm_state`
+        self.exported: list[Exported] = []
+        self.warnings: list[str] = []  # notes that are also printed on stderr
         self.bridges = bridges  # of this machine
 
     def note(self, key: str, text: str) -> None:
         self.notes.setdefault(key, []).append(text)
+
+    def warn(self, key: str, text: str) -> None:
+        self.note(key, text)
+        self.warnings.append(text)
+
+    def skips(self, positions: list[int]) -> None:
+        """Only the numbers of the lines are shown, because a line may hold a password."""
+        if positions:
+            self.warn("", f"skipped what cannot be read in the file: line {some(list(map(str, positions)))}")
 
     def memory(self, mib: int) -> None:
         self.values["memory"] = _within(mib, MEMORY, "MiB of memory")
@@ -130,13 +152,17 @@ class Draft:
         if text:  # libvirt's <commandline> may hold only environment variables
             self.unsupported.append(f"QEMU arguments, which you can put into `extra`: {text}")
 
+    def loses_serial_numbers(self) -> None:
+        self.note("disks", "the disks lose their serial numbers, and so their names in /dev/disk/by-id;")
+        self.note("disks", f'if the guest uses those, prepare it: see "Disk serial numbers" in {PAGE}')
+
     def boots_from_network(self) -> None:
         self.unsupported.append("network boot: the guest will boot only from its disks")
 
-    def text(self, origin: str) -> str:
+    def text(self) -> str:
         """The YAML for vm/NAME.yml."""
         values = {**self.values, **self._network(), **self._storage()}
-        lines = [f"# {_line(self.name) or 'a guest without a name'}, from {origin}", *self._pop_comments("")]
+        lines = [f"# {_line(self.name) or 'a guest without a name'}, from {self.origin}", *self._pop_comments("")]
         for key in sorted(values, key=lambda key: KEY_ORDER.index(key) if key in KEY_ORDER else len(KEY_ORDER)):
             lines += [*self._pop_comments(key), f"{key}: {yaml_value(values[key])}"]
         lines += [line for key in list(self.notes) for line in self._pop_comments(key)]
@@ -161,7 +187,7 @@ class Draft:
             self.note("bridge", text)
         for bridge in bridges:
             if bridge not in self.bridges:
-                known = f" (this machine has {', '.join(self.bridges)})" * bool(self.bridges)
+                known = f" (this machine has {', '.join(self.bridges)})" if self.bridges else ""
                 self.note("bridge", f"replace `{bridge}` with a bridge of both nodes{known}")
         macs = [card.mac for card in self.cards]
         try:
@@ -226,7 +252,8 @@ class Draft:
         if first == "ide":
             self.note("disk", "IDE becomes SATA: Windows 7 and older need the AHCI driver first")
         if kind == "ide" and len(disks) > MAX_IDE_DISKS:
-            self.note("disk", f"`ide` has room for {MAX_IDE_DISKS} disks: the guest will not start with {len(disks)}")
+            self.note("disk", f"`ide` has room for {MAX_IDE_DISKS} disks: the guest will not start with {len(disks)};")
+            self.note("disk", f'give it virtio drivers and set `disk: scsi`: see "More than six disks" in {PAGE}')
         for model in self.controllers:
             if kind == "scsi" and not model.startswith("virtio"):
                 text = "without a virtio-scsi driver the guest boots only with `disk: ide`"
@@ -239,7 +266,7 @@ def _amount(disks: list[Disk]) -> str:
     size = sum(disk.size or 0 for disk in disks)
     if not size:
         return "the amount to copy is unknown: run kc-import again when the images are on this machine"
-    more = ", plus the disks of unknown size" * any(disk.size is None for disk in disks)
+    more = ", plus the disks of unknown size" if any(disk.size is None for disk in disks) else ""
     amount = f"{size / (1 << 30):.1f} GiB" if size >= 1 << 30 else f"{-(-size >> 20)} MiB"
     return f"kc-configure copies up to {amount}{more}: {-(-size // (60 * COPY_RATE))} min at {COPY_RATE >> 20} MiB/s"
 
@@ -260,6 +287,11 @@ def number(text: str) -> int | None:
     return int(text) if re.fullmatch(r"[0-9]{1,18}", text) else None
 
 
+def limit_devices(devices: int) -> None:
+    if devices > MAX_DEVICES:
+        raise Foreign(f"the guest has {devices} devices: expected at most {MAX_DEVICES}")
+
+
 def _within(value: int, limits: tuple[int, int], what: str) -> int:
     if not limits[0] <= value <= limits[1]:
         raise Foreign(f"the guest has {value} {what}: expected {limits[0]} to {limits[1]}")
@@ -272,5 +304,6 @@ def _nic_family(model: str) -> str:
 
 
 def _line(text: str) -> str:
-    """The text as one line of a comment; YAML allows only printable characters."""
-    return " ".join("".join(char if char.isprintable() else " " for char in text).split())
+    """The text as one line of a comment; YAML allows only printable characters. Blanks in a file's name remain."""
+    pieces = "".join(char if char.isprintable() else "\n" for char in text).split("\n")
+    return " ".join(filter(None, map(str.strip, pieces)))

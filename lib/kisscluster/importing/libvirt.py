@@ -8,7 +8,8 @@ import shlex
 from xml.etree import ElementTree
 from xml.etree.ElementTree import Element
 
-from kisscluster.importing.draft import KNOWN_FORMATS, LAST_RANK, Card, Disk, Draft, Foreign, number
+from kisscluster.base.config_text import short
+from kisscluster.importing.draft import KNOWN_FORMATS, LAST_RANK, Card, Disk, Draft, Foreign, limit_devices, number
 
 # libvirt ignores the case of units; KB is 1000, K and KiB are 1024
 UNITS: dict[str, int] = {"b": 1, "bytes": 1} | {
@@ -37,7 +38,7 @@ LONG_NAMESPACE = re.compile(r"""\sxmlns[^\s=]*+\s*+=\s*+("[^"]{256}|'[^']{256})"
 
 def parse_xml(text: str) -> Element:
     """Raises Foreign. The parser repeats entities, defaults and namespaces, so a small file could fill the memory."""
-    if "<!ENTITY" in text or "<!ATTLIST" in text:
+    if "<!DOCTYPE" in text and ("<!ENTITY" in text or "<!ATTLIST" in text):
         raise Foreign(f"the XML defines entities or attributes: expected {KNOWN_FORMATS}")
     if LONG_NAMESPACE.search(text):
         raise Foreign(f"the XML has an oversized namespace: expected {KNOWN_FORMATS}")
@@ -52,7 +53,8 @@ def read_libvirt(text: str, bridges: list[str]) -> Draft:
     domain = parse_xml(text)
     if domain.tag != "domain":
         raise Foreign(f"<{domain.tag}> is not a <domain>: expected {KNOWN_FORMATS}")
-    out = Draft(bridges)
+    limit_devices(len(domain.findall("devices/*")))
+    out = Draft("libvirt", bridges)
     try:
         _read(domain, out)
     except RecursionError:
@@ -60,6 +62,8 @@ def read_libvirt(text: str, bridges: list[str]) -> Draft:
     if CONVERTED in text and "nvram" in out.files:  # libvirt has never run the guest, so it has no variables
         out.files["nvram"] = ""
         out.notes.pop("nvram", None)
+    if CONVERTED in text and not all(card.mac for card in out.cards):
+        out.note("mac", "virt-v2v drops a static MAC address: take the line `mac` from kc-import's output for the .vmx")
     return out
 
 
@@ -67,10 +71,11 @@ def _read(domain: Element, out: Draft) -> None:
     _machine(domain, out)
     _size(domain, out)
     _boot(domain, out)
-    for element in domain.findall("devices/*"):
-        if element.tag in DEVICES:
-            DEVICES[element.tag](element, out)
-            domain.find("devices").remove(element)  # type: ignore[union-attr]
+    for devices in domain.findall("devices"):
+        for element in devices:
+            if element.tag in DEVICES:
+                DEVICES[element.tag](element, out)
+        devices[:] = [element for element in devices if element.tag not in DEVICES]
     _rest(domain, out, "")
 
 
@@ -231,6 +236,14 @@ def _image(source: Element | None) -> str:
     return path or (_describe(source) if len(source) or "path" in named else "")
 
 
+def _backing_files(disk: Element) -> list[str]:
+    found, store = [], disk.find("backingStore")
+    while store is not None and (image := _image(store.find("source"))):
+        found.append(image)
+        store = store.find("backingStore")
+    return found
+
+
 def _disk(element: Element, out: Draft) -> None:
     source, kind, target = element.find("source"), element.get("device", "disk"), _child(element, "target")
     image = _image(source)
@@ -242,15 +255,18 @@ def _disk(element: Element, out: Draft) -> None:
         return
     image = image or "a disk without a source"
     if source is not None and "volume" in source.attrib:
-        pool, volume = source.get("pool", ""), source.attrib["volume"]
-        out.note("disks", f"{image}: `virsh vol-path --pool {pool} {volume}` prints its path")
+        command = shlex.join(["virsh", "vol-path", "--pool", source.get("pool", ""), source.attrib["volume"]])
+        out.note("disks", f"{image}: `{command}` prints its path")
     if kind != "disk":
         out.unsupported.append(f"{image}: was passed through as a {kind}; here it is a copy")
-    if (backing := element.find("backingStore/source")) is not None:
-        out.note("import", f"{image} depends on {_image(backing)}: merge them with `qemu-img convert`")
+    if backing := _backing_files(element):
+        remedy = "copy these too, or merge them on the old host with `qemu-img convert`"
+        out.note("import", f"{image} depends on {', '.join(backing)}: {remedy}")
+    if element.find("serial") is not None or element.find("wwn") is not None:
+        out.loses_serial_numbers()
     inside = [child for child in ([] if source is None else source) if child.tag != "seclabel"]
     others = [child for child in element if child.tag not in DEVICE_PARTS and child.tag != "backingStore"]
-    out.unsupported += [f"{image}: {_describe(child)}" for child in inside + others]
+    out.unsupported += [f"{short(image)}: {_describe(child)}" for child in inside + others]
     if element.find("encryption") is not None or source is not None and source.find("encryption") is not None:
         image = f"encrypted:{image}"
         out.note("import", f"{image}: libvirt has its key; decrypt the image with `qemu-img convert`")
@@ -277,7 +293,9 @@ def _bridge(element: Element) -> str:
     elif not words:
         words = [" ".join([f"type={kind}", *map(_describe, element.findall("source/address"))])]
     words += [f"tag={tag.get('id')}" for tag in element.findall("vlan/tag")]
-    return ",".join(words + ["link=down"] * (_child(element, "link").get("state") == "down"))
+    if _child(element, "link").get("state") == "down":
+        words.append("link=down")
+    return ",".join(words)
 
 
 def _interface(element: Element, out: Draft) -> None:
@@ -286,12 +304,12 @@ def _interface(element: Element, out: Draft) -> None:
     model = _child(element, "model").get("type", "" if kind == "hostdev" else "rtl8139")
     out.cards.append(Card(_bridge(element), mac, model))
     others = [child for child in element if child.tag not in DEVICE_PARTS | {"link", "vlan"}]
-    out.unsupported += [f"{mac or 'a network card'}: {_describe(child)}" for child in others]
+    out.unsupported += [f"{short(mac) or 'a network card'}: {_describe(child)}" for child in others]
 
 
 def _graphics(element: Element, out: Draft) -> None:
     out.values["vnc"] = "socket"
-    out.note("vnc", f"was {_describe(element)}" + " with a password" * ("passwd" in element.attrib))
+    out.note("vnc", f"was {_describe(element)}{' with a password' if 'passwd' in element.attrib else ''}")
 
 
 def _video(element: Element, out: Draft) -> None:

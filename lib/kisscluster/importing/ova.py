@@ -1,11 +1,15 @@
-"""Find the descriptor in an .ova, which is a tar archive. The disks are skipped, and nothing is unpacked."""
+"""Find the descriptor and the other files in an .ova, which is a tar archive. Nothing is unpacked."""
 
 import io
 import os
 import tarfile
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import IO
 
 from kisscluster.importing import vmware
 from kisscluster.importing.draft import MAX_FILE_SIZE, Foreign
+from kisscluster.importing.export import Export
 
 MAX_HEADERS = 1 << 18  # bytes, enough for a hundred files with long names
 MAX_HEADER = 1 << 13  # bytes in one extended header
@@ -28,8 +32,8 @@ def is_archive(head: bytes) -> bool:
     return head[257:263] in (b"ustar\0", b"ustar ") and b"\0" in head[:257]
 
 
-def read_ova(file: str) -> tuple[str, bytes, set[str]]:
-    """The descriptor's folder in the archive, its content, and the files' names relative to it. Raises Foreign."""
+def read_ova(file: str) -> tuple[str, bytes, Export]:
+    """The descriptor's folder in the archive, its content, and the files that belong to it. Raises Foreign."""
     try:
         with Headers(file) as stream, tarfile.open(fileobj=stream, mode="r:") as archive:
             members = archive.getmembers()
@@ -39,8 +43,19 @@ def read_ova(file: str) -> tuple[str, bytes, set[str]]:
         raise
     except (tarfile.TarError, OSError, ValueError, IndexError, OverflowError, RecursionError) as error:
         raise Foreign(DAMAGED.format(error)) from None
-    folder = os.path.dirname(os.path.normpath(descriptor.name))
-    return folder, content, {os.path.relpath(member.name, folder or ".") for member in members if member.isfile()}
+    folder, name = os.path.split(os.path.normpath(descriptor.name))
+    files = {os.path.relpath(member.name, folder or "."): member for member in members if member.isfile()}
+    sizes = {one: member.size for one, member in files.items()}
+    return folder, content, Export(name, sizes, lambda one: _read(file, files[one]))
+
+
+@contextmanager
+def _read(file: str, member: tarfile.TarInfo) -> Iterator[IO[bytes]]:
+    try:
+        with tarfile.open(file, mode="r:") as archive:
+            yield archive.extractfile(member) or io.BytesIO()
+    except tarfile.TarError as error:
+        raise Foreign(DAMAGED.format(error)) from None
 
 
 def _descriptor(members: list[tarfile.TarInfo]) -> tarfile.TarInfo:

@@ -1,4 +1,4 @@
-"""Read an OVF descriptor (DMTF DSP0243) as VMware exports it. Namespaces vary between products, and are ignored."""
+"""Read an OVF descriptor (DMTF DSP0243) of VMware or VirtualBox. Namespaces vary, and are ignored."""
 
 import math
 import os
@@ -9,8 +9,18 @@ from typing import NamedTuple
 from urllib.parse import unquote
 from xml.etree.ElementTree import Element
 
-from kisscluster.importing import vmware
-from kisscluster.importing.draft import LAST_RANK, Card, Disk, Draft, Foreign, number
+from kisscluster.importing import virtualbox, vmware
+from kisscluster.importing.draft import (
+    LAST_RANK,
+    MAX_VALUE,
+    Card,
+    Disk,
+    Draft,
+    Exported,
+    Foreign,
+    limit_devices,
+    number,
+)
 
 Fields = dict[str, str]
 ITEMS = ("Item", "StorageItem", "EthernetPortItem")
@@ -18,14 +28,20 @@ ITEMS = ("Item", "StorageItem", "EthernetPortItem")
 PROCESSOR, MEMORY, IDE, SCSI, CARD, OTHER_STORAGE = "3", "4", "5", "6", "10", "20"
 DISKS, REMOVABLE = ("17", "31"), ("14", "15", "16")
 IGNORED_TYPES = (IDE, SCSI, OTHER_STORAGE, "23", "24")  # controllers, USB, video
-CONTROLLERS = {"virtualscsi": "pvscsi", "lsilogicsas": "lsisas1068", "vmware.nvme.controller": "nvme"}
+CONTROLLERS = {
+    "virtualscsi": "pvscsi",
+    "lsilogicsas": "lsisas1068",
+    "vmware.nvme.controller": "nvme",
+    "virtioscsi": "scsi",
+}
 UNITS = {"byte": 1, "kilobyte": 1 << 10, "megabyte": 1 << 20, "gigabyte": 1 << 30}
 # Settings and sections that get no comment: they are internal to VMware, or every guest has them here
 IGNORED = re.compile(
     r"(bootoptions|cpuallocation|memoryallocation|nvram|poweropinfo|simultaneous|svga|tools).*|.*slotnumber"
 )
 IGNORED_SECTIONS = frozenset(
-    "AnnotationSection BootOrderSection Info Name OperatingSystemSection StorageSection VirtualHardwareSection".split()
+    "AnnotationSection BootOrderSection Info Machine Name OperatingSystemSection ProductSection StorageSection "
+    "VirtualHardwareSection".split()
 )
 
 
@@ -50,19 +66,19 @@ def read_ovf(envelope: Element, package: Package, bridges: list[str]) -> Draft:
         out.note("", line)
     items, config = _items(sections[0], _configuration(envelope, out)), _config(sections[0])
     _size(items, out)
-    _system(guest, sections[0], config, out)
     boot = [_fields(section) for section in guest.findall("{*}BootOrderSection")]
     if boot and boot[0].get("type") == "net":
         out.boots_from_network()
     _disks(envelope, items, [one.get("instanceId", "") for one in boot if one.get("type") == "disk"], package, out)
     for item in items:
         _device(item, out)
+    _system(guest, sections[0], config, out)
     rest = {key: value for key, value in config.items() if not IGNORED.fullmatch(key)}
     out.unsupported += [vmware.setting(*pair) for pair in rest.items() if pair[1].lower() not in ("", "false")]
     if guest.find("{*}ProductSection/{*}Property") is not None:
         out.unsupported.append("the properties of the appliance: if they set its address, set that in the guest")
     tags = [_local(child.tag) for child in guest]
-    out.unsupported += [f"the section {tag}" for tag in tags if tag not in IGNORED_SECTIONS and tag != "ProductSection"]
+    out.unsupported += [f"the section {tag}" for tag in tags if tag not in IGNORED_SECTIONS]
     return out
 
 
@@ -75,7 +91,7 @@ def _fields(element: Element | None) -> Fields:
     if element is None:
         return {}
     pairs = [*element.attrib.items(), *((child.tag, child.text or "") for child in element)]
-    return {_local(name): text.strip()[: vmware.MAX_VALUE] for name, text in pairs}
+    return {_local(name): text.strip()[:MAX_VALUE] for name, text in pairs}
 
 
 def _config(element: Element) -> Fields:
@@ -108,7 +124,7 @@ def _items(hardware: Element, configuration: str) -> list[Fields]:
         chosen = configuration in item["configuration"].split() if item.get("configuration") else True
         if chosen and item.get("bound", "normal") == "normal":
             found.setdefault((item.get("InstanceID", f"#{position}"), item.get("ResourceType", "")), {}).update(item)
-    vmware.limit(len(found))
+    limit_devices(len(found))
     return list(found.values())
 
 
@@ -142,6 +158,9 @@ def _size(items: list[Fields], out: Draft) -> None:
 
 
 def _system(guest: Element, hardware: Element, config: Fields, out: Draft) -> None:
+    if (machine := guest.find("{*}Machine")) is not None:
+        virtualbox.read_machine(machine, config.pop("firmware", "").lower() == "efi", out)
+        return
     system = _fields(guest.find("{*}OperatingSystemSection"))
     version = re.search(r"vmx-([0-9]{1,3})", _fields(hardware.find("{*}System")).get("VirtualSystemType", ""))
     kind = system.get("osType") or system.get("Description", "")
@@ -168,7 +187,9 @@ def _disks(envelope: Element, items: list[Fields], order: list[str], package: Pa
     for item in drives:
         name, resource = item.get("ElementName", "a disk"), item.get("HostResource", "")
         disk = {"capacity": item.get("VirtualQuantity", ""), "capacityAllocationUnits": item.get("AllocationUnits", "")}
-        if resource:
+        if "/file/" in resource:
+            disk = {"fileRef": resource.rpartition("/")[2]}
+        elif resource:
             disk = _referred(disks, resource.rpartition("/")[2], f"{name}: DiskSection")
         if "fileRef" in disk:
             name = _file(_referred(files, disk["fileRef"], f"{name}: References"), package, out)
@@ -197,17 +218,22 @@ def _referred(entries: dict[str | None, Fields], name: str, where: str) -> Field
 def _file(file: Fields, package: Package, out: Draft) -> str:
     """The path of a disk's image. If the file is split or compressed, a comment has the command that makes it."""
     name, split = file.get("href", ""), "chunkSize" in file
-    first = ".000000000" * split
+    first = ".000000000" if split else ""
     name = os.path.normpath(name if name + first in package.names else unquote(name)) if vmware.is_below(name) else name
     if package.complete and name + first not in package.names:
         raise Foreign(f"the archive lacks the disk {name + first}: copy or export it again")
     path, packed = vmware.image(name, package.folder, out), file.get("compression") == "gzip"
-    if not (split or packed) or not vmware.is_below(name):
+    if not vmware.is_below(name):
         return path
+    out.exported.append(Exported(name, number(file.get("size", "")), split))
     whole = (path.removesuffix(".gz") if path.endswith(".gz") else f"{path}.vmdk") if packed else path
-    parts = shlex.quote(path) + ".?????????" * split
-    out.note("import", f"make the image: {'zcat' if packed and not split else 'cat'} {parts}"
-             f"{' | zcat' * (packed and split)} > {shlex.quote(whole)}")  # fmt: skip
+    if package.folder and not (package.complete or os.path.isfile(path + first) or os.path.isfile(whole)):
+        out.note("import", f"{path}{first} is missing: copy it from the export")
+    if split:
+        read = f"cat {shlex.quote(path)}.?????????{' | zcat' if packed else ''}"
+        out.note("import", f"make the image: {read} > {shlex.quote(whole)}")
+    elif packed:
+        out.note("import", f"make the image: zcat {shlex.quote(path)} > {shlex.quote(whole)}")
     return whole
 
 
@@ -216,7 +242,7 @@ def _device(item: Fields, out: Draft) -> None:
     if kind == CARD:
         bridge = vmware.bridge(item.get("Connection", ""), item.get("AutomaticAllocation") not in ("false", "0"))
         slot = number(item.get("slotinfo.pcislotnumber", ""))
-        out.cards.append(Card(bridge, item.get("Address", "").lower(), model or "e1000", slot))
+        out.cards.append(Card(bridge, vmware.mac(item.get("Address", "")), model or "e1000", slot))
     elif model == "vmware.vtpm":
         out.tpm("")
     elif kind not in (PROCESSOR, MEMORY, *DISKS, *REMOVABLE, *IGNORED_TYPES) and model != "vmware.vmci":

@@ -4,13 +4,21 @@ import re
 from collections.abc import Container
 from urllib.parse import unquote
 
-from kisscluster.importing.draft import KNOWN_FORMATS, LAST_RANK, Card, Disk, Draft, Foreign, number
+from kisscluster.base.config_text import short
+from kisscluster.importing.draft import KNOWN_FORMATS, LAST_RANK, Card, Disk, Draft, Foreign, limit_devices, number
+from kisscluster.importing.text import numbered_lines
 
+Lines = list[tuple[int, str]]  # with their numbers
 BUSES = ("ide", "scsi", "virtio", "sata")  # in the order in which Proxmox searches them
 DISK = re.compile(rf"({'|'.join(BUSES)})\d+")
 CARD = re.compile(r"net\d+")
 PASSTHROUGH = re.compile(r"(hostpci|usb)\d+")  # a host device; a disk may be attached to it
-LINE = re.compile(r"\s*(#.*|[a-z][\w.-]*:.*)?")
+DEVICE = re.compile(f"{DISK.pattern}|{CARD.pattern}|{PASSTHROUGH.pattern}")
+LINE = re.compile(r"([a-z][\w.-]*)\s*:(.*)", re.I)
+SECTION = re.compile(r"\[\s*+([\w:.-]++)\s*+\]?\s*+(?:#.*)?")
+# A line that cannot be read refuses the file only if it seems to set one of these keys.
+NEEDED = "arch|bios|boot|bootdisk|cores|delete|efidisk0|memory|ostype|smbios1|sockets|tpmstate0|vcpus|vmstate"
+DAMAGED = re.compile(rf"""\W*+({NEEDED}|{DEVICE.pattern})(?![\w.*-])["']?(?:\s*+[=:].*|\s*+\S*)""", re.I)
 # A file needs one of these keys, a disk or a card: `memory` and `name` also occur in other formats
 TYPICAL_KEYS = {"boot", "ostype", "smbios1", "vga"}
 CD = re.compile(r"none|cdrom|.*[:/-]cloudinit\b.*")
@@ -30,44 +38,75 @@ BRIDGE_OPTIONS = ("tag", "trunks", "link_down")
 
 def read_proxmox(text: str, bridges: list[str]) -> Draft:
     """Raises Foreign unless the text describes a guest that can run here."""
-    current, *more = re.split(r"(?m)^\[", "\n".join(text.splitlines()))
-    config, sections = _pairs(current), [section.partition("]") for section in more]
-    _check(current, config)
-    out = Draft(bridges)
-    for line in current.splitlines():
+    out = Draft("Proxmox", bridges)
+    current, sections = _sections(text)
+    config = _pairs(current, out)
+    _check(config, bool(out.warnings))
+    for _, line in current:
         if line.startswith("#") and not line.startswith("#qmdump#"):  # those lines list a backup's disks
             out.note("", unquote(line.lstrip("# ")))
     for line in unquote(config.pop("description", "")).splitlines():  # as `qm config` prints it
         out.note("", line)
     snapshots = []
-    for name, _, lines in sections:
+    for name, lines in sections.items():
         if name.upper() == "PENDING":
-            _apply_pending(config, _pairs(lines), out)
+            _apply_pending(config, _pairs(lines, out), out)
         elif not name.startswith("special:"):
             snapshots.append(name)
     if snapshots:
         out.unsupported.append(f"the snapshots: {', '.join(snapshots)}")
+    limit_devices(sum(1 for key in config if DEVICE.fullmatch(key)))
     _guest(config, out)
     return out
 
 
-def _check(text: str, config: dict[str, str]) -> None:
-    for position, line in enumerate(text.splitlines(), 1):
-        if not LINE.fullmatch(line):
-            raise Foreign(f"line {position}: unknown format: expected {KNOWN_FORMATS}")
+def _sections(text: str) -> tuple[Lines, dict[str, Lines]]:
+    """The lines of the current configuration, and those of each section after it."""
+    current: Lines = []
+    sections: dict[str, Lines] = {}
+    lines = current
+    for position, line in numbered_lines(text):
+        if found := SECTION.fullmatch(line):
+            lines = sections.setdefault(found[1], [])
+        else:
+            lines.append((position, line))
+    return current, sections
+
+
+def _check(config: dict[str, str], skipped: bool) -> None:
+    """`skipped`: some lines cannot be read. One typical key does not then prove the format."""
     if "rootfs" in config:
         raise Foreign("this is a container: expected a virtual machine")
     if (arch := config.pop("arch", "x86_64")) != "x86_64":
         raise Foreign(f"this is a guest for {arch}: expected x86_64")
-    if not any(key in TYPICAL_KEYS or DISK.fullmatch(key) or CARD.fullmatch(key) for key in config):
+    if not any(map(DEVICE.fullmatch, config)) and len(TYPICAL_KEYS & set(config)) < (2 if skipped else 1):
         raise Foreign(f"unknown format: expected {KNOWN_FORMATS}")
+    if skipped and "snaptime" in config:
+        raise Foreign("a snapshot's settings have no heading: expected a line such as [before] above them")
     if "vmstate" in config:
         raise Foreign("the guest is hibernated, so its disks are incomplete: start it and shut it down")
 
 
-def _pairs(lines: str) -> dict[str, str]:
-    pairs = [line.partition(":") for line in lines.splitlines() if not line.startswith("#")]
-    config = {key.strip(): value.strip() for key, colon, value in pairs if colon}
+def _pairs(lines: Lines, out: Draft) -> dict[str, str]:
+    """Like Proxmox, skip a line that cannot be read."""
+    config: dict[str, str] = {}
+    skipped = []
+    for position, line in lines:
+        if line.startswith("#"):
+            continue
+        if found := LINE.fullmatch(line):
+            key, value = found[1].lower(), found[2].strip()
+            if key != found[1] and key in config:  # Proxmox reads only the key in lower case
+                skipped.append(position)
+                continue
+            if config.get(key, value) != value:
+                out.note("", f"{key} has several values in the file: the last one counts")
+            config[key] = value
+        elif found := DAMAGED.fullmatch(line):
+            raise Foreign(f"line {position}: expected `{found[1].lower()}: VALUE`, or else {KNOWN_FORMATS}")
+        else:
+            skipped.append(position)
+    out.skips(skipped)
     return {key: BOOLEANS.get(value.lower(), value) if key in BOOLEAN_KEYS else value for key, value in config.items()}
 
 
@@ -102,8 +141,9 @@ def _guest(config: dict[str, str], out: Draft) -> None:
 def _size(config: dict[str, str], out: Draft) -> None:
     """With `balloon`, a guest has between that and `memory`; with `shares: 0`, always `balloon`."""
     memory = _number(config, "memory", 512)
-    least = _number(config, "balloon", 0) or memory
-    fixed = config.get("shares") == "0"
+    fixed, least = config.get("shares") == "0", memory
+    if fixed or number(config.get("balloon", "")) is not None:
+        least = _number(config, "balloon", 0) or memory
     out.memory(min(least, memory) if fixed else memory)
     if least < memory:
         out.note("memory", f"was {least} to {memory} MiB; ballooning is not supported")
@@ -125,8 +165,8 @@ def _boot_order(config: dict[str, str], disks: list[str]) -> list[str]:
     names = {"c": config.get("bootdisk") or "".join(disks[:1]), "n": "net0"}
     letters = boot.get("legacy") or boot.get("") or "cdn"
     order = boot["order"].split(";") if "order" in boot else [names.get(letter, "") for letter in letters]
-    others = [key for key in config if CARD.fullmatch(key) or PASSTHROUGH.fullmatch(key)]
-    return [key for key in order if key in disks or key in others]
+    bootable = {*disks, *(key for key in config if CARD.fullmatch(key) or PASSTHROUGH.fullmatch(key))}
+    return [key for key in dict.fromkeys(order) if key in bootable]
 
 
 def _boot(config: dict[str, str], out: Draft) -> None:
@@ -145,7 +185,7 @@ def _boot(config: dict[str, str], out: Draft) -> None:
 
 
 def _sort_key(key: str) -> tuple[int, str, int]:
-    name = re.sub(r"\d+$", "", key)
+    name = key.rstrip("0123456789")
     return BUSES.index(name) if name in BUSES else len(BUSES), name, number(key[len(name) :]) or 0
 
 
@@ -192,7 +232,7 @@ def _setting(key: str, value: str, out: Draft) -> None:
 def _unknown_options(key: str, options: dict[str, str], known: Container[str] = ()) -> list[str]:
     """One comment for each option that is not in `known`."""
     rest = [(name, text) for name, text in options.items() if name not in known]
-    return [f"{key}: {name}={text}" if name else f"{key}: {text}" for name, text in rest]
+    return [f"{short(key)}: {name}={text}" if name else f"{short(key)}: {text}" for name, text in rest]
 
 
 def _smbios(options: dict[str, str], out: Draft) -> None:
@@ -277,6 +317,8 @@ def _disk(key: str, value: str, rank: int, out: Draft) -> None:
     """A volume's name ends in its format. A path without `format=` is raw."""
     options = _options(value)
     out.unsupported += _unknown_options(key, options, {"", *IGNORED_DISK_OPTIONS})
+    if "serial" in options or "wwn" in options:
+        out.loses_serial_numbers()
     if BOOLEANS.get(options.get("backup", ""), options.get("backup")) == "0":
         out.unsupported.append(f"{key}: backup=0: here a backup includes all disks")
     found = re.fullmatch(r"([0-9]{1,15}(?:\.[0-9]+)?)([KMGT]?)", options.get("size", ""))

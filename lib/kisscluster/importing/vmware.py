@@ -1,4 +1,4 @@
-"""What VMware's two formats, .vmx and .ovf, have in common."""
+"""What VMware's two formats, .vmx and .ovf, have in common. VirtualBox's exports share most of it."""
 
 import os
 import re
@@ -6,16 +6,16 @@ import re
 from kisscluster.importing.draft import Draft, Foreign, number
 
 PAGE = "/usr/share/doc/kisscluster/vmware.md"
-# Many devices can refer to one value, so these two limits bound the output
-MAX_DEVICES, MAX_VALUE = 500, 4096
 SWAPPED_SINCE = 13  # the first hardware version with SMBIOS 2.7
 NEW_SMBIOS = "acpi.smbiosversion2.7"  # FALSE keeps the older SMBIOS
+SERIAL_NUMBERS = "disk.enableuuid"  # TRUE gives the disks serial numbers
+UNPLUGGED = ",link=down"
 SNAPSHOT = re.compile(r"-[0-9]{6}\.vmdk$", re.I)
 SECRET = re.compile(r"passw|secret|token|key|guestinfo|encryption", re.I)
 
 
 def new_draft(bridges: list[str]) -> Draft:
-    out = Draft(bridges, PAGE)
+    out = Draft("VMware", bridges, PAGE)
     out.values["vnc"] = "socket"  # every VMware guest has a screen
     return out
 
@@ -27,31 +27,40 @@ def count(what: str, text: str) -> int:
     return found
 
 
-def limit(devices: int) -> None:
-    if devices > MAX_DEVICES:
-        raise Foreign(f"the guest has {devices} devices: expected at most {MAX_DEVICES}")
-
-
 def system(kind: str, uuid: str, version: int | None, config: dict[str, str], out: Draft) -> None:
-    """Set the clock and the UUID. `kind` is VMware's name of the operating system.
+    """Set the clock and the UUID, and note lost serial numbers. `kind` is VMware's name of the operating system.
 
     VMware copies the UUID's bytes into SMBIOS. Windows reads its first three fields as little-endian; Linux does so
     from SMBIOS 2.6 on. Here every guest sees the UUID as the definition has it.
     """
+    windows = operating_system(kind, out)
+    if windows:
+        out.values["clock"] = "localtime"
+    new_smbios = (version is None or version >= SWAPPED_SINCE) and config.get(NEW_SMBIOS, "").lower() != "false"
+    identity(uuid, windows or new_smbios, out)
+    if config.get(SERIAL_NUMBERS, "").lower() in ("true", "yes", "1"):
+        out.loses_serial_numbers()
+
+
+def operating_system(kind: str, out: Draft) -> bool:
+    """Return whether it is Windows. Raises Foreign if it cannot run here."""
     if re.search(r"(?:^|[-_])arm", kind, re.I):
         raise Foreign(f"this is a guest for ARM ({kind}): expected x86_64")
     windows = bool(re.match(r"win|longhorn|microsoft", kind, re.I))
     if windows:
-        out.values["clock"] = "localtime"
         out.note("", "Windows finds a new mainboard, and may need to be activated again")
-    new_smbios = (version is None or version >= SWAPPED_SINCE) and config.get(NEW_SMBIOS, "").lower() != "false"
+    return windows
+
+
+def identity(uuid: str, swapped: bool, out: Draft) -> None:
+    """`swapped`: the guest saw the bytes of the first three fields in reverse order."""
     digits = re.sub(r"[ -]", "", uuid)
     if not uuid:
         out.note("identity", "the file has no UUID, so the guest gets a new one")
-    elif re.fullmatch(r"[0-9a-fA-F]{32}", digits) and (windows or new_smbios):
+    elif re.fullmatch(r"[0-9a-fA-F]{32}", digits) and swapped:
         raw = bytes.fromhex(digits)
         out.identity((raw[3::-1] + raw[5:3:-1] + raw[7:5:-1] + raw[8:]).hex())
-        out.note("identity", "the UUID as the guest saw it; VMware shows its first eight bytes in another order")
+        out.note("identity", f"the UUID as the guest saw it; {out.origin} shows its first eight bytes in another order")
     else:
         out.identity(digits)
 
@@ -82,7 +91,13 @@ def image(name: str, folder: str, out: Draft) -> str:
 
 
 def bridge(network: str, connected: bool) -> str:
-    return f"network={network or 'unknown'}" + ",link=down" * (not connected)
+    return f"network={network or 'unknown'}{'' if connected else UNPLUGGED}"
+
+
+def mac(text: str) -> str:
+    """An address may also be written with hyphens, or without separators."""
+    digits = re.sub(r"[:-]", "", text.lower())
+    return bytes.fromhex(digits).hex(":") if re.fullmatch(r"[0-9a-f]{12}", digits) else text.lower()
 
 
 def setting(key: str, value: str) -> str:

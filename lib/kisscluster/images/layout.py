@@ -8,6 +8,8 @@ import os
 import struct
 from collections.abc import Iterable, Iterator
 from enum import Enum, auto
+from itertools import repeat
+from operator import and_
 from typing import Any, NamedTuple
 
 RAW, QCOW2, VMDK, VHD = "raw", "qcow2", "vmdk", "vpc"  # as qemu-img names them
@@ -35,7 +37,7 @@ class Reference(NamedTuple):
 class Layout(NamedTuple):
     format: str
     size: int = 0  # bytes of the disk
-    needed: int = 0  # bytes that the file must have
+    needed: int = 0  # bytes that the file must have; exact only if it has fewer
     flaw: Flaw | None = None
     parent: Reference | None = None  # the image to which this one holds the changes
     parts: tuple[Reference, ...] = ()  # the files that hold its data
@@ -87,6 +89,13 @@ class Content:
         return os.fsdecode(self.read(at, count).partition(b"\0")[0])
 
 
+class Safe(NamedTuple):
+    """An entry of a table is sure to lie within the file if its bits in `mask` make a number below `limit`."""
+
+    limit: int = 0
+    mask: int = -1
+
+
 class Blocks(NamedTuple):
     """A disk of `size` bytes, divided into blocks of `block` bytes."""
 
@@ -106,11 +115,17 @@ class Blocks(NamedTuple):
         offset, number = max(((offset, number) for number, offset in places), default=(0, -1))
         return offset + self.length(number) if number >= 0 else 0
 
-    def entries(self, content: Content, tables: Iterable[int], entry: str, per_table: int) -> Iterator[tuple[int, int]]:
-        """Yield the number and entry of each block in use. `tables`: each table's offset, or 0."""
+    def entries(
+        self, content: Content, tables: Iterable[int], entry: str, per_table: int, safe: Safe
+    ) -> Iterator[tuple[int, int]]:
+        """Yield the number and entry of each block in use. `tables`: each table's offset, or 0.
+
+        A table with only safe entries is left out, because a large disk has hundreds of millions of blocks.
+        """
         seen, count = set[int](), self.number()
         for first, offset in zip(range(0, count, per_table), tables, strict=False):
             if offset and offset not in seen:  # a forged directory could list one table a million times
                 seen.add(offset)
                 table = content.table(entry, offset, min(per_table, count - first))
-                yield from ((number, value) for number, value in enumerate(table, first) if value)
+                if max(map(and_, table, repeat(safe.mask))) >= safe.limit:
+                    yield from ((number, value) for number, value in enumerate(table, first) if value)

@@ -3,7 +3,7 @@
 import zlib
 from collections.abc import Iterator
 
-from kisscluster.images.layout import QCOW2, RAW, SECTOR, Blocks, Content, Flaw, Layout, Reference
+from kisscluster.images.layout import QCOW2, RAW, SECTOR, Blocks, Content, Flaw, Layout, Reference, Safe
 
 DATA_FILE, ZSTD, SUBCLUSTERS = 1 << 2, 1 << 3, 1 << 4  # features of qcow2
 BACKING_FORMAT, DATA_FILE_NAME = 0xE2792ACA, 0x44415441  # extensions of its header
@@ -50,8 +50,10 @@ def _data_end(content: Content, clusters: Blocks, directory: int, features: int)
     units, per_table = Blocks(clusters.number() * words, 1), clusters.block // 8
     tables = [entry & OFFSET for entry in content.table(">Q", directory, units.number(per_table))]
     offset_bits = 62 - (clusters.block.bit_length() - 9)
+    # A compressed cluster may take twice its size. The length of a data file is not known here.
+    limit = 0 if features & DATA_FILE else content.length - 2 * clusters.block
     end, offset, last = 0, 0, (0, 0)
-    for number, entry in units.entries(content, tables, ">Q", per_table):
+    for number, entry in units.entries(content, tables, ">Q", per_table, Safe(limit, (1 << offset_bits) - 1)):
         if number % words:
             if stored := (entry & 0xFFFFFFFF).bit_length() * clusters.block // 32:
                 end = max(end, offset + min(stored, clusters.length(number // words)))
@@ -93,7 +95,7 @@ def qcow(content: Content, tables: bool) -> Layout:
     parent = Reference(content.name(name_at, name_length)) if name_at else None
     clusters, per_table, end = Blocks(size, 1 << bits), 1 << table_bits, 0
     offsets = content.table(">Q", directory, clusters.number(per_table)) if tables else ()
-    for number, entry in clusters.entries(content, offsets, ">Q", per_table):
+    for number, entry in clusters.entries(content, offsets, ">Q", per_table, Safe(content.length - clusters.block)):
         if entry >> 63:  # compressed: its length and its offset
             end = max(end, sum(divmod(entry - (1 << 63), 1 << 63 - bits)))
         else:
@@ -108,7 +110,7 @@ def qed(content: Content, tables: bool) -> Layout:
         parent = Reference(content.name(name_at, name_length), RAW if features & QED_RAW_BACKING else "")
     clusters, per_table = Blocks(size, cluster), table_clusters * cluster // 8
     offsets = content.table("<Q", directory, clusters.number(per_table)) if tables else ()
-    entries = clusters.entries(content, offsets, "<Q", per_table)
+    entries = clusters.entries(content, offsets, "<Q", per_table, Safe(content.length - cluster))
     data_end = max((entry + cluster for _, entry in entries if entry != ZEROES), default=0)
     tables_end = max((directory, *offsets)) + table_clusters * cluster
     # QEMU accepts only whole clusters and whole tables

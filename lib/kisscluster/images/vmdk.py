@@ -3,7 +3,7 @@
 import os
 import re
 
-from kisscluster.images.layout import RAW, SECTOR, SPARSE_EXTENT, VMDK, Blocks, Content, Flaw, Layout, Reference
+from kisscluster.images.layout import RAW, SECTOR, SPARSE_EXTENT, VMDK, Blocks, Content, Flaw, Layout, Reference, Safe
 
 HOSTED, COWD, SESPARSE = b"KDMV", b"COWD", b"\xbe\xba\xfe\xca\0\0\0\0"  # the last two hold ESXi's snapshots
 DESCRIPTOR = rb"# Disk DescriptorFile|(#.*\n| *\r?\n)*version=[123]\r?\n"
@@ -77,7 +77,8 @@ def _hosted(content: Content) -> int:
         raise ValueError("invalid header")
     grains = Blocks(sectors * SECTOR, grain * SECTOR)
     offsets = [entry * SECTOR for entry in content.table("<I", directory * SECTOR, grains.number(per_table))]
-    entries = grains.entries(content, offsets, "<I", per_table)
+    safe = Safe(content.length // SECTOR - 2 * grain)  # a compressed grain may take twice its size
+    entries = grains.entries(content, offsets, "<I", per_table, safe)
     places = ((number, entry * SECTOR) for number, entry in entries if entry > 1)  # 1 stands for zeroes
     if not compressed:
         return max(int(first_grain) * SECTOR, grains.end(places))
@@ -89,7 +90,8 @@ def _cowd(content: Content) -> int:
     sectors, grain, directory = content.unpack("<12xIII", 0)
     grains = Blocks(sectors * SECTOR, grain * SECTOR)
     offsets = [entry * SECTOR for entry in content.table("<I", directory * SECTOR, grains.number(ESXI_TABLE))]
-    return grains.end((number, entry * SECTOR) for number, entry in grains.entries(content, offsets, "<I", ESXI_TABLE))
+    entries = grains.entries(content, offsets, "<I", ESXI_TABLE, Safe(content.length // SECTOR - grain))
+    return grains.end((number, entry * SECTOR) for number, entry in entries)
 
 
 def _sesparse(content: Content) -> int:
@@ -98,8 +100,9 @@ def _sesparse(content: Content) -> int:
     grains = Blocks(sectors * SECTOR, grain * SECTOR)
     listed = content.table("<Q", directory * SECTOR, grains.number(ESXI_TABLE))
     offsets = [first_table * SECTOR + entry % (1 << 32) * ESXI_TABLE * 8 if entry else 0 for entry in listed]
+    safe = Safe((content.length // SECTOR - first_grain) // grain >> 12, (1 << 48) - 1)
     return grains.end(
         (number, first_grain * SECTOR + (entry >> 48 & 0xFFF | entry % (1 << 48) << 12) * grains.block)
-        for number, entry in grains.entries(content, offsets, "<Q", ESXI_TABLE)
+        for number, entry in grains.entries(content, offsets, "<Q", ESXI_TABLE, safe)
         if entry >> 60 == 3
     )

@@ -75,7 +75,7 @@ def _cowd(changed: bytes) -> bytes:
     return header + struct.pack("<I", 5).ljust(SECTOR, b"\0") + table + changed
 
 
-def _sesparse(changed: bytes) -> bytes:
+def sesparse(changed: bytes) -> bytes:
     places = (1, 1, 0, 0, 0, 0, 2, 1, 3, 64, 0, 0, 0, 0, 67, len(changed) // SECTOR)
     header = struct.pack("<26Q", 0xCAFEBABE, 0x200000001, SIZE // SECTOR, 8, 64, 0, 0, 0, 0, 0, *places)
     sectors = (header, struct.pack("<Q", 0xCAFECAFE), struct.pack("<Q", 1 << 60))
@@ -85,7 +85,7 @@ def _sesparse(changed: bytes) -> bytes:
 
 def esxi_snapshot(kind: str) -> Maker:
     def make(folder: Path) -> None:
-        delta = {"vmfsSparse": _cowd, "seSparse": _sesparse}[kind](DISK[: 64 * KIB])
+        delta = {"vmfsSparse": _cowd, "seSparse": sesparse}[kind](DISK[: 64 * KIB])
         (folder / "base-flat.vmdk").write_bytes(bytes(64 * KIB) + DISK[64 * KIB :])
         (folder / "base.vmdk").write_text(descriptor("vmfs", f'RW {SIZE // SECTOR} VMFS "base-flat.vmdk"'))
         (folder / "shop-delta.vmdk").write_bytes(delta)

@@ -223,6 +223,16 @@ def test_the_missing_files_of_vmware_disks_are_named(node: FakeNode) -> None:
     ]
 
 
+def test_a_file_that_kc_configure_would_not_follow_is_named(node: FakeNode) -> None:
+    (node.base / "below").mkdir()
+    for name, parent in {"a": "below/base.vmdk", "below/base": "", "b": r"C:\VMs\base.vmdk", "c": ""}.items():
+        descriptor(node.base, name, parent)
+    (node.base / "c-data.vmdk").unlink()
+    (node.base / "c-data.vmdk").symlink_to("below/base-data.vmdk")
+    assert [line.partition(" from another folder")[0] for line in warnings(node, vmx("a", "b", "c"))] == [
+        "a.vmdk needs below/base.vmdk", r"b.vmdk needs C:\VMs\base.vmdk", "c.vmdk needs below/base-data.vmdk"]
+
+
 @pytest.mark.parametrize("form", ["vmdk", "qcow2"])
 def test_the_missing_middle_of_a_real_chain_is_named(node: FakeNode, form: str) -> None:
     for name, parent in (("base", ""), ("middle", "base"), ("later", "middle"), ("top", "later")):

@@ -20,8 +20,8 @@ SNAPSHOTS = "Snapshots"  # VirtualBox keeps them in this folder beside the disk
 
 def examine(request: Request) -> Source:
     """Nothing is changed. qemu-img sees the image only if its files are in order, because it follows every name."""
-    top = _file(os.path.realpath(request.file), Reference(request.file, request.format), devices=True)
-    source = Source(request, tuple(_chain(top)))
+    source = Source(request, tuple(layers(request)))
+    top = source.top
     if top.kind not in (Kind.REGULAR, Kind.DEVICE):
         return source
     source = source._replace(inside=_unpacked_head(top), neighbours=tuple(_neighbours(request, top)))
@@ -35,6 +35,20 @@ def examine(request: Request) -> Source:
         if info.status:
             return source._replace(error=info.message.replace(name, layer.file.path) or f"exit status {info.status}")
     return source._replace(size=json.loads(info.stdout)["virtual-size"])
+
+
+def layers(request: Request, tables: bool = True) -> Iterator[Layer]:
+    """The image, then its parents. Without `tables` it is quick, and misses a cut."""
+    file = _file(os.path.realpath(request.file), Reference(request.file, request.format), devices=True, tables=tables)
+    folder, seen = os.path.dirname(file.path), {file.path}
+    while True:
+        yield Layer(file, tuple(_referred(folder, part, tables) for part in file.layout.parts))
+        if not file.layout.parent or file.layout.flaw:
+            return
+        file = _referred(folder, file.layout.parent, tables)
+        if file.path in seen:
+            file = file._replace(kind=Kind.LOOP, layout=Layout(""))
+        seen.add(file.path)
 
 
 @contextmanager
@@ -62,26 +76,17 @@ def _file(path: str, wanted: Reference, devices: bool = False, tables: bool = Tr
         return File(path, wanted, Kind.UNREADABLE, error=error.strerror or "")
 
 
-def _referred(folder: str, wanted: Reference) -> File:
+def _referred(folder: str, wanted: Reference, tables: bool) -> File:
     """A file outside the folder is not even opened."""
     name = os.path.join(folder, wanted.name)
     path = os.path.realpath(name)
     if os.path.dirname(path) != folder:
         return File(path, wanted, Kind.OUTSIDE)
-    # realpath accepts none/../name, but QEMU does not
-    return _file(path, wanted) if os.path.lexists(name) else File(path, wanted, Kind.MISSING)
-
-
-def _chain(file: File) -> Iterator[Layer]:
-    folder, seen = os.path.dirname(file.path), {file.path}
-    while True:
-        yield Layer(file, tuple(_referred(folder, part) for part in file.layout.parts))
-        if not file.layout.parent or file.layout.flaw:
-            return
-        file = _referred(folder, file.layout.parent)
-        if file.path in seen:
-            file = file._replace(kind=Kind.LOOP, layout=Layout(""))
-        seen.add(file.path)
+    if os.path.lexists(name):  # realpath accepts none/../name, but QEMU does not
+        return _file(path, wanted, tables=tables)
+    if "\\" in wanted.name:  # a path of Windows: copying the file would not help
+        return File(wanted.name, wanted, Kind.OUTSIDE)
+    return File(path, wanted, Kind.MISSING)
 
 
 def _neighbours(request: Request, top: File) -> Iterator[File]:

@@ -23,6 +23,7 @@ class Flaw(Enum):
     DAMAGED = auto()
     ENCRYPTED = auto()
     DIFFERENCING = auto()  # it needs its parent, and qemu-img cannot combine the two
+    RAW_DEVICE = auto()  # its data is on a device of the old host
     UNSUPPORTED = auto()  # it cannot be checked, or qemu-img would leave out a part of it
 
 

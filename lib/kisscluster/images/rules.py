@@ -55,6 +55,14 @@ def backup_refusal(layout: Layout, length: int) -> str:
     return ""
 
 
+def raw_device(file: File) -> str:
+    """The end of a sentence about a .vmdk with the flaw RAW_DEVICE."""
+    name = _shown(basename(file.path))
+    clone = f"vmkfstools -i {quote(name)} -d thin {quote(f'copy-of-{name}')}"
+    remedy = f"on ESXi, run `{clone}`; copy the two new files, and enter the copy's path and size"
+    return f"maps a device of the old host (RDM), and holds no data: {remedy}"
+
+
 def _objections(source: Source) -> Iterator[str]:
     """The most basic cause comes first."""
     top = source.top
@@ -111,7 +119,7 @@ def _no_image(source: Source) -> str:
 def _incomplete(file: File, subject: str) -> str:
     layout = file.layout
     if layout.flaw:
-        return f"{subject} {_flaw(layout.flaw, layout)}"
+        return f"{subject} {_flaw(layout.flaw, file)}"
     if file.wanted.needed or not layout.flat:
         needed = file.wanted.needed or layout.needed
         short = f"{subject} {DAMAGED}: it has {file.length} bytes: expected at least {needed}: copy it again"
@@ -123,14 +131,15 @@ def _incomplete(file: File, subject: str) -> str:
     return ""
 
 
-def _flaw(flaw: Flaw, layout: Layout) -> str:
-    kind = _shown(layout.format)
+def _flaw(flaw: Flaw, file: File) -> str:
+    layout, kind = file.layout, _shown(file.layout.format)
     parent = _shown(layout.parent.name) if layout.parent and layout.parent.name else "another disk"
     return {
         Flaw.OTHER_FORMAT: f"is not in the format {layout.format}: correct the format, or copy it again",
         Flaw.DAMAGED: f"{DAMAGED}: copy it again",
         Flaw.ENCRYPTED: "is encrypted: decrypt it with `qemu-img convert`. If the guest decrypts it, write format: raw",
         Flaw.DIFFERENCING: f"holds only the changes to {parent}: {MERGE}",
+        Flaw.RAW_DEVICE: raw_device(file),
         Flaw.UNSUPPORTED: f"is a kind of {kind} image that cannot be checked: convert it to raw or qcow2",
     }[flaw]
 

@@ -12,6 +12,7 @@ MAX_DESCRIPTOR, MAX_EMBEDDED = 1 << 20, 20 * SECTOR  # the bytes that QEMU reads
 ANY_EXTENT = re.compile(rb"^[^\S\n]*((?:RW|RDONLY|NOACCESS)(?:[^\S\n].*)?)$", re.M)
 EXTENT = re.compile(rb'RW\s+(\d+)\s+(FLAT|VMFS|SPARSE|VMFSSPARSE|SESPARSE)\s+"([^"\r]{1,511})"(?:\s+(\d+))?\s*(?:#.*)?')
 SKIPPED_EXTENT = re.compile(rb'(RDONLY|NOACCESS)\s|RW\s+\d+\s+(ZERO|VMFSRAW|VMFSRDM)')
+RAW_DEVICE = re.compile(rb'(?im)^\s?createType *= *"\w*(rawdevice|rdm|vmfsraw|fulldevice|partitioneddevice)')
 NO_PARENT = ("", "0", "ffffffff")
 AT_END = (1 << 64) - 1  # an export has its directory at the end
 ESXI_TABLE = 4096  # entries
@@ -42,6 +43,8 @@ def _with_parent(layout: Layout, text: bytes) -> Layout:
 
 
 def _descriptor(text: bytes) -> Layout:
+    if RAW_DEVICE.search(text):
+        return Layout(VMDK, flaw=Flaw.RAW_DEVICE)
     lines = list(ANY_EXTENT.finditer(text))
     if any(SKIPPED_EXTENT.match(line[1]) for line in lines):
         return Layout(VMDK, flaw=Flaw.UNSUPPORTED)

@@ -87,12 +87,11 @@ def parse_xml(text: str, folder: str, bridges: list[str]) -> Draft:
 
 def look_at_images(out: Draft, call: Call) -> None:
     """For the images on this machine: name the files that they lack, and take their sizes."""
-    seen: set[str] = set()
-    for index, disk in enumerate(out.disks):
-        if disk.empty or not os.path.isfile(disk.source):
-            continue
-        for gap in chain.gaps(disk, seen):
-            out.warn("import", gap)
+    here = {index: disk for index, disk in enumerate(out.disks) if not disk.empty and os.path.isfile(disk.source)}
+    images = dict.fromkeys((os.path.realpath(disk.source), disk.format) for disk in here.values())
+    for gap in dict.fromkeys(gap for image in images for gap in chain.gaps(*image)):  # disks may share a base
+        out.warn("import", gap)
+    for index, disk in here.items():
         if disk.size is None:
             out.disks[index] = disk._replace(size=virtual_size(disk, call))
 

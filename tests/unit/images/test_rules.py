@@ -93,6 +93,11 @@ def test_an_extent_that_qemu_would_skip_is_refused(tmp_path: Path, line: str) ->
     assert refusal(image).endswith("cannot be checked: convert it to raw or qcow2")
 
 
+def test_a_raw_device_mapping_gets_the_command_that_copies_it(tmp_path: Path) -> None:
+    (tmp_path / "lun.vmdk").write_text(descriptor("vmfsPassthroughRawDeviceMap", 'RW 8 VMFSRDM "lun-rdmp.vmdk"'))
+    assert "(RDM), and holds no data: on ESXi, run `vmkfstools -i lun.vmdk -d thin " in refusal(tmp_path / "lun.vmdk")
+
+
 def test_the_missing_file_of_a_chain_is_named(tmp_path: Path) -> None:
     snapshots = "for n in 1 2; do qemu-img create -qf vmdk -F vmdk -b $b shop-00000$n.vmdk; b=shop-00000$n.vmdk; done"
     folder = made(tmp_path, sh(f"{converted('vmdk')}; b=shop.vmdk; {snapshots}; rm shop-000001.vmdk")).parent

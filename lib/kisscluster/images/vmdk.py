@@ -11,7 +11,7 @@ MAX_DESCRIPTOR, MAX_EMBEDDED = 1 << 20, 20 * SECTOR  # the bytes that QEMU reads
 # QEMU's parser is lenient. So every line that it might take for an extent must be one beyond doubt.
 ANY_EXTENT = re.compile(rb"^[^\S\n]*((?:RW|RDONLY|NOACCESS)(?:[^\S\n].*)?)$", re.M)
 EXTENT = re.compile(rb'RW\s+(\d+)\s+(FLAT|VMFS|SPARSE|VMFSSPARSE|SESPARSE)\s+"([^"\r]{1,511})"(?:\s+(\d+))?\s*(?:#.*)?')
-SKIPPED_EXTENT = re.compile(rb'(RDONLY|NOACCESS)\s|RW\s+\d+\s+(ZERO|VMFSRAW|VMFSRDM)')
+SKIPPED_EXTENT = re.compile(rb"(RDONLY|NOACCESS)\s|RW\s+\d+\s+(ZERO|VMFSRAW|VMFSRDM)")
 RAW_DEVICE = re.compile(rb'(?im)^\s?createType *= *"\w*(rawdevice|rdm|vmfsraw|fulldevice|partitioneddevice)')
 NO_PARENT = ("", "0", "ffffffff")
 AT_END = (1 << 64) - 1  # an export has its directory at the end

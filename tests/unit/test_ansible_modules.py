@@ -229,6 +229,18 @@ def test_a_definition_at_the_wrong_place_is_told(tmp_path: Path) -> None:
     assert modules()["plan"].Folder(str(tmp_path), "vg0").notes == [f"defaults.yaml {told}", f"mail.yml {told}"]
 
 
+def test_a_newer_image_in_the_defaults_warns_of_no_existing_guest(tmp_path: Path) -> None:
+    (tmp_path / "vm").mkdir()
+    (tmp_path / "defaults.yml").write_text("node: node1\nmemory: 32\ncpus: 1\nbridge: br0\ndisks: [1G]\nimport: /new\n")
+    (tmp_path / "vm/web1.yml").write_text("cpus: 2\n")
+    (tmp_path / "vm/web2.yml").write_text("import: /own\n")
+    given = {"only": [], "without": [], "seen": {}, "missing": "", "first_port": 7790, "first_minor": 10,
+             "machines": [], "there": {"web1": {}, "web2": {}}}
+    plan = modules()["plan"]
+    (note,) = plan.sift(given, plan.Folder(str(tmp_path), "vg0"), {})["notes"]
+    assert note.startswith("vm/web2.yml: key import, value '/own': ignored")
+
+
 def test_what_is_no_yaml_is_told_with_its_line(tmp_path: Path) -> None:
     (tmp_path / "vm").mkdir()
     (tmp_path / "vm/web1.yml").write_text("node: node1\n\tdisks: [1G]\n")

@@ -211,11 +211,14 @@ def sift(given: dict[str, Any], found: Folder, before: dict[str, Any]) -> dict[s
     none = {file: [f"{file}: not found: expected the definition of {name}"]
             for file, name in asked.items() if name not in found.names}
     was = {name: str(values["was"]) for name, values in found.vms.items() if values.get("was")}
+    # A newer image in defaults.yml is meant for new guests only
+    inherited = tuple(f"vm/{name}.yml: key import," for name, keys in found.common.items() if "import" in keys)
+    notes = [note for note in plan.notes if not note.startswith(inherited)]
     return {
         "vms": [{**placed(given, vm), "file": f"vm/{vm['name']}.yml", "doubts": found.doubts[vm["name"]]}
                 for vm in plan.vms],
         "absent": [{**vm, "file": f"vm/{vm['name']}.yml", "doubts": found.doubts[vm["name"]]} for vm in plan.absent],
-        "mistakes": {**unread, **none, **wrong}, "notes": [*found.notes, *plan.notes], "numbers": plan.numbers,
+        "mistakes": {**unread, **none, **wrong}, "notes": [*found.notes, *notes], "numbers": plan.numbers,
         "texts": texts({name: values for name, values in here.items() if f"vm/{name}.yml" in wrong}),
         "asks": {name: {"bridge": listed(here[name].get("bridge"))} for name in here if f"vm/{name}.yml" in wrong},
         "common": found.common, "defined": sorted({*found.names, *was.values()}),

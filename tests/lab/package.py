@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 import subprocess
 from functools import cache
 from pathlib import Path
@@ -44,8 +45,9 @@ def released(commit: str = RELEASED[0]) -> Path:
     """The package of a release, out of this checkout's history."""
 
     def make(work: Path) -> None:
-        tree = f"git -c safe.directory='*' archive {commit} | tar -x -C {work}"
-        command = f"{tree} && cd {work} && make deb DEB_DIR={work}/deb"
+        folder = shlex.quote(str(work))
+        tree = f"git -c safe.directory='*' archive {commit} | tar -x -C {folder}"
+        command = f"{tree} && cd {folder} && make deb DEB_DIR=deb"  # old Makefiles do not quote a path
         run_logged(["sh", "-c", command], work / "log", f"the package released as {commit}", cwd=build.CHECKOUT)
 
     return next((build.cached("released", commit, make) / "deb").glob("*.deb"))

@@ -47,7 +47,7 @@ UNIT = """\
 [Service]
 Type=exec
 RuntimeDirectory=kisscluster/vm/{vm}
-ExecStart=/usr/bin/qemu-system-x86_64 -accel tcg -m 32 -nodefaults -display none \\
+ExecStart=/usr/bin/qemu-system-x86_64 -accel {accel} -m 32 -nodefaults -display none \\
   -drive file={disk},format=raw,if=ide \\
   -chardev socket,id=serial,path=/run/kisscluster/vm/{vm}/serial,server=on,wait=off -serial chardev:serial
 """
@@ -72,14 +72,14 @@ OURS, THEIRS = f"kc-migrate --no-wait {VM}", f"crm_resource --move --resource {V
 Fresh = Callable[[], AbstractContextManager[Pair]]  # a pair that is well, with its guest at home
 
 
-def pacemaker(disk: str, pair: Pair) -> None:
+def pacemaker(disk: str, accel: str, pair: Pair) -> None:
     """From two bare nodes to a guest that runs at home."""
     members = [MEMBER.format(name=node, number=number, production=PRODUCTION[node], storage=STORAGE[node])
                for number, node in enumerate(NODES, 1)]
     for node in NODES:
         pair.write(node, "/etc/corosync/corosync.conf", COROSYNC.format(nodes="\n".join(members)))
         pair.run(node, "head -c 128 /dev/zero > /etc/corosync/authkey && chmod 400 /etc/corosync/authkey")
-        pair.write(node, "/etc/systemd/system/guest.service", UNIT.format(vm=VM, disk=disk))
+        pair.write(node, "/etc/systemd/system/guest.service", UNIT.format(vm=VM, disk=disk, accel=accel))
         pair.run(node, "systemctl daemon-reload && systemctl restart corosync && systemctl restart pacemaker", SOON)
     online = "crm_mon -1 | grep -q 'Online: .*node1 node2'"
     wait(lambda: not pair.run(HOME, online, check=False).returncode, SOON, "both nodes are online", 0.5)
@@ -126,7 +126,7 @@ def ours() -> Iterator[Pair]:
 def theirs() -> Iterator[Pair]:
     """Booted each time: a node that finds itself restored is reset."""
     with virtual.booted_pair(None, PACKAGES) as pair:
-        pacemaker(virtual.DISKS[VM], pair)
+        pacemaker(virtual.DISKS[VM], "kvm", pair)
         yield pair
 
 
@@ -168,7 +168,7 @@ def beside(on_virtual_machines: bool) -> Iterator[tuple[str, float, float, str]]
     if on_virtual_machines:
         ways: tuple[Fresh, Fresh] = ours, theirs
     else:
-        alone = partial(pacemaker, container.DISKS[VM])
+        alone = partial(pacemaker, container.DISKS[VM], "tcg")
         ways = partial(contained, kisscluster), partial(contained, alone, *PACKAGES)
     for (name, our, unit), (_, their, _) in zip(list(measured(ways[0], OURS)), measured(ways[1], THEIRS), strict=True):
         yield name, our, their, unit

@@ -21,6 +21,7 @@ LOSETUP = "/usr/local/sbin/losetup", '#!/bin/sh\ntest "$1" != --find || echo "$3
 SETTINGS: dict[str, object] = {"settle": 3}
 SLOW: dict[str, object] = {"settle": 10}
 GUESTS: dict[str, object] = {"stop_timeout": 1}  # the guest of one sector knows no power button
+KVM_GUESTS: dict[str, object] = {**GUESTS, "accel": "kvm"}  # on the virtual pair
 
 RESOURCE = """\
 resource {vm} {{

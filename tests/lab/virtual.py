@@ -1,7 +1,8 @@
-"""The virtual pair: two QEMU machines with the real kernel and real DRBD, booted, or restored in seconds."""
+"""The virtual pair: two QEMU machines with the real kernel, DRBD, LVM and KVM; booted, or restored in seconds."""
 
 from __future__ import annotations
 
+import base64
 import contextlib
 import json
 import os
@@ -9,19 +10,23 @@ import shutil
 import subprocess
 import time
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 
-from tests.lab import build, isolate, net, package, pair, setup
+from tests.lab import build, isolate, net, package, pair, setup, speed
 from tests.lab.pair import NETWORKS, NODES, VMS, Dots, Network
 from tests.lab.say import LabError, say
-from tests.lab.virtual_image import Base, base, root_disk, run
-from tests.lab.virtual_node import CMDLINE, Qemu, accelerator, command_line, machine
+from tests.lab.virtual_image import base, root_disk, run
+from tests.lab.virtual_node import CMDLINE, Qemu, accelerator, command_line, machine, slow_clock
 
 GUEST_MIB = 4
-DISKS = {vm: f"/dev/vd{'bcdefg'[position]}" for position, vm in enumerate(VMS)}
+TICKS = 9  # two writes a second; each costs an emulated node many switches into KVM and back
+DISKS = {vm: f"/dev/vg0/{vm}" for vm in VMS}
+# Each guest's volume has a disk of its own, so that a test can fail it, and can read it while the node is off.
+PHYSICAL = {vm: f"/dev/vd{'bcdefg'[position]}" for position, vm in enumerate(VMS)}
+VOLUME_OFFSET = 1 << 20  # LVM's data begin there
 BOOT = 120.0
 KEEP = 86400.0
 STATE = "memory"
@@ -37,10 +42,14 @@ STORY = (
 class VirtualPair:
     """Two nodes; see pair.Pair. Whatever they write lies in memory and vanishes with this process."""
 
-    disks: tuple[str, ...] = tuple(VMS)
+    disks: Mapping[str, int] = dict.fromkeys(VMS, 2 * GUEST_MIB)  # MiB of each, beside the system disk
 
-    def __init__(self, snapshot: Path | None = None, deb: Path | None = None, more: Sequence[str] = ()) -> None:
+    def __init__(self, snapshot: Path | None = None, deb: Path | None = None, more: Sequence[str] = (),
+                 slower: int = 1) -> None:
+        """`slower`: how many times slower the nodes' clocks run. Only emulated clocks can."""
         self.base = base(more)
+        self.slower, self.created = slower if accelerator(self.base) == "tcg" else 1, time.monotonic()
+        self.slowdown = max(self.slower, speed.slowdown())
         self.snapshot = snapshot
         self.root = snapshot or self._root(deb)
         self.directory = _memory_disk()
@@ -52,6 +61,7 @@ class VirtualPair:
         self.taps = {node: {network: self.net.plug_tap(node, network) for network in NETWORKS} for node in NODES}
         self.machines: dict[str, Qemu] = {}
         self.unplugged: set[tuple[str, Network]] = set()
+        self.paused: set[str] = set()
         self.started = dict.fromkeys(NODES, 0)
         try:
             for node in NODES:
@@ -65,9 +75,9 @@ class VirtualPair:
     def _root(self, deb: Path | None) -> Path:
         return root_disk(self.base, deb)
 
-    @staticmethod
-    def _make_disk(path: Path) -> None:
-        path.write_bytes(setup.guest_disk(GUEST_MIB))
+    def _make_disk(self, path: Path) -> None:
+        with path.open("wb") as disk:
+            disk.truncate(self.disks[path.stem] << 20)
 
     def _make_disks(self, node: str) -> None:
         directory = self.directory / node
@@ -85,6 +95,7 @@ class VirtualPair:
         directory = self.directory / node
         disks = [directory / "root.qcow2", *(directory / f"{name}.raw" for name in self.disks)]
         command = command_line(node, NODES.index(node) + 1, directory, self.base, disks, self.taps[node])
+        command[:0] = slow_clock(self.slower, time.monotonic() - self.created)
         if restore and self.snapshot:
             command += ["-S", "-incoming", f"exec:cat {self.snapshot / node / STATE}"]
         self.machines[node] = Qemu(node, directory, self.net.enter(*command), self._dots_of(node))
@@ -99,7 +110,7 @@ class VirtualPair:
     def _settle(self) -> None:
         """Let both nodes run at the same moment, and wait until both answer."""
         for node in NODES:
-            pair.wait(partial(_loaded, self.machines[node]), 60, f"memory of {node}")
+            self.wait(partial(_loaded, self.machines[node]), 60, f"memory of {node}")
         for node in NODES:
             self.machines[node].qmp("cont")
         for node in NODES:
@@ -119,7 +130,7 @@ class VirtualPair:
     def run(self, node: str, command: str, timeout: float = 30, check: bool = True
             ) -> subprocess.CompletedProcess[str]:
         """Run a shell command as root inside a node."""
-        done = self.machines[node].run(command, timeout)
+        done = self.machines[node].run(command, timeout * self.slowdown)
         if check and done.returncode:
             raise AssertionError(f"{node}: {command}: exit {done.returncode}: {done.stdout}{done.stderr}")
         return done
@@ -132,7 +143,7 @@ class VirtualPair:
     def write(self, node: str, path: str, text: str, mode: int = 0o644) -> None:
         """Write a file inside a node."""
         done = self.machines[node].run(f"mkdir -p $(dirname {path}); umask 077; cat > {path} && chmod {mode:o} {path}",
-                                       30, text)
+                                       30 * self.slowdown, text)
         if done.returncode:
             raise AssertionError(f"{node}: cannot write {path}: {done.stderr}")
 
@@ -144,12 +155,19 @@ class VirtualPair:
         """Pull the plug."""
         qemu = self.machines.pop(node)
         qemu.kill()
+        self.paused.discard(node)
         self.started[node] += qemu.resets
 
     def power_on(self, node: str) -> None:
         """Boot again; returns when commands can be run."""
-        self._start(node)
+        self.switch_on(node)
         self._wait_for_agent(node)
+
+    def switch_on(self, node: str) -> None:
+        """Begin to boot, and return at once."""
+        if node in self.machines:  # it has switched itself off
+            self.power_off(node)
+        self._start(node)
 
     def is_on(self, node: str) -> bool:
         """Has it power?"""
@@ -161,16 +179,18 @@ class VirtualPair:
 
     def pause(self, node: str) -> None:
         """The whole node stands still, its clocks too."""
+        self.paused.add(node)
         self.machines[node].qmp("stop")
 
     def resume(self, node: str) -> None:
         """It goes on as if nothing had been."""
         self.machines[node].qmp("cont")
+        self.paused.discard(node)
 
     def cable(self, node: str, network: Network, up: bool) -> None:
         """Pull a cable out (the node sees its carrier go) or put it back; a node that is off finds it so."""
         (self.unplugged.discard if up else self.unplugged.add)((node, network))
-        if node in self.machines:
+        if self.is_on(node):
             self.machines[node].qmp("set_link", name=f"nic-{network}", up=up)
 
     def silence(self, node: str, network: Network, on: bool) -> None:
@@ -186,10 +206,15 @@ class VirtualPair:
         self.machines[node].fail_disk(vm, failed)
         if empty:
             with (self.directory / node / f"{vm}.raw").open("r+b") as disk:
+                disk.seek(VOLUME_OFFSET)
                 disk.write(bytes(GUEST_MIB << 20))
             self.run(node, f"drbdadm create-md --force {vm}")
         if not failed:
             self.run(node, f"drbdadm attach {vm}")
+
+    def console(self, node: str) -> str:
+        """What its kernel has printed since the power came on."""
+        return (self.directory / node / "console.log").read_text(errors="replace")
 
     def dots(self, vm: str) -> Dots:
         """What a guest printed so far."""
@@ -199,14 +224,25 @@ class VirtualPair:
         """How many writes a guest was told are on disk; no copy that anybody uses may know of fewer."""
         return self.before[vm] + len(self.printed[vm])
 
+    def files(self, node: str, patterns: Sequence[str]) -> dict[str, str] | None:
+        """Read the matching files without starting a process. None if the node does not answer soon."""
+        if not self.is_on(node) or node in self.paused:
+            return None
+        return self.machines[node].files(patterns, 2 * self.slowdown)
+
+    def restart_count(self, vm: str, writes: int) -> None:
+        """The guest is stopped, and its disk has gone back to so many writes."""
+        self.before[vm] = writes - len(self.printed[vm])
+
     def counter(self, node: str, vm: str) -> int:
         """The counter on that node's copy of the guest's disk, in whatever state the node is."""
         with (self.directory / node / f"{vm}.raw").open("rb") as disk:
+            disk.seek(VOLUME_OFFSET)
             return setup.count_on(disk.read(1024))
 
     def wait(self, predicate: Callable[[], object], timeout: float, what: str) -> float:
         """Wait until a predicate holds."""
-        return pair.wait(predicate, timeout, what)
+        return pair.wait(predicate, timeout * self.slowdown, what)
 
     def freeze(self, target: Path) -> None:
         """Save both nodes as they are at one moment, connections between them included; ends this pair."""
@@ -251,7 +287,7 @@ def _migrated(qemu: Qemu) -> bool:
 def _memory_disk() -> Path:
     """A directory in memory that only this process sees: it dies with us, and fsync costs nothing."""
     isolate.enter()
-    directory = build.lab_dir() / "virtual-run"
+    directory = Path("/run/kisscluster-lab")  # short, because a socket's path has at most 107 bytes
     directory.mkdir(exist_ok=True)
     run("mount", "-t", "tmpfs", "-o", "mode=0700,size=75%", "lab", directory)
     return directory
@@ -266,23 +302,40 @@ ExecStart=/usr/bin/python3 {REHEARSAL}
 """
 
 
+def make_volumes(nodes: VirtualPair) -> None:
+    """Create each guest's logical volume as the playbook `vms` does, and put the guest on it."""
+    lines = [f"vgcreate vg0 {' '.join(PHYSICAL.values())}"]
+    for vm in VMS:
+        sector = base64.b64encode(setup.guest(TICKS)).decode()
+        lines += [f"lvcreate --yes --wipesignatures=y --addtag=kisscluster --size={GUEST_MIB}m --name={vm} vg0 "
+                  f"{PHYSICAL[vm]}", f"echo {sector} | base64 -d | dd of={DISKS[vm]} conv=fsync status=none"]
+    nodes.both(" && ".join(lines), BOOT)
+
+
 def write_config(nodes: VirtualPair, **changes: object) -> None:
-    setup.write_config(nodes, DISKS, **changes)
+    """Write the configuration for scenarios. No rehearsal runs on that pair."""
+    setup.write_config(nodes, DISKS, setup.KVM_GUESTS, **changes)
     for node in NODES:
         nodes.write(node, "/etc/systemd/system/kc-rehearse.service.d/lab.conf", REHEARSED)
         nodes.write(node, REHEARSAL, Path(__file__).with_name("virtual_rehearsal.py").read_text())
     nodes.both("systemctl daemon-reload")
 
 
-def configure(nodes: VirtualPair, **changes: object) -> None:
-    """Write the configuration, make both copies of every guest's disk equal, and bring DRBD up."""
-    each = f"for vm in {' '.join(VMS)}; do"
-    write_config(nodes, **changes)
-    nodes.both(f"{each} drbdadm create-md --force $vm && drbdadm up $vm || exit; done")
-    connected = f"{each} test $(drbdadm cstate $vm) = Connected || exit; done"
-    nodes.wait(lambda: nodes.run(NODES[0], connected, check=False).returncode == 0, 30, "DRBD connected")
-    nodes.run(NODES[0], f"{each} drbdadm new-current-uuid --clear-bitmap $vm/0 || exit; done")
-    nodes.wait(lambda: all(all_up_to_date(nodes, node) for node in NODES), 20, "both copies UpToDate")
+def mirror(nodes: VirtualPair, volumes: Mapping[str, Sequence[int]] | None = None) -> None:
+    """Bring DRBD up, and declare both copies of every disk equal. By default each guest has only volume 0."""
+    volumes = volumes or dict.fromkeys(VMS, (0,))
+    names, disks = " ".join(volumes), [f"{vm}/{number}" for vm, numbers in volumes.items() for number in numbers]
+
+    def all_are(state: str) -> bool:
+        return all(nodes.read(node, "/proc/drbd").count(state) == len(disks) for node in NODES)
+
+    nodes.both(f"drbdadm create-md --force {names} && drbdadm up {names}")
+    nodes.wait(partial(all_are, "cs:Connected ro:Secondary/Secondary ds:Inconsistent/Inconsistent"), 30, "DRBD connected")
+    nodes.run(NODES[0], f"drbdadm new-current-uuid --clear-bitmap {' '.join(disks)}")
+    nodes.wait(partial(all_are, "ds:UpToDate/"), 20, "each copy UpToDate")
+    if not all_are("ds:UpToDate/UpToDate"):  # docs/drbd.md, "Meta-data"
+        nodes.run(NODES[0], f"drbdadm disconnect {names} && drbdadm connect {names}")
+        nodes.wait(partial(all_are, "ds:UpToDate/UpToDate"), 30, "both copies UpToDate")
 
 
 def all_up_to_date(nodes: VirtualPair, node: str) -> bool:
@@ -299,8 +352,8 @@ def start(nodes: VirtualPair) -> None:
 
 
 def counts(nodes: VirtualPair, vm: str, node: str) -> bool:
-    """Did that guest print something on that node within the last second?"""
-    return bool(nodes.dots(vm).after(time.monotonic() - 1, node))
+    """Did that guest print something on that node within the last two seconds?"""
+    return bool(nodes.dots(vm).after(time.monotonic() - 2, node))
 
 
 def settled(nodes: VirtualPair) -> bool:
@@ -339,7 +392,8 @@ def ready(release: str = "", /, **changes: object) -> Path:
 
     def make(work: Path) -> None:
         with booted_pair(deb) as nodes:
-            configure(nodes, **changes)
+            write_config(nodes, **changes)
+            mirror(nodes)
             start(nodes)
             steady(nodes)
             nodes.freeze(work)
@@ -372,17 +426,23 @@ def is_steady(nodes: VirtualPair, node: str) -> bool:
 
 
 @contextlib.contextmanager
-def booted_pair(deb: Path | None, more: Sequence[str] = ()) -> Iterator[VirtualPair]:
-    """Both nodes booted from nothing, not configured."""
+def booted_pair(deb: Path | None, more: Sequence[str] = (), report: Callable[[str], object] = say,
+                kind: type[VirtualPair] = VirtualPair, slower: int = 1) -> Iterator[VirtualPair]:
+    """Both nodes booted from nothing. They have the guests' volumes, and no configuration.
+
+    `report` gets the nodes' story if something fails.
+    """
     started = time.monotonic()
-    nodes = VirtualPair(deb=deb, more=more)
+    nodes = kind(deb=deb, more=more, slower=slower)
     try:
+        _forget_old(nodes.root.parent)
         for node in NODES:
             nodes.booted(node)
         say(f"both nodes booted in {time.monotonic() - started:.0f} s")
+        make_volumes(nodes)
         yield nodes
-    except AssertionError:
-        say(story(nodes))
+    except (AssertionError, subprocess.TimeoutExpired):
+        report(story(nodes))
         raise
     finally:
         nodes.close()
@@ -393,12 +453,8 @@ def story(nodes: VirtualPair) -> str:
     told = []
     for node, qemu in nodes.machines.items():
         try:
-            done = qemu.run(STORY, 20)
+            done = qemu.run(STORY, 30 * nodes.slowdown)
             told.append(f"--- {node}\n{done.stdout}{done.stderr}")
         except (subprocess.TimeoutExpired, OSError):
-            console = (nodes.directory / node / "console.log").read_text(errors="replace")
-            told.append(f"--- {node} does not answer; the end of its console:\n{console[-2000:]}")
+            told.append(f"--- {node} does not answer; the end of its console:\n{nodes.console(node)[-2000:]}")
     return "\n".join(told)
-
-
-__all__ = ["Base", "VirtualPair", "booted_pair", "configure", "ready", "restored", "settled", "start", "steady"]

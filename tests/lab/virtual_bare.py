@@ -19,7 +19,7 @@ REACHABLE = (
 class BarePair(VirtualPair):
     """Their disk for guests is /dev/vdb, their networks eth0 and eth1."""
 
-    disks = ("pool",)
+    disks = {"pool": POOL}
 
     def __init__(self) -> None:
         super().__init__()
@@ -37,11 +37,6 @@ class BarePair(VirtualPair):
     def new_disk(self, node: str) -> None:
         """Off, an empty one in the place of the old one, and on."""
         self.power_off(node)
-        self._make_disk(self.directory / node / f"{self.disks[0]}.raw")
+        self._make_disk(self.directory / node / "pool.raw")
         self.power_on(node)
         self.booted(node)
-
-    @staticmethod
-    def _make_disk(path: Path) -> None:
-        with path.open("wb") as disk:
-            disk.truncate(POOL << 20)

@@ -17,7 +17,8 @@ OVERLAY = Path(__file__).with_name("virtual_root")
 SUITE = "trixie"
 PACKAGES = (
     "systemd systemd-sysv udev dbus iproute2 iputils-ping procps kmod nftables socat python3 python3-configobj "
-    "python3-icmplib qemu-system-x86 seabios drbd-utils linux-image-amd64 tiny-initramfs busybox-static"
+    "python3-icmplib qemu-system-x86 seabios drbd-utils linux-image-amd64 tiny-initramfs busybox-static "
+    "lvm2 openssh-client openssh-server ovmf qemu-utils swtpm zstd"
 ).split()
 OPTIONS = [
     "--variant=minbase",
@@ -40,28 +41,29 @@ MASKED = (
     "systemd-pcrphase-initrd.service proc-sys-fs-binfmt_misc.automount modprobe@.service "
     "drbd-graceful-shutdown.service nftables.service systemd-random-seed.service systemd-udev-trigger.service"
 ).split()
-ENABLED = {"lab-net.service": "sysinit.target", "lab-agent.service": "sysinit.target"}
+NODE_MASKED = [*MASKED, "lvm2-monitor.service", "blk-availability.service"]
+DISABLED = ["ssh.service", "sshd-keygen.service"]  # a test that needs ssh starts it
+ENABLED = dict.fromkeys(("lab-net.service", "lab-devices.service", "lab-agent.service"), "sysinit.target")
 # A machine before the installation has what Debian's package sources have, and a laboratory no way to them.
-BARE = (
-    "ansible-core bash-completion git lvm2 openssh-client openssh-server python3-apt qemu-utils systemd-timesyncd zstd"
-).split()
+BARE = "ansible-core bash-completion git python3-apt systemd-timesyncd".split()
 BARE_MASKED = (
     "getty.target apt-daily.timer apt-daily-upgrade.timer dpkg-db-backup.timer fstrim.timer e2scrub_all.timer "
     "e2scrub_reap.service systemd-networkd-wait-online.service"
 ).split()
-MODULES = ["crc32c_generic", "ext4", "virtio_blk", "virtio_net", "drbd", "bridge", "tun"]
-INIT = """#!/busybox sh
+MODULES = "crc32c_generic ext4 virtio_blk virtio_net dm-mod drbd bridge tun vhost_net kvm-amd kvm-intel".split()
+# The KVM module for the other make of processor refuses to load.
+LOAD = """#!/busybox sh
 /busybox mount -t devtmpfs dev /dev
 /busybox mount -t proc proc /proc
-for module in /modules/*; do /busybox insmod $module; done
+for module in /modules/*; do /busybox insmod $module; done"""
+INIT = f"""{LOAD}
 /busybox mount -t ext4 -o noatime /dev/vda /root
 /busybox umount /proc
 exec /busybox switch_root /root /usr/lib/systemd/systemd
 """
-PROBED = "a kernel runs here"
-PROBE = f"""#!/busybox sh
-/busybox mount -t devtmpfs dev /dev
-echo {PROBED} > /dev/ttyS0
+PROBED = "a kernel with KVM runs here"
+PROBE = f"""{LOAD}
+test -c /dev/kvm && echo {PROBED} > /dev/ttyS0
 /busybox poweroff -f
 """
 IMAGE_SIZE = "2G"
@@ -155,15 +157,28 @@ def _cpio(name: str, content: bytes, mode: int) -> bytes:
 def root_disk(debian: Base, deb: Path | None) -> Path:
     """A raw disk image of the base with the package installed; the same for both nodes."""
     def furnish(root: Path) -> None:
-        _furnish(root, MASKED, ENABLED)
+        _furnish(root, NODE_MASKED, ENABLED)
         (root / "etc/hosts").write_text("127.0.0.1 localhost\n192.0.2.11 node1\n192.0.2.12 node2\n")
         (root / "var/log/journal").mkdir(exist_ok=True)
+        for name in DISABLED:
+            for link in (root / "etc/systemd/system").glob(f"*.wants/{name}"):
+                link.unlink()
+        _trust_each_other(root)
         if deb:
             shutil.copy(deb, root / "tmp/package.deb")
             run("chroot", root, "env", "DEBIAN_FRONTEND=noninteractive", "dpkg", "-i", "/tmp/package.deb")
             (root / "tmp/package.deb").unlink()
 
-    return _image(debian, furnish, *MASKED, *ENABLED, deb.read_bytes() if deb else b"")
+    return _image(debian, furnish, *NODE_MASKED, *DISABLED, *ENABLED, deb.read_bytes() if deb else b"")
+
+
+def _trust_each_other(root: Path) -> None:
+    """Both nodes boot from this disk, so one key lets root log in on the peer."""
+    folder = root / "root/.ssh"
+    folder.mkdir(mode=0o700, exist_ok=True)
+    run("chroot", root, "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", "lab", "-f", "/root/.ssh/id_ed25519")
+    shutil.copy(folder / "id_ed25519.pub", folder / "authorized_keys")
+    (folder / "known_hosts").write_text(f"* {(root / 'etc/ssh/ssh_host_ed25519_key.pub').read_text()}")
 
 
 def bare_disk(debian: Base) -> Path:
@@ -195,7 +210,10 @@ def _image(debian: Base, furnish: Callable[[Path], None], *parts: str | bytes) -
 
 
 def _furnish(root: Path, masked: Sequence[str], enabled: Mapping[str, str]) -> None:
-    shutil.copytree(OVERLAY, root, dirs_exist_ok=True, symlinks=True)
+    # A checkout's modes follow its owner's umask, and must not reach the node's /etc and /usr.
+    run("cp", "-rT", "--no-preserve=mode", OVERLAY, root)
+    for program in (root / "usr/local/sbin").iterdir():
+        program.chmod(0o755)
     units = root / "etc/systemd/system"
     for name in masked:
         (units / name).symlink_to("/dev/null")

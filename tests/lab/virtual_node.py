@@ -21,9 +21,15 @@ from tests.lab.pair import NETWORKS, Network, wait
 from tests.lab.say import LabError
 from tests.lab.virtual_image import PROBED, Base
 
-MEMORY = 768
-CPUS = "2"  # the survivor of a power loss has the host to itself
-TCG_CPU = "Nehalem,+rdrand"  # without AVX, which tcg emulates slowly and the C library prefers
+MEMORY = 1024
+# Two emulated CPUs cost half as much again. They may also crash when the kernel patches its own code, as it does when
+# its last KVM guest ends (QEMU 7.2: "Oops: int3").
+CPUS = {"kvm": "2", "tcg": "1"}
+# tcg emulates only AMD's virtualisation. Westmere has the AES of x86-64-v2, and lacks AVX, which tcg emulates slowly.
+TCG_CPU = "Westmere,vendor=AuthenticAMD,+rdrand,+svm,+npt"
+FAKETIME = "/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1"
+QEMU_SECONDS = 600.0  # for its start and its answers; only a QEMU that hangs reaches that
+PROBE_SECONDS = 20.0  # a kernel on a working KVM needs one
 RESET_ONCE = 5.0  # seconds; SeaBIOS resets once more after a reset of the kernel
 NETWORK_BYTE: dict[Network, int] = {"production": 1, "storage": 2}
 # without what hardens a kernel: under tcg each address that differs from the last time is code translated anew
@@ -31,43 +37,59 @@ CMDLINE = (
     "console=ttyS0 quiet loglevel=4 net.ifnames=0 systemd.show_status=0 systemd.hostname={name} "
     "systemd.machine_id={machine:032x} "
     "tsc=reliable no_timer_check nokaslr norandmaps mitigations=off init_on_alloc=0 hardened_usercopy=off "
-    "randomize_kstack_offset=off audit=0 apparmor=0 cryptomgr.notests panic=5"
+    "randomize_kstack_offset=off audit=0 apparmor=0 cryptomgr.notests oops=panic panic=5"
 )
 
 
 def accelerator(base: Base) -> str:
-    """KVM if the nodes' kernel truly starts on it: the device may be there and good for a boot sector only."""
-    if not os.access("/dev/kvm", os.R_OK | os.W_OK):
+    """Use this machine's KVM only if a node on it can run KVM guests itself."""
+    nests = any(file.read_text().strip() in ("1", "Y") for file in Path("/sys/module").glob("kvm_*/parameters/nested"))
+    if not (nests and os.access("/dev/kvm", os.R_OK | os.W_OK)):
         return "tcg"
     boot = Path("/proc/sys/kernel/random/boot_id").read_text()
-    found = build.cached("virtual-accel", build.digest(boot, base.path.name), lambda work: _probe(base, work))
-    return (found / "accel").read_text()
+
+    def probe(work: Path) -> None:
+        (work / "accel").write_text("kvm" if offers_kvm(base, "kvm", PROBE_SECONDS) else "tcg")
+
+    return (build.cached("virtual-accel", build.digest(boot, base.path.name), probe) / "accel").read_text()
 
 
-def _probe(base: Base, work: Path) -> None:
-    command = [*machine("kvm"), "-kernel", str(base.kernel), "-initrd", str(base.initrd), "-no-reboot",
+def offers_kvm(base: Base, accel: str, timeout: float) -> bool:
+    """Does the nodes' kernel boot with this accelerator, and get a /dev/kvm?"""
+    command = [*machine(accel), "-kernel", str(base.kernel), "-initrd", str(base.initrd), "-no-reboot",
                "-append", "console=ttyS0 quiet panic=-1 rdinit=/probe", "-serial", "stdio"]
     try:
-        said = subprocess.run(command, timeout=6, capture_output=True, stdin=subprocess.DEVNULL).stdout
+        said = subprocess.run(command, timeout=timeout, capture_output=True, stdin=subprocess.DEVNULL).stdout
     except subprocess.TimeoutExpired:
-        said = b""
-    (work / "accel").write_text("kvm" if PROBED.encode() in said else "tcg")
+        return False
+    return PROBED.encode() in said
+
+
+def slow_clock(factor: int, age: float) -> list[str]:
+    """The words before QEMU's command that make all clocks of a node `factor` times slower.
+
+    DRBD, systemd and KISScluster have many time limits, and a node's periodic work takes a fixed time each second. A
+    slower clock adapts all of them to a slow host at once. `age`: the seconds since the pair's clocks were right.
+    """
+    if factor == 1:
+        return []
+    return ["env", f"LD_PRELOAD={FAKETIME}", f"FAKETIME=-{age - age / factor:.0f} x{1 / factor}", "NO_FAKE_STAT=1"]
 
 
 def machine(accel: str) -> list[str]:
     """What both nodes have in common, and what a snapshot depends on."""
-    fast = ["-accel", "kvm", "-cpu", "host"] if accel == "kvm" else ["-accel", "tcg,thread=multi", "-cpu", TCG_CPU]
-    return ["qemu-system-x86_64", "-M", "pc", *fast, "-smp", CPUS, "-m", str(MEMORY), "-display", "none", "-vga",
-            "none", "-nodefaults", "-no-user-config"]
+    fast = ["-accel", "kvm", "-cpu", "host"] if accel == "kvm" else ["-accel", "tcg", "-cpu", TCG_CPU]
+    return ["qemu-system-x86_64", "-M", "pc", *fast, "-smp", CPUS[accel], "-m", str(MEMORY), "-display", "none",
+            "-vga", "none", "-nodefaults", "-no-user-config"]
 
 
 class Channel:
     """A line-oriented unix stream socket of QEMU, read by a thread of its own."""
 
-    def __init__(self, path: Path, on_line: Callable[[str], None]) -> None:
+    def __init__(self, path: Path, on_line: Callable[[str], None], on_end: Callable[[], None] = lambda: None) -> None:
         self.socket = socket.socket(socket.AF_UNIX)
         self.socket.connect(str(path))
-        self.on_line = on_line
+        self.on_line, self.on_end, self.sending = on_line, on_end, threading.Lock()
         threading.Thread(target=self._read, daemon=True).start()
 
     def _read(self) -> None:
@@ -77,10 +99,13 @@ class Channel:
                     self.on_line(line)
         except (OSError, ValueError):
             return
+        finally:
+            self.on_end()
 
     def send(self, message: dict[str, Any]) -> None:
         """One JSON object on one line."""
-        self.socket.sendall(json.dumps(message).encode() + b"\n")
+        with self.sending:
+            self.socket.sendall(json.dumps(message).encode() + b"\n")
 
     def close(self) -> None:
         """Hang up."""
@@ -102,9 +127,9 @@ class Qemu:
             self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
                                             preexec_fn=isolate.die_with_parent)
         sockets = {kind: directory / f"{kind}.sock" for kind in ("qmp", "run", "dots")}
-        wait(lambda: self._alive() and all(map(Path.exists, sockets.values())), 20, f"QEMU of {name}")
+        wait(lambda: self._alive() and all(map(Path.exists, sockets.values())), QEMU_SECONDS, f"QEMU of {name}")
         self.qmp_channel = Channel(sockets["qmp"], self._qmp_line)
-        self.run_channel = Channel(sockets["run"], self._run_line)
+        self.run_channel = Channel(sockets["run"], self._run_line, lambda: self._end_commands("the node is off"))
         self.dots_channel = Channel(sockets["dots"], self._dots_line)
         self.qmp("qmp_capabilities")
 
@@ -124,8 +149,13 @@ class Qemu:
         now = time.monotonic()
         if by_guest and now > self.last_reset + RESET_ONCE:
             self.resets, self.last_reset = self.resets + 1, now
-        for name in [name for name in self.pending if name.startswith("run")]:  # the agent died with the node
-            self._fulfil({"id": name, "code": 255, "out": "", "err": "the node was reset"})
+        self._end_commands("the node was reset")
+
+    def _end_commands(self, why: str) -> None:
+        """The agent has died with its node."""
+        for name in list(self.pending):
+            if name.startswith("run"):
+                self._fulfil({"id": name, "code": 255, "out": "", "err": why})
 
     def _run_line(self, line: str) -> None:
         try:
@@ -154,7 +184,7 @@ class Qemu:
         finally:
             self.pending.pop(name, None)
 
-    def qmp(self, execute: str, timeout: float = 60, **arguments: object) -> Any:
+    def qmp(self, execute: str, timeout: float = QEMU_SECONDS, **arguments: object) -> Any:
         """Ask QEMU for something."""
         named = {name.replace("_", "-"): value for name, value in arguments.items()}
         answer = self._ask(self.qmp_channel, {"execute": execute, "arguments": named}, timeout)
@@ -169,18 +199,23 @@ class Qemu:
             message["input"] = data
         try:
             answer = self._ask(self.run_channel, message, timeout + 5)
-        except (FutureTimeout, BrokenPipeError):
+        except (FutureTimeout, ConnectionError):
             raise subprocess.TimeoutExpired(command, timeout) from None
         if answer["code"] == 124 and answer["err"].startswith("timed out inside"):
             raise subprocess.TimeoutExpired(command, timeout)
         return subprocess.CompletedProcess(command, answer["code"], answer["out"], answer["err"])
 
-    def answers(self) -> bool:
-        """Does the agent inside answer?"""
+    def files(self, patterns: Sequence[str], timeout: float) -> dict[str, str] | None:
+        """Read the matching files inside, by path. None if the agent does not answer."""
         try:
-            return bool(self._ask(self.run_channel, {"command": ":", "timeout": 5}, 1)["code"] == 0)
-        except FutureTimeout:
-            return False
+            files: dict[str, str] | None = self._ask(self.run_channel, {"read": list(patterns)}, timeout).get("files")
+        except (FutureTimeout, ConnectionError):
+            return None
+        return files
+
+    def answers(self, timeout: float = 2) -> bool:
+        """Does the agent inside answer?"""
+        return self.files([], timeout) is not None
 
     def fail_disk(self, name: str, failed: bool) -> None:
         """From now on every read and write of a raw disk fails, or none any more."""
@@ -204,6 +239,8 @@ class Qemu:
         self.process.wait()
         for channel in (self.qmp_channel, self.run_channel, self.dots_channel):
             channel.close()
+        for name in (f"faketime_shm_{self.process.pid}", f"sem.faketime_sem_{self.process.pid}"):
+            Path("/dev/shm", name).unlink(missing_ok=True)  # libfaketime removes them only at a normal exit
 
 
 def command_line(name: str, number: int, directory: Path, base: Base, disks: Sequence[Path],
@@ -215,6 +252,8 @@ def command_line(name: str, number: int, directory: Path, base: Base, disks: Seq
     for kind in ("run", "dots"):
         words += ["-chardev", f"socket,id={kind},path={directory / kind}.sock,server=on,wait=off",
                   "-device", f"virtserialport,chardev={kind},name=lab.{kind}"]
+    words += ["-chardev", f"socket,id=shell,path={directory / 'shell.sock'},server=on,wait=off",
+              "-device", "virtconsole,chardev=shell"]
     for position, disk in enumerate(disks):
         # the names are for fail_disk
         nodes = f"node-name={disk.stem},file.node-name={disk.stem}-file"

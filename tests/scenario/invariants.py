@@ -11,8 +11,8 @@ from tests.lab.pair import NODES, VMS, Pair, command_seconds, longest_pause, oth
 from tests.scenario.language import Scenario
 from tests.scenario.view import Look, View
 
-# A guest prints nine dots a second: of two that run at once no dots are further apart; one that moves takes 0.4 s.
-APART = 0.2
+APART = 0.2  # seconds; a guest that moves pauses for 0.4
+ROUND_TRIP = 1.5  # seconds; no guest moves there and back so quickly, and every guest writes more often
 OVERTAKEN = "the peer continued without this node"
 FREEZE = re.compile(r"^ *([\d.]+) .*drbd (\w+):.* susp\( ([01]) -> [01] \)")
 HANDLER = re.compile(r"^ *([\d.]+) .*kc-fence-peer.*?: (\w+): (its writes are frozen|continues without)")
@@ -58,6 +58,9 @@ class Invariants:
             gap = after.time - before.time
             both = before.node != after.node and gap < APART
             assert not both, f"{vm} wrote on {before.node} and {gap:.2f} s later on {after.node}"
+        for before, between, after in zip(dots, dots[1:], dots[2:], strict=False):
+            both = before.node == after.node != between.node and after.time - before.time < ROUND_TRIP
+            assert not both, f"{vm} wrote on {between.node} between two writes on {before.node}"
 
     def _nothing_lost(self, vm: str) -> None:
         last = self.pair.dots(vm).last()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import Any
@@ -203,20 +203,20 @@ def marked(world: str) -> list[Any]:
 # Before the first step
 
 
-def wanted_files(scenario: Scenario, defaults: Mapping[str, object]) -> dict[str, str]:
+def wanted_files(scenario: Scenario, world: World) -> dict[str, str]:
     """The configuration that a scenario asks for, by path."""
     fences = {node: COMMANDS[state].format(node=node) for node, state in scenario.fences().items()}
-    changes: dict[str, object] = {**defaults, **scenario.settings("config")}
+    changes: dict[str, object] = {**world.settings, **scenario.settings("config")}
     files = {setup.CONFIG: setup.kisscluster_conf(fences, **changes)}
     for vm in VMS:
-        settings: dict[str, object] = {**setup.GUESTS, **scenario.settings(f"vm {vm}")}
+        settings: dict[str, object] = {**world.guests, **scenario.settings(f"vm {vm}")}
         files[f"/etc/kisscluster/vm/{vm}.conf"] = setup.vm_conf(vm, **settings)
     return files
 
 
 def prepare(scenario: Scenario, pair: Pair, view: View) -> None:
     """Write what differs from the pair as it is, and wait until both nodes go by it."""
-    files = wanted_files(scenario, view.world.settings)
+    files = wanted_files(scenario, view.world)
     changed = {path for node in NODES for path, text in files.items() if pair.read(node, path) != text}
     for node in NODES:
         for path in changed:

@@ -14,37 +14,8 @@ from tests.virtual.conftest import Kept
 SLOW = 200.0  # seconds: under tcg a disk of 4 MiB takes 30 of them
 TAKEOVER = 60.0  # seconds under tcg, on a busy machine; it takes 20
 DEAD = 3.0  # seconds until a peer counts as dead; until then web1 writes nothing
-DISK, PLACE = "/dev/vdb", 100  # web1's below DRBD, and the block from which on it is spoilt
-SSH = """\
-#!/usr/bin/python3
-# These nodes have no ssh: a line reaches the other one by a socket.
-import json, socket, subprocess, sys
-if sys.argv[1:] == ["--serve"]:
-    with socket.create_server(("", 2222)) as server:
-        while True:
-            peer, _ = server.accept()
-            with peer, peer.makefile("rw") as stream:
-                line, given = json.loads(stream.readline())
-                done = subprocess.run(["/bin/sh", "-c", line], input=given, capture_output=True, text=True)
-                print(json.dumps([done.returncode, done.stdout, done.stderr]), file=stream, flush=True)
-try:
-    peer = socket.create_connection((sys.argv[-2].partition("@")[2], 2222), 3)
-except OSError:
-    sys.exit(255)
-with peer, peer.makefile("rw") as stream:
-    print(json.dumps([sys.argv[-1], sys.stdin.read()]), file=stream, flush=True)
-    code, out, err = json.loads(stream.readline())
-sys.stdout.write(out)
-sys.stderr.write(err)
-sys.exit(code)
-"""
-SERVE = "systemd-run --unit lab-ssh /usr/bin/ssh --serve"
-
-
-def acquaint(pair: VirtualPair) -> None:
-    for node in NODES:
-        pair.write(node, "/usr/bin/ssh", SSH, 0o755)
-        pair.run(node, SERVE)
+DISK, PLACE = virtual.DISKS["web1"], 100  # web1's below DRBD, and the block from which on it is spoilt
+SERVE = "systemctl start ssh.service"
 
 
 def copies(pair: VirtualPair) -> list[str]:
@@ -55,7 +26,7 @@ def copies(pair: VirtualPair) -> list[str]:
 def test_a_spoilt_copy_is_found_and_mended_from_the_one_in_use(kept: Kept) -> None:
     pair = kept.take()
     kept.spoiled = True
-    acquaint(pair)
+    pair.both(SERVE)
     dots, began, good = pair.dots("web1"), time.monotonic(), copies(pair)[0]
     pair.run("node2", f"dd if=/dev/urandom of={DISK} bs=4k seek={PLACE} count=3 oflag=direct")
     assert copies(pair)[1] != good
@@ -77,7 +48,7 @@ def test_a_node_dies_while_the_copies_are_compared(kept: Kept, dies: str) -> Non
     """web1 goes on without waiting for it, and the nodes meet again, also where only one of them was to compare."""
     pair = kept.take()
     kept.spoiled = True
-    acquaint(pair)
+    pair.both(SERVE)
     pair.run("node1", "systemd-run --unit compared --property RemainAfterExit=yes kc-compare --share 100 web1")
     pair.wait(lambda: "VerifyS" in pair.read("node1", "/proc/drbd"), SLOW, "the copies are being compared")
     pair.power_off(dies)
@@ -107,7 +78,7 @@ def test_reads_go_on_beside_a_comparison(kept: Kept) -> None:
     """From web1's disk, where it runs, without the rests that take nine tenths of the time."""
     pair = kept.take()
     kept.spoiled = True
-    acquaint(pair)
+    pair.both(SERVE)
     pair.write("node1", "/root/reader.py", READER)
 
     def reads(command: str) -> float:

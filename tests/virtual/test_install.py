@@ -17,7 +17,7 @@ from tests.lab.virtual_bare import BarePair
 
 SETTINGS = {"kisscluster_network": "networkd", "kisscluster_disks": ["/dev/vdb"]}
 HOSTS = {"kisscluster_production_interface": "eth0", "kisscluster_storage_interface": "eth1"}
-DEFAULTS = "bridge: br0\nmemory: 32\ncpus: 1\ndisk: ide\naccel: tcg\nstop_timeout: 1\nimport: /root/guest.qcow2\n"
+DEFAULTS = "bridge: br0\nmemory: 32\ncpus: 1\ndisk: ide\nstop_timeout: 1\nimport: /root/guest.qcow2\n"
 HOMES = {"web1": "node1", "web2": "node2", "web3": "node1"}
 NEWER = "99.0"
 MINUTES = 60.0

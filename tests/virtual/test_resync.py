@@ -34,12 +34,7 @@ done' > /dev/null 2>&1 < /dev/null &"""
 class Pair(VirtualPair):
     """With one more disk, that no guest has."""
 
-    disks = (*VirtualPair.disks, "big")
-
-    def _make_disks(self, node: str) -> None:
-        super()._make_disks(node)
-        with (self.directory / node / "big.raw").open("wb") as disk:
-            disk.truncate(MIB << 20)
+    disks = {**VirtualPair.disks, "big": MIB}
 
     def narrow(self, *rate: str) -> None:
         """The storage cable carries no more."""

@@ -1,0 +1,20 @@
+"""How slow this machine is at the moment. Time limits for emulated nodes grow with that."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+import time
+
+from tests.lab.pair import NODES
+
+WORK = "sum(range(15_000_000))"
+REFERENCE = 0.25  # seconds for that work on an idle AMD EPYC
+
+
+def slowdown() -> float:
+    """Time a computation in one process for each node, so that a busy machine counts too. The result is at least 1."""
+    started = time.monotonic()
+    for process in [subprocess.Popen([sys.executable, "-I", "-S", "-c", WORK]) for _ in NODES]:
+        process.wait()
+    return max(1.0, (time.monotonic() - started) / REFERENCE)

@@ -14,7 +14,7 @@ DEB_DIR = build/deb
 DEPS    = build/deps.stamp
 SECONDS = 600
 
-packages = $(shell cat tests/packages)
+packages = $(shell cat tests/packages tests/demo/packages)
 version  = $(shell sed -n '1s/.*(\(.*\)).*/\1/p' debian/changelog)
 sources  = COPYING Makefile README.md ansible bin completions debian docs drbd etc lib man setup.py systemd
 # runs a module of tests/ as a program
@@ -37,7 +37,7 @@ deps:        ## install the test dependencies from Debian and PyPI
 		ansible-core==$(ANSIBLE) ansible-lint==$(ANSIBLE_LINT) mitogen==$(MITOGEN)
 
 # installs again when the package list or this file changes
-$(DEPS): tests/packages Makefile
+$(DEPS): tests/packages tests/demo/packages Makefile
 	$(MAKE) deps
 	touch $@
 
@@ -66,19 +66,19 @@ golden: $(DEPS)     ## rewrite the scenarios' timelines and docs/failures.md; re
 search: $(DEPS)     ## simulate random faults for SECONDS=600, and check the safety rules
 	$(module) tests.scenario.search --seconds $(SECONDS)
 
-demo: $(DEPS)       ## cut the power of a node, and watch its guest boot on the peer
-	$(PYTHON) -m tests.lab.demo
+demo:               ## cut the power of a node, and watch its guest boot on the peer
+	@tests/demo/run
 
 bench: $(DEPS)      ## measure failover time and resource use
 	$(PYTHON) -m tests.lab.bench
 
 # builds from a copy, so that the checkout stays clean; needs no compiler
 deb:         ## build the Debian package in build/deb
-	rm -rf $(DEB_DIR)/src
-	mkdir -p $(DEB_DIR)/src
-	tar -c --exclude=__pycache__ $(sources) | tar -x -C $(DEB_DIR)/src
-	cd $(DEB_DIR)/src && dpkg-buildpackage --build=binary --no-sign --ignore-builtin-builddeps
-	@echo $(DEB_DIR)/kisscluster_$(version)_all.deb
+	rm -rf "$(DEB_DIR)/src"
+	mkdir -p "$(DEB_DIR)/src"
+	tar -c --exclude=__pycache__ $(sources) | tar -x -C "$(DEB_DIR)/src"
+	cd "$(DEB_DIR)/src" && dpkg-buildpackage --build=binary --no-sign --ignore-builtin-builddeps
+	@echo "$(DEB_DIR)/kisscluster_$(version)_all.deb"
 
 clean:       ## remove build/, including the cached laboratory systems
 	rm -rf build

@@ -1,0 +1,130 @@
+"""The demo's real stage: KVM guests on the kernel's DRBD, inside two virtual machines."""
+
+from __future__ import annotations
+
+import math
+import time
+
+from kisscluster.base.config import HARDWARE
+from tests.demo import events
+from tests.demo.events import Files
+from tests.demo.story import Write
+from tests.lab import setup, speed, virtual, virtual_image
+from tests.lab.pair import NODES, VMS, other
+from tests.lab.virtual import VirtualPair
+
+RUN = "/run/kisscluster/"
+PATIENCE = 120.0  # seconds without an event, and for one command, on a quick and idle machine
+DEADTIME, LONGEST_DEADTIME = 3, 60  # the default and the limit in kisscluster.conf(5)
+COMMANDS_PER_DEADTIME = 5
+# web2 is set up like a Windows guest: `localtime` brings the Hyper-V flags
+GUESTS: dict[str, dict[str, object]] = {"web1": {}, "web2": {"clock": "localtime", "cpu": "x86-64-v2"}}
+
+
+def clock_factor() -> int:
+    """How many times slower the nodes' clocks must run, so that this machine seems no slower than an idle one."""
+    virtual_image.base()  # its build takes minutes, in which the load may change
+    return round(speed.slowdown())
+
+
+def command_seconds(nodes: VirtualPair) -> float:
+    """How long the start of a command takes while both nodes work. The first start also reads the disk."""
+    nodes.both("kc-status --help", PATIENCE)
+    started = time.monotonic()
+    nodes.both("kc-status --help", PATIENCE)
+    return time.monotonic() - started
+
+
+def deadtime_for(command: float) -> int:
+    """A slow node needs longer to be heard, so it may be silent for longer."""
+    return min(max(DEADTIME, math.ceil(COMMANDS_PER_DEADTIME * command)), LONGEST_DEADTIME)
+
+
+def settings(deadtime: int) -> dict[str, object]:
+    """The keys of kisscluster.conf. `interval` keeps its default ratio to `deadtime`."""
+    return {"cluster": "demo", "hardware": HARDWARE, "deadtime": deadtime, "interval": round(deadtime / 6, 1),
+            "settle": deadtime}
+
+
+def prepare(nodes: VirtualPair, **changes: object) -> RealStage:
+    """Set the pair up for this machine's speed, with the default disk controller and the newest hardware."""
+    command = command_seconds(nodes) / nodes.slower
+    deadtime = deadtime_for(command)
+    print(f"Speed:     a command takes {command:.1f} s on these nodes, so deadtime = {deadtime} (default: {DEADTIME})")
+    if nodes.slower > 1:
+        print(f"           This machine is slow or busy, so one second on the nodes lasts {nodes.slower} of yours")
+    print("Configuring both nodes, and mirroring the guests' disks", flush=True)
+    setup.write_config(nodes, virtual.DISKS, **settings(deadtime), **changes)
+    for node in NODES:
+        for vm, keys in GUESTS.items():
+            text = setup.vm_conf(vm, **setup.KVM_GUESTS, **keys, disk="scsi")
+            nodes.write(node, f"/etc/kisscluster/vm/{vm}.conf", text)
+    virtual.mirror(nodes)
+    return RealStage(nodes)
+
+
+class RealStage:
+    """See story.Stage."""
+
+    rehearses = True
+
+    def __init__(self, nodes: VirtualPair) -> None:
+        self.nodes = nodes
+        self.lost: list[str] = []
+
+    def now(self) -> float:
+        return time.monotonic()
+
+    def idle(self, seconds: float) -> None:
+        time.sleep(seconds)
+
+    def patience(self) -> float:
+        self.nodes.slowdown = max(self.nodes.slowdown, speed.slowdown())
+        return PATIENCE * self.nodes.slowdown
+
+    def start(self) -> None:
+        # without the sync, the power loss could take the new files
+        self.nodes.both("systemctl enable --now --no-block kisscluster.target && sync", PATIENCE)
+
+    def power(self, node: str, on: bool) -> None:
+        if on:
+            self.nodes.switch_on(node)
+        else:
+            self.nodes.power_off(node)
+            self.compare_with_peer(node)
+
+    def compare_with_peer(self, node: str) -> None:
+        """The node has just stopped. Its guests had seen all writes on its disks confirmed, but perhaps the last."""
+        for vm in VMS:
+            write = self.last_write(vm)
+            if write and write.node == node:
+                self._expect(other(node), vm, max(self.nodes.acknowledged(vm), self.nodes.counter(node, vm) - 1))
+
+    def _expect(self, node: str, vm: str, confirmed: int) -> None:
+        found = self.nodes.counter(node, vm)
+        if found < confirmed:
+            self.lost.append(f"{vm} saw {confirmed} writes confirmed, and {node} has {found}")
+
+    def resets(self, node: str) -> int:
+        return self.nodes.machines[node].resets if self.nodes.is_on(node) else 0
+
+    def files(self, node: str) -> Files | None:
+        found = self.nodes.files(node, [RUN + name for name in events.WATCHED])
+        return None if found is None else {path.removeprefix(RUN): text.strip() for path, text in found.items()}
+
+    def status(self, node: str) -> tuple[bool, str]:
+        done = self.nodes.run(node, "kc-status", PATIENCE, check=False)
+        return done.returncode == 0, done.stdout + done.stderr
+
+    def last_write(self, vm: str) -> Write | None:
+        dot = self.nodes.dots(vm).last()
+        return Write(dot.time, dot.node) if dot else None
+
+    def first_write(self, vm: str, node: str, since: float) -> Write | None:
+        return next((Write(dot.time, node) for dot in self.nodes.dots(vm).after(since, node)), None)
+
+    def lost_writes(self) -> list[str]:
+        for vm in VMS:
+            for node in NODES:
+                self._expect(node, vm, self.nodes.acknowledged(vm))
+        return self.lost

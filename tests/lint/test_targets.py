@@ -8,7 +8,7 @@ from tests.lint.project import ROOT, text
 from tests.runner import worlds
 from tests.runner.targets import long, short
 
-FILES = sorted((ROOT / "tests").glob("*/test_*.py"))
+FILES = sorted((ROOT / "tests").glob("*/**/test_*.py"))
 
 
 def test_every_folder_belongs_to_a_target() -> None:
@@ -18,7 +18,7 @@ def test_every_folder_belongs_to_a_target() -> None:
 
 
 def test_what_is_long_says_how_long() -> None:
-    texts = {file.name: file.read_text() for file in FILES}
+    texts = {file: file.read_text() for file in FILES}
     marks = {name: len(re.findall(r"mark\.long\b", text)) for name, text in texts.items()}
     assert marks == {name: len(re.findall(r"mark\.long\(minutes=\d+\)", text)) for name, text in texts.items()}
 

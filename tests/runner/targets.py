@@ -11,7 +11,7 @@ NICE = 5
 
 
 def files(folder: str) -> list[str]:
-    return sorted(str(file.relative_to(ROOT)) for file in (ROOT / "tests").glob(f"{folder}/test_*.py"))
+    return sorted(str(file.relative_to(ROOT)) for file in (ROOT / "tests").glob(f"{folder}/**/test_*.py"))
 
 
 def shares(name: str, tests: list[str], count: int) -> list[Part]:
@@ -28,7 +28,8 @@ def short() -> list[Part]:
             *(Part(name_of(file), [file], SHORT, NICE) for file in files("scenario")),
             Part("lint", ["tests/lint", "tests/released"], SHORT, NICE),
             *shares("commands", files("cli"), 6),
-            *shares("unit", files("unit"), 3)]
+            *shares("unit", files("unit"), 3),
+            Part("demo", ["tests/demo"], SHORT, NICE)]
 
 
 def long() -> list[Part]:
@@ -37,4 +38,8 @@ def long() -> list[Part]:
     for file in files("*"):
         if minutes := re.findall(r"mark\.long\(minutes=(\d+)\)", (ROOT / file).read_text()):
             found[file] = sum(map(int, minutes))
-    return [Part(name_of(file), [file], LONG) for file in sorted(found, key=lambda file: -found[file])]
+    parts = [Part(name_of(file), [file], LONG) for file in sorted(found, key=lambda file: -found[file])]
+    for part in parts:
+        # two emulated machines fill two processors, and adapt their clocks only to the load at their start
+        part.alone = part.tests[0].startswith("tests/virtual/")
+    return parts

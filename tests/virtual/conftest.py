@@ -51,9 +51,9 @@ class Kept:
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """An emulated machine takes a minute for what a container does in a second."""
+    """An emulated machine takes a minute for what a container does in a second, so CI runs only what is `long`."""
     for item in items:
-        if item.path.parent == Path(__file__).parent:
+        if item.path.parent == Path(__file__).parent and not item.get_closest_marker("long"):
             item.add_marker(pytest.mark.hours)
 
 

@@ -1,0 +1,119 @@
+"""The stack that users have: KVM guests on the kernel's DRBD and LVM. One pair plays all acts, the demo first."""
+
+from __future__ import annotations
+
+import json
+import time
+
+import pytest
+
+from tests.demo import real, story
+from tests.demo.real import PATIENCE, RealStage
+from tests.demo.story import Narrator
+from tests.lab import package, setup, virtual
+from tests.lab.guests import mark, marked
+from tests.lab.pair import NODES, VMS, other
+
+pytestmark = pytest.mark.long(minutes=30)
+WINDOWS = "web2"  # it has the Hyper-V flags and a CPU level
+STORE = "/var/backups/guests"
+
+
+class Acts:
+    """Each act begins with the healthy pair that the one before has left."""
+
+    def __init__(self, stage: RealStage) -> None:
+        self.stage, self.nodes, self.narrator = stage, stage.nodes, Narrator(stage)
+
+    def run(self, node: str, command: str) -> str:
+        return self.nodes.run(node, command, 2 * PATIENCE).stdout
+
+    def place(self, vm: str) -> str:
+        write = self.stage.last_write(vm)
+        assert write
+        return write.node
+
+    def demo(self) -> None:
+        """Boot, power loss and resync."""
+        story.play(self.narrator)
+        assert [self.nodes.boots(node) for node in NODES] == [2, 1]
+
+    def stack(self) -> None:
+        """No part of the stack is an imitation."""
+        node = self.place(WINDOWS)
+        assert self.nodes.read(node, "/sys/module/drbd/version").startswith("8.4.")
+        assert self.run(node, "stat -c '%U:%G %a' /dev/kvm") == "root:kvm 660\n"
+        for vm, facts in VMS.items():
+            assert json.loads(self.run(node, f"kc-monitor {vm} qmp query-kvm"))["enabled"]
+            assert self.run(node, f"cat /sys/block/drbd{facts.minor}/slaves/*/dm/name") == f"vg0-{vm}\n"
+        arguments = self.run(node, f"cat /proc/$(cat /run/kisscluster/vm/{WINDOWS}/pid)/cmdline")
+        assert "qemu64,enforce," in arguments and ",hv-stimer," in arguments
+
+    def rehearsal(self) -> None:
+        """On the node that runs neither guest."""
+        idle = other(self.place(WINDOWS))
+        assert self.run(idle, "kc-rehearse --timeout 600").strip() == f"ready='{' '.join(VMS)}' unready=''"
+
+    def migration(self) -> None:
+        """web1 goes home, and the guest with Windows' flags goes there and back."""
+        for vm in VMS:
+            mark(self.nodes, self.place(vm), vm)
+        for vm in ("web1", WINDOWS, WINDOWS):
+            source = self.place(vm)
+            self.narrator.chapter(f"kc-migrate {vm}")
+            self.run(source, f"kc-migrate {vm}")
+            self.narrator.wait_for_writes({vm: other(source)})
+            self.narrator.wait_until_ready()
+        for vm, facts in VMS.items():
+            assert marked(self.nodes, facts.home, vm), f"{vm} has booted"
+        assert not self.stage.lost_writes()
+
+    def backup_and_restore(self) -> None:
+        """The backup of a running guest holds one moment, and the restore puts that on both copies."""
+        vm, node = WINDOWS, self.place(WINDOWS)
+        self.narrator.chapter(f"kc-backup {vm}, kc-restore")
+        self.nodes.both(f"systemctl start ssh.service && mkdir -p {STORE}", PATIENCE)
+        before = self.nodes.acknowledged(vm)
+        self.run(node, f"kc-backup {vm} {STORE}")
+        after = self.nodes.counter(node, vm)
+        self.narrator.wait(lambda: self.nodes.counter(node, vm) > after, f"{vm} writes after its backup")
+        sectors = self.run(node, f"qemu-img convert {STORE}/{vm}_*/disk0.qcow2 /run/raw && busybox xxd -p -l 1024 /run/raw")
+        saved = setup.count_on(bytes.fromhex(sectors))
+        assert before <= saved <= after
+
+        self.run(node, f"kc-vm-stop --now {vm} && kc-restore --yes {STORE}/{vm}_*")
+        assert [self.nodes.counter(copy, vm) for copy in NODES] == [saved, saved]
+        self.nodes.restart_count(vm, saved)
+        self.run(node, f"kc-vm-start {vm}")
+        self.narrator.wait_for_writes({vm: node})
+        self.narrator.wait_until_ready()
+
+    def hang(self) -> None:
+        """The node wakes with its old guest, and resets itself before that can write."""
+        victim = self.place(WINDOWS)
+        survivor, boots = other(victim), [self.nodes.boots(node) for node in NODES]
+        self.narrator.chapter(f"{victim} hangs.")
+        self.nodes.pause(victim)
+        self.stage.compare_with_peer(victim)
+        self.narrator.wait_for_writes(dict.fromkeys(VMS, survivor))
+
+        self.narrator.chapter(f"{victim} wakes.")
+        woke = time.monotonic()
+        self.nodes.resume(victim)
+        self.narrator.wait(lambda: self.stage.resets(victim), f"{victim} resets itself")
+        self.narrator.wait_until_healthy()
+        self.narrator.wait_for_writes(dict.fromkeys(VMS, survivor))
+        late = self.nodes.dots(WINDOWS).after(woke, victim)
+        assert len(late) <= 1, "the old guest may only report a write that was confirmed before the hang"
+        assert "sysrq: Resetting" in self.nodes.console(victim)
+        assert [self.nodes.boots(node) - was for node, was in zip(NODES, boots, strict=True)] == [0, 1]
+        assert not self.stage.lost_writes()
+
+
+def test_kvm_guests_survive_everything_on_the_kernels_drbd() -> None:
+    with virtual.booted_pair(package.deb(), slower=real.clock_factor()) as nodes:
+        acts = Acts(real.prepare(nodes, failback="manual"))
+        for act in (acts.demo, acts.stack, acts.rehearsal, acts.migration, acts.backup_and_restore, acts.hang):
+            began = time.monotonic()
+            act()
+            print(f"{act.__name__}: passed in {time.monotonic() - began:.0f} s", flush=True)

@@ -17,14 +17,15 @@ RUN = "/run/kisscluster/"
 PATIENCE = 120.0  # seconds without an event, and for one command, on a quick and idle machine
 DEADTIME, LONGEST_DEADTIME = 3, 60  # the default and the limit in kisscluster.conf(5)
 COMMANDS_PER_DEADTIME = 5
+CLOCK_FACTOR = 2  # at speed.REFERENCE; with a true clock an idle node with two guests is busy three quarters of the time
 # web2 is set up like a Windows guest: `localtime` brings the Hyper-V flags
 GUESTS: dict[str, dict[str, object]] = {"web1": {}, "web2": {"clock": "localtime", "cpu": "x86-64-v2"}}
 
 
 def clock_factor() -> int:
-    """How many times slower the nodes' clocks must run, so that this machine seems no slower than an idle one."""
+    """How many times slower the nodes' clocks must run, so that periodic work leaves them most of their time."""
     virtual_image.base()  # its build takes minutes, in which the load may change
-    return round(speed.slowdown())
+    return max(1, round(CLOCK_FACTOR * speed.slowdown()))
 
 
 def command_seconds(nodes: VirtualPair) -> float:
@@ -52,7 +53,7 @@ def prepare(nodes: VirtualPair, **changes: object) -> RealStage:
     deadtime = deadtime_for(command)
     print(f"Speed:     a command takes {command:.1f} s on these nodes, so deadtime = {deadtime} (default: {DEADTIME})")
     if nodes.slower > 1:
-        print(f"           This machine is slow or busy, so one second on the nodes lasts {nodes.slower} of yours")
+        print(f"           Their clocks are slowed for the emulator: one second there lasts {nodes.slower} of yours")
     print("Configuring both nodes, and mirroring the guests' disks", flush=True)
     setup.write_config(nodes, virtual.DISKS, **settings(deadtime), **changes)
     for node in NODES:
@@ -76,7 +77,7 @@ class RealStage:
         return time.monotonic()
 
     def idle(self, seconds: float) -> None:
-        time.sleep(seconds)
+        time.sleep(seconds * self.nodes.slowdown)
 
     def patience(self) -> float:
         self.nodes.slowdown = max(self.nodes.slowdown, speed.slowdown())

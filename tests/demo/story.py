@@ -176,5 +176,5 @@ def play(narrator: Narrator) -> float:
 
     if lost := stage.lost_writes():
         raise DemoError(f"writes were lost: {'; '.join(lost)}")
-    print(f"\nFailover: {GUEST} was back on {survivor} {seconds:.1f} s after the power loss; no write lost.", flush=True)
+    print(f"\nFailover: {GUEST} was back on {survivor} {seconds:.1f} s after the power loss; no write lost.")
     return seconds

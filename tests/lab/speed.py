@@ -9,12 +9,12 @@ import time
 from tests.lab.pair import NODES
 
 WORK = "sum(range(15_000_000))"
-REFERENCE = 0.25  # seconds for that work on an idle AMD EPYC
+REFERENCE = 0.25  # seconds for that work on an idle AMD EPYC of 2 GHz
 
 
 def slowdown() -> float:
-    """Time a computation in one process for each node, so that a busy machine counts too. The result is at least 1."""
+    """Time a computation in one process for each node, so that a busy machine counts too."""
     started = time.monotonic()
     for process in [subprocess.Popen([sys.executable, "-I", "-S", "-c", WORK]) for _ in NODES]:
         process.wait()
-    return max(1.0, (time.monotonic() - started) / REFERENCE)
+    return (time.monotonic() - started) / REFERENCE

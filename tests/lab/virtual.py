@@ -49,7 +49,7 @@ class VirtualPair:
         """`slower`: how many times slower the nodes' clocks run. Only emulated clocks can."""
         self.base = base(more)
         self.slower, self.created = slower if accelerator(self.base) == "tcg" else 1, time.monotonic()
-        self.slowdown = max(self.slower, speed.slowdown())
+        self.slowdown = max(1.0, speed.slowdown())
         self.snapshot = snapshot
         self.root = snapshot or self._root(deb)
         self.directory = _memory_disk()
@@ -224,11 +224,13 @@ class VirtualPair:
         """How many writes a guest was told are on disk; no copy that anybody uses may know of fewer."""
         return self.before[vm] + len(self.printed[vm])
 
-    def files(self, node: str, patterns: Sequence[str]) -> dict[str, str] | None:
-        """Read the matching files without starting a process. None if the node does not answer soon."""
+    def files(self, node: str, paths: Sequence[str], timeout: float = 2) -> dict[str, str] | None:
+        """Read files without starting a process. None if the node does not answer soon."""
+        if node in self.machines:
+            self.machines[node].check_crash()
         if not self.is_on(node) or node in self.paused:
             return None
-        return self.machines[node].files(patterns, 2 * self.slowdown)
+        return self.machines[node].files(paths, timeout * self.slowdown)
 
     def restart_count(self, vm: str, writes: int) -> None:
         """The guest is stopped, and its disk has gone back to so many writes."""
@@ -330,7 +332,7 @@ def mirror(nodes: VirtualPair, volumes: Mapping[str, Sequence[int]] | None = Non
         return all(nodes.read(node, "/proc/drbd").count(state) == len(disks) for node in NODES)
 
     nodes.both(f"drbdadm create-md --force {names} && drbdadm up {names}")
-    nodes.wait(partial(all_are, "cs:Connected ro:Secondary/Secondary ds:Inconsistent/Inconsistent"), 30, "DRBD connected")
+    nodes.wait(partial(all_are, "cs:Connected ro:Secondary/Secondary ds:Inconsistent/Inc"), 30, "DRBD connected")
     nodes.run(NODES[0], f"drbdadm new-current-uuid --clear-bitmap {' '.join(disks)}")
     nodes.wait(partial(all_are, "ds:UpToDate/"), 20, "each copy UpToDate")
     if not all_are("ds:UpToDate/UpToDate"):  # docs/drbd.md, "Meta-data"

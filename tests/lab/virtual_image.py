@@ -164,6 +164,7 @@ def root_disk(debian: Base, deb: Path | None) -> Path:
             for link in (root / "etc/systemd/system").glob(f"*.wants/{name}"):
                 link.unlink()
         _trust_each_other(root)
+        (root / "usr/lib/systemd/system-generators/systemd-ssh-generator").unlink()  # it looks for a vsock, slowly
         if deb:
             shutil.copy(deb, root / "tmp/package.deb")
             run("chroot", root, "env", "DEBIAN_FRONTEND=noninteractive", "dpkg", "-i", "/tmp/package.deb")

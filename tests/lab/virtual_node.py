@@ -138,6 +138,11 @@ class Qemu:
             raise LabError(f"QEMU of {self.name} ended: {self.log.read_text()[-1000:]}")
         return True
 
+    def check_crash(self) -> None:
+        """A node that switches itself off ends QEMU with 0."""
+        if self.process.poll():
+            self._alive()
+
     def _qmp_line(self, line: str) -> None:
         message = json.loads(line)
         if "id" in message:
@@ -205,10 +210,10 @@ class Qemu:
             raise subprocess.TimeoutExpired(command, timeout)
         return subprocess.CompletedProcess(command, answer["code"], answer["out"], answer["err"])
 
-    def files(self, patterns: Sequence[str], timeout: float) -> dict[str, str] | None:
-        """Read the matching files inside, by path. None if the agent does not answer."""
+    def files(self, paths: Sequence[str], timeout: float) -> dict[str, str] | None:
+        """Read those of these files that exist. None if the agent does not answer."""
         try:
-            files: dict[str, str] | None = self._ask(self.run_channel, {"read": list(patterns)}, timeout).get("files")
+            files: dict[str, str] | None = self._ask(self.run_channel, {"read": list(paths)}, timeout).get("files")
         except (FutureTimeout, ConnectionError):
             return None
         return files

@@ -11,10 +11,14 @@ from tests.demo import real
 from tests.lab import debian_guest, package, setup, virtual
 from tests.lab.pair import NODES
 from tests.lab.virtual import VirtualPair
+from tests.lab.virtual_node import accelerator
 
 LATE = 900  # seconds; the guest's processor is emulated twice over
-SLOWER, DEADTIME = 2, 6  # a whole guest keeps its node busy
+DEADTIME = 10  # a whole guest keeps its node busy
 GUEST = {"memory": 256, "disk": "scsi", "cpu": "x86-64-v2", "firmware": "uefi", "tpm": "yes", "stop_timeout": 300}
+# QEMU's emulator aborts if a nested guest writes CR8 while an interrupt is pending, as the UEFI firmware does. KVM
+# intercepts those writes if the guest's APIC is not in the kernel.
+WITHOUT_CR8 = {"extra": "-machine kernel_irqchip=off"}
 POOL, IMAGES = "/dev/vdd", {0: "/dev/vde", 1: "/dev/vdf"}
 FIRMWARE_MIB = {100: 4, 101: 8}  # the volumes for its variables and its TPM
 
@@ -42,7 +46,8 @@ def create_guest(nodes: VirtualPair) -> None:
     for number, image in IMAGES.items():
         lines.append(f"dd if={image} of=/dev/vg1/web1.{number} bs=4M iflag=direct oflag=direct")
     nodes.both(" && ".join(lines), LATE)
-    setup.write_config(nodes, {"web1": ""}, {**setup.KVM_GUESTS, **GUEST}, **real.settings(DEADTIME))
+    keys = {**setup.KVM_GUESTS, **GUEST, **(WITHOUT_CR8 if accelerator(nodes.base) == "tcg" else {})}
+    setup.write_config(nodes, {"web1": ""}, keys, **real.settings(DEADTIME))
     resource = re.sub(r"volume 0 .*", "\n  ".join(volumes), setup.drbd_resource("web1", ""))
     for node in NODES:
         nodes.write(node, "/etc/drbd.d/web1.res", resource)
@@ -51,7 +56,7 @@ def create_guest(nodes: VirtualPair) -> None:
 
 def serial(nodes: VirtualPair, node: str) -> str:
     """What the guest has printed on that node."""
-    return "".join((nodes.machines[node].files(["/run/serial.web1"], LATE) or {}).values())
+    return "".join((nodes.files(node, ["/run/serial.web1"], LATE) or {}).values())
 
 
 def rows(nodes: VirtualPair, node: str) -> list[int]:
@@ -69,7 +74,7 @@ def is_healthy(nodes: VirtualPair, node: str) -> bool:
 
 
 def test_it_boots_migrates_and_fails_over() -> None:
-    with virtual.booted_pair(package.deb(), kind=Pair, slower=SLOWER * real.clock_factor()) as nodes:
+    with virtual.booted_pair(package.deb(), kind=Pair, slower=real.clock_factor()) as nodes:
         create_guest(nodes)
         nodes.both("systemctl enable --now kisscluster.target && sync", LATE)
         commits(nodes, "node1")

@@ -77,8 +77,8 @@ class Acts:
         self.run(node, f"kc-backup {vm} {STORE}")
         after = self.nodes.counter(node, vm)
         self.narrator.wait(lambda: self.nodes.counter(node, vm) > after, f"{vm} writes after its backup")
-        sectors = self.run(node, f"qemu-img convert {STORE}/{vm}_*/disk0.qcow2 /run/raw && busybox xxd -p -l 1024 /run/raw")
-        saved = setup.count_on(bytes.fromhex(sectors))
+        self.run(node, f"qemu-img convert {STORE}/{vm}_*/disk0.qcow2 /run/raw")
+        saved = setup.count_on(bytes.fromhex(self.run(node, "busybox xxd -p -l 1024 /run/raw")))
         assert before <= saved <= after
 
         self.run(node, f"kc-vm-stop --now {vm} && kc-restore --yes {STORE}/{vm}_*")

@@ -17,7 +17,8 @@ RUN = "/run/kisscluster/"
 PATIENCE = 120.0  # seconds without an event, and for one command, on a quick and idle machine
 DEADTIME, LONGEST_DEADTIME = 3, 60  # the default and the limit in kisscluster.conf(5)
 COMMANDS_PER_DEADTIME = 5
-CLOCK_FACTOR = 2  # at speed.REFERENCE; with a true clock an idle node with two guests is busy three quarters of the time
+# At speed.REFERENCE. With a true clock, an idle node with two guests is busy three quarters of the time.
+CLOCK_FACTOR = 2
 # web2 is set up like a Windows guest: `localtime` brings the Hyper-V flags
 GUESTS: dict[str, dict[str, object]] = {"web1": {}, "web2": {"clock": "localtime", "cpu": "x86-64-v2"}}
 

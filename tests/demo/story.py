@@ -127,7 +127,7 @@ class Narrator:
         for node, files in self.files.items():
             for vm in VMS:
                 if files and f"local/failed/{vm}" in files:
-                    raise DemoError(f"{vm} failed on {node}: {files[f'local/failed/{vm}']}")
+                    raise DemoError(f"{vm}'s QEMU failed again and again on {node}")
 
     def wait_for_writes(self, places: dict[str, str]) -> None:
         """Wait until each of these guests has written on its node from now on."""

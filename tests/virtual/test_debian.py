@@ -4,21 +4,19 @@ from __future__ import annotations
 
 import re
 import shutil
-from functools import partial
 from pathlib import Path
 
 from tests.demo import real
 from tests.lab import debian_guest, package, setup, virtual
-from tests.lab.pair import NODES
+from tests.lab.pair import NODES, wait
+from tests.lab.say import say
 from tests.lab.virtual import VirtualPair
-from tests.lab.virtual_node import accelerator
 
-LATE = 900  # seconds; the guest's processor is emulated twice over
-DEADTIME = 10  # a whole guest keeps its node busy
+LATE, LOOK = 900, 5  # seconds; the guest's processor is emulated twice over
 GUEST = {"memory": 256, "disk": "scsi", "cpu": "x86-64-v2", "firmware": "uefi", "tpm": "yes", "stop_timeout": 300}
-# QEMU's emulator aborts if a nested guest writes CR8 while an interrupt is pending, as the UEFI firmware does. KVM
-# intercepts those writes if the guest's APIC is not in the kernel.
-WITHOUT_CR8 = {"extra": "-machine kernel_irqchip=off"}
+# QEMU's emulator aborts if a nested guest writes CR8 while an interrupt is pending. The UEFI firmware writes CR8 at the
+# end of each timer interrupt, so the next one must be far away.
+SLOWER = 24
 POOL, IMAGES = "/dev/vdd", {0: "/dev/vde", 1: "/dev/vdf"}
 FIRMWARE_MIB = {100: 4, 101: 8}  # the volumes for its variables and its TPM
 
@@ -46,8 +44,7 @@ def create_guest(nodes: VirtualPair) -> None:
     for number, image in IMAGES.items():
         lines.append(f"dd if={image} of=/dev/vg1/web1.{number} bs=4M iflag=direct oflag=direct")
     nodes.both(" && ".join(lines), LATE)
-    keys = {**setup.KVM_GUESTS, **GUEST, **(WITHOUT_CR8 if accelerator(nodes.base) == "tcg" else {})}
-    setup.write_config(nodes, {"web1": ""}, keys, **real.settings(DEADTIME))
+    setup.write_config(nodes, {"web1": ""}, {**setup.KVM_GUESTS, **GUEST}, **real.settings(real.DEADTIME))
     resource = re.sub(r"volume 0 .*", "\n  ".join(volumes), setup.drbd_resource("web1", ""))
     for node in NODES:
         nodes.write(node, "/etc/drbd.d/web1.res", resource)
@@ -65,30 +62,38 @@ def rows(nodes: VirtualPair, node: str) -> list[int]:
 
 def commits(nodes: VirtualPair, node: str) -> None:
     before = len(rows(nodes, node))
-    nodes.wait(lambda: len(rows(nodes, node)) > before + 2, LATE, f"the guest commits rows on {node}")
+
+    def has_committed() -> bool:
+        assert not nodes.files(node, ["/run/kisscluster/local/unready/web1"], LATE), "the guest cannot start"
+        return len(rows(nodes, node)) > before + 2
+
+    wait(has_committed, LATE * nodes.slowdown, f"the guest commits rows on {node}", LOOK)
+    say(f"the guest commits rows on {node}")
 
 
-def is_healthy(nodes: VirtualPair, node: str) -> bool:
-    ready = "cd /run/kisscluster && test -e even/web1 -a -e rehearsed && kc-status -q"
-    return nodes.run(node, ready, LATE, check=False).returncode == 0
+def wait_until_ready(nodes: VirtualPair) -> None:
+    """Each node could take over."""
+    def is_ready(node: str) -> bool:
+        return bool(nodes.files(node, ["/run/kisscluster/even/web1"], LATE)) and virtual.is_steady(nodes, node)
+
+    wait(lambda: all(map(is_ready, NODES)), LATE * nodes.slowdown, "both nodes are ready", LOOK)
 
 
 def test_it_boots_migrates_and_fails_over() -> None:
-    with virtual.booted_pair(package.deb(), kind=Pair, slower=real.clock_factor()) as nodes:
+    with virtual.booted_pair(package.deb(), kind=Pair, slower=SLOWER) as nodes:
         create_guest(nodes)
         nodes.both("systemctl enable --now kisscluster.target && sync", LATE)
         commits(nodes, "node1")
         first_boot = serial(nodes, "node1")
         variable = re.search(r"firmware keeps [\da-f-]{36}", first_boot)
         assert variable and "tpm 2" in first_boot and "finds ok 0" in first_boot
-        for node in NODES:
-            nodes.wait(partial(is_healthy, nodes, node), LATE, f"{node} is healthy")
+        nodes.run("node2", "kc-rehearse web1", LATE)
+        wait_until_ready(nodes)
 
         nodes.run("node1", "kc-migrate web1", LATE)
         commits(nodes, "node2")
         assert "finds" not in serial(nodes, "node2"), "it has booted"
-        for node in NODES:
-            nodes.wait(partial(is_healthy, nodes, node), LATE, f"{node} is healthy")
+        wait_until_ready(nodes)
 
         committed = rows(nodes, "node2")[-1]
         nodes.run("node1", "rm /run/serial.web1")

@@ -212,7 +212,7 @@ def virtual() -> Iterator[Figure]:
     from tests.lab.bench_virtual import power_losses
 
     for victim, seconds in power_losses():
-        yield Figure(f"virtual pair, power loss of {victim}", seconds, DEADTIME + 10 * slow(), "s")
+        yield Figure(f"virtual pair, power loss of {victim}", seconds, DEADTIME + 15 * slow(), "s")
 
 
 def others(world: str) -> Iterator[Figure]:

@@ -16,7 +16,7 @@ LATE, LOOK = 900, 5  # seconds; the guest's processor is emulated twice over
 GUEST = {"memory": 256, "disk": "scsi", "cpu": "x86-64-v2", "firmware": "uefi", "tpm": "yes", "stop_timeout": 300}
 # QEMU's emulator aborts if a nested guest writes CR8 while an interrupt is pending. The UEFI firmware writes CR8 at the
 # end of each timer interrupt, so the next one must be far away.
-SLOWER = 24
+RARE_TIMER = "echo 1000000 > /sys/module/kvm/parameters/min_timer_period_us"
 POOL, IMAGES = "/dev/vdd", {0: "/dev/vde", 1: "/dev/vdf"}
 FIRMWARE_MIB = {100: 4, 101: 8}  # the volumes for its variables and its TPM
 
@@ -37,7 +37,7 @@ class Pair(VirtualPair):
 def create_guest(nodes: VirtualPair) -> None:
     """It takes the name, port and first minor of web1."""
     sizes = {number: (image.stat().st_size >> 20) + 4 for number, image in enumerate(debian_guest.disks())}
-    lines, volumes = [f"vgcreate vg1 {POOL}"], []
+    lines, volumes = [RARE_TIMER, f"vgcreate vg1 {POOL}"], []
     for minor, (number, size) in enumerate({**sizes, **FIRMWARE_MIB}.items(), 10):
         lines.append(f"lvcreate --yes --size={size}m --name=web1.{number} vg1")
         volumes.append(f"volume {number} {{ device minor {minor}; disk /dev/vg1/web1.{number}; meta-disk internal; }}")
@@ -80,7 +80,7 @@ def wait_until_ready(nodes: VirtualPair) -> None:
 
 
 def test_it_boots_migrates_and_fails_over() -> None:
-    with virtual.booted_pair(package.deb(), kind=Pair, slower=SLOWER) as nodes:
+    with virtual.booted_pair(package.deb(), kind=Pair, slower=real.clock_factor()) as nodes:
         create_guest(nodes)
         nodes.both("systemctl enable --now kisscluster.target && sync", LATE)
         commits(nodes, "node1")

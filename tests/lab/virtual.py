@@ -224,13 +224,13 @@ class VirtualPair:
         """How many writes a guest was told are on disk; no copy that anybody uses may know of fewer."""
         return self.before[vm] + len(self.printed[vm])
 
-    def files(self, node: str, paths: Sequence[str], timeout: float = 2) -> dict[str, str] | None:
+    def files(self, node: str, paths: Sequence[str]) -> dict[str, str] | None:
         """Read files without starting a process. None if the node does not answer soon."""
         if node in self.machines:
             self.machines[node].check_crash()
         if not self.is_on(node) or node in self.paused:
             return None
-        return self.machines[node].files(paths, timeout * self.slowdown)
+        return self.machines[node].files(paths, 2 * self.slowdown)
 
     def restart_count(self, vm: str, writes: int) -> None:
         """The guest is stopped, and its disk has gone back to so many writes."""
@@ -323,10 +323,9 @@ def write_config(nodes: VirtualPair, **changes: object) -> None:
     nodes.both("systemctl daemon-reload")
 
 
-def mirror(nodes: VirtualPair, volumes: Mapping[str, Sequence[int]] | None = None) -> None:
-    """Bring DRBD up, and declare both copies of every disk equal. By default each guest has only volume 0."""
-    volumes = volumes or dict.fromkeys(VMS, (0,))
-    names, disks = " ".join(volumes), [f"{vm}/{number}" for vm, numbers in volumes.items() for number in numbers]
+def mirror(nodes: VirtualPair) -> None:
+    """Bring DRBD up, and declare both copies of every disk equal."""
+    names, disks = " ".join(VMS), [f"{vm}/0" for vm in VMS]
 
     def all_are(state: str) -> bool:
         return all(nodes.read(node, "/proc/drbd").count(state) == len(disks) for node in NODES)
@@ -429,13 +428,13 @@ def is_steady(nodes: VirtualPair, node: str) -> bool:
 
 @contextlib.contextmanager
 def booted_pair(deb: Path | None, more: Sequence[str] = (), report: Callable[[str], object] = say,
-                kind: type[VirtualPair] = VirtualPair, slower: int = 1) -> Iterator[VirtualPair]:
+                slower: int = 1) -> Iterator[VirtualPair]:
     """Both nodes booted from nothing. They have the guests' volumes, and no configuration.
 
     `report` gets the nodes' story if something fails.
     """
     started = time.monotonic()
-    nodes = kind(deb=deb, more=more, slower=slower)
+    nodes = VirtualPair(deb=deb, more=more, slower=slower)
     try:
         _forget_old(nodes.root.parent)
         for node in NODES:

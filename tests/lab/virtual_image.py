@@ -18,7 +18,7 @@ SUITE = "trixie"
 PACKAGES = (
     "systemd systemd-sysv udev dbus iproute2 iputils-ping procps kmod nftables socat python3 python3-configobj "
     "python3-icmplib qemu-system-x86 seabios drbd-utils linux-image-amd64 tiny-initramfs busybox-static "
-    "lvm2 openssh-client openssh-server ovmf qemu-utils swtpm zstd"
+    "lvm2 openssh-client openssh-server qemu-utils zstd"
 ).split()
 OPTIONS = [
     "--variant=minbase",

@@ -15,6 +15,7 @@ from tests.lab import build, package, virtual, virtual_image, virtual_node
 INTRODUCTION = """\
 Two nodes run a guest each. node1 loses power, and its guest web1 boots on node2.
 The guests are tiny programs that count on their disks, so that a lost write would show.
+Each node and the switch have one vote. In kc-status, `trace` is any sign of life from the peer.
 """
 REAL = """\
 Real:      Debian 13 with its kernel, DRBD, LVM, KVM and systemd, and the package built from this checkout
@@ -54,7 +55,7 @@ def on_virtual_machines(log: Path) -> None:
         narrator = story.Narrator(real.prepare(nodes))
         story.play(narrator)
         if emulated:
-            print("Most of that time is the emulator's. docs/performance.md has figures at full speed.")
+            print("Most of that time is the emulator's: see docs/performance.md. A real guest also needs its boot time.")
         if sys.stdin.isatty() and sys.stdout.isatty():
             keep.offer(nodes, narrator)
 
@@ -64,6 +65,7 @@ def in_the_simulator() -> None:
 
     print(SIMULATED)
     story.play(story.Narrator(SimulatedStage()))
+    print("These seconds are simulated. A real guest also needs its boot time.")
 
 
 def main() -> int:

@@ -16,7 +16,7 @@ WATCHED = ("links", "rehearsed", *(f"{folder}/{vm}" for folder in PER_GUEST for 
 
 def sentences(node: str, files: Files) -> Iterator[str]:
     """What is true on that node now."""
-    yield f"{node} runs Linux"
+    yield f"{node} has booted"
     if links := Links.parse(files.get("links", "")):
         yield from _about_links(node, links)
     for vm in VMS:
@@ -42,9 +42,9 @@ def _about_links(node: str, links: Links) -> Iterator[str]:
 def _about_guest(node: str, vm: str, files: Files) -> Iterator[str]:
     if disk := Drbd.parse(files.get(f"drbd/{vm}")):
         if disk.waiting:
-            yield f"{vm}'s writes wait on {node}: DRBD has lost the other copy"
+            yield f"{vm} pauses on {node}: DRBD has lost the other copy"
         elif disk.running_alone:
-            yield f"{node} continues alone with {vm}'s disk"
+            yield f"{node} uses {vm}'s disk without the mirror"
         elif disk.connection == "SyncTarget":
             yield f"DRBD copies {vm}'s latest writes to {node}"
     if is_mirrored(vm, files):

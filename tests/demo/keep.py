@@ -33,7 +33,7 @@ DAY = 86400
 
 def offer(nodes: VirtualPair, narrator: Narrator) -> None:
     termios.tcflush(sys.stdin, termios.TCIFLUSH)  # a key pressed during the story is no answer
-    with suppress(EOFError):
+    with suppress(EOFError, KeyboardInterrupt):
         if input("\nKeep the pair, and try it yourself? [y/N] ").strip().lower() not in ("y", "yes"):
             return
         narrator.chapter(HELP)

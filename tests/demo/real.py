@@ -52,9 +52,10 @@ def prepare(nodes: VirtualPair, **changes: object) -> RealStage:
     """Set the pair up for this machine's speed, with the default disk controller and the newest hardware."""
     command = command_seconds(nodes) / nodes.slower
     deadtime = deadtime_for(command)
-    print(f"Speed:     a command takes {command:.1f} s on these nodes, so deadtime = {deadtime} (default: {DEADTIME})")
+    print(f"Speed:     A command takes {command:.1f} s on the nodes' clocks.")
+    print(f"           So a silent node counts as dead after {deadtime} s (deadtime; default: {DEADTIME}).")
     if nodes.slower > 1:
-        print(f"           Their clocks are slowed for the emulator: one second there lasts {nodes.slower} of yours")
+        print(f"           One second on the nodes lasts {nodes.slower} of yours. The times of events are yours.")
     print("Configuring both nodes, and mirroring the guests' disks", flush=True)
     setup.write_config(nodes, virtual.DISKS, **settings(deadtime), **changes)
     for node in NODES:

@@ -12,6 +12,7 @@ from tests.lab.pair import NODES, VMS, other
 
 VICTIM, GUEST = "node1", "web1"
 LOOK = 0.5  # seconds between two looks at the nodes
+REMIND = 60.0  # seconds of silence after which the demo prints what it waits for
 
 
 class DemoError(AssertionError):
@@ -109,10 +110,14 @@ class Narrator:
 
     def wait(self, done: Callable[[], object], what: str) -> None:
         """Wait as long as there are new events. The events are few, so every wait ends."""
-        progress, patience = self.stage.now(), self.stage.patience()
+        progress = shown = self.stage.now()
+        patience = self.stage.patience()
         while True:
             if self.look():
-                progress = self.stage.now()
+                progress = shown = self.stage.now()
+            elif self.stage.now() > shown + REMIND:
+                shown = self.stage.now()
+                print(f"{shown - self.began:7.1f} s  (waiting until {what})", flush=True)
             self._check_guests()
             if done():
                 return
@@ -176,5 +181,5 @@ def play(narrator: Narrator) -> float:
 
     if lost := stage.lost_writes():
         raise DemoError(f"writes were lost: {'; '.join(lost)}")
-    print(f"\nFailover: {GUEST} was back on {survivor} {seconds:.1f} s after the power loss; no write lost.")
+    print(f"\nFailover: {GUEST} ran on {survivor} {seconds:.1f} s after the power loss; no write lost.")
     return seconds

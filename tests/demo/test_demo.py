@@ -32,7 +32,7 @@ def test_it_names_the_obstacle_and_plays_in_the_simulator(command: str, reason: 
     assert re.search(f"^The demo runs in the simulator, because .*{reason}", done.stdout, re.M)
     assert "Simulated:" in done.stdout and "web1 runs on node2" in done.stdout
     assert re.findall(r"^    (.) demo: this is", done.stdout, re.M) == ["●", "×", "●"]
-    assert re.search(r"web1 was back on node2 3\.\d s after the power loss; no write lost", done.stdout)
+    assert re.search(r"web1 ran on node2 3\.\d s after the power loss; no write lost", done.stdout)
 
 
 def test_a_wait_lasts_as_long_as_there_are_events(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -55,7 +55,7 @@ def on_virtual_machines(log: Path) -> None:
         narrator = story.Narrator(real.prepare(nodes))
         story.play(narrator)
         if emulated:
-            print("Most of that time is the emulator's: see docs/performance.md. A real guest also needs its boot time.")
+            print("Most of that time is the emulator's (docs/performance.md). A real guest also needs its boot time.")
         if sys.stdin.isatty() and sys.stdout.isatty():
             keep.offer(nodes, narrator)
 

@@ -291,13 +291,14 @@ def test_a_disk_is_replaced(pair: ContainerPair, below: bool) -> None:
 
 def test_a_copy_that_was_spoilt_below_drbd(pair: ContainerPair) -> None:
     """kc-compare finds it while the guest writes, once it has made new copies equal."""
-    pair.run("node1", "kc-compare --share 100 web1", timeout=LONG)
-    pair.run("node2", f"printf spoilt | dd of={DISKS['web1']} bs=4k seek=300 conv=notrunc")
-    done = pair.run("node1", "kc-compare --share 100 web1", timeout=LONG, check=False)
+    node = runs_on(pair, "web1")  # an earlier test may have moved it
+    pair.run(node, "kc-compare --share 100 web1", timeout=LONG)
+    pair.run(other(node), f"printf spoilt | dd of={DISKS['web1']} bs=4k seek=300 conv=notrunc")
+    done = pair.run(node, "kc-compare --share 100 web1", timeout=LONG, check=False)
     assert (done.returncode, done.stdout) == (1, "vm=web1 same=no differing=1\n"), done.stderr
-    assert "kc-compare --mend web1" in pair.run("node1", "kc-status", check=False).stdout
+    assert "kc-compare --mend web1" in pair.run(node, "kc-status", check=False).stdout
     Follower(pair).until_green()
     read = f"dd if={DISKS['web1']} bs=4k skip=300 count=1 status=none | md5sum"
-    assert pair.run("node1", read).stdout == pair.run("node2", read).stdout
-    assert pair.run("node1", "kc-compare --share 100 web1", timeout=LONG).stdout == "vm=web1 same=yes differing=0\n"
+    assert pair.run(node, read).stdout == pair.run(other(node), read).stdout
+    assert pair.run(node, "kc-compare --share 100 web1", timeout=LONG).stdout == "vm=web1 same=yes differing=0\n"
     goes_on(pair)

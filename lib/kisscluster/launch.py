@@ -7,7 +7,21 @@ import os
 import sys
 
 
+def _interrupted(*_: object) -> None:
+    """Print one line and end by SIGINT. After an exit status, a shell would continue its loop."""
+    _signal.signal(_signal.SIGINT, _signal.SIG_DFL)
+    try:
+        os.write(2, os.fsencode(f"{os.path.basename(sys.argv[0])}: interrupted\n"))
+        sys.stdout.flush()
+    finally:
+        os.kill(os.getpid(), _signal.SIGINT)
+        os._exit(128 + _signal.SIGINT)  # the first process of a container ignores its own signal
+
+
 def run(module: str, main: str = "main") -> None:
+    # An import may swallow or wrap a KeyboardInterrupt, and leaves nothing to clean up.
+    if (on_ctrl_c := _signal.getsignal(_signal.SIGINT)) != _signal.SIG_IGN:
+        _signal.signal(_signal.SIGINT, _interrupted)
     if not module.endswith("kc_heartbeat"):
         gc.disable()  # collecting takes a tenth of a short command's time and frees little
     from kisscluster.base.journal import redirect_stderr
@@ -18,5 +32,9 @@ def run(module: str, main: str = "main") -> None:
     # Many daemons start their children with SIGCHLD ignored. We would then get no exit status from ours.
     _signal.signal(_signal.SIGCHLD, _signal.SIG_DFL)
     command = getattr(__import__(f"kisscluster.{module}", fromlist=[main]), main)
-    # Interpreter shutdown takes a tenth of a command's time, and a failover waits for four commands.
-    os._exit(command())
+    try:
+        _signal.signal(_signal.SIGINT, on_ctrl_c)
+        # Interpreter shutdown takes a tenth of a command's time, and a failover waits for four commands.
+        os._exit(command())
+    except KeyboardInterrupt:
+        _interrupted()

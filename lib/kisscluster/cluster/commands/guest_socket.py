@@ -20,7 +20,7 @@ class Signalled(Failure):
 def _end(number: int, _: FrameType | None) -> None:
     for other in ENDS:
         signal.signal(other, signal.SIG_IGN)  # a second signal must not interrupt the cleanup
-    raise Signalled(Exit.NO, signal.Signals(number).name)
+    raise Signalled(Exit.NO, "interrupted" if number == signal.SIGINT else signal.Signals(number).name)
 
 
 def fail_by_signals() -> None:

@@ -67,6 +67,26 @@ def test_nothing_is_sent_to_the_other_machine(alone: FakeNode) -> None:
     assert not [line for line in alone.called() if line.startswith("ssh") or "kc-fence.service" in line.split()]
 
 
+@pytest.mark.parametrize(("command", "code", "line"), [
+    ("kc-standby on", 69, "node2 is not installed yet: no guest can leave node1"),
+    ("kc-standby on --wait", 69, "node2 is not installed yet: no guest can leave node1"),
+    ("kc-migrate web1", 75, "web1: node2 is not installed yet"),
+    ("kc-migrate web1 --no-wait", 75, "web1: node2 is not installed yet"),
+])
+def test_no_guest_is_sent_away(alone: FakeNode, command: str, code: int, line: str) -> None:
+    before, words = alone.snapshot(), command.split()
+    done = alone.call(*words, "--timeout", "2")
+    assert (done.returncode, done.stdout, done.stderr) == (code, "", f"{words[0]}: {line}\n")
+    assert alone.snapshot() == before and not alone.called()
+
+
+def test_an_earlier_standby_can_be_ended(alone: FakeNode) -> None:
+    alone.facts({"local/standby": "yes 1"})
+    assert alone.call("kc-standby", "status").stdout == "standby=on\n"
+    assert alone.call("kc-standby", "off", "--wait").returncode == 0
+    assert alone.call("kc-standby", "status").stdout == "standby=off\n"
+
+
 @pytest.mark.parametrize("sign", ["heard", "heard before", "met", "another secret", "this node"])
 def test_the_line_is_ignored_once_the_peer_exists(alone: FakeNode, sign: str) -> None:
     assert status(alone)["peer_missing"]

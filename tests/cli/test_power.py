@@ -89,6 +89,16 @@ def test_what_keeps_the_guests_here(node: FakeNode, fact: str, value: str | None
     assert found["action"] == "nothing" and why in found["reason"]
 
 
+def test_a_peer_that_is_not_installed_is_not_called_silent(node: FakeNode) -> None:
+    with_ups(node, "OB", peer=None)
+    file = node.etc / "kisscluster.conf"
+    file.write_text(f"missing = node2\n{file.read_text()}")
+    node.links(DEAD)
+    node.facts({"peer/boot": None})
+    found = step(node)
+    assert found["action"] == "nothing" and found["reason"].endswith(" is not installed yet")
+
+
 def test_the_snapshot_of_a_stopped_guest_keeps_the_node_on(node: FakeNode) -> None:
     with_ups(node, "OB")
     node.drbd("web1", "Connected Secondary/Secondary UpToDate/UpToDate r")

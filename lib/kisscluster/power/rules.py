@@ -141,7 +141,7 @@ def _saves_battery(facts: Facts) -> bool:
 def _no_gain(facts: Facts) -> str:
     """Why the guests would not run longer on the peer, or ""."""
     if not facts.peer.state:
-        return "the peer reports no UPS" if facts.node.alive else "the peer is silent"
+        return "the peer reports no UPS" if facts.node.alive else facts.node.why_unheard
     if _saves_battery(facts):
         return "" if facts.peer.wakes else "the peer has not confirmed that it can switch this node on: see power_on"
     return "" if facts.peer.state == MAINS else "the peer has no mains power either"

@@ -42,6 +42,8 @@ def work(call: Call, name: str) -> int:
     """Exit 0: done, or status is on. 1: status is off. 124: --wait timed out."""
     local = load_node(call)
     asked, end = call.options.state, clock.monotonic() + call.timeout
+    if name == "standby" and asked == "on" and (node := state_files.node_facts(local)).missing:
+        raise Failure(Exit.UNAVAILABLE, f"{node.why_unheard}: no guest can leave this node")
     flag = read_own_flag(local, name) if name == "standby" else read_flag(local, name)
     if asked != "status" and (flag.yes != (asked == "on") or flag.text):  # kc-power would end a flag with its text
         call.note_typed()

@@ -104,6 +104,11 @@ class NodeFacts(NamedTuple):
         return self.links.storage or self.links.production
 
     @property
+    def why_unheard(self) -> str:
+        """The words for a peer that is not alive."""
+        return "the peer is not installed yet" if self.missing else "the peer is silent"
+
+    @property
     def silent_machine(self) -> bool:
         """The peer shows no sign of life on any path, and the ping address answers."""
         return not (self.alive or self.links.trace or self.missing) and self.links.ping and self.links.member

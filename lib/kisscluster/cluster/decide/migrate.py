@@ -25,7 +25,7 @@ def should_move(decision: Decision, node: NodeFacts, vm: VmFacts) -> bool:
 def refusal(node: NodeFacts, vm: VmFacts) -> str:
     """Why a guest that runs here cannot be sent to the peer now, or ""."""
     if node.stale or not node.alive:
-        return node.stale or "the peer is silent"
+        return node.stale or node.why_unheard
     if vm.moving:
         return "it is already migrating"
     if may_give_up(node, vm) and not vm.frozen:

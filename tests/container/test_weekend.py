@@ -140,6 +140,14 @@ def second_machine(site: Weekend) -> None:
     changed(site.follow(INSTALL_AGAIN))
     assert all("missing" not in pair.read(node, setup.CONFIG) for node in NODES)
     assert all(pair.dots(vm).longest_pause(began) < 5 for vm in VMS)
+
+    def problems(node: str) -> list[tuple[str, str]]:
+        found = json.loads(pair.run(node, "kc-status --json", check=False).stdout)["problems"]
+        alarms = [one for one in found if one["topic"] not in ("card", "room", "unmovable")]  # remarks on the machines
+        return [(one["text"].removesuffix("; type on node1"), one["command"]) for one in alarms]
+
+    expected = [("node2 does not have the guests yet: nothing is mirrored", "kc-configure")]
+    pair.wait(lambda: all(problems(node) == expected for node in NODES), 60, "each node shows one problem")
     site.missing = True
     assert "Remove kisscluster_missing" in site.play(expect=2, program=DEBIAN_13)
     site.missing = False

@@ -32,6 +32,7 @@ class Row(NamedTuple):
 CRITICAL, WARNING = Level.CRITICAL, Level.WARNING
 # fmt: off
 # Commands and advice that several rows share
+ABSENT = "{node} does not have {guests} yet: {effect}"
 ADJUST, EDITOR, RESTART = "kc-adjust -v {vm}", "editor {file}", "systemctl restart kc-heartbeat.service"
 EDIT, INSTALL = (EDITOR, "", "edit"), ("apt install {what}", "", "package")
 FETCH, HOSTNAME = ("scp -p {peer}:{what} {what}", "", "file"), ("hostnamectl hostname {what}", "", "hostname")
@@ -219,6 +220,10 @@ ALARMS = {
     "disk:repair": Row(CRITICAL, "its disk on {node} has failed", "",
         "repair it if you can: it may have what the other copy lacks"),
     "resource:down": Row(CRITICAL, "its DRBD disk is not up on {node}", ADJUST),
+    "resource:absent": Row(CRITICAL, ABSENT, "kc-configure"),
+    "resource:by_hand": Row(CRITICAL, ABSENT, "for vm in {names}; do scp -p {source}:/etc/drbd.d/$vm.res /etc/drbd.d/"
+        " && scp -p {source}:{folder}/$vm.conf {folder}/; done", "copy the files; kc-status then shows how to create "
+        "the disks"),
     "apart:leaving": Row(CRITICAL, "its disk is not mirrored: the two copies are not connected"),
     "apart:standalone": Row(CRITICAL, "its disk is not mirrored: the two copies are not connected", ADJUST),
     "apart:unreachable": Row(CRITICAL, "its disk is not mirrored: the two copies are not connected", "",

@@ -11,6 +11,7 @@ from kisscluster.cluster.observe.state_files import LocalNode
 
 CONFIG, RESOURCES = "config", "resources"  # the topics
 FOLDERS = {CONFIG: "local/conffile", RESOURCES: "local/resfile"}
+HANDMADE = "local/handmade"  # guests without a definition, which kc-configure cannot create
 PAIR = "all"  # stands for kisscluster.conf; no guest can have this name
 
 
@@ -40,4 +41,6 @@ def facts_to_publish(local: LocalNode, digest: str) -> dict[str, dict[str, str]]
     """Return the facts to publish, by folder. The folders are empty while the nodes' files agree."""
     theirs = local.run.read("peer/local/config")
     differs = {CONFIG: bool(theirs) and theirs != digest, RESOURCES: resources_differ(local)}
-    return {folder: own_files(local, topic) if differs[topic] else {} for topic, folder in FOLDERS.items()}
+    files = {folder: own_files(local, topic) if differs[topic] else {} for topic, folder in FOLDERS.items()}
+    vms, work = files[FOLDERS[CONFIG]].keys() - {PAIR}, local.config.definitions
+    return files | {HANDMADE: {vm: "yes" for vm in vms if not os.path.exists(f"{work}/vm/{vm}.yml")}}

@@ -35,7 +35,8 @@ from kisscluster.drill.api import NOTE, PROGRESS, RESULT, Record
 from kisscluster.guests.api import deleted_definitions
 from kisscluster.monitoring.notify.alarms import without_consequences
 from kisscluster.monitoring.status import peer_problems, power_supply, problems, readiness
-from kisscluster.monitoring.status.differing_files import describe, differences
+from kisscluster.monitoring.status.absent_guests import find_absent
+from kisscluster.monitoring.status.differing_files import unexplained
 from kisscluster.monitoring.status.ping_target import find_inner_ping
 
 Facts = dict[str, Any]
@@ -142,18 +143,21 @@ def look(local: LocalNode) -> Overview:
     node = state_files.node_facts(local)
     decision = decide(node)
     fix = kernel.why_unwritable(local.run.root).command(config.file, config.peer.name)
-    differ = describe(config, CONFIG, differences(local, CONFIG)) if node.conflict else None
-    found = [*problems.pair_problems(node, decision, differ, fix), *config_problems(local, errors)]
+    absent, not_yet = find_absent(local, node)
+    differ = unexplained(local, CONFIG, absent) if node.conflict else None
+    found = problems.pair_problems(node, decision, differ, fix)
+    errors = [line for line in errors if not line.startswith(tuple(f"{config.vm_folder}/{vm}.conf:" for vm in absent))]
+    found += [*not_yet, *config_problems(local, errors)]
     found = power_supply.with_power_problems(local, node, found)
     unready, deleted = find_unready(local, node, {vm.name for vm in vms}), deleted_definitions(config)
     names = config.me.name, config.peer.name
     for name, both in unready.items():
         found += readiness.describe_unready(name, definition(local, name), names, *both, deleted.get(name, ""))
-    found = named(local, found + of_nodes(local, node) + find_halted(local, node) + find_inner_ping(local, vms))
+    found = named(local, found + of_nodes(local, node, absent) + find_halted(local, node) + find_inner_ping(local, vms))
     decision = decision._replace(reason=config.names.put(decision.reason))
     seen = Overview(node, decision, [], found, standing_remarks(local, node, vms), [], {vm.name: vm for vm in vms})
     diskless = {name for name, both in unready.items() if DISK_REMEDIES & {one.remedy for one in both}}
-    add_guests(local, seen, diskless)
+    add_guests(local, seen, diskless, absent)
     gone = [problem("definition:deleted", name, command=deleted[name]) for name in deleted if name not in diskless]
     return with_drill(local, seen._replace(remarks=named(local, seen.remarks + gone)))
 
@@ -170,11 +174,12 @@ def with_drill(local: LocalNode, seen: Overview) -> Overview:
     return seen._replace(node=node, drill=record)
 
 
-def add_guests(local: LocalNode, seen: Overview, diskless: set[str]) -> None:
+def add_guests(local: LocalNode, seen: Overview, diskless: set[str], absent: set[str]) -> None:
     """Add each guest's row, problems and remarks to `seen`."""
     node, outdated = seen.node, find_outdated(local, seen.node, list(seen.defined.values()))
     stalled = "kc-failover does not run on this node" * bool(failover_stalled(local.run, clock.boottime()))
     has_drbd, disks, lacking = not drbd_module.unfit(), kernel.read(), kernel.out_of_sync()
+    configured = vm_names(local.config)
     for name, conf in seen.defined.items():
         facts = vm_facts(local, name, conf.node, disks)
         found = problems.vm_problems(node, facts, local.run.read(f"pending/{name}") or stalled)
@@ -189,6 +194,8 @@ def add_guests(local: LocalNode, seen: Overview, diskless: set[str]) -> None:
         row = vm_row(local, node, conf, facts, found, lacking.get(name))
         done = {key: last_success(local, task, name) for key, task in DONE.items()}
         seen.vms.append(row | {"older": name in outdated, "snapshot": summary} | done)
+        if name in absent:  # that line explains it for the node that lacks the guest
+            found = [item for item in found if item.key != "resource:down" or not item.there and name in configured]
         seen.problems.extend(found)
         if not node.alive and facts.me.running and facts.peer.running:
             seen.taken.append(name)
@@ -236,7 +243,7 @@ def from_both(local: LocalNode, node: NodeFacts, folder: str) -> list[tuple[str,
     ]
 
 
-def of_nodes(local: LocalNode, node: NodeFacts) -> list[Problem]:
+def of_nodes(local: LocalNode, node: NodeFacts, absent: set[str]) -> list[Problem]:
     """The faults that each node has found in itself."""
     items, config = from_both(local, node, "wrong"), local.config
     mine = {topic: Finding.parse(line) for topic, line, _ in items if line and topic != "config"}
@@ -252,8 +259,8 @@ def of_nodes(local: LocalNode, node: NodeFacts) -> list[Problem]:
     theirs = {topic: Finding.parse(line) for topic, _, line in items if line}
     out = readiness.node(mine, config.file, config.me.name, config.peer.name, here=True)
     out += readiness.node(theirs, config.file, config.peer.name, config.me.name, here=False)
-    if node.alive and resources_differ(local):  # DRBD reads them at the next boot, too late for a warning
-        out.append(describe(config, RESOURCES, differences(local, RESOURCES)))
+    if node.alive and resources_differ(local) and (differ := unexplained(local, RESOURCES, absent)):
+        out.append(differ)  # DRBD reads them at the next boot, too late for a warning
     return [*out, *of_peer(local, node)]
 
 

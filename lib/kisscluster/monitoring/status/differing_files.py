@@ -2,7 +2,7 @@
 
 import os
 import re
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import NamedTuple
 
 from kisscluster.base.config import Config
@@ -52,7 +52,13 @@ def describe(config: Config, topic: str, found: Sequence[Difference]) -> Problem
     return problem(key, files=files, commands="; ".join([show, *by_hand]), advice=advice)
 
 
-def differences(local: LocalNode, topic: str) -> list[Difference]:
+def unexplained(local: LocalNode, topic: str, absent: Collection[str]) -> Problem | None:
+    """None if only the files of the guests in `absent` differ: those have a line of their own."""
+    found = differences(local, topic, absent)
+    return describe(local.config, topic, found) if found or not absent else None
+
+
+def differences(local: LocalNode, topic: str, ignored: Collection[str] = ()) -> list[Difference]:
     """The files that differ, kisscluster.conf first."""
     folder = f"peer/{FOLDERS[topic]}"
     theirs = {
@@ -60,7 +66,7 @@ def differences(local: LocalNode, topic: str) -> list[Difference]:
     }
     mine = {name: DIGEST_AND_TIME.fullmatch(line) for name, line in own_files(local, topic).items()} if theirs else {}
     out = []
-    for name in sorted({*mine, *theirs}, key=lambda name: (name != PAIR, name)):
+    for name in sorted({*mine, *theirs}.difference(ignored), key=lambda name: (name != PAIR, name)):
         here, there = mine.get(name), theirs.get(name)
         if (here and here[1]) != (there and there[1]):
             newer = bool(here and (not there or int(here[2]) >= int(there[2])))

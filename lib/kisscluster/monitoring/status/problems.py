@@ -15,7 +15,7 @@ HALF_FENCED = problem("fences:one")
 
 
 def pair_problems(node: NodeFacts, decision: Decision, differ: Problem | None = None, fix: str = "") -> list[Problem]:
-    """`differ` describes differing configurations. `fix` replaces the usual command for stale facts."""
+    """`differ` is the line for differing configurations, if any. `fix` replaces the usual command for stale facts."""
     if node.stale:
         stale = problem("facts:stale", reason=node.stale)
         return [stale._replace(command=fix or stale.command)]
@@ -32,11 +32,11 @@ def pair_problems(node: NodeFacts, decision: Decision, differ: Problem | None = 
 
 def _of_decision(node: NodeFacts, decision: Decision, differ: Problem | None) -> list[Problem]:
     if decision.alarm == "links":  # one problem each, because they begin and end separately
-        differ = differ or problem("config:differs", files="", commands="", advice="")
-        return [
+        found = [
             differ if key == "config:differs" else problem(key, network=network, node="one of the nodes", effect="")
             for key, network, _ in link_faults(node)
         ]
+        return [one for one in found if one]
     if decision.alarm == "unfit":
         effect = ": the peer has not reported yet whether it could run the guests" * (decision.kind == HOLD)
         return [_unfit(node.peer, PEER) if decision.kind == ALL else _unfit(node.me, ME, effect)]

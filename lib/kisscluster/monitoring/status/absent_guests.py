@@ -1,0 +1,37 @@
+"""Guests of which one node has neither the configuration nor the disk, as after its installation."""
+
+import shlex
+
+from kisscluster.base.config import vm_names
+from kisscluster.base.node_names import ME, PEER
+from kisscluster.base.problem import Problem, problem
+from kisscluster.base.state import is_vm_name
+from kisscluster.cluster.decide.facts import DRILL_GUEST, NodeFacts
+from kisscluster.cluster.observe import kernel
+from kisscluster.cluster.observe.file_digests import CONFIG, FOLDERS, HANDMADE, PAIR
+from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.monitoring.notify.alarms import names
+
+
+def find_absent(local: LocalNode, node: NodeFacts) -> tuple[set[str], list[Problem]]:
+    """Return these guests, and one problem for each node that lacks some."""
+    if not node.conflict:
+        return set(), []
+    run, config = local.run, local.config
+    mine, listed = set(vm_names(config)), set(run.names(f"peer/{FOLDERS[CONFIG]}"))
+    theirs = {*listed, *run.names("peer/local/running")} - {PAIR}  # a peer older than 0.3 lists no files
+    sides = [(ME, mine, theirs - set(kernel.read()), run.names(f"peer/{HANDMADE}"), config.peer.name)]
+    if node.alive and listed:
+        sides.append((PEER, theirs, mine - set(run.names("peer/drbd")), run.names(HANDMADE), config.me.name))
+    absent, found = set[str](), []
+    for side, has, needs, undefined, source in sides:
+        if vms := sorted(filter(is_vm_name, needs - has - {DRILL_GUEST})):
+            guests = names(tuple(vms)) if has else "the guests"
+            effect = f"only {source} has a copy" if has else "nothing is mirrored"
+            by_hand = set(vms) <= set(undefined)
+            key = "resource:by_hand" if by_hand else "resource:absent"
+            there = PEER if side == (PEER if by_hand else ME) else ""  # scp fetches; kc-configure needs the definitions
+            files = {"names": " ".join(vms), "source": source, "folder": shlex.quote(config.vm_folder)}
+            found.append(problem(key, "pair", there, node=side, guests=guests, effect=effect, **files))
+            absent.update(vms)
+    return absent, found

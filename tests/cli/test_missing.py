@@ -80,6 +80,14 @@ def test_no_guest_is_sent_away(alone: FakeNode, command: str, code: int, line: s
     assert alone.snapshot() == before and not alone.called()
 
 
+@pytest.mark.parametrize(("options", "code", "outcome"), [([], 69, "not compared"), (["--mend"], 107, "not repaired")])
+def test_there_is_no_copy_to_compare(alone: FakeNode, options: list[str], code: int, outcome: str) -> None:
+    alone.facts({"peer/local/version": None})
+    done = alone.call("kc-compare", "web1", *options)
+    assert (done.returncode, done.stderr) == (code, f"kc-compare: web1: {outcome}: node2 is not installed yet\n")
+    assert not alone.called()
+
+
 def test_an_earlier_standby_can_be_ended(alone: FakeNode) -> None:
     alone.facts({"local/standby": "yes 1"})
     assert alone.call("kc-standby", "status").stdout == "standby=on\n"

@@ -105,7 +105,7 @@ def hindrance(node: NodeFacts, vm: VmFacts, disks: dict[str, Drbd], plan: str) -
 def repair_refusal(node: NodeFacts, vm: VmFacts, marked: int) -> str:
     """Why a repair is unsafe now, if so: for some seconds it leaves only one good copy. `marked` is in MiB."""
     if unheard(node):
-        return "the peer is not heard"
+        return node.why_unheard if node.missing else "the peer is not heard"
     if not vm.primary or vm.peer_primary or vm.moving:
         return "its disk is not in use on this node alone"
     if not vm.me.same:

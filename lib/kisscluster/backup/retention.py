@@ -1,7 +1,5 @@
 """Where and when a guest is backed up, and which of its backups stay."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import NamedTuple

@@ -6,15 +6,9 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.cluster.decide.facts import STEADY, NodeFacts, VmFacts
 from kisscluster.cluster.decide.quorum import ALL, decide, link_faults
 
-DETECTION, VOTES, FENCING, PROMOTION, QEMU, DISK, NETWORK = STEPS = (
-    "detection",
-    "votes",
-    "fencing",
-    "promotion",
-    "QEMU",
-    "disk",
-    "network",
-)
+# The steps of a failover, in their order
+DETECTION, VOTES, FENCING, PROMOTION = "detection", "votes", "fencing", "promotion"
+QEMU, DISK, NETWORK = "QEMU", "disk", "network"
 STEP_TIME = 25.0  # seconds for each step, in addition to the three deadtimes that a failover may wait on purpose
 MIGRATION_TIME = 3600.0  # seconds for each real guest
 

@@ -1,7 +1,5 @@
 """The schedule of the nightly jobs: which are due, and which are overdue."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import NamedTuple
 

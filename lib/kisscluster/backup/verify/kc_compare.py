@@ -4,7 +4,6 @@ import argparse
 import os
 import shlex
 from collections.abc import Callable
-from contextlib import suppress
 
 from kisscluster.backup.nightly import job_history
 from kisscluster.backup.nightly.jobs import COMPARE, COMPARED
@@ -263,10 +262,9 @@ def run(call: Call, local: LocalNode, vm: Vm) -> int:
     return Exit.NO if blocks else Exit.OK
 
 
-def note(call: Call, local: LocalNode, vm: Vm, blocks: int, done: str = "compared") -> None:
+def note(call: Call, local: LocalNode, vm: Vm, blocks: int, done: str) -> None:
     job_history.write(call, local, COMPARE, vm.name, compare_rules.result(blocks))
-    with suppress(OSError):
-        journal.log("kc-compare", f"{vm.name}: its copies were {done}: {compare_rules.result(blocks)}", journal.NOTICE)
+    journal.log("kc-compare", f"{vm.name}: its copies were {done}: {compare_rules.result(blocks)}", journal.NOTICE)
 
 
 def copy_marked(call: Call, local: LocalNode, vm: Vm) -> None:

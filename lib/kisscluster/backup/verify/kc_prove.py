@@ -188,8 +188,7 @@ def report(test: BootTest, backup: str, took: float, sign: str, why: str) -> int
         kind, text = PROVE_BAD, as_value(line.removeprefix("does not boot from "))
     if newest:
         job_history.write(call, local, kind, vm, text)
-    with suppress(OSError):
-        journal.log("kc-prove", f"{vm}: {line}", journal.NOTICE)
+    journal.log("kc-prove", f"{vm}: {line}", journal.NOTICE)
     if not sign:
         call.log(f"{vm}: {line}")
     call.answer(vm=vm, booted=bool(sign), seconds=round(took), picture=path)

@@ -124,9 +124,6 @@ class Log:
             parts.append(found)
         return b"".join(parts).decode("utf-8", "replace")
 
-    def close(self) -> None:
-        os.close(self.file)
-
 
 def written(name: str) -> dict[int, int]:
     """KiB written to this node's copy of each of a guest's volumes since it came up."""

@@ -4,8 +4,6 @@ Text from a guest or the peer is untrusted, so the guest of an event is taken fr
 hold lines of older releases: match keywords, not sentences.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple

@@ -90,7 +90,7 @@ def missing_copy(call: Call, vm: Vm, word: Drbd | None) -> Finding:
     return finding("disk:answers") if answers else Finding()
 
 
-def obstacle(call: Call, local: LocalNode, vm: Vm, shared: Stage) -> Finding:
+def obstacle(call: Call, vm: Vm, shared: Stage) -> Finding:
     """The first check that a start would fail before it runs QEMU."""
     if found := shared.unfit or shared.refused.get(vm.name):
         return found
@@ -154,7 +154,7 @@ def port_conflict(ports: tuple[str, ...], others: dict[str, tuple[str, ...]]) ->
 
 def rehearse(call: Call, local: LocalNode, vm: Vm, shared: Stage) -> tuple[Finding, Trial]:
     """The first reason why the guest could not run here, and the result of the trial start."""
-    if found := obstacle(call, local, vm, shared):
+    if found := obstacle(call, vm, shared):
         return found, Trial()
     found, tried = attempted(call, local, vm, shared)
     shared.ports[vm.name] = tried.ports

@@ -20,6 +20,7 @@ from contextlib import suppress
 
 from kisscluster.backup.store import nbd
 from kisscluster.base import clock
+from kisscluster.base.atomic_write import replace
 from kisscluster.base.cli import error_text
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.scratch import leaves_room
@@ -73,19 +74,12 @@ class Disk:
     def sync(self, folder: str) -> None:
         """Do every step that needs disk space: flush the blocks and write their map."""
         os.fsync(self.fd)
-        put(f"{folder}/{self.number}.pieces", self.known)
+        replace(f"{folder}/{self.number}.pieces", bytes(self.known), synced=True)
 
     def link(self, folder: str, where: int) -> None:
         """Give the file its name. That works only once: the kernel cannot link a file that has lost its last name."""
         # plain link(2) would link the symbolic link in /proc itself
         os.link(f"/proc/self/fd/{self.fd}", f"{folder}/{self.number}", src_dir_fd=where, follow_symlinks=True)
-
-
-def put(path: str, data: bytes | bytearray) -> None:
-    with open(path, "xb") as stream:
-        stream.write(data)
-        stream.flush()
-        os.fsync(stream.fileno())
 
 
 class BlockServer:
@@ -215,7 +209,7 @@ class BlockServer:
             for disk in self.disks:
                 disk.sync(part)
             for number, data in extra_volumes.items():
-                put(f"{part}/{number}", data)
+                replace(f"{part}/{number}", data, synced=True)
         except OSError as error:  # for example a full disk; the seal can be retried
             shutil.rmtree(part, ignore_errors=True)
             raise Failure(Exit.UNAVAILABLE, f"{os.path.dirname(folder)}: {error.strerror}") from None

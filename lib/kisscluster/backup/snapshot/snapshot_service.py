@@ -3,12 +3,12 @@
 import gc
 import os
 import signal
-import socket
 from contextlib import suppress
 
 from kisscluster.backup.live_guest import read_extra_volumes
 from kisscluster.backup.snapshot import old_blocks
 from kisscluster.backup.snapshot.old_blocks import BlockServer, Disk
+from kisscluster.backup.store import nbd
 from kisscluster.base import clock
 from kisscluster.base.cli import Call, error_text
 from kisscluster.base.config import Vm
@@ -45,11 +45,7 @@ class Service:
             with suppress(FileNotFoundError):
                 os.unlink(path)
         self.server = BlockServer(data_socket(call, vm.name), self.disks, lambda: facts.written(vm.name, len(devices)))
-        self.control = socket.socket(socket.AF_UNIX)
-        before = os.umask(0o077)
-        self.control.bind(control_socket(call, vm.name))
-        os.umask(before)
-        self.control.listen()
+        self.control = nbd.listener(control_socket(call, vm.name), umask=0o077)
 
     def set_state(self, state: SnapshotState) -> None:
         self.state = state

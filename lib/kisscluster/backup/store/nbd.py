@@ -23,10 +23,10 @@ class Request(NamedTuple):
     length: int
 
 
-def listener(path: str) -> socket.socket:
-    """The socket is open to all: its folder admits only the guest's QEMU. No chmod(): QEMU could swap in a link."""
+def listener(path: str, umask: int = 0) -> socket.socket:
+    """Open to all by default: its folder admits only the guest's QEMU. No chmod(): QEMU could swap in a link."""
     out = socket.socket(socket.AF_UNIX)
-    before = os.umask(0)
+    before = os.umask(umask)
     try:
         out.bind(path)
     finally:

@@ -64,7 +64,7 @@ def store_hangs(local: LocalNode, task: Task) -> bool:
     vms = [vm for vm in known_vms(local)[0] if vm.name == task.vm]
     stores = [location.Store.parse(policy_of(local.config, vm).store) for vm in vms]
     mounted = [store for store in stores if store.folder and not store.host and task.kind != COMPARE]
-    return any(location.probe(store, untrusted.STALL_TIMEOUT).status == location.TIMED_OUT for store in mounted)
+    return any(location.probe(store, untrusted.STALL_TIMEOUT).status == Exit.TIMEOUT for store in mounted)
 
 
 def run_preemptible(local: LocalNode, task: Task, line: list[str]) -> Completed:

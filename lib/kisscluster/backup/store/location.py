@@ -23,7 +23,6 @@ ENDING = ".tar.zst"
 DATE = r"\d{4}-\d\d-\d\d_\d{6}"
 ODD_NAME = "*[!A-Za-z0-9._/-]*"  # a shell pattern; a newline in a name would look like another backup
 COMMAND_TIMEOUT = 60.0  # seconds for a short command; a sleeping disk has to spin up
-TIMED_OUT = 124
 # needs bash for pipefail, so that a failed zstd is noticed; prints the number of bytes sent
 SEND = 'set -o pipefail; { zstd -q | tee /dev/fd/3 | "$@" > /dev/null; } 3>&1 | wc -c'
 HEX = 'set -o pipefail; "$@" | od -An -vtx1'
@@ -131,7 +130,7 @@ def probe(store: Store, timeout: float) -> Completed:
 
 def check(store: Store) -> None:
     asked = probe(store, COMMAND_TIMEOUT)
-    if asked.status == TIMED_OUT:
+    if asked.status == Exit.TIMEOUT:
         raise Failure(Exit.UNAVAILABLE, f"{store.folder}: does not answer: is its server on?")
     if point := unmounted(store.folder):
         raise Failure(Exit.UNAVAILABLE, f"{point} is not mounted: mount {shlex.quote(point)}")

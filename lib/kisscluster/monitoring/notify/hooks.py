@@ -3,9 +3,8 @@
 from collections.abc import Iterable
 from typing import NamedTuple
 
+from kisscluster.base.exits import Exit
 from kisscluster.base.run import Completed, run
-
-TIMED_OUT = 124
 
 
 class Notification(NamedTuple):
@@ -20,7 +19,7 @@ def _one_after_the_other(program: str, notes: Iterable[Notification], timeout: f
     """After one timeout the hook's other notifications are skipped: each would take as long."""
     out: list[Completed] = []
     for note in notes:
-        hung = bool(out) and out[-1].status == TIMED_OUT
+        hung = bool(out) and out[-1].status == Exit.TIMEOUT
         out.append(out[-1] if hung else run([program, *note.words], timeout, note.text, note.facts, group=True))
     return out
 

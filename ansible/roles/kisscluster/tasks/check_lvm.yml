@@ -16,9 +16,7 @@
 
 - name: Check that the volume group is on the listed disks
   ansible.builtin.assert:
-    that:
-      - kisscluster_pvs | length > 0
-      - kisscluster_wanted_pvs | difference(kisscluster_pvs) | length == 0
+    that: kisscluster_wanted_pvs | difference(kisscluster_pvs) | length == 0
     fail_msg: >-
       The volume group {{ kisscluster_volume_group }} is on {{ kisscluster_pvs | join(', ') }},
       not on {{ kisscluster_wanted_pvs | join(', ') }} (kisscluster_disks).

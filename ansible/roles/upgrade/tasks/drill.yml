@@ -37,6 +37,4 @@
 # A drill that was called off may have disconnected the disks, or may have found that the pair is no longer healthy
 - name: Check again that the node is empty and the pair is healthy
   ansible.builtin.include_tasks: whole.yml
-  vars:
-    upgrade_tries: 12
   when: upgrade_boot_now.stdout == upgrade_boot.stdout

@@ -5,8 +5,6 @@
 # The peer may have died meanwhile, and its guests may have failed over to this node
 - name: Check that the node is empty and the pair is healthy
   ansible.builtin.include_tasks: whole.yml
-  vars:
-    upgrade_tries: 12
 
 - name: Reset the node in a drill
   ansible.builtin.include_tasks: drill.yml

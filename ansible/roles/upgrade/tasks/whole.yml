@@ -5,7 +5,7 @@
   loop: "{{ upgrade_nodes }}"
   register: upgrade_seen
   until: upgrade_whole | bool
-  retries: "{{ upgrade_tries }}"
+  retries: "{{ upgrade_tries | default(12) }}"
   delay: "{{ upgrade_pause }}"
   changed_when: false
   # Repeats `until`: with any other failed_when, ansible-core 2.19 continues after the last retry

@@ -15,6 +15,6 @@ setup(
     package_dir={"": "lib"},
     packages=find_packages("lib"),
     scripts=sorted(glob("bin/kc-*")),
-    install_requires=["configobj", "icmplib"],
+    install_requires=["configobj", "icmplib", "PyYAML"],
     python_requires=">=3.11",
 )

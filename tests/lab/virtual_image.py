@@ -17,7 +17,7 @@ OVERLAY = Path(__file__).with_name("virtual_root")
 SUITE = "trixie"
 PACKAGES = (
     "systemd systemd-sysv udev dbus iproute2 iputils-ping procps kmod nftables socat python3 python3-configobj "
-    "python3-icmplib qemu-system-x86 seabios drbd-utils linux-image-amd64 tiny-initramfs busybox-static "
+    "python3-icmplib python3-yaml qemu-system-x86 seabios drbd-utils linux-image-amd64 tiny-initramfs busybox-static "
     "lvm2 openssh-client openssh-server qemu-utils zstd"
 ).split()
 OPTIONS = [

@@ -170,7 +170,7 @@ def test_volumes_by_their_numbers() -> None:
     assert classify_volumes(both, files)[:3] == (files[:2], files[2], files[3])
     assert classify_volumes(VM, files)[:3] == (files[:2], "", "")
     assert classify_volumes(VM._replace(hardware=1), files)[:3] == (files, "", ""), "numbers were free for disks"
-    with pytest.raises(Failure, match="web1: its DRBD resource has no volume 101, for the state of its TPM") as caught:
+    with pytest.raises(Failure, match="web1: its DRBD resource has no volume 101, for its TPM state") as caught:
         classify_volumes(both, files[:3])
     assert caught.value.status == Exit.CONFIG
 

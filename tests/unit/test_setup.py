@@ -136,14 +136,14 @@ def test_it_wants_what_the_readme_says() -> None:
     assert found
     told = {name.removeprefix("resource web1 "): value for name, value in options(found[1]).items()}
     told["net protocol"] = told.pop("protocol")
-    wanted = {**options(judge_setup.DEFAULTS), **options(judge_setup.WANTED)}
+    wanted = {**options(judge_setup.DEFAULTS), **judge_setup.WANTED}
     assert wanted.pop("net allow-two-primaries") == "no"
     assert told.pop("disk discard-zeroes-if-aligned") == "no"  # a thin volume has it otherwise
     assert {name: told.pop(name) for name in wanted} == wanted
     assert {name.split()[0] for name in told} == {"volume", "on"}
 
 
-@pytest.mark.parametrize("option", options(judge_setup.DEFAULTS + judge_setup.WANTED))
+@pytest.mark.parametrize("option", options(judge_setup.DEFAULTS) | judge_setup.WANTED)
 def test_every_option(option: str) -> None:
     section, key = option.split()
     inside = f"resource web1 {{ {section} {{ {key} nonsense; }} }}\n"

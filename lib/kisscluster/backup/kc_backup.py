@@ -16,7 +16,7 @@ from kisscluster.base import clock
 from kisscluster.base.cleanup import Undo
 from kisscluster.base.cli import Call, Command, error_text
 from kisscluster.base.config import Vm
-from kisscluster.base.definition_yaml import read_text
+from kisscluster.base.definition_yaml import read_keys, read_text
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.scratch import leaves_room
 from kisscluster.cluster.commands import thaw
@@ -24,6 +24,7 @@ from kisscluster.cluster.commands.common import checked_vm_name, load_node, name
 from kisscluster.cluster.commands.guest_socket import fail_by_signals, socket_of
 from kisscluster.hypervisor import block_filters
 from kisscluster.hypervisor.block_filters import Disk
+from kisscluster.hypervisor.hardware import EXTRA_VOLUMES
 from kisscluster.hypervisor.qmp import Qmp
 
 POLL_INTERVAL = 0.5
@@ -119,13 +120,13 @@ def save(backup: Backup, target: Target) -> bool:
     volumes = read_extra_volumes(backup.vm)
     small = {name: volumes[number] for name, number in SMALL.items() if number in volumes}
     files = {"import": [image(disk, target) for disk in disks]}
-    files |= {key: [name] for name in small for key, volume in saved_definition.IMAGES.items() if volume == SMALL[name]}
+    files |= {EXTRA_VOLUMES[SMALL[name]].image_key: [name] for name in small}
     folder = backup.local.config.definitions
-    common, own = read_text(f"{folder}/defaults.yml"), read_text(f"{folder}/vm/{backup.vm.name}.yml")
+    defaults, own = read_keys(f"{folder}/{DEFAULTS}"), read_keys(f"{folder}/vm/{backup.vm.name}.yml")
     sizes = [disk.size for disk in disks]
-    text = saved_definition.for_backup(backup.vm, when, target.place, sizes, files, common, own)
+    text = saved_definition.for_backup(backup.vm, when, target.place, sizes, files, defaults, own.get("pool"))
     target.put(f"{backup.vm.name}.yml", text.encode())
-    if common:
+    if common := read_text(f"{folder}/{DEFAULTS}"):
         target.put(DEFAULTS, common.encode())
     for name, data in small.items():
         target.put(name, data)

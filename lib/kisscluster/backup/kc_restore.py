@@ -15,12 +15,12 @@ from kisscluster.backup.store.find_backup import Chosen, definition_of, find_bac
 from kisscluster.backup.store.listing import list_backups
 from kisscluster.backup.store.reader import Found
 from kisscluster.backup.store.saved_definition import Saved
-from kisscluster.backup.store.writer import DEFAULTS, SMALL
+from kisscluster.backup.store.writer import DEFAULTS
 from kisscluster.base import clock
 from kisscluster.base.atomic_write import replace
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.config import Vm, vm_names
-from kisscluster.base.definition_yaml import read_key
+from kisscluster.base.definition_yaml import read_keys
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import printable
 from kisscluster.base.systemd import unit
@@ -32,6 +32,7 @@ from kisscluster.cluster.decide.snapshot_state import ROLLBACK
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.last_good_config import good_vm, known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, read_flag
+from kisscluster.hypervisor.hardware import EXTRA_VOLUMES
 
 START_TIMEOUT = 60.0  # for the guest's start and for short commands; the restore itself may take a day
 CONFIGURE_TIMEOUT = 3600.0
@@ -156,7 +157,7 @@ class Restore:
     def write(self, vm: Vm, found: Found) -> None:
         check_fit(vm, found.sizes, kernel.sizes(vm.name))
         self.backup.head()  # check that the backup still exists before the guest is stopped
-        total = sum(size for volume, size in found.sizes.items() if volume < min(SMALL.values()))
+        total = sum(size for volume, size in found.sizes.items() if volume not in EXTRA_VOLUMES)
         with rewriting(self.call, self.local, vm, self.again) as devices:
             if not self.call.dry:
                 self.backup.write(found, devices, lambda done: self.draw("writing", total, done))
@@ -175,11 +176,11 @@ def check_fit(vm: Vm, images: dict[int, int], there: dict[int, int]) -> None:
 
 
 def is_retired(file: str) -> bool:
-    return read_key(file, "state") == "absent"
+    return read_keys(file).get("state") == "absent"
 
 
 def has_left_disks(file: str) -> bool:
-    return is_retired(file) and read_key(file, "remove_disks").lower() not in ("true", "yes", "on")
+    return is_retired(file) and read_keys(file).get("remove_disks") is not True
 
 
 def check_new_guest(job: Restore) -> None:

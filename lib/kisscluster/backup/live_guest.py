@@ -158,5 +158,5 @@ def read_extra_volumes(vm: Vm) -> dict[int, bytes]:
     out = {}
     for number in hardware.extra_volumes(vm):
         with open(f"{kernel.by_res()}/{vm.name}/{number}", "rb") as stream:
-            out[number] = stream.read(hardware.USED[number])
+            out[number] = stream.read(hardware.EXTRA_VOLUMES[number].used)
     return out

@@ -4,25 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from kisscluster.base.definition_yaml import size_text
-
-EXTRA_VOLUMES = {100: "firmware variables", 101: "TPM state"}
+from kisscluster.base.definition_text import size_text
+from kisscluster.hypervisor.hardware import EXTRA_VOLUMES, volume_name
 
 
 def missing(plan: Mapping[int, int], images: Mapping[int, int]) -> list[str]:
-    return [_name(volume) for volume, least in plan.items() if images.get(volume, 0) < least]
-
-
-def _name(volume: int) -> str:
-    return EXTRA_VOLUMES.get(volume, f"disk {volume}")
+    return [volume_name(volume) for volume, least in plan.items() if images.get(volume, 0) < least]
 
 
 def misfits(images: Mapping[int, int], volumes: Mapping[int, int]) -> list[str]:
     out = []
     for volume, size in sorted(images.items()):
-        name = _name(volume)
+        name = volume_name(volume)
         if volume not in volumes:
-            key = {100: "firmware", 101: "tpm"}.get(volume, "disks")
+            key = EXTRA_VOLUMES[volume].key if volume in EXTRA_VOLUMES else "disks"
             out.append(f"the backup has {name}, but the guest does not: see `{key}` in its definition")
         elif volumes[volume] < size:
             out.append(f"{name} has {size_text(volumes[volume])}, but its image has {size_text(size)}")
@@ -32,7 +27,8 @@ def misfits(images: Mapping[int, int], volumes: Mapping[int, int]) -> list[str]:
 def describe(images: Mapping[int, int], volumes: Mapping[int, int]) -> list[str]:
     out = []
     for volume, size in sorted(volumes.items()):
-        name, image = EXTRA_VOLUMES.get(volume, f"disk {volume}, {size_text(size)}"), images.get(volume)
+        name = volume_name(volume) if volume in EXTRA_VOLUMES else f"disk {volume}, {size_text(size)}"
+        image = images.get(volume)
         if image is None:
             out.append(f"{name}: unchanged, not in the backup")
         elif volume not in EXTRA_VOLUMES and size_text(image) != size_text(size):

@@ -175,12 +175,14 @@ def _specification(kind: str) -> tuple[list[str], Keys]:
     return [*lines(CLUSTER), "[nodes]", "[[__many__]]", *lines(NODE)], {**CLUSTER, **NODE}
 
 
-def _parse(file: str, kind: str) -> tuple[Values, list[str]]:
+def _read(file: str, wanted: str) -> bytes:
     try:
-        text = contents(file)
+        return contents(file)
     except OSError as error:
-        wanted = "a guest configuration" if kind == "vm" else "a configuration file"
         raise Failure(Exit.CONFIG, f"{file}: {error.strerror or 'not found'}: expected {wanted}") from None
+
+
+def _parse(file: str, text: bytes, kind: str) -> tuple[Values, list[str]]:
     key = config_cache.as_key(kind, text)
     if key in config_cache.TEXTS:
         return config_cache.TEXTS[key], []
@@ -206,7 +208,7 @@ def hostname() -> str:
 
 def load(file: str, copy: str = "", mine: str = "") -> Config:
     """Read the file, or its `copy`, as node `mine` (default: this host). Raises Failure CONFIG, one line per error."""
-    found, errors = _parse(copy or file, "pair")
+    found, errors = _parse(copy or file, _read(copy or file, "a configuration file"), "pair")
     section, deadtime, interval = found.get("nodes"), found.get("deadtime"), found.get("interval")
     if isinstance(section, dict):
         errors = errors + _node_errors(file, section) + _address_errors(file, found)
@@ -259,11 +261,16 @@ def load_vm(config: Config, name: str) -> Vm:
     file = f"{config.vm_folder}/{name}.conf"
     if expected := expected_name(name):
         _fail([mistake(file, "", "file name", name, expected)])
-    found, errors = _parse(file, "vm")
     homes = [node.name for node in config.nodes]
+    return parse_vm(file, name, _read(file, "a guest configuration"), homes, config.hardware)
+
+
+def parse_vm(file: str, name: str, text: bytes, homes: list[str], hardware: int) -> Vm:
+    """`homes`: the names of the nodes. `hardware`: the pair's default. Raises as load_vm does."""
+    found, errors = _parse(file, text, "vm")
     if found.get("node") not in homes:
         errors = [*errors, mistake(file, "", "node", found.get("node"), " or ".join(homes))]
-    found = {**found, "hardware": found.get("hardware") or config.hardware}
+    found = {**found, "hardware": found.get("hardware") or hardware}
     bridges, macs = found.get("bridge"), found.get("mac")
     if isinstance(bridges, list) and isinstance(macs, list):
         if macs and len(macs) != len(bridges):

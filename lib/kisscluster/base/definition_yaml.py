@@ -1,36 +1,94 @@
-"""Read and write the YAML subset of guest definitions. The text may be untrusted: parse it in linear time."""
+"""Read guest definitions with python3-yaml. It is slow to import, so no command of a failover imports this module."""
 
 import re
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import contextmanager, suppress
+from io import StringIO
+from typing import Any
+
+import yaml
 
 from kisscluster.base.config_text import as_text, contents
 
-PLAIN = re.compile(r"[A-Za-z/][A-Za-z0-9_./-]*")
-KEYWORDS = frozenset("y n yes no on off true false null".split())  # not strings in YAML
-ITEM = re.compile(r"""\s*("(?:[^"\\]|\\.)*"|'(?:[^']|'')*'|[^\s,"'][^,]*)\s*(?:,|$)""", re.S)
+MAX_DEPTH = 4  # of untrusted text; `import` needs three levels
+HINTS = {
+    "\u00a0": "has a non-breaking space, as from a web page",
+    "\t": "has a tab: expected spaces",
+    r"(?m)^\w+:\S": "needs a space after its colon",
+}
+NUMBERS = ("tag:yaml.org,2002:int", "tag:yaml.org,2002:float")
 
 
-def size_text(size: int | None) -> str:
-    if size is None:
-        return "unknown"
-    mib = -(-size // (1 << 20))
-    return f"{mib >> 10}G" if mib % 1024 == 0 else f"{mib}M"
+@contextmanager
+def _plain_errors(text: str) -> Iterator[None]:
+    try:
+        yield
+    except (yaml.YAMLError, RecursionError) as error:
+        message = " ".join(str(error).replace('in "<file>", line', "in line").split())
+        for pattern, hint in HINTS.items():
+            if found := re.search(pattern, text):
+                line = text.count("\n", 0, found.start()) + 1
+                message += f"; line {line} {hint}"
+        raise ValueError(message) from None
+    except (LookupError, AttributeError):
+        raise ValueError("a value does not fit its tag, such as !!bool: remove the tag") from None
 
 
-def yaml_value(value: object) -> str:
-    import json  # slow to import, and kc-status rarely gets here
+def _compose(text: str) -> Any:
+    """The tree of a text. Given a string and not a stream, YAML's errors would quote the line."""
+    top = yaml.compose(StringIO(text), yaml.SafeLoader)
+    if top is None or top.tag.endswith(":null"):
+        return yaml.MappingNode("tag:yaml.org,2002:map", [])
+    if not isinstance(top, yaml.MappingNode):
+        raise ValueError("expected lines `key: value`")
+    return top
 
-    if isinstance(value, list):
-        return f"[{', '.join(map(yaml_value, value))}]"
-    if isinstance(value, dict):
-        return f"{{{', '.join(f'{key}: {yaml_value(one)}' for key, one in value.items())}}}"
-    text = str(value)
-    if isinstance(value, int) or re.fullmatch(r"[1-9][0-9]*[MGT]", text):
-        return text
-    if PLAIN.fullmatch(text) and text.lower() not in KEYWORDS:
-        return text
-    return json.dumps(text, ensure_ascii=not text.isprintable())
+
+def parse(text: str) -> tuple[dict[Any, Any], dict[str, str]]:
+    """The keys of a trusted text, and warnings about those that YAML changes silently. Raises ValueError."""
+    with _plain_errors(text):
+        top = _compose(text)
+        doubts = dict(_doubts(top))
+        return yaml.constructor.SafeConstructor().construct_document(top), doubts
+
+
+def _doubts(top: Any) -> Iterator[tuple[str, str]]:
+    lines: dict[str, int] = {}
+    for key, value in top.value:
+        name, line = str(key.value), key.start_mark.line + 1
+        if name in lines:
+            yield name, f"set in line {lines[name]} and in line {line}: expected it once"
+        lines[name] = line
+        for item in value.value if isinstance(value, yaml.SequenceNode) else [value]:
+            if item.tag in NUMBERS:
+                taken = str(yaml.constructor.SafeConstructor().construct_object(item))
+                if taken != item.value:
+                    advice = f"expected {taken}, or quotes"
+                    yield name, f"value {item.value} in line {line}: YAML reads it as {taken}: {advice}"
+
+
+def parse_untrusted(text: str) -> dict[str, str | list[str]]:
+    """Each value as it was typed, not as a number or a date. Raises ValueError.
+
+    Aliases and deep nesting are refused, because they let a short text take any amount of time and memory.
+    """
+
+    def typed(node: Any) -> str:
+        whole = node.value if isinstance(node, yaml.ScalarNode) else text[node.start_mark.index : node.end_mark.index]
+        return str(whole).encode(errors="replace").decode()  # an escape may give half a character
+
+    out: dict[str, str | list[str]] = {}
+    depth = 0
+    with _plain_errors(text):
+        for event in yaml.parse(StringIO(text), yaml.SafeLoader):
+            depth += isinstance(event, yaml.CollectionStartEvent) - isinstance(event, yaml.CollectionEndEvent)
+            if isinstance(event, yaml.AliasEvent) or depth > MAX_DEPTH:
+                raise ValueError(f"line {event.start_mark.line + 1}: expected plain values, without aliases or nesting")
+        for key, value in _compose(text).value:
+            if typed(key) in out:
+                raise ValueError(f"key {typed(key)[:100]}: expected it once")
+            out[typed(key)] = list(map(typed, value.value)) if isinstance(value, yaml.SequenceNode) else typed(value)
+    return out
 
 
 def read_text(file: str) -> str:
@@ -39,60 +97,8 @@ def read_text(file: str) -> str:
     return ""
 
 
-def read_key(file: str, key: str) -> str:
-    """Return a one-line value of a definition file, or "" if the file or the key is missing."""
-    return _unquote(dict(entries(read_text(file))).get(key, "").partition("\n")[0].strip())
-
-
-def entries(text: str) -> Iterator[tuple[str, str]]:
-    """Yield each top-level key with its raw value. Any other line continues the previous value."""
-    key, lines = "", list[str]()
-    for line in [*text.splitlines(), "end:"]:
-        if found := re.match(r"([A-Za-z_]\w*):(?=\s|$)", line):
-            if key:
-                yield key, "\n".join(lines).strip()
-            key, lines = found[1], [_strip_comment(line[found.end() :])]
-        else:
-            lines.append(_strip_comment(line))
-
-
-def _strip_comment(line: str) -> str:
-    quote = before = " "
-    for at, char in enumerate(line):
-        if quote != " ":
-            quote = " " if char == quote and before != "\\" else quote
-        elif char in "\"'" and before in " \t[,":
-            quote = char
-        elif char == "#" and before in " \t":
-            return line[:at]
-        before = char
-    return line
-
-
-def parse_value(text: str) -> str | list[str]:
-    """Parse a raw value: a scalar, a list in brackets, or a list with one item per line."""
-    if text.startswith("["):
-        return list(_items(text[1:].rstrip().removesuffix("]").rstrip()))
-    if re.match(r"-(\s|$)", text):
-        return [_unquote(item.strip()) for item in re.split(r"^[^\S\n]*-(?=\s)", text, flags=re.M)[1:]]
-    return _unquote(text)
-
-
-def _items(text: str) -> Iterator[str]:
-    at = 0
-    while at < len(text):
-        found = ITEM.match(text, at)
-        yield _unquote(found[1].strip() if found else text[at:])
-        at = found.end() if found else len(text)
-
-
-def _unquote(text: str) -> str:
-    """Malformed text is returned unchanged; the check of its key rejects it."""
-    if text.startswith("'"):
-        return text[1:-1].replace("''", "'")
-    if text.startswith('"'):
-        import json
-
-        with suppress(ValueError):
-            return str(json.loads(text)).encode().decode()  # encode() rejects a lone surrogate
-    return text
+def read_keys(file: str) -> dict[Any, Any]:
+    """The keys of one of this pair's definitions. A missing or invalid file has none."""
+    with suppress(ValueError):
+        return parse(read_text(file))[0]
+    return {}

@@ -4,7 +4,6 @@ import os
 import re
 
 from kisscluster.base.config import Config, vm_names
-from kisscluster.base.definition_yaml import read_key
 from kisscluster.cluster.observe.kernel import text_of
 
 LAST_WITH = "git log -1 --diff-filter=AMT --format=%h --"  # the last commit that did not delete a file
@@ -17,9 +16,11 @@ def deleted_definitions(config: Config) -> dict[str, str]:
         return out
     if not (gone := [vm for vm in vm_names(config) if not os.path.exists(f"{work}/vm/{vm}.yml")]):
         return out
-    import glob  # slow to import, and kc-status rarely gets here
+    import glob  # both are slow to import, and kc-status rarely gets here
 
-    renamed = {read_key(file, "was") for file in glob.glob(f"{work}/vm/*.yml")}
+    from kisscluster.base.definition_yaml import read_keys
+
+    renamed = {str(read_keys(file).get("was")) for file in glob.glob(f"{work}/vm/*.yml")}
     for vm in gone:
         if vm not in renamed and re.search(rf"""(?m)^['"]?{re.escape(vm)}['"]?:""", numbers):
             file = f"vm/{vm}.yml"

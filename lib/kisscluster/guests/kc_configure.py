@@ -13,7 +13,7 @@ from typing import NamedTuple
 from kisscluster.base.alarm_catalogue import ALARMS
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.config import Config, vm_names
-from kisscluster.base.definition_yaml import read_key
+from kisscluster.base.definition_yaml import read_keys
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import WITH_US, Completed, run
 from kisscluster.base.ssh import SSH, STREAM
@@ -260,7 +260,7 @@ def time_limit(call: Call, config: Config) -> float:
     """The seconds that the playbook may take. Unless --timeout sets another limit, it has time to copy images."""
     work = config.definitions
     new = set(glob.glob(f"{glob.escape(work)}/vm/*.yml")) - {f"{work}/vm/{vm}.yml" for vm in vm_names(config)}
-    copies = new and any(read_key(file, "import") for file in [*new, f"{work}/{DEFAULTS}"])
+    copies = new and any(read_keys(file).get("import") for file in [*new, f"{work}/{DEFAULTS}"])
     return COPY_TIMEOUT if copies and call.timeout == TIMEOUT else call.timeout
 
 

@@ -37,9 +37,23 @@ FIRMWARE = "/usr/share/OVMF/OVMF_"
 VARIABLES = 540672  # bytes in a UEFI variable store
 EMPTY = f"file.driver=null-co,file.size={VARIABLES},file.read-zeroes=on"
 OVERLAY = ".overlay"  # suffix of throwaway qcow2 disks
-FIRST_OTHER, END_OF_VOLUMES = 100, 1 << 16  # volumes from 100 on are not disks
-OTHERS = {100: "the variables of its firmware", 101: "the state of its TPM"}
-USED = {100: VARIABLES, 101: 4 << 20}  # bytes in use, whatever the size of the volume
+FIRMWARE_VOLUME, TPM_VOLUME, END_OF_VOLUMES = 100, 101, 1 << 16  # volumes from 100 on are not disks
+
+
+class Extra(NamedTuple):
+    """A small volume for the state of the machine."""
+
+    title: str
+    key: str  # of the guest configuration, which asks for it
+    image_key: str  # of a definition, which names a file to fill it from
+    file: str  # in a backup
+    used: int  # bytes, whatever the size of the volume
+
+
+EXTRA_VOLUMES = {
+    FIRMWARE_VOLUME: Extra("firmware variables", "firmware", "nvram", "firmware.fd", VARIABLES),
+    TPM_VOLUME: Extra("TPM state", "tpm", "tpm_state", "tpm.state", 4 << 20),
+}
 
 
 class Volumes(NamedTuple):
@@ -58,7 +72,12 @@ class Volumes(NamedTuple):
 
 def extra_volumes(vm: Vm) -> list[int]:
     """Return the numbers of the guest's firmware and TPM volumes."""
-    return [number for number, used in zip(OTHERS, (vm.firmware != BIOS, vm.tpm == "yes"), strict=True) if used]
+    wanted = {FIRMWARE_VOLUME: vm.firmware != BIOS, TPM_VOLUME: vm.tpm == "yes"}
+    return [number for number in wanted if wanted[number]]
+
+
+def volume_name(number: int) -> str:
+    return EXTRA_VOLUMES[number].title if number in EXTRA_VOLUMES else f"disk {number}"
 
 
 def classify_volumes(vm: Vm, devices: list[str]) -> Volumes:
@@ -66,17 +85,23 @@ def classify_volumes(vm: Vm, devices: list[str]) -> Volumes:
     found = {int(os.path.basename(device)): device for device in devices}
     for number in extra_volumes(vm):
         if number not in found:
-            raise Failure(Exit.CONFIG, f"{vm.name}: its DRBD resource has no volume {number}, for {OTHERS[number]}")
-    variables, tpm = (found[number] if number in extra_volumes(vm) else "" for number in OTHERS)
+            why = f"its DRBD resource has no volume {number}, for its {volume_name(number)}"
+            raise Failure(Exit.CONFIG, f"{vm.name}: {why}")
+    variables, tpm = (found[number] if number in extra_volumes(vm) else "" for number in EXTRA_VOLUMES)
     # With hardware 1 and no extra volumes, every number is a disk.
-    first = FIRST_OTHER if vm.hardware > 1 or extra_volumes(vm) else END_OF_VOLUMES
+    first = FIRMWARE_VOLUME if vm.hardware > 1 or extra_volumes(vm) else END_OF_VOLUMES
     return Volumes([device for number, device in sorted(found.items()) if number < first], variables, tpm)
 
 
-def newest(version: str) -> int:
-    """Return the newest hardware version that a QEMU supports, given its --version output."""
+def supported(version: str) -> list[int]:
+    """Return the hardware versions that a QEMU supports, given its --version output."""
     found = re.search(r"version (\d+)", version)
-    return 7 if found and int(found[1]) >= 10 else 6
+    major = max(int(found[1]) if found else 0, 7)
+    return sorted(number for number, machine in MACHINES.items() if int(float(machine.rpartition("-")[2])) <= major)
+
+
+def newest(version: str) -> int:
+    return max(supported(version))
 
 
 def queues(vm: Vm) -> int:

@@ -9,7 +9,7 @@ from typing import NamedTuple
 from configobj.validate import ValidateError
 
 from kisscluster.base.config_parser import VALIDATOR
-from kisscluster.base.definition_yaml import size_text, yaml_value
+from kisscluster.base.definition_text import size_text, yaml_value
 from kisscluster.base.state import is_uuid
 from kisscluster.importing.text import some
 

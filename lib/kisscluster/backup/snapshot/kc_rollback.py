@@ -67,7 +67,7 @@ def write_back(call: Call, name: str, folder: str, devices: dict[int, str]) -> i
 
 def reserve(vm: Vm, folder: str, held: ExitStack) -> None:
     maps = sum(size // BLOCK_SIZE for size in kernel.sizes(vm.name).values())
-    size = maps + sum(hardware.USED[number] for number in hardware.extra_volumes(vm)) + SLACK
+    size = maps + sum(hardware.EXTRA_VOLUMES[number].used for number in hardware.extra_volumes(vm)) + SLACK
     try:
         file = os.open(folder, os.O_TMPFILE | os.O_RDWR | os.O_CLOEXEC, 0o600)
         held.callback(os.close, file)

@@ -12,7 +12,7 @@ from kisscluster.backup.store.reader import Source
 from kisscluster.backup.store.saved_definition import Saved
 from kisscluster.base.cli import error_text
 from kisscluster.base.config import Vm, vm_names
-from kisscluster.base.definition_yaml import read_key
+from kisscluster.base.definition_yaml import read_keys
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.ssh import ask
 from kisscluster.base.state import expected_name, is_vm_name
@@ -72,7 +72,7 @@ def store_of(local: LocalNode, own: Vm | None, advice: str) -> Store:
 
 def former_names(local: LocalNode, vm: Vm) -> list[str]:
     """List a renamed guest's earlier names, latest first, except those that another guest has now."""
-    found = [read_key(f"{local.config.definitions}/vm/{vm.name}.yml", "was"), vm.identity]
+    found = [str(read_keys(f"{local.config.definitions}/vm/{vm.name}.yml").get("was") or ""), vm.identity]
     names = [name for name in dict.fromkeys(found) if is_vm_name(name)]
     taken = vm_names(local.config) if names else []  # this is called for each guest, and few were renamed
     return [name for name in names if name not in taken]

@@ -12,7 +12,7 @@ from kisscluster.backup.store.location import Store
 from kisscluster.backup.store.writer import TIME
 from kisscluster.base import clock
 from kisscluster.base.cli import Call, error_text
-from kisscluster.base.definition_yaml import size_text
+from kisscluster.base.definition_text import size_text
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import is_vm_name
 from kisscluster.base.terminal import print_table

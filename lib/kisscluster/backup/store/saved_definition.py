@@ -7,33 +7,34 @@ checked. None of them names a file, a volume group, another guest or a QEMU opti
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import Any, NamedTuple
 
 from kisscluster.base.config import VM, Vm, derived_mac
 from kisscluster.base.config_parser import parse
 from kisscluster.base.config_text import mistake
-from kisscluster.base.definition_yaml import entries, parse_value, size_text, yaml_value
+from kisscluster.base.definition_text import SIZES, size_of, size_text, yaml_value
+from kisscluster.base.definition_yaml import parse_untrusted
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.hypervisor.hardware import EXTRA_VOLUMES, FIRMWARE_VOLUME
 
-IMAGES = {"nvram": 100, "tpm_state": 101}  # keys that name a volume's image; only their presence counts
+IMAGES = {extra.image_key: volume for volume, extra in EXTRA_VOLUMES.items()}  # only their presence counts
 NAMES = ("import", *IMAGES)
 REFUSED = ("extra", "backup", "backup_at", "backups")  # valid in a guest's configuration, but not from the store
 TAKEN = tuple(key for key in VM if key not in REFUSED)
 DISPLAY = re.compile(r"socket|(127\.0\.0\.1|localhost|\[::1\]):\d{1,5}")  # no port on a network, no QEMU options
-SIZES, EXPECTED = re.compile(r"([1-9]\d{0,8}) ?([MGT])(?:i?B)?", re.I), "a list of sizes such as [20G] or [512M, 2T]"
-SHIFT, MIB = {"M": 20, "G": 30, "T": 40}, 1 << 20
-SMALL, MAX_DISKS = 8 * MIB, 100  # bytes of a firmware or TPM volume; their numbers follow those of the disks
+MIB = 1 << 20
+SMALL = 8 * MIB  # bytes of a firmware or TPM volume
 ALWAYS_SAVED = ("hardware", "cpu")  # a new guest would get other values
 
 
 class Saved(NamedTuple):
-    """A parsed definition. `file`: for messages; `when`: the time of the backup; `raw`: each key's raw value."""
+    """A parsed definition. `file`: for messages; `when`: the time of the backup; `raw`: the values as typed."""
 
     file: str
     vm: str
     when: str
-    raw: dict[str, str]
+    raw: dict[str, str | list[str]]
     sizes: tuple[int, ...]  # of its disks, in bytes
 
     @property
@@ -50,10 +51,10 @@ class Saved(NamedTuple):
     @property
     def identity(self) -> str:
         """The guest's original name or UUID, which survives renames."""
-        return str(parse_value(self.raw.get("identity", "")) or self.vm)
+        return str(self.raw.get("identity") or self.vm)
 
     @property
-    def refused(self) -> dict[str, str]:
+    def refused(self) -> dict[str, str | list[str]]:
         known = {*TAKEN, *NAMES, "disks"}
         return {
             key: text for key, text in self.raw.items() if key not in known or key == "vnc" and not self._has_safe_vnc
@@ -61,32 +62,34 @@ class Saved(NamedTuple):
 
     @property
     def _has_safe_vnc(self) -> bool:
-        return bool(DISPLAY.fullmatch(str(parse_value(self.raw.get("vnc", "")))))
+        return bool(DISPLAY.fullmatch(str(self.raw.get("vnc"))))
 
     def values(self) -> dict[str, Any]:
         """Return the accepted keys. Raise Failure with one line for each wrong value."""
         keys = {key: VM[key] for key in TAKEN if key in self.raw and key not in self.refused}
         checks = [f"{key} = {check}" for key, (check, _) in keys.items()]
-        text = "".join(f"{key} = {_as_conf(parse_value(self.raw[key]))}\n" for key in keys)
+        text = "".join(f"{key} = {_as_conf(self.raw[key])}\n" for key in keys)
         found, mistakes = parse(self.file, text.encode(), checks, keys)
         if mistakes:
             raise Failure(Exit.CONFIG, "\n".join(mistakes))
-        return {key: found[key] for key in keys} | ({"vnc": "socket"} if self._had_display else {})
-
-    @property
-    def _had_display(self) -> bool:
-        """A refused `vnc` becomes a socket, so that the guest keeps its graphics card."""
-        return bool(parse_value(self.refused.get("vnc", "")))
+        # A refused `vnc` becomes a socket, so that the guest keeps its graphics card
+        return {key: found[key] for key in keys} | ({"vnc": "socket"} if self.refused.get("vnc") else {})
 
 
 def for_backup(
-    vm: Vm, when: str, place: str, sizes: Sequence[int], files: dict[str, list[str]], common: str = "", own: str = ""
+    vm: Vm,
+    when: str,
+    place: str,
+    sizes: Sequence[int],
+    files: dict[str, list[str]],
+    common: Collection[str] = (),
+    pool: object = None,
 ) -> str:
     """Write the definition from which kc-configure can create the guest again.
 
-    `files`: the images by key; `place`: their folder, or "" in an archive; `common`, `own`: defaults.yml and vm/VM.yml.
+    `files`: the images by key; `place`: their folder, or "" in an archive; `common`: the keys of defaults.yml.
     """
-    defaults, explicit = Vm._field_defaults, {*dict(entries(common)), *ALWAYS_SAVED}
+    defaults, explicit = Vm._field_defaults, {*common, *ALWAYS_SAVED}
     values: dict[str, object] = {}
     for key in VM:
         value = getattr(vm, key)
@@ -97,8 +100,8 @@ def for_backup(
     values["disks"] = [size_text(size) for size in sizes]
     lines = [f"# {vm.name}, as it was at {when}. To have it back: kc-restore(8)"]
     lines += [f"{key}: {yaml_value(value)}" for key, value in values.items()]
-    if pool := dict(entries(own)).get("pool"):  # the only key that the guest configuration lacks
-        lines.append(f"pool: {pool.splitlines()[0]}")
+    if pool:  # the only key that the guest configuration lacks
+        lines.append(f"pool: {yaml_value(pool)}")
     if not place:
         lines.append("# these names are relative to the folder of the unpacked archive")
     for key, names in files.items():
@@ -110,23 +113,21 @@ def for_backup(
 def read(file: str, vm: str, text: str) -> Saved:
     """Parse a guest's definition, which must have disks. reader.py has limited the size of the text."""
     saved = read_keys(file, vm, text)
-    if not 0 < len(saved.sizes) <= MAX_DISKS:
-        raise Failure(Exit.CONFIG, mistake(file, "", "disks", saved.raw.get("disks"), EXPECTED))
+    if not 0 < len(saved.sizes) <= FIRMWARE_VOLUME:
+        raise Failure(Exit.CONFIG, mistake(file, "", "disks", saved.raw.get("disks"), SIZES))
     return saved
 
 
 def read_keys(file: str, vm: str, text: str) -> Saved:
-    raw = dict[str, str]()
-    for key, value in entries(text):
-        if key in raw:
-            raise Failure(Exit.CONFIG, f"{file}: key {key}: expected it once")
-        raw[key] = value
+    try:
+        raw = parse_untrusted(text)
+    except ValueError as error:
+        raise Failure(Exit.CONFIG, f"{file}: {error}") from None
     when = re.search(r"^# .*, as it was at ([-0-9]+ [:0-9]+ [+-]\d{4})", text, re.M)
-    sizes = [SIZES.fullmatch(item) for item in _list(parse_value(raw.get("disks", "[]")))]
+    sizes = tuple(map(size_of, _list(raw.get("disks", []))))
     if not all(sizes):
-        raise Failure(Exit.CONFIG, mistake(file, "", "disks", raw["disks"], EXPECTED))
-    found = tuple(int(size[1]) << SHIFT[size[2].upper()] for size in sizes if size)
-    return Saved(file, vm, when[1] if when else "the moment of its backup", raw, found)
+        raise Failure(Exit.CONFIG, mistake(file, "", "disks", raw["disks"], SIZES))
+    return Saved(file, vm, when[1] if when else "the moment of its backup", raw, sizes)
 
 
 def _list(value: str | list[str]) -> list[str]:
@@ -173,7 +174,7 @@ def _render(saved: Saved, origin: str, values: dict[str, Any]) -> str:
     lines += [f"{key}: {yaml_value(_number(value))}" for key, value in (values | disks).items()]
     if saved.refused:
         lines.append("# These keys of the backup were not taken over, because the store is not trusted:")
-        lines += [f"#   {key}: {_comment(text)}" for key, text in saved.refused.items()]
+        lines += [f"#   {_comment(key)}: {_comment(yaml_value(value))}" for key, value in saved.refused.items()]
     return "".join(f"{line}\n" for line in lines)
 
 

@@ -17,6 +17,7 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import Running, environment, run
 from kisscluster.base.state import State, errors_name_file
 from kisscluster.hypervisor.block_filters import Disk
+from kisscluster.hypervisor.hardware import EXTRA_VOLUMES
 from kisscluster.images.api import QCOW2
 
 OPEN_TIMEOUT, CLOSE_TIMEOUT = 60.0, 600.0  # seconds for a server to open its image, and to flush it
@@ -25,7 +26,7 @@ SERVE = 'umask 0; exec setpriv --pdeathsig TERM "$@"'
 CLUSTER = 1 << 16  # bytes; qemu-nbd serves whole clusters
 TIME = "%Y-%m-%d_%H%M%S"
 DEFAULTS = "_defaults.yml"  # the pair's defaults; not a valid guest name
-SMALL = {"firmware.fd": 100, "tpm.state": 101}  # files of the volumes that are not disks
+SMALL = {extra.file: volume for volume, extra in EXTRA_VOLUMES.items()}
 
 
 def image(disk: Disk, target: "Target") -> str:

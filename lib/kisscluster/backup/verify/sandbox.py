@@ -29,7 +29,7 @@ NO_NETWORK = ("unshare", "--net", "--", *SHELL)
 TIMEOUT = 10.0  # seconds for QEMU and systemctl
 QEMU_OVERHEAD = 512  # MiB that QEMU needs on top of the guest's memory
 MAX_WRITTEN = 4 << 30  # bytes that the guest may write to its disks
-FIRMWARE, TPM = hardware.OTHERS  # the volumes that are not disks
+FIRMWARE, TPM = hardware.EXTRA_VOLUMES
 
 
 class Sandbox:
@@ -108,8 +108,8 @@ class Sandbox:
             return ""
         path = f"{self.folder}/volume{number}"
         with open(path, "xb") as copy:
-            copy.write(os.pread(self.images[number].file.fileno(), hardware.USED[number], 0))
-            copy.truncate(hardware.USED[number])
+            copy.write(os.pread(self.images[number].file.fileno(), hardware.EXTRA_VOLUMES[number].used, 0))
+            copy.truncate(hardware.EXTRA_VOLUMES[number].used)
         return path
 
     def _attach(self) -> socket.socket:

@@ -1,8 +1,21 @@
-"""Read options from DRBD's configuration files."""
+"""The options that a guest's DRBD resource needs, and a reader for DRBD's configuration files."""
 
 import re
 
 ZEROES = "disk discard-zeroes-if-aligned"
+OPTIONS = """\
+  disk { fencing resource-and-stonith; on-io-error detach; discard-zeroes-if-aligned no; }
+  options { on-no-data-accessible suspend-io; }
+  net { ping-int 1; ping-timeout 5; timeout 30; connect-int 1;
+        after-sb-0pri discard-zero-changes; after-sb-1pri disconnect; after-sb-2pri disconnect; }
+  handlers {
+    fence-peer "/usr/bin/kc-fence-peer";
+    unfence-peer "touch /run/kisscluster/wake/failover";
+    split-brain "touch /var/lib/kisscluster/split-brain/$DRBD_RESOURCE /run/kisscluster/wake/failover";
+    local-io-error "touch /run/kisscluster/wake/failover";
+    before-resync-target "test ! -e /var/lib/kisscluster/ahead/$DRBD_RESOURCE";
+  }
+"""
 
 
 def options(text: str) -> dict[str, str]:

@@ -8,7 +8,7 @@ from kisscluster.base.config import Config, Vm
 from kisscluster.base.finding import Finding
 from kisscluster.base.node_names import PEER, quoted
 from kisscluster.base.problem import Problem
-from kisscluster.cluster.decide.drbd_config import options
+from kisscluster.cluster.decide.drbd_config import OPTIONS, ZEROES, options
 from kisscluster.cluster.observe.file_digests import CONFIG
 from kisscluster.monitoring.status.differing_files import Difference, describe
 from kisscluster.monitoring.status.problems import HALF_FENCED
@@ -45,17 +45,7 @@ GOOD = {
     "drbd": ("8[.]4[.].+", "the kernel's own DRBD 8.4 is not loaded", "modprobe drbd && head -n1 /proc/drbd"),
 }
 # Numbers are maxima for a deadtime of 3 s: DRBD must not notice a dead peer later. A handler may do more
-WANTED = """
-net { ping-int 1; timeout 30; connect-int 1; after-sb-0pri discard-zero-changes; }
-disk { fencing resource-and-stonith; }
-options { on-no-data-accessible suspend-io; }
-handlers {
-  fence-peer "/usr/bin/kc-fence-peer";
-  unfence-peer "touch /run/kisscluster/wake/failover";
-  split-brain "touch /var/lib/kisscluster/split-brain/$DRBD_RESOURCE /run/kisscluster/wake/failover";
-  local-io-error "touch /run/kisscluster/wake/failover";
-  before-resync-target "test ! -e /var/lib/kisscluster/ahead/$DRBD_RESOURCE";
-}"""
+WANTED = {option: value for option, value in options(OPTIONS).items() if option != ZEROES}
 # Handlers that would stop the node. drbd/drbdadm does not run them
 ENDS = re.compile(
     r"""sysrq-trigger|(^|[] /;&|"'(])(reboot|halt|poweroff|shutdown|kexec|(tel)?init +[06])([] ;&|"')]|$)"""
@@ -148,7 +138,7 @@ def _disk(config: Config, name: str, facts: Setup, settings: dict[str, str]) -> 
     """`settings` holds the options in DRBD's files."""
     file, adjust = f"/etc/drbd.d/{name}.res", f"drbdadm adjust {name}"
     defaults, storage = options(DEFAULTS), {f"on {node.name} address": node.storage for node in config.nodes}
-    for option, want in {**storage, **defaults, **options(WANTED)}.items():
+    for option, want in {**storage, **defaults, **WANTED}.items():
         common = settings.get(f"common {option}", defaults.get(option, "not set"))
         value = settings.get(f"resource {name} {option}", common)
         if want.isdecimal():

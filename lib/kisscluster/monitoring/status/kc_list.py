@@ -9,7 +9,7 @@ from typing import Any
 
 from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command
-from kisscluster.base.definition_yaml import size_text
+from kisscluster.base.definition_text import size_text
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.node_names import quoted
 from kisscluster.base.terminal import clean, print_table

@@ -1,0 +1,35 @@
+"""Sizes and other values, as guest definitions have them."""
+
+import re
+
+PLAIN = re.compile(r"[A-Za-z/][A-Za-z0-9_./-]*")
+KEYWORDS = frozenset("y n yes no on off true false null".split())  # not strings in YAML
+SIZES = "a list of sizes such as [20G] or [512M, 2T]"
+
+
+def size_of(text: object) -> int:
+    """Bytes of a size such as 512M, 20 GB or 2T; 0 for anything else."""
+    found = re.fullmatch(r"([1-9][0-9]{0,8}) ?([MGT])(?:i?B)?", text, re.I) if isinstance(text, str) else None
+    return int(found[1]) << {"M": 20, "G": 30, "T": 40}[found[2].upper()] if found else 0
+
+
+def size_text(size: int | None) -> str:
+    if size is None:
+        return "unknown"
+    mib = -(-size // (1 << 20))
+    return f"{mib >> 10}G" if mib % 1024 == 0 else f"{mib}M"
+
+
+def yaml_value(value: object) -> str:
+    import json  # slow to import, and kc-status rarely gets here
+
+    if isinstance(value, list):
+        return f"[{', '.join(map(yaml_value, value))}]"
+    if isinstance(value, dict):
+        return f"{{{', '.join(f'{key}: {yaml_value(one)}' for key, one in value.items())}}}"
+    text = str(value)
+    if isinstance(value, int) or re.fullmatch(r"[1-9][0-9]*[MGT]", text):
+        return text
+    if PLAIN.fullmatch(text) and text.lower() not in KEYWORDS:
+        return text
+    return json.dumps(text, ensure_ascii=not text.isprintable())

@@ -81,10 +81,10 @@ class Acts:
         saved = setup.count_on(bytes.fromhex(self.run(node, "busybox xxd -p -l 1024 /run/raw")))
         assert before <= saved <= after
 
-        self.run(node, f"kc-vm-stop --now {vm} && kc-restore --yes {STORE}/{vm}_*")
+        self.run(node, f"kc-vm-stop --now --timeout {PATIENCE} {vm} && kc-restore --yes {STORE}/{vm}_*")
         assert [self.nodes.counter(copy, vm) for copy in NODES] == [saved, saved]
         self.nodes.restart_count(vm, saved)
-        self.run(node, f"kc-vm-start {vm}")
+        self.run(node, f"kc-vm-start --timeout {PATIENCE} {vm}")
         self.narrator.wait_for_writes({vm: node})
         self.narrator.wait_until_ready()
 

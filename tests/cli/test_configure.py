@@ -17,7 +17,7 @@ from kisscluster.base.exits import Failure
 from kisscluster.base.state import State
 from kisscluster.cluster.commands import peer_ssh
 from kisscluster.guests.kc_configure import time_limit
-from tests.cli.node import DEAD, HEALTHY, STUB, FakeNode, until, within
+from tests.cli.node import DEAD, HEALTHY, STUB, FakeNode, put, until, within
 from tests.lab.pair import slowness
 
 SSH = """\
@@ -157,6 +157,28 @@ def test_what_was_refused_is_told_last_and_stays_here(pair: Pair) -> None:
     assert sorted(path.name for path in (pair.there_work / "vm").iterdir()) == ["größe.yml", "shop.yml", "web2.yml"]
 
 
+def test_a_failed_push_hides_no_other_error(pair: Pair) -> None:
+    pair.call("kc-configure")
+    (pair.there_bare / "hooks/pre-receive").symlink_to("/bin/false")
+    pair.define("web1", "memory: 65\n")
+    ends(pair, 2, refused=["vm/shop.yml"], told=["vm/shop.yml: key cpus: missing"], notes=["a note"])
+    done = pair.call("kc-configure")
+    assert done.returncode == 69
+    assert "a note\nvm/shop.yml: key cpus: missing\npush: " in done.stderr.replace("kc-configure: ", "")
+
+
+@pytest.mark.parametrize(("version", "brief"), [("0.2", ""), ("0.3", "kisscluster.pair.brief")])
+def test_the_playbook_of_an_older_peer_is_used(pair: Pair, version: str, brief: str) -> None:
+    collection = pair.base / "peer/root/usr/share/ansible/collections/ansible_collections/kisscluster/pair"
+    put(collection / ("plugins/callback/brief.py" if brief else "README.md"), "")
+    put(collection / "galaxy.yml", version)
+    pair.facts({"peer/local/version": version})
+    pair.plays("cat $ANSIBLE_COLLECTIONS_PATH/*/*/pair/galaxy.yml; echo $ANSIBLE_STDOUT_CALLBACK")
+    done = pair.call("kc-configure")
+    assert done.returncode == 0
+    assert done.stderr.endswith(f"node2 has KISScluster {version}, so its playbook is used\n{version}\n{brief}\n")
+
+
 def test_a_file_that_is_gone_stays_so_here_until_nothing_is_refused(pair: Pair) -> None:
     """Who is refused may need it: a VM has got another name, and its file does not say so."""
     pair.define("web2", "memory: 64\n")
@@ -230,6 +252,11 @@ def test_dry_run_changes_nothing(pair: Pair) -> None:
     assert done.returncode == 0 and pair.heads() == {head} and not pair.played()
     assert pair.git(pair.work, "status", "--porcelain") == "M vm/web1.yml"
     assert [line.split("core")[0].split()[0] for line in done.stdout.splitlines() if "push" in line] == ["git", "git"]
+
+
+def test_a_dry_run_does_not_repeat_the_errors_of_the_last_run(pair: Pair) -> None:
+    ends(pair, 2, refused=["vm/web1.yml"], told=["vm/web1.yml: key cpus: missing"])
+    assert pair.call("kc-configure").returncode == 1 and pair.call("kc-configure", "--dry-run").returncode == 0
 
 
 def test_peer_down_and_back(pair: Pair) -> None:
@@ -458,8 +485,10 @@ def test_what_a_playbook_did_not_take_is_in_no_history(pair: Pair, script: str, 
 
 
 @pytest.mark.parametrize(("vm", "timeout", "limit"), [("shop", 3600, 7 * 86400), ("shop", 60, 60), ("old", 3600, 3600)])
-def test_the_copy_of_an_image_may_take_more_than_an_hour(pair: Pair, vm: str, timeout: int, limit: int) -> None:
-    pair.define(vm, "import:\n  - /srv/images/shop.vmdk\n")
+@pytest.mark.parametrize("text", ["import:\n  - /a.vmdk", "import : /a", '"import": /a', "  import: /a"])
+def test_the_copy_of_an_image_may_take_more_than_an_hour(pair: Pair, vm: str, timeout: int, limit: int, text: str
+                                                         ) -> None:
+    pair.define(vm, text)
     (pair.etc / "vm/old.conf").touch()
     call: Any = SimpleNamespace(timeout=timeout)
     assert time_limit(call, load(str(pair.etc / "kisscluster.conf"), mine="node1")) == limit

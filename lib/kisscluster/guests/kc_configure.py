@@ -7,6 +7,7 @@ import os
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
+from tempfile import TemporaryDirectory
 from types import MappingProxyType
 from typing import NamedTuple
 
@@ -15,7 +16,7 @@ from kisscluster.base.cli import Call, Command
 from kisscluster.base.config import Config, vm_names
 from kisscluster.base.definition_yaml import read_keys
 from kisscluster.base.exits import Exit, Failure
-from kisscluster.base.run import WITH_US, Completed, run
+from kisscluster.base.run import WITH_US, Completed, Running
 from kisscluster.base.ssh import SSH, STREAM
 from kisscluster.base.state import system_path
 from kisscluster.cluster.commands.common import load_node
@@ -32,6 +33,9 @@ YAML_OUTPUT = "ANSIBLE_CALLBACK_RESULT_FORMAT=yaml"  # prints each error on its 
 # sftp and scp fail if root's .bashrc on the peer prints something
 SSH_TRANSFER = {"ansible_ssh_transfer_method": "piped", "ansible_ssh_pipelining": "true"}
 BRIEF = "ANSIBLE_STDOUT_CALLBACK=kisscluster.pair.brief"
+COLLECTIONS = "/usr/share/ansible/collections"
+WITHOUT_PLANNER = ("0.2", "0.3")  # our playbook cannot configure these releases, but theirs can configure ours
+END_TIMEOUT = 10.0  # seconds for which Ansible may end its workers
 LOG = "ansible.log"
 LOG_LINES = 20
 MAX_POLLS = 50  # 0.2 seconds apart
@@ -264,7 +268,29 @@ def time_limit(call: Call, config: Config) -> float:
     return COPY_TIMEOUT if copies and call.timeout == TIMEOUT else call.timeout
 
 
-def run_playbook(call: Call, config: Config, git: Git) -> Outcome:
+def borrow_collection(call: Call, local: LocalNode, peer: Peer | None, folder: str) -> list[str]:
+    """Return the environment for Ansible. During an upgrade, it uses a copy of the older peer's collection."""
+    version = local.run.read("peer/local/version")
+    if not peer or version not in WITHOUT_PLANNER:
+        return [BRIEF]
+    call.log(f"{peer.name} has KISScluster {version}, so its playbook is used")
+    pack = shlex.join([*STREAM, *peer.ssh(f"tar -c -C {system_path(COLLECTIONS)} ansible_collections/kisscluster")])
+    require_success(call.runner.do("bash", "-o", "pipefail", "-c", f'{pack} | tar -x -C "$0"', folder), "ssh")
+    brief = os.path.exists(f"{folder}/ansible_collections/kisscluster/pair/plugins/callback/brief.py")
+    return [f"ANSIBLE_COLLECTIONS_PATH={folder}", *([BRIEF] if brief else [])]
+
+
+def wait_for_ansible(argv: list[str], limit: float, out: int) -> int:
+    """Return its status. Killed at once, it would leave workers behind that go on copying."""
+    with Running([*WITH_US, *argv], group=False, out=out) as ansible:
+        try:
+            return ansible.result().status if ansible.ended(limit) else Exit.TIMEOUT
+        finally:
+            ansible.end()
+            ansible.ended(END_TIMEOUT)
+
+
+def run_playbook(call: Call, config: Config, git: Git, environment: list[str]) -> Outcome:
     """Run the playbook; raises Failure if it applied nothing, or failed without a report."""
     hosts: dict[str, dict[str, str]] = {config.me.name: {"ansible_connection": "local"}}
     if git.peer:
@@ -275,17 +301,17 @@ def run_playbook(call: Call, config: Config, git: Git) -> Outcome:
     group = {"hosts": ordered, "vars": {"ansible_python_interpreter": "/usr/bin/python3"}}
     call.remove(call.run, REPORT)
     call.write(call.run, "inventory.json", json.dumps({"kisscluster": group}))
-    argv = ["env", YAML_OUTPUT, "ansible-playbook", "-i", call.run.path("inventory.json"), PLAYBOOK]
+    settings = [YAML_OUTPUT, *(one for one in environment if one != BRIEF)] if call.options.verbose else environment
+    argv = ["env", *settings, "ansible-playbook", "-i", call.run.path("inventory.json"), PLAYBOOK]
     argv += ["-e", f"vms_definitions={git.work}", "-e", f"vms_report={call.run.path(REPORT)}"]
     argv += ["-e", json.dumps({"vms_only": call.options.vms})] if call.options.vms else []
     argv += ["--check", "--diff"] if call.options.check else []
     if not call.options.verbose:
-        argv = ["sh", "-c", 'exec "$@" 2>"$0"', call.run.path(LOG), "env", BRIEF, *argv[1:]]
+        argv = ["sh", "-c", 'exec "$@" 2>"$0"', call.run.path(LOG), *argv]
     out = os.open(os.devnull, os.O_WRONLY | os.O_CLOEXEC) if call.options.quiet else 2
-    limit = time_limit(call, config)
-    status = run([*WITH_US, *argv], limit, out=out).status if call.runner.announce(shlex.join(argv)) else 0
+    status = wait_for_ansible(argv, time_limit(call, config), out) if call.runner.announce(shlex.join(argv)) else 0
     exits = {127: Exit.UNAVAILABLE, 4: Exit.UNAVAILABLE, 124: Exit.TIMEOUT}
-    if call.run.has(REPORT):
+    if call.run.has(REPORT) and not call.dry:
         with open(call.run.path(REPORT), encoding="utf-8") as stream:
             outcome = Outcome(**json.load(stream))
         if not outcome.done:
@@ -318,6 +344,18 @@ def wait_for_same_config(call: Call, local: LocalNode, peer: Peer) -> None:
         call.log("the nodes' configuration still differs: kc-status shows in which file")
 
 
+def record(call: Call, local: LocalNode, git: Git, outcome: Outcome) -> None:
+    """Commit after the playbook, so that the history holds only what was applied. A failure hides no other error."""
+    try:
+        git.prepare(local.config)
+        git.commit(call.options.message, call.options.vms, outcome)
+        git.push()
+    except Failure as failure:
+        raise Failure(failure.status, "\n".join([*outcome.told, str(failure)])) from None
+    if git.peer and state_files.node_facts(local).alive:
+        wait_for_same_config(call, local, git.peer)
+
+
 def work(call: Call) -> int:
     local = load_node(call)
     if local.config.mistake:
@@ -335,19 +373,16 @@ def work(call: Call) -> int:
         for file in [f"{git.work}/vm/{vm}.yml" for vm in call.options.vms]:
             if not os.path.exists(file):
                 raise Failure(Exit.USAGE, f"{file}: not found: expected the definition of a guest")
-        outcome = run_playbook(call, local.config, git)
-        if not check:  # commit after the playbook, so that the history holds only what was applied
-            git.prepare(local.config)
-            git.commit(call.options.message, call.options.vms, outcome)
-            git.push()
-            if peer and state_files.node_facts(local).alive:
-                wait_for_same_config(call, local, peer)
+        with TemporaryDirectory(prefix="kc-configure.") as folder:
+            outcome = run_playbook(call, local.config, git, borrow_collection(call, local, peer, folder))
+        for note in outcome.notes:
+            call.log(note)
+        if not check:
+            record(call, local, git, outcome)
         head = git.query("rev-parse", "--short", "HEAD").stdout.strip()
     call.answer(nodes=" ".join(git.remotes), commit=head or "none", check=check)
-    for note in outcome.notes:
-        call.log(note)
     for vm, command in deleted_definitions(local.config).items():
-        if f"vm/{vm}.yml" not in outcome.renamed.values():
+        if f"vm/{vm}.yml" not in outcome.renamed.values() and not any(f"was: {vm} " in line for line in outcome.told):
             call.log(f"{vm}: {ALARMS['definition:deleted'].text}; to restore the file: {command}")
     if outcome.told:
         raise Failure(Exit.NO, "\n".join(outcome.told))

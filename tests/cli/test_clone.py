@@ -12,7 +12,7 @@ import pytest
 from kisscluster.backup.store import saved_definition
 from kisscluster.base.config import Vm
 from tests.lab.build import CHECKOUT
-from tests.unit.test_ansible_planning import plan
+from tests.unit.configure.planned import confs, planned
 
 yaml: Any = pytest.importorskip("yaml")  # what Ansible reads definitions with
 MAIL = Vm(name="mail", node="node1", memory=2048, cpus=2, bridge=("br0",), mac=("52:54:00:12:34:56",), order=50,
@@ -88,7 +88,7 @@ def test_nothing_of_the_clone_is_what_mail_has(tmp_path: Path) -> None:
     backup = saved_definition.read("mail.yml", "mail", (folder / "mail.yml").read_text())
     found = yaml.safe_load(saved_definition.definition(backup, "it", "node1", ["node1"], second=True))
     assert not {"mac", "identity", "import"} & set(found) and found["disks"] == ["20G"]
-    assert plan({"mail2": {"pool": "vg0", **found}})
+    assert confs(planned({"mail2": found}))
 
 
 def test_an_address_that_is_not_there_makes_no_clone(tmp_path: Path) -> None:

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from tests.cli.node import BIN, FakeNode
-from tests.unit.test_ansible_planning import plan
+from tests.unit.configure.planned import confs, planned
 
 yaml: Any = pytest.importorskip("yaml")  # what Ansible reads definitions with
 SAMPLES = BIN.parent / "tests/samples"
@@ -49,8 +49,7 @@ def test_from_libvirt(home: FakeNode) -> None:
                  "model=ich9"):
         assert told in text
     assert "guest_agent" not in text and "rng" not in text, "it has these here, too"
-    (vm,) = plan({"web-01": {"pool": "vg0", **found, "bridge": "br0"}}).vms
-    (home.etc / "vm/web-01.conf").write_text(vm["text"])
+    (home.etc / "vm/web-01.conf").write_text(confs(planned({"web-01": {**found, "bridge": "br0"}}))["web-01"])
     command = home.call("kc-vm-start", "-n", "--direct", "web-01").stdout
     assert "-uuid 4dea22b3-1d52-d8f3-2516-782e98ab3fa0" in command and "mac=52:54:00:6b:3c:58" in command
 
@@ -74,8 +73,7 @@ def test_from_vmware(home: FakeNode, sample: str, devices: list[str]) -> None:
     """Once its networks and disks are entered, QEMU gets the guest's hardware."""
     found = imported(home, SAMPLES / "vmware" / sample)[0]
     entered = {"bridge": ["br0"] * len(found["mac"]), "disks": ["1G"], "import": ["/i/a.vmdk"], "hardware": 6}
-    (vm,) = plan({"erp": {"pool": "vg0", **found, **entered}}).vms
-    (home.etc / "vm/erp.conf").write_text(vm["text"])
+    (home.etc / "vm/erp.conf").write_text(confs(planned({"erp": found | entered}))["erp"])
     done = home.call("kc-vm-start", "-n", "--direct", "erp")
     assert [device for device in devices if device not in done.stdout] == [], done
 

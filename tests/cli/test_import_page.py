@@ -11,7 +11,7 @@ import pytest
 
 from tests.cli.node import BIN
 from tests.lab.build import CHECKOUT as ROOT
-from tests.unit.test_ansible_planning import plan, planning
+from tests.unit.configure.planned import definition_errors
 
 yaml: Any = pytest.importorskip("yaml")  # what Ansible reads definitions with
 # That machine is the folder THERE, and its programs say what theirs would
@@ -53,10 +53,7 @@ def play(tmp_path: Path, section: str, how: str = "-ec", **places: str) -> dict[
 
 def taken(found: dict[str, Any]) -> bool:
     """Does kc-configure make that guest?"""
-    try:
-        return bool(plan({"shop": {"node": "node1", "pool": "vg0", **found}}))
-    except planning.Mistakes:
-        return False
+    return not definition_errors(found)
 
 
 def test_from_proxmox(tmp_path: Path) -> None:

@@ -17,7 +17,7 @@ from kisscluster.backup.store.saved_definition import for_backup
 from kisscluster.base.config import load, load_vm
 from kisscluster.base.state import State
 from kisscluster.cluster.commands import peer_ssh
-from tests.cli.node import BIN, DEAD, FakeNode, is_waited_for, until
+from tests.cli.node import DEAD, FakeNode, is_waited_for, until
 
 MIB = 1 << 20
 SIZES = {0: 4 * MIB, 1: 2 * MIB, 100: MIB}
@@ -577,18 +577,3 @@ def test_a_person_is_asked_once(node: FakeNode, guest: dict[int, Path], backup: 
             pass  # it has ended
         assert os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]) == status, shown
     assert is_restored(guest) == (said == "yes")
-
-
-def test_half_written_disks_that_are_removed(node: FakeNode) -> None:
-    """By the playbook, on each node: a new guest of that name starts, whatever the other node has said."""
-    yaml = pytest.importorskip("yaml")  # as Ansible has it
-    tasks = yaml.safe_load((BIN.parent / "ansible/roles/vms/tasks/absent.yml").read_text())
-    [argv] = [task["ansible.builtin.command"]["argv"] for task in tasks if "half-written" in task["name"]]
-    mark = "yes 7 node1 kc-restore web1"
-    node.facts({f"{where}/unfinished/web1": mark for where in ("local", "peer/local", "../lib/words")})
-    assert "start:web1" not in node.call("kc-failover").stdout
-    places = {"/run/kisscluster": str(node.run), "/var/lib/kisscluster": str(node.lib), "{{ vms_vm.name }}": "web1"}
-    for old, new in places.items():
-        argv = [word.replace(old, new) for word in argv]
-    subprocess.run(argv, check=True)
-    assert "start:web1" in node.call("kc-failover").stdout

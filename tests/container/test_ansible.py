@@ -162,13 +162,14 @@ def by_kc_configure(site: Site) -> None:
         pair.run(node, f"! test -e /etc/kisscluster/vm/web3.conf && ! test -e {BOOKS}")
     first = configure(pair, "node1", "--message", "'a guest from elsewhere'")
     pair.wait(lambda: counter(pair, "node2") > 3, 20, "web3 counts, mirrored")
-    assert "does not run yet" not in first and "fdset" in pair.run("node1", "kc-monitor web3 qmp query-block").stdout
+    assert "runs on node1 from the CD" in first
+    assert "fdset" in pair.run("node1", "kc-monitor web3 qmp query-block").stdout
     assert memories(pair) == ["32", "32"]
     log = pair.run("node2", f"git -C {DEFINITIONS} log --format=%s").stdout
     assert log.splitlines()[-1] == "a guest from elsewhere"
-    assert configure(pair, "node1").splitlines()[-1] == first.splitlines()[-1]
+    assert configure(pair, "node1").splitlines() == first.splitlines()[:1]
     define(pair, "node2", 33)
-    assert "\nkc-configure: web3 runs: the change applies at its next start" in configure(pair, "node2")
+    assert "web3: memory 32M -> 33M, applies at the next start\n" in configure(pair, "node2")
     assert memories(pair) == ["33", "33"]
     pair.run("node1", f"cd {DEFINITIONS} && echo '# why' >> defaults.yml && git commit -qam why && git push -q")
     assert [pair.run(node, f"git -C {BOOKS} log -1 --format=%s").stdout for node in NODES] == ["why\n"] * 2

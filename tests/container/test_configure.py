@@ -7,15 +7,15 @@ import re
 import pytest
 
 from kisscluster.base import config
+from kisscluster.configure.decide.definitions import OWN_KEYS
 from kisscluster.hypervisor.hardware import identity
 from tests.container.test_ansible import DEFAULTS, DEFINITIONS, configure
 from tests.container.test_follow import acquaint
 from tests.lab import container_root
 from tests.lab.container import DISK_MEBIBYTES, ContainerPair
 from tests.lab.pair import NODES, VMS
-from tests.unit.test_ansible_planning import planning
 
-pytestmark = pytest.mark.hours  # CI has unit/test_ansible_planning and cli/test_configure
+pytestmark = pytest.mark.long(minutes=2)
 
 WEB1, MAC = identity("web1"), config.derived_mac("web1", 0)
 # Of each key values that are wrong, as they stand in a file, and a word of what is expected instead
@@ -80,9 +80,73 @@ def written(pair: ContainerPair) -> list[str]:
     return [pair.run(node, look).stdout for node in NODES]
 
 
+def test_the_output_has_one_line_for_each_guest_that_changed(pair: ContainerPair) -> None:
+    """Ansible must not take a user's text for a template."""
+    define(pair, "web1", "node: node1\nmemory: 64\n")
+    define(pair, "erp", "node: node1\nextra: -smbios 'type=1,serial={{ 1/0 }}{% x'\n")
+    assert pair.run("node1", "kc-configure", timeout=600).stderr.splitlines() == [
+        "erp: created, runs on node1", "web1: memory 32M -> 64M, applies at the next start"]
+    assert "serial={{ 1/0 }}{% x" in pair.read("node2", "/etc/kisscluster/vm/erp.conf")
+    define(pair, "erp", "node: node1\nclock: '{{ 1/0 }}'\n")
+    assert pair.run("node1", "kc-configure", timeout=600, check=False).stderr == (
+        "kc-configure: vm/erp.yml: key clock, value '{{ 1/0 }}': expected utc or localtime\n")
+    pair.run("node1", f"git -C {DEFINITIONS} checkout vm/erp.yml")
+
+
+IMAGE = "yes IMAGE | head -c 1M > /srv/image.raw"
+IMPORT = "node: {}\ndisks: [1M]\nimport: {{file: /srv/image.raw, format: raw}}\n"
+
+
+def test_no_guest_starts_on_an_empty_disk_if_its_import_cannot_be_recorded(pair: ContainerPair) -> None:
+    state = "/var/lib/kisscluster"
+    pair.run("node2", f"{IMAGE} && mount --bind {state} {state} && mount -o remount,bind,ro {state}")
+    define(pair, "empty", IMPORT.format("node2"))
+    assert "vm/empty.yml: node2: " in pair.run("node1", "kc-configure empty", timeout=600, check=False).stderr
+    pair.run("node2", f"umount {state}")
+    configure(pair, "node1", "empty")
+    for node in NODES:
+        pair.run(node, f"{IMAGE} && cmp -n 1M /srv/image.raw {container_root.DISKS}/empty")
+
+
+ENDLESS_COPY = """#!/bin/sh
+test "$1" = convert && echo $$ > /run/copying && exec sleep 600
+exec /usr/bin/qemu-img "$@"
+"""
+# A shell would start it with SIGINT ignored
+AT_A_TERMINAL = "systemd-run --unit=typed -p StandardError=file:/run/typed -p KillMode=process kc-configure cut"
+
+
+def test_ctrl_c_in_a_copy_gives_one_line_and_leaves_no_disk_primary(pair: ContainerPair) -> None:
+    pair.run("node1", IMAGE)
+    pair.write("node1", "/usr/local/bin/qemu-img", ENDLESS_COPY, mode=0o755)
+    define(pair, "cut", IMPORT.format("node1"))
+    pair.run("node1", AT_A_TERMINAL)
+    pair.wait(lambda: not pair.run("node1", "test -s /run/copying", check=False).returncode, 300, "the copy runs")
+    pair.run("node1", "kill -INT -$(systemctl show -P MainPID typed); rm /usr/local/bin/qemu-img")
+    idle = "test ! -d /sys/fs/cgroup/system.slice/typed.service -a ! -d /proc/$(cat /run/copying)"
+    pair.wait(lambda: not pair.run("node1", idle, check=False).returncode, 30, "no process is left")
+    assert pair.read("node1", "/run/typed").splitlines()[1:] == ["kc-configure: interrupted"]
+    assert pair.run("node1", "drbdadm role cut").stdout == "Secondary/Secondary\n"
+    define(pair, "cut", "state: absent\nremove_disks: true\n")
+    assert "cut: removed, disks deleted\n" in configure(pair, "node1", "cut")
+
+
+@pytest.mark.hours
+def test_an_empty_definition_and_too_many_guests_get_one_line(pair: ContainerPair) -> None:
+    pair.run("node1", f"cd {DEFINITIONS} && mv defaults.yml /root && touch vm/none.yml")
+    lines = pair.run("node1", "kc-configure --check none", timeout=600, check=False).stderr.splitlines()
+    pair.run("node1", f"cd {DEFINITIONS} && mv /root/defaults.yml . && rm vm/none.yml")
+    assert lines == ["kc-configure: vm/none.yml: keys node, memory, cpus, bridge, disks: missing"]
+    pair.run("node1", f"for n in $(seq 501); do echo 'node: node1' > {DEFINITIONS}/vm/many$n.yml; done")
+    done = pair.run("node1", "kc-configure --check many1", timeout=600, check=False)
+    pair.run("node1", f"rm {DEFINITIONS}/vm/many*")
+    assert done.returncode == 1 and done.stderr.endswith("expected at most 500 guests\n")
+
+
+@pytest.mark.hours
 def test_a_wrong_value_of_any_key_is_refused_before_anything_is_written(pair: ContainerPair) -> None:
     """All wrong files at once; those that are named are taken away, until none is left."""
-    assert set(WRONG) == {*config.VM, *planning.OWN}, "a key that is new needs a value that is wrong"
+    assert set(WRONG) == {*config.VM, *OWN_KEYS}, "a key that is new needs a value that is wrong"
     files = {f"{key}-{number}": (key, value, told)
              for key, values in WRONG.items() for number, (value, told) in enumerate(values)}
     before = written(pair)
@@ -100,6 +164,7 @@ def test_a_wrong_value_of_any_key_is_refused_before_anything_is_written(pair: Co
     assert not files and written(pair) == before
 
 
+@pytest.mark.hours
 def test_a_guest_that_seems_to_have_got_another_name(pair: ContainerPair) -> None:
     """It would be a new one with empty disks."""
     before = written(pair)
@@ -109,11 +174,12 @@ def test_a_guest_that_seems_to_have_got_another_name(pair: ContainerPair) -> Non
     said = configure(pair, "node1", expect=1)
     assert "key identity, value 'web1'" in said and "if you renamed it, add this to its new file: was: web1" in said
     define(pair, "shop", "node: node1\nwas: web1\n")
-    assert "key was, value 'web1': web1 runs on node1: kc-vm-stop web1" in configure(pair, "node1", expect=1)
+    assert "key was, value 'web1': web1 runs on node1, and must be stopped" in configure(pair, "node1", expect=1)
     assert written(pair) == before
     pair.run("node1", f"cd {DEFINITIONS} && rm vm/shop.yml && git checkout vm/web1.yml")
 
 
+@pytest.mark.hours
 def test_what_is_wrong_with_one_guest_holds_up_no_other(pair: ContainerPair) -> None:
     """Nor does it reach the other node, until it is mended; a name on the command line is for that guest alone."""
     define(pair, "bad", "node: node1\nclock: local\n")
@@ -143,6 +209,7 @@ exec /usr/bin/qemu-img "$@"
 """
 
 
+@pytest.mark.hours
 def test_what_fails_on_the_way_holds_up_that_guest_alone(pair: ContainerPair) -> None:
     """No cluster starts it before it is whole; its definition is known to both nodes, so that either can go on."""
     image, program = "/root/amiss.qcow2", "/usr/local/bin/qemu-img"
@@ -160,6 +227,7 @@ def test_what_fails_on_the_way_holds_up_that_guest_alone(pair: ContainerPair) ->
         pair.run(node, f"test -e /etc/kisscluster/vm/amiss.conf && git -C {DEFINITIONS} diff --quiet HEAD")
 
 
+@pytest.mark.hours
 def test_what_can_be_done_while_the_other_node_is_off(pair: ContainerPair) -> None:
     """A new guest waits for it; one that is there is changed, and one that is wrong is named."""
     pair.power_off("node2")
@@ -168,7 +236,8 @@ def test_what_can_be_done_while_the_other_node_is_off(pair: ContainerPair) -> No
     define(pair, "waits", "node: node1\n")
     define(pair, "wrong", "node: node1\ndisks: [unknown]\n")
     said = configure(pair, "node1", expect=1)
-    assert "Only node1 is reachable" in said and "vm/wrong.yml: key disks, value ['unknown']" in said.splitlines()[-1]
+    assert "waits: only node1 is reachable" in said
+    assert "vm/wrong.yml: key disks, value ['unknown']" in said.splitlines()[-1]
     pair.run("node1", "cd /etc/kisscluster/vm && grep 'order = 7' web1.conf && ! ls waits.conf")
     pair.run("node1", f"rm {DEFINITIONS}/vm/wrong.yml")
     pair.power_on("node2")
@@ -206,6 +275,7 @@ def by_hand(pair: ContainerPair) -> ContainerPair:
     return pair
 
 
+@pytest.mark.hours
 def test_what_a_person_wrote_for_drbd_stays(by_hand: ContainerPair) -> None:
     pair, look = by_hand, "cksum /etc/drbd.d/*.res; drbdadm dstate db files"
     before = [pair.run(node, look).stdout for node in NODES]

@@ -114,7 +114,7 @@ def grow_it(cluster: ContainerPair, play: Play, definitions: Path) -> None:
     write(definitions, "web3", f"node: node1\ndisks: [5M]\nmemory: 33\nimport: {IMAGE}\n")
     done = play()
     well(done)
-    assert "web3 runs: the change applies at its next start" in done.stdout
+    assert "\nweb3: disk 0 grown to 5M, memory 32M -> 33M, applies at the next start\n" in done.stdout
     assert size_seen(cluster, "node1", "web3") >= 5 << 20
     before = counter(cluster, "node2", "web3")
     cluster.wait(lambda: counter(cluster, "node2", "web3") > before, 5, "web3 goes on, mirrored")

@@ -168,7 +168,7 @@ def test_a_boot_sector_writes_through_pvscsi_and_migrates(pair: ContainerPair, t
 def test_from_a_vmx_file(pair: ContainerPair, serial: Serial) -> None:
     on_esxi(pair, VMX, vmware_guest.disk())
     output = typed(pair, "As it is")
-    steps = ("1.1 GiB to copy", r"1.0 GiB of 1.1 GiB copied, \d+ MiB/s, about", "1.1 GiB of 1.1 GiB copied")
+    steps = ("1.1 GiB to copy", r"1.0 GiB of 1.1 GiB copied, \d+ MiB/s, about", "created from ")
     assert re.search(".*".join(f"shop: {step}" for step in steps), output, re.S), output
     assert boots(serial, 0) == 0
     pair.run("node2", "kc-rehearse shop", timeout=120)

@@ -17,7 +17,7 @@ from typing import NamedTuple
 
 from kisscluster.cluster.observe import rehearsal_inputs
 from tests.cli.node import FakeNode
-from tests.lab import bench_beside, container_root, package, setup
+from tests.lab import bench_beside, bench_configure, container_root, package, setup
 from tests.lab.bench_idle import idle
 from tests.lab.bench_work import GUESTS, chain, doctor
 from tests.lab.container import DISKS, ContainerPair
@@ -207,6 +207,14 @@ def _crowd(count: int) -> float:
     return statistics.median(once() for _ in range(RUNS))
 
 
+def configure() -> Iterator[Figure]:
+    """What one changed `memory` takes of the processor of the node where kc-configure runs."""
+    ping, few, many = bench_configure.measure()
+    first, second = bench_configure.GUESTS
+    yield Figure(f"kc-configure, {first} guests, processor", few / ping, 4, "pings", f"{few:.2f} s, ping {ping:.2f} s")
+    yield Figure(f"kc-configure, {second} guests, processor", many / few, 1.5, f"times {first} guests", f"{many:.2f} s")
+
+
 def virtual() -> Iterator[Figure]:
     """The same on the real kernel, with real DRBD, under tcg."""
     from tests.lab.bench_virtual import power_losses
@@ -230,7 +238,7 @@ def others(world: str) -> Iterator[Figure]:
 
 PARTS: dict[str, Callable[[], Iterator[Figure]]] = {
     "commands": commands, "work": work, "heartbeat": heartbeat, "idle": idle_nodes, "containers": containers,
-    "guests": guests,
+    "guests": guests, "configure": configure,
     "crowds": crowds, "others": lambda: others("container"), "virtual": virtual,
     "virtual-others": lambda: others("virtual")}
 

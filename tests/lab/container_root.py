@@ -110,7 +110,8 @@ def _equip(work: Path, system: Path, sources: list[Path]) -> None:
     for source in sources:
         shutil.copy2(source, _replace(root / STANDIN / "tests/lab/standin" / source.name))
     shutil.copy2(Path(__file__).with_name("__init__.py"), root / STANDIN / "tests/lab/__init__.py")
-    shutil.move(root / STANDIN / "tests/lab/standin/drbdadm", _replace(root / "usr/sbin/drbdadm"))
+    for program in ("drbdadm", "drbdmeta"):
+        shutil.move(root / STANDIN / "tests/lab/standin" / program, _replace(root / "usr/sbin" / program))
     wants = _replace(root / "etc/systemd/system/basic.target.wants/lab-drbd.service")
     wants.symlink_to("/etc/systemd/system/lab-drbd.service")
     (root / "var/log/journal").mkdir(exist_ok=True)

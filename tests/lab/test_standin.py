@@ -7,10 +7,10 @@ import time
 import pytest
 
 from kisscluster.cluster.act.drbd import WRAPPER
+from kisscluster.configure.decide.reserved import GRAMMAR
 from tests.lab.container import ContainerPair
 from tests.lab.pair import slowness
 from tests.lab.standin.config import DRBDADM
-from tests.unit.test_ansible_planning import planning
 
 DEVICE = "/dev/drbd/by-res/web1/0"
 QEMU = (
@@ -216,13 +216,13 @@ def test_handler_environment(lab: ContainerPair) -> None:
 
 def test_words_of_its_grammar(lab: ContainerPair) -> None:
     """The real parser refuses each of them as a name, and reads it in quotes."""
-    lab.write("node1", "/tmp/words", "".join(f"{word}\n" for word in sorted([*planning.GRAMMAR, "web"])))
+    lab.write("node1", "/tmp/words", "".join(f"{word}\n" for word in sorted([*GRAMMAR, "web"])))
     on = "".join(f"on node{n} {{ address 10.0.0.{n}:7799; }}" for n in (1, 2))
     text = f"resource %s {{ volume 0 {{ device minor 99; disk /dev/vdx; meta-disk internal; }} {on} }}"
     ask = f"printf '{text}' $word | {DRBDADM} -c - sh-nop 2>/dev/null"
     read = f"while read word; do {ask} && echo $word; done </tmp/words; true"
     assert lab.run("node1", read).stdout.split() == ["web"]
-    assert lab.run("node1", read.replace("%s", '"%s"')).stdout.split() == sorted([*planning.GRAMMAR, "web"])
+    assert lab.run("node1", read.replace("%s", '"%s"')).stdout.split() == sorted([*GRAMMAR, "web"])
 
 
 @pytest.mark.parametrize("mistake", [

@@ -47,14 +47,13 @@ def surroundings(collection: Path) -> dict[str, str]:
     }
 
 
-def test_what_the_modules_take_of_the_package_is_there() -> None:
-    """They do without what they miss, as on a node with an older one: a new VM would get the oldest hardware."""
-    sources = "".join(path.read_text() for path in (COLLECTION / "plugins").rglob("*.py"))
-    taken = re.findall(r"^ +from (kisscluster\.\S+) import ([\w, ]+)$", sources, re.M)
-    assert ("kisscluster.see.kernel", "processor") in taken, "the collection of f08fbe7 does so, too"
-    for module, names in taken:
-        for name in names.split(", "):
-            assert hasattr(importlib.import_module(module), name), f"{module}.{name}"
+@pytest.mark.parametrize(("module", "names"), [
+    ("base.config", "load load_vm load_vms"), ("base.exits", "Failure"), ("act.hardware", "identity newest"),
+    ("see.kernel", "processor")])
+def test_what_released_collections_import_is_there(module: str, names: str) -> None:
+    """They do without what they miss: a new guest would silently get the oldest hardware."""
+    for name in names.split():
+        assert callable(getattr(importlib.import_module(f"kisscluster.{module}"), name))
 
 
 def test_ansible_lint(collection: Path) -> None:
@@ -97,20 +96,18 @@ def test_a_run_for_only_the_missing_node_is_no_success(collection: Path, tmp_pat
         assert done.returncode == status and b"changed=1" not in done.stdout, done.stdout
 
 
-def test_missing_definitions_do_not_make_a_node_unreachable(collection: Path, tmp_path: Path) -> None:
-    """Both nodes are this machine."""
-    (tmp_path / "conf").write_text("[nodes]\n[[node1]]\nstorage = 10.0.0.1\n[[node2]]\nstorage = 10.0.0.2\n")
-    (tmp_path / "systemctl").symlink_to("/bin/true")
+def test_a_machine_without_the_planner_is_named_in_the_report(collection: Path, tmp_path: Path) -> None:
+    """Both nodes are this machine, which has no KISScluster."""
     variables = {"ansible_connection": "local", "ansible_python_interpreter": "/usr/bin/python3",
-                 "vms_definitions": f"{tmp_path}/none", "vms_report": f"{tmp_path}/report"}
-    play = {"hosts": "all", "gather_facts": False, "any_errors_fatal": True, "roles": ["kisscluster.pair.vms"],
-            "module_defaults": {"kisscluster.pair.look": {"config": f"{tmp_path}/conf", "lib": str(tmp_path)}},
-            "environment": {"PATH": f"{tmp_path}:/usr/bin:/bin"}}
+                 "vms_definitions": str(tmp_path), "vms_report": f"{tmp_path}/report"}
+    play = {"hosts": "all", "gather_facts": False, "any_errors_fatal": True, "roles": ["kisscluster.pair.vms"]}
     (tmp_path / "play.yml").write_text(json.dumps([play]))
     command = [tool(str(DEBIAN)), "-i", "node1,node2", "-e", json.dumps(variables), f"{tmp_path}/play.yml"]
     done = subprocess.run(command, env=os.environ | surroundings(collection), capture_output=True, text=True)
-    errors = json.loads((tmp_path / "report").read_text())["told"]
-    assert done.returncode == 2 and len(errors) == 1 and "none/vm: not found" in errors[0], done.stdout
+    report = json.loads((tmp_path / "report").read_text())
+    assert done.returncode == 2 and not report["done"], done.stdout
+    assert [line.partition(": run ")[0] for line in report["told"]] == [
+        f"{node}: KISScluster 0.4 or later is needed" for node in ("node1", "node2")]
 
 
 def names_of_results(tasks: list[dict[str, Any]], conditional: bool = False) -> Iterator[tuple[str, bool]]:

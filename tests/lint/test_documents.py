@@ -14,7 +14,7 @@ from kisscluster.cluster.decide.migrate import FIRST_PORT, PORTS
 from kisscluster.cluster.decide.start_order import MAX_GUESTS
 from tests.lint.project import COMMANDS, LIB, PAGES, ROOT, section, text
 from tests.released.commands import parser
-from tests.unit.test_ansible_planning import planning
+from tests.unit.configure.planned import confs, planned
 
 yaml: Any = pytest.importorskip("yaml")  # what Ansible reads definitions with
 PAGES_TO_TYPE = "backup export guests import install install-by-hand monitoring replace trouble upgrade vmware".split()
@@ -135,4 +135,4 @@ def test_definitions_of_the_guests_page_can_be_planned() -> None:
     files = [yaml.safe_load(block) for block in re.findall(r"^(?: {4}\w+: .*\n){2,}", page, re.M)]
     assert len(files) == 5
     definitions = {f"vm{number}": {**common, **one} for number, one in enumerate(files)}
-    assert len(planning.planned(definitions, {}, {}, 7790, 10).vms) == 5
+    assert len(confs(planned(definitions))) == 5

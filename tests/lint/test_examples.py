@@ -13,6 +13,7 @@ import pytest
 
 from kisscluster.base.config import load, load_vm
 from kisscluster.base.exits import Failure
+from kisscluster.cluster.decide.drbd_config import OPTIONS
 from tests.lab import container_root
 from tests.lint.project import ROOT, text, tool
 from tests.lint.test_documents import DOCUMENTS, typed
@@ -69,12 +70,14 @@ def test_as_shipped_it_is_inert() -> None:
 
 
 COMMON = "ansible/roles/kisscluster/templates/global_common.conf.j2"
-OF_A_VM = "ansible/roles/vms/templates/resource.res.j2"
+OF_A_VM = "lib/kisscluster/cluster/decide/drbd_config.py"
 OF_ITS_DISK = "discard-zeroes-if-aligned no;"
 
 
 def disk_options(document: str) -> list[str]:
     """The words of a DRBD resource, without what differs from guest to guest, and the rates of the pair's cable."""
+    if document == OF_A_VM:
+        return OPTIONS.split()
     source = re.sub(r"{%.*?%}", "", text(document)).replace("{{", "{").replace("}}", "}")
     source = re.sub(r"c-(max-rate|min-rate|fill-target) .*?;", "", source)
     if document == COMMON:  # holds for thin volumes, too, which must not have it

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import ast
+import os
 import re
+import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -52,6 +54,15 @@ def test_mypy() -> None:
     assert report.startswith("Success"), report
 
 
+def test_mypy_on_the_ansible_plugins() -> None:
+    """From the top of the checkout, mypy would take our folder `ansible` for Ansible."""
+    options = [f"--config-file={ROOT}/pyproject.toml", f"--cache-dir={ROOT}/build/mypy-plugins"]
+    done = subprocess.run([tool("mypy"), "--python-executable=/usr/bin/python3", *options, "."], text=True,
+                          cwd=ROOT / "ansible/plugins", env=os.environ | {"MYPYPATH": str(LIB.parent)},
+                          capture_output=True)
+    assert done.stdout.startswith("Success"), done.stdout + done.stderr
+
+
 def test_modules_are_short() -> None:
     lengths = {path.relative_to(ROOT): len(text(path).splitlines()) for path in MODULES}
     assert lengths
@@ -94,6 +105,14 @@ def test_the_core_stays_small() -> None:
 def test_decisions_are_pure(path: Path) -> None:
     assert not {name for name in imported(path) if name.split(".")[0] in IMPURE}
     assert all(name.startswith(("base.", "cluster.decide.")) for name in own_imports(path))
+
+
+@pytest.mark.parametrize("path", sorted(LIB.glob("configure/decide/*.py")), ids=lambda path: path.name)
+def test_the_planner_is_pure(path: Path) -> None:
+    assert not {name for name in imported(path) if name.split(".")[0] in IMPURE}
+    acting = ("base.run", "base.cli", "base.clock", "cluster.observe", "cluster.act", "cluster.commands")
+    assert not {name for name in own_imports(path) if name.startswith(acting)}
+    assert all(name.startswith("configure.decide.") for name in own_imports(path) if name.startswith("configure."))
 
 
 @pytest.mark.parametrize(("part", "known"), [("act", ""), ("observe", "decide"), ("heartbeat", "decide observe")])

@@ -26,18 +26,20 @@ from kisscluster.base.config import derived_mac, load, load_vms
 from kisscluster.base.exits import Exit
 from kisscluster.cluster.decide.quorum import FACTS
 from kisscluster.cluster.heartbeat.protocol import unseal
+from kisscluster.configure.decide.facts import Request
+from kisscluster.configure.decide.plan import plan
 from kisscluster.hypervisor.hardware import Volumes, identity
 from kisscluster.hypervisor.qemu import command
 from tests.cli.node import FakeNode
 from tests.cli.test_doctor import Patient
 from tests.lint.project import COMMANDS, ROOT, UNITS, text
 from tests.released.commands import as_a_line, offered
+from tests.unit.configure.planned import confs, empty_nodes
 
 yaml: Any = pytest.importorskip("yaml")  # as Ansible has it
 FILE = Path(__file__).parent / "released.yml"
 SAMPLES = Path(__file__).parent / "samples"
 COLLECTION = ROOT / "ansible"
-UTILS = "ansible_collections.kisscluster.pair.plugins.module_utils"
 
 
 def version() -> str:
@@ -205,8 +207,7 @@ def loaded(path: Path) -> ModuleType:
 
 def modules() -> dict[str, ModuleType]:
     """The collection's modules, whether Ansible is installed or not."""
-    utils = {f"{UTILS}.{path.stem}": loaded(path) for path in COLLECTION.glob("plugins/module_utils/*.py")}
-    with mock.patch.dict(sys.modules, {**utils, "ansible.module_utils.basic": mock.MagicMock()}):
+    with mock.patch.dict(sys.modules, {"ansible.module_utils.basic": mock.MagicMock()}):
         return {path.stem: loaded(path) for path in sorted(COLLECTION.glob("plugins/modules/*.py"))}
 
 
@@ -220,15 +221,14 @@ def module(name: str) -> dict[str, Any]:
 
 def definitions() -> dict[str, Any]:
     """What is made of the guests' definitions that a pair keeps in git: its ports and minors stay."""
-    plan, folder = modules()["plan"], str(SAMPLES / "definitions")
-    found = plan.Folder(folder, "vg0")
-    made, wrong = plan.sifted(found.vms, plan.read(f"{folder}/numbers.yml"), {}, 7790, 10, {}, {}, {})
-    assert not (found.mistakes or wrong)
+    folder = SAMPLES / "definitions"
+    request = Request({str(path.relative_to(folder)): path.read_text("latin-1") for path in folder.rglob("*.yml")})
+    made = plan(request, empty_nodes(request))
     numbers = {
         name: {"port": record["port"], **{disk["path"]: disk["minor"] for disk in record["disks"]}}
-        for name, record in made.numbers.items()
+        for name, record in yaml.safe_load(made.numbers or request.files["numbers.yml"]).items()
     }
-    return {"numbers": numbers, "conf": {vm["name"]: vm["text"].splitlines() for vm in made.vms}}
+    return {"numbers": numbers, "conf": {name: text.splitlines() for name, text in confs(made).items()}}
 
 
 # each by the name under which it stands in released.yml
@@ -237,7 +237,7 @@ WHOLE = (version, exits, what_if, state, kept, handlers, doctor, units, guests, 
 PARTS: dict[str, Callable[[], Any]] = {
     **{find.__name__: find for find in WHOLE},
     **{command: partial(offered, command) for command in COMMANDS},
-    **{f"module {path.stem}": partial(module, path.stem) for path in COLLECTION.glob("plugins/modules/*.py")},
+    "module settings": partial(module, "settings"),  # the module guests is private to the role vms
     **{f"configuration {path.parent.name}": partial(configuration, path.parent) for path in SAMPLES.glob("*/*.conf")},
     **{f"heartbeat {path.stem}": partial(heartbeat, path) for path in SAMPLES.glob("*.hex")},
 }

@@ -12,7 +12,7 @@ from kisscluster.base.config_parser import VALIDATOR
 from kisscluster.hypervisor.hardware import WINDOWS
 from kisscluster.importing import libvirt, proxmox
 from kisscluster.importing.draft import Draft, Foreign
-from tests.unit.test_ansible_planning import plan, planning
+from tests.unit.configure.planned import definition_errors
 
 yaml: Any = pytest.importorskip("yaml")  # what Ansible reads definitions with
 MAC = "52:54:00:aa:00:01"
@@ -27,15 +27,13 @@ def definition(found: Draft) -> tuple[dict[str, Any], str]:
     if "import" in values:
         said["import"] = [image if isinstance(image, dict) else "/i/a" for image in values["import"]]
     said |= {key: "/i/b" for key in ("nvram", "tpm_state") if key in values}
-    plan({"web": {"node": "node1", "pool": "vg0", **values, **said}})
+    assert not definition_errors(values | said)
     return values, text
 
 
 def undecided(values: dict[str, Any]) -> str:
     """Why kc-configure refuses it."""
-    with pytest.raises(planning.Mistakes) as mistakes:
-        plan({"web": {"node": "node1", "pool": "vg0", **values}})
-    return str(mistakes.value)
+    return definition_errors(values)
 
 
 def of_libvirt(devices: str = DISK, more: str = "<memory unit='gib'>2</memory>") -> tuple[dict[str, Any], str]:

@@ -10,6 +10,7 @@ import pytest
 from kisscluster.base.config import Config, load
 from kisscluster.base.exits import Failure
 from kisscluster.base.problem import Problem, problem
+from kisscluster.base.secret import read_secret
 from kisscluster.monitoring.status import peer_problems
 from kisscluster.monitoring.status.problems import HALF_FENCED
 from tests.lint.project import ROOT
@@ -240,3 +241,11 @@ def test_an_upgrade_moves_nothing_for_another_drbd(tmp_path: Path, version: str 
         brought = told("look", "Get the DRBD version of the downloaded kernel")
         assert brought == version
         assert holds("look", "Check that the new kernel has DRBD 8.4", upgrade_brought={"stdout": brought}) is good
+
+
+def test_the_secret_is_written_as_the_heartbeat_takes_it(tmp_path: Path) -> None:
+    tasks = yaml.safe_load((ROOT / "ansible/roles/kisscluster/tasks/configure.yml").read_text())
+    [copy] = [task["ansible.builtin.copy"] for task in tasks if task["name"] == "Install the secret on both nodes"]
+    (tmp_path / "secret").write_text("0" * 64)
+    (tmp_path / "secret").chmod(int(copy["mode"], 8))
+    assert read_secret(str(tmp_path / "secret")) == b"0" * 64

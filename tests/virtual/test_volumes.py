@@ -71,28 +71,3 @@ def test_a_look_into_the_other_copy(pair: BarePair, tmp_path: Path) -> None:
         pair.run("node2", line.replace("lvremove", "lvremove --yes"), LATE)
     assert pair.run("node2", "cksum < /dev/vg0/web1", LATE).stdout == before
     assert pair.run("node2", "lvs --noheadings --options lv_name vg0", LATE).stdout.split() == ["web1", "web1.1"]
-
-
-ROOM = """\
-import subprocess, volumes
-class Module:
-    def get_bin_path(self, program): return program
-    def run_command(self, argv, check_rc):
-        done = subprocess.run(argv, capture_output=True, text=True, check=check_rc)
-        return done.returncode, done.stdout, done.stderr
-room = volumes.Room(Module())
-print(room.volumes["/dev/vg0/web1"], room.is_fixed("/dev/vdb"), room.is_fixed("/dev/vg0/web1"))
-print(room.wrong("/dev/vg0/web1", 24 << 20, True), room.wrong("/dev/vg0/web1", 4 << 20, True), sep="|")
-print(room.wrong("/dev/vg0/new", 900 << 40, False))
-"""
-
-
-def test_what_the_collection_understands_of_lvm(pair: BarePair) -> None:
-    """The sizes and tags of volumes, and the room in their group."""
-    source = (build.CHECKOUT / "ansible/plugins/module_utils/volumes.py").read_text()
-    pair.write("node1", "/root/volumes.py", source)
-    pair.write("node1", "/root/look.py", ROOM)
-    first, second, third = pair.run("node1", "python3 /root/look.py", LATE).stdout.splitlines()
-    assert first == f"Found(size={24 * MIB}, extent={4 * MIB}, tags=[''], thin=False) True False"
-    assert second == "|/dev/vg0/web1 has 24 MiB: a disk is never made smaller"
-    assert third.startswith("volume group vg0 has ")

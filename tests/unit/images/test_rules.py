@@ -5,24 +5,17 @@ from __future__ import annotations
 import os
 import struct
 import subprocess
-import sys
 from pathlib import Path
-from types import ModuleType
 from uuid import UUID
 
 import pytest
 
-from tests.unit.images.samples import DISK, KIB, MIB, SECTOR, converted, descriptor, made, mbr, patch, sh
-from tests.unit.test_ansible_files import Home
-from tests.unit.test_ansible_images import check, refusal
-from tests.unit.test_ansible_planning import WEB, plan
+from kisscluster.configure.decide.definitions import Copy
+from kisscluster.configure.observe import examine
+from tests.unit.images.asked import refusal
+from tests.unit.images.samples import KIB, MIB, SECTOR, converted, descriptor, made, mbr, patch, sh
 
 GUID = "11111111-2222-4333-8444-555555555555"
-
-
-def refusals(**keys: object) -> list[str]:
-    found: list[str] = check.missing_files(Home(), plan({"shop": {**WEB, **keys}}).vms[0])
-    return found
 
 
 # Whole
@@ -182,8 +175,8 @@ def test_a_parent_that_has_changed_since_its_snapshot_is_refused(tmp_path: Path)
 
 def test_the_footer_of_a_fixed_vhd_is_not_counted(tmp_path: Path) -> None:
     image = made(tmp_path, sh(f"truncate -s 4M ../disk.raw; {converted('vpc', '-o subformat=fixed,force_size=on')}"))
-    assert not refusals(**{"import": str(image), "disks": ["4M"]})
-    assert "has 4 MiB, but its disk only 3 MiB" in refusals(**{"import": str(image), "disks": ["3M"]})[0]
+    found = examine("shop", Copy("import", 0, str(image), ""))
+    assert (found.refusal, found.size) == ("", 4 * MIB)
 
 
 # Self-contained
@@ -211,8 +204,7 @@ def test_a_descriptor_inside_a_sparse_file_cannot_name_extents(tmp_path: Path) -
 
 def test_uefi_variables_cannot_name_a_file_of_the_node(tmp_path: Path) -> None:
     image = made(tmp_path, sh("cp ../disk.raw shop.raw; qemu-img create -qf qcow2 -F raw -b ../disk.raw vars.qcow2"))
-    (why,) = refusals(**{"import": str(image), "firmware": "uefi", "nvram": f"{image.parent}/vars.qcow2"})
-    assert "key nvram" in why and "in another folder" in why
+    assert "in another folder" in examine("shop", Copy("nvram", 100, f"{image.parent}/vars.qcow2", "qcow2")).refusal
 
 
 def test_a_pipe_is_never_opened(tmp_path: Path) -> None:
@@ -241,21 +233,3 @@ def test_a_failed_download_is_refused(tmp_path: Path, content: bytes, cause: str
     (tmp_path / "shop.img").write_bytes(content)
     why = refusal(tmp_path / "shop.img", form)
     assert cause in why and why.endswith("download it again")
-
-
-@pytest.mark.parametrize("key", ["import", "nvram", "tpm_state"])
-def test_a_key_without_a_value_is_refused_for_a_new_guest(key: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    for value in (None, ""):
-        assert refusals(**{key: value})[0].startswith(f"vm/shop.yml: key {key}, no value: expected a file's absolute")
-    assert not refusals(**{key: []}), "this overrides defaults.yml"
-    for more in ({"look": {"vms": ["shop"]}}, {"common": {"shop": [key]}}):
-        with monkeypatch.context() as context:
-            context.setattr(Home, "params", Home.params | more)
-            assert not refusals(**{key: None})
-
-
-def test_a_node_with_an_older_package_refuses_every_image(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    (tmp_path / "shop.raw").write_bytes(DISK)
-    monkeypatch.setitem(sys.modules, "kisscluster.images.api", ModuleType("without these names"))
-    assert refusal(tmp_path / "shop.raw").endswith("is older than 0.4: run kisscluster.pair.upgrade first")
-    assert not refusals()

@@ -20,6 +20,9 @@ from kisscluster.cluster.observe.state_files import LocalNode
 BACKUP, COMPARE, PROVE = "backup", "compare", "prove"
 COMPARED = "compare.once"  # how much of its disks has ever been compared
 PROVE_BAD = "prove.bad"  # when it last did not boot from its backup
+# Folders of state files. Their records describe a guest's disks, and not its name.
+COMPARISON_RECORDS = tuple(f"{job_history.FOLDER}/{kind}/" for kind in (COMPARE, COMPARED))
+DISK_RECORDS = (*COMPARISON_RECORDS, *(f"{job_history.FOLDER}/{kind}/" for kind in (PROVE, PROVE_BAD)))
 MONTH, WEEK = 30 * 86400.0, 7 * 86400.0
 DAYS = 4  # how far a job looks back
 
@@ -30,6 +33,13 @@ def task(local: LocalNode, kind: str, vm: Vm, at: tuple[str, ...]) -> Task:
     times = clock.recent_times(at, clock.wall(), DAYS)
     good, failed, since = (last_success(local, f"{kind}{end}", vm.name) for end in ("", ".failed", ".since"))
     return Task(kind, vm.name, times, good, failed, tried.when if tried else 0, since or _known_since(local, vm))
+
+
+def forget_compared(local: LocalNode, name: str, volumes: list[int]) -> None:
+    """An earlier comparison of a volume with the same number does not apply to a new one."""
+    if record := job_history.read(local, COMPARED, name):
+        kept = [part for part in record.text.split() if part.partition(":")[0] not in map(str, volumes)]
+        local.state.write(f"{job_history.FOLDER}/{COMPARED}/{name}", str(record._replace(text=" ".join(kept))), True)
 
 
 def _known_since(local: LocalNode, vm: Vm) -> float:

@@ -1,0 +1,240 @@
+"""Take the steps of a plan on this node. Each can be interrupted: the next plan follows from what it has left."""
+
+import json
+import os
+import shutil
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, nullcontext
+
+from kisscluster.backup.api import forget_compared
+from kisscluster.base import clock
+from kisscluster.base.atomic_write import replace
+from kisscluster.base.cleanup import Undo
+from kisscluster.base.cli import Call
+from kisscluster.base.config import vm_names
+from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.state import State, system_path
+from kisscluster.cluster.commands.common import POLL_INTERVAL, clear_failure, set_flag
+from kisscluster.cluster.commands.kc_demote import demote
+from kisscluster.cluster.decide.drbd_state import Drbd
+from kisscluster.cluster.observe import kernel, state_files
+from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.configure import disks
+from kisscluster.configure.decide import resource_text, steps
+from kisscluster.configure.decide.facts import IMPORT
+from kisscluster.configure.decide.progress import progress
+from kisscluster.configure.disks import change, checked
+from kisscluster.configure.observe import UNFINISHED
+from kisscluster.hypervisor.hardware import volume_name
+
+PIECE_TIMEOUT = 86400.0  # seconds; a piece is a hundredth of a large image, and may come from a slow USB disk
+DRBD_TIMEOUT, CONNECT_TIMEOUT, REPORT_TIMEOUT, START_TIMEOUT = 60.0, 15.0, 3.0, 40.0
+MEANWHILE = "since this run has looked, and is left as it is: run kc-configure again"
+
+
+def wait_until(condition: Callable[[], object], seconds: float) -> bool:
+    end = clock.monotonic() + seconds
+    while not condition():
+        if clock.monotonic() > end:
+            return False
+        clock.sleep(POLL_INTERVAL)
+    return True
+
+
+def _has_size(step: steps.Grow) -> bool:
+    return kernel.sizes(step.guest).get(step.volume, 0) >= step.size
+
+
+class Actor:
+    """For one round. Its methods raise Failure or OSError."""
+
+    def __init__(self, call: Call, local: LocalNode) -> None:
+        self.call, self.local = call, local
+        self.begun = clock.monotonic()
+        self.progress: list[str] = []
+        self.created: set[str] = set()  # disks
+
+    def take(self, step: steps.Step) -> str:
+        """Return the words for the guest's line in the output."""
+        call, state = self.call, self.local.state
+        match step:
+            case steps.Mark(present=True):
+                state.write(step.name, "", durable=True)
+            case steps.Mark():
+                state.remove(step.name, durable=True)
+            case steps.MoveMark():
+                os.rename(state.path(step.old), state.path(step.new))
+            case steps.ClearFlag():
+                set_flag(call, self.local, step.name, False)
+            case steps.Demote():
+                self._demote(step.guest)
+            case steps.Release():
+                self._release(step)
+            case steps.CreateDisk():
+                disks.create(call, step.path, step.size, step.begun)
+                self.created.add(step.path)
+            case steps.EnlargeDisk():
+                disks.enlarge(call, step.path, step.size)
+            case steps.RemoveDisk():
+                disks.remove(call, step.path)
+            case steps.Attach():
+                self._attach(step)
+            case steps.Mirror():
+                self._mirror(step)
+            case steps.FirstCopy():
+                change(call, "kc-adjust", "--first-copy", step.guest)
+            case steps.Grow():
+                return self._grow(step)
+            case steps.CopyPiece():
+                self._copy(step)
+            case steps.Permit():
+                self._permit(step.guest)
+            case steps.Define():
+                self._define(step)
+            case steps.AwaitStart():
+                return self._await_start(step)
+        return step.words
+
+    def _demote(self, name: str) -> None:
+        checked(demote(self.call, name, clock.monotonic() + DRBD_TIMEOUT), "drbdadm secondary", name)
+
+    @contextmanager
+    def _primary(self, name: str) -> Iterator[None]:
+        """The lock keeps kc-promote and kc-demote out. The disk becomes secondary even if this process is killed."""
+        with self.call.locked(f"lock/{name}"), Undo(lambda _: self._demote(name)):
+            change(self.call, "drbdadm", "primary", name)
+            yield
+
+    def _release(self, step: steps.Release) -> None:
+        file = system_path(resource_text.FILE.format(step.name))
+        State(self.local.config.vm_folder).remove(f"{step.name}.conf", durable=True)
+        if os.path.exists(file):
+            change(self.call, "drbdadm", "down", step.name)
+            if step.save:
+                shutil.copy(file, f"{file}.removed")
+            os.unlink(file)
+
+    def _attach(self, step: steps.Attach) -> None:
+        call, name, note = self.call, step.guest, f"{UNFINISHED}/{steps.note(step.guest)}"
+        self.local.run.write(note, "")
+        if step.text:  # an error in one file makes drbdadm fail for all guests
+            checked(call.runner.do("/lib/drbd/drbdadm-84", "-c", "-", "dump", given=step.text), "its DRBD resource")
+            replace(system_path(resource_text.FILE.format(name)), step.text.encode(), synced=True)
+        forget_compared(self.local, name, step.blank)
+        for volume in step.new:
+            part = f"{name}/{volume.number}"
+            if volume.path not in self.created and not call.runner.query("drbdadm", "get-gi", part).status:
+                raise Failure(Exit.UNSAFE, f"{volume.path} has got meta-data {MEANWHILE}")
+            # without the size, DRBD splits all I/O into 4 KiB until the nodes connect (docs/drbd.md, "Meta-data")
+            change(call, "drbdadm", "--", "--force", "--peer-max-bio-size=1M", "create-md", part)
+        if step.reconnect:
+            change(call, "drbdadm", "down", name)
+        change(call, "drbdadm", "adjust", name)
+        self.local.run.remove(note)
+
+    def _left(self, seconds: float) -> float:
+        """All guests of a round share the time, so that twenty of them wait no longer than one."""
+        return self.begun + seconds - clock.monotonic()
+
+    def _wait_for_drbd(self, name: str, condition: Callable[[Drbd], bool], seconds: float) -> bool:
+        return wait_until(lambda: (state := kernel.read().get(name)) and condition(state), seconds)
+
+    def _mirror(self, step: steps.Mirror) -> None:
+        """The old contents of both copies differ, until the first comparison makes them equal."""
+        name = step.guest
+
+        def is_settled(state: Drbd) -> bool:
+            return state.even or (state.connected and state.connection != "Connected")
+
+        if not self._wait_for_drbd(name, lambda state: state.connected, self._left(DRBD_TIMEOUT)):
+            raise Failure(Exit.TIMEOUT, "its disks do not connect: check the storage link and the firewall (kc-doctor)")
+        for number in step.blank:
+            change(self.call, "drbdadm", "new-current-uuid", "--clear-bitmap", f"{name}/{number}")
+        if not self._wait_for_drbd(name, is_settled, REPORT_TIMEOUT):  # docs/drbd.md, "Meta-data"
+            change(self.call, "drbdadm", "disconnect", name)
+            change(self.call, "drbdadm", "connect", name)
+            if not self._wait_for_drbd(name, is_settled, DRBD_TIMEOUT):
+                raise Failure(Exit.TIMEOUT, f"its disks are not mirrored: {kernel.read().get(name)}")
+
+    def _grow(self, step: steps.Grow) -> str:
+        """DRBD first, then QEMU. A QEMU that starts later sees the new size by itself."""
+        name, note, words = step.guest, f"{UNFINISHED}/{steps.note(step.guest, step.volume)}", ""
+        # the resource may have come up only a moment ago
+        self._wait_for_drbd(name, lambda state: state.connected or _has_size(step), self._left(CONNECT_TIMEOUT))
+        if not (state := kernel.read().get(name)):
+            raise Failure(Exit.UNAVAILABLE, f"{volume_name(step.volume)} cannot grow: its DRBD resource is not up")
+        if state.primary or (step.home and state.peer_role != "Primary"):
+            if not _has_size(step) and (not state.even or state.peer_role == "Primary"):
+                why = "it can grow only when in sync and not being migrated"
+                return f"{volume_name(step.volume)} is {state.connection} {state.disk}/{state.peer_disk}: {why}"
+            self.local.run.write(note, "")
+            if not _has_size(step):
+                with nullcontext() if state.primary else self._primary(name):
+                    self._resize(step)
+            if state.primary and not self._resize_in_qemu(name, step.volume):
+                return f"the guest sees its larger {volume_name(step.volume)} once its backup has ended: run this again"
+            words = step.words
+        self.local.run.remove(note)
+        return words
+
+    def _resize(self, step: steps.Grow) -> None:
+        """The new space is not resynced."""
+        change(self.call, "drbdadm", "--", "--assume-clean", "resize", f"{step.guest}/{step.volume}")
+        if not wait_until(lambda: _has_size(step), DRBD_TIMEOUT):
+            raise Failure(Exit.TIMEOUT, f"{volume_name(step.volume)} has not grown, though DRBD reported no error")
+
+    def _resize_in_qemu(self, name: str, number: int) -> bool:
+        """False if a backup is in the way."""
+        listed = self.call.runner.query("kc-monitor", name, "qmp", "query-named-block-nodes")
+        nodes = json.loads("[]" if listed.status == Exit.NO else checked(listed, "kc-monitor"))
+        seen, size = {one.get("node-name"): one["image"]["virtual-size"] for one in nodes}, kernel.sizes(name)[number]
+        if seen.get(f"disk{number}", size) < size:
+            if f"kc-guard{number}" in seen:
+                return False
+            if f"kc-kept{number}" in seen:  # QEMU cannot resize a disk that has a snapshot
+                change(self.call, "kc-snapshot", "--delete", name)
+            arguments = json.dumps({"node-name": f"disk{number}", "size": size})
+            change(self.call, "kc-monitor", name, "qmp", "block_resize", arguments)
+        return True
+
+    def _copy(self, step: steps.CopyPiece) -> None:
+        """The plan may be hours old, and a playbook on another machine may have finished this guest."""
+        if not self.local.state.has(IMPORT + step.guest) or step.guest in vm_names(self.local.config):
+            raise Failure(Exit.UNSAFE, f"the guest was filled {MEANWHILE}")
+        with self._primary(step.guest):
+            done = self.call.runner.do(*step.argv, timeout=PIECE_TIMEOUT)
+            if done.status:
+                raise Failure(Exit.UNAVAILABLE, done.message or f"the copy ended with status {done.status}")
+        if step.done < step.total:
+            speed = step.size / max(clock.monotonic() - self.begun, 0.001)
+            self.progress.append(progress(step.guest, step.done, step.total, speed))
+
+    def _permit(self, name: str) -> None:
+        if state_files.read_flag(self.local, f"stopped/{name}").yes:
+            set_flag(self.call, self.local, f"stopped/{name}", False)
+        clear_failure(self.call, self.local, name)
+
+    def _define(self, step: steps.Define) -> None:
+        folder = self.local.config.vm_folder
+        os.makedirs(folder, exist_ok=True)
+        replace(f"{folder}/{step.guest}.conf", step.text.encode(), synced=True)
+        State.sync(folder)
+        self.call.wake("quorum")
+
+    def _await_start(self, step: steps.AwaitStart) -> str:
+        name, run, config = step.guest, self.local.run, self.local.config
+        node = state_files.node_facts(self.local)
+        seconds = 0 if node.stale or node.maintenance else self._left(START_TIMEOUT)
+
+        def place() -> str:
+            places = {f"local/running/{name}": config.me.name, f"peer/local/running/{name}": config.peer.name}
+            return next((node for file, node in places.items() if run.has(file)), "")
+
+        def boots() -> bool:
+            return not self.call.runner.do("kc-monitor", name, "boot", step.iso).status
+
+        wait_until(lambda: place() or run.has(f"local/failed/{name}"), seconds)
+        words = f"runs on {place()}" if place() else "does not run yet: see kc-status"
+        if step.iso and not (place() == config.me.name and wait_until(boots, START_TIMEOUT)):
+            return f"{words}; to boot the CD: kc-monitor {name} boot {step.iso}"
+        return f"{words} from the CD" if step.iso else words

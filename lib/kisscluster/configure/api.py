@@ -1,0 +1,80 @@
+"""What the Ansible collection calls on a node. Requests and answers are JSON, in which each object names its class."""
+
+import argparse
+import json
+import os
+from dataclasses import fields, is_dataclass
+from typing import Any
+
+from kisscluster import VERSION
+from kisscluster.base.cli import Call, error_text
+from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.state import printable
+from kisscluster.cluster.commands.common import load_node
+from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.configure.act import Actor
+from kisscluster.configure.decide import facts, steps
+from kisscluster.configure.decide.plan import plan
+from kisscluster.configure.observe import look
+
+CLASS = "//class"  # no guest, file or disk has this name
+CLASSES = {name: kind for module in (facts, steps) for name, kind in vars(module).items() if is_dataclass(kind)}
+# A round goes on when its caller has died. The next run waits for it, so that it plans from what the round has left.
+LOCK, TIMEOUT = "lock/configure:round", 900.0  # seconds, also for each program
+
+
+def encode(value: object) -> str:
+    return json.dumps(
+        value, default=lambda one: sorted(one) if isinstance(one, set) else {CLASS: type(one).__name__, **vars(one)}
+    )
+
+
+def decode(text: str) -> Any:
+    """A newer node may report further facts, which are dropped."""
+
+    def build(found: dict[str, Any]) -> Any:
+        if CLASS not in found:
+            return found
+        kind: Any = CLASSES[found[CLASS]]
+        known = [field for field in fields(kind) if field.name in found]
+        return kind(
+            **{one.name: set(found[one.name]) if one.default_factory is set else found[one.name] for one in known}
+        )
+
+    return json.loads(text, object_hook=build)
+
+
+def take(call: Call, local: LocalNode, todo: list[steps.Step]) -> dict[str, Any]:
+    """Take the steps of one round. `words` and `errors` are lists of pairs: a guest and a text."""
+    actor, words, errors = Actor(call, local), [], dict[str, str]()
+    for step in todo:
+        try:
+            if step.guest not in errors:
+                words.append([step.guest, actor.take(step)])
+        except (Failure, OSError) as error:
+            errors[step.guest] = printable(f"vm/{step.guest}.yml: {step.node}: {error_text(error)}")
+    return {"words": words, "errors": list(errors.items()), "progress": actor.progress}
+
+
+def serve(
+    verb: str, text: str, config: str = "/etc/kisscluster/kisscluster.conf", run: str = "/run/kisscluster"
+) -> str:
+    """Answer `look`, `plan` or `take`. The key `error` shows that nothing was done."""
+    given = decode(text)
+    if verb == "plan":
+        return encode(plan(facts.Request(**given["request"]), given["nodes"]))
+    os.umask(0o022)
+    options = {"config": config, "run_dir": run, "dry_run": False, "verbose": False, "quiet": True, "timeout": TIMEOUT}
+    call = Call("kc-configure", argparse.Namespace(**options))
+    try:
+        local = load_node(call)
+        if local.config.mistake:
+            raise Failure(Exit.CONFIG, local.config.mistake)
+        with call.locked(LOCK):
+            if verb == "look":
+                return encode(
+                    {"facts": look(call, local, facts.Request(**given)), "version": [*map(int, VERSION.split("."))]}
+                )
+            return encode(take(call, local, given))
+    except (Failure, OSError) as error:
+        return encode({"error": error_text(error)})

@@ -1,0 +1,51 @@
+"""The text of vm/NAME.conf, and the words for a change of it."""
+
+import re
+from collections.abc import Mapping
+
+from kisscluster.base.config import VM, Vm
+from kisscluster.base.definition_text import size_text
+
+SWITCHES = ("watchdog", "tpm", "freeze", "backup")  # YAML has turned their yes and no into booleans
+
+
+def text(values: Mapping[str, object]) -> str:
+    return "".join(line(key, values[key]) for key in VM if key in values)
+
+
+def line(key: str, value: object) -> str:
+    """Raises ValueError for a value that the file cannot hold."""
+    if key in SWITCHES and isinstance(value, bool):
+        value = "yes" if value else "no"
+    if isinstance(value, list):
+        return f"{key} = {', '.join(map(_quoted, value))}{'' if value[1:] else ','}\n"
+    return f"{key} = {_quoted(value)}\n"
+
+
+def _quoted(value: object) -> str:
+    if isinstance(value, bool) or not isinstance(value, str | int | float):
+        raise ValueError(f"{value!r}: expected a text or a number; put it in quotes")
+    text = str(value)
+    if not re.sub(r"[\n\t]", "", text).isprintable() or ("'''" in text and '"""' in text):
+        raise ValueError(f"{value!r}: expected printable characters, and plain spaces")
+    if text and not re.search(r"[\"',#\n]", text) and text == text.strip():
+        return text
+    if "\n" in text or ('"' in text and "'" in text):
+        return f"'''{text}'''" if '"""' in text else f'"""{text}"""'
+    return f"'{text}'" if '"' in text else f'"{text}"'
+
+
+def changes(old: Vm, new: Vm) -> list[str]:
+    """Such as `memory 2G -> 4G`. `extra` is long, and may hold a password."""
+    keys = [key for key in VM if getattr(old, key) != getattr(new, key)]
+    words = {key: f"{'home node' if key == 'node' else key} {_shown(old, key)} -> {_shown(new, key)}" for key in keys}
+    return ["extra changed" if key == "extra" else words[key] for key in keys]
+
+
+def _shown(vm: Vm, key: str) -> str:
+    value = getattr(vm, key)
+    if key == "memory":
+        return size_text(value << 20)
+    if value in ("", (), None):
+        return "unset"
+    return " ".join(map(str, value)) if isinstance(value, tuple) else str(value).removesuffix(".0")

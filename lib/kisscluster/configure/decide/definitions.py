@@ -1,0 +1,233 @@
+"""The guests' definitions, and the errors that can be found in them without a node."""
+
+import re
+from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import dataclass, field
+from difflib import get_close_matches
+from typing import Any, NamedTuple
+
+from kisscluster.base import definition_yaml
+from kisscluster.base.config import BIOS, VM
+from kisscluster.base.definition_text import SIZES, size_of
+from kisscluster.base.state import expected_name
+from kisscluster.cluster.decide.start_order import MAX_GUESTS
+from kisscluster.configure.decide import conf_text, reserved
+from kisscluster.configure.decide.facts import MIB, Request
+from kisscluster.hypervisor.hardware import EXTRA_VOLUMES, FIRMWARE_VOLUME, TPM_VOLUME
+
+DEFAULTS, NUMBERS = "defaults.yml", "numbers.yml"
+IMAGE_KEYS = ("import", *(extra.image_key for extra in EXTRA_VOLUMES.values()))
+OWN_KEYS = ("state", "disks", "pool", "iso", "remove_disks", "was", *IMAGE_KEYS)  # beside those of vm/NAME.conf
+REQUIRED = ("node", "memory", "cpus", "bridge", "disks")
+FORMATS = ("raw", "qcow2", "vmdk", "vdi", "vhdx", "vpc", "qed", "qcow")  # of qemu-img(1)
+EXTRA_SIZE = 4 * MIB
+ABSOLUTE = "expected a file's absolute path on the home node"
+# a value of QEMU's -vnc; the display number is the port minus 5900
+DISPLAY, FIRST_DISPLAY = re.compile(r"socket|none|(unix:/[^,]+|[^,\s]*:([0-5]?\d{1,4}))(,.+)?"), 5900
+
+
+class Error(NamedTuple):
+    file: str  # which is refused. Unless it is in vm/, no guest is changed
+    line: str
+    key: str = ""
+
+
+class Copy(NamedTuple):
+    """A file that fills a volume of a new guest. An empty `format` has to be detected."""
+
+    key: str
+    volume: int
+    file: str
+    format: str
+    named: bool = False  # the definition names the format
+
+
+@dataclass
+class Definition:
+    name: str
+    values: dict[Any, Any]
+    inherited: set[str] = field(default_factory=set)  # the keys that come from defaults.yml
+    doubts: dict[str, str] = field(default_factory=dict)  # probable mistakes, by key
+
+    @property
+    def file(self) -> str:
+        return f"vm/{self.name}.yml"
+
+    @property
+    def absent(self) -> bool:
+        return self.values.get("state") == "absent"
+
+    @property
+    def was(self) -> str:
+        return str(self.values.get("was") or "")
+
+    def listed(self, key: str) -> list[Any]:
+        value = self.values.get(key)
+        if isinstance(value, list):
+            return value
+        return [value] if value else []
+
+    def wants(self, number: int) -> bool:
+        """Does it ask for that extra volume?"""
+        return self.values.get(EXTRA_VOLUMES[number].key) not in (None, "", BIOS, "no", False)
+
+    @property
+    def sizes(self) -> dict[int, int]:
+        """Bytes by volume number."""
+        disks = dict(enumerate(map(size_of, self.values["disks"])))
+        return disks | {number: EXTRA_SIZE for number in EXTRA_VOLUMES if self.wants(number)}
+
+    def path(self, number: int) -> str:
+        """Where a new volume belongs."""
+        pool = str(self.values["pool"])
+        first = f"{pool}/{self.name}" if pool.startswith("/") else f"/dev/{pool}/{self.name}"
+        return f"{first}.{EXTRA_VOLUMES[number].key if number in EXTRA_VOLUMES else number}" if number else first
+
+    @property
+    def copies(self) -> list[Copy]:
+        """A guest can write an image's header to its raw disk, so a known ending counts more than the content."""
+        out = []
+        for volume, image in enumerate(self.listed("import")):
+            if isinstance(image, dict):
+                out.append(Copy("import", volume, image["file"], image["format"], named=True))
+            else:
+                out.append(Copy("import", volume, image, "raw" if image.endswith(".raw") else ""))
+        for volume, extra in EXTRA_VOLUMES.items():
+            if file := self.values.get(extra.image_key):
+                out.append(Copy(extra.image_key, volume, file, "qcow2" if file.endswith(".qcow2") else "raw"))
+        return out
+
+    def error(self, text: str, key: str = "") -> Error:
+        return Error(self.file, f"{self.file}: {text}", key)
+
+    def at_source(self, error: Error) -> Error:
+        """An error in an inherited value names defaults.yml, so that all guests share one line."""
+        return error._replace(line=error.line.replace(self.file, DEFAULTS, 1)) if error.key in self.inherited else error
+
+    def wrong(self, key: str, why: str, value: object = None) -> Error:
+        """An error in a key. `value`: the part that is at fault, if not the whole."""
+        return self.error(f"key {key}, value {self.values.get(key) if value is None else value!r}: {why}", key)
+
+    def errors(self) -> list[Error]:
+        if expected := expected_name(self.name):
+            return [self.error(f"expected {expected}", "name")]
+        known, out = sorted([*VM, *OWN_KEYS]), []
+        for key in [str(key) for key in self.values if key not in known]:
+            similar = get_close_matches(key.lower(), known, n=1)
+            hint = f"did you mean {similar[0]}?" if similar else f"known are {', '.join(known)}"
+            out.append(self.error(f"key {key}: no such key; {hint}", key))
+        if self.values.get("state", "present") not in ("present", "absent"):
+            out.append(self.wrong("state", "expected present or absent"))
+        if not isinstance(self.values.get("remove_disks", False), bool):
+            out.append(self.wrong("remove_disks", "expected true or false"))
+        elif self.values.get("remove_disks") and not self.absent:
+            out.append(self.wrong("remove_disks", "expected only with state: absent"))
+        if not self.absent:
+            out += [*self._guest_errors(), *self._disk_errors()]
+        return list(map(self.at_source, out))
+
+    def _guest_errors(self) -> Iterator[Error]:
+        if owner := reserved.by(self.name):
+            yield self.error(f"expected another name: {self.name} is reserved by {owner}")
+        if missing := [key for key in REQUIRED if key not in self.values]:
+            yield self.error(f"key{'s' if missing[1:] else ''} {', '.join(missing)}: missing")
+        for key in filter(self.values.__contains__, VM):
+            try:
+                conf_text.line(key, self.values[key])
+            except ValueError as error:
+                yield self.error(f"key {key}, value {error}", key)
+        if self.values.get("vnc") and not DISPLAY.fullmatch(str(self.values["vnc"])):
+            yield self.wrong("vnc", "expected socket, or an address such as 127.0.0.1:1")
+        for key in ("mac", "backup_at"):
+            if any(isinstance(one, int) for one in self.listed(key)):
+                yield self.error(f"key {key}: YAML reads the value as a number: put it in quotes", key)
+
+    def _disk_errors(self) -> Iterator[Error]:
+        sizes = self.values.get("disks", ["1G"])
+        if not isinstance(sizes, list) or not 0 < len(sizes) <= FIRMWARE_VOLUME or not all(map(size_of, sizes)):
+            yield self.wrong("disks", f"expected {SIZES}, of at most {FIRMWARE_VOLUME} disks")
+        elif len(self.listed("import")) > len(sizes):
+            yield self.wrong("import", "expected no more images than disks")
+        if not re.fullmatch(r"[A-Za-z0-9_.+-]+|/[\w/.+-]+", str(self.values["pool"])):
+            yield self.wrong("pool", "expected a volume group, or a directory for files")
+        files = [(key, self.values[key]) for key in ("iso", *IMAGE_KEYS[1:]) if self.values.get(key)]
+        for key, entry in [*files, *(("import", image) for image in self.listed("import"))]:
+            file = entry.get("file", entry) if key == "import" and isinstance(entry, dict) else entry
+            if not isinstance(file, str) or not file.startswith("/") or not file.isprintable():
+                yield self.wrong(key, ABSOLUTE, file)
+            elif file != entry and (entry.keys() != {"file", "format"} or entry["format"] not in FORMATS):
+                yield self.wrong(key, f"expected file and format, one of {', '.join(FORMATS)}", entry)
+        for number, setting in ((FIRMWARE_VOLUME, "firmware: uefi or secureboot"), (TPM_VOLUME, "tpm: yes")):
+            key = EXTRA_VOLUMES[number].image_key
+            if self.values.get(key) and not (self.values.get("import") and self.wants(number)):
+                yield self.wrong(key, f"expected only with import, and {setting}")
+
+
+class Folder:
+    """The definitions of a run. An unreadable file gives a definition without values, and an error."""
+
+    def __init__(self, request: Request) -> None:
+        self.request = request
+        self.errors: list[Error] = []
+        self.all: dict[str, Definition] = {}
+        paths = sorted({*request.files, *request.unreadable})
+        self.numbers = self._read(NUMBERS)[0]
+        self._read_guests([path for path in paths if path.startswith("vm/") and path.endswith(".yml")])
+        likely = [path for path in paths if path.lower().endswith((".yaml", ".yml", ".conf", ".yml.txt"))]
+        misnamed = [path for path in likely if path.startswith("vm/") and not path.endswith(".yml")]
+        self.errors += [Error(path, f"{path}: expected a name that ends with .yml") for path in misnamed]
+        if "vm" in request.unreadable:
+            self.errors.append(Error("vm", f"{request.unreadable['vm']}: expected a folder with a file for each guest"))
+        # without this warning, the defaults or a whole guest would be ignored silently
+        ignored = [path for path in likely if "/" not in path and path not in (DEFAULTS, NUMBERS)]
+        self.notes = [
+            f"{path} is ignored: a guest belongs in vm/NAME.yml, and common settings in {DEFAULTS}" for path in ignored
+        ]
+        if asked := {f"vm/{name}.yml" for name in request.only}:
+            self.errors = [error for error in self.errors if error.file in asked or not error.file.startswith("vm/")]
+            self.errors += [Error(path, f"{path}: not found") for path in sorted(asked - {*paths})]
+        unread = {error.file for error in self.errors}
+        # the readable definitions that this run applies
+        self.chosen = [one for one in self.all.values() if one.file not in unread and (not asked or one.file in asked)]
+
+    def _read_guests(self, paths: list[str]) -> None:
+        common, unsure = self._read(DEFAULTS)
+        guests = 0
+        for path in paths:
+            own, doubts = self._read(path)
+            values, inherited = {"pool": self.request.pool, **common, **own}, common.keys() - own.keys()
+            doubts = {**_port_as_display(values), **{key: unsure[key] for key in inherited & unsure.keys()}, **doubts}
+            definition = Definition(path.removeprefix("vm/").removesuffix(".yml"), values, inherited, doubts)
+            self.all[definition.name] = definition
+            guests += not definition.absent
+            if guests > MAX_GUESTS:
+                self.errors = [Error("vm", f"vm: {len(paths)} definitions: expected at most {MAX_GUESTS} guests")]
+                return
+
+    def _read(self, path: str) -> tuple[dict[Any, Any], dict[str, str]]:
+        why = self.request.unreadable.get(path)
+        try:
+            if not why:
+                return definition_yaml.parse(_decoded(self.request.files.get(path, "").encode("latin-1")))
+        except ValueError as error:
+            why = f"{path}: {error}"
+        self.errors.append(Error(path, why))
+        return {}, {}
+
+
+def _decoded(text: bytes) -> str:
+    with suppress(UnicodeDecodeError):
+        return text.decode("utf-16" if text.startswith((b"\xff\xfe", b"\xfe\xff")) else "utf-8-sig")
+    line = text.decode(errors="replace").partition("\ufffd")[0].count("\n") + 1
+    raise ValueError(f"line {line}: expected UTF-8; from an older Windows: iconv -f CP1252 -t UTF-8")
+
+
+def _port_as_display(values: dict[Any, Any]) -> dict[str, str]:
+    vnc = str(values.get("vnc"))
+    found = DISPLAY.fullmatch(vnc)
+    number = int(found[2] or 0) if found else 0
+    if number < FIRST_DISPLAY:
+        return {}
+    meant = vnc.replace(f":{number}", f":{number - FIRST_DISPLAY}", 1)
+    return {"vnc": f"value {vnc!r}: its port is {number + FIRST_DISPLAY}: expected {meant} for port {number}"}

@@ -1,0 +1,121 @@
+"""What the planner gets: the files of the definitions, and the facts of each node."""
+
+from dataclasses import dataclass, field
+from enum import StrEnum, auto
+
+from kisscluster.hypervisor.hardware import FIRMWARE_VOLUME
+
+MIB = 1 << 20
+OWN_TAG, NEW_TAG = "kisscluster", "kisscluster_new"  # of a logical volume; the end of a new one is not zeroed yet
+IMPORT = "import."  # state file, followed by the guest's name: its disks are not filled yet
+
+
+def pool_of(path: str) -> str:
+    """The volume group of a disk, or the folder of a file."""
+    return path.rpartition("/")[0].removeprefix("/dev/").rstrip("/")
+
+
+@dataclass
+class Request:
+    """The variables of the playbook. `files` has each byte as one character (Latin-1), by the path in the folder."""
+
+    files: dict[str, str]
+    unreadable: dict[str, str] = field(default_factory=dict)  # the error for each such path
+    pool: str = "vg0"
+    first_port: int = 7790
+    first_minor: int = 10
+    only: list[str] = field(default_factory=list)
+
+
+@dataclass(frozen=True, order=True)
+class Volume:
+    number: int
+    minor: int
+    path: str  # of its disk
+
+
+@dataclass
+class Numbers:
+    """The port and the volumes of a DRBD resource."""
+
+    port: int
+    volumes: list[Volume]
+
+    @property
+    def disks(self) -> list[Volume]:
+        return [volume for volume in self.volumes if volume.number < FIRMWARE_VOLUME]
+
+    def volume(self, number: int) -> Volume | None:
+        return next((volume for volume in self.volumes if volume.number == number), None)
+
+    def agrees_with(self, other: "Numbers") -> bool:
+        """Either may have additional volumes."""
+        return self.port == other.port and all(other.volume(one.number) in (one, None) for one in self.volumes)
+
+    def __str__(self) -> str:
+        return ", ".join([f"port {self.port}", *(f"minor {one.minor} {one.path}" for one in self.volumes)])
+
+
+@dataclass
+class Resource(Numbers):
+    """A resource in a node's DRBD configuration."""
+
+    file: str
+    text: str  # of that file
+    external: list[int] = field(default_factory=list)  # the volumes with external meta-data
+    state: str = ""  # as Drbd.parse reads it; empty if the resource is down
+    sizes: dict[str, int] = field(default_factory=dict)  # bytes of each volume that is up, by its number
+
+
+class Data(StrEnum):
+    """What DRBD's meta-data show about a disk. Any other text in their place is an error."""
+
+    NO_METADATA = auto()
+    NEVER_WRITTEN = auto()
+    WRITTEN = auto()
+
+
+@dataclass
+class Disk:
+    """A logical volume, a file, or another block device."""
+
+    size: int
+    extent: int = MIB
+    tags: list[str] = field(default_factory=list)
+    thin: bool = False
+    fixed: bool = False  # a partition or the like, which cannot be enlarged or removed
+    data: str = "it exists already, and is not a guest's disk"
+
+    @property
+    def tagged(self) -> bool:
+        return OWN_TAG in self.tags or NEW_TAG in self.tags
+
+
+@dataclass
+class Image:
+    """A file that is to fill a volume."""
+
+    refusal: str = ""
+    size: int = 0
+    pieces: list[tuple[list[str], int]] = field(default_factory=list)  # the commands that copy it, each with its bytes
+
+
+@dataclass
+class Node:
+    name: str
+    storage: dict[str, str]  # the address of each node of the pair
+    missing: str = ""  # the peer, while it is not installed yet
+    default_hardware: int = 1
+    hardware: list[int] = field(default_factory=list)  # the versions that its QEMU supports
+    processor: str = ""
+    bridges: list[str] = field(default_factory=list)
+    confs: dict[str, str] = field(default_factory=dict)  # the text of each vm/NAME.conf
+    resources: dict[str, Resource] = field(default_factory=dict)
+    running: set[str] = field(default_factory=set)
+    disks: dict[str, Disk] = field(default_factory=dict)
+    extents: dict[str, int] = field(default_factory=dict)  # bytes, by volume group
+    room: dict[str, int] = field(default_factory=dict)  # free bytes of each volume group, and all bytes of each folder
+    marks: set[str] = field(default_factory=set)  # the state files that exist
+    flags: set[str] = field(default_factory=set)  # those that are set
+    unfinished: set[str] = field(default_factory=set)  # steps that were interrupted or postponed, by their `note`
+    images: dict[str, Image] = field(default_factory=dict)  # by VM/VOLUME; VM/iso is the installation CD

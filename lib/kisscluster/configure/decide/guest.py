@@ -1,0 +1,187 @@
+"""One guest: what its definition asks for, beside what the nodes have."""
+
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Any
+
+from kisscluster.base.config import Vm, parse_vm
+from kisscluster.base.cpu_levels import LEVELS
+from kisscluster.base.cpu_model import Processor, common
+from kisscluster.base.exits import Failure
+from kisscluster.cluster.decide.drbd_state import Drbd
+from kisscluster.configure.decide import conf_text, resource_text
+from kisscluster.configure.decide.definitions import EXTRA_SIZE, Definition
+from kisscluster.configure.decide.facts import IMPORT, MIB, NEW_TAG, Data, Node, Resource, Volume
+from kisscluster.configure.decide.numbers import Record
+from kisscluster.hypervisor.hardware import EXTRA_VOLUMES
+
+CREATION_KEYS = ("hardware", "cpu")  # chosen when a guest is created, and kept even if the nodes change
+
+
+def is_alone(nodes: Sequence[Node]) -> bool:
+    """The peer is away, so what needs both nodes has to wait. A peer that is not installed yet is not waited for."""
+    return len(nodes) == 1 and not nodes[0].missing
+
+
+def at_creation(nodes: Sequence[Node]) -> dict[str, Any]:
+    """The newest hardware that all nodes have, and their best common CPU level if the processors differ."""
+    hardware = max(set(nodes[0].hardware) & set(nodes[-1].hardware))
+    level = common(Processor.parse(nodes[0].processor), Processor.parse(nodes[-1].processor))
+    return {"hardware": hardware, "cpu": level} if level in LEVELS else {"hardware": hardware}
+
+
+def parsed(name: str, text: str, node: Node) -> Vm:
+    """A guest configuration as that node reads it. Raises Failure."""
+    return parse_vm("", name, text.encode(), list(node.storage), node.default_hardware)
+
+
+def managed(name: str, node: Node) -> Vm | None:
+    with suppress(Failure, KeyError):
+        return parsed(name, node.confs[name], node)
+    return None
+
+
+def with_metadata(size: int) -> int:
+    """Bytes that a disk needs so that `size` remains after DRBD's meta-data (docs/drbd.md, "Meta-data")."""
+    blocks = size // (128 << 20) + size // (4 << 40) + 2
+    return -(-(size + blocks * 4096 + (36 << 10)) // MIB) * MIB
+
+
+@dataclass
+class Guest:
+    definition: Definition
+    record: Record
+    nodes: Sequence[Node]
+    old_name: str = ""  # while it is being renamed
+
+    @property
+    def name(self) -> str:
+        return self.definition.name
+
+    @property
+    def home(self) -> Node:
+        """The node that copies its images. While the home node is not installed yet, the other one does."""
+        return next((node for node in self.nodes if node.name == self.definition.values["node"]), self.nodes[0])
+
+    @cached_property
+    def volumes(self) -> list[Volume]:
+        """A volume that was created on one node alone would never become usable, so it waits for the peer."""
+        found = self.resource(self.nodes[0])
+        return found.volumes if found and is_alone(self.nodes) else self.record.volumes
+
+    @cached_property
+    def sizes(self) -> dict[int, int]:
+        """The wanted bytes by volume number. An extra volume stays when its key is removed."""
+        return dict.fromkeys(EXTRA_VOLUMES, EXTRA_SIZE) | self.definition.sizes
+
+    @cached_property
+    def conf(self) -> str:
+        values, kept = dict(self.definition.values), self.record.kept
+        for number in self.definition.sizes.keys() & EXTRA_VOLUMES.keys() - {one.number for one in self.volumes}:
+            del values[EXTRA_VOLUMES[number].key]
+        # the nodes' CPU level does not apply to emulation
+        keys = ("identity", "hardware") if values.get("accel") == "tcg" else ("identity", *CREATION_KEYS)
+        return conf_text.text({key: kept[key] for key in keys if key in kept} | values)
+
+    @property
+    def exists(self) -> bool:
+        """A node has its configuration, so it may have run. Its disks are never filled again."""
+        return any(self.name in node.confs or self.old_name in node.confs for node in self.nodes)
+
+    def name_on(self, node: Node) -> str:
+        return self.old_name if self.old_name in node.resources else self.name
+
+    def resource(self, node: Node) -> Resource | None:
+        return node.resources.get(self.name_on(node))
+
+    def state(self, node: Node) -> Drbd | None:
+        found = self.resource(node)
+        return Drbd.parse(found.state) if found else None
+
+    def data(self, node: Node, volume: Volume) -> str:
+        disk = node.disks.get(volume.path)
+        return disk.data if disk and NEW_TAG not in disk.tags else Data.NO_METADATA
+
+    def is_empty(self, node: Node, volume: Volume) -> bool:
+        return self.data(node, volume) in (Data.NO_METADATA, Data.NEVER_WRITTEN)
+
+    @cached_property
+    def blank(self) -> list[int]:
+        """The volumes that hold no data on any node. A node that is alone cannot know that."""
+        return [
+            volume.number
+            for volume in ([] if is_alone(self.nodes) else self.volumes)
+            if all(self.is_empty(node, volume) and not self.is_theirs(node, volume) for node in self.nodes)
+        ]
+
+    @property
+    def half_filled(self) -> bool:
+        """The mark is set on both nodes before a disk is created, and removed only when all images are copied."""
+        return any(IMPORT + self.name in node.marks for node in self.nodes) and not self.exists and 0 not in self.blank
+
+    @property
+    def runs(self) -> bool:
+        return any(self.name in node.running for node in self.nodes)
+
+    @property
+    def waits(self) -> bool:
+        """A node that is alone creates nothing, and cannot know whether a new guest has all its data."""
+        empty = any(self.is_empty(self.nodes[0], volume) for volume in self.volumes)
+        unsure = self.definition.copies or self.half_filled or empty
+        return is_alone(self.nodes) and (not self.resource(self.nodes[0]) or bool(unsure and not self.exists))
+
+    @property
+    def needs_peer(self) -> bool:
+        """For a node that is alone: does the definition ask for a change that has to wait?"""
+        found = self.resource(self.nodes[0])
+        if self.definition.absent:
+            return bool(found)
+        return self.waits or any(
+            found and found.sizes.get(str(one), 0) < size for one, size in self.definition.sizes.items()
+        )
+
+    @property
+    def fills(self) -> bool:
+        """Its images are copied now. Nothing is overwritten but blank volumes, and what an interrupted copy left."""
+        copies = self.definition.copies
+        blank = all(copy.volume in self.blank for copy in copies)
+        ours = not any(self.is_theirs(node, volume) for node in self.nodes for volume in self.volumes)
+        return bool(copies) and not self.exists and (blank or (self.half_filled and ours))
+
+    @cached_property
+    def by_hand(self) -> list[Node]:
+        """The nodes on which the administrator has written its resource."""
+        return [
+            node
+            for node in self.nodes
+            if (found := self.resource(node)) and not resource_text.is_ours(self.name_on(node), found)
+        ]
+
+    def keeps_resource(self, node: Node) -> bool:
+        """A hand-written resource stays as it is, unless it lacks a volume or has the old name."""
+        decisive = [node] if node in self.by_hand else [node, *self.by_hand]
+        whole = all((found := self.resource(one)) and len(found.volumes) >= len(self.volumes) for one in decisive)
+        return bool(self.by_hand) and whole and not self.old_name
+
+    def is_theirs(self, node: Node, volume: Volume) -> bool:
+        """The administrator has set up this disk, so it may hold data whatever DRBD reports."""
+        disk = node.disks.get(volume.path)
+        return self.keeps_resource(node) or bool(disk and not disk.tagged)
+
+    def is_fixed(self, node: Node, volume: Volume) -> bool:
+        """This disk cannot be enlarged here."""
+        external = any(volume.number in found.external for one in self.by_hand if (found := self.resource(one)))
+        return external or (volume.path in node.disks and node.disks[volume.path].fixed)
+
+    def resource_text(self, node: Node) -> str:
+        """A node that is not reached keeps the thin volumes that the present file gives it."""
+        found, name = self.resource(node), self.name_on(node)
+        thin = {
+            one.name: [volume.number for volume in self.volumes if (disk := one.disks.get(volume.path)) and disk.thin]
+            for one in self.nodes
+        }
+        for away in node.storage.keys() - thin.keys():
+            thin[away] = resource_text.thin_volumes(name, found, away) if found else []
+        return resource_text.text(self.name, self.record.port, self.volumes, node.storage, thin)

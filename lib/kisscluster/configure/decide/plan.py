@@ -1,0 +1,142 @@
+"""From the definitions and the facts of the nodes to a plan."""
+
+import re
+from collections.abc import Iterable, Sequence
+from copy import deepcopy
+from itertools import chain
+
+from kisscluster.configure.decide import numbers, refusals, stages
+from kisscluster.configure.decide.definitions import Definition, Error, Folder
+from kisscluster.configure.decide.facts import Node, Request, pool_of
+from kisscluster.configure.decide.guest import CREATION_KEYS, Guest, at_creation, is_alone
+from kisscluster.configure.decide.numbers import Ledger, Record
+from kisscluster.configure.decide.progress import announcement
+from kisscluster.configure.decide.steps import Plan, Step
+
+WAITS = "{}: only {} is reachable, so new guests, new or larger disks, renames and removals wait for its peer"
+CREATION_LINE = re.compile(rf"""(?m)^[ \t]*({"|".join(CREATION_KEYS)})[ \t]*=[ \t"']*([\w-]+)""")
+UNDEFINED = "{0} has no definition, and is left as it is. To remove it, write state: absent into vm/{0}.yml"
+
+
+def plan(request: Request, nodes: Sequence[Node]) -> Plan:
+    """`nodes`: those that were reached."""
+    folder = Folder(request)
+    errors = folder.errors + [error for item in folder.numbers.items() for error in numbers.entry_errors(*item)]
+    if any(not error.file.startswith("vm/") for error in errors):
+        return _with_errors(Plan(done=False), errors)
+    errors += [error for one in folder.chosen for error in refusals.of_definition(one, nodes)]
+    while True:  # a refused guest keeps its addresses and its room, which another guest may have asked for
+        refused = {error.file for error in errors}
+        attempt = Attempt(folder, {one.name: one for one in folder.chosen if one.file not in refused}, nodes)
+        if not (more := attempt.errors()):
+            return _with_errors(attempt.plan(), errors)
+        errors += more
+
+
+def _with_errors(made: Plan, errors: list[Error]) -> Plan:
+    made.errors = list(dict.fromkeys(error.line for error in errors))
+    # a guest whose file was renamed without `was` must not be offered for removal
+    renamed = {UNDEFINED.format(name) for line in made.errors for name in re.findall(r"was: (\S+)", line)}
+    made.announcements = [line for line in made.announcements if line not in renamed]
+    made.refused = sorted({error.file for error in errors})
+    return made
+
+
+class Attempt:
+    """A plan for the definitions that are not refused so far."""
+
+    def __init__(self, folder: Folder, chosen: dict[str, Definition], nodes: Sequence[Node]) -> None:
+        self.folder, self.nodes = folder, nodes
+        self.ledger = Ledger(folder.numbers, chosen, folder.all, nodes)
+        self.present: list[Guest] = []
+        self.absent: list[Guest] = []
+        self.notes = list(folder.notes)
+        named = {*folder.all, *(one.was for one in folder.all.values())}
+        self.undefined = sorted({name for node in nodes for name in node.confs} - named)
+
+    def errors(self) -> list[Error]:
+        """Each check builds on what the ones before it have accepted."""
+        ledger, alone = self.ledger, is_alone(self.nodes)
+        checks: list[Iterable[Error]] = [ledger.name_errors(), () if alone else ledger.rename(), ledger.adopt()]
+        # A node that is alone allocates nothing, because its peer could allocate the same.
+        checks += [ledger.duplicates(), ledger.dropped_disks(), () if alone else ledger.allocate(self.folder.request)]
+        for check in checks:
+            if errors := list(check):
+                return errors
+        for name, definition in ledger.chosen.items():
+            guest = Guest(
+                definition, ledger.records.get(name, Record(0, [])), self.nodes, ledger.old_names.get(name, "")
+            )
+            if alone and guest.needs_peer:
+                self.notes.append(WAITS.format(name, self.nodes[0].name))
+            if definition.absent and not alone:
+                self.absent.append(guest)
+            elif not definition.absent and not guest.waits:
+                self.present.append(guest)
+                self._remember(guest)
+        return self._refusals() or self._room_errors()
+
+    def _remember(self, guest: Guest) -> None:
+        """An existing guest keeps its hardware even if numbers.yml is lost."""
+        kept, images = guest.record.kept, guest.definition.listed("import")
+        if guest.exists:
+            confs = [node.confs.get(name, "") for node in self.nodes for name in (guest.name, guest.old_name)]
+            for key, value in CREATION_LINE.findall("\n".join(confs)):
+                kept.setdefault(key, int(value) if value.isdecimal() else value)
+        elif not {guest.name, guest.old_name} & self.folder.numbers.keys() and not any(map(guest.resource, self.nodes)):
+            kept |= at_creation(self.nodes)
+        if guest.fills:
+            kept["import"] = deepcopy(images)  # YAML would write a shared list as an alias
+        elif 0 in guest.blank and not guest.exists:
+            kept.pop("import", None)
+
+    def _refusals(self) -> list[Error]:
+        orphans = [name for name in self.undefined if name in self.folder.numbers]
+        errors = [error for guest in self.absent for error in refusals.of_removal(guest)]
+        errors += [error for guest in self.absent for error in refusals.doubts(guest.definition, False)[0]]
+        for guest in self.present:
+            changed = any(node.confs.get(guest.name) != guest.conf for node in self.nodes)
+            doubts, warnings = refusals.doubts(guest.definition, changed)
+            errors += refusals.of_guest(guest, orphans) + doubts
+            self.notes += warnings + refusals.ignored_image(guest)
+        guests = {guest.name: guest for guest in self.present}
+        leaving = {*(guest.name for guest in self.absent), *(guest.old_name for guest in self.present)}
+        twins = (refusals.of_twins(guests, leaving, self.undefined, node) for node in self.nodes)
+        return errors or list(chain(*twins))
+
+    def _room_errors(self) -> list[Error]:
+        """Disks are removed before new ones are created, so their room counts as free."""
+        room = {(node.name, pool): size for node in self.nodes for pool, size in node.room.items()}
+        freed = [one for guest in self.absent if guest.definition.values.get("remove_disks") for one in guest.volumes]
+        for node, volume in [(node, volume) for node in self.nodes for volume in freed]:
+            disk, pool = node.disks.get(volume.path), pool_of(volume.path)
+            if disk and not disk.thin and pool in node.extents:
+                room[node.name, pool] += disk.size
+        return [error for guest in self.present for error in refusals.of_room(guest, room)]
+
+    def _rounds(self) -> list[list[Step]]:
+        """All guests share their rounds. Only a guest with images follows later, so that it holds up no other."""
+
+        def rounds(guests: list[Guest], *kinds: stages.Stage) -> list[list[Step]]:
+            return [[step for guest in guests for step in stages.take(stage, guest)] for stage in kinds]
+
+        last = (stages.finish, stages.define, stages.start)
+        out = rounds(self.absent + self.present, stages.mark, stages.release)
+        out += rounds(self.absent, stages.remove_disks, stages.forget_disks)
+        out += rounds(self.present, stages.attach, stages.mirror, stages.grow)
+        out += rounds([guest for guest in self.present if not guest.fills], *last)
+        for guest in [guest for guest in self.present if guest.fills]:
+            out += [[piece] for piece in stages.pieces(guest)]
+            out += rounds([guest], *last)
+        return list(filter(None, out))
+
+    def plan(self) -> Plan:
+        entries, defined = {name: record.entry() for name, record in self.ledger.records.items()}, self.folder.all
+        sizes = {guest.name: stages.pieces(guest)[-1].total for guest in self.present if guest.fills}
+        return Plan(
+            rounds=self._rounds(),
+            numbers="" if entries == self.folder.numbers else numbers.text(entries),
+            announcements=[*map(UNDEFINED.format, self.undefined), *(announcement(*item) for item in sizes.items())],
+            notes=list(dict.fromkeys(self.notes)),
+            renamed={one.file: f"vm/{one.was}.yml" for one in defined.values() if one.was and one.was not in defined},
+        )

@@ -1,0 +1,25 @@
+"""The lines about a copy: how much there is, and how far it has come."""
+
+from kisscluster.configure.decide.facts import MIB
+
+GIB = 1 << 30
+GIGABIT = 110 * MIB  # bytes a second
+
+
+def amount(size: int) -> str:
+    return f"{size / GIB:.1f} GiB" if size >= GIB else f"{-(-size // MIB)} MiB"
+
+
+def duration(seconds: float) -> str:
+    if seconds > 5400:
+        return f"{seconds / 3600:.1f} h"
+    return f"{seconds / 60:.0f} min" if seconds > 90 else f"{max(seconds, 1):.0f} s"
+
+
+def announcement(name: str, size: int) -> str:
+    return f"{name}: {amount(size)} to copy: about {duration(size / GIGABIT)} at {GIGABIT // MIB} MiB/s (1 Gbit/s)"
+
+
+def progress(name: str, done: int, total: int, speed: float) -> str:
+    rest = duration((total - done) / speed)
+    return f"{name}: {amount(done)} of {amount(total)} copied, {speed / MIB:.0f} MiB/s, about {rest} left"

@@ -1,0 +1,262 @@
+"""Why a guest cannot be applied to the nodes as they are. A refused guest stays unchanged."""
+
+import re
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import suppress
+
+from kisscluster.base.config import VM, Vm
+from kisscluster.base.exits import Failure
+from kisscluster.configure.decide import conf_text, resource_text
+from kisscluster.configure.decide.definitions import ABSOLUTE, IMAGE_KEYS, OWN_KEYS, Definition, Error
+from kisscluster.configure.decide.facts import IMPORT, OWN_TAG, Data, Image, Node, Volume, pool_of
+from kisscluster.configure.decide.guest import CREATION_KEYS, Guest, is_alone, managed, parsed, with_metadata
+from kisscluster.hypervisor.hardware import EXTRA_VOLUMES, identity
+
+REMOVE_FIRST = "first apply state: absent and remove_disks: true"
+UNIQUE = {"identity": "a UUID", "mac": "an address", "vnc": "a display"}
+
+
+def of_conf(definition: Definition, text: str, nodes: Sequence[Node]) -> Iterator[Error]:
+    """The errors that the nodes would find in that guest configuration."""
+    try:
+        parsed(definition.name, text, nodes[0])
+    except Failure as failure:
+        for line in str(failure).split("\n"):
+            found = re.match(r": section top, (key (\w+), (missing)?.*)", line)
+            if not found:
+                yield definition.error(line.removeprefix(": "))
+            elif not found[3]:
+                yield definition.at_source(definition.error(found[1], found[2]))
+    for node in nodes:
+        for bridge in definition.listed("bridge") if node.confs.get(definition.name) != text else ():
+            if bridge not in node.bridges and re.fullmatch(r"[\w.-]+", str(bridge)):
+                why = f"expected a bridge of {node.name}, which has {', '.join(node.bridges) or 'none'}"
+                yield definition.at_source(definition.wrong("bridge", why, bridge))
+
+
+def of_definition(definition: Definition, nodes: Sequence[Node]) -> list[Error]:
+    """An invalid definition is checked as far as possible, so that one run reports all its errors."""
+    errors = definition.errors()
+    keys = {error.key for error in errors}
+    if not errors or definition.absent or "name" in keys:
+        return errors
+    rest = conf_text.text({key: value for key, value in definition.values.items() if key in VM.keys() - keys})
+    return errors + [error for error in of_conf(definition, rest, nodes) if not error.key or error.key not in keys]
+
+
+def doubts(definition: Definition, changed: bool) -> tuple[list[Error], list[str]]:
+    """Probable mistakes, as errors and as warnings. They are errors if they could cause a change."""
+    found = [definition.at_source(definition.error(f"key {key}, {why}", key)) for key, why in definition.doubts.items()]
+    errors = [error for error in found if changed or error.key in OWN_KEYS]
+    return errors, [error.line for error in found if error not in errors]
+
+
+def _stop_first(name: str, node: Node) -> str:
+    return f"{name} runs on {node.name}, and must be stopped for this change: kc-vm-stop {name}"
+
+
+def of_removal(guest: Guest) -> Iterator[Error]:
+    definition = guest.definition
+    for node in guest.nodes:
+        if guest.name in node.running:
+            yield definition.wrong("state", _stop_first(guest.name, node))
+        for volume in guest.volumes if definition.values.get("remove_disks") else ():
+            disk = node.disks.get(volume.path)
+            if disk and disk.fixed:
+                yield definition.wrong("remove_disks", f"{volume.path} is not a logical volume: remove it by hand")
+            elif disk and not (disk.tagged or guest.resource(node) or disk.data == Data.WRITTEN):
+                yield definition.wrong("remove_disks", f"{volume.path} on {node.name} is not this guest's disk")
+
+
+def of_guest(guest: Guest, orphans: Collection[str]) -> list[Error]:
+    """`orphans`: the guests whose definition is gone."""
+    if errors := list(of_conf(guest.definition, guest.conf, guest.nodes)):
+        return errors
+    if not guest.exists:
+        errors += [*_of_images(guest), *_renamed_file(guest, orphans)]
+    if guest.old_name:
+        errors += [guest.definition.wrong("was", why, guest.old_name) for why in _of_rename(guest, guest.old_name)]
+    for node in guest.nodes:
+        errors += [*_of_node(guest, node), *_of_resource(guest, node)]
+        errors += [error for volume in guest.volumes for error in _of_disk(guest, node, volume)]
+    return errors
+
+
+def _of_images(guest: Guest) -> Iterator[Error]:
+    definition, home = guest.definition, guest.home
+    for key in IMAGE_KEYS:
+        if definition.values.get(key, []) in (None, "", False, {}) and key not in definition.inherited:
+            yield definition.error(f"key {key}, no value: {ABSOLUTE}, or remove the key", key)
+    if guest.half_filled and (guest.old_name or not guest.fills):
+        remedy = REMOVE_FIRST if definition.copies else f"name the image with the key import, or {REMOVE_FIRST}"
+        mark = f"If they are whole, remove /var/lib/kisscluster/{IMPORT}{guest.name} on both nodes"
+        yield definition.error(f"its disks may hold only part of an image: {remedy}. {mark}")
+    elif definition.copies and not guest.fills and not _has_its_images(guest):
+        yield definition.wrong(
+            "import", f"its disks exist, and are never overwritten: remove the key, or {REMOVE_FIRST}"
+        )
+    if 0 in guest.blank and (why := home.images.get(f"{guest.name}/iso", Image()).refusal):
+        yield definition.wrong("iso", why)
+    for copy in definition.copies if guest.fills else ():
+        image, room = home.images[f"{guest.name}/{copy.volume}"], guest.sizes[copy.volume]
+        if image.refusal:
+            yield definition.wrong(copy.key, image.refusal, copy.file)
+        elif image.size > room:
+            why = f"{copy.file} has {-(-image.size >> 20)} MiB, but its disk only {room >> 20} MiB"
+            yield definition.wrong("disks", why)
+
+
+def _has_its_images(guest: Guest) -> bool:
+    """Its disks were filled before. A newer image in defaults.yml is meant for new disks only."""
+    definition = guest.definition
+    same = definition.listed("import") == guest.record.kept.get("import")
+    kept = "import" in definition.inherited and not any(guest.is_theirs(node, guest.volumes[0]) for node in guest.nodes)
+    return (same or kept) and not any(copy.volume in guest.blank for copy in definition.copies)
+
+
+def ignored_image(guest: Guest) -> list[str]:
+    """A warning in every run, while `import` names an image that an existing guest was not filled from."""
+    definition = guest.definition
+    images = definition.listed("import")
+    if not guest.exists or "import" in definition.inherited or images in ([], guest.record.kept.get("import")):
+        return []
+    why = f"ignored, because {guest.name} already has its disks. Remove the key. To replace the disks, {REMOVE_FIRST}"
+    return [definition.wrong("import", why).line]
+
+
+def _renamed_file(guest: Guest, orphans: Collection[str]) -> Iterator[Error]:
+    """Without `was`, a new guest would get empty disks while the old one keeps running."""
+
+    def settings(text: str) -> set[str]:
+        return {line for line in text.splitlines() if line.split(" ")[0] not in ("identity", *CREATION_KEYS)}
+
+    if "was" not in guest.record.kept and not any(map(guest.resource, guest.nodes)):
+        for old in orphans:
+            if any(settings(node.confs.get(old, "")) == settings(guest.conf) for node in guest.nodes):
+                yield guest.definition.error(
+                    f"key was, missing: {old} has the same settings, and its definition is gone: "
+                    f"add was: {old} to rename it, or restore vm/{old}.yml to have both guests"
+                )
+                return
+
+
+def _of_rename(guest: Guest, old: str) -> Iterator[str]:
+    """An interrupted rename may continue, although its copies are not connected."""
+    begun = not all(old in node.confs for node in guest.nodes)
+    for node in guest.nodes:
+        state, marks = guest.state(node), {f"ahead/{old}", f"split-brain/{old}"} & node.marks
+        if old in node.running:
+            yield _stop_first(old, node)
+        elif f"unfinished/{old}" in node.flags or (IMPORT + old in node.marks and not guest.exists):
+            yield f"{old} cannot be renamed while its disks are half written: finish that under the old name"
+        elif not begun and (marks or not state or not state.even):
+            yield f"{old} cannot be renamed until both copies of its disks are in sync: see kc-status"
+
+
+def _of_node(guest: Guest, node: Node) -> Iterator[Error]:
+    definition, found = guest.definition, guest.resource(node)
+    if guest.name in node.running and found and len(found.volumes) < len(guest.volumes):
+        yield definition.wrong("disks", _stop_first(guest.name, node))
+    hardware = parsed(guest.name, guest.conf, node).hardware
+    if node.confs.get(guest.name) != guest.conf and hardware not in node.hardware:
+        known = ", ".join(map(str, node.hardware))
+        yield definition.wrong("hardware", f"expected one that {node.name} has: {known}", hardware)
+
+
+def _of_resource(guest: Guest, node: Node) -> Iterator[Error]:
+    """A hand-written resource is rewritten only if that loses nothing."""
+    definition, found = guest.definition, guest.resource(node)
+    if not guest.by_hand or guest.keeps_resource(node) or (found and node not in guest.by_hand):
+        return
+    owner = node if found else guest.by_hand[0]
+    name = guest.name_on(owner)
+    if not (lost := resource_text.beyond(name, owner.resources[name], node.storage)):
+        return
+    file = resource_text.FILE.format(name)
+    why = f"{file} has settings that kc-configure does not know ({'; '.join(lost)})"
+    if not found:
+        yield definition.error(f"{file} is missing on {node.name}: copy it from the other node, where {why}")
+    elif guest.old_name:
+        yield definition.wrong("was", f"{why}: this guest cannot be renamed", name)
+    else:
+        new = max(volume.number for volume in guest.volumes if not found.volume(volume.number))
+        yield definition.wrong(_key(new), f"{why}: add the new volume to that file, on both nodes")
+
+
+def _key(number: int) -> str:
+    return EXTRA_VOLUMES[number].key if number in EXTRA_VOLUMES else "disks"
+
+
+def _of_disk(guest: Guest, node: Node, volume: Volume) -> Iterator[Error]:
+    path, size, why = volume.path, guest.sizes[volume.number], ""
+    disk, data, fixed = node.disks.get(path), guest.data(node, volume), guest.is_fixed(node, volume)
+    known = guest.resource(node) or "was" in guest.record.kept  # an interrupted rename may leave it without a resource
+    if not disk:
+        why = f"{path} is missing, and was made by hand" if guest.is_theirs(node, volume) or fixed else ""
+    elif not known and not disk.tagged:
+        hint = "" if fixed else f". To use it regardless of its content: lvchange --addtag {OWN_TAG} {path}"
+        why = f"{path} already exists, and is not a guest's disk{hint}"
+    elif fixed and disk.size < size:
+        why = f"expected at most the {disk.size >> 20} MiB of {path}: enlarge that device by hand"
+    elif not fixed and disk.size >= with_metadata(size) + disk.extent:
+        why = (
+            f"a disk is never made smaller: expected its earlier size; with DRBD's meta-data it has {disk.size >> 20}M"
+        )
+    elif data not in list(Data):
+        why = f"{path}: {data}"
+    elif data == Data.NO_METADATA and guest.is_theirs(node, volume):
+        why = f"DRBD finds no meta-data on {path}: drbdadm create-md {guest.name_on(node)}/{volume.number}"
+    if why:
+        yield guest.definition.wrong(_key(volume.number), f"{node.name}: {why}")
+
+
+def of_room(guest: Guest, room: dict[tuple[str, str], int]) -> list[Error]:
+    """Take the room for its disks from `room`, which has the bytes by node and pool, unless there is an error."""
+    errors, left = [], dict(room)
+    for node, volume in [(node, volume) for node in guest.nodes for volume in guest.volumes]:
+        disk, size = node.disks.get(volume.path), with_metadata(guest.sizes[volume.number])
+        if disk and (disk.size >= size or disk.thin or guest.is_fixed(node, volume) or is_alone(guest.nodes)):
+            continue
+        pool, key, why = pool_of(volume.path), _key(volume.number), ""
+        extent = node.extents.get(pool, 0)
+        if pool not in node.room:
+            key, why = "pool", f"no {'directory' if pool.startswith('/') else 'volume group'} {pool}"
+        elif not extent:  # files are sparse
+            why = f"{pool} has {node.room[pool] >> 20} MiB in total" if size > node.room[pool] else ""
+        else:
+            more, free = -(-size // extent) * extent - (disk.size if disk else 0), left[node.name, pool]
+            left[node.name, pool] -= more
+            if more > free >= 0:
+                why = f"volume group {pool} has {free >> 20} MiB left, but {more >> 20} MiB are needed"
+        errors += [guest.definition.wrong(key, f"{node.name}: {why}")] if why else []
+    if not errors:
+        room.update(left)
+    return errors
+
+
+def of_twins(
+    guests: Mapping[str, Guest], leaving: Collection[str], undefined: Sequence[str], node: Node
+) -> Iterator[Error]:
+    """Refuse a guest that newly gets another's UUID, address or display. A licence may need an existing twin."""
+    had = {name: _unique(vm) for name in node.confs.keys() - {*leaving} if (vm := managed(name, node))}
+    wanted = dict(had)
+    for name, guest in guests.items():
+        with suppress(Failure):
+            wanted[name] = _unique(parsed(name, guest.conf, node))
+    holders = {value: name for name in sorted(had, reverse=True) for value in had[name].keys() & wanted[name].keys()}
+    for name in sorted(guests.keys() & wanted.keys()):
+        new = {value: setting for value, setting in wanted[name].items() if value not in had.get(name, ())}
+        if twice := next((value for value in new if value in holders), None):
+            (key, typed), other = new[twice], holders[twice]
+            hint = f". {other} has no definition: if you renamed it, add this to its new file: was: {other}"
+            why = f"expected {UNIQUE[key]} of its own, not that of {other}{hint if other in undefined else ''}"
+            yield guests[name].definition.wrong(key, why, typed)
+        else:
+            holders |= dict.fromkeys(new, name)
+
+
+def _unique(vm: Vm) -> dict[str, tuple[str, str]]:
+    """What no two guests may share, each with the key and the value that set it. The UUID comes first."""
+    source, display = vm.identity or vm.name, re.fullmatch(r"[^:,]*(:\d+)(,.*)?", vm.vnc)
+    displays = {f"display {display[1]}": ("vnc", vm.vnc)} if display else {}
+    return {identity(source): ("identity", source), **{mac: ("mac", mac) for mac in vm.mac}, **displays}

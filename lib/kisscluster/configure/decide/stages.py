@@ -1,0 +1,187 @@
+"""The steps that take one guest from what the nodes have to what its definition asks for.
+
+They come in stages, and a stage begins when both nodes have ended the one before. Each step follows from the facts
+alone, so an unchanged guest has none, and an interrupted run needs no special case.
+"""
+
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import replace
+from itertools import accumulate
+
+from kisscluster.backup.api import COMPARISON_RECORDS, DISK_RECORDS
+from kisscluster.base.definition_text import size_text
+from kisscluster.cluster.decide.drbd_state import FAILED_DISK
+from kisscluster.configure.decide import conf_text, steps
+from kisscluster.configure.decide.facts import IMPORT, NEW_TAG, Data, Node, Volume
+from kisscluster.configure.decide.guest import Guest, is_alone, managed, parsed, with_metadata
+from kisscluster.configure.decide.steps import Step
+from kisscluster.hypervisor.hardware import volume_name
+
+Stage = Callable[[Guest, Node], Iterable[Step]]
+# Prefixes of state files. The first ones record which copy is newer.
+COPY_MARKS = ("ahead/", "split-brain/")
+REMOVED_WITH_DISKS = (*COPY_MARKS, IMPORT, *DISK_RECORDS)
+# Without them a comparison would count as the first one, and a domain controller would think that it was restored.
+MOVED_BY_RENAME = (*COMPARISON_RECORDS, "words/generation/")
+
+
+def take(stage: Stage, guest: Guest) -> list[Step]:
+    return [replace(step, guest=guest.name, node=node.name) for node in guest.nodes for step in stage(guest, node)]
+
+
+def _unmark(node: Node, prefixes: Iterable[str], name: str) -> list[Step]:
+    return [steps.Mark(prefix + name, False) for prefix in prefixes if prefix + name in node.marks]
+
+
+def mark(guest: Guest, node: Node) -> Iterator[Step]:
+    """An outdated mark could make a later run overwrite what the guest has written."""
+    marked, state = IMPORT + guest.name in node.marks, guest.state(node)
+    if marked and state and state.primary and guest.name not in node.running:
+        yield steps.Demote()
+    wanted = marked and not guest.exists if guest.definition.absent else guest.fills
+    if marked != wanted:
+        yield steps.Mark(IMPORT + guest.name, wanted)
+    if guest.old_name:
+        yield from _unmark(node, [IMPORT], guest.old_name)
+
+
+def release(guest: Guest, node: Node) -> Iterator[Step]:
+    """Take away a removed guest, or the old name of a renamed one."""
+    if old := guest.old_name:
+        if guest.name not in node.resources:
+            yield from _unmark(node, COPY_MARKS, guest.name)
+        yield from (
+            steps.MoveMark(kind + old, kind + guest.name) for kind in MOVED_BY_RENAME if kind + old in node.marks
+        )
+        yield steps.Release(old)
+    if guest.definition.absent and (guest.name in node.confs or guest.name in node.resources):
+        kept = "" if guest.definition.values.get("remove_disks") else ", its disks are kept"
+        # a hand-written file may be the only record of where the meta-data are
+        yield steps.Release(guest.name, save=node in guest.by_hand, words=f"removed{kept}")
+
+
+def remove_disks(guest: Guest, node: Node) -> Iterator[Step]:
+    if guest.definition.values.get("remove_disks"):
+        yield from (
+            steps.RemoveDisk(one.path, words="disks deleted") for one in guest.volumes if one.path in node.disks
+        )
+
+
+def forget_disks(guest: Guest, node: Node) -> Iterator[Step]:
+    """Without its numbers, no disk of the guest was removed."""
+    if guest.definition.values.get("remove_disks") and guest.volumes:
+        yield from _unmark(node, REMOVED_WITH_DISKS, guest.name)
+        if f"unfinished/{guest.name}" in node.flags:
+            yield steps.ClearFlag(f"unfinished/{guest.name}")
+
+
+def attach(guest: Guest, node: Node) -> Iterator[Step]:
+    """Existing disks are enlarged last: DRBD looks for its meta-data at their end."""
+    found, state = guest.resource(node) if guest.name in node.resources else None, guest.state(node)
+    wanted = [(one, node.disks.get(one.path), with_metadata(guest.sizes[one.number])) for one in guest.volumes]
+    for volume, disk, size in wanted:
+        if not disk or NEW_TAG in disk.tags:
+            yield steps.CreateDisk(volume.path, size, begun=bool(disk))
+    text = "" if guest.keeps_resource(node) else guest.resource_text(node)
+    text = "" if found and found.text == text else text
+    new = [one for one in guest.volumes if guest.data(node, one) == Data.NO_METADATA]
+    down = [one for one in guest.volumes if not found or str(one.number) not in found.sizes]
+    replaced = bool(state and state.disk in FAILED_DISK) and any(guest.is_empty(node, one) for one in guest.volumes)
+    if text or new or down or replaced or steps.note(guest.name) in node.unfinished:
+        reconnect = bool(found and state and not state.primary and (new or down or replaced))
+        yield steps.Attach(text, new, guest.blank, reconnect, words=_attach_words(guest, node, bool(text)))
+    for volume, disk, size in wanted:
+        if disk and disk.size < size and not guest.is_fixed(node, volume) and not is_alone(guest.nodes):
+            grows = _size_in_use(guest, volume) < guest.sizes[volume.number]  # then Grow reports it
+            yield steps.EnlargeDisk(volume.path, size, words="" if grows else _grown(guest, volume))
+
+
+def _size_in_use(guest: Guest, volume: Volume) -> int:
+    """Bytes of its DRBD device; 0 if that is down."""
+    resources = filter(None, map(guest.resource, guest.nodes))
+    return max((found.sizes.get(str(volume.number), 0) for found in resources), default=0)
+
+
+def _grown(guest: Guest, volume: Volume) -> str:
+    return f"{volume_name(volume.number)} grown to {size_text(guest.sizes[volume.number])}"
+
+
+def _attach_words(guest: Guest, node: Node, rewritten: bool) -> str:
+    if not guest.exists or guest.old_name:
+        return ""
+    if guest.blank:
+        return ", ".join(f"new empty {volume_name(number)}" for number in guest.blank)
+    if any(guest.is_empty(node, volume) for volume in guest.volumes):
+        return f"new copy on {node.name}, DRBD fills it"
+    return f"DRBD resource {'rewritten' if rewritten else 'brought up'} on {node.name}"
+
+
+def mirror(guest: Guest, node: Node) -> Iterator[Step]:
+    state, new = guest.state(node), not guest.exists or bool(guest.old_name)
+    stuck = state and (state.connection, state.disk, state.peer_disk) == ("Connected", "UpToDate", "Inconsistent")
+    leads = node is guest.home and len(guest.nodes) > 1 and not guest.runs and not guest.keeps_resource(node)
+    only_node = bool(node.missing) and len(guest.nodes) == 1
+    if only_node and (not guest.exists or any(guest.is_empty(node, volume) for volume in guest.volumes)):
+        yield steps.FirstCopy()
+    elif leads and (guest.blank or new or stuck):
+        yield steps.Mirror(guest.blank)
+
+
+def grow(guest: Guest, node: Node) -> Iterator[Step]:
+    for volume in guest.volumes if not is_alone(guest.nodes) else ():
+        size, now = guest.sizes[volume.number], _size_in_use(guest, volume)
+        new = all(guest.data(one, volume) == Data.NO_METADATA for one in guest.nodes)
+        begun = any(steps.note(guest.name, volume.number) in one.unfinished for one in guest.nodes)
+        if (now < size or begun) and not new and not guest.is_fixed(node, volume):
+            yield steps.Grow(volume.number, size, node is guest.home, words=_grown(guest, volume) if now else "")
+
+
+def pieces(guest: Guest) -> list[steps.CopyPiece]:
+    """Each piece is a round of its own, so that the progress can be shown."""
+    images = [guest.home.images[f"{guest.name}/{copy.volume}"] for copy in guest.definition.copies]
+    found = [piece for image in images for piece in image.pieces]
+    sums = list(accumulate(size for _, size in found))
+    return [
+        steps.CopyPiece(argv, size, done, sums[-1], guest=guest.name, node=guest.home.name)
+        for (argv, size), done in zip(found, sums, strict=True)
+    ]
+
+
+def _starts(guest: Guest) -> bool:
+    """It is new under this name. kc-restore keeps a guest down until it has written the disks."""
+    new = not any(guest.name in node.confs or f"unfinished/{guest.name}" in node.flags for node in guest.nodes)
+    return new and not is_alone(guest.nodes)
+
+
+def finish(guest: Guest, node: Node) -> Iterator[Step]:
+    if guest.fills:
+        yield steps.Mark(IMPORT + guest.name, False)
+    if _starts(guest):
+        yield steps.Permit()
+
+
+def define(guest: Guest, node: Node) -> Iterator[Step]:
+    if node.confs.get(guest.name) != guest.conf:
+        yield steps.Define(guest.conf, words=_define_words(guest, node))
+
+
+def _define_words(guest: Guest, node: Node) -> str:
+    if not any(guest.name in one.confs for one in guest.nodes):
+        if guest.old_name:
+            return f"renamed from {guest.old_name}"
+        if guest.fills:
+            return f"created from {guest.definition.copies[0].file}"
+        return "created" if 0 in guest.blank else "created on its existing disks"
+    if guest.name not in node.confs:
+        return f"added to {node.name}"
+    old, new = managed(guest.name, node), parsed(guest.name, guest.conf, node)
+    words = ", ".join(conf_text.changes(old, new) if old else ()) or "configuration rewritten"
+    if any(one.confs.get(guest.name) != node.confs[guest.name] for one in guest.nodes):
+        return f"{words} on {node.name}"
+    return f"{words}, applies at the next start" if guest.runs and old and old.edition != new.edition else words
+
+
+def start(guest: Guest, node: Node) -> Iterator[Step]:
+    """The CD boots only beside an empty disk, because an installer may overwrite the disk without asking."""
+    if _starts(guest) and node is guest.home:
+        yield steps.AwaitStart(str(guest.definition.values.get("iso") or "") if 0 in guest.blank else "")

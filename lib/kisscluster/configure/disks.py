@@ -1,0 +1,107 @@
+"""The disks below DRBD: logical volumes, or plain files in a test setup."""
+
+import os
+import shutil
+
+from kisscluster.base.cli import Call
+from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.run import Completed, environment
+from kisscluster.base.state import system_path
+from kisscluster.configure.decide.facts import NEW_TAG, OWN_TAG, Disk, Node, pool_of
+
+CLEARED = 16 << 20  # bytes; covers all of a firmware or TPM volume, which must look unused
+LISTING = ("--noheadings", "--nosuffix", "--units=b", "--separator=|", "-o")
+
+
+def checked(done: Completed, *argv: str) -> str:
+    if done.status:
+        raise Failure(Exit.UNAVAILABLE, f"{' '.join(argv)}: {done.message or f'exit status {done.status}'}")
+    return done.stdout
+
+
+def output(call: Call, *argv: str) -> str:
+    """Run a program that changes nothing. Raises Failure."""
+    return checked(call.runner.query(*argv), argv[0])
+
+
+def change(call: Call, *argv: str) -> None:
+    checked(call.runner.do(*argv), *argv)
+
+
+def has_lvm() -> bool:
+    return bool(shutil.which("lvs", path=environment()["PATH"]))
+
+
+def add_volumes(call: Call, node: Node) -> None:
+    """Add all logical volumes and volume groups to the facts."""
+
+    def rows(program: str, columns: str) -> list[list[str]]:
+        return [
+            line.strip().split("|") for line in output(call, program, *LISTING, columns).splitlines() if line.strip()
+        ]
+
+    if has_lvm():
+        for path, size, extent, tags, pool in rows("lvs", "lv_path,lv_size,vg_extent_size,lv_tags,pool_lv"):
+            node.disks[path] = Disk(int(size), int(extent), tags.split(","), thin=bool(pool))
+        for name, extent, free in rows("vgs", "vg_name,vg_extent_size,vg_free"):
+            node.extents[name], node.room[name] = int(extent), int(free)
+
+
+def add(node: Node, path: str) -> Disk | None:
+    """Add a file or a device to the facts if it exists, and the size of a file's folder."""
+    folder = pool_of(path)
+    if not _is_device(path) and os.path.isdir(system_path(folder)):
+        whole = os.statvfs(system_path(folder))
+        node.room[folder] = whole.f_blocks * whole.f_frsize
+    if path not in node.disks and os.path.exists(system_path(path)):
+        node.disks[path] = Disk(_length(path), fixed=True) if _is_device(path) else Disk(_length(path), tags=[OWN_TAG])
+    return node.disks.get(path)
+
+
+def _is_device(path: str) -> bool:
+    return path.startswith("/dev/")
+
+
+def _length(path: str) -> int:
+    with open(system_path(path), "rb") as stream:
+        return stream.seek(0, os.SEEK_END)
+
+
+def _clear_end(path: str, start: int) -> None:
+    """DRBD must not find the meta-data of an earlier disk there. Nothing before `start` is touched."""
+    end = _length(path)
+    with open(system_path(path), "r+b") as stream:
+        stream.write(bytes(end - stream.seek(max(start, end - CLEARED))))
+        stream.flush()
+        os.fsync(stream.fileno())
+
+
+def create(call: Call, path: str, size: int, begun: bool) -> None:
+    """A logical volume gets its final tag last, so that the next run recognises an unfinished one."""
+    if not _is_device(path):
+        if os.path.lexists(system_path(path)):
+            raise Failure(Exit.UNSAFE, f"{path} exists already, and is not a guest's disk")
+        change(call, "truncate", f"--size={size}", system_path(path))
+        return
+    _, _, group, name = path.split("/")
+    if not begun:
+        options = ["--yes", "--wipesignatures=y", f"--addtag={NEW_TAG}", f"--size={size}b", f"--name={name}"]
+        change(call, "lvcreate", *options, group)
+    _clear_end(path, 0)
+    change(call, "lvchange", f"--deltag={NEW_TAG}", f"--addtag={OWN_TAG}", f"{group}/{name}")
+
+
+def enlarge(call: Call, path: str, size: int) -> None:
+    before = _length(path)
+    if before < size and _is_device(path):
+        change(call, "lvextend", f"--size={size}b", path.removeprefix("/dev/"))
+        _clear_end(path, before)
+    elif before < size:
+        change(call, "truncate", f"--size={size}", system_path(path))
+
+
+def remove(call: Call, path: str) -> None:
+    if _is_device(path):
+        change(call, "lvremove", "--yes", path.removeprefix("/dev/"))
+    else:
+        change(call, "rm", "--", system_path(path))

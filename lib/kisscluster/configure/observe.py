@@ -1,0 +1,166 @@
+"""Gather a node's facts for the planner. No program is started for a guest whose disks are up and usable."""
+
+import os
+from collections.abc import Iterator
+from contextlib import suppress
+from xml.etree import ElementTree
+
+from kisscluster.base.cli import Call
+from kisscluster.base.config import vm_names
+from kisscluster.base.config_text import as_text, contents
+from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.state import system_path
+from kisscluster.cluster.decide.first_copy import JUST_CREATED
+from kisscluster.cluster.observe import kernel, state_files
+from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.configure import disks
+from kisscluster.configure.decide import stages
+from kisscluster.configure.decide.definitions import EXTRA_SIZE, Copy, Definition, Folder
+from kisscluster.configure.decide.facts import IMPORT, Data, Image, Node, Request, Resource, Volume
+from kisscluster.configure.decide.numbers import Record, entry_errors
+from kisscluster.hypervisor import hardware
+from kisscluster.images import api as images
+
+USABLE = ("Outdated", "Consistent", "UpToDate")
+NVRAM_HEADER = hardware.VARIABLES.to_bytes(8, "little") + b"_FVH"  # from byte 32 on; the 2 MB firmware has another
+TPM_MAGIC = b"nilmptws"  # the first bytes of swtpm's state
+# A folder below /run/kisscluster, for steps whose absence no other fact would show. A reboot has their effect, too.
+UNFINISHED = "configure"
+
+
+def look(call: Call, local: LocalNode, request: Request) -> Node:
+    config, folder = local.config, Folder(request)
+    node = Node(config.me.name, {one.name: one.storage for one in config.nodes}, default_hardware=config.hardware)
+    node.missing = config.peer.name if state_files.node_facts(local).missing else ""
+    node.hardware = hardware.supported(disks.output(call, "qemu-system-x86_64", "--version"))
+    node.processor, node.bridges = str(kernel.processor() or ""), kernel.bridges()
+    node.confs = {name: _text(f"{config.vm_folder}/{name}.conf") for name in vm_names(config)}
+    node.resources = dict(_resources(call, node.name))
+    node.marks, node.flags = _marks(local), _flags(local)
+    node.unfinished = set(local.run.names(UNFINISHED))
+    node.running = _running(call, node)
+    disks.add_volumes(call, node)
+    for definition in folder.chosen:
+        if not definition.errors():
+            _add_disks(call, node, definition, folder)
+            if not definition.absent and definition.name not in node.confs:
+                _add_images(node, definition)
+    return node
+
+
+def _text(file: str) -> str:
+    with suppress(OSError):
+        return as_text(contents(file))
+    return ""
+
+
+def _resources(call: Call, node: str) -> Iterator[tuple[str, Resource]]:
+    dump = call.runner.query("drbdadm", "dump-xml")
+    if dump.status and not any(name.endswith(".res") for name in os.listdir(system_path("/etc/drbd.d"))):
+        return
+    if dump.status and not kernel.drbd_version().startswith("8.4."):  # drbdadm then rejects valid files
+        raise Failure(Exit.UNAVAILABLE, "DRBD 8.4 is not loaded: run kc-status there for the cause and the fix")
+    if dump.status:
+        raise Failure(Exit.UNAVAILABLE, f"drbdadm dump-xml: {dump.message}")
+    states = kernel.read()
+    for found in ElementTree.fromstring(dump.stdout).iter("resource"):
+        name, file = found.get("name", ""), os.path.normpath(found.get("conf-file-line", "").rpartition(":")[0])
+        resource = Resource(0, [], file, _text(system_path(file)))
+        for host in [host for host in found.findall("host") if host.get("name", "").split(".")[0] == node]:
+            resource.port = next((int(address.get("port", "0")) for address in host.iter("address")), 0)
+            for volume in sorted(host.iter("volume"), key=lambda volume: int(volume.get("vnr", "0"))):
+                number, minor = int(volume.get("vnr", "0")), next(volume.iter("device")).get("minor", "0")
+                resource.volumes.append(Volume(number, int(minor), volume.findtext("disk", "").strip()))
+                if volume.findtext("meta-disk", "").strip() != "internal":
+                    resource.external.append(number)
+        if name in states:
+            resource.state = str(states[name])
+            resource.sizes = {str(number): size for number, size in kernel.sizes(name).items()}
+        yield name, resource
+
+
+def _marks(local: LocalNode) -> set[str]:
+    folders = {*stages.REMOVED_WITH_DISKS, *stages.MOVED_BY_RENAME} - {IMPORT}
+    imports = {name for name in local.state.names(".") if name.startswith(IMPORT)}
+    return imports | {folder + name for folder in folders for name in local.state.names(folder)}
+
+
+def _flags(local: LocalNode) -> set[str]:
+    names = {*local.state.names("words/unfinished"), *local.run.names("peer/local/unfinished")}
+    return {flag for name in names if state_files.read_flag(local, flag := f"unfinished/{name}").yes}
+
+
+def _running(call: Call, node: Node) -> set[str]:
+    """A primary disk counts as a running guest, unless an interrupted import has left it so."""
+    listing = ["systemctl", "list-units", "--plain", "--no-legend", "--state=active,activating,deactivating,reloading"]
+    lines = disks.output(call, *listing, "kc-vm@*.service").splitlines()
+    units = {line.split()[0].removeprefix("kc-vm@").removesuffix(".service") for line in lines if line.strip()}
+    primary = {name for name, state in kernel.read().items() if state.primary}
+    return units | {name for name in primary if name in node.confs or IMPORT + name not in node.marks}
+
+
+def _add_disks(call: Call, node: Node, definition: Definition, folder: Folder) -> None:
+    """Look at each disk that the guest has, or could get."""
+    wanted = {} if definition.absent else {definition.path(number): "-" for number in definition.sizes}
+    for name in (definition.was, definition.name):
+        if name in folder.numbers and not entry_errors(name, folder.numbers[name]):
+            wanted |= {one.path: str(one.minor) for one in Record.of(folder.numbers[name]).volumes}
+    for name in node.resources.keys() & {definition.was, definition.name}:
+        resource = node.resources[name]
+        usable = resource.state and resource.state.split()[2].startswith(USABLE)
+        for volume in resource.volumes:
+            wanted.pop(volume.path, None)
+            if disk := disks.add(node, volume.path):
+                up = usable and str(volume.number) in resource.sizes
+                disk.data = Data.WRITTEN if up else _data(call, ["drbdadm"], f"{name}/{volume.number}")
+    for path, minor in wanted.items():
+        in_use = path in node.disks and node.disks[path].data in list(Data)
+        if (disk := disks.add(node, path)) and not in_use and not (definition.absent and disk.tagged):
+            disk.data = _data(call, ["drbdmeta", minor, "v08", path, "internal"])
+
+
+def _data(call: Call, program: list[str], *volume: str) -> str:
+    """A disk in an unknown state must not be taken for an empty one. `get-gi` fails silently; `dump-md` says why."""
+    done = call.runner.query(*program, "get-gi", *volume)
+    with suppress(ValueError):
+        if not done.status:
+            return Data.NEVER_WRITTEN if int(done.stdout.partition(":")[0], 16) == JUST_CREATED else Data.WRITTEN
+    dump = call.runner.query(*program, "dump-md", *volume)
+    if dump.status and "no valid meta" in dump.message.lower():
+        return Data.NO_METADATA
+    # The meta-data of a disk that was enlarged while it was down are still at their old place
+    return Data.WRITTEN if done.status and not dump.status else f"{program[0]}: {done.message or dump.message}"
+
+
+def _add_images(node: Node, definition: Definition) -> None:
+    if definition.values["node"] not in (node.name, node.missing):
+        return
+    lost = Image(f"no such file on {node.name}, its home node")
+    if (iso := definition.values.get("iso")) and not os.path.isfile(iso):
+        node.images[f"{definition.name}/iso"] = lost
+    for copy in definition.copies:
+        there = os.path.exists(copy.file) and not os.path.isdir(copy.file)
+        node.images[f"{definition.name}/{copy.volume}"] = examine(definition.name, copy) if there else lost
+
+
+def examine(name: str, copy: Copy) -> Image:
+    # A further disk may never have been formatted. Backups and Proxmox's volumes come as .raw files.
+    may_be_blank = copy.key != "import" or (copy.volume > 0 and copy.file.endswith(".raw"))
+    source = images.examine(images.Request(copy.file, copy.format, copy.named, may_be_blank))
+    if source.error.startswith("qemu-img: No such file"):
+        return Image("qemu-img is missing on its home node: apt install qemu-utils")
+    if why := images.refusal(source) or _machine_state_error(copy, source.size, source.top.head):
+        return Image(why)
+    pieces = images.pieces(source, f"{kernel.by_res()}/{name}/{copy.volume}")
+    return Image("", source.size, [(piece.argv, piece.size) for piece in pieces])
+
+
+def _machine_state_error(copy: Copy, size: int, head: bytes) -> str:
+    """A copy of such a volume is larger than its content."""
+    if copy.volume == hardware.TPM_VOLUME and (size > EXTRA_SIZE or not head.startswith(TPM_MAGIC)):
+        return "expected the state of a TPM in one file, as Proxmox and kc-backup store it"
+    fits = hardware.VARIABLES <= size <= EXTRA_SIZE and (copy.format != "raw" or head[32:].startswith(NVRAM_HEADER))
+    if copy.volume == hardware.FIRMWARE_VOLUME and not fits:
+        remedy = "to convert others see /usr/share/doc/kisscluster/import.md"
+        return f"expected UEFI variables of the 4 MB firmware, {hardware.VARIABLES} bytes: {remedy}"
+    return ""

@@ -1,0 +1,51 @@
+"""The action plugin of the role vms: the files where Ansible runs, and a node that is lost."""
+
+from __future__ import annotations
+
+import os
+import shutil
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from ansible.errors import AnsibleConnectionFailure  # type: ignore[import-not-found, unused-ignore]
+from tests.lab import playbook
+from tests.unit.configure.model import Pair
+
+
+@pytest.fixture
+def pair(tmp_path: Path) -> Pair:
+    made = Pair(tmp_path)
+    made.define("a")
+    return made
+
+
+def test_a_missing_folder_is_named(pair: Pair) -> None:
+    shutil.rmtree(pair.folder / "vm")
+    assert pair.refusal().startswith(f"{pair.folder}/vm: not found") and not pair.run().done
+
+
+def test_only_a_small_regular_file_is_a_definition(pair: Pair) -> None:
+    os.mkfifo(pair.folder / "vm/pipe.yml")
+    (pair.folder / "vm/link.yml").symlink_to("none")
+    (pair.folder / "vm/large.yml").write_text("#" * (2 << 20))
+    done = pair.run()
+    assert done.errors == [f"vm/{name}.yml: expected a file of at most 1 MiB" for name in ("large", "link", "pipe")]
+    assert pair.node1.conf("a")
+
+
+def test_no_step_is_taken_unless_the_numbers_are_saved(pair: Pair) -> None:
+    (pair.folder / "numbers.yml.new").mkdir()
+    assert pair.refusal() == f"{pair.folder}/numbers.yml.new: Is a directory"
+
+
+def test_the_other_node_does_not_continue_when_one_is_lost(pair: Pair) -> None:
+    def ask(node: str, verb: str, request: object) -> dict[str, Any]:
+        if (node, verb) == ("node2", "take"):
+            raise AnsibleConnectionFailure("no route")
+        return pair.ask(node, verb, request)
+
+    done = playbook.play(ask, ["node1", "node2"], pair.folder)
+    assert done.errors == ["node2: it is no longer reachable: run kc-configure again when it is back"]
+    assert done.done and not pair.node1.conf("a")

@@ -1,0 +1,26 @@
+"""The text of a guest configuration."""
+
+from contextlib import suppress
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from kisscluster.base import config
+from kisscluster.base.config_parser import parse
+from kisscluster.configure.decide import conf_text
+from tests.unit.configure.planned import WEB
+
+
+@given(
+    extra=st.text() | st.text("ab'\"\n\t #\\,="),
+    bridges=st.lists(st.sampled_from(["br0", "br1", "a.b-c"]), min_size=1, max_size=3),
+)
+def test_the_commands_read_what_is_written_or_refuse_it(extra: str, bridges: list[str]) -> None:
+    text = ""
+    with suppress(ValueError):
+        text = conf_text.text({**WEB, "bridge": bridges, "extra": extra})
+    if text:
+        spec = [f"{key} = {check}" for key, (check, _) in config.VM.items()]
+        found, errors = parse("web1.conf", text.encode(), spec, config.VM)
+        assert (found["extra"], found["bridge"]) == (extra, bridges)
+        assert all("as typed in a shell" in line for line in errors)

@@ -1,0 +1,181 @@
+"""The errors in a definition, and the files of the folder."""
+
+from __future__ import annotations
+
+import time
+from typing import Any
+
+import pytest
+
+from kisscluster.base.definition_text import size_of
+from kisscluster.configure.decide.definitions import Folder
+from kisscluster.configure.decide.facts import Request
+from tests.unit.configure.model import Pair
+from tests.unit.configure.planned import WEB, planned, refusal
+
+
+@pytest.mark.parametrize(
+    ("text", "size"),
+    [
+        ("20G", 20 << 30),
+        ("20 GB", 20 << 30),
+        ("512mib", 512 << 20),
+        ("2T", 2 << 40),
+        ("20", 0),
+        (20, 0),
+        ("0G", 0),
+        ("20Gbit", 0),
+        ("2.5G", 0),
+    ],
+)
+def test_sizes_are_written_as_memory_is(text: object, size: int) -> None:
+    assert size_of(text) == size
+
+
+@pytest.mark.parametrize(
+    ("change", "why"),
+    [
+        ({"memroy": 1}, "key memroy: no such key; did you mean memory?"),
+        ({"disks": []}, "key disks, value []"),
+        ({"disks": ["20"]}, "expected a list of sizes"),
+        ({"disks": "20G"}, "expected a list of sizes"),
+        ({"disks": ["1M"] * 101}, "of at most 100 disks"),
+        ({"mac": 20230 * 60}, "put it in quotes"),
+        ({"backup_at": 22 * 60}, "key backup_at: YAML reads the value as a number: put it in quotes"),
+        ({"backup_at": ["22:00"], "backup": False, "backups": 3, "freeze": False}, ""),
+        ({"clock": {"utc": 1}}, "put it in quotes"),
+        ({"vnc": False}, "put it in quotes"),
+        ({"clock": "local"}, "key clock, value 'local': expected utc or localtime"),
+        ({"node": "node3"}, "key node, value 'node3': expected node1 or node2"),
+        ({"nvram": "/a", "firmware": "uefi"}, "only with import"),
+        ({"nvram": "/a", "import": "/b"}, "only with import"),
+        ({"tpm_state": "/a", "import": "/b"}, "only with import, and tpm: yes"),
+        ({"extra": "-smbios type=1,serial=Bob's"}, "expected QEMU arguments as typed in a shell"),
+        ({"extra": "a\x07b"}, "expected printable characters"),
+        ({"extra": "-smbios\n'type=1,serial=a \"b\"'"}, ""),
+        ({"import": "image.qcow2"}, "absolute path"),
+        ({"iso": "/srv/a\nb.iso"}, "absolute path"),
+        ({"import": {"file": "/a", "format": "iso"}}, "expected file and format"),
+        ({"import": [None]}, "absolute path"),
+        ({"iso": "/srv/Größe 1.iso", "import": ["/srv/a b.img"]}, ""),
+        ({"import": ["/a", "/b"]}, "more images than disks"),
+        ({"state": "gone"}, "expected present or absent"),
+        ({"remove_disks": True}, "only with state: absent"),
+        ({"pool": "../x"}, "a volume group"),
+        ({"pool": "vg1"}, "key pool, value 'vg1': node1: no volume group vg1"),
+    ],
+)
+def test_a_wrong_value_gives_one_error(change: dict[str, Any], why: str) -> None:
+    errors = [line for line in planned({"web1": WEB | change}).errors if "node2:" not in line]
+    assert len(errors) == bool(why) and all(line.startswith("vm/web1.yml: key ") and why in line for line in errors)
+
+
+def test_one_run_reports_all_errors_of_a_file(pair: Pair) -> None:
+    pair.define("a", disks="20G", clock="local", bridge=["br0", "br7"])
+    assert [line.split(": ")[1] for line in pair.refusal().splitlines()] == [
+        "key disks, value '20G'",
+        "key clock, value 'local'",
+        "key bridge, value 'br7'",
+        "key bridge, value 'br7'",
+    ]
+
+
+def test_an_empty_definition_gives_one_line() -> None:
+    assert refusal({"web1": {}}) == "vm/web1.yml: keys node, memory, cpus, bridge, disks: missing"
+
+
+@pytest.mark.parametrize(
+    ("name", "why"),
+    [
+        ("proxy", "proxy is reserved by DRBD"),
+        ("snapshots", "snapshots is reserved by LVM"),
+        ("a b", "1 to 48 letters"),
+        ("a_tdata", "a_tdata is reserved by LVM"),
+        ("home", "1 to 48 letters"),
+    ],
+)
+def test_some_names_are_refused(name: str, why: str) -> None:
+    assert refusal({name: WEB}).startswith(f"vm/{name}.yml: expected another name: {why}")
+    assert "reserved" not in refusal({name: {"state": "absent"}}), "what is left of such a guest can be removed"
+
+
+def test_more_than_500_guests_are_refused_without_reading_them_all() -> None:
+    def errors(guests: int, absent: int) -> list[str]:
+        files = {f"vm/a{number}.yml": "state: absent" for number in range(absent)}
+        return [error.line for error in Folder(Request(files | {f"vm/b{n}.yml": "" for n in range(guests)})).errors]
+
+    assert errors(500, 3) == [] and errors(501, 0) == ["vm: 501 definitions: expected at most 500 guests"]
+    begun = time.process_time()
+    assert errors(100_000, 0) and time.process_time() - begun < 5
+
+
+def test_an_error_in_an_inherited_key_names_the_defaults(pair: Pair) -> None:
+    (pair.folder / "defaults.yml").write_text("node: node1\nmemory: 64\ncpus: 0\nbridge: br0\ndisks: [1M]\n")
+    for name in "ab":
+        pair.define(name)
+    pair.define("c", cpus=1)
+    done = pair.run()
+    assert done.errors == ["defaults.yml: key cpus, value '0': expected a number from 1 to 1024"]
+    assert done.refused == ["vm/a.yml", "vm/b.yml"] and pair.node1.conf("c")
+
+
+@pytest.mark.parametrize("file", ["defaults.yml", "numbers.yml"])
+def test_an_unreadable_common_file_stops_everything(pair: Pair, file: str) -> None:
+    pair.define("a")
+    (pair.folder / file).write_text("node:node1\n")
+    assert pair.refusal() == f"{file}: expected lines `key: value`" and not pair.run().done
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_a_definition_is_read_as_editors_save_it(pair: Pair, encoding: str) -> None:
+    (pair.folder / "vm/a.yml").write_bytes("# größer\r\ncpus: 4\r\n".encode(encoding))
+    assert pair.apply() == ["a: created"] and "cpus = 4\n" in pair.node2.conf("a")
+
+
+def test_a_legacy_encoding_is_refused_with_its_line(pair: Pair) -> None:
+    (pair.folder / "vm/a.yml").write_bytes("cpus: 4\n# größer\n".encode("cp1252"))
+    assert pair.refusal().startswith("vm/a.yml: line 2: expected UTF-8")
+
+
+@pytest.mark.parametrize("name", ["web2.yaml", "web2.YAML", "web2.Yml", "web2.yml.txt"])
+def test_another_ending_is_an_error(pair: Pair, name: str) -> None:
+    (pair.folder / f"vm/{name}").touch()
+    assert pair.refusal() == f"vm/{name}: expected a name that ends with .yml"
+
+
+def test_a_file_in_the_wrong_folder_gets_a_warning(pair: Pair) -> None:
+    for name in ("defaults.yaml", "mail.yml", "README.md", "vm/.a.yml", "vm/a.yml~"):
+        (pair.folder / name).touch()
+    why = "is ignored: a guest belongs in vm/NAME.yml, and common settings in defaults.yml"
+    assert pair.run()[2:4] == ([], [f"defaults.yaml {why}", f"mail.yml {why}"])
+
+
+def test_only_the_named_guests_are_applied_and_checked(pair: Pair) -> None:
+    for name, text in (("a", ""), ("b", ""), ("c", "[")):
+        pair.define(name, text)
+    assert pair.apply("a") == ["a: created"] and pair.refusal("d") == "vm/d.yml: not found"
+
+
+@pytest.mark.parametrize(
+    ("text", "why"),
+    [
+        ("cpus: 010\n", "key cpus, value 010 in line 1: YAML reads it as 8"),
+        (
+            "vnc: 127.0.0.1:5901\n",
+            "key vnc, value '127.0.0.1:5901': its port is 11801: expected 127.0.0.1:1 for port 5901",
+        ),
+    ],
+)
+def test_a_probable_mistake_is_refused_only_if_it_changes_something(pair: Pair, text: str, why: str) -> None:
+    pair.define("a", text)
+    assert pair.refusal().startswith(f"vm/a.yml: {why}")
+    pair.define("a")
+    pair.apply()
+    for node in pair.nodes:  # as an earlier release has accepted it
+        conf = node.conf("a").replace("cpus = 1", "cpus = 8" if "cpus" in text else "cpus = 1")
+        (node.etc / "vm/a.conf").write_text(
+            conf.replace("hardw", "vnc = 127.0.0.1:5901\nhardw" if "vnc" in text else "hardw")
+        )
+    pair.define("a", text)
+    done = pair.run()
+    assert not done.errors and done.notes[0].startswith(f"vm/a.yml: {why}")

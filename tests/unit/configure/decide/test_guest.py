@@ -1,0 +1,51 @@
+"""What a new guest gets from the two nodes, and the size of its disks."""
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from kisscluster.configure.decide.facts import Node
+from kisscluster.configure.decide.guest import at_creation, with_metadata
+from kisscluster.hypervisor.hardware import supported
+from tests.unit.configure.planned import STORAGE, WEB, confs, empty_nodes, planned, request_for
+
+OLD, NEW = "Old, x86-64-v2, GenuineIntel 1", "New, x86-64-v4, GenuineIntel 2"
+
+
+@pytest.mark.parametrize(
+    ("qemus", "processors", "wanted"),
+    [
+        ((10, 10), (NEW, NEW), {"hardware": 7}),
+        ((7, 10), (OLD, NEW), {"hardware": 6, "cpu": "x86-64-v2"}),
+        ((11, 9), (NEW, "Older, plain, GenuineIntel 3"), {"hardware": 6}),
+        ((10, 11), (NEW, "Epyc, x86-64-v4, AuthenticAMD 2"), {"hardware": 7}),
+        ((7, 7), (NEW, ""), {"hardware": 6}),
+    ],
+)
+def test_a_new_guest_gets_what_both_nodes_have(
+    qemus: tuple[int, ...], processors: tuple[str, ...], wanted: object
+) -> None:
+    nodes = [
+        Node(name, STORAGE, hardware=supported(f"QEMU emulator version {qemu}.0"), processor=processor)
+        for name, qemu, processor in zip(STORAGE, qemus, processors, strict=True)
+    ]
+    assert at_creation(nodes) == wanted
+
+
+def test_a_definition_and_emulation_override_it() -> None:
+    nodes = empty_nodes(request_for({}))
+    nodes[0].processor, nodes[1].processor = OLD, NEW
+    texts = confs(planned({"a": WEB, "b": {**WEB, "hardware": 1}, "c": {**WEB, "accel": "tcg"}}, None, nodes))
+    assert [text.split("bridge = br0\n")[1] for text in texts.values()] == [
+        "hardware = 7\ncpu = x86-64-v2\n",
+        "hardware = 1\ncpu = x86-64-v2\n",
+        "accel = tcg\nhardware = 7\n",
+    ]
+
+
+@given(st.integers(1, 1 << 46))
+def test_drbd_leaves_at_least_what_was_asked_for(size: int) -> None:
+    for extent in (1 << 20, 4 << 20, 1 << 30):
+        sectors = -(-with_metadata(size) // extent) * extent // 512
+        meta = (-(-sectors // (1 << 18)) * 8 + 72) * 512  # docs/drbd.md, "Meta-data"
+        assert sectors * 512 - meta >= size

@@ -1,0 +1,45 @@
+"""The plan as a whole: what released versions made of the same definitions, and its cost."""
+
+from __future__ import annotations
+
+import time
+import timeit
+from copy import deepcopy
+
+import pytest
+import yaml
+
+from kisscluster.configure.decide import steps
+from kisscluster.configure.decide.plan import plan
+from tests.lint.project import ROOT
+from tests.unit.configure.planned import WEB, empty_nodes, planned, request_for
+
+
+def test_the_files_are_those_of_the_last_release() -> None:
+    """The sample has what the collection of 0.3 wrote for these definitions, byte for byte."""
+    sample = yaml.safe_load((ROOT / "tests/released/samples/written.yml").read_text())
+    made = planned(sample["definitions"], sample["numbers before"])
+    todo = [step for one in made.rounds for step in one]
+    files = {f"{step.guest}.conf": step.text for step in todo if isinstance(step, steps.Define)}
+    files |= {f"{step.guest}.res": step.text for step in todo if isinstance(step, steps.Attach)}
+    assert not made.errors and files | {"numbers.yml": made.numbers} == sample["files"]
+    assert {step.path: step.size for step in todo if isinstance(step, steps.CreateDisk)} == sample["disks"]
+
+
+def test_the_planner_changes_none_of_its_arguments() -> None:
+    request = request_for({"a": {**WEB, "import": "/a"}, "b": {**WEB, "disks": ["9999999T"]}})
+    nodes = empty_nodes(request)
+    before = deepcopy((request, nodes))
+    assert plan(request, nodes) == plan(request, nodes) and (request, nodes) == before
+
+
+@pytest.mark.parametrize("more", [{}, {"import": "/a"}, {"pool": "none"}, {"mac": "02:00:00:00:00:01"}], ids=str)
+def test_the_time_grows_with_the_number_of_guests_and_no_faster(more: dict[str, object]) -> None:
+    """Sixteen times as many guests. Work on all guests for each guest would take 256 times as long."""
+
+    def seconds(guests: int) -> float:
+        request = request_for({f"web{number}": WEB | more for number in range(guests)})
+        nodes = empty_nodes(request)
+        return min(timeit.repeat(lambda: plan(request, nodes), timer=time.process_time, number=1, repeat=2))
+
+    assert seconds(480) < 48 * seconds(30)

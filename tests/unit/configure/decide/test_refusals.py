@@ -1,0 +1,268 @@
+"""What the nodes cannot take is refused before anything is changed."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from kisscluster.base.config import derived_mac
+from kisscluster.base.run import Completed
+from kisscluster.hypervisor.hardware import identity
+from tests.unit.configure.model import MIB, WRITTEN, Pair
+
+MAC = derived_mac("web1", 0)
+
+
+@pytest.fixture
+def web(pair: Pair) -> Pair:
+    pair.define("web1", disks=["2M"])
+    pair.apply()
+    return pair
+
+
+@pytest.mark.parametrize(
+    ("keys", "why"),
+    [
+        ({"mac": MAC}, f"key mac, value '{MAC}': expected an address of its own, not that of web1"),
+        (
+            {"identity": identity("web1")},
+            f"key identity, value '{identity('web1')}': expected a UUID of its own, not that of web1",
+        ),
+        ({"hardware": 7}, "key hardware, value 7: expected one that node2 has: 1, 2, 4, 6"),
+        (
+            {"disks": ["98M"]},
+            "key disks, value ['98M']: node1: volume group vg0 has 97 MiB left, but 99 MiB are needed",
+        ),
+        ({"pool": "/dev/vg0/thin"}, "key pool, value '/dev/vg0/thin': node1: no volume group vg0/thin"),
+        ({"pool": "/etc/", "disks": ["900T"]}, "key disks, value ['900T']: node1: /etc has "),
+        ({"pool": "/none"}, "key pool, value '/none': node1: no directory /none"),
+        ({"pool": "/etc", "disks": ["900T"]}, "key disks, value ['900T']: node1: /etc has "),
+        ({"iso": "/none.iso"}, "key iso, value '/none.iso': no such file on node1, its home node"),
+        (
+            {"import": "/none.raw", "node": "node2"},
+            "key import, value '/none.raw': no such file on node2, its home node",
+        ),
+        *(
+            ({key: value}, f"key {key}, no value: expected a file's absolute path")
+            for key in ("import", "nvram", "tpm_state")
+            for value in (None, "")
+        ),
+    ],
+)
+def test_a_new_guest_is_refused(web: Pair, keys: dict[str, Any], why: str) -> None:
+    web.node2.qemu = "7.2.0"
+    web.define("shop", **keys)
+    assert web.refusal().startswith(f"vm/shop.yml: {why}") and "shop" not in web.numbers()
+
+
+def test_an_image_must_fit_its_disk(pair: Pair) -> None:
+    pair.define("shop", **{"import": pair.image("large", 2 * MIB)})
+    assert (
+        pair.refusal()
+        == f"vm/shop.yml: key disks, value ['1M']: {pair.base}/large.raw has 2 MiB, but its disk only 1 MiB"
+    )
+
+
+def test_two_guests_cannot_share_a_display(pair: Pair) -> None:
+    for name, vnc in (("a", "127.0.0.1:1"), ("b", "0.0.0.0:1,password=on"), ("c", "socket"), ("d", "socket")):
+        pair.define(name, vnc=vnc)
+    assert pair.run().errors == [
+        "vm/b.yml: key vnc, value '0.0.0.0:1,password=on': expected a display of its own, not that of a"
+    ]
+
+
+def test_a_refused_guest_keeps_its_address(web: Pair) -> None:
+    web.define("web1", disks=["1M"], mac="02:00:00:00:00:01")
+    web.define("shop", mac=MAC)
+    assert web.refusal().splitlines()[1:] == [
+        "vm/web1.yml: key disks, value ['1M']: node2: a disk is never made smaller: expected its earlier size; "
+        "with DRBD's meta-data it has 3M",
+        f"vm/shop.yml: key mac, value '{MAC}': expected an address of its own, not that of web1",
+    ]
+
+
+def test_guests_that_share_a_uuid_already_may_change(web: Pair) -> None:
+    """A licence may need it."""
+    web.define("twin", mac="02:00:00:00:00:01")
+    web.apply()
+    for node in web.nodes:
+        (node.etc / "vm/twin.conf").write_text(node.conf("twin") + "identity = web1\n")
+    web.define("twin", mac="02:00:00:00:00:01", identity="web1", order=7)
+    assert web.apply() == ["twin: order 50 -> 7"]
+
+
+def test_the_room_of_a_removed_guest_is_free_for_a_new_one(web: Pair) -> None:
+    web.define("shop", disks=["98M"])
+    web.define("web1", state="absent")
+    assert "97 MiB left" in web.run().errors[0]
+    web.define("web1", state="absent", remove_disks=True)
+    assert web.apply() == ["shop: created", "web1: disks deleted"]
+
+
+def test_a_refused_guest_takes_no_room(pair: Pair) -> None:
+    pair.define("a", disks=["60M"], iso="/none")
+    pair.define("b", disks=["60M", "60M"])
+    pair.define("c", disks=["60M"])
+    assert pair.run().refused == ["vm/a.yml", "vm/b.yml"]
+
+
+def test_a_thin_volume_needs_no_room_in_its_group(web: Pair) -> None:
+    for node in web.nodes:
+        node.thin.add("/dev/vg0/web1")
+        node.free = 0
+    web.define("web1", disks=["9M"])
+    assert "disk 0 grown to 9M" in web.apply()[0]
+
+
+def test_a_foreign_volume_is_used_only_with_the_tag(pair: Pair) -> None:
+    pair.node2.volume("/dev/vg0/shop", 2 * MIB)
+    pair.define("shop", **{"import": (image := pair.image("shop"))})
+    assert pair.refusal().endswith("To use it regardless of its content: lvchange --addtag kisscluster /dev/vg0/shop")
+    pair.node2.tags["/dev/vg0/shop"] = "kisscluster"
+    pair.apply()
+    assert pair.holds("/dev/vg0/shop", image)
+
+
+def test_a_disk_in_an_unknown_state_is_not_taken_for_an_empty_one(web: Pair) -> None:
+    web.node2.detach("web1")
+    web.broken["drbdadm get-gi"] = web.broken["drbdadm dump-md"] = Completed(20, "", "Input/output error")
+    assert web.refusal().endswith("node2: /dev/vg0/web1: drbdadm: Input/output error")
+
+
+@pytest.mark.parametrize(
+    ("keys", "why"),
+    [
+        ({"disks": ["2M", "1M"]}, "web1 runs on node2, and must be stopped for this change: kc-vm-stop web1"),
+        (
+            {"state": "absent"},
+            "key state, value 'absent': web1 runs on node2, and must be stopped for this change: kc-vm-stop web1",
+        ),
+    ],
+)
+def test_some_changes_need_a_stopped_guest(web: Pair, keys: dict[str, Any], why: str) -> None:
+    web.node2.start("web1")
+    web.define("web1", **keys)
+    assert web.refusal().endswith(why)
+
+
+def test_a_renamed_file_makes_no_new_guest(web: Pair) -> None:
+    web.undefine("web1")
+    web.define("shop", disks=["2M"])
+    assert web.refusal().endswith("add was: web1 to rename it, or restore vm/web1.yml to have both guests")
+    assert not web.run().lines
+    web.define("shop", cpus=2, identity="web1")
+    assert web.refusal().endswith("web1 has no definition: if you renamed it, add this to its new file: was: web1")
+    web.define("shop", cpus=2)
+    assert web.apply()[0].startswith("web1 has no definition, and is left as it is")
+
+
+@pytest.mark.parametrize(
+    ("mark", "why"),
+    [
+        ("ahead/web1", "until both copies of its disks are in sync"),
+        ("split-brain/web1", "until both copies"),
+        ("words/unfinished/web1", "while its disks are half written"),
+        ("", "web1 runs on node2, and must be stopped"),
+    ],
+)
+def test_only_a_whole_and_stopped_guest_is_renamed(web: Pair, mark: str, why: str) -> None:
+    web.node2.mark(mark, "yes 7") if mark else web.node2.start("web1")
+    web.undefine("web1")
+    web.define("shop", was="web1", disks=["2M"])
+    assert why in web.refusal()
+
+
+@pytest.fixture
+def half(pair: Pair) -> Pair:
+    """The copy to the guest `shop` has failed."""
+    pair.define("shop", **{"import": pair.image("shop")})
+    pair.broken["sh"] = Completed(1, "", "Input/output error")
+    assert pair.run().errors == ["vm/shop.yml: node1: Input/output error"]
+    pair.broken.clear()
+    return pair
+
+
+@pytest.mark.parametrize("retired", [False, True])
+def test_no_guest_starts_from_half_an_image(half: Pair, retired: bool) -> None:
+    if retired:
+        half.define("shop", state="absent")
+        half.apply()
+    half.define("shop")
+    assert half.refusal().startswith("vm/shop.yml: its disks may hold only part of an image: name the image")
+    assert not half.run(nodes=["node1"]).rounds
+    half.undefine("shop")
+    half.define("other", was="shop", **{"import": half.image("shop")})
+    assert "shop cannot be renamed while its disks are half written" in half.refusal()
+
+
+def test_the_mark_of_an_import_overwrites_no_disk_that_was_made_by_hand(half: Pair) -> None:
+    half.node2.tags["/dev/vg0/shop"] = ""
+    assert "its disks may hold only part of an image" in half.refusal()
+
+
+def test_the_mark_of_an_earlier_guest_overwrites_no_renamed_one(web: Pair) -> None:
+    web.define("web1", state="absent")
+    web.apply()
+    web.undefine("web1")
+    web.node2.mark("import.shop")
+    web.define("shop", was="web1", disks=["2M"], **{"import": web.image("shop")})
+    assert web.refusal().endswith("If they are whole, remove /var/lib/kisscluster/import.shop on both nodes")
+
+
+def test_the_mark_stays_if_the_disks_are_not_found(half: Pair) -> None:
+    half.define("shop", state="absent")
+    half.apply()
+    (half.folder / "numbers.yml").unlink()
+    half.define("shop", state="absent", remove_disks=True)
+    half.apply()
+    half.define("shop")
+    assert "only part of an image" in half.refusal()
+
+
+def test_an_old_definition_removes_no_foreign_volume(web: Pair) -> None:
+    web.define("web1", state="absent", remove_disks=True)
+    web.apply()
+    web.node2.volume("/dev/vg0/web1", MIB)
+    assert web.refusal().endswith("/dev/vg0/web1 on node2 is not this guest's disk")
+
+
+@pytest.mark.parametrize("lost", [0, 1])
+def test_the_mark_of_one_node_is_enough(half: Pair, lost: int) -> None:
+    (half.nodes[lost].state / "import.shop").unlink()
+    half.apply()
+    assert half.holds("/dev/vg0/shop", half.image("shop"))
+
+
+def test_kept_disks_are_used_again_and_never_overwritten(pair: Pair) -> None:
+    pair.define("shop", **{"import": (first := pair.image("first"))})
+    pair.apply()
+    pair.define("shop", state="absent")
+    assert pair.apply() == ["shop: removed, its disks are kept"]
+    pair.define("shop", **{"import": pair.image("second")})
+    assert "its disks exist, and are never overwritten: remove the key, or first apply state: absent" in pair.refusal()
+    pair.define("shop", **{"import": first})
+    assert pair.apply() == ["shop: created on its existing disks"] and "qemu-img" not in "".join(pair.node1.calls)
+    assert pair.holds("/dev/vg0/shop", first) and pair.node1.ids["/dev/vg0/shop"] == WRITTEN
+
+
+def test_an_image_is_not_ignored_for_disks_that_an_interrupted_run_has_made(pair: Pair) -> None:
+    pair.define("shop")
+    pair.apply()
+    for node in pair.nodes:
+        (node.etc / "vm/shop.conf").unlink()
+    pair.define("shop", **{"import": pair.image("shop")})
+    assert "its disks exist, and are never overwritten" in pair.refusal()
+
+
+def test_an_image_for_an_existing_guest_gets_a_warning_in_every_run(web: Pair) -> None:
+    web.define("web1", disks=["2M"], **{"import": "/srv/a.img"})
+    for _ in range(2):
+        (note,) = web.run().notes
+        assert note.startswith(
+            "vm/web1.yml: key import, value '/srv/a.img': ignored, because web1 already has its disks"
+        )
+    web.define("web1", disks=["2M"])
+    with (web.folder / "defaults.yml").open("a") as defaults:
+        defaults.write("import: /srv/newer.img\n")
+    assert web.run()[:4] == ([], [], [], []), "an image in the defaults is meant for new guests"

@@ -1,0 +1,251 @@
+"""A run is stopped before each change of each node. No guest is defined too early, and the next run ends the work."""
+
+from __future__ import annotations
+
+import errno
+from collections.abc import Callable
+from itertools import count
+from pathlib import Path
+
+import pytest
+
+from kisscluster.base.run import Completed
+from tests.lab.playbook import kind
+from tests.unit.configure.model import FRESH, MIB, Died, Node, Pair
+
+Images = dict[str, dict[str, str]]  # by guest and disk
+
+
+def create(pair: Pair) -> Images:
+    pair.define("new", node="node2", tpm=True)
+    return {"new": {}}
+
+
+def import_images(pair: Pair) -> Images:
+    images = [pair.image("first"), pair.image("second")]
+    pair.define("shop", node="node2", disks=["1M", "1M"], **{"import": images})
+    return {"shop": {"/dev/vg0/shop": images[0], "/dev/vg0/shop.1": images[1]}}
+
+
+def existing(pair: Pair) -> str:
+    """The guest `old` has data. Its image has changed since, and must never be copied again."""
+    pair.define("old", **{"import": (image := pair.image("data"))})
+    pair.apply()
+    Path(image).rename(data := pair.base / "saved")
+    Path(pair.image("later")).rename(image)
+    return str(data)
+
+
+def change(pair: Pair, name: str, more: str) -> None:
+    text = (pair.folder / "vm/old.yml").read_text()
+    pair.undefine("old")
+    pair.define(name, text + more)
+
+
+def grow_running(pair: Pair) -> Images:
+    data = existing(pair)
+    pair.node2.start("old")
+    change(pair, "old", "disks: [3M]\n")
+    return {"old": {"/dev/vg0/old": data}}
+
+
+def grow_and_add(pair: Pair) -> Images:
+    data = existing(pair)
+    change(pair, "old", "disks: [3M, 1M]\n")
+    return {"old": {"/dev/vg0/old": data}}
+
+
+def rename(pair: Pair) -> Images:
+    data = existing(pair)
+    for node in pair.nodes:
+        node.mark("words/generation/old", "yes 1 the-id")
+        node.mark("import.shop")  # of an earlier guest
+    change(pair, "shop", "was: old\n")
+    return {"shop": {"/dev/vg0/old": data}}
+
+
+def remove(pair: Pair) -> Images:
+    existing(pair)
+    pair.node1.mark("ahead/old")
+    pair.define("old", state="absent", remove_disks=True)
+    return {}
+
+
+def replace_a_disk(pair: Pair) -> Images:
+    data = existing(pair)
+    pair.node2.detach("old")
+    pair.node2.lose("/dev/vg0/old")
+    return {"old": {"/dev/vg0/old": data}}
+
+
+def result(pair: Pair) -> object:
+    """All that a run leaves. Files that begin with a dot are what a killed write leaves."""
+
+    def files(node: Node) -> object:
+        found = [
+            file
+            for part in ("etc", "state", "dev", "run/configure")
+            for file in node.file(part).rglob("[!.]*")
+            if file.is_file()
+        ]
+        return {str(file.relative_to(node.root)): hash(file.read_bytes()) for file in found}
+
+    return [(files(node), node.up, node.ids, node.tags, node.primary, node.blind, node.guests) for node in pair.nodes]
+
+
+def stop_at(pair: Pair, images: Images, victim: str, number: int, error: BaseException) -> list[str]:
+    """The list gets that node's changes. After a kill, no further change happens there."""
+    changes: list[str] = []
+
+    def before_change(node: Node, what: str) -> None:
+        for vm, disks in images.items():
+            if what == f"rename {node.etc}/vm/{vm}.conf":
+                assert all(pair.holds(path, image) for path, image in disks.items()), f"{vm} would start too early"
+                assert not any(FRESH in one.ids.values() or any(one.state.glob("import.*")) for one in pair.nodes)
+        if node.name == victim:
+            changes.append(what)
+            if len(changes) == number or (len(changes) > number > 0 and isinstance(error, Died)):
+                raise error
+
+    pair.before_change = before_change
+    return changes
+
+
+@pytest.mark.parametrize(
+    "error",
+    [
+        pytest.param(Died(), id="killed"),
+        pytest.param(OSError(errno.EROFS, "Read-only file system"), id="fails", marks=pytest.mark.long(minutes=1)),
+    ],
+)
+@pytest.mark.parametrize("victim", ["node1", "node2"])
+@pytest.mark.parametrize("work", [create, import_images, grow_running, grow_and_add, rename, remove, replace_a_disk])
+def test_the_next_run_ends_the_work(
+    tmp_path: Path, work: Callable[[Pair], Images], victim: str, error: BaseException
+) -> None:
+    whole = Pair(tmp_path / "whole")
+    whole.race = True
+    changes = stop_at(whole, work(whole), victim, 0, error)
+    whole.apply()
+    assert not whole.run().rounds
+    assert changes or (work, victim) == (replace_a_disk, "node1")
+    for number, what in zip(count(1), changes):
+        pair = Pair(tmp_path / str(number))
+        pair.race = True
+        images = work(pair)
+        stop_at(pair, images, victim, number, error)
+        assert pair.run().errors, what
+        stop_at(pair, images, victim, 0, error)
+        pair.apply()
+        assert result(pair) == result(whole), what
+        assert all(pair.holds(path, image) for disks in images.values() for path, image in disks.items())
+
+
+def test_a_failure_holds_up_only_its_own_guest(pair: Pair) -> None:
+    pair.define("a")
+    pair.define("b")
+    pair.broken["drbdadm adjust a"] = Completed(1, "", "no\x1b[2J way")
+    done = pair.run()
+    assert done.errors == [f"vm/a.yml: {node}: drbdadm adjust a: no?[2J way" for node in ("node1", "node2")]
+    assert [bool(pair.node2.conf(vm)) for vm in "ab"] == [False, True] and not done.refused
+
+
+def test_an_image_that_changes_after_its_check_fails_the_copy(pair: Pair) -> None:
+    pair.define("shop", **{"import": pair.image("shop")})
+
+    def cut(node: Node, what: str) -> None:
+        if what == "drbdadm primary shop":
+            pair.image("shop", 1024)
+
+    pair.before_change = cut
+    assert "changed while it was copied" in pair.run().errors[0]
+    assert not pair.node1.conf("shop") and not pair.node1.primary
+
+
+@pytest.mark.parametrize(("first", "why"), [("CopyPiece", "the guest was filled"), ("Attach", "has got meta-data")])
+def test_an_outdated_plan_overwrites_nothing(pair: Pair, first: str, why: str) -> None:
+    """A playbook on another machine has finished the guest meanwhile."""
+    for node in pair.nodes:
+        node.volume("/dev/vg0/shop", 2 * MIB, "kisscluster")
+    pair.define("shop", **{"import": pair.image("shop")})
+    step = next(step for steps in pair.run(check=True).rounds for step in steps if kind(step) == first)
+    pair.apply()
+    pair.node1.calls.clear()
+    assert why in pair.ask("node1", "take", [step])["errors"][0][1]
+    assert not [call for call in pair.node1.calls if "create-md" in call or "qemu-img" in call]
+
+
+def test_a_disk_whose_resource_does_not_come_up_is_not_skipped_silently(pair: Pair) -> None:
+    existing(pair)
+    pair.define("old", disks=["3M"])
+    for node in pair.nodes:
+        node.detach("old")
+    pair.broken["drbdadm adjust"] = Completed(0, "", "")
+    assert pair.run().errors[0] == "vm/old.yml: node1: disk 0 cannot grow: its DRBD resource is not up"
+
+
+def test_disks_that_do_not_connect_give_no_guest(pair: Pair) -> None:
+    pair.define("new")
+    pair.cable = False
+    assert "its disks do not connect" in pair.run().errors[0] and not pair.node1.conf("new")
+
+
+def test_progress_is_shown_between_the_pieces(pair: Pair) -> None:
+    import_images(pair)
+    announcement, progress, line = pair.apply()
+    assert announcement == "shop: 2 MiB to copy: about 1 s at 110 MiB/s (1 Gbit/s)"
+    assert progress.startswith("shop: 1 MiB of 2 MiB copied, ") and progress.endswith(" left")
+    assert line == f"shop: created from {pair.base}/first.raw"
+
+
+def test_a_guest_in_a_backup_sees_its_larger_disk_after_the_next_run(pair: Pair) -> None:
+    grow_running(pair)
+    seen = pair.node2.guests["old"]
+    seen["kc-guard0"] = 1
+    assert pair.apply() == ["old: the guest sees its larger disk 0 once its backup has ended: run this again"]
+    assert seen["disk0"] < 3 * MIB
+    del seen["kc-guard0"]
+    assert pair.apply() == ["old: disk 0 grown to 3M"] and seen["disk0"] >= 3 * MIB
+
+
+def test_a_disk_grows_only_when_it_is_in_sync(pair: Pair) -> None:
+    grow_running(pair)
+    pair.cable = False
+    assert "it can grow only when in sync" in pair.apply()[0] and "drbdadm primary old" not in pair.node1.calls
+    pair.cable = True
+    assert pair.apply() == ["old: disk 0 grown to 3M"]
+
+
+def test_a_snapshot_ends_before_qemu_resizes_its_disk(pair: Pair) -> None:
+    grow_running(pair)
+    pair.node2.guests["old"]["kc-kept0"] = 1
+    pair.apply()
+    assert pair.node2.calls[-2] == "kc-snapshot --delete old"
+
+
+def test_the_flags_of_an_earlier_guest_do_not_keep_a_new_one_down(pair: Pair) -> None:
+    existing(pair)
+    for flag in ("stopped", "unfinished"):
+        pair.node1.mark(f"words/{flag}/old", "yes 7")
+    pair.define("old", state="absent", remove_disks=True)
+    pair.apply()
+    pair.define("old")
+    pair.apply()
+    assert [(pair.node1.state / f"words/{flag}/old").read_text() for flag in ("stopped", "unfinished")] == [
+        "no 8\n"
+    ] * 2
+
+
+def test_a_guest_that_is_being_restored_stays_stopped(pair: Pair) -> None:
+    for flag in ("stopped", "unfinished"):
+        pair.node1.mark(f"words/{flag}/clone", "yes 7")
+    pair.define("clone")
+    assert pair.run().lines == ["clone: created"]
+    assert (pair.node1.state / "words/stopped/clone").read_text() == "yes 7"
+
+
+def test_a_new_disk_has_not_been_compared(pair: Pair) -> None:
+    grow_and_add(pair)
+    pair.node1.mark("past/compare.once/old", "1700000000 0:2048 1:2048 10:8")
+    pair.apply()
+    assert (pair.node1.state / "past/compare.once/old").read_text() == "1700000000 0:2048 10:8\n"

@@ -1,0 +1,63 @@
+"""The facts of a node: what is asked of DRBD, and which files can fill firmware variables or a TPM."""
+
+from __future__ import annotations
+
+import pytest
+
+from kisscluster.base.run import Completed
+from tests.unit.configure.model import MIB, Pair
+
+
+def variables(length: int, whole: int) -> bytes:
+    return (bytes(32) + length.to_bytes(8, "little") + b"_FVH").ljust(whole, b"\xff")
+
+
+@pytest.mark.parametrize(
+    ("key", "content", "why"),
+    [
+        ("nvram", variables(540672, 540672), ""),
+        ("nvram", variables(540672, 4 * MIB), ""),
+        ("nvram", variables(131072, 131072), "expected UEFI variables of the 4 MB firmware"),
+        ("nvram", variables(131072, 4 * MIB), "expected UEFI variables of the 4 MB firmware"),
+        ("tpm_state", b"nilmptws".ljust(4 * MIB, b"\0"), ""),
+        ("tpm_state", variables(540672, 540672), "expected the state of a TPM"),
+    ],
+    ids=range(6),
+)
+def test_the_state_of_a_machine_is_recognised(pair: Pair, key: str, content: bytes, why: str) -> None:
+    (file := pair.base / "state").write_bytes(content)
+    pair.define("win", "firmware: uefi\ntpm: yes\n", **{"import": pair.image("win"), key: str(file)})
+    if why:
+        assert pair.refusal().startswith(f"vm/win.yml: key {key}, value '{file}': {why}")
+    else:
+        pair.apply()
+        assert pair.holds(f"/dev/vg0/win.{'firmware' if key == 'nvram' else 'tpm'}", str(file))
+
+
+def test_a_node_that_cannot_list_its_resources_stops_everything(pair: Pair) -> None:
+    pair.define("a")
+    pair.apply()
+    pair.broken["drbdadm dump-xml"] = Completed(10, "", "/etc/drbd.d/a.res:9: Parse error")
+    assert (
+        pair.refusal().startswith("node1: drbdadm dump-xml: /etc/drbd.d/a.res:9: Parse error") and not pair.run().done
+    )
+
+
+def test_no_file_is_blamed_for_another_drbd(pair: Pair, monkeypatch: pytest.MonkeyPatch) -> None:
+    pair.node2.file("/etc/drbd.d/a.res").touch()
+    pair.broken["drbdadm dump-xml"] = Completed(10, "", "/etc/drbd.d/a.res:9: Parse error")
+    monkeypatch.setattr("kisscluster.cluster.observe.kernel.drbd_version", lambda: "9.3.3")
+    assert pair.refusal().startswith("node2: DRBD 8.4 is not loaded")
+
+
+def test_meta_data_at_the_old_end_of_an_enlarged_disk_count_as_data(pair: Pair) -> None:
+    pair.define("a")
+    pair.apply()
+    pair.node2.detach("a")
+    pair.broken["drbdadm get-gi"] = Completed(1, "", "")
+    assert pair.apply() == ["a: DRBD resource brought up on node2"] and "create-md" not in "".join(pair.node2.calls)
+
+
+def test_a_node_without_a_configuration_is_named(pair: Pair) -> None:
+    (pair.node2.etc / "kisscluster.conf").unlink()
+    assert pair.refusal().startswith(f"node2: {pair.node2.etc}/kisscluster.conf: No such file")

@@ -1,0 +1,137 @@
+"""The planner's steps on the kernel's DRBD and on LVM. The cluster is not started, so no guest changes its disks."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Any
+from unittest import mock
+
+import pytest
+
+from tests.lab import package, playbook, setup, virtual
+from tests.lab.pair import NODES
+from tests.lab.playbook import Step, kind
+from tests.lab.virtual import VirtualPair
+
+SLOW = 900.0  # seconds
+DEFAULTS = "node: node2\nmemory: 32\ncpus: 1\nbridge: br0\npool: vg1\n"
+IMPORT = "disks: [1M, 1M]\nimport: [{file: /srv/0, format: raw}, {file: /srv/1, format: raw}]\n"
+SERVE = (
+    "import sys; sys.path.insert(0, '/usr/share/kisscluster/lib'); from kisscluster.configure.api import serve; "
+    "print(serve(sys.argv[1], sys.stdin.read()))"
+)
+# The steps of each node for a guest with two images
+STEPS = {
+    "node1": "Mark CreateDisk CreateDisk Attach Mark Permit Define".split(),
+    "node2": "Mark CreateDisk CreateDisk Attach Mirror CopyPiece CopyPiece Mark Permit Define".split(),
+}
+
+
+class Site:
+    def __init__(self, nodes: VirtualPair, folder: Path) -> None:
+        self.nodes, self.folder = nodes, folder
+        (folder / "vm").mkdir(parents=True)
+        (folder / "defaults.yml").write_text(DEFAULTS)
+
+    def define(self, name: str, text: str) -> None:
+        (self.folder / f"vm/{name}.yml").write_text(text)
+
+    def ask(self, node: str, verb: str, request: object) -> dict[str, Any]:
+        done = self.nodes.machines[node].run(
+            f'python3 -c "{SERVE}" {verb}', SLOW * self.nodes.slowdown, json.dumps(request)
+        )
+        assert done.returncode == 0, done.stderr
+        answer: dict[str, Any] = json.loads(done.stdout)
+        return answer
+
+    def play(self, ask: Callable[..., dict[str, Any]] | None = None) -> playbook.Run:
+        with ThreadPoolExecutor(len(NODES)) as pool:
+            return playbook.play(ask or self.ask, NODES, self.folder, each=pool.map)
+
+    def apply(self) -> list[str]:
+        done = self.play()
+        assert not done.errors
+        return [line.removesuffix(", does not run yet: see kc-status") for line in done.lines]
+
+    def assert_whole(self, names: list[str], disks: list[str]) -> None:
+        """Each guest is defined and mirrored, and each of its disks has its image on both nodes."""
+        same = " && ".join(f"busybox cmp -n 1048576 /srv/{int(disk.endswith('.1'))} /dev/vg1/{disk}" for disk in disks)
+        self.nodes.both(f"echo 1 > /proc/sys/vm/drop_caches && {same} && ! ls /var/lib/kisscluster/import.*", SLOW)
+        self.nodes.both(" && ".join(f"test -e /etc/kisscluster/vm/{name}.conf" for name in names))
+        for node in NODES:
+            states = [line.split()[1:4] for line in self.nodes.read(node, "/proc/drbd").splitlines() if " ro:" in line]
+            assert {" ".join(state) for state in states} == {"cs:Connected ro:Secondary/Secondary ds:UpToDate/UpToDate"}
+
+
+@pytest.fixture(scope="module")
+def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
+    with (
+        mock.patch.object(VirtualPair, "disks", {**VirtualPair.disks, "spare": 128}),
+        virtual.booted_pair(package.deb(), slower=2) as nodes,  # DRBD gives its peer half a second to answer
+    ):
+        for node in NODES:
+            nodes.write(node, setup.CONFIG, setup.kisscluster_conf())
+        nodes.both("vgcreate -s 1M vg1 /dev/vdd && for n in 0 1; do yes image$n | head -c 1M > /srv/$n; done", SLOW)
+        yield Site(nodes, tmp_path_factory.mktemp("site") / "definitions")
+
+
+def test_a_guest_is_grown_renamed_retired_and_removed(site: Site) -> None:
+    for name in "abc":
+        site.define(name, IMPORT)
+    site.apply()
+    site.define("a", "disks: [3M, 1M, 1M]\n")
+    (site.folder / "vm/b.yml").unlink()
+    site.define("shop", f"{IMPORT}was: b\n")
+    site.define("c", "state: absent\n")
+    assert site.apply() == [
+        "a: new empty disk 2, disk 0 grown to 3M",
+        "c: removed, its disks are kept",
+        "shop: renamed from b",
+    ]
+    site.nodes.both("lvextend --size +1M vg1/c", SLOW)  # its meta-data are no longer at its end
+    site.define("c", IMPORT.replace("1M, ", "2M, "))
+    assert site.apply() == ["c: created on its existing disks"]
+    site.assert_whole(["a", "shop", "c"], ["a", "a.1", "b", "b.1", "c", "c.1"])
+    assert not site.play().rounds
+    site.define("a", "disks: [3M, 1M, 200M]\n")
+    site.define("shop", "state: absent\nremove_disks: true\n")
+    done = site.play()
+    site.define("a", "disks: [3M, 1M, 1M]\n")
+    assert "node1: volume group vg1 has " in done.errors[0] and done.lines == ["shop: removed, disks deleted"]
+    assert [text.split() for text in site.nodes.both("lvs --noheadings -o lv_name vg1", SLOW)] == [
+        ["a", "a.1", "a.2", "c", "c.1"]
+    ] * 2
+
+
+def test_an_import_that_is_stopped_at_any_step_is_finished_by_the_next_run(site: Site) -> None:
+    """There is one guest for each step of each node. Guests do not depend on each other, so they share the runs."""
+    stops = {f"{node}-{number}": (node, number) for node in NODES for number in range(len(STEPS[node]))}
+    seen: dict[tuple[str, str], list[str]] = {}
+
+    def ask(node: str, verb: str, request: list[Step]) -> dict[str, Any]:
+        if verb != "take":
+            return site.ask(node, verb, request)
+        todo, stopped = [], list[str]()
+        for step in request:
+            steps = seen.setdefault((step["guest"], node), [])
+            if stops[step["guest"]] != (node, len(steps)):
+                steps.append(kind(step))
+                todo.append(step)
+            elif step["guest"] not in stopped:
+                stopped.append(step["guest"])
+                if kind(step) == "CopyPiece":  # as a kill leaves it
+                    site.nodes.run(node, f"drbdadm primary {step['guest']}", SLOW)
+        answer = site.ask(node, verb, todo) if todo else {"errors": []}
+        assert not answer["errors"]
+        return answer | {"errors": [[guest, f"{guest} is stopped"] for guest in stopped]}
+
+    for name in stops:
+        site.define(name, IMPORT)
+    assert sorted(site.play(ask).errors) == sorted(f"{name} is stopped" for name in stops)
+    assert all(seen[name, node] == STEPS[node][:number] for name, (node, number) in stops.items())
+    site.apply()
+    site.assert_whole(list(stops), [f"{name}{suffix}" for name in stops for suffix in ("", ".1")])
+    assert not site.play().rounds

@@ -133,10 +133,10 @@ def test_ctrl_c_in_a_copy_gives_one_line_and_leaves_no_disk_primary(pair: Contai
 
 @pytest.mark.hours
 def test_an_empty_definition_and_too_many_guests_get_one_line(pair: ContainerPair) -> None:
-    pair.run("node1", f"cd {DEFINITIONS} && mv defaults.yml /root && touch vm/none.yml")
-    lines = pair.run("node1", "kc-configure --check none", timeout=600, check=False).stderr.splitlines()
-    pair.run("node1", f"cd {DEFINITIONS} && mv /root/defaults.yml . && rm vm/none.yml")
-    assert lines == ["kc-configure: vm/none.yml: keys node, memory, cpus, bridge, disks: missing"]
+    pair.run("node1", f"cd {DEFINITIONS} && mv defaults.yml /root && touch vm/blank.yml")
+    lines = pair.run("node1", "kc-configure --check blank", timeout=600, check=False).stderr.splitlines()
+    pair.run("node1", f"cd {DEFINITIONS} && mv /root/defaults.yml . && rm vm/blank.yml")
+    assert lines == ["kc-configure: vm/blank.yml: keys node, memory, cpus, bridge, disks: missing"]
     pair.run("node1", f"for n in $(seq 501); do echo 'node: node1' > {DEFINITIONS}/vm/many$n.yml; done")
     done = pair.run("node1", "kc-configure --check many1", timeout=600, check=False)
     pair.run("node1", f"rm {DEFINITIONS}/vm/many*")
@@ -170,7 +170,7 @@ def test_a_guest_that_seems_to_have_got_another_name(pair: ContainerPair) -> Non
     before = written(pair)
     pair.run("node1", f"cd {DEFINITIONS} && mv vm/web1.yml vm/shop.yml")
     assert "vm/shop.yml: key was, missing: web1 has the same settings" in configure(pair, "node1", expect=1)
-    define(pair, "shop", "node: node1\nidentity: web1\n")
+    define(pair, "shop", "node: node1\nidentity: web1\ncpus: 2\n")
     said = configure(pair, "node1", expect=1)
     assert "key identity, value 'web1'" in said and "if you renamed it, add this to its new file: was: web1" in said
     define(pair, "shop", "node: node1\nwas: web1\n")

@@ -129,7 +129,8 @@ def _data(call: Call, program: list[str], *volume: str) -> str:
     if dump.status and "no valid meta" in dump.message.lower():
         return Data.NO_METADATA
     # The meta-data of a disk that was enlarged while it was down are still at their old place
-    return Data.WRITTEN if done.status and not dump.status else f"{program[0]}: {done.message or dump.message}"
+    moved = done.status and (not dump.status or "unclean" in dump.message)
+    return Data.WRITTEN if moved else f"{program[0]}: {done.message or dump.message}"
 
 
 def _add_images(node: Node, definition: Definition) -> None:

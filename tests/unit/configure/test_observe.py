@@ -50,11 +50,12 @@ def test_no_file_is_blamed_for_another_drbd(pair: Pair, monkeypatch: pytest.Monk
     assert pair.refusal().startswith("node2: DRBD 8.4 is not loaded")
 
 
-def test_meta_data_at_the_old_end_of_an_enlarged_disk_count_as_data(pair: Pair) -> None:
+@pytest.mark.parametrize("dump", [Completed(0, "", ""), Completed(1, "", 'Found meta data is "unclean"')])
+def test_meta_data_at_the_old_end_of_an_enlarged_disk_count_as_data(pair: Pair, dump: Completed) -> None:
     pair.define("a")
     pair.apply()
     pair.node2.detach("a")
-    pair.broken["drbdadm get-gi"] = Completed(1, "", "")
+    pair.broken = {"drbdadm get-gi": Completed(1, "", ""), "drbdadm dump-md": dump}
     assert pair.apply() == ["a: DRBD resource brought up on node2"] and "create-md" not in "".join(pair.node2.calls)
 
 

@@ -1,7 +1,6 @@
 """kc-drill: reset this node, and check that the peer brings a tiny guest back. Its unit does the work on both nodes."""
 
 import argparse
-import os
 import sys
 from contextlib import suppress
 
@@ -140,7 +139,7 @@ def direct(call: Call, local: LocalNode) -> int:
     if local.state.has(NOTE):
         return Exit.OK
     if asked.isdecimal() and clock.boottime() - int(asked) < START_TIME:
-        take_part(Session(call, local, os.urandom(4).hex(), local.config.me.name), boot_time, leads=True)
+        take_part(Session(call, local, lead.new_ident(), local.config.me.name), boot_time, leads=True)
     elif phase == ASKS and state_files.node_facts(local).alive and local.run.write(LAST_JOINED, ident):
         take_part(Session(call, local, ident, local.config.peer.name), details, leads=False)
     return Exit.OK

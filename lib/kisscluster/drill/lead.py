@@ -1,5 +1,7 @@
 """The part of the node that is reset: start the drill's guest, empty the node, disconnect the real disks, reset."""
 
+import os
+
 from kisscluster.base import clock
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.node_names import quoted
@@ -180,3 +182,7 @@ def lead(drill: Session, boot_time: float) -> None:
             reset(call.runner, is_safe)
             clock.sleep(RESET_TIME)
     raise Failure(Exit.UNAVAILABLE, "no drill is possible: this node could not reset itself")
+
+
+def new_ident() -> str:
+    return os.urandom(4).hex()

@@ -24,13 +24,16 @@ class Ups(NamedTuple):
     error: str = ""
 
 
+def configuration() -> str:
+    try:
+        return as_text(contents(system_path(UPSMON_CONF)))
+    except FileNotFoundError:
+        return ""
+
+
 def read(runner: Runner) -> Ups | None:
     """Return None unless upsmon leaves the shutdown to kc-power. No error quotes the file: it holds a password."""
-    try:
-        text = as_text(contents(system_path(UPSMON_CONF)))
-    except FileNotFoundError:
-        return None
-    text = re.sub(r"(?m)^[ \t]*#.*|\\\n", "", text)  # a backslash continues a line, but not a comment
+    text = re.sub(r"(?m)^[ \t]*#.*|\\\n", "", configuration())  # a backslash continues a line, but not a comment
     command = ["", *SHUTDOWNCMD.findall(text)][-1].strip('" ')  # the last one counts
     if "kc-power" not in command:
         return None

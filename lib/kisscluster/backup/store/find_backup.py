@@ -100,9 +100,7 @@ def _find(local: LocalNode, where: Store, vm: str, name: str) -> str:
     only_here = where.host or state_files.node_facts(local).missing
     for on_peer in (False,) if only_here else (False, True):
         try:
-            store = of_peer(local, where) if on_peer else where
-            backups = location.folders(store, vm) if on_peer else location.listed(store, vm)
-            found = {one: store.address(one) for one in backups} | found
+            found = _addresses(local, where, vm, on_peer) | found
         except (Failure, OSError) as failure:
             errors.append(error_text(failure))
         matching = [one for one in found if not name or location.date(one) == location.date(name)]
@@ -116,6 +114,11 @@ def _find(local: LocalNode, where: Store, vm: str, name: str) -> str:
             errors.append(f"the last one was made elsewhere: {last.text}")
         raise Failure(Exit.UNAVAILABLE, "; ".join([text, *errors]))
     return found[best]
+
+
+def _addresses(local: LocalNode, where: Store, vm: str, on_peer: bool) -> dict[str, str]:
+    store = of_peer(local, where) if on_peer else where
+    return {name: store.address(name) for name in (location.folders if on_peer else location.listed)(store, vm)}
 
 
 def of_peer(local: LocalNode, where: Store) -> Store:

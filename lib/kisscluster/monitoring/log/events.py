@@ -84,6 +84,13 @@ def one_line(text: str) -> str:
     return printable(" ".join(text[: 2 * MAX_LINE_LENGTH].split())[:MAX_LINE_LENGTH], "")
 
 
+def _translate(table: Iterable[tuple[str, str]], text: str, otherwise: str) -> str:
+    for pattern, template in table:
+        if match := re.fullmatch(pattern, text):
+            return match.expand(template)
+    return otherwise
+
+
 class Node:
     """One node's journal, entry by entry."""
 
@@ -151,11 +158,7 @@ class Node:
         match = DISK.fullmatch(text)
         if match is None:
             return "", ""
-        vm = match[2] or self.disks.get(int(match[1]), f"drbd{match[1]}")
-        for pattern, template in KERNEL:
-            if known := re.fullmatch(pattern, match[3]):
-                return vm, known.expand(template)
-        return vm, ""
+        return match[2] or self.disks.get(int(match[1]), f"drbd{match[1]}"), _translate(KERNEL, match[3], "")
 
 
 def of_node(names: Names, entries: Iterable[Entry], disks: Mapping[int, str]) -> list[Event]:

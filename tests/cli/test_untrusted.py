@@ -82,7 +82,8 @@ def test_a_link_in_the_place_of_a_backup(node: FakeNode, guest: dict[int, Path],
 def test_a_definition_that_names_what_the_node_has(node: FakeNode, guest: dict[int, Path], backup: Path,
                                                    peer: Path) -> None:
     own = backup / "web1.yml"
-    text = own.read_text() + 'was: web2\npool: /etc/cron.d\niso: /etc/shadow\n"import": [/dev/sda]\nextra: -S\n'
+    text = own.read_text().replace("import: [", '"import": [/dev/sda, ')
+    text += "was: web2\npool: /etc/cron.d\niso: /etc/shadow\nextra: -S\n"
     (node.etc / "vm/web1.conf").unlink()
     own.write_text(f"{text}identity: web2\n")
     done = node.call("kc-restore", "--yes", str(backup))

@@ -122,11 +122,11 @@ def save(backup: Backup, target: Target) -> bool:
     files = {"import": [image(disk, target) for disk in disks]}
     files |= {EXTRA_VOLUMES[SMALL[name]].image_key: [name] for name in small}
     folder = backup.local.config.definitions
-    defaults, own = read_keys(f"{folder}/{DEFAULTS}"), read_keys(f"{folder}/vm/{backup.vm.name}.yml")
+    defaults, own = read_keys(f"{folder}/defaults.yml"), read_keys(f"{folder}/vm/{backup.vm.name}.yml")
     sizes = [disk.size for disk in disks]
     text = saved_definition.for_backup(backup.vm, when, target.place, sizes, files, defaults, own.get("pool"))
     target.put(f"{backup.vm.name}.yml", text.encode())
-    if common := read_text(f"{folder}/{DEFAULTS}"):
+    if common := read_text(f"{folder}/defaults.yml"):
         target.put(DEFAULTS, common.encode())
     for name, data in small.items():
         target.put(name, data)

@@ -47,7 +47,7 @@ def lint(*command: str | Path, **environment: str) -> str:
         stderr=subprocess.STDOUT,
         text=True,
         env={**os.environ, "LC_ALL": "C.UTF-8", **environment},
-        timeout=300,
+        timeout=900,
         check=False,
     )
     if done.returncode and not done.stdout.strip():

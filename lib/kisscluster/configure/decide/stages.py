@@ -94,6 +94,13 @@ def attach(guest: Guest, node: Node) -> Iterator[Step]:
         if disk and disk.size < size and not guest.is_fixed(node, volume) and not is_alone(guest.nodes):
             grows = _size_in_use(guest, volume) < guest.sizes[volume.number]  # then Grow reports it
             yield steps.EnlargeDisk(volume.path, size, words="" if grows else _grown(guest, volume))
+    if _joins(guest, node):
+        yield steps.Define(guest.conf, words=f"added to {node.name}")
+
+
+def _joins(guest: Guest, node: Node) -> bool:
+    """Only the peer has its configuration. It follows the disk at once: a home node with a good copy must start it."""
+    return guest.name not in node.confs and any(guest.name in one.confs for one in guest.nodes)
 
 
 def _size_in_use(guest: Guest, volume: Volume) -> int:
@@ -161,7 +168,7 @@ def finish(guest: Guest, node: Node) -> Iterator[Step]:
 
 
 def define(guest: Guest, node: Node) -> Iterator[Step]:
-    if node.confs.get(guest.name) != guest.conf:
+    if node.confs.get(guest.name) != guest.conf and not _joins(guest, node):
         yield steps.Define(guest.conf, words=_define_words(guest, node))
 
 
@@ -172,8 +179,6 @@ def _define_words(guest: Guest, node: Node) -> str:
         if guest.fills:
             return f"created from {guest.definition.copies[0].file}"
         return "created" if 0 in guest.blank else "created on its existing disks"
-    if guest.name not in node.confs:
-        return f"added to {node.name}"
     old, new = managed(guest.name, node), parsed(guest.name, guest.conf, node)
     words = ", ".join(conf_text.changes(old, new) if old else ()) or "configuration rewritten"
     if any(one.confs.get(guest.name) != node.confs[guest.name] for one in guest.nodes):

@@ -10,6 +10,7 @@ import pytest
 from tests.cli.node import status, until
 from tests.runner import __main__ as runner
 from tests.runner import part, worlds
+from tests.runner.part import name_of
 
 TESTS = """\
 import os, subprocess, pytest
@@ -58,3 +59,7 @@ def test_a_failed_test(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: 
 def test_virtual_machines_run_alone_in_make_worlds(next_one: str, running: list[str], begins: bool) -> None:
     first, *others = (worlds.Recorded(f"tests/{folder}/test_it.py", []) for folder in (next_one, *running))
     assert runner.has_room(first, list(others), 2) == begins
+
+
+def test_a_file_in_a_deeper_folder_gets_a_flat_name() -> None:
+    assert name_of("tests/unit/configure/test_act.py") == "unit-configure-act"

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import MAX_OUTPUT, SHELL, Completed, run
 from tests.lab.pair import slowness
 
@@ -98,3 +99,18 @@ def test_a_line_that_a_person_wrote() -> None:
 def test_endless_talk_does_not_fill_the_memory(start_it: Callable[[str, float], Completed]) -> None:
     ended = start_it("exec yes", 300)
     assert ended.status == 124 and f"{MAX_OUTPUT >> 20} MiB" in ended.message
+
+
+@pytest.mark.parametrize(("done", "status", "text"), [
+    (Completed(1, "", "no such\n  disk\n"), Exit.UNAVAILABLE, "lvs: no such disk"),
+    (Completed(5, "", ""), Exit.UNAVAILABLE, "lvs: exit status 5"),
+    (Completed(124, "", "too slow"), Exit.AGAIN, "lvs: too slow"),
+])
+def test_a_checked_program_fails_with_its_message_or_its_status(done: Completed, status: Exit, text: str) -> None:
+    with pytest.raises(Failure) as raised:
+        done.checked("lvs", on_timeout=Exit.AGAIN)
+    assert (raised.value.status, str(raised.value)) == (status, text)
+
+
+def test_a_checked_program_returns_its_output() -> None:
+    assert Completed(0, "vg0\n", "a warning").checked("vgs") == "vg0\n"

@@ -8,6 +8,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import NamedTuple, TextIO
 
+from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import printable
 
 SYSTEM_PATH = "/usr/sbin:/usr/bin:/sbin:/bin"
@@ -30,6 +31,13 @@ class Completed(NamedTuple):
     @property
     def message(self) -> str:
         return " ".join(self.stderr.split()) or " ".join(self.stdout.split())
+
+    def checked(self, what: str, on_timeout: Exit = Exit.UNAVAILABLE) -> str:
+        """The output of a program that has succeeded. Otherwise raises a Failure that begins with `what`."""
+        if self.status:
+            why = self.message or f"exit status {self.status}"
+            raise Failure(on_timeout if self.status == Exit.TIMEOUT else Exit.UNAVAILABLE, f"{what}: {why}")
+        return self.stdout
 
 
 def environment() -> dict[str, str]:

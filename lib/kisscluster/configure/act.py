@@ -23,7 +23,7 @@ from kisscluster.configure import disks
 from kisscluster.configure.decide import resource_text, steps
 from kisscluster.configure.decide.facts import IMPORT
 from kisscluster.configure.decide.progress import progress
-from kisscluster.configure.disks import change, checked
+from kisscluster.configure.disks import change
 from kisscluster.configure.observe import UNFINISHED
 from kisscluster.hypervisor.hardware import volume_name
 
@@ -96,7 +96,7 @@ class Actor:
         return step.words
 
     def _demote(self, name: str) -> None:
-        checked(demote(self.call, name, clock.monotonic() + DRBD_TIMEOUT), "drbdadm secondary", name)
+        demote(self.call, name, clock.monotonic() + DRBD_TIMEOUT).checked(f"drbdadm secondary {name}")
 
     @contextmanager
     def _primary(self, name: str) -> Iterator[None]:
@@ -118,7 +118,7 @@ class Actor:
         call, name, note = self.call, step.guest, f"{UNFINISHED}/{steps.note(step.guest)}"
         self.local.run.write(note, "")
         if step.text:  # an error in one file makes drbdadm fail for all guests
-            checked(call.runner.do("/lib/drbd/drbdadm-84", "-c", "-", "dump", given=step.text), "its DRBD resource")
+            call.runner.do("/lib/drbd/drbdadm-84", "-c", "-", "dump", given=step.text).checked("its DRBD resource")
             replace(system_path(resource_text.FILE.format(name)), step.text.encode(), synced=True)
         forget_compared(self.local, name, step.blank)
         for volume in step.new:
@@ -186,7 +186,7 @@ class Actor:
     def _resize_in_qemu(self, name: str, number: int) -> bool:
         """False if a backup is in the way."""
         listed = self.call.runner.query("kc-monitor", name, "qmp", "query-named-block-nodes")
-        nodes = json.loads("[]" if listed.status == Exit.NO else checked(listed, "kc-monitor"))
+        nodes = json.loads("[]" if listed.status == Exit.NO else listed.checked("kc-monitor"))
         seen, size = {one.get("node-name"): one["image"]["virtual-size"] for one in nodes}, kernel.sizes(name)[number]
         if seen.get(f"disk{number}", size) < size:
             if f"kc-guard{number}" in seen:

@@ -5,7 +5,7 @@ import shutil
 
 from kisscluster.base.cli import Call
 from kisscluster.base.exits import Exit, Failure
-from kisscluster.base.run import Completed, environment
+from kisscluster.base.run import environment
 from kisscluster.base.state import system_path
 from kisscluster.configure.decide.facts import NEW_TAG, OWN_TAG, Disk, Node, pool_of
 
@@ -13,19 +13,13 @@ CLEARED = 16 << 20  # bytes; covers all of a firmware or TPM volume, which must 
 LISTING = ("--noheadings", "--nosuffix", "--units=b", "--separator=|", "-o")
 
 
-def checked(done: Completed, *argv: str) -> str:
-    if done.status:
-        raise Failure(Exit.UNAVAILABLE, f"{' '.join(argv)}: {done.message or f'exit status {done.status}'}")
-    return done.stdout
-
-
 def output(call: Call, *argv: str) -> str:
     """Run a program that changes nothing. Raises Failure."""
-    return checked(call.runner.query(*argv), argv[0])
+    return call.runner.query(*argv).checked(argv[0])
 
 
 def change(call: Call, *argv: str) -> None:
-    checked(call.runner.do(*argv), *argv)
+    call.runner.do(*argv).checked(" ".join(argv))
 
 
 def has_lvm() -> bool:

@@ -60,10 +60,8 @@ def _resources(call: Call, node: str) -> Iterator[tuple[str, Resource]]:
         return
     if dump.status and not kernel.drbd_version().startswith("8.4."):  # drbdadm then rejects valid files
         raise Failure(Exit.UNAVAILABLE, "DRBD 8.4 is not loaded: run kc-status there for the cause and the fix")
-    if dump.status:
-        raise Failure(Exit.UNAVAILABLE, f"drbdadm dump-xml: {dump.message}")
     states = kernel.read()
-    for found in ElementTree.fromstring(dump.stdout).iter("resource"):
+    for found in ElementTree.fromstring(dump.checked("drbdadm dump-xml")).iter("resource"):
         name, file = found.get("name", ""), os.path.normpath(found.get("conf-file-line", "").rpartition(":")[0])
         resource = Resource(0, [], file, _text(system_path(file)))
         for host in [host for host in found.findall("host") if host.get("name", "").split(".")[0] == node]:

@@ -85,9 +85,7 @@ def check_free(local: LocalNode) -> None:
 def must(call: Call, *argv: str) -> str:
     """Run a step of the preparation. Its failure shows no fault of the failover."""
     done = call.runner.do(*argv)
-    if done.status:
-        raise Failure(Exit.UNAVAILABLE, f"no drill is possible: {' '.join(argv[:2])}: {quoted(done.message)}")
-    return done.stdout.strip()
+    return done._replace(stderr=quoted(done.message)).checked(f"no drill is possible: {' '.join(argv[:2])}").strip()
 
 
 def make_disk(call: Call, local: LocalNode) -> None:

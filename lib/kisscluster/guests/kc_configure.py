@@ -106,7 +106,10 @@ class Git:
         return self.query(*words).status == 0
 
     def do(self, *words: str) -> None:
-        require_success(self.call.runner.do(*self.argv(*words)), words[0])
+        self.run(words[0], *self.argv(*words))
+
+    def run(self, what: str, *argv: str) -> None:
+        self.call.runner.do(*argv).checked(what, on_timeout=Exit.TIMEOUT)
 
     def unlock(self) -> str:
         """A shell command for either node that removes the lock files of a killed git, as after a power loss.
@@ -128,7 +131,7 @@ class Git:
         """Create both repositories of this node, set up so that a manual `git push` also goes to both nodes."""
         for path, words in ((self.bare, ["--bare", self.bare]), (f"{self.work}/.git", [self.work])):
             if not os.path.exists(f"{path}/HEAD"):  # the folder alone may be left by a killed `git init`
-                require_success(self.call.runner.do("git", "init", "--quiet", "--initial-branch=main", *words), "init")
+                self.run("init", "git", "init", "--quiet", "--initial-branch=main", *words)
         if not self.has("config", "user.email"):  # a manual merge needs it
             self.do("config", "user.name", "root")
             self.do("config", "user.email", f"root@{self.node}")
@@ -209,15 +212,13 @@ class Git:
             git = ["git", "-C", self.work, "-c", f"user.name={user}", "-c", f"user.email={user}@{self.node}"]
             files = [os.path.basename(name) for name in names if name != NUMBERS] or ["ports and minors"]
             text = message or f"{', '.join(files)} on {self.node}"
-            require_success(self.call.runner.do(*git, "commit", "--quiet", f"--message={text}"), "commit")
+            self.run("commit", *git, "commit", "--quiet", f"--message={text}")
 
     def push(self) -> None:
         """Push to both nodes, and update the peer's working copy unless it has conflicting changes."""
         if self.peer:
             init = f"git init --quiet --bare --initial-branch=main {self.bare}"
-            require_success(
-                self.call.runner.do(*self.peer.ssh(f"{self.unlock()}; test -e {self.bare}/HEAD || {init}")), "ssh"
-            )
+            self.run("ssh", *self.peer.ssh(f"{self.unlock()}; test -e {self.bare}/HEAD || {init}"))
         for url in self.remotes.values():
             self.do("push", "--quiet", url, f"HEAD:{HEAD}")
         if self.peer:
@@ -226,13 +227,6 @@ class Git:
             done = self.call.runner.do(*self.peer.ssh(f"if test -d {self.work}/.git; then {pull}; else {clone}; fi"))
             if done.status:
                 self.call.log(f"{self.peer.name}: {self.work} was not updated; run kc-configure there: {done.message}")
-
-
-def require_success(done: Completed, what: str) -> None:
-    if done.status == 124:
-        raise Failure(Exit.TIMEOUT, f"{what}: {done.message}")
-    if done.status:
-        raise Failure(Exit.UNAVAILABLE, f"{what}: {done.status}: {done.message}")
 
 
 @contextmanager
@@ -275,7 +269,8 @@ def borrow_collection(call: Call, local: LocalNode, peer: Peer | None, folder: s
         return [BRIEF]
     call.log(f"{peer.name} has KISScluster {version}, so its playbook is used")
     pack = shlex.join([*STREAM, *peer.ssh(f"tar -c -C {system_path(COLLECTIONS)} ansible_collections/kisscluster")])
-    require_success(call.runner.do("bash", "-o", "pipefail", "-c", f'{pack} | tar -x -C "$0"', folder), "ssh")
+    copied = call.runner.do("bash", "-o", "pipefail", "-c", f'{pack} | tar -x -C "$0"', folder)
+    copied.checked("ssh", on_timeout=Exit.TIMEOUT)
     brief = os.path.exists(f"{folder}/ansible_collections/kisscluster/pair/plugins/callback/brief.py")
     return [f"ANSIBLE_COLLECTIONS_PATH={folder}", *([BRIEF] if brief else [])]
 

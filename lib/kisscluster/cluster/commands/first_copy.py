@@ -3,7 +3,6 @@
 from kisscluster.base import clock
 from kisscluster.base.cli import Call
 from kisscluster.base.exits import Exit, Failure
-from kisscluster.base.run import Completed
 from kisscluster.cluster.act import drbd
 from kisscluster.cluster.commands.common import POLL_INTERVAL
 from kisscluster.cluster.commands.kc_demote import demote
@@ -11,11 +10,6 @@ from kisscluster.cluster.decide.first_copy import is_new, refusal
 from kisscluster.cluster.decide.quorum import decide
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.state_files import LocalNode
-
-
-def require(name: str, what: str, ended: Completed) -> None:
-    if ended.status:
-        raise Failure(Exit.UNAVAILABLE, f"{name}: drbdadm {what}: {ended.status}: {ended.message}")
 
 
 def wait_for_heartbeat(local: LocalNode, end: float) -> None:
@@ -36,8 +30,8 @@ def declare(call: Call, local: LocalNode, name: str) -> int:
             raise Failure(Exit.UNSAFE, f"{name}: nothing was changed: {local.config.names.put(why)}")
         changed = call.write(local.state, f"ahead/{name}", "", durable=True)
         if new := any(map(is_new, found)):
-            require(name, "primary --force", drbd.primary(call.runner, name, force=True))
-            require(name, "secondary", demote(call, name, end))
+            drbd.primary(call.runner, name, force=True).checked(f"{name}: drbdadm primary --force")
+            demote(call, name, end).checked(f"{name}: drbdadm secondary")
     call.wake("failover")
     call.answer(vm=name, adjusted=changed or new)
     return Exit.OK

@@ -1,15 +1,16 @@
 """Gather a node's facts for the planner. No program is started for a guest whose disks are up and usable."""
 
 import os
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from xml.etree import ElementTree
 
 from kisscluster.base.cli import Call
 from kisscluster.base.config import vm_names
-from kisscluster.base.config_text import as_text, contents
+from kisscluster.base.definition_yaml import read_text
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import system_path
+from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.decide.first_copy import JUST_CREATED
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.state_files import LocalNode
@@ -34,11 +35,12 @@ def look(call: Call, local: LocalNode, request: Request) -> Node:
     node.missing = config.peer.name if state_files.node_facts(local).missing else ""
     node.hardware = hardware.supported(disks.output(call, "qemu-system-x86_64", "--version"))
     node.processor, node.bridges = str(kernel.processor() or ""), kernel.bridges()
-    node.confs = {name: _text(f"{config.vm_folder}/{name}.conf") for name in vm_names(config)}
-    node.resources = dict(_resources(call, node.name))
+    node.confs = {name: read_text(f"{config.vm_folder}/{name}.conf") for name in vm_names(config)}
+    states = kernel.read()
+    node.resources = dict(_resources(call, node.name, states))
     node.marks, node.flags = _marks(local), _flags(local)
     node.unfinished = set(local.run.names(UNFINISHED))
-    node.running = _running(call, node)
+    node.running = _running(call, node, states)
     disks.add_volumes(call, node)
     for definition in folder.chosen:
         if not definition.errors():
@@ -48,22 +50,15 @@ def look(call: Call, local: LocalNode, request: Request) -> Node:
     return node
 
 
-def _text(file: str) -> str:
-    with suppress(OSError):
-        return as_text(contents(file))
-    return ""
-
-
-def _resources(call: Call, node: str) -> Iterator[tuple[str, Resource]]:
+def _resources(call: Call, node: str, states: Mapping[str, Drbd]) -> Iterator[tuple[str, Resource]]:
     dump = call.runner.query("drbdadm", "dump-xml")
     if dump.status and not any(name.endswith(".res") for name in os.listdir(system_path("/etc/drbd.d"))):
         return
     if dump.status and not kernel.drbd_version().startswith("8.4."):  # drbdadm then rejects valid files
         raise Failure(Exit.UNAVAILABLE, "DRBD 8.4 is not loaded: run kc-status there for the cause and the fix")
-    states = kernel.read()
     for found in ElementTree.fromstring(dump.checked("drbdadm dump-xml")).iter("resource"):
         name, file = found.get("name", ""), os.path.normpath(found.get("conf-file-line", "").rpartition(":")[0])
-        resource = Resource(0, [], file, _text(system_path(file)))
+        resource = Resource(0, [], file, read_text(system_path(file)))
         for host in [host for host in found.findall("host") if host.get("name", "").split(".")[0] == node]:
             resource.port = next((int(address.get("port", "0")) for address in host.iter("address")), 0)
             for volume in sorted(host.iter("volume"), key=lambda volume: int(volume.get("vnr", "0"))):
@@ -88,12 +83,12 @@ def _flags(local: LocalNode) -> set[str]:
     return {flag for name in names if state_files.read_flag(local, flag := f"unfinished/{name}").yes}
 
 
-def _running(call: Call, node: Node) -> set[str]:
+def _running(call: Call, node: Node, states: Mapping[str, Drbd]) -> set[str]:
     """A primary disk counts as a running guest, unless an interrupted import has left it so."""
     listing = ["systemctl", "list-units", "--plain", "--no-legend", "--state=active,activating,deactivating,reloading"]
     lines = disks.output(call, *listing, "kc-vm@*.service").splitlines()
     units = {line.split()[0].removeprefix("kc-vm@").removesuffix(".service") for line in lines if line.strip()}
-    primary = {name for name, state in kernel.read().items() if state.primary}
+    primary = {name for name, state in states.items() if state.primary}
     return units | {name for name in primary if name in node.confs or IMPORT + name not in node.marks}
 
 
@@ -105,11 +100,11 @@ def _add_disks(call: Call, node: Node, definition: Definition, folder: Folder) -
             wanted |= {one.path: str(one.minor) for one in Record.of(folder.numbers[name]).volumes}
     for name in node.resources.keys() & {definition.was, definition.name}:
         resource = node.resources[name]
-        usable = resource.state and resource.state.split()[2].startswith(USABLE)
+        state = Drbd.parse(resource.state)
         for volume in resource.volumes:
             wanted.pop(volume.path, None)
             if disk := disks.add(node, volume.path):
-                up = usable and str(volume.number) in resource.sizes
+                up = state and state.disk in USABLE and str(volume.number) in resource.sizes
                 disk.data = Data.WRITTEN if up else _data(call, ["drbdadm"], f"{name}/{volume.number}")
     for path, minor in wanted.items():
         in_use = path in node.disks and node.disks[path].data in list(Data)

@@ -10,6 +10,7 @@ from kisscluster.configure.decide import conf_text, resource_text
 from kisscluster.configure.decide.definitions import ABSOLUTE, IMAGE_KEYS, OWN_KEYS, Definition, Error
 from kisscluster.configure.decide.facts import IMPORT, OWN_TAG, Data, Image, Node, Volume, pool_of
 from kisscluster.configure.decide.guest import CREATION_KEYS, Guest, is_alone, managed, parsed, with_metadata
+from kisscluster.configure.decide.stages import COPY_MARKS
 from kisscluster.hypervisor.hardware import EXTRA_VOLUMES, identity
 
 REMOVE_FIRST = "first apply state: absent and remove_disks: true"
@@ -144,7 +145,7 @@ def _of_rename(guest: Guest, old: str) -> Iterator[str]:
     """An interrupted rename may continue, although its copies are not connected."""
     begun = not all(old in node.confs for node in guest.nodes)
     for node in guest.nodes:
-        state, marks = guest.state(node), {f"ahead/{old}", f"split-brain/{old}"} & node.marks
+        state, marks = guest.state(node), {kind + old for kind in COPY_MARKS} & node.marks
         if old in node.running:
             yield _stop_first(old, node)
         elif f"unfinished/{old}" in node.flags or (IMPORT + old in node.marks and not guest.exists):

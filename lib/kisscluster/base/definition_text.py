@@ -2,6 +2,9 @@
 
 import re
 
+DEFAULTS, NUMBERS = "defaults.yml", "numbers.yml"  # beside the folder vm/
+MIB, GIB = 1 << 20, 1 << 30
+COPY_RATE = 110 * MIB  # bytes a second on a gigabit link
 PLAIN = re.compile(r"[A-Za-z/][A-Za-z0-9_./-]*")
 KEYWORDS = frozenset("y n yes no on off true false null".split())  # not strings in YAML
 SIZES = "a list of sizes such as [20G] or [512M, 2T]"
@@ -16,8 +19,13 @@ def size_of(text: object) -> int:
 def size_text(size: int | None) -> str:
     if size is None:
         return "unknown"
-    mib = -(-size // (1 << 20))
+    mib = -(-size // MIB)
     return f"{mib >> 10}G" if mib % 1024 == 0 else f"{mib}M"
+
+
+def amount(size: int) -> str:
+    """For a message about a copy."""
+    return f"{size / GIB:.1f} GiB" if size >= GIB else f"{-(-size // MIB)} MiB"
 
 
 def yaml_value(value: object) -> str:

@@ -14,6 +14,7 @@ from typing import NamedTuple
 from kisscluster.base.alarm_catalogue import ALARMS
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.config import Config, vm_names
+from kisscluster.base.definition_text import DEFAULTS, NUMBERS
 from kisscluster.base.definition_yaml import read_keys
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import WITH_US, Completed, Running
@@ -41,7 +42,6 @@ LOG_LINES = 20
 MAX_POLLS = 50  # 0.2 seconds apart
 TIMEOUT, COPY_TIMEOUT = 3600, 7 * 86400  # seconds; the copy of a large image takes hours
 HEAD = "refs/heads/main"
-NUMBERS, DEFAULTS = "numbers.yml", "defaults.yml"
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:

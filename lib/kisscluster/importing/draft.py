@@ -9,7 +9,7 @@ from typing import NamedTuple
 from configobj.validate import ValidateError
 
 from kisscluster.base.config_parser import VALIDATOR
-from kisscluster.base.definition_text import size_text, yaml_value
+from kisscluster.base.definition_text import COPY_RATE, MIB, amount, size_text, yaml_value
 from kisscluster.base.state import is_uuid
 from kisscluster.importing.text import some
 
@@ -24,7 +24,6 @@ BUSES = {"virtio": "virtio", "scsi": "scsi", "sata": "ide", "ide": "ide", "pvscs
 # The value of `nic` by the start of a card's model. Systems of the age of VMware's oldest cards can drive an rtl8139.
 NICS = {"virtio": "virtio", "e1000": "e1000e", "vmxnet3": "vmxnet3"}
 NICS |= dict.fromkeys(("rtl8139", "vlance", "pcnet32", "vmxnet"), "rtl8139")
-COPY_RATE = 110 << 20  # bytes a second on a gigabit link, as in the estimate of kc-configure
 MEMORY, CPUS = (16, 1 << 24), (1, 1024)  # the limits of kisscluster-vm(5); memory in MiB
 LAST_RANK = 1 << 30  # the rank of a disk that is not in the boot order
 MAX_IDE_DISKS = 6
@@ -267,8 +266,8 @@ def _amount(disks: list[Disk]) -> str:
     if not size:
         return "the amount to copy is unknown: run kc-import again when the images are on this machine"
     more = ", plus the disks of unknown size" if any(disk.size is None for disk in disks) else ""
-    amount = f"{size / (1 << 30):.1f} GiB" if size >= 1 << 30 else f"{-(-size >> 20)} MiB"
-    return f"kc-configure copies up to {amount}{more}: {-(-size // (60 * COPY_RATE))} min at {COPY_RATE >> 20} MiB/s"
+    minutes = -(-size // (60 * COPY_RATE))
+    return f"kc-configure copies up to {amount(size)}{more}: {minutes} min at {COPY_RATE // MIB} MiB/s"
 
 
 def _file(source: str) -> str:

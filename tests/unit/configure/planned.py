@@ -8,9 +8,10 @@ from typing import Any
 import yaml
 
 from kisscluster.base.config import HARDWARE
+from kisscluster.base.definition_text import MIB
 from kisscluster.configure.decide import steps
 from kisscluster.configure.decide.definitions import Definition, Folder
-from kisscluster.configure.decide.facts import MIB, Image, Node, Request
+from kisscluster.configure.decide.facts import Image, Node, Request
 from kisscluster.configure.decide.plan import plan
 from kisscluster.configure.decide.steps import Plan
 

@@ -9,14 +9,13 @@ from typing import Any, NamedTuple
 
 from kisscluster.base import definition_yaml
 from kisscluster.base.config import BIOS, VM
-from kisscluster.base.definition_text import SIZES, size_of
+from kisscluster.base.definition_text import DEFAULTS, MIB, NUMBERS, SIZES, size_of
 from kisscluster.base.state import expected_name
 from kisscluster.cluster.decide.start_order import MAX_GUESTS
 from kisscluster.configure.decide import conf_text, reserved
-from kisscluster.configure.decide.facts import MIB, Request
+from kisscluster.configure.decide.facts import Request
 from kisscluster.hypervisor.hardware import EXTRA_VOLUMES, FIRMWARE_VOLUME, TPM_VOLUME
 
-DEFAULTS, NUMBERS = "defaults.yml", "numbers.yml"
 IMAGE_KEYS = ("import", *(extra.image_key for extra in EXTRA_VOLUMES.values()))
 OWN_KEYS = ("state", "disks", "pool", "iso", "remove_disks", "was", *IMAGE_KEYS)  # beside those of vm/NAME.conf
 REQUIRED = ("node", "memory", "cpus", "bridge", "disks")

@@ -3,9 +3,9 @@
 from dataclasses import dataclass, field
 from enum import StrEnum, auto
 
+from kisscluster.base.definition_text import MIB
 from kisscluster.hypervisor.hardware import FIRMWARE_VOLUME
 
-MIB = 1 << 20
 OWN_TAG, NEW_TAG = "kisscluster", "kisscluster_new"  # of a logical volume; the end of a new one is not zeroed yet
 IMPORT = "import."  # state file, followed by the guest's name: its disks are not filled yet
 

@@ -9,11 +9,12 @@ from typing import Any
 from kisscluster.base.config import Vm, parse_vm
 from kisscluster.base.cpu_levels import LEVELS
 from kisscluster.base.cpu_model import Processor, common
+from kisscluster.base.definition_text import MIB
 from kisscluster.base.exits import Failure
 from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.configure.decide import conf_text, resource_text
 from kisscluster.configure.decide.definitions import EXTRA_SIZE, Definition
-from kisscluster.configure.decide.facts import IMPORT, MIB, NEW_TAG, Data, Node, Resource, Volume
+from kisscluster.configure.decide.facts import IMPORT, NEW_TAG, Data, Node, Resource, Volume
 from kisscluster.configure.decide.numbers import Record
 from kisscluster.hypervisor.hardware import EXTRA_VOLUMES
 

@@ -7,7 +7,8 @@ from typing import Any
 
 import yaml
 
-from kisscluster.configure.decide.definitions import NUMBERS, Definition, Error
+from kisscluster.base.definition_text import NUMBERS
+from kisscluster.configure.decide.definitions import Definition, Error
 from kisscluster.configure.decide.facts import Node, Numbers, Request, Volume
 from kisscluster.hypervisor.hardware import EXTRA_VOLUMES
 

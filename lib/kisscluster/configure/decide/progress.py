@@ -1,13 +1,6 @@
 """The lines about a copy: how much there is, and how far it has come."""
 
-from kisscluster.configure.decide.facts import MIB
-
-GIB = 1 << 30
-GIGABIT = 110 * MIB  # bytes a second
-
-
-def amount(size: int) -> str:
-    return f"{size / GIB:.1f} GiB" if size >= GIB else f"{-(-size // MIB)} MiB"
+from kisscluster.base.definition_text import COPY_RATE, MIB, amount
 
 
 def duration(seconds: float) -> str:
@@ -17,7 +10,7 @@ def duration(seconds: float) -> str:
 
 
 def announcement(name: str, size: int) -> str:
-    return f"{name}: {amount(size)} to copy: about {duration(size / GIGABIT)} at {GIGABIT // MIB} MiB/s (1 Gbit/s)"
+    return f"{name}: {amount(size)} to copy: about {duration(size / COPY_RATE)} at {COPY_RATE // MIB} MiB/s (1 Gbit/s)"
 
 
 def progress(name: str, done: int, total: int, speed: float) -> str:

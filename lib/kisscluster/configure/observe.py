@@ -141,8 +141,6 @@ def examine(name: str, copy: Copy) -> Image:
     # A further disk may never have been formatted. Backups and Proxmox's volumes come as .raw files.
     may_be_blank = copy.key != "import" or (copy.volume > 0 and copy.file.endswith(".raw"))
     source = images.examine(images.Request(copy.file, copy.format, copy.named, may_be_blank))
-    if source.error.startswith("qemu-img: No such file"):
-        return Image("qemu-img is missing on its home node: apt install qemu-utils")
     if why := images.refusal(source) or _machine_state_error(copy, source.size, source.top.head):
         return Image(why)
     pieces = images.pieces(source, f"{kernel.by_res()}/{name}/{copy.volume}")

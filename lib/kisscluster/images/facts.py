@@ -33,7 +33,7 @@ def examine(request: Request) -> Source:
         *given, name = arguments((layer,))
         info = run(["qemu-img", "info", "--output=json", *given, name], TIMEOUT)
         if info.status:
-            return source._replace(error=info.message.replace(name, layer.file.path) or f"exit status {info.status}")
+            return source._replace(error=info.message.replace(name, layer.file.path), status=info.status)
     return source._replace(size=json.loads(info.stdout)["virtual-size"])
 
 

@@ -18,6 +18,7 @@ DAMAGED_BACKUP = f"it {DAMAGED}: copy it again, or use another backup"
 MAX_METADATA = 8 << 20  # bytes of metadata that even a small image may need
 CHECKPOINT = r"(?i)_[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}\.avhdx?"  # Hyper-V appends this to the disk's name
 MERGE = "delete the guest's checkpoints or snapshots on its old host, which merges them, and copy the disk again"
+NOT_FOUND = 127  # the status of a program that is not installed
 TEXT = rb"[\t\n\r -~\x80-\xf4]+"
 
 
@@ -25,8 +26,11 @@ def refusal(source: Source) -> str:
     """Why an image must not fill a disk."""
     if why := file_refusal(source):
         return why
-    if source.error:
-        return f"qemu-img cannot open it. If it {DAMAGED}, copy it again: {source.error}"
+    if source.status == NOT_FOUND:
+        return "qemu-img is missing on its home node: apt install qemu-utils"
+    if source.status:
+        why = source.error or f"exit status {source.status}"
+        return f"qemu-img cannot open it. If it {DAMAGED}, copy it again: {why}"
     layout = source.top.layout
     if layout.format == VMDK and layout.parts and source.size != layout.size:
         return f"it {DAMAGED}: its extents have {source.size} bytes: expected {layout.size}: copy it again"

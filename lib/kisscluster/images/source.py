@@ -51,6 +51,7 @@ class Source(NamedTuple):
     is_a_disk: bool = True
     size: int = 0  # bytes of the disk, as qemu-img reports them
     error: str = ""  # of qemu-img
+    status: int = 0  # of qemu-img
 
     @property
     def top(self) -> File:

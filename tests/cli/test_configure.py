@@ -207,6 +207,14 @@ def test_a_deleted_definition_of_a_guest_is_told_last_with_the_way_back(pair: Pa
     assert not pair.call("kc-configure").stderr
 
 
+def test_a_file_that_was_renamed_without_was_is_not_called_deleted(pair: Pair) -> None:
+    pair.call("kc-configure")
+    pair.git(pair.work, "mv", "vm/web1.yml", "vm/shop.yml")
+    for old_names in (["web1"], []):
+        ends(pair, 2, refused=["vm/shop.yml"], told=["vm/shop.yml: key was, missing"], old_names=old_names)
+        assert ("web1: its definition was deleted" in pair.call("kc-configure").stderr) == (not old_names)
+
+
 def test_where_nothing_can_be_done_nothing_is_committed(pair: Pair) -> None:
     ends(pair, 2, done=False, refused=["defaults.yml"], told=["defaults.yml: expected lines `key: value`"])
     done = pair.call("kc-configure")

@@ -119,8 +119,8 @@ class ActionModule(ActionBase):  # type: ignore[misc]
         suffix = " (not applied: only a check)" if self._task.check_mode else ""
         self.show([f"{guest}: {', '.join(texts)}{suffix}" for guest, texts in sorted(words.items())])
         errors = outcome["errors"] + [line for _, line in merged(results, "errors")]
-        report = {"refused": [], "renamed": {}, "notes": []} | {"told": errors}
-        report |= {key: outcome[key] for key in ("done", "refused", "renamed", "notes") if key in outcome}
+        defaults: Result = {"done": False, "refused": [], "renamed": {}, "old_names": [], "notes": []}
+        report: Result = {key: outcome.get(key, default) for key, default in defaults.items()} | {"told": errors}
         if file:
             write(file, json.dumps(report), 0o600)  # an error may quote a password
         else:

@@ -67,6 +67,7 @@ class Outcome(NamedTuple):
     renamed: Mapping[str, str] = MappingProxyType({})  # new file: old file
     told: Sequence[str] = ()  # error messages
     notes: Sequence[str] = ()
+    old_names: Sequence[str] = ()  # of the guests whose file was probably renamed without `was`
 
     def applied(self, file: str, deleted: bool, vms: Sequence[str]) -> bool:
         """Did the nodes apply this file, at least in part? `vms`: the guests named on the command line."""
@@ -377,7 +378,7 @@ def work(call: Call) -> int:
         head = git.query("rev-parse", "--short", "HEAD").stdout.strip()
     call.answer(nodes=" ".join(git.remotes), commit=head or "none", check=check)
     for vm, command in deleted_definitions(local.config).items():
-        if f"vm/{vm}.yml" not in outcome.renamed.values() and not any(f"was: {vm} " in line for line in outcome.told):
+        if f"vm/{vm}.yml" not in outcome.renamed.values() and vm not in outcome.old_names:
             call.log(f"{vm}: {ALARMS['definition:deleted'].text}; to restore the file: {command}")
     if outcome.told:
         raise Failure(Exit.NO, "\n".join(outcome.told))

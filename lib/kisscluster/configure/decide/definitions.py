@@ -30,6 +30,7 @@ class Error(NamedTuple):
     file: str  # which is refused. Unless it is in vm/, no guest is changed
     line: str
     key: str = ""
+    old_name: str = ""  # the guest without a definition that this file probably renames, although it lacks `was`
 
 
 class Copy(NamedTuple):

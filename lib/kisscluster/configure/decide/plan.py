@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterable, Sequence
 from copy import deepcopy
+from dataclasses import replace
 from itertools import chain
 
 from kisscluster.configure.decide import numbers, refusals, stages
@@ -11,7 +12,7 @@ from kisscluster.configure.decide.facts import Node, Request, pool_of
 from kisscluster.configure.decide.guest import CREATION_KEYS, Guest, at_creation, is_alone
 from kisscluster.configure.decide.numbers import Ledger, Record
 from kisscluster.configure.decide.progress import announcement
-from kisscluster.configure.decide.steps import Plan, Step
+from kisscluster.configure.decide.steps import CopyPiece, Plan, Step
 
 WAITS = "{}: only {} is reachable, so new guests, new or larger disks, renames and removals wait for its peer"
 CREATION_LINE = re.compile(rf"""(?m)^[ \t]*({"|".join(CREATION_KEYS)})[ \t]*=[ \t"']*([\w-]+)""")
@@ -23,23 +24,23 @@ def plan(request: Request, nodes: Sequence[Node]) -> Plan:
     folder = Folder(request)
     errors = folder.errors + [error for item in folder.numbers.items() for error in numbers.entry_errors(*item)]
     if any(not error.file.startswith("vm/") for error in errors):
-        return _with_errors(Plan(done=False), errors)
+        return replace(_refusal(errors), done=False)
     errors += [error for one in folder.chosen for error in refusals.of_definition(one, nodes)]
     while True:  # a refused guest keeps its addresses and its room, which another guest may have asked for
         refused = {error.file for error in errors}
         attempt = Attempt(folder, {one.name: one for one in folder.chosen if one.file not in refused}, nodes)
         if not (more := attempt.errors()):
-            return _with_errors(attempt.plan(), errors)
+            return attempt.plan(_refusal(errors))
         errors += more
 
 
-def _with_errors(made: Plan, errors: list[Error]) -> Plan:
-    made.errors = list(dict.fromkeys(error.line for error in errors))
-    # a guest whose file was renamed without `was` must not be offered for removal
-    renamed = {UNDEFINED.format(name) for line in made.errors for name in re.findall(r"was: (\S+)", line)}
-    made.announcements = [line for line in made.announcements if line not in renamed]
-    made.refused = sorted({error.file for error in errors})
-    return made
+def _refusal(errors: list[Error]) -> Plan:
+    """A plan with only these errors."""
+    return Plan(
+        errors=list(dict.fromkeys(error.line for error in errors)),
+        refused=sorted({error.file for error in errors}),
+        old_names=sorted({error.old_name for error in errors if error.old_name}),
+    )
 
 
 class Attempt:
@@ -114,7 +115,7 @@ class Attempt:
                 room[node.name, pool] += disk.size
         return [error for guest in self.present for error in refusals.of_room(guest, room)]
 
-    def _rounds(self) -> list[list[Step]]:
+    def _rounds(self, pieces: dict[str, list[CopyPiece]]) -> list[list[Step]]:
         """All guests share their rounds. Only a guest with images follows later, so that it holds up no other."""
 
         def rounds(guests: list[Guest], *kinds: stages.Stage) -> list[list[Step]]:
@@ -126,17 +127,20 @@ class Attempt:
         out += rounds(self.present, stages.attach, stages.mirror, stages.grow)
         out += rounds([guest for guest in self.present if not guest.fills], *last)
         for guest in [guest for guest in self.present if guest.fills]:
-            out += [[piece] for piece in stages.pieces(guest)]
+            out += [[piece] for piece in pieces[guest.name]]
             out += rounds([guest], *last)
         return list(filter(None, out))
 
-    def plan(self) -> Plan:
+    def plan(self, refusal: Plan) -> Plan:
         entries, defined = {name: record.entry() for name, record in self.ledger.records.items()}, self.folder.all
-        sizes = {guest.name: stages.pieces(guest)[-1].total for guest in self.present if guest.fills}
-        return Plan(
-            rounds=self._rounds(),
+        pieces = {guest.name: stages.pieces(guest) for guest in self.present if guest.fills}
+        # a guest whose file was renamed without `was` must not be offered for removal
+        undefined = [UNDEFINED.format(name) for name in self.undefined if name not in refusal.old_names]
+        return replace(
+            refusal,
+            rounds=self._rounds(pieces),
             numbers="" if entries == self.folder.numbers else numbers.text(entries),
-            announcements=[*map(UNDEFINED.format, self.undefined), *(announcement(*item) for item in sizes.items())],
+            announcements=undefined + [announcement(name, its[-1].total) for name, its in pieces.items()],
             notes=list(dict.fromkeys(self.notes)),
             renamed={one.file: f"vm/{one.was}.yml" for one in defined.values() if one.was and one.was not in defined},
         )

@@ -134,10 +134,11 @@ def _renamed_file(guest: Guest, orphans: Collection[str]) -> Iterator[Error]:
     if "was" not in guest.record.kept and not any(map(guest.resource, guest.nodes)):
         for old in orphans:
             if any(settings(node.confs.get(old, "")) == settings(guest.conf) for node in guest.nodes):
-                yield guest.definition.error(
+                error = guest.definition.error(
                     f"key was, missing: {old} has the same settings, and its definition is gone: "
                     f"add was: {old} to rename it, or restore vm/{old}.yml to have both guests"
                 )
+                yield error._replace(old_name=old)
                 return
 
 
@@ -249,9 +250,11 @@ def of_twins(
         new = {value: setting for value, setting in wanted[name].items() if value not in had.get(name, ())}
         if twice := next((value for value in new if value in holders), None):
             (key, typed), other = new[twice], holders[twice]
-            hint = f". {other} has no definition: if you renamed it, add this to its new file: was: {other}"
-            why = f"expected {UNIQUE[key]} of its own, not that of {other}{hint if other in undefined else ''}"
-            yield guests[name].definition.wrong(key, why, typed)
+            why, old_name = f"expected {UNIQUE[key]} of its own, not that of {other}", ""
+            if other in undefined:
+                why += f". {other} has no definition: if you renamed it, add this to its new file: was: {other}"
+                old_name = other
+            yield guests[name].definition.wrong(key, why, typed)._replace(old_name=old_name)
         else:
             holders |= dict.fromkeys(new, name)
 

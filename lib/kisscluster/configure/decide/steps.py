@@ -136,4 +136,5 @@ class Plan:
     errors: list[str] = field(default_factory=list)
     refused: list[str] = field(default_factory=list)  # files
     renamed: dict[str, str] = field(default_factory=dict)  # the old file of each renamed guest, by its new file
+    old_names: list[str] = field(default_factory=list)  # of the guests whose file was probably renamed without `was`
     done: bool = True  # false if an error concerns all guests

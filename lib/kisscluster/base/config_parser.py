@@ -4,7 +4,7 @@ import re
 import signal
 from collections.abc import Iterator
 from contextlib import contextmanager
-from functools import lru_cache
+from functools import cache, lru_cache
 from io import BytesIO
 
 from configobj import ConfigObj, ConfigObjError, flatten_errors, get_extra_values
@@ -70,15 +70,30 @@ def _specification(*lines: str) -> ConfigObj:
     return ConfigObj(list(lines), list_values=False, interpolation=False, _inspec=True)
 
 
+def _load(file: str, text: str, spec: ConfigObj | None = None) -> ConfigObj:
+    lines = BytesIO(SHELL.sub(_quote_command, text).encode())
+    with _time_limit(file):
+        return ConfigObj(lines, configspec=spec, interpolation=False)
+
+
+@cache
+def stated(text: str) -> Values:
+    """The keys that a text sets, unchecked and without defaults. A line that cannot be read is left out."""
+    try:
+        return dict(_load("", text))
+    except ConfigObjError as error:
+        return dict(getattr(error, "config", {}))
+    except Failure:
+        return {}
+
+
 def parse(file: str, text: bytes, spec: list[str], keys: Keys) -> tuple[Values, list[str]]:
     """Return the values and one line per error. Raises Failure CONFIG on a syntax error."""
     if len(text) > LARGEST:
         raise Failure(Exit.CONFIG, f"{file}: more than {LARGEST >> 10} KiB: expected a configuration file")
     try:
         # A comment in a legacy encoding is not an error.
-        lines = BytesIO(SHELL.sub(_quote_command, as_text(text)).encode())
-        with _time_limit(file):
-            found = ConfigObj(lines, configspec=_specification(*spec), interpolation=False)
+        found = _load(file, as_text(text), _specification(*spec))
     except ConfigObjError as error:
         # Do not quote the line: it may be a `fence` that lacks its `=` and contains a password.
         every = (getattr(error, "errors", None) or [error])[:MAX_ERRORS]

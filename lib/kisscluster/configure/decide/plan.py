@@ -1,11 +1,11 @@
 """From the definitions and the facts of the nodes to a plan."""
 
-import re
 from collections.abc import Iterable, Sequence
 from copy import deepcopy
 from dataclasses import replace
-from itertools import chain
+from itertools import chain, product
 
+from kisscluster.base.config_parser import stated
 from kisscluster.configure.decide import numbers, refusals, stages
 from kisscluster.configure.decide.definitions import Definition, Error, Folder
 from kisscluster.configure.decide.facts import Node, Request, pool_of
@@ -15,7 +15,6 @@ from kisscluster.configure.decide.progress import announcement
 from kisscluster.configure.decide.steps import CopyPiece, Plan, Step
 
 WAITS = "{}: only {} is reachable, so new guests, new or larger disks, renames and removals wait for its peer"
-CREATION_LINE = re.compile(rf"""(?m)^[ \t]*({"|".join(CREATION_KEYS)})[ \t]*=[ \t"']*([\w-]+)""")
 UNDEFINED = "{0} has no definition, and is left as it is. To remove it, write state: absent into vm/{0}.yml"
 
 
@@ -82,8 +81,9 @@ class Attempt:
         kept, images = guest.record.kept, guest.definition.listed("import")
         if guest.exists:
             confs = [node.confs.get(name, "") for node in self.nodes for name in (guest.name, guest.old_name)]
-            for key, value in CREATION_LINE.findall("\n".join(confs)):
-                kept.setdefault(key, int(value) if value.isdecimal() else value)
+            for settings, key in product(map(stated, confs), CREATION_KEYS):
+                if (value := settings.get(key)) and isinstance(value, str):
+                    kept.setdefault(key, int(value) if value.isdecimal() else value)
         elif not {guest.name, guest.old_name} & self.folder.numbers.keys() and not any(map(guest.resource, self.nodes)):
             kept |= at_creation(self.nodes)
         if guest.fills:

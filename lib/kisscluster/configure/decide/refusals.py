@@ -5,6 +5,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 
 from kisscluster.base.config import VM, Vm
+from kisscluster.base.config_parser import stated
 from kisscluster.base.exits import Failure
 from kisscluster.configure.decide import conf_text, resource_text
 from kisscluster.configure.decide.definitions import ABSOLUTE, IMAGE_KEYS, OWN_KEYS, Definition, Error
@@ -128,8 +129,8 @@ def ignored_image(guest: Guest) -> list[str]:
 def _renamed_file(guest: Guest, orphans: Collection[str]) -> Iterator[Error]:
     """Without `was`, a new guest would get empty disks while the old one keeps running."""
 
-    def settings(text: str) -> set[str]:
-        return {line for line in text.splitlines() if line.split(" ")[0] not in ("identity", *CREATION_KEYS)}
+    def settings(text: str) -> dict[str, object]:
+        return {key: value for key, value in stated(text).items() if key not in ("identity", *CREATION_KEYS)}
 
     if "was" not in guest.record.kept and not any(map(guest.resource, guest.nodes)):
         for old in orphans:

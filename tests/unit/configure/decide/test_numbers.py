@@ -73,6 +73,17 @@ def test_lost_numbers_are_taken_from_the_nodes(pair: Pair) -> None:
     assert not pair.run().rounds and pair.numbers() == before and before["a"]["hardware"] == 6
 
 
+@pytest.mark.parametrize("lines", ["", "no setting\n", 'extra = """\nhardware = 1\n"""\n'])
+def test_lost_hardware_is_taken_from_an_edited_configuration(pair: Pair, lines: str) -> None:
+    pair.define("a")
+    pair.apply()
+    for node in (pair.node1, pair.node2):
+        node.file("/etc/kisscluster/vm/a.conf").write_text(f"{lines}  hardware='5'  # older\n")
+    (pair.folder / "numbers.yml").unlink()
+    pair.apply()
+    assert pair.numbers()["a"]["hardware"] == 5
+
+
 def test_numbers_that_disagree_are_refused(pair: Pair) -> None:
     pair.define("a")
     pair.apply()

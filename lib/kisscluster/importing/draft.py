@@ -88,6 +88,12 @@ class Draft:
         if positions:
             self.warn("", f"skipped what cannot be read in the file: line {some(list(map(str, positions)))}")
 
+    def assign(self, config: dict[str, str], key: str, value: str) -> None:
+        """Add a line of the file to its settings."""
+        if config.get(key, value) != value:
+            self.note("", f"{key} has several values in the file: the last one counts")
+        config[key] = value
+
     def memory(self, mib: int) -> None:
         self.values["memory"] = _within(mib, MEMORY, "MiB of memory")
 

@@ -13,7 +13,7 @@ from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.last_good_config import load_config
 from kisscluster.importing import chain, export, libvirt, ova, ovf, proxmox, vmx
 from kisscluster.importing.draft import KNOWN_FORMATS, MAX_FILE_SIZE, Disk, Draft, Foreign
-from kisscluster.importing.text import decode
+from kisscluster.importing.text import decode, local_name
 
 Log = Callable[[str], object]
 OTHER_FILES = {  # by their first bytes
@@ -79,7 +79,7 @@ def parse(text: str, folder: str, bridges: list[str]) -> Draft:
 
 def parse_xml(text: str, folder: str, bridges: list[str]) -> Draft:
     root = libvirt.parse_xml(text)
-    if root.tag.rpartition("}")[2] != "Envelope":
+    if local_name(root.tag) != "Envelope":
         return libvirt.read_libvirt(text, bridges)
     names = os.listdir(folder) if os.access(folder, os.R_OK) else []
     return ovf.read_ovf(root, ovf.Package(folder, names), bridges)

@@ -10,6 +10,7 @@ from xml.etree.ElementTree import Element
 
 from kisscluster.base.config_text import short
 from kisscluster.importing.draft import KNOWN_FORMATS, LAST_RANK, Card, Disk, Draft, Foreign, limit_devices, number
+from kisscluster.importing.text import local_name
 
 # libvirt ignores the case of units; KB is 1000, K and KiB are 1024
 UNITS: dict[str, int] = {"b": 1, "bytes": 1} | {
@@ -92,16 +93,12 @@ def _text(element: Element | None) -> str:
     return "" if element is None else (element.text or "").strip()
 
 
-def _tag(element: Element) -> str:
-    return element.tag.rpartition("}")[2]
-
-
 def _describe(element: Element) -> str:
     """The element and its descendants in one line, without passwords."""
     attributes = [f"{key}={value}" for key, value in element.attrib.items() if key != "passwd"]
     # an <address> matters only below <source>, where it names a host device
     inside = [_describe(child) for child in element if child.tag not in ("address", "alias") or element.tag == "source"]
-    return " ".join(word for word in (_tag(element), *attributes, _text(element), *inside) if word)
+    return " ".join(word for word in (local_name(element.tag), *attributes, _text(element), *inside) if word)
 
 
 def _child(element: Element, tag: str) -> dict[str, str]:
@@ -373,10 +370,10 @@ DEVICES = {
 def _rest(element: Element, out: Draft, path: str) -> None:
     """Turn the remaining elements into comments."""
     for child in element:
-        tag = _tag(child)
+        tag = local_name(child.tag)
         if tag == "commandline":
-            out.lacks_arguments(shlex.join(one.get("value", "") for one in child if _tag(one) == "arg"))
-            out.unsupported += [_describe(one) for one in child if _tag(one) != "arg"]
+            out.lacks_arguments(shlex.join(one.get("value", "") for one in child if local_name(one.tag) == "arg"))
+            out.unsupported += [_describe(one) for one in child if local_name(one.tag) != "arg"]
         elif tag in ("os", "features", "devices"):
             _rest(child, out, "" if tag == "devices" else f"{tag}/")
         elif path + tag not in IGNORED and _text(child) != FIXED_VALUES.get(tag):

@@ -21,6 +21,7 @@ from kisscluster.importing.draft import (
     limit_devices,
     number,
 )
+from kisscluster.importing.text import local_name
 
 Fields = dict[str, str]
 ITEMS = ("Item", "StorageItem", "EthernetPortItem")
@@ -77,13 +78,9 @@ def read_ovf(envelope: Element, package: Package, bridges: list[str]) -> Draft:
     out.unsupported += [vmware.setting(*pair) for pair in rest.items() if pair[1].lower() not in ("", "false")]
     if guest.find("{*}ProductSection/{*}Property") is not None:
         out.unsupported.append("the properties of the appliance: if they set its address, set that in the guest")
-    tags = [_local(child.tag) for child in guest]
+    tags = [local_name(child.tag) for child in guest]
     out.unsupported += [f"the section {tag}" for tag in tags if tag not in IGNORED_SECTIONS]
     return out
-
-
-def _local(name: str) -> str:
-    return name.rpartition("}")[2]
 
 
 def _fields(element: Element | None) -> Fields:
@@ -91,17 +88,17 @@ def _fields(element: Element | None) -> Fields:
     if element is None:
         return {}
     pairs = [*element.attrib.items(), *((child.tag, child.text or "") for child in element)]
-    return {_local(name): text.strip()[:MAX_VALUE] for name, text in pairs}
+    return {local_name(name): text.strip()[:MAX_VALUE] for name, text in pairs}
 
 
 def _config(element: Element) -> Fields:
     """VMware's own settings, with their keys in lower case."""
-    found = [_fields(child) for child in element if _local(child.tag) in ("Config", "ExtraConfig")]
+    found = [_fields(child) for child in element if local_name(child.tag) in ("Config", "ExtraConfig")]
     return {one.get("key", "").lower(): one.get("value", "") for one in found}
 
 
 def _guest(envelope: Element) -> Element:
-    guests = [element for element in envelope.iter() if _local(element.tag) == "VirtualSystem"]
+    guests = [element for element in envelope.iter() if local_name(element.tag) == "VirtualSystem"]
     if len(guests) != 1:
         raise Foreign(f"the file has {len(guests)} guests (<VirtualSystem>): expected one; export each guest by itself")
     return guests[0]
@@ -119,7 +116,7 @@ def _configuration(envelope: Element, out: Draft) -> str:
 def _items(hardware: Element, configuration: str) -> list[Fields]:
     """The devices. Items with the same InstanceID and type are one device, and the later values count."""
     found: dict[tuple[str, str], Fields] = {}
-    for position, element in enumerate(child for child in hardware if _local(child.tag) in ITEMS):
+    for position, element in enumerate(child for child in hardware if local_name(child.tag) in ITEMS):
         item = _config(element) | _fields(element)
         chosen = configuration in item["configuration"].split() if item.get("configuration") else True
         if chosen and item.get("bound", "normal") == "normal":

@@ -99,9 +99,7 @@ def _pairs(lines: Lines, out: Draft) -> dict[str, str]:
             if key != found[1] and key in config:  # Proxmox reads only the key in lower case
                 skipped.append(position)
                 continue
-            if config.get(key, value) != value:
-                out.note("", f"{key} has several values in the file: the last one counts")
-            config[key] = value
+            out.assign(config, key, value)
         elif found := DAMAGED.fullmatch(line):
             raise Foreign(f"line {position}: expected `{found[1].lower()}: VALUE`, or else {KNOWN_FORMATS}")
         else:

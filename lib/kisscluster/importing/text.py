@@ -24,6 +24,11 @@ def numbered_lines(text: str) -> list[tuple[int, str]]:
     return [(position, line) for position, line in enumerate(lines, 1) if line]
 
 
+def local_name(name: str) -> str:
+    """The name of an XML element or attribute without its namespace."""
+    return name.rpartition("}")[2]
+
+
 def some(names: list[str]) -> str:
     more = f" and {len(names) - MAX_NAMED} more" if len(names) > MAX_NAMED else ""
     return ", ".join(names[:MAX_NAMED]) + more

@@ -4,6 +4,7 @@ from xml.etree.ElementTree import Element
 
 from kisscluster.importing import vmware
 from kisscluster.importing.draft import MAX_VALUE, Card, Draft, limit_devices, number
+from kisscluster.importing.text import local_name
 
 # The model of a card by the start of its type
 MODELS = {"am79c9": "pcnet32", "8254": "e1000", "virtio": "virtio"}
@@ -13,7 +14,7 @@ NETWORKS = "BridgedInterface HostInterface NAT NATNetwork InternalNetwork HostOn
 def read_machine(machine: Element, efi: bool, out: Draft) -> None:
     """`out` has the cards of the standard section. `efi`: that section asks for UEFI."""
     out.origin = "VirtualBox"
-    machine[:] = [child for child in machine if child.tag.rpartition("}")[2] != "Snapshot"]  # an earlier state
+    machine[:] = [child for child in machine if local_name(child.tag) != "Snapshot"]  # an earlier state
     windows = vmware.operating_system(_attributes(machine).get("ostype", ""), out)
     # VirtualBox omits defaults, and its default is local time.
     if _find(machine, "RTC").get("localorutc", "local").lower() != "utc":
@@ -35,7 +36,7 @@ def read_machine(machine: Element, efi: bool, out: Draft) -> None:
 
 def _attributes(element: Element | None) -> dict[str, str]:
     pairs = {} if element is None else element.attrib
-    return {name.rpartition("}")[2].lower(): value.strip()[:MAX_VALUE] for name, value in pairs.items()}
+    return {local_name(name).lower(): value.strip()[:MAX_VALUE] for name, value in pairs.items()}
 
 
 def _find(machine: Element, tag: str) -> dict[str, str]:

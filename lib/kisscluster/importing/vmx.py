@@ -89,9 +89,7 @@ def _settings(text: str, out: Draft) -> Settings:
             continue
         if found := LINE.fullmatch(line):
             key, value = found[1].lower().strip("'"), _unescape(next(filter(None, found.groups()[1:]), ""))
-            if config.get(key, value) != value:
-                out.note("", f"{key} has several values in the file: the last one counts")
-            config[key] = value
+            out.assign(config, key, value)
         elif CUT_OFF.fullmatch(line) and text.endswith(line):
             raise Foreign(f"line {position}: the file ends in the middle of a value: copy it again")
         else:

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import os
-import re
-import shlex
 import statistics
 import subprocess
 import sys
@@ -168,10 +166,7 @@ def guests() -> Iterator[Figure]:
 
 def _used(pair: ContainerPair, command: str, times: int) -> float:
     """Seconds of one processor for a call on node1, with all that it starts."""
-    calls = f"for i in $(seq {times}); do {command}; done; times"
-    lines = pair.run("node1", f"bash -c {shlex.quote(calls)}", timeout=300).stdout.split("\n")
-    spent = re.findall(r"(\d+)m([\d.]+)s", lines[1])
-    return sum(60 * int(minutes) + float(seconds) for minutes, seconds in spent) / times
+    return bench_configure.processor_seconds(pair, f"for i in $(seq {times}); do {command}; done") / times
 
 
 @contextmanager

@@ -17,9 +17,9 @@ GUESTS, RUNS = (2, 40), 3
 PING = "ansible all -i /run/kisscluster/inventory.json -m ping"
 
 
-def seconds(pair: ContainerPair, command: str) -> float:
-    """Of node1's processor, with all that the command starts."""
-    children = pair.run("node1", f"bash -ec {shlex.quote(f'{command}; times')}", timeout=900).stdout.splitlines()[-1]
+def processor_seconds(pair: ContainerPair, script: str) -> float:
+    """Of node1's processor, with all that the script starts."""
+    children = pair.run("node1", f"bash -c {shlex.quote(f'{script}; times')}", timeout=900).stdout.splitlines()[-1]
     return sum(60 * int(minutes) + float(rest) for minutes, rest in re.findall(r"(\d+)m([\d.]+)s", children))
 
 
@@ -43,8 +43,8 @@ def measure() -> tuple[float, float, float]:
             found = []
             for run in range(RUNS):
                 pair.write("node1", f"{DEFINITIONS}/vm/vm0.yml", f"node: node1\nmemory: {33 + run}\n")
-                found.append(seconds(pair, "kc-configure"))
+                found.append(processor_seconds(pair, "set -e; kc-configure"))
                 assert f"memory = {33 + run}\n" in pair.read("node2", "/etc/kisscluster/vm/vm0.conf")
-                pings.append(seconds(pair, PING))
+                pings.append(processor_seconds(pair, f"set -e; {PING}"))
             changes.append(statistics.median(found))
         return statistics.median(pings), changes[0], changes[1]

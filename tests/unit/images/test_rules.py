@@ -233,3 +233,10 @@ def test_a_failed_download_is_refused(tmp_path: Path, content: bytes, cause: str
     (tmp_path / "shop.img").write_bytes(content)
     why = refusal(tmp_path / "shop.img", form)
     assert cause in why and why.endswith("download it again")
+
+
+def test_a_missing_qemu_img_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    image = tmp_path / "disk.raw"
+    image.write_bytes(bytes(510) + b"\x55\xaa")
+    monkeypatch.setattr("kisscluster.base.run.environment", lambda: {"PATH": str(tmp_path)})
+    assert refusal(image) == "qemu-img is missing on its home node: apt install qemu-utils"

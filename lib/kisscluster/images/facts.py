@@ -5,7 +5,7 @@ import os
 import shutil
 import stat
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import suppress
 
 from kisscluster.base.run import run
 from kisscluster.images import archives, raw, rules
@@ -51,22 +51,14 @@ def layers(request: Request, tables: bool = True) -> Iterator[Layer]:
         seen.add(file.path)
 
 
-@contextmanager
-def _opened(path: str) -> Iterator[Content]:
-    fd = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
-    try:
-        yield Content(fd)
-    finally:
-        os.close(fd)
-
-
 def _file(path: str, wanted: Reference, devices: bool = False, tables: bool = True) -> File:
     try:
         status = os.stat(path)
         is_device = devices and stat.S_ISBLK(status.st_mode)
         if not (is_device or stat.S_ISREG(status.st_mode)):
             return File(path, wanted, Kind.SPECIAL)
-        with _opened(path) as content:
+        with open(os.open(path, os.O_RDONLY | os.O_NONBLOCK), "rb", buffering=0) as stream:
+            content = Content(stream.fileno())
             layout, head = read_layout(content, wanted.format, tables), content.peek(0, SECTOR)
         kind = Kind.DEVICE if is_device else Kind.REGULAR
         return File(path, wanted, kind, content.length, status.st_mtime_ns, head, layout)

@@ -226,6 +226,14 @@ def test_outdate_never_spoils_the_newest_copy(node: FakeNode, change: str) -> No
     assert (done.returncode, node.called()) == (107, [])
 
 
+def test_outdate_does_not_block_drbd_while_the_disk_has_requests(node: FakeNode) -> None:
+    node.facts(dict(GONE_ON))
+    proc = node.base / "proc"
+    proc.write_text(proc.read_text().replace("lo:0", "lo:2", 1))
+    done = node.call("kc-outdate", "web1")
+    assert done.returncode == 75 and "unfinished requests" in done.stderr and node.called() == []
+
+
 def test_outdate_from_stale_facts(node: FakeNode) -> None:
     node.facts({**GONE_ON, "alive": "1.0"})
     done = subprocess.run(node.argv("kc-outdate", "web1"), env=node.environment(), capture_output=True, text=True)

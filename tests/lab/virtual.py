@@ -212,6 +212,12 @@ class VirtualPair:
         if not failed:
             self.run(node, f"drbdadm attach {vm}")
 
+    def hang_disks(self, node: str, vm: str, hang: bool) -> None:
+        """The guest's disk, or without `vm` all disks of the node, stop answering or answer again."""
+        for position, name in enumerate(("root", *self.disks)):
+            if vm in ("", name):
+                self.machines[node].hang_disk(position, hang)
+
     def console(self, node: str) -> str:
         """What its kernel has printed since the power came on."""
         return (self.directory / node / "console.log").read_text(errors="replace")

@@ -233,6 +233,12 @@ class Qemu:
         if not failed:
             self.qmp("blockdev-del", node_name=broken)
 
+    def hang_disk(self, position: int, hangs: bool) -> None:
+        """At one byte a second, a request of one sector takes eight minutes. No error is reported."""
+        limits = dict.fromkeys(("bps_rd", "bps_wr", "iops", "iops_rd", "iops_wr"), 0) | {"bps": int(hangs)}
+        self._ask(self.qmp_channel, {"execute": "block_set_io_throttle",
+                                     "arguments": {"device": f"disk{position}", **limits}}, QEMU_SECONDS)["return"]
+
     def quit(self) -> None:
         """End QEMU so that its disks are complete."""
         self.qmp("quit")

@@ -59,7 +59,7 @@ class Hearts:
     def environment(self, node: str) -> dict[str, str]:
         home = self.base / node
         return {**os.environ, "KC_NODE": node, "KC_PROC_DRBD": str(home / "proc"),
-                "KC_BY_RES": str(home / "by-res"), "KC_STATE_DIR": str(home / "lib")}
+                "KC_BY_RES": str(home / "by-res"), "KC_STATE_DIR": str(home / "lib"), "KC_SYSRQ": str(home / "sysrq")}
 
     def start(self, *nodes: str) -> None:
         for node in nodes or NODES:

@@ -67,6 +67,8 @@ SUMMARY = {
     "kc-heartbeat is killed repeatedly": "guests stay where they are; you get an alarm",
     "a guest's QEMU dies": "the guest boots again; after 3 failures in 10 minutes it stays down, with an alarm",
     "a disk fails": "its guests use the peer's copy over the network",
+    "a disk hangs":
+        "after 30 s you get an alarm; after two minutes its node resets itself, and the guests boot on the peer",
     "you reboot or power off a node": "its guests migrate to the peer first",
     "both nodes lose power, and one returns":
         "it starts only the guests that it last ran without mirroring; the others wait for the peer or for you",

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import subprocess
+import threading
 import time
 from collections.abc import Callable
 from typing import cast
@@ -11,6 +12,7 @@ from typing import cast
 from tests.lab.net import Direction
 from tests.lab.pair import NETWORKS, NODES, PRODUCTION, STORAGE, Network, wait
 from tests.lab.say import LabError
+from tests.lab.virtual import VirtualPair
 from tests.scenario.language import Step
 from tests.scenario.view import SILENT, View
 
@@ -42,6 +44,7 @@ class Faults:
     def __init__(self, view: View) -> None:
         self.view, self.pair = view, view.pair
         self.full: set[str] = set()
+        self.hanging: set[str] = set()  # nodes with a disk that hangs
         self.lost: dict[tuple[str, Network], str] = {}  # what ip(8) is told to give the address back
 
     def do(self, step: Step) -> None:
@@ -52,6 +55,9 @@ class Faults:
 
     def repair(self) -> None:
         """Whatever was left of them; also after a failure."""
+        for node in list(self.hanging):
+            with contextlib.suppress(LabError, OSError, KeyError):
+                self._wake_disk(node)
         for node in list(self.view.hung):
             with contextlib.suppress(LabError, OSError, KeyError):
                 self._wake(node)
@@ -193,6 +199,28 @@ class Faults:
 
     def _replace_disk(self, node: str, vm: str) -> None:
         self.pair.fail_disk(node, vm, False, empty=True)
+
+    def _hang_disk(self, node: str, vm: str) -> None:
+        """Until `wake disk`, or until the node resets itself and with it its controller."""
+        assert isinstance(self.pair, VirtualPair)
+        self.pair.hang_disks(node, vm, True)
+        if not vm:
+            self.view.hung.add(node)  # no program starts there
+        self.hanging.add(node)
+        threading.Thread(target=self._wake_at_reset, args=(node, self.pair.boots(node)), daemon=True).start()
+
+    def _wake_at_reset(self, node: str, boots: int) -> None:
+        while node in self.hanging:
+            if self.pair.boots(node) > boots:
+                self._wake_disk(node)
+            time.sleep(self.view.world.poll)
+
+    def _wake_disk(self, node: str) -> None:
+        assert isinstance(self.pair, VirtualPair)
+        self.hanging.discard(node)
+        self.view.hung.discard(node)
+        if self.pair.is_on(node):
+            self.pair.hang_disks(node, "", False)
 
     def _fill_run(self, node: str) -> None:
         self.full.add(node)

@@ -33,12 +33,15 @@ class Invariants:
         self.started = time.monotonic()
         self.cursors = {node: _cursor(self.pair, node) for node in NODES}
         self.data_given_up = scenario.header["survived"] == "no"
+        self.hung_disks: set[str] = set()  # nodes
         self.failed_disks: set[tuple[str, str]] = set()
 
     def note(self, verb: str, words: tuple[str, ...]) -> None:
         """What the scenario does that changes what may be expected."""
         if verb == "type" and any(hint in words[-1] for hint in ACCEPTS_LOSS):
             self.data_given_up = True
+        if verb == "hang disk":
+            self.hung_disks.add(words[0])
         if verb == "fail disk":
             self.failed_disks.add((words[0], words[1]))
 
@@ -116,7 +119,8 @@ class Invariants:
 
     def _only_overtaken_nodes_reset(self, node: str, journal: str) -> None:
         resets, overtaken = self.view.resets(node), journal.count(OVERTAKEN)
-        assert resets <= overtaken, f"{node} was reset {resets} times and overtaken {overtaken} times"
+        allowed = overtaken + (node in self.hung_disks)
+        assert resets <= allowed, f"{node} was reset {resets} times and overtaken {overtaken} times"
 
     def _freezes(self, node: str, journal: str) -> None:
         """Only the storage network was touched, so the peer's word is there at once."""

@@ -55,6 +55,10 @@ FAULTS: dict[str, str] = {
     "fail disk": f"{_NODE} {_VM}",
     "mend disk": f"{_NODE} {_VM}",
     "replace disk": f"{_NODE} {_VM}",  # with an empty one
+    # without a guest: all disks of the node, also its system disk
+    "hang disk": f"{_NODE}(?: {_VM})?",
+    "delay disk": f"{_NODE} {_SECONDS}",  # each request to a guest's disk takes so long
+    "wake disk": _NODE,
     "fill run": _NODE,
     "free run": _NODE,
     "clock": rf"{_NODE} ([+-]\d+)",

@@ -39,7 +39,7 @@ class Node:
         found = self.beat.local(self.heart)
         self.heart.loop(self.now, found)
         local = self.beat.mark(self.heart, found)
-        changed = self.beat.publish(self.now, self.heart, local)
+        changed = self.beat.publish(self.now, self.heart, local, {})
         self.heart.speak(self.now, local)
         return changed
 

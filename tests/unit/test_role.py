@@ -155,6 +155,16 @@ def test_battery_delay_is_written_and_kept(tmp_path: Path) -> None:
     assert written(tmp_path, before=FILE.format(lines="battery_delay = 30", fence="")).battery_delay == 30
 
 
+def test_hang_timeout_is_written_and_kept(tmp_path: Path) -> None:
+    """The default gets no line, because an older version would refuse it."""
+    assert written(tmp_path).hang_timeout == 120
+    assert "hang_timeout" not in (tmp_path / "kisscluster.conf").read_text()
+    assert written(tmp_path, kisscluster_hang_timeout=0).hang_timeout == 0
+    assert written(tmp_path, before=FILE.format(lines="hang_timeout = 300", fence="")).hang_timeout == 300
+    with pytest.raises(Failure, match="key hang_timeout, value .*10.*: expected seconds from 30 to 86400, or 0"):
+        written(tmp_path, kisscluster_hang_timeout=10)
+
+
 def test_power_on_is_written_kept_and_removed(tmp_path: Path) -> None:
     """Without a command there is no line, because an older version would refuse it."""
     command = """ipmi -P 'secret#1' "on", now"""

@@ -43,6 +43,9 @@ class Acts:
         node = self.place(WINDOWS)
         assert self.nodes.read(node, "/sys/module/drbd/version").startswith("8.4.")
         assert self.run(node, "stat -c '%U:%G %a' /dev/kvm") == "root:kvm 660\n"
+        daemon = "/proc/$(systemctl show -P MainPID kc-heartbeat.service)"
+        assert self.run(node, f"grep CapPrm {daemon}/status").split()[1] == f"{1 << 13:016x}"  # CAP_NET_RAW
+        assert "/proc/sysrq-trigger" in self.run(node, f"ls -l {daemon}/fd")
         for vm, facts in VMS.items():
             assert json.loads(self.run(node, f"kc-monitor {vm} qmp query-kvm"))["enabled"]
             assert self.run(node, f"cat /sys/block/drbd{facts.minor}/slaves/*/dm/name") == f"vg0-{vm}\n"

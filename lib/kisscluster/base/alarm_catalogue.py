@@ -46,6 +46,7 @@ BLIND = "guests keep running, but this node starts none until this is fixed"
 FIREWALL = ("this node's firewall keeps the peer out: TCP port {port} is closed to it: "
             "live migration fails, or DRBD cannot reconnect after an interruption")
 NO_DRBD = "the kernel {what} has {found}, and guests need 8.4"
+HANGS, KERNEL_LOG = "{node}'s disk {disks} hangs; waiting guests: {guests}; ", "journalctl -kp warning -n 20"
 MISSING, NO_FENCE = "it needs {path}, which is not there", "{node}'s fence command would fail: "
 POWER_CYCLE = "kc-vm-stop --now {vm} && kc-vm-start {vm}"
 RELOAD_NM = " > /etc/NetworkManager/conf.d/kisscluster-{what}.conf && systemctl reload NetworkManager"
@@ -128,6 +129,12 @@ ALARMS = {
     "state:readonly": Row(CRITICAL, "{what} is read-only", "journalctl -kp warning -n 20; findmnt -T {what}",
         "its disk is probably failing: `mount -o remount,rw` helps only if the kernel logs no error", "readonly"),
     "state:unusable": Row(CRITICAL, "{folder} cannot be used: {error}"),
+    "hung:resets": Row(CRITICAL, HANGS + "{node} resets itself when that has lasted {seconds:g} s, and {peer} takes "
+        "over", KERNEL_LOG, "to prevent the reset, switch maintenance on at {peer}"),
+    "hung:stays": Row(CRITICAL, HANGS + "{node} does not reset itself: {reason}", KERNEL_LOG,
+        "see /usr/share/doc/kisscluster/trouble.md before you switch it off"),
+    "hung:gone": Row(CRITICAL, "{node}'s disk {disks} hung before that node fell silent", "",
+        "check that disk and its controller"),
     "space:low": Row(WARNING, "{what} is nearly full", *FULL),
     "run:unwritable": Row(CRITICAL, "{what} cannot be written to: is it full?", *FULL),
     "config:invalid": Row(WARNING, "the configuration is wrong: {error}", *EDIT),

@@ -17,6 +17,8 @@ from kisscluster.base.state import expected_name, system_path
 Words = tuple[str, ...]
 UNIQUE_ADDRESS = "an address of its own, not that of "
 MAX_NICS = 13  # limited by the PCI slots in hypervisor/hardware.py
+HUNG_AFTER = 30.0  # seconds without a completed request after which a disk hangs
+HANG_RANGE = f"seconds from {HUNG_AFTER:g} to 86400, or 0 for no reset"
 HARDWARE = 7  # the newest version
 HARDWARE_RANGE = f"a number from 1 to {HARDWARE}"
 CPUS = "', '".join(("host", *LEVELS))
@@ -67,6 +69,7 @@ class Config(NamedTuple):
     backups: Annotated[int, "integer(1, 10000, default=14)", BACKUPS_RANGE] = 14
     missing: Annotated[str, "string(default='')", "the name of the node that is not installed yet"] = ""
     battery_delay: Annotated[float, "float(0, 86400, default=120)", "seconds from 0 to 86400"] = 120.0
+    hang_timeout: Annotated[float, "float(0, 86400, default=120)", HANG_RANGE] = 120.0
     mistake: str = ""  # the error that made cluster/observe/last_good_config.py fall back to a saved copy
 
     @property
@@ -214,6 +217,8 @@ def load(file: str, copy: str = "", mine: str = "") -> Config:
         errors = errors + _node_errors(file, section) + _address_errors(file, found)
     if isinstance(deadtime, float) and isinstance(interval, float) and deadtime < 4 * interval:
         errors = [*errors, mistake(file, "", "deadtime", deadtime, "at least four intervals")]
+    if isinstance(hang := found.get("hang_timeout"), float) and 0 < hang < HUNG_AFTER:
+        errors = [*errors, mistake(file, "", "hang_timeout", hang, HANG_RANGE)]
     _fail(errors)
     first, second = (Node(name, **{key: values[key] for key in NODE}) for name, values in found["nodes"].items())
     if found["missing"] not in ("", first.name, second.name):

@@ -26,6 +26,6 @@ def heartbeat_digest(config: Config, key: bytes) -> str:
     import hmac  # loads OpenSSL, which kc-status does not need
 
     nodes = [(node.name, node.production, node.storage) for node in config.nodes]
-    timing = (config.interval, config.deadtime, config.settle)
+    timing = (config.interval, config.deadtime, config.settle, config.hang_timeout)
     settings = (config.cluster, config.ping, config.port, *timing, nodes, config.me.name)
     return hmac.digest(key, repr(settings).encode(), "sha256").hex()[:8]

@@ -129,6 +129,7 @@ RULES = {
     18: "Fire the handler again", 19: "New facts only", 20: "The only good copy",
     21: "The survivor keeps its guest", 22: "Not in step", 24: "New facts only",
     25: "Good beside a failed disk is not good", 27: "Mark first, look second",
+    23: "A hung node leaves only good copies behind", 26: "A hung node waits for its peer",
     28: "One machine is the peer", 29: "Missing permits no write"}
 
 MUTANTS = [
@@ -185,11 +186,15 @@ MUTANTS = [
         "cluster.decide.safety_rules.must_end": hears(lambda node, vm: (node, vm._replace(me=vm.me._replace(ahead=False))))}),
     Mutant("22-in-step", "both promote, refuse each other, and wait for as long", {
         "cluster.commands.kc_promote.RETRY_DELAY_AWAY": lambda seconds: 0.1}),
+    Mutant("23-reset-with-the-only-good-copy", "a node whose disk hangs resets itself whatever its peer's copies are", {
+        "cluster.decide.hung_disk._peer_has_good_copy": becomes(lambda vm: True)}),
     Mutant("24-marks-by-an-old-look", "the heartbeat's last look at a disk is believed", {
         "cluster.observe.state_files.vm_facts": hears(lambda place, name, home, disks=None: (
             place, name, home, {name: Drbd.parse(place.run.read(f"drbd/{name}"))}))}),
     Mutant("25-good-beside-a-failed-disk", "a copy that is good only beside a failed disk is promoted", {
         "cluster.decide.safety_rules.only_by_failure": NO}),
+    Mutant("26-reset-beside-an-unfit-peer", "a node whose disk hangs resets itself though its peer would not take over", {
+        "cluster.decide.hung_disk._pair_refusal": answers(lambda why, node, _: "" if node.alive else why)}),
     Mutant("27-about-to-go-on-is-not-even", "the mark of who is about to go on takes its own permission away", {
         "cluster.decide.sync_marks.next_even": answers(lambda even, before, me, *_: even and not me.ahead)}),
     Mutant("28-whoever-has-the-secret-is-the-peer", "any machine with the pair's names and secret is the other node", {
@@ -221,4 +226,16 @@ MUTANTS = [
         "cluster.act.reset.reset": becomes(at_once)}),
     Mutant("40-arp-is-no-sign-of-life", "a peer that answers only ARP counts as dead", {
         "cluster.heartbeat.liveness.Liveness.answers": NO}),
+    Mutant("41-reset-in-maintenance", "a node whose disk hangs resets itself in maintenance", {
+        "cluster.decide.hung_disk._pair_refusal": hears(lambda node, decision: (node._replace(maintenance=False), decision))}),
+    Mutant("42-reset-while-both-disks-hang", "a node resets itself though its peer's disk hangs too", {
+        "cluster.decide.hung_disk._pair_refusal": answers(lambda why, node, _: "" if node.peer.hung else why)}),
+    Mutant("43-a-slow-disk-hangs", "a disk that always has a request counts as hung, though it completes some", {
+        "cluster.heartbeat.disk_watch._waited": becomes(lambda before, progress, step: before[1] + step if before else 0.0)}),
+    Mutant("44-a-reset-cuts-a-migration", "the reset does not wait for a guest that is migrating", {
+        "cluster.decide.hung_disk.awaits_migration": NO}),
+    Mutant("45-a-reset-for-a-second-copy", "a node resets itself under running guests, though no guest waits", {
+        "cluster.decide.hung_disk.reset_refusal": answers(lambda why, *_: "" if "still answer" in why else why)}),
+    Mutant("46-a-hung-guest-migrates", "a guest whose disk hangs is sent to the peer", {
+        "cluster.decide.safety_rules.may_give_up": hears(lambda node, vm: (node._replace(me=node.me._replace(hung=())), vm))}),
 ]

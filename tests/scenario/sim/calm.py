@@ -98,4 +98,4 @@ class Calm:
 
 def _works(machine: Machine) -> bool:
     heart = machine.units.heartbeat if machine.on else None
-    return heart is not None and not (heart.paused or machine.life.hung or machine.run.full)
+    return heart is not None and not (heart.paused or machine.life.hung or machine.run.full or machine.disk_troubled)

@@ -30,9 +30,11 @@ from tests.lab.standin.model import (
     outdated,
 )
 from tests.scenario.language import NODES
+from tests.scenario.sim.backing import Backing
 from tests.scenario.sim.clock import Clock, Life, Task, Timer
 
 OPTIONS = Options(Fencing.STONITH, False, "discard-zero-changes", True)
+KO = 21.0  # seconds after which a node drops a peer that confirms no write: `ko-count` times `timeout`
 GARBAGE = -1  # the content of a copy that is half overwritten
 
 
@@ -70,6 +72,7 @@ class Side:
         self.content = 0
         self.outdated = -99.0  # when it last was
         self.broken = False  # the disk below answers with errors
+        self.backing = Backing(mirror.clock)
         self.released = False  # it was frozen, and a handler's answer let the writes go
         self.state: Resource | None = None
         self.life: Life | None = None
@@ -111,6 +114,7 @@ class Side:
 
     def gone(self) -> None:
         """The machine's power is off: what was on its way is lost."""
+        self.backing.power_off()
         if self.state is None:
             return
         if self.linked_to and self.linked_to.state and self.linked_to.state.disk is Disk.DISKLESS:
@@ -239,8 +243,18 @@ class Side:
     def _finish_sync(self, peer: Side) -> None:
         if self.linked_to is not peer or self.state is None or self.state.conn is not Conn.SOURCE:
             return
-        current = self.state.meta.current
-        self._send(lambda target: target.synced(self.content, current))
+        connection = self.connection
+
+        def read() -> None:
+            if self.connection is connection and self.state and self.state.conn is Conn.SOURCE:
+                current = self.state.meta.current
+                self._send(lambda target: target.on_disk(lambda: target.synced(self.content, current)))
+        self.backing.request(self.life, read)
+
+    def on_disk(self, written: Callable[[], object]) -> None:
+        """Write what the peer has sent. A connection that ends meanwhile gets no confirmation."""
+        connection = self.connection
+        self.backing.request(self.life, lambda: self.connection is connection and written())
 
     def synced(self, content: int, current: int) -> None:
         """The target has everything; the source hears of it a moment later."""
@@ -448,11 +462,20 @@ class Side:
         if good:
             self.content = number
 
+        results: list[bool] = []
+
         def answered(good: bool) -> None:
-            if good:
-                self.mirror.acknowledge(self, number)
-            done(good)
+            """Once by the own disk, and once for the peer's."""
+            results.append(good)
+            if len(results) == 2:
+                if all(results):
+                    self.mirror.acknowledge(self, number)
+                done(all(results))
         self.unacknowledged[number] = answered
+        if state.disk is Disk.DISKLESS:
+            answered(True)
+        else:
+            self.backing.request(self.life, lambda: answered(True))
         if state.replicating:
             self._replicate(number)
         else:
@@ -460,12 +483,23 @@ class Side:
 
     def _replicate(self, number: int) -> None:
         def arrived(peer: Side) -> None:
+            if peer.backing.troubled and peer.state and peer.state.disk is not Disk.DISKLESS:
+                self.mirror.clock.after(KO, self.life, self._give_up, self.connection, number)
+                peer.on_disk(lambda: written(peer))
+            else:
+                written(peer)
+
+        def written(peer: Side) -> None:
             if peer.state and peer.state.disk is not Disk.DISKLESS and peer.content != GARBAGE:
                 peer.content = number
                 if peer.state.peer_disk is Disk.DISKLESS:
                     peer.state.write(0)
             peer._send(lambda writer: writer._written(number))
         self._send(arrived)
+
+    def _give_up(self, connection: object, number: int) -> None:
+        if self.connection is connection and number in self.unacknowledged:
+            self._noticed()
 
     def _written(self, number: int) -> None:
         done = self.unacknowledged.pop(number, None)
@@ -513,6 +547,11 @@ class Mirror:
                 return
         if not self.path():
             return
+        for side in (one, two):
+            if side.backing.hangs and not side.backing.queue:
+                side.backing.request(side.life, lambda: None)  # the handshake writes meta-data
+            if side.backing.queue:
+                return
         assert one.state and two.state
         hellos = one.state.hello(), two.state.hello()
         effects = one.state.meet(hellos[1]), two.state.meet(hellos[0])

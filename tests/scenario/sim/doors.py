@@ -17,7 +17,7 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.finding import Finding
 from kisscluster.cluster.commands import migrate_common, periodic
 from kisscluster.cluster.decide.facts import NodeFacts
-from kisscluster.cluster.observe import kernel, state_files
+from kisscluster.cluster.observe import disk_requests, kernel, state_files
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.hypervisor import agent, io_threads, multicast, qemu
 from kisscluster.power import nut
@@ -117,6 +117,7 @@ DOORS: dict[ModuleType, dict[str, Any]] = {
     config: {"hostname": lambda: here().name},
     kernel: {"read": lambda: here().kernel(), "memory": lambda: here().memory, "processors": lambda: PROCESSORS,
              "why_unwritable": lambda folder, nearly=False: Finding(), "drbd_version": lambda: "8.4.11"},
+    disk_requests: {"outstanding": lambda: here().outstanding(), "by_guest": lambda minors: here().by_guest(minors)},
     state_files: {"node_facts": node_facts},
     qemu: {"Process": Process, "connect": Qmp},
     agent: {"listens": lambda where: False},

@@ -190,6 +190,26 @@ def _replace_disk(world: World, node: str, vm: str) -> None:
     side.reattach()
 
 
+def _hang_disk(world: World, node: str, vm: str) -> None:
+    machine = world.machines[node]
+    if not machine.on:
+        return
+    machine.system_disk_hangs |= not vm
+    for side in machine.sides():
+        side.backing.hangs |= vm in ("", side.mirror.name)
+
+
+def _delay_disk(world: World, node: str, seconds: str) -> None:
+    for side in world.machines[node].sides():
+        side.backing.delay = float(seconds)
+
+
+def _wake_disk(world: World, node: str) -> None:
+    world.machines[node].system_disk_hangs = False
+    for side in world.machines[node].sides():
+        side.backing.wake()
+
+
 def _fill(world: World, node: str) -> None:
     world.machines[node].run.full = True
 
@@ -283,6 +303,7 @@ FAULTS: dict[str, Callable[..., None]] = {
     "reorder": _reorder, "narrow": _narrow, "pass": _pass, "part": _part(True), "join": _part(False), "switch": _switch,
     "ping address": _ping_address, "kill": _kill, "end": _end, "stop": _stop, "continue": _continue,
     "fail disk": _fail_disk, "mend disk": _mend_disk, "replace disk": _replace_disk,
+    "hang disk": _hang_disk, "delay disk": _delay_disk, "wake disk": _wake_disk,
     "fill run": _fill, "free run": _free, "clock": _clock, "reboot": _reboot,
     "slow disk": _slow_disk, "quick disk": _quick_disk, "stall": _stall, "type": _type,
 }

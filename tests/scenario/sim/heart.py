@@ -179,7 +179,7 @@ def doors(machine: Machine) -> System:
         pinger=lambda address, identity: Pinger(machine, machine.network_of(address)),  # type: ignore[arg-type, return-value]
         arp_probe=lambda interface, address, owner: Asker(machine, interface),  # type: ignore[arg-type, return-value]
         token=lambda size: machine.world.token(),
-        began=machine.began)
+        began=machine.began, reset=machine.reset)
     if machine.world.unsigned:
         return out._replace(seal=lambda key, payload: payload, unseal=lambda key, datagram: datagram)
     return out

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
@@ -29,6 +29,8 @@ if TYPE_CHECKING:
 
 NETWORK_UP = 0.8  # of the time that booting takes: firmware and boot loader answer no ping
 KERNEL_BEGINS = 0.75
+POLL = 0.25  # seconds between two looks of a process that waits for a disk
+WAIT_WITH_LOCK = ("adjust", "disconnect", "outdate")  # while these wait for a disk, all of drbdadm waits
 
 
 class Machine:
@@ -43,11 +45,14 @@ class Machine:
         self.peer = NODES[1 - NODES.index(name)]
         self.step = 0.0  # what somebody set the wall clock forward by
         self.slow = 0.0  # seconds that a sync takes on a slow disk
+        self.system_disk_hangs = False
+        self.drbd_waits_for: Side | None = None
         self.memory: int = 1024  # MiB
         self.upsmon_conf: str = ""
         self.resets = 0
         self.looks = 0
         self.var = Memory("/var/lib/kisscluster", self.wall, self.clock.sleep, self._var_changed)
+        self.var.writable = self._wait_for_system_disk
         self.life = Life()
         self.life.over = True
         self.answers_pings = False
@@ -92,6 +97,7 @@ class Machine:
             return
         self.log(why)
         end(self.clock, self.life)
+        self.system_disk_hangs, self.drbd_waits_for = False, None
         for side in self.sides():
             side.gone()
         self.world.rechecked()
@@ -99,7 +105,10 @@ class Machine:
     def reset(self) -> None:
         """Called by the process that resets this machine."""
         self.resets += 1
-        self.world.judge.reset(self)
+        if self.clock_task().program == "kc-heartbeat":
+            self.world.hangs.reset(self)
+        else:
+            self.world.judge.reset(self)
         self.clock.after(0, None, self._reset, self.life)
         self.clock.wait()
 
@@ -112,6 +121,21 @@ class Machine:
         """On a slow disk; 0 is one as any other."""
         self.slow = seconds
         self.var.sync_seconds = seconds or self.world.pace.sync
+
+    def _wait_for_system_disk(self) -> None:
+        while self.system_disk_hangs and isinstance(getcurrent(), Task):
+            self.clock.sleep(POLL)
+
+    @property
+    def disk_troubled(self) -> bool:
+        return self.system_disk_hangs or any(side.backing.troubled for side in self.sides())
+
+    def outstanding(self) -> dict[int, str]:
+        """As cluster/observe/disk_requests.py."""
+        return {minor: str(side.backing.completed) for minor, side in enumerate(self.sides()) if side.backing.queue}
+
+    def by_guest(self, minors: Collection[int]) -> dict[str, str]:
+        return {side.mirror.name: f"vd{'bc'[minor]}" for minor, side in enumerate(self.sides()) if minor in minors}
 
     def hang(self) -> None:
         hang(self.life)
@@ -193,6 +217,7 @@ class Machine:
         """A new process that runs one of the commands; `ended` gets its exit status, None where it was killed."""
         def body() -> int:
             self.clock.sleep(self.world.pace.start() if seconds is None else seconds)
+            self._wait_for_system_disk()
             if argv[0] == "kc-heartbeat":
                 return heart.run(self)
             return stage.start(stage.PROGRAMS[argv[0]])
@@ -206,10 +231,13 @@ class Machine:
         """A child of the current process, waited for."""
         if argv[:2] == ("drbdadm", "sh-dev"):
             return Completed(0, "", "")  # its files are good
+        self._wait_for_system_disk()
         self.world.between(argv[0])
         self.world.deed(self)
         if argv[0] == "drbdadm":
             self.clock.sleep(self.world.pace.tool())
+            if not self._drbd_answers(argv[1], self.world.mirrors[argv[-1]].sides[self.name], timeout):
+                return Completed(124, "", f"drbdadm: did not end within {timeout:g} s")
             return self._drbdadm(*argv[1:])
         if argv[0] == "systemctl":
             self.clock.sleep(self.world.pace.tool() / 2)
@@ -217,6 +245,21 @@ class Machine:
         if argv[:2] == ("/bin/sh", "-c"):
             return self.world.fence(self, argv[2])
         return Completed(0, "", "")
+
+    def _drbd_answers(self, verb: str, side: Side, timeout: float) -> bool:
+        """Wait as drbdadm does for a disk that hangs."""
+        own = [] if verb == "net-options" else [side]
+        if own and side.backing.hangs:
+            side.backing.request(self.life, lambda: None)
+            if verb in WAIT_WITH_LOCK:
+                self.drbd_waits_for = side
+        limit = self.clock.now + timeout
+        while any(each and each.backing.hangs for each in (*own, self.drbd_waits_for)):
+            if self.clock.now >= limit:
+                return False
+            self.clock.sleep(POLL)
+        self.drbd_waits_for = None
+        return True
 
     def _drbdadm(self, *words: str) -> Completed:
         verb, name = words[0], words[-1]

@@ -22,6 +22,7 @@ class Memory(State):
         self.locks: dict[str, object] = {}
         self.full = False
         self.pause: Callable[[str], None] = lambda name: None
+        self.writable: Callable[[], None] = lambda: None  # returns once its disk answers
         self.flagged: Callable[[str], None] = lambda name: None
         self.sync_seconds = 0.0
 
@@ -56,6 +57,7 @@ class Memory(State):
         if self.peek(name) == text:
             return False
         self._room(name)
+        self.writable()
         self.pause(name)
         self._set(name, text)
         if durable and self.sync_seconds:
@@ -63,6 +65,8 @@ class Memory(State):
         return True
 
     def remove(self, name: str, durable: bool = False) -> bool:
+        if self.peek(name) is not None:
+            self.writable()
         self.pause(name)
         folder, _, base = name.rpartition("/")
         if self.folders.get(folder, {}).pop(base, None) is None:

@@ -49,6 +49,8 @@ MOVES: list[Move] = [
     *_both("kill {node} qemu web1"),
     *_both("end {node} qemu web1", "type {node} kc-vm-start web1"),
     *_both("fail disk {node} web1", "replace disk {node} web1"),
+    *_both("hang disk {node}", "wake disk {node}"),
+    *_both("hang disk {node} web1", "wake disk {node}"),
     *_both("fill run {node}", "free run {node}"),
     *_both("type {node} kc-standby on", "type {node} kc-standby off"),
     Move("type node1 kc-maintenance on", "type node1 kc-maintenance off"),
@@ -59,6 +61,7 @@ MOVES: list[Move] = [
 PLANNED = [move for move in MOVES if move.fault.startswith(("type", "reboot"))]  # nothing fails
 RARE: list[Move] = [
     *_both("clock {node} +3600", "clock {node} -3600"),
+    *_both("delay disk {node} 20", "wake disk {node}"),
     *[Move(f"{verb} {node} {net}", f"pass {node} {net}")
       for verb in ("duplicate", "reorder") for node in NODES for net in NETWORKS],
 ]
@@ -73,7 +76,8 @@ LOOKS = ("links", "wake/failover", *[f"{name}/web1" for name in (
     "drbd", "ahead", "even", "yields", "claim", "peer/drbd", "peer/ahead", "peer/yields", "peer/claim", "split-brain",
     "local/running", "pending")])
 STALLS = (0.05, 0.3, 0.7, 1.2)
-FROM_OUTSIDE = ("power on", "unplug", "plug", "drop", "pass", "restore", "delay", "replace", "duplicate", "reorder")
+FROM_OUTSIDE = ("power on", "unplug", "plug", "drop", "pass", "restore", "delay node", "replace", "duplicate",
+                "reorder")
 MOST_KILLS = 2  # the third failure of a QEMU in ten minutes is left to a person
 
 
@@ -111,7 +115,8 @@ class InForce:
 
     def repairs(self) -> list[str]:
         """What makes everything good, machines first."""
-        last = sorted(self.moves, key=lambda move: ("disk" in move.fault, "power" not in move.fault))
+        disks = ("fail disk", "slow disk")
+        last = sorted(self.moves, key=lambda move: (move.fault.startswith(disks), "power" not in move.fault))
         return [move.repair for move in last]
 
 
@@ -119,6 +124,9 @@ class InForce:
 CHANGES = (1, 1, 2, 3, 4, 5, 7, 10, 14, 20)
 AFTER = (0.0, 0.0, 0.0004, 0.02, 0.07, 0.3)
 GAPS = (0.0, 0.01, 0.2, 0.6, 1.0, 1.7, 2.3, 3.1, 3.6, 4.5, 6.0, 9.0, 14.0)
+HANG_TIMEOUT = 36  # seconds; short, so that a search reaches many resets
+# Seconds after a disk begins to hang: DRBD drops the peer, the nodes notice, the node resets, the peer takes over
+HANG_GAPS = (0.0, 0.0, 18.0, 28.0, 32.0, 35.0, 40.0)
 
 
 @cache
@@ -213,6 +221,8 @@ def draw(rng: random.Random, most: int) -> list[tuple[float, str]]:
         repairs = [move.repair for move in force.moves]
         line = rng.choice(repairs) if repairs and rng.random() < 0.35 else rng.choice(force.possible(pool))
         gap = rng.choice(GAPS) + rng.random() * rng.choice((0.0, 0.1, 0.5, 2.0))
+        if out and out[-1][1].startswith("hang disk"):
+            gap += rng.choice(HANG_GAPS)
         out.append((round(gap, 3), line))
         force.after(line)
     return out

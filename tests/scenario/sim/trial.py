@@ -9,7 +9,8 @@ from functools import partial
 from tests.scenario.language import NODES, parse_step
 from tests.scenario.sim import faults
 from tests.scenario.sim.forks import apart
-from tests.scenario.sim.moves import Draw, InForce
+from tests.scenario.sim.hangs import LATEST
+from tests.scenario.sim.moves import HANG_TIMEOUT, Draw, InForce
 from tests.scenario.sim.stage import PROGRAMS
 from tests.scenario.sim.watch import EVERY
 from tests.scenario.sim.windows import Strike, Window
@@ -47,7 +48,7 @@ def bases(count: int) -> list[World]:
 def healthy(number: int) -> World:
     """A healthy pair with one guest at home on node1; the same number gives the same pair."""
     fences = {"node1": "board", "node2": "board"} if number == FENCED else None
-    settings = {"settle": ("30", "2")[number % 2], "fence_timeout": "10"}
+    settings = {"settle": ("30", "2")[number % 2], "fence_timeout": "10", "hang_timeout": str(HANG_TIMEOUT)}
     world = World(settings, vms=("web1",), vm_settings={"web1": {"stop_timeout": "1"}}, fences=fences, seed=number)
     world.fast()
     world.stagger = (number * 0.618) % 1 * 5
@@ -110,7 +111,8 @@ class Run:
         """Everything is repaired, and must heal."""
         world = self.world
         if not world.judge.found and random.Random(self.seed).random() < 0.3:
-            pass_time(world, SETTLED)
+            hangs = any(machine.disk_troubled for machine in world.machines.values())
+            pass_time(world, 2 * HANG_TIMEOUT + LATEST + SOON if hangs else SETTLED)
         if not world.judge.found:
             heal(world, self.force, soon)
         found = world.judge.found

@@ -21,6 +21,7 @@ from tests.scenario.sim.calm import Calm
 from tests.scenario.sim.clock import Clock, Task
 from tests.scenario.sim.disks import Mirror, Side
 from tests.scenario.sim.disks import Pace as DiskPace
+from tests.scenario.sim.hangs import Hangs
 from tests.scenario.sim.judge import Judge
 from tests.scenario.sim.machine import Machine
 from tests.scenario.sim.old import OldMachine
@@ -76,6 +77,7 @@ class World:
         self.judge = Judge(self)
         self.watch = Watch(self)
         self.calm = Calm(self)
+        self.hangs = Hangs(self)
         self.unsigned = False
         self.obedient = False  # do guests obey the power button?
         self.interrupted: float = 0.0  # how often another process comes between two looks at files

@@ -15,6 +15,7 @@ kisscluster_failback_after: "{{ kisscluster_current.failback_after | default(600
 kisscluster_reserve: "{{ kisscluster_current.reserve | default(256) }}"
 kisscluster_pause: "{{ kisscluster_current.pause | default(0) }}"
 kisscluster_fence_timeout: ""
+kisscluster_hang_timeout: "{{ kisscluster_current.hang_timeout | default(120) }}"
 kisscluster_battery_delay: "{{ kisscluster_current.battery_delay | default(120) }}"
 kisscluster_hardware: ""
 kisscluster_backup: "{{ kisscluster_current.backup | default('') }}"

@@ -75,6 +75,10 @@ argument_specs:
         type: float
         default: 120
         description: Seconds for which a node runs on a UPS's battery before its guests migrate to the peer.
+      kisscluster_hang_timeout:
+        type: float
+        default: 120
+        description: Seconds after which a node whose disk hangs resets itself, so that the peer takes over; 0 for never.
       kisscluster_fence_timeout:
         type: str
         default: ""

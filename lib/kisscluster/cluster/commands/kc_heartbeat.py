@@ -7,12 +7,15 @@ from contextlib import suppress
 from kisscluster.base import journal
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.config import load
-from kisscluster.base.exits import Exit
+from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.secret import heartbeat_digest, read_secret
+from kisscluster.cluster.act.reset import prepare_reset
 from kisscluster.cluster.heartbeat.daemon import Daemon
+from kisscluster.cluster.heartbeat.sockets import REAL
 from kisscluster.cluster.observe.last_good_config import load_config
 
 MCL_CURRENT, MCL_FUTURE, MCL_ONFAULT = 1, 2, 4
+CAPABILITY_VERSION_3, CAP_NET_RAW = 0x20080522, 13
 
 
 def lock_memory(call: Call) -> None:
@@ -22,7 +25,21 @@ def lock_memory(call: Call) -> None:
         call.log(f"mlockall: {os.strerror(ctypes.get_errno())}", journal.DEBUG)
 
 
+def keep_only_net_raw() -> None:
+    """The unit also grants CAP_DAC_OVERRIDE, to open /proc/sysrq-trigger. A network daemon must not keep that."""
+    libc = ctypes.CDLL(None, use_errno=True)
+    header = (ctypes.c_uint32 * 2)(CAPABILITY_VERSION_3, 0)
+    sets = (ctypes.c_uint32 * 6)()  # effective, permitted and inheritable; then their upper halves
+    failed = libc.capget(header, sets)
+    sets[:] = [mask & (1 << CAP_NET_RAW) for mask in sets[:3]] + [0, 0, 0]
+    if failed or libc.capset(header, sets):
+        raise Failure(Exit.PERMISSION, f"cannot drop its capabilities: {os.strerror(ctypes.get_errno())}")
+
+
 def work(call: Call) -> int:
+    reset = None if call.dry else prepare_reset()
+    if os.geteuid() != 0:
+        keep_only_net_raw()
     # a dry run checks the file itself, so it must not fall back to the last good version
     config = load(call.config_file) if call.dry else load_config(call.config_file, call.state)
     if config.mistake:
@@ -32,7 +49,7 @@ def work(call: Call) -> int:
     if not call.runner.announce(f"exec kc-heartbeat --config {call.config_file} --run-dir {call.run.root}"):
         return Exit.OK
     lock_memory(call)
-    daemon = Daemon(config, key, call.run, call.state)
+    daemon = Daemon(config, key, call.run, call.state, REAL._replace(reset=reset))
     with suppress(OSError):  # the daemon reports a full /run itself
         call.run.write("works_with", heartbeat_digest(config, key))
     os.set_blocking(2, False)

@@ -5,6 +5,7 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.cluster.act import drbd
 from kisscluster.cluster.commands.common import facts_of, load_node, named_vm, vm_argument
 from kisscluster.cluster.decide.safety_rules import outdate_refusal
+from kisscluster.cluster.observe import disk_requests
 
 
 def work(call: Call) -> int:
@@ -23,6 +24,9 @@ def work(call: Call) -> int:
             return Exit.UNSAFE
         if facts.peer.drbd is None:
             raise Failure(Exit.AGAIN, f"{vm.name}: the peer has not reported on its disk since the last change here")
+        if vm.name in disk_requests.by_guest(disk_requests.outstanding()):
+            # If the disk hangs, `drbdadm disconnect` would block every DRBD command, and so every migration
+            raise Failure(Exit.AGAIN, f"{vm.name}: its disk on this node has unfinished requests")
         done = drbd.outdate(call.runner, vm.name)
         call.answer(vm=vm.name, outdated=done)
         return Exit.OK if done else Exit.UNAVAILABLE

@@ -66,7 +66,8 @@ class Side(NamedTuple):
     standby: bool = False
     leaving: bool = False
     config: str = ""
-    unable: bool = False  # it cannot start any guest
+    unable: bool = False  # it cannot start any guest, or one of its disks hangs
+    hung: tuple[str, ...] = ()  # the guests whose disk hangs there
 
     @property
     def asked(self) -> bool:

@@ -30,6 +30,8 @@ def refusal(node: NodeFacts, vm: VmFacts) -> str:
         return "it is already migrating"
     if may_give_up(node, vm) and not vm.frozen:
         return ""
+    if vm.name in node.me.hung:
+        return "its disk hangs: see kc-status"
     if node.conflict:
         return "the configuration files of the nodes differ: see kc-status"
     if vm.peer.unready:

@@ -106,7 +106,7 @@ def wanted(decision: Decision, node: NodeFacts, vm: VmFacts) -> bool:
 
 def _storage(decision: Decision, node: NodeFacts, vm: VmFacts, max_freeze: float) -> list[Action]:
     mine = vm.me.drbd
-    if node.stale:
+    if node.stale or vm.name in node.me.hung:  # drbdadm would wait for that disk, and block the other guests' calls
         return []
     if vm.deaf and vm.drbd_age >= max_freeze:
         return [Action(ADJUST, vm.name, "frozen, and no fence handler is running")]

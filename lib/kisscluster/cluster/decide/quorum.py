@@ -78,6 +78,8 @@ def unfit(side: Side) -> str:
     """Why that node cannot run guests."""
     if side.asked:
         return "is shutting down" if side.leaving else "is in standby"
+    if side.hung:
+        return "has a disk that hangs"
     if not side.lan:
         return "has not reported yet whether it has a LAN"
     return "cannot start any guest" if side.unable and side.lan in (STEADY, NEW) else "has no LAN"

@@ -7,7 +7,12 @@ from kisscluster.cluster.decide.quorum import ALL, HOLD, NONE
 
 
 def may_give_up(node: NodeFacts, vm: VmFacts) -> bool:
-    """The cluster stops or moves a running guest only while both copies are good and the peer can run it."""
+    """The cluster stops or moves a running guest only while both copies are good and the peer can run it.
+
+    A guest whose disk hangs could neither shut down nor finish a migration.
+    """
+    if vm.name in node.me.hung:
+        return False
     return vm.me.same and node.alive and node.peer.fit and not (node.conflict or vm.peer.unready)
 
 

@@ -17,6 +17,7 @@ from kisscluster.base.sd_notify import notify
 from kisscluster.base.state import State
 from kisscluster.cluster.decide.facts import LOST
 from kisscluster.cluster.decide.sync_marks import ahead_lags
+from kisscluster.cluster.heartbeat.disk_watch import DiskWatch
 from kisscluster.cluster.heartbeat.ethernet import ArpProbe, Frames
 from kisscluster.cluster.heartbeat.exchange_facts import FactExchange, copy_of
 from kisscluster.cluster.heartbeat.liveness import FRAMES, Liveness, Times
@@ -35,7 +36,7 @@ MAX_UPTIME = 900.0  # seconds; a longer uptime is of no use to the peer, and is 
 LULL = 3.0  # seconds without a change, so that a failover or a fence handler has the CPU to itself
 # Seconds. For RECENT after a change, kc-failover is woken every OFTEN: some rules depend only on a fact's age
 RECENT, OFTEN = 60.0, 5.0
-URGENT = ("links", "peer/local/", "peer/yields/")
+URGENT = ("links", "hung/", "peer/local/", "peer/yields/")
 # Flags that must be saved here before the node that set them goes away
 PEER_FLAGS = ("peer/local/stopped/", "peer/local/unfinished/", "peer/local/generation/", "peer/local/maintenance")
 
@@ -58,6 +59,7 @@ class Daemon:
         self.frames = system.frames({network: mine[network] for network in NETWORKS})
         self.frames.peers = self.liveness.identity.sources
         self.pinger = system.pinger(mine["production"], os.getpid())
+        self.disks = DiskWatch(config, system.reset, self._log)
         self.arp_probes: dict[str, ArpProbe] = {}
         self.selector = system.selector()
         for network, sock in self.sockets.items():
@@ -107,7 +109,10 @@ class Daemon:
         before = self.local
         if tick:
             self.frames.find()
+            self.disks.look(now)
         self.local = self.exchange.mark(self.liveness, local)
+        if self.disks.hung:
+            self.disks.judge(now, self.liveness.links(now), self.local, self.liveness.peer_facts())
         self._publish(now)
         if speak or self.local != before:
             self._speak(now)
@@ -125,13 +130,14 @@ class Daemon:
 
         A failover or a freeze changes DRBD's state several times, and each wake-up would compete with it for the CPU.
         """
-        changed = self.exchange.publish(now, self.liveness, self.local)
+        changed = self.exchange.publish(now, self.liveness, self.local, self.disks.facts)
         if changed:
             self.news, self.look = now, now + LULL  # continuous changes are left to the tick
         urgent = any(name.startswith(URGENT) or "/Diskless" in self.local.get(name, "") for name in changed)
         if urgent or self._marks_lag(now, changed):
             self._wake("failover")
-        if any(name.startswith(PEER_FLAGS) for name in changed):
+        # A peer whose disk hangs waits for our decision
+        if any(name.startswith((*PEER_FLAGS, "peer/local/hung/")) for name in changed):
             self._wake("quorum")
         if now >= self.look:
             self._wake("failover", "quorum")
@@ -232,7 +238,7 @@ class Daemon:
         lasting["local/drills"] = ""  # this release has kc-drill
         if others := self.liveness.identity.duplicates(now):
             lasting["local/duplicates"] = others
-        return {**self.local, **faults, **fresh, **lasting}
+        return {**self.local, **self.disks.facts, **faults, **fresh, **lasting}
 
     def _ping(self) -> None:
         now, rival = clock.boottime(), self.liveness.identity.has_rival(self.config.me.name)

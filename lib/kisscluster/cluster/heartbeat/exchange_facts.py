@@ -15,8 +15,9 @@ from kisscluster.cluster.heartbeat.protocol import Facts, about, is_fact
 # Folders below local/ whose files are sent to the peer.
 FOLDERS = """
 running stopped unfinished outgoing incoming failed off missed kept unready unmovable queues wrong halted definition
-shown told conffile resfile handmade generation freezing
+shown told conffile resfile handmade generation freezing sectors mtu zone store
 """.split()
+HUNG, NO_RESET = "local/hung/", "local/noreset"  # kc-heartbeat may not write to local/, so these files lack that prefix
 MAX_VMS = 4000  # bounds the work that a peer can cause; this is not the supported number of guests
 
 
@@ -44,7 +45,7 @@ class FactExchange:
         self.written: dict[str, str] = {}
         self.failed = 0
         self.published = True  # could `alive` be written?
-        for name in ["links", *run.below("drbd"), *run.below("peer")]:
+        for name in ["links", "noreset", *run.below("drbd"), *run.below("hung"), *run.below("peer")]:
             run.remove(name)  # stale from the previous run; even/ and yields/ remain valid
 
     def cards(self) -> dict[str, Card]:
@@ -134,11 +135,12 @@ class FactExchange:
             return peers == "home"
         return not self.first
 
-    def publish(self, now: float, liveness: Liveness, local: dict[str, str]) -> set[str]:
-        """Write the files that changed and return their names."""
+    def publish(self, now: float, liveness: Liveness, local: Facts, hang: Facts) -> set[str]:
+        """Write the files that changed and return their names. `hang`: the facts about disks that hang."""
         failed = self.failed
         changed = {"links"} if self._write("links", str(liveness.links(now))) else set()
         wanted = {name: value for name, value in local.items() if name.startswith("drbd/")}
+        wanted |= {name.removeprefix("local/"): value for name, value in hang.items()}
         wanted |= {f"peer/{name}": value for name, value in liveness.peer_facts().items()}
         wanted |= {f"peer/card/{network}": str(card) for network, card in liveness.cards.items() if card.address}
         if others := liveness.identity.duplicates(now):

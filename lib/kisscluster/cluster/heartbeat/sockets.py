@@ -48,6 +48,7 @@ class System(NamedTuple):
     arp_probe: Callable[[str, str, bytes | None], ArpProbe] = ArpProbe
     token: Callable[[int], str] = secrets.token_hex  # makes the boot id
     began: float = 0.0  # when this machine's kernel started, in CLOCK_BOOTTIME
+    reset: Callable[[], object] | None = None  # resets this machine, if the daemon may
     seal: Callable[[bytes, Payload], Any] = seal
     unseal: Callable[[bytes, Any], Payload | None] = unseal
 

@@ -79,6 +79,7 @@ def node_facts(local: LocalNode) -> NodeFacts:
     if links is None:
         why = why or f"{run.path('links')} is missing or not readable as facts"
         links = Links(False, False, False, False, lan=LOST)
+    hung, peer_hung = tuple(run.names("hung")), tuple(run.names("peer/local/hung"))
     return NodeFacts(
         stale=why,
         links=links,
@@ -87,14 +88,16 @@ def node_facts(local: LocalNode) -> NodeFacts:
             standby=read_own_flag(local, "standby").yes,
             leaving=run.has("local/leaving"),
             config=digest(config),
-            unable=_unable(local, ""),
+            unable=_unable(local, "") or bool(hung),
+            hung=hung,
         ),
         peer=Side(
             lan=run.read("peer/local/lan") or "",
             standby=Flag.parse(run.read("peer/local/standby")).yes,
             leaving=run.has("peer/local/leaving"),
             config=run.read("peer/local/config") or "",
-            unable=_unable(local, "peer/"),
+            unable=_unable(local, "peer/") or bool(peer_hung),
+            hung=peer_hung,
         ),
         maintenance=read_flag(local, "maintenance").yes,
         fence=bool(config.peer.fence),
@@ -122,7 +125,7 @@ def peer_steady_for(local: LocalNode) -> float:
     """Seconds since the peer's LAN became steady, or its links, standby or problems last changed. -1 if not steady."""
     run = local.run
     steady = _since(local, "peer/local/lan", STEADY)
-    others = [run.age(name) for name in ("peer/local/standby", "peer/local/wrong")]
+    others = [run.age(name) for name in ("peer/local/standby", "peer/local/wrong", "peer/local/hung")]
     return min(run.age("links") or -1.0, steady, *(age for age in others if age is not None))
 
 

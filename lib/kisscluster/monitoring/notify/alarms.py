@@ -26,12 +26,12 @@ TOPICS = {
     **dict.fromkeys("bridged config facts firewall heartbeat".split(), Topic(own=True, without_peer=True)),
     **dict.fromkeys("kernel restless run space standby state".split(), Topic(own=True, without_peer=True)),
     **dict.fromkeys("ip ping production".split(), Topic(group="links")),
-    **dict.fromkeys("apart resync".split(), Topic(after=CAUSES, group="disks")),
+    **dict.fromkeys("apart resync".split(), Topic(after=(*CAUSES, "hung"), group="disks")),
     "notify": Topic(own=True, without_peer=True, after=("facts", "run")),
     "storage": Topic(until=("resync",), group="links"),
     "peer": Topic(without_peer=True, until=("resync",)),
     "disk": Topic(until=("disk", "resync")),  # one physical disk holds the copies of many guests
-    "unfit": Topic(after=("qemu", "run", "state", "standby")),
+    "unfit": Topic(after=("hung", "qemu", "run", "state", "standby")),
 }
 FLAGS = ("maintenance", "standby")
 MAX_NAMES = 10  # in one line

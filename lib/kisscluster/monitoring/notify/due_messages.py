@@ -85,7 +85,7 @@ def on_duty(node: NodeFacts, second: bool, mine: float, peers: float) -> bool:
     `mine` and `peers` are the seconds for which each kc-notify has run since its boot. A node that has just booted
     does not know what was sent meanwhile, and may mistake a new alarm for an old one, so nothing is left to it yet.
     """
-    if node.stale or not node.alive or peers < GRACE:
+    if node.stale or not node.alive or peers < GRACE or node.peer.hung:  # its programs may hang with its disk
         return True
     lan, peers_lan = (LANS.get(side.lan, 0) for side in (node.me, node.peer))
     return lan > peers_lan if lan != peers_lan else mine >= GRACE and not second

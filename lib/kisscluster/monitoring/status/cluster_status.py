@@ -37,6 +37,7 @@ from kisscluster.monitoring.notify.alarms import without_consequences
 from kisscluster.monitoring.status import peer_problems, power_supply, problems, readiness
 from kisscluster.monitoring.status.absent_guests import find_absent
 from kisscluster.monitoring.status.differing_files import unexplained
+from kisscluster.monitoring.status.hung_disks import find_hung, waiting_guests
 from kisscluster.monitoring.status.ping_target import find_inner_ping
 
 Facts = dict[str, Any]
@@ -101,6 +102,7 @@ def vm_row(
         "role": f"{drbd.role}/{drbd.peer_role}" if drbd else "-",
         "disks": f"{drbd.disk}/{drbd.peer_disk}" if drbd else "-",
         "frozen": vm.frozen,
+        "hung": vm.name in waiting_guests(local, node),
         "moving": vm.me.outgoing and local.run.read(f"migration/{vm.name}") or "is moved" * vm.moving,
         "overwritten": bool(vm.unfinished),
         "ahead": vm.me.ahead,
@@ -147,7 +149,7 @@ def look(local: LocalNode) -> Overview:
     differ = unexplained(local, CONFIG, absent) if node.conflict else None
     found = problems.pair_problems(node, decision, differ, fix)
     errors = [line for line in errors if not line.startswith(tuple(f"{config.vm_folder}/{vm}.conf:" for vm in absent))]
-    found += [*not_yet, *config_problems(local, errors)]
+    found += [*find_hung(local, node), *not_yet, *config_problems(local, errors)]
     found = power_supply.with_power_problems(local, node, found)
     unready, deleted = find_unready(local, node, {vm.name for vm in vms}), deleted_definitions(config)
     names = config.me.name, config.peer.name
@@ -183,8 +185,10 @@ def add_guests(local: LocalNode, seen: Overview, diskless: set[str], absent: set
     for name, conf in seen.defined.items():
         facts = vm_facts(local, name, conf.node, disks)
         found = problems.vm_problems(node, facts, local.run.read(f"pending/{name}") or stalled)
-        # A new disk, or a kernel without DRBD, already has a line of its own
-        explained = ("apart", "disk", "resource") if name in diskless else () if has_drbd else ("resource",)
+        # A new disk, a disk that hangs, or a kernel without DRBD already has a line of its own
+        explained = {"apart", "disk", "resource"} if name in diskless else set() if has_drbd else {"resource"}
+        if name in (*node.me.hung, *node.peer.hung):
+            explained.add("apart")
         found = [item for item in found if item.topic not in explained]
         found += find_unproven(local, node, conf, facts, lacking.get(name) or 0)
         found = named(local, found + find_overdue(local, node, conf, facts))
@@ -318,7 +322,7 @@ def find_halted(local: LocalNode, node: NodeFacts) -> list[Problem]:
         readiness.describe_halted(name, state, there)
         for name, mine, theirs in from_both(local, node, "halted")
         for state, there in ((mine, ""), (theirs, PEER))
-        if state
+        if state and name not in waiting_guests(local, node)  # its QEMU hangs with the disk, and cannot be killed
     ]
 
 

@@ -30,7 +30,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 def state_of(row: Facts) -> str:
     if row["runs_on"] == "-":
         return "stopped" if row["stopped"] else "down"
-    return "moving" if row["moving"] else "frozen" if row["frozen"] else "running"
+    return "moving" if row["moving"] else "frozen" if row["frozen"] or row["hung"] else "running"
 
 
 def ask_agents(call: Call, macs: dict[str, tuple[str, ...]]) -> Addresses:

@@ -66,6 +66,8 @@ def _remark(row: Facts) -> str:
         return ", ".join(filter(None, ("stopped by the administrator", snapshot)))
     if row["overwritten"]:
         return "its disks are being overwritten" if not row["wrong"] else "its disks are half written"
+    if row["hung"]:
+        return "waits for a disk that hangs"
     if row["frozen"]:
         return "writes frozen"
     if row["moving"]:

@@ -1,0 +1,125 @@
+"""kc-heartbeat notices a hang in /proc/drbd and sysfs as Linux 6.12 writes them."""
+
+from pathlib import Path
+
+import pytest
+
+from kisscluster.base.config import Config, Node
+from kisscluster.cluster.decide.facts import Links
+from kisscluster.cluster.heartbeat.disk_watch import DiskWatch
+from kisscluster.cluster.heartbeat.protocol import is_fact
+from tests.unit import facts as f
+
+NODES = (Node("node1", "192.0.2.11", "10.0.0.1", ""), Node("node2", "192.0.2.12", "10.0.0.2", ""))
+CONFIG = Config("", "demo", "192.0.2.1", 5324, 0.5, 3.0, 0.0, "manual", 600, NODES, NODES[0], NODES[1])
+PROC = """\
+version: 8.4.11 (api:1/proto:86-101)
+srcversion: 637677C4EAFCF5D1D5446B0
+
+ 9: cs:Unconfigured
+10: cs:{connection} ro:Primary/Secondary ds:UpToDate/UpToDate C r-----
+    ns:{sent} nr:0 dw:{written} dr:52 al:8 bm:0 lo:{open} pe:0 ua:0 ap:{open} ep:1 wo:f oos:0
+11: cs:Connected ro:Secondary/Primary ds:UpToDate/UpToDate C r-----
+    ns:0 nr:7 dw:7 dr:0 al:8 bm:0 lo:0 pe:0 ua:0 ap:0 ep:1 wo:f oos:0
+"""
+MINE = {"drbd/web1": f.PRIMARY, "even/web1": ""}
+THEIRS = {"drbd/web1": f.PEER_PRIMARY, "even/web1": "", "local/lan": "steady", "decision": "all the peer has a disk"}
+
+
+class Machine:
+    """web1 is on a logical volume, on a software RAID of two partitions."""
+
+    def __init__(self, root: Path, config: Config = CONFIG) -> None:
+        self.root, self.now, self.resets, self.theirs = root, 0.0, [], dict(THEIRS)
+        self.watch = DiskWatch(config, lambda: self.resets.append(self.now), lambda line: None)
+        (root / "by-res/web1").mkdir(parents=True)
+        (root / "by-res/web1/0").symlink_to("../../../drbd10")
+        for upper, lower in (("drbd10", "dm-0"), ("dm-0", "md0"), ("md0", "sda3"), ("md0", "sdb3")):
+            self.put(f"{upper}/slaves/{lower}", "")
+        self.put("sda3/inflight", "       0        0\n")
+        self.kernel()
+
+    def put(self, name: str, text: str) -> None:
+        file = self.root / "sys/class/block" / name
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_text(text)
+
+    def kernel(self, open: int = 1, written: int = 0, flushed: int = 0, connection: str = "Connected", below: int = 1):
+        text = PROC.format(open=open, written=written, sent=int(self.now), connection=connection)
+        (self.root / "proc").write_text(text)
+        self.put("dm-0/stat", f"9 0 72 4 {flushed} 0 8 0 {below} {int(self.now)} {int(self.now)} 0 0 0 0 0 0\n")
+        for device in ("dm-0", "sdb3"):
+            self.put(f"{device}/inflight", f"       0        {below}\n")
+
+    def run(self, seconds: int, **kernel) -> dict[str, str]:
+        for _ in range(seconds):
+            self.now += 1
+            self.kernel(**kernel)
+            self.watch.look(self.now)
+            if self.watch.hung:
+                self.watch.judge(self.now, Links(), MINE, self.theirs)
+        assert all(is_fact(*fact) for fact in self.watch.facts.items())
+        return self.watch.facts
+
+
+@pytest.fixture
+def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Machine:
+    for name, path in (("KC_ROOT", ""), ("KC_PROC_DRBD", "proc"), ("KC_BY_RES", "by-res")):
+        monkeypatch.setenv(name, str(tmp_path / path))
+    return Machine(tmp_path)
+
+
+def test_the_disk_with_open_requests_is_named_after_30_seconds(machine: Machine) -> None:
+    assert machine.run(30) == {}
+    assert machine.run(1) == {"local/hung/web1": "sdb3", "local/noreset": ""}
+    assert machine.run(1, written=4) == {}
+
+
+def test_the_node_resets_itself_after_two_minutes(machine: Machine) -> None:
+    machine.run(121)
+    assert machine.resets == [121]
+
+
+def test_an_idle_disk_does_not_hang(machine: Machine) -> None:
+    assert machine.run(40, open=0, below=0) == {}
+
+
+def test_a_disk_that_needs_20_seconds_for_each_write_and_each_flush_does_not_hang(machine: Machine) -> None:
+    for request in range(8):
+        assert machine.run(20, written=request // 2, flushed=request) == {}
+
+
+def test_a_resync_source_that_waits_for_the_peer_does_not_hang(machine: Machine) -> None:
+    assert machine.run(40, connection="SyncSource", below=0) == {}
+    assert "local/hung/web1" in machine.run(31, connection="SyncSource")
+
+
+def test_a_suspended_volume_hangs_although_it_shows_no_request(machine: Machine) -> None:
+    assert machine.run(31, below=0)["local/hung/web1"] == "sda3, sdb3"
+
+
+def test_time_in_which_the_whole_machine_stood_still_does_not_count(machine: Machine) -> None:
+    machine.run(2)
+    machine.now += 600
+    assert machine.run(2) == {}
+
+
+@pytest.mark.parametrize("fact", [
+    {"local/wrong/idle": "stalled"}, {"local/maintenance": "yes 3"}, {"local/hung/web1": "sda"},
+])
+def test_the_reset_waits_a_deadtime_after_the_last_objection(machine: Machine, fact: dict[str, str]) -> None:
+    machine.theirs |= fact
+    assert machine.run(130)["local/noreset"] and not machine.resets
+    machine.theirs = THEIRS
+    machine.run(3)
+    assert machine.resets == [133]
+
+
+def test_a_daemon_that_cannot_reset_reports_that(machine: Machine) -> None:
+    machine.watch.reset = None
+    assert machine.run(130)["local/noreset"] == "kc-heartbeat may not write to /proc/sysrq-trigger"
+
+
+def test_a_resource_whose_name_no_guest_can_have_does_not_spoil_the_heartbeat(machine: Machine) -> None:
+    (machine.root / "by-res/web1").rename(machine.root / "by-res/0 odd")
+    assert list(machine.run(31)) == ["local/noreset"]

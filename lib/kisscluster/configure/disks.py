@@ -7,6 +7,7 @@ from kisscluster.base.cli import Call
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import environment
 from kisscluster.base.state import system_path
+from kisscluster.cluster.observe import kernel
 from kisscluster.configure.decide.facts import NEW_TAG, OWN_TAG, Disk, Node, pool_of
 
 CLEARED = 16 << 20  # bytes; covers all of a firmware or TPM volume, which must look unused
@@ -37,8 +38,9 @@ def add_volumes(call: Call, node: Node) -> None:
     if has_lvm():
         for path, size, extent, tags, pool in rows("lvs", "lv_path,lv_size,vg_extent_size,lv_tags,pool_lv"):
             node.disks[path] = Disk(int(size), int(extent), tags.split(","), thin=bool(pool))
-        for name, extent, free in rows("vgs", "vg_name,vg_extent_size,vg_free"):
+        for name, extent, free, device in rows("vgs", "vg_name,vg_extent_size,vg_free,pv_name"):
             node.extents[name], node.room[name] = int(extent), int(free)
+            node.sectors[name] = max(node.sectors.get(name, 0), kernel.sector_size(device))
 
 
 def add(node: Node, path: str) -> Disk | None:
@@ -49,6 +51,7 @@ def add(node: Node, path: str) -> Disk | None:
         node.room[folder] = whole.f_blocks * whole.f_frsize
     if path not in node.disks and os.path.exists(system_path(path)):
         node.disks[path] = Disk(_length(path), fixed=True) if _is_device(path) else Disk(_length(path), tags=[OWN_TAG])
+        node.sectors[path] = kernel.sector_size(path)
     return node.disks.get(path)
 
 

@@ -214,7 +214,7 @@ class Node:
             return Completed(0, "".join(rows), "")
         if program == "vgs":
             used = sum(self.file(path).stat().st_size for path in self.tags.keys() - self.thin)
-            return Completed(0, f"  vg0|{MIB}|{self.free - used}\n", "")
+            return Completed(0, f"  vg0|{MIB}|{self.free - used}|/dev/sdb1\n", "")
         if program == "lvcreate":
             assert f"{path}/{given['--name']}" not in self.tags
             self.volume(f"{path}/{given['--name']}", size, given["--addtag"])

@@ -42,3 +42,23 @@
       {{ disk.stdout_lines | map('trim') | join(', ') }}. {% endfor %}To erase a disk whose data you do not need: wipefs --all DISK
     quiet: true
   when: kisscluster_pvs | length == 0
+
+- name: Get the disks' sector sizes
+  ansible.builtin.command:
+    argv: "{{ ['lsblk', '--nodeps', '--noheadings', '--raw', '--output', 'LOG-SEC'] + (kisscluster_pvs or kisscluster_wanted_pvs) }}"
+  register: kisscluster_sectors
+  changed_when: false
+  check_mode: false
+
+- name: Check that both nodes' disks have the same sector size
+  ansible.builtin.assert:
+    that: kisscluster_sizes | flatten | unique | length < 2
+    fail_msg: >-
+      The disks for the guests have sectors of different sizes:
+      {% for node in kisscluster_installed %}{{ kisscluster_sizes[loop.index0] | unique | join(' and ') }} bytes on {{ node }}{{
+      ', ' if not loop.last else '.' }}{% endfor %} DRBD's copies could then differ unnoticed. Use disks with the same size, or
+      reformat one: see "sectors" in docs/trouble.md.
+    quiet: true
+  vars:
+    kisscluster_sizes: >-
+      {{ kisscluster_installed | map('extract', hostvars) | map(attribute='kisscluster_sectors.stdout_lines', default=[]) | list }}

@@ -175,6 +175,18 @@ def bridges() -> list[str]:
     return interfaces_with("bridge")
 
 
+def mtu(interface: str) -> str:
+    """Empty if there is no such interface."""
+    return text_of(system_path(f"/sys/class/net/{interface}/mtu")).strip()
+
+
+def sector_size(device: str) -> int:
+    """Bytes of a block device's logical sector, or 0 for anything else. A partition has that of its disk."""
+    folder = system_path(f"/sys/class/block/{os.path.basename(os.path.realpath(system_path(device)))}")
+    sizes = [text_of(f"{place}/queue/logical_block_size") for place in (folder, f"{folder}/..")]
+    return int(sizes[0] or sizes[1] or 0) if device.startswith("/dev/") else 0
+
+
 def why_unwritable(folder: str, nearly: bool = False) -> Finding:
     """`nearly` also reports low space. The text has no numbers, or it would change with every tick."""
     try:

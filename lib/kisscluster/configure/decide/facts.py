@@ -115,6 +115,7 @@ class Node:
     disks: dict[str, Disk] = field(default_factory=dict)
     extents: dict[str, int] = field(default_factory=dict)  # bytes, by volume group
     room: dict[str, int] = field(default_factory=dict)  # free bytes of each volume group, and all bytes of each folder
+    sectors: dict[str, int] = field(default_factory=dict)  # bytes, by volume group or by the path of a device
     marks: set[str] = field(default_factory=set)  # the state files that exist
     flags: set[str] = field(default_factory=set)  # those that are set
     unfinished: set[str] = field(default_factory=set)  # steps that were interrupted or postponed, by their `note`

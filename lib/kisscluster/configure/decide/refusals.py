@@ -15,6 +15,7 @@ from kisscluster.configure.decide.stages import COPY_MARKS
 from kisscluster.hypervisor.hardware import EXTRA_VOLUMES, identity
 
 REMOVE_FIRST = "first apply state: absent and remove_disks: true"
+SECTORS = "see `sectors` in /usr/share/doc/kisscluster/trouble.md"
 UNIQUE = {"identity": "a UUID", "mac": "an address", "vnc": "a display"}
 
 
@@ -81,7 +82,20 @@ def of_guest(guest: Guest, orphans: Collection[str]) -> list[Error]:
     for node in guest.nodes:
         errors += [*_of_node(guest, node), *_of_resource(guest, node)]
         errors += [error for volume in guest.volumes for error in _of_disk(guest, node, volume)]
-    return errors
+    return errors + _of_sectors(guest)
+
+
+def _of_sectors(guest: Guest) -> list[Error]:
+    """Only a new copy is refused. kc-status reports the disks that are mirrored already."""
+    for volume in guest.volumes:
+        path, pool = volume.path, pool_of(volume.path)
+        is_mirrored = all(path in node.disks and guest.resource(node) for node in guest.nodes)
+        sizes = {node.name: node.sectors.get(path) or node.sectors.get(pool) for node in guest.nodes}
+        if not is_mirrored and len(set(filter(None, sizes.values()))) > 1:
+            found = " and ".join(f"{size} bytes on {name}" for name, size in sizes.items())
+            why = f"expected disks with the same sector size, but {path} would have {found}: {SECTORS}"
+            return [guest.definition.wrong(_key(volume.number), why)]
+    return []
 
 
 def _of_images(guest: Guest) -> Iterator[Error]:

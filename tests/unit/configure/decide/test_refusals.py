@@ -92,6 +92,21 @@ def test_guests_that_share_a_uuid_already_may_change(web: Pair) -> None:
     assert web.apply() == ["twin: order 50 -> 7"]
 
 
+def test_a_new_disk_is_refused_if_the_nodes_have_unlike_sector_sizes(web: Pair) -> None:
+    for node, size in zip(web.nodes, (512, 4096), strict=True):
+        disk = node.file("/sys/devices/sdb")
+        (disk / "queue").mkdir(parents=True)
+        (disk / "queue/logical_block_size").write_text(f"{size}\n")
+        (disk / "sdb1").mkdir()
+        node.file("/sys/class/block").mkdir(parents=True, exist_ok=True)
+        node.file("/sys/class/block/sdb1").symlink_to(disk / "sdb1")
+    web.define("shop")
+    web.define("web1", disks=["2M"], order=7)
+    done = web.run()
+    assert "same sector size, but /dev/vg0/shop would have 512 bytes on node1 and 4096 bytes on node2" in done.errors[0]
+    assert done.lines == ["web1: order 50 -> 7"]
+
+
 def test_the_room_of_a_removed_guest_is_free_for_a_new_one(web: Pair) -> None:
     web.define("shop", disks=["98M"])
     web.define("web1", state="absent")

@@ -53,9 +53,7 @@ def test_what_can_be_typed_is_seen_at_once(config: Config, mend: str, here: bool
 
 
 def test_files_that_differ_are_compared_by_a_command_in_short_lines(config: Config) -> None:
-    where = f.node(me={"config": "a"}, peer={"config": "b"})
-    differ = describe(config, CONFIG, [Difference(config.file, newer=True)])
-    lines = told(config, *problems.pair_problems(where, decide(where), differ)).text.splitlines()
+    lines = told(config, describe(config, CONFIG, [Difference(config.file, newer=True)])).text.splitlines()
     assert any("scp -p /etc/kisscluster/kisscluster.conf" in line for line in lines), lines
     assert any("diff <(cd /etc/kisscluster" in line for line in lines[:SEEN]) and max(map(len, lines)) <= WIDTH + 2
 

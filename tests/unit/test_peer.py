@@ -6,23 +6,19 @@ from pathlib import Path
 import pytest
 
 from kisscluster.base.secret import read_secret
-from kisscluster.monitoring.status.peer_problems import cards, duplicates, versions
+from kisscluster.monitoring.status.peer_problems import OLD, cards, duplicates, version
 
 
 @pytest.mark.parametrize(("mine", "peers", "text", "command", "there"), [
-    ("0.2", "", "0.2 on this node, older than 0.2 on the peer", "0.2", True),
+    ("0.2", OLD, "0.2 on this node, older than 0.2 on the peer", "0.2", True),
     ("0.2", "0.1", "0.2 on this node, 0.1 on the peer", "0.2", True),
     ("0.2", "0.10", "0.2 on this node, 0.10 on the peer", "0.10", False),
     ("0.2", "0.2.1", "0.2 on this node, 0.2.1 on the peer", "0.2.1", False),
 ])
 def test_the_older_one_is_to_be_upgraded(mine: str, peers: str, text: str, command: str, there: bool) -> None:
-    [told] = versions(mine, peers)
+    told = version(mine, peers)
     assert told.text == f"the nodes run different versions of KISScluster: {text}"
     assert told.command == f"apt install ./kisscluster_{command}_all.deb" and bool(told.there) == there
-
-
-def test_the_same_version_is_as_it_should_be() -> None:
-    assert versions("0.2", "0.2") == []
 
 
 def test_only_a_card_that_answers_for_a_machine_that_is_off_is_told() -> None:

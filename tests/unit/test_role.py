@@ -188,7 +188,8 @@ def test_a_line_that_would_be_lost_is_refused(lines: str, fence: str, why: str) 
 
 @pytest.mark.parametrize(("wrongs", "status", "begins"), [
     ([], 0, True), ([], 78, False), ([HALF_FENCED], 1, False), ([problem("peer:card")], 1, False),
-    (peer_problems.versions("0.2", "0.1"), 1, True), ([*peer_problems.versions("0.2", ""), HALF_FENCED], 1, False),
+    ([peer_problems.version("0.2", "0.1")], 1, True),
+    ([peer_problems.version("0.2", peer_problems.OLD), HALF_FENCED], 1, False),
     ([*peer_problems.cards({"production": "52:54:00:00:00:01 always"}), problem("fences:no_timeout", file="f")],
      0, True),
 ])

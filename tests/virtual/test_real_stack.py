@@ -56,6 +56,7 @@ class Acts:
         """On the node that runs neither guest."""
         idle = other(self.place(WINDOWS))
         assert self.run(idle, "kc-rehearse --timeout 600").strip() == f"ready='{' '.join(VMS)}' unready=''"
+        assert self.nodes.read(idle, "/run/kisscluster/local/sectors/all") == "512\n"
 
     def migration(self) -> None:
         """web1 goes home, and the guest with Windows' flags goes there and back."""

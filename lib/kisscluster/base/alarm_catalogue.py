@@ -116,6 +116,19 @@ ALARMS = {
     "config:differs": Row(WARNING, "the nodes' configuration differs{files}", "{commands}", "{advice}"),
     "resources:differ": Row(WARNING, "the nodes' files in /etc/drbd.d differ: a guest may stay down after the next "
         "boot{files}", "{commands}", "{advice}"),
+    "sectors:differ": Row(CRITICAL, "the disks of {guests} have sectors of {mine} bytes on this node, and of {theirs} "
+        "on the peer: the two copies can differ unnoticed", "lsblk --output NAME,LOG-SEC",
+        "give both nodes the same sector size: see /usr/share/doc/kisscluster/trouble.md"),
+    "unlike:mtu": Row(WARNING, "the MTU of {bridges} is {mine} on this node, and {theirs} on the peer: a guest can "
+        "lose large packets after a failover", "ip link show type bridge", "set the same MTU on both nodes"),
+    "unlike:zone": Row(WARNING, "the time zone is {mine} on this node, and {theirs} on the peer: a failover shifts "
+        "backup times, and the clocks of guests with `clock = localtime`", "timedatectl set-timezone {zone}"),
+    "unlike:store": Row(WARNING, "{node} cannot reach the backup store of {guests}: {reason}", "kc-rehearse",
+        "fix that; the command checks again"),
+    "unlike:ups": Row(WARNING, "{node} has no UPS in /etc/nut/upsmon.conf: it would not shut down in a power cut", "",
+        "set NUT up on both nodes: see /usr/share/doc/kisscluster/power.md"),
+    "clock:utc": Row(WARNING, "`clock = localtime` gives it UTC at every boot, because this node is in UTC",
+        "timedatectl list-timezones", "set the guest's time zone on both nodes: timedatectl set-timezone ZONE"),
     "power:battery": Row(WARNING, "{node} runs on battery"),
     "power:low": Row(WARNING, "{node}'s battery is low: it shuts down"),
     "power:off": Row(WARNING, "{node} went off during a power cut", "", "it starts again when the power is back"),

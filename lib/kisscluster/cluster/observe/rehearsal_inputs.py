@@ -32,9 +32,14 @@ def fingerprint(config: Config, run: State, unready: bool) -> str:
     inputs += failed
     unready = unready or bool(failed)
     period = RETRY_INTERVAL if unready else REPEAT_INTERVAL
-    inputs += [os.uname().nodename, str(int(clock.boottime()) // period), *kernel.bridges()]
+    inputs += [os.uname().nodename, str(int(clock.boottime()) // period)]
+    inputs += [f"{bridge} {kernel.mtu(bridge)}" for bridge in kernel.bridges()]
+    # If the peer's access to the backup store changes, ours may have changed too
+    stores = [run.read(f"peer/local/store/{name}") or "" for name in run.names("peer/local/store")]
+    inputs += [config.backup, *(line.partition(" ")[0] for line in stores)]
     files = ["var/lib/dpkg/status", "usr/bin/qemu-system-x86_64", "etc/systemd/system", "run/systemd/system"]
     files += [f"etc/drbd.d/{name}" for name in root.names("etc/drbd.d")]
+    inputs.append(os.path.realpath(root.path("etc/localtime")))
     # The backing device of a failed disk may have been replaced.
     files += [disk[1:] for name in failed for disk in BACKING_DISK.findall(root.read(f"etc/drbd.d/{name}.res") or "")]
     files += [file[1:] for file in fence_check.files(config)]

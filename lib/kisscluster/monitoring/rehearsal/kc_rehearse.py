@@ -31,6 +31,7 @@ from kisscluster.cluster.observe.rehearsal_inputs import RETRY_INTERVAL, fingerp
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.hypervisor import hardware
 from kisscluster.hypervisor.trial_start import Trial, attempt, listening, missing_device, parts
+from kisscluster.monitoring.rehearsal import traits
 from kisscluster.monitoring.rehearsal.drbdadm_errors import refused
 from kisscluster.monitoring.status.readiness import OTHER_FILES, no_guest
 
@@ -216,10 +217,9 @@ def node_fault(call: Call, local: LocalNode, vms: list[Vm], shared: Stage) -> Fi
     return no_guest(found)
 
 
-def resources_digest(call: Call, names: list[str]) -> str:
-    """A digest of the guests' DRBD options, independent of their formatting. Empty if drbdadm fails."""
-    output = options(call.runner.query("drbdadm", "dump").stdout)
-    ours = {option: value for option, value in output.items() if option.split(" ")[:2][-1] in names}
+def resources_digest(dumped: dict[str, str], names: list[str]) -> str:
+    """A digest of the guests' DRBD options, independent of their formatting. Empty if drbdadm has failed."""
+    ours = {option: value for option, value in dumped.items() if option.split(" ")[:2][-1] in names}
     return f"{zlib.crc32(repr(sorted(ours.items())).encode()):08x}" if ours else ""
 
 
@@ -231,8 +231,10 @@ def record_fault(call: Call, local: LocalNode, topic: str, found: Finding) -> No
 def check_node(call: Call, local: LocalNode) -> None:
     record_fault(call, local, "fence", next(fence_check.faults(local.config), Finding()))
     record_fault(call, local, "kernel", drbd_module.unfit_next(call.runner))
-    if digest := resources_digest(call, vm_names(local.config)):
+    dumped = options(call.runner.query("drbdadm", "dump").stdout)
+    if digest := resources_digest(dumped, vm_names(local.config)):
         call.write(local.run, "local/resources", digest)
+    traits.publish_machine(call, local, known_vms(local)[0], dumped)
 
 
 def rehearse_all(call: Call, local: LocalNode) -> int:
@@ -268,11 +270,10 @@ def rehearse_all(call: Call, local: LocalNode) -> int:
     for folder in ("local/unready", "local/unmovable", "listens", "retried"):
         for name in set(local.run.names(folder)) - {*names, *shared.refused}:
             call.remove(local.run, f"{folder}/{name}")
+    traits.publish_stores(call, local, vms)
     # Written last, so that an interrupted rehearsal starts again
     unready = was_unready(local)
-    if fingerprints[unready] == fingerprint(
-        local.config, local.run, unready
-    ):  # a change may be undone before the next tick
+    if fingerprints[unready] == fingerprint(local.config, local.run, unready):  # a change may be undone again
         call.write(local.run, "rehearsed", fingerprints[unready])
     return answer(call, good, [name for name in names if name not in good])
 

@@ -6,7 +6,6 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any, NamedTuple
 
-from kisscluster import VERSION
 from kisscluster.backup.api import BACKUP, COMPARE, PROVE, find_overdue, find_unproven, last_success, never_booted
 from kisscluster.base import clock
 from kisscluster.base.config import Vm, vm_names
@@ -19,7 +18,6 @@ from kisscluster.cluster.decide.quorum import Decision, decide
 from kisscluster.cluster.decide.safety_rules import running_where
 from kisscluster.cluster.observe import drbd_module, kernel, snapshots, state_files
 from kisscluster.cluster.observe.capacity import all_guests, node_capacity
-from kisscluster.cluster.observe.file_digests import CONFIG, RESOURCES, resources_differ
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.node_faults import config_error
 from kisscluster.cluster.observe.state_files import (
@@ -36,13 +34,12 @@ from kisscluster.guests.api import deleted_definitions
 from kisscluster.monitoring.notify.alarms import without_consequences
 from kisscluster.monitoring.status import peer_problems, power_supply, problems, readiness
 from kisscluster.monitoring.status.absent_guests import find_absent
-from kisscluster.monitoring.status.differing_files import unexplained
+from kisscluster.monitoring.status.differences import Pair, find_differences, find_utc_clocks
 from kisscluster.monitoring.status.hung_disks import find_hung, waiting_guests
 from kisscluster.monitoring.status.ping_target import find_inner_ping
 
 Facts = dict[str, Any]
 RENEWED = 3600.0  # seconds
-UPGRADE_TIME = 3600.0  # seconds for which the versions may differ: the nodes are upgraded one after the other
 LINKS = ("storage", "production", "ping", "trace")
 DONE = {"backup": BACKUP, "compared": COMPARE, "booted": PROVE}  # the keys of kc-status --json
 
@@ -146,8 +143,7 @@ def look(local: LocalNode) -> Overview:
     decision = decide(node)
     fix = kernel.why_unwritable(local.run.root).command(config.file, config.peer.name)
     absent, not_yet = find_absent(local, node)
-    differ = unexplained(local, CONFIG, absent) if node.conflict else None
-    found = problems.pair_problems(node, decision, differ, fix)
+    found = [*problems.pair_problems(node, decision, fix), *find_differences(Pair(local, node, vms, absent))]
     errors = [line for line in errors if not line.startswith(tuple(f"{config.vm_folder}/{vm}.conf:" for vm in absent))]
     found += [*find_hung(local, node), *not_yet, *config_problems(local, errors)]
     found = power_supply.with_power_problems(local, node, found)
@@ -155,7 +151,7 @@ def look(local: LocalNode) -> Overview:
     names = config.me.name, config.peer.name
     for name, both in unready.items():
         found += readiness.describe_unready(name, definition(local, name), names, *both, deleted.get(name, ""))
-    found = named(local, found + of_nodes(local, node, absent) + find_halted(local, node) + find_inner_ping(local, vms))
+    found = named(local, found + of_nodes(local, node) + find_halted(local, node) + find_inner_ping(local, vms))
     decision = decision._replace(reason=config.names.put(decision.reason))
     seen = Overview(node, decision, [], found, standing_remarks(local, node, vms), [], {vm.name: vm for vm in vms})
     diskless = {name for name, both in unready.items() if DISK_REMEDIES & {one.remedy for one in both}}
@@ -208,6 +204,7 @@ def add_guests(local: LocalNode, seen: Overview, diskless: set[str], absent: set
 def standing_remarks(local: LocalNode, node: NodeFacts, vms: list[Vm]) -> list[Problem]:
     cards = {network: local.run.read(f"peer/card/{network}") or "" for network in ("production", "storage")}
     found = find_too_small(local, vms) + unmovable(local, node) + fences(local, node) + peer_problems.cards(cards)
+    found += find_utc_clocks(local, vms)
     if local.config.missing and not node.missing:
         found.append(problem("config:installed", node=local.config.missing, file=shlex.quote(local.config.file)))
     return found
@@ -247,7 +244,7 @@ def from_both(local: LocalNode, node: NodeFacts, folder: str) -> list[tuple[str,
     ]
 
 
-def of_nodes(local: LocalNode, node: NodeFacts, absent: set[str]) -> list[Problem]:
+def of_nodes(local: LocalNode, node: NodeFacts) -> list[Problem]:
     """The faults that each node has found in itself."""
     items, config = from_both(local, node, "wrong"), local.config
     mine = {topic: Finding.parse(line) for topic, line, _ in items if line and topic != "config"}
@@ -263,8 +260,6 @@ def of_nodes(local: LocalNode, node: NodeFacts, absent: set[str]) -> list[Proble
     theirs = {topic: Finding.parse(line) for topic, _, line in items if line}
     out = readiness.node(mine, config.file, config.me.name, config.peer.name, here=True)
     out += readiness.node(theirs, config.file, config.peer.name, config.me.name, here=False)
-    if node.alive and resources_differ(local) and (differ := unexplained(local, RESOURCES, absent)):
-        out.append(differ)  # DRBD reads them at the next boot, too late for a warning
     return [*out, *of_peer(local, node)]
 
 
@@ -275,8 +270,6 @@ def of_peer(local: LocalNode, node: NodeFacts) -> Iterator[Problem]:
     if machines and node.links.member and not node.stale:
         secret = shlex.quote(local.config.secret)
         yield peer_problems.duplicates(machines, secret, peer.name, peer.storage, node.links.storage_ip)
-    if node.alive and (run.age("peer/boot") or 0) >= UPGRADE_TIME:  # since either heartbeat last started
-        yield from peer_problems.versions(VERSION, run.read("peer/local/version") or "")
     seems_on = not (node.stale or node.alive or node.dead or node.missing) and node.links.trace and node.links.ping
     if seems_on and not any(disk.connected for disk in kernel.read().values()):
         yield problem("peer:card")

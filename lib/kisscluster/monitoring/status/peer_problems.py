@@ -8,14 +8,13 @@ from kisscluster.base.node_names import PEER
 from kisscluster.base.problem import Problem, problem
 from kisscluster.cluster.decide.facts import ALWAYS
 
+OLD = "older than 0.2"  # such a peer reports no version
 
-def versions(mine: str, theirs: str) -> list[Problem]:
-    """A peer older than 0.2 reports no version."""
-    if mine == theirs:
-        return []
-    newer = max(theirs, mine, key=lambda version: [int(number) for number in re.findall(r"\d+", version)])
-    there = PEER * (newer == mine)
-    return [problem("version:differs", there=there, mine=mine, theirs=theirs or "older than 0.2", newer=newer)]
+
+def version(mine: str, theirs: str) -> Problem:
+    known = [mine] if theirs == OLD else [theirs, mine]
+    newer = max(known, key=lambda version: [int(number) for number in re.findall(r"\d+", version)])
+    return problem("version:differs", there=PEER if newer == mine else "", mine=mine, theirs=theirs, newer=newer)
 
 
 def duplicates(machines: str, secret: str, peer: str, address: str, reachable: bool) -> Problem:

@@ -14,29 +14,29 @@ UNSEEN = "unseen"  # the topic of what only root can check
 HALF_FENCED = problem("fences:one")
 
 
-def pair_problems(node: NodeFacts, decision: Decision, differ: Problem | None = None, fix: str = "") -> list[Problem]:
-    """`differ` is the line for differing configurations, if any. `fix` replaces the usual command for stale facts."""
+def pair_problems(node: NodeFacts, decision: Decision, fix: str = "") -> list[Problem]:
+    """`fix` replaces the usual command for stale facts."""
     if node.stale:
         stale = problem("facts:stale", reason=node.stale)
         return [stale._replace(command=fix or stale.command)]
-    out = _of_decision(node, decision, differ)
+    out = _of_decision(node, decision)
     if not decision.alarm and node.alive and not node.peer.fit:
         out.append(_unfit(node.peer, PEER, ": it could not take over now"))
     # A flag must not hide a problem, or kc-notify would report it as ended
     me, peer = (side._replace(standby=False) for side in (node.me, node.peer))
     unflagged, topics = node._replace(maintenance=False, me=me, peer=peer), {one.topic for one in out}
-    out += [one for one in _of_decision(unflagged, decide(unflagged), differ) if one.topic not in topics]
+    out += [one for one in _of_decision(unflagged, decide(unflagged)) if one.topic not in topics]
     out += [problem("maintenance:on")] * node.maintenance + [HALF_FENCED] * (node.fence != node.me_fence)
     return out + [problem("standby:on")] * node.me.standby
 
 
-def _of_decision(node: NodeFacts, decision: Decision, differ: Problem | None) -> list[Problem]:
+def _of_decision(node: NodeFacts, decision: Decision) -> list[Problem]:
     if decision.alarm == "links":  # one problem each, because they begin and end separately
-        found = [
-            differ if key == "config:differs" else problem(key, network=network, node="one of the nodes", effect="")
+        return [
+            problem(key, network=network, node="one of the nodes", effect="")
             for key, network, _ in link_faults(node)
+            if key != "config:differs"  # differences.py names the files
         ]
-        return [one for one in found if one]
     if decision.alarm == "unfit":
         effect = ": the peer has not reported yet whether it could run the guests" * (decision.kind == HOLD)
         return [_unfit(node.peer, PEER) if decision.kind == ALL else _unfit(node.me, ME, effect)]

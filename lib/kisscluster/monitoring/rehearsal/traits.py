@@ -1,0 +1,96 @@
+"""Measure what must be alike on both nodes. status/differences.py compares it.
+
+Each trait is a folder below local/. Its file `all` has the most common value, and only a guest or a bridge with another
+value has a file of its own. Only the first word of a value is compared.
+"""
+
+import os
+import re
+import time
+import zlib
+from collections import Counter
+from collections.abc import Mapping
+
+from kisscluster.backup.api import policy_of, store_problem
+from kisscluster.base.cli import Call
+from kisscluster.base.config import Vm
+from kisscluster.base.state import as_value, is_vm_name, system_path
+from kisscluster.cluster.observe import kernel
+from kisscluster.cluster.observe.file_digests import PAIR
+from kisscluster.cluster.observe.state_files import LocalNode
+
+UNKNOWN, REACHED, UNREACHED = "-", "yes", "no"
+DAY = 86400  # seconds
+BACKING_DISK = re.compile(r"resource (\S+)(?: on (\S+))?(?: volume \d+)? disk")  # a key of drbd_config.options
+
+
+def publish_machine(call: Call, local: LocalNode, vms: list[Vm], drbd_options: Mapping[str, str]) -> None:
+    disks: dict[str, list[str]] = {vm.name: [] for vm in vms}
+    for key, path in sorted(drbd_options.items()):
+        found = BACKING_DISK.fullmatch(key)
+        if found and found[1] in disks and (found[2] or local.config.me.name).split(".")[0] == local.config.me.name:
+            disks[found[1]].append(path)
+    _publish(call, "sectors", {name: _sectors(paths) for name, paths in disks.items()})
+    _publish(call, "mtu", {bridge: kernel.mtu(bridge) or UNKNOWN for vm in vms for bridge in vm.bridge})
+    _publish(call, "zone", {PAIR: _time_zone()})
+
+
+def publish_stores(call: Call, local: LocalNode, vms: list[Vm]) -> None:
+    """This can take minutes if a store hangs."""
+    stores = {vm.name: policy_of(local.config, vm).store for vm in vms}
+    one_guest = {store: name for name, store in stores.items()}
+    access = {store: _access(call, local, store, name) for store, name in one_guest.items()}
+    _publish(call, "store", {name: access[store] for name, store in stores.items()})
+
+
+def value(local: LocalNode, whose: str, trait: str, subject: str) -> str:
+    """`whose` is empty or `peer/`."""
+    folder = f"{whose}local/{trait}"
+    return local.run.read(f"{folder}/{subject}") or local.run.read(f"{folder}/{PAIR}") or UNKNOWN
+
+
+def _publish(call: Call, trait: str, values: Mapping[str, str]) -> None:
+    common = next((text for text, _ in Counter(values.values()).most_common(1)), UNKNOWN)
+    files = {subject: text for subject, text in values.items() if text != common and is_vm_name(subject)}
+    if files or common != UNKNOWN:
+        files[PAIR] = common
+    call.write_folder(call.run, f"local/{trait}", {name: as_value(text) for name, text in files.items()})
+
+
+def _sectors(paths: list[str]) -> str:
+    sizes = [kernel.sector_size(path) for path in paths]
+    if not sizes or not all(sizes):
+        return UNKNOWN
+    return str(sizes[0]) if len(set(sizes)) == 1 else "/".join(map(str, sizes))
+
+
+def _time_zone() -> str:
+    """Such as `+0100/+0200 Europe/Berlin`. Zones with the same offsets in January and July count as alike."""
+    from datetime import datetime
+    from zoneinfo import ZoneInfo
+
+    file = system_path("/etc/localtime")
+    try:
+        with open(file, "rb") as stream:
+            zone = ZoneInfo.from_file(stream)
+    except (OSError, ValueError):
+        return "+0000 UTC"  # as the C library assumes
+    days = [datetime(time.gmtime().tm_year, month, 15, tzinfo=zone) for month in (1, 7)]
+    offsets = "/".join(dict.fromkeys(day.strftime("%z") for day in days))
+    return f"{offsets} {os.path.realpath(file).partition('zoneinfo/')[2] or days[0].tzname()}"
+
+
+def _access(call: Call, local: LocalNode, store: str, guest: str) -> str:
+    """While both nodes agree, a server is asked only once a day: each login wakes its disks."""
+    if not store:
+        return UNKNOWN
+    file = f"reached/{zlib.crc32(store.encode()):08x}"
+    last, theirs = local.run.read(file) or "", value(local, "peer/", "store", guest).split()[0]
+    recent = last and (local.run.age(file) or 0) < DAY and theirs in (UNKNOWN, last.split()[0])
+    if recent and not store.startswith("/"):
+        return last
+    why = store_problem(store)
+    found = as_value(f"{UNREACHED} {why}") if why else REACHED
+    call.remove(local.run, file)  # so that its age starts again
+    call.write(local.run, file, found)
+    return found

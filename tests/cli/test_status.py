@@ -5,11 +5,12 @@ import os
 import re
 import stat
 import time
+from pathlib import Path
 
 import pytest
 
 from kisscluster import VERSION
-from tests.cli.node import DEAD, ISOLATED, FakeNode
+from tests.cli.node import DEAD, ISOLATED, FakeNode, put
 
 RUNS = "Connected Primary/Secondary UpToDate/UpToDate r"
 
@@ -246,3 +247,21 @@ def test_how_much_differs_is_known_to_who_writes(node: FakeNode, alone: bool, sh
     if alone:
         node.ahead("web1").write_text("")
     assert json.loads(node.call("kc-status", "--json").stdout)["vms"][0]["differs"] == shown
+
+
+def test_a_degraded_array_is_a_warning_on_both_nodes(node: FakeNode) -> None:
+    healthy(node)
+    node.call("kc-keygen")
+    samples, mdstat = Path(__file__).parents[1] / "samples/mdstat", node.base / "root/proc/mdstat"
+    put(mdstat, (samples / "failed").read_text())
+    node.call("kc-quorum")
+    done, command = node.call("kc-status"), "[raid]\n    cat /proc/mdstat; mdadm --detail /dev/md0\n"
+    assert done.returncode == 1 and "a software RAID is degraded: md0; replace the" in done.stdout
+    assert command in done.stdout and node.call("kc-check").stdout.startswith("WARNING - node1: a software RAID")
+    published = (node.run / "local/wrong/raid").read_text().strip()
+    put(mdstat, (samples / "replaced").read_text())
+    node.call("kc-quorum")
+    assert node.call("kc-status").returncode == 0
+    node.facts({"peer/local/wrong/raid": published})
+    done = node.call("kc-status")
+    assert "! node2: a software RAID is degraded: md0" in done.stdout and f"type on node2 {command}" in done.stdout

@@ -6,7 +6,7 @@ from kisscluster.base import config as conf
 from kisscluster.base.exits import Failure
 from kisscluster.base.finding import Finding, finding
 from kisscluster.base.secret import heartbeat_digest, read_secret
-from kisscluster.cluster.observe import kernel
+from kisscluster.cluster.observe import kernel, software_raid
 from kisscluster.cluster.observe.state_files import LocalNode
 
 REHEARSED = ("qemu", "fence")  # topics that kc-rehearse writes
@@ -20,6 +20,7 @@ def node_findings(local: LocalNode) -> dict[str, Finding]:
         "config": config_error(local.config),
         "state": unwritable,
         "run": kernel.why_unwritable(local.run.root, nearly=True),
+        "raid": software_raid.find_fault(),
     }
     if not unwritable:
         out["space"] = kernel.why_unwritable(local.state.root, nearly=True)

@@ -24,7 +24,7 @@ TOPICS = {
     **dict.fromkeys("backup down drill duplicate frozen maintenance power unseen".split(), Topic(without_peer=True)),
     **dict.fromkeys("fence idle qemu secret".split(), Topic(own=True)),
     **dict.fromkeys("bridged config facts firewall heartbeat".split(), Topic(own=True, without_peer=True)),
-    **dict.fromkeys("kernel restless run space standby state".split(), Topic(own=True, without_peer=True)),
+    **dict.fromkeys("kernel raid restless run space standby state".split(), Topic(own=True, without_peer=True)),
     **dict.fromkeys("ip ping production".split(), Topic(group="links")),
     **dict.fromkeys("apart resync".split(), Topic(after=(*CAUSES, "hung"), group="disks")),
     "notify": Topic(own=True, without_peer=True, after=("facts", "run")),

@@ -6,6 +6,7 @@ import fcntl
 import json
 import os
 import time
+from pathlib import Path
 from unittest.mock import MagicMock
 
 import pytest
@@ -15,9 +16,10 @@ from kisscluster.base.state import State
 from kisscluster.drill import guest, lead
 from kisscluster.drill.guest import HEADER
 from kisscluster.drill.session import failed
-from tests.cli.node import DEAD, FakeNode, put
+from tests.cli.node import DEAD, SILENCE, FakeNode, put
 
 FAILED = "yes 4 0 0.0 node2 fencing: the fence command on node1 ended with 1"
+MDSTAT = Path(__file__).parents[1] / "samples/mdstat"
 
 
 @pytest.fixture
@@ -45,11 +47,28 @@ def test_it_prints_its_steps_and_does_nothing_unasked(able: FakeNode, options: l
     ({"local/ups": "battery 12"}, 107, "battery"),
     ({"peer/local/ups": "low 12"}, 107, "battery"),
     ({"peer/local/maintenance": "yes 1"}, 107, "maintenance"),
+    ({"peer/local/wrong/raid": "a software RAID is degraded: md0 [raid md0]"}, 107, "on node2, a software RAID is"),
 ])
 def test_refusals(able: FakeNode, facts: dict[str, str | None], status: int, reason: str) -> None:
     able.facts(facts)
     done = able.call("kc-drill", "--yes")
     assert done.returncode == status and reason in done.stderr and able.called() == []
+
+
+@pytest.mark.parametrize(("sample", "status"), [("failed", 107), ("rebuild", 107), ("check", 0), ("container", 0)])
+def test_not_on_a_degraded_array(able: FakeNode, sample: str, status: int) -> None:
+    put(able.base / "root/proc/mdstat", (MDSTAT / sample).read_text())
+    done = able.call("kc-drill", "-n")
+    assert done.returncode == status and ("on node1, a software RAID is degraded" in done.stderr) == bool(status)
+
+
+@pytest.mark.parametrize("state", ["0", "1"])
+def test_it_warns_of_spanning_tree_before_it_asks(able: FakeNode, state: str) -> None:
+    put(able.base / "root/sys/class/net/br0/bridge/stp_state", state)
+    put(able.base / "root/sys/class/net/br0/bridge/forward_delay", "1500")
+    done = able.call("kc-drill", "-n")
+    assert done.returncode == 0
+    assert ("spanning tree on br0 cuts a guest off for up to 30 s" in done.stdout) == (state == "1")
 
 
 def test_not_during_a_backup(able: FakeNode) -> None:
@@ -138,6 +157,39 @@ def test_during_a_drill_its_guest_is_hidden_and_the_reset_is_no_death(able: Fake
     able.facts({"local/drill": "0a0b armed"})
     assert json.loads(able.call("kc-metrics", "--json").stdout)["problems"]["critical"] == 0
     assert "kc-drill" not in able.call("kc-list").stdout
+
+
+@pytest.mark.parametrize("links", [DEAD, str(SILENCE._replace(trace=True))], ids=["dead", "booting"])
+def test_during_the_reset_kc_status_asks_for_nothing(able: FakeNode, links: str) -> None:
+    able.links(links)
+    able.drbd("web1", "WFConnection Primary/Unknown UpToDate/Outdated r")
+    able.drbd("web2", "WFConnection Primary/Unknown UpToDate/Outdated r")
+    able.facts({"peer/local/standby": "yes 1 drill", "local/running/web2": "", "local/drill": "0a0b armed"})
+    done = able.call("kc-status")
+    assert not any(words in done.stdout + able.call("kc-check").stdout for words in ("dead", "switch it on", "fence"))
+    first, *others = done.stdout[done.stdout.index("\n! ") + 1:].splitlines()
+    assert done.returncode == 1 and first.startswith("! pair: a drill is running")
+    assert others == ["    kc-drill --wait", "! pair: the drill has reset node2: it comes back by itself [peer]"]
+
+
+def test_a_peer_that_dies_before_the_reset_is_dead(able: FakeNode) -> None:
+    able.links(DEAD)
+    for phase in ("ready", "emptying", "resets"):
+        able.facts({"local/drill": f"0a0b {phase}"})
+        assert "switch it on" in able.call("kc-status").stdout
+
+
+def test_kc_status_offers_no_command_that_would_disturb_the_drill(able: FakeNode) -> None:
+    able.drbd("web2", "StandAlone Secondary/Unknown Outdated/DUnknown r")
+    put(able.lib / "words/standby", "yes 1 drill")
+    able.facts({"local/standby": "yes 1 drill"})
+
+    def commands() -> set[str]:
+        return {item["command"] for item in json.loads(able.call("kc-status", "--json").stdout)["problems"]} - {""}
+
+    assert commands() == {"kc-standby off", "kc-adjust -v web2"}
+    able.facts({"local/drill": "0a0b resets"})
+    assert commands() == {"kc-drill --wait"}
 
 
 def test_no_guest_fails_back_while_the_others_migrate(able: FakeNode, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -193,3 +193,19 @@ def test_values_that_are_no_text() -> None:
     line = '{"__REALTIME_TIMESTAMP":"1","A":[104,195,182],"B":["x","y"],"C":null,"D":[]}'
     (entry,) = read_journal.entries(line)
     assert (entry["A"], entry["B"], entry["C"], entry["D"]) == ("h\u00f6", "x", "", "")
+
+
+def test_a_drill_does_not_differ_in_its_configuration() -> None:
+    """Each node defines the drill's guest at its own time."""
+    differs = said("kc-failover", "kc-failover: decision: home: the nodes' configuration differs")
+    begins, ends = (by_systemd(number, "kc-drill.service") for number in (STARTED, ENDED))
+    assert told(begins, differs, ends) == []
+    assert len(told(begins, ends, differs)) == 1
+
+
+def test_the_drill_its_guest_and_its_migrations_are_kept_apart() -> None:
+    assert told(
+        said("kc-drill", "kc-drill: web1 migrates to node2"),
+        said("kc-typed", "web1: typed by root: kc-migrate web1", _SYSTEMD_UNIT="kc-drill.service"),
+        said("kc-fence-peer", "kc-drill: continues without the other copy"),
+    ) == [": web1 migrates to node2", "kc-drill: continues without the other copy"]

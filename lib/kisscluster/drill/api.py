@@ -1,4 +1,4 @@
-"""The results of past drills, for kc-status. They are kept in the flag `drilled`, which both nodes store."""
+"""For kc-status: the phase of a running drill, and past results. Both nodes store those in the flag `drilled`."""
 
 from typing import NamedTuple
 
@@ -7,6 +7,8 @@ from kisscluster.cluster.decide.operator_flags import Flag
 
 RESULT, PROGRESS = "drilled", "local/drill"
 NOTE = "drill"  # below /var/lib: a drill has begun, and is not cleaned up yet
+ASKS, EMPTYING, RESETS = "asks", "emptying", "resets"  # the phases of the node that is reset
+JOINED, READY, ARMED = "joined", "ready", "armed"  # those of its peer
 UNITS = (("day", 86400), ("hour", 3600), ("minute", 60))
 
 
@@ -26,6 +28,12 @@ class Record(NamedTuple):
 
     def __str__(self) -> str:
         return as_value(f"{self.passed} {self.seconds:.1f} {self.node} {self.reason}")
+
+
+def phase_of(line: str | None) -> tuple[str, str, str]:
+    """The drill's ID, the phase, and its details."""
+    ident, phase, details = (*(line or "").split(" ", 2), "", "")[:3]
+    return ident, phase, details
 
 
 def ago(seconds: float) -> str:

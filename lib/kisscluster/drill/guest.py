@@ -149,13 +149,13 @@ def _unlink(*files: str) -> None:
 def _stop(call: Call, local: LocalNode) -> None:
     """Do not wait for systemd's job: during a shutdown it runs only after this command."""
     units, process = [unit("vm", NAME), unit("promote", NAME)], qemu.Process(local.run, NAME)
-    enqueue(call.runner, "stop", units)
     if not process.gone(0):
         local.run.write(f"local/stopping/{NAME}", "")
         with suppress(Failure), qemu.connect(local.run.root, NAME, 2.0) as qmp:
             qmp.execute("quit")
         if not process.gone(5.0):
             process.kill()
+    enqueue(call.runner, "stop", units)
     end = clock.monotonic() + STOP_TIMEOUT
     while clock.monotonic() < end:
         if set(call.runner.query("systemctl", "is-active", *units).stdout.split()) <= {"inactive", "failed"}:
@@ -165,7 +165,14 @@ def _stop(call: Call, local: LocalNode) -> None:
 
 
 def remove(call: Call, local: LocalNode) -> None:
-    """Remove whatever exists of the guest. The configuration goes first, so that kc-failover leaves it alone."""
+    """Remove whatever exists of the guest. Its configuration goes before its disk, so that kc-failover leaves it alone.
+
+    A running guest is stopped even earlier: its unit reads the configuration, and would log an error without it.
+    """
+    if local.run.has(IMAGE) and local.run.has(f"local/running/{NAME}"):
+        with suppress(OSError):
+            local.run.write(f"local/off/{NAME}", "")
+            _stop(call, local)
     copies = [local.state.path(f"{folder}/vm/{NAME}.conf") for folder in (GOOD, RUNNING)]
     _unlink(config_file(local.config), *copies)
     if os.path.exists(resource_file()) and (local.run.has(IMAGE) or NAME in kernel.read()):

@@ -11,21 +11,9 @@ from kisscluster.base.systemd import enqueue
 from kisscluster.cluster.commands.common import confirm, is_typed, load_node, set_flag, unit_option
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.state_files import LocalNode, read_flag, read_own_flag
-from kisscluster.drill import guest, lead, rules, watch
-from kisscluster.drill.api import NOTE, PROGRESS, RESULT, Record
-from kisscluster.drill.session import (
-    ARMED,
-    ASKED,
-    ASKS,
-    BEGUN,
-    BY_DRILL,
-    OUTCOME,
-    POLL,
-    Relayed,
-    Session,
-    parse_outcome,
-    phase_of,
-)
+from kisscluster.drill import guest, lead, network, rules, watch
+from kisscluster.drill.api import ARMED, ASKS, NOTE, PROGRESS, RESULT, Record, phase_of
+from kisscluster.drill.session import ASKED, BEGUN, BY_DRILL, OUTCOME, POLL, Relayed, Session, parse_outcome
 
 UNIT = "kc-drill.service"
 LAST_JOINED = "drill.joined"  # the peer may still be asking for a drill that was called off here
@@ -77,6 +65,8 @@ def begin(call: Call, local: LocalNode) -> int:
     if failure := rules.refusal(now):
         raise failure
     lines = ["The drill will:", *(f"  {number}. {step}" for number, step in enumerate(steps(local, now), 1))]
+    if delay := network.spanning_tree(local):
+        lines.append(f"Warning: {delay}.")
     if not call.options.quiet:
         print(call.named("\n".join(lines)), file=sys.stdout if call.dry else sys.stderr, flush=True)
     if call.dry:

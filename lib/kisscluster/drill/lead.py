@@ -4,6 +4,7 @@ import os
 
 from kisscluster.base import clock
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.finding import Finding
 from kisscluster.base.node_names import quoted
 from kisscluster.base.state import State, system_path
 from kisscluster.base.systemd import unit
@@ -12,11 +13,11 @@ from kisscluster.cluster.commands.common import PROVING, facts_of_all, set_flag
 from kisscluster.cluster.commands.kc_failover import disconnect_disks
 from kisscluster.cluster.decide.facts import DRILL_GUEST
 from kisscluster.cluster.decide.safety_rules import leaves_behind
-from kisscluster.cluster.observe import kernel, state_files
+from kisscluster.cluster.observe import kernel, software_raid, state_files
 from kisscluster.cluster.observe.state_files import LocalNode, read_own_flag
 from kisscluster.drill import guest, network, rules
-from kisscluster.drill.api import NOTE, PROGRESS
-from kisscluster.drill.session import ARMED, ASKS, BY_DRILL, EMPTYING, JOINED, READY, RESETS, Session, failed
+from kisscluster.drill.api import ARMED, ASKS, EMPTYING, JOINED, NOTE, PROGRESS, READY, RESETS
+from kisscluster.drill.session import BY_DRILL, Session, failed
 
 LEAVING = "local/leaving"
 SYNC_TIME, PING_TIME, RESET_TIME = 300.0, 2.0, 10.0  # seconds
@@ -51,6 +52,8 @@ def situation(local: LocalNode, ident: str = "") -> rules.Situation:
         battery=any((run.read(f"{whose}local/ups") or "").startswith(("battery", "low")) for whose in ("", "peer/")),
         other_drill=drills != {ident} or not ident and local.state.has(NOTE),
         boot_in_log=is_boot_in_log(),
+        raid=software_raid.find_fault().text,
+        peer_raid=Finding.parse(run.read("peer/local/wrong/raid")).text,
     )
 
 
@@ -119,10 +122,11 @@ def test_network(drill: Session) -> bool:
             probe.poll()
             return probe.answers[who]
 
-        if not drill.reached(lambda: wanted <= answered(network.PEER), rules.STEP_TIME):
+        seconds = rules.STEP_TIME + network.spanning_tree(drill.local).seconds
+        if not drill.reached(lambda: wanted <= answered(network.PEER), seconds):
             silent = ", ".join(sorted(wanted - probe.answers[network.PEER]))
             raise failed(rules.NETWORK, f"the guest on this node did not reach the peer through {silent}")
-        return drill.reached(lambda: answered(network.PING), PING_TIME)
+        return drill.reached(lambda: answered(network.PING), PING_TIME + probe.round_time)
 
 
 def disconnect(drill: Session) -> None:

@@ -3,10 +3,13 @@
 import socket
 import struct
 from contextlib import ExitStack, suppress
+from itertools import cycle
+from typing import NamedTuple
 
 from kisscluster.base import clock
 from kisscluster.base.state import State, system_path
 from kisscluster.cluster.decide.facts import DRILL_GUEST
+from kisscluster.cluster.heartbeat import ethernet
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.drill import guest
@@ -47,6 +50,42 @@ def has_uplink(bridge: str) -> bool:
     return bool(set(ports) - set(kernel.interfaces_with("tun_flags")))
 
 
+class SpanningTree(NamedTuple):
+    """The bridges that run the spanning tree protocol, and how long they block a new tap. False if there is none."""
+
+    bridges: list[str]
+    seconds: float
+
+    def __bool__(self) -> bool:
+        return bool(self.bridges)
+
+    def __str__(self) -> str:
+        bridges = ", ".join(self.bridges)
+        return f"spanning tree on {bridges} cuts a guest off for up to {self.seconds:g} s after each start or migration"
+
+
+def spanning_tree(local: LocalNode) -> SpanningTree:
+    """A new port listens for one forward delay, and learns for another. sysfs shows it in hundredths of a second."""
+
+    def setting(bridge: str, name: str) -> int:
+        return int(kernel.text_of(system_path(f"/sys/class/net/{bridge}/bridge/{name}")) or 0)
+
+    bridges = [bridge for bridge in guest.cards(local) if setting(bridge, "stp_state")]
+    return SpanningTree(bridges, max((2 * setting(bridge, "forward_delay") / 100 for bridge in bridges), default=0.0))
+
+
+def arp_turns(bridges: list[str], production: str) -> list[str]:
+    """The order in which the bridges send their ARP probes.
+
+    They take turns, because a switch with ARP inspection disables a port at more than 15 a second, over all its VLANs.
+    The ping address is most likely on the bridge with the node's own address, so that one gets every second turn.
+    """
+    others = [bridge for bridge in bridges if bridge != production]
+    if production not in bridges or not others:
+        return bridges
+    return [bridge for other in others for bridge in (production, other)]
+
+
 class Echo(ExitStack):
     """Answers the guest on each bridge while it runs on the peer. A missing bridge does not answer."""
 
@@ -73,6 +112,9 @@ class Probe(ExitStack):
         self.links: dict[str, tuple[socket.socket, socket.socket]] = {}
         self.answers: dict[str, set[str]] = {PEER: set(), PING: set()}  # the bridges on which each has answered
         self.asked = 0.0
+        turns = arp_turns(list(self.cards), ethernet.interfaces().get(local.config.me.production, ""))
+        self.turns = cycle(turns)
+        self.round_time = 2 * REPEAT * len(turns)  # seconds until each bridge has had a turn; poll() may come late
 
     def _connect(self, index: int, bridge: str) -> None:
         with suppress(OSError), ExitStack() as stack:
@@ -82,15 +124,16 @@ class Probe(ExitStack):
             self.links[bridge] = sender, listener
             self.enter_context(stack.pop_all())
 
-    def _requests(self, mac: bytes) -> bytes:
+    def _requests(self, mac: bytes, with_arp: bool) -> bytes:
         """An ARP probe has no sender address (RFC 5227). QEMU expects the length before each frame."""
-        bodies = ECHO, ARP + ARP_REQUEST + mac + bytes(10) + self.ping
+        bodies = [ECHO, ARP + ARP_REQUEST + mac + bytes(10) + self.ping] if with_arp else [ECHO]
         frames = [(BROADCAST + mac + body).ljust(MIN_FRAME, b"\0") for body in bodies]
         return b"".join(struct.pack("!I", len(frame)) + frame for frame in frames)
 
     def poll(self) -> None:
         due = clock.monotonic() - self.asked >= REPEAT
         self.asked = clock.monotonic() if due else self.asked
+        turn = next(self.turns, "") if due else ""
         for index, (bridge, text) in enumerate(self.cards.items()):
             if due and bridge not in self.links and self.local.run.has(f"vm/{DRILL_GUEST}/card{index}"):
                 self._connect(index, bridge)
@@ -104,4 +147,4 @@ class Probe(ExitStack):
                     self.answers[PING].add(bridge)
             if due:
                 with suppress(OSError):
-                    sender.send(self._requests(mac))
+                    sender.send(self._requests(mac, with_arp=bridge == turn))

@@ -25,6 +25,8 @@ class Situation(NamedTuple):
     battery: bool = False  # on either node
     other_drill: bool = False
     boot_in_log: bool = False  # changes to /boot may not have left the file system's log
+    raid: str = ""  # a fault of this node's software RAID; Linux does not start a degraded RAID 5 or 6 after a reset
+    peer_raid: str = ""  # the peer would hold the only copy
 
 
 def impossible(now: Situation) -> str:
@@ -49,6 +51,8 @@ def _unhealthy(now: Situation) -> str:
         (not node.alive, "the peer is silent"),
         (node.maintenance, "maintenance is on"),
         (now.battery, "a node runs on battery"),
+        (now.raid, f"on this node, {now.raid}"),
+        (now.peer_raid, f"on the peer, {now.peer_raid}"),
         (node.me.leaving, "this node is shutting down"),
         # not this node's LAN: an upgrade has just restarted its heartbeat
         (not node.peer.fit or node.peer.lan != STEADY, "the peer cannot run guests now, or its LAN has not settled"),

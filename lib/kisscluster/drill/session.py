@@ -11,11 +11,9 @@ from kisscluster.base.state import as_value
 from kisscluster.cluster.commands.common import set_flag
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.state_files import LocalNode, read_flag
-from kisscluster.drill.api import PROGRESS, RESULT, Record
+from kisscluster.drill.api import PROGRESS, RESULT, Record, phase_of
 
-ASKS, EMPTYING, RESETS = "asks", "emptying", "resets"  # the phases of the node that is reset
-JOINED, READY, ARMED = "joined", "ready", "armed"  # those of its peer
-OVER = "over"  # followed by the exit status and the reason
+OVER = "over"  # the last phase, followed by the exit status and the reason
 ASKED, OUTCOME = "drill.asked", "drill.outcome"  # below /run
 BEGUN = "begins"  # the first phase of both nodes
 BY_DRILL = "drill"  # the text of the flag `standby` and of local/leaving if the drill has set them
@@ -30,12 +28,6 @@ class Relayed(Failure):
 def parse_outcome(line: str) -> tuple[Exit, str]:
     status, _, text = line.partition(" ")
     return next((code for code in Exit if str(code.value) == status), Exit.CANNOT_TELL), text
-
-
-def phase_of(line: str | None) -> tuple[str, str, str]:
-    """The drill's ID, the phase, and its details."""
-    ident, phase, details = (*(line or "").split(" ", 2), "", "")[:3]
-    return ident, phase, details
 
 
 def failed(step: str, reason: str) -> Failure:

@@ -10,8 +10,8 @@ from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.capacity import all_guests, node_capacity
 from kisscluster.cluster.observe.state_files import LocalNode, peer_start, vm_facts
 from kisscluster.drill import guest, network, rules
-from kisscluster.drill.api import NOTE
-from kisscluster.drill.session import ARMED, JOINED, OVER, POLL, READY, RESETS, Relayed, Session, failed
+from kisscluster.drill.api import ARMED, JOINED, NOTE, READY, RESETS
+from kisscluster.drill.session import OVER, POLL, Relayed, Session, failed
 
 SAMPLE, LOOK = 0.1, 0.5  # seconds between two reads of the guest's disk, and of the facts
 MAX_LOAD = 0.03  # share of a processor for reading the facts: watching must not slow the failover
@@ -90,7 +90,9 @@ def failover(drill: Session, before: str) -> float:
     local, deadtime = drill.local, drill.local.config.deadtime
     watch, since = Stopwatch(local, drill.heard()[1] == network.PING), clock.wall()
     last, begun, due = rules.Stuck(rules.DETECTION, ""), 0.0, 0.0
+    extra = dict.fromkeys((rules.DETECTION, rules.FENCING), 3 * deadtime)  # seconds that a step may wait on purpose
     with network.Probe(local) as probe:
+        extra[rules.NETWORK] = network.spanning_tree(local).seconds + probe.round_time
         drill.publish(ARMED)
         while True:
             clock.sleep(SAMPLE)
@@ -109,7 +111,7 @@ def failover(drill: Session, before: str) -> float:
                 raise Failure(Exit.CANNOT_TELL, "the drill has no result: the peer was back before a failover was due")
             if not returned:
                 begun, last = begun if stuck.step == last.step else now, stuck
-            limit = rules.STEP_TIME + 3 * deadtime * (last.step in (rules.DETECTION, rules.FENCING))
+            limit = rules.STEP_TIME + extra.get(last.step, 0.0)
             if returned or last.final or now - max(begun, watch.reset) > limit:
                 error = guest.start_error(drill.call, since) if last.step == rules.QEMU else ""
                 raise failed(last.step, last.reason + error)
@@ -146,6 +148,8 @@ def watch(drill: Session, boot_time: float) -> tuple[Exit, str]:
         try:
             seconds = failover(drill, before)
             outcome = Exit.OK, f"the drill of the peer passed: the failover took {seconds:.1f} s"
+            if delay := network.spanning_tree(drill.local):
+                outcome = Exit.OK, f"{outcome[1]}; {delay}"
         except Failure as failure:
             if isinstance(failure, Relayed) or failure.status not in (Exit.NO, Exit.CANNOT_TELL):
                 raise

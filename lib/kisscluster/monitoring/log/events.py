@@ -11,6 +11,7 @@ from typing import NamedTuple
 from kisscluster.base.node_names import Names
 from kisscluster.base.state import printable
 from kisscluster.cluster.decide import plan as plans
+from kisscluster.cluster.decide.facts import DRILL_GUEST
 from kisscluster.cluster.decide.migrate import DECLINED, MOVED, STAYS
 from kisscluster.cluster.decide.quorum import ALL, HOLD, HOME, NONE
 
@@ -20,6 +21,7 @@ Entry = Mapping[str, str]  # a journal entry's fields
 STARTED, STOPPED = "39f53479d3a045ac8e11786248231fbf", "9d1aaa27d60140bd96365438aad20286"
 ENDED, FAILED = "7ad2d189f7e94e70a38c781354912448", "d9b373ed55a64feb8242e02dbe79a49c"
 SHUTDOWN = "multi-user.target"  # stops first when a node shuts down
+DRILL_UNIT, DIFFERS = "kc-drill.service", "the nodes' configuration differs"
 
 REPEAT_WINDOW = 300.0  # seconds within which an identical line counts as a repetition
 MAX_LINE_LENGTH = 300
@@ -99,6 +101,7 @@ class Node:
         self.disks = disks  # the guest of each DRBD minor
         self.moving: set[str] = set()  # guests whose QEMU is about to start or end here for a migration
         self.fresh = False  # the heartbeat has started since the last decision
+        self.drilling = False
 
     def event(self, entry: Entry) -> tuple[str, str]:
         """Return the guest and the text. An empty text means that the entry is of no interest."""
@@ -112,7 +115,10 @@ class Node:
         program = entry.get("SYSLOG_IDENTIFIER", "")
         if not program.startswith("kc-") or entry.get("_UID") != "0" and unit != "kc-heartbeat.service":
             return "", ""
-        if match := re.match(r"(kc-[a-z-]+): ", text):  # kc-leave.service runs several
+        if program == "kc-typed" and unit == DRILL_UNIT:  # nobody has typed the drill's kc-migrate
+            return "", ""
+        match = re.match(r"(kc-[a-z-]+): ", text)  # kc-leave.service runs several
+        if match and (match[1] != DRILL_GUEST or program == "kc-drill"):  # the drill's guest has its command's name
             program, text = match[1], text[match.end() :]
         vm, text = self._command(program, text) if entry.get("PRIORITY") != DEBUG_PRIORITY else ("", "")
         return vm, text if program == "kc-typed" else self.names.put(text)
@@ -120,7 +126,9 @@ class Node:
     def _command(self, program: str, text: str) -> tuple[str, str]:
         if match := re.fullmatch(r"decision: (\w+): (.*)", text):
             fresh, self.fresh = self.fresh, False
-            return "", "" if fresh and match[1] == HOLD else f"{DECISIONS.get(match[1], match[1])}: {match[2]}"
+            # in a drill, one node defines the drill's guest before the other
+            expected = (fresh and match[1] == HOLD) or (self.drilling and match[2] == DIFFERS)
+            return "", "" if expected else f"{DECISIONS.get(match[1], match[1])}: {match[2]}"
         if program in ("kc-failover", "kc-migrate") and (match := ACTION.fullmatch(text)):
             return match[2], self._action(*match.groups())
         match = ABOUT.fullmatch(text) if program != "kc-heartbeat" else None  # its prefixes name networks
@@ -139,6 +147,8 @@ class Node:
     def _systemd(self, what: str, unit: str, result: str) -> tuple[str, str]:
         guest = GUEST.fullmatch(unit)
         self.fresh |= what == STARTED and unit == "kc-heartbeat.service"
+        if unit == DRILL_UNIT:
+            self.drilling = what == STARTED
         if guest is None:
             return "", f"{unit} failed: {result}" if what == FAILED and re.match(r"kc-[a-z-]+\.", unit) else ""
         text = {STARTED: "runs", ENDED: "has ended", FAILED: f"failed: {result}"}.get(what, "")

@@ -29,10 +29,10 @@ from kisscluster.cluster.observe.state_files import (
     read_flag,
     vm_facts,
 )
-from kisscluster.drill.api import NOTE, PROGRESS, RESULT, Record
+from kisscluster.drill.api import ARMED, NOTE, PROGRESS, RESULT, Record, phase_of
 from kisscluster.guests.api import deleted_definitions
 from kisscluster.monitoring.notify.alarms import without_consequences
-from kisscluster.monitoring.status import peer_problems, power_supply, problems, readiness
+from kisscluster.monitoring.status import during_drill, peer_problems, power_supply, problems, readiness
 from kisscluster.monitoring.status.absent_guests import find_absent
 from kisscluster.monitoring.status.differences import Pair, find_differences, find_utc_clocks
 from kisscluster.monitoring.status.hung_disks import find_hung, waiting_guests
@@ -166,8 +166,10 @@ def with_drill(local: LocalNode, seen: Overview) -> Overview:
     if record.reason:
         there = record.node * (record.node != local.config.me.name)
         seen.problems.append(problem("drill:failed", there=there, node=record.node, reason=record.reason))
-    if local.run.has(PROGRESS):
+    if progress := local.run.read(PROGRESS):
         seen.remarks.append(problem("drill:running"))
+        found = during_drill.explained(seen.problems, peer_resets=phase_of(progress)[1] == ARMED)
+        seen = seen._replace(problems=named(local, found))
         node = node._replace(peer=node.peer._replace(leaving=node.peer.leaving or not node.alive))
     return seen._replace(node=node, drill=record)
 
@@ -214,6 +216,8 @@ def gather(local: LocalNode) -> Facts:
     """The object that kc-status --json prints."""
     seen = look(local)
     node, decision = seen.node, seen.decision
+    listed = without_consequences(seen.problems) + seen.remarks
+    listed.sort(key=lambda item: item.key != "drill:running")  # it explains the others
     return {
         "cluster": local.config.cluster,
         "node": local.config.me.name,
@@ -226,11 +230,12 @@ def gather(local: LocalNode) -> Facts:
         "votes": 0 if node.stale else 1 + node.alive + node.links.ping,
         "peer_alive": node.alive,
         "peer_dead": node.dead,
+        "peer_drilled": any(item.key == "peer:drilled" for item in listed),
         "peer_missing": node.missing,
         "power": power_supply.states(local, node),
         "drill": seen.drill._asdict(),
         "vms": seen.vms,
-        "problems": [item.shown() for item in without_consequences(seen.problems) + seen.remarks],
+        "problems": [item.shown() for item in listed],
     }
 
 

@@ -13,10 +13,13 @@ from kisscluster.monitoring.status.cluster_status import Facts, gather
 def print_screen(facts: Facts) -> None:
     facts = clean(facts)
     peer = "alive" if facts["peer_alive"] else "dead" if facts["peer_dead"] else "silent"
+    reason = facts["reason"]
+    if facts["peer_drilled"]:
+        peer, reason = "rebooting", f"a drill has reset {facts['peer']}"
     dot = paint("●", 32) if facts["healthy"] else paint("×", 31)
     whole = not facts["peer_missing"]  # otherwise the decision says it all
     print(f"{dot} {facts['cluster']}: this is {facts['node']}" + f", its peer {facts['peer']} is {peer}" * whole)
-    print(f"  decision  {facts['decision']}: {facts['reason']}")
+    print(f"  decision  {facts['decision']}: {reason}")
     ways = " ".join(f"{name}={value}" for name, value in facts["links"].items())
     if whole:
         print(f"  links     {ways or 'not known'}; {facts['votes']} of 3 votes")

@@ -107,7 +107,8 @@ kisscluster:
     # upgrade_deb: "{{ kisscluster_deb }}"  # the package file; empty: the nodes' package sources are used
     # upgrade_reboot: always              # needed: reboot only for a new kernel or /run/reboot-required, and skip a node
     #                                     # that has nothing to upgrade
-    # upgrade_drill: true                 # false: reboot each node instead of resetting it in a drill
+    # upgrade_drill: null                 # true: reset each node in a drill; false: reboot it; null: drill only a pair
+    #                                     # on which a drill has passed before
     # upgrade_empty_seconds: 3600         # allowed for the live migration of one guest
     # upgrade_boot_seconds: 900           # allowed for a node to shut down and boot
     # upgrade_return_seconds: 3600        # allowed for the resync, and again for all problems in kc-status to clear

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import subprocess
 import time
 from collections.abc import Iterator
@@ -138,6 +139,32 @@ def test_it_passes_with_fencing_and_a_second_network(pair: ContainerPair) -> Non
 
 
 @pytest.mark.hours
+def test_status_and_log_show_no_fault_of_a_good_drill(pair: ContainerPair) -> None:
+    since = f"@{time.time():.0f}"
+    pair.run("node1", "kc-drill --yes --no-wait", timeout=LATE)
+    watch = "while out=$(kc-status); test -e /run/kisscluster/local/drill; do echo \"$out\"; sleep 0.3; done"
+    status = pair.run("node2", watch, LATE).stdout
+    pair.run("node2", "kc-drill --wait")
+    pair.wait(lambda: is_clean(pair) and ready(pair), 60, "nothing is left, and the standby has ended")
+    log = "".join(pair.run(node, f"kc-log --since {since}").stdout for node in NODES)
+    print(*dict.fromkeys(status.splitlines()), log, sep="\n")
+    assert "the drill of node1 passed" in log and not re.search("fail(ed|s)|differs|reports:|kc-migrate", log)
+    assert "the drill has reset node1" in status and not re.search("is dead|switch it on", status)
+    assert set(re.findall("^    (.*)", status, re.M)) == {"kc-drill --wait"}
+
+
+@pytest.mark.hours
+def test_it_waits_for_spanning_tree(pair: ContainerPair) -> None:
+    """A new port forwards after 30 seconds, and so does the tap of each guest."""
+    empty_node1(pair)
+    for node in NODES:
+        pair.run(node, "ip link set br0 type bridge forward_delay 1500 stp_state 1")
+    done = drill(pair)
+    assert done.returncode == 0 and "spanning tree on br0" in done.stderr, done.stderr
+    assert 30 < json.loads(pair.run("node2", "kc-drill --wait --json").stdout)["seconds"] < 30 + 15 * slowness()
+
+
+@pytest.mark.hours
 def test_a_node_that_is_back_at_once_gives_no_result(pair: ContainerPair) -> None:
     pair.nodes["node1"].firmware = 0.0
     done = drill(pair)
@@ -235,18 +262,19 @@ def test_it_finds_a_fault(pair: ContainerPair, name: str) -> None:
 
 @pytest.mark.hours
 def test_the_playbook_takes_at_most_a_minute_longer(pair: ContainerPair, tmp_path: Path) -> None:
-    site, seconds = reached(pair, tmp_path), {}
-    for drills in (False, True):
-        if drills:
+    """It drills when asked, and from then on by default."""
+    site, seconds = reached(pair, tmp_path), list[float]()
+    for options, drills in (([], False), (["-e", "upgrade_drill=true"], True), ([], True)):
+        if seconds:
             pair.run("node2", "kc-migrate web1", timeout=60)
         site.is_well(30)
         before, start = boots(site), time.monotonic()
-        told = upgrade(site, "--limit", "node1", upgrade_drill=drills)
-        seconds[drills] = time.monotonic() - start
+        told = upgrade(site, "--limit", "node1", *options)
+        seconds.append(time.monotonic() - start)
         assert boots(site) == [before[0] + 1, before[1]] and ("the drill of node1 passed" in told) == drills
         assert ("last failover" in pair.run("node1", "kc-status").stdout) == drills
-    print(f"one node without the drill: {seconds[False]:.0f} s, with it: {seconds[True]:.0f} s")
-    assert seconds[True] - seconds[False] < 60
+    print(f"one node without the drill: {seconds[0]:.0f} s, with it: {seconds[1]:.0f} s")
+    assert seconds[1] - seconds[0] < 60
 
 
 @pytest.mark.hours
@@ -256,7 +284,7 @@ def test_the_playbook_stops_after_a_failed_drill(pair: ContainerPair, tmp_path: 
     for node in NODES:
         site.offer(node, "2")
     before = boots(site)
-    told = upgrade(site, expect=2, program=DEBIAN_13)
+    told = upgrade(site, expect=2, program=DEBIAN_13, upgrade_drill=True)
     assert "the drill failed: fencing: the fence command on node2 ended with 1" in told
     assert boots(site) == [before[0] + 1, before[1]] and not recap(told)["node2"]["changed"]
     assert [version(site, node, "kc-lab") for node in NODES] == ["2", "1"]

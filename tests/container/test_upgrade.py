@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import time
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -77,7 +78,7 @@ def test_from_a_release(commit: str, tmp_path: Path) -> None:
         files = {node: kept(pair, node) for node in NODES}
         for vm, settings in VMS.items():
             mark(pair, settings.home, vm)
-        upgrade(site, upgrade_deb=str(package.deb()))
+        assert "no drill is possible" in upgrade(site, upgrade_deb=str(package.deb()), upgrade_drill=True)
         for node in NODES:
             assert version(site, node, "kisscluster") == VERSION and files[node].items() <= kept(pair, node).items()
             assert "no line fence_timeout" in pair.run(node, "kc-status && test ! -e /root/fenced").stdout
@@ -88,6 +89,35 @@ def test_from_a_release(commit: str, tmp_path: Path) -> None:
             nothing_lost(pair, vm, other(settings.home))
     finally:
         pair.close()
+
+
+@pytest.fixture(scope="module")
+def old_site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
+    """Both nodes run 0.3."""
+    with closing(ContainerPair(package.released("08077b03"))) as pair:
+        make_healthy(pair)
+        yield reached(pair, tmp_path_factory.mktemp("old"))
+
+
+@pytest.mark.hours
+def test_a_pair_without_a_passed_drill_would_be_rebooted(old_site: Site) -> None:
+    assert upgrade(old_site, "--check", program=DEBIAN_13).count("Would run no drill") == 2
+
+
+@pytest.mark.hours
+def test_a_snapshot_on_the_second_node_is_refused_before_anything_moves(old_site: Site) -> None:
+    site, pair, deb = old_site, old_site.pair, str(package.deb())
+    pair.run("node2", "kc-snapshot web2", timeout=60)
+    before, start = boots(site), time.monotonic()
+    for program, reboot in ((DEBIAN_12, "always"), (DEBIAN_13, "always"), (DEBIAN_13, "needed")):
+        said = upgrade(site, expect=2, program=program, upgrade_deb=deb, upgrade_reboot=reboot)
+        assert '"The upgrade of node2 would void the snapshot of web2.",\n' in said
+        assert '"    kc-snapshot --delete web2"\n' in said and max(map(len, said.splitlines())) < 400
+    assert changed(upgrade(site, upgrade_reboot="needed")) == [0, 0], "with nothing to upgrade, no node is emptied"
+    assert boots(site) == before and [version(site, node, "kisscluster") for node in NODES] == ["0.3", "0.3"]
+    for vm, settings in VMS.items():
+        assert {dot.node for dot in pair.dots(vm).after(start)} == {settings.home}
+    pair.run("node2", "kc-rollback --yes web2", timeout=120)
 
 
 @pytest.mark.hours
@@ -196,7 +226,7 @@ def test_a_node_that_does_not_come_back_ends_it(site: Site) -> None:
         site.offer(node, "3")
     old = version(site, "node2", "kc-lab")
     pair.run("node1", "systemctl disable kisscluster.target")
-    said = upgrade(site, upgrade_boot_seconds=30, expect=2, program=DEBIAN_13)
+    said = upgrade(site, upgrade_boot_seconds=30, upgrade_drill=True, expect=2, program=DEBIAN_13)
     assert "The upgrade of node1 has stopped" in said and "node1 was not back 30 s after" in said
     assert boots(site) == [before[0] + 1, before[1]] and version(site, "node2", "kc-lab") == old
     assert pair.run("node1", "kc-standby status", check=False).returncode == 0

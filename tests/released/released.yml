@@ -880,7 +880,7 @@ roles:
       needs: []
       upgrade_boot_seconds: {any: true, default: 900, type: int}
       upgrade_deb: {any: true, default: '{{ kisscluster_deb | default('''') }}', type: str}
-      upgrade_drill: {any: true, default: true, type: bool}
+      upgrade_drill: {any: true, type: bool}
       upgrade_empty_seconds: {any: true, default: 3600, type: int}
       upgrade_reboot:
         choices: [always, needed]

@@ -1,6 +1,5 @@
 """The Ansible roles and the product understand each other."""
 
-import re
 import subprocess
 from pathlib import Path
 from typing import Any
@@ -9,10 +8,7 @@ import pytest
 
 from kisscluster.base.config import Config, load
 from kisscluster.base.exits import Failure
-from kisscluster.base.problem import Problem, problem
 from kisscluster.base.secret import read_secret
-from kisscluster.monitoring.status import peer_problems
-from kisscluster.monitoring.status.problems import HALF_FENCED
 from tests.lint.project import ROOT
 from tests.released.offer import modules
 
@@ -184,74 +180,6 @@ def test_power_on_is_written_kept_and_removed(tmp_path: Path) -> None:
 def test_a_line_that_would_be_lost_is_refused(lines: str, fence: str, why: str) -> None:
     with pytest.raises(ValueError, match=why):
         settings(FILE.format(lines=lines, fence=fence))
-
-
-@pytest.mark.parametrize(("wrongs", "status", "begins"), [
-    ([], 0, True), ([], 78, False), ([HALF_FENCED], 1, False), ([problem("peer:card")], 1, False),
-    ([peer_problems.version("0.2", "0.1")], 1, True),
-    ([peer_problems.version("0.2", peer_problems.OLD), HALF_FENCED], 1, False),
-    ([*peer_problems.cards({"production": "52:54:00:00:00:01 always"}), problem("fences:no_timeout", file="f")],
-     0, True),
-])
-def test_an_upgrade_begins_where_only_it_can_mend_something(wrongs: list[Problem], status: int, begins: bool) -> None:
-    """By what kc-status says: an upgrade that stopped half-way goes on the next day."""
-    environment = jinja2.Environment()
-    environment.tests["match"] = lambda text, form: re.match(form, text)
-    environment.tests["search"] = lambda text, form: re.search(form, text)
-    tasks = yaml.safe_load((ROLE.parent / "upgrade/tasks/check.yml").read_text())
-    [task] = [task for task in tasks if task["name"] == "Check that kc-status lists no problem"]
-    said = {"rc": status, "stdout_lines": [f"! {wrong.about}: {wrong.text}" for wrong in wrongs]}
-    rules = map(environment.compile_expression, task["ansible.builtin.assert"]["that"])
-    assert all(rule(item=said, **task.get("vars", {})) for rule in rules) is begins
-
-
-def upgrade_task(file: str, name: str) -> Any:
-    tasks = yaml.safe_load((ROLE.parent / f"upgrade/tasks/{file}.yml").read_text())
-    return next(task for task in tasks if task["name"] == name)
-
-
-@pytest.mark.parametrize(("version", "good"), [("8.4.11", True), ("9.3.3", False), ("", False), (None, True)])
-def test_an_upgrade_moves_nothing_for_another_drbd(tmp_path: Path, version: str | None, good: bool) -> None:
-    """It is installed already, or has just been fetched; None: the node has no kernel of its own."""
-    environment = jinja2.Environment()
-    environment.tests["match"] = lambda text, form: re.match(form, text)
-    kernel, archives = "98.12.107+deb13-amd64", tmp_path / "archives"
-    for folder in ("boot", "bin", "archives", "deb/DEBIAN"):
-        (tmp_path / folder).mkdir(parents=True)
-    modinfo = tmp_path / "bin/modinfo"  # the last word is the module, or its file
-    modinfo.write_text("#!/bin/sh\nfor last; do :; done\ncat $last\n")
-    modinfo.chmod(0o755)
-    (tmp_path / "drbd").write_text(version or "")
-    if version is not None:
-        (tmp_path / "boot/vmlinuz-98.9.1+deb13-amd64").touch()
-        (tmp_path / f"boot/vmlinuz-{kernel}").touch()
-    (tmp_path / "deb/DEBIAN/control").write_text(
-        f"Package: linux-image-{kernel}\nVersion: 1\nArchitecture: all\nMaintainer: x <x@example>\nDescription: x\n")
-    module = tmp_path / f"deb/usr/lib/modules/{kernel}/kernel/drivers/block/drbd/drbd.ko.xz"
-    module.parent.mkdir(parents=True)
-    if version:
-        module.write_text(version)
-    package = archives / f"linux-image-{kernel}_1_amd64.deb"
-    subprocess.run(["dpkg-deb", "--build", tmp_path / "deb", package], check=True)
-
-    def told(file: str, name: str) -> str:
-        script = environment.from_string(upgrade_task(file, name)["ansible.builtin.shell"])
-        line = script.render(upgrade_kernels=[f"linux-image-{kernel}"]).replace("/boot", f"{tmp_path}/boot")
-        line = line.replace("/var/cache/apt/archives", str(archives))
-        done = subprocess.run(["bash", "-c", line], env={"PATH": f"{tmp_path}/bin:/usr/bin:/bin"}, cwd=tmp_path,
-                              stdout=subprocess.PIPE, text=True, check=True)
-        return done.stdout.strip()
-
-    def holds(file: str, name: str, **facts: object) -> bool:
-        return bool(environment.compile_expression(upgrade_task(file, name)["ansible.builtin.assert"]["that"])(**facts))
-
-    next_ = told("check", "Get the DRBD version of the kernel that boots next")
-    assert next_ == ("" if version is None else f"{kernel} {version}".strip())
-    assert holds("check", "Check that the next kernel has DRBD 8.4", upgrade_kernel={"stdout": next_}) is good
-    if version is not None:
-        brought = told("look", "Get the DRBD version of the downloaded kernel")
-        assert brought == version
-        assert holds("look", "Check that the new kernel has DRBD 8.4", upgrade_brought={"stdout": brought}) is good
 
 
 def test_the_secret_is_written_as_the_heartbeat_takes_it(tmp_path: Path) -> None:

@@ -15,8 +15,9 @@ argument_specs:
         description: With needed, a node reboots only for a new kernel or /run/reboot-required, and is skipped if it has nothing to upgrade.
       upgrade_drill:
         type: bool
-        default: true
-        description: Reset the empty node in a drill instead of rebooting it, to test the failover. See kc-drill(8).
+        description:
+          - Reset the empty node in a drill instead of rebooting it, to test the failover. See kc-drill(8).
+          - If not set, only a pair on which a drill has passed before is drilled.
       upgrade_empty_seconds:
         type: int
         default: 3600

@@ -1,5 +1,6 @@
 ---
-# These checks run before anything is changed. No task in this file changes a node.
+# These checks run before any guest moves or any package is upgraded.
+# A message of several lines is printed by debug: assert and fail would join it into one line with the task's data.
 
 - name: Check that the inventory has two nodes
   ansible.builtin.assert:
@@ -40,22 +41,48 @@
 # Every line with ! stops the upgrade, even one that does not affect the exit status, such as a node that cannot hold all
 # guests. upgrade_harmless matches the exceptions: what the upgrade fixes, and what leaves every guest protected. It must
 # match the messages of older releases, too.
-- name: Check that kc-status lists no problem
-  ansible.builtin.assert:
-    that:
-      - item.rc in [0, 1]
-      - item.stdout_lines | select('match', '!') | reject('search', upgrade_harmless) | list | length == 0
-    fail_msg: >-
+- name: Refuse if kc-status lists a problem
+  ansible.builtin.debug:
+    msg: >-
       {{ ['kc-status lists problems on ' ~ item.item ~ '. Each begins with !, and a command that fixes it may follow.',
           'A standby may be left over from an interrupted upgrade. If there is no other problem, run'
           ~ ' kc-standby off on that node, and run this playbook again.']
-         + item.stdout_lines | default([]) + [item.msg | default('')] }}
-    quiet: true
+         + (item.stdout_lines | default([]) + item.stderr_lines | default([])) | default([item.msg | default('')], true) }}
+  failed_when: true
+  when: item.rc not in [0, 1] or item.stdout_lines | select('match', '!') | reject('search', upgrade_harmless) | list | length > 0
   vars:
-    upgrade_harmless: run different versions of KISScluster|has no line fence_timeout|that is no sign of life any more
+    upgrade_harmless: >-
+      run different versions of KISScluster|has no line fence_timeout|that is no sign of life any more|its snapshot of .* is void
   loop: "{{ upgrade_status.results }}"
   loop_control:
     label: "{{ item.item }}"
+
+# Releases before 0.4 do not report an array. The upgraded node would, and the upgrade would stop half-way.
+- name: Read the state of the software RAID on both nodes
+  ansible.builtin.command: cat /proc/mdstat
+  delegate_to: "{{ item }}"
+  loop: "{{ upgrade_nodes }}"
+  register: upgrade_raid
+  changed_when: false
+  failed_when: false
+  check_mode: false
+
+- name: Refuse if an array is degraded
+  ansible.builtin.debug:
+    msg: >-
+      {{ ['A software RAID on ' ~ item.item ~ ' is degraded or inactive. Repair it, wait for its rebuild, and run this playbook again.']
+         + item.stdout_lines }}
+  failed_when: true
+  when: item.stdout is search(upgrade_bad_array)
+  vars:
+    # as in cluster/observe/software_raid.py
+    upgrade_bad_array: ' : broken| : inactive.*\n(?!.*external:(imsm|ddf))|\[U*_[U_]*\]'
+  loop: "{{ upgrade_raid.results }}"
+  loop_control:
+    label: "{{ item.item }}"
+
+- name: Check that no snapshot is lost
+  ansible.builtin.import_tasks: snapshots.yml
 
 - name: Get the DRBD version of the kernel that boots next
   ansible.builtin.shell: |

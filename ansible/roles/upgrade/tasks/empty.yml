@@ -1,12 +1,10 @@
 ---
+# A snapshot may have been taken during the download
+- name: Check again that no snapshot is lost
+  ansible.builtin.include_tasks: snapshots.yml
+
 # kc-standby would restart a guest that it cannot migrate live, whereas kc-migrate leaves it running. So kc-migrate comes
 # first, and kc-standby only keeps the node empty.
-- name: List the guests on the node
-  ansible.builtin.command: kc-status --json
-  register: upgrade_before
-  changed_when: false
-  failed_when: upgrade_before.rc > 1
-
 - name: Empty the node
   block:
     - name: Migrate the guests to the peer
@@ -44,10 +42,11 @@
       failed_when: false
 
     - name: Stop the upgrade
-      ansible.builtin.fail:
+      ansible.builtin.debug:
         msg: >-
           {{ [inventory_hostname ~ ' cannot be emptied: nothing was upgraded, and it is not in standby. Check with kc-status'
               ~ ' that all guests are back.'] + upgrade_why }}
+      failed_when: true
 
 # kc-migrate has marked the guests as moved by the administrator, which would prevent their failback
 - name: Allow the guests' failback

@@ -3,6 +3,8 @@
   ansible.builtin.import_tasks: check.yml
 - name: Find out what needs an upgrade
   ansible.builtin.import_tasks: look.yml
+- name: Download the packages
+  ansible.builtin.import_tasks: download.yml
 - name: Empty, upgrade and reboot the node
   ansible.builtin.include_tasks: node.yml
   when:

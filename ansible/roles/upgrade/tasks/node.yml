@@ -25,9 +25,10 @@
       ignore_unreachable: true
 
     - name: Stop the upgrade
-      ansible.builtin.fail:
+      ansible.builtin.debug:
         msg: >-
           {{ [upgrade_why,
               'The upgrade of ' ~ inventory_hostname ~ ' has stopped. The node gets no guests while it is in standby. Fix the'
               ~ ' problem, run kc-standby off on it, and run this playbook again. Output of kc-status on both nodes:']
              + upgrade_status.results | map(attribute='stdout_lines', default=[]) | flatten }}
+      failed_when: true

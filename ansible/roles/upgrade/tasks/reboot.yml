@@ -10,7 +10,15 @@
   ansible.builtin.include_tasks: drill.yml
   when:
     - upgrade_reboots | bool
-    - upgrade_drill | bool
+    - upgrade_drills | bool
+
+- name: Report why there is no drill
+  ansible.builtin.debug:
+    msg: No drill has passed on this pair yet, so the node is rebooted. To test the failover, see kc-drill(8).
+  when:
+    - upgrade_reboots | bool
+    - upgrade_drill is none
+    - not upgrade_drills | bool
 
 - name: Reboot the node
   ansible.builtin.reboot:

@@ -5,9 +5,9 @@ upgrade_peer: "{{ upgrade_nodes | difference([inventory_hostname]) | first | def
 upgrade_pause: 5  # seconds between retries
 upgrade_returning: "{{ upgrade_return_seconds | int // upgrade_pause }}"
 
-upgrade_packages: "{{ upgrade_simulated.stdout | regex_findall('^Inst ([^ ]+)', multiline=True) }}"
+upgrade_packages: "{{ upgrade_simulated.stdout | default('') | regex_findall('^Inst ([^ ]+)', multiline=True) }}"
 upgrade_kernels: "{{ upgrade_packages | select('match', 'linux-(image|modules)-[0-9]') | list }}"
-upgrade_has_deb: "{{ (ansible_check_mode and upgrade_copied is changed) or upgrade_newer.rc | default(1) == 0 }}"
+upgrade_has_deb: "{{ (ansible_check_mode and upgrade_copied | default({}) is changed) or upgrade_newer.rc | default(1) == 0 }}"
 upgrade_has_work: >-
   {{ upgrade_reboot == 'always' or upgrade_packages | length > 0 or upgrade_has_deb | bool or upgrade_due.rc == 0 }}
 upgrade_reboots: "{{ upgrade_reboot == 'always' or upgrade_due.rc == 0 }}"
@@ -16,10 +16,15 @@ upgrade_reboots: "{{ upgrade_reboot == 'always' or upgrade_due.rc == 0 }}"
 upgrade_drilled: "{{ upgrade_drill_ended if upgrade_drill_begun.rc == 0 else upgrade_drill_begun }}"
 upgrade_drill_text: "{{ upgrade_drilled.stderr_lines | default(['no drill is possible: the installed release has no kc-drill'], true) | last }}"
 
-# The guests on the node before it is emptied
-upgrade_vms: >-
-  {{ (upgrade_before.stdout | from_json).vms | selectattr('runs_on', 'equalto', inventory_hostname)
+# The node's output of kc-status --json before it is emptied. Older releases lack the keys drill and snapshot.
+upgrade_start: "{{ upgrade_before.stdout | from_json }}"
+upgrade_vms: "{{ upgrade_start.vms | selectattr('runs_on', 'equalto', inventory_hostname) | map(attribute='name') | list }}"
+# The guests with a usable snapshot on this node. That of a stopped guest would be lost, too, by the reboot.
+upgrade_snapshots: >-
+  {{ upgrade_start.vms | selectattr('snapshot', 'defined') | selectattr('snapshot') | rejectattr('snapshot.void')
      | map(attribute='name') | list }}
+upgrade_drills: >-
+  {{ upgrade_start.get('drill', {}).get('passed', 0) > 0 if upgrade_drill is none else upgrade_drill | bool }}
 
 # One node's output of kc-status --json
 upgrade_view: "{{ upgrade_seen.stdout | default('{}', true) | from_json }}"

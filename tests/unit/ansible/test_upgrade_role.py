@@ -1,0 +1,146 @@
+"""The decisions of the role `upgrade`, by its own expressions."""
+
+import json
+import os
+import re
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from kisscluster.base.problem import Problem, problem
+from kisscluster.cluster.decide.snapshot_state import ACTIVE, SnapshotState
+from kisscluster.cluster.observe import snapshots, software_raid
+from kisscluster.drill.api import Record
+from kisscluster.monitoring.status import peer_problems
+from kisscluster.monitoring.status.problems import HALF_FENCED, void_snapshot
+from tests.lint.project import ROOT, tool
+
+jinja2: Any = pytest.importorskip("jinja2.nativetypes")  # as Ansible has them
+yaml: Any = pytest.importorskip("yaml")
+ROLE = ROOT / "ansible/roles/upgrade"
+JINJA = jinja2.NativeEnvironment()
+JINJA.tests |= {"match": lambda text, form: re.match(form, text), "search": lambda text, form: re.search(form, text)}
+JINJA.filters |= {"from_json": json.loads, "bool": lambda value: str(value).lower() in ("true", "yes")}
+KEPT = SnapshotState(1798000000, ACTIVE, "/var/lib/kisscluster")
+VOID = KEPT.void("the guest moved to the other node")
+
+
+def upgrade_task(file: str, name: str) -> Any:
+    tasks = yaml.safe_load((ROLE / f"tasks/{file}.yml").read_text())
+    return next(task for task in tasks if task["name"] == name)
+
+
+def refuses(name: str, **result: object) -> bool:
+    task = upgrade_task("check", name)
+    return task["failed_when"] and bool(JINJA.compile_expression(task["when"])(item=result, **task["vars"]))
+
+
+def derived(name: str, status: dict[str, object], **given: object) -> Any:
+    """A variable of the role. `status`: the output of kc-status --json."""
+    defaults, templates = (yaml.safe_load((ROLE / f"{part}/main.yml").read_text()) for part in ("defaults", "vars"))
+    start = JINJA.from_string(templates["upgrade_start"]).render(upgrade_before={"stdout": json.dumps(status)})
+    return JINJA.from_string(templates[name]).render(defaults | given, upgrade_start=start)
+
+
+@pytest.mark.parametrize(("wrongs", "status", "begins"), [
+    ([], 0, True), ([], 78, False), ([HALF_FENCED], 1, False), ([problem("peer:card")], 1, False),
+    ([peer_problems.version("0.2", "0.1")], 1, True), ([peer_problems.version("0.2", peer_problems.OLD), HALF_FENCED], 1, False),
+    ([*peer_problems.cards({"production": "52:54:00:00:00:01 always"}), problem("fences:no_timeout", file="f")],
+     0, True),
+    (void_snapshot("web1", VOID, "2026-12-26 10:00", ""), 0, True),
+])
+def test_it_begins_only_with_harmless_problems(wrongs: list[Problem], status: int, begins: bool) -> None:
+    """An upgrade that stopped half-way continues the next day."""
+    lines = [f"! {wrong.about}: {wrong.text}" for wrong in wrongs]
+    assert refuses("Refuse if kc-status lists a problem", rc=status, stdout_lines=lines) is not begins
+
+
+def test_the_check_refuses_a_snapshot_in_short_lines(tmp_path: Path) -> None:
+    """Ansible runs the role's checks on this machine, with a kc-status that reports a healthy pair."""
+    status = json.dumps({"vms": [{"name": "web1", "runs_on": "node1", "snapshot": snapshots.summary(KEPT)}]})
+    for name, script in {"kc-status": f"test -z $1 || echo '{status}'", "cat": "", "ls": ""}.items():
+        (tmp_path / name).write_text(f"#!/bin/sh\n{script}\n")
+        (tmp_path / name).chmod(0o755)
+    local = {"ansible_connection": "local", "ansible_python_interpreter": sys.executable, "ansible_pipelining": True}
+    inventory = {"kisscluster": {"hosts": {"node1": {}, "node2": {}}, "vars": local}}
+    play = {"hosts": "node1", "gather_facts": False, "environment": {"PATH": f"{tmp_path}:/usr/bin:/bin"},
+            "tasks": [{"import_role": {"name": str(ROLE), "tasks_from": "check"}}]}
+    for name, content in {"pair.json": inventory, "play.json": [play]}.items():
+        (tmp_path / name).write_text(json.dumps(content))
+    done = subprocess.run([tool("ansible-playbook"), "-i", "pair.json", "play.json"], cwd=tmp_path, text=True,
+                          env=os.environ | {"ANSIBLE_HOME": str(tmp_path), "PYTHONPATH": ""}, capture_output=True)
+    assert done.returncode == 2 and '"    kc-snapshot --delete web1"\n' in done.stdout, done.stdout
+    assert max(map(len, done.stdout.splitlines())) < 200
+
+
+def test_each_usable_snapshot_counts() -> None:
+    rows = [
+        {"name": "running", "runs_on": "node1", "snapshot": snapshots.summary(KEPT)},
+        {"name": "stopped", "runs_on": "-", "snapshot": snapshots.summary(KEPT)},
+        {"name": "void", "runs_on": "node2", "snapshot": snapshots.summary(VOID)},
+        {"name": "none", "runs_on": "node1", "snapshot": snapshots.summary(None)},
+        {"name": "of-release-0.1", "runs_on": "node1"},
+    ]
+    assert derived("upgrade_snapshots", {"vms": rows}) == ["running", "stopped"]
+
+
+@pytest.mark.parametrize(("record", "given", "drills"), [
+    (None, {}, False), (Record(), {}, False), (Record(1798000000, 4.1), {}, True),
+    (None, {"upgrade_drill": True}, True), (Record(), {"upgrade_drill": "true"}, True),
+    (Record(1798000000, 4.1), {"upgrade_drill": False}, False),
+    (Record(1798000000, 4.1), {"upgrade_drill": "false"}, False),
+])
+def test_it_drills_after_a_pass_or_when_asked(record: Record | None, given: dict[str, object], drills: bool) -> None:
+    """None: a release without kc-drill."""
+    assert derived("upgrade_drills", {} if record is None else {"drill": record._asdict()}, **given) is drills
+
+
+@pytest.mark.parametrize("sample", sorted((ROOT / "tests/samples/mdstat").iterdir()), ids=lambda path: path.name)
+def test_it_refuses_the_arrays_that_kc_status_reports(sample: Path) -> None:
+    text = sample.read_text()
+    assert refuses("Refuse if an array is degraded", stdout=text.rstrip("\n")) == any(software_raid.parse(text))
+
+
+@pytest.mark.parametrize(("version", "good"), [("8.4.11", True), ("9.3.3", False), ("", False), (None, True)])
+def test_an_upgrade_moves_nothing_for_another_drbd(tmp_path: Path, version: str | None, good: bool) -> None:
+    """It is installed already, or has just been fetched; None: the node has no kernel of its own."""
+    kernel, archives = "98.12.107+deb13-amd64", tmp_path / "archives"
+    for folder in ("boot", "bin", "archives", "deb/DEBIAN"):
+        (tmp_path / folder).mkdir(parents=True)
+    modinfo = tmp_path / "bin/modinfo"  # the last word is the module, or its file
+    modinfo.write_text("#!/bin/sh\nfor last; do :; done\ncat $last\n")
+    modinfo.chmod(0o755)
+    (tmp_path / "drbd").write_text(version or "")
+    if version is not None:
+        (tmp_path / "boot/vmlinuz-98.9.1+deb13-amd64").touch()
+        (tmp_path / f"boot/vmlinuz-{kernel}").touch()
+    (tmp_path / "deb/DEBIAN/control").write_text(
+        f"Package: linux-image-{kernel}\nVersion: 1\nArchitecture: all\nMaintainer: x <x@example>\nDescription: x\n")
+    module = tmp_path / f"deb/usr/lib/modules/{kernel}/kernel/drivers/block/drbd/drbd.ko.xz"
+    module.parent.mkdir(parents=True)
+    if version:
+        module.write_text(version)
+    package = archives / f"linux-image-{kernel}_1_amd64.deb"
+    subprocess.run(["dpkg-deb", "--build", tmp_path / "deb", package], check=True)
+
+    def told(file: str, name: str) -> str:
+        script = JINJA.from_string(upgrade_task(file, name)["ansible.builtin.shell"])
+        line = str(script.render(upgrade_kernels=[f"linux-image-{kernel}"])).replace("/boot", f"{tmp_path}/boot")
+        line = line.replace("/var/cache/apt/archives", str(archives))
+        done = subprocess.run(["bash", "-c", line], env={"PATH": f"{tmp_path}/bin:/usr/bin:/bin"}, cwd=tmp_path,
+                              stdout=subprocess.PIPE, text=True, check=True)
+        return done.stdout.strip()
+
+    def holds(file: str, name: str, **facts: object) -> bool:
+        return bool(JINJA.compile_expression(upgrade_task(file, name)["ansible.builtin.assert"]["that"])(**facts))
+
+    next_ = told("check", "Get the DRBD version of the kernel that boots next")
+    assert next_ == ("" if version is None else f"{kernel} {version}".strip())
+    assert holds("check", "Check that the next kernel has DRBD 8.4", upgrade_kernel={"stdout": next_}) is good
+    if version is not None:
+        brought = told("download", "Get the DRBD version of the downloaded kernel")
+        assert brought == version
+        assert holds("download", "Check that the new kernel has DRBD 8.4", upgrade_brought={"stdout": brought}) is good

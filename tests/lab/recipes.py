@@ -1,4 +1,4 @@
-"""docs/replace.md as what is typed, and where."""
+"""The recipes of the manual as what is typed, and where."""
 
 from __future__ import annotations
 
@@ -41,6 +41,13 @@ def recipes(way: str) -> dict[str, list[Step]]:
         before = text.partition("\n**")[0]
         out[heading] = steps(before + "\n") + steps(parts[way]) + steps(parts.get("Both ways end", ""))
     return out
+
+
+def section(page: str, heading: str) -> str:
+    """The text below a heading of docs/PAGE.md."""
+    text = (build.CHECKOUT / f"docs/{page}.md").read_text()
+    assert f"\n## {heading}\n" in text, f"{page}.md has no section {heading}"
+    return text.partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
 
 
 BY_HAND, WITH_ANSIBLE = recipes("By hand"), recipes("With Ansible")

@@ -15,6 +15,7 @@ from kisscluster.cluster.decide.snapshot_state import ACTIVE, SnapshotState
 from kisscluster.cluster.observe import snapshots, software_raid
 from kisscluster.drill.api import Record
 from kisscluster.monitoring.status import peer_problems
+from kisscluster.monitoring.status.kc_status import show_problems
 from kisscluster.monitoring.status.problems import HALF_FENCED, void_snapshot
 from tests.lint.project import ROOT, tool
 
@@ -22,7 +23,8 @@ jinja2: Any = pytest.importorskip("jinja2.nativetypes")  # as Ansible has them
 yaml: Any = pytest.importorskip("yaml")
 ROLE = ROOT / "ansible/roles/upgrade"
 JINJA = jinja2.NativeEnvironment()
-JINJA.tests |= {"match": lambda text, form: re.match(form, text), "search": lambda text, form: re.search(form, text)}
+JINJA.tests["match"] = lambda text, form: bool(re.match(form, text))
+JINJA.tests["search"] = lambda text, form: bool(re.search(form, text))
 JINJA.filters |= {"from_json": json.loads, "bool": lambda value: str(value).lower() in ("true", "yes")}
 KEPT = SnapshotState(1798000000, ACTIVE, "/var/lib/kisscluster")
 VOID = KEPT.void("the guest moved to the other node")
@@ -35,19 +37,21 @@ def upgrade_task(file: str, name: str) -> Any:
 
 def refuses(name: str, **result: object) -> bool:
     task = upgrade_task("check", name)
-    return task["failed_when"] and bool(JINJA.compile_expression(task["when"])(item=result, **task["vars"]))
+    given = {"upgrade_harmless": derived("upgrade_harmless", {}), **task.get("vars", {})}
+    return task["failed_when"] and bool(JINJA.compile_expression(task["when"])(item=result, **given))
 
 
 def derived(name: str, status: dict[str, object], **given: object) -> Any:
     """A variable of the role. `status`: the output of kc-status --json."""
     defaults, templates = (yaml.safe_load((ROLE / f"{part}/main.yml").read_text()) for part in ("defaults", "vars"))
     start = JINJA.from_string(templates["upgrade_start"]).render(upgrade_before={"stdout": json.dumps(status)})
-    return JINJA.from_string(templates[name]).render(defaults | given, upgrade_start=start)
+    return JINJA.from_string(templates[name]).render(defaults | templates | given, upgrade_start=start)
 
 
 @pytest.mark.parametrize(("wrongs", "status", "begins"), [
     ([], 0, True), ([], 78, False), ([HALF_FENCED], 1, False), ([problem("peer:card")], 1, False),
-    ([peer_problems.version("0.2", "0.1")], 1, True), ([peer_problems.version("0.2", peer_problems.OLD), HALF_FENCED], 1, False),
+    ([peer_problems.version("0.2", "0.1")], 1, True),
+    ([peer_problems.version("0.2", peer_problems.OLD), HALF_FENCED], 1, False),
     ([*peer_problems.cards({"production": "52:54:00:00:00:01 always"}), problem("fences:no_timeout", file="f")],
      0, True),
     (void_snapshot("web1", VOID, "2026-12-26 10:00", ""), 0, True),
@@ -56,6 +60,22 @@ def test_it_begins_only_with_harmless_problems(wrongs: list[Problem], status: in
     """An upgrade that stopped half-way continues the next day."""
     lines = [f"! {wrong.about}: {wrong.text}" for wrong in wrongs]
     assert refuses("Refuse if kc-status lists a problem", rc=status, stdout_lines=lines) is not begins
+
+
+@pytest.mark.parametrize(("found", "status", "continues"), [
+    ([], 0, True), ([], 1, False), ([], 2, False),
+    ([problem("unlike:ups", node="node2"), problem("power:worn", node="node1"), problem("keys:old", "win")], 1, True),
+    ([problem("unlike:ups", node="node2"), problem("resync:running", "web1", node="node1")], 1, False),
+    ([problem("power:battery", node="node1")], 1, False),
+])
+def test_a_warning_that_only_the_new_release_knows_does_not_stop_it_half_way(
+    found: list[Problem], status: int, continues: bool, capsys: pytest.CaptureFixture[str]
+) -> None:
+    show_problems([item.shown() for item in found])
+    text = f"the table\n{capsys.readouterr().out}"
+    result = {"rc": status, "stdout": text, "stdout_lines": text.splitlines()}
+    harmless = derived("upgrade_harmless", {})
+    assert derived("upgrade_is_well", {}, upgrade_well=result, upgrade_harmless=harmless) is continues
 
 
 def test_the_check_refuses_a_snapshot_in_short_lines(tmp_path: Path) -> None:

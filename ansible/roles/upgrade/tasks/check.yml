@@ -39,8 +39,7 @@
   check_mode: false
 
 # Every line with ! stops the upgrade, even one that does not affect the exit status, such as a node that cannot hold all
-# guests. upgrade_harmless matches the exceptions: what the upgrade fixes, and what leaves every guest protected. It must
-# match the messages of older releases, too.
+# guests. upgrade_harmless matches the exceptions.
 - name: Refuse if kc-status lists a problem
   ansible.builtin.debug:
     msg: >-
@@ -50,9 +49,6 @@
          + (item.stdout_lines | default([]) + item.stderr_lines | default([])) | default([item.msg | default('')], true) }}
   failed_when: true
   when: item.rc not in [0, 1] or item.stdout_lines | select('match', '!') | reject('search', upgrade_harmless) | list | length > 0
-  vars:
-    upgrade_harmless: >-
-      run different versions of KISScluster|has no line fence_timeout|that is no sign of life any more|its snapshot of .* is void
   loop: "{{ upgrade_status.results }}"
   loop_control:
     label: "{{ item.item }}"

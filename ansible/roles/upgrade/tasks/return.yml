@@ -9,11 +9,17 @@
   changed_when: true
 
 - name: Wait until neither node has a problem and the LAN has settled
-  ansible.builtin.shell: kc-status && grep --quiet steady=yes /run/kisscluster/links
+  ansible.builtin.shell: grep --quiet steady=yes /run/kisscluster/links || exit 2; kc-status
   delegate_to: "{{ item }}"
   loop: "{{ upgrade_nodes }}"
   register: upgrade_well
-  until: upgrade_well.rc == 0
+  until: upgrade_is_well | bool
   retries: "{{ upgrade_returning }}"
   delay: "{{ upgrade_pause }}"
   changed_when: false
+  failed_when: not upgrade_is_well | bool
+
+- name: Show the warnings that remain
+  ansible.builtin.debug:
+    msg: "{{ upgrade_well.results[0].stdout_lines }}"
+  when: upgrade_well.results[0].stdout is search('(?m)^!')

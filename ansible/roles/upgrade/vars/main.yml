@@ -5,6 +5,17 @@ upgrade_peer: "{{ upgrade_nodes | difference([inventory_hostname]) | first | def
 upgrade_pause: 5  # seconds between retries
 upgrade_returning: "{{ upgrade_return_seconds | int // upgrade_pause }}"
 
+# The lines of kc-status that do not stop an upgrade, also in the words of older releases: what the upgrade fixes, and what
+# it does not make worse. The first upgraded node may report such a thing that the old release did not notice.
+upgrade_harmless_lines:
+  - run different versions of KISScluster
+  - has no line fence_timeout
+  - that is no sign of life any more
+  - its snapshot of .* is void
+  - ' \[(clock|keys|sectors|unlike|usb)\]$'
+  - (UPS reports|UPS is overloaded|low battery on mains power|would not be shut down by NUT).* \[power\]$
+upgrade_harmless: "{{ upgrade_harmless_lines | join('|') }}"
+
 upgrade_packages: "{{ upgrade_simulated.stdout | default('') | regex_findall('^Inst ([^ ]+)', multiline=True) }}"
 upgrade_kernels: "{{ upgrade_packages | select('match', 'linux-(image|modules)-[0-9]') | list }}"
 upgrade_has_deb: "{{ (ansible_check_mode and upgrade_copied | default({}) is changed) or upgrade_newer.rc | default(1) == 0 }}"
@@ -25,6 +36,10 @@ upgrade_snapshots: >-
      | map(attribute='name') | list }}
 upgrade_drills: >-
   {{ upgrade_start.get('drill', {}).get('passed', 0) > 0 if upgrade_drill is none else upgrade_drill | bool }}
+
+upgrade_is_well: >-
+  {{ upgrade_well.rc == 0 or (upgrade_well.rc == 1 and upgrade_well.stdout is search('(?m)^!')
+     and upgrade_well.stdout_lines | select('match', '!') | reject('search', upgrade_harmless) | list | length == 0) }}
 
 # One node's output of kc-status --json
 upgrade_view: "{{ upgrade_seen.stdout | default('{}', true) | from_json }}"

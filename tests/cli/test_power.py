@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import json
 import os
+import shlex
 import shutil
 import time
 from typing import Any
 
 import pytest
 
-from kisscluster.power.rules import state_of
-from tests.cli.node import DEAD, HEALTHY, FakeNode, put, within
+from tests.cli.node import DEAD, HEALTHY, FakeNode, put, until, within
 from tests.cli.test_status import healthy
 from tests.lab.pair import slowness
 
@@ -19,6 +19,11 @@ OURS = 'SHUTDOWNCMD "/usr/bin/kc-power --low"'
 DEBIANS = 'SHUTDOWNCMD "/sbin/shutdown -h +0"'
 WILLING = "battery primary 1.0 wakes room"
 REBOOT, POWEROFF = (f"systemctl --no-block --check-inhibitors=no {verb}" for verb in ("reboot", "poweroff"))
+# upsmon 2.8.1 logs these
+GAVE_UP = "UPS [ups@there] was last known to be {} and currently is not communicating, assuming dead"
+BYPASSED, REQUESTED = GAVE_UP.format("on BYPASS"), "Signal 10: User requested FSD"
+ON_BATTERY, ON_LINE = "UPS ups@there on battery", "UPS ups@there on line power"
+STARTED = "Started nut-monitor.service - Network UPS Tools - power device monitor and shutdown controller."
 
 
 def with_ups(node: FakeNode, status: str, role: str = "secondary", peer: str | None = WILLING) -> None:
@@ -28,8 +33,36 @@ def with_ups(node: FakeNode, status: str, role: str = "secondary", peer: str | N
     file.write_text(f"battery_delay = 5\n{file.read_text()}    power_on = touch {node.base}/woken\n")
     put(node.base / "root/etc/nut/upsmon.conf", f'MONITOR ups@there 1 user "pass word" {role}\n{OURS}')
     shutil.copy(node.base / "bin/systemctl", node.base / "bin/upsc")
-    node.answer("upsc", "ups@there", f"echo 'ups.status: {status}'")
-    node.facts({"local/ups": f"{state_of(status)} {role} -999.0", "peer/local/ups": peer})
+    node.answer("upsc", "-c", "echo 10.0.0.1")
+    shows(node, status)
+    state = {"OB": "battery", "OB LB": "low", "": "unknown"}.get(status, "mains")
+    node.facts({"local/ups": f"{state} {role} -999.0", "peer/local/ups": peer})
+
+
+def shows(node: FakeNode, status: str | None, *values: str) -> None:
+    """None: contact is lost."""
+    lines = shlex.join([*values, f"ups.status: {status}"])
+    stale = "echo Error: Data stale >&2; exit 1"
+    node.answer("upsc", "ups@there", stale if status is None else f"printf '%s\\n' {lines}")
+
+
+def logs(node: FakeNode, *lines: str) -> None:
+    """The journal of nut-monitor.service."""
+    node.answer("journalctl", "--boot", f"printf '%s\\n' {shlex.join(lines)}")
+
+
+def reboots(node: FakeNode) -> bool:
+    assert node.call("kc-power", "--low").returncode == 0
+    called = node.called()
+    assert (REBOOT in called) == (node.lib / "power/hold").exists() != any("try-restart" in line for line in called)
+    return REBOOT in called
+
+
+def warnings(node: FakeNode) -> str:
+    done = node.call("kc-status", "--json")
+    found = [one["text"] for one in json.loads(done.stdout)["problems"]]
+    assert done.returncode == bool(found)
+    return "\n".join(found)
 
 
 def step(node: FakeNode, status: int = 0) -> dict[str, Any]:
@@ -37,14 +70,6 @@ def step(node: FakeNode, status: int = 0) -> dict[str, Any]:
     assert done.returncode == status, done.stderr
     found: dict[str, Any] = json.loads(done.stdout)
     return found
-
-
-@pytest.mark.parametrize(("status", "state"), [
-    ("OL CHRG", "mains"), ("OL LB", "mains"), ("OB CAL", "mains"), ("OB DISCHRG", "battery"), ("OB LB", "low"),
-    ("OB LB CAL", "mains"), ("FSD OB CAL", "low"), ("FSD OL", "low"), ("WAIT", "unknown"), ("", "unknown"),
-    ("OL OFF", "unknown")])
-def test_the_states_of_nut(status: str, state: str) -> None:
-    assert state_of(status) == state
 
 
 def test_without_nut_it_does_nothing(node: FakeNode) -> None:
@@ -206,3 +231,139 @@ def test_what_kc_status_and_kc_metrics_show(node: FakeNode) -> None:
     assert done.returncode == 1 and "node1 cannot read its UPS" in done.stdout
     assert "node2 runs on battery [power]" in done.stdout
     assert json.loads(node.call("kc-metrics", "--json").stdout)["on_battery"] == {"node2": True}
+
+
+@pytest.mark.parametrize(("before", "now", "log", "obeyed"), [
+    ("OL BYPASS", None, [BYPASSED], False), ("OL BYPASS", None, [], False), ("OL OFF", None, [], False),
+    ("OL", None, [ON_BATTERY, GAVE_UP.format("calibrating")], False),
+    ("OL BYPASS", "FSD OL BYPASS", [BYPASSED], False),
+    ("OL OFF", "FSD OL OFF", ["UPS [ups@there] is reported as (administratively) OFF"], False),
+    ("OL BYPASS", None, [ON_BATTERY, ON_LINE, BYPASSED], False),
+    ("OB", None, [], True), ("OL BYPASS", None, [ON_BATTERY, BYPASSED], True), ("OL", "OB LB", [], True),
+    ("OL", "FSD OL", [], True), ("OL BYPASS", "FSD OL BYPASS", [BYPASSED, STARTED], True),
+    ("OL BYPASS", None, [REQUESTED], True), ("OL", None, ["UPS ups@there: forced shutdown in progress"], True)])
+def test_upsmon_is_obeyed_only_on_battery_or_if_forced(node: FakeNode, before: str, now: str | None, log: list[str],
+                                                       obeyed: bool) -> None:
+    with_ups(node, before, "primary", None)
+    shows(node, now)
+    logs(node, *log)
+    if now is None:
+        step(node, 69)
+    assert reboots(node) == obeyed
+
+
+@pytest.mark.parametrize(("role", "units"), [("primary", "nut-server.service nut-monitor.service"),
+                                             ("secondary", "nut-monitor.service")])
+def test_nut_is_restarted_after_a_false_alarm(node: FakeNode, role: str, units: str) -> None:
+    with_ups(node, "OL BYPASS", role, None)
+    shows(node, None)
+    (node.etc / "kisscluster.conf").unlink()
+    assert node.call("kc-power", "--low").returncode == 0
+    assert node.called()[-1].endswith(f" try-restart {units}")
+
+
+def test_a_forced_shutdown_that_is_typed_on_a_secondary_is_obeyed(node: FakeNode) -> None:
+    with_ups(node, "OL", peer="mains primary 1.0")
+    logs(node, REQUESTED)
+    assert reboots(node)
+
+
+@pytest.mark.parametrize("obeyed", [True, False])
+def test_a_secondary_waits_for_its_primary_to_judge_a_forced_shutdown(node: FakeNode, obeyed: bool) -> None:
+    with_ups(node, "FSD OL BYPASS", peer="mains primary 1.0")
+    assert step(node)["power"] == "mains"
+    with node.started("kc-power", "--low") as process:
+        until(lambda: "journalctl --boot" in node.log.read_text().rpartition("upsc -c")[2])
+        if obeyed:
+            node.facts({"peer/local/ups": "low primary 2.0"})
+        else:
+            shows(node, "OL BYPASS")
+        assert process.wait(10 * slowness()) == 0
+    assert (REBOOT in node.called()) == obeyed
+
+
+@pytest.mark.parametrize(("log", "action"), [([], "shutdown"), ([ON_BATTERY, ON_LINE], "nothing")])
+def test_lost_contact_on_battery_shuts_down_without_upsmon(node: FakeNode, log: list[str], action: str) -> None:
+    with_ups(node, "OB", "primary", None)
+    shows(node, None)
+    logs(node, *log)
+    assert step(node, 69)["action"] == "nothing"
+    state, role, _, *more = (node.run / "local/ups").read_text().split()
+    node.facts({"local/ups": " ".join([state, role, "-999.0", *more])})
+    logs(node, STARTED)
+    assert step(node, 69)["action"] == action
+
+
+@pytest.mark.parametrize(("values", "action"), [
+    (["battery.runtime: 299.00", "battery.runtime.low: 300"], "force"), (["battery.runtime.low: 300"], "nothing"),
+    (["battery.runtime: 0", "battery.runtime.low: 300"], "nothing"), (["battery.runtime: 120"], "nothing"),
+    (["battery.charge: 039", "battery.charge.low: 40"], "force"),
+    (["battery.charge: 40", "battery.charge.low: 40", "battery.runtime: n/a", "battery.runtime.low: -1"], "nothing")])
+def test_the_limits_of_ups_conf_count_without_ignorelb(node: FakeNode, values: list[str], action: str) -> None:
+    with_ups(node, "OL", "primary", None)
+    shutil.copy(node.base / "bin/systemctl", node.base / "bin/upsmon")
+    shows(node, "OB DISCHRG", *values)
+    assert [step(node)["action"] for _ in range(2)] == ["nothing", action], "a flicker passes"
+    assert ("upsmon -c fsd" in node.called()) == (action == "force")
+
+
+@pytest.mark.parametrize(("status", "values", "warning"), [
+    ("ALARM OL RB", ["ups.alarm: battery needs replacing"], "node1's UPS reports an alarm: battery needs replacing"),
+    ("OL RB", [], "node1's UPS reports a worn battery"), ("OL LB", [], "low battery on mains power"),
+    ("OL", ["battery.runtime: 120", "battery.runtime.low: 300"], "low battery on mains power"),
+    ("OL OVER", [], "overloaded"), ("OL OFF", [], "its outlets are off"), ("ALARM OL", [], "names no reason"),
+    ("OL DISCHRG", ["battery.charge: 80"], "onlinedischarge"), ("OL DISCHRG", ["battery.charge: 100"], ""),
+    ("OL BYPASS", [], ""), ("OL CHRG TRIM", [], ""), ("CAL OB DISCHRG LB", [], "")])
+def test_a_fault_of_the_ups_is_a_warning(node: FakeNode, status: str, values: list[str], warning: str) -> None:
+    with_ups(node, "OL", "primary", "mains primary 1.0")
+    shows(node, status, *values)
+    node.call("kc-power")
+    found = warnings(node)
+    assert warning in found if warning else not found
+    shows(node, "OL")
+    assert step(node)["power"] == "mains" and not warnings(node)
+
+
+def test_a_fault_of_a_shared_ups_is_named_once(node: FakeNode) -> None:
+    with_ups(node, "OL RB", peer="mains primary 1.0 worn")
+    step(node)
+    assert warnings(node).count("worn battery") == 1 and "node2's UPS" in warnings(node)
+
+
+@pytest.mark.parametrize(("server", "clients", "warns"), [
+    ("there", "127.0.0.1", True), ("there", "", True), ("there", "10.0.0.2 10.0.0.11", True),
+    ("localhost", "10.0.0.2", True), ("localhost:3493", "::1", False), ("there", "::ffff:192.0.2.11", False),
+    ("there", "127.0.0.1 172.16.0.5", False)])
+def test_an_upsmon_that_has_not_logged_in_is_a_warning(node: FakeNode, server: str, clients: str, warns: bool) -> None:
+    with_ups(node, "OL", peer="mains primary 1.0")
+    put(node.base / "root/etc/nut/upsmon.conf", f"MONITOR ups@{server} 1 user password secondary\n{OURS}")
+    node.answer("upsc", f"ups@{server}", "echo 'ups.status: OL'")
+    node.answer("upsc", "-c", f"printf '%s\\n' {clients}")
+    node.answer("ip", "-o", "echo '4: eth2    inet 172.16.0.5/24 scope global eth2'")
+    step(node)
+    assert not warnings(node), "upsmon needs a moment"
+    for file in (node.run / "local").glob("ups*"):
+        os.utime(file, (time.time() - 20,) * 2)
+    assert ("node1 would not be shut down by NUT: upsmon has not logged in" in warnings(node)) == warns
+    node.called()
+    step(node)
+    assert any(line.startswith("upsc -c") for line in node.called()) == warns, "a login is checked once a minute"
+
+
+@pytest.mark.parametrize(("delay", "action"), [("65535", "wake"), ("-1", "wake"), ("600", "nothing")])
+def test_an_impossible_delay_counts_as_none(node: FakeNode, delay: str, action: str) -> None:
+    with_ups(node, "OL", "primary")
+    shows(node, "OL", f"ups.delay.shutdown: {delay}")
+    node.links(DEAD)
+    node.facts({"local/ups": f"mains primary {time.clock_gettime(time.CLOCK_BOOTTIME) - 60:.1f}"})
+    put(node.lib / "power/wake", "")
+    assert step(node)["action"] == action
+
+
+@pytest.mark.parametrize(("fact", "value"), [
+    ("peer/local/lan", "gone"), ("peer/local/standby", "yes 1"), ("peer/local/unready/web1", "why")])
+def test_a_second_fault_ends_the_standby(node: FakeNode, fact: str, value: str) -> None:
+    with_ups(node, "OB")
+    assert step(node)["action"] == "standby"
+    node.facts({fact: value})
+    assert step(node)["action"] == "resume"

@@ -205,3 +205,53 @@ def test_a_ups_for_each_node(site: Site, pair: ContainerPair) -> None:
     for ups in first, second:
         ups.mains, ups.low = True, False
     recovers(mains)
+
+
+def refusals(pair: ContainerPair, node: str) -> int:
+    return pair.run(node, "journalctl --boot -t kc-power").stdout.count("no shutdown: ")
+
+
+def shown(pair: ContainerPair, node: str) -> str:
+    return pair.run(node, "kc-status", check=False).stdout
+
+
+@pytest.mark.hours
+def test_lost_contact_in_bypass_stops_no_guest(site: Site, pair: ContainerPair) -> None:
+    """Debian 13's upsmon gives such a UPS up at the first failed poll."""
+    mains = site(ups := Ups(NODES, more="BYPASS"))
+    pair.power_off("node1")
+    until(lambda: mains.ends or refusals(pair, "node2"), 90, "node2's upsmon asks for a shutdown")
+    assert not mains.ends
+    until(lambda: all(runs(pair, vm, "node2") for vm in VMS), 30, "node2 runs both guests")
+    pair.power_on("node1")
+    until(lambda: clients(pair, "node1") == len(NODES), 60, "each upsmon has logged in again")
+    recovers(mains)
+
+    pair.run("node1", "systemctl stop nut-driver@ups")  # now the primary gives up as well, and sets FSD
+    until(lambda: "assuming dead" in pair.run("node1", "journalctl --boot -u nut-monitor").stdout, 30, "it gives up")
+    pair.run("node1", "systemctl start nut-driver@ups")
+    until(lambda: mains.ends or refusals(pair, "node1"), 60, "node1's upsmon asks for a shutdown")
+    until(lambda: mains.ends or clients(pair, "node1") == len(NODES), 60, "each upsmon has logged in again")
+    recovers(mains)
+    assert not mains.ends and pair.run("node1", "upsc ups ups.status").stdout.split() == ["OL", "BYPASS"]
+    pair.run("node1", "test ! -e /etc/killpower")
+
+    pair.run("node1", "upsmon -c fsd")
+    until(lambda: ups.cuts, 120, "the UPS cuts its outlets")
+    assert mains.ends[:2] == [("node2", "reboot"), ("node1", "reboot")] and not mains.faults
+
+
+@pytest.mark.hours
+@pytest.mark.parametrize("pair", [container_root.SUITE, "bookworm"], indirect=True)
+def test_a_ups_without_runtime_or_charge(site: Site, pair: ContainerPair) -> None:
+    mains = site(ups := Ups(NODES, measures=False), power_on="")
+    ups.more = "RB"
+    login = "sed -i 's/ 1 secondary [a-z]* / 1 secondary {} /' /etc/nut/upsmon.conf && systemctl restart nut-monitor"
+    pair.run("node2", login.format("wrong"))
+    until(lambda: "node1's UPS reports a worn battery" in shown(pair, "node2"), 30, "the battery is a warning", 3)
+    until(lambda: "node2 would not be shut down by NUT" in shown(pair, "node1"), 120, "the password is a warning", 3)
+    pair.run("node2", login.format("secondary"))
+    until(lambda: clients(pair, "node1") == len(NODES), 30, "node2's upsmon has logged in")
+    ups.mains, ups.low = False, True
+    until(lambda: ups.cuts, 120, "the UPS cuts its outlets")
+    assert mains.ends[:2] == [("node2", "reboot"), ("node1", "reboot")] and not mains.faults

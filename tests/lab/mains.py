@@ -32,11 +32,13 @@ class Ups:
     cycles: bool = True  # and also if the power is back by then
     cuts_at: float = 0.0
     cuts: int = 0
+    more: str = ""  # further words of its status
+    measures: bool = True  # it reports its runtime and its charge, and never LB; otherwise only LB
 
     def shown(self) -> str:
-        """The driver derives LB from the runtime, as docs/power.md configures it."""
-        return (f"battery.charge: 90\nbattery.runtime: {200 if self.low else 2000}\n"
-                f"ups.delay.shutdown: {OFF_DELAY:.0f}\nups.status: {'OL' if self.mains else 'OB'}\n")
+        words = ["OL" if self.mains else "OB", *self.more.split(), *(["LB"] if self.low and not self.measures else [])]
+        measured = f"battery.charge: 90\nbattery.runtime: {200 if self.low else 2000}\n" if self.measures else ""
+        return f"{measured}ups.delay.shutdown: {OFF_DELAY:.0f}\nups.status: {' '.join(words)}\n"
 
 
 @dataclass

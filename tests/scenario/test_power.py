@@ -13,6 +13,7 @@ from kisscluster.power import rules
 from tests.scenario.language import NODES
 from tests.scenario.sim import faults
 from tests.scenario.sim.forks import apart
+from tests.scenario.sim.machine import Machine
 from tests.scenario.sim.power import DELAY, LOW, OWN_LOAD, TIMER, PoweredWorld, Ups
 
 RECOVERY = 400.0  # seconds from the return of the power until all is well
@@ -169,7 +170,8 @@ def test_a_ups_that_often_fails_to_answer_holds_no_node_for_ever() -> None:
             node1.upsd = answers
             world.clock.after(8 if answers else 2, None, flap, not answers)
         flap(True)
-        assert faults.typed(world, node1, ("kc-power", "--low")) == 0
+        node1.execute(("upsmon", "-c", "fsd"), 1)
+        assert world.until(lambda: node1.stopping, 30), world.story()
         assert world.until(lambda: not node1.stopping, 90), world.story()
         assert not world.until(lambda: node1.units.target, rules.UNKNOWN_LIMIT), world.story()
         assert world.until(lambda: node1.units.target, 60), world.story()
@@ -185,3 +187,51 @@ def test_upsd_dies_on_battery(number: int) -> None:
         assert ("node1", "reboot") in world.ends
         recover(world)
     story(number, steps)
+
+
+def test_a_ups_in_bypass_does_not_end_a_failover() -> None:
+    def steps(world: PoweredWorld) -> None:
+        world.upses[0].more = "BYPASS"
+        world.run(TIMER + 1)
+        world.calm.disturbed()
+        Machine.off(world.node("node1"), "loses its power")
+        world.run(50)
+        assert not world.ends and set(world.node("node2").guests) == set(world.mirrors), world.story()
+    story(0, steps)
+
+
+def test_the_forced_shutdown_of_a_primary_that_lost_contact_stops_no_guest() -> None:
+    def steps(world: PoweredWorld) -> None:
+        world.upses[0].more = "BYPASS"
+        world.run(TIMER + 1)
+        node1 = world.node("node1")
+        node1.upsd = False
+        assert world.until(lambda: world.upses[0].was_low, 10)
+        node1.upsd = True
+        world.run(50)
+        assert not (world.ends or node1.forced or node1.killpower), world.story()
+        node1.execute(("upsmon", "-c", "fsd"), 1)
+        assert world.until(lambda: len(world.ends) == 2, 15), world.story()
+    story(0, steps)
+
+
+def test_a_node_in_standby_for_its_battery_takes_over_from_a_peer_without_lan() -> None:
+    def steps(world: PoweredWorld) -> None:
+        world.upses[0].fail()
+        assert world.until(lambda: not world.node("node1").guests, 90)
+        world.run(5)
+        world.wires.ports["node2", "production"].carrier = False
+        assert world.until(lambda: set(world.node("node1").guests) == set(world.mirrors), 40), world.story()
+        assert not stops(world)
+    story(1, steps)
+
+
+def test_a_primary_with_a_full_var_waits_for_the_guests_of_its_peer() -> None:
+    def steps(world: PoweredWorld) -> None:
+        (ups,) = world.upses
+        world.node("node1").var.full = True
+        world.run(20)
+        ups.charge = 110
+        ups.fail()
+        assert world.until(lambda: not ups.outlets, 120), world.story()
+    story(4, steps)

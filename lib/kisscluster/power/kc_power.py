@@ -1,11 +1,13 @@
 """kc-power: read the state of the UPS, and take the next step of a power cut."""
 
 import argparse
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 
 from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command, error_text
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.state import as_value
 from kisscluster.cluster.commands.common import facts_of_all, load_node, set_flag, unit_option
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.start_order import too_small
@@ -13,13 +15,17 @@ from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.capacity import all_guests, node_capacity
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, read_own_flag
-from kisscluster.power import nut, rules
+from kisscluster.power import nut, rules, ups_status
 from kisscluster.power.rules import Facts, Report, Step
+from kisscluster.power.ups_status import Ups, Upsmon
 
 REPORT, LOGGED, OUTPUT = "local/ups", "lock/power.told", "lock/power.talk"  # only root can read lock/
+ALARM, UNMONITORED = "local/upsalarm", "local/upsmon"
+LOGIN, ENDING = "lock/power.login", "lock/power.low"
 HOLD, OWED = "power/hold", "power/wake"  # these two survive a reboot
 OURS = "battery"  # the text of a standby flag that kc-power has set
 QUERY_TIMEOUT, POLL_INTERVAL, MAX_OUTPUT_LENGTH = 5.0, 1.0, 4000  # seconds; characters
+LOGIN_INTERVAL = 60.0  # seconds between two checks of an upsmon that was logged in
 SENTENCES = {
     rules.MAINS: "on mains power",
     rules.BATTERY: "on battery",
@@ -30,14 +36,31 @@ SENTENCES = {
 
 def arguments(parser: argparse.ArgumentParser) -> None:
     how = parser.add_mutually_exclusive_group()
-    how.add_argument("--low", action="store_true", help="for upsmon: shut the guests down and reboot this node")
+    how.add_argument("--low", action="store_true", help="for upsmon: reboot this node, unless it has mains power")
     unit_option(how, "--boot")
     unit_option(how, "--leave")
 
 
 def own_report(call: Call, state: str, role: str) -> Report:
+    return Report.parse(call.run.read(REPORT)).updated(state, role, clock.boottime())
+
+
+def judge(call: Call, ups: Ups, upsmon: Upsmon, peer: Report) -> Report:
     old = Report.parse(call.run.read(REPORT))
-    return old._replace(role=role) if old.state == state else Report(state, role, clock.boottime())
+    return old.updated(ups_status.own_state(ups, upsmon, old, peer), ups.role, clock.boottime())
+
+
+def periodic_report(call: Call, ups: Ups, peer: Report) -> Report:
+    """Read upsmon's log only if the UPS leaves a doubt."""
+    me, upsmon = judge(call, ups, Upsmon(), peer), Upsmon()
+    if me.lost_on_battery or ("FSD" in ups.words and ups.supply in (rules.MAINS, rules.UNKNOWN)):
+        upsmon = nut.upsmon_log(call.runner)
+        if "FSD" in ups.words:  # --low may have restarted NUT meanwhile, which ends both FSD and the log
+            ups = nut.read(call.runner) or ups
+        me = judge(call, ups, upsmon, peer)
+    if me.lost_on_battery and upsmon.supply == rules.MAINS:  # upsmon saw the power return before contact was lost
+        me = me._replace(before=rules.MAINS)
+    return me._replace(faults=ups_status.faults(ups))
 
 
 def peer_report(call: Call, node: NodeFacts) -> Report:
@@ -54,10 +77,10 @@ def record_wake(call: Call, local: LocalNode, me: Report, node: NodeFacts) -> bo
     return call.state.has(OWED) and bool(local.config.peer.power_on)
 
 
-def observe(call: Call, local: LocalNode, ups: nut.Ups) -> Facts:
+def observe(call: Call, local: LocalNode, ups: Ups) -> Facts:
     config, node = local.config, state_files.node_facts(local)
     peer, vms, obstacle = peer_report(call, node), list[VmFacts](), ""
-    me = own_report(call, rules.shared_state(ups.state, ups.role, peer), ups.role)
+    me = periodic_report(call, ups, peer)
     me = me._replace(wakes=record_wake(call, local, me, node), room=False)
     if me.cut or peer.cut:
         guests, errors = known_vms(local)
@@ -69,25 +92,51 @@ def observe(call: Call, local: LocalNode, ups: nut.Ups) -> Facts:
         obstacle = f"{min(stuck)}: it cannot be live-migrated" if stuck else "".join(errors[:1])
     standby, lasted = read_own_flag(local, "standby"), clock.boottime() - me.since
     ours = standby.yes and standby.text == OURS
-    return Facts(me, peer, node, vms, lasted, ups.off_delay, config.battery_delay, config.second, ours, obstacle)
+    delay = config.battery_delay
+    return Facts(me, peer, node, vms, lasted, ups.off_delay, delay, config.second, ours, obstacle, ups.words)
 
 
-def systemctl(call: Call, verb: str) -> None:
-    done = call.runner.do("systemctl", "--no-block", "--check-inhibitors=no", verb, timeout=call.timeout)
+def why_unmonitored(call: Call, local: LocalNode, ups: Ups) -> str:
+    """Why upsmon would not shut this node down, or ""."""
+    if ups.mistake or not ups.words:
+        return ups.mistake
+    age = call.run.age(LOGIN)
+    if age is not None and 0 < age < LOGIN_INTERVAL:
+        return ""
+    if not nut.is_logged_in(call.runner, ups, local.config.me):
+        return f"upsmon has not logged in to {ups.name}"
+    with suppress(OSError):
+        if not call.dry:
+            call.run.write(LOGIN, f"{clock.boottime():.0f}")
+    return ""
+
+
+def systemctl(call: Call, verb: str, *units: str) -> None:
+    done = call.runner.do("systemctl", "--no-block", "--check-inhibitors=no", verb, *units, timeout=call.timeout)
     if done.status:
         raise Failure(Exit.UNAVAILABLE, f"systemctl {verb}: {done.message}")
+
+
+@contextmanager
+def logging_errors(call: Call) -> Iterator[None]:
+    try:
+        yield
+    except (OSError, Failure) as error:
+        call.log(error_text(error))
 
 
 def shut_down(call: Call) -> None:
     """Reboot, whatever else fails. A node that powered off would stay off if the UPS did not cut its outlets."""
     try:
-        call.write(call.state, HOLD, "", durable=True)
-        me = own_report(call, rules.LOW, Report.parse(call.run.read(REPORT)).role or rules.PRIMARY)
-        call.write(call.run, REPORT, str(me))
-        local = load_node(call)
-        record_wake(call, local, me, state_files.node_facts(local))
-    except (OSError, Failure) as error:
-        call.log(error_text(error))
+        me = Report(rules.LOW)
+        with logging_errors(call):  # /run and /var may each be full or read-only
+            me = own_report(call, rules.LOW, Report.parse(call.run.read(REPORT)).role or rules.PRIMARY)
+            call.write(call.run, ENDING, "")
+            call.write(call.run, REPORT, str(me))
+        with logging_errors(call):
+            call.write(call.state, HOLD, "", durable=True)
+            local = load_node(call)
+            record_wake(call, local, me, state_files.node_facts(local))
     finally:
         systemctl(call, "reboot")
 
@@ -102,16 +151,19 @@ def wake_peer(call: Call, local: LocalNode) -> str:
 
 
 def act(call: Call, local: LocalNode, step: Step) -> str:
-    """Return why the peer could not be switched on, or ""."""
+    """Return why upsmon or the peer's power_on failed, or ""."""
     if step.action in (rules.STANDBY, rules.RESUME):
         on = step.action == rules.STANDBY
-        set_flag(call, local, "standby", on, OURS * on)
+        set_flag(call, local, "standby", on, OURS if on else "")
         for vm in call.run.names("local/missed"):  # as kc-standby does
             call.remove(call.run, f"local/missed/{vm}")
     elif step.action == rules.POWER_OFF:
         systemctl(call, "poweroff")
     elif step.action == rules.SHUT_DOWN:
         shut_down(call)
+    elif step.action == rules.FORCE:
+        done = call.runner.do("upsmon", "-c", "fsd")
+        return f"upsmon -c fsd: {done.message}" if done.status else ""
     return wake_peer(call, local) if step.action == rules.WAKE else ""
 
 
@@ -127,10 +179,12 @@ def forget(call: Call, local: LocalNode) -> int:
     standby = read_own_flag(local, "standby")
     if standby.yes and standby.text == OURS:
         set_flag(call, local, "standby", False)
-    for state, name in ((call.run, REPORT), (call.state, HOLD), (call.state, OWED)):
-        call.remove(state, name)
+    for name in (REPORT, ALARM, UNMONITORED):
+        call.remove(call.run, name)
+    for name in (HOLD, OWED):
+        call.remove(call.state, name)
     reason = f"the last SHUTDOWNCMD in {nut.UPSMON_CONF}, if any, does not call kc-power"
-    call.answer(power="none", action=rules.NOTHING, reason=reason)
+    call.answer(power="none", action=rules.NOTHING, reason=reason, status="")
     return Exit.NO
 
 
@@ -144,9 +198,55 @@ def run_once(call: Call) -> int:
     if rules.is_back(facts.me.state, facts.lasted, facts.off_delay):
         call.remove(call.state, HOLD, durable=True)  # left by a wait that was killed
     error = act(call, local, step) or ups.error
-    log_change(call, facts.me.state, step.action * (step.action != rules.NOTHING), step.reason, error)
-    call.answer(power=facts.me.state, action=step.action, reason=call.named(error or step.reason))
+    unmonitored, status = why_unmonitored(call, local, ups), " ".join(sorted(ups.words))
+    call.write_or_remove(call.run, UNMONITORED, as_value(unmonitored))
+    call.write_or_remove(call.run, ALARM, as_value(ups.alarm) if "alarm" in facts.me.faults else "")
+    error, action = error or ups.mistake, "" if step.action == rules.NOTHING else step.action
+    log_change(call, facts.me.state, action, step.reason, error, f"the UPS reports {status}" if facts.me.faults else "")
+    reason = call.named(error or step.reason or unmonitored)
+    call.answer(power=facts.me.state, action=step.action, reason=reason, status=status)
     return Exit.UNAVAILABLE if error else Exit.OK
+
+
+def heard_report(call: Call) -> Report:
+    try:
+        return peer_report(call, state_files.node_facts(load_node(call)))
+    except (OSError, Failure):
+        return Report()
+
+
+def false_alarm(call: Call) -> Ups | None:
+    """Return the UPS if upsmon asks for a shutdown without a power cut or a forced shutdown."""
+    ups, end = nut.read(call.runner), clock.monotonic() + rules.UPSMON_LIMIT
+    if ups is None or ups.supply in (rules.BATTERY, rules.LOW):
+        return None
+    upsmon = nut.upsmon_log(call.runner)
+    while ups and not ups_status.obeys(judge(call, ups, upsmon, heard_report(call)), ups, upsmon):
+        if ups.role == rules.PRIMARY or "FSD" not in ups.words or call.dry or clock.monotonic() > end:
+            return ups
+        clock.sleep(POLL_INTERVAL)  # the primary is asked after its secondary: it then reports low, or ends FSD
+        ups = nut.read(call.runner)
+    return None
+
+
+def answer_upsmon(call: Call) -> int:
+    """upsmon ends after this call, so it must be restarted if the node stays on."""
+    try:
+        ups = false_alarm(call)
+    except Exception as error:  # no failed check may prevent a shutdown
+        call.log(error_text(error))
+        ups = None
+    if ups is None:
+        if not call.dry:
+            call.syslog(f"{SENTENCES[rules.LOW]}: {rules.SHUT_DOWN}: upsmon asks for it")
+        shut_down(call)
+        return Exit.OK
+    if not call.dry:
+        call.syslog("no shutdown: the UPS has reported no power cut, and nobody has typed `upsmon -c fsd`")
+    # Only a restart of upsd ends the FSD that a primary has set. A new upsmon removes its POWERDOWNFLAG.
+    units = [nut.SERVER_UNIT, nut.MONITOR_UNIT] if ups.role == rules.PRIMARY else [nut.MONITOR_UNIT]
+    systemctl(call, "try-restart", *units)
+    return Exit.OK
 
 
 def wait_for_power(call: Call) -> int:
@@ -169,7 +269,7 @@ def wait_for_power(call: Call) -> int:
 def wait_for_peer(call: Call) -> int:
     """Delay the end of a shutdown at low battery, while kc-heartbeat still runs."""
     local, end = load_node(call), clock.monotonic() + call.timeout
-    while call.state.has(HOLD) and not call.dry:
+    while (call.run.has(ENDING) or call.state.has(HOLD)) and not call.dry:
         node = state_files.node_facts(local)
         busy = node.alive and not node.stale and node.peer.leaving and bool(call.run.names("peer/local/running"))
         if not rules.must_wait(Report.parse(call.run.read(REPORT)), peer_report(call, node), busy):
@@ -183,10 +283,7 @@ def wait_for_peer(call: Call) -> int:
 def work(call: Call) -> int:
     call.runner.timeout = QUERY_TIMEOUT
     if call.options.low:  # takes no lock: it must not wait for a power_on command
-        if not call.dry:
-            call.syslog(f"{SENTENCES[rules.LOW]}: {rules.SHUT_DOWN}: upsmon asks for it")
-        shut_down(call)
-        return Exit.OK
+        return answer_upsmon(call)
     if call.options.boot:
         return wait_for_power(call)
     if call.options.leave:

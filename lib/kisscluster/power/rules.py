@@ -8,10 +8,13 @@ from kisscluster.cluster.decide.migrate import refusal
 MAINS, BATTERY, LOW, UNKNOWN = STATES = ("mains", "battery", "low", "unknown")
 PRIMARY, SECONDARY = "primary", "secondary"  # as in upsmon.conf(5): the primary has the UPS's cable
 NOTHING, STANDBY, RESUME, POWER_OFF, SHUT_DOWN, WAKE = "nothing", "standby", "resume", "poweroff", "shutdown", "wake"
+FORCE = "force"
+FAULTS = ("worn", "weak", "alarm", "overload", "off", "discharging")  # of the UPS: see ups_status.faults
 OFF_DELAY = 20.0  # seconds from the command until a UPS cuts its outlets, if it reports none: NUT's default
 MARGIN = 10.0  # seconds added to that delay
 UNKNOWN_LIMIT = 300.0  # seconds after which a UPS that cannot be read no longer keeps guests or the peer off
 UPSMON_LIMIT = 20.0  # seconds in which a working upsmon reacts to a low battery: POLLFREQ and HOSTSYNC
+DEADTIME = 15.0  # seconds after which upsmon gives up a UPS that was on battery, at the latest
 PEER_DELAY = 15.0  # seconds until the peer has reported a cut that hits both nodes: kc-power.timer, and a margin
 
 
@@ -23,21 +26,36 @@ class Report(NamedTuple):
     since: float = 0.0  # that node's CLOCK_BOOTTIME when the state began
     wakes: bool = False  # it will switch its peer on again, even after a reboot
     room: bool = False  # it has memory for all guests; checked only during a cut
+    before: str = ""  # while the state is unknown: the last one that was known, if any
+    faults: tuple[str, ...] = ()
 
     @classmethod
     def parse(cls, line: str | None) -> "Report":
         try:
             state, role, since, *more = (line or "").split()
-            return cls(STATES[STATES.index(state)], role, float(since), "wakes" in more, "room" in more)
+            before = next((one for one in STATES if f"was-{one}" in more), "")
+            faults = tuple(one for one in FAULTS if one in more)
+            return cls(STATES[STATES.index(state)], role, float(since), "wakes" in more, "room" in more, before, faults)
         except ValueError:
             return cls()
 
     def __str__(self) -> str:
-        return f"{self.state} {self.role} {self.since:.1f}" + " wakes" * self.wakes + " room" * self.room
+        marks = {"wakes": self.wakes, "room": self.room, f"was-{self.before}": bool(self.before)}
+        more = [word for word, present in marks.items() if present]
+        return " ".join([self.state, self.role, f"{self.since:.1f}", *more, *self.faults])
+
+    def updated(self, state: str, role: str, now: float) -> "Report":
+        if state == self.state:
+            return self._replace(role=role)
+        return Report(state, role, now, before=self.state if state == UNKNOWN else "")
 
     @property
     def cut(self) -> bool:
         return self.state in (BATTERY, LOW)
+
+    @property
+    def lost_on_battery(self) -> bool:
+        return self.before in (BATTERY, LOW)
 
 
 class Facts(NamedTuple):
@@ -51,26 +69,12 @@ class Facts(NamedTuple):
     second: bool  # the second node in kisscluster.conf
     our_standby: bool  # kc-power has set it, and no administrator
     obstacle: str = ""  # one that `vms` does not show
+    words: frozenset[str] = frozenset()  # of ups.status, which is all that upsmon reads
 
 
 class Step(NamedTuple):
     action: str
     reason: str
-
-
-def state_of(status: str) -> str:
-    """Translate NUT's ups.status. A UPS that calibrates its battery has mains power, even if that runs low."""
-    words = set(status.split())
-    if "FSD" in words or {"OB", "LB"} <= words and "CAL" not in words:
-        return LOW
-    if "OFF" in words and "OB" not in words:  # upsmon will shut this node down again, so its guests must not boot yet
-        return UNKNOWN
-    return MAINS if words & {"OL", "BYPASS", "CAL"} else BATTERY if "OB" in words else UNKNOWN
-
-
-def shared_state(state: str, role: str, peer: Report) -> str:
-    """A secondary that cannot read the UPS must still learn that the primary is about to cut the outlets."""
-    return LOW if role == SECONDARY and (peer.role, peer.state) == (PRIMARY, LOW) else state
 
 
 def is_back(state: str, lasted: float, off_delay: float) -> bool:
@@ -103,8 +107,10 @@ def must_wait(me: Report, peer: Report, peer_stops_guests: bool) -> bool:
 def decide(facts: Facts) -> Step:
     me, node = facts.me, facts.node
     if me.state == LOW:
-        late = facts.lasted >= UPSMON_LIMIT
-        return Step(SHUT_DOWN, "upsmon has not reacted") if late else Step(NOTHING, "")
+        return _at_low_battery(facts)
+    if me.lost_on_battery and not facts.words:
+        late = facts.lasted >= DEADTIME + UPSMON_LIMIT
+        return Step(SHUT_DOWN, "it was on battery, and upsmon has not reacted") if late else Step(NOTHING, "")
     if node.stale or node.me.leaving:
         return Step(NOTHING, "")
     if me.state == BATTERY:
@@ -116,14 +122,25 @@ def decide(facts: Facts) -> Step:
     return Step(NOTHING, "")
 
 
+def _at_low_battery(facts: Facts) -> Step:
+    if facts.lasted >= UPSMON_LIMIT:
+        return Step(SHUT_DOWN, "upsmon has not reacted")
+    # Only a shutdown through the primary's upsmon reaches other machines, and makes the UPS cut its outlets
+    if facts.me.role == PRIMARY and "OB" in facts.words and not facts.words & {"LB", "FSD"}:
+        return Step(FORCE, "less is left than battery.runtime.low or battery.charge.low")
+    return Step(NOTHING, "")
+
+
 def _on_battery(facts: Facts) -> Step:
     node = facts.node
     if facts.lasted < facts.delay or facts.peer.state == MAINS and facts.lasted < PEER_DELAY:
         return Step(NOTHING, "")
     if why := _no_gain(facts):
         return Step(RESUME if facts.our_standby else NOTHING, why)
-    if why := _obstacle(facts):
-        return Step(NOTHING, why)
+    if node.maintenance:
+        return Step(NOTHING, "maintenance is on")
+    if why := _obstacle(facts):  # in standby, this node could not take over after a second fault
+        return Step(RESUME if facts.our_standby else NOTHING, why)
     if not node.me.standby:
         return Step(STANDBY, f"battery_delay ({facts.delay:g} s) has passed")
     # With a UPS of its own it stays on: that keeps the second copies, and costs the peer's battery nothing
@@ -150,8 +167,6 @@ def _no_gain(facts: Facts) -> str:
 def _obstacle(facts: Facts) -> str:
     """Why not every guest can run on the peer without a restart, or ""."""
     node = facts.node
-    if node.maintenance:
-        return "maintenance is on"
     if not node.peer.fit:
         return "the peer cannot run guests now"
     if not facts.peer.room:
@@ -161,8 +176,10 @@ def _obstacle(facts: Facts) -> str:
             return f"{vm.name}: its disks are not the same on both nodes"
         if vm.me.snapshot:  # also of a stopped guest: switching off would end it
             return f"{vm.name}: it has a snapshot"
-        if vm.me.running and not vm.moving and (why := "it cannot be live-migrated" * vm.me.stays or refusal(node, vm)):
-            return f"{vm.name}: {why}"
+        if vm.me.running and not vm.moving:
+            why = "it cannot be live-migrated" if vm.me.stays else refusal(node, vm)
+            if why:
+                return f"{vm.name}: {why}"
     return facts.obstacle
 
 

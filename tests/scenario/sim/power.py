@@ -35,6 +35,7 @@ class Ups:
     outlets: bool = True
     cuts_at: float = 0.0
     load: float = OWN_LOAD
+    more: str = ""  # further words of its status
     was_low: bool = False
     enough: bool = True  # when the power last failed, its charge was enough for a shutdown
 
@@ -55,6 +56,8 @@ class PoweredMachine(Machine):
         super().boot()
         self.upsd = self.forced = self.logged_in = self.killpower = self.stopping = False
         self.last_status, self.last_answer, self.critical = "OL", self.clock.now, 0.0
+        self.upsmon_log: list[str] = []
+        self.upsmon_runs, self.requested = True, False
 
     @property
     def ups(self) -> Ups:
@@ -88,10 +91,11 @@ class PoweredMachine(Machine):
         ups, server = self.ups, self.server
         if not (server.on and server.upsd):
             return ""
-        return "FSD " * server.forced + ("OL" if ups.mains else "OB") + " LB" * ups.low
+        words = {"FSD": server.forced, "OL": ups.mains, "OB": not ups.mains, "LB": ups.low, ups.more: bool(ups.more)}
+        return " ".join(word for word, shown in words.items() if shown)
 
     def _upsmon(self) -> None:
-        """As upsmon(8) describes it, with FINALDELAY 0."""
+        """As upsmon(8) describes it, with FINALDELAY 0. It gives a UPS in BYPASS up as version 2.8.1 does."""
         if self.stopping:
             return
         now, status = self.clock.now, self.status()
@@ -102,10 +106,12 @@ class PoweredMachine(Machine):
         words = self.last_status.split()
         low = "OB" in words and ("LB" in words or now - self.last_answer > DEADTIME)
         self.critical = (self.critical or now) if low else 0.0
-        if self.server is self and low:
+        if gives_up := not status and "BYPASS" in words:
+            self.upsmon_log.append("UPS was last known to be on BYPASS and is not communicating, assuming dead")
+        if self.server is self and (low or gives_up or self.requested):
             self.forced = True
             self._sync(now + HOSTSYNC)
-        elif "FSD" in words or low and now - self.critical > HOSTSYNC:
+        elif "FSD" in words or gives_up or self.requested or (low and now - self.critical > HOSTSYNC):
             self._shutdown_command()
         else:
             self.clock.after(POLLFREQ, self.life, self._upsmon)
@@ -119,13 +125,39 @@ class PoweredMachine(Machine):
             self._shutdown_command()
 
     def _shutdown_command(self) -> None:
-        self.logged_in, self.ups.was_low = False, True
+        self.logged_in = self.upsmon_runs = False
+        self.ups.was_low = True
         self.program(("kc-power", "--low"), lambda _: None)
+
+    def _restart(self, units: tuple[str, ...]) -> None:
+        if "nut-server.service" in units:
+            self.forced = False
+        if "nut-monitor.service" in units:
+            self.killpower, self.last_status, self.upsmon_log = False, "OL", []
+            if not self.upsmon_runs:
+                self.upsmon_runs = True
+                self.clock.after(1.0, self.life, self._upsmon)
+
+    def _upsc(self, *arguments: str) -> Completed:
+        if not self.status():
+            return Completed(1, "", "Error: Connection failure")
+        if "-c" in arguments:
+            clients = [node for node in map(self.world.node, self.ups.nodes) if node.on and node.logged_in]
+            return Completed(0, "".join(f"{node.config.me.storage}\n" for node in clients), "")
+        return Completed(0, f"ups.delay.shutdown: {self.ups.off_delay:.0f}\nups.status: {self.status()}\n", "")
 
     def execute(self, argv: tuple[str, ...], timeout: float) -> Completed:
         if argv[0] == "upsc":
-            shown = f"ups.delay.shutdown: {self.ups.off_delay:.0f}\nups.status: {self.status()}\n"
-            return Completed(0, shown, "") if self.status() else Completed(1, "", "Error: Connection failure")
+            return self._upsc(*argv[1:])
+        if argv == ("upsmon", "-c", "fsd"):
+            self.requested = True
+            self.upsmon_log.append("Signal 10: User requested FSD")
+            return Completed(0, "", "")
+        if argv[0] == "journalctl":
+            return Completed(0, "\n".join(self.upsmon_log), "")
+        if argv[0] == "systemctl" and "try-restart" in argv:
+            self._restart(argv)
+            return Completed(0, "", "")
         if argv[0] == "systemctl" and argv[-1] in ("reboot", "poweroff"):
             if not self.stopping:
                 self.stopping, self.logged_in = True, False

@@ -211,6 +211,10 @@ def refusals(pair: ContainerPair, node: str) -> int:
     return pair.run(node, "journalctl --boot -t kc-power").stdout.count("no shutdown: ")
 
 
+def upsmon_log(pair: ContainerPair, node: str) -> str:
+    return pair.run(node, "journalctl --boot -u nut-monitor").stdout
+
+
 def shown(pair: ContainerPair, node: str) -> str:
     return pair.run(node, "kc-status", check=False).stdout
 
@@ -219,6 +223,7 @@ def shown(pair: ContainerPair, node: str) -> str:
 def test_lost_contact_in_bypass_stops_no_guest(site: Site, pair: ContainerPair) -> None:
     """Debian 13's upsmon gives such a UPS up at the first failed poll."""
     mains = site(ups := Ups(NODES, more="BYPASS"))
+    until(lambda: all("on bypass" in upsmon_log(pair, node) for node in NODES), 30, "each upsmon has read the status")
     pair.power_off("node1")
     until(lambda: mains.ends or refusals(pair, "node2"), 90, "node2's upsmon asks for a shutdown")
     assert not mains.ends
@@ -227,8 +232,9 @@ def test_lost_contact_in_bypass_stops_no_guest(site: Site, pair: ContainerPair) 
     until(lambda: clients(pair, "node1") == len(NODES), 60, "each upsmon has logged in again")
     recovers(mains)
 
+    until(lambda: "on bypass" in upsmon_log(pair, "node1"), 30, "node1's upsmon has read the status")
     pair.run("node1", "systemctl stop nut-driver@ups")  # now the primary gives up as well, and sets FSD
-    until(lambda: "assuming dead" in pair.run("node1", "journalctl --boot -u nut-monitor").stdout, 30, "it gives up")
+    until(lambda: "assuming dead" in upsmon_log(pair, "node1"), 30, "it gives up")
     pair.run("node1", "systemctl start nut-driver@ups")
     until(lambda: mains.ends or refusals(pair, "node1"), 60, "node1's upsmon asks for a shutdown")
     until(lambda: mains.ends or clients(pair, "node1") == len(NODES), 60, "each upsmon has logged in again")
@@ -248,6 +254,7 @@ def test_a_ups_without_runtime_or_charge(site: Site, pair: ContainerPair) -> Non
     ups.more = "RB"
     login = "sed -i 's/ 1 secondary [a-z]* / 1 secondary {} /' /etc/nut/upsmon.conf && systemctl restart nut-monitor"
     pair.run("node2", login.format("wrong"))
+    pair.run("node2", "rm -f /run/kisscluster/lock/power.login")  # saves the minute until the next check
     until(lambda: "node1's UPS reports a worn battery" in shown(pair, "node2"), 30, "the battery is a warning", 3)
     until(lambda: "node2 would not be shut down by NUT" in shown(pair, "node1"), 120, "the password is a warning", 3)
     pair.run("node2", login.format("secondary"))

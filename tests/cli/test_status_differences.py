@@ -139,6 +139,7 @@ def test_a_server_is_asked_again_only_while_the_nodes_disagree(pair: Pair) -> No
 @pytest.mark.parametrize(("has", "lacks"), [("one", "node2"), ("two", "node1")])
 def test_a_ups_on_one_node_only_is_reported_a_minute_after_a_boot(pair: Pair, has: str, lacks: str) -> None:
     getattr(pair, has).facts({"local/ups": "mains"})
+    pair.two.facts({"local/version": "0.3"})
     assert pair.problems("unlike") == []
     os.utime(pair.one.run / "peer/boot", (0, 0))
     [(text, _)] = pair.problems("unlike")
@@ -146,7 +147,8 @@ def test_a_ups_on_one_node_only_is_reported_a_minute_after_a_boot(pair: Pair, ha
 
 
 def test_a_peer_of_an_older_release_reports_nothing_that_could_differ(pair: Pair) -> None:
-    pair.two.zone("Asia/Tokyo")
+    pair.one.facts({"local/ups": "mains", "peer/local/version": "0.2"})
+    os.utime(pair.one.run / "peer/boot", (0, 0))
     assert pair.one.call("kc-rehearse").returncode in (0, 1)
     assert "[unlike]" not in pair.one.call("kc-status").stdout
 

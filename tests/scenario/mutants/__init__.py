@@ -194,7 +194,7 @@ MUTANTS = [
     Mutant("25-good-beside-a-failed-disk", "a copy that is good only beside a failed disk is promoted", {
         "cluster.decide.safety_rules.only_by_failure": NO}),
     Mutant("26-reset-beside-an-unfit-peer", "a node whose disk hangs resets itself though its peer would not take over", {
-        "cluster.decide.hung_disk._pair_refusal": answers(lambda why, node, _: "" if node.alive else why)}),
+        "cluster.decide.hung_disk._pair_refusal": becomes(lambda node, peer: "")}),
     Mutant("27-about-to-go-on-is-not-even", "the mark of who is about to go on takes its own permission away", {
         "cluster.decide.sync_marks.next_even": answers(lambda even, before, me, *_: even and not me.ahead)}),
     Mutant("28-whoever-has-the-secret-is-the-peer", "any machine with the pair's names and secret is the other node", {
@@ -227,7 +227,7 @@ MUTANTS = [
     Mutant("40-arp-is-no-sign-of-life", "a peer that answers only ARP counts as dead", {
         "cluster.heartbeat.liveness.Liveness.answers": NO}),
     Mutant("41-reset-in-maintenance", "a node whose disk hangs resets itself in maintenance", {
-        "cluster.decide.hung_disk._pair_refusal": hears(lambda node, decision: (node._replace(maintenance=False), decision))}),
+        "cluster.decide.hung_disk._pair_refusal": hears(lambda node, peer: (node._replace(maintenance=False), peer))}),
     Mutant("42-reset-while-both-disks-hang", "a node resets itself though its peer's disk hangs too", {
         "cluster.decide.hung_disk._pair_refusal": answers(lambda why, node, _: "" if node.peer.hung else why)}),
     Mutant("43-a-slow-disk-hangs", "a disk that always has a request counts as hung, though it completes some", {
@@ -238,4 +238,8 @@ MUTANTS = [
         "cluster.decide.hung_disk.reset_refusal": answers(lambda why, *_: "" if "still answer" in why else why)}),
     Mutant("46-a-hung-guest-migrates", "a guest whose disk hangs is sent to the peer", {
         "cluster.decide.safety_rules.may_give_up": hears(lambda node, vm: (node._replace(me=node.me._replace(hung=())), vm))}),
+    Mutant("47-a-shared-slow-disk-hangs", "a guest's disk hangs while the disk below serves other guests", {
+        "cluster.heartbeat.disk_watch.DiskWatch._culprits": becomes(lambda watch, waiting: waiting.disks)}),
+    Mutant("48-reset-without-the-peers-quorum", "a node resets itself though its peer does not reach the ping address", {
+        "cluster.heartbeat.disk_watch.promise": hears(lambda links: (Links(),))}),
 ]

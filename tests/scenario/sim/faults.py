@@ -201,7 +201,7 @@ def _hang_disk(world: World, node: str, vm: str) -> None:
 
 def _delay_disk(world: World, node: str, seconds: str) -> None:
     for side in world.machines[node].sides():
-        side.backing.delay = float(seconds)
+        side.backing.delay = float(seconds) * len(world.mirrors)  # the guests take turns
 
 
 def _wake_disk(world: World, node: str) -> None:

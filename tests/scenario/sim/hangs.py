@@ -59,6 +59,8 @@ class Hangs:
             return "its peer's disk hangs too"
         if _flag(peer, "standby") or (_flag(machine, "maintenance") and _flag(peer, "maintenance")):
             return "an administrator has forbidden a failover"
+        if not self.world.wires.reaches_switch(peer.name):
+            return "its peer would have no quorum"
         if any(_only_good_copy(side) for side in machine.sides()):
             return "it has the only good copy"
         return ""

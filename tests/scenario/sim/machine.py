@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from collections import deque
-from collections.abc import Callable, Collection
+from collections.abc import Callable
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
@@ -14,6 +14,7 @@ from kisscluster.base.config import load, load_vms
 from kisscluster.base.run import Completed
 from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.decide.migrate import SENDING
+from kisscluster.cluster.observe.disk_requests import Waiting
 from tests.lab.standin.model import Refused
 from tests.scenario.language import NETWORKS, NODES
 from tests.scenario.sim import heart, stage
@@ -130,12 +131,16 @@ class Machine:
     def disk_troubled(self) -> bool:
         return self.system_disk_hangs or any(side.backing.troubled for side in self.sides())
 
-    def outstanding(self) -> dict[int, str]:
-        """As cluster/observe/disk_requests.py."""
-        return {minor: str(side.backing.completed) for minor, side in enumerate(self.sides()) if side.backing.queue}
-
-    def by_guest(self, minors: Collection[int]) -> dict[str, str]:
-        return {side.mirror.name: f"vd{'bc'[minor]}" for minor, side in enumerate(self.sides()) if minor in minors}
+    def outstanding(self) -> dict[int, Waiting]:
+        """As cluster/observe/disk_requests.py. Each guest has a disk of its own, but slow ones share their time."""
+        out = {}
+        for minor, side in enumerate(self.sides()):
+            backing, disk = side.backing, f"vd{chr(ord('b') + minor)}"
+            if backing.queue:
+                serves_others = backing.delay and not backing.hangs
+                below = self.clock.now * len(self.sides()) // backing.delay if serves_others else backing.completed
+                out[minor] = Waiting(str(backing.completed), [disk], {disk: str(below)})
+        return out
 
     def hang(self) -> None:
         hang(self.life)

@@ -12,7 +12,7 @@ upgrade_harmless_lines:
   - has no line fence_timeout
   - that is no sign of life any more
   - its snapshot of .* is void
-  - ' \[(clock|keys|sectors|unlike|usb)\]$'
+  - ' \[(clock|keys|unlike|usb)\]$'
   - (UPS reports|UPS is overloaded|low battery on mains power|would not be shut down by NUT).* \[power\]$
 upgrade_harmless: "{{ upgrade_harmless_lines | join('|') }}"
 
@@ -37,9 +37,11 @@ upgrade_snapshots: >-
 upgrade_drills: >-
   {{ upgrade_start.get('drill', {}).get('passed', 0) > 0 if upgrade_drill is none else upgrade_drill | bool }}
 
+# Unlike sector sizes stop the next upgrade, but not this one: they show only once both nodes have been upgraded
 upgrade_is_well: >-
   {{ upgrade_well.rc == 0 or (upgrade_well.rc == 1 and upgrade_well.stdout is search('(?m)^!')
-     and upgrade_well.stdout_lines | select('match', '!') | reject('search', upgrade_harmless) | list | length == 0) }}
+     and upgrade_well.stdout_lines | select('match', '!') | reject('search', upgrade_harmless)
+         | reject('search', ' .sectors.$') | list | length == 0) }}
 
 # One node's output of kc-status --json
 upgrade_view: "{{ upgrade_seen.stdout | default('{}', true) | from_json }}"

@@ -24,7 +24,7 @@ def work(call: Call) -> int:
             return Exit.UNSAFE
         if facts.peer.drbd is None:
             raise Failure(Exit.AGAIN, f"{vm.name}: the peer has not reported on its disk since the last change here")
-        if vm.name in disk_requests.by_guest(disk_requests.outstanding()):
+        if any(disk_requests.guests().get(minor) == vm.name for minor in disk_requests.outstanding()):
             # If the disk hangs, `drbdadm disconnect` would block every DRBD command, and so every migration
             raise Failure(Exit.AGAIN, f"{vm.name}: its disk on this node has unfinished requests")
         done = drbd.outdate(call.runner, vm.name)

@@ -3,19 +3,32 @@
 The reset permits no write. The peer sees a dead node, and takes over by the usual rules.
 """
 
+from typing import NamedTuple
+
 from kisscluster.cluster.decide.facts import Copy, NodeFacts, VmFacts
 from kisscluster.cluster.decide.quorum import ALL
 
 WHOLE = ("UpToDate", "Consistent", "Outdated")  # disk states of a copy that could be used, if only by force
 
 
-def reset_refusal(node: NodeFacts, vms: list[VmFacts], peer_decision: str) -> str:
-    """Why this node must not reset itself, or "". By deciding `all`, the peer confirms that it would take over."""
-    if why := _pair_refusal(node, peer_decision):
-        return why
+class Successor(NamedTuple):
+    """What the peer reports about a failover."""
+
+    decision: str = ALL  # `all` confirms that it knows of the hang, and that its kc-failover works
+    has_quorum: bool = True  # it would still have it without this node
+    can_fence: bool = True  # or it does not have to
+
+
+def reset_refusal(node: NodeFacts, vms: list[VmFacts], peer: Successor) -> str:
+    """Why this node must not reset itself, or "". A missing copy comes first: it also forbids a reset by hand."""
+    if not node.alive:
+        return "the peer is silent"
     for vm in vms:
         if _holds_data(vm.me) and not _peer_has_good_copy(vm):
             return f"the peer has no good copy of {vm.name}"
+    if why := _pair_refusal(node, peer):
+        return why
+    for vm in vms:
         if vm.primary and vm.peer.unready:
             return f"{vm.name} could not start on the peer"
     in_use = {vm.name for vm in vms if vm.primary}
@@ -24,20 +37,18 @@ def reset_refusal(node: NodeFacts, vms: list[VmFacts], peer_decision: str) -> st
     return ""
 
 
-def _pair_refusal(node: NodeFacts, peer_decision: str) -> str:
+def _pair_refusal(node: NodeFacts, peer: Successor) -> str:
     if node.maintenance:
         return "maintenance is on"
-    if not node.alive:
-        return "the peer is silent"
     if node.peer.hung:
         return "a disk of the peer hangs too"
-    if not node.links.ping:
-        return "the ping address does not answer"
     if node.conflict:
         return "the nodes' configuration differs"
-    if not node.peer.fit or peer_decision != ALL:
+    if not node.peer.fit or peer.decision != ALL:
         return "the peer is not ready to take over"
-    return ""
+    if not peer.has_quorum:
+        return "the peer does not reach the ping address"
+    return "" if peer.can_fence else "the peer could not run the fence command"
 
 
 def _holds_data(copy: Copy) -> bool:

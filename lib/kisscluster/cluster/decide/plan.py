@@ -2,7 +2,7 @@
 
 from typing import NamedTuple
 
-from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
+from kisscluster.cluster.decide.facts import GONE, NodeFacts, VmFacts
 from kisscluster.cluster.decide.migrate import LEFT, SENDING, in_progress, offered, refusal, should_move
 from kisscluster.cluster.decide.promote import CLAIM, may_promote, verdict
 from kisscluster.cluster.decide.quorum import HOLD, NONE, Decision
@@ -160,11 +160,15 @@ def _guest(decision: Decision, node: NodeFacts, vm: VmFacts) -> list[Action]:
 def how_to_move(decision: Decision, node: NodeFacts, vm: VmFacts) -> str:
     """How a guest that runs here moves to the peer now: SEND (live), STOP (restart there), or "" (it stays).
 
-    A restart is used only if the guest must leave this node, or with `failback = restart`.
+    A restart is used only if the guest must leave this node, or with `failback = restart`. Another guest's disk that
+    hangs may yet recover, so it costs this guest neither a restart nor its snapshot.
     """
     if not should_move(decision, node, vm) or not may_give_up(node, vm) or vm.moving and vm.me.outgoing != SENDING:
         return ""
     must = decision.kind == NONE
+    gently = must and bool(node.me.hung) and not node.me.asked and node.me.lan != GONE
+    if gently and vm.me.snapshot:
+        return ""
     if not must and not vm.peer.same:
         return ""
     if not must and node.failback == "restart":
@@ -172,7 +176,7 @@ def how_to_move(decision: Decision, node: NodeFacts, vm: VmFacts) -> str:
     failed = vm.me.missed and (vm.me.tried == decision.kind or vm.moving)
     if not (vm.me.stays or failed):
         return "" if refusal(node, vm) else SEND
-    return STOP if must else ""
+    return STOP if must and not gently else ""
 
 
 def _running(decision: Decision, node: NodeFacts, vm: VmFacts) -> list[Action]:

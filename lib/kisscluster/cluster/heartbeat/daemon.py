@@ -17,9 +17,9 @@ from kisscluster.base.sd_notify import notify
 from kisscluster.base.state import State
 from kisscluster.cluster.decide.facts import LOST
 from kisscluster.cluster.decide.sync_marks import ahead_lags
-from kisscluster.cluster.heartbeat.disk_watch import DiskWatch
+from kisscluster.cluster.heartbeat.disk_watch import DiskWatch, promise
 from kisscluster.cluster.heartbeat.ethernet import ArpProbe, Frames
-from kisscluster.cluster.heartbeat.exchange_facts import FactExchange, copy_of
+from kisscluster.cluster.heartbeat.exchange_facts import NO_RESET, FactExchange, copy_of
 from kisscluster.cluster.heartbeat.liveness import FRAMES, Liveness, Times
 from kisscluster.cluster.heartbeat.peer_identity import NETWORKS
 from kisscluster.cluster.heartbeat.ping import Pinger
@@ -236,6 +236,8 @@ class Daemon:
         fresh = {"local/age": f"{age:.1f}"} if now - self.peer_absent_at < UPTIME_WINDOW and age < MAX_UPTIME else {}
         lasting = {"local/lan": lan, "local/deadtime": f"{self.config.deadtime:g}", "local/version": VERSION}
         lasting["local/drills"] = ""  # this release has kc-drill
+        if NO_RESET in self.liveness.reported:
+            fresh |= promise(self.liveness.links(now))
         if others := self.liveness.identity.duplicates(now):
             lasting["local/duplicates"] = others
         return {**self.local, **self.disks.facts, **faults, **fresh, **lasting}

@@ -17,6 +17,9 @@ from kisscluster.cluster.observe import disk_requests
 
 LOOK_INTERVAL = 1.0  # seconds
 CANNOT_START = (*UNABLE, "idle")  # topics of a peer that would start no guest
+TAKES_OVER = "local/takeover"  # sent to a peer whose disk hangs, while this node would count it as dead after a reset
+
+Waits = dict[int | str, tuple[str, float]]  # by minor or disk: its progress, and for how long that has not changed
 
 
 class DiskWatch:
@@ -25,8 +28,9 @@ class DiskWatch:
     def __init__(self, config: Config, reset: Callable[[], object] | None, log: Callable[[str], object]) -> None:
         self.config, self.reset, self.log = config, reset, log
         self.looked = -inf
-        self.waits: dict[int, tuple[str, float]] = {}  # by minor: its progress, and for how long that has not changed
-        self.hung: set[int] = set()
+        self.waits: Waits = {}
+        self.hung: dict[int, list[str]] = {}  # by minor: the disks that it waits for
+        self.guests: dict[int, str] = {}
         self.objected = 0.0  # when something last stood against a reset
         self.facts: Facts = {}
 
@@ -35,37 +39,58 @@ class DiskWatch:
             return
         # While the whole machine stands still, its disks cannot report anything
         step, self.looked = min(now - self.looked, LOOK_INTERVAL + self.config.deadtime), now
-        self.waits = {
-            minor: (progress, _waited(self.waits.get(minor), progress, step))
-            for minor, progress in disk_requests.outstanding().items()
-        }
-        hung = {minor for minor, (_, seconds) in self.waits.items() if seconds >= HUNG_AFTER}
-        if hung == self.hung:
-            return
-        self.hung, self.objected = hung, now
-        guests = {vm: disks for vm, disks in disk_requests.by_guest(hung).items() if is_vm_name(vm)}
-        self.facts = {f"{HUNG}{vm}": as_value(disks) for vm, disks in guests.items()}
-        for vm, disks in guests.items():
-            self.log(f"{vm}: its disk hangs: {disks}")
-        if not hung:
+        waiting = disk_requests.outstanding()
+        progress: dict[int | str, str] = {minor: one.progress for minor, one in waiting.items()}
+        progress |= {disk: text for one in waiting.values() for disk, text in one.busy.items()}
+        self.waits = {key: (text, _waited(self.waits.get(key), text, step)) for key, text in progress.items()}
+        stuck = {minor: one for minor, one in waiting.items() if self._is_stuck(minor)}
+        hung = {minor: disks for minor, one in stuck.items() if (disks := self.hung.get(minor) or self._culprits(one))}
+        if hung != self.hung:
+            self.hung, self.guests, self.objected = hung, disk_requests.guests(), now
+            self._report()
+
+    def _is_stuck(self, key: int | str) -> bool:
+        return self.waits[key][1] >= HUNG_AFTER
+
+    def _culprits(self, waiting: disk_requests.Waiting) -> list[str]:
+        """Empty if the disks below are merely slow: they work on the requests of other guests."""
+        return list(filter(self._is_stuck, waiting.busy)) if waiting.busy else waiting.disks
+
+    def _report(self) -> None:
+        disks: dict[str, set[str]] = {}
+        for minor, names in self.hung.items():
+            if is_vm_name(vm := self.guests.get(minor, "")):
+                disks.setdefault(vm, set()).update(names)
+        self.facts = {f"{HUNG}{vm}": as_value(", ".join(sorted(names))) for vm, names in disks.items()}
+        for name, text in self.facts.items():
+            self.log(f"{about(name)}: its disk hangs: {text}")
+        if not self.hung:
             self.log("the disks answer again")
 
     def judge(self, now: float, links: Links, mine: Facts, theirs: Facts) -> None:
         """Reset once nothing has stood against it for a deadtime. A report of the peer can be that old."""
         node, vms = _node(links, {**mine, **self.facts}, theirs), _guests(mine, theirs)
-        timeout, seconds = self.config.hang_timeout, max(seconds for _, seconds in self.waits.values())
-        if not timeout:
-            refusal = "hang_timeout is 0"
-        elif self.reset is None:
-            refusal = "kc-heartbeat may not write to /proc/sysrq-trigger"
-        else:
-            refusal = hung_disk.reset_refusal(node, vms, theirs.get("decision", "").partition(" ")[0])
-        self.facts[NO_RESET] = refusal
+        in_use = {vm.name for vm in vms if vm.primary}
+        minors = [minor for minor in self.hung if self.guests.get(minor) in in_use] or list(self.hung)
+        timeout, seconds = self.config.hang_timeout, max(self.waits[minor][1] for minor in minors)
+        fenceable = bool(self.config.fence_timeout) or "local/wrong/fence" not in theirs
+        peer = hung_disk.Successor(theirs.get("decision", "").partition(" ")[0], TAKES_OVER in theirs, fenceable)
+        self.facts[NO_RESET] = refusal = hung_disk.reset_refusal(node, vms, peer) or self._own_refusal()
         if refusal or links.starting or hung_disk.awaits_migration(node, vms, seconds, timeout):
             self.objected = now
         elif self.reset and seconds >= timeout and now - self.objected >= self.config.deadtime:
             self.log("a disk hangs, and the peer can take over: resetting this node")
             self.reset()
+
+    def _own_refusal(self) -> str:
+        if not self.config.hang_timeout:
+            return "hang_timeout is 0"
+        return "" if self.reset else "kc-heartbeat may not write to /proc/sysrq-trigger"
+
+
+def promise(links: Links) -> Facts:
+    """The answer to a peer whose disk hangs."""
+    return {TAKES_OVER: ""} if links.ping and links.unbroken and links.member else {}
 
 
 def _waited(before: tuple[str, float] | None, progress: str, step: float) -> float:

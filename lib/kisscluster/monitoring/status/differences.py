@@ -76,6 +76,8 @@ def _resources(pair: Pair) -> Values:
 
 
 def _has_ups(pair: Pair) -> Values:
+    if pair.local.run.read("peer/local/version") in (None, "0.2"):  # before kc-power
+        return {}
     mine, theirs = ("yes" if pair.local.run.has(f"{whose}local/ups") else "no" for whose in ("", "peer/"))
     return {PAIR: (mine, theirs)}
 

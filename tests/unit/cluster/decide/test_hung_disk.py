@@ -2,10 +2,12 @@
 
 import pytest
 
-from kisscluster.cluster.decide.facts import Links
-from kisscluster.cluster.decide.hung_disk import awaits_migration, reset_refusal
+from kisscluster.cluster.decide.hung_disk import Successor, awaits_migration, reset_refusal
+from kisscluster.cluster.decide.plan import SEND, STOP, how_to_move
+from kisscluster.cluster.decide.quorum import decide
 from tests.unit import facts as f
 
+READY = Successor()
 HUNG = {"hung": ("web1",), "unable": True}
 WAITING = f.vm(f.PRIMARY, f.copy(f.PEER_PRIMARY, even=True))
 SOURCE = "SyncSource Secondary/Primary UpToDate/Inconsistent r"
@@ -13,23 +15,24 @@ TARGET = "SyncTarget Secondary/Primary Inconsistent/UpToDate r"
 
 
 def test_a_node_may_reset_itself_if_its_peer_can_take_over() -> None:
-    assert reset_refusal(f.node(me=HUNG), [WAITING], "all") == ""
+    assert reset_refusal(f.node(me=HUNG), [WAITING], READY) == ""
 
 
-@pytest.mark.parametrize(("changes", "decision", "why"), [
-    ({"maintenance": True}, "all", "maintenance is on"),
-    ({"links": f.SILENT}, "all", "the peer is silent"),
-    ({"links": Links(ping=False)}, "all", "the ping address does not answer"),
-    ({"peer": HUNG}, "all", "a disk of the peer hangs too"),
-    ({"peer": {"standby": True}}, "all", "the peer is not ready to take over"),
-    ({"peer": {"leaving": True}}, "all", "the peer is not ready to take over"),
-    ({"peer": {"unable": True}}, "all", "the peer is not ready to take over"),
-    ({"peer": {"lan": "lost"}}, "all", "the peer is not ready to take over"),
-    ({}, "home", "the peer is not ready to take over"),  # an older release, which knows nothing of the hang
-    ({"me": HUNG | {"config": "a"}, "peer": {"config": "b"}}, "all", "the nodes' configuration differs"),
+@pytest.mark.parametrize(("changes", "peer", "why"), [
+    ({"maintenance": True}, READY, "maintenance is on"),
+    ({"links": f.SILENT}, READY, "the peer is silent"),
+    ({}, Successor(has_quorum=False), "the peer does not reach the ping address"),
+    ({}, Successor(can_fence=False), "the peer could not run the fence command"),
+    ({"peer": HUNG}, READY, "a disk of the peer hangs too"),
+    ({"peer": {"standby": True}}, READY, "the peer is not ready to take over"),
+    ({"peer": {"leaving": True}}, READY, "the peer is not ready to take over"),
+    ({"peer": {"unable": True}}, READY, "the peer is not ready to take over"),
+    ({"peer": {"lan": "lost"}}, READY, "the peer is not ready to take over"),
+    ({}, Successor("home"), "the peer is not ready to take over"),  # an older release, which knows nothing of the hang
+    ({"me": HUNG | {"config": "a"}, "peer": {"config": "b"}}, READY, "the nodes' configuration differs"),
 ])
-def test_no_reset_unless_the_peer_would_take_over(changes: dict, decision: str, why: str) -> None:
-    assert reset_refusal(f.node(**{"me": HUNG, **changes}), [WAITING], decision) == why
+def test_no_reset_unless_the_peer_would_take_over(changes: dict, peer: Successor, why: str) -> None:
+    assert reset_refusal(f.node(**{"me": HUNG, **changes}), [WAITING], peer) == why
 
 
 @pytest.mark.parametrize("other", [
@@ -45,7 +48,7 @@ def test_no_reset_unless_the_peer_would_take_over(changes: dict, decision: str, 
 ])
 def test_no_reset_while_the_peer_lacks_a_good_copy_of_any_guest(other) -> None:
     vms = [WAITING, other._replace(name="db")]
-    assert reset_refusal(f.node(me=HUNG), vms, "all") == "the peer has no good copy of db"
+    assert reset_refusal(f.node(me=HUNG), vms, READY) == "the peer has no good copy of db"
 
 
 @pytest.mark.parametrize("other", [
@@ -54,21 +57,36 @@ def test_no_reset_while_the_peer_lacks_a_good_copy_of_any_guest(other) -> None:
     f.vm("Connected Secondary/Secondary Inconsistent/Inconsistent r"),  # it is being created
 ])
 def test_a_copy_that_the_peer_does_not_need_prevents_no_reset(other) -> None:
-    assert reset_refusal(f.node(me=HUNG), [WAITING, other._replace(name="db")], "all") == ""
+    assert reset_refusal(f.node(me=HUNG), [WAITING, other._replace(name="db")], READY) == ""
 
 
 def test_no_reset_if_a_guest_could_not_start_on_the_peer() -> None:
     unready = WAITING._replace(peer=WAITING.peer._replace(unready=True))
-    assert reset_refusal(f.node(me=HUNG), [unready], "all") == "web1 could not start on the peer"
+    assert reset_refusal(f.node(me=HUNG), [unready], READY) == "web1 could not start on the peer"
 
 
 def test_no_reset_under_running_guests_while_no_guest_waits() -> None:
     vms = [f.vm(f.APART, f.copy(f.ALONE, ahead=True)), WAITING._replace(name="db")]
-    assert reset_refusal(f.node(me=HUNG), vms, "all") == "the disks of the guests that it runs still answer"
-    assert reset_refusal(f.node(me=HUNG), vms[:1], "all") == ""
+    assert reset_refusal(f.node(me=HUNG), vms, READY) == "the disks of the guests that it runs still answer"
+    assert reset_refusal(f.node(me=HUNG), vms[:1], READY) == ""
 
 
 @pytest.mark.parametrize(("name", "seconds", "waits"), [("db", 239, True), ("db", 240, False), ("web1", 120, False)])
 def test_a_migration_delays_the_reset_by_at_most_the_timeout(name: str, seconds: int, waits: bool) -> None:
     moving = f.vm(f.PRIMARY, outgoing="go")._replace(name=name)
     assert awaits_migration(f.node(me=HUNG), [moving], seconds, 120) is waits
+
+
+def test_a_missing_copy_is_named_before_any_other_reason() -> None:
+    node = f.node(me=HUNG, peer=HUNG, maintenance=True)
+    assert reset_refusal(node, [f.vm(f.ALONE, ahead=True)], READY) == "the peer has no good copy of web1"
+
+
+@pytest.mark.parametrize(("guest", "standby", "how"), [
+    ({}, False, SEND), ({"stays": True}, False, ""), ({"snapshot": True}, False, ""),
+    ({"missed": "it took too long", "tried": "none"}, False, ""), ({"stays": True}, True, STOP),
+])
+def test_a_hang_alone_costs_another_guest_neither_a_restart_nor_its_snapshot(guest, standby, how) -> None:
+    node = f.node(me=HUNG | {"standby": standby})
+    vm = f.vm(f.PRIMARY, f.copy(f.PEER_PRIMARY), running=True, **guest)._replace(name="db")
+    assert how_to_move(decide(node), node, vm) == how

@@ -23,7 +23,8 @@ srcversion: 637677C4EAFCF5D1D5446B0
     ns:0 nr:7 dw:7 dr:0 al:8 bm:0 lo:0 pe:0 ua:0 ap:0 ep:1 wo:f oos:0
 """
 MINE = {"drbd/web1": f.PRIMARY, "even/web1": ""}
-THEIRS = {"drbd/web1": f.PEER_PRIMARY, "even/web1": "", "local/lan": "steady", "decision": "all the peer has a disk"}
+THEIRS = {"drbd/web1": f.PEER_PRIMARY, "even/web1": "", "local/lan": "steady", "local/takeover": "",
+          "decision": "all the peer has a disk that hangs"}
 
 
 class Machine:
@@ -89,9 +90,24 @@ def test_a_disk_that_needs_20_seconds_for_each_write_and_each_flush_does_not_han
         assert machine.run(20, written=request // 2, flushed=request) == {}
 
 
-def test_a_resync_source_that_waits_for_the_peer_does_not_hang(machine: Machine) -> None:
-    assert machine.run(40, connection="SyncSource", below=0) == {}
-    assert "local/hung/web1" in machine.run(31, connection="SyncSource")
+def test_a_guest_that_waits_behind_others_on_a_slow_disk_does_not_hang(machine: Machine) -> None:
+    for request in range(20):
+        machine.put("sdb3/stat", f"0 0 0 0 {request} 0 0 0 20 0 0\n")
+        assert machine.run(20) == {}
+
+
+def test_one_member_of_a_mirror_that_hangs_is_enough(machine: Machine) -> None:
+    machine.put("sda3/inflight", "1 0\n")
+    for request in range(31):
+        machine.put("sda3/stat", f"{request} 0 0 0 0 0 0 0 1 0 0\n")
+        machine.run(1)
+    assert machine.watch.facts["local/hung/web1"] == "sdb3"
+
+
+@pytest.mark.parametrize("connection", ["SyncSource", "SyncTarget", "PausedSyncT", "VerifyS", "VerifyT"])
+def test_a_request_that_waits_for_the_peer_in_a_resync_is_no_hang(machine: Machine, connection: str) -> None:
+    assert machine.run(40, connection=connection, below=0) == {}
+    assert "local/hung/web1" in machine.run(31, connection=connection)
 
 
 def test_a_suspended_volume_hangs_although_it_shows_no_request(machine: Machine) -> None:
@@ -106,6 +122,7 @@ def test_time_in_which_the_whole_machine_stood_still_does_not_count(machine: Mac
 
 @pytest.mark.parametrize("fact", [
     {"local/wrong/idle": "stalled"}, {"local/maintenance": "yes 3"}, {"local/hung/web1": "sda"},
+    {"local/wrong/fence": "it needs ipmitool"},
 ])
 def test_the_reset_waits_a_deadtime_after_the_last_objection(machine: Machine, fact: dict[str, str]) -> None:
     machine.theirs |= fact

@@ -7,7 +7,7 @@ from tests.net.hearts import NODES, Hearts, wait
 LINE = " 10: cs:Connected ro:{} ds:UpToDate/UpToDate C r-----\n    ns:0 nr:0 dw:8 dr:4 al:1 bm:0 lo:{} pe:0 oos:0\n"
 
 
-@pytest.mark.long
+@pytest.mark.long(minutes=1)
 def test_both_nodes_name_the_disk_and_the_node_resets_itself_once_its_peer_agrees(hearts: Hearts) -> None:
     for node in NODES:
         config = hearts.base / node / "etc/kisscluster.conf"

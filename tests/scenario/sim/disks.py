@@ -464,18 +464,20 @@ class Side:
 
         results: list[bool] = []
 
-        def answered(good: bool) -> None:
+        def answered(good: bool, by_own_disk: bool = False) -> None:
             """Once by the own disk, and once for the peer's."""
             results.append(good)
-            if len(results) == 2:
-                if all(results):
-                    self.mirror.acknowledge(self, number)
-                done(all(results))
+            if len(results) < 2:
+                return
+            # A disk that wakes late may confirm a write on which the peer's guest has built since. That loses nothing.
+            if all(results) and not (by_own_disk and history.contains(history.acknowledged, number)):
+                self.mirror.acknowledge(self, number)
+            done(all(results))
         self.unacknowledged[number] = answered
         if state.disk is Disk.DISKLESS:
             answered(True)
         else:
-            self.backing.request(self.life, lambda: answered(True))
+            self.backing.request(self.life, lambda: answered(True, by_own_disk=True))
         if state.replicating:
             self._replicate(number)
         else:

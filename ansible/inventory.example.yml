@@ -60,7 +60,7 @@ kisscluster:
     # kisscluster_failback_after: 600     # seconds a node must have been back before its guests return to it
     # kisscluster_reserve: 256            # MiB of memory reserved for the node itself
     # kisscluster_pause: 0                # seconds between the starts of guests with different values of order
-    # kisscluster_hardware: 7             # virtual hardware version of guests that set none
+    # kisscluster_hardware: 8             # virtual hardware version of guests that set none
     # kisscluster_hang_timeout: 120       # seconds until a node whose disk hangs resets itself; 0: never
     # kisscluster_battery_delay: 120      # seconds on a UPS's battery before guests migrate
     # kisscluster_fence_timeout: 30       # seconds for which a failing fence command is retried; 0: for ever.

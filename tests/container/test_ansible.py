@@ -70,7 +70,7 @@ def test_from_bare_machines_to_a_running_pair(bare: Site) -> None:
         assert pair.run(node, "systemctl is-enabled kisscluster.target").stdout == "enabled\n"
         assert pair.run(node, "systemctl is-enabled drbd.service", check=False).stdout != "enabled\n"
         conf = pair.read(node, "/etc/kisscluster/kisscluster.conf")
-        assert "\nfence_timeout = 30\n" in conf and re.search(r"(?m)^hardware = [67]$", conf)
+        assert "\nfence_timeout = 30\n" in conf and "\nhardware = 8\n" in conf
     secrets = {pair.read(node, "/etc/kisscluster/secret") for node in NODES}
     assert len(secrets) == 1 and secrets.pop().strip() not in said
     reach_each_other(bare)

@@ -19,7 +19,7 @@ DEADTIME, LONGEST_DEADTIME = 3, 60  # the default and the limit in kisscluster.c
 COMMANDS_PER_DEADTIME = 5
 # At speed.REFERENCE. With a true clock, an idle node with two guests is busy three quarters of the time.
 CLOCK_FACTOR = 2
-# web2 is set up like a Windows guest: `localtime` brings the Hyper-V flags
+# web1 has its node's processor, and web2 a level and Windows' clock
 GUESTS: dict[str, dict[str, object]] = {"web1": {}, "web2": {"clock": "localtime", "cpu": "x86-64-v2"}}
 
 

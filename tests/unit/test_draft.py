@@ -9,7 +9,7 @@ import pytest
 from configobj.validate import ValidateError
 
 from kisscluster.base.config_parser import VALIDATOR
-from kisscluster.hypervisor.hardware import WINDOWS
+from kisscluster.hypervisor.windows_flags import FROM_8, ON_INTEL
 from kisscluster.importing import libvirt, proxmox
 from kisscluster.importing.draft import Draft, Foreign
 from tests.unit.configure.planned import definition_errors
@@ -135,8 +135,9 @@ def test_what_a_windows_has_here_is_not_told() -> None:
     flags = "".join(f"<{name} state='on'/>" for name in (*libvirt.HYPERV, "vendor_id")) + "<avic state='off'/>"
     more = f"<memory>2097152</memory><features><hyperv mode='custom'>{flags}</hyperv></features>"
     assert "hyperv mode=custom vendor_id state=on\n" in of_libvirt(more=f"{more}<clock offset='localtime'/>")[1]
-    assert "relaxed" in of_libvirt(more=more)[1], "it is no Windows by its clock, and has none of these"
-    assert {f"hv-{name}" for name in libvirt.HYPERV} <= {flag.partition("=")[0] for flag in WINDOWS.split(",")}
+    assert "relaxed" not in of_libvirt(more=more)[1], "a new guest has these with either clock"
+    assert "tlbflush state=on" in of_libvirt(more=more.replace("<ipi ", "<tlbflush "))[1]
+    assert {f"hv-{name}" for name in libvirt.HYPERV} <= {flag.partition("=")[0] for flag in (*FROM_8, ON_INTEL)}
 
 
 @pytest.mark.parametrize(("device", "name"), [

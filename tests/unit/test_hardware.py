@@ -12,14 +12,16 @@ from typing import Any
 
 import pytest
 
-from kisscluster.base.config import MAX_NICS, Vm
+from kisscluster.act.hardware import newest
+from kisscluster.base.config import HARDWARE, MAX_NICS, Vm
 from kisscluster.base.cpu_levels import LEVELS
 from kisscluster.base.cpu_model import ARCH_CAPABILITIES, PROTECTIONS, CpuFeatures, Processor, common
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import Runner
-from kisscluster.hypervisor import firmware, hardware, qemu
-from kisscluster.hypervisor.hardware import VARIABLES, WINDOWS, Volumes, arguments, classify_volumes, newest
+from kisscluster.hypervisor import firmware, hardware, qemu, windows_flags
+from kisscluster.hypervisor.hardware import VARIABLES, Volumes, arguments, classify_volumes, supported
 from kisscluster.hypervisor.kvm_cpu import supported_features as shown_by_kvm
+from tests.lab.pair import wait
 
 VM = Vm("web1", "node1", 64, 1, ("br0",), ("02:00:00:00:00:01",), 50, 120.0, "scsi", "tcg", "", "utc", "", hardware=2)
 needs_qemu = pytest.mark.skipif(not shutil.which("qemu-system-x86_64"), reason="no QEMU")
@@ -79,12 +81,12 @@ def started(words: list[str], *before: str) -> None:
 @pytest.mark.parametrize("changes", [
     {}, {"hardware": 1}, {"disk": "virtio", "vnc": "socket", "watchdog": "yes"}, {"disk": "ide", "cpu": "x86-64-v2"},
     {"hardware": 1, "disk": "pvscsi"}, {"hardware": 6}, {"cpu": "x86-64-v3", "nic": "e1000e"},
-    {"clock": "localtime"}], ids=str)
+    {"clock": "localtime"}, {"hardware": 8}], ids=str)
 def test_qemu_takes_it(changes: dict[str, Any], tmp_path: Path) -> None:
     started(arguments(VM._replace(mac=(), bridge=(), **changes), str(tmp_path), [], Volumes(["", ""])))
 
 
-def test_only_hardware_6_and_7_have_a_generation_id() -> None:
+def test_hardware_6_and_7_add_a_generation_id() -> None:
     """Otherwise they are the same as 4 and 5."""
     def words(number: int) -> list[str]:
         return arguments(VM._replace(hardware=number), "/run", ["tap0"], Volumes([""]))
@@ -99,7 +101,8 @@ def test_qemu_knows_every_word_about_processors() -> None:
     """Also those that only KVM can show."""
     told = subprocess.run(["qemu-system-x86_64", "-device", "max-x86_64-cpu,help"], capture_output=True, text=True)
     known = set(re.findall(r"(?m)^ +([\w.-]+)=", told.stdout))
-    wanted = {word.split("=")[0] for word in WINDOWS.split(",")}.union(*LEVELS.values(), PROTECTIONS)
+    flags = (*windows_flags.UP_TO_7, *windows_flags.FROM_8, windows_flags.ON_AMD, windows_flags.ON_INTEL)
+    wanted = {word.split("=")[0] for word in flags}.union(*LEVELS.values(), PROTECTIONS)
     assert len(known) > 100 and wanted <= known
 
 
@@ -142,12 +145,34 @@ def test_qemu_opens_the_queues_of_its_interfaces(cpus: int, tmp_path: Path) -> N
     started(words, "unshare", "--net", "sh", "-ec", f"echo '{made}' | ip -batch - && exec \"$@\"", "sh")
 
 
-def test_windows_is_told_that_it_is_a_guest() -> None:
-    found = arguments(VM._replace(clock="localtime", accel="kvm"), "/run", ["tap0"], Volumes([""]))
-    assert f"host,{WINDOWS}" in found and any(word.endswith(",hpet=off") for word in found)
+@needs_qemu
+@pytest.mark.parametrize(("number", "offered"), [(6, {b"_S3_", b"_S4_", b"_S5_"}), (HARDWARE, {b"_S5_"})])
+def test_the_newest_hardware_offers_no_sleep_states(number: int, offered: set[bytes], tmp_path: Path) -> None:
+    """As the guest finds them in its ACPI tables. S5 is power off."""
+    words = arguments(VM._replace(hardware=number, memory=16, mac=(), bridge=()), str(tmp_path), [], Volumes([]))
+    memory = tmp_path / "memory"
+    shared = ["-object", f"memory-backend-file,id=ram,size=16M,mem-path={memory},share=on", "-M", "memory-backend=ram"]
+
+    def states() -> set[bytes]:
+        data = memory.read_bytes() if memory.exists() else b""
+        head = re.search(rb"(?s)DSDT(....)..BOCHS BXPC", data)
+        table = data[head.start():][:int.from_bytes(head[1], "little")] if head else b""
+        return set(re.findall(rb"\x08(_S\d_)\x12", table))
+
+    with subprocess.Popen(["qemu-system-x86_64", *words, *shared]) as process:
+        try:
+            wait(lambda: b"_S5_" in states(), 60, "the ACPI tables", 0.1)
+        finally:
+            process.kill()
+    assert states() == offered
 
 
-def test_the_newest_hardware_by_what_qemu_says() -> None:
+def test_both_debian_releases_support_hardware_8() -> None:
+    assert supported("QEMU emulator version 7.2.22") == [1, 2, 4, 6, 8]
+    assert supported("QEMU emulator version 10.0.13") == [1, 2, 3, 4, 5, 6, 7, 8]
+
+
+def test_released_collections_see_the_newest_hardware_that_they_know() -> None:
     assert newest("QEMU emulator version 7.2.22 (Debian 1:7.2+dfsg-7+deb12u18)\n") == 6
     assert newest("QEMU emulator version 10.0.13 (Debian 1:10.0.13+ds-0+deb13u1)\n") == 7
     assert newest("QEMU emulator version 11.1.2") == 7

@@ -15,7 +15,7 @@ from tests.lab.guests import mark, marked
 from tests.lab.pair import NODES, VMS, other
 
 pytestmark = pytest.mark.long(minutes=30)
-WINDOWS = "web2"  # it has the Hyper-V flags and a CPU level
+WINDOWS = "web2"  # it has Windows' clock and a CPU level
 STORE = "/var/backups/guests"
 
 
@@ -49,8 +49,20 @@ class Acts:
         for vm, facts in VMS.items():
             assert json.loads(self.run(node, f"kc-monitor {vm} qmp query-kvm"))["enabled"]
             assert self.run(node, f"cat /sys/block/drbd{facts.minor}/slaves/*/dm/name") == f"vg0-{vm}\n"
-        arguments = self.run(node, f"cat /proc/$(cat /run/kisscluster/vm/{WINDOWS}/pid)/cmdline")
-        assert "qemu64,enforce," in arguments and ",hv-stimer," in arguments
+
+    def flags(self) -> None:
+        """KVM has accepted Windows' flags, with either clock and processor model. Both guests run on one node."""
+        node = self.place(WINDOWS)
+        lines = {vm: self.run(node, f"cat /proc/$(cat /run/kisscluster/vm/{vm}/pid)/cmdline") for vm in VMS}
+        for line in lines.values():
+            assert ",hv-stimer-direct,hv-frequencies," in line and "hv-tlbflush" not in line
+            assert "disable_s3=1" in line and "disable_s4=1" in line
+        assert "qemu64,enforce," in lines[WINDOWS] and "\0host," in lines["web1"]
+        is_amd = "AuthenticAMD" in self.nodes.read(node, "/proc/cpuinfo")
+        assert ("hv-evmcs" in lines["web1"]) != is_amd
+        if is_amd:
+            flag = json.dumps({"path": "/machine/unattached/device[0]", "property": "arch-capabilities"})
+            assert json.loads(self.run(node, f"kc-monitor web1 qmp qom-get '{flag}'")) is False
 
     def rehearsal(self) -> None:
         """On the node that runs neither guest."""
@@ -59,7 +71,7 @@ class Acts:
         assert self.nodes.read(idle, "/run/kisscluster/local/sectors/all") == "512\n"
 
     def migration(self) -> None:
-        """web1 goes home, and the guest with Windows' flags goes there and back."""
+        """web1 goes home, and the guest with a CPU level goes there and back."""
         for vm in VMS:
             mark(self.nodes, self.place(vm), vm)
         for vm in ("web1", WINDOWS, WINDOWS):
@@ -117,7 +129,8 @@ class Acts:
 def test_kvm_guests_survive_everything_on_the_kernels_drbd() -> None:
     with virtual.booted_pair(package.deb(), slower=real.clock_factor()) as nodes:
         acts = Acts(real.prepare(nodes, failback="manual"))
-        for act in (acts.demo, acts.stack, acts.rehearsal, acts.migration, acts.backup_and_restore, acts.hang):
+        checks = (acts.stack, acts.flags, acts.rehearsal)
+        for act in (acts.demo, *checks, acts.migration, acts.backup_and_restore, acts.hang):
             began = time.monotonic()
             act()
             print(f"{act.__name__}: passed in {time.monotonic() - began:.0f} s", flush=True)

@@ -13,20 +13,17 @@ from kisscluster.base.config import BIOS, SECURE, Vm
 from kisscluster.base.cpu_levels import LEVELS
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import is_uuid
+from kisscluster.hypervisor import windows_flags
 
 # Never use the alias q35: it means a different machine in each QEMU release.
-MACHINES = dict.fromkeys((1, 2, 4, 6), "pc-q35-7.2") | dict.fromkeys((3, 5, 7), "pc-q35-10.0")
+MACHINES = dict.fromkeys((1, 2, 4, 6, 8), "pc-q35-7.2") | dict.fromkeys((3, 5, 7), "pc-q35-10.0")
 SOCKET = "socket"  # as a value of `vnc`
 CARDS = {"virtio": "virtio-net-pci", "e1000e": "e1000e", "rtl8139": "rtl8139", "vmxnet3": "vmxnet3"}
 PVSCSI_TARGETS = 16  # Linux looks for no more disks on one controller
 # With ACPI hotplug, every port reports slot 0 to the guest (docs/platform.md, "Slot numbers").
 NATIVE_HOTPLUG = "ICH9-LPC.acpi-pci-hotplug-with-bridge-support=off"
 SANDBOX = "on,obsolete=deny,elevateprivileges=deny,spawn=deny,resourcecontrol=deny"
-# Without these Hyper-V enlightenments Windows is slow, and uses CPU time while idle.
-WINDOWS = (
-    "hv-relaxed,hv-vapic,hv-spinlocks=0x1fff,hv-vpindex,hv-runtime,hv-synic,hv-stimer,hv-reset,hv-time,hv-ipi,"
-    "hv-tlbflush"
-)
+NO_SUSPEND, NO_HIBERNATION = "ICH9-LPC.disable_s3=1", "ICH9-LPC.disable_s4=1"
 # Fixed PCI slots from hardware 2 on, so that adding a device moves no other.
 VGA, USB, SERIAL, RANDOM, WATCHDOG = range(1, 6)
 NETWORK, DISKS = (*range(8, 16), 6, 7, 30, 29, 28), range(16, 28)
@@ -100,10 +97,6 @@ def supported(version: str) -> list[int]:
     return sorted(number for number, machine in MACHINES.items() if int(float(machine.rpartition("-")[2])) <= major)
 
 
-def newest(version: str) -> int:
-    return max(supported(version))
-
-
 def queues(vm: Vm) -> int:
     """Return the number of queue pairs per NIC: at most one per vCPU."""
     return min(vm.cpus, MAX_QUEUES) if vm.hardware > 3 and vm.nic == "virtio" else 1
@@ -127,6 +120,7 @@ def arguments(vm: Vm, where: str, taps: list[str], volumes: Volumes) -> list[str
     return [
         *_machine(vm),
         *_firmware(vm, volumes.variables),
+        *_sleep_states(vm),
         *_display(vm, where),
         *_sockets(where),
         *_disks(vm, volumes.disks, volumes.snap_to, volumes.untrimmed),
@@ -147,18 +141,22 @@ def _at(vm: Vm, slot: int) -> str:
 
 def _machine(vm: Vm) -> list[str]:
     machine = f"{MACHINES[vm.hardware]},accel={vm.accel}"
-    machine += ",hpet=off" if _windows(vm) else ""
+    flags = windows_flags.of_guest(vm)
+    machine += ",hpet=off" if flags else ""
     machine += ",smm=on" if vm.firmware == SECURE else ""
-    plain = (
-        f"-name {vm.name},process=kc-{vm.name} -nodefaults -no-user-config -sandbox {SANDBOX} "
-        f"-machine {machine} -cpu {_processor(vm)} -smp {vm.cpus} "
-        f"-m {vm.memory} -uuid {identity(vm.identity or vm.name)} -rtc base={vm.clock},driftfix=slew -boot strict=on"
+    name = f"-name {vm.name},process=kc-{vm.name} -nodefaults -no-user-config -sandbox {SANDBOX}"
+    rest = (
+        f"-smp {vm.cpus} -m {vm.memory} -uuid {identity(vm.identity or vm.name)} "
+        f"-rtc base={vm.clock},driftfix=slew -boot strict=on"
     )
-    return plain.split()
+    return [*name.split(), "-machine", machine, "-cpu", ",".join([_processor(vm), *flags]), *rest.split()]
 
 
-def _windows(vm: Vm) -> bool:
-    return vm.hardware > 1 and vm.clock == "localtime" and vm.accel == "kvm"
+def _sleep_states(vm: Vm) -> list[str]:
+    """A sleeping guest serves nobody. Resuming from S3 would also unlock what Secure Boot has locked."""
+    if vm.hardware > 7:
+        return ["-global", NO_SUSPEND, "-global", NO_HIBERNATION]
+    return [] if vm.firmware == BIOS else ["-global", NO_SUSPEND]
 
 
 def _processor(vm: Vm) -> str:
@@ -170,7 +168,7 @@ def _processor(vm: Vm) -> str:
         shown = CpuFeatures.parse(vm.shown)
         protections = shown.words if shown else []
         model = ",".join(["qemu64", "enforce", *(f"{name}=on" for name in LEVELS[vm.cpu]), *protections])
-    return f"{model},{WINDOWS}" if _windows(vm) else model
+    return model
 
 
 def _firmware(vm: Vm, variables: str) -> list[str]:
@@ -183,7 +181,6 @@ def _firmware(vm: Vm, variables: str) -> list[str]:
         *("-blockdev", f"driver=raw,node-name=variables,size={VARIABLES},{store if variables else EMPTY}"),
         *("-machine", "pflash0=firmware,pflash1=variables"),
         *("-global", f"driver=cfi.pflash01,property=secure,value={'on' if vm.firmware == SECURE else 'off'}"),
-        *("-global", "ICH9-LPC.disable_s3=1"),  # resuming from S3 would unlock what Secure Boot has locked
     ]
 
 

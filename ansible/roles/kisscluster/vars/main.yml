@@ -29,9 +29,7 @@ kisscluster_fence_seconds: >-
 kisscluster_machine: >-
   {{ kisscluster_hardware if kisscluster_hardware | string | length
      else kisscluster_current.hardware | default('' if 'cluster' in kisscluster_current else kisscluster_newest) }}
-kisscluster_newest: >-
-  {{ '6' if '12' in (kisscluster_installed | map('extract', hostvars, ['ansible_facts', 'distribution_major_version']))
-     else '7' }}
+kisscluster_newest: "8"
 
 # The names are the same on Debian 12 and 13. kc-configure needs ansible-core and git on the nodes.
 kisscluster_packages:

@@ -15,11 +15,11 @@ OLD, NEW = "Old, x86-64-v2, GenuineIntel 1", "New, x86-64-v4, GenuineIntel 2"
 @pytest.mark.parametrize(
     ("qemus", "processors", "wanted"),
     [
-        ((10, 10), (NEW, NEW), {"hardware": 7}),
-        ((7, 10), (OLD, NEW), {"hardware": 6, "cpu": "x86-64-v2"}),
-        ((11, 9), (NEW, "Older, plain, GenuineIntel 3"), {"hardware": 6}),
-        ((10, 11), (NEW, "Epyc, x86-64-v4, AuthenticAMD 2"), {"hardware": 7}),
-        ((7, 7), (NEW, ""), {"hardware": 6}),
+        ((10, 10), (NEW, NEW), {"hardware": 8}),
+        ((7, 10), (OLD, NEW), {"hardware": 8, "cpu": "x86-64-v2"}),
+        ((11, 9), (NEW, "Older, plain, GenuineIntel 3"), {"hardware": 8}),
+        ((10, 11), (NEW, "Epyc, x86-64-v4, AuthenticAMD 2"), {"hardware": 8}),
+        ((7, 7), (NEW, ""), {"hardware": 8}),
     ],
 )
 def test_a_new_guest_gets_what_both_nodes_have(
@@ -32,14 +32,21 @@ def test_a_new_guest_gets_what_both_nodes_have(
     assert at_creation(nodes) == wanted
 
 
+@pytest.mark.parametrize(("older", "wanted"), [([1, 2, 4, 6], 6), ([1, 2, 3, 4, 5, 6, 7], 7)])
+def test_a_new_guest_can_run_on_a_node_with_an_older_release(older: list[int], wanted: int) -> None:
+    nodes = empty_nodes(request_for({}))
+    nodes[1].hardware = older
+    assert at_creation(nodes) == {"hardware": wanted}
+
+
 def test_a_definition_and_emulation_override_it() -> None:
     nodes = empty_nodes(request_for({}))
     nodes[0].processor, nodes[1].processor = OLD, NEW
     texts = confs(planned({"a": WEB, "b": {**WEB, "hardware": 1}, "c": {**WEB, "accel": "tcg"}}, None, nodes))
     assert [text.split("bridge = br0\n")[1] for text in texts.values()] == [
-        "hardware = 7\ncpu = x86-64-v2\n",
+        "hardware = 8\ncpu = x86-64-v2\n",
         "hardware = 1\ncpu = x86-64-v2\n",
-        "accel = tcg\nhardware = 7\n",
+        "accel = tcg\nhardware = 8\n",
     ]
 
 

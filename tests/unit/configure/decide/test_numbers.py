@@ -20,7 +20,7 @@ def numbers_of(definitions: dict[str, Any], numbers: dict[str, Any] | None = Non
 
 def test_the_first_guest_gets_the_first_numbers() -> None:
     assert numbers_of({"web1": WEB}) == {
-        "web1": {"port": 7790, "hardware": 7, "disks": [{"minor": 10, "path": "/dev/vg0/web1"}]}
+        "web1": {"port": 7790, "hardware": 8, "disks": [{"minor": 10, "path": "/dev/vg0/web1"}]}
     }
 
 
@@ -70,7 +70,7 @@ def test_lost_numbers_are_taken_from_the_nodes(pair: Pair) -> None:
     pair.apply()
     before, pair.node2.qemu = pair.numbers(), "10.0.0"
     (pair.folder / "numbers.yml").unlink()
-    assert not pair.run().rounds and pair.numbers() == before and before["a"]["hardware"] == 6
+    assert not pair.run().rounds and pair.numbers() == before and before["a"]["hardware"] == 8
 
 
 @pytest.mark.parametrize("lines", ["", "no setting\n", 'extra = """\nhardware = 1\n"""\n'])

@@ -2,6 +2,7 @@
 
 import os
 import pwd
+import resource
 import select
 import shlex
 import zlib
@@ -21,6 +22,7 @@ if TYPE_CHECKING:
 USER = os.environ.get("KC_VM_USER", "_kisscluster-vm")
 FIRST_USER, USERS = 1_900_000_000, 1 << 27
 AIO_MAX_NR = 1 << 20  # AIO events: 1,024 per disk and per QEMU
+MAX_TAP_MTU = 65521
 
 
 def folder(run_dir: str, name: str) -> str:
@@ -108,13 +110,22 @@ def _ip(runner: Runner, lines: list[str], *options: str) -> Completed:
     return runner.do("ip", *options, "-batch", "-", given="".join(f"{line}\n" for line in lines))
 
 
+def join_bridge(interface: str, bridge: str) -> str:
+    """Return the ip(8) command. A port with a smaller MTU would drop large frames, and may lower the bridge's MTU."""
+    try:
+        mtu = int(contents(system_path(f"/sys/class/net/{bridge}/mtu")))
+    except OSError:  # ip reports the missing bridge
+        return f"link set dev {interface} master {bridge} up"
+    return f"link set dev {interface} mtu {min(mtu, MAX_TAP_MTU)} master {bridge} up"
+
+
 def taps(vm: Vm) -> list[str]:
     """Return the ip(8) commands that create the guest's taps and add them to their bridges."""
     out = []
     mode = "tap multi_queue" if queues(vm) > 1 else "tap"
     for index, bridge in enumerate(vm.bridge):
         name = tap(vm.name, index)
-        out += [f"tuntap add dev {name} mode {mode} user {user(vm)}", f"link set dev {name} master {bridge} up"]
+        out += [f"tuntap add dev {name} mode {mode} user {user(vm)}", join_bridge(name, bridge)]
     return out
 
 
@@ -130,6 +141,7 @@ def prepare(runner: Runner, vm: Vm, run_dir: str, devices: list[str]) -> None:
         os.chmod(where, 0o750)
         _chown(owner, where, group=True)
     room_for_disks(runner)
+    room_for_queues()
     for device in devices:
         if runner.announce(shlex.join(["chown", owner, device])):
             _chown(owner, device)
@@ -148,6 +160,12 @@ def room_for_disks(runner: Runner) -> None:
         if int(stream.read()) < AIO_MAX_NR and runner.announce(f"sysctl -w fs.aio-max-nr={AIO_MAX_NR}"):
             stream.seek(0)
             stream.write(f"{AIO_MAX_NR}\n")
+
+
+def room_for_queues() -> None:
+    """Raise the limit of open files, which QEMU 7.2 does not do itself. Each disk takes two for each vCPU."""
+    most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
 
 
 def _chown(owner: str, path: str, group: bool = False) -> None:

@@ -90,5 +90,5 @@ def repair_interfaces(call: Call, local: LocalNode, name: str, loose: set[str], 
             call.runner.do("ip", "link", "set", "dev", interface, "up")
         else:
             call.log(f"{name}: {interface} is added to {bridge} again")
-            call.runner.do("ip", "link", "set", "dev", interface, "master", bridge, "up")
+            call.runner.do("ip", *qemu.join_bridge(interface, bridge).split())
         multicast.ask(interface, local.config.me.production)

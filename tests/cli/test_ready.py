@@ -421,3 +421,18 @@ def test_who_empties_a_node_is_told_which_guests_stay(node: FakeNode) -> None:
     node.drbd("web1", "WFConnection Primary/Unknown UpToDate/Outdated r")
     said = node.call("kc-standby", "on").stderr
     assert "web1 stays here for now: its disks are not the same on both nodes" in said and "web2" not in said
+
+
+def test_a_missing_usb_device_is_a_warning_for_each_node(node: FakeNode) -> None:
+    conf = node.etc / "vm/web1.conf"
+    plain = conf.read_text()
+    conf.write_text(f'{plain}extra = "-device usb-host,vendorid=0x1234,productid=0x5678"\n')
+    reason = "no USB device with vendorid=0x1234,productid=0x5678 is plugged in"
+    assert f"web1: {reason}" in node.call("kc-rehearse", "web1").stderr
+    node.facts({"peer/local/usb/web1": "QEMU's user may not open /dev/bus/usb/001/004"})
+    status = node.call("kc-status").stdout
+    assert f"web1: on node1 it runs without its USB device: {reason}" in status
+    assert "web1: on node2 it runs without its USB device: QEMU's user may not open" in status
+    conf.write_text(plain)
+    node.call("kc-rehearse", "web1")
+    assert "on node1 it runs without" not in node.call("kc-status").stdout

@@ -14,6 +14,7 @@ from kisscluster.hypervisor.trial_start import missing_device, takes
     ("-blockdev driver=file,filename=/srv/data.img,node-name=a", True),
     ("-device vfio-pci,host=01:00.0", True), ("-chardev socket,path=/run/x.sock,id=a", True),
     ("-serial unix:/run/x.sock", True), ("-serial file:/tmp/log", True),
+    ("-device usb-host,hostbus=1,hostaddr=4", True),
 ])
 def test_what_it_takes(extra: str, taken: bool) -> None:
     assert takes(extra) is taken

@@ -309,6 +309,13 @@ ALARMS = {
         POWER_CYCLE, "it is thawed when the agent answers; if the guest hangs, the command cuts its power"),
     "unmoved:failed": Row(WARNING, "live migration failed: {reason}", "kc-migrate {vm}"),
     "unmovable:restart": Row(WARNING, "cannot migrate live, so a planned move restarts it: {reason}"),
+    "keys:old": Row(WARNING, "Secure Boot lacks Microsoft's keys of 2023, so an updated Windows does not boot", "",
+        "add them with Debian 13's python3-virt-firmware, or switch Secure Boot off: "
+        "see /usr/share/doc/kisscluster/guests.md"),
+    "usb:lost": Row(WARNING, "on {node} it runs without its USB device: {reason}", "",  # one of the next two rows
+        "see /usr/share/doc/kisscluster/guests.md"),
+    "usb:absent": Row(WARNING, "no USB device with {device} is plugged in"),
+    "usb:denied": Row(WARNING, "QEMU's user may not open {path}"),
     "definition:deleted": Row(WARNING, "its definition was deleted: it gets no second copy on a new disk", "{command}"),
     "snapshot:void": Row(WARNING, "{reason}", "kc-snapshot --delete {vm}"),  # "its snapshot of ... is void: ..."
     "backup:overdue": Row(WARNING, "no good backup {since}: {reason}", "kc-backup {vm}"),

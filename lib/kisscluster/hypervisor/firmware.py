@@ -6,17 +6,21 @@ import shlex
 from kisscluster.base.config import SECURE, Vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import Runner
-from kisscluster.hypervisor import qemu
+from kisscluster.hypervisor import qemu, secure_boot
 from kisscluster.hypervisor.hardware import FIRMWARE, VARIABLES, Volumes
 
 HEAD = 4096  # bytes; written last
 SIGNATURE_AT = slice(40, 44)  # position of the signature in every variable store
 SIGNATURE = b"_FVH"
+BEGUN = b"KISScluster: unfinished variables"  # in the head while the rest is written; it ends before the signature
 TPM = b"nilmptws"  # swtpm's magic number
 
 
 def first_variables(runner: Runner, vm: Vm, device: str) -> None:
-    """Initialise an empty variable volume, with the Secure Boot keys if needed. Refuse other data: it may be a disk."""
+    """Initialise an empty variable volume, with the Secure Boot keys if needed. Refuse other data: it may be a disk.
+
+    Existing variables never get new keys, because BitLocker would then ask for its recovery key.
+    """
     template = f"{FIRMWARE}VARS_4M{'.ms' if vm.firmware == SECURE else ''}.fd"
     with open(device, "r+b", buffering=0) as stream:
         found = stream.read(VARIABLES)
@@ -24,15 +28,22 @@ def first_variables(runner: Runner, vm: Vm, device: str) -> None:
             return
         with open(template, "rb") as source:
             text = source.read()
-        blocks = [(found[at : at + HEAD], text[at : at + HEAD]) for at in range(0, VARIABLES, HEAD)]
-        # An interrupted earlier run may have written some of the blocks.
-        if len(found) < VARIABLES or any(there.strip(b"\0") and there != ours for there, ours in blocks):
+        if len(found) < VARIABLES or not _is_unused(found, text):
             raise _foreign_data(vm, device, "a firmware's variables")
         runner.announce(shlex.join(["cp", template, device]))
-        for start, part in ((HEAD, text[HEAD:]), (0, text[:HEAD])):
+        if secure_boot.lacks_new_keys(text):
+            text = secure_boot.with_new_keys(runner, vm, template) or text
+        for start, part in ((0, BEGUN.ljust(HEAD, b"\0")), (HEAD, text[HEAD:]), (0, text[:HEAD])):
             stream.seek(start)
             stream.write(part)
             os.fsync(stream.fileno())
+
+
+def _is_unused(found: bytes, template: bytes) -> bool:
+    """Is the volume empty, or left by an interrupted start? The peer may have begun it, with other keys."""
+    # Older releases write no BEGUN, and only blocks of the template.
+    blocks = [(found[at : at + HEAD], template[at : at + HEAD]) for at in range(0, VARIABLES, HEAD)]
+    return found.startswith(BEGUN) or all(there == ours or not there.strip(b"\0") for there, ours in blocks)
 
 
 def _foreign_data(vm: Vm, device: str, use: str) -> Failure:
@@ -55,6 +66,11 @@ def tpm(vm: Vm, where: str, state: str) -> list[str]:
     """Return the swtpm(8) command. It daemonises once it listens, and exits with its QEMU."""
     control = ["--ctrl", f"type=unixio,path={where}/tpm", "--terminate", "--daemon"]
     return [*qemu.drop_privileges(vm), "swtpm", "socket", "--tpm2", "--tpmstate", state, *control]
+
+
+def has_old_keys(device: str) -> bool:
+    with open(device, "rb", buffering=0) as stream:
+        return secure_boot.lacks_new_keys(stream.read(VARIABLES))
 
 
 def place_files(runner: Runner, vm: Vm, run_dir: str, volumes: Volumes, arrives: bool) -> None:

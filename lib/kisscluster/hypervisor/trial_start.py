@@ -20,7 +20,9 @@ from kisscluster.hypervisor.qmp import Qmp
 
 UNSHARE = ("unshare", "--mount", "--net", "--", *SHELL)
 # An `extra` that may take a resource from the host, another program or the running guest is left out.
-SHARED = re.compile(r"(?:^|[\s:,=])(?:file|unix|pipe|nbd|rbd):|\b(?:path|host|hostdev|fd)=|://|vfio|/dev/|(?:^|\s)-D\b")
+SHARED = re.compile(
+    r"(?:^|[\s:,=])(?:file|unix|pipe|nbd|rbd):|\b(?:path|host|hostdev|hostaddr|fd)=|://|vfio|/dev/|(?:^|\s)-D\b"
+)
 PCI = re.compile(r"([0-9a-f]{4,}:)?([0-9a-f]{2}:[0-9a-f]{2}\.[0-7])")
 READ_ONLY = re.compile(r"media=cdrom|\bread-?only=on")
 DISK = re.compile(r"\bfile(name)?=|^--?(hd[a-d]|fd[ab]|sd|pflash|mtdblock)$")
@@ -91,6 +93,7 @@ def attempt(runner: Runner, vm: Vm, run_dir: str, addresses: list[str], hidden: 
     whole, script = bool(tried.extra) or not vm.extra, _setup_script(tried, run_dir, addresses, hidden, disks)
     if not runner.announce(f"{shlex.join(UNSHARE[:-1])} {shlex.quote(script)}"):
         return Trial()
+    qemu.room_for_queues()
     try:
         program = Running(UNSHARE, script)
     except OSError as error:

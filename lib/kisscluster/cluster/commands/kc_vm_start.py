@@ -7,7 +7,7 @@ from contextlib import suppress
 
 from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command, error_text
-from kisscluster.base.config import Vm
+from kisscluster.base.config import SECURE, Vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import environment
 from kisscluster.base.state import system_path
@@ -69,6 +69,27 @@ def untrimmed(local: LocalNode, vm: Vm, disks: list[str]) -> tuple[str, ...]:
     return tuple(disk for disk in disks if not may_trim(found, vm.name, local.config.me.name, os.path.basename(disk)))
 
 
+def volumes_of(local: LocalNode, vm: Vm, devices: list[str]) -> hardware.Volumes:
+    """Without `devices`, return those that the guest needs, so that a dry run can print its command."""
+    expected = [f"{kernel.by_res()}/{vm.name}/{number}" for number in (0, *hardware.extra_volumes(vm))]
+    volumes = hardware.classify_volumes(vm, devices or expected)
+    return volumes._replace(untrimmed=untrimmed(local, vm, volumes.disks))
+
+
+def warn_of_old_keys(call: Call, name: str) -> None:
+    from kisscluster.base.problem import problem
+
+    call.log(f"warning: {name}: {problem('keys:old', name).shown()['text']}")
+
+
+def note_old_keys(call: Call, vm: Vm, variables: str) -> None:
+    """Leave the warning for kc-status, which cannot read the volume. An error here must not prevent the start."""
+    with suppress(OSError):
+        if vm.firmware == SECURE and firmware.has_old_keys(variables):
+            warn_of_old_keys(call, vm.name)
+            call.run.write(f"local/oldkeys/{vm.name}", "")
+
+
 def exec_qemu(call: Call, local: LocalNode, vm: Vm) -> int:
     """Prepare and execute QEMU. The disk's role is the interlock: a secondary cannot be opened."""
     devices = kernel.volumes(vm.name)
@@ -81,9 +102,7 @@ def exec_qemu(call: Call, local: LocalNode, vm: Vm) -> int:
         vm = cpu_compatibility.with_processor(local, vm, incoming is not None)
     if vm.has_generation:
         vm = vm._replace(generation=read_flag(local, f"generation/{vm.name}").text)
-    expected = [f"{kernel.by_res()}/{vm.name}/{number}" for number in (0, *hardware.extra_volumes(vm))]
-    volumes = hardware.classify_volumes(vm, devices or expected)
-    volumes = volumes._replace(untrimmed=untrimmed(local, vm, volumes.disks))
+    volumes = volumes_of(local, vm, devices)
     command = qemu.command(vm, call.run.root, volumes)
     if incoming is not None:
         command += qemu.incoming_arguments(local.config.me.storage, port_of(incoming)[0])
@@ -100,6 +119,7 @@ def exec_qemu(call: Call, local: LocalNode, vm: Vm) -> int:
     if not devices:
         raise Failure(Exit.UNAVAILABLE, f"{kernel.by_res()}/{vm.name}: its DRBD disk is not up on this node")
     if go:
+        note_old_keys(call, vm, volumes.variables)
         if incoming is None:
             call.run.write(f"local/running/{vm.name}", "")
         if call.run.has("turn"):
@@ -208,6 +228,8 @@ def start_guest(call: Call, local: LocalNode, vm: Vm) -> int:
     if ended.status == 0 and (call.dry or came_up(call, vm.name)):
         for mark in ("failed", "unready"):  # kc-vm-failed@ may have written them late, for the previous start
             call.remove(local.run, f"local/{mark}/{vm.name}")
+        if local.run.has(f"local/oldkeys/{vm.name}"):
+            warn_of_old_keys(call, vm.name)
         call.answer(vm=vm.name, running=local.config.me.name)
         return Exit.OK
     why = local.run.read(f"pending/{vm.name}")

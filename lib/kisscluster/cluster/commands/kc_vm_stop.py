@@ -134,7 +134,7 @@ def clean_up(call: Call, vm: Resource) -> int:
     if clean and not asked and call.run.has(f"local/running/{vm.name}"):
         call.log(f"{vm.name}: the guest switched itself off; start it again with: kc-vm-start {vm.name}")
         call.write(call.run, f"local/off/{vm.name}", "")
-    for what in ("definition", "shown"):
+    for what in ("definition", "shown", "oldkeys"):
         call.remove(call.run, f"local/{what}/{vm.name}")
     # after a failure systemd restarts the guest; if it gives up, kc-vm-failed@ removes the file
     if clean or asked or gave_up:

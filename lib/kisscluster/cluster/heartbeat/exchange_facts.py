@@ -15,7 +15,7 @@ from kisscluster.cluster.heartbeat.protocol import Facts, about, is_fact
 # Folders below local/ whose files are sent to the peer.
 FOLDERS = """
 running stopped unfinished outgoing incoming failed off missed kept unready unmovable queues wrong halted definition
-shown told conffile resfile handmade generation freezing sectors mtu zone store
+shown told conffile resfile handmade generation freezing sectors mtu zone store oldkeys usb
 """.split()
 HUNG, NO_RESET = "local/hung/", "local/noreset"  # kc-heartbeat may not write to local/, so these files lack that prefix
 MAX_VMS = 4000  # bounds the work that a peer can cause; this is not the supported number of guests

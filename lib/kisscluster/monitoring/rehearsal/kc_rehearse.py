@@ -29,7 +29,7 @@ from kisscluster.cluster.observe.cpu_compatibility import cpu_mismatch, with_pro
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.rehearsal_inputs import RETRY_INTERVAL, fingerprint, was_unready
 from kisscluster.cluster.observe.state_files import LocalNode
-from kisscluster.hypervisor import hardware
+from kisscluster.hypervisor import hardware, usb
 from kisscluster.hypervisor.trial_start import Trial, attempt, listening, missing_device, parts
 from kisscluster.monitoring.rehearsal import traits
 from kisscluster.monitoring.rehearsal.drbdadm_errors import refused
@@ -139,7 +139,7 @@ def attempted(call: Call, local: LocalNode, vm: Vm, shared: Stage) -> tuple[Find
     tried = attempt(call.runner, with_processor(local, vm), local.run.root, shared.addresses, shared.hidden, disks)
     if not tried.why:
         gone = "" if tried.whole else missing_device(vm.extra)
-        return finding("unready:device", path=gone) if gone else Finding(), tried
+        return finding("unready:device", path=gone) if gone else usb.obstacle(vm, fatal=True), tried
     return lacking(vm, vm.extra if tried.whole else "") or finding("unready:error", error=quoted(tried.why)), tried
 
 
@@ -196,6 +196,10 @@ def rehearse_one(call: Call, local: LocalNode, vm: Vm, shared: Stage) -> bool:
         call.log(f"{vm.name}: {found.text}")
     if tried.stays:
         call.log(f"{vm.name}: it cannot migrate live: {tried.stays}")
+    device = usb.obstacle(vm)
+    call.write_or_remove(local.run, f"local/usb/{vm.name}", str(device))
+    if device:
+        call.log(f"{vm.name}: {device.text}")
     if not tried.whole:
         call.log(f"{vm.name}: its `extra` names a device, a socket or a program of this machine, and was not tried")
     return not found
@@ -267,7 +271,7 @@ def rehearse_all(call: Call, local: LocalNode) -> int:
                 raise
             note(call, local, vm.name, finding("unready:late", error=failure))
     record_fault(call, local, "qemu", node_fault(call, local, vms, shared))
-    for folder in ("local/unready", "local/unmovable", "listens", "retried"):
+    for folder in ("local/unready", "local/unmovable", "local/usb", "listens", "retried"):
         for name in set(local.run.names(folder)) - {*names, *shared.refused}:
             call.remove(local.run, f"{folder}/{name}")
     traits.publish_stores(call, local, vms)

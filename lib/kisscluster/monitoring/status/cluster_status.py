@@ -207,6 +207,7 @@ def standing_remarks(local: LocalNode, node: NodeFacts, vms: list[Vm]) -> list[P
     cards = {network: local.run.read(f"peer/card/{network}") or "" for network in ("production", "storage")}
     found = find_too_small(local, vms) + unmovable(local, node) + fences(local, node) + peer_problems.cards(cards)
     found += find_utc_clocks(local, vms)
+    found += old_keys(local, node) + lost_usb_devices(local, node)
     if local.config.missing and not node.missing:
         found.append(problem("config:installed", node=local.config.missing, file=shlex.quote(local.config.file)))
     return found
@@ -336,6 +337,20 @@ def unmovable(local: LocalNode, node: NodeFacts) -> list[Problem]:
     for name, mine, theirs in from_both(local, node, "unmovable") + from_both(local, node, "queues"):
         names.setdefault(mine or theirs, []).append(name)
     return [problem("unmovable:restart", ", ".join(vms), reason=reason) for reason, vms in names.items()]
+
+
+def old_keys(local: LocalNode, node: NodeFacts) -> list[Problem]:
+    names = [name for name, _, _ in from_both(local, node, "oldkeys")]
+    return [problem("keys:old", ", ".join(names))] if names else []
+
+
+def lost_usb_devices(local: LocalNode, node: NodeFacts) -> list[Problem]:
+    return [
+        problem("usb:lost", name, node=where.name, reason=reason)
+        for name, mine, theirs in from_both(local, node, "usb")
+        for where, reason in ((local.config.me, mine), (local.config.peer, theirs))
+        if reason
+    ]
 
 
 def find_too_small(local: LocalNode, vms: list[Vm]) -> list[Problem]:

@@ -1,0 +1,114 @@
+"""A guest with Secure Boot on Debian 13, with the real ovmf and virt-fw-vars, and the recipes of docs/guests.md."""
+
+from __future__ import annotations
+
+import re
+import textwrap
+from collections.abc import Iterator
+
+import pytest
+
+from tests.container.conftest import make_healthy
+from tests.lab import build, container_root, package, setup
+from tests.lab.container import ContainerPair
+from tests.lab.pair import NODES
+
+KEYS = ("Windows UEFI CA 2023", "Microsoft UEFI CA 2023", "Microsoft Corporation KEK 2K CA 2023")
+KEPT = ("Microsoft Windows Production PCA 2011", "Microsoft Corporation UEFI CA 2011", "Debian UEFI Secure Boot")
+CERTIFICATES = "/usr/lib/python3/dist-packages/virt/firmware/certs"
+GUEST = """node = node1
+memory = 128
+cpus = 1
+bridge = br0
+accel = tcg
+stop_timeout = 1
+hardware = 8
+vnc = socket
+firmware = secureboot
+extra = "-device usb-host,vendorid=0x1234,productid=0x5678"
+"""
+LATE = 90
+
+
+@pytest.fixture(scope="module")
+def pair() -> Iterator[ContainerPair]:
+    """win11 runs on node1, in a LAN with large frames."""
+    made = ContainerPair(package.deb(), more=["python3-virt-firmware"])
+    try:
+        make_healthy(made)
+        add_guest(made)
+        yield made
+    finally:
+        made.close()
+
+
+def add_guest(pair: ContainerPair) -> None:
+    disks = {number: f"{container_root.DISKS}/win11.{number}" for number in (0, 100)}
+    volumes = [f"volume {number} {{ device minor {20 + number}; disk {disk}; meta-disk internal; }}"
+               for number, disk in disks.items()]
+    resource = re.sub(r"volume 0 .*", "\n  ".join(volumes), setup.drbd_resource("web1", ""))
+    for node in NODES:
+        pair.write(node, "/etc/drbd.d/win11.res", re.sub(r":\d+;", ":7799;", resource.replace("web1", "win11")))
+        pair.run(node, f"truncate -s 4M {' '.join(disks.values())} && drbdadm create-md --force win11")
+        pair.run(node, "drbdadm adjust win11 && ip link set br0 mtu 9000")
+    for node in NODES:
+        pair.write(node, "/etc/kisscluster/vm/win11.conf", GUEST)
+    pair.wait(lambda: not pair.run("node1", "kc-adjust --first-copy win11", check=False).returncode, LATE, "a copy")
+    wait_for_guest(pair, "node1")
+
+
+def wait_for_guest(pair: ContainerPair, node: str) -> None:
+    status = "kc-monitor win11 qmp query-status"
+    pair.wait(lambda: '"status": "running"' in pair.run(node, status, check=False).stdout, LATE, f"win11 on {node}")
+
+
+def keys(pair: ContainerPair, node: str) -> str:
+    """The certificates in that node's copy, as virt-fw-vars reads them."""
+    return pair.run(node, f"virt-fw-vars -i {container_root.DISKS}/win11.100 --print --verbose").stdout
+
+
+def recipe(heading: str) -> str:
+    section = (build.CHECKOUT / "docs/guests.md").read_text().partition(f"# {heading}\n")[2]
+    return textwrap.dedent(re.findall(r"(?m)^ {4}kc-vm-stop .*\n(?: {4}.*\n)+", section)[0])
+
+
+def type_recipe(pair: ContainerPair, heading: str) -> str:
+    pair.write("node1", "/root/typed", recipe(heading))
+    return pair.run("node1", "bash -e /root/typed", timeout=LATE).stderr
+
+
+@pytest.mark.long
+def test_new_variables_hold_the_keys_of_2023(pair: ContainerPair) -> None:
+    for node in NODES:
+        found = keys(pair, node)
+        assert all(f"subject CN={name}" in found for name in (*KEYS, *KEPT)), found
+    assert "[keys]" not in pair.run("node1", "kc-status", check=False).stdout
+    assert " mtu 9000 " in pair.run("node1", "ip link show win11.0").stdout
+
+
+@pytest.mark.long
+def test_a_missing_dongle_is_shown_for_each_node(pair: ContainerPair) -> None:
+    def is_shown() -> bool:
+        status = pair.run("node1", "kc-status", check=False).stdout
+        return all(f"on {node} it runs without its USB device: no USB device with" in status for node in NODES)
+
+    for node in NODES:
+        pair.run(node, "kc-rehearse win11", timeout=LATE)
+    pair.wait(is_shown, LATE, "the warning for both nodes")
+
+
+@pytest.mark.hours
+def test_old_variables_get_the_keys_by_the_manual_and_keep_them_on_the_peer(pair: ContainerPair) -> None:
+    for node in NODES:
+        pair.run(node, f"mv {CERTIFICATES} {CERTIFICATES}.away")
+    assert "warning: win11: Secure Boot lacks" in type_recipe(pair, "UEFI does not start")
+    pair.wait(lambda: "[keys]" in pair.run("node2", "kc-status", check=False).stdout, LATE, "the peer's warning")
+    pair.run("node1", f"mv {CERTIFICATES}.away {CERTIFICATES}")
+    assert KEYS[0] not in keys(pair, "node1")
+
+    assert "warning" not in type_recipe(pair, "Secure Boot keys of 2023")
+    pair.wait(lambda: not pair.run("node1", "kc-status -q", check=False).returncode, LATE, "the pair is healthy")
+    pair.run("node1", "kc-migrate win11", timeout=LATE)
+    wait_for_guest(pair, "node2")
+    assert all(name in keys(pair, "node2") for name in (*KEYS, *KEPT))
+    assert "[keys]" not in pair.run("node2", "kc-status", check=False).stdout

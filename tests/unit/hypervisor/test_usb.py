@@ -1,0 +1,58 @@
+"""Which USB devices a guest would lack on this node."""
+
+import grp
+import os
+from pathlib import Path
+
+import pytest
+
+from kisscluster.base.config import Vm
+from kisscluster.hypervisor import usb
+
+VM = Vm("web1", "node1", 64, 1, (), (), 50, 120.0, "scsi", "kvm", "socket", "utc", "", hardware=8)
+DONGLE = {"idVendor": "0529", "idProduct": "0001", "busnum": "1", "devnum": "12", "devpath": "2.1"}
+FILE = "/dev/bus/usb/001/012"
+
+
+@pytest.fixture
+def dongle(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    monkeypatch.setenv("KC_ROOT", str(tmp_path))
+    for folder in ("sys/bus/usb/devices/1-2.1", "sys/bus/usb/devices/1-2.1:1.0", "dev/bus/usb/001"):
+        (tmp_path / folder).mkdir(parents=True)
+    for name, value in DONGLE.items():
+        (tmp_path / "sys/bus/usb/devices/1-2.1" / name).write_text(f"{value}\n")
+    file = tmp_path / FILE[1:]
+    file.touch()
+    file.chmod(0o666)
+    return file
+
+
+def obstacle(selectors: str) -> str:
+    """QEMU cannot start without a device that is named by its address or its file."""
+    vm = VM._replace(extra=f"-device usb-tablet -device usb-host,{selectors},id=dongle")
+    fatal = "hostaddr" in selectors or "hostdevice" in selectors
+    assert not usb.obstacle(vm, not fatal)
+    return usb.obstacle(vm, fatal).text
+
+
+@pytest.mark.parametrize("selectors", ["vendorid=0x0529,productid=0x0001", "vendorid=0X529", "vendorid=1321",
+                                       "hostbus=1,hostport=2.1", "hostbus=1,hostaddr=12", f"hostdevice={FILE}"])
+def test_a_device_is_found_as_qemu_finds_it(dongle: Path, selectors: str) -> None:
+    assert obstacle(selectors) == ""
+    dongle.chmod(0o664)  # udev's default
+    assert obstacle(selectors) == f"QEMU's user may not open {FILE}"
+
+
+@pytest.mark.usefixtures("dongle")
+@pytest.mark.parametrize("selectors", ["vendorid=0x0529,productid=0x0002", "vendorid=0529", "hostbus=1,hostport=2",
+                                       "hostbus=1,hostaddr=012", "hostdevice=/dev/dongle"])
+def test_a_missing_device_is_named(selectors: str) -> None:
+    assert obstacle(selectors) == f"no USB device with {selectors} is plugged in"
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root, to give a file away")
+def test_the_group_kvm_may_open_it(dongle: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(grp, "getgrnam", lambda name: grp.struct_group((name, "x", 104, [])))
+    os.chown(dongle, 0, 104)
+    dongle.chmod(0o660)
+    assert obstacle("vendorid=0x0529") == ""

@@ -27,7 +27,7 @@ vnc = socket
 firmware = secureboot
 extra = "-device usb-host,vendorid=0x1234,productid=0x5678"
 """
-LATE = 90
+LATE = 45
 
 
 @pytest.fixture(scope="module")
@@ -49,11 +49,14 @@ def add_guest(pair: ContainerPair) -> None:
     resource = re.sub(r"volume 0 .*", "\n  ".join(volumes), setup.drbd_resource("web1", ""))
     for node in NODES:
         pair.write(node, "/etc/drbd.d/win11.res", re.sub(r":\d+;", ":7799;", resource.replace("web1", "win11")))
-        pair.run(node, f"truncate -s 4M {' '.join(disks.values())} && drbdadm create-md --force win11")
+        for number, disk in disks.items():
+            pair.run(node, f"truncate -s 4M {disk} && drbdadm create-md --force win11/{number}")
         pair.run(node, "drbdadm adjust win11 && ip link set br0 mtu 9000")
+    pair.wait(lambda: "Connected" in pair.run("node1", "drbdadm cstate win11").stdout, 10, "it is connected")
+    for number in disks:
+        pair.run("node1", f"drbdadm new-current-uuid --clear-bitmap win11/{number}")
     for node in NODES:
         pair.write(node, "/etc/kisscluster/vm/win11.conf", GUEST)
-    pair.wait(lambda: not pair.run("node1", "kc-adjust --first-copy win11", check=False).returncode, LATE, "a copy")
     wait_for_guest(pair, "node1")
 
 

@@ -17,6 +17,7 @@ FOLDERS = """
 running stopped unfinished outgoing incoming failed off missed kept unready unmovable queues wrong halted definition
 shown told conffile resfile handmade generation freezing sectors mtu zone store oldkeys usb
 """.split()
+SUBFOLDERS = frozenset(f"local/{folder}" for folder in FOLDERS)
 HUNG, NO_RESET = "local/hung/", "local/noreset"  # kc-heartbeat may not write to local/, so these files lack that prefix
 MAX_VMS = 4000  # bounds the work that a peer can cause; this is not the supported number of guests
 
@@ -76,7 +77,7 @@ class FactExchange:
         out = {}
         for name in self.run.names(folder):
             path = f"{folder}/{name}"
-            if path in self.facts or is_fact(path, ""):
+            if path in self.facts or (path not in SUBFOLDERS and is_fact(path, "")):
                 with suppress(IsADirectoryError):
                     out[path] = self.run.read(path) or ""
         return out

@@ -46,9 +46,10 @@ def shows(node: FakeNode, status: str | None, *values: str) -> None:
     node.answer("upsc", "ups@there", stale if status is None else f"printf '%s\\n' {lines}")
 
 
-def logs(node: FakeNode, *lines: str) -> None:
-    """The journal of nut-monitor.service."""
-    node.answer("journalctl", "--boot", f"printf '%s\\n' {shlex.join(lines)}")
+def logs(node: FakeNode, *lines: str, old: str = "") -> None:
+    """The journal of nut-monitor.service. `old` was logged long ago."""
+    earlier = f'case "$*" in *--since=*) ;; *) echo {shlex.quote(old)} ;; esac'
+    node.answer("journalctl", "--boot", f"{earlier}; printf '%s\\n' {shlex.join(lines)}")
 
 
 def reboots(node: FakeNode) -> bool:
@@ -367,3 +368,12 @@ def test_a_second_fault_ends_the_standby(node: FakeNode, fact: str, value: str) 
     assert step(node)["action"] == "standby"
     node.facts({fact: value})
     assert step(node)["action"] == "resume"
+
+
+@pytest.mark.parametrize(("status", "old", "obeyed"), [("BYPASS", ON_BATTERY, False), ("OB", ON_LINE, True)])
+def test_an_old_line_of_upsmon_does_not_override_a_newer_reading(node: FakeNode, status, old, obeyed) -> None:
+    with_ups(node, status, peer=None)
+    shows(node, None)
+    logs(node, BYPASSED, old=old)
+    node.call("kc-power")
+    assert reboots(node) is obeyed

@@ -431,8 +431,8 @@ def test_a_missing_usb_device_is_a_warning_for_each_node(node: FakeNode) -> None
     assert f"web1: {reason}" in node.call("kc-rehearse", "web1").stderr
     node.facts({"peer/local/usb/web1": "QEMU's user may not open /dev/bus/usb/001/004"})
     status = node.call("kc-status").stdout
-    assert f"web1: on node1 it runs without its USB device: {reason}" in status
-    assert "web1: on node2 it runs without its USB device: QEMU's user may not open" in status
+    assert f"web1: on node1 it would lack its USB device: {reason}" in status
+    assert "web1: on node2 it would lack its USB device: QEMU's user may not open" in status
     conf.write_text(plain)
     node.call("kc-rehearse", "web1")
     assert "on node1 it runs without" not in node.call("kc-status").stdout

@@ -87,14 +87,14 @@ def test_unlike_time_zones_are_reported_in_any_season(pair: Pair, zone: str) -> 
     pair.two.zone(zone)
     [(text, typed)] = pair.problems("unlike")
     assert text.startswith(f"the time zone is Europe/Berlin on node1, and {zone} on node2")
-    assert text.endswith("type on node2")
-    assert typed == "timedatectl set-timezone Europe/Berlin"
+    assert typed == "timedatectl set-timezone ZONE" and "type on" not in text
 
 
-def test_a_node_in_utc_is_offered_the_zone_of_its_peer(pair: Pair) -> None:
-    pair.one.zone("Etc/UTC")
+@pytest.mark.parametrize("machine", ["one", "two"])
+def test_a_node_in_utc_is_offered_the_zone_of_its_peer(pair: Pair, machine: str) -> None:
+    getattr(pair, machine).zone("Etc/UTC")
     [(text, typed)] = pair.problems("unlike")
-    assert typed == "timedatectl set-timezone Europe/Berlin" and "type on" not in text
+    assert typed == "timedatectl set-timezone Europe/Berlin" and text.endswith("type on node2") == (machine == "two")
 
 
 def test_a_guest_with_local_time_on_nodes_in_utc_is_reported(pair: Pair) -> None:

@@ -93,7 +93,7 @@ def test_new_variables_hold_the_keys_of_2023(pair: ContainerPair) -> None:
 def test_a_missing_dongle_is_shown_for_each_node(pair: ContainerPair) -> None:
     def is_shown() -> bool:
         status = pair.run("node1", "kc-status", check=False).stdout
-        return all(f"on {node} it runs without its USB device: no USB device with" in status for node in NODES)
+        return all(f"on {node} it would lack its USB device: no USB device with" in status for node in NODES)
 
     for node in NODES:
         pair.run(node, "kc-rehearse win11", timeout=LATE)

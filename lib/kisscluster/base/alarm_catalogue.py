@@ -46,7 +46,7 @@ BLIND = "guests keep running, but this node starts none until this is fixed"
 FIREWALL = ("this node's firewall keeps the peer out: TCP port {port} is closed to it: "
             "live migration fails, or DRBD cannot reconnect after an interruption")
 NO_DRBD = "the kernel {what} has {found}, and guests need 8.4"
-HANGS, KERNEL_LOG = "{node}'s disk {disks} hangs; waiting guests: {guests}; ", "journalctl -kp warning -n 20"
+HANGS = "{node}'s disk {disks} hangs; waiting guests: {guests}; "
 MISSING, NO_FENCE = "it needs {path}, which is not there", "{node}'s fence command would fail: "
 POWER_CYCLE = "kc-vm-stop --now {vm} && kc-vm-start {vm}"
 RELOAD_NM = " > /etc/NetworkManager/conf.d/kisscluster-{what}.conf && systemctl reload NetworkManager"
@@ -123,9 +123,10 @@ ALARMS = {
     "unlike:mtu": Row(WARNING, "the MTU of {bridges} is {mine} on this node, and {theirs} on the peer: a guest can "
         "lose large packets after a failover", "ip link show type bridge", "set the same MTU on both nodes"),
     "unlike:zone": Row(WARNING, "the time zone is {mine} on this node, and {theirs} on the peer: a failover shifts "
-        "backup times, and the clocks of guests with `clock = localtime`", "timedatectl set-timezone {zone}"),
+        "backup times, and the clocks of guests with `clock = localtime`", "timedatectl set-timezone {zone}",
+        "set the right zone on the node that is wrong"),
     "unlike:store": Row(WARNING, "{node} cannot reach the backup store of {guests}: {reason}", "kc-rehearse",
-        "fix that; the command checks again"),
+        "create or mount the folder, or give root there access; then the command checks again"),
     "unlike:ups": Row(WARNING, "{node} has no UPS in /etc/nut/upsmon.conf: it would not shut down in a power cut", "",
         "set NUT up on both nodes: see /usr/share/doc/kisscluster/power.md"),
     "clock:utc": Row(WARNING, "`clock = localtime` gives it UTC at every boot, because this node is in UTC",
@@ -134,7 +135,8 @@ ALARMS = {
     "power:low": Row(WARNING, "{node}'s battery is low: it shuts down"),
     "power:off": Row(WARNING, "{node} went off during a power cut", "", "it starts again when the power is back"),
     "power:unknown": Row(WARNING, "{node} cannot read its UPS: it would not notice a power cut", "kc-power"),
-    "power:unmonitored": Row(WARNING, "{node} would not be shut down by NUT: {reason}", "systemctl status nut-monitor"),
+    "power:unmonitored": Row(WARNING, "{node} would not be shut down by NUT: {reason}", "systemctl status nut-monitor",
+        "check its lines MONITOR, with the user and password, and SHUTDOWNCMD in /etc/nut/upsmon.conf"),
     "power:worn": Row(WARNING, "{node}'s UPS reports a worn battery", "", "replace the battery"),
     "power:weak": Row(WARNING, "{node}'s UPS has a low battery on mains power: a power cut would shut the node down at "
         "once", "", "if this lasts, replace the battery or reduce the load"),
@@ -153,11 +155,11 @@ ALARMS = {
         "its disk is probably failing: `mount -o remount,rw` helps only if the kernel logs no error", "readonly"),
     "state:unusable": Row(CRITICAL, "{folder} cannot be used: {error}"),
     "hung:resets": Row(CRITICAL, HANGS + "{node} resets itself when that has lasted {seconds:g} s, and {peer} takes "
-        "over", KERNEL_LOG, "to prevent the reset, switch maintenance on at {peer}"),
-    "hung:stays": Row(CRITICAL, HANGS + "{node} does not reset itself: {reason}", KERNEL_LOG,
-        "see /usr/share/doc/kisscluster/trouble.md before you switch it off"),
-    "hung:gone": Row(CRITICAL, "{node}'s disk {disks} hung before that node fell silent", "",
-        "check that disk and its controller"),
+        "over", "", "to prevent the reset, type `kc-maintenance on` on {peer}"),
+    "hung:stays": Row(CRITICAL, HANGS + "{node} does not reset itself as long as {reason}", "",
+        "before you reset {node} or switch it off, read `hung` in /usr/share/doc/kisscluster/trouble.md"),
+    "reset:hung": Row(WARNING, "{node} was reset or switched off at {time}, when its disk {disks} hung",
+        "kc-standby on", "check that disk and its controller; the command keeps guests away meanwhile"),
     "space:low": Row(WARNING, "{what} is nearly full", *FULL),
     "raid:degraded": Row(WARNING, "a software RAID is degraded: {arrays}",
         "cat /proc/mdstat; mdadm --detail /dev/{what}", "replace the failed disk, and add the new one with mdadm --add",
@@ -312,7 +314,7 @@ ALARMS = {
     "keys:old": Row(WARNING, "Secure Boot lacks Microsoft's keys of 2023, so an updated Windows does not boot", "",
         "add them with Debian 13's python3-virt-firmware, or switch Secure Boot off: "
         "see /usr/share/doc/kisscluster/guests.md"),
-    "usb:lost": Row(WARNING, "on {node} it runs without its USB device: {reason}", "",  # one of the next two rows
+    "usb:lost": Row(WARNING, "on {node} it would lack its USB device: {reason}", "",  # one of the next two rows
         "see /usr/share/doc/kisscluster/guests.md"),
     "usb:absent": Row(WARNING, "no USB device with {device} is plugged in"),
     "usb:denied": Row(WARNING, "QEMU's user may not open {path}"),

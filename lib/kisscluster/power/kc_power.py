@@ -25,6 +25,7 @@ LOGIN, ENDING = "lock/power.login", "lock/power.low"
 HOLD, OWED = "power/hold", "power/wake"  # these two survive a reboot
 OURS = "battery"  # the text of a standby flag that kc-power has set
 QUERY_TIMEOUT, POLL_INTERVAL, MAX_OUTPUT_LENGTH = 5.0, 1.0, 4000  # seconds; characters
+READING_AGE = 20.0  # seconds: at most, by kc-power.timer
 LOGIN_INTERVAL = 60.0  # seconds between two checks of an upsmon that was logged in
 SENTENCES = {
     rules.MAINS: "on mains power",
@@ -50,11 +51,17 @@ def judge(call: Call, ups: Ups, upsmon: Upsmon, peer: Report) -> Report:
     return old.updated(ups_status.own_state(ups, upsmon, old, peer), ups.role, clock.boottime())
 
 
+def upsmon_log(call: Call) -> Upsmon:
+    last = Report.parse(call.run.read(REPORT))
+    unreadable = clock.boottime() - last.since if last.state == rules.UNKNOWN else 0.0
+    return nut.upsmon_log(call.runner, unreadable + READING_AGE)
+
+
 def periodic_report(call: Call, ups: Ups, peer: Report) -> Report:
     """Read upsmon's log only if the UPS leaves a doubt."""
     me, upsmon = judge(call, ups, Upsmon(), peer), Upsmon()
     if me.lost_on_battery or ("FSD" in ups.words and ups.supply in (rules.MAINS, rules.UNKNOWN)):
-        upsmon = nut.upsmon_log(call.runner)
+        upsmon = upsmon_log(call)
         if "FSD" in ups.words:  # --low may have restarted NUT meanwhile, which ends both FSD and the log
             ups = nut.read(call.runner) or ups
         me = judge(call, ups, upsmon, peer)
@@ -220,12 +227,13 @@ def false_alarm(call: Call) -> Ups | None:
     ups, end = nut.read(call.runner), clock.monotonic() + rules.UPSMON_LIMIT
     if ups is None or ups.supply in (rules.BATTERY, rules.LOW):
         return None
-    upsmon = nut.upsmon_log(call.runner)
-    while ups and not ups_status.obeys(judge(call, ups, upsmon, heard_report(call)), ups, upsmon):
+    upsmon, peer = upsmon_log(call), heard_report(call)
+    while ups and not ups_status.obeys(judge(call, ups, upsmon, peer), ups, upsmon):
         if ups.role == rules.PRIMARY or "FSD" not in ups.words or call.dry or clock.monotonic() > end:
             return ups
         clock.sleep(POLL_INTERVAL)  # the primary is asked after its secondary: it then reports low, or ends FSD
-        ups = nut.read(call.runner)
+        ups, heard = nut.read(call.runner), heard_report(call)
+        peer = heard if heard.role else peer  # its heartbeat may be restarting
     return None
 
 

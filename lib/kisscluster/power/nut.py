@@ -78,12 +78,15 @@ def _number(values: dict[str, str], key: str, default: float = 0.0) -> float:
     return float(found[1]) if found else default
 
 
-def upsmon_log(runner: Runner) -> Upsmon:
-    """A journal that cannot be read counts as empty."""
+def upsmon_log(runner: Runner, unread: float) -> Upsmon:
+    """A journal that cannot be read counts as empty.
+
+    `unread`: seconds since kc-power last read the UPS. What upsmon logged about the supply before that is outdated.
+    """
     runner.query("journalctl", "--sync")  # upsmon has logged its reason only a moment ago
-    done = runner.query("journalctl", "--boot", f"--unit={MONITOR_UNIT}", f"--lines={LOG_LINES}", "--output=cat")
-    text = re.split(r"^Started ", done.stdout, flags=re.M)[-1]
-    changes = re.findall("|".join(SUPPLIES), text)
+    read = ("journalctl", "--boot", f"--unit={MONITOR_UNIT}", f"--lines={LOG_LINES}", "--output=cat")
+    text = re.split(r"^Started ", runner.query(*read).stdout, flags=re.M)[-1]
+    changes = re.findall("|".join(SUPPLIES), runner.query(*read, f"--since=-{unread:.0f}s").stdout)
     return Upsmon(
         requested="User requested FSD" in text,
         forced="forced shutdown in progress" in text,

@@ -239,7 +239,7 @@ MUTANTS = [
     Mutant("46-a-hung-guest-migrates", "a guest whose disk hangs is sent to the peer", {
         "cluster.decide.safety_rules.may_give_up": hears(lambda node, vm: (node._replace(me=node.me._replace(hung=())), vm))}),
     Mutant("47-a-shared-slow-disk-hangs", "a guest's disk hangs while the disk below serves other guests", {
-        "cluster.heartbeat.disk_watch.DiskWatch._culprits": becomes(lambda watch, waiting: waiting.disks)}),
+        "cluster.heartbeat.disk_watch.DiskWatch._culprits": becomes(lambda watch, minor, waiting: waiting.disks)}),
     Mutant("48-reset-without-the-peers-quorum", "a node resets itself though its peer does not reach the ping address", {
         "cluster.heartbeat.disk_watch.promise": hears(lambda links: (Links(),))}),
 ]

@@ -23,6 +23,14 @@
     DEBIAN_FRONTEND: noninteractive
   when: kisscluster_apt.stat.exists or not ansible_check_mode
 
+# Debian 12 does not have it. Without it, kc-status warns of each guest that needs it.
+- name: Install Microsoft's Secure Boot keys of 2023 where Debian offers them
+  ansible.builtin.apt:
+    name: python3-virt-firmware
+    install_recommends: false
+  failed_when: false
+  when: kisscluster_apt.stat.exists or not ansible_check_mode
+
 - name: Copy the package kisscluster
   ansible.builtin.copy:
     src: "{{ kisscluster_deb }}"

@@ -5,6 +5,7 @@ so even code that escapes from QEMU cannot reach them. QEMU's user owns nothing 
 """
 
 import os
+import resource
 import shlex
 import shutil
 import socket
@@ -82,9 +83,10 @@ class Sandbox:
 
     def _limits(self) -> list[str]:
         """Give QEMU the lowest CPU and I/O priority, and make it the OOM killer's first choice."""
+        files = resource.getrlimit(resource.RLIMIT_NOFILE)[1]  # as qemu.room_for_queues
         limit = MAX_WRITTEN // max(1, len(self.images))
         last = ["choom", "-n", "500", "--", "chrt", "--idle", "0", "ionice", "-c", "3"]
-        return [*last, "prlimit", f"--fsize={limit}", "--core=0"]
+        return [*last, "prlimit", f"--fsize={limit}", f"--nofile={files}", "--core=0"]
 
     def _qemu(self, volumes: Volumes) -> list[str]:
         drop = qemu.drop_privileges(self.vm)

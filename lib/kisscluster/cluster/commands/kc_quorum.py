@@ -81,6 +81,7 @@ def record(call: Call, local: LocalNode) -> Decision:
     changed = merge_flags(call, local)
     facts = state_files.node_facts(local)
     changed |= publish_state(call, local, facts)
+    periodic.record_reset(call, local, facts)
     decision = decide(facts)
     if call.write(local.run, "decision", str(decision)):
         call.log(f"decision: {decision.kind}: {decision.reason}")

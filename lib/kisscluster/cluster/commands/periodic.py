@@ -3,19 +3,22 @@
 import os
 from contextlib import suppress
 
+from kisscluster.base import clock
 from kisscluster.base.cli import Call
 from kisscluster.base.config_cache import parser_digest
 from kisscluster.base.state import State, as_value
 from kisscluster.base.systemd import enqueue
 from kisscluster.cluster.act.drbd import WRAPPER
 from kisscluster.cluster.commands.common import failover_pending
+from kisscluster.cluster.decide.facts import NodeFacts
 from kisscluster.cluster.decide.plan import busy
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.node_faults import OF_OTHERS, node_findings
-from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.cluster.observe.state_files import RESET, LocalNode, hung_disks
 
 PLAIN_DRBDADM = "/sbin/drbdadm"
 SYNC_RECORD_INTERVAL = 60.0  # seconds between two records that the copies are in sync
+RESET_SHOWN = 86400.0  # seconds
 DRILL_PHASE_AGE = 60.0  # seconds; the unit of an older phase may have been killed during its clean-up
 # the peer's network cards, the CPU features of its KVM, and that it exists
 SAVED = {
@@ -54,6 +57,17 @@ def start_drill_unit(call: Call, local: LocalNode) -> None:
     age = local.run.age("local/drill")
     if wanted if age is None else age > DRILL_PHASE_AGE:
         enqueue(call.runner, "start", ["kc-drill.service"])
+
+
+def record_reset(call: Call, local: LocalNode, node: NodeFacts) -> None:
+    """Remember for a day that the peer fell silent while its disk hung."""
+    if not node.peer.hung:
+        if (local.run.age(RESET) or 0) > RESET_SHOWN:
+            call.remove(local.run, RESET)
+    elif node.alive:
+        call.remove(local.run, RESET)  # of an earlier hang
+    elif not node.stale and not local.run.has(RESET):
+        call.write(local.run, RESET, as_value(f"{clock.wall():.0f} {hung_disks(local.run, 'peer/local/')}"))
 
 
 def record_in_sync(local: LocalNode) -> None:

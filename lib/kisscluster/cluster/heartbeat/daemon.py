@@ -136,8 +136,9 @@ class Daemon:
         urgent = any(name.startswith(URGENT) or "/Diskless" in self.local.get(name, "") for name in changed)
         if urgent or self._marks_lag(now, changed):
             self._wake("failover")
-        # A peer whose disk hangs waits for our decision
-        if any(name.startswith((*PEER_FLAGS, "peer/local/hung/")) for name in changed):
+        # A peer whose disk hangs waits for our decision, and its reset must be recorded
+        hangs = NO_RESET in self.liveness.reported and not changed.isdisjoint(("links", f"peer/{NO_RESET}"))
+        if hangs or any(name.startswith(PEER_FLAGS) for name in changed):
             self._wake("quorum")
         if now >= self.look:
             self._wake("failover", "quorum")

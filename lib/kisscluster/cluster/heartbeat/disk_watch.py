@@ -16,6 +16,7 @@ from kisscluster.cluster.heartbeat.protocol import Facts, about
 from kisscluster.cluster.observe import disk_requests
 
 LOOK_INTERVAL = 1.0  # seconds
+STARVED = 900.0  # seconds after which a guest's disk hangs even if the disks below serve other guests
 CANNOT_START = (*UNABLE, "idle")  # topics of a peer that would start no guest
 TAKES_OVER = "local/takeover"  # sent to a peer whose disk hangs, while this node would count it as dead after a reset
 
@@ -30,6 +31,7 @@ class DiskWatch:
         self.looked = -inf
         self.waits: Waits = {}
         self.hung: dict[int, list[str]] = {}  # by minor: the disks that it waits for
+        self.excused: dict[int, float] = {}  # by minor: seconds of its wait in which its disks seemed merely slow
         self.guests: dict[int, str] = {}
         self.objected = 0.0  # when something last stood against a reset
         self.facts: Facts = {}
@@ -44,7 +46,9 @@ class DiskWatch:
         progress |= {disk: text for one in waiting.values() for disk, text in one.busy.items()}
         self.waits = {key: (text, _waited(self.waits.get(key), text, step)) for key, text in progress.items()}
         stuck = {minor: one for minor, one in waiting.items() if self._is_stuck(minor)}
-        hung = {minor: disks for minor, one in stuck.items() if (disks := self.hung.get(minor) or self._culprits(one))}
+        culprits = {minor: self.hung.get(minor) or self._culprits(minor, one) for minor, one in stuck.items()}
+        hung = {minor: disks for minor, disks in culprits.items() if disks}
+        self.excused = {minor: self.excused.get(minor, 0.0) + (0.0 if minor in hung else step) for minor in stuck}
         if hung != self.hung:
             self.hung, self.guests, self.objected = hung, disk_requests.guests(), now
             self._report()
@@ -52,9 +56,11 @@ class DiskWatch:
     def _is_stuck(self, key: int | str) -> bool:
         return self.waits[key][1] >= HUNG_AFTER
 
-    def _culprits(self, waiting: disk_requests.Waiting) -> list[str]:
+    def _culprits(self, minor: int, waiting: disk_requests.Waiting) -> list[str]:
         """Empty if the disks below are merely slow: they work on the requests of other guests."""
-        return list(filter(self._is_stuck, waiting.busy)) if waiting.busy else waiting.disks
+        if not waiting.busy or self.waits[minor][1] >= STARVED:
+            return waiting.disks
+        return list(filter(self._is_stuck, waiting.busy))
 
     def _report(self) -> None:
         disks: dict[str, set[str]] = {}
@@ -72,7 +78,7 @@ class DiskWatch:
         node, vms = _node(links, {**mine, **self.facts}, theirs), _guests(mine, theirs)
         in_use = {vm.name for vm in vms if vm.primary}
         minors = [minor for minor in self.hung if self.guests.get(minor) in in_use] or list(self.hung)
-        timeout, seconds = self.config.hang_timeout, max(self.waits[minor][1] for minor in minors)
+        timeout, seconds = self.config.hang_timeout, max(self.waits[one][1] - self.excused[one] for one in minors)
         fenceable = bool(self.config.fence_timeout) or "local/wrong/fence" not in theirs
         peer = hung_disk.Successor(theirs.get("decision", "").partition(" ")[0], TAKES_OVER in theirs, fenceable)
         self.facts[NO_RESET] = refusal = hung_disk.reset_refusal(node, vms, peer) or self._own_refusal()

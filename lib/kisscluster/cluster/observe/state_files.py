@@ -12,6 +12,7 @@ from kisscluster.cluster.decide.operator_flags import NOT_BEGUN, Flag
 from kisscluster.cluster.observe import kernel, protocol_v1
 
 FAILOVER_OVERDUE, NOTIFY_OVERDUE = 25, 300  # seconds; kc-notify runs less often, and waits for its hooks
+RESET = "local/reset"  # the peer fell silent while its disk hung: the time, and the disks
 UNKNOWN = "kc-restore"  # shown if the flag `unfinished` has lost its command
 
 
@@ -107,6 +108,12 @@ def node_facts(local: LocalNode) -> NodeFacts:
         failback=config.failback if peer_steady_for(local) >= config.failback_after else "",
         missing=config.missing == config.peer.name and not has_met(local, links),
     )
+
+
+def hung_disks(run: State, folder: str) -> str:
+    """The names of the disks that hang. `folder` is empty or `peer/local/`."""
+    lines = [run.read(f"{folder}hung/{name}") or "" for name in run.names(f"{folder}hung")]
+    return ", ".join(sorted({disk for line in lines for disk in line.split(", ") if disk}))
 
 
 def has_met(local: LocalNode, links: Links) -> bool:

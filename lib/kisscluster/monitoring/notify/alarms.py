@@ -17,17 +17,21 @@ class Topic(NamedTuple):
     after: tuple[str, ...] = ()  # it is hidden while one of these causes is reported
     until: tuple[str, ...] = ()  # it has ended only once these consequences have
     group: str = ""  # topics of one group share a notification
+    at_once: bool = False  # it has lasted a while when it appears, and little time is left to act
 
 
 CAUSES = ("peer", "storage")
 TOPICS = {
     **dict.fromkeys("backup down drill duplicate frozen maintenance power unseen".split(), Topic(without_peer=True)),
-    **dict.fromkeys("fence idle qemu secret".split(), Topic(own=True)),
+    **dict.fromkeys("fence qemu secret".split(), Topic(own=True)),
     **dict.fromkeys("bridged config facts firewall heartbeat".split(), Topic(own=True, without_peer=True)),
     **dict.fromkeys("kernel raid restless run space standby state".split(), Topic(own=True, without_peer=True)),
     **dict.fromkeys("ip ping production".split(), Topic(group="links")),
     **dict.fromkeys("apart resync".split(), Topic(after=(*CAUSES, "hung"), group="disks")),
     "notify": Topic(own=True, without_peer=True, after=("facts", "run")),
+    "hung": Topic(at_once=True),
+    "idle": Topic(own=True, after=("hung",)),
+    "reset": Topic(group="peer"),
     "storage": Topic(until=("resync",), group="links"),
     "peer": Topic(without_peer=True, until=("resync",)),
     "disk": Topic(until=("disk", "resync")),  # one physical disk holds the copies of many guests

@@ -115,6 +115,12 @@ def _is_over(topic: Topic, now: set[str], node: NodeFacts) -> bool:
     return not node.stale and (node.alive or topic.without_peer) and now.isdisjoint(topic.until)
 
 
+def _delay(alarm: Alarm) -> int:
+    if alarm.asked:
+        return REMINDER
+    return 0 if topic_of(alarm.topic).at_once else MIN_DURATION
+
+
 def due(
     now: Mapping[str, Alarm],
     sent: Mapping[str, Sent],
@@ -132,7 +138,7 @@ def due(
     out = {}
     for key, lasted in changing.items():
         old, one = sent.get(key), now.get(key)
-        if lasted < (REMINDER if one and one.asked else MIN_DURATION if one else RECOVERY_TIME):
+        if lasted < (_delay(one) if one else RECOVERY_TIME):
             continue
         if one:
             since, heard = int(clock - lasted), (theirs or {}).get(wire_name(key), "")

@@ -86,7 +86,9 @@ def with_context(seen: Overview, local: LocalNode, message: Message) -> Message:
         return message
     me, peer = local.config.me.name, local.config.peer.name
     if not seen.node.stale and not any(key.startswith(OF_GUESTS) for key in message.cause.keys):
-        down = tuple(row["name"] for row in seen.vms if row["runs_on"] == "-" and not row["stopped"] or row["frozen"])
+        waiting = {row["name"] for row in seen.vms if row["frozen"] or row["hung"]}
+        lost = {row["name"] for row in seen.vms if row["runs_on"] == "-" and not row["stopped"]}
+        down = tuple(row["name"] for row in seen.vms if row["name"] in waiting | lost)
         message = message._replace(guests=f"down: {names(down)}" if down else ALL_RUN)
     dead = f"peer.{peer}" in message.cause.keys
     more = [f"{peer} had announced a shutdown or reboot."] * (dead and seen.node.peer.leaving)

@@ -35,7 +35,7 @@ from kisscluster.monitoring.notify.alarms import without_consequences
 from kisscluster.monitoring.status import during_drill, peer_problems, power_supply, problems, readiness
 from kisscluster.monitoring.status.absent_guests import find_absent
 from kisscluster.monitoring.status.differences import Pair, find_differences, find_utc_clocks
-from kisscluster.monitoring.status.hung_disks import find_hung, waiting_guests
+from kisscluster.monitoring.status.hung_disks import find_hung, find_resets, waiting_guests
 from kisscluster.monitoring.status.ping_target import find_inner_ping
 
 Facts = dict[str, Any]
@@ -145,7 +145,8 @@ def look(local: LocalNode) -> Overview:
     absent, not_yet = find_absent(local, node)
     found = [*problems.pair_problems(node, decision, fix), *find_differences(Pair(local, node, vms, absent))]
     errors = [line for line in errors if not line.startswith(tuple(f"{config.vm_folder}/{vm}.conf:" for vm in absent))]
-    found += [*find_hung(local, node), *not_yet, *config_problems(local, errors)]
+    found += find_hung(local, node) + ([] if node.alive else find_resets(local))
+    found += [*not_yet, *config_problems(local, errors)]
     found = power_supply.with_power_problems(local, node, found)
     unready, deleted = find_unready(local, node, {vm.name for vm in vms}), deleted_definitions(config)
     names = config.me.name, config.peer.name
@@ -206,7 +207,7 @@ def add_guests(local: LocalNode, seen: Overview, diskless: set[str], absent: set
 def standing_remarks(local: LocalNode, node: NodeFacts, vms: list[Vm]) -> list[Problem]:
     cards = {network: local.run.read(f"peer/card/{network}") or "" for network in ("production", "storage")}
     found = find_too_small(local, vms) + unmovable(local, node) + fences(local, node) + peer_problems.cards(cards)
-    found += find_utc_clocks(local, vms)
+    found += find_utc_clocks(local, vms) + (find_resets(local) if node.alive else [])
     found += old_keys(local, node) + lost_usb_devices(local, node)
     if local.config.missing and not node.missing:
         found.append(problem("config:installed", node=local.config.missing, file=shlex.quote(local.config.file)))

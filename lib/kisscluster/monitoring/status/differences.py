@@ -92,10 +92,10 @@ def _mtu(_: Pair, found: Difference) -> Problem:
 
 def _zone(_: Pair, found: Difference) -> Problem:
     mine, theirs = (text.partition(" ")[2] or text for text in (found.mine, found.theirs))
-    wrong_here = found.mine.startswith("+0000 ")  # UTC is what nobody has set
-    right = theirs if wrong_here else mine
+    # UTC is what nobody has set. Between two other zones, only the administrator can choose
+    right, there = (theirs, "") if mine.endswith("UTC") else (mine, PEER) if theirs.endswith("UTC") else ("", "")
     zone = right if re.fullmatch(r"[A-Za-z][\w/+-]*", right) else "ZONE"  # the peer's text becomes part of a command
-    return problem("unlike:zone", there="" if wrong_here else PEER, mine=mine, theirs=theirs, zone=zone)
+    return problem("unlike:zone", there=there, mine=mine, theirs=theirs, zone=zone)
 
 
 def _ups(_: Pair, found: Difference) -> Problem:

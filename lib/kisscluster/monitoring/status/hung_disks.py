@@ -1,9 +1,10 @@
 """Show the disks that hang on either node, and the guests that wait for them."""
 
+from kisscluster.base import clock
 from kisscluster.base.node_names import ME, PEER, from_peer
 from kisscluster.base.problem import Problem, problem
 from kisscluster.cluster.decide.facts import NodeFacts
-from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.cluster.observe.state_files import RESET, LocalNode, hung_disks
 from kisscluster.monitoring.notify.alarms import names
 
 
@@ -23,23 +24,26 @@ def find_hung(local: LocalNode, node: NodeFacts) -> list[Problem]:
         found.append(_describe(local, node.me.hung, here=True))
     if node.peer.hung and node.alive:
         found.append(_describe(local, node.peer.hung, here=False))
-    elif node.peer.hung:
-        disks = _disks(local, "peer/local/", node.peer.hung)
-        found.append(problem("hung:gone", local.config.peer.name, node=PEER, disks=disks))
+    return found
+
+
+def find_resets(local: LocalNode) -> list[Problem]:
+    """A node forgets the hang at its reset, so its peer keeps the record."""
+    config, found = local.config, []
+    for file, about, name, there in ((RESET, config.peer.name, PEER, PEER), (f"peer/{RESET}", config.me.name, ME, "")):
+        when, _, disks = (local.run.read(file) or "").partition(" ")
+        if when.isdecimal() and len(when) <= 11:
+            found.append(problem("reset:hung", about, there, node=name, time=clock.format_time(int(when)), disks=disks))
     return found
 
 
 def _describe(local: LocalNode, hung: tuple[str, ...], here: bool) -> Problem:
-    config, folder = local.config, "" if here else "peer/local/"
+    config = local.config
+    whose, folder = ("", "") if here else ("peer/", "peer/local/")
     about, there, name, other = (config.me.name, "", ME, PEER) if here else (config.peer.name, PEER, PEER, ME)
-    disks, guests = _disks(local, folder, hung), names(_running(local, "" if here else "peer/", hung)) or "none"
+    disks, guests = hung_disks(local.run, folder), names(_running(local, whose, hung)) or "none"
     if refusal := local.run.read(f"{folder}noreset"):
         reason = refusal if here else from_peer(refusal)
         return problem("hung:stays", about, there, node=name, disks=disks, guests=guests, reason=reason)
     seconds = config.hang_timeout
     return problem("hung:resets", about, there, node=name, disks=disks, guests=guests, seconds=seconds, peer=other)
-
-
-def _disks(local: LocalNode, folder: str, hung: tuple[str, ...]) -> str:
-    lines = [local.run.read(f"{folder}hung/{name}") or "" for name in hung]
-    return names(tuple(sorted({disk for line in lines for disk in line.split(", ") if disk})))

@@ -96,6 +96,13 @@ def test_a_guest_that_waits_behind_others_on_a_slow_disk_does_not_hang(machine: 
         assert machine.run(20) == {}
 
 
+def test_a_request_that_is_lost_on_a_busy_disk_hangs_after_15_minutes(machine: Machine) -> None:
+    for request in range(50):
+        machine.put("sdb3/stat", f"0 0 0 0 {request} 0 0 0 20 0 0\n")
+        machine.run(20)
+    assert machine.resets[0] == 901 + 90
+
+
 def test_one_member_of_a_mirror_that_hangs_is_enough(machine: Machine) -> None:
     machine.put("sda3/inflight", "1 0\n")
     for request in range(31):

@@ -80,7 +80,7 @@ def type_recipe(pair: ContainerPair, heading: str) -> str:
     return pair.run("node1", "bash -e /root/typed", timeout=LATE).stderr
 
 
-@pytest.mark.long
+@pytest.mark.long(minutes=1)
 def test_new_variables_hold_the_keys_of_2023(pair: ContainerPair) -> None:
     for node in NODES:
         found = keys(pair, node)
@@ -89,7 +89,7 @@ def test_new_variables_hold_the_keys_of_2023(pair: ContainerPair) -> None:
     assert " mtu 9000 " in pair.run("node1", "ip link show win11.0").stdout
 
 
-@pytest.mark.long
+@pytest.mark.long(minutes=1)
 def test_a_missing_dongle_is_shown_for_each_node(pair: ContainerPair) -> None:
     def is_shown() -> bool:
         status = pair.run("node1", "kc-status", check=False).stdout

@@ -8,85 +8,20 @@ import threading
 import time
 from collections.abc import Iterator
 from pathlib import Path
-from typing import IO, Any
+from typing import Any
 
 import pytest
 
-from kisscluster.base.config import load, load_vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import State
 from kisscluster.cluster.commands.guest_socket import Signalled
-from kisscluster.hypervisor import block_filters, qemu
-from kisscluster.hypervisor.hardware import Volumes, arguments
+from kisscluster.hypervisor import block_filters
 from kisscluster.hypervisor.qmp import Qmp
 from tests.cli.node import HEALTHY, FakeNode, is_root, may_be_realtime, until
+from tests.cli.qemu_guest import MIB, SIZES, Guest, start, under_way
 
 yaml: Any = pytest.importorskip("yaml")  # what Ansible reads definitions with
 pytestmark = pytest.mark.skipif(not is_root(), reason="needs root")
-MIB = 1 << 20
-SIZES = (64 * MIB - 36864, 8 * MIB + 512)  # DRBD takes some of a disk: no whole clusters are left
-# A guest that reads its disk all the time, by its BIOS
-BOOT = bytes.fromhex("31c08ed88ec0b84002bb0080b90200ba8000cd13ebf0").ljust(510, b"\0") + b"\x55\xaa"
-HALT = bytes.fromhex("faf4").ljust(510, b"\0") + b"\x55\xaa"  # a guest that takes no processor
-
-
-class Guest:
-    """web1 with two disks."""
-
-    more: tuple[str, ...] = ()  # arguments of its QEMU
-
-    def __init__(self, node: FakeNode) -> None:
-        self.node, self.where = node, Path(qemu.folder(str(node.run), "web1"))
-        self.where.mkdir(parents=True)
-        (node.base / "bin/setpriv").unlink()  # here it is to do what it does
-        file = node.etc / "vm/web1.conf"
-        file.write_text(file.read_text() + "accel = tcg\nhardware = 3\nmac = 52:54:00:12:34:56\n")
-        self.disks = [node.base / f"disk{number}" for number in range(len(SIZES))]
-        for disk, size in zip(self.disks, SIZES, strict=True):
-            with open(disk, "wb") as stream:
-                self.fill(stream, size)
-        os.environ["KC_NODE"] = "node1"
-        vm = load_vm(load(str(node.etc / "kisscluster.conf"), mine="node1"), "web1")._replace(bridge=(), mac=())
-        self.vm = vm._replace(hardware=2)  # for the QEMU of Debian 12, too
-        self.begin()
-        node.facts({"local/running/web1": ""})
-
-    def fill(self, disk: IO[bytes], size: int) -> None:
-        disk.write(BOOT)
-        disk.truncate(size)
-
-    def begin(self, keeper: str = "") -> None:
-        words = arguments(self.vm, str(self.where), [], Volumes([str(disk) for disk in self.disks], snap_to=keeper))
-        self.process = subprocess.Popen(["qemu-system-x86_64", *map(self.changed, words), *self.more])
-        until(lambda: self.process.poll() is not None or listens(self.where / "qmp"))
-
-    def changed(self, word: str) -> str:
-        """One of QEMU's arguments, as a test wants it."""
-        return word
-
-    def ask(self, command: str, **arguments: object) -> Any:
-        with Qmp(f"{self.where}/qmp", 30) as qmp:
-            return qmp.request(command, arguments)
-
-    def io(self, number: int, words: str) -> str:
-        device = next(block["qdev"] for block in self.ask("query-block")
-                      if block.get("inserted", {}).get("node-name", "").endswith(str(number)))
-        line = f'qemu-io -d {device} "{words}"'
-        return str(self.ask("human-monitor-command", **{"command-line": line}))
-
-    def running(self) -> bool:
-        return bool(self.ask("query-status")["status"] == "running")
-
-    def untouched(self) -> bool:
-        """It runs, writes to its own disks, and nothing of a backup is left in it, nor beside it."""
-        self.io(0, "write -P 77 62M 64k")
-        with open(self.disks[0], "rb") as stream:
-            stream.seek(62 * MIB)
-            written = stream.read(4) == bytes([77] * 4)
-        nodes = {node["node-name"] for node in self.ask("query-named-block-nodes")}
-        ours = [name for name in nodes if name.startswith("kc-")]
-        left = ours or self.ask("query-fdsets") or self.ask("query-jobs")
-        return written and not left and self.running()
 
 
 @pytest.fixture
@@ -114,26 +49,8 @@ def pattern(image: Path, offset: int, size: int) -> set[int]:
         return set(stream.read(size))
 
 
-def start(node: FakeNode, *arguments: str, out: int | IO[bytes] = subprocess.PIPE) -> subprocess.Popen[str]:
-    return subprocess.Popen(node.argv("kc-backup", "web1", *arguments), env=node.environment(), text=True,
-                            stdout=out, stderr=subprocess.PIPE)
-
-
-def listens(path: Path) -> bool:
-    try:
-        with Qmp(str(path), 10):
-            return True
-    except Failure:
-        return False
-
-
 def children(pid: int) -> list[int]:
     return [int(word) for word in Path(f"/proc/{pid}/task/{pid}/children").read_text().split()]
-
-
-def under_way(guest: Guest) -> bool:
-    jobs = guest.ask("query-jobs")
-    return any(job["status"] == "running" and job["current-progress"] for job in jobs)
 
 
 @pytest.mark.long(minutes=1)

@@ -561,6 +561,9 @@ def test_killed_and_typed_again(node: FakeNode, guest: dict[int, Path], backup: 
 @pytest.mark.parametrize(("said", "status"), [("yes", 0), ("no", 1)])
 def test_a_person_is_asked_once(node: FakeNode, guest: dict[int, Path], backup: Path, said: str, status: int) -> None:
     node.facts({"local/stopped/web1": "yes 1"})
+    assert "Windows" not in node.call("kc-restore", str(backup)).stderr
+    with (node.etc / "vm/web1.conf").open("a") as conf:
+        conf.write("clock = localtime\n")
     pid, terminal = pty.fork()
     if not pid:
         os.execve(node.argv("kc-restore")[0], node.argv("kc-restore", str(backup)), node.environment())

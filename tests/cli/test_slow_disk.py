@@ -13,7 +13,8 @@ from kisscluster.backup.kc_backup import explain_lost
 from kisscluster.hypervisor import block_filters
 from kisscluster.hypervisor.qmp import Qmp
 from tests.cli.node import FakeNode, is_root, until
-from tests.cli.test_backup import HALT, MIB, Guest, start, to
+from tests.cli.qemu_guest import HALT, MIB, Guest, start
+from tests.cli.test_backup import to
 
 pytestmark = pytest.mark.skipif(not is_root(), reason="needs root")
 __all__ = ["to"]  # a fixture

@@ -24,7 +24,8 @@ from kisscluster.cluster.commands import snapshot_control
 from kisscluster.hypervisor.block_filters import detach_snapshot
 from kisscluster.hypervisor.qmp import Qmp
 from tests.cli.node import FakeNode, is_root, looks_again, put, until
-from tests.cli.test_backup import MIB, Guest, pattern, start, under_way
+from tests.cli.qemu_guest import MIB, Guest, start, under_way
+from tests.cli.test_backup import pattern
 
 pytestmark = pytest.mark.skipif(not is_root(), reason="needs root")
 PROC = "cs:Connected ro:Primary/Secondary ds:UpToDate/UpToDate C r-----\n    ns:0 nr:0 dw:{} dr:0 lo:0 oos:0"
@@ -381,7 +382,7 @@ def test_there_and_back(node: FakeNode, guest: Pair, heard: None) -> None:
     assert told["void"] == "" and told["mib"] <= 5
     asked = node.call("kc-rollback", "web1")
     assert asked.returncode == 107 and "will be lost: add --yes" in asked.stderr and guest.running()
-    assert "warning: web1 has no VM generation ID (hardware 3)" in asked.stderr
+    assert "Windows" not in asked.stderr
     done = node.call("kc-rollback", "web1", "--yes")
     assert done.returncode == 0 and "mib=5" in done.stdout, done.stderr
     assert [disk.read_bytes() for disk in guest.disks] == before

@@ -8,12 +8,16 @@ from pathlib import Path
 
 import pytest
 
-from kisscluster.backup.store import location, reader, untrusted
-from kisscluster.backup.store.location import Archive, Store
+from kisscluster.backup.store import folder_store, mounts, reader, untrusted
+from kisscluster.backup.store.folder_store import FolderStore
+from kisscluster.backup.store.names import ARCHIVE
+from kisscluster.backup.store.ssh_store import Archive, PeerFolder, SshStore
+from kisscluster.backup.store.stores import open_store
 from kisscluster.backup.store.writer import Folder
 from kisscluster.base import clock
+from kisscluster.base.config import load
 from kisscluster.base.exits import Failure
-from tests.cli.node import until
+from tests.cli.node import FakeNode, until
 
 SSH = """\
 #!/bin/sh
@@ -46,20 +50,18 @@ def names(folder: Path) -> list[str]:
 
 @pytest.mark.parametrize("host", ["", "backup@nas"])
 def test_only_whole_backups_of_this_guest(folder: Path, host: str) -> None:
-    ending = location.ENDING if host else ""
+    ending = ARCHIVE if host else ""
     for name in reversed([*MAIL, *OTHERS]):
         if host:
             (folder / f"{name}{ending}").touch()
         else:
             (folder / name).mkdir()
             (folder / name / f"{name.split('_')[0]}.yml").touch()
-    there = Store(host, str(folder))
-    assert location.listed(there, "mail") == [f"{name}{ending}" for name in MAIL]
-    location.remove(there, "mail", f"{MAIL[0]}{ending}")
-    assert location.listed(there, "mail") == [f"{name}{ending}" for name in MAIL[1:]]
+    there = SshStore(host, str(folder)) if host else FolderStore(str(folder))
+    assert there.names("mail") == [f"{name}{ending}" for name in MAIL]
+    there.remove([f"{MAIL[0]}{ending}"])
+    assert there.names("mail") == [f"{name}{ending}" for name in MAIL[1:]]
     assert names(folder) == sorted(f"{name}{ending}" for name in [*MAIL[1:], *OTHERS])
-    with pytest.raises(Failure, match="expected a backup of mail"):
-        location.remove(there, "mail", f"{OTHERS[0]}{ending}")
 
 
 def test_what_a_wrong_clock_has_named(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -70,7 +72,7 @@ def test_what_a_wrong_clock_has_named(folder: Path, monkeypatch: pytest.MonkeyPa
         (folder / name / "mail.yml").touch()
     for now, order in ((1798000000.0, [*ahead, *MAIL]), (0.0, [*MAIL, *ahead])):  # 2026-12-23; without its battery
         monkeypatch.setattr(clock, "wall", lambda now=now: now)
-        assert location.listed(Store("", str(folder)), "mail") == order
+        assert FolderStore(str(folder)).names("mail") == order
 
 
 def test_a_link_is_removed_and_not_followed(folder: Path, tmp_path: Path) -> None:
@@ -78,8 +80,8 @@ def test_a_link_is_removed_and_not_followed(folder: Path, tmp_path: Path) -> Non
     (tmp_path / "mail.yml").touch()
     for name in (MAIL[0], f".{MAIL[1]}.part"):
         (folder / name).symlink_to(tmp_path)
-    assert not location.sizes(Store("", str(folder)))
-    location.remove(Store("", str(folder)), "mail", MAIL[0])
+    assert not FolderStore(str(folder)).sizes()
+    FolderStore(str(folder)).remove([MAIL[0]])
     new = Folder(str(folder), "mail")
     new.make()
     new.undo()
@@ -95,35 +97,36 @@ def test_a_pipe_on_another_machine_is_not_waited_for(folder: Path) -> None:
 def test_a_folder_of_a_person_is_no_backup(folder: Path) -> None:
     (folder / MAIL[0]).mkdir()
     (folder / MAIL[0] / "notes").touch()
-    assert not location.listed(Store("", str(folder)), "mail")
+    assert not FolderStore(str(folder)).names("mail")
 
 
 @pytest.mark.parametrize("text", ["/srv/backup", "/srv/a:b", "backup@nas:/srv/backup", "nas:/srv"])
-def test_a_store_as_it_is_written(text: str) -> None:
-    assert str(Store.parse(text)) == text and bool(Store.parse(text).host) == text.startswith(("backup@", "nas"))
+def test_a_store_as_it_is_written(node: FakeNode, text: str) -> None:
+    store = open_store(load(str(node.etc / "kisscluster.conf"), mine="node1"), text)
+    assert str(store) == text and store.is_shared == text.startswith(("backup@", "nas"))
 
 
 def test_an_archive_has_its_name_once_it_is_whole(folder: Path) -> None:
-    there = Store("nas", str(folder))
+    there = SshStore("nas", str(folder))
     (folder / f".{MAIL[0]}.tar.zst.part").touch()
     (folder / f".{OTHERS[0]}.tar.zst.part").touch()
     archive = Archive(there, "mail")
     archive.make()
     archive.put("mail.yml", b"node: node1\n")
     until(lambda: archive.part in names(folder))
-    assert len(names(folder)) == 2 and not location.listed(there, "mail")
+    assert len(names(folder)) == 2 and not there.names("mail")
     archive.finish()
     archive.undo()
-    [name] = location.listed(there, "mail")
+    [name] = there.names("mail")
     assert names(folder) == [f".{OTHERS[0]}.tar.zst.part", name] and archive.made == f"nas:{folder}/{name}"
-    seen = subprocess.run(["tar", "-xO", "--zstd", "-f", folder / name], capture_output=True, check=True)
+    seen = subprocess.run(["tar", "-xO", "--zstd", "-f", folder / name, "--wildcards", "*.yml"], capture_output=True)
     assert seen.stdout == b"node: node1\n" and (folder / name).stat().st_mode & 0o777 == 0o600
 
 
 def test_an_archive_follows_no_link(folder: Path, tmp_path: Path) -> None:
     (tmp_path / "other").mkdir()
     (tmp_path / "secret").write_text("mine")
-    first, second = (Archive(Store("nas", str(folder)), vm) for vm in ("mail", "shop"))
+    first, second = (Archive(SshStore("nas", str(folder)), vm) for vm in ("mail", "shop"))
     (folder / first.file).symlink_to(tmp_path / "other")
     first.put("mail.yml", b"node: node1\n")
     first.finish()
@@ -142,13 +145,13 @@ def test_a_name_with_a_newline_is_no_backup(folder: Path) -> None:
         (folder / name).mkdir()
         (folder / name / "mail.yml").touch()
     (folder / f"{MAIL[2]}.tar.zst\n").touch()
-    there = Store("nas", str(folder))
-    assert location.folders(there, "mail") == [*location.sizes(there)] == MAIL[:1]
-    assert not location.listed(there, "mail")
+    there = SshStore("nas", str(folder))
+    assert PeerFolder("nas", str(folder)).names("mail") == [*there.sizes()] == MAIL[:1]
+    assert not there.names("mail")
 
 
 def test_an_archive_that_is_given_up_leaves_nothing(folder: Path) -> None:
-    archive = Archive(Store("nas", str(folder)), "mail")
+    archive = Archive(SshStore("nas", str(folder)), "mail")
     archive.make()
     archive.put("mail.yml", b"node: node1\n")
     archive.undo()
@@ -161,7 +164,7 @@ def test_an_archive_that_is_given_up_leaves_nothing(folder: Path) -> None:
 ])
 def test_an_archive_counts_once_it_was_read_back(folder: Path, script: str, why: str) -> None:
     (folder.parent / "bin/ssh").write_text(f"#!/bin/sh\nfor line; do :; done\n{script}\n")
-    archive = Archive(Store("nas", str(folder)), "mail")
+    archive = Archive(SshStore("nas", str(folder)), "mail")
     archive.put("disk0.raw", os.urandom(1 << 16))
     with pytest.raises(Failure, match=why):
         archive.finish()
@@ -172,7 +175,7 @@ def test_an_archive_counts_once_it_was_read_back(folder: Path, script: str, why:
 def test_a_server_that_takes_no_data_is_given_up(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(untrusted, "STALL_TIMEOUT", 0.5)
     (folder.parent / "bin/ssh").write_text("#!/bin/sh\ncase $* in *cat*) exec sleep 1000 ;; esac\n")
-    archive = Archive(Store("nas", str(folder)), "mail")
+    archive = Archive(SshStore("nas", str(folder)), "mail")
     with pytest.raises(Failure, match="it has taken no data for 0.5 s"):
         for _ in range(1000):
             archive.put("disk0.raw", os.urandom(1 << 20))
@@ -181,16 +184,16 @@ def test_a_server_that_takes_no_data_is_given_up(folder: Path, monkeypatch: pyte
 
 def test_what_the_other_machine_says_is_told(folder: Path) -> None:
     with pytest.raises(Failure, match=r"^nas:/gone: .*gone"):
-        Archive(Store("nas", "/gone"), "mail").make()
+        Archive(SshStore("nas", "/gone"), "mail").make()
     for size in (1, 1 << 26):  # it is told at the end, or before
-        archive = Archive(Store("nas", "/gone"), "mail")
+        archive = Archive(SshStore("nas", "/gone"), "mail")
         with pytest.raises(Failure, match=r"^nas:/gone: .*gone"):
             archive.put("disk", os.urandom(size))
             archive.finish()
         archive.undo()
     (folder.parent / "bin/ssh").write_text("#!/bin/sh\necho Host key verification failed. >&2\nexit 255\n")
     with pytest.raises(Failure, match="^nas:/srv: Host key verification failed"):
-        location.listed(Store("nas", "/srv"), "mail")
+        SshStore("nas", "/srv").names("mail")
 
 
 def test_a_server_that_is_not_mounted_never_fills_the_system_disk(folder: Path) -> None:
@@ -198,18 +201,28 @@ def test_a_server_that_is_not_mounted_never_fills_the_system_disk(folder: Path) 
     table, point = folder.parent / "etc/fstab", str(folder.parent).replace(" ", "\\040")
     table.write_text(f"# nas:/x {point} nfs soft 0 0\nUUID=1 / ext4 defaults 0 1\nUUID=2 none swap sw 0 0\n\n"
                      "proc /proc proc defaults 0 0\n")
-    assert not location.unmounted(str(folder)) and not location.unmounted("/proc/self")
-    location.check(Store("", str(folder)))
+    assert not mounts.unmounted(str(folder)) and not mounts.unmounted("/proc/self")
+    FolderStore(str(folder)).check()
     table.write_text(f"nas:/x {folder}".replace(" ", "\\040").replace("\\040", " ", 1) + " nfs soft 0 0\n")
     for inside in (folder, folder / "of mail"):
         with pytest.raises(Failure, match="is not mounted: mount '/"):
-            location.check(Store("", str(inside)))
-    assert not location.unmounted(f"{folder}2")
+            FolderStore(str(inside)).check()
+    assert not mounts.unmounted(f"{folder}2")
 
 
 def test_a_server_that_hangs_holds_nobody(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (folder.parent / "bin/stat").write_text("#!/bin/sh\nexec sleep 60\n")
     (folder.parent / "bin/stat").chmod(0o755)
-    monkeypatch.setattr(location, "COMMAND_TIMEOUT", 0.5)
+    monkeypatch.setattr(folder_store, "COMMAND_TIMEOUT", 0.5)
     with pytest.raises(Failure, match="does not answer: is its server on"):
-        location.listed(Store("", str(folder)), "mail")
+        FolderStore(str(folder)).names("mail")
+
+
+def test_a_server_that_stalls_after_the_last_byte_is_given_up(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(untrusted, "STALL_TIMEOUT", 0.5)
+    (folder.parent / "bin/ssh").write_text("#!/bin/sh\ncase $* in *cat*) cat > /dev/null; exec sleep 20 ;; esac\n")
+    archive = Archive(SshStore("nas", str(folder)), "mail")
+    archive.put("mail.yml", b"node: node1\n")
+    with pytest.raises(Failure, match="no answer for 0.5 s"):
+        archive.finish()
+    archive.undo()

@@ -19,7 +19,8 @@ from kisscluster.cluster.commands.thaw import MAX_FREEZE
 from kisscluster.hypervisor import agent, block_filters
 from kisscluster.hypervisor.qmp import Qmp
 from tests.cli.node import FakeNode, is_root, status, until
-from tests.cli.test_backup import HALT, children, start, to, under_way
+from tests.cli.qemu_guest import HALT, start, under_way
+from tests.cli.test_backup import children, to
 from tests.cli.test_snapshot import Pair
 
 pytestmark = [pytest.mark.skipif(not is_root(), reason="needs root"), pytest.mark.long(minutes=1)]

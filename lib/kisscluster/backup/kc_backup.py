@@ -8,8 +8,9 @@ import signal
 from kisscluster.backup.live_guest import LiveGuest, read_extra_volumes
 from kisscluster.backup.nightly import job_history
 from kisscluster.backup.retention import policy_of, surplus
-from kisscluster.backup.store import location, saved_definition
+from kisscluster.backup.store import checksums, saved_definition
 from kisscluster.backup.store.find_backup import store_of
+from kisscluster.backup.store.interface import Store
 from kisscluster.backup.store.writer import DEFAULTS, SMALL, Folder, Pipe, Target, image
 from kisscluster.backup.throttle import Pace
 from kisscluster.base import clock
@@ -124,7 +125,8 @@ def save(backup: Backup, target: Target) -> bool:
     folder = backup.local.config.definitions
     defaults, own = read_keys(f"{folder}/defaults.yml"), read_keys(f"{folder}/vm/{backup.vm.name}.yml")
     sizes = [disk.size for disk in disks]
-    text = saved_definition.for_backup(backup.vm, when, target.place, sizes, files, defaults, own.get("pool"))
+    remarks = [checksums.PROMISE] if target.has_checksums else []
+    text = saved_definition.for_backup(backup.vm, when, target.place, sizes, files, defaults, own.get("pool"), remarks)
     target.put(f"{backup.vm.name}.yml", text.encode())
     if common := read_text(f"{folder}/defaults.yml"):
         target.put(DEFAULTS, common.encode())
@@ -158,16 +160,16 @@ def save_or_undo(backup: Backup, target: Target) -> bool:
         raise Failure(status, f"{backup.vm.name}: no backup: {why}") from None
 
 
-def remove_surplus(backup: Backup, where: location.Store, made: str) -> None:
+def remove_surplus(backup: Backup, where: Store, made: str) -> None:
     """Delete old backups after a complete new one, and record the success on both nodes."""
     name, vm, local = os.path.basename(made), backup.vm, backup.local
     try:
-        others = [one for one in location.listed(where, vm.name) if one != name]
+        others = [one for one in where.names(vm.name) if one != name]
         # The new backup counts too: it replaces the last one of its day. As the newest it always stays.
         for old in surplus([*others, name], policy_of(local.config, vm).keep):
             if backup.call.run.locked(f"lock/{vm.name}:restore"):
                 break  # a restore may be reading it; the next backup deletes it
-            location.remove(where, vm.name, old)
+            where.remove([old])
     except (Failure, OSError) as failure:
         why = f"{made} is complete, but older backups could not be deleted: {error_text(failure)}"
         raise Failure(Exit.UNAVAILABLE, f"{vm.name}: {why}") from None
@@ -175,10 +177,10 @@ def remove_surplus(backup: Backup, where: location.Store, made: str) -> None:
         job_history.write(backup.call, local, "backup", vm.name, made)
 
 
-def target_of(call: Call, vm: Vm, where: location.Store | None) -> Target:
+def target_of(call: Call, vm: Vm, where: Store | None) -> Target:
     if where is None:
         return Pipe(vm.name) if call.options.target == "-" else Folder(call.options.target, vm.name)
-    return location.Archive(where, vm.name) if where.host else Folder(where.folder, vm.name)
+    return where.target(vm.name)
 
 
 def thaw_service(call: Call, name: str) -> int:
@@ -205,8 +207,6 @@ def work(call: Call) -> int:
     if not os.path.isdir(options.scratch):
         raise Failure(Exit.USAGE, f"--scratch {options.scratch}: expected an existing folder")
     where = store_of(local, vm, f"expected a folder: kc-backup {vm.name} FOLDER") if options.target is None else None
-    if where and not where.host:
-        location.check(where)
     target = target_of(call, vm, where)
     with socket_of(call, "qmp"), backup.qmp() as qmp:  # fails unless the guest runs here
         disks = block_filters.disks(qmp)

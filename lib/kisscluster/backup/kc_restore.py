@@ -11,10 +11,11 @@ from contextlib import contextmanager
 from kisscluster.backup.overwrite_disks import await_flag, check_allowed, rewriting, storable, warn_without_generation
 from kisscluster.backup.restore_fit import describe, misfits, missing
 from kisscluster.backup.store import saved_definition
-from kisscluster.backup.store.find_backup import Chosen, definition_of, find_backup, former_names
+from kisscluster.backup.store.find_backup import Chosen, definition_of, find_backup, former_names, offering
 from kisscluster.backup.store.listing import list_backups
 from kisscluster.backup.store.reader import Found
 from kisscluster.backup.store.saved_definition import Saved
+from kisscluster.backup.store.untrusted import BadFile
 from kisscluster.backup.store.writer import DEFAULTS
 from kisscluster.base import clock
 from kisscluster.base.atomic_write import replace
@@ -52,13 +53,16 @@ class Restore:
     """One restore. `of`: the guest in the backup; `name`: the guest to write; `is_clone`: a clone by --as."""
 
     def __init__(self, call: Call, local: LocalNode, chosen: Chosen) -> None:
-        self.call, self.local, self.backup = call, local, chosen.source
-        self.saved = definition_of(self.backup)
+        self.call, self.local, self.backup, self.older = call, local, chosen.source, chosen.older
+        with offering(self.older):
+            self.saved = definition_of(self.backup)
         self.of = self.saved.vm
         candidates = renamed_guests(local, self.saved)
         self.name = checked_vm_name(call.options.name or chosen.guest or self.current_name(candidates))
         self.renamed = self.name != self.of and self.name in (chosen.guest, *candidates)
         self.is_clone = self.name != self.of and not self.renamed
+        # docs/guests.md, "Clone": virt-sysprep changes the images in the current folder
+        self.backup.may_be_edited = self.is_clone and call.options.backup == "."
         args = ["--as", self.name] * (self.name != self.of) + ["--yes"] * call.options.yes
         self.again = shlex.join(["kc-restore", str(self.backup), *args])
         self.end = clock.monotonic() + call.timeout
@@ -87,10 +91,13 @@ class Restore:
 
     def read(self) -> Found:
         total = sum(self.saved.sizes)
-        found = self.backup.read(self.saved.max_sizes, lambda done: self.draw("checking the backup", total, done))
-        self.call.draw("")
-        if absent := missing(self.saved.planned, found.sizes):
-            raise Failure(Exit.UNAVAILABLE, f"{self.backup}: incomplete backup: {', '.join(absent)}: missing or short")
+        with offering(self.older):
+            found = self.backup.read(self.saved.max_sizes, lambda done: self.draw("checking the backup", total, done))
+            self.call.draw("")
+            if absent := missing(self.saved.planned, found.sizes):
+                raise BadFile(f"{self.backup}: incomplete backup: {', '.join(absent)}: missing or short")
+        for line in self.backup.warnings:
+            self.call.log(f"warning: {line}")
         return found
 
     def ask(self, vm: Vm) -> None:

@@ -98,8 +98,8 @@ def check_allowed(local: LocalNode, vm: Vm) -> None:
 
 
 def warn_without_generation(call: Call, vm: Vm) -> None:
-    """Call this before the user confirms."""
-    if not vm.has_generation:
+    """Call this before the user confirms. Only Windows keeps the clock in local time."""
+    if vm.clock == "localtime" and not vm.has_generation:
         risk = "if it is one of several Windows domain controllers, going back in time breaks their replication"
         call.log(f"warning: {vm.name} has no VM generation ID (hardware {vm.hardware}): {risk}; see kc-rollback(8)")
 

@@ -323,6 +323,8 @@ ALARMS = {
     "backup:overdue": Row(WARNING, "no good backup {since}: {reason}", "kc-backup {vm}"),
     "backup:unconfigured": Row(WARNING, "no backups any more: the line `backup` is gone", EDITOR,
         "restore the line on both nodes, or write `backup = no` if that is intended"),
+    "unbootable:unreadable": Row(WARNING, "its newest backup cannot be read: {reason}",
+        "kc-backup {vm} && kc-prove {vm}", "check the store; the command tests a new backup"),
     "unbootable:newest": Row(WARNING, "it does not boot from its newest backup any more: {reason}",
         "kc-backup {vm} && kc-prove {vm}", "check what has changed in the guest; the command tests a new backup"),
 }

@@ -20,9 +20,11 @@ from kisscluster.cluster.observe.state_files import LocalNode
 BACKUP, COMPARE, PROVE = "backup", "compare", "prove"
 COMPARED = "compare.once"  # how much of its disks has ever been compared
 PROVE_BAD = "prove.bad"  # when it last did not boot from its backup
+PROVE_READ = "prove.read"  # when its newest backup was last read whole; a text is the reason why that failed
+PROOFS = (PROVE, PROVE_BAD, PROVE_READ)
 # Folders of state files. Their records describe a guest's disks, and not its name.
 COMPARISON_RECORDS = tuple(f"{job_history.FOLDER}/{kind}/" for kind in (COMPARE, COMPARED))
-DISK_RECORDS = (*COMPARISON_RECORDS, *(f"{job_history.FOLDER}/{kind}/" for kind in (PROVE, PROVE_BAD)))
+DISK_RECORDS = (*COMPARISON_RECORDS, *(f"{job_history.FOLDER}/{kind}/" for kind in PROOFS))
 MONTH, WEEK = 30 * 86400.0, 7 * 86400.0
 DAYS = 4  # how far a job looks back
 
@@ -68,6 +70,8 @@ def proofs(local: LocalNode, vms: Iterable[Vm]) -> Iterator[tuple[Vm, Task]]:
             # A failed run also counts as a turn, or a job that always fails would starve the others
             turn = max(found.good, found.failed if kind == COMPARE else last_success(local, PROVE_BAD, vm.name))
             wanted = (found.good or turn * (kind == PROVE)) < clock.wall() - interval
+            if kind == PROVE and unreadable(local, vm):
+                wanted = True  # every night, so that the alarm ends with the first good backup
             yield vm, found._replace(times=found.times if wanted else (), good=turn, rank=rank)
 
 
@@ -87,11 +91,19 @@ def _moment(found: job_history.Record | None) -> int:
     return found.when if found and found.when <= clock.wall() + job_history.CLOCKS else 0
 
 
+def unreadable(local: LocalNode, vm: Vm) -> str:
+    """Why kc-prove could not read the guest's newest backup, or ""."""
+    found = job_history.read(local, PROVE_READ, vm.name)
+    return found.text if found and policy_of(local.config, vm).store else ""
+
+
 def find_unproven(local: LocalNode, node: NodeFacts, conf: Vm, vm: VmFacts, lacking: int) -> list[Problem]:
-    """Copies that differ, and a backup that no longer boots. `lacking` is DRBD's out-of-sync count."""
+    """Copies that differ, and a backup that is unreadable or no longer boots. `lacking` is DRBD's out-of-sync count."""
     here, compared = running_where(node, vm) != "peer", job_history.read(local, COMPARE, vm.name)
     good, bad = (job_history.read(local, kind, vm.name) for kind in (PROVE, PROVE_BAD))
     out = unequal(vm.name, compared.text, here) if compared and lacking and vm.me.same else []
+    if why := unreadable(local, conf):
+        return [*out, problem("unbootable:unreadable", vm.name, PEER * (not here), reason=why)]
     fails = policy_of(local.config, conf).store and _moment(bad) > _moment(good)
     return out + (
         [problem("unbootable:newest", vm.name, PEER * (not here), reason=bad.text)] if good and bad and fails else []

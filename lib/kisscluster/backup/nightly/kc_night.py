@@ -9,7 +9,7 @@ from kisscluster.backup.nightly import job_history
 from kisscluster.backup.nightly.jobs import BACKUP, COMPARE, backups, on_since, tasks
 from kisscluster.backup.nightly.schedule import Task, due, is_expected, may_work
 from kisscluster.backup.retention import policy_of
-from kisscluster.backup.store import location, untrusted
+from kisscluster.backup.store.stores import open_store
 from kisscluster.base import clock, journal
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.config import Vm
@@ -62,9 +62,8 @@ def next_task(
 def store_hangs(local: LocalNode, task: Task) -> bool:
     """A job that writes to a dead NFS server cannot time out by itself."""
     vms = [vm for vm in known_vms(local)[0] if vm.name == task.vm]
-    stores = [location.Store.parse(policy_of(local.config, vm).store) for vm in vms]
-    mounted = [store for store in stores if store.folder and not store.host and task.kind != COMPARE]
-    return any(location.probe(store, untrusted.STALL_TIMEOUT).status == Exit.TIMEOUT for store in mounted)
+    stores = [policy_of(local.config, vm).store for vm in vms]
+    return task.kind != COMPARE and any(open_store(local.config, text).hangs() for text in stores if text)
 
 
 def run_preemptible(local: LocalNode, task: Task, line: list[str]) -> Completed:

@@ -25,7 +25,7 @@ HEADER, SIZE_AT = 104, 24  # the bytes of a qcow2 header that can refer to other
 CHECK_MEMORY = 4 << 30  # address space for qemu-img check, which counts every cluster
 ENDLESS = 1 << 60  # export size of a file that is being written
 POLL_INTERVAL, CHECK_TIMEOUT = 0.2, 3600.0
-LEAKS, NOT_FOUND = 3, 127  # exit statuses; an image with leaks only wastes space
+LEAKS, NOT_FOUND = 3, 127  # exit statuses
 PERCENT = re.compile(r"\s*\(([\d.]+)/100%\)\s*")
 Progress = Callable[[int], object]  # called with the number of bytes done
 
@@ -110,10 +110,10 @@ class Image:
         struct.pack_into(">Q", self.header, SIZE_AT, size)
         write_image.write(self.file.fileno(), bytes(self.header), 0)
         os.fsync(self.file.fileno())
-        Image(self.file, self.name, self.format).check(good=(0,))  # leaked clusters would be lost data
+        Image(self.file, self.name, self.format).check()
 
-    def check(self, good: tuple[int, ...] = (0, LEAKS)) -> None:
-        """Raise BadFile if the image is truncated: QEMU would read zeroes beyond the end of the file."""
+    def check(self) -> None:
+        """Raise BadFile if the image is truncated, or has lost a table. QEMU would read zeroes in both cases."""
         if self.format == RAW:
             return
         self._checked_size(tables=True)  # qemu-img check misses a cut within the last cluster
@@ -123,7 +123,9 @@ class Image:
                 raise Failure(Exit.TIMEOUT, f"{self.name}: qemu-img check did not finish within {CHECK_TIMEOUT:g} s")
             if program.status == NOT_FOUND:
                 raise Failure(Exit.UNAVAILABLE, f"{program.result().message}: apt install qemu-utils")
-            if program.status not in good:
+            if program.status == LEAKS:
+                raise BadFile(f"{self.name}: it is damaged: its tables have lost track of some of its data")
+            if program.status:
                 raise BadFile(f"{self.name}: {DAMAGED_BACKUP}")
 
     def convert(self, device: str, progress: Progress) -> None:

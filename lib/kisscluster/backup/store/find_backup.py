@@ -1,15 +1,20 @@
 """Find the backup that an argument means: a path, a guest's name, or the name of a backup in the store."""
 
+import errno
 import os
-import re
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from typing import NamedTuple
 
 from kisscluster.backup.nightly import job_history
 from kisscluster.backup.retention import policy_of
-from kisscluster.backup.store import location, reader, saved_definition
-from kisscluster.backup.store.location import Store
+from kisscluster.backup.store import reader, saved_definition
+from kisscluster.backup.store.interface import COMMAND_TIMEOUT, Store
+from kisscluster.backup.store.names import DATED, by_age, date
 from kisscluster.backup.store.reader import Source
 from kisscluster.backup.store.saved_definition import Saved
+from kisscluster.backup.store.stores import open_store
+from kisscluster.backup.store.untrusted import NoRoom
 from kisscluster.base.cli import error_text
 from kisscluster.base.config import Vm, vm_names
 from kisscluster.base.definition_yaml import read_keys
@@ -17,20 +22,40 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.ssh import ask
 from kisscluster.base.state import expected_name, is_vm_name
 from kisscluster.cluster.commands.common import checked_vm_name
+from kisscluster.cluster.commands.guest_socket import Signalled
 from kisscluster.cluster.commands.peer_ssh import SSH_COMMAND, addresses
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.last_good_config import good_vm
 from kisscluster.cluster.observe.state_files import LocalNode
 
-DATED = re.compile(rf"_{location.DATE}({re.escape(location.ENDING)})?$")
 EXPECTED = "expected the path of a backup's folder or archive"
 
 
 class Chosen(NamedTuple):
-    """`guest`: the guest whose name was given, or "" for a path."""
+    """`guest`: the guest whose name was given, or "" for a path; `older`: its earlier backups, oldest first."""
 
     source: Source
     guest: str = ""
+    older: Sequence[str] = ()
+
+
+def is_unreadable(failure: Failure | OSError) -> bool:
+    """Whether a failure to read a backup lies with the backup or its store, and not with this moment or this node."""
+    if isinstance(failure, OSError):
+        return failure.errno != errno.ENOSPC
+    return failure.status not in (Exit.AGAIN, Exit.USAGE) and not isinstance(failure, Signalled | NoRoom)
+
+
+@contextmanager
+def offering(older: Sequence[str]) -> Iterator[None]:
+    """If a backup cannot be read, name the one before it."""
+    try:
+        yield
+    except (Failure, OSError) as failure:
+        if not older or not is_unreadable(failure):
+            raise
+        advice = f"older backups: {len(older)}; to restore the newest of them: kc-restore {older[-1]}"
+        raise Failure(getattr(failure, "status", Exit.UNAVAILABLE), f"{error_text(failure)}\n{advice}") from None
 
 
 def definition_of(backup: Source) -> Saved:
@@ -41,6 +66,9 @@ def definition_of(backup: Source) -> Saved:
 
 
 def find_backup(local: LocalNode, name: str, scratch: str) -> Chosen:
+    if name in ("-", "/dev/stdin"):
+        why = "a backup is read twice, so it cannot come from a pipe: save it as a file, or name it as HOST:PATH"
+        raise Failure(Exit.USAGE, f"{name}: {why}")
     config = local.config
     known = vm_names(config)
     folder, base = os.path.split(name.rstrip("/"))
@@ -52,17 +80,20 @@ def find_backup(local: LocalNode, name: str, scratch: str) -> Chosen:
         return Chosen(reader.opened(name, scratch, vm.rpartition(":")[2] if day else ""))
     own = good_vm(local, vm) if checked_vm_name(vm) in known else None
     names = [vm, *former_names(local, own)] if own and not day else [vm]
-    of, address = _find_any(local, store_of(local, own, EXPECTED), names, name if day else "")
-    found = reader.opened(address, scratch, of)
+    best, stores = _find_any(local, store_of(local, own, EXPECTED), names, name if day else "")
+    every = by_age(stores)
+    older = every[: every.index(best)]
+    with offering(older):
+        found = stores[best].source(best, scratch)
     found.in_store = True
-    return Chosen(found, vm if own else "")
+    return Chosen(found, vm if own else "", older)
 
 
 def store_of(local: LocalNode, own: Vm | None, advice: str) -> Store:
     config = local.config
     text = policy_of(config, own).store if own else config.backup
     if text not in ("", "no"):
-        return Store.parse(text)
+        return open_store(config, text)
     if config.mistake:  # the line may be in a file that was rejected
         raise Failure(Exit.CONFIG, config.mistake)
     if own and own.backup == "no":
@@ -78,12 +109,12 @@ def former_names(local: LocalNode, vm: Vm) -> list[str]:
     return [name for name in names if name not in taken]
 
 
-def _find_any(local: LocalNode, where: Store, vms: list[str], name: str) -> tuple[str, str]:
-    """Return the first of a guest's names that has a backup, and the backup's address."""
+def _find_any(local: LocalNode, where: Store, vms: list[str], name: str) -> tuple[str, dict[str, Store]]:
+    """Return _find() for the first of a guest's names that has a backup."""
     failures = []
     for vm in vms:
         try:
-            return vm, _find(local, where, vm, name)
+            return _find(local, where, vm, name)
         except Failure as failure:
             failures.append(failure)
             if job_history.read(local, "backup", vm):
@@ -91,41 +122,39 @@ def _find_any(local: LocalNode, where: Store, vms: list[str], name: str) -> tupl
     raise failures[0]
 
 
-def _find(local: LocalNode, where: Store, vm: str, name: str) -> str:
-    """Return the address of the named backup, or of the newest. Each node may have a different folder at that path."""
+def _find(local: LocalNode, where: Store, vm: str, name: str) -> tuple[str, dict[str, Store]]:
+    """Return the named backup or the newest, and the store of each backup. Each node may have a folder of its own."""
     last = job_history.read(local, "backup", vm)
     made = os.path.basename(last.text) if last else ""
     newest = made if last and last.text == where.address(made) else ""
-    found, errors, best = dict[str, str](), list[str](), ""
-    only_here = where.host or state_files.node_facts(local).missing
+    found, errors, best = dict[str, Store](), list[str](), ""
+    only_here = where.is_shared or state_files.node_facts(local).missing
     for on_peer in (False,) if only_here else (False, True):
         try:
-            found = _addresses(local, where, vm, on_peer) | found
+            store = of_peer(local, where) if on_peer else where
+            found = dict.fromkeys(store.names(vm), store) | found
+            if newest and not name and newest not in found and (why := store.damage(newest)):
+                errors.append(why)
         except (Failure, OSError) as failure:
             errors.append(error_text(failure))
-        matching = [one for one in found if not name or location.date(one) == location.date(name)]
-        best = location.by_age(matching)[-1] if matching else ""
-        if best and (name or best == newest and not state_files.node_facts(local).alive):
+        matching = [one for one in found if not name or date(one) == date(name)]
+        best = by_age(matching)[-1] if matching else ""
+        if best and (name or (best == newest and not state_files.node_facts(local).alive)):
             break  # do not wait for a dead peer
-    if not best or errors and not name and newest and location.by_age([newest, best])[-1] != best:
+    if not best or (errors and not name and newest and by_age([newest, best])[-1] != best):
         nodes = "" if only_here else f" on {local.config.me.name} or {local.config.peer.name}"
         text = f"expected {name or newest or f'a backup of {vm}'} in {where}{nodes}, found {best or 'none'}"
         if last and not newest:
             errors.append(f"the last one was made elsewhere: {last.text}")
         raise Failure(Exit.UNAVAILABLE, "; ".join([text, *errors]))
-    return found[best]
-
-
-def _addresses(local: LocalNode, where: Store, vm: str, on_peer: bool) -> dict[str, str]:
-    store = of_peer(local, where) if on_peer else where
-    return {name: store.address(name) for name in (location.folders if on_peer else location.listed)(store, vm)}
+    return best, found
 
 
 def of_peer(local: LocalNode, where: Store) -> Store:
     why, known = "", addresses(local)
     for address in known if state_files.node_facts(local).links.storage else known[1:]:
-        tried = ask([*SSH_COMMAND, address, "true"], location.COMMAND_TIMEOUT)
+        tried = ask([*SSH_COMMAND, address, "true"], COMMAND_TIMEOUT)
         if not tried.status:
-            return where._replace(host=address)
+            return where.on_peer(address) or where
         why = why or tried.message or f"ssh exited with {tried.status}"
     raise Failure(Exit.UNAVAILABLE, f"{local.config.peer.name}: {why}")

@@ -6,10 +6,10 @@ from datetime import datetime
 from typing import NamedTuple
 
 from kisscluster.backup.retention import policy_of
-from kisscluster.backup.store import location
-from kisscluster.backup.store.find_backup import DATED, EXPECTED, former_names, of_peer, store_of
-from kisscluster.backup.store.location import Store
-from kisscluster.backup.store.writer import TIME
+from kisscluster.backup.store.find_backup import EXPECTED, former_names, of_peer, store_of
+from kisscluster.backup.store.interface import Store
+from kisscluster.backup.store.names import TIME, date, guest
+from kisscluster.backup.store.stores import open_store
 from kisscluster.base import clock
 from kisscluster.base.cli import Call, error_text
 from kisscluster.base.definition_text import size_text
@@ -34,12 +34,13 @@ class Row(NamedTuple):
 def in_store(call: Call, local: LocalNode, where: Store) -> tuple[dict[str, tuple[int, str]], bool]:
     """Return size and location by backup name, and whether every node answered."""
     found, complete = dict[str, tuple[int, str]](), True
-    for on_peer in [False] + [True] * (not where.host and not state_files.node_facts(local).missing):
+    only_here = where.is_shared or state_files.node_facts(local).missing
+    for on_peer in (False,) if only_here else (False, True):
         try:
             if on_peer and not state_files.node_facts(local).alive:
                 raise Failure(Exit.UNAVAILABLE, f"the peer is silent: backups in its {where} are not listed")
             shown = f"{local.config.peer.name}:{where}" if on_peer else str(where)
-            sizes = location.sizes(of_peer(local, where) if on_peer else where)
+            sizes = (of_peer(local, where) if on_peer else where).sizes()
             found = {name: (size, shown) for name, size in sizes.items()} | found
         except (Failure, OSError) as failure:
             call.log(error_text(failure))
@@ -52,13 +53,13 @@ def gather(call: Call, local: LocalNode) -> tuple[list[Row], bool]:
     today = {old: vm.name for vm in vms for old in former_names(local, vm)}
     stores = {local.config.backup, *(policy_of(local.config, vm).store for vm in vms)} - {"", "no"}
     rows, complete = [], True
-    for where in [Store.parse(text) for text in sorted(stores)] or [store_of(local, None, EXPECTED)]:
+    for where in [open_store(local.config, text) for text in sorted(stores)] or [store_of(local, None, EXPECTED)]:
         found, seen = in_store(call, local, where)
         complete &= seen
         for name, (size, shown) in found.items():
             with suppress(ValueError, OverflowError):  # a name with an impossible date
-                age = clock.wall() - datetime.strptime(location.date(name), TIME).timestamp()
-                if is_vm_name(vm := DATED.sub("", name)):
+                age = clock.wall() - datetime.strptime(date(name), TIME).timestamp()
+                if is_vm_name(vm := guest(name)):
                     rows.append(Row(today.get(vm, vm), name, int(age), size, shown))
     return sorted(rows, key=lambda row: (row.vm, -row.age)), complete
 

@@ -2,6 +2,7 @@
 
 import socket
 import threading
+from collections.abc import Callable
 
 from kisscluster.backup.store import nbd, untrusted
 from kisscluster.base import pipes
@@ -10,12 +11,12 @@ BLOCK_SIZE = 1 << 20
 
 
 class PipeServer(threading.Thread):
-    """`missing`: bytes not yet received; `error`: the error, if any."""
+    """`missing`: bytes not yet received; `error`: the error, if any. `seen` is called with all data."""
 
-    def __init__(self, path: str, size: int, out: int) -> None:
+    def __init__(self, path: str, size: int, out: int, seen: Callable[[bytes | bytearray], object]) -> None:
         super().__init__(daemon=True)
         self.size = self.missing = size
-        self.out, self.error = out, ""
+        self.out, self.seen, self.error = out, seen, ""
         self.listener = nbd.listener(path)
 
     def run(self) -> None:
@@ -38,6 +39,7 @@ class PipeServer(threading.Thread):
             for done in range(0, request.length, BLOCK_SIZE):
                 size = min(request.length - done, BLOCK_SIZE)
                 data = nbd.receive(client, size) if request.kind == nbd.WRITE else bytes(size)
+                self.seen(data)
                 pipes.write(self.out, data, untrusted.STALL_TIMEOUT)
             self.missing -= request.length
         nbd.answer(client, request)

@@ -11,12 +11,13 @@ import subprocess
 import tarfile
 import tempfile
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Mapping
-from contextlib import ExitStack, closing
+from collections.abc import Callable, Collection, Iterator, Mapping
+from contextlib import ExitStack, closing, contextmanager
 from typing import IO, NamedTuple
 
+from kisscluster.backup.store import checksums
 from kisscluster.backup.store.disk_image import Image, Progress
-from kisscluster.backup.store.untrusted import BadFile, Directory, members, open_file
+from kisscluster.backup.store.untrusted import BadFile, Directory, NoRoom, members, open_file
 from kisscluster.backup.store.write_image import copy_to_disk, zero_range
 from kisscluster.backup.store.writer import DEFAULTS, SMALL
 from kisscluster.base.config_text import LARGEST, as_text
@@ -30,9 +31,11 @@ DISK = re.compile(r"disk([0-9]{1,2})\.(qcow2|raw)")
 MAX_FOREIGN_SIZE = 8 << 20  # limit in bytes for an unrelated file in an archive
 XZ = "xz --memlimit=256MiB"
 UNPACK = {"zst": "zstd", "tzst": "zstd", "gz": "gzip", "tgz": "gzip", "xz": XZ, "txz": XZ, "bz2": "bzip2"}
+# the messages that follow from a damaged archive; they help nobody
+UNPACKER = re.compile(r".*\*stdin\*.*|(zstd|gzip|xz|bzip2): .*|.*Broken pipe")
 # small files first, so that head() does not wait for the disks
 PACK = (
-    f"set --; for one in *.yml {' '.join(SMALL)} disk*.qcow2 disk*.raw; "
+    f"set --; for one in *.yml {checksums.FILE} {' '.join(SMALL)} disk*.qcow2 disk*.raw; "
     'do test ! -e "$one" || set -- "$@" "./$one"; done; exec tar -cf - "$@"'
 )
 Sizes = Mapping[int, int]  # bytes by volume number
@@ -47,11 +50,17 @@ class Found(NamedTuple):
 class Source(ABC):
     """A backup. `vm`: the guest that its name promises; `images`: those that are available as files."""
 
+    checks_itself = False  # the program that delivers it notices all damage
+
     def __init__(self, name: str, vm: str) -> None:
         self.name, self.vm = name, vm
         self.in_store = False  # written by kc-backup, so its definition comes first
         self.images: dict[int, Image] = {}
         self.opened = ExitStack()
+        self.may_be_edited = False  # accept a disk image that was changed after the backup
+        self.promises_checksums = False
+        self.sums: dict[str, str] = {}  # of the files that were read, by name
+        self.warnings: list[str] = []
 
     def __str__(self) -> str:
         return self.name
@@ -93,7 +102,28 @@ class Source(ABC):
     def _definition(self, name: str, stream: IO[bytes]) -> tuple[str, str]:
         if self.vm and name != f"{self.vm}.yml":
             raise Failure(Exit.CONFIG, f"{self.name}: it holds {name[:100]}: expected {self.vm}.yml")
-        return name.removesuffix(".yml"), _text(f"{self.name}/{name}", stream)
+        text = self._text(name, stream)
+        self.promises_checksums = checksums.PROMISE in text
+        return name.removesuffix(".yml"), text
+
+    def _text(self, name: str, stream: IO[bytes]) -> str:
+        found = stream.read(LARGEST + 1)
+        if len(found) > LARGEST:
+            raise Failure(Exit.CONFIG, f"{self.name}/{name}: more than {LARGEST >> 10} KiB: expected a definition")
+        if name != checksums.FILE:
+            self._note_sum(name, checksums.of_bytes(found))
+        return as_text(found)
+
+    def _note_sum(self, name: str, digest: str) -> None:
+        if self.sums.setdefault(name, digest) != digest:
+            raise BadFile(f"{self.name}/{name}: it has changed since it was first read")
+
+    def _verify(self, listing: str | None, present: Collection[str]) -> None:
+        """`listing`: the text of the backup's checksums, if it has any."""
+        if listing is not None or self.promises_checksums:
+            checksums.verify(self.name, listing or "", self.sums, present)
+        elif not self.checks_itself:
+            self.warnings.append(f"{self.name} has no checksums: changed data in it would go unnoticed")
 
     def _add_image(self, file: IO[bytes], name: str, limits: Sizes) -> None:
         volume, kind = volume_of(name)
@@ -113,6 +143,7 @@ class Folder(Source):
     def __init__(self, path: str, vm: str) -> None:
         super().__init__(path, vm)
         self.folder = self.opened.enter_context(closing(Directory(path)))
+        self.modified: dict[Image, int] = {}  # when each image was last changed before it was verified
 
     def head(self) -> tuple[str, str]:
         os.stat(self.name)  # kc-backup may have deleted it meanwhile
@@ -123,23 +154,46 @@ class Folder(Source):
             return self._definition(names[0], stream)
 
     def open(self, limits: Sizes, progress: Progress, unpack: bool) -> Found:
-        defaults = ""
-        for name in self.folder.names():
+        names, texts = self.folder.names(), dict[str, str]()
+        for name in names:
             if volume_of(name)[0] in limits:
                 self._add_image(self.folder.open(name), name, limits)
-            elif name == DEFAULTS:
+            elif name in (DEFAULTS, checksums.FILE):
                 with self.folder.open(name) as stream:
-                    defaults = _text(f"{self.name}/{name}", stream)
-        return Found({volume: image.size for volume, image in self.images.items()}, defaults)
+                    texts[name] = self._text(name, stream)
+        if checksums.FILE in texts:
+            self._sum_images(progress)
+        self._verify(texts.get(checksums.FILE), names)
+        return Found({volume: image.size for volume, image in self.images.items()}, texts.get(DEFAULTS, ""))
+
+    def _sum_images(self, progress: Progress) -> None:
+        with self.folder.open(checksums.FILE) as file:
+            made = _modified(file)
+        for image in self.images.values():
+            if self.may_be_edited and _modified(image.file) > made:
+                self.warnings.append(f"{image.name} was changed after the backup: its checksum is ignored")
+            else:
+                self.modified[image] = _modified(image.file)
+                self._note_sum(os.path.basename(image.name), checksums.of_file(image.file, progress))
+
+    def write(self, found: Found, devices: dict[int, str], progress: Progress) -> None:
+        super().write(found, devices, progress)
+        for image, before in self.modified.items():
+            if _modified(image.file) != before:
+                self._note_sum(os.path.basename(image.name), checksums.of_file(image.file))
 
 
 class Archive(Source):
     """A tar archive that `command` prints. `scratch`: the folder for images that have to be unpacked."""
 
+    needs_sums = True  # the archive may have checksums
+
     def __init__(self, name: str, vm: str, command: list[str], scratch: str) -> None:
         super().__init__(name, vm)
         self.scratch, self.unpacked = scratch, ""
         program = UNPACK.get(name.rpartition(".")[2])
+        self.checks_itself = bool(program)
+        self.environment = environment()
         line = f'set -o pipefail; "$@" | {program} -dcq' if program else 'exec "$@"'
         # ulimit bounds what the other machine can print on stderr
         self.command = [*WITH_US, "bash", "-c", f"ulimit -f 1024; {line}", "bash", *command]
@@ -150,7 +204,7 @@ class Archive(Source):
             tempfile.TemporaryFile() as output,
             subprocess.Popen(
                 self.command,
-                env=environment(),
+                env=self.environment,
                 stdin=subprocess.DEVNULL,
                 stdout=subprocess.PIPE,
                 stderr=output,
@@ -170,9 +224,23 @@ class Archive(Source):
                     os.killpg(process.pid, KILL)
             status = process.wait()
             output.seek(0)
-            stderr = "; ".join(filter(None, map(str.strip, output.read(4000).decode(errors="replace").splitlines())))
             if status or why:
-                raise Failure(Exit.UNAVAILABLE, f"{self.name}: {stderr or why or f'read failed with status {status}'}")
+                raise self._failure(output.read(4000).decode(errors="replace"), why or f"exit status {status}")
+
+    def _failure(self, stderr: str, why: str) -> Failure:
+        lines = [line.strip() for line in stderr.splitlines() if line.strip()]
+        if others := [line for line in lines if not UNPACKER.fullmatch(line)]:
+            return Failure(Exit.UNAVAILABLE, f"{self.name}: it cannot be read: {'; '.join(others)}")
+        return BadFile(f"{self.name}: it is damaged or truncated" if lines else f"{self.name}: {why}")
+
+    @contextmanager
+    def _summed(self, name: str, stream: IO[bytes]) -> Iterator[IO[bytes]]:
+        if not self.needs_sums:
+            yield stream
+            return
+        summing = checksums.Summing(stream)
+        yield summing
+        self._note_sum(name, summing.digest.hexdigest())
 
     def head(self) -> tuple[str, str]:
         found: list[tuple[str, str]] = []
@@ -190,27 +258,31 @@ class Archive(Source):
         return found[0]
 
     def open(self, limits: Sizes, progress: Progress, unpack: bool) -> Found:
-        sizes, texts = dict[int, int](), dict[str, str]()
+        sizes, texts, present = dict[int, int](), dict[str, str](), set[str]()
 
         def visit(name: str, size: int, stream: IO[bytes]) -> None:
             volume, kind = volume_of(name)
-            if name == DEFAULTS:
-                texts[name] = _text(f"{self.name}/{name}", stream)
+            present.add(name)
+            if name in (DEFAULTS, checksums.FILE, *filter(_is_definition, self.sums)):
+                texts[name] = self._text(name, stream)
             elif volume not in limits:
                 self._check_size(name, size, MAX_FOREIGN_SIZE)
             elif volume in sizes:
                 raise BadFile(f"{self.name}/{name}: expected one image of each disk")
             elif kind == RAW and name not in SMALL and not unpack:
                 self._check_size(name, size, limits[volume])
-                _skip(stream, _with_offset(sum(sizes.values()), progress))
+                with self._summed(name, stream) as data:
+                    _skip(data, _with_offset(sum(sizes.values()), progress))
                 sizes[volume] = size
             else:
                 self._check_size(name, size, limits[volume] if kind == RAW else max_file_size(limits[volume]))
-                file = self._save(name, size, stream, _with_offset(sum(sizes.values()), progress))
+                with self._summed(name, stream) as data:
+                    file = self._save(name, size, data, _with_offset(sum(sizes.values()), progress))
                 self._add_image(file, name, limits)
                 sizes[volume] = self.images[volume].size
 
         self._visit(visit)
+        self._verify(texts.get(checksums.FILE), present)
         return Found(sizes, texts.get(DEFAULTS, ""))
 
     def _save(self, name: str, size: int, stream: IO[bytes], progress: Progress) -> IO[bytes]:
@@ -221,7 +293,7 @@ class Archive(Source):
         def saved(done: int) -> None:
             if not leaves_room(os.statvfs(self.unpacked)):
                 why = f"{name} takes up to {size >> 20} MiB: expected a folder with more space"
-                raise Failure(Exit.UNAVAILABLE, f"--scratch {self.scratch}: {why}")
+                raise NoRoom(Exit.UNAVAILABLE, f"--scratch {self.scratch}: {why}")
             progress(done)
 
         with open(f"{self.unpacked}/{name}", "xb") as file:
@@ -238,8 +310,8 @@ class Archive(Source):
             volume, kind = volume_of(name)
             if volume in left and (kind, size) == (RAW, found.sizes[volume]):
                 before = sum(found.sizes[one] for one in found.sizes.keys() - left)
-                with open(devices[volume], "r+b", buffering=0) as device:
-                    copy_to_disk(stream, size, device.fileno(), _with_offset(before, progress))
+                with open(devices[volume], "r+b", buffering=0) as device, self._summed(name, stream) as data:
+                    copy_to_disk(data, size, device.fileno(), _with_offset(before, progress))
                 left.remove(volume)
             else:
                 self._check_size(name, size, max_file_size(found.sizes.get(volume, 0)))
@@ -284,11 +356,8 @@ def _is_definition(name: str) -> bool:
     return name.endswith(".yml") and name[0].isalpha()
 
 
-def _text(name: str, stream: IO[bytes]) -> str:
-    found = stream.read(LARGEST + 1)
-    if len(found) > LARGEST:
-        raise Failure(Exit.CONFIG, f"{name}: more than {LARGEST >> 10} KiB: expected a definition")
-    return as_text(found)
+def _modified(file: IO[bytes]) -> int:
+    return os.fstat(file.fileno()).st_mtime_ns
 
 
 def _skip(stream: IO[bytes], progress: Progress) -> None:

@@ -84,6 +84,7 @@ def for_backup(
     files: dict[str, list[str]],
     common: Collection[str] = (),
     pool: object = None,
+    remarks: Sequence[str] = (),
 ) -> str:
     """Write the definition from which kc-configure can create the guest again.
 
@@ -98,7 +99,7 @@ def for_backup(
     if vm.mac == tuple(derived_mac(vm.identity or vm.name, index) for index in range(len(vm.mac))):
         del values["mac"]
     values["disks"] = [size_text(size) for size in sizes]
-    lines = [f"# {vm.name}, as it was at {when}. To have it back: kc-restore(8)"]
+    lines = [f"# {vm.name}, as it was at {when}. To have it back: kc-restore(8)", *remarks]
     lines += [f"{key}: {yaml_value(value)}" for key, value in values.items()]
     if pool:  # the only key that the guest configuration lacks
         lines.append(f"pool: {yaml_value(pool)}")

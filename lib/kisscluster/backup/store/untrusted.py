@@ -25,6 +25,10 @@ class BadFile(Failure):
         super().__init__(Exit.UNAVAILABLE, message)
 
 
+class NoRoom(Failure):
+    """This node lacks the space to unpack a backup, or the memory to boot it. The backup is not at fault."""
+
+
 def open_file(path: str, folder: int | None = None, shown: str = "") -> IO[bytes]:
     """Open a regular file for reading. `folder`: the descriptor of its folder."""
     found = os.open(path, os.O_PATH | os.O_NOFOLLOW | os.O_CLOEXEC, dir_fd=folder)  # O_PATH does not open a device

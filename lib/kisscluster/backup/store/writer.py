@@ -1,5 +1,6 @@
 """The targets of a backup: a folder with an image for each disk, or a tar archive on a pipe."""
 
+import hashlib
 import os
 import re
 import shutil
@@ -8,8 +9,9 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress
 from typing import IO
 
-from kisscluster.backup.store import untrusted, write_image
+from kisscluster.backup.store import checksums, untrusted, write_image
 from kisscluster.backup.store.disk_image import Image, options
+from kisscluster.backup.store.names import DATE, new_name
 from kisscluster.backup.store.nbd_to_pipe import PipeServer
 from kisscluster.backup.store.untrusted import BadFile, Directory, is_at, remove
 from kisscluster.base import clock, pipes
@@ -20,11 +22,10 @@ from kisscluster.hypervisor.block_filters import Disk
 from kisscluster.hypervisor.hardware import EXTRA_VOLUMES
 from kisscluster.images.api import QCOW2
 
-OPEN_TIMEOUT, CLOSE_TIMEOUT = 60.0, 600.0  # seconds for a server to open its image, and to flush it
+OPEN_TIMEOUT = 60.0  # seconds for a server to open its image
 # The umask lets the guest's QEMU connect; the socket's folder keeps others out. The server exits when we do.
 SERVE = 'umask 0; exec setpriv --pdeathsig TERM "$@"'
 CLUSTER = 1 << 16  # bytes; qemu-nbd serves whole clusters
-TIME = "%Y-%m-%d_%H%M%S"
 DEFAULTS = "_defaults.yml"  # the pair's defaults; not a valid guest name
 SMALL = {extra.file: volume for volume, extra in EXTRA_VOLUMES.items()}
 
@@ -36,21 +37,22 @@ def image(disk: Disk, target: "Target") -> str:
 class Folder:
     """A backup folder, which gets its final name only when it is complete. `made`: the location to print."""
 
-    ending, in_order = "qcow2", False
+    ending, in_order, has_checksums = "qcow2", False, True
 
     def __init__(self, where: str, vm: str) -> None:
         if not os.path.isdir(where):
             raise Failure(Exit.USAGE, f"{where}: expected an existing folder, or - for stdout")
         self.where, self.vm = os.path.abspath(where), vm
-        name = f"{vm}_{clock.format_time(clock.wall(), TIME)}"
+        name = new_name(vm)
         self.place, self.part = f"{self.where}/{name}", f"{self.where}/.{name}.part"
         self.made = self.place
         self.files: dict[str, IO[bytes]] = {}
+        self.sums: dict[str, str] = {}
         self.opened = ExitStack()
 
     def make(self) -> None:
         for other in os.listdir(self.where):
-            if re.fullmatch(rf"\.{re.escape(self.vm)}_\d{{4}}-\d\d-\d\d_\d{{6}}\.part", other):
+            if re.fullmatch(rf"\.{re.escape(self.vm)}_{DATE}\.part", other):
                 remove(f"{self.where}/{other}")
         os.mkdir(self.part, 0o700)
         self.folder = self.opened.enter_context(closing(Directory(self.part)))
@@ -77,9 +79,11 @@ class Folder:
 
             def finish() -> None:
                 server.end()
-                if not server.ended(CLOSE_TIMEOUT) or server.result().status:
+                if not server.ended(untrusted.STALL_TIMEOUT) or server.result().status:
                     raise Failure(Exit.UNAVAILABLE, f"qemu-nbd: {server.result().message or 'it does not exit'}")
                 made.finish(disk.size)
+                with errors_name_file(made.name):
+                    self.sums[name] = checksums.of_file(made.file)
 
             yield finish
 
@@ -88,8 +92,10 @@ class Folder:
         with errors_name_file(self.part):
             write_image.write(file.fileno(), data, 0)
             os.fsync(file.fileno())
+        self.sums[name] = checksums.of_bytes(data)
 
     def finish(self) -> None:
+        self.put(checksums.FILE, checksums.render(self.sums))
         if not is_at(self.folder.fd, self.part):
             raise BadFile(f"{self.part}: found another file in its place")
         if changed := [name for name, file in self.files.items() if not is_at(file.fileno(), f"{self.part}/{name}")]:
@@ -125,13 +131,14 @@ def _made_by(command: list[str]) -> bytes:
 
 
 class Pipe:
-    ending, in_order, place = "raw", True, ""
+    ending, in_order, has_checksums, place = "raw", True, True, ""
     out, made, where = 1, "", ""
 
     def __init__(self, vm: str) -> None:
         if self.out == 1 and os.isatty(1):
             raise Failure(Exit.USAGE, "-: expected a pipe or a file as stdout, not a terminal")
-        self.name = f"{vm}_{clock.format_time(clock.wall(), TIME)}"
+        self.name = new_name(vm)
+        self.sums: dict[str, str] = {}
 
     def make(self) -> None: ...
 
@@ -152,13 +159,15 @@ class Pipe:
     @contextmanager
     def receive(self, disk: Disk, path: str) -> Iterator[Callable[[], None]]:
         self._head(image(disk, self), disk.size)
-        server = PipeServer(path, disk.size, self.out)
+        digest = hashlib.sha256()
+        server = PipeServer(path, disk.size, self.out, digest.update if self.has_checksums else len)
         server.start()
 
         def finish() -> None:
             if server.missing:
                 raise Failure(Exit.UNAVAILABLE, self.explain(server.error or "the disk was not written completely"))
             self.write(bytes(-disk.size % tarfile.BLOCKSIZE))
+            self.sums[image(disk, self)] = digest.hexdigest()
 
         try:
             yield finish
@@ -170,8 +179,11 @@ class Pipe:
     def put(self, name: str, data: bytes) -> None:
         self._head(name, len(data))
         self.write(data + bytes(-len(data) % tarfile.BLOCKSIZE))
+        self.sums[name] = checksums.of_bytes(data)
 
     def finish(self) -> None:
+        if self.has_checksums:
+            self.put(checksums.FILE, checksums.render(self.sums))
         self.write(bytes(2 * tarfile.BLOCKSIZE))
 
     def undo(self) -> None:

@@ -4,23 +4,27 @@ import argparse
 import os
 import shlex
 import tempfile
-from contextlib import closing, suppress
+from collections.abc import Iterator
+from contextlib import closing, contextmanager, nullcontext, suppress
+from os.path import basename
 
 from kisscluster.backup.nightly import job_history
-from kisscluster.backup.nightly.jobs import PROVE, PROVE_BAD
+from kisscluster.backup.nightly.jobs import BACKUP, PROVE, PROVE_BAD, PROVE_READ, WEEK, last_success, unreadable
+from kisscluster.backup.nightly.schedule import MAX_DURATION
 from kisscluster.backup.restore_fit import missing
-from kisscluster.backup.store import location, saved_definition
+from kisscluster.backup.store import saved_definition
 from kisscluster.backup.store.disk_image import Progress
-from kisscluster.backup.store.find_backup import definition_of, find_backup
+from kisscluster.backup.store.find_backup import definition_of, find_backup, is_unreadable
+from kisscluster.backup.store.names import ARCHIVE
 from kisscluster.backup.store.reader import Source
 from kisscluster.backup.store.saved_definition import Saved
-from kisscluster.backup.store.untrusted import BadFile
+from kisscluster.backup.store.untrusted import BadFile, NoRoom
 from kisscluster.backup.verify import boot_screens, boot_verdict
 from kisscluster.backup.verify.boot_verdict import AGENT, CONSOLE, REST, SCREEN, WROTE
 from kisscluster.backup.verify.sandbox import FIRMWARE, QEMU_OVERHEAD, Sandbox
 from kisscluster.base import clock, journal
 from kisscluster.base.atomic_write import replace
-from kisscluster.base.cli import Call, Command
+from kisscluster.base.cli import Call, Command, error_text
 from kisscluster.base.config import Vm, load_vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import SHELL
@@ -61,6 +65,11 @@ def machine(local: LocalNode, backup: Saved) -> Vm:
     return spare_memory(vm._replace(extra=extra, vnc="socket"))
 
 
+def yield_to_guests(local: LocalNode, vm: str) -> None:
+    if busy(local.run.read("plan") or ""):
+        raise Failure(Exit.AGAIN, f"{vm}: not proven: guests start or move")
+
+
 class BootTest:
     """Watches one guest boot. `before`: the result of its last successful test."""
 
@@ -73,8 +82,7 @@ class BootTest:
         self.screenshot_at = clock.monotonic()
 
     def yield_to_guests(self) -> None:
-        if busy(self.local.run.read("plan") or ""):
-            raise Failure(Exit.AGAIN, f"{self.vm.name}: not proven: guests start or move")
+        yield_to_guests(self.local, self.vm.name)
 
     def signs(self, sandbox: Sandbox) -> str:
         self.console = (self.console + sandbox.read_console())[-4000:]
@@ -120,35 +128,97 @@ class BootTest:
             clock.sleep(POLL_INTERVAL)
 
 
-def read_images(backup: Source, definition: Saved, draw: Progress) -> str:
-    """Return why a restore would fail, or "". A boot alone reads only a small part of the images."""
-    try:
-        found = backup.read(definition.max_sizes, draw, unpack=True)
-    except BadFile as refused:
-        return str(refused)
-    gone = missing(dict.fromkeys(definition.planned, 1), found.sizes)
-    return f"the backup lacks {', '.join(gone)}" * bool(gone)
+class Reading:
+    """Reads a backup whole, and records for the alarm whether that worked. A boot alone reads only a small part."""
+
+    def __init__(self, call: Call, local: LocalNode) -> None:
+        self.call, self.local = call, local
+        self.own = None  # the guest, if its newest backup is meant: an older one raises no alarm
+        for vm in known_vms(local)[0]:
+            last = job_history.read(local, BACKUP, vm.name)
+            if call.options.backup == vm.name or (last and call.options.backup in (last.text, basename(last.text))):
+                self.own = vm
+
+    def record(self, why: str) -> None:
+        if self.own and not self.call.dry:
+            job_history.write(self.call, self.local, PROVE_READ, self.own.name, why)
+
+    @contextmanager
+    def recording_failure(self) -> Iterator[None]:
+        try:
+            yield
+        except (Failure, OSError) as failure:
+            if is_unreadable(failure):
+                self.record("; ".join(error_text(failure).splitlines()))
+            raise
+
+    def find(self) -> Source:
+        expected = self.own and job_history.read(self.local, BACKUP, self.own.name)  # a new guest has no backup yet
+        with self.recording_failure() if expected else nullcontext():
+            return find_backup(self.local, self.call.options.backup, self.call.options.scratch).source
+
+    def read(self, backup: Source, definition: Saved, progress: Progress, unpack: bool) -> str:
+        """Return why a restore would refuse the backup, or ""."""
+        try:
+            with self.recording_failure():
+                found = backup.read(definition.max_sizes, progress, unpack)
+                if gone := missing(dict.fromkeys(definition.planned, 1), found.sizes):
+                    raise BadFile(f"the backup lacks {', '.join(gone)}")
+        except BadFile as refused:
+            return str(refused)
+        self.record("")
+        return ""
+
+    def read_if_due(self, definition: Saved) -> str:
+        """For a guest that is too large for a boot test. The test is retried hourly, but one read a week is enough."""
+        if not self.own or self.call.dry:
+            return ""
+        read = last_success(self.local, PROVE_READ, self.own.name)
+        if unreadable(self.local, self.own):
+            due = read < max(clock.wall() - MAX_DURATION, last_success(self.local, BACKUP, self.own.name) + 1)
+        else:
+            due = read < clock.wall() - WEEK
+        if not due:
+            return ""
+        with closing(self.find()) as backup:
+            return self.read(backup, definition_of(backup), lambda _: yield_to_guests(self.local, definition.vm), False)
 
 
 def check_resources(vm: Vm, scratch: str) -> None:
     free, need = kernel.available_memory(), vm.memory + QEMU_OVERHEAD
     if free < need:
-        raise Failure(Exit.AGAIN, f"{vm.name}: not proven: it needs {need} MiB of memory, and {free} are free")
+        raise NoRoom(Exit.AGAIN, f"{vm.name}: not proven: it needs {need} MiB of memory, and {free} are free")
     stat = os.statvfs(scratch)
     if (free := stat.f_bavail * stat.f_frsize) < MIN_FREE:
         why = f"{scratch} has {free >> 20} MiB free, but the boot test needs {MIN_FREE >> 20}"
-        raise Failure(Exit.AGAIN, f"{vm.name}: not proven: {why}")
+        raise NoRoom(Exit.AGAIN, f"{vm.name}: not proven: {why}")
 
 
 def work(call: Call) -> int:
     local = load_node(call)
-    with closing(find_backup(local, call.options.backup, call.options.scratch).source) as backup:
-        definition = definition_of(backup)
+    reading = Reading(call, local)
+    with closing(reading.find()) as backup:
+        with reading.recording_failure():
+            definition = definition_of(backup)
+            vm = machine(local, definition)
         with call.locked(PROVING, 0):
-            return boot(BootTest(call, local, machine(local, definition)), backup, definition)
+            test = BootTest(call, local, vm)
+            fail_by_signals()
+            os.nice(19)  # inherited by the programs that read the backup
+            try:
+                return boot(test, reading, backup, definition)
+            except NoRoom:
+                backup.close()  # frees what was unpacked
+                if why := reading.read_if_due(definition):
+                    return report(test, name_of(backup), 0, "", why)
+                raise
 
 
-def boot(test: BootTest, backup: Source, definition: Saved) -> int:
+def name_of(backup: Source) -> str:
+    return basename(str(backup)).removesuffix(ARCHIVE)
+
+
+def boot(test: BootTest, reading: Reading, backup: Source, definition: Saved) -> int:
     call, vm, scratch = test.call, test.vm, test.call.options.scratch
 
     def check_can_continue(_: int = 0) -> None:
@@ -161,10 +231,8 @@ def boot(test: BootTest, backup: Source, definition: Saved) -> int:
         disks = [f"disk{number}" for number in definition.planned if number < FIRMWARE]
         call.runner.announce(shlex.join([*sandbox.scope()[: -len(SHELL)], "sh", "-c", sandbox.script(Volumes(disks))]))
         return Exit.OK
-    fail_by_signals()
-    os.nice(19)  # inherited by the programs that read the backup
-    of = os.path.basename(str(backup)).removesuffix(location.ENDING)
-    if why := read_images(backup, definition, check_can_continue):
+    of = name_of(backup)
+    if why := reading.read(backup, definition, check_can_continue, unpack=True):
         return report(test, of, 0, "", why)
     with Sandbox(call, vm, backup.images, scratch) as sandbox:
         sign, why = test.watch(sandbox)

@@ -1,0 +1,63 @@
+"""What every kind of store offers. stores.open_store() chooses the kind; the commands use only this interface."""
+
+from abc import ABC, abstractmethod
+from collections.abc import Sequence
+
+from kisscluster.backup.store.reader import Source
+from kisscluster.backup.store.writer import Target
+
+COMMAND_TIMEOUT = 60.0  # seconds for a short command; a sleeping disk has to spin up
+
+
+class Store(ABC):
+    """`text`: the store as it is shown. A method raises Failure or OSError if the store cannot be reached."""
+
+    def __init__(self, text: str) -> None:
+        self.text = text
+
+    def __str__(self) -> str:
+        return self.text
+
+    def address(self, name: str) -> str:
+        """Return the location of a backup in the form that kc-restore accepts."""
+        return f"{self.text.rstrip('/')}/{name}"
+
+    @abstractmethod
+    def check(self, timeout: float = COMMAND_TIMEOUT) -> None:
+        """Raise Failure unless this node can use the store. Change nothing."""
+
+    @abstractmethod
+    def names(self, vm: str) -> list[str]:
+        """List a guest's complete backups, oldest first."""
+
+    @abstractmethod
+    def sizes(self) -> dict[str, int]:
+        """Return the bytes of all complete backups, by name."""
+
+    @abstractmethod
+    def target(self, vm: str) -> Target:
+        """Name a new backup. Nothing is written before its make()."""
+
+    @abstractmethod
+    def source(self, name: str, scratch: str) -> Source:
+        """Open a backup. `scratch`: the folder for images that have to be unpacked."""
+
+    @abstractmethod
+    def remove(self, names: Sequence[str]) -> None:
+        """Delete these backups."""
+
+    def on_peer(self, address: str) -> "Store | None":
+        """Return what the node at that address has in the store's place, or None if both nodes share the store."""
+        return None
+
+    @property
+    def is_shared(self) -> bool:
+        return self.on_peer("") is None
+
+    def hangs(self) -> bool:
+        """Whether a job that uses the store is stuck in the kernel, where it cannot time out by itself."""
+        return False
+
+    def damage(self, name: str) -> str:
+        """Return why a backup that was made is not listed, or "" if a person has deleted or renamed it."""
+        return ""

@@ -1,0 +1,81 @@
+"""A guest with real backups in any kind of store, and disks to restore it to."""
+
+import random
+import subprocess
+from pathlib import Path
+from typing import IO
+
+from tests.cli.node import FakeNode
+from tests.cli.qemu_guest import HALT, MIB, Guest
+
+# The server is this machine, and the peer does not answer
+SSH = """\
+#!/bin/sh
+case " $* " in *" nas "*) ;; *) exit 255 ;; esac
+for line; do :; done
+exec sh -c "$line"
+"""
+
+
+class SmallGuest(Guest):
+    """Its disks hold text, noise and zeroes."""
+
+    sizes: tuple[int, ...] = (3 * MIB - 36864, MIB)
+
+    def fill(self, disk: IO[bytes], size: int) -> None:
+        text = b"".join(b"%d " % number for number in range(50_000))
+        disk.write(HALT + text + random.Random(size).randbytes(size // 3))
+        disk.truncate(size)
+
+
+class Site:
+    """`kind`: of its store. `folder`: where the store's files are."""
+
+    def __init__(self, node: FakeNode, kind: str, guest: type[Guest] = SmallGuest) -> None:
+        self.node, self.kind, self.folder = node, kind, node.base / "store"
+        self.folder.mkdir()
+        (node.base / "bin/ssh").write_text(SSH)
+        self.store = f"nas:{self.folder}" if kind == "ssh" else str(self.folder)
+        self.configure(f"backup = {self.store}")
+        self.guest = guest(node)
+        self.devices: dict[int, Path] = {}
+
+    def configure(self, line: str, file: str = "kisscluster.conf") -> None:
+        conf = self.node.etc / file
+        others = [one for one in conf.read_text().splitlines() if one.split()[:1] != line.split()[:1]]
+        conf.write_text("\n".join([line, *others, ""]))
+
+    def back_up(self) -> str:
+        """Return the argument for kc-restore."""
+        if self.kind == "pipe":
+            with (self.folder / "web1.tar").open("wb") as archive, self.node.beating():
+                subprocess.run(self.node.argv("kc-backup", "web1", "-"), env=self.node.environment(), stdout=archive,
+                               check=True)
+            return archive.name
+        done = self.node.call("kc-backup", "web1")
+        assert done.returncode == 0, done.stderr
+        return "web1"
+
+    def stop(self) -> None:
+        """From now on the guest is stopped, and its devices are full of other data."""
+        self.close()
+        self.node.facts({"local/running/web1": None, "local/stopped/web1": "yes 1"})
+        self.node.is_heard()
+        self.spoil()
+
+    def spoil(self) -> None:
+        self.devices = self.node.volumes("web1", dict(enumerate(self.guest.sizes)), 21)
+
+    def restore(self, *arguments: str) -> subprocess.CompletedProcess[str]:
+        return self.node.call("kc-restore", "--yes", "--scratch", str(self.node.base), *arguments)
+
+    def is_restored(self, *numbers: int) -> bool:
+        wanted = numbers or self.devices
+        return all(self.devices[number].read_bytes() == self.guest.disks[number].read_bytes() for number in wanted)
+
+    def is_untouched(self, *numbers: int) -> bool:
+        return all(not self.devices[number].read_bytes().replace(b"old ", b"") for number in numbers or self.devices)
+
+    def close(self) -> None:
+        self.guest.process.kill()
+        self.guest.process.wait()

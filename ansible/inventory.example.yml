@@ -65,7 +65,8 @@ kisscluster:
     # kisscluster_battery_delay: 120      # seconds on a UPS's battery before guests migrate
     # kisscluster_fence_timeout: 30       # seconds for which a failing fence command is retried; 0: for ever.
     #                                     # A new pair gets 30. That risks a split brain: see install.md, "Fence commands"
-    # kisscluster_backup: /srv/backup     # store for nightly backups: a folder or backup@nas:/srv/backup; default: none
+    # kisscluster_backup: /srv/backup     # store for nightly backups: see docs/backup.md; default: none
+    # kisscluster_backup_password: "..."  # for a restic repository; keep a copy outside the nodes
     # kisscluster_backup_at: ["02:00"]    # times of the backups, in quotes
     # kisscluster_backups: 14             # how many backups of each guest are kept
 

@@ -1,12 +1,16 @@
 """A guest with real backups in any kind of store, and disks to restore it to."""
 
+import json
+import os
 import random
+import shutil
 import subprocess
 from pathlib import Path
 from typing import IO
 
 from tests.cli.node import FakeNode
 from tests.cli.qemu_guest import HALT, MIB, Guest
+from tests.lab import container_root
 
 # The server is this machine, and the peer does not answer
 SSH = """\
@@ -15,6 +19,16 @@ case " $* " in *" nas "*) ;; *) exit 255 ;; esac
 for line; do :; done
 exec sh -c "$line"
 """
+RESTIC = ("restic", "rclone")  # packages for the laboratory; the kind restic13 takes its restic from there
+PASSWORD = "test"
+# An empty repository whose key takes no time to derive. restic's own keys take half a second for each call.
+REPOSITORY = Path(__file__).parents[1] / "samples/restic"
+
+
+def new_repository(folder: Path) -> None:
+    shutil.copytree(REPOSITORY, folder, dirs_exist_ok=True)
+    for name in ("data", "index", "locks", "snapshots"):
+        (folder / name).mkdir()
 
 
 class SmallGuest(Guest):
@@ -36,9 +50,43 @@ class Site:
         self.folder.mkdir()
         (node.base / "bin/ssh").write_text(SSH)
         self.store = f"nas:{self.folder}" if kind == "ssh" else str(self.folder)
+        if kind.startswith("restic"):
+            self.use_restic()
         self.configure(f"backup = {self.store}")
         self.guest = guest(node)
         self.devices: dict[int, Path] = {}
+
+    def use_restic(self) -> None:
+        self.store = f"restic:{self.folder}"
+        new_repository(self.folder)
+        password = self.node.etc / "backup.password"
+        password.write_text(f"{PASSWORD}\n")
+        password.chmod(0o600)
+        if self.kind == "restic13":
+            (self.node.base / "bin/restic").symlink_to(container_root.layers(None, RESTIC)[0] / "usr/bin/restic")
+
+    def restic(self, *arguments: str, given: bytes = b"") -> str:
+        """As a person runs it."""
+        variables = {"PATH": f"{self.node.base}/bin:{os.defpath}", "RESTIC_PASSWORD": PASSWORD}
+        command = ["restic", "--no-cache", "-r", str(self.folder), *arguments]
+        return subprocess.run(command, env=variables, input=given, stdout=subprocess.PIPE, check=True).stdout.decode()
+
+    def listed(self) -> list[str]:
+        done = self.node.call("kc-restore", "--json")
+        assert done.returncode == 0, done.stderr
+        return [row["backup"] for row in json.loads(done.stdout)["backups"]]
+
+    def add(self, name: str, archive: bytes = b"nothing") -> None:
+        """A backup of another time."""
+        vm = name.partition("_")[0]
+        if self.kind.startswith("restic"):
+            tags = ["--host", "kisscluster", "--tag", f"{name},bytes=1"]
+            self.restic("backup", *tags, "--stdin", "--stdin-filename", f"{vm}.tar", given=archive)
+        elif self.kind == "ssh":
+            (self.folder / f"{name}.tar.zst").touch()
+        else:
+            (self.folder / name).mkdir()
+            (self.folder / name / f"{vm}.yml").touch()
 
     def configure(self, line: str, file: str = "kisscluster.conf") -> None:
         conf = self.node.etc / file

@@ -13,7 +13,7 @@ import pytest
 from tests.cli.stores import Site
 
 FOLDER = pytest.mark.parametrize("kind", ["folder"])
-KINDS = ["folder", "ssh"]
+KINDS = ["folder", "ssh", "restic"]
 
 
 def flip(file: Path, at: int, bit: int = 4) -> None:
@@ -58,13 +58,13 @@ def as_released(folder: Path) -> None:
     subprocess.run(["sed", "-i", "/SHA256SUMS/d", folder / "web1.yml"], check=True)
 
 
-def restore_damaged(site: Site, rounds: int, harms: list[str]) -> None:
+def restore_damaged(site: Site, rounds: int, harms: list[str], below: str = "") -> None:
     argument, chance, refused = site.back_up(), random.Random(51), 0
     site.stop()
     assert site.restore(argument).returncode == 0 and site.is_restored()
     for _ in range(rounds):
         site.spoil()
-        every = files(site.folder)
+        every = files(site.folder / below)
         [file] = chance.choices(every, [path.stat().st_size ** 0.2 for path in every])
         before, harm = file.read_bytes(), chance.choice(harms)
         at = int(len(before) * chance.choice([chance.random(), chance.random() ** 8, 1 - chance.random() ** 4])) - 1
@@ -90,6 +90,17 @@ def restore_damaged(site: Site, rounds: int, harms: list[str]) -> None:
 @pytest.mark.parametrize("kind", ["folder", "ssh", "pipe"])
 def test_each_restore_is_exact_or_refused(site: Site, rounds: int) -> None:
     restore_damaged(site, rounds, ["bit", "bit", "zeroes", "zeroes", "cut", "lost"])
+
+
+@pytest.mark.parametrize("kind", ["restic"])
+def test_each_restore_of_changed_data_from_restic_is_exact_or_refused(site: Site) -> None:
+    restore_damaged(site, 8, ["bit", "zeroes"], "data")
+
+
+@pytest.mark.hours  # restic tries for a minute to read a file that is short, lost or has another checksum
+@pytest.mark.parametrize("kind", ["restic", "restic13"])
+def test_each_restore_from_restic_is_exact_or_refused(site: Site) -> None:
+    restore_damaged(site, 16, ["bit", "zeroes", "cut", "lost"])
 
 
 @FOLDER
@@ -176,7 +187,7 @@ def test_an_unreadable_backup_is_an_alarm_until_one_is_read(site: Site, memory: 
     file = files(site.folder)[-1]
     whole = file.read_bytes()
     damage_largest(site)
-    assert prove(memory) == 1
+    assert prove(memory) in (1, 69), "69 if the definition is hit"
     assert "web1: its newest backup cannot be read: " in node.call("kc-status").stdout
     file.write_bytes(whole)
     node.facts({"../lib/past/prove.read/web1": "1700000000 damaged"})

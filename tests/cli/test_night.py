@@ -11,6 +11,7 @@ import pytest
 
 from kisscluster.backup.nightly import kc_night
 from kisscluster.backup.store import untrusted
+from kisscluster.base.state import State
 from tests.cli.node import DEAD, FakeNode, until
 
 HOUR, DAY = 3600, 86400
@@ -367,3 +368,24 @@ def test_the_other_node_asks(night: Night) -> None:
     night.record("backup", "web2", DAY, "theirs")
     done = night.node.call("kc-night", "--exchange")
     assert done.returncode == 0 and done.stdout.startswith("backup/web2 ") and done.stdout.endswith(" theirs\n")
+
+
+def test_a_store_is_pruned_once_when_both_nodes_have_made_their_backups(night: Night) -> None:
+    (night.node.base / "bin/kc-backup").write_text(f'#!/bin/sh\necho "$1" >> {night.log}\nexit 75\n')
+    for vm in ("web1", "web3"):
+        night.record("backup", vm, 60)
+        night.record("prune.wanted", vm, 60)
+    assert night.run() == [], "node2 has yet to back up web2"
+    night.record("backup", "web2", 30)
+    with State(str(night.node.run)).lock("lock/web2:restore"):
+        assert night.run() == []
+    assert night.run() == ["--prune"] and night.run() == [] and not night.told()
+
+
+def test_an_unreadable_backup_is_tested_every_night(night: Night) -> None:
+    for vm in ("web1", "web3"):
+        night.record("compare", vm, DAY, "the same")
+        night.record("prove", vm, 2 * DAY)
+    night.record("prove.read", "web3", DAY, "it is damaged")
+    night.run()
+    assert night.proven.read_text() == "prove web3\n"

@@ -12,7 +12,7 @@ from kisscluster.backup.store import folder_store, mounts, reader, untrusted
 from kisscluster.backup.store.folder_store import FolderStore
 from kisscluster.backup.store.names import ARCHIVE
 from kisscluster.backup.store.ssh_store import Archive, PeerFolder, SshStore
-from kisscluster.backup.store.stores import open_store
+from kisscluster.backup.store.stores import open_store, unusable
 from kisscluster.backup.store.writer import Folder
 from kisscluster.base import clock
 from kisscluster.base.config import load
@@ -32,9 +32,9 @@ OTHERS = ["mail-01_2026-12-21_020000", "mail_2_2026-12-21_020000", "mail", "mail
 
 
 @pytest.fixture
-def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+def folder(node: FakeNode, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """A name that every shell on the way has to leave alone."""
-    (tmp_path / "bin").mkdir()
+    (tmp_path / "bin/setpriv").unlink()  # here it is to do what it does
     (tmp_path / "bin/ssh").write_text(SSH)
     (tmp_path / "bin/ssh").chmod(0o755)
     monkeypatch.setenv("PATH", f"{tmp_path}/bin:{os.environ['PATH']}")
@@ -104,6 +104,22 @@ def test_a_folder_of_a_person_is_no_backup(folder: Path) -> None:
 def test_a_store_as_it_is_written(node: FakeNode, text: str) -> None:
     store = open_store(load(str(node.etc / "kisscluster.conf"), mine="node1"), text)
     assert str(store) == text and store.is_shared == text.startswith(("backup@", "nas"))
+
+
+def test_a_host_named_restic_stays_an_ssh_store(node: FakeNode, folder: Path) -> None:
+    config, text = load(str(node.etc / "kisscluster.conf"), mine="node1"), f"restic:{folder}"
+    (folder / f"{MAIL[0]}{ARCHIVE}").touch()
+    assert open_store(config, text).names("mail") == [f"{MAIL[0]}{ARCHIVE}"]
+    assert "if you mean a restic repository, put its password into" in unusable(config, "restic:/gone")
+    (node.etc / "backup.password").touch()
+    assert open_store(config, text).needs_pruning
+
+
+@pytest.mark.parametrize("host", ["", "nas:"])
+def test_a_store_is_tried_without_a_change(node: FakeNode, folder: Path, host: str) -> None:
+    config = load(str(node.etc / "kisscluster.conf"), mine="node1")
+    assert not unusable(config, f"{host}{folder}") and not names(folder)
+    assert "gone" in unusable(config, f"{host}{folder}/gone")
 
 
 def test_an_archive_has_its_name_once_it_is_whole(folder: Path) -> None:
@@ -197,7 +213,6 @@ def test_what_the_other_machine_says_is_told(folder: Path) -> None:
 
 
 def test_a_server_that_is_not_mounted_never_fills_the_system_disk(folder: Path) -> None:
-    (folder.parent / "etc").mkdir()
     table, point = folder.parent / "etc/fstab", str(folder.parent).replace(" ", "\\040")
     table.write_text(f"# nas:/x {point} nfs soft 0 0\nUUID=1 / ext4 defaults 0 1\nUUID=2 none swap sw 0 0\n\n"
                      "proc /proc proc defaults 0 0\n")

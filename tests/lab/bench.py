@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from kisscluster.cluster.observe import rehearsal_inputs
 from tests.cli.node import FakeNode
-from tests.lab import bench_beside, bench_configure, container_root, package, setup
+from tests.lab import bench_backup, bench_beside, bench_configure, container_root, package, setup
 from tests.lab.bench_idle import idle
 from tests.lab.bench_work import GUESTS, chain, doctor
 from tests.lab.container import DISKS, ContainerPair
@@ -210,6 +210,20 @@ def configure() -> Iterator[Figure]:
     yield Figure(f"kc-configure, {second} guests, processor", many / few, 1.5, f"times {first} guests", f"{many:.2f} s")
 
 
+def backups() -> Iterator[Figure]:
+    """Nights in a restic repository, for a disk of 1 GiB."""
+    found, nights = bench_backup.nights(), bench_backup.NIGHTS
+    remark = f"{found.first_room >> 20} and {found.room >> 20} MiB"
+    yield Figure(f"restic, room of {nights} nights", found.room / found.first_room, 1.5, "times one", remark)
+    remark = f"a restore takes {found.restore.seconds:.1f} s and {found.restore.memory:.0f} MiB"
+    yield Figure("restic, restores that differ", nights - found.exact, 0, "", remark)
+    remark = f"{found.later:.2f} s, restic alone {found.alone:.2f} s, the first night {found.first:.2f} s"
+    yield Figure("restic, a later night, processor", found.later / found.alone, 1.25, "times restic", remark)
+    large = bench_backup.large()
+    remark = f"{found.backup.memory:.1f} and {large.memory:.1f} MiB; 10 GiB took {large.seconds:.1f} s"
+    yield Figure("kc-backup, memory for 10 GiB", large.memory / found.backup.memory, 1.1, "times 1 GiB", remark)
+
+
 def virtual() -> Iterator[Figure]:
     """The same on the real kernel, with real DRBD, under tcg."""
     from tests.lab.bench_virtual import power_losses
@@ -233,7 +247,7 @@ def others(world: str) -> Iterator[Figure]:
 
 PARTS: dict[str, Callable[[], Iterator[Figure]]] = {
     "commands": commands, "work": work, "heartbeat": heartbeat, "idle": idle_nodes, "containers": containers,
-    "guests": guests, "configure": configure,
+    "guests": guests, "configure": configure, "backups": backups,
     "crowds": crowds, "others": lambda: others("container"), "virtual": virtual,
     "virtual-others": lambda: others("virtual")}
 

@@ -18,7 +18,7 @@ from tests.unit.configure.planned import confs, planned
 
 yaml: Any = pytest.importorskip("yaml")  # what Ansible reads definitions with
 PAGES_TO_TYPE = "backup export guests import install install-by-hand monitoring replace trouble upgrade vmware".split()
-PAGES_TO_TYPE += ["drill", "power", "weekend"]
+PAGES_TO_TYPE += ["drill", "power", "weekend", "restic", "one-file"]
 PROSE = ["README.md", *(f"docs/{page}.md" for page in PAGES_TO_TYPE), "ansible/README.md"]
 LINKING = ["README.md", *(f"docs/{page.name}" for page in (ROOT / "docs").glob("*.md"))]
 DOCUMENTS = [*PROSE, *(f"man/{page.name}" for page in PAGES)]

@@ -1,4 +1,4 @@
-"""What other tools may import: the records of the nightly jobs, which jobs are overdue, and the stores."""
+"""What other tools may import: the records of the nightly jobs, which jobs are overdue, and a try of the stores."""
 
 from kisscluster.backup.nightly.jobs import (
     BACKUP,
@@ -13,8 +13,22 @@ from kisscluster.backup.nightly.jobs import (
     never_booted,
 )
 from kisscluster.backup.retention import policy_of
-from kisscluster.backup.store.access import problem as store_problem
+from kisscluster.cluster.observe.state_files import LocalNode
 
 __all__ = ["BACKUP", "COMPARE", "COMPARISON_RECORDS", "DISK_RECORDS", "PROVE"]
 __all__ += ["find_overdue", "find_unproven", "forget_compared", "last_success", "never_booted"]
-__all__ += ["policy_of", "store_problem"]
+__all__ += ["policy_of", "store_problem", "store_problems"]
+
+
+def store_problem(local: LocalNode, store: str, timeout: float) -> str:
+    """Return why this node cannot use the store, or ""."""
+    from kisscluster.backup.store.stores import unusable  # imported here, because kc-status must start quickly
+
+    return unusable(local.config, store, timeout)
+
+
+def store_problems(local: LocalNode, timeout: float) -> list[str]:
+    """The same for all configured stores."""
+    from kisscluster.backup.store.find_backup import configured_stores
+
+    return list(filter(None, (store_problem(local, store, timeout) for store in configured_stores(local))))

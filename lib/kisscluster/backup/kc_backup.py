@@ -5,9 +5,8 @@ import os
 import shlex
 import signal
 
+from kisscluster.backup import pruning
 from kisscluster.backup.live_guest import LiveGuest, read_extra_volumes
-from kisscluster.backup.nightly import job_history
-from kisscluster.backup.retention import policy_of, surplus
 from kisscluster.backup.store import checksums, saved_definition
 from kisscluster.backup.store.find_backup import store_of
 from kisscluster.backup.store.interface import Store
@@ -32,6 +31,7 @@ POLL_INTERVAL = 0.5
 BUSY_TIMEOUT = 120.0  # seconds that QEMU may be unresponsive while it copies
 FULL = 16 << 20  # free bytes below which a folder counts as full
 LOST = "Permission denied"  # QEMU's error after it failed to save overwritten data
+TRIES = 3  # the peer can lock the store just after we have found it free
 THAW_TIMEOUT = 30.0  # seconds that one run of kc-thaw@VM.service waits for the agent
 
 
@@ -43,6 +43,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     space = "folder for the data that the guest overwrites during the backup (default /var/tmp)"
     parser.add_argument("--scratch", default="/var/tmp", metavar="FOLDER", help=space)
     unit_option(parser, "--thaw")
+    unit_option(parser, "--prune")
 
 
 def _speed(text: str) -> int:
@@ -125,6 +126,7 @@ def save(backup: Backup, target: Target) -> bool:
     folder = backup.local.config.definitions
     defaults, own = read_keys(f"{folder}/defaults.yml"), read_keys(f"{folder}/vm/{backup.vm.name}.yml")
     sizes = [disk.size for disk in disks]
+    target.size = sum(sizes)
     remarks = [checksums.PROMISE] if target.has_checksums else []
     text = saved_definition.for_backup(backup.vm, when, target.place, sizes, files, defaults, own.get("pool"), remarks)
     target.put(f"{backup.vm.name}.yml", text.encode())
@@ -160,27 +162,29 @@ def save_or_undo(backup: Backup, target: Target) -> bool:
         raise Failure(status, f"{backup.vm.name}: no backup: {why}") from None
 
 
-def remove_surplus(backup: Backup, where: Store, made: str) -> None:
-    """Delete old backups after a complete new one, and record the success on both nodes."""
-    name, vm, local = os.path.basename(made), backup.vm, backup.local
-    try:
-        others = [one for one in where.names(vm.name) if one != name]
-        # The new backup counts too: it replaces the last one of its day. As the newest it always stays.
-        for old in surplus([*others, name], policy_of(local.config, vm).keep):
-            if backup.call.run.locked(f"lock/{vm.name}:restore"):
-                break  # a restore may be reading it; the next backup deletes it
-            where.remove([old])
-    except (Failure, OSError) as failure:
-        why = f"{made} is complete, but older backups could not be deleted: {error_text(failure)}"
-        raise Failure(Exit.UNAVAILABLE, f"{vm.name}: {why}") from None
-    finally:
-        job_history.write(backup.call, local, "backup", vm.name, made)
-
-
 def target_of(call: Call, vm: Vm, where: Store | None) -> Target:
     if where is None:
         return Pipe(vm.name) if call.options.target == "-" else Folder(call.options.target, vm.name)
     return where.target(vm.name)
+
+
+def back_up(backup: Backup, where: Store | None, tries: int = TRIES) -> tuple[str, bool]:
+    """Return the backup's location, and whether the file systems were frozen."""
+    call, vm = backup.call, backup.vm
+    if where:
+        where.wait_until_free(lambda why: call.log(f"{vm.name}: waiting: {why}"))
+    target = target_of(call, vm, where)
+    try:
+        with call.locked(f"lock/{vm.name}:backup", 0):
+            frozen = save_or_undo(backup, target)
+            call.draw("")
+            if where:
+                pruning.after_backup(call, backup.local, where, vm, target.made)
+    except Failure:
+        if not target.was_locked or tries == 1:
+            raise
+        return back_up(backup, where, tries - 1)
+    return target.made, frozen
 
 
 def thaw_service(call: Call, name: str) -> int:
@@ -207,6 +211,11 @@ def work(call: Call) -> int:
     if not os.path.isdir(options.scratch):
         raise Failure(Exit.USAGE, f"--scratch {options.scratch}: expected an existing folder")
     where = store_of(local, vm, f"expected a folder: kc-backup {vm.name} FOLDER") if options.target is None else None
+    if options.prune and where:
+        if call.runner.announce(f"kc-backup --prune {vm.name}"):
+            fail_by_signals()
+            pruning.prune(call, local, where, vm)
+        return Exit.OK
     target = target_of(call, vm, where)
     with socket_of(call, "qmp"), backup.qmp() as qmp:  # fails unless the guest runs here
         disks = block_filters.disks(qmp)
@@ -217,13 +226,9 @@ def work(call: Call) -> int:
     fail_by_signals()
     for stop in (signal.SIGTSTP, signal.SIGTTIN, signal.SIGTTOU):
         signal.signal(stop, signal.SIG_IGN)  # a suspended kc-backup would block the guest
-    with call.locked(f"lock/{vm.name}:backup", 0):
-        frozen = save_or_undo(backup, target)
-        call.draw("")
-        if where:
-            remove_surplus(backup, where, target.made)
+    made, frozen = back_up(backup, where)
     if options.target != "-":
-        call.answer(vm=vm.name, backup=target.made, at_rest=frozen)
+        call.answer(vm=vm.name, backup=made, at_rest=frozen)
     return Exit.OK
 
 

@@ -321,6 +321,8 @@ ALARMS = {
     "definition:deleted": Row(WARNING, "its definition was deleted: it gets no second copy on a new disk", "{command}"),
     "snapshot:void": Row(WARNING, "{reason}", "kc-snapshot --delete {vm}"),  # "its snapshot of ... is void: ..."
     "backup:overdue": Row(WARNING, "no good backup {since}: {reason}", "kc-backup {vm}"),
+    "backup:unusable": Row(WARNING, "it cannot use the store for backups: {reason}", "kc-restore",
+        "the command lists the backups once the store works"),
     "backup:unconfigured": Row(WARNING, "no backups any more: the line `backup` is gone", EDITOR,
         "restore the line on both nodes, or write `backup = no` if that is intended"),
     "unbootable:unreadable": Row(WARNING, "its newest backup cannot be read: {reason}",

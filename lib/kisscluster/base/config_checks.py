@@ -87,8 +87,12 @@ def _is_arguments(value: object) -> str:
 
 
 def _is_store(value: object) -> str:
-    """Accept `no`, a local folder or a remote one. A host cannot start with "-", which ssh would take for an option."""
-    return _match(value, r"|no|(([A-Za-z0-9_][\w.-]*@)?[A-Za-z0-9][A-Za-z0-9.-]*:)?/[^\x00-\x1f\x7f]*")
+    """Accept `no`, a local folder, a remote one, or a repository of restic."""
+    host = r"([A-Za-z0-9_][\w.-]*@)?[A-Za-z0-9][A-Za-z0-9.-]*"  # ssh would take a leading "-" for an option
+    text = r"[^\x00-\x1f\x7f]*"
+    return _match(
+        value, rf"|no|({host}:)?/{text}|restic:(ssh:{host}|local:/{text}|(?!ssh:|local:)[a-z0-9]+:(?!-){text})"
+    )
 
 
 CHECKS = {

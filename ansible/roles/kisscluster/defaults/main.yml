@@ -19,6 +19,7 @@ kisscluster_hang_timeout: "{{ kisscluster_current.hang_timeout | default(120) }}
 kisscluster_battery_delay: "{{ kisscluster_current.battery_delay | default(120) }}"
 kisscluster_hardware: ""
 kisscluster_backup: "{{ kisscluster_current.backup | default('') }}"
+kisscluster_backup_password: ""
 kisscluster_backup_at: "{{ kisscluster_current.backup_at | default(['02:00']) }}"
 kisscluster_backups: "{{ kisscluster_current.backups | default(14) }}"
 

@@ -95,7 +95,12 @@ argument_specs:
       kisscluster_backup:
         type: str
         default: ""
-        description: The store for nightly backups, a folder or USER@HOST:/FOLDER. If empty, no backups are made.
+        description: The store for nightly backups, a folder, USER@HOST:/FOLDER or restic:REPOSITORY. If empty, no backups are made.
+      kisscluster_backup_password:
+        type: str
+        default: ""
+        no_log: true
+        description: The password of a restic repository. If empty, the nodes keep the one that they have.
       kisscluster_backup_at:
         type: list
         elements: str

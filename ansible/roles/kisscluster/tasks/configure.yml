@@ -53,6 +53,9 @@
   vars:
     kisscluster_files: "{{ kisscluster_installed | map('extract', hostvars, 'kisscluster_read') | sort(attribute='modified') }}"
 
+- name: Prepare the backups
+  ansible.builtin.import_tasks: backup.yml
+
 - name: Write kisscluster.conf
   ansible.builtin.template:
     src: kisscluster.conf.j2

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 
 from kisscluster.backup.nightly import job_history
-from kisscluster.backup.nightly.schedule import Task, is_expected
+from kisscluster.backup.nightly.schedule import MAX_DURATION, Task, is_expected
 from kisscluster.backup.retention import policy_of
 from kisscluster.backup.verify.compare_rules import unequal
 from kisscluster.base import clock
@@ -18,6 +18,7 @@ from kisscluster.cluster.decide.safety_rules import running_where
 from kisscluster.cluster.observe.state_files import LocalNode
 
 BACKUP, COMPARE, PROVE = "backup", "compare", "prove"
+PRUNE, PRUNE_WANTED = "prune", "prune.wanted"  # when its store was pruned; when a backup made that necessary
 COMPARED = "compare.once"  # how much of its disks has ever been compared
 PROVE_BAD = "prove.bad"  # when it last did not boot from its backup
 PROVE_READ = "prove.read"  # when its newest backup was last read whole; a text is the reason why that failed
@@ -75,9 +76,20 @@ def proofs(local: LocalNode, vms: Iterable[Vm]) -> Iterator[tuple[Vm, Task]]:
             yield vm, found._replace(times=found.times if wanted else (), good=turn, rank=rank)
 
 
+def prunings(local: LocalNode, vms: Iterable[Vm]) -> Iterator[tuple[Vm, Task]]:
+    """The jobs that free space in a store. They do not touch a guest's disks, and may start late: backups can take
+    the whole night.
+    """
+    for vm in vms:
+        plan = policy_of(local.config, vm)
+        if plan.store and last_success(local, PRUNE_WANTED, vm.name) > last_success(local, PRUNE, vm.name):
+            yield vm, task(local, PRUNE, vm, plan.at)._replace(rank=1, window=MAX_DURATION)
+
+
 def tasks(local: LocalNode, vms: Iterable[Vm]) -> Iterator[tuple[Vm, Task]]:
     found = list(vms)
     yield from backups(local, found)
+    yield from prunings(local, found)
     yield from proofs(local, found)
 
 

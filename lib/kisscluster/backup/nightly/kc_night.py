@@ -6,8 +6,9 @@ import sys
 from collections.abc import Callable, Iterable, Iterator
 
 from kisscluster.backup.nightly import job_history
-from kisscluster.backup.nightly.jobs import BACKUP, COMPARE, backups, on_since, tasks
+from kisscluster.backup.nightly.jobs import BACKUP, COMPARE, PRUNE, backups, on_since, tasks
 from kisscluster.backup.nightly.schedule import Task, due, is_expected, may_work
+from kisscluster.backup.pruning import is_restoring
 from kisscluster.backup.retention import policy_of
 from kisscluster.backup.store.stores import open_store
 from kisscluster.base import clock, journal
@@ -53,10 +54,19 @@ def next_task(
             continue  # one comparison per pair
         if task.kind == COMPARE and node.missing:
             continue  # there is no second copy
+        if task.kind == PRUNE and needs_store(local):
+            continue
         silent = clock.boottime() - node.links.silence if node.links.silence else 0.0
         if may_work(node, facts, silent):
             return task
     return None
+
+
+def needs_store(local: LocalNode) -> bool:
+    """Whether either node restores a guest, or has a backup to make. Pruning would lock them out."""
+    waiting = [vm for vm, task in backups(local, known_vms(local)[0]) if task.is_due(clock.wall())]
+    runs = (facts.me.running or (node.alive and facts.peer.running) for _, node, facts in facts_of_all(local, waiting))
+    return any(runs) or is_restoring(local)
 
 
 def store_hangs(local: LocalNode, task: Task) -> bool:
@@ -74,6 +84,8 @@ def run_preemptible(local: LocalNode, task: Task, line: list[str]) -> Completed:
             if program.ended(POLL_INTERVAL):
                 return program.result()
             why = "a backup is due" * bool(task.kind != BACKUP and next_task(local, backups))
+            if task.kind == PRUNE and needs_store(local):
+                why = "a backup or a restore needs the store"
             why = why or "the store does not answer: is its server on?" * store_hangs(local, task)
             why = why or "it did not finish within a day" * (clock.monotonic() > end)
         program.end()
@@ -81,19 +93,27 @@ def run_preemptible(local: LocalNode, task: Task, line: list[str]) -> Completed:
     return Completed(Exit.AGAIN, "", why)
 
 
+def concerned(local: LocalNode, task: Task) -> list[str]:
+    """The guests for which a job has failed. Pruning is done for all guests of a store at once."""
+    if task.kind != PRUNE:
+        return [task.vm]
+    stores = {vm.name: policy_of(local.config, vm).store for vm in known_vms(local)[0]}
+    return [name for name, store in stores.items() if store == stores.get(task.vm)]
+
+
 def run_task(call: Call, local: LocalNode, task: Task) -> bool:
     """Run one job. Its command records a success itself."""
     # in /run, so that a full disk cannot cause endless retries
     call.write(local.run, f"tried/{task.kind}/{task.vm}", str(job_history.Record(int(clock.wall()))))
-    command = f"kc-{task.kind}"
-    line = [command, "--config", call.config_file, "--run-dir", call.run.root, task.vm]
+    command, *options = ("kc-backup", "--prune") if task.kind == PRUNE else (f"kc-{task.kind}",)
+    line = [command, *options, "--config", call.config_file, "--run-dir", call.run.root, task.vm]
     if not call.runner.announce(shlex.join(line)):
         return True
     done = run_preemptible(local, task, line)
     if done.status:
         why = done.stderr.strip().rpartition("\n")[2] or f"exit status {done.status}"
         why = why.removeprefix(f"{command}: ").removeprefix(f"{task.vm}: ")
-        job_history.write(call, local, f"{task.kind}.failed", task.vm, why)
+        job_history.write_all(call, local, {f"{task.kind}.failed/{vm}": why for vm in concerned(local, task)})
         call.log(f"{task.vm}: {command}: {why}", journal.WARNING)
     return not done.status
 

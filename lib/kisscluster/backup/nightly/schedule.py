@@ -27,11 +27,12 @@ class Task(NamedTuple):
     tried: float = 0
     since: float = 0
     rank: int = 0  # the lower rank runs first
+    window: float = START_WINDOW
 
     def is_due(self, now: float) -> bool:
         last = self.times[-1] if self.times else 0.0
         waits = any(0 <= now - begun < RETRY_DELAY for begun in (self.failed, self.tried))  # the clock may be set back
-        return self.good < last and now - last < START_WINDOW and not waits
+        return self.good < last and now - last < self.window and not waits
 
     def is_overdue(self, now: float) -> bool:
         begin = max(self.good, self.since)

@@ -10,10 +10,10 @@ from kisscluster.backup.nightly import job_history
 from kisscluster.backup.retention import policy_of
 from kisscluster.backup.store import reader, saved_definition
 from kisscluster.backup.store.interface import COMMAND_TIMEOUT, Store
-from kisscluster.backup.store.names import DATED, by_age, date
+from kisscluster.backup.store.names import DATED, by_age, date, is_meant
 from kisscluster.backup.store.reader import Source
 from kisscluster.backup.store.saved_definition import Saved
-from kisscluster.backup.store.stores import open_store
+from kisscluster.backup.store.stores import is_repository, open_store
 from kisscluster.backup.store.untrusted import NoRoom
 from kisscluster.base.cli import error_text
 from kisscluster.base.config import Vm, vm_names
@@ -25,7 +25,7 @@ from kisscluster.cluster.commands.common import checked_vm_name
 from kisscluster.cluster.commands.guest_socket import Signalled
 from kisscluster.cluster.commands.peer_ssh import SSH_COMMAND, addresses
 from kisscluster.cluster.observe import state_files
-from kisscluster.cluster.observe.last_good_config import good_vm
+from kisscluster.cluster.observe.last_good_config import good_vm, known_vms
 from kisscluster.cluster.observe.state_files import LocalNode
 
 EXPECTED = "expected the path of a backup's folder or archive"
@@ -76,17 +76,34 @@ def find_backup(local: LocalNode, name: str, scratch: str) -> Chosen:
     vm = base[: day.start()] if day else name
     if day and folder.startswith("/") and folder == config.backup.rstrip("/") and not os.path.exists(name):
         name = base  # a path that kc-backup printed on the peer
+    if day and is_repository(config, repository := name.rpartition("/")[0]):
+        return _choose(*_find(local, _as_configured(local, repository), vm, base), scratch)
     if name not in known and ("/" in name or ":" in name or os.path.exists(name)):
         return Chosen(reader.opened(name, scratch, vm.rpartition(":")[2] if day else ""))
     own = good_vm(local, vm) if checked_vm_name(vm) in known else None
     names = [vm, *former_names(local, own)] if own and not day else [vm]
     best, stores = _find_any(local, store_of(local, own, EXPECTED), names, name if day else "")
+    return _choose(best, stores, scratch, vm if own else "")
+
+
+def _choose(best: str, stores: dict[str, Store], scratch: str, guest: str = "") -> Chosen:
     every = by_age(stores)
     older = every[: every.index(best)]
     with offering(older):
         found = stores[best].source(best, scratch)
     found.in_store = True
-    return Chosen(found, vm if own else "", older)
+    return Chosen(found, guest, older)
+
+
+def configured_stores(local: LocalNode) -> list[str]:
+    texts = {local.config.backup, *(policy_of(local.config, vm).store for vm in known_vms(local)[0])}
+    return sorted(texts - {"", "no"})
+
+
+def _as_configured(local: LocalNode, shown: str) -> Store:
+    """A store is shown without the password in its address."""
+    stores = (open_store(local.config, text) for text in configured_stores(local))
+    return next((store for store in stores if str(store) == shown), open_store(local.config, shown))
 
 
 def store_of(local: LocalNode, own: Vm | None, advice: str) -> Store:
@@ -137,7 +154,7 @@ def _find(local: LocalNode, where: Store, vm: str, name: str) -> tuple[str, dict
                 errors.append(why)
         except (Failure, OSError) as failure:
             errors.append(error_text(failure))
-        matching = [one for one in found if not name or date(one) == date(name)]
+        matching = [one for one in found if not name or is_meant(name, one)]
         best = by_age(matching)[-1] if matching else ""
         if best and (name or (best == newest and not state_files.node_facts(local).alive)):
             break  # do not wait for a dead peer
@@ -147,6 +164,10 @@ def _find(local: LocalNode, where: Store, vm: str, name: str) -> tuple[str, dict
         if last and not newest:
             errors.append(f"the last one was made elsewhere: {last.text}")
         raise Failure(Exit.UNAVAILABLE, "; ".join([text, *errors]))
+    if (twins := [one for one in matching if date(one) == date(best)])[1:]:
+        if newest not in twins or name:
+            raise Failure(Exit.UNSAFE, f"{where} has several backups of that time: name one of {', '.join(twins)}")
+        best = newest
     return best, found
 
 

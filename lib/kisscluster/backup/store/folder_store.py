@@ -34,7 +34,7 @@ class FolderStore(Store):
     def source(self, name: str, scratch: str) -> reader.Source:
         return reader.opened(self.address(name), scratch, guest(name))
 
-    def remove(self, names: Sequence[str]) -> None:
+    def remove(self, names: Sequence[str]) -> bool:
         """Rename a folder first, so that a kill leaves no partial backup. The next backup removes the rest."""
         for name in names:
             mounts.check(self.text, COMMAND_TIMEOUT)
@@ -42,6 +42,7 @@ class FolderStore(Store):
             os.rename(self.address(name), part)
             State.sync(self.text)
             untrusted.remove(part)
+        return True
 
     def on_peer(self, address: str) -> Store:
         return PeerFolder(address, self.text)

@@ -1,16 +1,23 @@
 """What every kind of store offers. stores.open_store() chooses the kind; the commands use only this interface."""
 
 from abc import ABC, abstractmethod
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from kisscluster.backup.store.reader import Source
 from kisscluster.backup.store.writer import Target
+from kisscluster.base.exits import Failure
 
 COMMAND_TIMEOUT = 60.0  # seconds for a short command; a sleeping disk has to spin up
 
 
+class Locked(Failure):
+    """Another program has locked the store."""
+
+
 class Store(ABC):
     """`text`: the store as it is shown. A method raises Failure or OSError if the store cannot be reached."""
+
+    needs_pruning = False  # remove() frees no space until prune() has run
 
     def __init__(self, text: str) -> None:
         self.text = text
@@ -43,8 +50,16 @@ class Store(ABC):
         """Open a backup. `scratch`: the folder for images that have to be unpacked."""
 
     @abstractmethod
-    def remove(self, names: Sequence[str]) -> None:
-        """Delete these backups."""
+    def remove(self, names: Sequence[str]) -> bool:
+        """Delete these backups. Return False if the store refuses that by design."""
+
+    def prune(self) -> None:
+        """Free the space of deleted backups."""
+        return
+
+    def wait_until_free(self, waiting: Callable[[str], object]) -> None:
+        """Wait until the store accepts a new backup. `waiting` is called with the reason for a delay."""
+        return
 
     def on_peer(self, address: str) -> "Store | None":
         """Return what the node at that address has in the store's place, or None if both nodes share the store."""

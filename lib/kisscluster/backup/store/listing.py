@@ -5,8 +5,7 @@ from contextlib import suppress
 from datetime import datetime
 from typing import NamedTuple
 
-from kisscluster.backup.retention import policy_of
-from kisscluster.backup.store.find_backup import EXPECTED, former_names, of_peer, store_of
+from kisscluster.backup.store.find_backup import EXPECTED, configured_stores, former_names, of_peer, store_of
 from kisscluster.backup.store.interface import Store
 from kisscluster.backup.store.names import TIME, date, guest
 from kisscluster.backup.store.stores import open_store
@@ -51,9 +50,9 @@ def in_store(call: Call, local: LocalNode, where: Store) -> tuple[dict[str, tupl
 def gather(call: Call, local: LocalNode) -> tuple[list[Row], bool]:
     vms = known_vms(local)[0]
     today = {old: vm.name for vm in vms for old in former_names(local, vm)}
-    stores = {local.config.backup, *(policy_of(local.config, vm).store for vm in vms)} - {"", "no"}
+    stores = [open_store(local.config, text) for text in configured_stores(local)]
     rows, complete = [], True
-    for where in [open_store(local.config, text) for text in sorted(stores)] or [store_of(local, None, EXPECTED)]:
+    for where in stores or [store_of(local, None, EXPECTED)]:
         found, seen = in_store(call, local, where)
         complete &= seen
         for name, (size, shown) in found.items():

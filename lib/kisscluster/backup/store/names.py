@@ -8,7 +8,7 @@ from kisscluster.base import clock
 TIME = "%Y-%m-%d_%H%M%S"
 DATE = r"\d{4}-\d\d-\d\d_\d{6}"
 ARCHIVE = ".tar.zst"
-DATED = re.compile(rf"_({DATE})({re.escape(ARCHIVE)})?$")
+DATED = re.compile(rf"_({DATE})({re.escape(ARCHIVE)}|\.[0-9a-f]{{8,64}})?$")  # the digits: an ID of restic
 
 
 def new_name(vm: str) -> str:
@@ -22,6 +22,11 @@ def date(name: str) -> str:
 
 def guest(name: str) -> str:
     return DATED.sub("", name)
+
+
+def is_meant(typed: str, name: str) -> bool:
+    """Whether a typed name means this backup of the same guest. The ending may be left out."""
+    return date(typed) == date(name) and (name.startswith(typed) or typed.endswith(ARCHIVE))
 
 
 def is_of(vm: str, name: str, ending: str = "") -> bool:

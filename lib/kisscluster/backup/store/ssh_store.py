@@ -33,9 +33,11 @@ def parse_sizes(lines: str) -> dict[str, int]:
 
 
 class SshStore(Store):
-    def __init__(self, host: str, folder: str) -> None:
+    """`advice` is added to an error."""
+
+    def __init__(self, host: str, folder: str, advice: str = "") -> None:
         super().__init__(f"{host}:{folder}")
-        self.host, self.folder = host, folder
+        self.host, self.folder, self.advice = host, folder, advice
 
     def line(self, script: str) -> list[str]:
         return [*SSH, self.host, f"cd {shlex.quote(self.folder)} && {script}"]
@@ -43,7 +45,7 @@ class SshStore(Store):
     def ask(self, script: str, timeout: float = COMMAND_TIMEOUT) -> Completed:
         done = ask(self.line(script), timeout)
         if done.status:
-            raise Failure(Exit.UNAVAILABLE, f"{self}: {done.message or f'ssh exited with {done.status}'}")
+            raise Failure(Exit.UNAVAILABLE, f"{self}: {done.message or f'ssh exited with {done.status}'}{self.advice}")
         return done
 
     def check(self, timeout: float = COMMAND_TIMEOUT) -> None:
@@ -62,9 +64,10 @@ class SshStore(Store):
     def source(self, name: str, scratch: str) -> reader.Source:
         return reader.opened(self.address(name), scratch, guest(name))
 
-    def remove(self, names: Sequence[str]) -> None:
+    def remove(self, names: Sequence[str]) -> bool:
         for name in names:
             self.ask(f"rm -f {shlex.quote(name)}")
+        return True
 
 
 class PeerFolder(SshStore):

@@ -1,7 +1,11 @@
 """The value of the key `backup` becomes a store. Only this module knows the kinds."""
 
+import os
+
 from kisscluster.backup.store.folder_store import FolderStore
 from kisscluster.backup.store.interface import COMMAND_TIMEOUT, Store
+from kisscluster.backup.store.restic import PASSWORD
+from kisscluster.backup.store.restic_store import PREFIX, ResticStore
 from kisscluster.backup.store.ssh_store import SshStore
 from kisscluster.base.cli import error_text
 from kisscluster.base.config import Config
@@ -12,7 +16,24 @@ def open_store(config: Config, text: str) -> Store:
     host, colon, folder = text.partition(":")
     if text.startswith("/") or not colon:
         return FolderStore(text)
-    return SshStore(host, folder)
+    if not text.startswith(PREFIX):
+        return SshStore(host, folder)
+    if _is_host_named_restic(config, text):
+        advice = f"; if you mean a restic repository, put its password into {os.path.dirname(config.file)}/{PASSWORD}"
+        return SshStore(host, folder, advice)
+    return ResticStore(text, os.path.dirname(config.file))
+
+
+def _is_host_named_restic(config: Config, text: str) -> bool:
+    """Up to release 0.4, restic:/FOLDER meant an ssh store. It still does on a node that has nothing of restic."""
+    folder = text.removeprefix(PREFIX)
+    signs = (f"{os.path.dirname(config.file)}/{PASSWORD}", f"{folder}/config")
+    return folder.startswith("/") and not any(map(os.path.lexists, signs))
+
+
+def is_repository(config: Config, text: str) -> bool:
+    """Whether the backups in that store have no path of their own."""
+    return isinstance(open_store(config, text), ResticStore)
 
 
 def unusable(config: Config, text: str, timeout: float = COMMAND_TIMEOUT) -> str:

@@ -38,6 +38,7 @@ class Folder:
     """A backup folder, which gets its final name only when it is complete. `made`: the location to print."""
 
     ending, in_order, has_checksums = "qcow2", False, True
+    size, was_locked = 0, False
 
     def __init__(self, where: str, vm: str) -> None:
         if not os.path.isdir(where):
@@ -133,6 +134,8 @@ def _made_by(command: list[str]) -> bytes:
 class Pipe:
     ending, in_order, has_checksums, place = "raw", True, True, ""
     out, made, where = 1, "", ""
+    size = 0  # bytes of all disks; set before the first write
+    was_locked = False  # it has failed only because another program had locked the store
 
     def __init__(self, vm: str) -> None:
         if self.out == 1 and os.isatty(1):
@@ -160,7 +163,7 @@ class Pipe:
     def receive(self, disk: Disk, path: str) -> Iterator[Callable[[], None]]:
         self._head(image(disk, self), disk.size)
         digest = hashlib.sha256()
-        server = PipeServer(path, disk.size, self.out, digest.update if self.has_checksums else len)
+        server = PipeServer(path, disk.size, self.out, digest.update if self.has_checksums else None)
         server.start()
 
         def finish() -> None:

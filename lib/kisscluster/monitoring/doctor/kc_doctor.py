@@ -26,6 +26,7 @@ from kisscluster.monitoring.doctor.libvirt_guests import conflicts
 from kisscluster.monitoring.doctor.read_firewall import read_firewall
 from kisscluster.monitoring.doctor.read_libvirt import is_closed, others
 from kisscluster.monitoring.doctor.read_setup import read_setup
+from kisscluster.monitoring.doctor.try_stores import try_stores
 from kisscluster.monitoring.status.cluster_status import find_too_small, named
 from kisscluster.monitoring.status.kc_status import show_problems
 from kisscluster.monitoring.status.ping_target import find_inner_ping
@@ -81,8 +82,10 @@ def work(call: Call) -> int:
         Problem(topic, me, fault.text, fault.command(file, peer), advice=fault.advice) for topic, fault in results
     ]
     lost_ssh, no_ssh = reaches(call, local)
-    found = named(local, found + lost_ssh)
+    bad_stores, untried = try_stores(local, call.timeout)
+    found = named(local, found + lost_ssh + bad_stores)
     unknown = judge_setup.unknown(facts) + ["firewall"] * (rules.rules is None) + ["libvirt"] * is_closed() + no_ssh
+    unknown += untried
     if call.options.json:
         print(json.dumps({"findings": [item.shown() for item in found], "unknown": unknown}))
     elif not call.options.quiet:

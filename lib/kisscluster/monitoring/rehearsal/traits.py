@@ -20,7 +20,7 @@ from kisscluster.cluster.observe.file_digests import PAIR
 from kisscluster.cluster.observe.state_files import LocalNode
 
 UNKNOWN, REACHED, UNREACHED = "-", "yes", "no"
-DAY = 86400  # seconds
+DAY, STORE_TIMEOUT = 86400, 60.0  # seconds; a sleeping disk has to spin up
 BACKING_DISK = re.compile(r"resource (\S+)(?: on (\S+))?(?: volume \d+)? disk")  # a key of drbd_config.options
 
 
@@ -89,7 +89,7 @@ def _access(call: Call, local: LocalNode, store: str, guest: str) -> str:
     recent = last and (local.run.age(file) or 0) < DAY and theirs in (UNKNOWN, last.split()[0])
     if recent and not store.startswith("/"):
         return last
-    why = store_problem(store)
+    why = store_problem(local, store, STORE_TIMEOUT)
     found = as_value(f"{UNREACHED} {why}") if why else REACHED
     call.remove(local.run, file)  # so that its age starts again
     call.write(local.run, file, found)

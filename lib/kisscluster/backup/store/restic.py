@@ -1,0 +1,203 @@
+"""Run restic on one repository. docs/platform.md, "restic" describes the behaviour that this relies on."""
+
+import json
+import os
+import re
+import shlex
+import shutil
+import signal
+import subprocess
+from collections.abc import Sequence
+from contextlib import suppress
+from datetime import datetime
+from typing import IO
+
+from kisscluster.backup.store import untrusted
+from kisscluster.backup.store.interface import Locked
+from kisscluster.base import clock
+from kisscluster.base.config_text import as_text, contents
+from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.run import WITH_US, Completed, environment
+from kisscluster.base.ssh import SSH
+from kisscluster.base.state import system_path
+
+PASSWORD, SETTINGS = "backup.password", "restic.env"  # beside kisscluster.conf
+CACHE = "/var/cache/restic"
+BY_SSH = "ssh:"  # our short form for a server whose forced command is `rclone serve restic --stdio`
+STOP_TIMEOUT = 10.0  # seconds for restic to remove its lock
+ACTIVE = 1 << 16  # bytes; a restic that reads and writes fewer is waiting for its server
+MAX_OUTPUT, MAX_ERRORS = 64 << 20, 1 << 16  # bytes
+STALE_AFTER = 1800  # seconds after which restic counts any lock as stale
+MAX_LOCKS = 20
+LOCKED = "repository is already locked"
+NOISE = re.compile(
+    r"rclone: .* NOTICE: .*|signal \w+ received.*|the `unlock` command.*|storage ID .*|\S+\.(go|s):\d+|\S+"
+)
+RETRY = re.compile(r"^\w+\(.*?\) (returned error, retrying after \S+|failed): ")
+
+
+def without_password(text: str) -> str:
+    """The address of a REST server can contain one."""
+    return re.sub(r"(://[^/:@\s]*):[^/\s]*@", r"\1:***@", text)
+
+
+def summary(stderr: str) -> str:
+    """Return restic's complaints as one line. It repeats them at each retry, and prints some as JSON."""
+    lines = []
+    for line in stderr.splitlines():
+        with suppress(ValueError, KeyError, TypeError):
+            line = str(json.loads(line)["message"])
+        lines += [RETRY.sub("", one.strip()).removeprefix("Fatal: ") for one in line.splitlines()]
+    useful = list(dict.fromkeys(line for line in lines if line and not NOISE.fullmatch(line)))
+    return without_password("; ".join(line[:300] for line in useful[:3]))
+
+
+class Process:
+    """A running restic. It has no terminal: restic would hand ours to its ssh, which would ask questions there."""
+
+    def __init__(self, command: list[str], variables: dict[str, str], stdin: int = subprocess.DEVNULL) -> None:
+        self.out, self.errors = (open(os.memfd_create(name), "r+b") for name in ("stdout", "stderr"))  # noqa: SIM115
+        self.child = subprocess.Popen(
+            [*WITH_US, *command],
+            env=variables,
+            stdin=stdin,
+            stdout=self.out,
+            stderr=self.errors,
+            start_new_session=True,
+        )
+
+    def ended(self, seconds: float) -> bool:
+        with suppress(subprocess.TimeoutExpired):
+            self.child.wait(seconds)
+        return self.child.returncode is not None
+
+    @property
+    def stderr(self) -> str:
+        return _text(self.errors, MAX_ERRORS)
+
+    def wait(self, stall: float, until: re.Pattern[str] | None = None) -> Completed:
+        """Wait for the end, or for a message that matches `until`. Give up after `stall` seconds without traffic."""
+        moved, end = 0, clock.monotonic() + stall
+        while not self.ended(0.1):
+            if (now := self._traffic()) > moved + ACTIVE:
+                moved, end = now, clock.monotonic() + stall
+            if until and until.search(self.stderr):
+                return Completed(1, "", self.stderr)
+            if clock.monotonic() > end:
+                return Completed(Exit.TIMEOUT, "", f"no answer for {stall:g} s\n{self.stderr}")
+            if sum(os.fstat(file.fileno()).st_size for file in (self.out, self.errors)) > MAX_OUTPUT:
+                return Completed(1, "", f"restic printed more than {MAX_OUTPUT >> 20} MiB")
+        return Completed(self.child.returncode, _text(self.out, MAX_OUTPUT), self.stderr)
+
+    def _traffic(self) -> int:
+        with suppress(OSError), open(f"/proc/{self.child.pid}/io", encoding="ascii") as stream:
+            return sum(int(line.split()[1]) for line in stream if line.startswith(("rchar", "wchar")))
+        return 0
+
+    def close(self) -> None:
+        if not self.ended(0):
+            self.child.send_signal(signal.SIGINT)
+            if not self.ended(STOP_TIMEOUT):
+                os.killpg(self.child.pid, signal.SIGKILL)
+                self.ended(1)  # a dead file server can block it forever
+        self.out.close()
+        self.errors.close()
+
+
+def _text(file: IO[bytes], limit: int) -> str:
+    return os.pread(file.fileno(), min(limit, os.fstat(file.fileno()).st_size), 0).decode(errors="replace")
+
+
+class Restic:
+    """`shown`: the store, for messages; `etc`: the folder of kisscluster.conf."""
+
+    def __init__(self, repository: str, shown: str, etc: str) -> None:
+        self.repository, self.shown, self.options = repository, shown, list[str]()
+        self.password, self.settings = f"{etc}/{PASSWORD}", f"{etc}/{SETTINGS}"
+        if repository.startswith(BY_SSH):
+            ssh = shlex.join([*SSH, repository.removeprefix(BY_SSH)])
+            self.repository, self.options = "rclone:", ["-o", f"rclone.program={ssh}"]
+
+    def call(self, *arguments: str) -> tuple[list[str], dict[str, str]]:
+        """Return the command and its environment. Command lines are public, so the repository is in the latter."""
+        variables = environment() | {"HOME": os.path.expanduser("~"), "RESTIC_CACHE_DIR": system_path(CACHE)}
+        if not shutil.which("restic", path=variables["PATH"]):
+            raise Failure(Exit.UNAVAILABLE, f"{self.shown}: restic is not installed: apt install restic")
+        if not as_text(_secret(self.password)).strip():
+            why = "expected the password of the backups: copy it from the other node, or from where you keep it"
+            raise Failure(Exit.CONFIG, f"{self.password}: missing or empty: {why}")
+        variables |= self._read_settings()
+        variables |= {"RESTIC_REPOSITORY": self.repository, "RESTIC_PASSWORD_FILE": self.password}
+        return ["restic", *self.options, *variables.pop("OPTIONS", "").split(), *arguments], variables
+
+    def _read_settings(self) -> dict[str, str]:
+        out = {}
+        for number, line in enumerate(as_text(_secret(self.settings)).splitlines(), 1):
+            found = re.fullmatch(r"""\s*(?:export\s+)?(\w+)\s*=\s*(?:"([^\0]*)"|'([^\0]*)'|([^\0]*?))\s*""", line)
+            if found:
+                out[found[1]] = found[2] or found[3] or found[4] or ""
+            elif line.strip() and not line.lstrip().startswith("#"):
+                raise Failure(Exit.CONFIG, f"{self.settings}: line {number}, not shown: expected NAME=VALUE")
+        return out
+
+    def typed(self, *arguments: str) -> str:
+        """The same command for a person to type."""
+        repository = without_password(self.repository)
+        line = shlex.join(["restic", *self.options, "-r", repository, "-p", self.password, *arguments])
+        if os.path.exists(self.settings):
+            return f"(set -a; . {shlex.quote(self.settings)}; {line} $OPTIONS)"
+        return line
+
+    def run(self, arguments: Sequence[str], stall: float = 0, until: re.Pattern[str] | None = None) -> Completed:
+        process = Process(*self.call(*arguments))
+        try:
+            return process.wait(stall or untrusted.STALL_TIMEOUT, until)
+        finally:
+            process.close()
+
+    def run_locking(self, arguments: Sequence[str], until: re.Pattern[str] | None = None) -> Completed:
+        """Run a command that locks the repository. If a dead restic has left a lock, remove it and try again."""
+        done = self.run(arguments, until=until)
+        if done.status and LOCKED in done.stderr and self._may_unlock() and not self.run(["unlock"]).status:
+            done = self.run(arguments, until=until)
+        return done
+
+    def _may_unlock(self) -> bool:
+        """restic tests a young lock of this host by a SIGHUP to its PID. After a reboot, that may be a guest's QEMU."""
+        listed = self.run(["--no-lock", "list", "locks"])
+        names = re.findall(r"^[0-9a-f]{64}$", listed.stdout, re.M)
+        if listed.status or len(names) > MAX_LOCKS:
+            return False
+        for name in names:
+            with suppress(ValueError, KeyError, TypeError, OSError):  # the lock or its process is gone
+                lock = json.loads(self.run(["--no-lock", "cat", "lock", name]).stdout)
+                young = clock.wall() - datetime.fromisoformat(lock["time"]).timestamp() <= STALE_AFTER
+                if young and lock["hostname"] == os.uname().nodename and not _is_restic(int(lock["pid"])):
+                    return False
+        return True
+
+    def checked(self, done: Completed) -> str:
+        """Return the output, or raise Failure."""
+        if not done.status:
+            return done.stdout
+        why = f"{self.shown}: {summary(done.stderr) or f'restic exited with {done.status}'}"
+        if LOCKED in done.stderr:
+            raise Locked(Exit.AGAIN, why)
+        if "wrong password" in done.stderr:
+            raise Failure(Exit.CONFIG, f"{why}: expected the repository's password in {self.password}")
+        if "Is there a repository" in done.stderr:
+            why = why.partition("; Is there a repository")[0]
+            raise Failure(Exit.UNAVAILABLE, f"{why}; if the repository is new, create it: {self.typed('init')}")
+        raise Failure(Exit.UNAVAILABLE, why)
+
+
+def _secret(file: str) -> bytes:
+    try:
+        return contents(file)
+    except FileNotFoundError:
+        return b""
+
+
+def _is_restic(pid: int) -> bool:
+    """Raises OSError if there is no such process. kill(2) takes 0 and less for whole groups."""
+    return pid > 0 and contents(f"/proc/{pid}/comm") == b"restic\n"

@@ -1,0 +1,163 @@
+"""Fourteen nights of backups to restic: their room, processor time and memory. `make bench` prints the figures.
+
+The guest is a real QEMU. Its disk is an ext4 with files of this machine, and gains 1 % of its size in files each night.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import re
+import shutil
+import subprocess
+import time
+from collections.abc import Iterator
+from contextlib import closing, contextmanager, suppress
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import IO, NamedTuple
+
+from tests.cli.node import FakeNode
+from tests.cli.qemu_guest import HALT, MIB, Guest
+from tests.cli.stores import PASSWORD, Site
+
+GIB = 1 << 30
+NIGHTS, TIMED = 14, 4  # the last nights are compared with restic alone
+FILLED = 0.6  # of the disk, before the first night
+
+
+class Usage(NamedTuple):
+    seconds: float  # of a processor, with all children
+    memory: float  # MiB at the peak, without children
+
+
+class Nights(NamedTuple):
+    first_room: int
+    room: int
+    first: float  # processor seconds of the first night
+    later: float  # of a later one
+    alone: float  # of restic alone, for the same
+    exact: int  # restores
+    backup: Usage
+    restore: Usage
+
+
+def real_files() -> Iterator[Path]:
+    for top in ("/usr/bin", "/usr/lib", "/usr/share"):
+        for folder, folders, names in os.walk(top):
+            folders.sort()
+            paths = (Path(folder, name) for name in sorted(names) if re.fullmatch(r"[\w.+-]+", name))
+            yield from (path for path in paths if not path.is_symlink() and 0 < path.stat().st_size < 4 * MIB)
+
+
+def take(files: Iterator[Path], size: float) -> Iterator[Path]:
+    while size > 0:
+        file = next(files)
+        size -= file.stat().st_size
+        yield file
+
+
+class Ext4(Guest):
+    sizes = (GIB,)
+
+    def fill(self, disk: IO[bytes], size: int) -> None:
+        self.files, root = real_files(), self.node.base / "files"
+        for file in take(self.files, FILLED * GIB):
+            copy = root / file.relative_to("/")
+            copy.parent.mkdir(parents=True, exist_ok=True)
+            shutil.copyfile(file, copy)
+        subprocess.run(["/sbin/mke2fs", "-qFt", "ext4", "-d", root, disk.name, f"{GIB >> 10}k"], check=True)
+        shutil.rmtree(root)
+        disk.write(HALT)
+        disk.truncate(size)
+
+    def add_files(self, night: int) -> None:
+        lines = [f"write {file} {number}" for number, file in enumerate(take(self.files, GIB / 100))]
+        script = "\n".join([f"mkdir night{night}", f"cd night{night}", *lines])
+        subprocess.run(["/sbin/debugfs", "-wf-", self.disks[0]], input=script.encode(), capture_output=True, check=True)
+
+    def seconds(self) -> float:
+        fields = Path(f"/proc/{self.process.pid}/stat").read_text().rpartition(")")[2].split()
+        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+
+class Large(Ext4):
+    """Zeroes follow the file system."""
+
+    sizes = (10 * GIB,)
+
+
+@contextmanager
+def new_site(guest: type[Ext4]) -> Iterator[tuple[Site, Ext4]]:
+    with TemporaryDirectory(dir="/var/tmp") as base, closing(Site(FakeNode(Path(base)), "restic", guest)) as site:
+        shutil.rmtree(site.folder)
+        site.restic("init")  # with a key as slow as people's
+        assert isinstance(site.guest, Ext4)
+        yield site, site.guest
+
+
+def usage(command: list[str], variables: dict[str, str], source: IO[bytes] | None = None) -> Usage:
+    peak = 0
+    with subprocess.Popen(command, env=variables, stdin=source, stdout=subprocess.DEVNULL) as process:
+        while not (ended := os.wait4(process.pid, os.WNOHANG))[0]:
+            with suppress(IndexError):
+                peak = int(re.findall(r"VmHWM:\s*(\d+)", Path(f"/proc/{process.pid}/status").read_text())[0])
+            time.sleep(0.05)
+    assert ended[1] == 0, command
+    return Usage(ended[2].ru_utime + ended[2].ru_stime, peak / 1024)
+
+
+def ours(site: Site, *command: str) -> Usage:
+    with site.node.beating():
+        return usage(site.node.argv(*command), site.node.environment())
+
+
+def back_up(site: Site, guest: Ext4) -> Usage:
+    """Includes what the guest's QEMU needs to read and send the disk."""
+    before, used = guest.seconds(), ours(site, "kc-backup", "-q", "web1")
+    return used._replace(seconds=used.seconds + guest.seconds() - before)
+
+
+def restic_alone(site: Site) -> float:
+    """On a copy of the repository."""
+    copy = site.node.base / "copy"
+    subprocess.run(["cp", "-al", site.folder, copy], check=True)
+    variables = {"PATH": os.defpath, "RESTIC_PASSWORD": PASSWORD, "RESTIC_CACHE_DIR": f"{site.node.base}/cache"}
+    with site.guest.disks[0].open("rb") as disk:
+        used = usage(["restic", "-r", str(copy), "backup", "--quiet", "--stdin"], variables, disk)
+    shutil.rmtree(copy)
+    return used.seconds
+
+
+def room(site: Site) -> int:
+    return sum(path.stat().st_size for path in site.folder.rglob("*") if path.is_file())
+
+
+def digest(file: Path) -> str:
+    with file.open("rb") as stream:
+        return hashlib.file_digest(stream, "sha256").hexdigest()
+
+
+def nights() -> Nights:
+    with new_site(Ext4) as (site, guest):
+        first, first_room, digests = back_up(site, guest), room(site), [digest(guest.disks[0])]
+        later, alone = list[Usage](), list[float]()
+        for night in range(1, NIGHTS):
+            guest.add_files(night)
+            digests.append(digest(guest.disks[0]))
+            if night >= NIGHTS - TIMED:
+                alone.append(restic_alone(site))
+            later.append(back_up(site, guest))
+        site.stop()
+        exact = 0
+        for name, wanted in zip(site.listed(), digests, strict=True):
+            restore = ours(site, "kc-restore", "-q", "--yes", name)
+            exact += digest(site.devices[0]) == wanted
+        assert len(set(digests)) == NIGHTS
+        seconds = sum(one.seconds for one in later[-TIMED:]) / TIMED
+        return Nights(first_room, room(site), first.seconds, seconds, sum(alone) / TIMED, exact, later[-1], restore)
+
+
+def large() -> Usage:
+    with new_site(Large) as (site, guest):
+        return back_up(site, guest)

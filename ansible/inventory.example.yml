@@ -69,6 +69,7 @@ kisscluster:
     # kisscluster_backup_password: "..."  # for a restic repository; keep a copy outside the nodes
     # kisscluster_backup_at: ["02:00"]    # times of the backups, in quotes
     # kisscluster_backups: 14             # how many backups of each guest are kept
+    # kisscluster_backup_keep: [8 weeks, 12 months]  # also the last one of each
 
     # What configures the networks: networkd, ifupdown, or leave if you have set up the bridge and the addresses yourself
     kisscluster_network: networkd

@@ -369,3 +369,11 @@ def test_a_signal_before_the_pause_is_not_swallowed(guest: Guest) -> None:
     with pytest.raises(Signalled), Interrupted(f"{guest.where}/qmp", 30) as qmp, block_filters.at_rest(qmp):
         pass
     assert guest.running()
+
+
+def test_a_backup_never_leaves_out_all_disks(node: FakeNode, guest: Guest, to: Path) -> None:
+    with (node.etc / "vm/web1.conf").open("a") as conf:
+        conf.write("backup_skip = 0, 1\n")
+    done = node.call("kc-backup", "web1", str(to))
+    assert done.returncode == 0 and "key backup_skip, value 0, 1: expected some of its disks" in done.stderr
+    assert len(list(to.glob("*/disk?.qcow2"))) == 2 and "backup_skip" not in next(to.glob("*/web1.yml")).read_text()

@@ -252,3 +252,8 @@ def test_one_whose_image_names_another_file(backup: Backup) -> None:
     backed = ["qemu-img", "create", "-qf", "qcow2", "-F", "raw", "-b", f"{backup.node.base}/disk.raw"]
     subprocess.run([*backed, backup.folder / "disk0.qcow2"], check=True)
     assert backup.prove()[0] == 1 and "disk0.qcow2: it needs another file" in backup.kept("prove.bad")
+
+
+def test_a_disk_that_was_left_out_is_empty(backup: Backup) -> None:
+    (backup.folder / "mail.yml").write_text(CONF.replace("disks: [3M]", "disks: [3M, 2T]\nbackup_skip: [1]"))
+    assert "disk1" in backup.prove("-n")[1] and backup.prove()[0] == 0

@@ -259,7 +259,7 @@ def test_numbers_of_libvirt_that_are_none(more: str, why: str) -> None:
     ("cipassword: Tr0ub4dor", "a password for cloud-init"), ("description: a%3Ab%0Ac", "# a:b\n# c\n"),
     ("boot: order=net0;scsi0\nnet0: virtio", "network boot: "),
     ("net0: virtio,bridge=br0", "the file has no MAC address"), ("scsi1: s:2,size=0", "enter the size of s:2:"),
-    ("scsi1: s:2,size=1T,backup=no", "scsi1: backup=0: here a backup includes all disks"),
+    ("scsi1: s:2,size=1T,backup=no", "scsi1: backup=0: to leave it out here, set backup_skip"),
     ("agent: enabled=1,type=isa", "#   agent: type=isa\n"),
     ("boot: nc\nbootdisk: scsi0\nnet0: virtio", "network boot: "),
     ("boot: cdn\nbootdisk: scsi1\nscsi1: s:2,size=1G", "s:2 comes first because it is the boot disk"),

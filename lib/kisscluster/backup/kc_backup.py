@@ -4,6 +4,7 @@ import argparse
 import os
 import shlex
 import signal
+from collections.abc import Iterable
 
 from kisscluster.backup import pruning
 from kisscluster.backup.live_guest import LiveGuest, read_extra_volumes
@@ -23,7 +24,7 @@ from kisscluster.cluster.commands import thaw
 from kisscluster.cluster.commands.common import checked_vm_name, load_node, named_vm, unit_option, vm_argument
 from kisscluster.cluster.commands.guest_socket import fail_by_signals, socket_of
 from kisscluster.hypervisor import block_filters
-from kisscluster.hypervisor.block_filters import Disk
+from kisscluster.hypervisor.block_filters import Disk, PausedGuest
 from kisscluster.hypervisor.hardware import EXTRA_VOLUMES
 from kisscluster.hypervisor.qmp import Qmp
 
@@ -115,28 +116,43 @@ def nearly_full(own: str, *folders: str) -> str:
     return next((one for one in folders if one and os.stat(one).st_dev == os.stat(own).st_dev), "")
 
 
-def save(backup: Backup, target: Target) -> bool:
-    scratch = backup.call.options.scratch
-    disks, frozen = backup.begin(lambda guest, disks: block_filters.attach_backup(guest, disks, scratch), thaw.COPYING)
+def chosen(vm: Vm, disks: list[Disk]) -> list[Disk]:
+    """Return the disks to back up. A wrong number in `backup_skip` must not stop the guest's backups."""
+    return [disk for disk in disks if disk.number not in vm.backup_skip] or disks
+
+
+def definition(backup: Backup, target: Target, every: list[Disk], small: Iterable[str]) -> str:
+    vm, folder = backup.vm, backup.local.config.definitions
     when = clock.format_time(clock.wall(), "%Y-%m-%d %H:%M:%S %z")
-    volumes = read_extra_volumes(backup.vm)
-    small = {name: volumes[number] for name, number in SMALL.items() if number in volumes}
-    files = {"import": [image(disk, target) for disk in disks]}
+    skipped = tuple(disk.number for disk in every if disk not in chosen(vm, every))
+    if skipped != vm.backup_skip:
+        why = f"expected some of its disks, not all: they are 0 to {len(every) - 1}"
+        backup.call.log(f"warning: {vm.name}: key backup_skip, value {', '.join(map(str, vm.backup_skip))}: {why}")
+    # `import` fills the disks in their order, so it ends at a gap
+    files = {"import": [image(disk, target) for disk in every[: min(skipped, default=None)]]}
     files |= {EXTRA_VOLUMES[SMALL[name]].image_key: [name] for name in small}
-    folder = backup.local.config.definitions
-    defaults, own = read_keys(f"{folder}/defaults.yml"), read_keys(f"{folder}/vm/{backup.vm.name}.yml")
-    sizes = [disk.size for disk in disks]
-    target.size = sum(sizes)
-    remarks = [checksums.PROMISE] if target.has_checksums else []
-    text = saved_definition.for_backup(backup.vm, when, target.place, sizes, files, defaults, own.get("pool"), remarks)
-    target.put(f"{backup.vm.name}.yml", text.encode())
-    if common := read_text(f"{folder}/defaults.yml"):
+    defaults, pool = read_keys(f"{folder}/defaults.yml"), read_keys(f"{folder}/vm/{vm.name}.yml").get("pool")
+    sizes, remarks = [disk.size for disk in every], [checksums.PROMISE] if target.has_checksums else []
+    saved = vm._replace(backup_skip=skipped)
+    return saved_definition.for_backup(saved, when, target.place, sizes, files, defaults, pool, remarks)
+
+
+def save(backup: Backup, target: Target) -> bool:
+    def attach(guest: PausedGuest, disks: list[Disk]) -> None:
+        block_filters.attach_backup(guest, chosen(backup.vm, disks), backup.call.options.scratch)
+
+    every, frozen = backup.begin(attach, thaw.COPYING)
+    disks, volumes = chosen(backup.vm, every), read_extra_volumes(backup.vm)
+    small = {name: volumes[number] for name, number in SMALL.items() if number in volumes}
+    target.size = sum(disk.size for disk in disks)
+    target.put(f"{backup.vm.name}.yml", definition(backup, target, every, small).encode())
+    if common := read_text(f"{backup.local.config.definitions}/defaults.yml"):
         target.put(DEFAULTS, common.encode())
     for name, data in small.items():
         target.put(name, data)
     before = 0
     for disk in disks:
-        backup.send(disk, target, before, sum(sizes))
+        backup.send(disk, target, before, target.size)
         before += disk.size
     target.finish()
     return frozen
@@ -218,9 +234,9 @@ def work(call: Call) -> int:
         return Exit.OK
     target = target_of(call, vm, where)
     with socket_of(call, "qmp"), backup.qmp() as qmp:  # fails unless the guest runs here
-        disks = block_filters.disks(qmp)
-    for command in (command for disk in disks for command in target.commands(disk, backup.socket)):
-        call.runner.announce(shlex.join(command))
+        disks = chosen(vm, block_filters.disks(qmp))
+    for line in dict.fromkeys(shlex.join(one) for disk in disks for one in target.commands(disk, backup.socket)):
+        call.runner.announce(line)
     if call.dry:
         return Exit.OK
     fail_by_signals()

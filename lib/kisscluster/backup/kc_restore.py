@@ -261,6 +261,9 @@ def restore(job: Restore) -> None:
                 warn_without_generation(call, good_vm(local, name))
         if there or not call.dry:
             job.write(good_vm(local, name), found)
+    for number in job.saved.skipped:
+        state = "it keeps its data" if there else "format it in the guest"
+        call.log(f"{name}: disk {number} is not restored, because `backup_skip` left it out of the backup: {state}")
 
 
 def work(call: Call) -> int:

@@ -28,7 +28,8 @@ def _surplus(local: LocalNode, store: Store, vm: Vm, newest: str) -> list[str]:
     names = [name for name in store.names(vm.name) if store.address(name) != newest]
     if newest:
         names.append(os.path.basename(newest))
-    return list(surplus(names, policy_of(local.config, vm).keep))
+    policy = policy_of(local.config, vm)
+    return list(surplus(names, policy.keep, policy.periods))
 
 
 def after_backup(call: Call, local: LocalNode, store: Store, vm: Vm, made: str) -> None:

@@ -26,6 +26,8 @@ BIOS, SECURE = "bios", "secureboot"
 STORE = "a folder such as /srv/backup, a remote folder such as backup@nas:/srv/backup, restic:REPOSITORY, or no"
 TIMES = "one or more times of day, such as 02:00"
 BACKUPS_RANGE = "a number from 1 to 10000"
+PERIODS = "numbers of days, weeks, months or years, such as 8 weeks, 12 months"
+DISK_NUMBERS = "numbers of disks, counted from 0, such as 1, 2"
 NIC_MODELS = "virtio, e1000e, rtl8139 or vmxnet3"
 DISK_MODELS = "scsi, virtio, ide or pvscsi"
 SLOTS = "a different slot number from 1 to 8191 for each bridge, like 192"
@@ -67,6 +69,7 @@ class Config(NamedTuple):
     backup: Annotated[str, "store(default='')", STORE] = ""
     backup_at: Annotated[Words, "times(default=list('02:00'))", TIMES] = ("02:00",)
     backups: Annotated[int, "integer(1, 10000, default=14)", BACKUPS_RANGE] = 14
+    backup_keep: Annotated[Words, "periods(default=list())", PERIODS] = ()
     missing: Annotated[str, "string(default='')", "the name of the node that is not installed yet"] = ""
     battery_delay: Annotated[float, "float(0, 86400, default=120)", "seconds from 0 to 86400"] = 120.0
     hang_timeout: Annotated[float, "float(0, 86400, default=120)", HANG_RANGE] = 120.0
@@ -122,6 +125,8 @@ class Vm(NamedTuple):
     backup: Annotated[str, "store(default='')", STORE] = ""
     backup_at: Annotated[Words, "times(default=list())", TIMES] = ()
     backups: Annotated[int | None, "integer(1, 10000, default=None)", BACKUPS_RANGE] = None
+    backup_keep: Annotated[Words, "periods(default=list())", PERIODS] = ()
+    backup_skip: Annotated[tuple[int, ...], "disk_numbers(default=list())", DISK_NUMBERS] = ()
     freeze: Annotated[str, "option('yes', 'no', default='yes')", "yes or no"] = "yes"  # for backups and snapshots
     slot: Annotated[tuple[int, ...], "slots(default=list())", SLOTS] = ()
     shown: str = ""  # not a key: the CpuFeatures (base/cpu_model.py) that the guest has seen since it booted
@@ -227,7 +232,7 @@ def load(file: str, copy: str = "", mine: str = "") -> Config:
     if mine not in (first.name, second.name):
         _fail([mistake(file, "nodes", "this host's name", mine, f"{first.name} or {second.name}")])
     me, peer = (first, second) if mine == first.name else (second, first)
-    values = {**{key: found[key] for key in CLUSTER}, "backup_at": tuple(found["backup_at"])}
+    values = {key: found[key] for key in CLUSTER} | {key: tuple(found[key]) for key in ("backup_at", "backup_keep")}
     return Config(file=file, nodes=(first, second), me=me, peer=peer, **values)
 
 
@@ -288,7 +293,7 @@ def parse_vm(file: str, name: str, text: bytes, homes: list[str], hardware: int)
         errors = [*errors, mistake(file, "", "disk", "pvscsi", NO_UEFI)]
     _fail(errors)
     values = {key: found[key] for key in VM if key not in ("bridge", "mac")}
-    values["backup_at"], values["slot"] = tuple(found["backup_at"]), tuple(found["slot"])
+    values |= {key: tuple(found[key]) for key in ("backup_at", "backup_keep", "backup_skip", "slot")}
     derived = tuple(derived_mac(found["identity"] or name, index) for index in range(len(found["bridge"])))
     return Vm(name=name, bridge=tuple(found["bridge"]), mac=tuple(found["mac"]) or derived, **values)
 

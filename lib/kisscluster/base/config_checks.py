@@ -95,6 +95,19 @@ def _is_store(value: object) -> str:
     )
 
 
+def _is_periods(value: str | list[str]) -> list[str]:
+    """Return words such as "8 weeks", each unit at most once."""
+    typed = _match_all(value or [], r"(?ai)[0-9]{1,4} *(day|week|month|year)s?")
+    counts = {word.lower().strip("0123456789 s"): int(re.sub(r"\D", "", word)) for word in typed}
+    if len(counts) < len(typed):
+        raise VdtValueError(value)
+    return [f"{count} {unit}s" for unit, count in counts.items()]
+
+
+def _is_disk_numbers(value: str | list[str]) -> list[int]:
+    return sorted({int(word) for word in _match_all(value or [], r"[0-9]{1,2}")})
+
+
 CHECKS = {
     "address": _is_address,
     "name": partial(_match, pattern=r"[A-Za-z0-9][A-Za-z0-9_-]{0,31}"),
@@ -106,5 +119,7 @@ CHECKS = {
     "float": _is_number,
     "arguments": _is_arguments,
     "store": _is_store,
+    "periods": _is_periods,
+    "disk_numbers": _is_disk_numbers,
     "times": partial(_match_all, pattern=r"([01][0-9]|2[0-3]):[0-5][0-9]"),
 }

@@ -318,7 +318,7 @@ def _disk(key: str, value: str, rank: int, out: Draft) -> None:
     if "serial" in options or "wwn" in options:
         out.loses_serial_numbers()
     if BOOLEANS.get(options.get("backup", ""), options.get("backup")) == "0":
-        out.unsupported.append(f"{key}: backup=0: here a backup includes all disks")
+        out.unsupported.append(f"{key}: backup=0: to leave it out here, set backup_skip")
     found = re.fullmatch(r"([0-9]{1,15}(?:\.[0-9]+)?)([KMGT]?)", options.get("size", ""))
     size = int(float(found[1]) * UNITS[found[2]]) or None if found else None  # size=0 means unknown
     out.disks.append(Disk(_volume(options), size, re.sub(r"\d", "", key), rank, options.get("format", "raw")))

@@ -110,6 +110,11 @@ argument_specs:
         type: int
         default: 14
         description: How many backups of each guest are kept.
+      kisscluster_backup_keep:
+        type: list
+        elements: str
+        default: []
+        description: Periods whose last backups are kept as well, such as [8 weeks, 12 months].
       kisscluster_network:
         type: str
         default: leave

@@ -165,7 +165,7 @@ class Upload(Pipe):
         return ["backup", "--quiet", "--json", "--force", *about, "--stdin", "--stdin-filename", f"{self.vm}.tar"]
 
     def commands(self, disk: Disk, path: str) -> list[list[str]]:
-        return [] if disk.number else [self.store.restic.call(*self._arguments())[0]]
+        return [self.store.restic.call(*self._arguments())[0]]
 
     def write(self, data: bytes) -> None:
         if self.process is None:

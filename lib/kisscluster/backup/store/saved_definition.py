@@ -20,7 +20,8 @@ from kisscluster.hypervisor.hardware import EXTRA_VOLUMES, FIRMWARE_VOLUME
 
 IMAGES = {extra.image_key: volume for volume, extra in EXTRA_VOLUMES.items()}  # only their presence counts
 NAMES = ("import", *IMAGES)
-REFUSED = ("extra", "backup", "backup_at", "backups")  # valid in a guest's configuration, but not from the store
+# valid in a guest's configuration, but not from the store
+REFUSED = ("extra", "backup", "backup_at", "backups", "backup_keep", "backup_skip")
 TAKEN = tuple(key for key in VM if key not in REFUSED)
 DISPLAY = re.compile(r"socket|(127\.0\.0\.1|localhost|\[::1\]):\d{1,5}")  # no port on a network, no QEMU options
 MIB = 1 << 20
@@ -38,10 +39,16 @@ class Saved(NamedTuple):
     sizes: tuple[int, ...]  # of its disks, in bytes
 
     @property
+    def skipped(self) -> list[int]:
+        """The disks that were left out of the backup."""
+        numbers = _list(self.raw.get("backup_skip", []))
+        return [number for number in range(len(self.sizes)) if str(number) in numbers]
+
+    @property
     def planned(self) -> dict[int, int]:
         """The minimum size of each image, by volume number."""
         # a DRBD disk is a few KiB smaller than its definition
-        disks = {number: size - MIB + 1 for number, size in enumerate(self.sizes)}
+        disks = {number: size - MIB + 1 for number, size in enumerate(self.sizes) if number not in self.skipped}
         return disks | {volume: 1 for key, volume in IMAGES.items() if key in self.raw}
 
     @property
@@ -106,15 +113,15 @@ def for_backup(
     if not place:
         lines.append("# these names are relative to the folder of the unpacked archive")
     for key, names in files.items():
-        paths = [f"{place}/{name}" if place else name for name in names]
-        lines.append(f"{key}: {yaml_value(paths if key == 'import' else paths[0])}")
+        if paths := [f"{place}/{name}" if place else name for name in names]:
+            lines.append(f"{key}: {yaml_value(paths if key == 'import' else paths[0])}")
     return "".join(f"{line}\n" for line in lines)
 
 
 def read(file: str, vm: str, text: str) -> Saved:
     """Parse a guest's definition, which must have disks. reader.py has limited the size of the text."""
     saved = read_keys(file, vm, text)
-    if not 0 < len(saved.sizes) <= FIRMWARE_VOLUME:
+    if not len(saved.skipped) < len(saved.sizes) <= FIRMWARE_VOLUME:
         raise Failure(Exit.CONFIG, mistake(file, "", "disks", saved.raw.get("disks"), SIZES))
     return saved
 

@@ -99,7 +99,7 @@ class Archive(Pipe):
             self.store.ask(f"rm -f {shlex.join(left)}")
 
     def commands(self, disk: Disk, path: str) -> list[list[str]]:
-        return [] if disk.number else [self._line()]
+        return [self._line()]
 
     def _line(self) -> list[str]:
         return self.store.line(f"umask 077 && set -C && cat > {shlex.quote(self.part)}")

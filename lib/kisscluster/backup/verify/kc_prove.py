@@ -21,7 +21,7 @@ from kisscluster.backup.store.saved_definition import Saved
 from kisscluster.backup.store.untrusted import BadFile, NoRoom
 from kisscluster.backup.verify import boot_screens, boot_verdict
 from kisscluster.backup.verify.boot_verdict import AGENT, CONSOLE, REST, SCREEN, WROTE
-from kisscluster.backup.verify.sandbox import FIRMWARE, QEMU_OVERHEAD, Sandbox
+from kisscluster.backup.verify.sandbox import QEMU_OVERHEAD, Sandbox
 from kisscluster.base import clock, journal
 from kisscluster.base.atomic_write import replace
 from kisscluster.base.cli import Call, Command, error_text
@@ -227,14 +227,14 @@ def boot(test: BootTest, reading: Reading, backup: Source, definition: Saved) ->
 
     check_can_continue()
     if call.dry:
-        sandbox = Sandbox(call, vm, {}, scratch)
-        disks = [f"disk{number}" for number in definition.planned if number < FIRMWARE]
+        sandbox = Sandbox(call, vm, {}, scratch, definition.sizes)
+        disks = [f"disk{number}" for number in range(len(definition.sizes))]
         call.runner.announce(shlex.join([*sandbox.scope()[: -len(SHELL)], "sh", "-c", sandbox.script(Volumes(disks))]))
         return Exit.OK
     of = name_of(backup)
     if why := reading.read(backup, definition, check_can_continue, unpack=True):
         return report(test, of, 0, "", why)
-    with Sandbox(call, vm, backup.images, scratch) as sandbox:
+    with Sandbox(call, vm, backup.images, scratch, definition.sizes) as sandbox:
         sign, why = test.watch(sandbox)
         took = clock.monotonic() - sandbox.begun
         if sign:

@@ -9,6 +9,7 @@ import resource
 import shlex
 import shutil
 import socket
+from collections.abc import Sequence
 from contextlib import ExitStack, suppress
 
 from kisscluster.backup.store.disk_image import Image, options
@@ -34,9 +35,13 @@ FIRMWARE, TPM = hardware.EXTRA_VOLUMES
 
 
 class Sandbox:
-    """A context manager. `scratch`: the folder for what the guest writes."""
+    """A context manager. `scratch`: the folder for what the guest writes.
 
-    def __init__(self, call: Call, vm: Vm, images: dict[int, Image], scratch: str) -> None:
+    `sizes`: of all disks. One without an image is empty, so that the others keep their places.
+    """
+
+    def __init__(self, call: Call, vm: Vm, images: dict[int, Image], scratch: str, sizes: Sequence[int]) -> None:
+        self.sizes = sizes
         self.call, self.vm, self.images, self.scratch = call, vm._replace(boxed=True), images, scratch
         self.run_dir = f"{call.run.root}/box"
         self.where = qemu.folder(self.run_dir, vm.name)
@@ -63,7 +68,7 @@ class Sandbox:
         os.makedirs(f"{self.run_dir}/vm")
         for path in (self.run_dir, f"{self.run_dir}/vm", self.folder):
             os.chmod(path, 0o711)
-        disks = [self._overlay(number) for number in sorted(self.images) if number < FIRMWARE]
+        disks = [self._overlay(one) if one in self.images else self._empty(one) for one in range(len(self.sizes))]
         volumes = Volumes(disks, self._copy(FIRMWARE), self._copy(TPM))
         files = [path for path in (*disks, volumes.variables, volumes.tpm) if path]
         qemu.prepare(self.call.runner, self.vm._replace(bridge=(), mac=()), self.run_dir, files)
@@ -103,6 +108,13 @@ class Sandbox:
         server = self.opened.enter_context(image.running(args))
         disk = f"nbd+unix:///disk?socket={path}"
         until_open(server, ["qemu-img", "create", "-qf", "qcow2", "-F", "raw", "-b", disk, out], image.name)
+        return out
+
+    def _empty(self, number: int) -> str:
+        out = f"{self.folder}/disk{number}{OVERLAY}"
+        done = run(["qemu-img", "create", "-qf", "qcow2", out, str(self.sizes[number])], OPEN_TIMEOUT)
+        if done.status:
+            raise Failure(Exit.UNAVAILABLE, f"{self.vm.name}: not proven: {done.message}")
         return out
 
     def _copy(self, number: int) -> str:

@@ -149,6 +149,8 @@ class Definition:
             yield self.wrong("disks", f"expected {SIZES}, of at most {FIRMWARE_VOLUME} disks")
         elif len(self.listed("import")) > len(sizes):
             yield self.wrong("import", "expected no more images than disks")
+        elif not set(re.findall(r"\d+", str(self.values.get("backup_skip")))) < set(map(str, range(len(sizes)))):
+            yield self.wrong("backup_skip", f"expected some of its disks, not all: they are 0 to {len(sizes) - 1}")
         if not re.fullmatch(r"[A-Za-z0-9_.+-]+|/[\w/.+-]+", str(self.values["pool"])):
             yield self.wrong("pool", "expected a volume group, or a directory for files")
         files = [(key, self.values[key]) for key in ("iso", *IMAGE_KEYS[1:]) if self.values.get(key)]

@@ -14,3 +14,13 @@ def test_only_a_guest_that_waits_pauses_its_backup(look: float, waits: float, pa
         pace = pace.after(number * look, number * look * waits)
         pauses += bool(pace.until)
     assert pauses / 300 == pytest.approx(paused, abs=0.01)
+
+
+def test_two_terabytes_of_busy_guests_rest_for_two_hours_in_all() -> None:
+    """Twenty guests of 100 GB, read at 200 MB/s. Six sevenths of pause would take 17 hours."""
+    pace, now, done = Pace(0.0, 0.0), 0.0, 0.0
+    while done < 100e9:
+        now += 0.5
+        done += 0 if pace.until else 100e6
+        pace = pace.after(now, now, done / 2e12)
+    assert 20 * now == pytest.approx(2e12 / 200e6 + 2 * 3600, rel=0.01)

@@ -5,9 +5,12 @@ import os
 import shlex
 import signal
 from collections.abc import Iterable
+from contextlib import suppress
+from functools import cached_property
 
 from kisscluster.backup import pruning
 from kisscluster.backup.live_guest import LiveGuest, read_extra_volumes
+from kisscluster.backup.retention import policy_of
 from kisscluster.backup.store import checksums, saved_definition
 from kisscluster.backup.store.find_backup import store_of
 from kisscluster.backup.store.interface import Store
@@ -23,6 +26,8 @@ from kisscluster.base.scratch import leaves_room
 from kisscluster.cluster.commands import thaw
 from kisscluster.cluster.commands.common import checked_vm_name, load_node, named_vm, unit_option, vm_argument
 from kisscluster.cluster.commands.guest_socket import fail_by_signals, socket_of
+from kisscluster.cluster.observe import kernel
+from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.hypervisor import block_filters
 from kisscluster.hypervisor.block_filters import Disk, PausedGuest
 from kisscluster.hypervisor.hardware import EXTRA_VOLUMES
@@ -56,6 +61,16 @@ def _speed(text: str) -> int:
 class Backup(LiveGuest):
     pace = Pace(0.0, 0.0)
 
+    @cached_property
+    def nightly_bytes(self) -> int:
+        """The size of all disks that the pair backs up. After a failover one node has to read them all."""
+        total = 0
+        for vm in known_vms(self.local)[0]:
+            if policy_of(self.local.config, vm).store:
+                with suppress(OSError):
+                    total += sum(size for disk, size in kernel.sizes(vm.name).items() if disk not in vm.backup_skip)
+        return total
+
     def send(self, disk: Disk, target: Target, before: int, total: int) -> None:
         """Copy one disk. `before`: bytes already copied; `total`: bytes of all disks."""
         with target.receive(disk, self.socket) as finish:
@@ -85,18 +100,20 @@ class Backup(LiveGuest):
                 raise Failure(Exit.AGAIN, why)
             try:
                 with self.qmp() as qmp:
-                    self.throttle(qmp, disk)
-                    return block_filters.read_progress(qmp, disk)
+                    done, ended, error = block_filters.read_progress(qmp, disk)
+                    self.throttle(qmp, disk, done)
+                    return done, ended, error
             except Failure as failure:
                 if failure.status != Exit.UNAVAILABLE or clock.monotonic() > end:
                     raise
             clock.sleep(POLL_INTERVAL)
 
-    def throttle(self, qmp: Qmp, disk: Disk) -> None:
+    def throttle(self, qmp: Qmp, disk: Disk, done: int) -> None:
         """Pause the copy while the guest waits for its disks, unless --speed was given."""
         if self.call.options.speed:
             return
-        self.pace = self.pace.after(clock.monotonic(), block_filters.io_wait(qmp))
+        share = done / max(self.nightly_bytes, disk.size)
+        self.pace = self.pace.after(clock.monotonic(), block_filters.io_wait(qmp), share)
         block_filters.pause(qmp, disk, bool(self.pace.until))
 
 

@@ -9,6 +9,7 @@ from kisscluster.base.run import environment
 from kisscluster.base.state import system_path
 from kisscluster.cluster.observe import kernel
 from kisscluster.configure.decide.facts import NEW_TAG, OWN_TAG, Disk, Node, pool_of
+from kisscluster.configure.zeroing import zero_if_cheap
 
 CLEARED = 16 << 20  # bytes; covers all of a firmware or TPM volume, which must look unused
 LISTING = ("--noheadings", "--nosuffix", "--units=b", "--separator=|", "-o")
@@ -84,6 +85,7 @@ def create(call: Call, path: str, size: int, begun: bool) -> None:
     if not begun:
         options = ["--yes", "--wipesignatures=y", f"--addtag={NEW_TAG}", f"--size={size}b", f"--name={name}"]
         change(call, "lvcreate", *options, group)
+    zero_if_cheap(call, path, 0, _length(path))
     _clear_end(path, 0)
     change(call, "lvchange", f"--deltag={NEW_TAG}", f"--addtag={OWN_TAG}", f"{group}/{name}")
 
@@ -92,6 +94,7 @@ def enlarge(call: Call, path: str, size: int) -> None:
     before = _length(path)
     if before < size and _is_device(path):
         change(call, "lvextend", f"--size={size}b", path.removeprefix("/dev/"))
+        zero_if_cheap(call, path, before, _length(path))
         _clear_end(path, before)
     elif before < size:
         change(call, "truncate", f"--size={size}", system_path(path))

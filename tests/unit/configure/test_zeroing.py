@@ -1,0 +1,53 @@
+"""New volumes are zeroed where the device can do that without writing."""
+
+import os
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from kisscluster.base.run import Runner
+from kisscluster.configure import disks
+
+MIB = 1 << 20
+SIZE = 64 * MIB
+CALL: Any = SimpleNamespace(runner=Runner(dry=False, verbose=False, timeout=60))
+
+
+@pytest.fixture
+def volume(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
+    """A used device as /dev/vg0/web1. A loop device can unmap on a tmpfs, but not on a ramfs."""
+    if os.geteuid() or not os.path.exists("/dev/loop-control"):
+        pytest.skip("needs root and loop devices")
+    below, link = tmp_path / "below", tmp_path / "dev/vg0/web1"
+    for folder in (below, link.parent):
+        folder.mkdir(parents=True)
+    monkeypatch.setenv("KC_ROOT", str(tmp_path))
+    monkeypatch.setattr(disks, "change", lambda *_: None)  # LVM's commands
+    subprocess.run(["mount", "-t", request.param, "none", below], check=True)
+    try:
+        (below / "file").write_bytes(b"old " * (SIZE // 4))
+        device = subprocess.check_output(["/sbin/losetup", "--find", "--show", below / "file"], text=True).strip()
+        with open(device, "rb"):
+            subprocess.run(["/sbin/losetup", "--detach", device], check=True)  # as soon as it is closed
+            link.symlink_to(device)
+            yield link
+    finally:
+        subprocess.run(["umount", "--lazy", below], check=True)
+
+
+@pytest.mark.parametrize(("volume", "left"), [("tmpfs", 0), ("ramfs", SIZE - disks.CLEARED)], indirect=["volume"])
+def test_a_new_volume_is_zeroed_only_without_writing(volume: Path, left: int) -> None:
+    disks.create(CALL, "/dev/vg0/web1", SIZE, begun=False)
+    assert SIZE - volume.read_bytes().count(0) == left
+
+
+@pytest.mark.parametrize("volume", ["tmpfs"], indirect=True)
+def test_an_enlarged_volume_keeps_its_data(volume: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    lengths = iter([8 * MIB])
+    monkeypatch.setattr(disks, "_length", lambda _: next(lengths, SIZE))
+    disks.enlarge(CALL, "/dev/vg0/web1", SIZE)
+    assert volume.read_bytes() == (b"old " * (2 * MIB)).ljust(SIZE, b"\0")

@@ -40,7 +40,8 @@ class Place:
         """Return root's public key."""
         machine.run(f"echo {SERVER} nas vault far >> /etc/hosts; rm -f /run/nologin")
         machine.run("install -m 755 /dev/stdin /root/answer", stdin=ANSWER)
-        return machine.run("ssh-keygen -qt ed25519 -N '' -f /root/.ssh/id_ed25519; cat /root/.ssh/id_ed25519.pub").stdout
+        key = "/root/.ssh/id_ed25519"
+        return machine.run(f"ssh-keygen -qt ed25519 -N '' -f {key}; cat {key}.pub").stdout
 
     def new_server(self) -> None:
         self.server.renew()
@@ -63,19 +64,21 @@ class Place:
         self.type("The password")
 
     def await_health(self) -> None:
-        wait(lambda: not any(self.pair.run(node, "kc-status -q", check=False).returncode for node in NODES), 90, "well", 1)
+        run = self.pair.run
+        wait(lambda: not any(run(node, "kc-status -q", check=False).returncode for node in NODES), 90, "healthy", 1)
 
     def add_guests(self) -> None:
         for vm, home in GUESTS.items():
             (self.pair.nodes[home].root / f"root/{vm}.raw").write_bytes(disk_of(vm))
-            self.pair.write("node1", f"{DEFINITIONS}/vm/{vm}.yml", f"node: {home}\ndisks: [4M]\nimport: /root/{vm}.raw\n")
+            text = f"node: {home}\ndisks: [4M]\nimport: /root/{vm}.raw\n"
+            self.pair.write("node1", f"{DEFINITIONS}/vm/{vm}.yml", text)
         self.pair.run("node1", "kc-configure", timeout=600)
         self.await_health()
 
-    def type(self, heading: str, blocks: slice = slice(None)) -> None:
+    def type(self, heading: str, first: int = 0, end: int | None = None) -> None:
         """The line above each block ends with the machine on which it is typed."""
         section = PAGE.partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
-        found = re.findall(r"[Oo]n ([\w ,-]+):\n\n((?: {4}.+\n)+)", section)[blocks]
+        found = re.findall(r"[Oo]n ([\w ,-]+):\n\n((?: {4}.+\n)+)", section)[first:end]
         assert found
         for where, lines in found:
             nodes = NODES if where == "both nodes" else [node for node in NODES if node == where]
@@ -87,8 +90,8 @@ class Place:
             (self.server.root / f"root/{node}.pub").write_text(key)
 
     def files(self) -> dict[str, bytes]:
-        folder = self.server.root / "home/restic/pair"
-        return {str(path): path.read_bytes() for path in folder.rglob("*") if path.is_file() and "locks" not in path.parts}
+        paths = (self.server.root / "home/restic/pair").rglob("*")
+        return {str(path): path.read_bytes() for path in paths if path.is_file() and "locks" not in path.parts}
 
     def listed(self, node: str) -> list[str]:
         return [row["vm"] for row in json.loads(self.pair.run(node, "kc-restore --json", 120).stdout)["backups"]]
@@ -133,7 +136,7 @@ def test_a_server_that_only_adds_outlasts_root_and_the_loss_of_both_nodes(place:
     pair, heading = place.pair, "A server that only adds"
     place.new_server()
     place.let_in()
-    place.type(heading, slice(3))
+    place.type(heading, 0, 3)
     place.check_doctor()
     pair.run("node2", "kc-backup shop", 300)
     before = place.files()
@@ -151,7 +154,7 @@ def test_a_server_that_only_adds_outlasts_root_and_the_loss_of_both_nodes(place:
     place.new_pair()
     place.let_in()
     place.server.run("rm /home/restic/.ssh/authorized_keys; cd; " + re.findall(r"sed 's/\^/restrict.*", PAGE)[0])
-    place.type(heading, slice(1, 2))
+    place.type(heading, 1, 2)
     place.await_health()
     assert set(place.listed("node1")) == set(GUESTS)
     for vm in GUESTS:
@@ -160,4 +163,4 @@ def test_a_server_that_only_adds_outlasts_root_and_the_loss_of_both_nodes(place:
             restored = (pair.nodes[node].root / f"{container_root.DISKS}/{vm}".lstrip("/")).read_bytes()
             assert restored[4096 : 4 << 20] == disk_of(vm)[4096:]
     place.server.run("restic -r /home/restic/pair --no-cache unlock --remove-all", 60, stdin=PASSWORD)
-    place.type(heading, slice(3, 4))
+    place.type(heading, 3)

@@ -107,7 +107,8 @@ backups = 30
 backup_keep = 8 weeks, 1 Year"""
 
 
-@pytest.mark.parametrize("lines", [TYPED, "backup = no", "backup = /srv/backup", "backup_keep = 3 months", "backups = 30", "backup_at = 03:00"])
+@pytest.mark.parametrize("lines", [TYPED, "backup = no", "backup = /srv/backup", "backups = 30", "backup_at = 03:00",
+                                   "backup_keep = 3 months"])
 @pytest.mark.parametrize("fence", [
     'fence = "ipmi off"', "\tfence\t= ipmi -P secret#1 off  # the board", 'fence = """\n  a=1\n  [ -n $a ]"""',
     "fence = ipmi --user=''", """fence = "'a b' off\""""])

@@ -21,7 +21,8 @@ def nights(first: date, last: date) -> list[date]:
 def test_the_last_backup_of_each_period_stays() -> None:
     found = after_nights(nights(date(2024, 6, 1), date(2027, 1, 6)), 2, "3 weeks", "4 months", "3 years")
     sundays = ["2026-12-27", "2027-01-03"]
-    assert found == sorted(["2025-12-31", "2026-10-31", "2026-11-30", "2026-12-31", *sundays, "2027-01-05", "2027-01-06"])
+    months = ["2026-10-31", "2026-11-30", "2026-12-31"]
+    assert found == sorted(["2025-12-31", *months, *sundays, "2027-01-05", "2027-01-06"])
 
 
 def test_periods_without_a_backup_do_not_count() -> None:

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.cli.stores import Site
+from tests.lab.build import CHECKOUT
 
 FOLDER = pytest.mark.parametrize("kind", ["folder"])
 KINDS = ["folder", "ssh", "restic"]
@@ -53,7 +54,7 @@ def made(site: Site) -> Path:
 
 
 def as_released(folder: Path) -> None:
-    """Releases up to 0.4 wrote no checksums."""
+    """Releases up to 0.3 wrote no checksums."""
     (folder / "SHA256SUMS").unlink(missing_ok=True)
     subprocess.run(["sed", "-i", "/SHA256SUMS/d", folder / "web1.yml"], check=True)
 
@@ -200,3 +201,28 @@ def test_a_backup_that_is_gone_is_an_alarm(site: Site) -> None:
     shutil.rmtree(site.folder)
     assert site.node.call("kc-prove", "web1").returncode == 69
     assert "web1: its newest backup cannot be read: " in site.node.call("kc-status").stdout
+
+
+@pytest.mark.hours
+@pytest.mark.parametrize(("kind", "commit"), [
+    ("folder", "f08fbe7"), ("pipe", "f08fbe7"), *((kind, commit) for kind in ("folder", "ssh", "pipe")
+                                                  for commit in ("8ce1793", "08077b03"))])
+def test_the_strict_check_accepts_what_a_release_has_written(site: Site, commit: str) -> None:
+    tree = site.node.base / "release"
+    tree.mkdir()
+    subprocess.run(f"git -c safe.directory='*' archive {commit} bin lib | tar -x -C {tree}", shell=True, cwd=CHECKOUT,
+                   check=True)
+    site.configure("hardware = 1", "vm/web1.conf")
+    if commit == "f08fbe7":
+        site.node.configure()  # it has no key `backup`
+        site.configure("accel = tcg", "vm/web1.conf")
+    where = {"folder": [str(site.folder)], "ssh": [], "pipe": ["-"]}[site.kind]
+    with site.node.beating():
+        done = subprocess.run([tree / "bin/kc-backup", *site.node.argv("kc-backup", "web1", *where)[1:]],
+                              env=site.node.environment(), stdout=subprocess.PIPE, check=True)
+    if site.kind == "pipe":
+        (site.folder / "web1.tar").write_bytes(done.stdout)
+    site.stop()
+    [backup] = site.folder.iterdir()
+    restored = site.restore(str(backup))
+    assert restored.returncode == 0 and site.is_restored(), restored.stderr

@@ -6,6 +6,7 @@ import json
 import re
 from collections.abc import Iterator
 from contextlib import closing
+from pathlib import Path
 
 import pytest
 
@@ -15,6 +16,7 @@ from tests.lab.build import CHECKOUT
 from tests.lab.container import ContainerPair
 from tests.lab.container_node import Node
 from tests.lab.pair import NODES, PRODUCTION, STORAGE, wait
+from tests.lab.site import Site
 
 pytestmark = pytest.mark.hours  # CI has cli/test_restic
 PAGE = (CHECKOUT / "docs/restic.md").read_text()
@@ -164,3 +166,17 @@ def test_a_server_that_only_adds_outlasts_root_and_the_loss_of_both_nodes(place:
             assert restored[4096 : 4 << 20] == disk_of(vm)[4096:]
     place.server.run("restic -r /home/restic/pair --no-cache unlock --remove-all", 60, stdin=PASSWORD)
     place.type(heading, 3)
+
+
+def test_the_playbook_demands_a_password_and_never_replaces_it(tmp_path: Path) -> None:
+    settings = {f"kisscluster_manage_{part}": False for part in ("kernel", "lvm", "time")}
+    with closing(ContainerPair(None, RESTIC)) as pair:
+        site = Site(pair, tmp_path, {**settings, "kisscluster_backup": "restic:sftp:restic@nas:pair"})
+        assert "Keep a copy outside the two nodes" in site.play(expect=2)
+        variables = {"kisscluster_backup_password": PASSWORD.strip(), "kisscluster_backup_keep": ["8 weeks"]}
+        assert PASSWORD.strip() not in site.play("--diff", variables=variables)
+        assert "expected one password" in site.play(variables={"kisscluster_backup_password": "other"}, expect=2)
+        for node in NODES:
+            file = "/etc/kisscluster/backup.password"
+            assert pair.run(node, f"stat -c %a {file}; cat {file}").stdout == f"600\n{PASSWORD}"
+            assert "\nbackup_keep = 8 weeks\n" in pair.read(node, setup.CONFIG)

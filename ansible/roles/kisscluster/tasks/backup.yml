@@ -16,7 +16,7 @@
             | map(attribute='content', default='') | map('b64decode') | list)
          | map('trim') | select | unique(case_sensitive=true) | list }}
   block:
-    # Up to release 0.4, restic:/FOLDER meant an ssh store on a host of that name. It still does without a password.
+    # Up to release 0.3, restic:/FOLDER meant an ssh store on a host of that name. It still does without a password.
     - name: Require a password for the backups
       ansible.builtin.fail:
         msg: >-

@@ -25,7 +25,7 @@ def open_store(config: Config, text: str) -> Store:
 
 
 def _is_host_named_restic(config: Config, text: str) -> bool:
-    """Up to release 0.4, restic:/FOLDER meant an ssh store. It still does on a node that has nothing of restic."""
+    """Up to release 0.3, restic:/FOLDER meant an ssh store. It still does on a node that has nothing of restic."""
     folder = text.removeprefix(PREFIX)
     signs = (f"{os.path.dirname(config.file)}/{PASSWORD}", f"{folder}/config")
     return folder.startswith("/") and not any(map(os.path.lexists, signs))

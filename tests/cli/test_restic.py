@@ -152,7 +152,7 @@ def test_a_lock_that_comes_at_the_last_moment_costs_no_backup(site: Site) -> Non
     assert len(site.listed()) == 1 and (site.node.base / "once").exists()
 
 
-def test_a_cut_input_is_no_snapshot_even_if_restic_survives(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_cut_input_is_no_backup_even_if_restic_survives(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", site.node.environment()["PATH"])
     monkeypatch.setenv("KC_ROOT", str(site.node.base))
     upload = restic_store.Upload(restic_store.ResticStore(site.store, str(site.node.etc)), "web1")
@@ -190,7 +190,7 @@ def test_no_cut_backup_is_listed_after_a_kill(site: Site, moments: int) -> None:
             cut += backup.returncode != 0
             until(lambda: not site.node.call("kc-backup", "--thaw", "web1").returncode and not is_held(site))
     names = site.listed()
-    assert cut >= moments and len(names) == len(json.loads(site.restic("snapshots", "--json")))
+    assert cut >= moments
     assert not site.guest.ask("query-jobs") and site.guest.running()
     site.stop()
     for name in names:

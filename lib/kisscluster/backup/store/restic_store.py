@@ -4,6 +4,7 @@ A snapshot has the host `kisscluster` and two tags: the backup's name, and the s
 password can add a snapshot with the same tags, so our name for it ends with its ID.
 """
 
+import hashlib
 import json
 import os
 import re
@@ -26,6 +27,7 @@ from kisscluster.base.state import is_vm_name
 from kisscluster.hypervisor.block_filters import Disk
 
 PREFIX, HOST = "restic:", "kisscluster"
+EMPTY = hashlib.sha256(b'{"nodes":[]}\n').hexdigest()  # the tree that restic 0.18 saves after an error in its input
 SHORT = 8  # digits of an ID, as restic shows them
 LOCK_TIMEOUT = STALE_AFTER + 300.0  # outlasts the lock of a node that has just died
 FIRST_PAUSE, MAX_PAUSE = 1.0, 60.0  # seconds between two tries of a locked repository
@@ -48,6 +50,8 @@ def parse_snapshots(text: str) -> dict[str, Snapshot]:
         raise ValueError("expected a list")
     for entry in entries:
         with suppress(KeyError, TypeError, ValueError):
+            if entry["tree"] == EMPTY:
+                continue
             tags = [tag for tag in entry["tags"] if isinstance(tag, str)]
             [name] = [tag for tag in tags if re.fullmatch(rf".+_{DATE}", tag) and is_vm_name(guest(tag))]
             [size] = [int(tag[6:]) for tag in tags if re.fullmatch(r"bytes=[0-9]{1,18}", tag)]

@@ -18,6 +18,7 @@ import pytest
 from kisscluster.backup.verify import boot_verdict
 from kisscluster.hypervisor import qemu
 from tests.cli.node import FakeNode, is_root, until, within
+from tests.cli.stores import PASSWORD, new_repository
 
 pytestmark = pytest.mark.skipif(not is_root(), reason="needs root")
 # prints the text behind it on the first serial port, then halts
@@ -257,3 +258,16 @@ def test_one_whose_image_names_another_file(backup: Backup) -> None:
 def test_a_disk_that_was_left_out_is_empty(backup: Backup) -> None:
     (backup.folder / "mail.yml").write_text(CONF.replace("disks: [3M]", "disks: [3M, 2T]\nbackup_skip: [1]"))
     assert "disk1" in backup.prove("-n")[1] and backup.prove()[0] == 0
+
+
+def test_a_backup_in_restic_boots(backup: Backup) -> None:
+    node, repository = backup.node, backup.node.base / "restic"
+    new_repository(repository)
+    (node.etc / "backup.password").write_text(PASSWORD)
+    conf = node.etc / "kisscluster.conf"
+    conf.write_text(conf.read_text().replace(str(backup.folder.parent), f"restic:{repository}"))
+    (node.base / "disk.raw").rename(backup.folder / "disk0.raw")
+    restic = f"restic -q --no-cache -r {repository} -p {node.etc}/backup.password backup --host kisscluster"
+    line = f"tar -c mail.yml disk0.raw | {restic} --tag {backup.folder.name},bytes=1 --stdin --stdin-filename mail.tar"
+    subprocess.run(line, shell=True, cwd=backup.folder, check=True)
+    assert backup.prove()[0] == 0 and f"from {backup.folder.name}." in backup.kept("prove")

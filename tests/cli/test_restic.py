@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import shutil
 import signal
 import subprocess
 import time
@@ -275,3 +276,17 @@ def test_secrets_are_on_no_command_line_and_in_no_message(site: Site) -> None:
     done = site.node.call("kc-backup", "-v", "web1")
     assert "no rest:https://pair:***@nas.example/" in done.stderr and "hidden" not in done.stderr
     assert Path(log).read_text() == "--limit-upload 5000 snapshots --json --host kisscluster a b\n"
+
+
+def test_a_pair_without_records_restores_as_a_new_guest(site: Site) -> None:
+    site.back_up()
+    site.stop()
+    node = site.node
+    shutil.rmtree(node.lib / "past")
+    devices = node.volumes("mail", dict(enumerate(site.guest.sizes)), 31)
+    for program, script in (("kc-configure", f"cp {node.etc}/vm/web2.conf {node.etc}/vm/mail.conf"), ("ssh", "")):
+        (node.base / "bin" / program).write_text(f"#!/bin/sh\n{script}\n")
+        (node.base / "bin" / program).chmod(0o755)
+    done = site.restore("web1", "--as", "mail")
+    assert (done.returncode, done.stdout) == (0, "vm=mail running=no\n") and site.is_untouched(), done.stderr
+    assert [device.read_bytes() for device in devices.values()] == [disk.read_bytes() for disk in site.guest.disks]

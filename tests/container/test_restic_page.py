@@ -145,12 +145,13 @@ def test_a_server_that_only_adds_outlasts_root_and_the_loss_of_both_nodes(place:
     assert not any(SECRET in data or b"memory" in data for data in before.values())
     restic = "restic -o rclone.program='ssh restic@vault' -r rclone: -p /etc/kisscluster/backup.password"
     for node in NODES:
-        pair.run(node, f"{restic} snapshots", 120)
         for line in (f"{restic} forget --prune latest", f"{restic} rewrite --forget --new-host other latest",
                      f"{restic} repair index --read-all-packs", "ssh -n restic@vault rm -r pair",
                      "echo rm pair/config | sftp -b - restic@vault", "scp /etc/hostname restic@vault:pair/config",
                      "ssh -n -oBatchMode=yes root@vault rm -r /home/restic"):
-            pair.run(node, f"timeout 15 sh -c \"{line}\"", 120, check=False)
+            pair.run(node, f"timeout 8 sh -c \"{line}\"", 120, check=False)
+            if line.startswith(restic):  # the lock of one that was ended would stop the next
+                pair.run(node, f"{restic} unlock --remove-all", 120)
     assert before.items() <= place.files().items()
 
     place.new_pair()

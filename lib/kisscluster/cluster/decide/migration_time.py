@@ -1,0 +1,68 @@
+"""How long a live migration takes. Sizes are in MiB, speeds in MiB/s, and times in seconds."""
+
+from typing import NamedTuple
+
+GIGABIT = 112.0  # what TCP carries over a link of 1 Gbit/s
+SCAN_SPEED = 2000.0  # at which QEMU skips pages of zeroes
+HANDOVER = 3.0  # to start the peer's QEMU, and to change the roles of the disks
+SHORT_PAUSE, LONG_PAUSE = 0.3, 3.0  # for the last step; a busy guest gets the long one
+STALLED = 0.75  # a guest that changes more than this share of what is sent is slowed down
+MAX_THROTTLE = 99  # percent
+MAX_ROUNDS = 60
+
+
+class Link(NamedTuple):
+    """The way to the peer."""
+
+    speed: float = GIGABIT
+    compression: float = 0.0  # how fast this node compresses memory; 0 if the peer takes only plain migrations
+
+
+class Weight(NamedTuple):
+    """What a running guest's memory holds."""
+
+    memory: float = 0.0
+    used: float = 0.0  # not zeroes
+    ratio: float = 1.0  # the share of `used` that is left after compression
+    rate: float = 0.0  # at which the guest changes its memory
+    changing: float = 0.0  # how much of it changes within a minute
+
+
+def compressed_speed(link: Link, weight: Weight) -> float:
+    return min(link.speed / weight.ratio, link.compression)
+
+
+def should_compress(link: Link, weight: Weight) -> bool:
+    return compressed_speed(link, weight) > link.speed
+
+
+def speed_of(link: Link, weight: Weight) -> float:
+    """How much of this guest's memory reaches the peer in a second."""
+    return max(link.speed, compressed_speed(link, weight))
+
+
+def next_throttle(throttle: int) -> int:
+    """Each step halves the time for which the guest runs."""
+    return min(MAX_THROTTLE, 100 - (100 - throttle) // 2)
+
+
+def sending_time(left: float, speed: float, weight: Weight, throttle: int = 0) -> float:
+    """Each round sends what the guest changed during the one before. QEMU throttles after every second stalled one."""
+    total, pause, stalled = 0.0, LONG_PAUSE if throttle else SHORT_PAUSE, 0
+    for _ in range(MAX_ROUNDS):
+        seconds = left / speed
+        total += seconds
+        if seconds <= pause:
+            break
+        sent, left = left, min(weight.changing, weight.rate * (100 - throttle) / 100 * seconds)
+        if left > STALLED * sent:
+            pause, stalled = LONG_PAUSE, stalled + 1
+            if stalled % 2 == 0:
+                throttle = next_throttle(throttle)
+    return total
+
+
+def duration(link: Link, weight: Weight) -> float:
+    """From the request until the guest runs on the peer, if no other migration uses the link."""
+    zeroes = (weight.memory - weight.used) / SCAN_SPEED
+    return HANDOVER + zeroes + sending_time(weight.used, speed_of(link, weight), weight)

@@ -377,3 +377,18 @@ def test_an_old_line_of_upsmon_does_not_override_a_newer_reading(node: FakeNode,
     logs(node, BYPASSED, old=old)
     node.call("kc-power")
     assert reboots(node) is obeyed
+
+
+@pytest.mark.parametrize(("values", "seconds"), [
+    (["battery.runtime: 900"], 730), (["battery.runtime: 125"], 30), ([], 300)])
+def test_the_battery_sets_a_deadline_for_migrations_until_the_power_returns(node: FakeNode, values, seconds) -> None:
+    with_ups(node, "OB", "primary", "mains primary 1.0 room")
+    shows(node, "OB", *values)
+    with node.beating():
+        before = time.clock_gettime(time.CLOCK_BOOTTIME)
+        node.call("kc-power")
+        after = time.clock_gettime(time.CLOCK_BOOTTIME)
+        assert before - 1 < float((node.run / "deadline/power").read_text()) - seconds < after + 1
+        shows(node, "OL", *values)
+        node.call("kc-power")
+    assert not (node.run / "deadline/power").exists()

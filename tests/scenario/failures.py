@@ -24,6 +24,7 @@ SECTIONS = {  # heading: introduction, if the heading needs one
     "Disks": "",
     "Guests": "",
     "Migration": "",
+    "Large guests": "The link has 1 Gbit/s, unless a row says otherwise.",
     "Our own programs": "Running guests do not depend on the programs of KISScluster.",
     "Clocks and full disks": "",
     "Troubled packets": "Packets are delayed, duplicated or reordered.",
@@ -69,7 +70,7 @@ SUMMARY = {
     "a disk fails": "its guests use the peer's copy over the network",
     "a disk hangs":
         "after 30 s you get an alarm; after two minutes its node resets itself, and the guests boot on the peer",
-    "you reboot or power off a node": "its guests migrate to the peer first",
+    "you reboot or power off a node": "its guests migrate to the peer first, for [up to 25 minutes](migration.md)",
     "both nodes lose power, and one returns":
         "it starts only the guests that it last ran without mirroring; the others wait for the peer or for you",
 }

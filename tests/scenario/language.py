@@ -13,7 +13,7 @@ FOLDER = Path(__file__).parent.parent / "scenarios"
 WORLDS = ("simulator", "container", "virtual")
 NODES, NETWORKS, VMS = ("node1", "node2"), ("production", "storage"), ("web1", "web2")
 HEADER = ("title", "group", "happens", "admin", "survived", "config", "vm web1", "vm web2", "fence", "daily",
-          "begins")
+          "begins", "hardware")
 SURVIVED = ("yes", "no", "a human decides")
 FENCES = ("works", "broken", "board")  # board: on the node's own power, so it answers nothing once that is gone
 TIMELINE = "timeline:"
@@ -61,6 +61,8 @@ FAULTS: dict[str, str] = {
     "wake disk": _NODE,
     "fill run": _NODE,
     "free run": _NODE,
+    "load": rf"{_VM} (\d+)",  # a guest with a size changes so many MiB in a second from now on
+    "link": r"(\d+)",  # the storage link carries so many Mbit/s from now on
     "clock": rf"{_NODE} ([+-]\d+)",
     "slow disk": f"{_NODE} {_SECONDS}",  # below /var: what is synced takes so long
     "quick disk": _NODE,
@@ -78,6 +80,8 @@ CONDITIONS: dict[str, str] = {
     "disk": rf"{_VM} is (Primary|Secondary|Connected|WFConnection|StandAlone|SyncSource|SyncTarget|"
             rf"UpToDate|Consistent|Outdated|Inconsistent|Diskless) on {_NODE}",
     "moves": rf"{_VM} moves from {_NODE}",  # its memory is on the cable
+    "slowed": rf"{_VM} is slowed",  # by half or more, for its migration
+    "booted": rf"{_VM} has rebooted",
     "mark": rf"{_VM} is (ahead|even|yielded|claimed|pending) on {_NODE}",
     "decides": rf"{_NODE} decides (all|home|none|hold)",
     "sees": rf"{_NODE} sees (\S+)",

@@ -19,10 +19,12 @@ from typing import cast
 
 from tests.scenario.sim import moves
 from tests.scenario.sim.forks import apart
-from tests.scenario.sim.trial import Found, attempt, bases, struck, watched
+from tests.scenario.sim.trial import SIZED, Found, attempt, bases, struck, watched
 from tests.scenario.sim.windows import Kind, choose, strike
 
-BASES = 6
+BASES = 6  # pairs with a tiny guest
+SIZED_SHARE = 0.15  # of the random runs; they take longer
+STRETCH = (1, 4, 12)  # their faults come so many times later
 WATCHED = 0.5  # of the random runs
 Steps = list[tuple[float, str]]
 
@@ -31,7 +33,7 @@ class Searcher:
     """The healthy pairs of one process; of what the scenario files do, its share."""
 
     def __init__(self, share: slice, rng: random.Random) -> None:
-        self.worlds = bases(BASES)
+        self.worlds = bases(BASES + len(SIZED))
         self.known = moves.corpus()[share]
         rng.shuffle(self.known)
         self.rng = rng
@@ -65,6 +67,10 @@ class Searcher:
         if self.known:
             return self.watched(timed(self.known.pop(0)), seed, 0.0, base)
         steps = moves.aimed(rng, rng.choice((2, 3, 3, 4, 6)))
+        if rng.random() < SIZED_SHARE:
+            stretch = rng.choice(STRETCH)
+            steps = [step._replace(gap=step.gap * stretch) for step in [moves.leaving(rng), *steps]]
+            return self.attempt(steps, seed, rng.choice((0.0, 0.0, 0.3)), rng.choice(list(SIZED)))
         if rng.random() < WATCHED:
             return self.watched(steps, seed, rng.choice((0.0, 0.0, 0.3, 1.0)), base)
         return self.attempt(steps, seed, rng.choice((0.0, 0.3, 1.0)), base)

@@ -14,7 +14,7 @@ TEXT = (Path(__file__).parents[2] / "docs/testing.md").read_text()
 # a word of each kind of condition, as its row has it
 ROWS = {"healthy": "`healthy`", "runs": "runs on", "frozen": "is frozen on", "disk": "is STATE on", "mark": "`yielded`",
         "moves": "moves from", "decides": "decides", "sees": "sees", "says": "says", "resets": "resets",
-        "off": "is off"}
+        "off": "is off", "slowed": "is slowed", "booted": "has rebooted"}
 
 
 def table(head: str) -> str:

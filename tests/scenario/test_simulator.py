@@ -6,7 +6,6 @@ import pytest
 
 from kisscluster.cluster.decide.facts import NodeFacts
 from kisscluster.cluster.decide.quorum import FACTS, what_if
-from tests.lab.pair import VMS, Vm
 from tests.scenario.language import FOLDER, Mistake, Scenario, load, load_all, parse, parse_step
 from tests.scenario.search import Searcher, Steps
 from tests.scenario.sim import world as simulated
@@ -23,13 +22,10 @@ def test_simulated(scenario: Scenario) -> None:
     assert timeline(world, scenario.timeline) == scenario.timeline.rstrip("\n")
 
 
-def test_many_guests_wait_for_each_other_and_for_no_tick(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_many_guests_wait_for_each_other_and_for_no_tick() -> None:
     """Two for each processor start at once; as soon as one has become QEMU the next follows."""
     names = tuple(f"vm{index:02d}" for index in range(12))
-    for index, name in enumerate(names):
-        monkeypatch.setitem(VMS, name, Vm("node1", 100 + index, 7800 + index))
-        monkeypatch.setitem(simulated.HOMES, name, "node1")
-    world = simulated.World(vms=names)
+    world = simulated.World(vms=names, homes=dict.fromkeys(names, "node1"))
     for machine in world.machines.values():
         machine.memory = 4096
     world.begin()

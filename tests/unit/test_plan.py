@@ -150,18 +150,3 @@ GOES_HOME: dict[str, Any] = {"failback": "migrate"}
 ])
 def test_moves(where: NodeFacts, what: VmFacts, expected: list[str]) -> None:
     assert verbs(where, what) == expected
-
-
-def test_two_at_a_time_in_their_order() -> None:
-    """One whose QEMU does not answer keeps no other waiting."""
-    names = ["a", "b", "c", "d"]
-    vms = [vm(f.PRIMARY, running=True)._replace(name=name) for name in names]
-
-    def sent(*changes: dict[str, Any]) -> list[str]:
-        changed = [what._replace(me=what.me._replace(**change)) for what, change in zip(vms, changes, strict=True)]
-        return [action.vm for action in plan(decide(STANDBY), STANDBY, changed, 6) if action.verb == "send"]
-    going: dict[str, Any] = {"outgoing": "go"}
-    assert sent({}, {}, {}, {}) == ["a", "b"]
-    assert sent(going, {}, {}, {}) == ["b"]
-    assert sent(going, {}, going, {}) == []
-    assert sent({**going, "missed": "deaf"}, {}, {}, {}) == ["b", "c"]

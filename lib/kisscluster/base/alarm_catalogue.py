@@ -310,6 +310,8 @@ ALARMS = {
     "halted:unthawed": Row(CRITICAL, "it may be frozen: its agent has not confirmed a thaw since a backup or snapshot",
         POWER_CYCLE, "it is thawed when the agent answers; if the guest hangs, the command cuts its power"),
     "unmoved:failed": Row(WARNING, "live migration failed: {reason}", "kc-migrate {vm}"),
+    "slowed:migration": Row(WARNING, "its live migration slows it down by half or more", "",
+        "this ends with the migration: kc-status shows the time left"),
     "unmovable:restart": Row(WARNING, "cannot migrate live, so a planned move restarts it: {reason}"),
     "keys:old": Row(WARNING, "Secure Boot lacks Microsoft's keys of 2023, so an updated Windows does not boot", "",
         "add them with Debian 13's python3-virt-firmware, or switch Secure Boot off: "

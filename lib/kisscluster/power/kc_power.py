@@ -9,11 +9,14 @@ from kisscluster.base.cli import Call, Command, error_text
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import as_value
 from kisscluster.cluster.commands.common import facts_of_all, load_node, set_flag, unit_option
+from kisscluster.cluster.commands.kc_vm_stop import stop_duration
+from kisscluster.cluster.commands.migrate_queue import running_here
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.start_order import too_small
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.capacity import all_guests, node_capacity
 from kisscluster.cluster.observe.last_good_config import known_vms
+from kisscluster.cluster.observe.migration_queue import DEADLINE_AGE, DEADLINES
 from kisscluster.cluster.observe.state_files import LocalNode, read_own_flag
 from kisscluster.power import nut, rules, ups_status
 from kisscluster.power.rules import Facts, Report, Step
@@ -23,6 +26,7 @@ REPORT, LOGGED, OUTPUT = "local/ups", "lock/power.told", "lock/power.talk"  # on
 ALARM, UNMONITORED = "local/upsalarm", "local/upsmon"
 LOGIN, ENDING = "lock/power.login", "lock/power.low"
 HOLD, OWED = "power/hold", "power/wake"  # these two survive a reboot
+DEADLINE = f"{DEADLINES}/power"
 OURS = "battery"  # the text of a standby flag that kc-power has set
 QUERY_TIMEOUT, POLL_INTERVAL, MAX_OUTPUT_LENGTH = 5.0, 1.0, 4000  # seconds; characters
 READING_AGE = 20.0  # seconds: at most, by kc-power.timer
@@ -132,6 +136,12 @@ def logging_errors(call: Call) -> Iterator[None]:
         call.log(error_text(error))
 
 
+def set_deadline(call: Call, local: LocalNode, runtime: float) -> None:
+    """No migration begins that the battery would not outlast."""
+    stop = max(map(stop_duration, running_here(local, known_vms(local)[0])), default=0.0)
+    call.write(call.run, DEADLINE, f"{clock.boottime() + rules.migration_time(runtime, stop):.0f}")
+
+
 def shut_down(call: Call) -> None:
     """Reboot, whatever else fails. A node that powered off would stay off if the UPS did not cut its outlets."""
     try:
@@ -144,6 +154,10 @@ def shut_down(call: Call) -> None:
             call.write(call.state, HOLD, "", durable=True)
             local = load_node(call)
             record_wake(call, local, me, state_files.node_facts(local))
+        with logging_errors(call):
+            age = call.run.age(DEADLINE)
+            if age is None or age > DEADLINE_AGE:
+                call.write(call.run, DEADLINE, f"{clock.boottime() + rules.BLIND_MIGRATIONS:.0f}")
     finally:
         systemctl(call, "reboot")
 
@@ -186,7 +200,7 @@ def forget(call: Call, local: LocalNode) -> int:
     standby = read_own_flag(local, "standby")
     if standby.yes and standby.text == OURS:
         set_flag(call, local, "standby", False)
-    for name in (REPORT, ALARM, UNMONITORED):
+    for name in (REPORT, ALARM, UNMONITORED, DEADLINE):
         call.remove(call.run, name)
     for name in (HOLD, OWED):
         call.remove(call.state, name)
@@ -202,6 +216,10 @@ def run_once(call: Call) -> int:
     facts = observe(call, local, ups)
     step = rules.decide(facts)
     call.write(call.run, REPORT, str(facts.me))
+    if facts.me.cut:
+        set_deadline(call, local, ups.runtime)
+    elif not facts.me.lost_on_battery:
+        call.remove(call.run, DEADLINE)
     if rules.is_back(facts.me.state, facts.lasted, facts.off_delay):
         call.remove(call.state, HOLD, durable=True)  # left by a wait that was killed
     error = act(call, local, step) or ups.error

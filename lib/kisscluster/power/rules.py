@@ -15,6 +15,9 @@ MARGIN = 10.0  # seconds added to that delay
 UNKNOWN_LIMIT = 300.0  # seconds after which a UPS that cannot be read no longer keeps guests or the peer off
 UPSMON_LIMIT = 20.0  # seconds in which a working upsmon reacts to a low battery: POLLFREQ and HOSTSYNC
 DEADTIME = 15.0  # seconds after which upsmon gives up a UPS that was on battery, at the latest
+NODE_STOP = 30.0  # seconds from the end of the last guest to that of the node
+BLIND_MIGRATIONS = 300.0  # seconds for migrations on a battery of unknown runtime
+QUICK_MIGRATIONS = 30.0  # seconds; a migration that short is no slower than a shutdown
 PEER_DELAY = 15.0  # seconds until the peer has reported a cut that hits both nodes: kc-power.timer, and a margin
 
 
@@ -92,6 +95,13 @@ def owes_wake(before: bool, me: Report, peer: Report, node: NodeFacts) -> bool:
     if node.stale or not node.alive:
         return before
     return me.cut or peer.cut or before and node.peer.leaving
+
+
+def migration_time(runtime: float, longest_stop: float) -> float:
+    """Seconds that a battery leaves for migrations. `runtime` is 0 if the UPS reports none."""
+    if not runtime:
+        return BLIND_MIGRATIONS
+    return max(runtime - longest_stop - NODE_STOP, min(runtime / 2, QUICK_MIGRATIONS))
 
 
 def must_wait(me: Report, peer: Report, peer_stops_guests: bool) -> bool:

@@ -242,4 +242,12 @@ MUTANTS = [
         "cluster.heartbeat.disk_watch.DiskWatch._culprits": becomes(lambda watch, minor, waiting: waiting.disks)}),
     Mutant("48-reset-without-the-peers-quorum", "a node resets itself though its peer does not reach the ping address", {
         "cluster.heartbeat.disk_watch.promise": hears(lambda links: (Links(),))}),
+    Mutant("60-a-migration-begins-that-cannot-end", "a reboot ignores how long a migration takes", {
+        "cluster.decide.migration_order.budget": answers(lambda time, *_: time._replace(seconds=1e9))}),
+    Mutant("61-a-restart-for-a-brief-loss-of-the-lan", "a large guest is restarted as soon as its LAN is gone", {
+        "cluster.decide.migration_order.budget": answers(lambda time, node, *_: time._replace(restart=node.me.lan == GONE))}),
+    Mutant("62-a-failback-crawls", "a failback slows a guest down for as long as it takes", {
+        "cluster.decide.migration_pace.give_up": hears(lambda pace, left, time, needed: (pace, left, time, True))}),
+    Mutant("63-the-heartbeat-ends-before-the-takeover", "a node shuts down before its peer has booted a stopped guest", {
+        "cluster.decide.safety_rules.awaits_takeover": NO}),
 ]

@@ -14,6 +14,7 @@ if TYPE_CHECKING:
 KNOWN = 6.0  # seconds after which both nodes know that a move is possible, a node that has just booted included
 BEGUN = 1.0  # seconds after which its node knows that a guest runs
 GIVEN_UP = 45.0  # seconds from what broke a move until the guest is shut down instead
+LANLESS = 55.0  # seconds without a LAN after which a guest with a size may be restarted
 
 
 class Calm:
@@ -25,6 +26,10 @@ class Calm:
         self.nothing_failed = True
         self.since: dict[tuple[str, str], float] = {}
         self.due: dict[tuple[str, str], float] = {}  # (node, VM): when it was last to be moved away from there
+        self.had_lan = dict.fromkeys(NODES, 0.0)  # node: when it last had one
+        self.lanless_until = dict.fromkeys(NODES, -LANLESS)  # node: when it had last been without one for long
+        self.typed: set[str] = set()  # VMs that a person has migrated
+        self.boots: dict[str, float] = {}  # VM: when it last began from nothing
         self.ended: set[str] = set()  # VMs that a person ended, or a node that could not move them
 
     def begin(self) -> None:
@@ -32,6 +37,9 @@ class Calm:
         self.since = {(node, vm): self.world.now - KNOWN for node in NODES for vm in self.world.mirrors}
         self.due.clear()
         self.ended.clear()
+        self.boots.clear()
+        self.had_lan = dict.fromkeys(NODES, 0.0)
+        self.lanless_until = dict.fromkeys(NODES, -LANLESS)
         self.nothing_failed = True
 
     def disturbed(self) -> None:
@@ -41,6 +49,11 @@ class Calm:
 
     def look(self) -> None:
         """Often."""
+        for node in NODES if self.world.loads else ():
+            if self._has_lan(node):
+                self.had_lan[node] = self.world.now
+            elif self.world.now - self.had_lan[node] >= LANLESS:
+                self.lanless_until[node] = self.world.now
         for node, vm in self.since:
             if not self._could_move(self.world.machines[node], vm):
                 self.since[node, vm] = self.world.now
@@ -52,9 +65,19 @@ class Calm:
     def stops(self, machine: Machine, vm: str, due: float | None = None) -> None:
         """A guest that runs is ended by one of our commands, or with its node; since when it was to be moved."""
         by_restart = machine.config.failback == "restart" and self.world.home(vm) == machine.peer
-        if vm not in self.ended and self._calm(machine.name, vm, due) and not by_restart:
+        excused = vm in self.ended or by_restart or self._too_large(machine, vm)
+        if not excused and self._calm(machine.name, vm, due):
             self.world.violated(f"{vm} is shut down on {machine.name}, though it could have moved")
         self.ended.add(vm)
+
+    def _too_large(self, machine: Machine, vm: str) -> bool:
+        """A node without a LAN may restart a guest with a size. So may a shutdown that has too little time."""
+        world = self.world
+        if vm not in world.loads:
+            return False
+        lanless = world.now - self.lanless_until[machine.name] < KNOWN
+        hurried = world.now - self.had_lan[machine.name] > 1
+        return lanless or world.short_of_time or (machine.units.target_stopping and hurried)
 
     def lost(self, machine: Machine, vm: str) -> None:
         """A guest ends that has got its memory from the peer and has not gone on with it."""
@@ -67,6 +90,7 @@ class Calm:
         self.since[machine.name, vm] = max(since, self.world.now + BEGUN - KNOWN)
         if self.nothing_failed and vm in self.world.judge.last and vm not in self.ended:
             self.world.violated(f"{vm} is booted anew on {machine.name}, and nothing has failed, and nobody stopped it")
+        self.boots[vm] = self.world.now
         self.ended.discard(vm)
 
     def _calm(self, node: str, vm: str, due: float | None = None) -> bool:
@@ -89,11 +113,14 @@ class Calm:
     def _takes(self, peer: Machine) -> bool:
         """Does nobody and nothing keep that node from running what the other one runs?"""
         world = self.world
-        lan = world.wires.reaches_switch(peer.name) or world.wires.both_ways("production")
         said = [(peer, "standby"), *((machine, "maintenance") for machine in world.machines.values())]
         refuses = any((machine.var.peek(f"words/{word}") or "").startswith("yes") for machine, word in said)
         room = peer.memory - peer.config.reserve >= sum(vm.memory + OVERHEAD for vm in peer.vms.values())
-        return lan and room and not refuses and world.wires.delayed("production") < 1
+        return self._has_lan(peer.name) and room and not refuses
+
+    def _has_lan(self, node: str) -> bool:
+        wires = self.world.wires
+        return (wires.reaches_switch(node) or wires.both_ways("production")) and wires.delayed("production") < 1
 
 
 def _works(machine: Machine) -> bool:

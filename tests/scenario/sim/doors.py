@@ -17,7 +17,8 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.finding import Finding
 from kisscluster.cluster.commands import migrate_common, periodic
 from kisscluster.cluster.decide.facts import NodeFacts
-from kisscluster.cluster.observe import disk_requests, kernel, state_files
+from kisscluster.cluster.decide.migration_time import Link, Weight
+from kisscluster.cluster.observe import disk_requests, kernel, migration_sizes, state_files
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.hypervisor import agent, io_threads, multicast, qemu
 from kisscluster.power import nut
@@ -78,14 +79,16 @@ class Qmp:
     def __exit__(self, *_: object) -> None:
         pass
 
-    def execute(self, command: str, **_: object) -> dict[str, object]:
+    def execute(self, command: str, **arguments: Any) -> dict[str, object]:
         """As much of it as the commands use."""
         guest = self.guest
         assert guest
         if command == "query-status":
             return {"status": guest.status}
         if command == "query-migrate":
-            return {"status": guest.sending} if guest.sending else {}
+            return guest.report()
+        if command == "migrate-set-parameters":
+            guest.parameters.update(arguments)
         actions: dict[str, Callable[[], object]] = {
             "migrate": guest.migrate, "migrate_cancel": guest.cancel, "cont": guest.cont,
             "quit": lambda: guest.tell("quit"), "system_powerdown": lambda: guest.tell("system_powerdown")}
@@ -96,6 +99,11 @@ class Qmp:
     def items(self, *_: object, **__: object) -> list[object]:
         """Nobody backs these guests up."""
         return []
+
+
+def weight(_: LocalNode, vm: config.Vm) -> Weight:
+    load = here().world.loads.get(vm.name)
+    return load.weight() if load else Weight(vm.memory, vm.memory)
 
 
 def on_signal(act: Callable[[], None]) -> None:
@@ -120,6 +128,8 @@ DOORS: dict[ModuleType, dict[str, Any]] = {
     disk_requests: {"outstanding": lambda: here().outstanding(),
                     "guests": lambda: dict(enumerate(here().world.mirrors))},
     state_files: {"node_facts": node_facts},
+    migration_sizes: {"link": lambda local: Link(here().world.hardware.speed, here().world.hardware.compression),
+                      "weight": weight},
     qemu: {"Process": Process, "connect": Qmp},
     agent: {"listens": lambda where: False},
     io_threads: {"reset_priority": lambda qmp: None},

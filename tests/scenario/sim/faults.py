@@ -105,6 +105,15 @@ def _narrow(world: World, node: str, network: str) -> None:
     world.wires.ports[node, network].narrow = True
 
 
+def _load(world: World, vm: str, rate: str) -> None:
+    world.loads[vm].rate = float(rate)
+
+
+def _link(world: World, mbit: str) -> None:
+    world.hardware.mbit = float(mbit)
+    world.short_of_time = True
+
+
 def _pass(world: World, node: str, network: str) -> None:
     port = world.wires.ports[node, network]
     world.wires.ports[node, network] = Port(carrier=port.carrier, address=port.address, card=port.card)
@@ -304,6 +313,7 @@ FAULTS: dict[str, Callable[..., None]] = {
     "ping address": _ping_address, "kill": _kill, "end": _end, "stop": _stop, "continue": _continue,
     "fail disk": _fail_disk, "mend disk": _mend_disk, "replace disk": _replace_disk,
     "hang disk": _hang_disk, "delay disk": _delay_disk, "wake disk": _wake_disk,
-    "fill run": _fill, "free run": _free, "clock": _clock, "reboot": _reboot,
+    "fill run": _fill, "free run": _free, "clock": _clock, "reboot": _reboot, "load": _load,
+    "link": _link,
     "slow disk": _slow_disk, "quick disk": _quick_disk, "stall": _stall, "type": _type,
 }

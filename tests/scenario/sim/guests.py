@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from tests.scenario.sim.disks import Side
+from tests.scenario.sim.transfer import DEFAULTS, STEP, Transfer
 
 if TYPE_CHECKING:
     from tests.scenario.sim.machine import Machine
@@ -30,6 +31,9 @@ class Guest:
         self.memory: int | None = None  # what was acknowledged when the memory that it got was sent
         self.sending: str = ""  # as query-migrate has it
         self.link: object = None
+        self.parameters: dict[str, object] = dict(DEFAULTS)
+        self.compressed = False
+        self.transfer: Transfer | None = None  # of a guest with a size
         side.need().opens += 1
         machine.guests[name] = self
         if not waits:
@@ -100,8 +104,42 @@ class Guest:
         self.sending, self.link = "active", object()
         target.link = self.link
         world = self.machine.world
-        seconds = world.pace.memory * (NARROW if world.wires.ports[self.machine.peer, "storage"].narrow else 1)
-        self.clock.after(seconds, self.machine.life, self._all_but_the_last, self.link)
+        if load := world.loads.get(self.name):
+            self.compressed = world.hardware.compression > world.hardware.speed
+            self.transfer = Transfer(load, world.hardware, self.compressed, self.parameters)
+            self.clock.after(STEP, self.machine.life, self._send, self.link)
+        else:
+            self.clock.after(world.pace.memory * self._narrow(), self.machine.life, self._all_but_the_last, self.link)
+
+    def report(self) -> dict[str, object]:
+        """QMP: query-migrate."""
+        figures = self.transfer.report() if self.transfer and self.sending == "active" else {}
+        return {"status": self.sending, **figures} if self.sending else {}
+
+    def _narrow(self) -> int:
+        return NARROW if self.machine.world.wires.ports[self.machine.peer, "storage"].narrow else 1
+
+    def _send(self, link: object) -> None:
+        """The migrations from one node share the link."""
+        if self._linked(link, self._send) is None:
+            return
+        assert self.transfer
+        world, pause = self.machine.world, None
+        if not self.stopped:
+            sharing = sum(guest.sending == "active" for guest in self.machine.guests.values())
+            pause = self.transfer.step(world.hardware.speed / self._narrow() / sharing)
+            world.judge.throttled(self.name, self.transfer.throttle, STEP, self._is_failback())
+        if pause is None:
+            self.clock.after(STEP, self.machine.life, self._send, link)
+        else:
+            self.status = "finish-migrate"
+            self.clock.after(pause, self.machine.life, self._all_but_the_last, link)
+
+    def _is_failback(self) -> bool:
+        """It goes home, its node could keep it, and nobody has typed kc-migrate."""
+        world, machine = self.machine.world, self.machine
+        may_stay = (machine.run.peek("decision") or "").startswith("home")
+        return world.home(self.name) == machine.peer and may_stay and self.name not in world.calm.typed
 
     def cancel(self) -> None:
         """QMP: it runs on here, unless all was sent."""

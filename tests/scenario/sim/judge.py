@@ -12,6 +12,7 @@ if TYPE_CHECKING:
     from tests.scenario.sim.machine import Machine
     from tests.scenario.sim.world import World
 
+SLOWED = 60.0  # seconds
 TOLD = 1.0  # seconds until the peer has heard that a mark was taken back: two looks of the heartbeat
 
 
@@ -31,6 +32,7 @@ class Judge:
         self.forked: set[str] = set()
         self.kept: set[tuple[str, str]] = set()  # (VM, node): is ahead because the peer's disk failed, and went nowhere
         self.unmarked_at: dict[tuple[str, str], float] = {}  # (VM, node): when it was last no longer ahead
+        self.slowed: dict[str, float] = {}  # VM: seconds for which its last failback slowed it by half or more
 
     def begin(self) -> None:
         """Every guest has just written."""
@@ -44,6 +46,11 @@ class Judge:
         self.found.append(f"{self.world.now:.2f} {what}")
         self.cause = self.cause or cause
         self.world.log("!", what)
+
+    def throttled(self, vm: str, percent: int, seconds: float, failback: bool) -> None:
+        self.slowed[vm] = self.slowed.get(vm, 0.0) + seconds if percent >= 50 and failback else 0.0
+        if self.slowed[vm] > SLOWED and self.world.now > self.world.held + TOLD:
+            self.violated(f"{vm} is slowed by half for more than {SLOWED:g} s, though it only goes home")
 
     def excuse(self) -> None:
         """From now on two writers are nobody's fault; all else must hold."""

@@ -48,7 +48,7 @@ class Machine:
         self.slow = 0.0  # seconds that a sync takes on a slow disk
         self.system_disk_hangs = False
         self.drbd_waits_for: Side | None = None
-        self.memory: int = 1024  # MiB
+        self.memory: int = 256 * 1024 if world.loads else 1024  # MiB
         self.upsmon_conf: str = ""
         self.resets = 0
         self.looks = 0
@@ -228,6 +228,8 @@ class Machine:
             return stage.start(stage.PROGRAMS[argv[0]])
         if argv[0] == "kc-vm-stop" and len(argv) == 2:
             self.world.calm.ended.add(argv[1])  # by a person, wherever it is by then
+        if argv[0] == "kc-migrate" and "--direct" not in argv:
+            self.world.calm.typed.add(argv[-1])
         task = self.clock.spawn(self.life, body, ended)
         task.owner, task.program, task.argv = self, argv[0], argv[1:]
         return task

@@ -197,6 +197,12 @@ def aimed(rng: random.Random, most: int) -> list[Draw]:
     return hampered(rng, steps)
 
 
+def leaving(rng: random.Random) -> Draw:
+    """What makes the guest leave its home."""
+    planned = "type node1 kc-standby on", "type node1 kc-migrate web1", "reboot node1"
+    return Draw(0.0, 0, 0.0, rng.choice((*planned, "unplug node1 production", "panic node1")))
+
+
 def hampered(rng: random.Random, steps: list[Draw]) -> list[Draw]:
     """With slow disks from the beginning, or with commands that are kept waiting at one of their looks."""
     out = list(steps)

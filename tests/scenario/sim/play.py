@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 
 from kisscluster.cluster.commands.common import load_node
 from kisscluster.cluster.decide.facts import Links, NodeFacts
@@ -12,6 +13,8 @@ from tests.lab.standin.model import Meta
 from tests.scenario.language import Condition, Scenario, Step
 from tests.scenario.sim import faults
 from tests.scenario.sim.disks import GARBAGE
+from tests.scenario.sim.site import SIZES
+from tests.scenario.sim.transfer import Hardware
 from tests.scenario.sim.world import World
 
 GRID = 0.05  # seconds between two looks at what must always or never be true
@@ -29,7 +32,11 @@ class Play:
         self.scenario = scenario
         vms = {vm: scenario.settings(f"vm {vm}") for vm in ("web1", "web2")}
         obey = [settings.pop("obeys", None) for settings in vms.values()]  # of the guest itself, and no key of its file
-        self.world = World(scenario.settings("config"), vm_settings=vms, fences=scenario.fences())
+        loads = {vm: replace(SIZES[settings.pop("size")]) for vm, settings in vms.items() if "size" in settings}
+        hardware = Hardware(**{key: int(value) for key, value in scenario.settings("hardware").items()})
+        self.world = World(scenario.settings("config"), vm_settings=vms, fences=scenario.fences(), loads=loads,
+                           hardware=hardware)
+        self.world.short_of_time = hardware.mbit < Hardware.mbit
         self.world.obedient = any(obey)
         self.watched: list[Step] = []
 
@@ -128,6 +135,16 @@ def _moves(world: World, vm: str, node: str) -> bool:
     return machine.on and (machine.run.peek(f"migration/{vm}") or "").startswith("moving")
 
 
+def _slowed(world: World, vm: str) -> bool:
+    senders = [machine.guests.get(vm) for machine in world.machines.values() if machine.on]
+    return any(guest and guest.sending == "active" and guest.transfer and guest.transfer.throttle >= 50
+               for guest in senders)
+
+
+def _booted(world: World, vm: str) -> bool:
+    return vm in world.calm.boots
+
+
 def _mark(world: World, vm: str, mark: str, node: str) -> bool:
     machine = world.machines[node]
     store = machine.var if mark == "ahead" else machine.run
@@ -170,7 +187,8 @@ def ask(world: World, node: str, question: Callable[[LocalNode], str]) -> str:
 
 CONDITIONS: dict[str, Callable[..., bool]] = {
     "healthy": lambda world, *_: world.healthy(),
-    "runs": _runs, "frozen": _frozen, "disk": _disk, "moves": _moves, "mark": _mark,
+    "runs": _runs, "frozen": _frozen, "disk": _disk, "moves": _moves, "slowed": _slowed, "booted": _booted,
+    "mark": _mark,
     "decides": _decides, "sees": _sees, "says": _says,
     "resets": lambda world, node: world.machines[node].resets > 0,
     "off": lambda world, node: not world.machines[node].on,

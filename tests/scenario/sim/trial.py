@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import random
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 
 from tests.scenario.language import NODES, parse_step
 from tests.scenario.sim import faults
 from tests.scenario.sim.forks import apart
 from tests.scenario.sim.hangs import LATEST
+from tests.scenario.sim.machine import Machine
 from tests.scenario.sim.moves import HANG_TIMEOUT, Draw, InForce
+from tests.scenario.sim.site import DATABASE, SMALL_DATABASE
 from tests.scenario.sim.stage import PROGRAMS
+from tests.scenario.sim.transfer import Hardware
 from tests.scenario.sim.watch import EVERY
 from tests.scenario.sim.windows import Strike, Window
 from tests.scenario.sim.world import World
@@ -22,6 +25,9 @@ SOON = 8.0  # seconds after the last repair in which most of what breaks has bro
 AFTERWARDS = 10.0  # seconds after the last fault in which a run is still watched
 CHANGED = 3.0  # seconds in which the quickest person changes a disk that failed
 FENCED = 5  # the pair whose nodes have fence commands, with boards on the nodes' own power
+# The pairs whose guest is of the reference site: its size, and their hardware
+SIZED = {6: (DATABASE, Hardware()), 7: (SMALL_DATABASE, Hardware(compression=0, qemu=7))}
+MIGRATION = 700.0  # seconds in which such a guest has left a node, and has come home or given that up
 SETTLED = 25.0  # seconds without a fault after which a guest that could run safely must run
 
 
@@ -49,7 +55,12 @@ def healthy(number: int) -> World:
     """A healthy pair with one guest at home on node1; the same number gives the same pair."""
     fences = {"node1": "board", "node2": "board"} if number == FENCED else None
     settings = {"settle": ("30", "2")[number % 2], "fence_timeout": "10", "hang_timeout": str(HANG_TIMEOUT)}
-    world = World(settings, vms=("web1",), vm_settings={"web1": {"stop_timeout": "1"}}, fences=fences, seed=number)
+    loads, hardware = {}, None
+    if number in SIZED:
+        loads, hardware = {"web1": replace(SIZED[number][0])}, replace(SIZED[number][1])
+        settings["failback_after"] = "20"
+    world = World(settings, vms=("web1",), vm_settings={"web1": {"stop_timeout": "1"}}, fences=fences, seed=number,
+                  loads=loads, hardware=hardware)
     world.fast()
     world.stagger = (number * 0.618) % 1 * 5
     world.begin()
@@ -178,6 +189,7 @@ def heal(world: World, force: InForce, soon: bool = False) -> None:
         return
     if force.typed or force.stopped or not world.all_run():
         _take_back(world, force)
+    _finish_migration(world)
     end = world.now + HEAL
     while not world.judge.found and not (world.healthy() and world.all_run()):
         pass_time(world, 1.0)
@@ -195,6 +207,18 @@ def heal(world: World, force: InForce, soon: bool = False) -> None:
         for side in mirror.sides.values():
             if not world.judge.found and not mirror.history.contains(side.content, mirror.history.acknowledged):
                 world.violated(f"{mirror.name}: {side.node} lacks an acknowledged write")
+
+
+def _finish_migration(world: World) -> None:
+    """The migration of a guest with a size must end."""
+    end = world.now + MIGRATION
+
+    def senders() -> list[Machine]:
+        return [each for each in world.machines.values() if each.on and each.run.peek("local/outgoing/web1")]
+    while world.loads and senders() and not world.judge.found:
+        pass_time(world, 1.0)
+        if world.now > end:
+            world.violated(f"web1 still migrates {MIGRATION:g} s after the last repair")
 
 
 def _switch_on(world: World) -> bool:

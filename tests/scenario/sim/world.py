@@ -25,6 +25,7 @@ from tests.scenario.sim.hangs import Hangs
 from tests.scenario.sim.judge import Judge
 from tests.scenario.sim.machine import Machine
 from tests.scenario.sim.old import OldMachine
+from tests.scenario.sim.transfer import Hardware, Load
 from tests.scenario.sim.watch import Watch
 from tests.scenario.sim.windows import Record
 from tests.scenario.sim.wires import Wires
@@ -66,8 +67,10 @@ class World:
 
     def __init__(self, settings: dict[str, str] | None = None, vms: tuple[str, ...] = ("web1", "web2"),
                  vm_settings: dict[str, dict[str, str]] | None = None, fences: dict[str, str] | None = None,
-                 seed: int = 0, pace: Callable[[random.Random], Pace] = Pace) -> None:
+                 seed: int = 0, pace: Callable[[random.Random], Pace] = Pace, loads: dict[str, Load] | None = None,
+                 hardware: Hardware | None = None, homes: dict[str, str] = HOMES) -> None:
         doors.put_in()
+        self.loads, self.hardware, self.homes = loads or {}, hardware or Hardware(), homes
         self.rng = random.Random(seed)
         self.clock = Clock()
         self.pace = pace(self.rng)
@@ -80,6 +83,7 @@ class World:
         self.hangs = Hangs(self)
         self.unsigned = False
         self.obedient = False  # do guests obey the power button?
+        self.short_of_time = False  # the guests are too large for a shutdown or a battery
         self.interrupted: float = 0.0  # how often another process comes between two looks at files
         # (node, program, file): which look there, the how manyth from now on, takes how long
         self.stalls: dict[tuple[str, str, str], tuple[int, float]] = {}
@@ -93,12 +97,16 @@ class World:
         for mirror in self.mirrors.values():
             mirror.late = lambda: self.wires.delayed("storage")
             mirror.changed, mirror.handler, mirror.acknowledged = self._disk_changed, self._handler, self.judge.write
-        written = stage.configured({"kisscluster.conf": kisscluster_conf(self.fences, **(settings or {})),
-                                    **{f"vm/{vm}.conf": vm_conf(vm, **(vm_settings or {}).get(vm, {})) for vm in vms}})
+        files = {f"vm/{vm}.conf": self._vm_conf(vm, (vm_settings or {}).get(vm, {})) for vm in vms}
+        written = stage.configured({"kisscluster.conf": kisscluster_conf(self.fences, **(settings or {})), **files})
         self.machines: dict[str, Machine] = {}
         for name in NODES:
             self.machines[name] = self.machine_type(self, name, written)
         self.started = self.stagger = 0.0
+
+    def _vm_conf(self, vm: str, settings: dict[str, str]) -> str:
+        size = {"memory": int(self.loads[vm].memory)} if vm in self.loads else {}
+        return vm_conf("web1", node=self.homes[vm], **size, **settings)
 
     def fast(self) -> None:
         """For searches: what the datagrams say, without writing and checking them."""
@@ -143,7 +151,7 @@ class World:
         """Healthy, at home, and steady, both copies known to be even."""
         return (all(machine.units.target and machine.daemon and "steady=yes" in (machine.run.read("links") or "")
                     and all(machine.run.has(f"even/{vm}") for vm in self.mirrors) for machine in self.machines.values())
-                and all(vm in self.machines[HOMES[vm]].guests for vm in self.mirrors) and self.mirrored())
+                and all(vm in self.machines[self.homes[vm]].guests for vm in self.mirrors) and self.mirrored())
 
     def between(self, name: str) -> None:
         """Where another process may come between: where this look was waited for, else now and then."""
@@ -293,9 +301,8 @@ class World:
         self.interrupted = kept
         return found[0]
 
-    @staticmethod
-    def home(vm: str) -> str:
-        return HOMES[vm]
+    def home(self, vm: str) -> str:
+        return self.homes[vm]
 
     def all_run(self) -> bool:
         """Does every guest run on exactly one node?"""

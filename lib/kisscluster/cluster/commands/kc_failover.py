@@ -25,8 +25,9 @@ from kisscluster.cluster.commands.common import (
     unit_option,
 )
 from kisscluster.cluster.decide import plan as plans
+from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.plan import Action, plan
-from kisscluster.cluster.decide.quorum import decide
+from kisscluster.cluster.decide.quorum import Decision, decide
 from kisscluster.cluster.decide.safety_rules import both_ahead, is_mirrored, leaves_behind, only_copy, waits_for_proof
 from kisscluster.cluster.decide.start_order import TURN, Guest, in_turn
 from kisscluster.cluster.observe import kernel, protocol_v1, state_files
@@ -47,8 +48,9 @@ UNITS = {
 # background jobs by their lock: they are stopped to free CPU and memory for guests, and restarted later
 BACKGROUND_UNITS = {REHEARSING: "kc-rehearse.service", PROVING: SANDBOX_SCOPE}
 
-# seconds, while the node shuts down: between two passes, and for one pass
-LEAVE_INTERVAL, LEAVE_PASS_TIMEOUT = 0.2, 10.0
+# seconds, while the node shuts down: between two passes, the same during a long migration, and for one pass
+LEAVE_INTERVAL, LEAVE_LONG_INTERVAL, LEAVE_PASS_TIMEOUT = 0.2, 1.0, 10.0
+CANCEL_TIME = 60.0  # seconds after the deadline in which both nodes end a migration, so that the guest can boot there
 AHEAD_TIMEOUT = 5.0  # seconds for the peer to set `ahead` on the disks that it will have alone
 QUORUM_LOCK_TIMEOUT = 1.0  # seconds: enough to set a flag; a longer holder of the lock must not delay a failover
 MAX_DECISION_AGE = 15.0  # seconds after which the decision is recorded even if urgent work keeps arriving
@@ -66,7 +68,7 @@ def update_marks(call: Call, local: LocalNode, action: Action, vm: Vm) -> None:
         if call.write(local.run, f"pending/{vm.name}", action.reason) and action.verb == plans.WAIT:
             call.log(f"{vm.name}: {action.reason}")
     elif action.verb == plans.SEND:
-        request_migration(call, local, vm.name)
+        request_migration(call, local, vm.name, failback=action.reason == plans.FAILBACK)
     elif action.verb == plans.DROP:
         call.remove(local.run, f"{action.mark}/{vm.name}")
     elif action.verb == plans.AHEAD:
@@ -172,6 +174,17 @@ def record_decision(call: Call, local: LocalNode) -> None:
         call.log(error_text(error))
 
 
+def plan_with_migrations(
+    local: LocalNode, decision: Decision, node: NodeFacts, vms: list[Vm], facts: list[VmFacts]
+) -> list[Action]:
+    actions = plan(decision, node, facts, 2 * local.config.deadtime)
+    if any(action.verb == plans.SEND for action in actions) or any(vm.me.missed for vm in facts):
+        from kisscluster.cluster.commands.migrate_queue import retries, schedule  # a failover need not wait for it
+
+        return schedule(local, node, vms, facts, actions) + retries(local, vms, facts)
+    return actions
+
+
 def run_once(call: Call) -> int:
     with call.locked("lock/failover"):
         calm = is_calm(call)
@@ -182,7 +195,7 @@ def run_once(call: Call) -> int:
         decision = decide(node)
         disks = kernel.read()
         facts = [vm_facts(local, vm.name, vm.node, disks) for vm in vms]
-        actions, guests = plan(decision, node, facts, 2 * local.config.deadtime), list[Guest]()
+        actions, guests = plan_with_migrations(local, decision, node, vms, facts), list[Guest]()
         if any(action.verb in (plans.START, plans.TAKE) for action in actions):
             here = [fact.me.running or bool(fact.me.incoming) for fact in facts]
             guests = [guest(local, vm, is_here) for vm, is_here in zip(vms, here, strict=True)]
@@ -214,9 +227,23 @@ def run_once(call: Call) -> int:
     return exit_status(decision)
 
 
+def set_deadline(call: Call) -> float:
+    """Publish by when the migrations of this shutdown must end. Return the seconds until then."""
+    from kisscluster.cluster.commands.migrate_queue import running_here, shutdown_allows
+    from kisscluster.cluster.observe.migration_queue import DEADLINES
+
+    seconds = call.timeout
+    with suppress(OSError, Failure):  # the guests must leave even so
+        local = load_node(call)
+        seconds = min(seconds, shutdown_allows(running_here(local, known_vms(local)[0])))
+        if not call.dry:
+            call.write(local.run, f"{DEADLINES}/leave", f"{clock.boottime() + seconds:.0f}")
+    return seconds
+
+
 def leave(call: Call) -> int:
     """Loop until the guests have left. During a shutdown nothing wakes us, and only kc-migrate@VM can be started."""
-    end, idle = clock.monotonic() + call.timeout, 0
+    end, idle = clock.monotonic() + set_deadline(call) + CANCEL_TIME, 0
     call.timeout = call.runner.timeout = LEAVE_PASS_TIMEOUT
     # two idle passes: a migration that ends during a pass frees a slot for the next guest
     while idle < (1 if call.dry else 2) and clock.monotonic() < end:
@@ -229,7 +256,7 @@ def leave(call: Call) -> int:
             run_once(call)
         busy = not call.dry and (arrived or any(call.run.names(f"local/{way}") for way in ("outgoing", "incoming")))
         idle = 0 if busy else idle + 1
-        clock.sleep(0 if call.dry else LEAVE_INTERVAL)
+        clock.sleep(0 if call.dry else LEAVE_LONG_INTERVAL if call.run.names("local/progress") else LEAVE_INTERVAL)
     disconnect_disks(call, load_node(call))
     return Exit.OK if idle else Exit.TIMEOUT
 

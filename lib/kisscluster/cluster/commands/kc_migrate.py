@@ -16,9 +16,11 @@ from kisscluster.cluster.commands.common import (
     vm_argument,
 )
 from kisscluster.cluster.commands.migrate_common import DONE_TIMEOUT, READY_TIMEOUT, Move
+from kisscluster.cluster.commands.migrate_queue import WAIT, time_to_wait
 from kisscluster.cluster.commands.migrate_receive import receive
-from kisscluster.cluster.commands.migrate_send import DOWNTIME, send
+from kisscluster.cluster.commands.migrate_send import send
 from kisscluster.cluster.decide.migrate import LEFT, refusal
+from kisscluster.cluster.decide.migration_time import LONG_PAUSE, SHORT_PAUSE
 from kisscluster.cluster.decide.quorum import HOME, decide
 from kisscluster.cluster.observe.cpu_compatibility import cpu_mismatch
 
@@ -56,7 +58,7 @@ def request_and_follow(move: Move) -> int:
 
 def follow(move: Move) -> None:
     """Show the progress until the migration ends or --timeout expires. A signal cancels the migration."""
-    end, handed, progress = clock.monotonic() + move.call.timeout, 0.0, ""
+    end, handed, progress = clock.monotonic() + time_to_wait(move.call, move.local, [move.vm]), 0.0, ""
     move.refresh()
     while move.facts.me.outgoing and clock.monotonic() < end:
         move.refresh()
@@ -68,7 +70,8 @@ def follow(move: Move) -> None:
             enqueue(move.call.runner, "stop", [unit("migrate", move.name)])
             move.interrupted = False
     move.call.draw("")
-    outcome = f"was paused for at most {clock.monotonic() - handed + DOWNTIME / 1000:.1f} s" if handed else progress
+    last_step = LONG_PAUSE if move.local.run.has(f"busy/{move.name}") else SHORT_PAUSE
+    outcome = f"was paused for at most {clock.monotonic() - handed + last_step:.1f} s" if handed else progress
     move.call.log(f"{move.name}: {outcome}")
 
 
@@ -81,4 +84,4 @@ def work(call: Call) -> int:
     return send(move) if move.facts.me.outgoing else receive(move)
 
 
-main = Command("kc-migrate", "Live-migrate a guest to the peer.", work, arguments, timeout=3600)
+main = Command("kc-migrate", "Live-migrate a guest to the peer.", work, arguments, timeout=WAIT)

@@ -6,6 +6,7 @@ from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.cluster.commands.common import POLL_INTERVAL, facts_of_all, load_node, set_flag
+from kisscluster.cluster.commands.migrate_queue import WAIT, forecast, time_to_wait
 from kisscluster.cluster.decide.migrate import refusal
 from kisscluster.cluster.decide.operator_flags import Flag
 from kisscluster.cluster.observe import state_files
@@ -27,9 +28,12 @@ def still_pending(local: LocalNode, name: str, on: bool) -> str:
     return f"still here: {', '.join(sorted(here))}; see kc-status" if on and here else ""
 
 
-def report_unmovable(call: Call, local: LocalNode) -> None:
-    """Name the guests that cannot leave this node now, or only by a restart."""
-    for vm, node, facts in facts_of_all(local, known_vms(local)[0]):
+def report_plan(call: Call, local: LocalNode) -> None:
+    """Show how long emptying takes, and name the guests that cannot leave this node now, or only by a restart."""
+    vms = known_vms(local)[0]
+    for sentence in forecast(local, vms).sentences:
+        call.log(sentence)
+    for vm, node, facts in facts_of_all(local, vms):
         if not facts.me.running or facts.moving:
             continue
         if why := refusal(node, facts):
@@ -38,10 +42,18 @@ def report_unmovable(call: Call, local: LocalNode) -> None:
             call.log(f"{vm.name} cannot be live-migrated, and is restarted on the other node: {obstacle}")
 
 
+def wait(call: Call, local: LocalNode, name: str, on: bool) -> None:
+    end = clock.monotonic() + time_to_wait(call, local, known_vms(local)[0])
+    while why := still_pending(local, name, on):
+        if clock.monotonic() > end:
+            raise Failure(Exit.TIMEOUT, why)
+        clock.sleep(POLL_INTERVAL)
+
+
 def work(call: Call, name: str) -> int:
     """Exit 0: done, or status is on. 1: status is off. 124: --wait timed out."""
     local = load_node(call)
-    asked, end = call.options.state, clock.monotonic() + call.timeout
+    asked = call.options.state
     if name == "standby" and asked == "on" and (node := state_files.node_facts(local)).missing:
         raise Failure(Exit.UNAVAILABLE, f"{node.why_unheard}: no guest can leave this node")
     flag = read_own_flag(local, name) if name == "standby" else read_flag(local, name)
@@ -50,20 +62,18 @@ def work(call: Call, name: str) -> int:
         set_flag(call, local, name, asked == "on")
         for vm in local.run.names("local/missed"):  # give failed migrations a new chance
             call.remove(local.run, f"local/missed/{vm}")
-        if call.program == "kc-standby" and asked == "on":
-            report_unmovable(call, local)
+        if name == "standby" and asked == "on":
+            report_plan(call, local)
         if asked == "on":
             call.log(f"undo it with: {call.program} off")
     on = flag.yes if asked == "status" else asked == "on"
-    while call.options.wait and asked != "status" and not call.dry and (why := still_pending(local, name, on)):
-        if clock.monotonic() > end:
-            raise Failure(Exit.TIMEOUT, why)
-        clock.sleep(POLL_INTERVAL)
+    if call.options.wait and asked != "status" and not call.dry:
+        wait(call, local, name, on)
     call.answer(**{name: "on" if on else "off"})
     return Exit.OK if on or asked != "status" else Exit.NO
 
 
 STANDBY = "Move all guests off this node and keep them away."
 MAINTENANCE = "Suspend all automatic actions on both nodes."
-standby = Command("kc-standby", STANDBY, lambda call: work(call, "standby"), arguments, timeout=3600)
+standby = Command("kc-standby", STANDBY, lambda call: work(call, "standby"), arguments, timeout=WAIT)
 maintenance = Command("kc-maintenance", MAINTENANCE, lambda call: work(call, "maintenance"), arguments)

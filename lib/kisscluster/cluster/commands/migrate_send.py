@@ -2,7 +2,6 @@
 
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Any
 
 from kisscluster.base import clock
 from kisscluster.base.exits import Exit, Failure
@@ -19,6 +18,7 @@ from kisscluster.cluster.commands.migrate_common import (
     Move,
     end_process,
 )
+from kisscluster.cluster.commands.migrate_steering import Steering
 from kisscluster.cluster.decide.migrate import LEFT, MOVED, OVER, SENDING, STAYS, port_of, settled, should_move
 from kisscluster.cluster.decide.quorum import decide
 from kisscluster.cluster.observe.cpu_compatibility import cpu_mismatch
@@ -28,8 +28,6 @@ from kisscluster.hypervisor.block_filters import detach_snapshot
 from kisscluster.hypervisor.qmp import Qmp
 
 THAW_TIMEOUT = 60.0  # seconds; a backup may be freezing the guest right now
-DOWNTIME = 300  # milliseconds that QEMU may take for its last step
-MIN_SPEED = 10.0  # MiB/s that any working storage link carries
 SENT = ("finish-migrate", "postmigrate")  # states of query-status
 PAUSED = "pre-switchover"  # the guest is stopped, and QEMU waits before it sends the devices' state
 ENDED = ("completed", "failed", "cancelled")
@@ -39,7 +37,11 @@ def send(move: Move) -> int:
     """Run the migration from request to cleanup. If this process is killed, the tick starts it again."""
     with move.call.locked(f"lock/{move.name}", DONE_TIMEOUT):
         if move.facts.me.outgoing == SENDING:
-            why = send_memory(move)
+            steering = Steering(move)
+            try:
+                why = send_memory(move, steering)
+            finally:
+                steering.finish()
             if why:
                 prioritize(move, io_threads.reset_priority)
             move.note("migration", f"failed: {why}" if why else "handed over")
@@ -56,7 +58,7 @@ def send(move: Move) -> int:
     raise Failure(Exit.AGAIN, f"{move.name}: the peer has not finished its part of the migration")
 
 
-def send_memory(move: Move) -> str:
+def send_memory(move: Move, steering: Steering) -> str:
     """Send the memory. Return why the guest stays, or "" once QEMU reports `completed`: it never resumes here then.
 
     Raises Failure AGAIN if QEMU does not answer, so that the outcome is unknown.
@@ -84,17 +86,20 @@ def send_memory(move: Move) -> str:
         if why:
             move.qmp("migrate_cancel")
         elif under_way:
-            begun = True
-            move.note("migration", progress(info or {}))
+            if not begun:  # this process was restarted
+                begun, end = True, clock.monotonic() + steering.time_limit()
             if status == PAUSED:
                 move.qmp("migrate-continue", state=PAUSED)
+            elif why := steering.follow(info or {}):
+                end = clock.monotonic() + CANCEL_TIMEOUT
         elif info is not None and (why := cpu_mismatch(move.local, move.vm)):
             return why
         elif info is not None and all(there := port_of(move.facts.peer.incoming)):
             if why := end_backup_and_snapshot(move):
                 return why
+            steering.apply()
             begin(move, there[0])
-            begun, end = True, clock.monotonic() + DONE_TIMEOUT + move.vm.memory / MIN_SPEED
+            begun, end = True, clock.monotonic() + steering.time_limit()
 
 
 def end_backup_and_snapshot(move: Move) -> str:
@@ -121,7 +126,7 @@ def begin(move: Move, port: int) -> None:
     names = ["return-path", "auto-converge", *["pause-before-switchover"] * (running.disk == "pvscsi")]
     wanted = [{"capability": name, "state": True} for name in names]
     move.qmp("migrate-set-capabilities", capabilities=wanted)
-    move.qmp("migrate-set-parameters", **{"max-bandwidth": 1 << 40, "downtime-limit": DOWNTIME})
+    move.qmp("migrate-set-parameters", **{"max-bandwidth": 1 << 40})
     prioritize(move, io_threads.raise_priority)  # QEMU itself decides when it pauses the guest
     move.qmp("migrate", uri=f"tcp:{move.local.config.peer.storage}:{port}")
 
@@ -145,12 +150,3 @@ def end_guest(move: Move) -> None:
     end = clock.monotonic() + QMP_TIMEOUT  # swtpm exits a moment after QEMU
     while drbd.secondary(move.call.runner, move.name).status == drbd.REFUSED and clock.monotonic() < end:
         clock.sleep(POLL_INTERVAL / 5)  # the peer waits for this; kc-promote@ demotes the disk if this fails
-
-
-def progress(info: dict[str, Any]) -> str:
-    ram = info.get("ram")
-    found = [isinstance(ram, dict) and ram.get(key) for key in ("remaining", "mbps")]
-    # untrusted: a guest may have broken into its QEMU
-    left, speed = (value if isinstance(value, int | float) and 0 <= value < 1e18 else 0 for value in found)
-    left, speed = left / 2**20, speed / 8 * 1e6 / 2**20
-    return f"moving: {left:.0f} MiB left, {speed:.0f} MiB/s"

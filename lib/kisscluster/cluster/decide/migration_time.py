@@ -8,6 +8,7 @@ HANDOVER = 3.0  # to start the peer's QEMU, and to change the roles of the disks
 SHORT_PAUSE, LONG_PAUSE = 0.3, 3.0  # for the last step; a busy guest gets the long one
 STALLED = 0.75  # a guest that changes more than this share of what is sent is slowed down
 MAX_THROTTLE = 99  # percent
+NO_REPEAT = 0.9  # a guest that changes new pages at this share of its rate does not repeat itself
 MAX_ROUNDS = 60
 
 
@@ -26,6 +27,11 @@ class Weight(NamedTuple):
     ratio: float = 1.0  # the share of `used` that is left after compression
     rate: float = 0.0  # at which the guest changes its memory
     changing: float = 0.0  # how much of it changes within a minute
+
+    @property
+    def hot(self) -> float:
+        """The most that changes during a round. A guest that has not repeated itself within a minute may change all."""
+        return self.used if self.changing > NO_REPEAT * 60 * self.rate else self.changing
 
 
 def compressed_speed(link: Link, weight: Weight) -> float:
@@ -46,15 +52,15 @@ def next_throttle(throttle: int) -> int:
     return min(MAX_THROTTLE, 100 - (100 - throttle) // 2)
 
 
-def sending_time(left: float, speed: float, weight: Weight, throttle: int = 0) -> float:
+def sending_time(left: float, speed: float, weight: Weight, throttle: int = 0, stalled: int = 0) -> float:
     """Each round sends what the guest changed during the one before. QEMU throttles after every second stalled one."""
-    total, pause, stalled = 0.0, LONG_PAUSE if throttle else SHORT_PAUSE, 0
+    total, pause = 0.0, LONG_PAUSE if throttle or stalled else SHORT_PAUSE
     for _ in range(MAX_ROUNDS):
         seconds = left / speed
         total += seconds
         if seconds <= pause:
             break
-        sent, left = left, min(weight.changing, weight.rate * (100 - throttle) / 100 * seconds)
+        sent, left = left, min(weight.hot, weight.rate * (100 - throttle) / 100 * seconds)
         if left > STALLED * sent:
             pause, stalled = LONG_PAUSE, stalled + 1
             if stalled % 2 == 0:

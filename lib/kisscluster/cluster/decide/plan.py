@@ -17,9 +17,9 @@ from kisscluster.cluster.decide.safety_rules import (
 )
 
 START, STOP, DEMOTE, OUTDATE, ADJUST, MIGRATE = "start", "stop", "demote", "outdate", "adjust", "migrate"
-SEND, TAKE, ASK, WAIT, DROP = "send", "take", "ask", "wait", "drop"
+SEND, TAKE, ASK, WAIT, DROP, LATE = "send", "take", "ask", "wait", "drop", "late"
 AHEAD, MIRRORED, RESOLVED, IDLE, STARTED = "ahead", "mirrored", "mended", "idle", "started"
-MAX_MIGRATIONS = 2  # one migration uses the link while the other's QEMU starts or ends; more would only share the link
+FAILBACK = "its home node is healthy again"
 
 
 def busy(summary: str) -> bool:
@@ -31,7 +31,8 @@ class Action(NamedTuple):
     """One step for one guest, with its reason.
 
     start, stop, demote, outdate, adjust, migrate, take: queue a systemd job. ask, wait: record what the guest waits
-    for. send: request a migration. ahead: set that marker. drop: remove the state file `mark`.
+    for. send: request a migration. late: nothing, because a migration would not end in time. ahead: set that marker.
+    drop: remove the state file `mark`.
 
     After a second check, mirrored removes `ahead` and idle removes `running`. mended removes `split-brain`; started
     removes `failed` and `off`.
@@ -47,7 +48,7 @@ class Action(NamedTuple):
 def plan(decision: Decision, node: NodeFacts, vms: list[VmFacts], max_freeze: float) -> list[Action]:
     """All actions, in the order of the guests. `max_freeze`: seconds that a disk may be frozen without a handler."""
     out: list[Action] = []
-    left, for_all = moves_left(vms), decision
+    for_all = decision
     for vm in vms:
         if vm.drill and vm.me.drbd is None:
             continue  # its disk was in memory, and is gone after a boot
@@ -57,16 +58,8 @@ def plan(decision: Decision, node: NodeFacts, vms: list[VmFacts], max_freeze: fl
         out += _storage(decision, node, vm, max_freeze)
         if why := in_progress(node, vm):
             out.append(Action(MIGRATE, vm.name, why))
-        for action in _guest(decision, node, vm):
-            left -= action.verb == SEND
-            out += [action] if action.verb != SEND or left >= 0 else []
+        out += _guest(decision, node, vm)
     return out
-
-
-def moves_left(vms: list[VmFacts]) -> int:
-    """How many more migrations may begin now. One whose QEMU does not answer takes no slot."""
-    sent = sum(vm.peer.outgoing == SENDING or vm.me.outgoing == SENDING and not vm.me.missed for vm in vms)
-    return max(0, MAX_MIGRATIONS - sent)
 
 
 def _bookkeeping(decision: Decision, node: NodeFacts, vm: VmFacts) -> list[Action]:
@@ -189,6 +182,6 @@ def _running(decision: Decision, node: NodeFacts, vm: VmFacts) -> list[Action]:
     if must_end(node, vm):
         return [Action(STOP, vm.name, "it runs on both nodes, and the peer is its home")]
     how = how_to_move(decision, node, vm)
-    why = decision.reason if decision.kind == NONE else "its home node is healthy again"
+    why = decision.reason if decision.kind == NONE else FAILBACK
     why += f"; live migration failed: {vm.me.missed}" if how == STOP and vm.me.missed else ""
     return [Action(how, vm.name, why)] if how else []

@@ -34,6 +34,15 @@ def leaves_behind(node: NodeFacts, vm: VmFacts) -> bool:
     return drbd.even and not drbd.primary and drbd.peer_role == "Primary" and not vm.me.ahead
 
 
+def awaits_takeover(node: NodeFacts, vm: VmFacts) -> bool:
+    """True if this node shuts down, and the peer is about to boot a guest that was stopped here for that.
+
+    Without our heartbeat, the peer would leave that guest to us until our machine is off.
+    """
+    down = vm.down or vm.peer.failed or vm.peer.off or node.maintenance
+    return node.me.leaving and not (node.stale or down or vm.peer_primary) and may_give_up(node, vm)
+
+
 def only_copy(node: NodeFacts, vm: VmFacts) -> bool:
     return sync_marks.is_only_copy(vm.me, vm.peer, node.alive and node.peer.leaving)
 

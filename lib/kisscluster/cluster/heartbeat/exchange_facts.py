@@ -15,10 +15,11 @@ from kisscluster.cluster.heartbeat.protocol import Facts, about, is_fact
 # Folders below local/ whose files are sent to the peer.
 FOLDERS = """
 running stopped unfinished outgoing incoming failed off missed kept unready unmovable queues wrong halted definition
-shown told conffile resfile handmade generation freezing sectors mtu zone store oldkeys usb
+shown told conffile resfile handmade generation freezing sectors mtu zone store oldkeys usb progress
 """.split()
 SUBFOLDERS = frozenset(f"local/{folder}" for folder in FOLDERS)
 HUNG, NO_RESET = "local/hung/", "local/noreset"  # kc-heartbeat may not write to local/, so these files lack that prefix
+UNIMPORTANT = ("peer/decision", "peer/local/age", "peer/local/progress/")  # no decision depends on these
 MAX_VMS = 4000  # bounds the work that a peer can cause; this is not the supported number of guests
 
 
@@ -157,7 +158,7 @@ class FactExchange:
             changed |= {name} if self._write(name, value) else set()
         # Partial facts are worse than none. Without a fresh `alive`, readers trust none of them.
         self.published = self.failed == failed and self._write("alive", f"{now:.3f}")
-        return changed - {"peer/decision", "peer/local/age"}
+        return {name for name in changed if not name.startswith(UNIMPORTANT)}
 
     def _write(self, name: str, value: str) -> bool:
         """Return True if the file was written. If /run is full, the next loop tries again."""

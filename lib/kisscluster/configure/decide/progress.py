@@ -1,18 +1,13 @@
 """The lines about a copy: how much there is, and how far it has come."""
 
 from kisscluster.base.definition_text import COPY_RATE, MIB, amount
-
-
-def duration(seconds: float) -> str:
-    if seconds > 5400:
-        return f"{seconds / 3600:.1f} h"
-    return f"{seconds / 60:.0f} min" if seconds > 90 else f"{max(seconds, 1):.0f} s"
+from kisscluster.base.durations import about
 
 
 def announcement(name: str, size: int) -> str:
-    return f"{name}: {amount(size)} to copy: about {duration(size / COPY_RATE)} at {COPY_RATE // MIB} MiB/s (1 Gbit/s)"
+    return f"{name}: {amount(size)} to copy: about {about(size / COPY_RATE)} at {COPY_RATE // MIB} MiB/s (1 Gbit/s)"
 
 
 def progress(name: str, done: int, total: int, speed: float) -> str:
-    rest = duration((total - done) / speed)
+    rest = about((total - done) / speed)
     return f"{name}: {amount(done)} of {amount(total)} copied, {speed / MIB:.0f} MiB/s, about {rest} left"

@@ -14,6 +14,7 @@ from kisscluster.base.exits import Exit
 from kisscluster.base.finding import Finding
 from kisscluster.base.problem import Problem
 from kisscluster.cluster.commands.common import load_node
+from kisscluster.cluster.commands.migrate_queue import Forecast, forecast
 from kisscluster.cluster.commands.peer_ssh import ask_peer
 from kisscluster.cluster.decide.drbd_config import options
 from kisscluster.cluster.observe import kernel, state_files
@@ -30,6 +31,8 @@ from kisscluster.monitoring.doctor.try_stores import try_stores
 from kisscluster.monitoring.status.cluster_status import find_too_small, named
 from kisscluster.monitoring.status.kc_status import show_problems
 from kisscluster.monitoring.status.ping_target import find_inner_ping
+
+NOTABLE = 30.0  # seconds; a node that is emptied sooner needs no line
 
 
 def neighbours(local: LocalNode, vms: list[Vm], facts: judge_setup.Setup) -> list[Finding]:
@@ -64,6 +67,22 @@ def find_cut_off(local: LocalNode) -> Iterator[Problem]:
                 yield Problem("config", "configuration", text, f"editor {shlex.quote(file)}", advice=advice)
 
 
+def show(call: Call, node: str, found: list[Problem], unknown: list[str], leaving: Forecast) -> None:
+    restarted = [*leaving.too_slow, *leaving.unmovable]
+    if call.options.json:
+        emptying = {"seconds": round(leaving.seconds), "restarted": restarted}
+        print(json.dumps({"findings": [item.shown() for item in found], "unknown": unknown, "emptying": emptying}))
+    elif not call.options.quiet:
+        show_problems([item.shown() for item in found])
+        print("".join(f"? {node}: not known: {name}\n" for name in unknown), end="")
+        if unknown and os.geteuid():
+            call.log("only root can see all of it")
+        for sentence in leaving.sentences if leaving.seconds >= NOTABLE or restarted else ():
+            call.log(sentence)
+        if leaving.unmovable:
+            call.log(f"a reboot restarts {', '.join(leaving.unmovable)}, which cannot migrate live: see kc-status")
+
+
 def work(call: Call) -> int:
     local = load_node(call)
     vms, errors = load_vms(local.config)
@@ -86,13 +105,7 @@ def work(call: Call) -> int:
     found = named(local, found + lost_ssh + bad_stores)
     unknown = judge_setup.unknown(facts) + ["firewall"] * (rules.rules is None) + ["libvirt"] * is_closed() + no_ssh
     unknown += untried
-    if call.options.json:
-        print(json.dumps({"findings": [item.shown() for item in found], "unknown": unknown}))
-    elif not call.options.quiet:
-        show_problems([item.shown() for item in found])
-        print("".join(f"? {local.config.me.name}: not known: {name}\n" for name in unknown), end="")
-        if unknown and os.geteuid():
-            call.log("only root can see all of it")
+    show(call, me, found, unknown, forecast(local, vms))
     return Exit.NO if found else Exit.CANNOT_TELL if unknown else Exit.OK
 
 

@@ -39,6 +39,7 @@ ACTIONS = {
     plans.START: "is started: ",
     plans.STOP: "is shut down: ",
     plans.SEND: "is to move to the peer: ",
+    plans.LATE: "stays for now: ",
     plans.TAKE: "is taken over: ",
     plans.ASK: "waits: ",
     plans.AHEAD: "",

@@ -14,6 +14,7 @@ from kisscluster.base.node_names import PEER
 from kisscluster.base.problem import Problem, problem
 from kisscluster.cluster.decide import start_order
 from kisscluster.cluster.decide.facts import DRILL_GUEST, NodeFacts, VmFacts
+from kisscluster.cluster.decide.migration_pace import TOO_BUSY
 from kisscluster.cluster.decide.quorum import Decision, decide
 from kisscluster.cluster.decide.safety_rules import running_where
 from kisscluster.cluster.observe import drbd_module, kernel, snapshots, state_files
@@ -32,7 +33,7 @@ from kisscluster.cluster.observe.state_files import (
 from kisscluster.drill.api import ARMED, NOTE, PROGRESS, RESULT, Record, phase_of
 from kisscluster.guests.api import deleted_definitions
 from kisscluster.monitoring.notify.alarms import without_consequences
-from kisscluster.monitoring.status import during_drill, peer_problems, power_supply, problems, readiness
+from kisscluster.monitoring.status import during_drill, migrations, peer_problems, power_supply, problems, readiness
 from kisscluster.monitoring.status.absent_guests import find_absent
 from kisscluster.monitoring.status.differences import Pair, find_differences, find_utc_clocks
 from kisscluster.monitoring.status.hung_disks import find_hung, find_resets, waiting_guests
@@ -70,6 +71,8 @@ def away(local: LocalNode, node: NodeFacts, conf: Vm, vm: VmFacts) -> str:
         return f"moved by hand; to bring it home: kc-migrate {vm.name}"
     if config.failback == "manual":
         return f"to bring it home: kc-migrate {vm.name}"
+    if TOO_BUSY in (vm.me.missed, vm.peer.missed):
+        return f"too busy to migrate, goes home at a quieter time; to move it now: kc-migrate {vm.name}"
     if not node.alive:
         return f"goes home when {config.peer.name} is back"
     if (node.me if vm.at_home else node.peer).standby:
@@ -100,7 +103,7 @@ def vm_row(
         "disks": f"{drbd.disk}/{drbd.peer_disk}" if drbd else "-",
         "frozen": vm.frozen,
         "hung": vm.name in waiting_guests(local, node),
-        "moving": vm.me.outgoing and local.run.read(f"migration/{vm.name}") or "is moved" * vm.moving,
+        "moving": migrations.remark(local, node, vm),
         "overwritten": bool(vm.unfinished),
         "ahead": vm.me.ahead,
         "away": away(local, node, conf, vm),
@@ -190,6 +193,7 @@ def add_guests(local: LocalNode, seen: Overview, diskless: set[str], absent: set
             explained.add("apart")
         found = [item for item in found if item.topic not in explained]
         found += find_unproven(local, node, conf, facts, lacking.get(name) or 0)
+        found += migrations.find_slowed(local, node, facts)
         found = named(local, found + find_overdue(local, node, conf, facts))
         snapshot = snapshots.read(local.run, local.state, name)
         summary = snapshots.summary(snapshot)

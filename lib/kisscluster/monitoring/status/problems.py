@@ -4,6 +4,7 @@ from kisscluster.base.node_names import ME, PEER, from_peer
 from kisscluster.base.problem import Problem, problem
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK, Drbd
 from kisscluster.cluster.decide.facts import NEW, STEADY, NodeFacts, Side, VmFacts
+from kisscluster.cluster.decide.migration_pace import TOO_BUSY
 from kisscluster.cluster.decide.promote import may_promote
 from kisscluster.cluster.decide.quorum import ALL, DUPLICATE, HOLD, Decision, decide, link_faults
 from kisscluster.cluster.decide.safety_rules import is_overwritten, may_go_alone, only_by_failure, running_where
@@ -74,7 +75,7 @@ def vm_problems(node: NodeFacts, vm: VmFacts, pending: str) -> list[Problem]:
     if place == "both" and not vm.moving and (not vm.connected or vm.primary and vm.peer_primary):
         out.append(problem("both:running", vm.name, PEER * vm.at_home, home=ME if vm.at_home else PEER))
     for runs, missed, there in (("here", vm.me.missed, ""), ("peer", from_peer(vm.peer.missed), PEER)):
-        if place == runs and missed:
+        if place == runs and missed not in ("", TOO_BUSY):  # that guest's row explains it
             out.append(problem("unmoved:failed", vm.name, there, reason=missed))
     if place != "nowhere" or node.stale:
         return out

@@ -1,0 +1,87 @@
+"""kc-failover's part in migrations, and the forecast for emptying this node."""
+
+from contextlib import suppress
+from math import inf
+from typing import NamedTuple
+
+from kisscluster.base.cli import Call
+from kisscluster.base.config import Vm
+from kisscluster.base.durations import about
+from kisscluster.cluster.commands.kc_vm_stop import stop_duration
+from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
+from kisscluster.cluster.decide.migration_order import arrivals, free_slots, in_time, is_sending, leave_time
+from kisscluster.cluster.decide.migration_pace import TOO_BUSY, is_quieter
+from kisscluster.cluster.decide.plan import DROP, SEND, Action
+from kisscluster.cluster.observe import migration_sizes
+from kisscluster.cluster.observe.migration_queue import migrants, time_budget
+from kisscluster.cluster.observe.state_files import LocalNode
+
+WAIT = 3600  # seconds: the default of --timeout for commands that wait for migrations
+
+
+def schedule(
+    local: LocalNode, node: NodeFacts, vms: list[Vm], facts: list[VmFacts], actions: list[Action]
+) -> list[Action]:
+    """Leave only those migrations in the plan that may begin now. A guest that is shutting down does not migrate."""
+    wanted = {action.vm for action in actions if action.verb == SEND} - set(local.run.names("local/stopping"))
+    sending = {vm.name for vm in facts if is_sending(vm)}
+    busy = sum(guest.seconds for guest in migrants(local, [vm for vm in vms if vm.name in sending]))
+    waiting = migrants(local, [vm for vm in vms if vm.name in wanted])
+    return in_time(actions, waiting, busy, free_slots(facts), time_budget(local, node))
+
+
+def retries(local: LocalNode, vms: list[Vm], facts: list[VmFacts]) -> list[Action]:
+    """The failbacks that were given up, and get another try."""
+    out = []
+    for vm, fact in zip(vms, facts, strict=True):
+        if fact.me.missed == TOO_BUSY:
+            before = 0.0
+            with suppress(ValueError):
+                before = float(local.run.read(f"failback/{vm.name}") or "")
+            waited = local.run.age(f"local/missed/{vm.name}") or 0.0
+            if is_quieter(before, migration_sizes.weight(local, vm).rate, waited):
+                out.append(Action(DROP, vm.name, "its failback is tried again", mark="local/missed"))
+    return out
+
+
+def running_here(local: LocalNode, vms: list[Vm]) -> list[Vm]:
+    running = set(local.run.names("local/running"))
+    return [vm for vm in vms if vm.name in running]
+
+
+def shutdown_allows(vms: list[Vm]) -> float:
+    """Seconds for migrations when this node shuts down. `vms` run here."""
+    return leave_time(max(map(stop_duration, vms), default=0.0))
+
+
+def time_to_wait(call: Call, local: LocalNode, vms: list[Vm]) -> float:
+    """The default of --timeout grows with the guests."""
+    if call.timeout != WAIT:
+        return call.timeout
+    return max(WAIT, 2 * sum(guest.seconds for guest in migrants(local, running_here(local, vms))))
+
+
+class Forecast(NamedTuple):
+    """What emptying this node would take."""
+
+    seconds: float  # for all guests that can migrate
+    allowed: float  # by a reboot
+    too_slow: list[str]  # the guests that a reboot would restart for lack of time
+    unmovable: list[str]
+
+    @property
+    def sentences(self) -> list[str]:
+        out = [f"emptying this node takes about {about(self.seconds)}"] if self.seconds else []
+        if self.too_slow:
+            names, allowed = ", ".join(self.too_slow), about(self.allowed)
+            out.append(f"a reboot leaves only {allowed}, and would restart {names}; kc-standby has no limit")
+        return out
+
+
+def forecast(local: LocalNode, vms: list[Vm]) -> Forecast:
+    vms = running_here(local, vms)
+    stuck = {*local.run.names("local/unmovable"), *local.run.names("local/queues")}
+    guests, allowed = migrants(local, [vm for vm in vms if vm.name not in stuck]), shutdown_allows(vms)
+    seconds = sum(guest.seconds for guest, _, _ in arrivals(guests, 0.0, inf))
+    too_slow = [guest.name for guest, _, fits in arrivals(guests, 0.0, allowed) if not fits]
+    return Forecast(seconds, allowed, too_slow, [vm.name for vm in vms if vm.name in stuck])

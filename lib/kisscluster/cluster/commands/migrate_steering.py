@@ -1,0 +1,69 @@
+"""While a guest's memory is sent: apply the rules of cluster/decide/migration_pace.py, and show the progress."""
+
+from contextlib import suppress
+from typing import Any
+
+from kisscluster.cluster.commands.migrate_common import DONE_TIMEOUT, Move
+from kisscluster.cluster.decide.migration_pace import (
+    SMOOTHING,
+    Pace,
+    Progress,
+    Report,
+    give_up,
+    parameters,
+    time_left,
+)
+from kisscluster.cluster.decide.migration_time import duration
+from kisscluster.cluster.decide.quorum import NONE, decide
+from kisscluster.cluster.observe import migration_sizes
+from kisscluster.cluster.observe.migration_queue import time_budget
+
+MIN_SPEED = 10.0  # MiB/s that any working storage link carries
+PUBLISH_INTERVAL = 5.0  # seconds; the first time takes twice as long, so that a brief migration publishes nothing
+
+
+class Steering:
+    """Follows one migration. After a restart of kc-migrate it continues from QEMU's counters."""
+
+    def __init__(self, move: Move) -> None:
+        self.move, self.pace, self.published = move, Pace(), PUBLISH_INTERVAL
+        self.applied: dict[str, int] = {}
+        self.weight = migration_sizes.weight(move.local, move.vm)
+
+    def time_limit(self) -> float:
+        """Seconds after which QEMU counts as stuck."""
+        expected = duration(migration_sizes.link(self.move.local), self.weight)
+        return DONE_TIMEOUT + max(self.move.vm.memory / MIN_SPEED, 2 * expected)
+
+    def apply(self) -> None:
+        """Call this before the migration begins, too: QEMU keeps the parameters of an earlier attempt."""
+        wanted = parameters(self.pace)
+        if wanted != self.applied and self.move.qmp("migrate-set-parameters", **wanted) is not None:
+            self.applied = wanted
+
+    def follow(self, info: dict[str, Any]) -> str:
+        """Take QEMU's report. Return why the migration must be given up, or ""."""
+        move = self.move
+        self.pace = pace = self.pace.after(Report.parse(info))
+        self.apply()
+        left = time_left(pace, self.weight)
+        shown = left if pace.now.seconds >= SMOOTHING else 0.0
+        self.show(Progress(pace.now.left, pace.speed, shown, pace.now.throttle, pace.slowed))
+        needed = not move.call.run.has(f"failback/{move.name}") or decide(move.node).kind == NONE
+        return give_up(pace, left, time_budget(move.local, move.node), needed)
+
+    def show(self, progress: Progress) -> None:
+        with suppress(OSError):  # a full /run must not leave the guest throttled and unwatched
+            self.move.note("migration", progress.sentence)
+            if self.pace.now.seconds >= self.published + PUBLISH_INTERVAL:
+                self.published = self.pace.now.seconds
+                self.move.note("local/progress", str(progress))
+
+    def finish(self) -> None:
+        """Note the pause for kc-migrate's report, and how busy the guest is for the next try of a failback."""
+        move = self.move
+        move.call.remove(move.local.run, f"local/progress/{move.name}")
+        with suppress(OSError):
+            move.call.write_or_remove(move.local.run, f"busy/{move.name}", "yes" if self.pace.is_busy else "")
+            if move.call.run.has(f"failback/{move.name}"):
+                move.note("failback", f"{migration_sizes.weight(move.local, move.vm).rate:.0f}")

@@ -1,0 +1,85 @@
+"""Choose which guests migrate now, which wait, and which cannot migrate in the time there is. Times are in seconds."""
+
+from collections.abc import Iterator
+from math import inf
+from typing import NamedTuple
+
+from kisscluster.base.durations import about
+from kisscluster.cluster.decide.facts import GONE, NodeFacts, VmFacts
+from kisscluster.cluster.decide.migrate import SENDING
+from kisscluster.cluster.decide.plan import LATE, SEND, STOP, Action
+
+MAX_MIGRATIONS = 2  # one migration uses the link while the other's QEMU starts or ends; more would only share the link
+BRIEF = 10.0  # a longer migration gets the link for itself
+# A guest without a LAN is restarted only after PATIENCE, because the LAN may return. It migrates if that is at most
+# RESTART slower.
+PATIENCE, RESTART = 60.0, 120.0
+# systemd forces a shutdown after SHUTDOWN. OTHER_UNITS of that is left for the node's services.
+SHUTDOWN, OTHER_UNITS = 1800.0, 180.0
+MIN_LEAVE, MAX_LEAVE = 300.0, 1500.0
+
+
+class Migrant(NamedTuple):
+    """A guest that is to migrate, and for how long it needs the link."""
+
+    name: str
+    order: int
+    seconds: float
+
+
+class Budget(NamedTuple):
+    """The time in which migrations must end."""
+
+    seconds: float = inf
+    restart: bool = False  # a guest that does not fit is restarted on the peer now
+    binding: bool = False  # a migration that does not fit is given up
+
+
+def budget(node: NodeFacts, deadline: float, unchanged: float) -> Budget:
+    """`deadline`: what a shutdown or a battery leaves. `unchanged`: for how long the links have been as they are."""
+    if node.me.lan != GONE:
+        return Budget(deadline, binding=node.me.leaving)
+    restart = unchanged >= PATIENCE
+    seconds = min(deadline, RESTART + max(0.0, PATIENCE - unchanged))
+    return Budget(seconds, restart, restart or node.me.leaving)
+
+
+def leave_time(longest_stop: float) -> float:
+    """What a node's shutdown leaves for migrations, if its slowest guest may need `longest_stop` afterwards."""
+    return max(MIN_LEAVE, min(MAX_LEAVE, SHUTDOWN - OTHER_UNITS - longest_stop))
+
+
+def arrivals(guests: list[Migrant], begin: float, limit: float) -> Iterator[tuple[Migrant, float, bool]]:
+    """Each guest in turn, when it would begin, and whether it would end within `limit`.
+
+    Important guests go first. Among equals the quickest does, so that most of them fit.
+    """
+    for guest in sorted(guests, key=lambda guest: (guest.order, max(guest.seconds, BRIEF))):
+        fits = begin + guest.seconds <= limit
+        yield guest, begin, fits
+        if fits:
+            begin += guest.seconds
+
+
+def is_sending(vm: VmFacts) -> bool:
+    """A migration whose QEMU does not answer keeps no other guest waiting."""
+    return vm.me.outgoing == SENDING and not vm.me.missed
+
+
+def free_slots(vms: list[VmFacts]) -> int:
+    return MAX_MIGRATIONS - sum(is_sending(vm) or vm.peer.outgoing == SENDING for vm in vms)
+
+
+def in_time(actions: list[Action], guests: list[Migrant], busy: float, slots: int, time: Budget) -> list[Action]:
+    """Keep the SEND actions that may begin now. `busy`: for how long running migrations still need the link."""
+    wanted = {action.vm: action for action in actions if action.verb == SEND}
+    out = [action for action in actions if action.verb != SEND]
+    for guest, begin, fits in arrivals(guests, busy, time.seconds):
+        action = wanted[guest.name]
+        if not fits:
+            why = f"{action.reason}; it would arrive only in {about(begin + guest.seconds)}"
+            out.append(Action(STOP if time.restart else LATE, guest.name, why))
+        elif slots > 0 and (not begin or max(begin, guest.seconds) <= BRIEF):
+            out.append(action)
+            slots -= 1
+    return out

@@ -1,0 +1,38 @@
+"""The guests that are to migrate and the time there is, as input for cluster/decide/migration_order.py."""
+
+from contextlib import suppress
+from math import inf
+
+from kisscluster.base import clock
+from kisscluster.base.config import Vm
+from kisscluster.cluster.decide.facts import NodeFacts
+from kisscluster.cluster.decide.migration_order import Budget, Migrant, budget
+from kisscluster.cluster.decide.migration_pace import Progress
+from kisscluster.cluster.decide.migration_time import duration
+from kisscluster.cluster.observe import migration_sizes
+from kisscluster.cluster.observe.state_files import LocalNode
+
+DEADLINES = "deadline"  # each file holds the CLOCK_BOOTTIME by which migrations must have ended
+DEADLINE_AGE = 60.0  # seconds after which a deadline that is not renewed counts only during a shutdown
+
+
+def time_budget(local: LocalNode, node: NodeFacts) -> Budget:
+    left = inf
+    for name in local.run.names(DEADLINES):
+        file = f"{DEADLINES}/{name}"
+        if node.me.leaving or (local.run.age(file) or 0.0) < DEADLINE_AGE:
+            with suppress(ValueError):
+                left = min(left, float(local.run.read(file) or "") - clock.boottime())
+    return budget(node, left, local.run.age("links") or 0.0)
+
+
+def migrants(local: LocalNode, vms: list[Vm]) -> list[Migrant]:
+    """For a guest whose migration has begun, only the rest counts."""
+    link, out = migration_sizes.link(local), []
+    for vm in vms:
+        progress = Progress.parse(local.run.read(f"local/progress/{vm.name}"))
+        if progress and progress.seconds:
+            out.append(Migrant(vm.name, vm.order, progress.seconds))
+        else:
+            out.append(Migrant(vm.name, vm.order, duration(link, migration_sizes.weight(local, vm))))
+    return out

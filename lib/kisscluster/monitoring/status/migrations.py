@@ -1,0 +1,29 @@
+"""What kc-status shows of running migrations, on both nodes."""
+
+from kisscluster.base.node_names import PEER
+from kisscluster.base.problem import Problem, problem
+from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
+from kisscluster.cluster.decide.migration_pace import MAX_SLOWED, Progress
+from kisscluster.cluster.observe.state_files import LocalNode
+
+
+def _progress(local: LocalNode, node: NodeFacts, vm: VmFacts) -> Progress | None:
+    if vm.me.outgoing:
+        return Progress.parse(local.run.read(f"local/progress/{vm.name}"))
+    return Progress.parse(local.run.read(f"peer/local/progress/{vm.name}")) if node.alive else None
+
+
+def remark(local: LocalNode, node: NodeFacts, vm: VmFacts) -> str:
+    if vm.me.outgoing and (own := local.run.read(f"migration/{vm.name}")):
+        return own
+    if not vm.moving:
+        return ""
+    progress = _progress(local, node, vm)
+    return progress.sentence if progress else "is moved"
+
+
+def find_slowed(local: LocalNode, node: NodeFacts, vm: VmFacts) -> list[Problem]:
+    progress = _progress(local, node, vm) if vm.moving else None
+    if progress is None or progress.slowed <= MAX_SLOWED:
+        return []
+    return [problem("slowed:migration", vm.name, "" if vm.me.outgoing else PEER)]

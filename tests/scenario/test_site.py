@@ -1,0 +1,112 @@
+"""The reference site with its twenty guests, at 1 Gbit/s."""
+
+import pytest
+
+from kisscluster.cluster.commands.common import load_node
+from kisscluster.cluster.commands.migrate_queue import forecast
+from kisscluster.cluster.observe.last_good_config import known_vms
+from tests.scenario.language import parse_step
+from tests.scenario.sim import faults
+from tests.scenario.sim.site import reference_site
+from tests.scenario.sim.transfer import Hardware
+from tests.scenario.sim.world import World
+
+USUAL = Hardware()
+# An older peer takes only plain migrations, and Debian 12's QEMU is the slowest to throttle
+SLOWEST = Hardware(compression=0, qemu=7)
+OTHERS = [Hardware(compression=0), Hardware(qemu=7), Hardware(mbit=10000)]
+HARDWARE = [USUAL, *(pytest.param(one, marks=pytest.mark.hours) for one in (SLOWEST, *OTHERS))]
+on_all_hardware = pytest.mark.parametrize("hardware", HARDWARE, ids=str)
+
+
+def site(hardware, orders=None, **settings):
+    loads, homes = reference_site()
+    vm_settings = {vm: {"order": order} for vm, order in (orders or {}).items()}
+    world = World({"settle": "3", **settings}, tuple(loads), vm_settings, loads=loads, hardware=hardware, homes=homes)
+    world.fast()
+    world.begin()
+    return world
+
+
+def guests_of(world, node):
+    return [vm for vm, home in world.homes.items() if home == node]
+
+
+def runs_on(world, vm, node):
+    guest = world.machines[node].guests.get(vm)
+    return guest is not None and guest.status == "running"
+
+
+def arrivals(world, vms, node, limit):
+    """When each guest first ran on `node`, in seconds from now."""
+    begun, out = world.now, {}
+    while len(out) < len(vms) and world.now < begun + limit:
+        world.run(1)
+        world.calm.look()
+        out |= {vm: world.now - begun for vm in vms if vm not in out and runs_on(world, vm, node)}
+    assert not world.judge.found, world.story()
+    assert set(out) == set(vms), world.story()
+    return out
+
+
+def expected(world, node):
+    return world.inside(node, lambda call: forecast(load_node(call), known_vms(load_node(call))[0]))
+
+
+@on_all_hardware
+def test_a_reboot_restarts_no_guest_and_takes_the_time_of_the_forecast(hardware):
+    world = site(hardware)
+    before = expected(world, "node1")
+    faults.do(world, parse_step("reboot node1"))
+    took = max(arrivals(world, guests_of(world, "node1"), "node2", 1800).values())
+    print(f"forecast {before.seconds:.0f} s, took {took:.0f} s, pause {max(world.judge.longest.values()):.1f} s")
+    assert not world.calm.boots and not before.too_slow
+    assert before.seconds == pytest.approx(took, rel=0.25)
+    assert max(world.judge.longest.values()) < 4.5
+
+
+@on_all_hardware
+def test_after_a_lost_lan_every_guest_is_back_within_four_minutes(hardware):
+    """No guest obeys its power button, so each restart takes the whole stop_timeout."""
+    world = site(hardware)
+    faults.do(world, parse_step("unplug node1 production"))
+    times = arrivals(world, guests_of(world, "node1"), "node2", 240)
+    print(f"last guest after {max(times.values()):.0f} s; restarted: {sorted(world.calm.boots)}")
+    assert set(world.calm.boots) <= {"web1", "vm10", "vm11"}
+
+
+@pytest.mark.hours
+@pytest.mark.parametrize("hardware", [USUAL, SLOWEST, *OTHERS], ids=str)
+def test_a_failback_slows_no_guest_by_half_for_more_than_a_minute(hardware):
+    world = site(hardware, failback_after="20")
+    faults.do(world, parse_step("panic node1"))
+    vms = guests_of(world, "node1")
+    arrivals(world, vms, "node2", 30)
+    world.calm.boots.clear()
+    longest = 0.0
+    for _ in range(1500):
+        world.run(1)
+        longest = max(longest, *world.judge.slowed.values(), 0.0)
+        if runs_on(world, "web1", "node1") or world.machines["node2"].run.peek("local/missed/web1"):
+            break
+    world.run(5)
+    away = [vm for vm in vms if not runs_on(world, vm, "node1")]
+    print(f"slowed for {longest:.0f} s; away: {away}")
+    assert longest <= 60
+    assert away in ([], ["web1"]) and not world.calm.boots
+    assert world.healthy() and not world.judge.found
+
+
+@pytest.mark.long(minutes=1)
+def test_a_reboot_with_too_little_time_migrates_the_important_guest_and_what_else_fits():
+    world = site(Hardware(mbit=100, compression=0), orders={"vm10": "1"})
+    world.short_of_time = world.obedient = True
+    world.loads["vm10"].used, world.loads["vm10"].rate = 12 * 1024, 1
+    for load in world.loads.values():
+        load.rate = min(load.rate, 1)
+    before = expected(world, "node1")
+    faults.do(world, parse_step("reboot node1"))
+    times = arrivals(world, guests_of(world, "node1"), "node2", 1560)
+    assert min(times, key=times.get) == "vm10"
+    assert set(world.calm.boots) == set(before.too_slow) and len(before.too_slow) == 8
+    assert not any("stays" in line for _, _, line in world.lines), "no migration was begun in vain"

@@ -1,0 +1,67 @@
+"""Which guests migrate now, and which do not fit."""
+
+from math import inf
+
+import pytest
+
+from kisscluster.cluster.decide.migration_order import Budget, Migrant, budget, free_slots, in_time, leave_time
+from kisscluster.cluster.decide.plan import Action
+from tests.unit.facts import NO_LAN, PRIMARY, copy, node, vm
+
+TWENTY_GIB = 186.0
+
+
+def chosen(seconds, busy=0.0, slots=2, time=None, orders=None):
+    guests = [Migrant(name, (orders or {}).get(name, 50), needs) for name, needs in seconds.items()]
+    actions = in_time([Action("send", name, "why") for name in seconds], guests, busy, slots, time or Budget())
+    return [f"{action.verb} {action.vm}" for action in actions]
+
+
+def test_brief_migrations_run_two_at_a_time_in_the_order_of_the_guests():
+    guests = {"a": 4.0, "b": 3.5, "c": 3.0}
+    assert chosen(guests) == ["send a", "send b"]
+    assert chosen(guests, busy=4, slots=1) == ["send a"]
+    assert chosen(guests, busy=8, slots=0) == []
+
+
+def test_a_migration_whose_qemu_does_not_answer_takes_no_slot():
+    sending, deaf = vm(PRIMARY, outgoing="go"), vm(PRIMARY, outgoing="go", missed="deaf")
+    assert free_slots([sending, deaf]) == 1
+    assert free_slots([sending, vm(peer=copy(outgoing="go"))]) == 0
+
+
+def test_a_long_migration_has_the_link_to_itself():
+    assert chosen({"a": 60, "b": 60}) == ["send a"]
+    assert chosen({"a": 60}, busy=2, slots=1) == []
+    assert chosen({"a": 4}, busy=60, slots=1) == []
+
+
+def test_of_two_guests_that_do_not_both_fit_one_migrates():
+    assert chosen({"a": TWENTY_GIB, "b": TWENTY_GIB}, time=Budget(300)) == ["send a", "late b"]
+
+
+def test_the_important_guest_goes_first_and_otherwise_the_quickest():
+    guests = {"db": 250, "web": 100}
+    assert chosen(guests, time=Budget(300)) == ["send web", "late db"]
+    assert chosen(guests, time=Budget(300), orders={"db": 10}) == ["send db", "late web"]
+
+
+def test_a_guest_that_cannot_fit_takes_no_time_from_the_others():
+    assert chosen({"db": 900, "web": 100}, time=Budget(300), orders={"db": 10}) == ["late db", "send web"]
+
+
+@pytest.mark.parametrize(("lanless", "expected"), [
+    (0, ["send web", "late db"]), (59, ["late web", "late db"]), (60, ["stop web", "stop db"])])
+def test_without_a_lan_a_slow_guest_is_restarted_after_a_minute(lanless, expected):
+    assert chosen({"db": 600, "web": 150}, time=budget(node(NO_LAN), inf, lanless)) == expected
+
+
+def test_only_a_shutdown_gives_up_a_migration_for_its_deadline():
+    """A UPS on battery only keeps migrations from beginning: the power may return."""
+    assert budget(node(me={"standby": True}), 100, 500) == Budget(100)
+    assert budget(node(me={"leaving": True}), 100, 500) == Budget(100, binding=True)
+
+
+@pytest.mark.parametrize(("stop", "seconds"), [(21, 1500), (140, 1480), (900, 720), (3600, 300)])
+def test_a_shutdown_leaves_time_for_the_slowest_guest_to_stop(stop, seconds):
+    assert leave_time(stop) == seconds

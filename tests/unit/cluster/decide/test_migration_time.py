@@ -1,0 +1,32 @@
+"""The forecast of a migration, compared with the simulator's model of QEMU."""
+
+import pytest
+
+from kisscluster.cluster.decide.migration_time import HANDOVER, Link, Weight, duration, next_throttle, should_compress
+from tests.scenario.sim.site import DATABASE, GIB, LARGE, SMALL_DATABASE
+from tests.scenario.sim.transfer import Hardware, Load, steered
+
+FILE_SERVER = Load(32 * GIB, 32 * GIB, rate=40, hot=30 * GIB)
+MOSTLY_UNUSED = Load(64 * GIB, GIB)
+
+
+def test_an_idle_guest_needs_nine_seconds_for_each_gib_at_one_gigabit():
+    assert duration(Link(), Weight(10 * GIB, 10 * GIB)) - HANDOVER == pytest.approx(91, abs=1)
+
+
+@pytest.mark.parametrize(("link", "ratio", "quicker"), [
+    (Link(112, 400), 0.4, True), (Link(1120, 400), 0.4, False),
+    (Link(112, 400), 1.0, False), (Link(112, 0), 0.4, False)])
+def test_compression_is_used_only_where_it_is_quicker(link, ratio, quicker):
+    assert should_compress(link, Weight(GIB, GIB, ratio)) == quicker
+
+
+def test_each_throttle_halves_the_guests_time():
+    assert [next_throttle(percent) for percent in (0, 50, 75, 88, 97, 99)] == [50, 75, 88, 94, 99, 99]
+
+
+@pytest.mark.parametrize("load", [DATABASE, LARGE, SMALL_DATABASE, FILE_SERVER, MOSTLY_UNUSED], ids=str)
+@pytest.mark.parametrize("hardware", [Hardware(), Hardware(compression=0, qemu=7), Hardware(mbit=10000)], ids=str)
+def test_the_forecast_is_within_a_quarter_of_the_time(load, hardware):
+    took = HANDOVER + list(steered(load, hardware))[-1].now.seconds
+    assert duration(Link(hardware.speed, hardware.compression), load.weight()) == pytest.approx(took, rel=0.25)

@@ -97,7 +97,7 @@ def test_a_failback_slows_no_guest_by_half_for_more_than_a_minute(hardware):
     assert world.healthy() and not world.judge.found
 
 
-@pytest.mark.long(minutes=1)
+@pytest.mark.hours
 def test_a_reboot_with_too_little_time_migrates_the_important_guest_and_what_else_fits():
     world = site(Hardware(mbit=100, compression=0), orders={"vm10": "1"})
     world.short_of_time = world.obedient = True

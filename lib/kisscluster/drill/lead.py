@@ -10,10 +10,11 @@ from kisscluster.base.state import State, system_path
 from kisscluster.base.systemd import unit
 from kisscluster.cluster.act.reset import reset
 from kisscluster.cluster.commands.common import PROVING, facts_of_all, set_flag
-from kisscluster.cluster.commands.kc_failover import disconnect_disks
+from kisscluster.cluster.commands.leaving import disconnect_disks
 from kisscluster.cluster.decide.facts import DRILL_GUEST
 from kisscluster.cluster.decide.safety_rules import leaves_behind
 from kisscluster.cluster.observe import kernel, software_raid, state_files
+from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, read_own_flag
 from kisscluster.drill import guest, network, rules
 from kisscluster.drill.api import ARMED, ASKS, EMPTYING, JOINED, NOTE, PROGRESS, READY, RESETS
@@ -137,7 +138,7 @@ def disconnect(drill: Session) -> None:
     local = drill.local
 
     def is_done() -> bool:
-        disconnect_disks(drill.call, local)
+        disconnect_disks(drill.call, local, known_vms(local)[0])
         return not any(leaves_behind(node, facts) for _, node, facts in facts_of_all(local, guest.real_guests(local)))
 
     local.run.write(LEAVING, BY_DRILL)

@@ -1,11 +1,10 @@
 """kc-demote: make a guest's disk secondary. This succeeds only when no process holds the disk open."""
 
 import argparse
-from contextlib import suppress
 
 from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command
-from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.exits import Exit
 from kisscluster.base.run import Completed
 from kisscluster.cluster.act import drbd
 from kisscluster.cluster.commands.common import (
@@ -19,10 +18,7 @@ from kisscluster.cluster.commands.common import (
 )
 from kisscluster.cluster.decide.plan import orphan
 from kisscluster.cluster.decide.quorum import decide
-from kisscluster.cluster.decide.safety_rules import awaits_takeover
 from kisscluster.cluster.observe import kernel
-
-TAKEOVER_TIMEOUT = 30.0  # seconds; the peer starts a few guests at a time, and may have no memory for this one
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -46,16 +42,6 @@ def demote(call: Call, name: str, end: float) -> Completed:
     return ended
 
 
-def wait_for_takeover(call: Call, end: float) -> None:
-    """During a shutdown, kc-heartbeat runs for as long as this command does."""
-    end = min(end, clock.monotonic() + TAKEOVER_TIMEOUT)
-    with suppress(OSError, Failure):  # the disk is secondary, which is all that was asked
-        local = load_node(call)
-        vm = named_vm(call, local)
-        while awaits_takeover(*facts_of(local, vm)) and clock.monotonic() < end:
-            clock.sleep(POLL_INTERVAL)
-
-
 def work(call: Call) -> int:
     name = checked_vm_name(call.options.vm)
     end = clock.monotonic() + call.timeout
@@ -72,7 +58,9 @@ def work(call: Call) -> int:
         call.answer(vm=name, demoted=True)
         call.wake("failover")
     if call.run.has("local/leaving") and not call.dry:
-        wait_for_takeover(call, end)
+        from kisscluster.cluster.commands.leaving import hand_over  # only a shutdown needs it
+
+        hand_over(call, end - clock.monotonic())
     return Exit.OK
 
 

@@ -28,9 +28,9 @@ from kisscluster.cluster.decide import plan as plans
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.plan import Action, plan
 from kisscluster.cluster.decide.quorum import Decision, decide
-from kisscluster.cluster.decide.safety_rules import both_ahead, is_mirrored, leaves_behind, only_copy, waits_for_proof
+from kisscluster.cluster.decide.safety_rules import both_ahead, is_mirrored, only_copy, waits_for_proof
 from kisscluster.cluster.decide.start_order import TURN, Guest, in_turn
-from kisscluster.cluster.observe import kernel, protocol_v1, state_files
+from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.capacity import guest, node_capacity
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, vm_facts
@@ -51,7 +51,6 @@ BACKGROUND_UNITS = {REHEARSING: "kc-rehearse.service", PROVING: SANDBOX_SCOPE}
 # seconds, while the node shuts down: between two passes, the same during a long migration, and for one pass
 LEAVE_INTERVAL, LEAVE_LONG_INTERVAL, LEAVE_PASS_TIMEOUT = 0.2, 1.0, 10.0
 CANCEL_TIME = 60.0  # seconds after the deadline in which both nodes end a migration, so that the guest can boot there
-AHEAD_TIMEOUT = 5.0  # seconds for the peer to set `ahead` on the disks that it will have alone
 QUORUM_LOCK_TIMEOUT = 1.0  # seconds: enough to set a flag; a longer holder of the lock must not delay a failover
 MAX_DECISION_AGE = 15.0  # seconds after which the decision is recorded even if urgent work keeps arriving
 
@@ -227,22 +226,10 @@ def run_once(call: Call) -> int:
     return exit_status(decision)
 
 
-def set_deadline(call: Call) -> float:
-    """Publish by when the migrations of this shutdown must end. Return the seconds until then."""
-    from kisscluster.cluster.commands.migrate_queue import running_here, shutdown_allows
-    from kisscluster.cluster.observe.migration_queue import DEADLINES
-
-    seconds = call.timeout
-    with suppress(OSError, Failure):  # the guests must leave even so
-        local = load_node(call)
-        seconds = min(seconds, shutdown_allows(running_here(local, known_vms(local)[0])))
-        if not call.dry:
-            call.write(local.run, f"{DEADLINES}/leave", f"{clock.boottime() + seconds:.0f}")
-    return seconds
-
-
 def leave(call: Call) -> int:
     """Loop until the guests have left. During a shutdown nothing wakes us, and only kc-migrate@VM can be started."""
+    from kisscluster.cluster.commands.leaving import DEADLINE, disconnect_disks, set_deadline  # not for a failover
+
     end, idle = clock.monotonic() + set_deadline(call) + CANCEL_TIME, 0
     call.timeout = call.runner.timeout = LEAVE_PASS_TIMEOUT
     # two idle passes: a migration that ends during a pass frees a slot for the next guest
@@ -257,27 +244,10 @@ def leave(call: Call) -> int:
         busy = not call.dry and (arrived or any(call.run.names(f"local/{way}") for way in ("outgoing", "incoming")))
         idle = 0 if busy else idle + 1
         clock.sleep(0 if call.dry else LEAVE_LONG_INTERVAL if call.run.names("local/progress") else LEAVE_INTERVAL)
-    disconnect_disks(call, load_node(call))
+    call.remove(call.run, DEADLINE)
+    local = load_node(call)
+    disconnect_disks(call, local, known_vms(local)[0])
     return Exit.OK if idle else Exit.TIMEOUT
-
-
-def disconnect_disks(call: Call, local: LocalNode) -> None:
-    """Disconnect each disk that the peer's guests use, once the peer has set `ahead` (release 1 sets it later)."""
-    every, end = facts_of_all(local, known_vms(local)[0]), clock.monotonic() + (0 if call.dry else AHEAD_TIMEOUT)
-    vms = [vm for vm, node, facts in every if leaves_behind(node, facts)]
-    while vms:
-        left = []
-        for vm in vms:
-            node, facts = facts_of(local, vm)
-            if not leaves_behind(node, facts):
-                continue
-            if not facts.peer.ahead and local.run.has(f"peer/{protocol_v1.ABSENT_FACT}"):
-                left.append(vm)
-                continue
-            with suppress(Failure), call.locked(f"lock/{vm.name}", 0):
-                drbd.disconnect_from_primary(call.runner, vm.name)
-        vms = left if clock.monotonic() < end else []
-        clock.sleep(LEAVE_INTERVAL if vms else 0)
 
 
 def require_visible_locks(call: Call) -> None:

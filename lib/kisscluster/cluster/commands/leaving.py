@@ -1,0 +1,63 @@
+"""The steps of a node's shutdown, apart from the migrations themselves."""
+
+from contextlib import suppress
+
+from kisscluster.base import clock
+from kisscluster.base.cli import Call
+from kisscluster.base.config import Vm
+from kisscluster.base.exits import Failure
+from kisscluster.cluster.act import drbd
+from kisscluster.cluster.commands.common import POLL_INTERVAL, facts_of, facts_of_all, load_node, named_vm
+from kisscluster.cluster.commands.migrate_queue import running_here, shutdown_allows
+from kisscluster.cluster.decide.safety_rules import awaits_takeover, leaves_behind
+from kisscluster.cluster.observe import protocol_v1
+from kisscluster.cluster.observe.last_good_config import known_vms
+from kisscluster.cluster.observe.migration_queue import DEADLINES
+from kisscluster.cluster.observe.state_files import LocalNode
+
+DEADLINE = f"{DEADLINES}/leave"  # exists while guests migrate
+AHEAD_TIMEOUT, AHEAD_INTERVAL = 5.0, 0.2  # seconds for the peer to set `ahead` on the disks that it will have alone
+TAKEOVER_TIMEOUT = 30.0  # seconds; the peer starts a few guests at a time, and may have no memory for this one
+
+
+def set_deadline(call: Call) -> float:
+    """Publish by when the migrations of this shutdown must end. Return the seconds until then."""
+    seconds = call.timeout
+    with suppress(OSError, Failure):  # the guests must leave even so
+        local = load_node(call)
+        seconds = min(seconds, shutdown_allows(running_here(local, known_vms(local)[0])))
+        if not call.dry:
+            call.write(local.run, DEADLINE, f"{clock.boottime() + seconds:.0f}")
+    return seconds
+
+
+def disconnect_disks(call: Call, local: LocalNode, guests: list[Vm]) -> None:
+    """Disconnect each disk that the peer's guests use, once the peer has set `ahead` (release 1 sets it later)."""
+    every, end = facts_of_all(local, guests), clock.monotonic() + (0 if call.dry else AHEAD_TIMEOUT)
+    vms = [vm for vm, node, facts in every if leaves_behind(node, facts)]
+    while vms:
+        left = []
+        for vm in vms:
+            node, facts = facts_of(local, vm)
+            if not leaves_behind(node, facts):
+                continue
+            if not facts.peer.ahead and local.run.has(f"peer/{protocol_v1.ABSENT_FACT}"):
+                left.append(vm)
+                continue
+            with suppress(Failure), call.locked(f"lock/{vm.name}", 0):
+                drbd.disconnect_from_primary(call.runner, vm.name)
+        vms = left if clock.monotonic() < end else []
+        clock.sleep(AHEAD_INTERVAL if vms else 0)
+
+
+def hand_over(call: Call, seconds: float) -> None:
+    """Wait until the peer has taken the disk of a guest that was shut down here. kc-heartbeat runs for that long."""
+    end = clock.monotonic() + min(seconds, TAKEOVER_TIMEOUT)
+    with suppress(OSError, Failure):  # the disk is secondary, which is all that was asked
+        if call.run.has(DEADLINE):  # this guest has migrated, and stays mirrored until the others have left too
+            return
+        local = load_node(call)
+        vm = named_vm(call, local)
+        while awaits_takeover(*facts_of(local, vm)) and clock.monotonic() < end:
+            clock.sleep(POLL_INTERVAL)
+        disconnect_disks(call, local, [vm])

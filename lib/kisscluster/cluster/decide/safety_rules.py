@@ -37,10 +37,11 @@ def leaves_behind(node: NodeFacts, vm: VmFacts) -> bool:
 def awaits_takeover(node: NodeFacts, vm: VmFacts) -> bool:
     """True if this node shuts down, and the peer is about to boot a guest that was stopped here for that.
 
-    Without our heartbeat, the peer would leave that guest to us until our machine is off.
+    Without our heartbeat, the peer would leave that guest to us until our machine is off. A marker `ahead` would
+    outlive this shutdown, and reset a peer that has booted the guest.
     """
     down = vm.down or vm.peer.failed or vm.peer.off or node.maintenance
-    return node.me.leaving and not (node.stale or down or vm.peer_primary) and may_give_up(node, vm)
+    return node.me.leaving and not (node.stale or down or vm.me.ahead or vm.peer_primary) and may_give_up(node, vm)
 
 
 def only_copy(node: NodeFacts, vm: VmFacts) -> bool:

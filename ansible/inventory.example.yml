@@ -59,6 +59,7 @@ kisscluster:
     # kisscluster_failback: migrate       # migrate, restart or manual
     # kisscluster_failback_after: 600     # seconds a node must have been back before its guests return to it
     # kisscluster_reserve: 256            # MiB of memory reserved for the node itself
+    # kisscluster_accept_overcommit: false  # true: no warning if one node could not hold all guests
     # kisscluster_pause: 0                # seconds between the starts of guests with different values of order
     # kisscluster_hardware: 8             # virtual hardware version of guests that set none
     # kisscluster_hang_timeout: 120       # seconds until a node whose disk hangs resets itself; 0: never

@@ -100,7 +100,7 @@ def test_too_small_a_node_is_told_while_all_is_well(meminfo: FakeNode) -> None:
         meminfo.facts({f"{where}local/running/{vm}": ""})
         meminfo.drbd(vm, "Connected Primary/Secondary UpToDate/UpToDate r")
     done = meminfo.call("kc-status")
-    assert (done.returncode, "it has 224 for them" in done.stdout) == (0, True), done.stdout
+    assert (done.returncode, "it has 224 for them" in done.stdout) == (1, True), done.stdout
     meminfo.facts({"local/stopped/web2": "yes 1", "peer/local/running/web2": None})
     assert "cannot hold" not in meminfo.call("kc-status").stdout
 

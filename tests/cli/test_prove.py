@@ -163,6 +163,14 @@ def test_not_now(backup: Backup, facts: dict[str, str | None], meminfo: int, why
     assert not backup.kept("prove.bad")
 
 
+def test_the_sandbox_has_room_for_the_page_tables_of_a_large_guest(backup: Backup) -> None:
+    (backup.folder / "mail.yml").write_text(CONF.replace("memory: 32", "memory: 128G"))
+    file = backup.node.base / "meminfo"
+    file.write_text(f"MemTotal: {256 << 20} kB\nMemAvailable: {200 << 20} kB\n")
+    done = backup.node.call("kc-prove", "-n", str(backup.folder), KC_MEMINFO=str(file))
+    assert f"MemoryMax={128 * 1024 + 512 + 873}M" in done.stdout, done.stderr
+
+
 @pytest.mark.long(minutes=1)
 def test_one_that_used_to_boot_and_does_not_is_told(backup: Backup) -> None:
     backup.says("Kernel panic")

@@ -163,6 +163,17 @@ def test_hang_timeout_is_written_and_kept(tmp_path: Path) -> None:
         written(tmp_path, kisscluster_hang_timeout=10)
 
 
+def test_accept_overcommit_is_written_kept_and_removed(tmp_path: Path) -> None:
+    """The default gets no line, because an older version would refuse it."""
+    before = FILE.format(lines="accept_overcommit = yes", fence="")
+    assert written(tmp_path, kisscluster_accept_overcommit=True).accept_overcommit == "yes"
+    assert written(tmp_path, before=before).accept_overcommit == "yes"
+    written(tmp_path, before=before, kisscluster_accept_overcommit=False)
+    assert "overcommit" not in (tmp_path / "kisscluster.conf").read_text()
+    written(tmp_path)
+    assert "overcommit" not in (tmp_path / "kisscluster.conf").read_text()
+
+
 def test_power_on_is_written_kept_and_removed(tmp_path: Path) -> None:
     """Without a command there is no line, because an older version would refuse it."""
     command = """ipmi -P 'secret#1' "on", now"""

@@ -46,6 +46,7 @@ BLIND = "guests keep running, but this node starts none until this is fixed"
 FIREWALL = ("this node's firewall keeps the peer out: TCP port {port} is closed to it: "
             "live migration fails, or DRBD cannot reconnect after an interruption")
 NO_DRBD = "the kernel {what} has {found}, and guests need 8.4"
+TOO_SMALL = "{node} cannot hold all guests: they need {need} MiB, it has {has} for them"
 HANGS = "{node}'s disk {disks} hangs; waiting guests: {guests}; "
 MISSING, NO_FENCE = "it needs {path}, which is not there", "{node}'s fence command would fail: "
 POWER_CYCLE = "kc-vm-stop --now {vm} && kc-vm-start {vm}"
@@ -111,7 +112,10 @@ ALARMS = {
         "{theirs} on the peer", "apt install ./kisscluster_{newer}_all.deb", "copy that package to the node first"),
     "card:answers": Row(WARNING, "the peer's network card on the {network} network answers while the peer is off: "
         "that is no sign of life any more"),
-    "room:too_small": Row(WARNING, "{reason}"),  # "this node cannot hold all ..."
+    "room:too_small": Row(WARNING, TOO_SMALL + "; after a failover {guests} would stay down"),
+    # The upgrade role looks for a phrase of the next row
+    "room:tight": Row(WARNING, TOO_SMALL + "; a failover starts them all, but the kernel may then kill one"),
+    "room:too_many": Row(WARNING, "{reason}"),
     "config:installed": Row(WARNING, "kisscluster.conf marks {node} as missing, but it is installed: the line is "
         "ignored", "sed -i '/^ *missing *=/d' {file}", "type this on both nodes"),
     "config:differs": Row(WARNING, "the nodes' configuration differs{files}", "{commands}", "{advice}"),

@@ -73,6 +73,7 @@ class Config(NamedTuple):
     missing: Annotated[str, "string(default='')", "the name of the node that is not installed yet"] = ""
     battery_delay: Annotated[float, "float(0, 86400, default=120)", "seconds from 0 to 86400"] = 120.0
     hang_timeout: Annotated[float, "float(0, 86400, default=120)", HANG_RANGE] = 120.0
+    accept_overcommit: Annotated[str, "option('no', 'yes', default='no')", "no or yes"] = "no"
     mistake: str = ""  # the error that made cluster/observe/last_good_config.py fall back to a saved copy
 
     @property

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kisscluster.cluster.decide.start_order import OVERHEAD
+from kisscluster.cluster.decide.memory import OVERHEAD
 from tests.scenario.language import NODES
 
 if TYPE_CHECKING:

@@ -67,6 +67,10 @@ argument_specs:
         type: int
         default: 256
         description: MiB of memory reserved for the node itself.
+      kisscluster_accept_overcommit:
+        type: bool
+        default: false
+        description: Send no warning if one node could not hold all guests. It starts no more guests than otherwise.
       kisscluster_pause:
         type: float
         default: 0

@@ -38,8 +38,8 @@
   failed_when: false
   check_mode: false
 
-# Every line with ! stops the upgrade, even one that does not affect the exit status, such as a node that cannot hold all
-# guests. upgrade_harmless matches the exceptions.
+# Every line with ! stops the upgrade, even one that does not affect the exit status, such as an accepted lack of memory
+# that keeps a guest from moving. upgrade_harmless matches the exceptions.
 - name: Refuse if kc-status lists a problem
   ansible.builtin.debug:
     msg: >-

@@ -21,7 +21,7 @@ from kisscluster.backup.store.saved_definition import Saved
 from kisscluster.backup.store.untrusted import BadFile, NoRoom
 from kisscluster.backup.verify import boot_screens, boot_verdict
 from kisscluster.backup.verify.boot_verdict import AGENT, CONSOLE, REST, SCREEN, WROTE
-from kisscluster.backup.verify.sandbox import QEMU_OVERHEAD, Sandbox
+from kisscluster.backup.verify.sandbox import Sandbox, memory_limit
 from kisscluster.base import clock, journal
 from kisscluster.base.atomic_write import replace
 from kisscluster.base.cli import Call, Command, error_text
@@ -185,7 +185,7 @@ class Reading:
 
 
 def check_resources(vm: Vm, scratch: str) -> None:
-    free, need = kernel.available_memory(), vm.memory + QEMU_OVERHEAD
+    free, need = kernel.available_memory(), memory_limit(vm)
     if free < need:
         raise NoRoom(Exit.AGAIN, f"{vm.name}: not proven: it needs {need} MiB of memory, and {free} are free")
     stat = os.statvfs(scratch)

@@ -21,6 +21,7 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import SHELL, Running, run
 from kisscluster.base.scratch import own_folder
 from kisscluster.base.systemd import SANDBOX_SCOPE as SCOPE
+from kisscluster.cluster.decide.memory import most
 from kisscluster.hypervisor import agent, firmware, hardware, qemu
 from kisscluster.hypervisor.hardware import OVERLAY, Volumes
 from kisscluster.hypervisor.qmp import Qmp
@@ -29,9 +30,13 @@ from kisscluster.hypervisor.sockets import open_connection
 
 NO_NETWORK = ("unshare", "--net", "--", *SHELL)
 TIMEOUT = 10.0  # seconds for QEMU and systemctl
-QEMU_OVERHEAD = 512  # MiB that QEMU needs on top of the guest's memory
+CACHE = 448  # MiB for the throwaway disks: unlike a guest's real disks, they go through the page cache
 MAX_WRITTEN = 4 << 30  # bytes that the guest may write to its disks
 FIRMWARE, TPM = hardware.EXTRA_VOLUMES
+
+
+def memory_limit(vm: Vm) -> int:
+    return most(vm.memory, vm.cpus) + CACHE
 
 
 class Sandbox:
@@ -77,7 +82,7 @@ class Sandbox:
         self.console = self._attach()
 
     def scope(self) -> list[str]:
-        limits = [f"MemoryMax={self.vm.memory + QEMU_OVERHEAD}M", "CPUWeight=1", "IOWeight=1"]
+        limits = [f"MemoryMax={memory_limit(self.vm)}M", "CPUWeight=1", "IOWeight=1"]
         args = [arg for limit in limits for arg in ("-p", limit)]
         return ["systemd-run", "--scope", "--quiet", "--collect", f"--unit={SCOPE}", *args, *NO_NETWORK]
 

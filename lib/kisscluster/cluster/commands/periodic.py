@@ -110,7 +110,7 @@ def maintain_node(call: Call, local: LocalNode, digest: str) -> None:
         call.write(local.run, "local/processor", as_value(str(kind)))
     if not local.run.has("local/kvm") and (shown := kvm_cpu.supported_features()):
         call.write(local.run, "local/kvm", str(shown))
-    for what in ("processor", "qemu", "kvm"):  # remember them while the peer reboots
+    for what in ("processor", "qemu", "kvm", "memory"):  # remember them while the peer reboots
         if theirs := local.run.read(f"peer/local/{what}"):
             call.write(local.run, what, theirs)
     check_guests(call, local)

@@ -2,10 +2,10 @@
 
 from typing import NamedTuple
 
+from kisscluster.cluster.decide.memory import least
 from kisscluster.cluster.decide.plan import START, TAKE, WAIT, Action
 
 MAX_GUESTS = 500  # per pair
-OVERHEAD = 64  # MiB that QEMU needs in addition to the guest's memory
 START_TIMEOUT = 20.0  # seconds after which other guests stop waiting for a start
 TURN = "it waits for its turn in the start order"
 
@@ -29,7 +29,7 @@ class Guest(NamedTuple):
 
     @property
     def need(self) -> int:
-        return self.memory + OVERHEAD
+        return least(self.memory)
 
     @property
     def starts(self) -> bool:

@@ -2,6 +2,7 @@
 
 from kisscluster.base import clock
 from kisscluster.base.config import Vm
+from kisscluster.cluster.decide.memory import for_starts
 from kisscluster.cluster.decide.start_order import Capacity, Guest
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.state_files import LocalNode, read_flag
@@ -10,7 +11,7 @@ from kisscluster.cluster.observe.state_files import LocalNode, read_flag
 def node_capacity(local: LocalNode) -> Capacity:
     """Allow two concurrent starts per CPU, so that it stays busy while one of them waits."""
     total = kernel.memory()
-    left = max(0, total - local.config.reserve) if total else None
+    left = for_starts(total, local.config.reserve) if total else None
     return Capacity(left, 2 * kernel.processors(), local.config.pause)
 
 

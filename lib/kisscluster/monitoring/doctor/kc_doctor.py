@@ -17,7 +17,6 @@ from kisscluster.cluster.commands.common import load_node
 from kisscluster.cluster.commands.peer_ssh import ask_peer
 from kisscluster.cluster.decide.drbd_config import options
 from kisscluster.cluster.observe import kernel, state_files
-from kisscluster.cluster.observe.capacity import all_guests, node_capacity
 from kisscluster.cluster.observe.fence_check import faults
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.monitoring.doctor import judge_firewall, judge_setup
@@ -27,9 +26,10 @@ from kisscluster.monitoring.doctor.read_firewall import read_firewall
 from kisscluster.monitoring.doctor.read_libvirt import is_closed, others
 from kisscluster.monitoring.doctor.read_setup import read_setup
 from kisscluster.monitoring.doctor.try_stores import try_stores
-from kisscluster.monitoring.status.cluster_status import find_too_small, named
+from kisscluster.monitoring.status.cluster_status import named
 from kisscluster.monitoring.status.kc_status import show_problems
 from kisscluster.monitoring.status.ping_target import find_inner_ping
+from kisscluster.monitoring.status.room import find_shortage, spare_memory
 
 
 def neighbours(local: LocalNode, vms: list[Vm], facts: judge_setup.Setup) -> list[Finding]:
@@ -39,7 +39,8 @@ def neighbours(local: LocalNode, vms: list[Vm], facts: judge_setup.Setup) -> lis
     lower = {disk: key.split()[1] for key, disk in results.items() if key.endswith(" disk") and theirs not in key}
     disks = lower | {disk: vm.name for vm in vms for disk in kernel.volumes(vm.name)}
     real = {os.path.realpath(disk): vm for disk, vm in disks.items()}
-    return list(conflicts(there, real, all_guests(local, vms), node_capacity(local)))
+    spare = spare_memory(local, state_files.node_facts(local), vms)
+    return list(conflicts(there, real, spare.get(local.config.me.name)))
 
 
 def reaches(call: Call, local: LocalNode) -> tuple[list[Problem], list[str]]:
@@ -70,7 +71,9 @@ def work(call: Call) -> int:
     facts = read_setup(local, vms, state_files.node_facts(local), call.runner)
     found = [Problem("config", "configuration", line) for line in [local.config.mistake, *errors] if line]
     found += find_cut_off(local)
-    found += [*judge_setup.findings(local.config, vms, facts), *find_too_small(local, vms)]
+    found += judge_setup.findings(local.config, vms, facts)
+    shortage, remarks = find_shortage(local, state_files.node_facts(local), vms)
+    found += shortage + [item for item in remarks if item.key == "room:too_many"]
     found += find_inner_ping(local, vms, facts.addresses or {})
     me, peer, file = local.config.me.name, local.config.peer.name, local.config.file
     lost = address_lost((facts.addresses or {}).get(local.config.me.storage, ""), call.runner)

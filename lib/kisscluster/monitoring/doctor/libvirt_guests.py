@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from kisscluster.base.finding import Finding, finding
-from kisscluster.cluster.decide.start_order import Capacity, Guest, too_small
+from kisscluster.cluster.decide.memory import most
 
 
 class LibvirtGuest(NamedTuple):
@@ -15,14 +15,11 @@ class LibvirtGuest(NamedTuple):
     memory: int = 0
 
 
-def conflicts(
-    others: list[LibvirtGuest], disks: dict[str, str], guests: list[Guest], room: Capacity
-) -> Iterator[Finding]:
-    """`disks` maps real device paths to the pair's guests. `guests` are all that may have to run here."""
+def conflicts(others: list[LibvirtGuest], disks: dict[str, str], spare: int | None) -> Iterator[Finding]:
+    """`disks` maps real device paths to the pair's guests. `spare`: the MiB that remain beside all of them."""
     for other in others:
         for vm in sorted({disks[disk] for disk in other.disks & set(disks)}):
             yield finding("setup:libvirt_disk", other.name, guest=vm)
     taken = sum(other.memory for other in others)
-    left = None if room.memory is None else max(0, room.memory - taken)
-    if not too_small(guests, room) and too_small(guests, room._replace(memory=left)):
+    if spare is not None and 0 <= spare < sum(most(other.memory, 1) for other in others if other.memory):
         yield finding("setup:libvirt_memory", mib=taken)

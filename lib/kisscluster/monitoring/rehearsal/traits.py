@@ -18,6 +18,7 @@ from kisscluster.base.state import as_value, is_vm_name, system_path
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.file_digests import PAIR
 from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.monitoring.status import room
 
 UNKNOWN, REACHED, UNREACHED = "-", "yes", "no"
 DAY, STORE_TIMEOUT = 86400, 60.0  # seconds; a sleeping disk has to spin up
@@ -33,6 +34,7 @@ def publish_machine(call: Call, local: LocalNode, vms: list[Vm], drbd_options: M
     _publish(call, "sectors", {name: _sectors(paths) for name, paths in disks.items()})
     _publish(call, "mtu", {bridge: kernel.mtu(bridge) or UNKNOWN for vm in vms for bridge in vm.bridge})
     _publish(call, "zone", {PAIR: _time_zone()})
+    call.write(local.run, "local/memory", str(room.measure(vms)))
 
 
 def publish_stores(call: Call, local: LocalNode, vms: list[Vm]) -> None:

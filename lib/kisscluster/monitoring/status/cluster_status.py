@@ -12,12 +12,10 @@ from kisscluster.base.config import Vm, vm_names
 from kisscluster.base.finding import DISK_REMEDIES, Finding, finding
 from kisscluster.base.node_names import PEER
 from kisscluster.base.problem import Problem, problem
-from kisscluster.cluster.decide import start_order
 from kisscluster.cluster.decide.facts import DRILL_GUEST, NodeFacts, VmFacts
 from kisscluster.cluster.decide.quorum import Decision, decide
 from kisscluster.cluster.decide.safety_rules import running_where
 from kisscluster.cluster.observe import drbd_module, kernel, snapshots, state_files
-from kisscluster.cluster.observe.capacity import all_guests, node_capacity
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.node_faults import config_error
 from kisscluster.cluster.observe.state_files import (
@@ -37,6 +35,7 @@ from kisscluster.monitoring.status.absent_guests import find_absent
 from kisscluster.monitoring.status.differences import Pair, find_differences, find_utc_clocks
 from kisscluster.monitoring.status.hung_disks import find_hung, find_resets, waiting_guests
 from kisscluster.monitoring.status.ping_target import find_inner_ping
+from kisscluster.monitoring.status.room import find_shortage
 
 Facts = dict[str, Any]
 RENEWED = 3600.0  # seconds
@@ -157,8 +156,10 @@ def look(local: LocalNode) -> Overview:
     seen = Overview(node, decision, [], found, standing_remarks(local, node, vms), [], {vm.name: vm for vm in vms})
     diskless = {name for name, both in unready.items() if DISK_REMEDIES & {one.remedy for one in both}}
     add_guests(local, seen, diskless, absent)
+    shortage, accepted = find_shortage(local, node, vms)
+    seen.problems.extend(named(local, shortage))
     gone = [problem("definition:deleted", name, command=deleted[name]) for name in deleted if name not in diskless]
-    return with_drill(local, seen._replace(remarks=named(local, seen.remarks + gone)))
+    return with_drill(local, seen._replace(remarks=named(local, accepted + seen.remarks + gone)))
 
 
 def with_drill(local: LocalNode, seen: Overview) -> Overview:
@@ -206,7 +207,7 @@ def add_guests(local: LocalNode, seen: Overview, diskless: set[str], absent: set
 
 def standing_remarks(local: LocalNode, node: NodeFacts, vms: list[Vm]) -> list[Problem]:
     cards = {network: local.run.read(f"peer/card/{network}") or "" for network in ("production", "storage")}
-    found = find_too_small(local, vms) + unmovable(local, node) + fences(local, node) + peer_problems.cards(cards)
+    found = unmovable(local, node) + fences(local, node) + peer_problems.cards(cards)
     found += find_utc_clocks(local, vms) + (find_resets(local) if node.alive else [])
     found += old_keys(local, node) + lost_usb_devices(local, node)
     if local.config.missing and not node.missing:
@@ -352,11 +353,6 @@ def lost_usb_devices(local: LocalNode, node: NodeFacts) -> list[Problem]:
         for where, reason in ((local.config.me, mine), (local.config.peer, theirs))
         if reason
     ]
-
-
-def find_too_small(local: LocalNode, vms: list[Vm]) -> list[Problem]:
-    reasons = start_order.too_small(all_guests(local, vms), node_capacity(local))
-    return [problem("room:too_small", reason=reason) for reason in reasons]
 
 
 def fences(local: LocalNode, node: NodeFacts) -> list[Problem]:

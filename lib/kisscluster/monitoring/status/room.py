@@ -1,0 +1,102 @@
+"""Whether each node has the memory to run all guests alone, and how much is left."""
+
+from contextlib import suppress
+from typing import NamedTuple
+
+from kisscluster.base.config import Vm
+from kisscluster.base.node_names import ME, PEER
+from kisscluster.base.problem import Problem, problem
+from kisscluster.cluster.decide import memory
+from kisscluster.cluster.decide.facts import NodeFacts
+from kisscluster.cluster.decide.plan import TAKE, WAIT, Action
+from kisscluster.cluster.decide.start_order import Capacity, Guest, in_turn, too_small
+from kisscluster.cluster.observe import kernel
+from kisscluster.cluster.observe.state_files import LocalNode, read_flag
+from kisscluster.monitoring.notify.alarms import names
+
+ACCEPT = "stop a guest, give one less memory, or set accept_overcommit = yes in kisscluster.conf on both nodes"
+OLDER_PEER = ", once both have version 0.4 or later"  # an older one would refuse the whole file
+ACCEPTED = "accepted by accept_overcommit"
+
+
+class Size(NamedTuple):
+    """A node's memory, and the disks that it mirrors, in MiB. The state file local/memory holds both."""
+
+    total: int = 0
+    disks: int = 0
+
+    @classmethod
+    def parse(cls, line: str | None) -> "Size":
+        words = (line or "").split()[:2]
+        return cls(*map(int, words)) if len(words) == 2 and all(map(str.isdecimal, words)) else cls()
+
+    def __str__(self) -> str:
+        return f"{self.total} {self.disks}"
+
+
+class Load(NamedTuple):
+    """One node with all guests on it, in MiB."""
+
+    need: int
+    has: int
+    down: tuple[str, ...]  # the guests that it would not start
+
+
+def disk_sizes(name: str) -> dict[int, int]:
+    """Bytes by volume. Empty if the guest's resource is not up."""
+    with suppress(OSError):
+        return kernel.sizes(name)
+    return {}
+
+
+def measure(vms: list[Vm]) -> Size:
+    return Size(kernel.memory(), sum(sum(disk_sizes(vm.name).values()) for vm in vms) >> 20)
+
+
+def load_of(size: Size, reserve: int, vms: list[Vm], running: list[str]) -> Load:
+    """The guests that are `running` on the node keep their memory. The others get the rest, by their order."""
+    guests = [Guest(vm.name, vm.order, vm.memory, vm.name in running) for vm in vms]
+    arrivals = [Action(TAKE, guest.name, "") for guest in guests if not guest.running]
+    actions = in_turn(arrivals, guests, Capacity(memory.for_starts(size.total, reserve)))
+    down = tuple(action.vm for action in actions if action.verb == WAIT)
+    need = sum(memory.most(vm.memory, vm.cpus) for vm in vms)
+    return Load(need, memory.for_certain(size.total, reserve, size.disks), down)
+
+
+def wanted(local: LocalNode, vms: list[Vm]) -> list[Vm]:
+    return [vm for vm in vms if not read_flag(local, f"stopped/{vm.name}").yes]
+
+
+def loads(local: LocalNode, node: NodeFacts, vms: list[Vm]) -> dict[str, Load]:
+    """For ME and PEER, if that node's memory is known. A peer before 0.4 does not report it."""
+    run = local.run
+    sizes = {ME: Size.parse(run.read("local/memory"))._replace(total=kernel.memory())}
+    if not node.missing:
+        sizes[PEER] = Size.parse(run.read("peer/local/memory") or run.read("memory"))
+    running = {ME: run.names("local/running"), PEER: run.names("peer/local/running") if node.alive else []}
+    return {who: load_of(size, local.config.reserve, vms, running[who]) for who, size in sizes.items() if size.total}
+
+
+def _describe(who: str, load: Load) -> Problem:
+    if load.down:
+        return problem("room:too_small", node=who, need=load.need, has=load.has, guests=names(load.down))
+    return problem("room:tight", node=who, need=load.need, has=load.has)
+
+
+def find_shortage(local: LocalNode, node: NodeFacts, vms: list[Vm]) -> tuple[list[Problem], list[Problem]]:
+    """The problems, and the remarks."""
+    vms = wanted(local, vms)
+    known = loads(local, node, vms)
+    short = [_describe(who, load) for who, load in known.items() if load.need > load.has]
+    guests = [Guest(vm.name, vm.order, vm.memory) for vm in vms]
+    remarks = [problem("room:too_many", reason=reason) for reason in too_small(guests, Capacity())]
+    if local.config.accept_overcommit == "yes":
+        return [], [item._replace(advice=ACCEPTED) for item in short] + remarks
+    advice = ACCEPT if PEER in known or node.missing else ACCEPT + OLDER_PEER
+    return [item._replace(advice=advice) for item in short], remarks
+
+
+def spare_memory(local: LocalNode, node: NodeFacts, vms: list[Vm]) -> dict[str, int]:
+    """MiB that remain beside all guests, by the node's name. Negative if they do not fit."""
+    known = loads(local, node, wanted(local, vms))
+    return {local.config.names.put(who): load.has - load.need for who, load in known.items()}

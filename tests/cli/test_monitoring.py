@@ -5,10 +5,12 @@ from __future__ import annotations
 import json
 import shutil
 import subprocess
+from pathlib import Path
 from typing import Any
 
 import pytest
 
+from tests.cli.busy_process import busy_guest
 from tests.cli.node import DEAD, FakeNode
 from tests.cli.test_status import healthy
 
@@ -74,7 +76,7 @@ def samples(text: str) -> dict[str, float]:
     """By Prometheus' own parser; every family has its help and its type."""
     parser: Any = pytest.importorskip("prometheus_client.parser")
     families = list(parser.text_string_to_metric_families(text))
-    assert families and all(one.documentation and one.type == "gauge" and one.samples for one in families)
+    assert families and all(one.documentation and one.type in ("gauge", "counter") and one.samples for one in families)
     found = [sample for family in families for sample in family.samples]
     assert all(sample.name.startswith(OURS) for sample in found)
     return {" ".join([sample.name.removeprefix(OURS), *sample.labels.values()]): sample.value for sample in found}
@@ -106,6 +108,23 @@ def test_the_numbers_of_a_pair_that_is_not(node: FakeNode) -> None:
     (node.run / "alive").unlink()
     done = subprocess.run(node.argv("kc-metrics"), env=node.environment(), text=True, capture_output=True, check=True)
     assert samples(done.stdout)["healthy"] == 0 and "peer_alive" not in done.stdout, "nobody knows"
+
+
+def test_what_each_guest_has_used(node: FakeNode) -> None:
+    healthy(node)
+    with busy_guest(node, "web1") as pid:
+        node.facts({"vm/web2/pid": str(pid)})  # left behind, and now the number of another process
+        text = node.call("kc-metrics").stdout
+        written = int(Path(f"/proc/{pid}/io").read_text().split("write_bytes: ")[1].split()[0])
+    found = samples(text)
+    assert 0.2 <= found["guest_cpu_seconds_total web1"] < 60
+    assert 32 << 20 < found["guest_resident_memory_bytes web1"] < 64 << 20
+    assert found["guest_disk_written_bytes_total web1"] == written and "guest_disk_read_bytes_total web1" in found
+    assert found["guest_network_receive_bytes_total web1"] == 2 * 7000, "what its two taps have sent"
+    assert found["guest_network_transmit_bytes_total web1"] == 2 * 300
+    assert "guest_cpu_seconds_total web2" not in found
+    assert "# TYPE kisscluster_guest_cpu_seconds_total counter" in text
+    assert "# TYPE kisscluster_guest_resident_memory_bytes gauge" in text
 
 
 def test_a_file_is_replaced_as_a_whole(node: FakeNode) -> None:

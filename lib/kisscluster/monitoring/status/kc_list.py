@@ -1,30 +1,45 @@
-"""kc-list: each guest in a line, with its memory, processors and addresses."""
+"""kc-list: each guest in a line, with its sizes, load and addresses, and what is left for a new one."""
 
 import argparse
 import json
 import shlex
+import sys
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from typing import Any
+from typing import Any, NamedTuple
 
 from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command
-from kisscluster.base.definition_text import size_text
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.node_names import quoted
-from kisscluster.base.terminal import clean, print_table
 from kisscluster.cluster.commands.common import load_node
 from kisscluster.cluster.commands.peer_ssh import ask_peer
+from kisscluster.cluster.decide.memory import largest_guest
 from kisscluster.cluster.observe.state_files import LocalNode
-from kisscluster.hypervisor import agent, qemu
-from kisscluster.monitoring.status.cluster_status import Facts, look
+from kisscluster.hypervisor import agent, qemu, usage
+from kisscluster.hypervisor.hardware import EXTRA_VOLUMES
+from kisscluster.hypervisor.usage import Rates
+from kisscluster.monitoring.status import list_table, room
+from kisscluster.monitoring.status.cluster_status import Facts, Overview, look
+from kisscluster.monitoring.status.list_table import ByNode
+from kisscluster.monitoring.status.volume_groups import room_for_disks
 
 MAX_THREADS = 32  # a guest without an agent takes seconds to time out
+SAMPLE = 0.5  # seconds over which the load is measured
 Addresses = dict[str, list[str]]
+
+
+class Report(NamedTuple):
+    """What only the node itself can see."""
+
+    addresses: Addresses
+    rates: dict[str, Rates]
+    groups: dict[str, int] | None = None  # MiB for new disks; None is unknown
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--here", action="store_true", help="only the guests that run on this node")
+    parser.add_argument("-l", "--long", action="store_true", help="print load, disks and what is left also into a pipe")
 
 
 def state_of(row: Facts) -> str:
@@ -50,56 +65,110 @@ def ask_agents(call: Call, macs: dict[str, tuple[str, ...]]) -> Addresses:
     with ThreadPoolExecutor(MAX_THREADS) as pool:
         found = dict(zip(macs, pool.map(ask, macs), strict=True))
     if denied:
-        call.log("the addresses of the guests on this node are not known: only root may ask the guests")
+        call.log("the addresses and the load of the guests on this node are not known: only root may ask the guests")
     return found
 
 
-def ask_other_node(call: Call, local: LocalNode) -> Addresses:
-    """Only the node that runs a guest can reach its agent."""
-    line = "kc-list --here --json"
-    if not call.runner.announce(shlex.join(["ssh", local.config.peer.name, line])):
-        return {}
-    reply = ask_peer(local, line, clock.monotonic() + call.timeout)
-    with suppress(ValueError, TypeError, KeyError):
-        return {str(vm["name"]): [str(one) for one in vm["addresses"]] for vm in json.loads(reply.stdout)["vms"]}
-    call.log(f"{local.config.peer.name} did not report the addresses of its guests: {quoted(reply.message)}")
-    return {}
+def measure_load(local: LocalNode, names: list[str]) -> dict[str, Rates]:
+    first = usage.read(local.run, names)
+    if first:
+        clock.sleep(SAMPLE)
+    return {name: usage.rates(first[name], last) for name, last in usage.read(local.run, first).items()}
 
 
-def gather(call: Call) -> list[dict[str, Any]]:
-    local = load_node(call)
+def ask_this_node(call: Call, local: LocalNode, seen: Overview, long: bool) -> Report:
+    macs = {row["name"]: seen.defined[row["name"]].mac for row in seen.vms if row["runs_on"] == local.config.me.name}
+    if not long:
+        return Report(ask_agents(call, macs), {})
+    with ThreadPoolExecutor() as pool:
+        rates, groups = pool.submit(measure_load, local, list(macs)), pool.submit(room_for_disks, call, seen.node)
+        return Report(ask_agents(call, macs), rates.result(), groups.result())
+
+
+def parse_report(text: str, node: str) -> Report:
+    """The output of kc-list --here --json on `node`. Before 0.4 it has only the addresses."""
+
+    def number(value: object) -> int | None:
+        return value if isinstance(value, int) and 0 <= value < 1 << 63 else None
+
+    found = json.loads(text)
+    addresses = {str(vm["name"]): [str(one) for one in vm["addresses"]] for vm in found["vms"]}
+    rates = {str(vm["name"]): Rates(*(number(vm.get(key)) for key in Rates._fields)) for vm in found["vms"]}
+    if found.get("disk_left") is None:
+        return Report(addresses, rates)
+    return Report(addresses, rates, {name: number(sizes[node]) or 0 for name, sizes in found["disk_left"].items()})
+
+
+def ask_other_node(call: Call, local: LocalNode) -> Report:
+    line, peer = "kc-list --here --json", local.config.peer.name
+    if call.runner.announce(shlex.join(["ssh", peer, line])):
+        reply = ask_peer(local, line, clock.monotonic() + call.timeout)
+        with suppress(ValueError, TypeError, KeyError, AttributeError):
+            return parse_report(reply.stdout, peer)
+        call.log(f"{peer} did not report the addresses of its guests, their load, or its room: {quoted(reply.message)}")
+    return Report({}, {})
+
+
+def ask_nodes(call: Call, local: LocalNode, seen: Overview, long: bool) -> dict[str, Report]:
+    """By the node's name, at the same time. A peer that is not installed yet has no entry."""
     me, peer = local.config.me.name, local.config.peer.name
-    seen = look(local)
-    vms = seen.defined
-    rows = [row for row in seen.vms if not call.options.here or row["runs_on"] == me]
-    addresses = ask_agents(call, {row["name"]: vms[row["name"]].mac for row in rows if row["runs_on"] == me})
-    if seen.node.alive and any(row["runs_on"] == peer for row in rows):
-        addresses |= ask_other_node(call, local)
-    return [
-        {
-            "name": row["name"],
-            "home": row["home"],
-            "runs_on": row["runs_on"],
-            "state": state_of(row),
-            "memory": vms[row["name"]].memory,
-            "cpus": vms[row["name"]].cpus,
-            "addresses": addresses.get(row["name"], []),
-        }
-        for row in rows
-    ]
+    if call.options.here or seen.node.missing:
+        return {me: ask_this_node(call, local, seen, long)}
+    needed = seen.node.alive and (long or any(row["runs_on"] == peer for row in seen.vms))
+    with ThreadPoolExecutor() as pool:
+        mine = pool.submit(ask_this_node, call, local, seen, long)
+        theirs = ask_other_node(call, local) if needed else Report({}, {})
+        return {me: mine.result(), peer: theirs}
+
+
+def guest_row(row: Facts, seen: Overview, report: Report) -> dict[str, Any]:
+    name, vm = row["name"], seen.defined[row["name"]]
+    disks = [size >> 20 for number, size in room.disk_sizes(name).items() if number not in EXTRA_VOLUMES]
+    return {
+        "name": name,
+        "home": row["home"],
+        "runs_on": row["runs_on"],
+        "state": state_of(row),
+        "memory": vm.memory,
+        "cpus": vm.cpus,
+        "addresses": report.addresses.get(name, []),
+        "disks": disks if all(disks) else [],  # DRBD shows no size while it reaches neither copy
+        **report.rates.get(name, Rates())._asdict(),
+    }
+
+
+def memory_left(local: LocalNode, seen: Overview, nodes: list[str]) -> ByNode:
+    """The largest new guest that each node could hold beside all others, or what it lacks as a negative number."""
+    spare = room.spare_memory(local, seen.node, list(seen.defined.values()))
+    left = {node: largest_guest(mib) if mib >= 0 else mib for node, mib in spare.items()}
+    return {node: left.get(node) for node in nodes}
+
+
+def disk_left(reports: dict[str, Report]) -> dict[str, ByNode] | None:
+    """A volume group that one node lacks is of no use to a guest."""
+    known = [set(report.groups) for report in reports.values() if report.groups is not None]
+    if not known:
+        return None
+    names = sorted(set.intersection(*known))
+    return {name: {node: (report.groups or {}).get(name) for node, report in reports.items()} for name in names}
 
 
 def work(call: Call) -> int:
-    rows = gather(call)
+    local, long = load_node(call), call.options.long or sys.stdout.isatty()
+    seen, me, peer = look(local), local.config.me.name, local.config.peer.name
+    reports = ask_nodes(call, local, seen, long or call.options.json)
+    listed = [row for row in seen.vms if not call.options.here or row["runs_on"] == me]
+    rows = [guest_row(row, seen, reports.get(row["runs_on"], Report({}, {}))) for row in listed]
+    memory, groups = memory_left(local, seen, list(reports)), disk_left(reports)
     if call.options.json:
-        print(json.dumps({"vms": rows}))
+        print(json.dumps({"vms": rows, "memory_left": memory, "disk_left": groups}))
+    elif long and not call.options.quiet:
+        list_table.print_long(rows, memory, groups or {})
+        if any(row["runs_on"] == peer and row["cpu_percent"] is None for row in rows):
+            call.log(f"to see the load of the guests on {peer}, type there: systemd-cgtop")
     elif not call.options.quiet:
-        table = [("VM", "RUNS ON", "STATE", "MEMORY", "CPUS", "ADDRESSES")]
-        for row in clean(rows):
-            memory, addresses = size_text(row["memory"] << 20), " ".join(row["addresses"])
-            table.append((row["name"], row["runs_on"], row["state"], memory, str(row["cpus"]), addresses))
-        print_table(table)
+        list_table.print_short(rows)
     return Exit.OK
 
 
-main = Command("kc-list", "List the guests with their memory, processors and addresses.", work, arguments)
+main = Command("kc-list", "List the guests with their sizes, load and addresses.", work, arguments)

@@ -2,7 +2,7 @@
 
 import argparse
 import os
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import NamedTuple
 
 from kisscluster.base import clock
@@ -13,6 +13,7 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.cluster.commands.common import load_node
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.drill.api import Record
+from kisscluster.hypervisor import usage
 from kisscluster.monitoring.notify.alarms import alarms_of
 from kisscluster.monitoring.status.cluster_status import Overview, look
 from kisscluster.monitoring.status.power_supply import states
@@ -26,7 +27,8 @@ class Metric(NamedTuple):
 
     def __str__(self) -> str:
         name = f"kisscluster_{self.name}"
-        lines = [f"# HELP {name} {self.purpose}", f"# TYPE {name} gauge"]
+        kind = "counter" if name.endswith("_total") else "gauge"
+        lines = [f"# HELP {name} {self.purpose}", f"# TYPE {name} {kind}"]
         for value, number in self.values.items():
             label = f'{{{self.label}="{value}"}}' if self.label else ""
             lines.append(f"{name}{label} {number + 0}")
@@ -44,6 +46,19 @@ def drill_metrics(drill: Record) -> Iterator[Metric]:
         age = max(0, int(clock.wall() - drill.passed))
         yield Metric("drill_age_seconds", "Seconds since the last drill that passed.", {"": age})
         yield Metric("drill_failover_seconds", "Seconds that its failover took.", {"": drill.seconds})
+
+
+def usage_metrics(used: Mapping[str, usage.Usage]) -> Iterator[Metric]:
+    def of_guests(name: str, purpose: str, value: Callable[[usage.Usage], float | None]) -> Iterator[Metric]:
+        if known := {guest: number for guest, one in used.items() if (number := value(one)) is not None}:
+            yield Metric(f"guest_{name}", purpose, known, "guest")
+
+    yield from of_guests("cpu_seconds_total", "Processor time of the guest's QEMU.", lambda one: one.cpu)
+    yield from of_guests("resident_memory_bytes", "Memory that its QEMU occupies.", lambda one: one.resident)
+    yield from of_guests("disk_read_bytes_total", "Bytes read from its disks.", lambda one: one.read)
+    yield from of_guests("disk_written_bytes_total", "Bytes written to its disks.", lambda one: one.written)
+    yield from of_guests("network_receive_bytes_total", "Bytes that the guest received.", lambda one: one.received)
+    yield from of_guests("network_transmit_bytes_total", "Bytes that the guest sent.", lambda one: one.sent)
 
 
 def metrics(local: LocalNode, seen: Overview) -> Iterator[Metric]:
@@ -82,7 +97,7 @@ def metrics(local: LocalNode, seen: Overview) -> Iterator[Metric]:
 def work(call: Call) -> int:
     local = load_node(call)
     seen = look(local)
-    found = list(metrics(local, seen))
+    found = [*metrics(local, seen), *usage_metrics(usage.read(local.run, seen.defined))]
     text = "".join(f"{metric}\n" for metric in found)
     if file := call.options.output:
         if os.path.dirname(os.path.abspath(file)) == "/dev":  # replacing /dev/stdout would break it for all

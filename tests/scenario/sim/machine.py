@@ -38,7 +38,7 @@ class Machine:
     """A node."""
 
     def __init__(self, world: World, name: str, file: str) -> None:
-        self.world = world
+        self.world: World = world
         self.name: str = name
         self.config = load(file, mine=name)
         self.vms = {vm.name: vm for vm in load_vms(self.config)[0]}

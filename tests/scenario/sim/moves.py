@@ -221,7 +221,7 @@ def draw(rng: random.Random, most: int) -> list[tuple[float, str]]:
     planned = rng.random() < 0.15
     if not planned and rng.random() < 0.6:
         return vary(rng, rng.choice(corpus()))
-    force, out = InForce(), []
+    force, out = InForce(), list[tuple[float, str]]()
     for _ in range(rng.randint(1, most)):
         pool = PLANNED if planned else MOVES if rng.random() < 0.95 else RARE
         repairs = [move.repair for move in force.moves]

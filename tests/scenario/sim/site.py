@@ -18,7 +18,7 @@ SIZES = {"database": DATABASE, "small-database": SMALL_DATABASE, "large": LARGE}
 
 def reference_site() -> tuple[dict[str, Load], dict[str, str]]:
     """The guests' loads, and their home nodes."""
-    loads, homes = {}, {}
+    loads, homes = dict[str, Load](), dict[str, str]()
     for number, node in enumerate(NODES, 1):
         own = {f"web{number}": DATABASE} | {f"vm{number}{index}": load for index, load in enumerate(OTHERS)}
         loads |= {name: replace(load) for name, load in own.items()}

@@ -31,7 +31,8 @@ def keep_only_net_raw() -> None:
     header = (ctypes.c_uint32 * 2)(CAPABILITY_VERSION_3, 0)
     sets = (ctypes.c_uint32 * 6)()  # effective, permitted and inheritable; then their upper halves
     failed = libc.capget(header, sets)
-    sets[:] = [mask & (1 << CAP_NET_RAW) for mask in sets[:3]] + [0, 0, 0]
+    for index in range(len(sets)):
+        sets[index] &= 1 << CAP_NET_RAW if index < 3 else 0
     if failed or libc.capset(header, sets):
         raise Failure(Exit.PERMISSION, f"cannot drop its capabilities: {os.strerror(ctypes.get_errno())}")
 

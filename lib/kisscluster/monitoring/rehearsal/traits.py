@@ -6,12 +6,12 @@ value has a file of its own. Only the first word of a value is compared.
 
 import os
 import re
-import time
 import zlib
 from collections import Counter
 from collections.abc import Mapping
 
 from kisscluster.backup.api import policy_of, store_problem
+from kisscluster.base import clock
 from kisscluster.base.cli import Call
 from kisscluster.base.config import Vm
 from kisscluster.base.state import as_value, is_vm_name, system_path
@@ -77,7 +77,8 @@ def _time_zone() -> str:
             zone = ZoneInfo.from_file(stream)
     except (OSError, ValueError):
         return "+0000 UTC"  # as the C library assumes
-    days = [datetime(time.gmtime().tm_year, month, 15, tzinfo=zone) for month in (1, 7)]
+    year = int(clock.format_time(clock.wall(), "%Y"))
+    days = [datetime(year, month, 15, tzinfo=zone) for month in (1, 7)]
     offsets = "/".join(dict.fromkeys(day.strftime("%z") for day in days))
     return f"{offsets} {os.path.realpath(file).partition('zoneinfo/')[2] or days[0].tzname()}"
 

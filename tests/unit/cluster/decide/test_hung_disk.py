@@ -31,7 +31,7 @@ def test_a_node_may_reset_itself_if_its_peer_can_take_over() -> None:
     ({}, Successor("home"), "the peer is not ready to take over"),  # an older release, which knows nothing of the hang
     ({"me": HUNG | {"config": "a"}, "peer": {"config": "b"}}, READY, "the nodes' configuration differs"),
 ])
-def test_no_reset_unless_the_peer_would_take_over(changes: dict, peer: Successor, why: str) -> None:
+def test_no_reset_unless_the_peer_would_take_over(changes, peer, why):
     assert reset_refusal(f.node(**{"me": HUNG, **changes}), [WAITING], peer) == why
 
 

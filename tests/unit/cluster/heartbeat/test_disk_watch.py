@@ -31,7 +31,7 @@ class Machine:
     """web1 is on a logical volume, on a software RAID of two partitions."""
 
     def __init__(self, root: Path, config: Config = CONFIG) -> None:
-        self.root, self.now, self.resets, self.theirs = root, 0.0, [], dict(THEIRS)
+        self.root, self.now, self.resets, self.theirs = root, 0.0, list[object](), dict(THEIRS)
         self.watch = DiskWatch(config, lambda: self.resets.append(self.now), lambda line: None)
         (root / "by-res/web1").mkdir(parents=True)
         (root / "by-res/web1/0").symlink_to("../../../drbd10")

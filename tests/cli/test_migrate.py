@@ -211,8 +211,8 @@ def test_sent_and_it_does_not_quit(node: FakeNode) -> None:
         fake.quits = False
         assert node.call("kc-migrate", "--direct", "web1").returncode == 0
         assert fake.was_asked("quit") and fake.process.wait(60) == -9
-    assert node.called() == ["systemctl --no-block stop kc-promote@web1.service", "it lives",
-                             "drbdadm secondary web1", "drbdadm net-options --allow-two-primaries=no web1"]
+    assert node.called() == ["drbdadm secondary web1", "systemctl --no-block stop kc-promote@web1.service", "it lives",
+                             "drbdadm net-options --allow-two-primaries=no web1"]
 
 
 @pytest.mark.parametrize("why", ["failed", "the cable", "a signal", "no port", "shut down"])
@@ -418,7 +418,7 @@ def test_a_guest_that_waits(node: FakeNode) -> None:
     node.facts({"local/incoming/web1": "16010"})
     me = pwd.getpwuid(os.geteuid()).pw_name
     assert node.call("kc-vm-start", "--direct", "web1", KC_VM_USER=me).returncode == 0
-    assert node.called()[-1].endswith("-S -incoming tcp:10.0.0.1:16010")
+    assert node.called()[-1].endswith("-S -incoming defer")
     assert not (node.run / "local/running/web1").exists()
 
 

@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from kisscluster.cluster.observe import rehearsal_inputs
 from tests.cli.node import FakeNode
-from tests.lab import bench_backup, bench_beside, bench_configure, container_root, package, setup
+from tests.lab import bench_backup, bench_beside, bench_configure, bench_migrate, container_root, package, setup
 from tests.lab.bench_idle import idle
 from tests.lab.bench_work import GUESTS, chain, doctor
 from tests.lab.container import DISKS, ContainerPair
@@ -224,6 +224,21 @@ def backups() -> Iterator[Figure]:
     yield Figure("kc-backup, memory for 10 GiB", large.memory / found.backup.memory, 1.1, "times 1 GiB", remark)
 
 
+def migrations() -> Iterator[Figure]:
+    """Beside QEMU with its defaults, in the same run."""
+    limits = {bench_migrate.NARROW: 1 / 1.8, bench_migrate.WIDE: 1.1, bench_migrate.RANDOM: 1.1}
+    for name, ours, theirs, remark in bench_migrate.races():
+        remark = f"{ours:.1f} s, QEMU {theirs:.1f} s; {remark}"
+        yield Figure(f"migration, {name}", ours / theirs, limits[name], "times QEMU", remark)
+
+
+def pauses() -> Iterator[Figure]:
+    """The guest's pause in a migration, without huge pages."""
+    small, large = (bench_migrate.pauses(size) for size in (128, 4096))
+    remark = " and ".join(" ".join(f"{seconds:.2f}" for seconds in found) + " s" for found in (small, large))
+    yield Figure("pause with 4 GiB in use", sum(large) / sum(small), 1.5, "times 128 MiB", remark)
+
+
 def virtual() -> Iterator[Figure]:
     """The same on the real kernel, with real DRBD, under tcg."""
     from tests.lab.bench_virtual import power_losses
@@ -247,7 +262,7 @@ def others(world: str) -> Iterator[Figure]:
 
 PARTS: dict[str, Callable[[], Iterator[Figure]]] = {
     "commands": commands, "work": work, "heartbeat": heartbeat, "idle": idle_nodes, "containers": containers,
-    "guests": guests, "configure": configure, "backups": backups,
+    "guests": guests, "configure": configure, "backups": backups, "migrations": migrations, "pauses": pauses,
     "crowds": crowds, "others": lambda: others("container"), "virtual": virtual,
     "virtual-others": lambda: others("virtual")}
 

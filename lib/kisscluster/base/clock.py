@@ -17,6 +17,11 @@ def monotonic() -> float:
     return time.monotonic()
 
 
+def processor_time() -> float:
+    """Seconds for which this thread has run."""
+    return time.thread_time()
+
+
 def wall() -> float:
     """Seconds since 1970. This clock can be set."""
     return time.time()

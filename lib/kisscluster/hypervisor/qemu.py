@@ -23,6 +23,7 @@ USER = os.environ.get("KC_VM_USER", "_kisscluster-vm")
 FIRST_USER, USERS = 1_900_000_000, 1 << 27
 AIO_MAX_NR = 1 << 20  # AIO events: 1,024 per disk and per QEMU
 MAX_TAP_MTU = 65521
+INCOMING = ["-S", "-incoming", "defer"]  # QEMU waits for `migrate-incoming`, then for the memory, then for `cont`
 
 
 def folder(run_dir: str, name: str) -> str:
@@ -177,11 +178,6 @@ def _chown(owner: str, path: str, group: bool = False) -> None:
     except KeyError:
         raise Failure(Exit.UNAVAILABLE, f"{owner}: no such user: is the package installed?") from None
     os.chown(path, found.pw_uid, found.pw_gid if group else -1)
-
-
-def incoming_arguments(address: str, port: int) -> list[str]:
-    """Make QEMU wait for a migration on the storage link, and then for `cont`."""
-    return ["-S", "-incoming", f"tcp:{address}:{port}"]
 
 
 def drop_privileges(vm: Vm) -> list[str]:

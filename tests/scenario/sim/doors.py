@@ -6,18 +6,19 @@ import functools
 import os
 import sys
 from collections.abc import Callable
+from contextlib import nullcontext
 from time import gmtime, strftime
 from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
 from greenlet import getcurrent
 
-from kisscluster.base import clock, config
+from kisscluster.base import clock, config, link_speed
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.finding import Finding
 from kisscluster.cluster.commands import migrate_common, periodic
 from kisscluster.cluster.decide.facts import NodeFacts
-from kisscluster.cluster.observe import disk_requests, kernel, state_files
+from kisscluster.cluster.observe import disk_requests, kernel, migration_sizes, state_files
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.hypervisor import agent, io_threads, multicast, qemu
 from kisscluster.power import nut
@@ -119,6 +120,9 @@ DOORS: dict[ModuleType, dict[str, Any]] = {
              "why_unwritable": lambda folder, nearly=False: Finding(), "drbd_version": lambda: "8.4.11"},
     disk_requests: {"outstanding": lambda: here().outstanding(),
                     "guests": lambda: dict(enumerate(here().world.mirrors))},
+    link_speed: {"card_speed": lambda address: 0, "measure": lambda address, port, own: 0.0,
+                 "serving": lambda address, port, client: nullcontext(True)},
+    migration_sizes: {"resident": lambda pid: 0.0},
     state_files: {"node_facts": node_facts},
     qemu: {"Process": Process, "connect": Qmp},
     agent: {"listens": lambda where: False},

@@ -6,7 +6,7 @@ from kisscluster.base.cli import Call, Command
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import is_vm_name
 from kisscluster.cluster.commands import periodic
-from kisscluster.cluster.commands.common import consume_wakeup, exit_status, load_node, note_run
+from kisscluster.cluster.commands.common import consume_wakeup, exit_status, load_node, note_run, unit_option
 from kisscluster.cluster.decide.facts import NodeFacts
 from kisscluster.cluster.decide.operator_flags import Flag
 from kisscluster.cluster.decide.quorum import Decision, decide, what_if
@@ -17,6 +17,7 @@ from kisscluster.cluster.observe.state_files import LocalNode, is_proven, read_f
 def arguments(parser: argparse.ArgumentParser) -> None:
     what = "only print what would be decided; facts that are not given are those of a healthy pair"
     parser.add_argument("--what-if", metavar="FACT=VALUE,...", help=what)
+    unit_option(parser, "--weigh")
 
 
 def decide_what_if(text: str) -> Decision:
@@ -98,6 +99,10 @@ def work(call: Call) -> int:
         call.dry = False
         call.answer(decision=decision.kind, reason=decision.reason)
         return exit_status(decision)
+    if call.options.weigh:
+        from kisscluster.cluster.commands.weighing import take_samples
+
+        return take_samples(call, load_node(call))
     with call.locked("lock/quorum"):
         consume_wakeup(call, "quorum")
         decision = record(call, load_node(call))

@@ -27,7 +27,6 @@ from kisscluster.cluster.commands.common import (
 )
 from kisscluster.cluster.decide.drbd_config import may_trim, options
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
-from kisscluster.cluster.decide.migrate import port_of
 from kisscluster.cluster.decide.quorum import HOLD, decide
 from kisscluster.cluster.decide.safety_rules import belongs_here, is_overwritten, preferred_here
 from kisscluster.cluster.observe import kernel
@@ -105,7 +104,7 @@ def exec_qemu(call: Call, local: LocalNode, vm: Vm) -> int:
     volumes = volumes_of(local, vm, devices)
     command = qemu.command(vm, call.run.root, volumes)
     if incoming is not None:
-        command += qemu.incoming_arguments(local.config.me.storage, port_of(incoming)[0])
+        command += qemu.INCOMING
     elif not call.dry:
         wait_for_peer_secondary(call, vm.name)
     qemu.prepare(call.runner, vm, call.run.root, devices)

@@ -12,15 +12,17 @@ from kisscluster.base.systemd import enqueue, unit
 from kisscluster.cluster.act import drbd
 from kisscluster.cluster.commands.common import POLL_INTERVAL, facts_of
 from kisscluster.cluster.commands.guest_socket import ENDS
-from kisscluster.cluster.decide.migrate import abort_reason
+from kisscluster.cluster.decide.migrate import FIRST_PORT, PORTS, abort_reason
 from kisscluster.cluster.decide.quorum import decide
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.hypervisor import qemu
+from kisscluster.hypervisor.qmp import Qmp
 
 QMP_TIMEOUT, CANCEL_TIMEOUT = 5.0, 20.0  # seconds for QEMU to answer, and to finish a cancellation
 READY_TIMEOUT, DONE_TIMEOUT = 90.0, 60.0  # seconds for the peer to get ready, and to finish
 MAX_REASON_LENGTH = 200  # characters; the reason travels in the heartbeat
+METHOD = "method"  # folder of state files: whether the current migration is compressed
 
 
 def on_signal(act: Callable[[], None]) -> None:
@@ -54,10 +56,16 @@ class Move:
     def missed(self, why: str) -> None:
         self.note("local/missed", f"{decide(self.node).kind}: {why[:MAX_REASON_LENGTH]}")
 
+    def own_port(self) -> int:
+        return FIRST_PORT + min(kernel.minors(kernel.by_res()).get(self.name, [0])) % PORTS
+
+    def connect(self) -> Qmp:
+        return qemu.connect(self.call.run.root, self.name, QMP_TIMEOUT)
+
     def qmp(self, command: str, **arguments: object) -> dict[str, Any] | None:
         """Return QEMU's answer, or None. The socket serves one client at a time, so connect for each command."""
         try:
-            with qemu.connect(self.call.run.root, self.name, QMP_TIMEOUT) as qmp:
+            with self.connect() as qmp:
                 return qmp.execute(command, **arguments)
         except Failure as failure:
             if failure.status == Exit.NO:
@@ -70,12 +78,17 @@ class Move:
     def ended(self) -> bool:
         return qemu.Process(self.call.run, self.name).gone(0)
 
-    def close(self, mark: str) -> int:
-        """Forbid two primaries, then remove the state file. A StandAlone resource reconnects without that option."""
+    def tidy_up(self) -> None:
+        """Forbid two primaries. A StandAlone resource reconnects without that option."""
         if not drbd.two_primaries(self.call.runner, self.name, False):
             state = kernel.read().get(self.name)
             if state is not None and state.connection != "StandAlone":
                 raise Failure(Exit.AGAIN, f"{self.name}: two primaries are still allowed")
+        self.call.remove(self.local.run, f"{METHOD}/{self.name}")
+
+    def close(self, mark: str) -> int:
+        """The state file is removed last."""
+        self.tidy_up()
         self.call.remove(self.local.run, f"local/{mark}/{self.name}")
         self.call.wake("failover")
         return Exit.OK

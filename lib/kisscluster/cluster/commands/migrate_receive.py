@@ -8,19 +8,9 @@ from kisscluster.base.node_names import quoted
 from kisscluster.base.state import as_value
 from kisscluster.base.systemd import enqueue, unit, wait_for
 from kisscluster.cluster.act import drbd
-from kisscluster.cluster.commands import thaw
+from kisscluster.cluster.commands import migrate_method, thaw
 from kisscluster.cluster.commands.migrate_common import CANCEL_TIMEOUT, DONE_TIMEOUT, Move, end_process
-from kisscluster.cluster.decide.migrate import (
-    DECLINED,
-    FIRST_PORT,
-    LEFT,
-    NO,
-    PORTS,
-    SENDING,
-    abort_reason,
-    handed_over,
-    port_of,
-)
+from kisscluster.cluster.decide.migrate import DECLINED, LEFT, NO, SENDING, abort_reason, handed_over, port_of
 from kisscluster.cluster.observe import kernel
 from kisscluster.hypervisor import multicast, qemu
 from kisscluster.hypervisor.agent import TIMEOUT as AGENT
@@ -39,8 +29,7 @@ def receive(move: Move) -> int:
         if why := abort_reason(move.node, move.facts):
             move.call.log(f"{DECLINED} {move.name}: {why}", journal.DEBUG)  # or it has just moved there
             return Exit.NO
-        minor = min(kernel.minors(kernel.by_res()).get(move.name, [0]))
-        move.note("local/incoming", str(FIRST_PORT + minor % PORTS))
+        move.note("local/incoming", str(move.own_port()))
     if not move.facts.me.running and (why := await_handover(move)):
         move.call.log(f"{DECLINED} {move.name}: {why}")
         abort_receive(move)
@@ -103,10 +92,10 @@ def await_handover(move: Move) -> str:
             end = end or clock.monotonic() + DONE_TIMEOUT
             late = "it was not handed over in time" if clock.monotonic() > end else ""
             why = "its QEMU ended" if state == "inmigrate" or move.ended() else late
+        if not why and state == "inmigrate":
+            why = migrate_method.listen(move, port)
         if why:
             return why
-        if state == "inmigrate":
-            move.note("local/incoming", f"{port} ready")
         move.refresh()
 
 

@@ -9,8 +9,8 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.node_names import quoted
 from kisscluster.base.state import as_value
 from kisscluster.cluster.act import drbd
-from kisscluster.cluster.commands import thaw
-from kisscluster.cluster.commands.common import POLL_INTERVAL
+from kisscluster.cluster.commands import migrate_method, thaw
+from kisscluster.cluster.commands.common import POLL_INTERVAL, request_migration
 from kisscluster.cluster.commands.migrate_common import (
     CANCEL_TIMEOUT,
     DONE_TIMEOUT,
@@ -19,11 +19,12 @@ from kisscluster.cluster.commands.migrate_common import (
     Move,
     end_process,
 )
+from kisscluster.cluster.decide.compression import Method, method_of
 from kisscluster.cluster.decide.migrate import LEFT, MOVED, OVER, SENDING, STAYS, port_of, settled, should_move
 from kisscluster.cluster.decide.quorum import decide
 from kisscluster.cluster.observe.cpu_compatibility import cpu_mismatch
 from kisscluster.cluster.observe.last_good_config import as_running
-from kisscluster.hypervisor import agent, io_threads, qemu
+from kisscluster.hypervisor import agent, io_threads, multifd, qemu
 from kisscluster.hypervisor.block_filters import detach_snapshot
 from kisscluster.hypervisor.qmp import Qmp
 
@@ -32,18 +33,24 @@ DOWNTIME = 300  # milliseconds that QEMU may take for its last step
 MIN_SPEED = 10.0  # MiB/s that any working storage link carries
 SENT = ("finish-migrate", "postmigrate")  # states of query-status
 PAUSED = "pre-switchover"  # the guest is stopped, and QEMU waits before it sends the devices' state
+FREE_SPEED = 2000.0  # MiB/s at which an ending QEMU returns its memory, at least
+BROKE = ("QEMU reports", "it took too long")  # beginnings of the reasons for which compression may be to blame
 ENDED = ("completed", "failed", "cancelled")
 
 
 def send(move: Move) -> int:
     """Run the migration from request to cleanup. If this process is killed, the tick starts it again."""
+    again = False
     with move.call.locked(f"lock/{move.name}", DONE_TIMEOUT):
         if move.facts.me.outgoing == SENDING:
-            why = send_memory(move)
+            with migrate_method.offering(move):
+                why = send_memory(move)
             if why:
-                prioritize(move, io_threads.reset_priority)
+                attempt(move, io_threads.reset_priority)
+            if again := migrate_method.fall_back(move, why.startswith(BROKE)):
+                why += "; it is tried again without compression"
             move.note("migration", f"failed: {why}" if why else "handed over")
-            if why and should_move(decide(move.node), move.node, move.facts):
+            if why and not again and should_move(decide(move.node), move.node, move.facts):
                 move.missed(why)
             move.call.log(f"{STAYS} {move.name}: {why}" if why else f"{MOVED} {move.name}: to the peer while running")
             move.note("local/outgoing", OVER if why else LEFT)
@@ -52,8 +59,15 @@ def send(move: Move) -> int:
     while clock.monotonic() < end:
         move.refresh()
         if settled(move.node, move.facts):
-            return move.close("outgoing")
+            return send_again(move) if again else move.close("outgoing")
     raise Failure(Exit.AGAIN, f"{move.name}: the peer has not finished its part of the migration")
+
+
+def send_again(move: Move) -> int:
+    move.tidy_up()
+    request_migration(move.call, move.local, move.name)
+    move.refresh()
+    return send(move)
 
 
 def send_memory(move: Move) -> str:
@@ -82,7 +96,7 @@ def send_memory(move: Move) -> str:
         if not why and (why := move.abort_reason() or ("it took too long" if clock.monotonic() > end else "")):
             end = clock.monotonic() + CANCEL_TIMEOUT
         if why:
-            move.qmp("migrate_cancel")
+            cancel(move, status)
         elif under_way:
             begun = True
             move.note("migration", progress(info or {}))
@@ -90,11 +104,16 @@ def send_memory(move: Move) -> str:
                 move.qmp("migrate-continue", state=PAUSED)
         elif info is not None and (why := cpu_mismatch(move.local, move.vm)):
             return why
-        elif info is not None and all(there := port_of(move.facts.peer.incoming)):
-            if why := end_backup_and_snapshot(move):
+        elif info is not None and port_of(move.facts.peer.incoming)[0] and method_of(move.facts.peer.incoming):
+            if why := end_backup_and_snapshot(move) or begin(move):
                 return why
-            begin(move, there[0])
             begun, end = True, clock.monotonic() + DONE_TIMEOUT + move.vm.memory / MIN_SPEED
+
+
+def cancel(move: Move, status: object) -> None:
+    move.qmp("migrate_cancel")
+    if status == "cancelling":
+        attempt(move, multifd.disconnect)
 
 
 def end_backup_and_snapshot(move: Move) -> str:
@@ -108,26 +127,34 @@ def end_backup_and_snapshot(move: Move) -> str:
 
             with suppress(Failure):  # if it hangs, it sees later that the disk is primary on the peer
                 snapshot_control.end(move.call, move.name, "the guest moved to the other node")
-        detach_snapshot(lambda: qemu.connect(move.call.run.root, move.name, QMP_TIMEOUT))
+        detach_snapshot(move.connect)
     except Failure as failure:
         return str(failure)
     return ""
 
 
-def begin(move: Move, port: int) -> None:
-    """With return-path, QEMU reports `completed` only when the peer has everything; otherwise the guest continues."""
+def begin(move: Move) -> str:
+    """Start to send. Return why the guest must stay, or "".
+
+    With return-path, QEMU reports `completed` only when the peer has everything; otherwise the guest continues.
+    """
     running = as_running(move.local, move.vm, move.call.run.read(f"local/definition/{move.name}")) or move.vm
     # Without a pause, pvscsi may still hold a finished request, and QEMU aborts (docs/platform.md, "Migration").
-    names = ["return-path", "auto-converge", *["pause-before-switchover"] * (running.disk == "pvscsi")]
-    wanted = [{"capability": name, "state": True} for name in names]
-    move.qmp("migrate-set-capabilities", capabilities=wanted)
+    names = ["return-path", "auto-converge", *(["pause-before-switchover"] if running.disk == "pvscsi" else [])]
+    try:
+        migrate_method.obey(move, method_of(move.facts.peer.incoming) or Method())
+        with move.connect() as qmp:
+            qmp.execute("migrate-set-capabilities", capabilities=[{"capability": one, "state": True} for one in names])
+    except Failure as failure:
+        return f"QEMU reports {quoted(as_value(str(failure)))}"
     move.qmp("migrate-set-parameters", **{"max-bandwidth": 1 << 40, "downtime-limit": DOWNTIME})
-    prioritize(move, io_threads.raise_priority)  # QEMU itself decides when it pauses the guest
-    move.qmp("migrate", uri=f"tcp:{move.local.config.peer.storage}:{port}")
+    attempt(move, io_threads.raise_priority)  # QEMU itself decides when it pauses the guest
+    move.qmp("migrate", uri=f"tcp:{move.local.config.peer.storage}:{port_of(move.facts.peer.incoming)[0]}")
+    return ""
 
 
-def prioritize(move: Move, change: Callable[[Qmp], None]) -> None:
-    with suppress(Failure), qemu.connect(move.call.run.root, move.name, QMP_TIMEOUT) as qmp:
+def attempt(move: Move, change: Callable[[Qmp], None]) -> None:
+    with suppress(Failure), move.connect() as qmp:
         change(qmp)
 
 
@@ -141,10 +168,23 @@ def end_guest(move: Move) -> None:
     move.note("local/outgoing", LEFT)
     move.note("local/stopping", "")
     move.qmp("quit")
-    end_process(move, QMP_TIMEOUT)
-    end = clock.monotonic() + QMP_TIMEOUT  # swtpm exits a moment after QEMU
-    while drbd.secondary(move.call.runner, move.name).status == drbd.REFUSED and clock.monotonic() < end:
-        clock.sleep(POLL_INTERVAL / 5)  # the peer waits for this; kc-promote@ demotes the disk if this fails
+    # The peer waits for the demotion. QEMU closes its disks first, and then takes seconds to free its memory.
+    if demote(move):
+        end_process(move, QMP_TIMEOUT + move.vm.memory / FREE_SPEED)
+    else:
+        end_process(move, 0)
+        demote(move)  # kc-promote@ demotes the disk if this fails
+
+
+def demote(move: Move) -> bool:
+    """DRBD refuses while QEMU or swtpm has a volume open."""
+    end = clock.monotonic() + QMP_TIMEOUT
+    qemu.Process(move.call.run, move.name).gone(POLL_INTERVAL / 5)
+    while drbd.secondary(move.call.runner, move.name).status == drbd.REFUSED:
+        if clock.monotonic() > end:
+            return False
+        clock.sleep(POLL_INTERVAL / 5)
+    return True
 
 
 def progress(info: dict[str, Any]) -> str:

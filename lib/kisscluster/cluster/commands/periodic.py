@@ -97,6 +97,7 @@ def maintain_node(call: Call, local: LocalNode, digest: str) -> None:
     if busy(local.run.read("plan") or ""):
         return
     # imported late: a failover waits for the decision
+    from kisscluster.cluster.commands import weighing
     from kisscluster.cluster.commands.running_guests import check_guests
     from kisscluster.cluster.observe.file_digests import facts_to_publish
     from kisscluster.cluster.observe.last_good_config import save_config
@@ -114,6 +115,8 @@ def maintain_node(call: Call, local: LocalNode, digest: str) -> None:
         if theirs := local.run.read(f"peer/local/{what}"):
             call.write(local.run, what, theirs)
     check_guests(call, local)
+    weighing.record_node(call, local)
+    weighing.queue_samples(call, local)
     for folder, source in facts_to_publish(local, digest).items():
         call.write_folder(local.run, folder, source)
     version = f"{digest} {parser_digest()}"

@@ -1,0 +1,136 @@
+"""Migrations on containers: their time beside QEMU with its defaults, and the guest's pause."""
+
+from __future__ import annotations
+
+import ctypes
+import shlex
+import shutil
+import time
+from collections.abc import Iterator, Mapping
+from contextlib import closing, contextmanager
+
+from kisscluster.base.exits import Failure
+from kisscluster.hypervisor import agent, multifd
+from tests.lab import debian_guest, migration, package, setup
+from tests.lab.container import DISKS, ContainerPair
+from tests.lab.pair import NODES, STORAGE, other, wait
+
+NARROW, WIDE, RANDOM = "narrowed link", "unnarrowed link", "random bytes"
+MBIT, MEMORY = 120, 768  # the narrowed link; MiB of the guests that race
+MOVES = 8  # for each size; the pause varies by a heartbeat's interval
+PATIENCE = 600.0  # seconds
+PR_SET_THP_DISABLE = 41
+# UEFI starts the kernel from a file; the root is on the mirrored disk
+DEBIAN = {"memory": MEMORY, "hardware": 2, "disk": "scsi", "extra": '"-bios /usr/share/ovmf/OVMF.fd'
+          ' -blockdev driver=file,node-name=start,read-only=on,filename=/srv/start.raw'
+          ' -device virtio-blk-pci,drive=start,bootindex=0,addr=0x1e"'}
+# The guest reads its files into its page cache, and fills the rest of its memory with copies of them
+USE_MEMORY = """mount -t tmpfs -o size=100% full /mnt && tar -cf /mnt/0 /usr /etc /var 2>/dev/null
+while [ $(grep MemFree /proc/meminfo | tr -dc 0-9) -gt 90000 ]; do n=$((n + 1)); cp /mnt/0 /mnt/$n || break; done"""
+
+
+@contextmanager
+def running(guests: Mapping[str, Mapping[str, object]], debian: str = "") -> Iterator[ContainerPair]:
+    """A pair that is well, with these guests. `debian`: which of them is no boot sector."""
+    with closing(ContainerPair(package.deb())) as pair:
+        setup.write_config(pair, {vm: DISKS[vm] for vm in guests}, settle=2)
+        for node in NODES:
+            for vm, keys in guests.items():
+                pair.write(node, f"/etc/kisscluster/vm/{vm}.conf", setup.vm_conf(vm, **setup.GUESTS, **keys))
+            if debian:
+                start, root = debian_guest.disks()
+                shutil.copyfile(start, pair.nodes[node].root / "srv/start.raw")
+                shutil.copyfile(root, pair.nodes[node].root / DISKS[debian].lstrip("/"))
+        setup.start(pair)
+        well = "kc-status -q && test -e /run/kisscluster/peer/local/zstd"
+        wait(lambda: all(pair.run(node, well, check=False).returncode == 0 for node in NODES), 90, "healthy", 0.5)
+        yield pair
+
+
+def use_memory(pair: ContainerPair, node: str, vm: str) -> None:
+    where = str(pair.nodes[node].root_path(f"/run/kisscluster/vm/{vm}"))
+    wait(lambda: agent.listens(where), PATIENCE, "Debian has booted", 1)
+    with agent.Agent(where, 60) as guest:
+        started = guest.execute("guest-exec", 60, path="/bin/sh", arg=["-c", USE_MEMORY])
+        assert isinstance(started, dict)
+
+        def has_ended() -> bool:
+            status = guest.execute("guest-exec-status", 60, pid=started["pid"])
+            return isinstance(status, dict) and status["exited"]
+        wait(has_ended, PATIENCE, "the guest has filled its memory", 1)
+
+
+def by_qemu(pair: ContainerPair, node: str, vm: str) -> float:
+    """Seconds to start a bare QEMU on the peer, and to send the guest there. The guest then continues where it was."""
+    there, uri = other(node), f"tcp:{STORAGE[other(node)]}:15999"
+    line = pair.run(node, f"cat /proc/$(cat /run/kisscluster/vm/{vm}/pid)/cmdline").stdout
+    words = line.replace("/run/kisscluster/vm", "/run/bare").replace("ifname=", "ifname=bare").split("\0")[:-1]
+    words = ["driver=null-co,node-name=disk0" if "node-name=disk0" in word else word for word in words]
+    begun = time.monotonic()
+    pair.run(there, f"mkdir -p /run/bare/{vm} && systemd-run --unit=bare {shlex.join(words)} -S -incoming {uri}")
+    wait(lambda: status(pair, there, vm, "/run/bare") == "inmigrate", 30, "the bare QEMU listens", 0.02)
+    with migration.monitor(pair, node, vm) as qmp:
+        multifd.switch(qmp, False)  # from its arrival
+        qmp.execute("migrate", uri=uri)
+        wait(lambda: qmp.execute("query-migrate")["status"] in ("completed", "failed"), PATIENCE, "QEMU has ended")
+        wait(lambda: status(pair, there, vm, "/run/bare") == "paused", 30, "the guest has arrived", 0.02)
+        seconds = time.monotonic() - begun
+        pair.run(there, "systemctl stop bare")
+        qmp.execute("cont")
+    return seconds
+
+
+def status(pair: ContainerPair, node: str, vm: str, folder: str = "/run/kisscluster/vm") -> str:
+    try:
+        with migration.monitor(pair, node, vm, folder) as qmp:
+            return str(qmp.execute("query-status")["status"])
+    except Failure:
+        return ""
+
+
+def by_us(pair: ContainerPair, node: str, vm: str) -> float:
+    """Seconds from the command until the guest runs on the peer."""
+    begun = time.monotonic()
+    pair.run(node, f"kc-migrate --no-wait {vm}")
+    wait(lambda: status(pair, other(node), vm) == "running", PATIENCE, f"{vm} runs on {other(node)}")
+    seconds = time.monotonic() - begun
+    heard = f"/run/kisscluster/peer/local/outgoing/{vm}"
+    wait(lambda: not pair.nodes[other(node)].inside(heard), 60, "the migration is over")
+    return seconds
+
+
+def race(pair: ContainerPair, node: str, vm: str) -> tuple[float, float, str]:
+    before, theirs = migration.sent(pair, node), by_qemu(pair, node, vm)
+    between, ours = migration.sent(pair, node), by_us(pair, node, vm)
+    return ours, theirs, f"{migration.sent(pair, node) - between:.0f} and {between - before:.0f} MiB on the wire"
+
+
+def races() -> Iterator[tuple[str, float, float, str]]:
+    """Name, our seconds, QEMU's seconds, and a remark. The first race is the pair's first migration."""
+    with running({"web1": DEBIAN, "web2": {"memory": MEMORY}}, debian="web1") as pair:
+        use_memory(pair, "node1", "web1")
+        migration.narrow(pair, MBIT)
+        yield NARROW, *race(pair, "node1", "web1")
+        migration.narrow(pair, 0)
+        yield WIDE, *race(pair, "node2", "web1")
+        pair.run("node1", "kc-vm-stop --now web1")
+        migration.fill(pair, "node2", "web2", MEMORY, migration.RANDOM)
+        migration.narrow(pair, MBIT)
+        yield RANDOM, *race(pair, "node2", "web2")
+
+
+def pauses(memory: int) -> list[float]:
+    """The longest time between two of the guest's writes in each migration. Small pages take longest to free."""
+    prctl, found = ctypes.CDLL(None).prctl, []
+    prctl(PR_SET_THP_DISABLE, 1, 0, 0, 0)  # the containers inherit it
+    try:
+        with running({"web1": {"memory": memory}}) as pair:
+            migration.fill(pair, "node1", "web1", memory)
+            for number in range(MOVES):
+                time.sleep(number / MOVES / 2)  # each move begins at another moment between two heartbeats
+                begun = time.monotonic()
+                by_us(pair, NODES[number % 2], "web1")
+                found.append(pair.dots("web1").longest_pause(begun))
+    finally:
+        prctl(PR_SET_THP_DISABLE, 0, 0, 0, 0)
+    return found

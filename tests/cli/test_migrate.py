@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ctypes
 import json
 import os
 import pwd
@@ -15,9 +16,12 @@ from typing import Any
 
 import pytest
 
+from kisscluster.base import link_speed
 from kisscluster.hypervisor.qmp import Qmp
 from tests.cli.node import DEAD, HEALTHY, FakeNode, looks_again, may_be_realtime, until
 
+MINE, PEERS = "10.0.0.1", "10.0.0.2"  # on the storage link
+CLONE_NEWNET = 0x40000000
 RUNS = {"local/running/web1": ""}
 BOTH = "Connected Primary/Primary UpToDate/UpToDate r"
 HERE = "Connected Primary/Secondary UpToDate/UpToDate r"
@@ -57,11 +61,20 @@ class FakeQemu:
                         self.process.kill()
                         self.process.wait()
                     answer = {} if command == "qmp_capabilities" else self.answers(command, self)
-                    stream.write(json.dumps({"return": answer}) + "\n")
+                    reply = {"error": {"desc": str(answer)}} if isinstance(answer, Exception) else {"return": answer}
+                    stream.write(json.dumps(reply) + "\n")
                     stream.flush()
 
     def was_asked(self, command: str, times: int = 1) -> bool:
         return [json.loads(line)["execute"] for line in self.asked].count(command) >= times
+
+    def arguments(self, command: str) -> list[Any]:
+        return [one.get("arguments") for one in map(json.loads, self.asked) if one["execute"] == command]
+
+    def multifd(self) -> list[bool]:
+        """Each setting of that capability so far."""
+        capabilities = [one for given in self.arguments("migrate-set-capabilities") for one in given["capabilities"]]
+        return [one["state"] for one in capabilities if one["capability"] == "multifd"]
 
     def close(self) -> None:
         self.socket.close()
@@ -202,6 +215,85 @@ def test_figures_and_reasons_that_are_none(node: FakeNode) -> None:
     assert "\x1b" not in done.stderr + (node.run / "migration/web1").read_text()
 
 
+def test_the_disk_is_demoted_while_qemu_frees_its_memory(node: FakeNode) -> None:
+    """This QEMU ends only after the demotion, which DRBD refuses at first. It must not need a kill."""
+    moving(node)
+    settle(node, THERE)
+    refuse = f"test -e {node.base}/closed || {{ touch {node.base}/closed; exit 11; }}"
+    node.answer("drbdadm", "secondary", f"{refuse}; kill $(cat {node.run}/vm/web1/pid)")
+    with qemu(node, sender("completed")) as fake, node.beating():
+        fake.quits = False
+        assert node.call("kc-migrate", "--direct", "web1").returncode == 0
+        assert fake.process.wait(60) == -15
+    assert node.called()[:-1] == ["drbdadm secondary web1", "drbdadm secondary web1"]
+
+
+@pytest.fixture
+def large(node: FakeNode) -> Iterator[None]:
+    """web1 is worth compressing, and both nodes can. The test has both storage addresses in its own network."""
+    file, libc = node.etc / "vm/web1.conf", ctypes.CDLL(None)
+    file.write_text(file.read_text().replace("= 64", "= 1024"))
+    node.facts({"local/zstd": "1000000", "peer/local/zstd": "1000000"})
+    with open("/proc/thread-self/ns/net") as usual:
+        if libc.unshare(CLONE_NEWNET):
+            pytest.skip("needs a network namespace")
+        try:
+            lines = f"link set lo up\naddress add {MINE} dev lo\naddress add {PEERS} dev lo\n"
+            subprocess.run(["ip", "-batch", "-"], input=lines, text=True, check=True)
+            yield
+        finally:
+            assert libc.setns(usual.fileno(), CLONE_NEWNET) == 0
+
+
+@pytest.mark.parametrize(("report", "compressed"), [("zstd 11.00", True), ("plain 11.00", False), ("ready", False)])
+@pytest.mark.usefixtures("large")
+def test_the_sender_offers_compression_and_obeys(node: FakeNode, report: str, compressed: bool) -> None:
+    moving(node, "16010")
+    settle(node, THERE)
+    offer = node.run / "local/offer/web1"
+    with qemu(node, sender("completed")) as fake, node.started("kc-migrate", "--direct", "web1") as process:
+        until(offer.exists)
+        assert link_speed.measure(MINE, int(offer.read_text()), PEERS)
+        node.facts({"peer/local/incoming/web1": f"16010 {report}"})
+        assert process.wait(30) == 0
+        assert fake.multifd() == [compressed] and fake.was_asked("quit")
+    assert not offer.exists() and not (node.run / "method/web1").exists()
+    assert report == "ready" or (node.run / "link").read_text() == "0 11.00\n"
+
+
+@pytest.mark.usefixtures("large")
+def test_a_compressed_attempt_that_fails_is_repeated_plain(node: FakeNode) -> None:
+    def answer(command: str, fake: FakeQemu) -> Any:
+        is_plain = fake.was_asked("migrate", 2)
+        return sender("completed" if is_plain else "failed")(command, fake)
+    moving(node, "16010 zstd 11.00")
+    node.facts({"local/standby": "1 yes"})
+    settle(node, HERE)
+    offer = node.run / "local/offer/web1"
+    with qemu(node, answer) as fake, node.started("kc-migrate", "--direct", "web1") as process:
+        until(lambda: fake.was_asked("migrate") and (node.run / "plain/web1").exists() and offer.exists())
+        assert offer.read_text() == "no\n" and not (node.run / "local/missed/web1").exists()
+        moving(node)
+        settle(node, THERE)
+        assert process.wait(30) == 0
+        assert fake.multifd() == [True, False] and fake.was_asked("quit")
+    assert not (node.run / "plain/web1").exists()
+
+
+@pytest.mark.usefixtures("large")
+def test_a_cancellation_that_waits_for_a_silent_peer_is_cut_off_and_not_repeated(node: FakeNode) -> None:
+    def answer(command: str, fake: FakeQemu) -> Any:
+        hangs = command == "query-migrate" and fake.was_asked("migrate_cancel") and not fake.was_asked("yank")
+        return {"status": "cancelling"} if hangs else sender("active")(command, fake)
+    moving(node, "16010 zstd 11.00")
+    settle(node, HERE)
+    with qemu(node, answer) as fake, node.started("kc-migrate", "--direct", "web1") as process:
+        until(lambda: fake.was_asked("migrate"))
+        process.terminate()
+        assert process.wait(30) == 0
+    assert (node.run / "migration/web1").read_text() == "failed: it was cancelled\n"
+
+
 def test_sent_and_it_does_not_quit(node: FakeNode) -> None:
     """Killed while its unit is up, it would be started again."""
     moving(node)
@@ -274,6 +366,62 @@ def test_taken_over(node: FakeNode) -> None:
         assert fake.was_asked("cont")
     assert node.called() == ["drbdadm net-options --allow-two-primaries=no web1"]
     assert (node.run / "local/running/web1").exists() and not (node.run / "local/incoming/web1").exists()
+
+
+@pytest.mark.parametrize(("case", "method"), [
+    ("slow link", "zstd"), ("fast link", "plain"), ("QEMU lacks zstd", "plain"), ("no offer", "ready"),
+    ("older peer", "ready")])
+@pytest.mark.usefixtures("large")
+def test_the_receiver_chooses(node: FakeNode, case: str, method: str) -> None:
+    def answer(command: str, fake: FakeQemu) -> Any:
+        lacks = case == "QEMU lacks zstd" and command == "migrate-set-parameters"
+        return ValueError("Invalid parameter 'zstd'") if lacks else listener(command, fake)
+    if case == "fast link":
+        node.facts({"peer/local/zstd": "1"})
+    node.drbd("web1", BOTH)
+    node.facts({"peer/local/outgoing/web1": "go", "local/incoming/web1": "16010",
+                "peer/local/offer/web1": "no" if case == "no offer" else "16011"})
+    if case == "older peer":
+        node.facts({"peer/local/zstd": None, "peer/local/offer/web1": None})
+    with (link_speed.serving(PEERS, 16011, MINE), qemu(node, answer) as fake,
+          node.started("kc-migrate", "--direct", "web1")):
+        until(lambda: report(node))
+        assert report(node)[0] == method and fake.multifd() == [method == "zstd"]
+        assert fake.arguments("migrate-incoming") == [{"uri": f"tcp:{MINE}:16010"}]
+    assert (node.run / "link").exists() == (method != "ready")
+
+
+def listener(command: str, fake: FakeQemu) -> Any:
+    if command == "query-migrate" and fake.was_asked("migrate-incoming"):
+        return {"socket-address": []}
+    return receiver(command, fake)
+
+
+def report(node: FakeNode) -> list[str]:
+    return (node.run / "local/incoming/web1").read_text().split()[1:]
+
+
+@pytest.mark.parametrize("listens", [False, True])
+def test_the_choice_survives_a_restart(node: FakeNode, listens: bool) -> None:
+    """Of kc-migrate, or of both it and QEMU. A new choice would be plain now."""
+    node.drbd("web1", BOTH)
+    node.facts({"peer/local/outgoing/web1": "go", "local/incoming/web1": "16010", "method/web1": "zstd 11.00"})
+    with qemu(node, listener) as fake:
+        fake.asked += ['{"execute": "migrate-incoming"}'] if listens else []
+        with node.started("kc-migrate", "--direct", "web1"):
+            until(lambda: report(node))
+        assert report(node) == ["zstd", "11.00"] and fake.multifd() == ([] if listens else [True])
+
+
+def test_a_port_in_use_is_reported_to_the_peer(node: FakeNode) -> None:
+    def answer(command: str, fake: FakeQemu) -> Any:
+        return ValueError("Address already in use") if command == "migrate-incoming" else receiver(command, fake)
+    node.drbd("web1", BOTH)
+    node.facts({"peer/local/outgoing/web1": "go", "local/incoming/web1": "16010"})
+    gives_up(node)
+    with qemu(node, answer), node.started("kc-migrate", "--direct", "web1"):
+        until(lambda: report(node))
+        assert report(node)[0] == "no:" and "Address already in use" in " ".join(report(node))
 
 
 @pytest.mark.parametrize("marked", [False, True])

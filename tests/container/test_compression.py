@@ -1,0 +1,92 @@
+"""Compressed migrations between Debian 13 (node1) and 12 (node2), and plain ones with the last release."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import closing
+
+import pytest
+
+from tests.container.conftest import make_healthy, ready, runs
+from tests.lab import migration, package, setup
+from tests.lab.container import ContainerPair
+from tests.lab.pair import NODES, other
+
+pytestmark = pytest.mark.long(minutes=1)
+
+VM, MEMORY = "web1", 128
+GUESTS = {**setup.GUESTS, "memory": MEMORY}
+PATIENCE = 60.0  # seconds
+
+
+@pytest.fixture(scope="module")
+def nodes() -> Iterator[ContainerPair]:
+    with closing(ContainerPair(package.deb(), suites={"node2": "bookworm"})) as pair:
+        yield pair
+
+
+@pytest.fixture
+def pair(nodes: ContainerPair) -> ContainerPair:
+    """Well, with a guest whose memory is in use, behind a link of 200 Mbit/s."""
+    make_healthy(nodes, GUESTS)
+    for node in NODES:
+        nodes.wait(lambda node=node: nodes.nodes[node].inside("/run/kisscluster/peer/local/zstd"), PATIENCE, "zstd")  # type: ignore[misc]
+    migration.fill(nodes, "node1", VM, MEMORY)
+    migration.narrow(nodes, 200)
+    return nodes
+
+
+def move(pair: ContainerPair, node: str) -> float:
+    """Migrate the guest away from a node. Returns the share of its memory that crossed the link."""
+    before, digest = migration.sent(pair, node), migration.digest(pair, node, VM, MEMORY)
+    pair.run(node, f"kc-migrate {VM}", PATIENCE)
+    assert migration.digest(pair, other(node), VM, MEMORY) == digest
+    pair.wait(lambda: runs(pair, VM, other(node)), PATIENCE, "the guest runs on the peer")
+    return (migration.sent(pair, node) - before) / MEMORY
+
+
+def test_a_slow_link_gets_compression_from_the_first_migration_on(pair: ContainerPair) -> None:
+    assert move(pair, "node1") < 0.6
+    assert move(pair, "node2") < 0.6
+    assert 10 < float(pair.read("node1", "/run/kisscluster/link").split()[1]) < 25
+
+
+@pytest.mark.hours
+def test_a_qemu_that_arrived_compressed_leaves_plain_over_a_fast_link(pair: ContainerPair) -> None:
+    for node in NODES:
+        migration.narrow(pair, 200)
+        assert move(pair, node) < 0.6
+        migration.narrow(pair, 0)
+        assert move(pair, other(node)) > 0.9
+        assert move(pair, node) > 0.9
+
+
+@pytest.mark.hours
+@pytest.mark.parametrize("victim", ["receiving QEMU", "sender", "receiver"])
+def test_the_guest_arrives_though_a_process_is_killed_half_way(pair: ContainerPair, victim: str) -> None:
+    migration.narrow(pair, 80)
+    for node in NODES:
+        there, digest = other(node), migration.digest(pair, node, VM, MEMORY)
+        half = migration.sent(pair, node) + 10
+        pair.run(node, f"kc-migrate --no-wait {VM}", PATIENCE)
+        pair.wait(lambda: migration.sent(pair, node) > half, PATIENCE, "memory is under way")  # noqa: B023
+        if victim == "receiving QEMU":
+            pair.run(there, f"kill -9 $(cat /run/kisscluster/vm/{VM}/pid)")
+        else:
+            pair.run(node if victim == "sender" else there, f"systemctl kill -s KILL kc-migrate@{VM}")
+        pair.wait(lambda: runs(pair, VM, there) and ready(pair), PATIENCE, "the guest has arrived")  # noqa: B023
+        assert migration.digest(pair, there, VM, MEMORY) == digest
+        assert ("without compression" in pair.journal(node)) == (victim == "receiving QEMU")
+
+
+@pytest.mark.hours
+def test_plain_both_ways_with_the_last_release(pair: ContainerPair) -> None:
+    """After a downgrade, node2 even keeps reporting that it can compress."""
+    (pair.nodes["node2"].root / "root/old.deb").write_bytes(package.released(package.RELEASED[-1]).read_bytes())
+    pair.run("node2", "dpkg -i /root/old.deb </dev/null", PATIENCE)
+    pair.wait(lambda: ready(pair), PATIENCE, "both nodes are healthy")
+    for node in NODES:
+        assert move(pair, node) > 0.9
+    pair.run("node2", "rm /run/kisscluster/local/zstd")
+    for node in NODES:
+        assert move(pair, node) > 0.9

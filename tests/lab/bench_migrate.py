@@ -17,16 +17,19 @@ from tests.lab.pair import NODES, STORAGE, other, wait
 
 NARROW, WIDE, RANDOM = "narrowed link", "unnarrowed link", "random bytes"
 MBIT, MEMORY = 120, 768  # the narrowed link; MiB of the guests that race
-MOVES = 8  # for each size; the pause varies by a heartbeat's interval
+MOVES = 6  # for each size; the pause varies by a heartbeat's interval
 PATIENCE = 600.0  # seconds
 PR_SET_THP_DISABLE = 41
-# UEFI starts the kernel from a file; the root is on the mirrored disk
-DEBIAN = {"memory": MEMORY, "hardware": 2, "disk": "scsi", "extra": '"-bios /usr/share/ovmf/OVMF.fd'
-          ' -blockdev driver=file,node-name=start,read-only=on,filename=/srv/start.raw'
-          ' -device virtio-blk-pci,drive=start,bootindex=0,addr=0x1e"'}
-# The guest reads its files into its page cache, and fills the rest of its memory with copies of them
-USE_MEMORY = """mount -t tmpfs -o size=100% full /mnt && tar -cf /mnt/0 /usr /etc /var 2>/dev/null
-while [ $(grep MemFree /proc/meminfo | tr -dc 0-9) -gt 90000 ]; do n=$((n + 1)); cp /mnt/0 /mnt/$n || break; done"""
+# UEFI starts the kernel from a file, and the root is on the mirrored disk. An emulator is slow at clearing pages.
+EXTRA = """-bios /usr/share/ovmf/OVMF.fd -smbios type=11,value=io.systemd.stub.kernel-cmdline-extra=init_on_alloc=0
+-blockdev driver=file,node-name=start,read-only=on,filename=/srv/start.raw
+-device virtio-blk-pci,drive=start,bootindex=0,addr=0x1d
+-blockdev driver=file,node-name=files,read-only=on,filename=/srv/files.tar
+-device virtio-blk-pci,drive=files,addr=0x1e""".replace("\n", " ")
+DEBIAN = {"memory": MEMORY, "hardware": 2, "disk": "scsi", "extra": f'"{EXTRA}"'}
+# The guest reads a node's /usr into its page cache, which lasts while the device is open
+FILES = f"tar -c /usr | head -c {MEMORY}M > /srv/files.tar"
+USE_MEMORY = "sleep infinity < /dev/vdb > /dev/null 2>&1 & busybox cat /dev/vdb > /dev/null"
 
 
 @contextmanager
@@ -41,6 +44,7 @@ def running(guests: Mapping[str, Mapping[str, object]], debian: str = "") -> Ite
                 start, root = debian_guest.disks()
                 shutil.copyfile(start, pair.nodes[node].root / "srv/start.raw")
                 shutil.copyfile(root, pair.nodes[node].root / DISKS[debian].lstrip("/"))
+                pair.run(node, FILES, PATIENCE)
         setup.start(pair)
         well = "kc-status -q && test -e /run/kisscluster/peer/local/zstd"
         wait(lambda: all(pair.run(node, well, check=False).returncode == 0 for node in NODES), 90, "healthy", 0.5)
@@ -56,7 +60,8 @@ def use_memory(pair: ContainerPair, node: str, vm: str) -> None:
 
         def has_ended() -> bool:
             status = guest.execute("guest-exec-status", 60, pid=started["pid"])
-            return isinstance(status, dict) and status["exited"]
+            assert isinstance(status, dict) and not status.get("exitcode"), status
+            return bool(status["exited"])
         wait(has_ended, PATIENCE, "the guest has filled its memory", 1)
 
 

@@ -8,7 +8,7 @@ from kisscluster.hypervisor.qmp import Qmp
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES
 
-SPARE = 8  # MiB at the start of its memory, which belong to the guest of one sector
+SPARE = 8  # MiB at the start of its memory, which belong to the guest of one sector; its BIOS has the last below 2 GiB
 # Runs on a node, with the guest's name and MiB as arguments
 MEMORY = f"""
 import hashlib, os, sys
@@ -16,7 +16,7 @@ pid, size = int(open(f"/run/kisscluster/vm/{{sys.argv[1]}}/pid").read()), int(sy
 spans = ([int(end, 16) for end in line.split()[0].split("-")] for line in open(f"/proc/{{pid}}/maps") if "rw-" in line)
 start = next(start for start, end in spans if end - start == size)
 memory = os.open(f"/proc/{{pid}}/mem", os.O_RDWR)
-places = range(start + ({SPARE} << 20), start + size - (1 << 20), 1 << 20)
+places = [start + (at << 20) for at in range({SPARE}, (size >> 20) - 1) if at != 2047]
 """
 TEXT, RANDOM = "os.urandom(1 << 17).hex().encode().replace(b'', b' ' * 3)[:1 << 20]", "os.urandom(1 << 20)"
 

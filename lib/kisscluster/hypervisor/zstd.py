@@ -10,7 +10,7 @@ from kisscluster.base import clock
 LEVEL = 1  # QEMU's default
 PACKET = 512 << 10  # bytes that QEMU compresses in one piece
 TRIALS = 3  # the best one counts: the first warms the caches
-EFFICIENCY = 0.6  # QEMU's speed with a guest's memory, as a share of the library's with a program
+EFFICIENCY = 0.65  # QEMU's speed with a guest's memory, as a share of the library's with a program
 
 
 @functools.cache

@@ -6,21 +6,23 @@ import functools
 import os
 import sys
 from collections.abc import Callable
+from contextlib import nullcontext
 from time import gmtime, strftime
 from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
 from greenlet import getcurrent
 
-from kisscluster.base import clock, config
+from kisscluster.base import clock, config, link_speed
+from kisscluster.base.cli import Call
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.finding import Finding
-from kisscluster.cluster.commands import migrate_common, periodic
+from kisscluster.cluster.commands import migrate_common, periodic, weighing
 from kisscluster.cluster.decide.facts import NodeFacts
-from kisscluster.cluster.decide.migration_time import Link, Weight
 from kisscluster.cluster.observe import disk_requests, kernel, migration_sizes, state_files
+from kisscluster.cluster.observe.migration_sizes import SAMPLES, Sample
 from kisscluster.cluster.observe.state_files import LocalNode
-from kisscluster.hypervisor import agent, io_threads, multicast, qemu
+from kisscluster.hypervisor import agent, io_threads, multicast, qemu, zstd
 from kisscluster.power import nut
 from tests.scenario.sim.clock import Task
 from tests.scenario.sim.stage import here
@@ -89,6 +91,9 @@ class Qmp:
             return guest.report()
         if command == "migrate-set-parameters":
             guest.parameters.update(arguments)
+        for capability in arguments.get("capabilities", ()):
+            if capability["capability"] == "multifd":
+                guest.compressed = capability["state"]
         actions: dict[str, Callable[[], object]] = {
             "migrate": guest.migrate, "migrate_cancel": guest.cancel, "cont": guest.cont,
             "quit": lambda: guest.tell("quit"), "system_powerdown": lambda: guest.tell("system_powerdown")}
@@ -101,9 +106,19 @@ class Qmp:
         return []
 
 
-def weight(_: LocalNode, vm: config.Vm) -> Weight:
-    load = here().world.loads.get(vm.name)
-    return load.weight() if load else Weight(vm.memory, vm.memory)
+def maintain_node(call: Call, place: LocalNode, _: str) -> None:
+    """The guests with a size are weighed without delay, and without an error."""
+    periodic.save_peer_facts(call, place)
+    machine = here()
+    if machine.world.loads:
+        weighing.record_node(call, place)
+    for name, load in machine.world.loads.items():
+        if name in machine.guests:
+            call.write(place.run, f"{SAMPLES}/{name}", str(Sample(0, 0.0, load.weight())))
+
+
+def measure(_address: str, _port: int, _own: str) -> float:
+    return here().world.hardware.speed if here().world.loads else 0.0
 
 
 def on_signal(act: Callable[[], None]) -> None:
@@ -127,9 +142,11 @@ DOORS: dict[ModuleType, dict[str, Any]] = {
              "why_unwritable": lambda folder, nearly=False: Finding(), "drbd_version": lambda: "8.4.11"},
     disk_requests: {"outstanding": lambda: here().outstanding(),
                     "guests": lambda: dict(enumerate(here().world.mirrors))},
+    link_speed: {"card_speed": lambda address: here().world.card, "measure": measure,
+                 "serving": lambda address, port, client: nullcontext(True)},
+    zstd: {"speed": lambda: here().world.hardware.compression},
+    migration_sizes: {"resident": lambda pid: 0.0},
     state_files: {"node_facts": node_facts},
-    migration_sizes: {"link": lambda local: Link(here().world.hardware.speed, here().world.hardware.compression),
-                      "weight": weight},
     qemu: {"Process": Process, "connect": Qmp},
     agent: {"listens": lambda where: False},
     io_threads: {"reset_priority": lambda qmp: None},
@@ -137,8 +154,7 @@ DOORS: dict[ModuleType, dict[str, Any]] = {
     nut: {"configuration": lambda: here().upsmon_conf},
     migrate_common: {"on_signal": on_signal},
     # what a node has against itself is no part of these stories
-    periodic: {"publish_problems": lambda call, place: None,
-           "maintain_node": lambda call, place, digest: periodic.save_peer_facts(call, place)},
+    periodic: {"publish_problems": lambda call, place: None, "maintain_node": maintain_node},
 }
 
 

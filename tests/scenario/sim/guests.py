@@ -98,14 +98,13 @@ class Guest:
     def migrate(self) -> None:
         """QMP: begin; the other one must be waiting, and reachable."""
         target = self._target()
-        if target is None:
+        if target is None or target.compressed != self.compressed:
             self.sending = "failed"
             return
         self.sending, self.link = "active", object()
         target.link = self.link
         world = self.machine.world
         if load := world.loads.get(self.name):
-            self.compressed = world.hardware.compression > world.hardware.speed
             self.transfer = Transfer(load, world.hardware, self.compressed, self.parameters)
             self.clock.after(STEP, self.machine.life, self._send, self.link)
         else:

@@ -9,8 +9,9 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Any
 
+from kisscluster.cluster.decide.compression import choose
 from kisscluster.cluster.decide.migration_pace import Pace, Report, parameters
-from kisscluster.cluster.decide.migration_time import Link, Weight, should_compress
+from kisscluster.cluster.decide.migration_time import Weight
 
 STEP = 0.1  # seconds
 MIB_PER_MBIT = 0.112  # after the headers of Ethernet, IP and TCP
@@ -84,8 +85,7 @@ class Transfer:
             return None
         sent = min(self.left, speed * STEP)
         self.left, self.sent = self.left - sent, self.sent + sent
-        counted = self._counted(speed)
-        allowed = counted * self.parameters["downtime-limit"] / 1000
+        allowed = self._counted(speed) * self.parameters["downtime-limit"] / 1000
         timer = self.hardware.qemu >= 10 and self.syncs > 1 and self.seconds - self.synced >= SYNC_TIMER
         if not self.zeroes and (self.left <= allowed or timer):
             self._sync()
@@ -119,7 +119,7 @@ class Transfer:
 
 def steered(load: Load, hardware: Hardware) -> Iterator[Pace]:
     """One migration under kc-migrate's rules, without a cluster around it. Yields what kc-migrate sees."""
-    compressed = should_compress(Link(hardware.speed, hardware.compression), load.weight())
+    compressed = choose(hardware.speed, hardware.compression).compressed
     pace, transfer = Pace(), Transfer(load, hardware, compressed, parameters(Pace()))
     while transfer.step(hardware.speed) is None:
         pace = pace.after(Report.parse(transfer.report()))

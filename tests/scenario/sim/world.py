@@ -71,6 +71,7 @@ class World:
                  hardware: Hardware | None = None, homes: dict[str, str] = HOMES) -> None:
         doors.put_in()
         self.loads, self.hardware, self.homes = loads or {}, hardware or Hardware(), homes
+        self.card = int(self.hardware.mbit)  # what the network cards report, also if the link gets slower
         self.rng = random.Random(seed)
         self.clock = Clock()
         self.pace = pace(self.rng)

@@ -59,7 +59,7 @@ class Steering:
                 self.published = self.pace.now.seconds
                 self.move.note("local/progress", str(progress))
 
-    def finish(self) -> None:
+    def close(self) -> None:
         """Note the pause for kc-migrate's report, and how busy the guest is for the next try of a failback."""
         move = self.move
         move.call.remove(move.local.run, f"local/progress/{move.name}")

@@ -34,17 +34,9 @@ class Weight(NamedTuple):
         return self.used if self.changing > NO_REPEAT * 60 * self.rate else self.changing
 
 
-def compressed_speed(link: Link, weight: Weight) -> float:
-    return min(link.speed / weight.ratio, link.compression)
-
-
-def should_compress(link: Link, weight: Weight) -> bool:
-    return compressed_speed(link, weight) > link.speed
-
-
 def speed_of(link: Link, weight: Weight) -> float:
-    """How much of this guest's memory reaches the peer in a second."""
-    return max(link.speed, compressed_speed(link, weight))
+    """How much of this guest's memory reaches the peer in a second. It is compressed if that is quicker."""
+    return max(link.speed, min(link.speed / weight.ratio, link.compression))
 
 
 def next_throttle(throttle: int) -> int:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kisscluster.cluster.decide.migration_time import HANDOVER, Link, Weight, duration, next_throttle, should_compress
+from kisscluster.cluster.decide.migration_time import HANDOVER, Link, Weight, duration, next_throttle, speed_of
 from tests.scenario.sim.site import DATABASE, GIB, LARGE, SMALL_DATABASE
 from tests.scenario.sim.transfer import Hardware, Load, steered
 
@@ -14,11 +14,10 @@ def test_an_idle_guest_needs_nine_seconds_for_each_gib_at_one_gigabit():
     assert duration(Link(), Weight(10 * GIB, 10 * GIB)) - HANDOVER == pytest.approx(91, abs=1)
 
 
-@pytest.mark.parametrize(("link", "ratio", "quicker"), [
-    (Link(112, 400), 0.4, True), (Link(1120, 400), 0.4, False),
-    (Link(112, 400), 1.0, False), (Link(112, 0), 0.4, False)])
-def test_compression_is_used_only_where_it_is_quicker(link, ratio, quicker):
-    assert should_compress(link, Weight(GIB, GIB, ratio)) == quicker
+@pytest.mark.parametrize(("link", "ratio", "speed"), [
+    (Link(112, 400), 0.4, 280), (Link(112, 200), 0.4, 200), (Link(1120, 400), 0.4, 1120), (Link(112, 0), 0.4, 112)])
+def test_the_link_or_the_processor_limits_the_speed(link, ratio, speed):
+    assert speed_of(link, Weight(GIB, GIB, ratio)) == pytest.approx(speed)
 
 
 def test_each_throttle_halves_the_guests_time():

@@ -78,10 +78,14 @@ def drbd_resource(vm: str, disk: str) -> str:
 @cache
 def guest(ticks: int = 2) -> bytes:
     """The boot sector of the guest that counts on its disk (guest.s); `ticks`: of 55 ms, from one write to the next."""
-    source = Path(__file__).with_name("guest.s")
+    return boot_sector("guest.s", ticks=ticks)
+
+
+def boot_sector(name: str, **symbols: int) -> bytes:
+    """Assembled from a source in this folder."""
+    source, defined = Path(__file__).with_name(name), [f"--defsym={key}={value}" for key, value in symbols.items()]
     with TemporaryDirectory() as directory:
-        subprocess.run(["as", "--32", "--defsym", f"ticks={ticks}", str(source), "-o", "guest.o"],
-                       cwd=directory, check=True)
+        subprocess.run(["as", "--32", *defined, str(source), "-o", "guest.o"], cwd=directory, check=True)
         subprocess.run(["ld", "-m", "elf_i386", "-Ttext", "0x7c00", "--oformat", "binary", "guest.o",
                         "-o", "guest.bin"], cwd=directory, check=True)
         return (Path(directory) / "guest.bin").read_bytes()

@@ -112,7 +112,8 @@ def test_the_throttle_rises_by_halves_at_the_times_of_the_model(pair, node):
             break
     print(f"QEMU {QEMU[node]}: {throttles}; the model: {expected}")
     assert throttles == pytest.approx({50: expected[50], 75: expected[75]}, rel=0.25)
-    pair.wait(lambda: "slowed down by" in pair.run(other(node), "kc-status", check=False).stdout, 15, "the peer shows it")
+    shown = "kc-status | grep -q 'slowed down by'"
+    pair.wait(lambda: pair.run(other(node), shown, check=False).returncode == 0, 15, "the peer shows it")
 
 
 def large_guest(pair, mbit):
@@ -135,7 +136,8 @@ def test_a_guest_whose_migration_runs_out_of_time_boots_on_the_peer_at_once(pair
     large_guest(pair, 8)
     pair.write("node1", "/etc/systemd/system/slow.service", SLOW_TO_STOP)
     shorter = "sed -E 's/(--leave --timeout) [0-9]+/\\1 8/' /usr/lib/systemd/system/kc-leave.service"
-    pair.run("node1", f"{shorter} > /etc/systemd/system/kc-leave.service && systemctl daemon-reload && systemctl start slow")
+    pair.run("node1", f"{shorter} > /etc/systemd/system/kc-leave.service")
+    pair.run("node1", "systemctl daemon-reload && systemctl start slow")
     boots = pair.boots("node1")
     pair.run("node1", "systemctl reboot", check=False)
     pair.wait(lambda: runs(pair, VM, "node2"), 30, "it runs on node2")

@@ -5,6 +5,7 @@ import subprocess
 
 import pytest
 
+from kisscluster.cluster.decide.facts import Links
 from tests.cli.node import DEAD, ISOLATED, FakeNode
 
 
@@ -56,6 +57,15 @@ def test_unfit_peer(node: FakeNode) -> None:
     for lan, word in (("lost", "home"), ("gone", "all")):
         node.facts({"peer/local/lan": lan})
         assert node.call("kc-quorum").stdout.startswith(f"decision={word}")
+
+
+def test_peers_confirmation_counts_only_while_the_lan_is_lost(node: FakeNode) -> None:
+    node.facts({"peer/local/switch": ""})
+    assert node.call("kc-quorum").stdout.startswith("decision=home")
+    node.links(str(Links(production=False, production_ip=False, ping=False, lan="lost")))
+    assert node.call("kc-quorum").stdout.startswith("decision=none")
+    node.facts({"peer/local/switch": None})  # an older peer
+    assert node.call("kc-quorum").stdout.startswith("decision=hold")
 
 
 def test_higher_word_of_the_peer_is_adopted_and_kept(node: FakeNode) -> None:

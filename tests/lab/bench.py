@@ -25,8 +25,7 @@ from tests.lab.setup import kisscluster_conf
 from tests.net.hearts import Hearts
 
 DEADTIME, INTERVAL = 3.0, 0.5
-LAN_GONE = 2 * DEADTIME + 2 * INTERVAL  # seconds for which a node waits before it gives up its LAN
-MIGRATION = {"container": 3.0, "virtual": 20.0}  # seconds that the whole migration of the test guest may take
+EMULATED_MIGRATION = 20.0  # seconds that the whole migration of the test guest may take under tcg
 COMMANDS = {
     "kc-quorum": [], "kc-failover": ["-n"], "kc-promote": ["-n", "web1"], "kc-demote": ["-n", "web1"],
     "kc-outdate": ["-n", "web1"], "kc-adjust": ["-n", "web1"], "kc-fence-peer": ["-n", "web1"], "kc-status": [],
@@ -235,11 +234,11 @@ def virtual() -> Iterator[Figure]:
 def others(world: str) -> Iterator[Figure]:
     """Beside Pacemaker. Its figure is the limit, or twice that where a program's start takes seconds (tcg).
 
-    A lost LAN has a limit of its own. Pacemaker is faster there, because our node first rules out a failed switch.
+    There a lost LAN has a limit of its own, because a migration starts more programs than Pacemaker's restart.
     """
     for name, ours, theirs, unit in bench_beside.beside(world == "virtual"):
-        if name == bench_beside.LAN_LOST:
-            limit = LAN_GONE + MIGRATION[world] * slow()
+        if name == bench_beside.LAN_LOST and world == "virtual":
+            limit = 2 * (DEADTIME + INTERVAL) + EMULATED_MIGRATION * slow()  # a loaded peer may confirm nothing
         else:
             limit = theirs * (2 if world == "virtual" else 1)
         yield Figure(f"{world} pair, {name}", ours, limit, unit, f"Pacemaker {theirs:.2f} {unit}")

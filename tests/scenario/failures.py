@@ -55,7 +55,7 @@ A node that **resets itself** does a hard reboot, so that its frozen guests can 
 SUMMARY = {
     "a node loses power, panics or hangs": "its guests begin to boot on the peer after about `deadtime` (3 s)",
     "a node loses its LAN":
-        "its guests are unreachable until they have migrated to the peer. That begins after about 7 s, "
+        "its guests are unreachable until they have migrated to the peer. That begins after about 3 s, "
         "if the peer's LAN has been up for `settle` (30 s)",
     "the storage link fails": "guests stay where they are; writes freeze for about two seconds",
     "a firewall, a lost address or a wrong route separates the nodes":

@@ -39,8 +39,8 @@ def test_a_fault_counts_until_the_takeover_and_a_planned_move_by_its_pause(monke
     assert figures["pause in a planned move"] == pytest.approx(0.5)
 
 
-@pytest.mark.parametrize(("name", "ours", "status"), [("LAN lost", 9.5, 0), ("LAN lost", 12.0, 1), ("hang", 9.5, 1)])
-def test_pacemaker_is_shown_and_is_the_limit_except_for_a_lost_lan(
+@pytest.mark.parametrize(("name", "ours", "status"), [("LAN lost", 6.8, 0), ("LAN lost", 6.9, 1), ("hang", 9.5, 1)])
+def test_pacemaker_is_shown_and_is_the_limit(
         monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], name: str, ours: float, status: int
 ) -> None:
     monkeypatch.setattr(bench_beside, "beside", lambda on_virtual_machines: [(name, ours, 6.8, "s")])

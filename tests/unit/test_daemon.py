@@ -170,6 +170,28 @@ def test_own_lan_lost_wakes_when_it_is_lost_and_when_it_is_gone(pair: Round) -> 
     assert {"lost", "gone"} <= set(woken)
 
 
+def test_lost_ping_wakes_nobody_and_changes_no_heartbeat(pair: Round) -> None:
+    before = pair.daemon._facts_to_send(pair.now)
+    for pair.switch in (False, True, True):
+        assert pair.step() == set()
+        assert pair.daemon._facts_to_send(pair.now) == before
+
+
+@pytest.mark.parametrize(("deadtime", "confirmed"), [("3", True), ("10", False)])
+def test_switch_is_confirmed_if_no_ping_was_lost_in_the_peers_deadtime(
+        pair: Round, deadtime: str, confirmed: bool) -> None:
+    pair.switch = False
+    pair.step()
+    pair.switch = True
+    pair.step(5)
+    pair.says |= {"local/lan": "lost", "local/deadtime": deadtime}
+    pair.step()
+    assert ("local/switch" in pair.daemon._facts_to_send(pair.now)) is confirmed
+    pair.says["local/lan"] = "new"
+    pair.step()
+    assert "local/switch" not in pair.daemon._facts_to_send(pair.now)
+
+
 def test_a_peer_that_leaves_is_marked_before_it_takes_its_copy(pair: Round, words: dict[str, str]) -> None:
     words["web1"] = "Connected Primary/Secondary UpToDate/UpToDate r"
     pair.says["drbd/web1"] = "Connected Secondary/Primary UpToDate/UpToDate r"

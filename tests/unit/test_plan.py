@@ -165,3 +165,12 @@ def test_two_at_a_time_in_their_order() -> None:
     assert sent(going, {}, {}, {}) == ["b"]
     assert sent(going, {}, going, {}) == []
     assert sent({**going, "missed": "deaf"}, {}, {}, {}) == ["b", "c"]
+
+
+@pytest.mark.parametrize("obstacle", [{"stays": True}, {"missed": "it failed", "tried": "none"}, {"snapshot": True}])
+def test_lan_that_may_return_costs_no_restart_and_no_snapshot(obstacle: dict[str, Any]) -> None:
+    lost, guest = f.NO_LAN._replace(lan="lost"), vm(f.PRIMARY, running=True, **obstacle)
+    assert verbs(node(lost, lost_alone=True), vm(f.PRIMARY, running=True)) == ["send"]
+    assert verbs(node(lost, lost_alone=True), guest) == []
+    leaves = ["send" if guest.me.snapshot else "stop"]
+    assert verbs(node(f.NO_LAN), guest) == verbs(node(lost, lost_alone=True, me={"standby": True}), guest) == leaves

@@ -62,6 +62,12 @@ def test_lans(mine: str, peers: str, word: str) -> None:
     assert decide(node(Links(lan=mine), peer={"lan": peers})).kind == word
 
 
+@pytest.mark.parametrize(("peer", "word"), [
+    ({}, "none"), ({"lan": "new"}, "hold"), ({"lan": "lost"}, "hold"), ({"standby": True}, "home")])
+def test_lost_lan_is_left_at_once_if_a_steady_peer_reaches_the_switch(peer: dict[str, object], word: str) -> None:
+    assert decide(node(Links(lan="lost"), peer=peer, lost_alone=True)).kind == word
+
+
 @pytest.mark.parametrize("asked", [{"standby": True}, {"leaving": True}])
 def test_what_somebody_asks_for_waits_for_nothing(asked: dict[str, bool]) -> None:
     """That a LAN is gone may be a moment's view; that a person said so is not."""

@@ -10,6 +10,7 @@ import sys
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import wraps
+from math import inf
 from pathlib import Path
 from pkgutil import resolve_name
 from types import ModuleType
@@ -242,4 +243,12 @@ MUTANTS = [
         "cluster.heartbeat.disk_watch.DiskWatch._culprits": becomes(lambda watch, minor, waiting: waiting.disks)}),
     Mutant("48-reset-without-the-peers-quorum", "a node resets itself though its peer does not reach the ping address", {
         "cluster.heartbeat.disk_watch.promise": hears(lambda links: (Links(),))}),
+    Mutant("60-an-old-ping-shows-the-switch", "a ping from before the peer's report confirms that the switch works", {
+        "cluster.heartbeat.switch_witness.SwitchWitness.confirms": becomes(lambda witness, deadtime: (
+            witness.first <= witness.asked - deadtime < inf))}),
+    Mutant("61-a-restarted-switch-works", "a node confirms that the switch works, though it has just lost pings itself", {
+        "cluster.heartbeat.switch_witness.SwitchWitness.confirms": becomes(lambda witness, deadtime: (
+            witness.asked <= witness.last))}),
+    Mutant("62-a-restart-for-a-lost-lan", "a guest that cannot migrate is restarted before the LAN is gone", {
+        "cluster.decide.safety_rules.may_give_up": hears(lambda node, vm: (node._replace(lost_alone=False), vm))}),
 ]

@@ -98,6 +98,7 @@ class NodeFacts(NamedTuple):
     unreachable: bool = False  # the peer's fence command has failed for all of fence_timeout
     failback: str = ""  # the failback mode once the peer has been steady for failback_after, otherwise ""
     missing: bool = False  # kisscluster.conf says that the peer is not installed yet, and it has never been heard
+    lost_alone: bool = False  # our LAN is `lost`, not yet `gone`, and the peer confirms that the switch works
 
     @property
     def alive(self) -> bool:

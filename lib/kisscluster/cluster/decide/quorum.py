@@ -65,7 +65,7 @@ def _peer_alive(facts: NodeFacts) -> Decision:
     me, peer = facts.me, facts.peer
     if me.fit and me.lan == STEADY and peer.unfit:
         return Decision(ALL, f"the peer {unfit(peer)}", "unfit")
-    if me.unfit and peer.fit and (peer.lan == STEADY or me.asked):
+    if (me.unfit or facts.lost_alone) and peer.fit and (peer.lan == STEADY or me.asked):
         return Decision(NONE, f"this node {unfit(me)}", "" if me.asked else "unfit")
     if not me.fit and not peer.unfit:
         why = f"this node {unfit(me)}: the peer has not reported yet whether it could run the guests"

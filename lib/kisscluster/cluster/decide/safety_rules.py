@@ -9,9 +9,12 @@ from kisscluster.cluster.decide.quorum import ALL, HOLD, NONE
 def may_give_up(node: NodeFacts, vm: VmFacts) -> bool:
     """The cluster stops or moves a running guest only while both copies are good and the peer can run it.
 
-    A guest whose disk hangs could neither shut down nor finish a migration.
+    A guest whose disk hangs could neither shut down nor finish a migration. A LAN that is only `lost` may return in
+    a moment, so it costs no guest a restart or its snapshot.
     """
     if vm.name in node.me.hung:
+        return False
+    if node.lost_alone and not node.me.asked and (vm.me.stays or vm.me.missed or vm.me.snapshot):
         return False
     return vm.me.same and node.alive and node.peer.fit and not (node.conflict or vm.peer.unready)
 

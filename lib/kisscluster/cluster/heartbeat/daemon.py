@@ -120,6 +120,8 @@ class Daemon:
             self.due = now + self.config.interval
             self._ping()
             self._ask_machine(now)
+        elif self.liveness.witness.asked == now:  # the peer has just reported a lost LAN, and its guests wait
+            self._ping()
         if self.liveness.wants_ping() and self.asked != self.liveness.silent_since:
             self._ping()
             self._ping()
@@ -161,16 +163,20 @@ class Daemon:
         return min((end for end in ends if end > now), default=now + self.config.interval) + 0.01
 
     def _read(self, source: str) -> bool:
-        """Return true if the peer's facts may have changed."""
+        """Return true if the peer's facts may have changed, or if the peer waits for this reply to our ping."""
         if source == "ping":
+            before = self._switch_works()
             for sent in self.pinger.answers(MAX_REPLIES):
                 self.liveness.answered("switch", sent)
-        elif source in self.arp_probes:
+            return self._switch_works() != before
+        if source in self.arp_probes:
             if (asked := self.arp_probes[source].answered(MAX_DATAGRAMS)) is not None:
                 self.liveness.answered(source.removeprefix("arp/"), asked)
-        else:
-            return self._listen(self._frame if source == "frames" else lambda: self._datagram(source))
-        return False
+            return False
+        return self._listen(self._frame if source == "frames" else lambda: self._datagram(source))
+
+    def _switch_works(self) -> bool:
+        return self.liveness.witness.confirms(self.liveness.peer_deadtime)
 
     def _listen(self, read: Callable[[], tuple[str, Payload | None, bytes]]) -> bool:
         news = False
@@ -239,6 +245,8 @@ class Daemon:
         lasting["local/drills"] = ""  # this release has kc-drill
         if NO_RESET in self.liveness.reported:
             fresh |= promise(self.liveness.links(now))
+        if self._switch_works():
+            fresh["local/switch"] = ""
         if others := self.liveness.identity.duplicates(now):
             lasting["local/duplicates"] = others
         return {**self.local, **self.disks.facts, **faults, **fresh, **lasting}

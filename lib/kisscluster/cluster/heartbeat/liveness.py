@@ -11,6 +11,7 @@ from kisscluster.cluster.decide.facts import GONE, LOST, NEW, STEADY, Links
 from kisscluster.cluster.heartbeat.peer_identity import NETWORKS, Arrived, Identity
 from kisscluster.cluster.heartbeat.peer_nic import FIRMWARE_TIME
 from kisscluster.cluster.heartbeat.protocol import END, Facts, Payload, about, slices
+from kisscluster.cluster.heartbeat.switch_witness import SwitchWitness
 from kisscluster.cluster.observe import protocol_v1
 
 FRAMES = {network: f"{network}/frames" for network in NETWORKS}  # path names for raw Ethernet
@@ -77,6 +78,7 @@ class Liveness:
         self.announced: Facts = {}
         self.slices = slices({})
         self.switch = NEVER  # when the last answered ping was sent
+        self.witness = SwitchWitness(times.interval)
         self.identity = Identity(times.interval, times.deadtime)
         self.cards = self.identity.cards  # the peer's NICs
         self.left = False  # the peer's last shutdown was planned
@@ -196,6 +198,7 @@ class Liveness:
         self._assess_nics(now)
         self._update_silence(now)
         self._update_lan(now)
+        self.witness.hear(now, self.reported.get("local/lan") == LOST and self.alive(now))
 
     def notice(self, local: Facts) -> None:
         """Take in this node's facts. A change for a guest invalidates the peer's reports on it ("New facts only").
@@ -254,11 +257,14 @@ class Liveness:
                 self.started = max(self.started, now - self.times.interval)
 
     @property
+    def peer_deadtime(self) -> float:
+        text = self.reported.get("local/deadtime", "")
+        return float(text) if NUMBER.fullmatch(text) else self.times.deadtime
+
+    @property
     def lapse(self) -> float:
         """The longest harmless gap in contact: half of the shorter deadtime of the two nodes ("Doubt comes early")."""
-        text = self.reported.get("local/deadtime", "")
-        peers = float(text) if NUMBER.fullmatch(text) else self.times.deadtime
-        return min(self.times.deadtime, peers) / 2
+        return min(self.times.deadtime, self.peer_deadtime) / 2
 
     @property
     def max_echo_age(self) -> float:
@@ -340,6 +346,7 @@ class Liveness:
             self.cards[target].answered(sent)
             return
         self.switch = max(sent, self.switch)
+        self.witness.answered(sent)
         if self.silent_since is not None and sent >= self.silent_since:
             self.confirmed.add(sent)
 

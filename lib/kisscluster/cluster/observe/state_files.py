@@ -107,6 +107,7 @@ def node_facts(local: LocalNode) -> NodeFacts:
         unreachable=links.silence > 0 and run.read("local/unreachable") == str(links.silence),
         failback=config.failback if peer_steady_for(local) >= config.failback_after else "",
         missing=config.missing == config.peer.name and not has_met(local, links),
+        lost_alone=links.lan == LOST and run.has("peer/local/switch"),
     )
 
 

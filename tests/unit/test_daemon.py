@@ -192,6 +192,22 @@ def test_switch_is_confirmed_if_no_ping_was_lost_in_the_peers_deadtime(
     assert "local/switch" not in pair.daemon._facts_to_send(pair.now)
 
 
+def test_step_of_a_migration_does_not_wait_for_the_next_heartbeat(pair: Round, monkeypatch: pytest.MonkeyPatch) -> None:
+    def select(timeout: float) -> list[object]:
+        pair.now += timeout
+        return []
+
+    pair.run.write("local/incoming/web1", "16010")
+    pair.step()
+    monkeypatch.setattr(pair.daemon.selector, "select", select)
+    monkeypatch.setattr("kisscluster.base.clock.boottime", lambda: pair.now)
+    pair.daemon.due = pair.now + 0.5
+    pair.run.write("local/incoming/web1", "16010 ready")
+    pair.daemon.once()
+    assert pair.heart.announced["local/incoming/web1"] == "16010 ready"
+    assert pair.now < pair.daemon.due
+
+
 def test_a_peer_that_leaves_is_marked_before_it_takes_its_copy(pair: Round, words: dict[str, str]) -> None:
     words["web1"] = "Connected Primary/Secondary UpToDate/UpToDate r"
     pair.says["drbd/web1"] = "Connected Secondary/Primary UpToDate/UpToDate r"

@@ -31,6 +31,7 @@ from kisscluster.cluster.observe.state_files import failover_stalled, notify_sta
 MAX_DATAGRAMS = 2000  # per loop, so that a flood cannot keep us from sending
 MAX_REPLIES = 50
 LOG_INTERVAL = 10.0  # seconds
+MIGRATION_POLL = 0.1  # seconds; each step of a migration would otherwise wait for the next heartbeat
 UPTIME_WINDOW = 1.0  # seconds for which our uptime is sent to a peer that hears us again
 MAX_UPTIME = 900.0  # seconds; a longer uptime is of no use to the peer, and is not sent
 LULL = 3.0  # seconds without a change, so that a failover or a fence handler has the CPU to itself
@@ -84,8 +85,11 @@ class Daemon:
     def once(self) -> None:
         now = clock.boottime()
         notify("WATCHDOG=1")
-        events = self.selector.select(max(0.0, min(self.due, self._deadline(now), now + 1) - now))
-        news = False
+        leaving_lan = "local/switch" in self.liveness.reported and self.liveness.alive(now)
+        migrating = leaving_lan or bool(self.exchange.migrations)
+        poll = MIGRATION_POLL if migrating else 1
+        events = self.selector.select(max(0.0, min(self.due, self._deadline(now), now + poll) - now))
+        news = migrating and self.exchange.migrations_changed()
         for key, _ in events:
             news |= self._read(key.data)
         now = clock.boottime()

@@ -43,6 +43,7 @@ class FactExchange:
         self.marks = {f"{kind}/{vm}": "" for kind in ("even", "yields") for vm in run.names(kind) if is_vm_name(vm)}
         self.decided: tuple[Facts, Facts, Facts] = {}, {}, {}  # cache: our facts, the peer's, resulting markers
         self.facts: Facts = {}  # this node's facts as last read
+        self.migrations: Facts = {}  # those of them that the peer waits for during a migration
         self.written: dict[str, str] = {}
         self.failed = 0
         self.published = True  # could `alive` be written?
@@ -61,8 +62,10 @@ class FactExchange:
         facts = {f"drbd/{name}": str(state) for name, state in self.kernel().items() if is_vm_name(name)}
         facts |= self._folder("claim")
         facts |= self._folder("local")
-        for folder in FOLDERS:
-            facts |= self._folder(f"local/{folder}")
+        folders = {folder: self._folder(f"local/{folder}") for folder in FOLDERS}
+        for found in folders.values():
+            facts |= found
+        self.migrations = folders["outgoing"] | folders["incoming"]
         # without the size, which keeps changing
         facts |= {f"local/snapshot/{vm}": "" for vm in self.run.names("snapshot")}
         if decision := self.run.read("decision"):
@@ -72,6 +75,9 @@ class FactExchange:
         old = self.facts
         self.facts = {name: value for name, value in facts.items() if old.get(name) == value or is_fact(name, value)}
         return self.facts
+
+    def migrations_changed(self) -> bool:
+        return self.migrations != self._folder("local/outgoing") | self._folder("local/incoming")
 
     def _folder(self, folder: str) -> dict[str, str]:
         out = {}

@@ -10,6 +10,7 @@ import sys
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import wraps
+from math import inf
 from pathlib import Path
 from pkgutil import resolve_name
 from types import ModuleType
@@ -242,12 +243,20 @@ MUTANTS = [
         "cluster.heartbeat.disk_watch.DiskWatch._culprits": becomes(lambda watch, minor, waiting: waiting.disks)}),
     Mutant("48-reset-without-the-peers-quorum", "a node resets itself though its peer does not reach the ping address", {
         "cluster.heartbeat.disk_watch.promise": hears(lambda links: (Links(),))}),
-    Mutant("60-a-migration-begins-that-cannot-end", "a reboot ignores how long a migration takes", {
+    Mutant("49-an-old-ping-shows-the-switch", "a ping from before the peer's report confirms that the switch works", {
+        "cluster.heartbeat.switch_witness.SwitchWitness.confirms": becomes(lambda witness, deadtime: (
+            witness.first <= witness.asked - deadtime < inf))}),
+    Mutant("50-a-restarted-switch-works", "a node confirms that the switch works, though it has just lost pings itself", {
+        "cluster.heartbeat.switch_witness.SwitchWitness.confirms": becomes(lambda witness, deadtime: (
+            witness.asked <= witness.last))}),
+    Mutant("51-a-restart-for-a-lost-lan", "a guest that cannot migrate is restarted before the LAN is gone", {
+        "cluster.decide.safety_rules.may_give_up": hears(lambda node, vm: (node._replace(lost_alone=False), vm))}),
+    Mutant("52-a-migration-begins-that-cannot-end", "a reboot ignores how long a migration takes", {
         "cluster.decide.migration_order.budget": answers(lambda time, *_: time._replace(seconds=1e9))}),
-    Mutant("61-a-restart-for-a-brief-loss-of-the-lan", "a large guest is restarted as soon as its LAN is gone", {
+    Mutant("53-a-restart-for-a-brief-loss-of-the-lan", "a large guest is restarted as soon as its LAN is gone", {
         "cluster.decide.migration_order.budget": answers(lambda time, node, *_: time._replace(restart=node.me.lan == GONE))}),
-    Mutant("62-a-failback-crawls", "a failback slows a guest down for as long as it takes", {
+    Mutant("54-a-failback-crawls", "a failback slows a guest down for as long as it takes", {
         "cluster.decide.migration_pace.give_up": hears(lambda pace, left, time, needed: (pace, left, time, True))}),
-    Mutant("63-the-heartbeat-ends-before-the-takeover", "a node shuts down before its peer has booted a stopped guest", {
+    Mutant("55-the-heartbeat-ends-before-the-takeover", "a node shuts down before its peer has booted a stopped guest", {
         "cluster.decide.safety_rules.awaits_takeover": NO}),
 ]

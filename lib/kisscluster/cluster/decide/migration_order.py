@@ -37,10 +37,11 @@ class Budget(NamedTuple):
 
 def budget(node: NodeFacts, deadline: float, unchanged: float) -> Budget:
     """`deadline`: what a shutdown or a battery leaves. `unchanged`: for how long the links have been as they are."""
-    if node.me.lan != GONE:
+    if node.me.lan != GONE and not node.lost_alone:
         return Budget(deadline, binding=node.me.leaving)
-    restart = unchanged >= PATIENCE
-    seconds = min(deadline, RESTART + max(0.0, PATIENCE - unchanged))
+    lanless = 0.0 if node.lost_alone else unchanged
+    restart = lanless >= PATIENCE
+    seconds = min(deadline, RESTART + max(0.0, PATIENCE - lanless))
     return Budget(seconds, restart, restart or node.me.leaving)
 
 

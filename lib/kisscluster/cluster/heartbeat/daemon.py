@@ -31,6 +31,7 @@ from kisscluster.cluster.observe.state_files import failover_stalled, notify_sta
 MAX_DATAGRAMS = 2000  # per loop, so that a flood cannot keep us from sending
 MAX_REPLIES = 50
 LOG_INTERVAL = 10.0  # seconds
+MIGRATION_POLL = 0.1  # seconds; each step of a migration would otherwise wait for the next heartbeat
 UPTIME_WINDOW = 1.0  # seconds for which our uptime is sent to a peer that hears us again
 MAX_UPTIME = 900.0  # seconds; a longer uptime is of no use to the peer, and is not sent
 LULL = 3.0  # seconds without a change, so that a failover or a fence handler has the CPU to itself
@@ -84,8 +85,11 @@ class Daemon:
     def once(self) -> None:
         now = clock.boottime()
         notify("WATCHDOG=1")
-        events = self.selector.select(max(0.0, min(self.due, self._deadline(now), now + 1) - now))
-        news = False
+        leaving_lan = "local/switch" in self.liveness.reported and self.liveness.alive(now)
+        migrating = leaving_lan or bool(self.exchange.migrations)
+        poll = MIGRATION_POLL if migrating else 1
+        events = self.selector.select(max(0.0, min(self.due, self._deadline(now), now + poll) - now))
+        news = migrating and self.exchange.migrations_changed()
         for key, _ in events:
             news |= self._read(key.data)
         now = clock.boottime()
@@ -120,6 +124,8 @@ class Daemon:
             self.due = now + self.config.interval
             self._ping()
             self._ask_machine(now)
+        elif self.liveness.witness.asked == now:  # the peer has just reported a lost LAN, and its guests wait
+            self._ping()
         if self.liveness.wants_ping() and self.asked != self.liveness.silent_since:
             self._ping()
             self._ping()
@@ -161,16 +167,20 @@ class Daemon:
         return min((end for end in ends if end > now), default=now + self.config.interval) + 0.01
 
     def _read(self, source: str) -> bool:
-        """Return true if the peer's facts may have changed."""
+        """Return true if the peer's facts may have changed, or if the peer waits for this reply to our ping."""
         if source == "ping":
+            before = self._switch_works()
             for sent in self.pinger.answers(MAX_REPLIES):
                 self.liveness.answered("switch", sent)
-        elif source in self.arp_probes:
+            return self._switch_works() != before
+        if source in self.arp_probes:
             if (asked := self.arp_probes[source].answered(MAX_DATAGRAMS)) is not None:
                 self.liveness.answered(source.removeprefix("arp/"), asked)
-        else:
-            return self._listen(self._frame if source == "frames" else lambda: self._datagram(source))
-        return False
+            return False
+        return self._listen(self._frame if source == "frames" else lambda: self._datagram(source))
+
+    def _switch_works(self) -> bool:
+        return self.liveness.witness.confirms(self.liveness.peer_deadtime)
 
     def _listen(self, read: Callable[[], tuple[str, Payload | None, bytes]]) -> bool:
         news = False
@@ -239,6 +249,8 @@ class Daemon:
         lasting["local/drills"] = ""  # this release has kc-drill
         if NO_RESET in self.liveness.reported:
             fresh |= promise(self.liveness.links(now))
+        if self._switch_works():
+            fresh["local/switch"] = ""
         if others := self.liveness.identity.duplicates(now):
             lasting["local/duplicates"] = others
         return {**self.local, **self.disks.facts, **faults, **fresh, **lasting}

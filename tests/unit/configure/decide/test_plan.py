@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 import timeit
 from copy import deepcopy
+from dataclasses import replace
 
 import pytest
 import yaml
@@ -12,13 +13,17 @@ import yaml
 from kisscluster.configure.decide import steps
 from kisscluster.configure.decide.plan import plan
 from tests.lint.project import ROOT
-from tests.unit.configure.planned import WEB, empty_nodes, planned, request_for
+from tests.unit.configure.planned import WEB, empty_nodes, request_for
 
 
 def test_the_files_are_those_of_the_last_release() -> None:
-    """The sample has what the collection of 0.3 wrote for these definitions, byte for byte."""
+    """The sample has what the collection of 0.3 wrote for these definitions, byte for byte.
+
+    A new guest gets the newest hardware that both nodes have, which was 7 for that release.
+    """
     sample = yaml.safe_load((ROOT / "tests/released/samples/written.yml").read_text())
-    made = planned(sample["definitions"], sample["numbers before"])
+    request = request_for(sample["definitions"], sample["numbers before"])
+    made = plan(request, [replace(node, hardware=list(range(1, 8))) for node in empty_nodes(request)])
     todo = [step for one in made.rounds for step in one]
     files = {f"{step.guest}.conf": step.text for step in todo if isinstance(step, steps.Define)}
     files |= {f"{step.guest}.res": step.text for step in todo if isinstance(step, steps.Attach)}

@@ -276,7 +276,7 @@ def test_a_compressed_attempt_that_fails_is_repeated_plain(node: FakeNode) -> No
         moving(node)
         settle(node, THERE)
         assert process.wait(30) == 0
-        assert fake.multifd() == [True, False] and fake.was_asked("quit")
+        assert fake.multifd() == [True, False, False] and fake.was_asked("quit")
     assert not (node.run / "plain/web1").exists()
 
 

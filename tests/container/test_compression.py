@@ -81,12 +81,10 @@ def test_the_guest_arrives_though_a_process_is_killed_half_way(pair: ContainerPa
 
 @pytest.mark.hours
 def test_plain_both_ways_with_the_last_release(pair: ContainerPair) -> None:
-    """After a downgrade, node2 even keeps reporting that it can compress."""
+    """The guest reaches node2 compressed. After the downgrade, that node even keeps reporting that it can compress."""
+    assert move(pair, "node1") < 0.6
     (pair.nodes["node2"].root / "root/old.deb").write_bytes(package.released(package.RELEASED[-1]).read_bytes())
     pair.run("node2", "dpkg -i /root/old.deb </dev/null", PATIENCE)
     pair.wait(lambda: ready(pair), PATIENCE, "both nodes are healthy")
-    for node in NODES:
-        assert move(pair, node) > 0.9
-    pair.run("node2", "rm /run/kisscluster/local/zstd")
-    for node in NODES:
+    for node in ("node2", "node1"):
         assert move(pair, node) > 0.9

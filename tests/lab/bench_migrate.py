@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager
 
 from kisscluster.base.exits import Failure
-from kisscluster.hypervisor import agent, multifd
+from kisscluster.hypervisor import agent
 from tests.lab import debian_guest, migration, package, setup
 from tests.lab.container import DISKS, ContainerPair
 from tests.lab.pair import NODES, STORAGE, other, wait
@@ -75,7 +75,6 @@ def by_qemu(pair: ContainerPair, node: str, vm: str) -> float:
     pair.run(there, f"mkdir -p /run/bare/{vm} && systemd-run --unit=bare {shlex.join(words)} -S -incoming {uri}")
     wait(lambda: status(pair, there, vm, "/run/bare") == "inmigrate", 30, "the bare QEMU listens", 0.02)
     with migration.monitor(pair, node, vm) as qmp:
-        multifd.switch(qmp, False)  # from its arrival
         qmp.execute("migrate", uri=uri)
         wait(lambda: qmp.execute("query-migrate")["status"] in ("completed", "failed"), PATIENCE, "QEMU has ended")
         wait(lambda: status(pair, there, vm, "/run/bare") == "paused", 30, "the guest has arrived", 0.02)

@@ -56,19 +56,22 @@ def request_and_follow(move: Move) -> int:
 
 def follow(move: Move) -> None:
     """Show the progress until the migration ends or --timeout expires. A signal cancels the migration."""
-    end, handed, progress = clock.monotonic() + move.call.timeout, 0.0, ""
+    end, handed, resumed, progress = clock.monotonic() + move.call.timeout, 0.0, 0.0, ""
     move.refresh()
     while move.facts.me.outgoing and clock.monotonic() < end:
         move.refresh()
         progress = move.local.run.read(f"migration/{move.name}") or ""
         if progress == "handed over" and not handed:
             handed = clock.monotonic()
+        if handed and move.facts.peer.running and not resumed:  # the old QEMU may need seconds more to end
+            resumed = clock.monotonic()
         move.call.draw(progress)
         if move.interrupted:
             enqueue(move.call.runner, "stop", [unit("migrate", move.name)])
             move.interrupted = False
     move.call.draw("")
-    outcome = f"was paused for at most {clock.monotonic() - handed + DOWNTIME / 1000:.1f} s" if handed else progress
+    pause = (resumed or clock.monotonic()) - handed + DOWNTIME / 1000
+    outcome = f"was paused for at most {pause:.1f} s" if handed else progress
     move.call.log(f"{move.name}: {outcome}")
 
 

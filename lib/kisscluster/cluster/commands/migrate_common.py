@@ -2,6 +2,7 @@
 
 import signal
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any
 
 from kisscluster.base import clock
@@ -12,11 +13,12 @@ from kisscluster.base.systemd import enqueue, unit
 from kisscluster.cluster.act import drbd
 from kisscluster.cluster.commands.common import POLL_INTERVAL, facts_of
 from kisscluster.cluster.commands.guest_socket import ENDS
+from kisscluster.cluster.decide.compression import Method
 from kisscluster.cluster.decide.migrate import FIRST_PORT, PORTS, abort_reason
 from kisscluster.cluster.decide.quorum import decide
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.state_files import LocalNode
-from kisscluster.hypervisor import qemu
+from kisscluster.hypervisor import multifd, qemu
 from kisscluster.hypervisor.qmp import Qmp
 
 QMP_TIMEOUT, CANCEL_TIMEOUT = 5.0, 20.0  # seconds for QEMU to answer, and to finish a cancellation
@@ -56,6 +58,9 @@ class Move:
     def missed(self, why: str) -> None:
         self.note("local/missed", f"{decide(self.node).kind}: {why[:MAX_REASON_LENGTH]}")
 
+    def method(self) -> Method | None:
+        return Method.parse(self.local.run.read(f"{METHOD}/{self.name}"))
+
     def own_port(self) -> int:
         return FIRST_PORT + min(kernel.minors(kernel.by_res()).get(self.name, [0])) % PORTS
 
@@ -79,11 +84,14 @@ class Move:
         return qemu.Process(self.call.run, self.name).gone(0)
 
     def tidy_up(self) -> None:
-        """Forbid two primaries. A StandAlone resource reconnects without that option."""
+        """Forbid two primaries, and end compression. A StandAlone resource reconnects without that option."""
         if not drbd.two_primaries(self.call.runner, self.name, False):
             state = kernel.read().get(self.name)
             if state is not None and state.connection != "StandAlone":
                 raise Failure(Exit.AGAIN, f"{self.name}: two primaries are still allowed")
+        if (method := self.method()) and method.compressed and not self.ended():
+            with suppress(Failure), self.connect() as qmp:
+                multifd.switch(qmp, False)  # after a downgrade, nobody would
         self.call.remove(self.local.run, f"{METHOD}/{self.name}")
 
     def close(self, mark: str) -> int:

@@ -46,7 +46,7 @@ def obey(move: Move, method: Method) -> None:
 
 def fall_back(move: Move, broke: bool) -> bool:
     """True if a compressed attempt `broke`. The next attempt is then plain, whoever requests it."""
-    method = Method.parse(move.local.run.read(f"{METHOD}/{move.name}"))
+    method = move.method()
     again = broke and method is not None and method.compressed
     move.call.write_or_remove(move.local.run, f"{PLAIN}/{move.name}", "yes" if again else "")
     return again
@@ -72,7 +72,7 @@ def listen(move: Move, port: int) -> str:
 
     The choice is stored first: the peer may have read it, so it must survive a restart of this command or of QEMU.
     """
-    method = Method.parse(move.local.run.read(f"{METHOD}/{move.name}"))
+    method = move.method()
     if (info := move.qmp("query-migrate")) is None:
         return ""
     if "socket-address" not in info and "status" not in info:

@@ -25,11 +25,13 @@ EXTRA = """-bios /usr/share/ovmf/OVMF.fd -smbios type=11,value=io.systemd.stub.k
 -blockdev driver=file,node-name=start,read-only=on,filename=/srv/start.raw
 -device virtio-blk-pci,drive=start,bootindex=0,addr=0x1d
 -blockdev driver=file,node-name=files,read-only=on,filename=/srv/files.tar
--device virtio-blk-pci,drive=files,addr=0x1e""".replace("\n", " ")
+-device virtio-scsi-pci,id=more,addr=0x1e -device scsi-hd,bus=more.0,drive=files""".replace("\n", " ")
 DEBIAN = {"memory": MEMORY, "hardware": 2, "disk": "scsi", "extra": f'"{EXTRA}"'}
 # The guest reads a node's /usr into its page cache, which lasts while the device is open
 FILES = f"tar -c /usr | head -c {MEMORY}M > /srv/files.tar"
-USE_MEMORY = "sleep infinity < /dev/vdb > /dev/null 2>&1 & busybox cat /dev/vdb > /dev/null"
+USE_MEMORY = """disk=/dev/$(grep -l 1 /sys/block/sd?/ro | cut -d/ -f4)
+sleep infinity < $disk > /dev/null 2>&1 &
+busybox cat $disk > /dev/null"""
 
 
 @contextmanager
@@ -55,7 +57,7 @@ def use_memory(pair: ContainerPair, node: str, vm: str) -> None:
     where = str(pair.nodes[node].root_path(f"/run/kisscluster/vm/{vm}"))
     wait(lambda: agent.listens(where), PATIENCE, "Debian has booted", 1)
     with agent.Agent(where, 60) as guest:
-        started = guest.execute("guest-exec", 60, path="/bin/sh", arg=["-c", USE_MEMORY])
+        started = guest.execute("guest-exec", 60, path="/bin/sh", arg=["-c", USE_MEMORY], **{"capture-output": True})
         assert isinstance(started, dict)
 
         def has_ended() -> bool:

@@ -7,6 +7,7 @@ import os
 import shlex
 import shutil
 import time
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import pytest
@@ -392,3 +393,30 @@ def test_the_battery_sets_a_deadline_for_migrations_until_the_power_returns(node
         shows(node, "OL", *values)
         node.call("kc-power")
     assert not (node.run / "deadline/power").exists()
+
+
+def test_a_power_cut_during_a_reboot_limits_the_migrations(node: FakeNode) -> None:
+    with_ups(node, "OL", "primary")
+    node.facts({"local/leaving": "", "local/running/web1": ""})
+    deadline = node.run / "deadline/power"
+    with ThreadPoolExecutor() as pool:
+        watching = pool.submit(node.call, "kc-power", "--watch")
+        try:
+            shows(node, "OB", "battery.runtime: 600")
+            until(deadline.exists)
+            shows(node, "OL")
+            until(lambda: not deadline.exists())
+        finally:
+            node.facts({"local/running/web1": None})
+    assert watching.result().returncode == 0
+
+
+def test_with_one_ups_no_guest_leaves_if_the_battery_would_not_outlast_them_all(node: FakeNode) -> None:
+    with_ups(node, "OB")
+    file = node.etc / "vm/web1.conf"
+    file.write_text(file.read_text().replace("memory = 64", "memory = 65536"))
+    node.facts({"local/running/web1": ""})
+    shows(node, "OB", "battery.runtime: 600")
+    with node.beating():
+        done = node.call("kc-power")
+    assert "action=nothing" in done.stdout and "would not outlast the migrations" in done.stdout

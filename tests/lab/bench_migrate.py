@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager
 
 from kisscluster.base.exits import Failure
-from kisscluster.hypervisor import agent, multifd
+from kisscluster.hypervisor import agent
 from tests.lab import debian_guest, migration, package, setup
 from tests.lab.container import DISKS, ContainerPair
 from tests.lab.pair import NODES, STORAGE, other, wait
@@ -25,11 +25,13 @@ EXTRA = """-bios /usr/share/ovmf/OVMF.fd -smbios type=11,value=io.systemd.stub.k
 -blockdev driver=file,node-name=start,read-only=on,filename=/srv/start.raw
 -device virtio-blk-pci,drive=start,bootindex=0,addr=0x1d
 -blockdev driver=file,node-name=files,read-only=on,filename=/srv/files.tar
--device virtio-blk-pci,drive=files,addr=0x1e""".replace("\n", " ")
+-device virtio-scsi-pci,id=more,addr=0x1e -device scsi-hd,bus=more.0,drive=files""".replace("\n", " ")
 DEBIAN = {"memory": MEMORY, "hardware": 2, "disk": "scsi", "extra": f'"{EXTRA}"'}
 # The guest reads a node's /usr into its page cache, which lasts while the device is open
 FILES = f"tar -c /usr | head -c {MEMORY}M > /srv/files.tar"
-USE_MEMORY = "sleep infinity < /dev/vdb > /dev/null 2>&1 & busybox cat /dev/vdb > /dev/null"
+USE_MEMORY = """disk=/dev/$(grep -l 1 /sys/block/sd?/ro | cut -d/ -f4)
+sleep infinity < $disk > /dev/null 2>&1 &
+busybox cat $disk > /dev/null"""
 
 
 @contextmanager
@@ -55,7 +57,7 @@ def use_memory(pair: ContainerPair, node: str, vm: str) -> None:
     where = str(pair.nodes[node].root_path(f"/run/kisscluster/vm/{vm}"))
     wait(lambda: agent.listens(where), PATIENCE, "Debian has booted", 1)
     with agent.Agent(where, 60) as guest:
-        started = guest.execute("guest-exec", 60, path="/bin/sh", arg=["-c", USE_MEMORY])
+        started = guest.execute("guest-exec", 60, path="/bin/sh", arg=["-c", USE_MEMORY], **{"capture-output": True})
         assert isinstance(started, dict)
 
         def has_ended() -> bool:
@@ -75,7 +77,6 @@ def by_qemu(pair: ContainerPair, node: str, vm: str) -> float:
     pair.run(there, f"mkdir -p /run/bare/{vm} && systemd-run --unit=bare {shlex.join(words)} -S -incoming {uri}")
     wait(lambda: status(pair, there, vm, "/run/bare") == "inmigrate", 30, "the bare QEMU listens", 0.02)
     with migration.monitor(pair, node, vm) as qmp:
-        multifd.switch(qmp, False)  # from its arrival
         qmp.execute("migrate", uri=uri)
         wait(lambda: qmp.execute("query-migrate")["status"] in ("completed", "failed"), PATIENCE, "QEMU has ended")
         wait(lambda: status(pair, there, vm, "/run/bare") == "paused", 30, "the guest has arrived", 0.02)

@@ -16,7 +16,7 @@ from kisscluster.cluster.decide.start_order import too_small
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.capacity import all_guests, node_capacity
 from kisscluster.cluster.observe.last_good_config import known_vms
-from kisscluster.cluster.observe.migration_queue import DEADLINE_AGE, DEADLINES
+from kisscluster.cluster.observe.migration_queue import DEADLINE_AGE, DEADLINES, migrants
 from kisscluster.cluster.observe.state_files import LocalNode, read_own_flag
 from kisscluster.power import nut, rules, ups_status
 from kisscluster.power.rules import Facts, Report, Step
@@ -29,6 +29,7 @@ HOLD, OWED = "power/hold", "power/wake"  # these two survive a reboot
 DEADLINE = f"{DEADLINES}/power"
 OURS = "battery"  # the text of a standby flag that kc-power has set
 QUERY_TIMEOUT, POLL_INTERVAL, MAX_OUTPUT_LENGTH = 5.0, 1.0, 4000  # seconds; characters
+WATCH_INTERVAL = 2.0  # seconds
 READING_AGE = 20.0  # seconds: at most, by kc-power.timer
 LOGIN_INTERVAL = 60.0  # seconds between two checks of an upsmon that was logged in
 SENTENCES = {
@@ -44,6 +45,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     how.add_argument("--low", action="store_true", help="for upsmon: reboot this node, unless it has mains power")
     unit_option(how, "--boot")
     unit_option(how, "--leave")
+    unit_option(how, "--watch")
 
 
 def own_report(call: Call, state: str, role: str) -> Report:
@@ -90,7 +92,7 @@ def record_wake(call: Call, local: LocalNode, me: Report, node: NodeFacts) -> bo
 
 def observe(call: Call, local: LocalNode, ups: Ups) -> Facts:
     config, node = local.config, state_files.node_facts(local)
-    peer, vms, obstacle = peer_report(call, node), list[VmFacts](), ""
+    peer, vms, obstacle, too_slow = peer_report(call, node), list[VmFacts](), "", False
     me = periodic_report(call, ups, peer)
     me = me._replace(wakes=record_wake(call, local, me, node), room=False)
     if me.cut or peer.cut:
@@ -101,10 +103,14 @@ def observe(call: Call, local: LocalNode, ups: Ups) -> Facts:
         # a guest without a readable configuration, or with more queues than the peer's QEMU would have
         stuck = running - {vm.name for vm in vms} | running & set(call.run.names("local/queues"))
         obstacle = f"{min(stuck)}: it cannot be live-migrated" if stuck else "".join(errors[:1])
+        seconds = [guest.seconds for guest in migrants(local, running_here(local, guests))]
+        # without a runtime, only each single migration has a limit
+        needed = sum(seconds) if ups.runtime else max(seconds, default=0.0)
+        too_slow = needed > time_for_migrations(local, ups.runtime)
     standby, lasted = read_own_flag(local, "standby"), clock.boottime() - me.since
     ours = standby.yes and standby.text == OURS
-    delay = config.battery_delay
-    return Facts(me, peer, node, vms, lasted, ups.off_delay, delay, config.second, ours, obstacle, ups.words)
+    delay, second = config.battery_delay, config.second
+    return Facts(me, peer, node, vms, lasted, ups.off_delay, delay, second, ours, obstacle, ups.words, too_slow)
 
 
 def why_unmonitored(call: Call, local: LocalNode, ups: Ups) -> str:
@@ -136,10 +142,14 @@ def logging_errors(call: Call) -> Iterator[None]:
         call.log(error_text(error))
 
 
+def time_for_migrations(local: LocalNode, runtime: float) -> float:
+    stop = max(map(stop_duration, running_here(local, known_vms(local)[0])), default=0.0)
+    return rules.migration_time(runtime, stop)
+
+
 def set_deadline(call: Call, local: LocalNode, runtime: float) -> None:
     """No migration begins that the battery would not outlast."""
-    stop = max(map(stop_duration, running_here(local, known_vms(local)[0])), default=0.0)
-    call.write(call.run, DEADLINE, f"{clock.boottime() + rules.migration_time(runtime, stop):.0f}")
+    call.write(call.run, DEADLINE, f"{clock.boottime() + time_for_migrations(local, runtime):.0f}")
 
 
 def shut_down(call: Call) -> None:
@@ -306,12 +316,29 @@ def wait_for_peer(call: Call) -> int:
     return Exit.OK
 
 
+def watch_battery(call: Call) -> int:
+    """Keep the deadline current while guests leave this node. The power may fail or return during those minutes."""
+    local = load_node(call)
+    while call.run.has("local/leaving") and call.run.names("local/running") and not call.dry:
+        ups = nut.read(call.runner)
+        if ups is None or call.run.has(ENDING):  # at low battery the deadline stands
+            break
+        if ups.supply == rules.MAINS:
+            call.remove(call.run, DEADLINE)
+        elif ups.supply == rules.BATTERY or (ups.supply == rules.LOW and not call.run.has(DEADLINE)):
+            set_deadline(call, local, ups.runtime)
+        clock.sleep(WATCH_INTERVAL)
+    return Exit.OK
+
+
 def work(call: Call) -> int:
     call.runner.timeout = QUERY_TIMEOUT
     if call.options.low:  # takes no lock: it must not wait for a power_on command
         return answer_upsmon(call)
     if call.options.boot:
         return wait_for_power(call)
+    if call.options.watch:
+        return watch_battery(call)
     if call.options.leave:
         return wait_for_peer(call)
     with call.locked("lock/power"):

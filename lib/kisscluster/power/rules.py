@@ -73,6 +73,7 @@ class Facts(NamedTuple):
     our_standby: bool  # kc-power has set it, and no administrator
     obstacle: str = ""  # one that `vms` does not show
     words: frozenset[str] = frozenset()  # of ups.status, which is all that upsmon reads
+    too_slow: bool = False  # the battery would not outlast the migrations of all guests
 
 
 class Step(NamedTuple):
@@ -181,6 +182,8 @@ def _obstacle(facts: Facts) -> str:
         return "the peer cannot run guests now"
     if not facts.peer.room:
         return "the peer has not confirmed that it has memory for all guests"
+    if facts.too_slow and _saves_battery(facts):  # this node would not get empty, and so would save nothing
+        return "the battery would not outlast the migrations"
     for vm in facts.vms:
         if not vm.me.same or vm.unfinished:
             return f"{vm.name}: its disks are not the same on both nodes"

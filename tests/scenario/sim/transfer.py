@@ -5,7 +5,7 @@ Sizes are in MiB, speeds in MiB/s.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -117,11 +117,14 @@ class Transfer:
         return {"total-time": int(self.seconds * 1000), "ram": ram, "cpu-throttle-percentage": self.throttle}
 
 
-def steered(load: Load, hardware: Hardware) -> Iterator[Pace]:
-    """One migration under kc-migrate's rules, without a cluster around it. Yields what kc-migrate sees."""
+def steered(load: Load, hardware: Hardware, link: Callable[[float], float] = lambda seconds: 1.0) -> Iterator[Pace]:
+    """One migration under kc-migrate's rules, without a cluster around it. Yields what kc-migrate sees.
+
+    `link`: the share of the link that it gets at each time.
+    """
     compressed = choose(hardware.speed, hardware.compression).compressed
     pace, transfer = Pace(), Transfer(load, hardware, compressed, parameters(Pace()))
-    while transfer.step(hardware.speed) is None:
+    while transfer.step(hardware.speed * link(transfer.seconds)) is None:
         pace = pace.after(Report.parse(transfer.report()))
         transfer.parameters = parameters(pace)
         yield pace

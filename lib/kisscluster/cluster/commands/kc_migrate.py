@@ -58,20 +58,24 @@ def request_and_follow(move: Move) -> int:
 
 def follow(move: Move) -> None:
     """Show the progress until the migration ends or --timeout expires. A signal cancels the migration."""
-    end, handed, progress = clock.monotonic() + time_to_wait(move.call, move.local, [move.vm]), 0.0, ""
+    end = clock.monotonic() + time_to_wait(move.call, move.local, [move.vm])
+    handed, resumed, progress = 0.0, 0.0, ""
     move.refresh()
     while move.facts.me.outgoing and clock.monotonic() < end:
         move.refresh()
         progress = move.local.run.read(f"migration/{move.name}") or ""
         if progress == "handed over" and not handed:
             handed = clock.monotonic()
+        if handed and move.facts.peer.running and not resumed:  # the old QEMU may need seconds more to end
+            resumed = clock.monotonic()
         move.call.draw(progress)
         if move.interrupted:
             enqueue(move.call.runner, "stop", [unit("migrate", move.name)])
             move.interrupted = False
     move.call.draw("")
     last_step = LONG_PAUSE if move.local.run.has(f"busy/{move.name}") else SHORT_PAUSE
-    outcome = f"was paused for at most {clock.monotonic() - handed + last_step:.1f} s" if handed else progress
+    pause = (resumed or clock.monotonic()) - handed + last_step
+    outcome = f"was paused for at most {pause:.1f} s" if handed else progress
     move.call.log(f"{move.name}: {outcome}")
 
 

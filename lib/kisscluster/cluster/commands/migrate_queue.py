@@ -9,9 +9,9 @@ from kisscluster.base.config import Vm
 from kisscluster.base.durations import about
 from kisscluster.cluster.commands.kc_vm_stop import stop_duration
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
-from kisscluster.cluster.decide.migration_order import arrivals, free_slots, in_time, is_sending, leave_time
+from kisscluster.cluster.decide.migration_order import BRIEF, arrivals, free_slots, in_time, is_sending, leave_time
 from kisscluster.cluster.decide.migration_pace import TOO_BUSY, is_quieter
-from kisscluster.cluster.decide.plan import DROP, SEND, Action
+from kisscluster.cluster.decide.plan import DROP, FAILBACK, SEND, Action
 from kisscluster.cluster.observe import migration_sizes
 from kisscluster.cluster.observe.migration_queue import migrants, time_budget
 from kisscluster.cluster.observe.state_files import LocalNode
@@ -22,12 +22,23 @@ WAIT = 3600  # seconds: the default of --timeout for commands that wait for migr
 def schedule(
     local: LocalNode, node: NodeFacts, vms: list[Vm], facts: list[VmFacts], actions: list[Action]
 ) -> list[Action]:
-    """Leave only those migrations in the plan that may begin now. A guest that is shutting down does not migrate."""
-    wanted = {action.vm for action in actions if action.verb == SEND} - set(local.run.names("local/stopping"))
-    sending = {vm.name for vm in facts if is_sending(vm)}
-    busy = sum(guest.seconds for guest in migrants(local, [vm for vm in vms if vm.name in sending]))
+    """Leave only those migrations in the plan that may begin now.
+
+    A guest that is shutting down does not migrate, and a failback waits for the guest's backup.
+    """
+    sends = [action for action in actions if action.verb == SEND]
+    wanted = {one.vm for one in sends if not (one.reason == FAILBACK and local.run.has(f"backup/{one.vm}"))}
+    wanted -= set(local.run.names("local/stopping"))
+    sending = {vm.name for vm in facts if uses_link(local, vm)}
+    running = migrants(local, [vm for vm in vms if vm.name in sending])
     waiting = migrants(local, [vm for vm in vms if vm.name in wanted])
-    return in_time(actions, waiting, busy, free_slots(facts), time_budget(local, node))
+    return in_time(actions, waiting, running, free_slots(facts), time_budget(local, node))
+
+
+def uses_link(local: LocalNode, vm: VmFacts) -> bool:
+    """A peer that has no memory for the guest never begins to receive it."""
+    is_new = (local.run.age(f"local/outgoing/{vm.name}") or 0.0) < BRIEF
+    return is_sending(vm) and (is_new or bool(vm.peer.incoming))
 
 
 def retries(local: LocalNode, vms: list[Vm], facts: list[VmFacts]) -> list[Action]:

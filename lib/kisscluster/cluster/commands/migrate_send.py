@@ -45,6 +45,7 @@ def send(move: Move) -> int:
                 why = send_memory(move, steering)
             if why:
                 attempt(move, io_threads.reset_priority)
+                steering.restore()
             if again := migrate_method.fall_back(move, why.startswith(BROKE)):
                 why += "; it is tried again without compression"
             move.note("migration", f"failed: {why}" if why else "handed over")
@@ -57,13 +58,14 @@ def send(move: Move) -> int:
     while clock.monotonic() < end:
         move.refresh()
         if settled(move.node, move.facts):
-            return send_again(move) if again else move.close("outgoing")
+            by_hand = not should_move(decide(move.node), move.node, move.facts)  # otherwise kc-failover asks again
+            return send_again(move) if again and by_hand else move.close("outgoing")
     raise Failure(Exit.AGAIN, f"{move.name}: the peer has not finished its part of the migration")
 
 
 def send_again(move: Move) -> int:
     move.tidy_up()
-    request_migration(move.call, move.local, move.name, failback=move.call.run.has(f"failback/{move.name}"))
+    request_migration(move.call, move.local, move.name)
     move.refresh()
     return send(move)
 
@@ -73,7 +75,7 @@ def send_memory(move: Move, steering: Steering) -> str:
 
     Raises Failure AGAIN if QEMU does not answer, so that the outcome is unknown.
     """
-    begun, why, end = False, "", clock.monotonic() + READY_TIMEOUT
+    begun, why, end = False, steering.refusal(), clock.monotonic() + READY_TIMEOUT
     while True:
         move.refresh()
         info = move.qmp("query-migrate")

@@ -5,7 +5,9 @@ from typing import Any
 
 from kisscluster.cluster.commands.migrate_common import DONE_TIMEOUT, Move
 from kisscluster.cluster.decide.migration_pace import (
+    MAX_SLOWED,
     SMOOTHING,
+    TOO_BUSY,
     Pace,
     Progress,
     Report,
@@ -13,12 +15,13 @@ from kisscluster.cluster.decide.migration_pace import (
     parameters,
     time_left,
 )
-from kisscluster.cluster.decide.migration_time import duration
+from kisscluster.cluster.decide.migration_time import duration, slowed_time
 from kisscluster.cluster.decide.quorum import NONE, decide
 from kisscluster.cluster.observe import migration_sizes
 from kisscluster.cluster.observe.migration_queue import time_budget
 
 MIN_SPEED = 10.0  # MiB/s that any working storage link carries
+QEMU_THROTTLE = {"cpu-throttle-initial": 20, "cpu-throttle-increment": 10, "max-cpu-throttle": 99}  # its defaults
 PUBLISH_INTERVAL = 5.0  # seconds; the first time takes twice as long, so that a brief migration publishes nothing
 
 
@@ -35,6 +38,14 @@ class Steering:
         expected = duration(migration_sizes.link(self.move.local), self.weight)
         return DONE_TIMEOUT + max(self.move.vm.memory / MIN_SPEED, 2 * expected)
 
+    def is_needed(self) -> bool:
+        return not self.move.call.run.has(f"failback/{self.move.name}") or decide(self.move.node).kind == NONE
+
+    def refusal(self) -> str:
+        """A failback that would be given up does not even begin."""
+        slowed = slowed_time(migration_sizes.link(self.move.local), self.weight)
+        return TOO_BUSY if slowed > MAX_SLOWED and not self.is_needed() else ""
+
     def apply(self) -> None:
         """Call this before the migration begins, too: QEMU keeps the parameters of an earlier attempt."""
         wanted = parameters(self.pace)
@@ -44,13 +55,18 @@ class Steering:
     def follow(self, info: dict[str, Any]) -> str:
         """Take QEMU's report. Return why the migration must be given up, or ""."""
         move = self.move
-        self.pace = pace = self.pace.after(Report.parse(info))
-        self.apply()
+        pace, time = self.pace.after(Report.parse(info)), time_budget(move.local, move.node)
         left = time_left(pace, self.weight)
+        self.pace = pace = pace.judged(left, time)
+        self.apply()
         shown = left if pace.now.seconds >= SMOOTHING else 0.0
         self.show(Progress(pace.now.left, pace.speed, shown, pace.now.throttle, pace.slowed))
-        needed = not move.call.run.has(f"failback/{move.name}") or decide(move.node).kind == NONE
-        return give_up(pace, left, time_budget(move.local, move.node), needed)
+        return give_up(pace, left, time, self.is_needed())
+
+    def restore(self) -> None:
+        """For a guest that stays. An older release would keep our limit for its own migrations."""
+        if self.applied:
+            self.move.qmp("migrate-set-parameters", **QEMU_THROTTLE)
 
     def show(self, progress: Progress) -> None:
         with suppress(OSError):  # a full /run must not leave the guest throttled and unwatched

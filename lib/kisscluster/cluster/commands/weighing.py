@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 LIGHT = 5.0  # seconds on the link; a guest that needs less is not worth a sample
 MAX_AGE, RETRY = 900.0, 120.0  # seconds: of a sample, and between two starts of the unit
 SOON, LATE = 5.0, 60.0  # seconds after which the pages are read again
+MAX_DROP = 0.8
 QUEUED = "weighing"
 
 
@@ -36,9 +37,13 @@ def record_node(call: Call, local: LocalNode) -> None:
 
 
 def record_speed(call: Call, local: LocalNode, speed: float, folder: str) -> None:
-    """Keep a measurement, unless it shared the link with a resync or with another migration in `folder`."""
+    """Keep a measurement, unless it shared the link with a resync or with another migration in `folder`.
+
+    It also shares the link with the guests' writes, so a single one lowers the record only a little.
+    """
     resync = any(state.connection.startswith("Sync") for state in kernel.read().values())
     if speed and not resync and len(local.run.names(folder)) == 1:
+        speed = max(speed, MAX_DROP * LinkRecord.parse(local.run.read(LINK)).measured)
         call.write(local.run, LINK, str(LinkRecord(link_speed.card_speed(local.config.peer.storage), speed)))
 
 

@@ -11,6 +11,7 @@ from kisscluster.cluster.decide.plan import LATE, SEND, STOP, Action
 
 MAX_MIGRATIONS = 2  # one migration uses the link while the other's QEMU starts or ends; more would only share the link
 BRIEF = 10.0  # a longer migration gets the link for itself
+TOLERANCE = 1.25  # a forecast may be too long by this factor
 # A guest without a LAN is restarted only after PATIENCE, because the LAN may return. It migrates if that is at most
 # RESTART slower.
 PATIENCE, RESTART = 60.0, 120.0
@@ -33,6 +34,7 @@ class Budget(NamedTuple):
     seconds: float = inf
     restart: bool = False  # a guest that does not fit is restarted on the peer now
     binding: bool = False  # a migration that does not fit is given up
+    hurry: bool = False  # the guests are unreachable until they have arrived
 
 
 def budget(node: NodeFacts, deadline: float, unchanged: float) -> Budget:
@@ -42,7 +44,7 @@ def budget(node: NodeFacts, deadline: float, unchanged: float) -> Budget:
     lanless = 0.0 if node.lost_alone else unchanged
     restart = lanless >= PATIENCE
     seconds = min(deadline, RESTART + max(0.0, PATIENCE - lanless))
-    return Budget(seconds, restart, restart or node.me.leaving)
+    return Budget(seconds, restart, restart or node.me.leaving, hurry=True)
 
 
 def leave_time(longest_stop: float) -> float:
@@ -71,11 +73,28 @@ def free_slots(vms: list[VmFacts]) -> int:
     return MAX_MIGRATIONS - sum(is_sending(vm) or vm.peer.outgoing == SENDING for vm in vms)
 
 
-def in_time(actions: list[Action], guests: list[Migrant], busy: float, slots: int, time: Budget) -> list[Action]:
-    """Keep the SEND actions that may begin now. `busy`: for how long running migrations still need the link."""
+def turns(guests: list[Migrant], running: list[Migrant], time: Budget) -> list[tuple[Migrant, float, bool]]:
+    """As arrivals(), after the `running` migrations. In a hurry, much quicker guests do not wait for the longest."""
+    busy = sum(guest.seconds for guest in running)
+    if not (time.hurry and running):
+        return list(arrivals(guests, busy, time.seconds))
+    longest = max(running, key=lambda guest: guest.seconds)
+    quick = [guest for guest in guests if 2 * guest.seconds < longest.seconds and guest.order <= longest.order]
+    first = list(arrivals(quick, busy - longest.seconds, time.seconds))
+    busy += sum(guest.seconds for guest, _, fits in first if fits)
+    return [*first, *arrivals([guest for guest in guests if guest not in quick], busy, time.seconds)]
+
+
+def in_time(
+    actions: list[Action], guests: list[Migrant], running: list[Migrant], slots: int, time: Budget
+) -> list[Action]:
+    """Keep the SEND actions that may begin now. A guest that only just misses a deadline tries if the link is idle."""
     wanted = {action.vm: action for action in actions if action.verb == SEND}
     out = [action for action in actions if action.verb != SEND]
-    for guest, begin, fits in arrivals(guests, busy, time.seconds):
+    queue = turns(guests, running, time)
+    if not (time.hurry or running or any(fits for _, _, fits in queue)):
+        queue = turns(guests, running, time._replace(seconds=TOLERANCE * time.seconds))
+    for guest, begin, fits in queue:
         action = wanted[guest.name]
         if not fits:
             why = f"{action.reason}; it would arrive only in {about(begin + guest.seconds)}"

@@ -7,7 +7,7 @@ from math import inf
 from typing import Any, NamedTuple
 
 from kisscluster.base.durations import about
-from kisscluster.cluster.decide.migration_order import Budget
+from kisscluster.cluster.decide.migration_order import TOLERANCE, Budget
 from kisscluster.cluster.decide.migration_time import (
     LONG_PAUSE,
     MAX_THROTTLE,
@@ -20,12 +20,11 @@ from kisscluster.cluster.decide.migration_time import (
 
 PAGES = 256  # in a MiB
 SMOOTHING = 2.0  # the speed is an average over about this time
-RELIABLE = 20.0  # after this time the speed is known well enough to give up
+MAX_OVERDUE = 20.0  # for so long the forecast may be too long: DRBD takes the link in bursts
 MIN_SPEED = 0.01
 HEAVY = 50  # percent of throttle
 MAX_SLOWED = 55.0  # for a migration that nobody needs now; giving up takes a moment more
 MAX_CRAWL = 60.0  # at the highest throttle without progress
-TOLERANCE = 1.25  # the forecast may be too long by this factor
 MIN_RETRY, MAX_RETRY = 3600.0, 12 * 3600.0
 TOO_BUSY = "it is too busy to migrate without being slowed down"
 
@@ -64,6 +63,7 @@ class Pace(NamedTuple):
     round_size: float = 0.0
     slowed: float = 0.0  # time under a heavy throttle
     crawled: float = 0.0  # time at the highest one, while that did not help
+    fitted: float = 0.0  # the last time at which the forecast fitted into the budget
 
     def after(self, new: Report) -> "Pace":
         passed = new.seconds - self.now.seconds
@@ -79,7 +79,11 @@ class Pace(NamedTuple):
             new.left if is_new_round else self.round_size,
             self.slowed + (passed if self.now.throttle >= HEAVY else 0.0),
             self.crawled + passed if self.now.throttle == MAX_THROTTLE and self.stalled else 0.0,
+            self.fitted if self.now.seconds else new.seconds,
         )
+
+    def judged(self, left: float, time: Budget) -> "Pace":
+        return self._replace(fitted=self.now.seconds) if left <= TOLERANCE * time.seconds else self
 
     @property
     def stalled(self) -> bool:
@@ -111,7 +115,7 @@ def time_left(pace: Pace, weight: Weight) -> float:
         # The zeroes may come first or last, so each forecast can be far too long
         rest = min(by_pages, (weight.used - now.sent) / speed) if weight.used > now.sent else by_pages
         return rest + sending_time(min(weight.hot, weight.rate * (now.seconds + rest)), speed, weight)
-    speed = max(MIN_SPEED, pace.speed)
+    speed = max(MIN_SPEED, pace.speed, now.sent / (now.seconds or inf))  # a dip passes
     running = (100 - now.throttle) / 100
     # QEMU counts a page once in a round. It misses the rewrites of a stalled guest, and those in the long first round
     rate = max(now.dirtied / running, weight.rate if pace.stalled or pace.rounds <= 2 else 0.0)
@@ -128,7 +132,7 @@ def give_up(pace: Pace, left: float, time: Budget, needed: bool) -> str:
         return f"it changes its memory too fast, even when it is slowed down by {MAX_THROTTLE} %"
     if time.binding and time.seconds <= 0:
         return "no time is left"
-    if time.binding and pace.now.seconds >= RELIABLE and left > TOLERANCE * time.seconds:
+    if time.binding and pace.now.seconds - pace.fitted >= MAX_OVERDUE:
         return f"it would take {about(left)} more, and only {about(time.seconds)} are left"
     return ""
 

@@ -1,5 +1,6 @@
 """How long a live migration takes. Sizes are in MiB, speeds in MiB/s, and times in seconds."""
 
+from collections.abc import Iterator
 from typing import NamedTuple
 
 GIGABIT = 112.0  # what TCP carries over a link of 1 Gbit/s
@@ -44,20 +45,31 @@ def next_throttle(throttle: int) -> int:
     return min(MAX_THROTTLE, 100 - (100 - throttle) // 2)
 
 
-def sending_time(left: float, speed: float, weight: Weight, throttle: int = 0, stalled: int = 0) -> float:
-    """Each round sends what the guest changed during the one before. QEMU throttles after every second stalled one."""
-    total, pause = 0.0, LONG_PAUSE if throttle or stalled else SHORT_PAUSE
+def rounds(left: float, speed: float, weight: Weight, throttle: int, stalled: int) -> Iterator[tuple[float, int]]:
+    """The time and the throttle of each round. It sends what the guest changed during the one before.
+
+    QEMU throttles after every second stalled round.
+    """
+    pause = LONG_PAUSE if throttle or stalled else SHORT_PAUSE
     for _ in range(MAX_ROUNDS):
         seconds = left / speed
-        total += seconds
+        yield seconds, throttle
         if seconds <= pause:
-            break
+            return
         sent, left = left, min(weight.hot, weight.rate * (100 - throttle) / 100 * seconds)
         if left > STALLED * sent:
             pause, stalled = LONG_PAUSE, stalled + 1
             if stalled % 2 == 0:
                 throttle = next_throttle(throttle)
-    return total
+
+
+def sending_time(left: float, speed: float, weight: Weight, throttle: int = 0, stalled: int = 0) -> float:
+    return sum(seconds for seconds, _ in rounds(left, speed, weight, throttle, stalled))
+
+
+def slowed_time(link: Link, weight: Weight) -> float:
+    """For how long a migration would throttle the guest."""
+    return sum(seconds for seconds, throttle in rounds(weight.used, speed_of(link, weight), weight, 0, 0) if throttle)
 
 
 def duration(link: Link, weight: Weight) -> float:

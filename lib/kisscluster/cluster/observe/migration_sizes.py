@@ -14,6 +14,7 @@ from kisscluster.cluster.observe.state_files import LocalNode
 
 LINK, ZSTD, SAMPLES = "link", "local/zstd", "weight"  # state files; the last is a folder
 MIN_RATIO = 0.01
+MEASUREMENT_AGE = 86400.0  # seconds
 
 
 def numbers(text: str | None, count: int) -> list[float]:
@@ -68,8 +69,13 @@ def compression_speed(local: LocalNode, whose: str = "") -> float:
 
 
 def link(local: LocalNode) -> Link:
-    """The last measurement, or else what the network card reports."""
+    """The last measurement, or else what the network card reports.
+
+    A measurement expires: if a bad one kept all guests from migrating, nothing would measure again.
+    """
     record = LinkRecord.parse(_read(local, LINK))
+    if record.card and (local.run.age(LINK) or 0.0) > MEASUREMENT_AGE:
+        record = LinkRecord(record.card)
     speed = record.measured or GIGABIT * record.card / 1000 or GIGABIT
     return Link(speed, compression_speed(local) if compression_speed(local, "peer/") else 0.0)
 

@@ -12,8 +12,9 @@ TWENTY_GIB = 186.0
 
 
 def chosen(seconds, busy=0.0, slots=2, time=None, orders=None):
+    running = [Migrant("running", 50, busy)] if busy else []
     guests = [Migrant(name, (orders or {}).get(name, 50), needs) for name, needs in seconds.items()]
-    actions = in_time([Action("send", name, "why") for name in seconds], guests, busy, slots, time or Budget())
+    actions = in_time([Action("send", name, "why") for name in seconds], guests, running, slots, time or Budget())
     return [f"{action.verb} {action.vm}" for action in actions]
 
 
@@ -54,6 +55,22 @@ def test_a_guest_that_cannot_fit_takes_no_time_from_the_others():
     (0, ["send web", "late db"]), (59, ["late web", "late db"]), (60, ["stop web", "stop db"])])
 def test_without_a_lan_a_slow_guest_is_restarted_after_a_minute(lanless, expected):
     assert chosen({"db": 600, "web": 150}, time=budget(node(NO_LAN), inf, lanless)) == expected
+
+
+def test_without_a_lan_a_quick_guest_does_not_wait_for_a_long_migration():
+    time = budget(node(NO_LAN), inf, 60)
+    assert chosen({"dc": 12, "mail": 100}, busy=140, slots=1, time=time) == ["send dc", "stop mail"]
+    assert chosen({"dc": 12}, busy=140, slots=1, time=Budget(1500)) == []
+
+
+def test_a_lan_that_is_only_lost_has_the_same_limit_and_costs_no_restart():
+    time = budget(node(NO_LAN._replace(lan="lost"), lost_alone=True), inf, 500)
+    assert chosen({"db": 600, "web": 150}, time=time) == ["send web", "late db"]
+
+
+def test_the_last_guest_tries_if_it_only_just_misses_the_deadline():
+    assert chosen({"db": 1000}, time=Budget(985)) == ["send db"]
+    assert chosen({"db": 1300}, time=Budget(985)) == ["late db"]
 
 
 def test_only_a_shutdown_gives_up_a_migration_for_its_deadline():

@@ -22,10 +22,14 @@ from tests.scenario.sim.transfer import Hardware, Load, steered
 PLAIN = [Hardware(compression=0, qemu=7), Hardware(compression=0)]
 
 
-def first_reason(load, hardware, weight, needed=True, seconds=None):
-    for pace in islice(steered(load, hardware), 50_000):
+def first_reason(load, hardware, weight, needed=True, seconds=None, link=lambda seconds: 1.0):
+    fitted = 0.0
+    for pace in islice(steered(load, hardware, link), 50_000):
         time = Budget() if seconds is None else Budget(seconds - pace.now.seconds, binding=True)
-        if why := give_up(pace, time_left(pace, weight), time, needed):
+        left = time_left(pace, weight)
+        pace = pace._replace(fitted=fitted).judged(left, time)
+        fitted = pace.fitted
+        if why := give_up(pace, left, time, needed):
             return why, pace
     return "", pace
 
@@ -74,6 +78,14 @@ def test_a_migration_that_cannot_end_in_time_is_given_up_early(seconds, given_up
     why, pace = first_reason(LARGE, PLAIN[1], LARGE.weight(), seconds=seconds)
     assert bool(why) == given_up
     assert not given_up or pace.now.seconds < 21
+
+
+@pytest.mark.parametrize("hardware", [*PLAIN, Hardware(compression=131, qemu=7)], ids=str)
+def test_bursts_of_drbd_writes_are_no_reason_to_give_up(hardware):
+    """They take nine tenths of the link for three seconds in each minute."""
+    def link(seconds):
+        return 0.1 if seconds % 60 < 3 else 1.0
+    assert not first_reason(DATABASE, hardware, DATABASE.weight(), seconds=1100, link=link)[0]
 
 
 def test_unused_memory_is_no_reason_to_give_up():

@@ -110,6 +110,12 @@ class FakeNode:
         self._disk(vm, line, oos)
         self._kernel()
 
+    def progress(self, vm: str, done: str, finish: str) -> None:
+        """Add the lines of a running resync to what drbd() has written."""
+        with (self.base / f"proc.{vm}").open("a") as stream:
+            stream.write(f"\t[====>...............] sync'ed: {done}\n\tfinish: {finish}\n")
+        self._kernel()
+
     def _disk(self, vm: str, line: str, oos: int = 0) -> None:
         self.facts({f"drbd/{vm}": line})
         minor = 10 + int(re.sub(r"\D", "", vm))

@@ -182,6 +182,15 @@ def test_a_dead_node_is_one_message_with_the_guests_that_run_here_now(told: Told
     assert subject.startswith("demo: node2 recovered after ") and subject.endswith("; it was: node2 is dead")
 
 
+def test_the_progress_of_a_resync_repeats_no_message(told: Told) -> None:
+    told.stop("web1")
+    assert len(told.after_a_while()) == 1
+    for percent in (10, 60):
+        told.node.drbd("web2", "SyncTarget Secondary/Primary Inconsistent/UpToDate r", 100_000 - 1000 * percent)
+        told.node.progress("web2", f"{percent}.0% ({100 - percent}000/100000)K", "0:01:00 speed: 900 (900) K/sec")
+        assert f"resync at {percent} %" in told.node.call("kc-status").stdout and told.after_a_while() == []
+
+
 def test_of_two_nodes_one_tells(told: Told) -> None:
     """The second of kisscluster.conf leaves it to the first, as long as that says that it tells, and has a LAN."""
     told.stop("web1")

@@ -100,7 +100,7 @@ def test_how_old_a_copy_is(node: FakeNode) -> None:
     node.call("kc-quorum")
     assert mark.stat().st_mtime == 1_700_000_000
     line = next(line for line in node.call("kc-status").stdout.splitlines() if line.startswith("  web1"))
-    assert "copies differ since 2023-11-1" in line
+    assert "not mirrored (since 2023-11-1" in line
 
 
 def test_why_a_guest_is_away(node: FakeNode) -> None:

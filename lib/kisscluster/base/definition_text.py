@@ -28,6 +28,12 @@ def amount(size: int) -> str:
     return f"{size / GIB:.1f} GiB" if size >= GIB else f"{-(-size // MIB)} MiB"
 
 
+def duration(seconds: float) -> str:
+    if seconds > 5400:
+        return f"{seconds / 3600:.1f} h"
+    return f"{seconds / 60:.0f} min" if seconds > 90 else f"{max(seconds, 1):.0f} s"
+
+
 def yaml_value(value: object) -> str:
     import json  # slow to import, and kc-status rarely gets here
 

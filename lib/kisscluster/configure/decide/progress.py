@@ -1,12 +1,6 @@
 """The lines about a copy: how much there is, and how far it has come."""
 
-from kisscluster.base.definition_text import COPY_RATE, MIB, amount
-
-
-def duration(seconds: float) -> str:
-    if seconds > 5400:
-        return f"{seconds / 3600:.1f} h"
-    return f"{seconds / 60:.0f} min" if seconds > 90 else f"{max(seconds, 1):.0f} s"
+from kisscluster.base.definition_text import COPY_RATE, MIB, amount, duration
 
 
 def announcement(name: str, size: int) -> str:

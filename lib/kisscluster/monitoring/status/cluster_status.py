@@ -32,7 +32,7 @@ from kisscluster.cluster.observe.state_files import (
 from kisscluster.drill.api import ARMED, NOTE, PROGRESS, RESULT, Record, phase_of
 from kisscluster.guests.api import deleted_definitions
 from kisscluster.monitoring.notify.alarms import without_consequences
-from kisscluster.monitoring.status import during_drill, peer_problems, power_supply, problems, readiness
+from kisscluster.monitoring.status import during_drill, peer_problems, power_supply, problems, readiness, resync
 from kisscluster.monitoring.status.absent_guests import find_absent
 from kisscluster.monitoring.status.differences import Pair, find_differences, find_utc_clocks
 from kisscluster.monitoring.status.hung_disks import find_hung, find_resets, waiting_guests
@@ -50,7 +50,7 @@ def runs_on(local: LocalNode, node: NodeFacts, vm: VmFacts) -> str:
 
 
 def differs(local: LocalNode, vm: VmFacts, lacking: int | None) -> str:
-    """Since when the copies differ, and by how many MiB. What the peer writes alone is not known here."""
+    """Since when the disks are not mirrored, and how many MiB a resync must copy. What the peer writes alone is not known here."""
     if vm.me.drbd is None or vm.me.drbd.even:
         return ""
     if not vm.me.drbd.connected and not vm.me.ahead:
@@ -220,6 +220,7 @@ def gather(local: LocalNode) -> Facts:
     node, decision = seen.node, seen.decision
     listed = without_consequences(seen.problems) + seen.remarks
     listed.sort(key=lambda item: item.key != "drill:running")  # it explains the others
+    resyncs = resync.read(seen.defined)
     return {
         "cluster": local.config.cluster,
         "node": local.config.me.name,
@@ -236,7 +237,8 @@ def gather(local: LocalNode) -> Facts:
         "peer_missing": node.missing,
         "power": power_supply.states(local, node),
         "drill": seen.drill._asdict(),
-        "vms": seen.vms,
+        "resync": resyncs.of_all(),
+        "vms": [row | {"resync": resyncs.of(row["name"])} for row in seen.vms],
         "problems": [item.shown() for item in listed],
     }
 

@@ -14,6 +14,7 @@ from kisscluster.cluster.commands.common import load_node
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.drill.api import Record
 from kisscluster.monitoring.notify.alarms import alarms_of
+from kisscluster.monitoring.status import resync
 from kisscluster.monitoring.status.cluster_status import Overview, look
 from kisscluster.monitoring.status.power_supply import states
 
@@ -46,6 +47,13 @@ def drill_metrics(drill: Record) -> Iterator[Metric]:
         yield Metric("drill_failover_seconds", "Seconds that its failover took.", {"": drill.seconds})
 
 
+def resync_metrics(guests: Mapping[str, resync.Progress]) -> Iterator[Metric]:
+    if left := {name: one.bytes_left for name, one in guests.items()}:
+        yield Metric("guest_resync_left_bytes", "Bytes that the guest's resync has yet to copy.", left, "guest")
+    if times := {name: one.seconds_left for name, one in guests.items() if one.seconds_left is not None}:
+        yield Metric("guest_resync_left_seconds", "Estimated seconds until its resync ends.", times, "guest")
+
+
 def metrics(local: LocalNode, seen: Overview) -> Iterator[Metric]:
     """The names and labels are released: see kc-metrics(8)."""
     me, node = local.config.me.name, seen.node
@@ -68,6 +76,7 @@ def metrics(local: LocalNode, seen: Overview) -> Iterator[Metric]:
     yield Metric("guest_down", "Whether the guest should run, and runs on neither node.", down, "guest")
     same = {row["name"]: row["disks"] == "UpToDate/UpToDate" and not row["frozen"] for row in seen.vms}
     yield Metric("guest_mirrored", "Whether both copies of its disk are good.", same, "guest")
+    yield from resync_metrics(resync.read(seen.defined).guests)
     now = clock.wall()
     since = {
         "backup": "the guest's last good backup into the store",

@@ -7,6 +7,7 @@ from kisscluster.base.terminal import clean, paint, print_table
 from kisscluster.cluster.commands.common import load_node
 from kisscluster.drill.api import ago
 from kisscluster.monitoring.notify.alarms import names
+from kisscluster.monitoring.status import resync
 from kisscluster.monitoring.status.cluster_status import Facts, gather
 
 
@@ -25,6 +26,8 @@ def print_screen(facts: Facts) -> None:
         print(f"  links     {ways or 'not known'}; {facts['votes']} of 3 votes")
     if facts["power"]:
         print("  power    ", *(f"{name}={state}" for name, state in facts["power"].items()))
+    if facts["resync"]:
+        print(f"  resync    {resync.whole_text(facts['resync'])}")
     if (drill := facts["drill"])["passed"]:
         print(f"  drill     last failover: {ago(clock.wall() - drill['passed'])}, {drill['seconds']:.1f} s")
     if line := longest_ago(facts["vms"], "backup"):
@@ -66,7 +69,7 @@ def show_problems(items: list[Facts]) -> None:
 def _remark(row: Facts) -> str:
     snapshot = _snapshot(**row["snapshot"])
     if row["stopped"]:
-        return ", ".join(filter(None, ("stopped by the administrator", snapshot)))
+        return ", ".join(filter(None, ("stopped by the administrator", resync.guest_text(row["resync"]), snapshot)))
     if row["overwritten"]:
         return "its disks are being overwritten" if not row["wrong"] else "its disks are half written"
     if row["hung"]:
@@ -76,7 +79,7 @@ def _remark(row: Facts) -> str:
     if row["moving"]:
         return str(row["moving"])
     away = f"away from home: {row['away']}" if row["away"] else ""
-    differs = f"copies differ {row['differs']}" if row["differs"] else ""
+    differs = resync.guest_text(row["resync"]) or (f"not mirrored ({row['differs']})" if row["differs"] else "")
     older = f"runs with an older definition until kc-vm-stop {row['name']} && kc-vm-start {row['name']}" * row["older"]
     return ", ".join(filter(None, (differs, away, older, snapshot)))
 

@@ -11,10 +11,11 @@ from pathlib import Path
 import pytest
 
 from kisscluster import VERSION
+from kisscluster.cluster.decide import drbd_config
 from tests.container.conftest import make_healthy
 from tests.container.test_from_release import kept
 from tests.container.test_pair import nothing_lost
-from tests.lab import container_root, package, setup
+from tests.lab import container_root, drbd_common, package, setup
 from tests.lab.container import ContainerPair
 from tests.lab.guests import mark, marked
 from tests.lab.pair import NODES, VMS, other
@@ -67,19 +68,27 @@ FENCED = f"""sed -i 's|^    storage = .*|&\\n    fence = "touch /root/fenced; fa
 
 @pytest.mark.parametrize("commit", [*OLD, LAST])
 def test_from_a_release(commit: str, tmp_path: Path) -> None:
-    """What people wrote stays to the byte, and a fence command that says nothing of its time still has to succeed."""
+    """What people wrote stays to the byte, and a fence command that says nothing of its time still has to succeed.
+
+    Only DRBD's common options change: they gain those for speed, unless the administrator has set them.
+    """
     pair = ContainerPair(package.released(commit))
     try:
         make_healthy(pair)
         for node in NODES:
             pair.run(node, f"{FENCED} && systemctl restart kc-heartbeat")
+        pair.run("node2", f"sed -i 's/# disk-drain .*/al-extents 3389;/' {drbd_common.PATH}")
         site = reached(pair, tmp_path)
         site.is_well(WELL)
         files = {node: kept(pair, node) for node in NODES}
+        common = {node: drbd_config.options(pair.read(node, drbd_common.PATH)) for node in NODES}
         for vm, settings in VMS.items():
             mark(pair, settings.home, vm)
         assert "no drill is possible" in upgrade(site, upgrade_deb=str(package.deb()), upgrade_drill=True)
-        for node in NODES:
+        for node, extents in zip(NODES, ("6433", "3389"), strict=True):
+            speed = {"common disk al-extents": extents, "common net max-buffers": "6400"}
+            assert drbd_config.options(pair.read(node, drbd_common.PATH)) == common[node] | speed
+            del files[node][drbd_common.PATH[1:]]
             assert version(site, node, "kisscluster") == VERSION and files[node].items() <= kept(pair, node).items()
             assert "no line fence_timeout" in pair.run(node, "kc-status && test ! -e /root/fenced").stdout
         pair.run("node1", "kc-migrate web2", timeout=60)

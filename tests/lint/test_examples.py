@@ -75,11 +75,11 @@ OF_ITS_DISK = "discard-zeroes-if-aligned no;"
 
 
 def disk_options(document: str) -> list[str]:
-    """The words of a DRBD resource, without what differs from guest to guest, and the rates of the pair's cable."""
+    """The words of a DRBD resource, without what differs from guest to guest, and the options for speed."""
     if document == OF_A_VM:
         return OPTIONS.split()
     source = re.sub(r"{%.*?%}", "", text(document)).replace("{{", "{").replace("}}", "}")
-    source = re.sub(r"c-(max-rate|min-rate|fill-target) .*?;", "", source)
+    source = re.sub(r"(c-max-rate|c-min-rate|c-fill-target|al-extents|max-buffers) .*?;", "", source)
     if document == COMMON:  # holds for thin volumes, too, which must not have it
         source = source.replace("on-io-error detach;", f"on-io-error detach; {OF_ITS_DISK}")
     found = re.search(r"protocol C;(.*?)(?:volume [0{]|^}$)", source, re.S | re.M)

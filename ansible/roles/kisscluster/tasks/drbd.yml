@@ -8,6 +8,13 @@
   failed_when: false
   check_mode: false
 
+- name: Read the size of DRBD's activity log, which an installation keeps
+  kisscluster.pair.drbd_speed:
+    path: /etc/drbd.d/global_common.conf
+  register: kisscluster_common
+  changed_when: false
+  check_mode: true
+
 - name: Write DRBD's global and common options
   ansible.builtin.template:
     src: global_common.conf.j2

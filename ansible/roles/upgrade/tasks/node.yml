@@ -6,6 +6,8 @@
   block:
     - name: Upgrade the node
       ansible.builtin.include_tasks: packages.yml
+    - name: Give DRBD the options of a new installation
+      ansible.builtin.include_tasks: drbd.yml
     - name: Reboot the node
       ansible.builtin.include_tasks: reboot.yml
     - name: Return the node to service

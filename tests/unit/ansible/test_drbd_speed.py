@@ -1,0 +1,93 @@
+"""DRBD's options for speed: an upgrade adds those of a new installation, and keeps all that a file has."""
+
+import os
+import re
+from pathlib import Path
+from typing import Any
+from unittest import mock
+
+import pytest
+
+from kisscluster.cluster.decide.drbd_config import options
+from tests.lab.drbd_common import installed, of_version_0_3
+from tests.released.offer import modules
+
+pytest.importorskip("jinja2")
+SPEED = modules()["drbd_speed"]
+EXTENTS, BUFFERS = "common disk al-extents", "common net max-buffers"
+DEBIAN = """\
+global {
+\tusage-count no;
+}
+common {
+\thandlers {
+\t\t# local-io-error "echo o > /proc/sysrq-trigger ; halt -f";
+\t}
+\tdisk {
+\t\t# disk-drain md-flushes resync-rate resync-after al-extents
+\t}
+\tnet {
+\t\t# protocol timeout max-epoch-size max-buffers
+\t}
+}
+"""
+
+
+@pytest.mark.parametrize(("cable", "buffers"), [(12, "2048"), (125, "8000"), (312, "19968"), (1250, "32768")])
+def test_an_upgraded_pair_has_the_options_of_a_new_one(cable: int, buffers: str) -> None:
+    old, new = of_version_0_3(cable), options(installed(cable))
+    assert not {EXTENTS, BUFFERS} & options(old).keys()
+    assert (new[EXTENTS], new[BUFFERS]) == ("6433", buffers)
+    assert options(SPEED.with_speed(old)) == new and SPEED.with_speed(installed(cable)) == installed(cable)
+
+
+@pytest.mark.parametrize(("text", "buffers"), [
+    (DEBIAN, "6400"),
+    (DEBIAN.replace("\n", "\r\n"), "6400"),
+    ("common{}", "6400"),
+    ("global { usage-count no; }\ncommon { disk { c-max-rate 125M; c-min-rate 41M; c-fill-target 1M; } }\n", "8000"),
+    ("common # ours {\n{ disk\n{ c-max-rate 1G; } }", "32768"),
+    ('common { disk { c-max-rate "204800"; } handlers { split-brain "echo } al-extents 7; #"; } }', "12800"),
+    ("# common { disk { al-extents 7; } }\nresource a { disk { al-extents 7; } }\ncommon { }", "6400"),
+])
+def test_a_file_written_by_hand_only_gains_them(text: str, buffers: str) -> None:
+    new = SPEED.with_speed(text)
+    assert options(new) == options(text) | {EXTENTS: "6433", BUFFERS: buffers} and SPEED.with_speed(new) == new
+    assert re.sub(r"( \w+ {)?? (al-extents 6433|max-buffers \d+);(?(1) })", "", new) == text
+
+
+@pytest.mark.parametrize("section", ["disk", "syncer"])
+def test_the_administrators_values_stay(section: str) -> None:
+    own = f"common {{ {section} {{ al-extents 1237; }} net {{ max-buffers 2048; }} }}"
+    assert SPEED.with_speed(own) == own
+    assert options(installed(kisscluster_common={"al_extents": "1237"}))[EXTENTS] == "1237"
+    assert options(installed(kisscluster_common={"al_extents": ""}))[EXTENTS] == "6433"
+
+
+def run(file: Path, check_mode: bool = False, refusal: str = "") -> dict[str, Any]:
+    """The module's result. `refusal`: drbdadm's message."""
+    module = mock.Mock(params={"path": str(file)}, check_mode=check_mode, atomic_move=os.rename)
+    module.run_command.return_value = (10 if refusal else 0, "", refusal)
+    module.exit_json.side_effect = module.fail_json.side_effect = SystemExit
+    with mock.patch.object(SPEED, "AnsibleModule", return_value=module), pytest.raises(SystemExit):
+        SPEED.main()
+    return dict((module.fail_json.call_args or module.exit_json.call_args).kwargs)
+
+
+def test_the_file_changes_once_and_only_if_drbdadm_accepts_it(tmp_path: Path) -> None:
+    file, link, text = tmp_path / "file", tmp_path / "link", b"# K\xf6ln\n" + DEBIAN.encode()
+    file.write_bytes(text)
+    link.symlink_to(file)
+    assert run(link, check_mode=True)["changed"] and "Parse error" in run(link, refusal="Parse error")["msg"]
+    assert file.read_bytes() == text
+    assert run(link)["changed"] and link.is_symlink() and file.read_bytes().startswith(b"# K\xf6ln\n")
+    assert run(link) == {"changed": False, "al_extents": "6433", "skipped_because": ""}
+
+
+def test_no_second_section_common_is_made(tmp_path: Path) -> None:
+    """It may be in /etc/drbd.conf."""
+    file = tmp_path / "global_common.conf"
+    assert not run(file)["changed"] and not file.exists()
+    file.write_text("global { usage-count no; }\n")
+    assert run(file)["skipped_because"] == f"{file} has no section common"
+    assert file.read_text() == "global { usage-count no; }\n"

@@ -50,7 +50,7 @@ def runs_on(local: LocalNode, node: NodeFacts, vm: VmFacts) -> str:
 
 
 def differs(local: LocalNode, vm: VmFacts, lacking: int | None) -> str:
-    """Since when the disks are not mirrored, and how many MiB a resync must copy. What the peer writes alone is not known here."""
+    """Since when the disks are not mirrored, and how many MiB. What the peer writes alone is not known here."""
     if vm.me.drbd is None or vm.me.drbd.even:
         return ""
     if not vm.me.drbd.connected and not vm.me.ahead:

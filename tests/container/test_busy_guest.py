@@ -105,7 +105,7 @@ def test_the_throttle_rises_by_halves_at_the_times_of_the_model(pair, node):
         pair.run("node1", f"kc-migrate {VM}", PATIENCE)
         arrived(pair, node)
     _, throttles = send(pair, node, until_throttle=75)
-    expected: dict[int, float] = {}
+    expected = {}
     for pace in modelled(node, 50, USED):
         expected.setdefault(pace.now.throttle, pace.now.seconds)
         if 75 in expected:

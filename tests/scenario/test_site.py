@@ -14,7 +14,7 @@ from tests.scenario.sim.world import World
 USUAL = Hardware()
 # An older peer takes only plain migrations, and Debian 12's QEMU is the slowest to throttle
 SLOWEST = Hardware(compression=0, qemu=7)
-OTHERS = [Hardware(compression=0), Hardware(qemu=7), Hardware(mbit=10000)]
+OTHERS = [Hardware(compression=0), Hardware(compression=131, qemu=7), Hardware(mbit=10000)]
 HARDWARE = [USUAL, *(pytest.param(one, marks=pytest.mark.hours) for one in (SLOWEST, *OTHERS))]
 on_all_hardware = pytest.mark.parametrize("hardware", HARDWARE, ids=str)
 

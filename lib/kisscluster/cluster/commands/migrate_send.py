@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 from contextlib import closing, suppress
+from typing import Any
 
 from kisscluster.base import clock
 from kisscluster.base.exits import Exit, Failure
@@ -88,8 +89,7 @@ def send_memory(move: Move, steering: Steering) -> str:
         if move.ended():
             return why or "its QEMU ended"
         if info is not None and not under_way and (begun or why):
-            error = info.get("error-desc")
-            return why or f"QEMU reports {quoted(as_value(str(error))) if error else status}"
+            return why or qemu_reports(info)
         if clock.monotonic() > end and why:
             move.missed(why := f"{why}; its QEMU does not answer")
             raise Failure(Exit.AGAIN, f"{move.name}: {why}")
@@ -111,6 +111,11 @@ def send_memory(move: Move, steering: Steering) -> str:
             if why := end_backup_and_snapshot(move) or begin(move):
                 return why
             begun, end = True, clock.monotonic() + steering.time_limit()
+
+
+def qemu_reports(info: dict[str, Any]) -> str:
+    error = info.get("error-desc")
+    return f"QEMU reports {quoted(as_value(str(error))) if error else info.get('status', 'none')}"
 
 
 def cancel(move: Move, status: object) -> None:

@@ -23,10 +23,13 @@ HARDWARE = 8  # the newest version
 HARDWARE_RANGE = f"a number from 1 to {HARDWARE}"
 CPUS = "', '".join(("host", *LEVELS))
 BIOS, SECURE = "bios", "secureboot"
-STORE = "a folder such as /srv/backup, a remote folder such as backup@nas:/srv/backup, restic:REPOSITORY, or no"
+STORE = (
+    "a folder such as /srv/backup, a remote folder such as backup@nas:/srv/backup, a repository directly after "
+    "restic: (in lower case), such as restic:/mnt/nas/pair or restic:sftp:restic@nas:pair, or no"
+)
 TIMES = "one or more times of day, such as 02:00"
 BACKUPS_RANGE = "a number from 1 to 10000"
-PERIODS = "numbers of days, weeks, months or years, such as 8 weeks, 12 months"
+PERIODS = "numbers of days, weeks, months or years, separated by commas, such as 8 weeks, 12 months"
 DISK_NUMBERS = "numbers of disks, counted from 0, such as 1, 2"
 NIC_MODELS = "virtio, e1000e, rtl8139 or vmxnet3"
 DISK_MODELS = "scsi, virtio, ide or pvscsi"

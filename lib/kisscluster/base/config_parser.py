@@ -87,6 +87,13 @@ def stated(text: str) -> Values:
         return {}
 
 
+class Items(list[str]):
+    """The items of a value, shown without brackets: nobody has typed any."""
+
+    def __repr__(self) -> str:
+        return ", ".join(map(repr, self))
+
+
 def parse(file: str, text: bytes, spec: list[str], keys: Keys) -> tuple[Values, list[str]]:
     """Return the values and one line per error. Raises Failure CONFIG on a syntax error."""
     if len(text) > LARGEST:
@@ -104,6 +111,8 @@ def parse(file: str, text: bytes, spec: list[str], keys: Keys) -> tuple[Values, 
 
     def describe(path: list[str], expected: str) -> str:
         value = _lookup(raw, path)
+        if isinstance(value, list) and value[1:]:
+            value = Items(value)
         hidden = value is not None and (path[-1] in ("fence", "power_on") or path[-1] not in keys)
         return mistake(file, "/".join(path[:-1]), path[-1], SECRET if hidden else value, expected)
 

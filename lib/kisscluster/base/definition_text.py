@@ -1,6 +1,7 @@
 """Sizes and other values, as guest definitions have them."""
 
 import re
+from collections.abc import Collection
 
 DEFAULTS, NUMBERS = "defaults.yml", "numbers.yml"  # beside the folder vm/
 MIB, GIB = 1 << 20, 1 << 30
@@ -41,3 +42,13 @@ def yaml_value(value: object) -> str:
     if PLAIN.fullmatch(text) and text.lower() not in KEYWORDS:
         return text
     return json.dumps(text, ensure_ascii=not text.isprintable())
+
+
+def skip_mistake(skipped: Collection[int], disks: int) -> str:
+    """Return what is wrong with the key backup_skip of a guest with that many disks, or ""."""
+    if unknown := [number for number in skipped if number >= disks]:
+        known = "0, its only disk" if disks == 1 else f"numbers from 0 to {disks - 1}"
+        return f"it has no disk {unknown[0]}: expected {known}"
+    if len(set(skipped)) == disks:
+        return "that leaves out every disk: expected one to remain; to end its backups, set `backup` to no"
+    return ""

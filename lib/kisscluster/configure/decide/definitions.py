@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 from kisscluster.base import definition_yaml
 from kisscluster.base.config import BIOS, VM
-from kisscluster.base.definition_text import DEFAULTS, MIB, NUMBERS, SIZES, size_of
+from kisscluster.base.definition_text import DEFAULTS, MIB, NUMBERS, SIZES, size_of, skip_mistake
 from kisscluster.base.state import expected_name
 from kisscluster.cluster.decide.start_order import MAX_GUESTS
 from kisscluster.configure.decide import conf_text, reserved
@@ -145,12 +145,13 @@ class Definition:
 
     def _disk_errors(self) -> Iterator[Error]:
         sizes = self.values.get("disks", ["1G"])
+        skipped = [int(number) for number in re.findall(r"[0-9]{1,9}", str(self.values.get("backup_skip")))]
         if not isinstance(sizes, list) or not 0 < len(sizes) <= FIRMWARE_VOLUME or not all(map(size_of, sizes)):
             yield self.wrong("disks", f"expected {SIZES}, of at most {FIRMWARE_VOLUME} disks")
         elif len(self.listed("import")) > len(sizes):
             yield self.wrong("import", "expected no more images than disks")
-        elif not set(re.findall(r"\d+", str(self.values.get("backup_skip")))) < set(map(str, range(len(sizes)))):
-            yield self.wrong("backup_skip", f"expected some of its disks, not all: they are 0 to {len(sizes) - 1}")
+        elif why := skip_mistake(skipped, len(sizes)):
+            yield self.wrong("backup_skip", why)
         if not re.fullmatch(r"[A-Za-z0-9_.+-]+|/[\w/.+-]+", str(self.values["pool"])):
             yield self.wrong("pool", "expected a volume group, or a directory for files")
         files = [(key, self.values[key]) for key in ("iso", *IMAGE_KEYS[1:]) if self.values.get(key)]

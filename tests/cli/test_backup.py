@@ -12,6 +12,7 @@ from typing import Any
 
 import pytest
 
+from kisscluster.backup.store.disk_image import Image
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import State
 from kisscluster.cluster.commands.guest_socket import Signalled
@@ -375,5 +376,19 @@ def test_a_backup_never_leaves_out_all_disks(node: FakeNode, guest: Guest, to: P
     with (node.etc / "vm/web1.conf").open("a") as conf:
         conf.write("backup_skip = 0, 1\n")
     done = node.call("kc-backup", "web1", str(to))
-    assert done.returncode == 0 and "key backup_skip, value 0, 1: expected some of its disks" in done.stderr
+    assert done.returncode == 0 and "key backup_skip, value 0, 1: that leaves out every disk" in done.stderr
     assert len(list(to.glob("*/disk?.qcow2"))) == 2 and "backup_skip" not in next(to.glob("*/web1.yml")).read_text()
+
+
+def test_a_shutdown_aborts_the_checksum_of_the_last_disk(node: FakeNode, guest: Guest, to: Path,
+                                                         monkeypatch: pytest.MonkeyPatch) -> None:
+    conf, finish = node.etc / "vm/web1.conf", Image.finish
+
+    def shut_down(image: Image, size: int) -> None:
+        finish(image, size)
+        node.facts({"local/stopping/web1": ""})
+
+    conf.write_text(f"{conf.read_text()}backup_skip = 0\n")
+    monkeypatch.setattr(Image, "finish", shut_down)
+    done = node.call("kc-backup", "web1", str(to))
+    assert done.returncode == 75 and "it is shutting down" in done.stderr and not list(to.iterdir())

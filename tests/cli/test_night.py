@@ -389,3 +389,60 @@ def test_an_unreadable_backup_is_tested_every_night(night: Night) -> None:
     night.record("prove.read", "web3", DAY, "it is damaged")
     night.run()
     assert night.proven.read_text() == "prove web3\n"
+
+
+def pruning_is_wanted(night: Night) -> None:
+    (night.node.base / "bin/kc-backup").write_text(f'#!/bin/sh\necho "$1" >> {night.log}\nexit 75\n')
+    for vm in ("web1", "web2", "web3"):
+        night.record("backup", vm, 60)
+    night.record("prune.wanted", "web1", 60)
+
+
+def test_no_store_is_pruned_under_a_running_backup(night: Night) -> None:
+    pruning_is_wanted(night)
+    with State(str(night.node.run)).lock("lock/web3:backup"):
+        assert night.run() == []
+    ssh, theirs = night.node.base / "bin/ssh", night.node.base / "theirs"
+    ssh.write_text(f'#!/bin/sh\nfor line; do :; done\neval "$(echo "$line" | sed s,{night.node.run},{theirs},)"\n')
+    (theirs / "backup").mkdir(parents=True)
+    (theirs / "backup/web2").write_text("copying\n")
+    assert night.run() == []
+    (theirs / "backup/web2").unlink()
+    assert night.run() == ["--prune"]
+
+
+@pytest.mark.parametrize(("days", "why", "prunes"), [(3, "too slow", False), (15, "gone", True), (3, FULL, True)])
+def test_what_a_failed_backup_has_sent_is_not_pruned_at_once(night: Night, days: int, why: str, prunes: bool) -> None:
+    pruning_is_wanted(night)
+    (night.node.lib / "past/backup/web2").unlink()
+    night.record("backup.since", "web2", days * DAY)
+    night.record("backup.failed", "web2", 60, why)
+    assert night.run() == (["--prune"] if prunes else [])
+
+
+def test_pruning_that_keeps_failing_is_reported(night: Night) -> None:
+    pruning_is_wanted(night)
+    night.record("prune.failed", "web1", 30, "pack is damaged")
+    assert not night.told()
+    night.record("prune.wanted", "web1", 4 * DAY)
+    assert "has not been freed" in night.told()["web1"] and "pack is damaged" in night.told()["web1"]
+    night.record("prune", "web1", 10)
+    assert not night.told()
+
+
+def test_a_read_that_never_ends_is_reported(night: Night, monkeypatch: pytest.MonkeyPatch) -> None:
+    for name, seconds in (("POLL_INTERVAL", 0.1), ("JOB_TIMEOUT", 0), ("LONG_READ", 0)):
+        monkeypatch.setattr(kc_night, name, seconds)
+    (night.node.base / "bin/kc-prove").write_text(f"#!/bin/sh\necho prove >> {night.log}\nexec sleep 300\n")
+    for vm in ("web1", "web3"):
+        night.record("backup", vm, 60)
+        night.record("backup.since", vm, 8 * DAY)
+    night.record("prove", "web3", DAY)
+    night.run()
+    assert "web1: its backup takes too long to read" in night.node.call("kc-status").stdout
+    (night.node.run / "tried/prove/web1").unlink()
+    for kind in ("prove.long", "prove.failed"):
+        night.record(kind, "web1", DAY)
+    assert night.run() == [], "the next try is in a week"
+    night.record("prove.read", "web1", 60 * DAY)
+    assert "too long to read" not in night.node.call("kc-status").stdout

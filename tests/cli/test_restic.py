@@ -9,7 +9,6 @@ import subprocess
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from pathlib import Path
 
 import pytest
 
@@ -133,7 +132,7 @@ def test_a_lock_whose_pid_is_another_programs_now_is_left(site: Site, monkeypatc
     """restic unlock would send that program a SIGHUP."""
     with locked(site, *exclusive(site)):
         monkeypatch.setattr(restic_store, "LOCK_TIMEOUT", 0)
-        monkeypatch.setattr(restic, "_is_restic", lambda pid: False)
+        monkeypatch.setattr(restic, "_program", lambda pid: "qemu")
         done = site.node.call("kc-backup", "web1")
         assert done.returncode == 75
         own = restic.Restic(str(site.folder), "", str(site.node.etc))
@@ -157,6 +156,7 @@ def test_a_cut_input_is_no_backup_even_if_restic_survives(site: Site, monkeypatc
     monkeypatch.setenv("PATH", site.node.environment()["PATH"])
     monkeypatch.setenv("KC_ROOT", str(site.node.base))
     upload = restic_store.Upload(restic_store.ResticStore(site.store, str(site.node.etc)), "web1")
+    upload.begin(1 << 20)
     upload.put("web1.yml", os.urandom(1 << 20))
     upload.socket.close()  # as the kernel does when kc-backup is killed
     assert upload.process and upload.process.wait(60).status
@@ -207,7 +207,7 @@ def is_held(site: Site) -> bool:
     ("echo other > etc/backup.password", 78, "wrong password.*expected the repository's password in .*backup.password"),
     ("rm etc/backup.password", 78, "backup.password: missing or empty: expected the password"),
     ("echo AWS KEY secret > etc/restic.env", 78, "restic.env: line 1, not shown: expected NAME=VALUE"),
-    ("rm -r store", 69, "if the repository is new, create it: restic -r .*/store -p .*backup.password init"),
+    ("rm -r store", 69, "check the path.* is new, create it: restic -r .*/store -p .*backup.password init"),
 ])
 def test_a_node_that_cannot_use_the_repository(site: Site, fault: str, status: int, why: str) -> None:
     assert "store for backups" not in site.node.call("kc-doctor").stdout
@@ -269,13 +269,14 @@ def test_a_lost_snapshot_does_not_bring_an_older_one_silently(site: Site) -> Non
 def test_secrets_are_on_no_command_line_and_in_no_message(site: Site) -> None:
     program, log = site.node.base / "bin/restic", site.node.base / "seen"
     program.unlink(missing_ok=True)
-    program.write_text(f'#!/bin/sh\necho "$* $KEY" > {log}\necho "Fatal: no $RESTIC_REPOSITORY" >&2\nexit 1\n')
+    program.write_text(f'#!/bin/sh\necho "$* $KEY" >> {log}\necho "Fatal: no $RESTIC_REPOSITORY" >&2\nexit 1\n')
     program.chmod(0o755)
     (site.node.etc / "restic.env").write_text("# S3\r\nexport KEY = 'a b'\r\nOPTIONS=\"--limit-upload 5000\"\r\n")
     site.configure("backup = restic:rest:https://pair:hidden@nas.example/")
     done = site.node.call("kc-backup", "-v", "web1")
     assert "no rest:https://pair:***@nas.example/" in done.stderr and "hidden" not in done.stderr
-    assert Path(log).read_text() == "--limit-upload 5000 snapshots --json --host kisscluster a b\n"
+    assert "--limit-upload 5000 --no-lock snapshots --json --host kisscluster a b\n" in log.read_text()
+    assert "hidden" not in log.read_text()
 
 
 def test_a_pair_without_records_restores_as_a_new_guest(site: Site) -> None:
@@ -290,3 +291,43 @@ def test_a_pair_without_records_restores_as_a_new_guest(site: Site) -> None:
     done = site.restore("web1", "--as", "mail")
     assert (done.returncode, done.stdout) == (0, "vm=mail running=no\n") and site.is_untouched(), done.stderr
     assert [device.read_bytes() for device in devices.values()] == [disk.read_bytes() for disk in site.guest.disks]
+
+
+def test_a_tag_hides_no_backup(site: Site) -> None:
+    site.back_up()
+    [first] = site.listed()
+    site.restic("tag", "--add", "keep", first[-8:])
+    site.add(OLD)
+    site.configure("backups = 1")
+    assert site.node.call("kc-backup", "--prune", "web1").returncode == 0
+    [tagged] = site.listed()
+    site.stop()
+    assert tagged != first and site.restore("-n", first).returncode == 0
+    assert "kc-restore without an argument lists the names" in site.restore(tagged[-8:]).stderr
+    assert site.restore("web1").returncode == 0 and site.is_restored()
+
+
+def test_an_empty_snapshot_is_forgotten(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    site.add(OLD)
+    [snapshot] = json.loads(site.restic("snapshots", "--json"))
+    monkeypatch.setattr(restic_store, "EMPTY", snapshot["tree"])  # restic 0.14 saves none
+    site.back_up()
+    assert not (site.folder / "snapshots" / snapshot["id"]).exists() and len(site.listed()) == 1
+
+
+def test_the_doctor_tries_a_write_and_names_an_open_password(site: Site) -> None:
+    (site.node.etc / "backup.password").chmod(0o644)
+    found = site.node.call("kc-doctor").stdout
+    assert "chmod 600" in found and "cannot use the store" not in found and not list(site.folder.glob("locks/*"))
+    subprocess.run(["mount", "--bind", "-o", "ro", site.folder, site.folder], check=True)
+    try:
+        assert re.search("cannot use the store.*read-only file system", site.node.call("kc-doctor").stdout)
+    finally:
+        subprocess.run(["umount", "--lazy", site.folder], check=True)
+
+
+def test_no_guest_is_paused_for_a_store_that_is_locked(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(restic_store, "LOCK_TIMEOUT", 0)
+    with locked(site, *exclusive(site)):
+        done = site.node.call("kc-backup", "web1")
+    assert done.returncode == 75 and "not frozen" not in done.stderr

@@ -13,11 +13,13 @@ from pathlib import Path
 import pytest
 
 from kisscluster.backup.store import reader
+from kisscluster.backup.store.disk_image import Progress
 from kisscluster.backup.store.saved_definition import for_backup
+from kisscluster.base import clock
 from kisscluster.base.config import load, load_vm
 from kisscluster.base.state import State
 from kisscluster.cluster.commands import peer_ssh
-from tests.cli.node import DEAD, FakeNode, is_waited_for, until
+from tests.cli.node import DEAD, FakeNode, is_waited_for, put, until
 
 MIB = 1 << 20
 SIZES = {0: 4 * MIB, 1: 2 * MIB, 100: MIB}
@@ -369,6 +371,40 @@ def test_where_the_guest_is_gone(node: FakeNode, guest: dict[int, Path], backup:
     assert [line for line in defaults if not line.startswith("#")] == ["stop_timeout: 300"]
     assert "#   pool: vg1" in defaults and "not taken over from the backup: pool; see the comment" in done.stderr
     assert is_restored({number: node.base / f"drbd3{number}" for number in SIZES})
+
+
+@pytest.mark.parametrize(("nights", "warns"), [(14, False), (20, True)])
+def test_a_history_that_the_next_night_would_delete(node: FakeNode, guest: dict[int, Path], backup: Path, peer: Path,
+                                                    nights: int, warns: bool) -> None:
+    conf, store = node.etc / "kisscluster.conf", node.base / "history"
+    conf.write_text(f"backup = {store}\n{conf.read_text()}")
+    for day in range(1, nights + 1):
+        put(store / f"web1_2020-01-{day:02}_020000/web1.yml", "")
+    (node.etc / "vm/web1.conf").unlink()
+    with node.qemu():
+        done = node.call("kc-restore", str(backup))
+    assert done.returncode == 0 and ("will delete" in done.stderr) == warns, done.stderr
+    assert not warns or "up to 7 of its 20 backups" in done.stderr
+
+
+def test_a_restore_that_makes_progress_has_no_time_limit(node: FakeNode, guest: dict[int, Path], backup: Path,
+                                                         monkeypatch: pytest.MonkeyPatch) -> None:
+    write = reader.Folder.write
+
+    def slowly(source: reader.Folder, found: reader.Found, devices: dict[int, str], progress: Progress) -> None:
+        for day in range(3):
+            with monkeypatch.context() as patch:
+                patch.setattr(clock, "monotonic", lambda day=day: time.monotonic() + day * 90000)
+                progress(day * step)
+        write(source, found, devices, progress)
+
+    monkeypatch.setattr(reader.Folder, "write", slowly)
+    node.facts({"local/stopped/web1": "yes 1"})
+    step = 0
+    done = node.call("kc-restore", "--yes", str(backup))
+    assert done.returncode == 124 and "writing: no progress for 86400 s" in done.stderr
+    step = 1
+    assert node.call("kc-restore", "--yes", str(backup)).returncode == 0 and is_restored(guest)
 
 
 def test_a_guest_that_could_not_be_made_never_starts_empty(node: FakeNode, guest: dict[int, Path], backup: Path,

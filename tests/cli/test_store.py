@@ -241,3 +241,8 @@ def test_a_server_that_stalls_after_the_last_byte_is_given_up(folder: Path, monk
     with pytest.raises(Failure, match="no answer for 0.5 s"):
         archive.finish()
     archive.undo()
+
+
+def test_restic_with_a_capital_gets_a_hint(node: FakeNode, folder: Path) -> None:
+    config = load(str(node.etc / "kisscluster.conf"), mine="node1")
+    assert "if you mean a restic repository, write restic:/gone" in unusable(config, "Restic:/gone")

@@ -17,7 +17,7 @@ from kisscluster.cluster.observe.state_files import LocalNode
 
 __all__ = ["BACKUP", "COMPARE", "COMPARISON_RECORDS", "DISK_RECORDS", "PROVE"]
 __all__ += ["find_overdue", "find_unproven", "forget_compared", "last_success", "never_booted"]
-__all__ += ["policy_of", "store_problem", "store_problems"]
+__all__ += ["exposed_files", "policy_of", "store_problem", "store_problems"]
 
 
 def store_problem(local: LocalNode, store: str, timeout: float) -> str:
@@ -28,7 +28,17 @@ def store_problem(local: LocalNode, store: str, timeout: float) -> str:
 
 
 def store_problems(local: LocalNode, timeout: float) -> list[str]:
-    """The same for all configured stores."""
+    """The same for all configured stores, but more thoroughly: this may write to them."""
     from kisscluster.backup.store.find_backup import configured_stores
+    from kisscluster.backup.store.stores import unusable
 
-    return list(filter(None, (store_problem(local, store, timeout) for store in configured_stores(local))))
+    reasons = (unusable(local.config, store, timeout, writing=True) for store in configured_stores(local))
+    return list(filter(None, reasons))
+
+
+def exposed_files(local: LocalNode) -> list[str]:
+    """List the stores' passwords and credentials that are open to other users."""
+    from kisscluster.backup.store.find_backup import configured_stores
+    from kisscluster.backup.store.stores import exposed_secrets
+
+    return sorted({file for store in configured_stores(local) for file in exposed_secrets(local.config, store)})

@@ -20,6 +20,7 @@ from kisscluster.base import clock
 from kisscluster.base.cleanup import Undo
 from kisscluster.base.cli import Call, Command, error_text
 from kisscluster.base.config import Vm
+from kisscluster.base.definition_text import skip_mistake
 from kisscluster.base.definition_yaml import read_keys, read_text
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.scratch import leaves_room
@@ -37,7 +38,7 @@ POLL_INTERVAL = 0.5
 BUSY_TIMEOUT = 120.0  # seconds that QEMU may be unresponsive while it copies
 FULL = 16 << 20  # free bytes below which a folder counts as full
 LOST = "Permission denied"  # QEMU's error after it failed to save overwritten data
-TRIES = 3  # the peer can lock the store just after we have found it free
+TRIES = 4  # the peer can lock the store just after we have found it free
 THAW_TIMEOUT = 30.0  # seconds that one run of kc-thaw@VM.service waits for the agent
 
 
@@ -59,7 +60,7 @@ def _speed(text: str) -> int:
 
 
 class Backup(LiveGuest):
-    pace = Pace(0.0, 0.0)
+    pace, next_check = Pace(0.0, 0.0), 0.0
 
     @cached_property
     def nightly_bytes(self) -> int:
@@ -73,13 +74,13 @@ class Backup(LiveGuest):
 
     def send(self, disk: Disk, target: Target, before: int, total: int) -> None:
         """Copy one disk. `before`: bytes already copied; `total`: bytes of all disks."""
-        with target.receive(disk, self.socket) as finish:
+        with target.receive(disk, self.socket) as receiver:
             with self.qmp() as qmp:
                 block_filters.copy(qmp, disk, self.socket, self.call.options.speed << 20, target.in_order)
                 self.pace = Pace(clock.monotonic(), block_filters.io_wait(qmp))
             ended = False
             while not ended:
-                clock.sleep(POLL_INTERVAL)
+                receiver.wait(POLL_INTERVAL)
                 done, ended, error = self.poll(disk)
                 self.call.draw(f"{self.vm.name}: {(before + done) * 100 // max(1, total)} % of {total >> 20} MiB")
                 if folder := nearly_full(self.local.state.root, target.where, self.call.options.scratch):
@@ -87,10 +88,17 @@ class Backup(LiveGuest):
             if error:
                 here = f"{self.call.options.target or os.path.dirname(target.made)}: {error}"
                 raise Failure(Exit.UNAVAILABLE, explain_lost(self.call.options.scratch) if error == LOST else here)
-            finish()
+            receiver.finish(self.check_abort)
             with self.qmp() as qmp:
                 block_filters.finish_copy(qmp, disk)
         self.remove_socket()
+
+    def check_abort(self, _: int) -> None:
+        """For the progress of a step that can take hours, and during which the guest cannot migrate."""
+        if clock.monotonic() >= self.next_check:
+            self.next_check = clock.monotonic() + POLL_INTERVAL
+            if why := self.abort_reason():
+                raise Failure(Exit.AGAIN, why)
 
     def poll(self, disk: Disk) -> tuple[int, bool, str]:
         """Return block_filters.read_progress(). Retry while QEMU is busy: the copy is still valid then."""
@@ -143,7 +151,7 @@ def definition(backup: Backup, target: Target, every: list[Disk], small: Iterabl
     when = clock.format_time(clock.wall(), "%Y-%m-%d %H:%M:%S %z")
     skipped = tuple(disk.number for disk in every if disk not in chosen(vm, every))
     if skipped != vm.backup_skip:
-        why = f"expected some of its disks, not all: they are 0 to {len(every) - 1}"
+        why = skip_mistake(vm.backup_skip, len(every))
         backup.call.log(f"warning: {vm.name}: key backup_skip, value {', '.join(map(str, vm.backup_skip))}: {why}")
     # `import` fills the disks in their order, so it ends at a gap
     files = {"import": [image(disk, target) for disk in every[: min(skipped, default=None)]]}
@@ -158,10 +166,12 @@ def save(backup: Backup, target: Target) -> bool:
     def attach(guest: PausedGuest, disks: list[Disk]) -> None:
         block_filters.attach_backup(guest, chosen(backup.vm, disks), backup.call.options.scratch)
 
+    with backup.qmp() as qmp:
+        size = sum(disk.size for disk in chosen(backup.vm, block_filters.disks(qmp)))
+    target.begin(size)
     every, frozen = backup.begin(attach, thaw.COPYING)
     disks, volumes = chosen(backup.vm, every), read_extra_volumes(backup.vm)
     small = {name: volumes[number] for name, number in SMALL.items() if number in volumes}
-    target.size = sum(disk.size for disk in disks)
     target.put(f"{backup.vm.name}.yml", definition(backup, target, every, small).encode())
     if common := read_text(f"{backup.local.config.definitions}/defaults.yml"):
         target.put(DEFAULTS, common.encode())
@@ -169,7 +179,7 @@ def save(backup: Backup, target: Target) -> bool:
         target.put(name, data)
     before = 0
     for disk in disks:
-        backup.send(disk, target, before, target.size)
+        backup.send(disk, target, before, size)
         before += disk.size
     target.finish()
     return frozen
@@ -204,8 +214,6 @@ def target_of(call: Call, vm: Vm, where: Store | None) -> Target:
 def back_up(backup: Backup, where: Store | None, tries: int = TRIES) -> tuple[str, bool]:
     """Return the backup's location, and whether the file systems were frozen."""
     call, vm = backup.call, backup.vm
-    if where:
-        where.wait_until_free(lambda why: call.log(f"{vm.name}: waiting: {why}"))
     target = target_of(call, vm, where)
     try:
         with call.locked(f"lock/{vm.name}:backup", 0):
@@ -214,8 +222,9 @@ def back_up(backup: Backup, where: Store | None, tries: int = TRIES) -> tuple[st
             if where:
                 pruning.after_backup(call, backup.local, where, vm, target.made)
     except Failure:
-        if not target.was_locked or tries == 1:
+        if not (where and target.was_locked) or tries == 1:
             raise
+        where.wait_until_free(lambda why: call.log(f"{vm.name}: waiting: {why}"))
         return back_up(backup, where, tries - 1)
     return target.made, frozen
 

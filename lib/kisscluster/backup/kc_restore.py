@@ -6,13 +6,15 @@ import os
 import shlex
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 
 from kisscluster.backup.overwrite_disks import await_flag, check_allowed, rewriting, storable, warn_without_generation
 from kisscluster.backup.restore_fit import describe, misfits, missing
+from kisscluster.backup.retention import policy_of, surplus
 from kisscluster.backup.store import saved_definition
-from kisscluster.backup.store.find_backup import Chosen, definition_of, find_backup, former_names, offering
+from kisscluster.backup.store.find_backup import Chosen, definition_of, find_backup, former_names, offering, store_of
 from kisscluster.backup.store.listing import list_backups
+from kisscluster.backup.store.names import new_name
 from kisscluster.backup.store.reader import Found
 from kisscluster.backup.store.saved_definition import Saved
 from kisscluster.backup.store.untrusted import BadFile
@@ -35,7 +37,7 @@ from kisscluster.cluster.observe.last_good_config import good_vm, known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, read_flag
 from kisscluster.hypervisor.hardware import EXTRA_VOLUMES
 
-START_TIMEOUT = 60.0  # for the guest's start and for short commands; the restore itself may take a day
+START_TIMEOUT = 60.0  # for the guest's start and for short commands; the restore itself may take days
 CONFIGURE_TIMEOUT = 3600.0
 PEER_LOCK_TIMEOUT = 10  # for a restore that began on the peer at the same moment to give up
 
@@ -65,7 +67,7 @@ class Restore:
         self.backup.may_be_edited = self.is_clone and call.options.backup == "."
         args = ["--as", self.name] * (self.name != self.of) + ["--yes"] * call.options.yes
         self.again = shlex.join(["kc-restore", str(self.backup), *args])
-        self.end = clock.monotonic() + call.timeout
+        self.progress, self.end = ("", 0), 0.0
         self.file = f"{local.config.definitions}/vm/{self.name}.yml"
 
     def current_name(self, candidates: list[str]) -> str:
@@ -85,8 +87,11 @@ class Restore:
         return mark.yes and ROLLBACK not in mark.text
 
     def draw(self, what: str, total: int, done: int) -> None:
-        if clock.monotonic() > self.end:
-            raise Failure(Exit.TIMEOUT, f"{self.name}: the restore took longer than {self.call.timeout:g} s")
+        """A terabyte can take days, so the time limit begins anew with each step forward."""
+        if (what, done) != self.progress:
+            self.progress, self.end = (what, done), clock.monotonic() + self.call.timeout
+        elif clock.monotonic() > self.end:
+            raise Failure(Exit.TIMEOUT, f"{self.name}: {what}: no progress for {self.call.timeout:g} s (--timeout)")
         self.call.draw(f"{self.name}: {what}: {min(100, done * 100 // max(1, total))} % of {total >> 20} MiB")
 
     def read(self) -> Found:
@@ -217,6 +222,16 @@ def check_peer(job: Restore) -> None:
         raise Failure(Exit.UNAVAILABLE, f"{job.name}: {peer}: {why}")
 
 
+def warn_of_deletion(call: Call, local: LocalNode, vm: Vm) -> None:
+    """A new guest, or a new pair, lacks the keys that kept a long history. One deletion a night is normal."""
+    policy = policy_of(local.config, vm)
+    with suppress(Failure, OSError):  # it has no store, or that does not answer
+        names = store_of(local, vm, "").names(vm.name)
+        if (count := len(surplus([*names, new_name(vm.name)], policy.keep, policy.periods))) > 1:
+            loss = f"the next backup of {vm.name} will delete up to {count} of its {len(names)} backups"
+            call.log(f"warning: {loss}: to keep them, set `backups` or `backup_keep` now")
+
+
 @contextmanager
 def restore_lock(job: Restore) -> Iterator[None]:
     """Lock out other restores of the guest on both nodes, and keep kc-backup from deleting its backups.
@@ -259,6 +274,7 @@ def restore(job: Restore) -> None:
             job.create(found)
             if not (call.dry or job.is_clone):
                 warn_without_generation(call, good_vm(local, name))
+                warn_of_deletion(call, local, good_vm(local, name))
         if there or not call.dry:
             job.write(good_vm(local, name), found)
     for number in job.saved.skipped:

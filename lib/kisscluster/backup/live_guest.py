@@ -39,7 +39,9 @@ class LiveGuest:
             return "it is migrating to the peer"
         if self.call.run.has(f"local/stopping/{self.vm.name}"):
             return "it is shutting down"
-        return f"it took longer than {self.call.timeout:g} s" if clock.monotonic() > self.deadline else ""
+        if clock.monotonic() > self.deadline:
+            return f"it took longer than {self.call.timeout:g} s: allow more with --timeout"
+        return ""
 
     def clean_up(self, last: str) -> None:
         """Resume and thaw the guest, and detach the backup. Undo retries this if it raises Failure."""

@@ -5,22 +5,40 @@ deletion, and kc-night runs prune() when both nodes have finished.
 """
 
 import os
+import shlex
 from contextlib import suppress
 
 from kisscluster.backup.nightly import job_history
-from kisscluster.backup.nightly.jobs import BACKUP, PRUNE, PRUNE_WANTED
+from kisscluster.backup.nightly.jobs import BACKUP, PRUNE, PRUNE_WANTED, unpruned_since
 from kisscluster.backup.retention import policy_of, surplus
 from kisscluster.backup.store.interface import Locked, Store
+from kisscluster.base import clock
 from kisscluster.base.cli import Call, error_text
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.state import is_vm_name
+from kisscluster.cluster.commands import thaw
+from kisscluster.cluster.commands.peer_ssh import ask_peer
+from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode
+
+PEER_TIMEOUT = 30.0
 
 
 def is_restoring(local: LocalNode) -> bool:
     """kc-restore takes its lock on both nodes."""
     return any(local.run.locked(f"lock/{name}") for name in local.run.names("lock") if name.endswith(":restore"))
+
+
+def is_backing_up(local: LocalNode) -> bool:
+    """Whether either node is making a backup. If the peer does not answer, the store's own lock has to do."""
+    if any(local.run.locked(f"lock/{name}") for name in local.run.names("lock") if name.endswith(":backup")):
+        return True
+    if not state_files.node_facts(local).alive:
+        return False
+    answer = ask_peer(local, f"ls {shlex.quote(local.run.path(thaw.CHANGED))}", clock.monotonic() + PEER_TIMEOUT)
+    return not answer.status and any(map(is_vm_name, answer.stdout.split()))
 
 
 def _surplus(local: LocalNode, store: Store, vm: Vm, newest: str) -> list[str]:
@@ -37,7 +55,7 @@ def after_backup(call: Call, local: LocalNode, store: Store, vm: Vm, made: str) 
     records = {f"{BACKUP}/{vm.name}": made}
     try:
         old = _surplus(local, store, vm, made)
-        if old and store.needs_pruning:
+        if old and store.needs_pruning and not unpruned_since(local, vm.name):
             records[f"{PRUNE_WANTED}/{vm.name}"] = ""
         if not call.run.locked(f"lock/{vm.name}:restore"):  # a restore may be reading one; the next backup deletes it
             with suppress(Locked):
@@ -58,8 +76,10 @@ def prune(call: Call, local: LocalNode, store: Store, of: Vm) -> None:
     old = []
     for vm in vms:
         last = job_history.read(local, BACKUP, vm.name)
-        if last and last.text in map(store.address, store.names(vm.name)):  # otherwise the older ones are needed
-            old += _surplus(local, store, vm, last.text)
+        made = os.path.basename(last.text) if last else ""
+        # If the last backup is gone, the older ones are needed
+        if last and last.text == store.address(made) and store.current(made) in store.names(vm.name):
+            old += _surplus(local, store, vm, store.address(store.current(made)))
     if store.remove(old):  # in a store that refuses deletion, pruning would only add data
         store.prune()
     job_history.write_all(call, local, {f"{PRUNE}/{vm.name}": "" for vm in vms})

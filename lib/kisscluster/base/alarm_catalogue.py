@@ -322,11 +322,16 @@ ALARMS = {
     "snapshot:void": Row(WARNING, "{reason}", "kc-snapshot --delete {vm}"),  # "its snapshot of ... is void: ..."
     "backup:overdue": Row(WARNING, "no good backup {since}: {reason}", "kc-backup {vm}"),
     "backup:unusable": Row(WARNING, "it cannot use the store for backups: {reason}", "kc-restore",
-        "the command lists the backups once the store works"),
+        "correct that; kc-restore then lists the backups"),
+    "backup:exposed": Row(WARNING, "other users have access to {file}, a secret of the backups", "chmod 600 {file}"),
+    "backup:unpruned": Row(WARNING, "the space of its old backups has not been freed since {since}: {reason}",
+        "kc-backup --prune {vm}"),
     "backup:unconfigured": Row(WARNING, "no backups any more: the line `backup` is gone", EDITOR,
         "restore the line on both nodes, or write `backup = no` if that is intended"),
     "unbootable:unreadable": Row(WARNING, "its newest backup cannot be read: {reason}",
         "kc-backup {vm} && kc-prove {vm}", "check the store; the command tests a new backup"),
+    "unbootable:unread": Row(WARNING, "its backup takes too long to read between two backups, so it is not checked",
+        "kc-prove {vm}", "when typed by hand, kc-prove takes as long as it needs"),
     "unbootable:newest": Row(WARNING, "it does not boot from its newest backup any more: {reason}",
         "kc-backup {vm} && kc-prove {vm}", "check what has changed in the guest; the command tests a new backup"),
 }

@@ -2,7 +2,7 @@
 
 import os
 import shlex
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 
 from kisscluster.backup.nightly import job_history
@@ -18,15 +18,18 @@ from kisscluster.cluster.decide.safety_rules import running_where
 from kisscluster.cluster.observe.state_files import LocalNode
 
 BACKUP, COMPARE, PROVE = "backup", "compare", "prove"
-PRUNE, PRUNE_WANTED = "prune", "prune.wanted"  # when its store was pruned; when a backup made that necessary
+PRUNE, PRUNE_WANTED = "prune", "prune.wanted"  # when its store was pruned; since when that is necessary
 COMPARED = "compare.once"  # how much of its disks has ever been compared
 PROVE_BAD = "prove.bad"  # when it last did not boot from its backup
 PROVE_READ = "prove.read"  # when its newest backup was last read whole; a text is the reason why that failed
-PROOFS = (PROVE, PROVE_BAD, PROVE_READ)
+PROVE_LONG = "prove.long"  # when the next backup last cut off a long read
+PROOFS = (PROVE, PROVE_BAD, PROVE_READ, PROVE_LONG)
 # Folders of state files. Their records describe a guest's disks, and not its name.
 COMPARISON_RECORDS = tuple(f"{job_history.FOLDER}/{kind}/" for kind in (COMPARE, COMPARED))
 DISK_RECORDS = (*COMPARISON_RECORDS, *(f"{job_history.FOLDER}/{kind}/" for kind in PROOFS))
 MONTH, WEEK = 30 * 86400.0, 7 * 86400.0
+MAX_UPLOAD = 2 * WEEK  # for which a failing backup delays pruning; 2 TB take four days at 50 Mbit/s
+MAX_UNPRUNED, MAX_UNREAD = 3 * 86400.0, 3 * MONTH  # until an alarm
 DAYS = 4  # how far a job looks back
 
 
@@ -71,19 +74,38 @@ def proofs(local: LocalNode, vms: Iterable[Vm]) -> Iterator[tuple[Vm, Task]]:
             # A failed run also counts as a turn, or a job that always fails would starve the others
             turn = max(found.good, found.failed if kind == COMPARE else last_success(local, PROVE_BAD, vm.name))
             wanted = (found.good or turn * (kind == PROVE)) < clock.wall() - interval
+            if kind == PROVE and (cut := last_success(local, PROVE_LONG, vm.name)) > turn:
+                turn, wanted = cut, cut < clock.wall() - interval  # or it would fill the line every day
             if kind == PROVE and unreadable(local, vm):
                 wanted = True  # every night, so that the alarm ends with the first good backup
             yield vm, found._replace(times=found.times if wanted else (), good=turn, rank=rank)
 
 
-def prunings(local: LocalNode, vms: Iterable[Vm]) -> Iterator[tuple[Vm, Task]]:
+def prunings(local: LocalNode, vms: Sequence[Vm]) -> Iterator[tuple[Vm, Task]]:
     """The jobs that free space in a store. They do not touch a guest's disks, and may start late: backups can take
     the whole night.
+
+    Pruning deletes what a failed backup has uploaded, so it waits while the next try can still use that.
     """
-    for vm in vms:
-        plan = policy_of(local.config, vm)
-        if plan.store and last_success(local, PRUNE_WANTED, vm.name) > last_success(local, PRUNE, vm.name):
+    wanted = [vm for vm in vms if policy_of(local.config, vm).store and unpruned_since(local, vm.name)]
+    others = backups(local, vms if wanted else ())
+    held = {policy_of(local.config, vm).store for vm, backup in others if _is_unfinished(local, backup)}
+    for vm in wanted:
+        if (plan := policy_of(local.config, vm)).store not in held:
             yield vm, task(local, PRUNE, vm, plan.at)._replace(rank=1, window=MAX_DURATION)
+
+
+def _is_unfinished(local: LocalNode, backup: Task) -> bool:
+    failed = job_history.read(local, f"{BACKUP}.failed", backup.vm)
+    if failed and "no space left" in failed.text.lower():
+        return False  # only pruning can help
+    return backup.failed > backup.good and clock.wall() - max(backup.good, backup.since) < MAX_UPLOAD
+
+
+def unpruned_since(local: LocalNode, name: str) -> int:
+    """Since when the guest's store has to be pruned, or 0."""
+    wanted = last_success(local, PRUNE_WANTED, name)
+    return wanted if wanted > last_success(local, PRUNE, name) else 0
 
 
 def tasks(local: LocalNode, vms: Iterable[Vm]) -> Iterator[tuple[Vm, Task]]:
@@ -109,6 +131,15 @@ def unreadable(local: LocalNode, vm: Vm) -> str:
     return found.text if found and policy_of(local.config, vm).store else ""
 
 
+def is_too_long_to_read(local: LocalNode, vm: Vm) -> bool:
+    """Whether kc-night still cuts off the read, months after a whole one. A new guest gets a second try."""
+    cut = last_success(local, PROVE_LONG, vm.name)
+    if not cut or not policy_of(local.config, vm).store:
+        return False
+    read, since = (last_success(local, kind, vm.name) for kind in (PROVE_READ, f"{BACKUP}.since"))
+    return cut > (read + MAX_UNREAD if read else since + WEEK)
+
+
 def find_unproven(local: LocalNode, node: NodeFacts, conf: Vm, vm: VmFacts, lacking: int) -> list[Problem]:
     """Copies that differ, and a backup that is unreadable or no longer boots. `lacking` is DRBD's out-of-sync count."""
     here, compared = running_where(node, vm) != "peer", job_history.read(local, COMPARE, vm.name)
@@ -116,6 +147,8 @@ def find_unproven(local: LocalNode, node: NodeFacts, conf: Vm, vm: VmFacts, lack
     out = unequal(vm.name, compared.text, here) if compared and lacking and vm.me.same else []
     if why := unreadable(local, conf):
         return [*out, problem("unbootable:unreadable", vm.name, PEER * (not here), reason=why)]
+    if is_too_long_to_read(local, conf):
+        out = [*out, problem("unbootable:unread", vm.name, PEER * (not here))]
     fails = policy_of(local.config, conf).store and _moment(bad) > _moment(good)
     return out + (
         [problem("unbootable:newest", vm.name, PEER * (not here), reason=bad.text)] if good and bad and fails else []
@@ -148,8 +181,16 @@ def find_ended(local: LocalNode, vm: Vm) -> list[Problem]:
     return [problem("backup:unconfigured", vm.name, file=shlex.quote(local.config.file))]
 
 
+def find_unpruned(local: LocalNode, vm: Vm) -> list[Problem]:
+    since = unpruned_since(local, vm.name)
+    failed = job_history.read(local, f"{PRUNE}.failed", vm.name) if since else None
+    if not failed or _moment(failed) < since + MAX_UNPRUNED:
+        return []
+    return [problem("backup:unpruned", vm.name, since=clock.format_time(since), reason=failed.text)]
+
+
 def find_overdue(local: LocalNode, node: NodeFacts, vm: Vm, facts: VmFacts) -> list[Problem]:
-    """No good backup for two nights, or no backup configured any more."""
+    """No good backup for two nights, no backup configured any more, or pruning that keeps failing."""
     at = running_where(node, facts)
     if at == "nowhere" or not is_expected(facts):
         return []
@@ -164,4 +205,5 @@ def find_overdue(local: LocalNode, node: NodeFacts, vm: Vm, facts: VmFacts) -> l
             if failed and failed.when > found.good:
                 why = failed.text.removeprefix("no backup: ")
             return [problem("backup:overdue", vm.name, PEER * (at == "peer"), since=last, reason=why)]
+        return find_unpruned(local, vm)
     return []

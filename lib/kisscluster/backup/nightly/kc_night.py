@@ -6,9 +6,9 @@ import sys
 from collections.abc import Callable, Iterable, Iterator
 
 from kisscluster.backup.nightly import job_history
-from kisscluster.backup.nightly.jobs import BACKUP, COMPARE, PRUNE, backups, on_since, tasks
+from kisscluster.backup.nightly.jobs import BACKUP, COMPARE, PROVE, PROVE_LONG, PRUNE, backups, on_since, tasks
 from kisscluster.backup.nightly.schedule import Task, due, is_expected, may_work
-from kisscluster.backup.pruning import is_restoring
+from kisscluster.backup.pruning import is_backing_up, is_restoring
 from kisscluster.backup.retention import policy_of
 from kisscluster.backup.store.stores import open_store
 from kisscluster.base import clock, journal
@@ -23,6 +23,8 @@ from kisscluster.cluster.observe.state_files import LocalNode, vm_facts
 
 MAX_EXCHANGE_LENGTH = 1 << 20
 JOB_TIMEOUT, STOP_TIMEOUT, POLL_INTERVAL = 86400.0, 100.0, 10.0
+LONG_READ = 3600.0  # seconds; a boot test that is aborted later than that was still reading
+BACKUP_DUE, TOO_LONG = "a backup is due", "it did not finish within a day"
 UNWANTED = "no"  # in KIND.since: the guest is not expected to run
 
 
@@ -63,10 +65,10 @@ def next_task(
 
 
 def needs_store(local: LocalNode) -> bool:
-    """Whether either node restores a guest, or has a backup to make. Pruning would lock them out."""
+    """Whether either node restores a guest, makes a backup, or has one to make. Pruning would lock them out."""
     waiting = [vm for vm, task in backups(local, known_vms(local)[0]) if task.is_due(clock.wall())]
     runs = (facts.me.running or (node.alive and facts.peer.running) for _, node, facts in facts_of_all(local, waiting))
-    return any(runs) or is_restoring(local)
+    return any(runs) or is_restoring(local) or is_backing_up(local)
 
 
 def store_hangs(local: LocalNode, task: Task) -> bool:
@@ -83,11 +85,13 @@ def run_preemptible(local: LocalNode, task: Task, line: list[str]) -> Completed:
         while not why:
             if program.ended(POLL_INTERVAL):
                 return program.result()
-            why = "a backup is due" * bool(task.kind != BACKUP and next_task(local, backups))
+            if task.kind != BACKUP and next_task(local, backups):
+                why = BACKUP_DUE
             if task.kind == PRUNE and needs_store(local):
                 why = "a backup or a restore needs the store"
             why = why or "the store does not answer: is its server on?" * store_hangs(local, task)
-            why = why or "it did not finish within a day" * (clock.monotonic() > end)
+            if not why and clock.monotonic() > end:
+                why = TOO_LONG
         program.end()
         program.ended(STOP_TIMEOUT)
     return Completed(Exit.AGAIN, "", why)
@@ -109,7 +113,9 @@ def run_task(call: Call, local: LocalNode, task: Task) -> bool:
     line = [command, *options, "--config", call.config_file, "--run-dir", call.run.root, task.vm]
     if not call.runner.announce(shlex.join(line)):
         return True
-    done = run_preemptible(local, task, line)
+    begun, done = clock.monotonic(), run_preemptible(local, task, line)
+    if task.kind == PROVE and done.stderr in (BACKUP_DUE, TOO_LONG) and clock.monotonic() - begun > LONG_READ:
+        job_history.write_here(call, local, f"{PROVE_LONG}/{task.vm}", "")
     if done.status:
         why = done.stderr.strip().rpartition("\n")[2] or f"exit status {done.status}"
         why = why.removeprefix(f"{command}: ").removeprefix(f"{task.vm}: ")

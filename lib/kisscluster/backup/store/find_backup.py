@@ -2,13 +2,15 @@
 
 import errno
 import os
+import re
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 from typing import NamedTuple
 
 from kisscluster.backup.nightly import job_history
 from kisscluster.backup.retention import policy_of
-from kisscluster.backup.store import reader, saved_definition
+from kisscluster.backup.store import peer_locks, reader, saved_definition
 from kisscluster.backup.store.interface import COMMAND_TIMEOUT, Store
 from kisscluster.backup.store.names import DATED, by_age, date, is_meant
 from kisscluster.backup.store.reader import Source
@@ -29,6 +31,8 @@ from kisscluster.cluster.observe.last_good_config import good_vm, known_vms
 from kisscluster.cluster.observe.state_files import LocalNode
 
 EXPECTED = "expected the path of a backup's folder or archive"
+ONLY_AN_ID = re.compile(r"[0-9a-f]{8}|[0-9a-f]{64}")
+WHOLE_NAME = "expected a guest, or a backup's whole name: kc-restore without an argument lists the names"
 
 
 class Chosen(NamedTuple):
@@ -80,6 +84,8 @@ def find_backup(local: LocalNode, name: str, scratch: str) -> Chosen:
         return _choose(*_find(local, _as_configured(local, repository), vm, base), scratch)
     if name not in known and ("/" in name or ":" in name or os.path.exists(name)):
         return Chosen(reader.opened(name, scratch, vm.rpartition(":")[2] if day else ""))
+    if name not in known and ONLY_AN_ID.fullmatch(name) and not store_of(local, None, EXPECTED).names(name):
+        raise Failure(Exit.USAGE, f"{name}: {WHOLE_NAME}")
     own = good_vm(local, vm) if checked_vm_name(vm) in known else None
     names = [vm, *former_names(local, own)] if own and not day else [vm]
     best, stores = _find_any(local, store_of(local, own, EXPECTED), names, name if day else "")
@@ -110,7 +116,7 @@ def store_of(local: LocalNode, own: Vm | None, advice: str) -> Store:
     config = local.config
     text = policy_of(config, own).store if own else config.backup
     if text not in ("", "no"):
-        return open_store(config, text)
+        return open_store(config, text, partial(peer_locks.may_expire, local))
     if config.mistake:  # the line may be in a file that was rejected
         raise Failure(Exit.CONFIG, config.mistake)
     if own and own.backup == "no":
@@ -150,6 +156,7 @@ def _find(local: LocalNode, where: Store, vm: str, name: str) -> tuple[str, dict
         try:
             store = of_peer(local, where) if on_peer else where
             found = dict.fromkeys(store.names(vm), store) | found
+            name, newest = store.current(name), store.current(newest)
             if newest and not name and newest not in found and (why := store.damage(newest)):
                 errors.append(why)
         except (Failure, OSError) as failure:

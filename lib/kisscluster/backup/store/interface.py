@@ -33,6 +33,18 @@ class Store(ABC):
     def check(self, timeout: float = COMMAND_TIMEOUT) -> None:
         """Raise Failure unless this node can use the store. Change nothing."""
 
+    def try_writing(self, timeout: float) -> None:
+        """Like check(), for a store that only a write can prove writable. Leave nothing in it."""
+        self.check(timeout)
+
+    def secrets(self) -> list[str]:
+        """The files that only root may read."""
+        return []
+
+    def current(self, name: str) -> str:
+        """Return the name that a backup has now. Some stores rename a backup when a person marks it."""
+        return name
+
     @abstractmethod
     def names(self, vm: str) -> list[str]:
         """List a guest's complete backups, oldest first."""

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterable
+from datetime import datetime
 
 from kisscluster.base import clock
 
@@ -31,7 +32,14 @@ def is_meant(typed: str, name: str) -> bool:
 
 def is_of(vm: str, name: str, ending: str = "") -> bool:
     """Match the whole name: backups of `mail-01` or `mail_2` are not those of `mail`."""
-    return bool(re.fullmatch(rf"{re.escape(vm)}_{DATE}{re.escape(ending)}", name))
+    return bool(re.fullmatch(rf"{re.escape(vm)}_{DATE}{re.escape(ending)}", name)) and has_real_date(name)
+
+
+def has_real_date(name: str) -> bool:
+    try:
+        return datetime.strptime(date(name), TIME).strftime(TIME) == date(name)
+    except ValueError:
+        return False
 
 
 def by_age(names: Iterable[str]) -> list[str]:

@@ -16,7 +16,7 @@ Seen = Callable[[bytes | bytearray], object]
 
 
 class PipeServer(threading.Thread):
-    """`missing`: bytes not yet received; `error`: the error, if any.
+    """`missing`: bytes not yet received; `error`: the error, if any; `complete`: set after the last byte.
 
     `seen` is called with all data. Without it the kernel moves the data, and `out` must not be a file.
     """
@@ -25,7 +25,7 @@ class PipeServer(threading.Thread):
         super().__init__(daemon=True)
         self.size = self.missing = size
         self.out, self.seen, self.error = out, seen, ""
-        self.listener = nbd.listener(path)
+        self.listener, self.complete = nbd.listener(path), threading.Event()
 
     def run(self) -> None:
         try:
@@ -52,6 +52,8 @@ class PipeServer(threading.Thread):
                     self._write(nbd.receive(client, size) if request.kind == nbd.WRITE else bytes(size))
             self.missing -= request.length
         nbd.answer(client, request)
+        if not self.missing:
+            self.complete.set()
 
     def _write(self, data: bytes | bytearray) -> None:
         if self.seen:

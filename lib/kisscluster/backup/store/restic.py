@@ -7,7 +7,7 @@ import shlex
 import shutil
 import signal
 import subprocess
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from datetime import datetime
 from typing import IO
@@ -29,16 +29,18 @@ ACTIVE = 1 << 16  # bytes; a restic that reads and writes fewer is waiting for i
 MAX_OUTPUT, MAX_ERRORS = 64 << 20, 1 << 16  # bytes
 STALE_AFTER = 1800  # seconds after which restic counts any lock as stale
 MAX_LOCKS = 20
+POLL_INTERVAL = 0.02
 LOCKED = "repository is already locked"
 NOISE = re.compile(
     r"rclone: .* NOTICE: .*|signal \w+ received.*|the `unlock` command.*|storage ID .*|\S+\.(go|s):\d+|\S+"
 )
 RETRY = re.compile(r"^\w+\(.*?\) (returned error, retrying after \S+|failed): ")
+MayExpire = Callable[[str, str], bool]  # by a lock's ID and host: whether our clock may decide that it is stale
 
 
 def without_password(text: str) -> str:
-    """The address of a REST server can contain one."""
-    return re.sub(r"(://[^/:@\s]*):[^/\s]*@", r"\1:***@", text)
+    """The address of a REST server can contain one, with any character."""
+    return re.sub(r"(://[^/:\s]*):.*@", r"\1:***@", text)
 
 
 def summary(stderr: str) -> str:
@@ -49,7 +51,7 @@ def summary(stderr: str) -> str:
             line = str(json.loads(line)["message"])
         lines += [RETRY.sub("", one.strip()).removeprefix("Fatal: ") for one in line.splitlines()]
     useful = list(dict.fromkeys(line for line in lines if line and not NOISE.fullmatch(line)))
-    return without_password("; ".join(line[:300] for line in useful[:3]))
+    return "; ".join(without_password(line)[:300] for line in useful[:3])
 
 
 class Process:
@@ -75,10 +77,15 @@ class Process:
     def stderr(self) -> str:
         return _text(self.errors, MAX_ERRORS)
 
-    def wait(self, stall: float, until: re.Pattern[str] | None = None) -> Completed:
-        """Wait for the end, or for a message that matches `until`. Give up after `stall` seconds without traffic."""
+    def wait(self, stall: float, until: re.Pattern[str] | None = None, ready: Callable[[], bool] = bool) -> Completed:
+        """Wait for the end, or give up after `stall` seconds without traffic.
+
+        A message that matches `until` ends the wait as a failure, and `ready` ends it as a success.
+        """
         moved, end = 0, clock.monotonic() + stall
-        while not self.ended(0.1):
+        while not self.ended(POLL_INTERVAL):
+            if ready():
+                return Completed(0, "", "")
             if (now := self._traffic()) > moved + ACTIVE:
                 moved, end = now, clock.monotonic() + stall
             if until and until.search(self.stderr):
@@ -111,7 +118,8 @@ def _text(file: IO[bytes], limit: int) -> str:
 class Restic:
     """`shown`: the store, for messages; `etc`: the folder of kisscluster.conf."""
 
-    def __init__(self, repository: str, shown: str, etc: str) -> None:
+    def __init__(self, repository: str, shown: str, etc: str, may_expire: MayExpire | None = None) -> None:
+        self.may_expire = may_expire
         self.repository, self.shown, self.options = repository, shown, list[str]()
         self.password, self.settings = f"{etc}/{PASSWORD}", f"{etc}/{SETTINGS}"
         if repository.startswith(BY_SSH):
@@ -163,18 +171,28 @@ class Restic:
         return done
 
     def _may_unlock(self) -> bool:
-        """restic tests a young lock of this host by a SIGHUP to its PID. After a reboot, that may be a guest's QEMU."""
-        listed = self.run(["--no-lock", "list", "locks"])
-        names = re.findall(r"^[0-9a-f]{64}$", listed.stdout, re.M)
-        if listed.status or len(names) > MAX_LOCKS:
-            return False
-        for name in names:
-            with suppress(ValueError, KeyError, TypeError, OSError):  # the lock or its process is gone
+        """Whether `restic unlock` would remove a lock, and do no harm.
+
+        It removes a lock that is old by our clock, which may be wrong. It tests a younger lock of this host by a SIGHUP
+        to its PID. After a reboot, that may be a guest's QEMU.
+        """
+        names, stale, harm = self._locks(), False, False
+        for name in names if len(names) <= MAX_LOCKS else ():
+            with suppress(ValueError, KeyError, TypeError):  # the lock is gone, or restic cannot read it either
                 lock = json.loads(self.run(["--no-lock", "cat", "lock", name]).stdout)
-                young = clock.wall() - datetime.fromisoformat(lock["time"]).timestamp() <= STALE_AFTER
-                if young and lock["hostname"] == os.uname().nodename and not _is_restic(int(lock["pid"])):
-                    return False
-        return True
+                age, host = clock.wall() - datetime.fromisoformat(lock["time"]).timestamp(), str(lock["hostname"])
+                old, nearly_old = age > STALE_AFTER, age > STALE_AFTER - untrusted.STALL_TIMEOUT
+                if host == os.uname().nodename:
+                    program = _program(int(lock["pid"]))
+                    stale |= old or not program
+                    harm |= nearly_old if program == "restic" else bool(program) and not old
+                else:
+                    stale |= old
+                    harm |= bool(self.may_expire and not self.may_expire(name, host) and nearly_old)
+        return stale and not harm and self._locks() == names
+
+    def _locks(self) -> set[str]:
+        return set(re.findall(r"^[0-9a-f]{64}$", self.run(["--no-lock", "list", "locks"]).stdout, re.M))
 
     def checked(self, done: Completed) -> str:
         """Return the output, or raise Failure."""
@@ -187,7 +205,8 @@ class Restic:
             raise Failure(Exit.CONFIG, f"{why}: expected the repository's password in {self.password}")
         if "Is there a repository" in done.stderr:
             why = why.partition("; Is there a repository")[0]
-            raise Failure(Exit.UNAVAILABLE, f"{why}; if the repository is new, create it: {self.typed('init')}")
+            advice = "check the path, and that its disk is mounted; only if the repository is new, create it"
+            raise Failure(Exit.UNAVAILABLE, f"{why}; {advice}: {self.typed('init')}")
         raise Failure(Exit.UNAVAILABLE, why)
 
 
@@ -198,6 +217,9 @@ def _secret(file: str) -> bytes:
         return b""
 
 
-def _is_restic(pid: int) -> bool:
-    """Raises OSError if there is no such process. kill(2) takes 0 and less for whole groups."""
-    return pid > 0 and contents(f"/proc/{pid}/comm") == b"restic\n"
+def _program(pid: int) -> str:
+    """Return the name of a process, or "" if there is none. kill(2) takes 0 and less for whole groups."""
+    try:
+        return as_text(contents(f"/proc/{pid}/comm")).strip() if pid > 0 else "a process group"
+    except OSError:
+        return ""

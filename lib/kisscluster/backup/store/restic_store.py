@@ -4,25 +4,30 @@ A snapshot has the host `kisscluster` and two tags: the backup's name, and the s
 password can add a snapshot with the same tags, so our name for it ends with its ID.
 """
 
+import fcntl
 import hashlib
 import json
 import os
 import re
+import select
 import socket
+import tarfile
+import termios
 from collections import Counter
 from collections.abc import Callable, Sequence
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack, closing, suppress
 from typing import NamedTuple
 
 from kisscluster.backup.store import mounts, reader, untrusted
 from kisscluster.backup.store.disk_image import Progress
 from kisscluster.backup.store.interface import COMMAND_TIMEOUT, Locked, Store
-from kisscluster.backup.store.names import DATE, by_age, guest
-from kisscluster.backup.store.restic import LOCKED, STALE_AFTER, Process, Restic, summary, without_password
+from kisscluster.backup.store.names import by_age, guest, is_of
+from kisscluster.backup.store.restic import LOCKED, STALE_AFTER, MayExpire, Process, Restic, summary, without_password
 from kisscluster.backup.store.untrusted import BadFile
 from kisscluster.backup.store.writer import Pipe, Target
 from kisscluster.base import clock
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.run import Completed
 from kisscluster.base.state import is_vm_name
 from kisscluster.hypervisor.block_filters import Disk
 
@@ -34,13 +39,19 @@ FIRST_PAUSE, MAX_PAUSE = 1.0, 60.0  # seconds between two tries of a locked repo
 BATCH = 1000  # snapshots on one command line
 BUFFER = 8 << 20  # bytes that QEMU may read ahead of restic
 SO_SNDBUFFORCE = 32  # socket(7)
-REFUSED = re.compile(r"Remove\(<snapshot/|unable to remove")  # restic retries for a minute, and then exits with 0
+LIST = ("snapshots", "--json", "--host", HOST)
+# restic retries after each of these errors, for a minute or more
+REFUSED = re.compile(r"Remove\(<snapshot/.*(403 Forbidden|access denied|permission denied|not permitted)", re.I)
+UNWRITABLE = re.compile(r"Save\(<lock/")
+NOT_REMOVED = "unable to remove"  # restic can exit with 0 after this
 
 
 class Snapshot(NamedTuple):
     id: str
     size: int
     kept: bool  # a person has given it a further tag
+    original: str  # the ID that it claims to have had before `restic tag` or `restic copy`
+    empty: bool  # an interrupted backup has left it
 
 
 def parse_snapshots(text: str) -> dict[str, Snapshot]:
@@ -50,13 +61,12 @@ def parse_snapshots(text: str) -> dict[str, Snapshot]:
         raise ValueError("expected a list")
     for entry in entries:
         with suppress(KeyError, TypeError, ValueError):
-            if entry["tree"] == EMPTY:
-                continue
             tags = [tag for tag in entry["tags"] if isinstance(tag, str)]
-            [name] = [tag for tag in tags if re.fullmatch(rf".+_{DATE}", tag) and is_vm_name(guest(tag))]
+            [name] = [tag for tag in tags if is_of(guest(tag), tag) and is_vm_name(guest(tag))]
             [size] = [int(tag[6:]) for tag in tags if re.fullmatch(r"bytes=[0-9]{1,18}", tag)]
             if re.fullmatch(r"[0-9a-f]{64}", entry["id"]) and entry["paths"] == [f"/{guest(name)}.tar"]:
-                found.append((name, Snapshot(entry["id"], size, len(tags) > 2)))
+                original, empty = str(entry.get("original", "")), entry["tree"] == EMPTY
+                found.append((name, Snapshot(entry["id"], size, len(tags) > 2, original, empty)))
     uses = Counter(one.id[:SHORT] for _, one in found)
     return {f"{name}.{one.id if uses[one.id[:SHORT]] > 1 else one.id[:SHORT]}": one for name, one in found}
 
@@ -64,10 +74,10 @@ def parse_snapshots(text: str) -> dict[str, Snapshot]:
 class ResticStore(Store):
     needs_pruning = True
 
-    def __init__(self, text: str, etc: str) -> None:
+    def __init__(self, text: str, etc: str, may_expire: MayExpire | None = None) -> None:
         super().__init__(without_password(text))
         repository = text.removeprefix(PREFIX)
-        self.restic = Restic(repository, self.text, etc)
+        self.restic = Restic(repository, self.text, etc, may_expire)
         self.folder = repository.removeprefix("local:") if repository.startswith(("/", "local:")) else ""
         self.listed: dict[str, Snapshot] | None = None  # each call of restic costs half a second
 
@@ -77,34 +87,49 @@ class ResticStore(Store):
     def check(self, timeout: float = COMMAND_TIMEOUT) -> None:
         self._check_folder(timeout)
         self.restic.checked(self.restic.run(["--no-lock", "--no-cache", "cat", "config"], timeout))
-        for file in (self.restic.password, self.restic.settings):
-            if os.path.exists(file) and os.stat(file).st_mode & 0o077:
-                raise Failure(Exit.CONFIG, f"{file}: other users can read it: chmod 600 {file}")
+
+    def try_writing(self, timeout: float) -> None:
+        """Without --no-lock, restic writes a lock and removes it."""
+        self._check_folder(timeout)
+        with suppress(Locked):
+            self.restic.checked(self.restic.run(["--no-cache", "cat", "config"], timeout, until=UNWRITABLE))
+
+    def secrets(self) -> list[str]:
+        return [self.restic.password, self.restic.settings]
 
     def _check_folder(self, timeout: float = COMMAND_TIMEOUT) -> None:
         if self.folder:
             mounts.check(self.folder if os.path.lexists(self.folder) else os.path.dirname(self.folder), timeout)
 
-    def _list(self, locking: bool) -> dict[str, Snapshot]:
-        self._check_folder()
-        arguments = ["snapshots", "--json", "--host", HOST]
-        done = self.restic.run_locking(arguments) if locking else self.restic.run(["--no-lock", *arguments])
+    def take_list(self, done: Completed) -> dict[str, Snapshot]:
+        """`done`: the result of LIST."""
         try:
-            return parse_snapshots(self.restic.checked(done))
+            self.listed = parse_snapshots(self.restic.checked(done))
         except ValueError as error:
             raise Failure(Exit.UNAVAILABLE, f"{self}: restic's list of snapshots is not understood: {error}") from None
-
-    def _snapshots(self) -> dict[str, Snapshot]:
-        """Readers take no lock, so that neither a full store nor a dead node's lock prevents a restore."""
-        if self.listed is None:
-            self.listed = self._list(locking=False)
         return self.listed
+
+    def _snapshots(self, empty: bool = False) -> dict[str, Snapshot]:
+        """Readers take no lock, so that neither a full store nor a dead node's lock prevents a restore."""
+        if (listed := self.listed) is None:
+            self._check_folder()
+            listed = self.take_list(self.restic.run(["--no-lock", *LIST]))
+        return {name: snapshot for name, snapshot in listed.items() if snapshot.empty == empty}
+
+    def current(self, name: str) -> str:
+        """Anyone with the password can claim an earlier ID. So a claim counts only if that snapshot is gone."""
+        tag, _, digits = name.partition(".")
+        same = {one: snapshot for one, snapshot in self._snapshots().items() if one.startswith(f"{tag}.")}
+        if len(digits) < SHORT or any(one.startswith(name) for one in same):
+            return name
+        claims = [one for one, snapshot in same.items() if snapshot.original.startswith(digits)]
+        return claims[0] if len(claims) == 1 else name
 
     def wait_until_free(self, waiting: Callable[[str], object]) -> None:
         end, pause = clock.monotonic() + LOCK_TIMEOUT, FIRST_PAUSE
         while True:
             try:
-                self.listed = self._list(locking=True)
+                self.take_list(self.restic.run_locking(LIST))
                 return
             except Locked as locked:
                 if clock.monotonic() > end:
@@ -122,6 +147,7 @@ class ResticStore(Store):
         return {name: snapshot.size for name, snapshot in self._snapshots().items()}
 
     def target(self, vm: str) -> Target:
+        self._check_folder()
         return Upload(self, vm)
 
     def source(self, name: str, scratch: str) -> reader.Source:
@@ -129,13 +155,14 @@ class ResticStore(Store):
 
     def remove(self, names: Sequence[str]) -> bool:
         snapshots = self._snapshots()
-        ids = [snapshots[name].id for name in names if not snapshots[name].kept]
+        chosen = [*(snapshots[name] for name in names), *self._snapshots(empty=True).values()]
+        ids = [snapshot.id for snapshot in chosen if not snapshot.kept]
         for first in range(0, len(ids), BATCH):
             self.listed = None
             done = self.restic.run_locking(["forget", "--quiet", *ids[first : first + BATCH]], until=REFUSED)
             if REFUSED.search(done.stderr):
                 return False
-            self.restic.checked(done)
+            self.restic.checked(done._replace(status=done.status or int(NOT_REMOVED in done.stderr)))
         return True
 
     def prune(self) -> None:
@@ -155,7 +182,7 @@ class Upload(Pipe):
     which one byte waits for us. If we close it with that byte unread, the kernel gives restic an error instead.
     """
 
-    out = -1  # until the first write
+    out, size = -1, 0  # until begin()
     has_checksums = False  # restic has its own
 
     def __init__(self, store: ResticStore, vm: str) -> None:
@@ -171,32 +198,52 @@ class Upload(Pipe):
     def commands(self, disk: Disk, path: str) -> list[list[str]]:
         return [self.store.restic.call(*self._arguments())[0]]
 
+    def begin(self, size: int) -> None:
+        """Wait until restic reads, so that no guest is frozen for a store that is locked or cannot be reached.
+
+        The list of old backups is fetched meanwhile: each restic first spends half a second on its key.
+        """
+        self.size, folder = size, tarfile.TarInfo(self.name)
+        folder.type, folder.mode, folder.mtime = tarfile.DIRTYPE, 0o700, int(clock.wall())
+        with closing(Process(*self.store.restic.call("--no-lock", *LIST))) as listing:
+            process = self._start(folder.tobuf(tarfile.GNU_FORMAT))
+            self.store.take_list(listing.wait(untrusted.STALL_TIMEOUT))
+        done = process.wait(untrusted.STALL_TIMEOUT, ready=self._has_read)
+        self.was_locked = LOCKED in done.stderr
+        self.store.restic.checked(done)
+
+    def _has_read(self) -> bool:
+        """The socket is also emptied when restic exits. But then it is hung up."""
+        waiting = any(fcntl.ioctl(self.socket, termios.TIOCOUTQ, bytes(4)))
+        poll = select.poll()
+        poll.register(self.socket, select.POLLHUP)
+        return not waiting and not poll.poll(0)
+
     def write(self, data: bytes) -> None:
-        if self.process is None:
-            self._start()
         try:
             super().write(data)
         except OSError as error:
             raise Failure(Exit.UNAVAILABLE, self.explain(error.strerror or str(error))) from None
 
-    def _start(self) -> None:
-        """Start with the first byte: the cleanup child of base/cleanup.py must not inherit the socket."""
+    def _start(self, first: bytes) -> Process:
+        """This cannot be part of make(): the cleanup child of base/cleanup.py must not inherit the socket."""
         self.socket, theirs = socket.socketpair()
         self.opened.enter_context(self.socket)
         with suppress(PermissionError):
             self.socket.setsockopt(socket.SOL_SOCKET, SO_SNDBUFFORCE, BUFFER)
         self.socket.setblocking(False)  # a hung server costs one backup, not the whole night
+        self.socket.send(first)
         with theirs:
             theirs.send(b"?")
             self.process = Process(*self.store.restic.call(*self._arguments()), theirs.fileno())
         self.opened.callback(self.process.close)
         self.out = self.socket.fileno()
+        return self.process
 
     def explain(self, why: str) -> str:
         """Prefer the message of restic to "Broken pipe"."""
         assert self.process
         self.process.ended(1)
-        self.was_locked = LOCKED in self.process.stderr
         return f"{self.store}: {summary(self.process.stderr) or why}"
 
     def finish(self) -> None:
@@ -206,7 +253,6 @@ class Upload(Pipe):
             self.socket.recv(1)
         self.socket.close()
         done = self.process.wait(untrusted.STALL_TIMEOUT)
-        self.was_locked = LOCKED in done.stderr
         saved = re.search(r'"snapshot_id":"([0-9a-f]{8,64})"', self.store.restic.checked(done))
         if not saved:
             raise Failure(Exit.UNAVAILABLE, f"{self.store}: restic has saved no snapshot")

@@ -7,10 +7,10 @@ import shutil
 import tarfile
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress
-from typing import IO
+from typing import IO, NamedTuple
 
 from kisscluster.backup.store import checksums, untrusted, write_image
-from kisscluster.backup.store.disk_image import Image, options
+from kisscluster.backup.store.disk_image import Image, Progress, options
 from kisscluster.backup.store.names import DATE, new_name
 from kisscluster.backup.store.nbd_to_pipe import PipeServer
 from kisscluster.backup.store.untrusted import BadFile, Directory, is_at, remove
@@ -25,6 +25,7 @@ from kisscluster.images.api import QCOW2
 OPEN_TIMEOUT = 60.0  # seconds for a server to open its image
 # The umask lets the guest's QEMU connect; the socket's folder keeps others out. The server exits when we do.
 SERVE = 'umask 0; exec setpriv --pdeathsig TERM "$@"'
+LAST_STEP = 0.02  # seconds in which QEMU ends a job that has sent everything
 CLUSTER = 1 << 16  # bytes; qemu-nbd serves whole clusters
 DEFAULTS = "_defaults.yml"  # the pair's defaults; not a valid guest name
 SMALL = {extra.file: volume for volume, extra in EXTRA_VOLUMES.items()}
@@ -34,11 +35,20 @@ def image(disk: Disk, target: "Target") -> str:
     return f"disk{disk.number}.{target.ending}"
 
 
+class Receiver(NamedTuple):
+    """`wait`: sleep for that many seconds, or less if the disk has arrived. `finish`: call it after the copy; it raises
+    Failure if data is missing.
+    """
+
+    wait: Callable[[float], None]
+    finish: Callable[[Progress], None]
+
+
 class Folder:
     """A backup folder, which gets its final name only when it is complete. `made`: the location to print."""
 
     ending, in_order, has_checksums = "qcow2", False, True
-    size, was_locked = 0, False
+    was_locked = False
 
     def __init__(self, where: str, vm: str) -> None:
         if not os.path.isdir(where):
@@ -58,6 +68,8 @@ class Folder:
         os.mkdir(self.part, 0o700)
         self.folder = self.opened.enter_context(closing(Directory(self.part)))
 
+    def begin(self, size: int) -> None: ...
+
     def commands(self, disk: Disk, path: str) -> list[list[str]]:
         """The commands that create an empty image in memory, and serve the image in the store."""
         layers = f"driver=raw,size={disk.size},file.driver=compress,{options(QCOW2, 'file.file.')}"
@@ -70,23 +82,23 @@ class Folder:
         ]
 
     @contextmanager
-    def receive(self, disk: Disk, path: str) -> Iterator[Callable[[], None]]:
-        """Listen for one disk. Call the yielded function after the copy; it raises Failure if data is missing."""
+    def receive(self, disk: Disk, path: str) -> Iterator[Receiver]:
+        """Listen for one disk."""
         (make, serve), name = self.commands(disk, path), image(disk, self)
         self.put(name, _made_by(make))
         made = Image(self.files[name], f"{self.part}/{name}", QCOW2)
         with made.running(["sh", "-c", SERVE, "sh", *serve], writes=True) as server:
             until_open(server, ["qemu-img", "info", f"nbd+unix:///disk?socket={path}"], "qemu-nbd")
 
-            def finish() -> None:
+            def finish(progress: Progress) -> None:
                 server.end()
                 if not server.ended(untrusted.STALL_TIMEOUT) or server.result().status:
                     raise Failure(Exit.UNAVAILABLE, f"qemu-nbd: {server.result().message or 'it does not exit'}")
                 made.finish(disk.size)
                 with errors_name_file(made.name):
-                    self.sums[name] = checksums.of_file(made.file)
+                    self.sums[name] = checksums.of_file(made.file, progress)
 
-            yield finish
+            yield Receiver(clock.sleep, finish)
 
     def put(self, name: str, data: bytes) -> None:
         file = self.files[name] = self.opened.enter_context(self.folder.create(name))
@@ -134,7 +146,6 @@ def _made_by(command: list[str]) -> bytes:
 class Pipe:
     ending, in_order, has_checksums, place = "raw", True, True, ""
     out, made, where = 1, "", ""
-    size = 0  # bytes of all disks; set before the first write
     was_locked = False  # it has failed only because another program had locked the store
 
     def __init__(self, vm: str) -> None:
@@ -144,6 +155,9 @@ class Pipe:
         self.sums: dict[str, str] = {}
 
     def make(self) -> None: ...
+
+    def begin(self, size: int) -> None:
+        """Called before the guest is frozen. `size`: bytes of all disks."""
 
     def commands(self, disk: Disk, path: str) -> list[list[str]]:
         return []
@@ -160,20 +174,24 @@ class Pipe:
         self.write(about.tobuf(tarfile.GNU_FORMAT))
 
     @contextmanager
-    def receive(self, disk: Disk, path: str) -> Iterator[Callable[[], None]]:
+    def receive(self, disk: Disk, path: str) -> Iterator[Receiver]:
         self._head(image(disk, self), disk.size)
         digest = hashlib.sha256()
         server = PipeServer(path, disk.size, self.out, digest.update if self.has_checksums else None)
         server.start()
 
-        def finish() -> None:
+        def wait(seconds: float) -> None:
+            server.complete.wait(seconds)
+            clock.sleep(LAST_STEP)
+
+        def finish(_: Progress) -> None:
             if server.missing:
                 raise Failure(Exit.UNAVAILABLE, self.explain(server.error or "the disk was not written completely"))
             self.write(bytes(-disk.size % tarfile.BLOCKSIZE))
             self.sums[image(disk, self)] = digest.hexdigest()
 
         try:
-            yield finish
+            yield Receiver(wait, finish)
         except Failure as failure:
             raise Failure(failure.status, self.explain(server.error) if server.error else str(failure)) from None
         finally:

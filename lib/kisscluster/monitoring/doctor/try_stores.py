@@ -1,15 +1,17 @@
 """Try each store for backups from this node. After a failover it has to back up the peer's guests, too."""
 
 import os
+import shlex
 
-from kisscluster.backup.api import store_problems
+from kisscluster.backup.api import exposed_files, store_problems
 from kisscluster.base.problem import Problem, problem
 from kisscluster.cluster.observe.state_files import LocalNode
 
 
 def try_stores(local: LocalNode, timeout: float) -> tuple[list[Problem], list[str]]:
     """Return the problems, and ["backup store"] if the stores could not be tried: only root has their keys."""
-    reasons = store_problems(local, timeout)
+    me, reasons = local.config.me.name, store_problems(local, timeout)
+    exposed = [problem("backup:exposed", me, file=shlex.quote(file)) for file in exposed_files(local)]
     if reasons and os.geteuid():
-        return [], ["backup store"]
-    return [problem("backup:unusable", local.config.me.name, reason=reason) for reason in reasons], []
+        return exposed, ["backup store"]
+    return exposed + [problem("backup:unusable", me, reason=reason) for reason in reasons], []

@@ -24,6 +24,8 @@ PASSWORD, SERVER = "correct horse battery staple\n", "192.0.2.20"
 GUESTS = {"mail": "node1", "shop": "node2"}
 DEFINITIONS = "/etc/kisscluster/definitions"
 DEFAULTS = f"pool: {container_root.DISKS}\nbridge: br0\nmemory: 32\ncpus: 1\ndisk: ide\naccel: tcg\nstop_timeout: 1\n"
+ID = "6c986bae"  # the page's example
+RESTRICTED = "restic -o rclone.program='ssh restic@vault' -r rclone: -p /etc/kisscluster/backup.password"
 SECRET = b"a guest's own words "
 # as a person answers the questions for a host key and an account's password
 ANSWERS = "SSH_ASKPASS=/root/answer SSH_ASKPASS_REQUIRE=force"
@@ -49,6 +51,7 @@ class Place:
         self.server.renew()
         self.server.boot()
         self.prepare(self.server)
+        self.server.run("rm /root/.ssh/id_ed25519*")
 
     def new_pair(self) -> None:
         pair = self.pair
@@ -77,15 +80,20 @@ class Place:
         self.pair.run("node1", "kc-configure", timeout=600)
         self.await_health()
 
-    def type(self, heading: str, first: int = 0, end: int | None = None) -> None:
-        """The line above each block ends with the machine on which it is typed."""
+    def type(self, heading: str, first: int = 0, end: int | None = None, snapshot: str = "") -> None:
+        """The line above each block ends with the machine on which it is typed.
+
+        kc-doctor finds fault with containers, so only its lines about backups count.
+        """
         section = PAGE.partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
         found = re.findall(r"[Oo]n ([\w ,-]+):\n\n((?: {4}.+\n)+)", section)[first:end]
         assert found
         for where, lines in found:
             nodes = NODES if where == "both nodes" else [node for node in NODES if node == where]
+            lines = lines.replace("kc-doctor", "kc-doctor || test $? = 1 -o $? = 112").replace(ID, snapshot)
             for machine in [self.pair.nodes[node] for node in nodes] or [self.server]:
-                machine.run(f"set -e; cd; export {ANSWERS}\n{lines}", timeout=300, stdin=PASSWORD)
+                done = machine.run(f"set -e; cd; export {ANSWERS}\n{lines}", timeout=600, stdin=PASSWORD)
+                assert "[backup]" not in done.stdout
 
     def let_in(self) -> None:
         for node, key in self.keys.items():
@@ -95,12 +103,16 @@ class Place:
         paths = (self.server.root / "home/restic/pair").rglob("*")
         return {str(path): path.read_bytes() for path in paths if path.is_file() and "locks" not in path.parts}
 
-    def listed(self, node: str) -> list[str]:
-        return [row["vm"] for row in json.loads(self.pair.run(node, "kc-restore --json", 120).stdout)["backups"]]
+    def listed(self, node: str) -> dict[str, str]:
+        """The newest backup of each guest."""
+        rows = json.loads(self.pair.run(node, "kc-restore --json", 120).stdout)["backups"]
+        return {row["vm"]: row["backup"] for row in rows}
 
-    def check_doctor(self) -> None:
-        for node in NODES:
-            assert "store for backups" not in self.pair.run(node, "kc-doctor", 120, check=False).stdout
+    def refusal(self, node: str, line: str) -> str:
+        """Return the complaints of a restic that tries to delete. The server lets it remove only its locks."""
+        done = self.pair.run(node, f"timeout -s INT 15 {RESTRICTED} {line} 2>&1", 120, check=False)
+        self.pair.run(node, f"{RESTRICTED} unlock --remove-all", 120)
+        return done.stdout
 
 
 @pytest.fixture(scope="module")
@@ -120,53 +132,70 @@ def test_a_nas_and_a_second_site(place: Place) -> None:
     place.new_server()
     server.run("useradd -m restic && echo restic:laboratory | chpasswd && mkdir -p /etc/cron.d")
     place.type("A NAS")
-    place.check_doctor()
     pair.run("node2", "kc-backup shop", 300)
-    assert place.listed("node1") == place.listed("node2") == ["mail", "shop"]
+    first = place.listed("node1")
+    assert first == place.listed("node2") and list(first) == ["mail", "shop"]
+    place.type("In daily use", snapshot=first["mail"][-8:])
+    name, _, snapshot = place.listed("node1")["mail"].partition(".")
+    assert first["mail"].startswith(name) and not first["mail"].endswith(snapshot)
     server.run("cat > /root/backup.password", stdin=PASSWORD)
-    place.type("A second site")
+    place.type("A second site", 0, 1)
     server.run(server.run("cut -d' ' -f7- /etc/cron.d/copy-backups").stdout, 300)
+    place.type("A second site", 1, 2)
     copied = server.run("restic -r /srv/pair -p /root/backup.password snapshots --json", 120).stdout
     assert sorted(one["paths"] for one in json.loads(copied)) == [["/mail.tar"], ["/shop.tar"]]
+    server.run("cat >> /root/.ssh/authorized_keys", stdin=place.keys["node1"])
+    pair.run("node1", f"{ANSWERS} ssh root@far true")
+    pair.run("node1", re.findall(r"kc-restore restic:.*/", PAGE)[0] + f"{name} --yes", 300)
     server.run("echo 'export RESTIC_PASSWORD_FILE=/root/backup.password' > /root/typed")
-    by_hand = PAGE.partition("\n## Without KISScluster\n")[2].split("\n\n")[1]
+    by_hand = PAGE.partition("\n## Without KISScluster\n")[2].split("\n\n")[1].replace(ID, snapshot)
     server.run(f"set -e; cd; . ./typed\n{by_hand}\nqemu-img convert mail.qcow2 back.raw", 300)
     assert (server.root / "root/back.raw").read_bytes()[4096 : 4 << 20] == disk_of("mail")[4096:]
 
 
 def test_a_server_that_only_adds_outlasts_root_and_the_loss_of_both_nodes(place: Place) -> None:
-    pair, heading = place.pair, "A server that only adds"
+    pair, server, heading = place.pair, place.server, "A server that only adds"
     place.new_server()
     place.let_in()
-    place.type(heading, 0, 3)
-    place.check_doctor()
+    place.type(heading, 0, 5)
     pair.run("node2", "kc-backup shop", 300)
-    before = place.files()
+    before, names = place.files(), place.listed("node1")
+    assert sum("/snapshots/" in path for path in before) == len(GUESTS)
     assert not any(SECRET in data or b"memory" in data for data in before.values())
-    restic = "restic -o rclone.program='ssh restic@vault' -r rclone: -p /etc/kisscluster/backup.password"
-    for node in NODES:
-        for line in (f"{restic} forget --prune latest", f"{restic} rewrite --forget --new-host other latest",
-                     f"{restic} repair index --read-all-packs", "ssh -n restic@vault rm -r pair",
-                     "echo rm pair/config | sftp -b - restic@vault", "scp /etc/hostname restic@vault:pair/config",
-                     "ssh -n -oBatchMode=yes root@vault rm -r /home/restic"):
-            pair.run(node, f"timeout 8 sh -c \"{line}\"", 120, check=False)
-            if line.startswith(restic):  # the lock of one that was ended would stop the next
-                pair.run(node, f"{restic} unlock --remove-all", 120)
+    wrong = pair.run("node1", f"{RESTRICTED} -p /etc/hostname snapshots", 120, check=False)
+    assert wrong.returncode and "wrong password" in wrong.stderr
+    for vm, node in GUESTS.items():
+        assert re.search(r"Remove\(<snapshot/.*403 Forbidden", place.refusal(node, f"forget {names[vm][-8:]}"))
+        pair.run(node, "ssh -n restic@vault rm -r pair", 60, check=False)  # the forced command runs instead
+        for line in ("echo rm pair/config | sftp -b - restic@vault", "scp /etc/hostname restic@vault:pair/config"):
+            assert pair.run(node, f"timeout 5 sh -c '{line}'", 60, check=False).returncode
+        assert "Permission denied" in pair.run(node, "ssh -n -oBatchMode=yes root@vault true", 60, check=False).stderr
+    assert "403 Forbidden" in place.refusal("node2", f"tag --add other {names['shop'][-8:]}")
+    assert "403 Forbidden" in place.refusal("node1", "repair index --read-all-packs")
     assert before.items() <= place.files().items()
 
+    old_keys = place.keys
     place.new_pair()
     place.let_in()
-    place.server.run("rm /home/restic/.ssh/authorized_keys; cd; " + re.findall(r"sed 's/\^/restrict.*", PAGE)[0])
-    place.type(heading, 1, 2)
+    place.type("After the loss of both nodes", 0, 2)
+    allowed = server.run("cat /home/restic/.ssh/authorized_keys").stdout
+    assert not any(key.split()[1] in allowed for key in old_keys.values())
     place.await_health()
-    assert set(place.listed("node1")) == set(GUESTS)
+    place.type("After the loss of both nodes", 2)
+    pair.run("node1", f"kc-restore {names['shop']}", 600)  # by its whole name: the refused `tag` has added a copy
     for vm in GUESTS:
-        pair.run("node1", f"kc-restore {vm}", 600)
         for node in NODES:
             restored = (pair.nodes[node].root / f"{container_root.DISKS}/{vm}".lstrip("/")).read_bytes()
             assert restored[4096 : 4 << 20] == disk_of(vm)[4096:]
-    place.server.run("restic -r /home/restic/pair --no-cache unlock --remove-all", 60, stdin=PASSWORD)
-    place.type(heading, 3)
+
+    on_vault = "runuser -u restic -- restic -r /home/restic/pair"
+    for day, tag in (("01", "keep"), ("02", "other")):
+        line = f"{on_vault} backup --host kisscluster --time '2020-01-{day} 02:00:00' --tag {tag} --stdin"
+        server.run(f"RESTIC_PASSWORD='{PASSWORD.strip()}' {line} --stdin-filename mail.tar < /etc/hostname", 60)
+    place.type(heading, 5)
+    left = json.loads(server.run(f"{on_vault} snapshots --json", 60, stdin=PASSWORD).stdout)
+    assert [one["tags"] for one in left if one["time"].startswith("2020")] == [["keep"]]
+    assert set(place.listed("node1")) == set(GUESTS)
 
 
 def test_the_playbook_demands_a_password_and_never_replaces_it(tmp_path: Path) -> None:

@@ -210,6 +210,16 @@ def configure() -> Iterator[Figure]:
     yield Figure(f"kc-configure, {second} guests, processor", many / few, 1.5, f"times {first} guests", f"{many:.2f} s")
 
 
+def night() -> Iterator[Figure]:
+    """How long a later night takes. It needs a quiet machine."""
+    for kind, count in ((bench_backup.Fourfold, 3), (bench_backup.Ext4, 5)):
+        first, later, alone = bench_backup.times(kind, count)
+        runs = {"ours": later, "restic alone": alone, "the first night": first}
+        remark = ", ".join(f"{who} {run.elapsed:.2f} s (processor {run.seconds:.2f} s)" for who, run in runs.items())
+        name = f"restic, a later night, {kind.copies} GiB"
+        yield Figure(name, later.elapsed / alone.elapsed, 1.25, "times restic", remark)
+
+
 def backups() -> Iterator[Figure]:
     """Nights in a restic repository, for a disk of 1 GiB."""
     found, nights = bench_backup.nights(), bench_backup.NIGHTS
@@ -217,8 +227,6 @@ def backups() -> Iterator[Figure]:
     yield Figure(f"restic, room of {nights} nights", found.room / found.first_room, 1.5, "times one", remark)
     remark = f"a restore takes {found.restore.seconds:.1f} s and {found.restore.memory:.0f} MiB"
     yield Figure("restic, restores that differ", nights - found.exact, 0, "", remark)
-    remark = f"{found.later:.2f} s, restic alone {found.alone:.2f} s, the first night {found.first:.2f} s"
-    yield Figure("restic, a later night, processor", found.later / found.alone, 1.25, "times restic", remark)
     large = bench_backup.large()
     remark = f"{found.backup.memory:.1f} and {large.memory:.1f} MiB; 10 GiB took {large.seconds:.1f} s"
     yield Figure("kc-backup, memory for 10 GiB", large.memory / found.backup.memory, 1.1, "times 1 GiB", remark)
@@ -247,7 +255,7 @@ def others(world: str) -> Iterator[Figure]:
 
 PARTS: dict[str, Callable[[], Iterator[Figure]]] = {
     "commands": commands, "work": work, "heartbeat": heartbeat, "idle": idle_nodes, "containers": containers,
-    "guests": guests, "configure": configure, "backups": backups,
+    "guests": guests, "configure": configure, "night": night, "backups": backups,
     "crowds": crowds, "others": lambda: others("container"), "virtual": virtual,
     "virtual-others": lambda: others("virtual")}
 

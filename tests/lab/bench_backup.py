@@ -1,4 +1,4 @@
-"""Fourteen nights of backups to restic: their room, processor time and memory. `make bench` prints the figures.
+"""Fourteen nights of backups to restic: their room, time and memory. `make bench` prints the figures.
 
 The guest is a real QEMU. Its disk is an ext4 with files of this machine, and gains 1 % of its size in files each night.
 """
@@ -8,12 +8,14 @@ from __future__ import annotations
 import hashlib
 import os
 import re
+import select
 import shutil
 import subprocess
 import time
 from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
+from statistics import median
 from tempfile import TemporaryDirectory
 from typing import IO, NamedTuple
 
@@ -22,11 +24,12 @@ from tests.cli.qemu_guest import HALT, MIB, Guest
 from tests.cli.stores import PASSWORD, Site
 
 GIB = 1 << 30
-NIGHTS, TIMED = 14, 4  # the last nights are compared with restic alone
+NIGHTS = 14
 FILLED = 0.6  # of the disk, before the first night
 
 
 class Usage(NamedTuple):
+    elapsed: float  # seconds
     seconds: float  # of a processor, with all children
     memory: float  # MiB at the peak, without children
 
@@ -34,9 +37,6 @@ class Usage(NamedTuple):
 class Nights(NamedTuple):
     first_room: int
     room: int
-    first: float  # processor seconds of the first night
-    later: float  # of a later one
-    alone: float  # of restic alone, for the same
     exact: int  # restores
     backup: Usage
     restore: Usage
@@ -58,7 +58,7 @@ def take(files: Iterator[Path], size: float) -> Iterator[Path]:
 
 
 class Ext4(Guest):
-    sizes = (GIB,)
+    sizes, copies = (GIB,), 1  # of the file system, one after the other
 
     def fill(self, disk: IO[bytes], size: int) -> None:
         self.files, root = real_files(), self.node.base / "files"
@@ -70,9 +70,19 @@ class Ext4(Guest):
         shutil.rmtree(root)
         disk.write(HALT)
         disk.truncate(size)
+        disk.flush()
+        with open(disk.name, "r+b", buffering=0) as whole:  # QEMU would skip holes, but DRBD's devices have none
+            for at in range(0, self.copies * GIB, MIB):
+                os.pwrite(whole.fileno(), os.pread(whole.fileno(), MIB, at % GIB), at)
+
+    def uncache(self) -> None:
+        """Terabytes do not fit into the page cache, and QEMU never uses it."""
+        with self.disks[0].open("rb") as disk:
+            os.fsync(disk.fileno())
+            os.posix_fadvise(disk.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
     def add_files(self, night: int) -> None:
-        lines = [f"write {file} {number}" for number, file in enumerate(take(self.files, GIB / 100))]
+        lines = [f"write {file} {number}" for number, file in enumerate(take(self.files, self.copies * GIB / 100))]
         script = "\n".join([f"mkdir night{night}", f"cd night{night}", *lines])
         subprocess.run(["/sbin/debugfs", "-wf-", self.disks[0]], input=script.encode(), capture_output=True, check=True)
 
@@ -81,8 +91,14 @@ class Ext4(Guest):
         return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
+class Fourfold(Ext4):
+    """restic has to cut and hash each copy, just like any other data that has not changed."""
+
+    sizes, copies = (4 * GIB,), 4
+
+
 class Large(Ext4):
-    """Zeroes follow the file system."""
+    """A hole follows the file system."""
 
     sizes = (10 * GIB,)
 
@@ -97,14 +113,16 @@ def new_site(guest: type[Ext4]) -> Iterator[tuple[Site, Ext4]]:
 
 
 def usage(command: list[str], variables: dict[str, str], source: IO[bytes] | None = None) -> Usage:
-    peak = 0
+    peak, begun = 0, time.monotonic()
     with subprocess.Popen(command, env=variables, stdin=source, stdout=subprocess.DEVNULL) as process:
-        while not (ended := os.wait4(process.pid, os.WNOHANG))[0]:
+        handle = os.pidfd_open(process.pid)
+        while not select.select([handle], [], [], 0.05)[0]:
             with suppress(IndexError):
                 peak = int(re.findall(r"VmHWM:\s*(\d+)", Path(f"/proc/{process.pid}/status").read_text())[0])
-            time.sleep(0.05)
+        elapsed, ended = time.monotonic() - begun, os.wait4(process.pid, 0)
+        os.close(handle)
     assert ended[1] == 0, command
-    return Usage(ended[2].ru_utime + ended[2].ru_stime, peak / 1024)
+    return Usage(elapsed, ended[2].ru_utime + ended[2].ru_stime, peak / 1024)
 
 
 def ours(site: Site, *command: str) -> Usage:
@@ -114,19 +132,25 @@ def ours(site: Site, *command: str) -> Usage:
 
 def back_up(site: Site, guest: Ext4) -> Usage:
     """Includes what the guest's QEMU needs to read and send the disk."""
+    guest.uncache()
     before, used = guest.seconds(), ours(site, "kc-backup", "-q", "web1")
     return used._replace(seconds=used.seconds + guest.seconds() - before)
 
 
-def restic_alone(site: Site) -> float:
-    """On a copy of the repository."""
+def restic_alone(site: Site, guest: Ext4) -> Usage:
+    """`restic backup --stdin < DISK`, on a copy of the repository."""
     copy = site.node.base / "copy"
     subprocess.run(["cp", "-al", site.folder, copy], check=True)
     variables = {"PATH": os.defpath, "RESTIC_PASSWORD": PASSWORD, "RESTIC_CACHE_DIR": f"{site.node.base}/cache"}
-    with site.guest.disks[0].open("rb") as disk:
+    guest.uncache()
+    with guest.disks[0].open("rb") as disk:
         used = usage(["restic", "-r", str(copy), "backup", "--quiet", "--stdin"], variables, disk)
     shutil.rmtree(copy)
-    return used.seconds
+    return used
+
+
+def middle(runs: list[Usage]) -> Usage:
+    return Usage(*map(median, zip(*runs, strict=True)))
 
 
 def room(site: Site) -> int:
@@ -138,24 +162,31 @@ def digest(file: Path) -> str:
         return hashlib.file_digest(stream, "sha256").hexdigest()
 
 
+def times(kind: type[Ext4], count: int) -> tuple[Usage, Usage, Usage]:
+    """Return the first night, a later one, and restic alone for that. The two take turns, so a load slows both."""
+    with new_site(kind) as (site, guest):
+        first, later, alone = back_up(site, guest), list[Usage](), list[Usage]()
+        for night in range(count):
+            guest.add_files(night)
+            alone.append(restic_alone(site, guest))
+            later.append(back_up(site, guest))
+        return first, middle(later), middle(alone)
+
+
 def nights() -> Nights:
     with new_site(Ext4) as (site, guest):
-        first, first_room, digests = back_up(site, guest), room(site), [digest(guest.disks[0])]
-        later, alone = list[Usage](), list[float]()
+        backup, first_room, digests = back_up(site, guest), room(site), [digest(guest.disks[0])]
         for night in range(1, NIGHTS):
             guest.add_files(night)
             digests.append(digest(guest.disks[0]))
-            if night >= NIGHTS - TIMED:
-                alone.append(restic_alone(site))
-            later.append(back_up(site, guest))
+            backup = back_up(site, guest)
         site.stop()
         exact = 0
         for name, wanted in zip(site.listed(), digests, strict=True):
             restore = ours(site, "kc-restore", "-q", "--yes", name)
             exact += digest(site.devices[0]) == wanted
         assert len(set(digests)) == NIGHTS
-        seconds = sum(one.seconds for one in later[-TIMED:]) / TIMED
-        return Nights(first_room, room(site), first.seconds, seconds, sum(alone) / TIMED, exact, later[-1], restore)
+        return Nights(first_room, room(site), exact, backup, restore)
 
 
 def large() -> Usage:

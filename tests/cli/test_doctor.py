@@ -7,6 +7,7 @@ import os
 import re
 import subprocess
 from pathlib import Path
+from unittest.mock import ANY
 
 import pytest
 
@@ -113,7 +114,7 @@ def patient(tmp_path: Path) -> Patient:
 def test_nothing_to_find(patient: Patient) -> None:
     assert patient.says(0) == ""
     done = patient.call("kc-doctor", "--json")
-    assert (done.returncode, json.loads(done.stdout)) == (0, {"findings": [], "unknown": []})
+    assert (done.returncode, json.loads(done.stdout)) == (0, {"findings": [], "unknown": [], "emptying": ANY})
     assert f"ping -q -c3 -i0.2 -W1 -Mdo -s{9000 - 28} 10.0.0.2" in patient.called()
 
 
@@ -494,7 +495,8 @@ def test_without_a_heartbeat_the_peer_is_not_known(patient: Patient) -> None:
     patient.tells("ping", "-q", "exit 1")
     (patient.run / "alive").write_text("1.0\n")
     done = subprocess.run(patient.argv("kc-doctor", "--json"), env=patient.environment(), capture_output=True)
-    assert (done.returncode, json.loads(done.stdout)) == (112, {"findings": [], "unknown": ["same", "mtu_lost", "ssh"]})
+    expected = {"findings": [], "unknown": ["same", "mtu_lost", "ssh"], "emptying": ANY}
+    assert (done.returncode, json.loads(done.stdout)) == (112, expected)
 
 
 def test_without_the_storage_cable_no_packet_is_sent(patient: Patient) -> None:

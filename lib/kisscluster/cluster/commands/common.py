@@ -180,10 +180,10 @@ def clear_failure(call: Call, local: LocalNode, name: str) -> None:
     enqueue(call.runner, "reset-failed", [unit("vm", name)])
 
 
-def request_migration(call: Call, local: LocalNode, name: str, failback: bool = False) -> None:
-    """Request a live migration to the peer. kc-failover on both nodes carries it out. A `failback` can wait."""
+def request_migration(call: Call, local: LocalNode, name: str, planned: bool = False) -> None:
+    """Request a live migration to the peer. kc-failover on both nodes carries it out. `planned`: not by hand."""
     call.remove(local.run, f"local/missed/{name}")
-    call.write_or_remove(local.run, f"failback/{name}", "0" if failback else "")
+    call.write_or_remove(local.run, f"planned/{name}", "0" if planned else "")
     call.write(local.run, f"migration/{name}", "asked")
     call.write(local.run, f"local/outgoing/{name}", SENDING)
     call.wake("failover")

@@ -67,7 +67,7 @@ def update_marks(call: Call, local: LocalNode, action: Action, vm: Vm) -> None:
         if call.write(local.run, f"pending/{vm.name}", action.reason) and action.verb == plans.WAIT:
             call.log(f"{vm.name}: {action.reason}")
     elif action.verb == plans.SEND:
-        request_migration(call, local, vm.name, failback=action.reason == plans.FAILBACK)
+        request_migration(call, local, vm.name, planned=True)
     elif action.verb == plans.DROP:
         call.remove(local.run, f"{action.mark}/{vm.name}")
     elif action.verb == plans.AHEAD:
@@ -177,11 +177,16 @@ def plan_with_migrations(
     local: LocalNode, decision: Decision, node: NodeFacts, vms: list[Vm], facts: list[VmFacts]
 ) -> list[Action]:
     actions = plan(decision, node, facts, 2 * local.config.deadtime)
-    if any(action.verb == plans.SEND for action in actions) or any(vm.me.missed for vm in facts):
-        from kisscluster.cluster.commands.migrate_queue import retries, schedule  # a failover need not wait for it
+    leaving = {action.vm for action in actions if action.verb in (plans.SEND, plans.STOP)}
+    if not leaving and not any(vm.me.missed for vm in facts):
+        return actions
+    from kisscluster.cluster.commands.migrate_queue import retries, schedule  # a failover need not wait for these
+    from kisscluster.cluster.observe.migration_queue import without_room
 
-        return schedule(local, node, vms, facts, actions) + retries(local, vms, facts)
-    return actions
+    if crowded := without_room(local, vms, facts, leaving):
+        facts = [vm._replace(peer=vm.peer._replace(unready=True)) if vm.name in crowded else vm for vm in facts]
+        actions = plan(decision, node, facts, 2 * local.config.deadtime)
+    return schedule(local, node, vms, facts, actions) + retries(local, vms, facts)
 
 
 def run_once(call: Call) -> int:

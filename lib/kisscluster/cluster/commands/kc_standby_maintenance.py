@@ -5,9 +5,8 @@ import argparse
 from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.exits import Exit, Failure
-from kisscluster.cluster.commands.common import POLL_INTERVAL, facts_of_all, load_node, set_flag
+from kisscluster.cluster.commands.common import POLL_INTERVAL, load_node, set_flag
 from kisscluster.cluster.commands.migrate_queue import WAIT, forecast, time_to_wait
-from kisscluster.cluster.decide.migrate import refusal
 from kisscluster.cluster.decide.operator_flags import Flag
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.last_good_config import known_vms
@@ -28,20 +27,6 @@ def still_pending(local: LocalNode, name: str, on: bool) -> str:
     return f"still here: {', '.join(sorted(here))}; see kc-status" if on and here else ""
 
 
-def report_plan(call: Call, local: LocalNode) -> None:
-    """Show how long emptying takes, and name the guests that cannot leave this node now, or only by a restart."""
-    vms = known_vms(local)[0]
-    for sentence in forecast(local, vms).sentences:
-        call.log(sentence)
-    for vm, node, facts in facts_of_all(local, vms):
-        if not facts.me.running or facts.moving:
-            continue
-        if why := refusal(node, facts):
-            call.log(f"{vm.name} stays here for now: {local.config.names.put(why)}")
-        elif obstacle := local.run.read(f"local/unmovable/{vm.name}") or local.run.read(f"local/queues/{vm.name}"):
-            call.log(f"{vm.name} cannot be live-migrated, and is restarted on the other node: {obstacle}")
-
-
 def wait(call: Call, local: LocalNode, name: str, on: bool) -> None:
     end = clock.monotonic() + time_to_wait(call, local, known_vms(local)[0])
     while why := still_pending(local, name, on):
@@ -57,14 +42,15 @@ def work(call: Call, name: str) -> int:
     if name == "standby" and asked == "on" and (node := state_files.node_facts(local)).missing:
         raise Failure(Exit.UNAVAILABLE, f"{node.why_unheard}: no guest can leave this node")
     flag = read_own_flag(local, name) if name == "standby" else read_flag(local, name)
+    if name == "standby" and asked == "on":
+        for sentence in forecast(local, known_vms(local)[0]).sentences:
+            call.log(local.config.names.put(sentence))
     if asked != "status" and (flag.yes != (asked == "on") or flag.text):  # kc-power would end a flag with its text
         call.note_typed()
         set_flag(call, local, name, asked == "on")
         for vm in local.run.names("local/missed"):  # give failed migrations a new chance
             call.remove(local.run, f"local/missed/{vm}")
-        if name == "standby" and asked == "on":
-            report_plan(call, local)
-        if asked == "on":
+        if asked == "on" and not call.dry:
             call.log(f"undo it with: {call.program} off")
     on = flag.yes if asked == "status" else asked == "on"
     if call.options.wait and asked != "status" and not call.dry:

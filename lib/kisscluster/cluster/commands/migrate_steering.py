@@ -16,11 +16,12 @@ from kisscluster.cluster.decide.migration_pace import (
     time_left,
 )
 from kisscluster.cluster.decide.migration_time import duration, slowed_time
-from kisscluster.cluster.decide.quorum import NONE, decide
+from kisscluster.cluster.decide.quorum import HOME, NONE, decide
 from kisscluster.cluster.observe import migration_sizes
 from kisscluster.cluster.observe.migration_queue import time_budget
 
 MIN_SPEED = 10.0  # MiB/s that any working storage link carries
+MAX_NEEDLESS = 60.0  # seconds; a shorter migration may as well end
 QEMU_THROTTLE = {"cpu-throttle-initial": 20, "cpu-throttle-increment": 10, "max-cpu-throttle": 99}  # its defaults
 PUBLISH_INTERVAL = 5.0  # seconds; the first time takes twice as long, so that a brief migration publishes nothing
 
@@ -39,7 +40,12 @@ class Steering:
         return DONE_TIMEOUT + max(self.move.vm.memory / MIN_SPEED, 2 * expected)
 
     def is_needed(self) -> bool:
-        return not self.move.call.run.has(f"failback/{self.move.name}") or decide(self.move.node).kind == NONE
+        return not self.move.call.run.has(f"planned/{self.move.name}") or decide(self.move.node).kind == NONE
+
+    def is_needless(self) -> bool:
+        """The standby has ended, or the LAN is back, and the guest is still at home."""
+        move = self.move
+        return move.call.run.has(f"planned/{move.name}") and move.facts.at_home and decide(move.node).kind == HOME
 
     def refusal(self) -> str:
         """A failback that would be given up does not even begin."""
@@ -61,6 +67,8 @@ class Steering:
         self.apply()
         shown = left if pace.now.seconds >= SMOOTHING else 0.0
         self.show(Progress(pace.now.left, pace.speed, shown, pace.now.throttle, pace.slowed))
+        if left > MAX_NEEDLESS and self.is_needless():
+            return "it no longer has to leave"
         return give_up(pace, left, time, self.is_needed())
 
     def restore(self) -> None:
@@ -73,6 +81,7 @@ class Steering:
             self.move.note("migration", progress.sentence)
             if self.pace.now.seconds >= self.published + PUBLISH_INTERVAL:
                 self.published = self.pace.now.seconds
+                self.weight = migration_sizes.weight(self.move.local, self.move.vm)  # it may have been sampled since
                 self.move.note("local/progress", str(progress))
 
     def close(self) -> None:
@@ -81,5 +90,5 @@ class Steering:
         move.call.remove(move.local.run, f"local/progress/{move.name}")
         with suppress(OSError):
             move.call.write_or_remove(move.local.run, f"busy/{move.name}", "yes" if self.pace.is_busy else "")
-            if move.call.run.has(f"failback/{move.name}"):
-                move.note("failback", f"{migration_sizes.weight(move.local, move.vm).rate:.0f}")
+            if move.call.run.has(f"planned/{move.name}"):
+                move.note("planned", f"{migration_sizes.weight(move.local, move.vm).rate:.0f}")

@@ -5,7 +5,8 @@ from math import inf
 
 from kisscluster.base import clock
 from kisscluster.base.config import Vm
-from kisscluster.cluster.decide.facts import NodeFacts
+from kisscluster.cluster.decide import memory
+from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.migration_order import Budget, Migrant, budget
 from kisscluster.cluster.decide.migration_pace import Progress
 from kisscluster.cluster.decide.migration_time import duration
@@ -35,4 +36,22 @@ def migrants(local: LocalNode, vms: list[Vm]) -> list[Migrant]:
             out.append(Migrant(vm.name, vm.order, progress.seconds))
         else:
             out.append(Migrant(vm.name, vm.order, duration(link, migration_sizes.weight(local, vm))))
+    return out
+
+
+def without_room(local: LocalNode, vms: list[Vm], facts: list[VmFacts], leaving: set[str]) -> set[str]:
+    """The `leaving` guests for which the peer has no memory, by their order. A peer before 0.4 does not report it."""
+    total = migration_sizes.numbers(local.run.read("peer/local/memory"), 1)[0]
+    if not total:
+        return set()
+    here = {vm.name for vm in facts if vm.me.running and not vm.me.outgoing}
+    there = {vm.name for vm in facts if vm.name not in here and not (vm.down or vm.peer.off or vm.peer.failed)}
+    left = memory.for_starts(int(total), local.config.reserve)
+    left -= sum(memory.least(vm.memory) for vm in vms if vm.name in there)
+    out = set()
+    for vm in [vm for vm in vms if vm.name in leaving & here]:
+        if memory.least(vm.memory) > left:
+            out.add(vm.name)
+        else:
+            left -= memory.least(vm.memory)
     return out

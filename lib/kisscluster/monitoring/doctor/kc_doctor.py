@@ -69,19 +69,17 @@ def find_cut_off(local: LocalNode) -> Iterator[Problem]:
 
 
 def show(call: Call, node: str, found: list[Problem], unknown: list[str], leaving: Forecast) -> None:
-    restarted = [*leaving.too_slow, *leaving.unmovable]
     if call.options.json:
-        emptying = {"seconds": round(leaving.seconds), "restarted": restarted}
+        emptying = {"seconds": round(leaving.seconds), "restarted": leaving.restarted}
         print(json.dumps({"findings": [item.shown() for item in found], "unknown": unknown, "emptying": emptying}))
     elif not call.options.quiet:
         show_problems([item.shown() for item in found])
         print("".join(f"? {node}: not known: {name}\n" for name in unknown), end="")
         if unknown and os.geteuid():
             call.log("only root can see all of it")
-        for sentence in leaving.sentences if leaving.seconds >= NOTABLE or restarted else ():
-            call.log(sentence)
-        if leaving.unmovable:
-            call.log(f"a reboot restarts {', '.join(leaving.unmovable)}, which cannot migrate live: see kc-status")
+        if leaving.seconds >= NOTABLE or leaving.too_slow or leaving.unmovable:  # kc-status reports the held ones
+            for sentence in leaving.sentences:
+                call.log(sentence)
 
 
 def work(call: Call) -> int:

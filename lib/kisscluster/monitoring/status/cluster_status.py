@@ -79,7 +79,7 @@ def away(local: LocalNode, node: NodeFacts, conf: Vm, vm: VmFacts) -> str:
     if config.failback == "manual":
         return f"to bring it home: kc-migrate {vm.name}"
     if TOO_BUSY in (vm.me.missed, vm.peer.missed):
-        return f"too busy to migrate, goes home at a quieter time; to move it now: kc-migrate {vm.name}"
+        return f"too busy to migrate, goes home at a quieter time; to move it now, slowed down: kc-migrate {vm.name}"
     if not node.alive:
         return f"goes home when {config.peer.name} is back"
     if (node.me if vm.at_home else node.peer).standby:

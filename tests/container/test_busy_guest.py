@@ -20,6 +20,7 @@ pytestmark = pytest.mark.long(minutes=2)
 VM, CONF = "web1", "/etc/kisscluster/vm/web1.conf"
 PATIENCE = 60.0  # seconds
 MBIT, USED, TICKS = 32, 24, 18.2  # the link; the busy guest's MiB; its timer ticks in a second
+SLOW = 12  # Mbit/s at which a round lasts much longer than the timer of QEMU 10
 QEMU = {"node1": 10, "node2": 7}
 # It runs beside the guests, and keeps the machine on after the cluster has stopped
 SLOW_TO_STOP = """\
@@ -58,9 +59,9 @@ def start_busy_guest(pair, rate, hot):
     pair.wait(lambda: pair.dots(VM).after(started) and ready(pair), PATIENCE, "it has filled its memory")
 
 
-def send(pair, node, until_throttle=100):
+def send(pair, node, mbit=MBIT, until_throttle=100):
     """Seconds from the first page until the handover, and until each throttle."""
-    migration.narrow(pair, MBIT)
+    migration.narrow(pair, mbit)
     pair.run(node, f"kc-migrate --no-wait {VM}")
     pair.wait(lambda: state(pair, node, f"migration/{VM}").startswith("moving"), PATIENCE, "it moves")
     begun, seen = time.monotonic(), {}
@@ -71,12 +72,12 @@ def send(pair, node, until_throttle=100):
         if found := re.search(r"slowed down by (\d+) %", line):
             seen.setdefault(int(found[1]), time.monotonic() - begun)
         return line == "handed over" or until_throttle in seen
-    pair.wait(ended, 2 * PATIENCE, "the migration has ended")
+    pair.wait(ended, 3 * PATIENCE, "the migration has ended")
     return time.monotonic() - begun, seen
 
 
-def modelled(node, rate, hot):
-    return steered(Load(32, USED, rate=rate, hot=hot), Hardware(MBIT, compression=0, qemu=QEMU[node]))
+def modelled(node, rate, hot, mbit=MBIT):
+    return steered(Load(32, USED, rate=rate, hot=hot), Hardware(mbit, compression=0, qemu=QEMU[node]))
 
 
 def arrived(pair, node):
@@ -104,9 +105,9 @@ def test_the_throttle_rises_by_halves_at_the_times_of_the_model(pair, node):
     if node == "node2":
         pair.run("node1", f"kc-migrate {VM}", PATIENCE)
         arrived(pair, node)
-    _, throttles = send(pair, node, until_throttle=75)
+    _, throttles = send(pair, node, SLOW, until_throttle=75)
     expected = {}
-    for pace in modelled(node, 50, USED):
+    for pace in modelled(node, 50, USED, SLOW):
         expected.setdefault(pace.now.throttle, pace.now.seconds)
         if 75 in expected:
             break

@@ -104,6 +104,7 @@ def test_a_reboot_with_too_little_time_migrates_the_important_guest_and_what_els
     world.loads["vm10"].used, world.loads["vm10"].rate = 12 * 1024, 1
     for load in world.loads.values():
         load.rate = min(load.rate, 1)
+    world.run(15)  # the next tick weighs them again
     before = expected(world, "node1")
     faults.do(world, parse_step("reboot node1"))
     times = arrivals(world, guests_of(world, "node1"), "node2", 1560)

@@ -112,6 +112,7 @@ def maintain_node(call: Call, place: LocalNode, _: str) -> None:
     machine = here()
     if machine.world.loads:
         weighing.record_node(call, place)
+        call.write(place.run, "local/qemu", f"{machine.world.hardware.qemu}.0.0")
     for name, load in machine.world.loads.items():
         if name in machine.guests:
             call.write(place.run, f"{SAMPLES}/{name}", str(Sample(0, 0.0, load.weight())))

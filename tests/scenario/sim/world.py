@@ -149,7 +149,9 @@ class World:
         self.calm.begin()
 
     def ready(self) -> bool:
-        """Healthy, at home, and steady, both copies known to be even."""
+        """Healthy, at home, and steady, both copies known to be even, and the guests weighed."""
+        if not all(self.machines[self.homes[vm]].run.peek(f"weight/{vm}") for vm in self.loads):
+            return False
         return (all(machine.units.target and machine.daemon and "steady=yes" in (machine.run.read("links") or "")
                     and all(machine.run.has(f"even/{vm}") for vm in self.mirrors) for machine in self.machines.values())
                 and all(vm in self.machines[self.homes[vm]].guests for vm in self.mirrors) and self.mirrored())

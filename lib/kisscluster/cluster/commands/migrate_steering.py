@@ -32,7 +32,7 @@ class Steering:
     def __init__(self, move: Move) -> None:
         self.move, self.pace, self.published = move, Pace(), PUBLISH_INTERVAL
         self.applied: dict[str, int] = {}
-        self.weight = migration_sizes.weight(move.local, move.vm)
+        self.link, self.weight = migration_sizes.link(move.local), migration_sizes.weight(move.local, move.vm)
 
     def time_limit(self) -> float:
         """Seconds after which QEMU counts as stuck."""
@@ -49,7 +49,7 @@ class Steering:
 
     def refusal(self) -> str:
         """A failback that would be given up does not even begin."""
-        slowed = slowed_time(migration_sizes.link(self.move.local), self.weight)
+        slowed = slowed_time(self.link, self.weight)
         return TOO_BUSY if slowed > MAX_SLOWED and not self.is_needed() else ""
 
     def apply(self) -> None:
@@ -62,7 +62,7 @@ class Steering:
         """Take QEMU's report. Return why the migration must be given up, or ""."""
         move = self.move
         pace, time = self.pace.after(Report.parse(info)), time_budget(move.local, move.node)
-        left = time_left(pace, self.weight)
+        left = time_left(pace, self.weight, self.link.timer)
         self.pace = pace = pace.judged(left, time)
         self.apply()
         shown = left if pace.now.seconds >= SMOOTHING else 0.0

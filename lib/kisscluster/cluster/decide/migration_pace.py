@@ -13,6 +13,7 @@ from kisscluster.cluster.decide.migration_time import (
     MAX_THROTTLE,
     SHORT_PAUSE,
     STALLED,
+    Link,
     Weight,
     next_throttle,
     sending_time,
@@ -106,22 +107,24 @@ def parameters(pace: Pace) -> dict[str, int]:
     }
 
 
-def time_left(pace: Pace, weight: Weight) -> float:
-    """The rest of this round, and the rounds that follow. `weight` is from before the migration."""
+def time_left(pace: Pace, weight: Weight, timer: float = inf) -> float:
+    """The rest of this round, and the rounds that follow. `timer`: as in Link."""
     now = pace.now
     if not now.dirtied:
         speed = max(MIN_SPEED, now.sent / (now.seconds or inf))
         by_pages = now.left / max(MIN_SPEED, (now.sent + now.zeroes) / (now.seconds or inf))
         # The zeroes may come first or last, so each forecast can be far too long
         rest = min(by_pages, (weight.used - now.sent) / speed) if weight.used > now.sent else by_pages
-        return rest + sending_time(min(weight.hot, weight.rate * (now.seconds + rest)), speed, weight)
+        changed = min(weight.hot, weight.rate * (now.seconds + rest))
+        return rest + sending_time(changed, Link(speed, timer=timer), weight)
     speed = max(MIN_SPEED, pace.speed, now.sent / (now.seconds or inf))  # a dip passes
     running = (100 - now.throttle) / 100
     # QEMU counts a page once in a round. It misses the rewrites of a stalled guest, and those in the long first round
     rate = max(now.dirtied / running, weight.rate if pace.stalled or pace.rounds <= 2 else 0.0)
     seen = weight._replace(rate=rate, changing=pace.round_size)
     changed = min(pace.round_size, rate * running * pace.round_size / speed)
-    return now.left / speed + sending_time(changed, speed, seen, now.throttle, stalled=int(pace.stalled))
+    rest = min(now.left / speed, timer if changed > STALLED * pace.round_size else inf)
+    return rest + sending_time(changed, Link(speed, timer=timer), seen, now.throttle, stalled=int(pace.stalled))
 
 
 def give_up(pace: Pace, left: float, time: Budget, needed: bool) -> str:

@@ -1,6 +1,7 @@
 """How long a live migration takes. Sizes are in MiB, speeds in MiB/s, and times in seconds."""
 
 from collections.abc import Iterator
+from math import inf
 from typing import NamedTuple
 
 GIGABIT = 112.0  # what TCP carries over a link of 1 Gbit/s
@@ -10,6 +11,7 @@ SHORT_PAUSE, LONG_PAUSE = 0.3, 3.0  # for the last step; a busy guest gets the l
 STALLED = 0.75  # a guest that changes more than this share of what is sent is slowed down
 MAX_THROTTLE = 99  # percent
 NO_REPEAT = 0.9  # a guest that changes new pages at this share of its rate does not repeat itself
+SYNC_TIMER = 5.0  # of QEMU 10, after the first round
 MAX_ROUNDS = 60
 
 
@@ -18,6 +20,7 @@ class Link(NamedTuple):
 
     speed: float = GIGABIT
     compression: float = 0.0  # how fast this node compresses memory; 0 if the peer takes only plain migrations
+    timer: float = inf  # the sending QEMU looks for changed pages at least this often
 
 
 class Weight(NamedTuple):
@@ -45,34 +48,43 @@ def next_throttle(throttle: int) -> int:
     return min(MAX_THROTTLE, 100 - (100 - throttle) // 2)
 
 
-def rounds(left: float, speed: float, weight: Weight, throttle: int, stalled: int) -> Iterator[tuple[float, int]]:
-    """The time and the throttle of each round. It sends what the guest changed during the one before.
+def rounds(left: float, link: Link, weight: Weight, throttle: int, stalled: int) -> Iterator[tuple[float, int]]:
+    """The time and the throttle of each round after the first. It sends what the guest changed during the one before.
 
-    QEMU throttles after every second stalled round.
+    QEMU throttles after every second stalled round, and its timer ends such a round early.
     """
-    pause = LONG_PAUSE if throttle or stalled else SHORT_PAUSE
     for _ in range(MAX_ROUNDS):
-        seconds = left / speed
-        yield seconds, throttle
-        if seconds <= pause:
+        seconds = left / link.speed
+        if seconds <= (LONG_PAUSE if throttle or stalled else SHORT_PAUSE):
+            yield seconds, throttle
             return
         sent, left = left, min(weight.hot, weight.rate * (100 - throttle) / 100 * seconds)
-        if left > STALLED * sent:
-            pause, stalled = LONG_PAUSE, stalled + 1
-            if stalled % 2 == 0:
-                throttle = next_throttle(throttle)
+        if left <= STALLED * sent:
+            yield seconds, throttle
+            continue
+        yield min(seconds, link.timer), throttle
+        stalled += 1
+        if stalled % 2 == 0:
+            throttle = next_throttle(throttle)
 
 
-def sending_time(left: float, speed: float, weight: Weight, throttle: int = 0, stalled: int = 0) -> float:
-    return sum(seconds for seconds, _ in rounds(left, speed, weight, throttle, stalled))
+def sending_time(left: float, link: Link, weight: Weight, throttle: int = 0, stalled: int = 0) -> float:
+    """Of the rounds after the first. `link` has the speed for this guest's memory."""
+    return sum(seconds for seconds, _ in rounds(left, link, weight, throttle, stalled))
+
+
+def _all_rounds(link: Link, weight: Weight) -> list[tuple[float, int]]:
+    link = link._replace(speed=speed_of(link, weight))
+    first = weight.used / link.speed
+    return [(first, 0), *rounds(min(weight.hot, weight.rate * first), link, weight, 0, 0)]
 
 
 def slowed_time(link: Link, weight: Weight) -> float:
     """For how long a migration would throttle the guest."""
-    return sum(seconds for seconds, throttle in rounds(weight.used, speed_of(link, weight), weight, 0, 0) if throttle)
+    return sum(seconds for seconds, throttle in _all_rounds(link, weight) if throttle)
 
 
 def duration(link: Link, weight: Weight) -> float:
     """From the request until the guest runs on the peer, if no other migration uses the link."""
     zeroes = (weight.memory - weight.used) / SCAN_SPEED
-    return HANDOVER + zeroes + sending_time(weight.used, speed_of(link, weight), weight)
+    return HANDOVER + zeroes + sum(seconds for seconds, _ in _all_rounds(link, weight))

@@ -5,10 +5,11 @@ Nothing here waits or raises, also for a user who is not root. cluster/commands/
 
 import os
 from contextlib import suppress
+from math import inf
 from typing import NamedTuple
 
 from kisscluster.base.config import Vm
-from kisscluster.cluster.decide.migration_time import GIGABIT, Link, Weight
+from kisscluster.cluster.decide.migration_time import GIGABIT, SYNC_TIMER, Link, Weight
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.state_files import LocalNode
 
@@ -77,7 +78,9 @@ def link(local: LocalNode) -> Link:
     if record.card and (local.run.age(LINK) or 0.0) > MEASUREMENT_AGE:
         record = LinkRecord(record.card)
     speed = record.measured or GIGABIT * record.card / 1000 or GIGABIT
-    return Link(speed, compression_speed(local) if compression_speed(local, "peer/") else 0.0)
+    version = numbers((_read(local, "local/qemu") or "").partition(".")[0], 1)[0]
+    compression = compression_speed(local) if compression_speed(local, "peer/") else 0.0
+    return Link(speed, compression, SYNC_TIMER if version >= 10 else inf)
 
 
 def pid_of(local: LocalNode, name: str) -> int:

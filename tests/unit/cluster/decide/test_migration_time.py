@@ -1,8 +1,18 @@
 """The forecast of a migration, compared with the simulator's model of QEMU."""
 
+from math import inf
+
 import pytest
 
-from kisscluster.cluster.decide.migration_time import HANDOVER, Link, Weight, duration, next_throttle, speed_of
+from kisscluster.cluster.decide.migration_time import (
+    HANDOVER,
+    SYNC_TIMER,
+    Link,
+    Weight,
+    duration,
+    next_throttle,
+    speed_of,
+)
 from tests.scenario.sim.site import DATABASE, GIB, LARGE, SMALL_DATABASE
 from tests.scenario.sim.transfer import Hardware, Load, steered
 
@@ -25,7 +35,9 @@ def test_each_throttle_halves_the_guests_time():
 
 
 @pytest.mark.parametrize("load", [DATABASE, LARGE, SMALL_DATABASE, FILE_SERVER, MOSTLY_UNUSED], ids=str)
-@pytest.mark.parametrize("hardware", [Hardware(), Hardware(compression=0, qemu=7), Hardware(mbit=10000)], ids=str)
+@pytest.mark.parametrize("hardware", [
+    Hardware(), Hardware(compression=0), Hardware(compression=0, qemu=7), Hardware(mbit=10000)], ids=str)
 def test_the_forecast_is_within_a_quarter_of_the_time(load, hardware):
     took = HANDOVER + list(steered(load, hardware))[-1].now.seconds
-    assert duration(Link(hardware.speed, hardware.compression), load.weight()) == pytest.approx(took, rel=0.25)
+    link = Link(hardware.speed, hardware.compression, SYNC_TIMER if hardware.qemu >= 10 else inf)
+    assert duration(link, load.weight()) == pytest.approx(took, rel=0.25)

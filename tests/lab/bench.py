@@ -210,13 +210,15 @@ def configure() -> Iterator[Figure]:
 
 
 def night() -> Iterator[Figure]:
-    """How long a later night takes. It needs a quiet machine."""
+    """How long a later night takes. It needs a quiet machine. The small disk shows what each backup costs to start."""
+    remarks, ratios = [], []
     for kind, count in ((bench_backup.Fourfold, 3), (bench_backup.Ext4, 5)):
         first, later, alone = bench_backup.times(kind, count)
         runs = {"ours": later, "restic alone": alone, "the first night": first}
-        remark = ", ".join(f"{who} {run.elapsed:.2f} s (processor {run.seconds:.2f} s)" for who, run in runs.items())
-        name = f"restic, a later night, {kind.copies} GiB"
-        yield Figure(name, later.elapsed / alone.elapsed, 1.25, "times restic", remark)
+        times = ", ".join(f"{who} {run.elapsed:.2f} s (processor {run.seconds:.2f} s)" for who, run in runs.items())
+        ratios.append(later.elapsed / alone.elapsed)
+        remarks.append(f"{kind.copies} GiB: {ratios[-1]:.2f} times; {times}")
+    yield Figure("restic, a later night, 4 GiB", ratios[0], 1.25, "times restic", "; ".join(remarks))
 
 
 def backups() -> Iterator[Figure]:

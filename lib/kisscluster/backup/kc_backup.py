@@ -76,7 +76,7 @@ class Backup(LiveGuest):
         """Copy one disk. `before`: bytes already copied; `total`: bytes of all disks."""
         with target.receive(disk, self.socket) as receiver:
             with self.qmp() as qmp:
-                block_filters.copy(qmp, disk, self.socket, self.call.options.speed << 20, target.in_order)
+                block_filters.copy(qmp, disk, self.socket, self.call.options.speed << 20)
                 self.pace = Pace(clock.monotonic(), block_filters.io_wait(qmp))
             ended = False
             while not ended:

@@ -137,16 +137,16 @@ def _add(qmp: Qmp, driver: str, kind: str, disk: Disk, **options: object) -> Non
     qmp.request("blockdev-add", {"driver": driver, "node-name": f"{kind}{disk.number}", **options})
 
 
-def copy(qmp: Qmp, disk: Disk, path: str, speed: int, in_order: bool) -> None:
+def copy(qmp: Qmp, disk: Disk, path: str, speed: int) -> None:
     """Start sending one disk's view to an NBD server. `speed` is in bytes per second, and 0 means unlimited.
 
     QEMU acts as the client, because QEMU 7.2 can exit when a reader of its own NBD server goes away.
     """
     server = {"type": "unix", "path": path}
     _add(qmp, "nbd", TARGET, disk, server=server, export="disk")
-    order = {"x-perf": {"max-workers": 1 if in_order else WORKERS}}
+    limit = {"x-perf": {"max-workers": WORKERS}}
     names = {"device": f"{VIEW}{disk.number}", "target": f"{TARGET}{disk.number}", "job-id": f"{JOB}{disk.number}"}
-    qmp.request("blockdev-backup", {**names, "sync": "full", "speed": speed, "auto-dismiss": False, **order})
+    qmp.request("blockdev-backup", {**names, "sync": "full", "speed": speed, "auto-dismiss": False, **limit})
 
 
 def _jobs(qmp: Qmp) -> dict[str, dict[str, Any]]:

@@ -47,7 +47,7 @@ class Receiver(NamedTuple):
 class Folder:
     """A backup folder, which gets its final name only when it is complete. `made`: the location to print."""
 
-    ending, in_order, has_checksums = "qcow2", False, True
+    ending, has_checksums = "qcow2", True
     was_locked = False
 
     def __init__(self, where: str, vm: str) -> None:
@@ -144,7 +144,7 @@ def _made_by(command: list[str]) -> bytes:
 
 
 class Pipe:
-    ending, in_order, has_checksums, place = "raw", True, True, ""
+    ending, has_checksums, place = "raw", True, ""
     out, made, where = 1, "", ""
     was_locked = False  # it has failed only because another program had locked the store
 

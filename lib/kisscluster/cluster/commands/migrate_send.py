@@ -50,7 +50,8 @@ def send(move: Move) -> int:
             if again := migrate_method.fall_back(move, why.startswith(BROKE)):
                 why += "; it is tried again without compression"
             move.note("migration", f"failed: {why}" if why else "handed over")
-            if why and not again and should_move(decide(move.node), move.node, move.facts):
+            is_final = not (again or steering.is_outdated(why))
+            if why and is_final and should_move(decide(move.node), move.node, move.facts):
                 move.missed(why)
             move.call.log(f"{STAYS} {move.name}: {why}" if why else f"{MOVED} {move.name}: to the peer while running")
             move.note("local/outgoing", OVER if why else LEFT)

@@ -22,6 +22,7 @@ from kisscluster.cluster.observe.migration_queue import time_budget
 
 MIN_SPEED = 10.0  # MiB/s that any working storage link carries
 MAX_NEEDLESS = 60.0  # seconds; a shorter migration may as well end
+NEEDLESS = "it no longer has to leave"
 QEMU_THROTTLE = {"cpu-throttle-initial": 20, "cpu-throttle-increment": 10, "max-cpu-throttle": 99}  # its defaults
 PUBLISH_INTERVAL = 5.0  # seconds; the first time takes twice as long, so that a brief migration publishes nothing
 
@@ -47,6 +48,10 @@ class Steering:
         move = self.move
         return move.call.run.has(f"planned/{move.name}") and move.facts.at_home and decide(move.node).kind == HOME
 
+    def is_outdated(self, why: str) -> bool:
+        """The guest has had to leave since this reason was found. A failure on record would restart it."""
+        return why in (TOO_BUSY, NEEDLESS) and self.is_needed()
+
     def refusal(self) -> str:
         """A failback that would be given up does not even begin."""
         slowed = slowed_time(self.link, self.weight)
@@ -68,7 +73,7 @@ class Steering:
         shown = left if pace.now.seconds >= SMOOTHING else 0.0
         self.show(Progress(pace.now.left, pace.speed, shown, pace.now.throttle, pace.slowed))
         if left > MAX_NEEDLESS and self.is_needless():
-            return "it no longer has to leave"
+            return NEEDLESS
         return give_up(pace, left, time, self.is_needed())
 
     def restore(self) -> None:

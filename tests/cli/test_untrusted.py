@@ -152,7 +152,7 @@ def test_a_backup_is_written_to_no_other_file(secret: Path, tmp_path: Path, tric
         image.symlink_to(secret)
     refused = ""
     try:
-        with target.receive(Disk(0, "", "", MIB + 512), str(socket)) as finish:
+        with target.receive(Disk(0, "", "", MIB + 512), str(socket)) as receiver:
             if trick == "header":
                 name_data_file(image, secret)
             else:
@@ -160,7 +160,7 @@ def test_a_backup_is_written_to_no_other_file(secret: Path, tmp_path: Path, tric
                 image.symlink_to(secret)
             write = ["qemu-io", "-f", "raw", "-c", "write -P 1 0 1M", f"nbd+unix:///disk?socket={socket}"]
             subprocess.run(write, check=True, stdout=subprocess.DEVNULL)
-            finish()
+            receiver.finish(lambda done: None)
         target.finish()
     except (Failure, OSError) as error:
         refused = str(error)
@@ -183,11 +183,11 @@ def test_a_table_that_was_not_written(tmp_path: Path, monkeypatch: pytest.Monkey
     monkeypatch.setattr(write_image, "write", lose_table)
     target, socket = Folder(str(tmp_path), "web1"), tmp_path / "nbd"
     target.make()
-    with target.receive(Disk(0, "", "", MIB), str(socket)) as finish:
+    with target.receive(Disk(0, "", "", MIB), str(socket)) as receiver:
         words = ["qemu-io", "-f", "raw", "-c", "write -P 1 0 1M", f"nbd+unix:///disk?socket={socket}"]
         subprocess.run(words, stdout=subprocess.DEVNULL)
         with pytest.raises((Failure, OSError), match="damaged" if silently else "No space left"):
-            finish()
+            receiver.finish(lambda done: None)
     target.undo()
 
 

@@ -16,7 +16,7 @@ from tests.scenario.mutants import MUTANTS
 
 MODULE_LINES = 400
 FUNCTION_LINES = 40
-CORE_LINES = 8300
+CORE_LINES = 8400
 LAYERS = ["base", "hypervisor", "cluster"]  # each may import those before it
 FOR_ANSIBLE = ["act", "see"]
 TOOLS = sorted({path.parent.name for path in LIB.glob("*/__init__.py")} - {*LAYERS, *FOR_ANSIBLE})

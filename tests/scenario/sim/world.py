@@ -70,8 +70,10 @@ class World:
                  seed: int = 0, pace: Callable[[random.Random], Pace] = Pace, loads: dict[str, Load] | None = None,
                  hardware: Hardware | None = None, homes: dict[str, str] = HOMES) -> None:
         doors.put_in()
-        self.loads, self.hardware, self.homes = loads or {}, hardware or Hardware(), homes
-        self.card = int(self.hardware.mbit)  # what the network cards report, also if the link gets slower
+        self.loads: dict[str, Load] = loads or {}
+        self.hardware: Hardware = hardware or Hardware()
+        self.homes = homes
+        self.card: int = int(self.hardware.mbit)  # what the network cards report, also if the link gets slower
         self.rng = random.Random(seed)
         self.clock = Clock()
         self.pace = pace(self.rng)
@@ -93,8 +95,8 @@ class World:
         self.old: OldMachine | None = None  # of a node that was replaced
         self.fences = fences or {}  # node: works, broken or board, which is its fence command, too
         self.wires = Wires(self.clock, self.rng, self._answers)
-        self.mirrors = {name: Mirror(name, self.clock, self.rng, self.pace.disks,
-                                     self.wires.drbd_lives, _task) for name in vms}
+        self.mirrors: dict[str, Mirror] = {
+            name: Mirror(name, self.clock, self.rng, self.pace.disks, self.wires.drbd_lives, _task) for name in vms}
         for mirror in self.mirrors.values():
             mirror.late = lambda: self.wires.delayed("storage")
             mirror.changed, mirror.handler, mirror.acknowledged = self._disk_changed, self._handler, self.judge.write

@@ -95,7 +95,8 @@ def test_the_check_refuses_a_snapshot_in_short_lines(tmp_path: Path) -> None:
     done = subprocess.run([tool("ansible-playbook"), "-i", "pair.json", "play.json"], cwd=tmp_path, text=True,
                           env=os.environ | {"ANSIBLE_HOME": str(tmp_path), "PYTHONPATH": ""}, capture_output=True)
     assert done.returncode == 2 and '"    kc-snapshot --delete web1"\n' in done.stdout, done.stdout
-    assert max(map(len, done.stdout.splitlines())) < 200
+    # Ansible 2.19 also repeats each failure in one line of its own
+    assert not [line for line in done.stdout.splitlines() if len(line) >= 200 and not line.startswith("[ERROR]")]
 
 
 def test_each_usable_snapshot_counts() -> None:

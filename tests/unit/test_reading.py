@@ -55,7 +55,8 @@ def call_of(place: LocalNode, monkeypatch: pytest.MonkeyPatch) -> Call:
         monkeypatch.setattr(module, "load_node", lambda _: place)
     monkeypatch.setattr(kc_failover, "known_vms", lambda _: ([WEB1], []))
     monkeypatch.setattr(kc_outdate, "named_vm", lambda *_: WEB1)
-    options = argparse.Namespace(dry_run=False, quiet=True, verbose=False, json=False, timeout=1.0, config="", weigh=False,
+    options = argparse.Namespace(dry_run=False, quiet=True, verbose=False, json=False, timeout=1.0, config="",
+                                 weigh=False,
                                  run_dir=place.run.root, what_if=None, vm="web1", leave=False)
     call = Call("kc-failover", options)
     call.run, call.state = place.run, place.state

@@ -16,7 +16,7 @@ from kisscluster.base.config import load
 from kisscluster.base.exits import Failure
 from kisscluster.base.state import State
 from kisscluster.cluster.commands import peer_ssh
-from kisscluster.guests.kc_configure import time_limit
+from kisscluster.guests.playbook import time_limit
 from tests.cli.node import DEAD, HEALTHY, STUB, FakeNode, put, until, within
 from tests.lab.pair import slowness
 

@@ -10,7 +10,7 @@ from configobj.validate import ValidateError
 
 from kisscluster.base.config_parser import VALIDATOR
 from kisscluster.hypervisor.windows_flags import FROM_8, ON_INTEL
-from kisscluster.importing import libvirt, proxmox
+from kisscluster.importing import kc_import, proxmox
 from kisscluster.importing.draft import Draft, Foreign
 from tests.unit.configure.planned import definition_errors
 
@@ -39,7 +39,7 @@ def undecided(values: dict[str, Any]) -> str:
 def of_libvirt(devices: str = DISK, more: str = "<memory unit='gib'>2</memory>") -> tuple[dict[str, Any], str]:
     kind = "<os><type machine='q35'>hvm</type></os>" if "<os" not in more else ""
     text = f"<domain type='kvm' xmlns:qemu='urn:q'>{more}{kind}<devices>{devices}</devices></domain>"
-    return definition(libvirt.read_libvirt(text, ["br0"]))
+    return definition(kc_import.read_xml(text, "", ["br0"]))
 
 
 def of_proxmox(text: str) -> tuple[dict[str, Any], str]:

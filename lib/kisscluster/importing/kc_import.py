@@ -13,6 +13,7 @@ from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.last_good_config import load_config
 from kisscluster.importing import chain, export, libvirt, ova, ovf, proxmox, vmx
 from kisscluster.importing.draft import KNOWN_FORMATS, MAX_FILE_SIZE, Disk, Draft, Foreign
+from kisscluster.importing.safe_xml import parse_xml
 from kisscluster.importing.text import decode, local_name
 
 Log = Callable[[str], object]
@@ -57,7 +58,7 @@ def read_guest(file: str, bridges: list[str], log: Log) -> Draft:
 def read_archive(file: str, folder: str, bridges: list[str], log: Log) -> Draft:
     inner, content, files = ova.read_ova(file)
     package = ovf.Package(os.path.join(folder, inner), files.sizes, complete=True)
-    out = ovf.read_ovf(libvirt.parse_xml(decode(content).lstrip()), package, bridges)
+    out = ovf.read_ovf(parse_xml(decode(content).lstrip()), package, bridges)
     export.compare(files, out, log)
     for name in dict.fromkeys(one.name for one in out.exported if one.name in files.sizes):
         path = os.path.join(package.folder, name)
@@ -71,16 +72,16 @@ def parse(text: str, folder: str, bridges: list[str]) -> Draft:
     if not text.strip():  # the command before the pipe has failed
         raise Foreign(f"the file is empty: expected {KNOWN_FORMATS}")
     if text.lstrip().startswith("<"):
-        return parse_xml(text.lstrip(), folder, bridges)
+        return read_xml(text.lstrip(), folder, bridges)
     if vmx.TYPICAL.search(text.replace("\r", "\n")):
         return vmx.read_vmx(text, folder, bridges)
     return proxmox.read_proxmox(text, bridges)
 
 
-def parse_xml(text: str, folder: str, bridges: list[str]) -> Draft:
-    root = libvirt.parse_xml(text)
+def read_xml(text: str, folder: str, bridges: list[str]) -> Draft:
+    root = parse_xml(text)
     if local_name(root.tag) != "Envelope":
-        return libvirt.read_libvirt(text, bridges)
+        return libvirt.read_libvirt(root, bridges, converted=libvirt.CONVERTED in text)
     names = os.listdir(folder) if os.access(folder, os.R_OK) else []
     return ovf.read_ovf(root, ovf.Package(folder, names), bridges)
 

@@ -3,121 +3,42 @@
 import os
 import shlex
 from collections.abc import Iterator
-from contextlib import suppress
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
-from kisscluster.backup.api import BACKUP, COMPARE, PROVE, find_overdue, find_unproven, last_success, never_booted
+from kisscluster.backup.api import BACKUP, COMPARE, PROVE, find_overdue, find_unproven, last_success
 from kisscluster.base import clock
 from kisscluster.base.config import Vm, vm_names
-from kisscluster.base.finding import DISK_REMEDIES, Finding, finding
-from kisscluster.base.node_names import PEER
+from kisscluster.base.finding import DISK_REMEDIES
 from kisscluster.base.problem import Problem, problem
-from kisscluster.cluster.decide.facts import DRILL_GUEST, NodeFacts, VmFacts
-from kisscluster.cluster.decide.migration_pace import TOO_BUSY
+from kisscluster.cluster.decide.facts import DRILL_GUEST, NodeFacts
 from kisscluster.cluster.decide.quorum import Decision, decide
-from kisscluster.cluster.decide.safety_rules import running_where
 from kisscluster.cluster.observe import drbd_module, kernel, snapshots, state_files
 from kisscluster.cluster.observe.last_good_config import known_vms
-from kisscluster.cluster.observe.node_faults import config_error
-from kisscluster.cluster.observe.state_files import (
-    LocalNode,
-    changed_at,
-    failover_stalled,
-    notify_stalled,
-    peer_steady_for,
-    read_flag,
-    vm_facts,
-)
+from kisscluster.cluster.observe.state_files import LocalNode, failover_stalled, read_flag, vm_facts
 from kisscluster.drill.api import ARMED, NOTE, PROGRESS, RESULT, Record, phase_of
 from kisscluster.guests.api import deleted_definitions
 from kisscluster.monitoring.notify.alarms import without_consequences
-from kisscluster.monitoring.status import (
-    during_drill,
-    migrations,
-    peer_problems,
-    power_supply,
-    problems,
-    readiness,
-    resync,
-)
+from kisscluster.monitoring.status import during_drill, migrations, power_supply, problems, readiness, resync
 from kisscluster.monitoring.status.absent_guests import find_absent
-from kisscluster.monitoring.status.differences import Pair, find_differences, find_utc_clocks
-from kisscluster.monitoring.status.hung_disks import find_hung, find_resets, waiting_guests
+from kisscluster.monitoring.status.differences import Pair, find_differences
+from kisscluster.monitoring.status.guest_row import Facts, vm_row
+from kisscluster.monitoring.status.hung_disks import find_hung, find_resets
+from kisscluster.monitoring.status.node_reports import (
+    find_halted,
+    find_outdated,
+    find_unready,
+    of_nodes,
+    standing_remarks,
+)
 from kisscluster.monitoring.status.ping_target import find_inner_ping
 from kisscluster.monitoring.status.room import find_shortage
 
-Facts = dict[str, Any]
-RENEWED = 3600.0  # seconds
 LINKS = ("storage", "production", "ping", "trace")
 DONE = {"backup": BACKUP, "compared": COMPARE, "booted": PROVE}  # the keys of kc-status --json
 
 
-def runs_on(local: LocalNode, node: NodeFacts, vm: VmFacts) -> str:
-    names = {"here": local.config.me.name, "peer": local.config.peer.name, "both": "both", "nowhere": "-"}
-    return names[running_where(node, vm)]
-
-
-def differs(local: LocalNode, vm: VmFacts, lacking: int | None) -> str:
-    """Since when the disks are not mirrored, and how many MiB. What the peer writes alone is not known here."""
-    if vm.me.drbd is None or vm.me.drbd.even:
-        return ""
-    if not vm.me.drbd.connected and not vm.me.ahead:
-        lacking = None
-    same = changed_at(local.state, f"same/{vm.name}")
-    return ", ".join([f"since {same}"] * bool(same) + [f"{lacking} MiB"] * bool(lacking))
-
-
-def away(local: LocalNode, node: NodeFacts, conf: Vm, vm: VmFacts) -> str:
-    """Why a guest is not on its home node, and what brings it back."""
-    if runs_on(local, node, vm) in ("-", conf.node) or node.missing:
-        return ""
-    config = local.config
-    if (vm.peer if vm.at_home else vm.me).snapshot:
-        return "stays until its snapshot ends"
-    if vm.me.moved_away or vm.peer.moved_away:
-        return f"moved by hand; to bring it home: kc-migrate {vm.name}"
-    if config.failback == "manual":
-        return f"to bring it home: kc-migrate {vm.name}"
-    if TOO_BUSY in (vm.me.missed, vm.peer.missed):
-        return f"too busy to migrate, goes home at a quieter time; to move it now, slowed down: kc-migrate {vm.name}"
-    if not node.alive:
-        return f"goes home when {config.peer.name} is back"
-    if (node.me if vm.at_home else node.peer).standby:
-        return f"goes home after kc-standby off on {conf.node}"
-    if not vm.me.same:
-        return "goes home once its copies are the same"
-    if (steady := peer_steady_for(local)) < 0:
-        return f"goes home once {conf.node} has been healthy for {config.failback_after / 60:g} minutes"
-    due = clock.format_time(clock.wall() + config.failback_after - steady, "%H:%M")
-    return f"goes home at {due} if {conf.node} stays healthy; to move it now: kc-migrate {vm.name}"
-
-
 def named(local: LocalNode, found: list[Problem]) -> list[Problem]:
     return [item.named(local.config.names) for item in found]
-
-
-def vm_row(
-    local: LocalNode, node: NodeFacts, conf: Vm, vm: VmFacts, found: list[Problem], lacking: int | None
-) -> Facts:
-    drbd = vm.me.drbd
-    return {
-        "name": vm.name,
-        "home": conf.node,
-        "runs_on": runs_on(local, node, vm),
-        "stopped": vm.stopped,
-        "connection": drbd.connection if drbd else "-",
-        "role": f"{drbd.role}/{drbd.peer_role}" if drbd else "-",
-        "disks": f"{drbd.disk}/{drbd.peer_disk}" if drbd else "-",
-        "frozen": vm.frozen,
-        "hung": vm.name in waiting_guests(local, node),
-        "moving": migrations.remark(local, node, vm),
-        "overwritten": bool(vm.unfinished),
-        "ahead": vm.me.ahead,
-        "away": away(local, node, conf, vm),
-        "differs": "" if node.missing else differs(local, vm, lacking),
-        "unproven": never_booted(local, conf),
-        "wrong": [item.shown()["text"] for item in found],
-    }
 
 
 class Overview(NamedTuple):
@@ -217,16 +138,6 @@ def add_guests(local: LocalNode, seen: Overview, diskless: set[str], absent: set
             seen.taken.append(name)
 
 
-def standing_remarks(local: LocalNode, node: NodeFacts, vms: list[Vm]) -> list[Problem]:
-    cards = {network: local.run.read(f"peer/card/{network}") or "" for network in ("production", "storage")}
-    found = unmovable(local, node) + fences(local, node) + peer_problems.cards(cards)
-    found += find_utc_clocks(local, vms) + (find_resets(local) if node.alive else [])
-    found += old_keys(local, node) + lost_usb_devices(local, node)
-    if local.config.missing and not node.missing:
-        found.append(problem("config:installed", node=local.config.missing, file=shlex.quote(local.config.file)))
-    return found
-
-
 def gather(local: LocalNode) -> Facts:
     """The object that kc-status --json prints."""
     seen = look(local)
@@ -256,125 +167,9 @@ def gather(local: LocalNode) -> Facts:
     }
 
 
-def from_both(local: LocalNode, node: NodeFacts, folder: str) -> list[tuple[str, str, str]]:
-    """Each file of local/FOLDER: its name, its text on this node, and its text on a peer that is alive."""
-    mine, theirs = f"local/{folder}", f"peer/local/{folder}"
-    names = {*local.run.names(mine), *(local.run.names(theirs) if node.alive else ())}
-    return [
-        (name, local.run.read(f"{mine}/{name}") or "", node.alive and local.run.read(f"{theirs}/{name}") or "")
-        for name in sorted(names)
-    ]
-
-
-def of_nodes(local: LocalNode, node: NodeFacts) -> list[Problem]:
-    """The faults that each node has found in itself."""
-    items, config = from_both(local, node, "wrong"), local.config
-    mine = {topic: Finding.parse(line) for topic, line, _ in items if line and topic != "config"}
-    now = {"config": config_error(config)}  # checked now, without waiting for the tick
-    if not (node.links.secret or node.stale):
-        now["secret"] = finding("secret:renewed" if renewed(local, node) else "secret:differs")
-    if vm_names(config) and (unfit := readiness.no_guest(drbd_module.unfit())):
-        now["qemu"] = unfit
-    if not node.stale:
-        now["idle"] = failover_stalled(local.run, clock.boottime())
-        now["notify"] = notify_stalled(local.run, clock.boottime())
-    mine |= {topic: found for topic, found in now.items() if found}
-    theirs = {topic: Finding.parse(line) for topic, _, line in items if line}
-    out = readiness.node(mine, config.file, config.me.name, config.peer.name, here=True)
-    out += readiness.node(theirs, config.file, config.peer.name, config.me.name, here=False)
-    return [*out, *of_peer(local, node)]
-
-
-def of_peer(local: LocalNode, node: NodeFacts) -> Iterator[Problem]:
-    """Problems of the peer's machine that only this node can see."""
-    run, peer = local.run, local.config.peer
-    machines = run.read("peer/duplicates") or node.alive and run.read("peer/local/duplicates")
-    if machines and node.links.member and not node.stale:
-        secret = shlex.quote(local.config.secret)
-        yield peer_problems.duplicates(machines, secret, peer.name, peer.storage, node.links.storage_ip)
-    seems_on = not (node.stale or node.alive or node.dead or node.missing) and node.links.trace and node.links.ping
-    if seems_on and not any(disk.connected for disk in kernel.read().values()):
-        yield problem("peer:card")
-
-
-def renewed(local: LocalNode, node: NodeFacts) -> bool:
-    """This node's secret was written at most an hour before the nodes lost contact."""
-    with suppress(OSError):
-        age = clock.wall() - os.stat(local.config.secret).st_mtime
-        return age < clock.boottime() - node.links.silence + RENEWED
-    return False
-
-
 def definition(local: LocalNode, vm: str) -> str:
     """The file to edit: the definition if there is one, else the guest configuration."""
     file = f"{local.config.definitions}/vm/{vm}.yml"
     return file if os.path.exists(file) else f"{local.config.vm_folder}/{vm}.conf"
 
 
-def find_unready(local: LocalNode, node: NodeFacts, readable: set[str]) -> dict[str, tuple[Finding, Finding]]:
-    """Why this node and the peer could not start a guest, without reasons that have a line of their own."""
-    nodes = {topic: line for topic, *line in from_both(local, node, "wrong")}
-    here, there = (Finding.parse(line).text.partition(": ")[2] for line in nodes.get("qemu", ("", "")))
-
-    def own_reason(line: str, node_reason: str) -> Finding:
-        found = Finding.parse(line)
-        return Finding() if found.text == node_reason else found
-
-    found = {
-        name: (own_reason(mine if name in {*readable, readiness.OTHER_FILES} else "", here), own_reason(theirs, there))
-        for name, mine, theirs in from_both(local, node, "unready")
-        if name != DRILL_GUEST or name in readable
-    }
-    return {
-        name: both
-        for name, both in found.items()
-        if any(both) and (DISK_REMEDIES & {one.remedy for one in both} or not read_flag(local, f"stopped/{name}").yes)
-    }
-
-
-def find_halted(local: LocalNode, node: NodeFacts) -> list[Problem]:
-    return [
-        readiness.describe_halted(name, state, there)
-        for name, mine, theirs in from_both(local, node, "halted")
-        for state, there in ((mine, ""), (theirs, PEER))
-        if state and name not in waiting_guests(local, node)  # its QEMU hangs with the disk, and cannot be killed
-    ]
-
-
-def find_outdated(local: LocalNode, node: NodeFacts, vms: list[Vm]) -> set[str]:
-    """The guests that run with an older configuration than a start would use now."""
-    now = {vm.name: vm.edition for vm in vms}
-    items = [(name, {mine, theirs} - {""}) for name, mine, theirs in from_both(local, node, "definition")]
-    return {name for name, editions in items if name in now and editions - {now[name]}}
-
-
-def unmovable(local: LocalNode, node: NodeFacts) -> list[Problem]:
-    names: dict[str, list[str]] = {}
-    for name, mine, theirs in from_both(local, node, "unmovable") + from_both(local, node, "queues"):
-        names.setdefault(mine or theirs, []).append(name)
-    return [problem("unmovable:restart", ", ".join(vms), reason=reason) for reason, vms in names.items()]
-
-
-def old_keys(local: LocalNode, node: NodeFacts) -> list[Problem]:
-    names = [name for name, _, _ in from_both(local, node, "oldkeys")]
-    return [problem("keys:old", ", ".join(names))] if names else []
-
-
-def lost_usb_devices(local: LocalNode, node: NodeFacts) -> list[Problem]:
-    return [
-        problem("usb:lost", name, node=where.name, reason=reason)
-        for name, mine, theirs in from_both(local, node, "usb")
-        for where, reason in ((local.config.me, mine), (local.config.peer, theirs))
-        if reason
-    ]
-
-
-def fences(local: LocalNode, node: NodeFacts) -> list[Problem]:
-    """Remarks on fence_timeout. It is asked for only once the peer knows the key: an older one rejects the file."""
-    config = local.config
-    if config.fence_timeout is None and (config.me.fence or config.peer.fence):
-        known = local.run.read("peer/local/version")
-        return [problem("fences:no_timeout", file=config.file)] if known else []
-    if config.fence_timeout and node.fence and node.silent_machine and not node.dead:
-        return [problem("peer:timeout", seconds=config.fence_timeout)]
-    return []

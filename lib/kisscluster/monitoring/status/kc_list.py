@@ -20,7 +20,8 @@ from kisscluster.hypervisor import agent, qemu, usage
 from kisscluster.hypervisor.hardware import EXTRA_VOLUMES
 from kisscluster.hypervisor.usage import Rates
 from kisscluster.monitoring.status import list_table, room
-from kisscluster.monitoring.status.cluster_status import Facts, Overview, look
+from kisscluster.monitoring.status.cluster_status import Overview, look
+from kisscluster.monitoring.status.guest_row import Facts
 from kisscluster.monitoring.status.list_table import ByNode
 from kisscluster.monitoring.status.volume_groups import room_for_disks
 

@@ -8,7 +8,8 @@ from kisscluster.cluster.commands.common import load_node
 from kisscluster.drill.api import ago
 from kisscluster.monitoring.notify.alarms import names
 from kisscluster.monitoring.status import resync
-from kisscluster.monitoring.status.cluster_status import Facts, gather
+from kisscluster.monitoring.status.cluster_status import gather
+from kisscluster.monitoring.status.guest_row import Facts
 
 
 def print_screen(facts: Facts) -> None:

@@ -1,0 +1,123 @@
+"""Run the playbook `vms` for kc-configure, and read its report."""
+
+import glob
+import json
+import os
+import shlex
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from types import MappingProxyType
+from typing import NamedTuple
+
+from kisscluster.base.cli import Call
+from kisscluster.base.config import Config, vm_names
+from kisscluster.base.definition_text import DEFAULTS, NUMBERS
+from kisscluster.base.definition_yaml import read_keys
+from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.run import WITH_US, Running
+from kisscluster.base.ssh import SSH, STREAM
+from kisscluster.base.state import system_path
+from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.guests.locked_peer import Peer
+
+PLAYBOOK = "kisscluster.pair.vms"
+REPORT = "refused"  # the playbook writes its Outcome to this file
+YAML_OUTPUT = "ANSIBLE_CALLBACK_RESULT_FORMAT=yaml"  # prints each error on its own line
+# sftp and scp fail if root's .bashrc on the peer prints something
+SSH_TRANSFER = {"ansible_ssh_transfer_method": "piped", "ansible_ssh_pipelining": "true"}
+BRIEF = "ANSIBLE_STDOUT_CALLBACK=kisscluster.pair.brief"
+COLLECTIONS = "/usr/share/ansible/collections"
+WITHOUT_PLANNER = ("0.2", "0.3")  # our playbook cannot configure these releases, but theirs can configure ours
+END_TIMEOUT = 10.0  # seconds for which Ansible may end its workers
+LOG = "ansible.log"
+LOG_LINES = 20
+TIMEOUT, COPY_TIMEOUT = 3600, 7 * 86400  # seconds; the copy of a large image takes hours
+
+
+class Outcome(NamedTuple):
+    """The playbook's report; the field names are the keys of its JSON."""
+
+    done: bool = True  # everything is applied, except what `told` names
+    refused: Sequence[str] = ()  # files
+    renamed: Mapping[str, str] = MappingProxyType({})  # new file: old file
+    told: Sequence[str] = ()  # error messages
+    notes: Sequence[str] = ()
+    old_names: Sequence[str] = ()  # of the guests whose file was probably renamed without `was`
+
+    def applied(self, file: str, deleted: bool, vms: Sequence[str]) -> bool:
+        """Did the nodes apply this file, at least in part? `vms`: the guests named on the command line."""
+        if deleted:  # deleting changes nothing on the nodes, but a refused guest may need the file back
+            new = next((new for new, old in self.renamed.items() if old == file), "")
+            return self.applied(new, False, vms) if new else not (self.refused or vms)
+        return file not in self.refused and (not vms or file in {NUMBERS, DEFAULTS, *(f"vm/{vm}.yml" for vm in vms)})
+
+
+def time_limit(call: Call, config: Config) -> float:
+    """The seconds that the playbook may take. Unless --timeout sets another limit, it has time to copy images."""
+    work = config.definitions
+    new = set(glob.glob(f"{glob.escape(work)}/vm/*.yml")) - {f"{work}/vm/{vm}.yml" for vm in vm_names(config)}
+    copies = new and any(read_keys(file).get("import") for file in [*new, f"{work}/{DEFAULTS}"])
+    return COPY_TIMEOUT if copies and call.timeout == TIMEOUT else call.timeout
+
+
+def borrow_collection(call: Call, local: LocalNode, peer: Peer | None, folder: str) -> list[str]:
+    """Return the environment for Ansible. During an upgrade, it uses a copy of the older peer's collection."""
+    version = local.run.read("peer/local/version")
+    if not peer or version not in WITHOUT_PLANNER:
+        return [BRIEF]
+    call.log(f"{peer.name} has KISScluster {version}, so its playbook is used")
+    pack = shlex.join([*STREAM, *peer.ssh(f"tar -c -C {system_path(COLLECTIONS)} ansible_collections/kisscluster")])
+    copied = call.runner.do("bash", "-o", "pipefail", "-c", f'{pack} | tar -x -C "$0"', folder)
+    copied.checked("ssh", on_timeout=Exit.TIMEOUT)
+    brief = os.path.exists(f"{folder}/ansible_collections/kisscluster/pair/plugins/callback/brief.py")
+    return [f"ANSIBLE_COLLECTIONS_PATH={folder}", *([BRIEF] if brief else [])]
+
+
+def wait_for_ansible(argv: list[str], limit: float, out: int) -> int:
+    """Return its status. Killed at once, it would leave workers behind that go on copying."""
+    with Running([*WITH_US, *argv], group=False, out=out) as ansible:
+        try:
+            return ansible.result().status if ansible.ended(limit) else Exit.TIMEOUT
+        finally:
+            ansible.end()
+            ansible.ended(END_TIMEOUT)
+
+
+def run_playbook(call: Call, config: Config, peer: Peer | None, environment: list[str]) -> Outcome:
+    """Run the playbook; raises Failure if it applied nothing, or failed without a report."""
+    hosts: dict[str, dict[str, str]] = {config.me.name: {"ansible_connection": "local"}}
+    if peer:
+        common = shlex.join(SSH[1:])
+        ssh = {"ansible_host": peer.address, "ansible_user": "root", "ansible_ssh_common_args": common}
+        hosts[config.peer.name] = ssh | SSH_TRANSFER
+    ordered = {node.name: hosts[node.name] for node in config.nodes if node.name in hosts}
+    group = {"hosts": ordered, "vars": {"ansible_python_interpreter": "/usr/bin/python3"}}
+    call.remove(call.run, REPORT)
+    call.write(call.run, "inventory.json", json.dumps({"kisscluster": group}))
+    settings = [YAML_OUTPUT, *(one for one in environment if one != BRIEF)] if call.options.verbose else environment
+    argv = ["env", *settings, "ansible-playbook", "-i", call.run.path("inventory.json"), PLAYBOOK]
+    argv += ["-e", f"vms_definitions={config.definitions}", "-e", f"vms_report={call.run.path(REPORT)}"]
+    argv += ["-e", json.dumps({"vms_only": call.options.vms})] if call.options.vms else []
+    argv += ["--check", "--diff"] if call.options.check else []
+    if not call.options.verbose:
+        argv = ["sh", "-c", 'exec "$@" 2>"$0"', call.run.path(LOG), *argv]
+    out = os.open(os.devnull, os.O_WRONLY | os.O_CLOEXEC) if call.options.quiet else 2
+    status = wait_for_ansible(argv, time_limit(call, config), out) if call.runner.announce(shlex.join(argv)) else 0
+    exits = {127: Exit.UNAVAILABLE, 4: Exit.UNAVAILABLE, 124: Exit.TIMEOUT}
+    if call.run.has(REPORT) and not call.dry:
+        with open(call.run.path(REPORT), encoding="utf-8") as stream:
+            outcome = Outcome(**json.load(stream))
+        if not outcome.done:
+            raise Failure(exits.get(status, Exit.NO), "\n".join(outcome.told))
+        return outcome
+    if status:
+        log = "" if call.options.verbose else log_tail(call)
+        why = f"{log}ansible-playbook exited with status {status}: fix the error above and try again"
+        raise Failure(exits.get(status, Exit.NO), why)
+    return Outcome()
+
+
+def log_tail(call: Call) -> str:
+    with suppress(OSError), open(call.run.path(LOG), encoding="utf-8", errors="replace") as stream:
+        return "".join(line for line in stream.readlines()[-LOG_LINES:] if line.strip())
+    return ""

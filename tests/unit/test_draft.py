@@ -10,7 +10,7 @@ from configobj.validate import ValidateError
 
 from kisscluster.base.config_parser import VALIDATOR
 from kisscluster.hypervisor.windows_flags import FROM_8, ON_INTEL
-from kisscluster.importing import kc_import, proxmox
+from kisscluster.importing import kc_import, libvirt, proxmox
 from kisscluster.importing.draft import Draft, Foreign
 from tests.unit.configure.planned import definition_errors
 

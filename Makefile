@@ -51,7 +51,7 @@ worlds: $(DEPS)     ## takes hours: the remaining tests; continues after an inte
 	@$(module) tests.runner worlds $(if $(AFRESH),--afresh)
 
 scenarios: $(DEPS)  ## run every scenario in the simulator
-	$(PYTEST) tests/scenario/test_simulator.py tests/scenario/test_messages.py
+	$(PYTEST) tests/scenario/test_simulator.py tests/scenario/test_notifications.py
 
 scenarios-page: $(DEPS) ## list all scenarios in build/scenarios.md
 	$(module) tests.scenario.failures --all

@@ -17,10 +17,10 @@ from collections.abc import Callable
 from dataclasses import asdict, replace
 from typing import cast
 
-from tests.scenario.sim import moves
+from tests.scenario.sim import random_faults
 from tests.scenario.sim.forks import apart
+from tests.scenario.sim.races import Kind, choose, strike
 from tests.scenario.sim.trial import SIZED, Found, attempt, bases, struck, watched
-from tests.scenario.sim.windows import Kind, choose, strike
 
 BASES = 6  # pairs with a tiny guest
 SIZED_SHARE = 0.15  # of the random runs; they take longer
@@ -34,13 +34,13 @@ class Searcher:
 
     def __init__(self, share: slice, rng: random.Random) -> None:
         self.worlds = bases(BASES + len(SIZED))
-        self.known = moves.corpus()[share]
+        self.known = random_faults.corpus()[share]
         rng.shuffle(self.known)
         self.rng = rng
         self.tried = Counter[Kind]()
         self.runs = 0
 
-    def attempt(self, steps: list[moves.Draw], seed: int, lag: float, base: int) -> Found | None:
+    def attempt(self, steps: list[random_faults.Draw], seed: int, lag: float, base: int) -> Found | None:
         self.runs += 1
         found: Found | None = apart(lambda: attempt(self.worlds[base], steps, seed, lag, base))
         return found
@@ -49,7 +49,7 @@ class Searcher:
         """At these moments, whatever changes then."""
         return self.attempt(timed(steps), seed, lag, base)
 
-    def watched(self, steps: list[moves.Draw], seed: int, lag: float, base: int) -> Found | None:
+    def watched(self, steps: list[random_faults.Draw], seed: int, lag: float, base: int) -> Found | None:
         """One run; then what becomes of it where one of its commands is kept waiting, at moments not yet tried."""
         found, played, windows = apart(lambda: watched(self.worlds[base], steps, seed, lag, base))
         self.runs += 1
@@ -66,10 +66,10 @@ class Searcher:
         seed, base = rng.getrandbits(32), rng.randrange(BASES)
         if self.known:
             return self.watched(timed(self.known.pop(0)), seed, 0.0, base)
-        steps = moves.aimed(rng, rng.choice((2, 3, 3, 4, 6)))
+        steps = random_faults.aimed(rng, rng.choice((2, 3, 3, 4, 6)))
         if rng.random() < SIZED_SHARE:
             stretch = rng.choice(STRETCH)
-            steps = [step._replace(gap=step.gap * stretch) for step in [moves.leaving(rng), *steps]]
+            steps = [step._replace(gap=step.gap * stretch) for step in [random_faults.leaving(rng), *steps]]
             return self.attempt(steps, seed, rng.choice((0.0, 0.0, 0.3)), rng.choice(list(SIZED)))
         if rng.random() < WATCHED:
             return self.watched(steps, seed, rng.choice((0.0, 0.0, 0.3, 1.0)), base)
@@ -91,9 +91,9 @@ class Searcher:
         return best
 
 
-def timed(steps: Steps) -> list[moves.Draw]:
+def timed(steps: Steps) -> list[random_faults.Draw]:
     """As play() takes them."""
-    return [moves.Draw(gap, 0, 0.0, line) for gap, line in steps]
+    return [random_faults.Draw(gap, 0, 0.0, line) for gap, line in steps]
 
 
 def kind(found: Found) -> str:

@@ -19,10 +19,10 @@ from dataclasses import dataclass
 from functools import partial
 
 from tests.scenario.search import scenario
+from tests.scenario.sim.deadlines import EVERY
 from tests.scenario.sim.forks import apart
-from tests.scenario.sim.moves import MOVES, InForce
+from tests.scenario.sim.random_faults import MOVES, InForce
 from tests.scenario.sim.trial import Found, heal, healthy, hopeless, one, pass_time
-from tests.scenario.sim.watch import EVERY
 from tests.scenario.sim.world import World
 
 HORIZON = 12.0  # seconds after the last fault; what has not happened by then waits for the next one

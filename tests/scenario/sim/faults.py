@@ -8,11 +8,11 @@ from itertools import groupby
 
 from tests.lab.standin.model import Meta
 from tests.scenario.language import Step
+from tests.scenario.sim.commands import PROGRAMS
 from tests.scenario.sim.disks import GARBAGE
 from tests.scenario.sim.machine import Machine
-from tests.scenario.sim.old import OldMachine
-from tests.scenario.sim.stage import PROGRAMS
-from tests.scenario.sim.wires import Port
+from tests.scenario.sim.networks import Port
+from tests.scenario.sim.old_machine import OldMachine
 from tests.scenario.sim.world import World
 
 PLANNED = ("type", "reboot")  # nothing fails

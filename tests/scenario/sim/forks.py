@@ -9,7 +9,7 @@ import traceback
 from collections.abc import Callable
 from typing import Any
 
-from tests.scenario.sim.stage import folder
+from tests.scenario.sim.commands import folder
 
 
 def apart(function: Callable[[], Any]) -> Any:

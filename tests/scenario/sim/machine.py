@@ -17,11 +17,11 @@ from kisscluster.cluster.decide.migrate import SENDING
 from kisscluster.cluster.observe.disk_requests import Waiting
 from tests.lab.standin.model import Refused
 from tests.scenario.language import NETWORKS, NODES
-from tests.scenario.sim import heart, stage
+from tests.scenario.sim import commands, heartbeat
 from tests.scenario.sim.clock import Clock, Life, Task, end, hang, wake
 from tests.scenario.sim.disks import Side
 from tests.scenario.sim.guests import Guest
-from tests.scenario.sim.memory import Memory
+from tests.scenario.sim.state_in_memory import Memory
 from tests.scenario.sim.units import FLAGS, Units
 
 if TYPE_CHECKING:
@@ -224,8 +224,8 @@ class Machine:
             self.clock.sleep(self.world.pace.start() if seconds is None else seconds)
             self._wait_for_system_disk()
             if argv[0] == "kc-heartbeat":
-                return heart.run(self)
-            return stage.start(stage.PROGRAMS[argv[0]])
+                return heartbeat.run(self)
+            return commands.start(commands.PROGRAMS[argv[0]])
         if argv[0] == "kc-vm-stop" and len(argv) == 2:
             self.world.calm.ended.add(argv[1])  # by a person, wherever it is by then
         if argv[0] == "kc-migrate" and "--direct" not in argv:

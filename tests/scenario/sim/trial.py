@@ -8,15 +8,15 @@ from functools import partial
 
 from tests.scenario.language import NODES, parse_step
 from tests.scenario.sim import faults
+from tests.scenario.sim.commands import PROGRAMS
+from tests.scenario.sim.deadlines import EVERY
 from tests.scenario.sim.forks import apart
 from tests.scenario.sim.hangs import LATEST
 from tests.scenario.sim.machine import Machine
-from tests.scenario.sim.moves import HANG_TIMEOUT, Draw, InForce
+from tests.scenario.sim.races import Strike, Window
+from tests.scenario.sim.random_faults import HANG_TIMEOUT, Draw, InForce
 from tests.scenario.sim.site import DATABASE, SMALL_DATABASE
-from tests.scenario.sim.stage import PROGRAMS
 from tests.scenario.sim.transfer import Hardware
-from tests.scenario.sim.watch import EVERY
-from tests.scenario.sim.windows import Strike, Window
 from tests.scenario.sim.world import World
 
 PATIENCE = 12.0  # seconds; where nothing changes any more, the next fault comes

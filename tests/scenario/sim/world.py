@@ -16,19 +16,19 @@ from kisscluster.monitoring.status import kc_status
 from kisscluster.monitoring.status.cluster_status import gather
 from tests.lab.setup import kisscluster_conf, vm_conf
 from tests.scenario.language import NETWORKS, NODES
-from tests.scenario.sim import doors, stage
-from tests.scenario.sim.calm import Calm
+from tests.scenario.sim import commands, patches
 from tests.scenario.sim.clock import Clock, Task
+from tests.scenario.sim.deadlines import Watch
 from tests.scenario.sim.disks import Mirror, Side
 from tests.scenario.sim.disks import Pace as DiskPace
 from tests.scenario.sim.hangs import Hangs
 from tests.scenario.sim.judge import Judge
 from tests.scenario.sim.machine import Machine
-from tests.scenario.sim.old import OldMachine
+from tests.scenario.sim.needless_reboots import Calm
+from tests.scenario.sim.networks import Wires
+from tests.scenario.sim.old_machine import OldMachine
+from tests.scenario.sim.races import Record
 from tests.scenario.sim.transfer import Hardware, Load
-from tests.scenario.sim.watch import Watch
-from tests.scenario.sim.windows import Record
-from tests.scenario.sim.wires import Wires
 from tests.scenario.timeline import Event
 
 HOMES = {"web1": "node1", "web2": "node2"}
@@ -69,7 +69,7 @@ class World:
                  vm_settings: dict[str, dict[str, str]] | None = None, fences: dict[str, str] | None = None,
                  seed: int = 0, pace: Callable[[random.Random], Pace] = Pace, loads: dict[str, Load] | None = None,
                  hardware: Hardware | None = None, homes: dict[str, str] = HOMES) -> None:
-        doors.put_in()
+        patches.install()
         self.loads: dict[str, Load] = loads or {}
         self.hardware: Hardware = hardware or Hardware()
         self.homes = homes
@@ -101,7 +101,7 @@ class World:
             mirror.late = lambda: self.wires.delayed("storage")
             mirror.changed, mirror.handler, mirror.acknowledged = self._disk_changed, self._handler, self.judge.write
         files = {f"vm/{vm}.conf": self._vm_conf(vm, (vm_settings or {}).get(vm, {})) for vm in vms}
-        written = stage.configured({"kisscluster.conf": kisscluster_conf(self.fences, **(settings or {})), **files})
+        written = commands.configured({"kisscluster.conf": kisscluster_conf(self.fences, **(settings or {})), **files})
         self.machines: dict[str, Machine] = {}
         for name in NODES:
             self.machines[name] = self.machine_type(self, name, written)
@@ -293,12 +293,12 @@ class World:
         found: dict[str, Any] = self.inside(node, lambda call: gather(load_node(call)))
         return found
 
-    def inside(self, node: str, question: Callable[[stage.SimCall], Any]) -> Any:
+    def inside(self, node: str, question: Callable[[commands.SimCall], Any]) -> Any:
         """Ask the commands' own code on that machine, in no time."""
         found: list[Any] = []
 
         def look() -> None:
-            found.append(question(stage.SimCall("kc-status", stage.parse(kc_status.main, ()))))
+            found.append(question(commands.SimCall("kc-status", commands.parse(kc_status.main, ()))))
         kept, self.interrupted = self.interrupted, 0.0
         task = Task(self.clock, self.machines[node].life, look, lambda _: None)
         task.owner = self.machines[node]

@@ -22,7 +22,7 @@ from kisscluster.monitoring.notify.due_messages import GRACE
 from kisscluster.monitoring.notify.hooks import Notification
 from kisscluster.monitoring.notify.wrap import WIDTH
 from tests.scenario.language import NODES
-from tests.scenario.sim import stage
+from tests.scenario.sim import commands
 from tests.scenario.sim.forks import apart
 from tests.scenario.sim.machine import Machine
 from tests.scenario.sim.trial import one
@@ -53,7 +53,7 @@ class Ears:
         self.restarts: Counter[tuple[str, str]] = Counter()
 
     def call_all(self, _: str, notes: dict[str, dict[int, Notification]], __: float) -> dict[str, list[Completed]]:
-        node = stage.here().name
+        node = commands.here().name
         for note in notes.get("pager", {}).values():
             event, subject = note.words
             self.heard.append(Heard(self.world.now, node, event, subject, note.text))
@@ -70,13 +70,13 @@ class Ears:
             return Completed(0, "\n".join(f"NRestarts={number}\nId=kc-vm@{vm}.service\n" for vm, number in mine), "")
 
         def losses(addresses: dict[str, str]) -> dict[str, int]:
-            return {network: self.losses[stage.here().name, network] for network in addresses}
+            return {network: self.losses[commands.here().name, network] for network in addresses}
         with ExitStack() as stack:
             for home, name, door in ((kc_notify, "programs", lambda *_: ["pager"]),
                                      (kc_notify, "call_all", self.call_all),
                                      (link_counters, "losses", losses), (Machine, "execute", show)):
                 stack.enter_context(mock.patch.object(home, name, door))
-            stack.enter_context(mock.patch.dict(stage.PROGRAMS, {"kc-notify": kc_notify.main}))
+            stack.enter_context(mock.patch.dict(commands.PROGRAMS, {"kc-notify": kc_notify.main}))
             yield
 
     def wait(self, seconds: float) -> None:

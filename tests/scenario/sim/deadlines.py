@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from tests.scenario.language import NODES
 from tests.scenario.sim.guests import RECENT
-from tests.scenario.sim.tickets import GOOD, Tickets
+from tests.scenario.sim.permissions import GOOD, Tickets
 
 if TYPE_CHECKING:
     from tests.scenario.sim.machine import Machine

@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Callable
 from typing import NamedTuple
 
-from tests.scenario.sim.moves import MOVES, Draw, InForce
+from tests.scenario.sim.random_faults import MOVES, Draw, InForce
 
 Kind = tuple[str, str, str]  # program, deed, who is heard
 

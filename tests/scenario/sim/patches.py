@@ -25,7 +25,7 @@ from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.hypervisor import agent, io_threads, multicast, qemu, zstd
 from kisscluster.power import nut
 from tests.scenario.sim.clock import Task
-from tests.scenario.sim.stage import here
+from tests.scenario.sim.commands import here
 
 if TYPE_CHECKING:
     from tests.scenario.sim.guests import Guest
@@ -160,7 +160,7 @@ DOORS: dict[ModuleType, dict[str, Any]] = {
 
 
 @functools.cache
-def put_in() -> None:
+def install() -> None:
     """For the life of this process. A module that has one by its own name would go on using the real one."""
     os.environ.pop("NOTIFY_SOCKET", None)
     for home, doors in DOORS.items():

@@ -11,8 +11,8 @@ from kisscluster.cluster.observe.state_files import node_facts, vm_facts
 from tests.scenario.language import NETWORKS, NODES
 
 if TYPE_CHECKING:
+    from tests.scenario.sim.commands import SimCall
     from tests.scenario.sim.machine import Machine
-    from tests.scenario.sim.stage import SimCall
     from tests.scenario.sim.world import World
 
 AWAKE = 1.1  # seconds, two intervals: a kc-heartbeat that has stood still for longer will look before anything else

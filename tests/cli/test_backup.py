@@ -14,8 +14,8 @@ import pytest
 
 from kisscluster.backup.store.disk_image import Image
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.signals import Signalled
 from kisscluster.base.state import State
-from kisscluster.cluster.commands.guest_socket import Signalled
 from kisscluster.hypervisor import block_filters
 from kisscluster.hypervisor.qmp import Qmp
 from tests.cli.node import HEALTHY, FakeNode, is_root, may_be_realtime, until

@@ -15,8 +15,8 @@ import pytest
 from kisscluster.base.config import load
 from kisscluster.base.exits import Failure
 from kisscluster.base.state import State
-from kisscluster.cluster.commands import peer_ssh
 from kisscluster.guests.playbook import time_limit
+from kisscluster.toolkit import peer_ssh
 from tests.cli.node import DEAD, HEALTHY, STUB, FakeNode, put, until, within
 from tests.lab.pair import slowness
 

@@ -9,7 +9,7 @@ import pytest
 
 from kisscluster.backup.snapshot.old_blocks import BLOCK_SIZE, MAX_REQUEST, BlockServer, Disk
 from kisscluster.backup.store import nbd
-from kisscluster.cluster.observe import snapshots
+from kisscluster.cluster.for_tools import snapshots
 from tests.cli.node import until
 
 

@@ -11,8 +11,8 @@ from unittest import mock
 from kisscluster.base.config import load, load_vm
 from kisscluster.base.secret import heartbeat_digest
 from kisscluster.base.state import State
+from kisscluster.cluster.for_tools.rehearsal_inputs import fingerprint
 from kisscluster.cluster.observe.cpu_compatibility import cpu_mismatch
-from kisscluster.cluster.observe.rehearsal_inputs import fingerprint
 from kisscluster.cluster.observe.state_files import LocalNode
 from tests.cli.node import FakeNode, put, until
 

@@ -18,7 +18,7 @@ from kisscluster.backup.store.saved_definition import for_backup
 from kisscluster.base import clock
 from kisscluster.base.config import load, load_vm
 from kisscluster.base.state import State
-from kisscluster.cluster.commands import peer_ssh
+from kisscluster.toolkit import peer_ssh
 from tests.cli.node import DEAD, FakeNode, is_waited_for, put, until
 
 MIB = 1 << 20

@@ -20,7 +20,7 @@ import pytest
 from kisscluster.backup.snapshot.kc_rollback import write_back
 from kisscluster.base.cli import Call
 from kisscluster.base.exits import Failure
-from kisscluster.cluster.commands import snapshot_control
+from kisscluster.cluster.for_tools import snapshot_control
 from kisscluster.hypervisor.block_filters import detach_snapshot
 from kisscluster.hypervisor.qmp import Qmp
 from tests.cli.node import FakeNode, is_root, looks_again, put, until

@@ -15,7 +15,7 @@ from typing import IO
 import pytest
 
 from kisscluster.base.state import State
-from kisscluster.cluster.commands.thaw import MAX_FREEZE
+from kisscluster.cluster.for_tools.thaw import MAX_FREEZE
 from kisscluster.hypervisor import agent, block_filters
 from kisscluster.hypervisor.qmp import Qmp
 from tests.cli.node import FakeNode, is_root, status, until

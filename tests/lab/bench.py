@@ -13,7 +13,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
-from kisscluster.cluster.observe import rehearsal_inputs
+from kisscluster.cluster.for_tools import rehearsal_inputs
 from tests.cli.node import FakeNode
 from tests.lab import bench_backup, bench_beside, bench_configure, bench_migrate, container_root, package, setup
 from tests.lab.bench_idle import idle

@@ -16,7 +16,7 @@ from unittest import mock
 
 from kisscluster.base.config import load
 from kisscluster.base.state import State
-from kisscluster.cluster.observe.rehearsal_inputs import expected_fingerprint
+from kisscluster.cluster.for_tools.rehearsal_inputs import expected_fingerprint
 from kisscluster.cluster.observe.state_files import LocalNode
 from tests.cli.node import FakeNode, put
 from tests.lab.net import Net

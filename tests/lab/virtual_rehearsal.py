@@ -5,7 +5,7 @@ An emulated machine has no time to emulate others beside its guests. What rehear
 
 from kisscluster.base.config import load
 from kisscluster.base.state import State
-from kisscluster.cluster.observe.rehearsal_inputs import expected_fingerprint
+from kisscluster.cluster.for_tools.rehearsal_inputs import expected_fingerprint
 from kisscluster.cluster.observe.state_files import LocalNode
 
 if __name__ == "__main__":

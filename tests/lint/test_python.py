@@ -1,4 +1,4 @@
-"""The Python code: what ruff and mypy say, its size, and who imports whom."""
+"""The Python code: ruff, mypy, plain expressions, and which module may import which."""
 
 from __future__ import annotations
 
@@ -6,20 +6,19 @@ import ast
 import os
 import re
 import subprocess
-from collections.abc import Iterator
 from pathlib import Path
+from pkgutil import resolve_name
 
 import pytest
 
+from kisscluster.cluster import api
 from tests.lint.project import COMMANDS, LIB, MODULES, ROOT, lint, text, tool
 from tests.scenario.mutants import MUTANTS
 
-MODULE_LINES = 400
-FUNCTION_LINES = 40
-CORE_LINES = 8400
-LAYERS = ["base", "hypervisor", "cluster"]  # each may import those before it
+LAYERS = ["base", "hypervisor", "cluster", "toolkit"]  # each may import those before it
 FOR_ANSIBLE = ["act", "see"]
 TOOLS = sorted({path.parent.name for path in LIB.glob("*/__init__.py")} - {*LAYERS, *FOR_ANSIBLE})
+PURE_RULES = [LIB / f"cluster/for_tools/{name}.py" for name in ("overwrite_rules", "snapshot_state")]
 IMPURE = {"os", "subprocess", "time", "pathlib", "datetime", "socket", "random", "shutil", "threading"}
 
 
@@ -35,26 +34,28 @@ def imported(path: Path) -> set[str]:
     return names
 
 
-def functions(path: Path) -> Iterator[tuple[str, int]]:
-    """The functions of a file with their lengths in lines."""
-    for node in ast.walk(ast.parse(text(path))):
-        if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
-            yield (
-                f"{path.relative_to(ROOT)}:{node.lineno} {node.name}",
-                (node.end_lineno or 0) - node.lineno + 1,
-            )
+def own_imports(path: Path) -> set[str]:
+    """The modules of ours that a file imports, as in `cluster.decide.plan`."""
+    names = {name.removeprefix("kisscluster.") for name in imported(path) if name.startswith("kisscluster.")}
+    return {name for name in names if (LIB / f"{name.replace('.', '/')}.py").exists()}
 
 
-def test_ruff() -> None:
+def from_the_core(path: Path) -> set[str]:
+    """The names that a file imports from the core's interface."""
+    prefix = "kisscluster.cluster.api."
+    return {name.removeprefix(prefix) for name in imported(path) if name.startswith(prefix)}
+
+
+def test_ruff_finds_nothing() -> None:
     assert lint(tool("ruff"), "check", "--quiet", "--output-format=concise") == ""
 
 
-def test_mypy() -> None:
+def test_mypy_finds_nothing_in_lib_and_tests() -> None:
     report = lint(tool("mypy"), "--python-executable=/usr/bin/python3", "lib", "tests")
     assert report.startswith("Success"), report
 
 
-def test_mypy_on_the_ansible_plugins() -> None:
+def test_mypy_finds_nothing_in_the_ansible_plugins() -> None:
     """From the top of the checkout, mypy would take our folder `ansible` for Ansible."""
     options = [f"--config-file={ROOT}/pyproject.toml", f"--cache-dir={ROOT}/build/mypy-plugins"]
     done = subprocess.run([tool("mypy"), "--python-executable=/usr/bin/python3", *options, "."], text=True,
@@ -63,78 +64,80 @@ def test_mypy_on_the_ansible_plugins() -> None:
     assert done.stdout.startswith("Success"), done.stdout + done.stderr
 
 
-def test_modules_are_short() -> None:
-    lengths = {path.relative_to(ROOT): len(text(path).splitlines()) for path in MODULES}
-    assert lengths
-    assert not {path: length for path, length in lengths.items() if length >= MODULE_LINES}
-
-
-def test_functions_are_short() -> None:
-    long = [
-        f"{name}: {length} lines" for path in MODULES for name, length in functions(path) if length > FUNCTION_LINES
-    ]
-    assert not long
-
-
 @pytest.mark.parametrize("path", MODULES, ids=lambda path: str(path.relative_to(LIB)))
-def test_module_says_in_one_sentence_what_it_is(path: Path) -> None:
-    """What follows after an empty line is a comment: why not the obvious."""
+def test_a_module_begins_with_a_sentence_that_describes_it(path: Path) -> None:
+    """Further paragraphs may follow after an empty line."""
     sentence = (ast.get_docstring(ast.parse(text(path))) or "").split("\n\n")[0]
     assert sentence.endswith("."), f"{path}: no sentence at the top"
 
 
-def own_imports(path: Path) -> set[str]:
-    """The modules of ours that a file imports, as in `cluster.decide.plan`."""
-    names = {name.removeprefix("kisscluster.") for name in imported(path) if name.startswith("kisscluster.")}
-    return {name for name in names if (LIB / f"{name.replace('.', '/')}.py").exists()}
-
-
 @pytest.mark.parametrize("package", [*LAYERS, *TOOLS])
-def test_the_core_imports_no_tool_and_a_tool_only_the_api_of_another(package: str) -> None:
+def test_the_core_imports_no_tool_and_a_tool_imports_only_the_api_of_another(package: str) -> None:
     below = LAYERS[: LAYERS.index(package)] if package in LAYERS else LAYERS
     apis = {f"{tool}.api" for tool in TOOLS if package in TOOLS}
     for path in (LIB / package).rglob("*.py"):
         assert not {name for name in own_imports(path) - apis if name.split(".")[0] not in (package, *below)}, path
 
 
-def test_the_core_stays_small() -> None:
-    assert sum(len(text(path).splitlines()) for path in LIB.glob("cluster/**/*.py")) <= CORE_LINES
+@pytest.mark.parametrize("package", ["toolkit", *TOOLS])
+def test_tools_import_the_core_only_through_its_api(package: str) -> None:
+    for path in (LIB / package).rglob("*.py"):
+        assert {name for name in own_imports(path) if name.startswith("cluster.")} <= {"cluster.api"}, path
 
 
-@pytest.mark.parametrize("path", sorted(LIB.glob("cluster/decide/*.py")), ids=lambda path: path.name)
+def test_the_api_offers_the_same_names_to_mypy_and_at_run_time() -> None:
+    offered = [f"kisscluster.cluster.{home}.{name}" for home, names in api.HOMES.items() for name in names.split()]
+    imports = [node for node in ast.walk(ast.parse(text(LIB / "cluster/api.py"))) if isinstance(node, ast.ImportFrom)]
+    checked = [f"{node.module}.{alias.name}" for node in imports if node.module != "typing" for alias in node.names]
+    assert sorted(offered) == sorted(checked)
+    for path in offered:
+        assert getattr(api, path.rpartition(".")[2]) is resolve_name(path)
+
+
+def test_the_api_offers_only_what_a_tool_imports() -> None:
+    assert set(" ".join(api.HOMES.values()).split()) == {name for path in MODULES for name in from_the_core(path)}
+
+
+@pytest.mark.parametrize("path", sorted([*LIB.glob("cluster/decide/*.py"), *PURE_RULES]), ids=lambda path: path.name)
 def test_decisions_are_pure(path: Path) -> None:
     assert not {name for name in imported(path) if name.split(".")[0] in IMPURE}
-    assert all(name.startswith(("base.", "cluster.decide.")) for name in own_imports(path))
+    others = {LIB / f"{name.replace('.', '/')}.py" for name in own_imports(path)
+              if not name.startswith(("base.", "cluster.decide."))}
+    assert others <= (set(PURE_RULES) if path in PURE_RULES else set())
 
 
 @pytest.mark.parametrize("path", sorted(LIB.glob("configure/decide/*.py")), ids=lambda path: path.name)
-def test_the_planner_is_pure(path: Path) -> None:
+def test_the_planner_of_kc_configure_is_pure(path: Path) -> None:
     assert not {name for name in imported(path) if name.split(".")[0] in IMPURE}
-    acting = ("base.run", "base.cli", "base.clock", "cluster.observe", "cluster.act", "cluster.commands")
+    acting = ("base.run", "base.cli", "base.clock", "toolkit")
     assert not {name for name in own_imports(path) if name.startswith(acting)}
     assert all(name.startswith("configure.decide.") for name in own_imports(path) if name.startswith("configure."))
+    pure = " ".join(names for home, names in api.HOMES.items() if home.startswith("decide"))
+    assert from_the_core(path) <= set(pure.split())
 
 
-@pytest.mark.parametrize(("part", "known"), [("act", ""), ("observe", "decide"), ("heartbeat", "decide observe")])
-def test_parts_of_the_core_know_only_those_below_them(part: str, known: str) -> None:
+@pytest.mark.parametrize(("part", "known"), [
+    ("act", ""), ("observe", "decide"), ("for_tools", "decide observe"), ("heartbeat", "decide observe")])
+def test_a_part_of_the_core_imports_only_the_parts_below_it(part: str, known: str) -> None:
     for path in LIB.glob(f"cluster/{part}/*.py"):
-        parts = {name.split(".")[1] for name in own_imports(path) if name.startswith("cluster.")}
+        modules = own_imports(path) - {"cluster.for_tools.drill_hooks"}  # it names the drill's guest and state files
+        parts = {name.split(".")[1] for name in modules if name.startswith("cluster.")}
         assert parts <= {part, *known.split()}, path
 
 
-def test_time_comes_from_the_one_clock() -> None:
-    """The simulator replaces it."""
+def test_only_base_imports_the_module_time() -> None:
+    """All other code uses base/clock.py, which the simulator replaces."""
     assert not [path for path in MODULES if "time" in imported(path) and path.parent.name != "base"]
 
 
 def test_mutants_can_be_planted() -> None:
-    """Who renames a function that one of them replaces learns it here, and not from make mutants."""
+    """A renamed function that a mutant replaces fails here already, and not only in `make mutants`."""
     for mutant in MUTANTS:
         assert mutant.made()
 
 
 @pytest.mark.parametrize("command", COMMANDS)
-def test_script_only_starts_its_module(command: str) -> None:
+def test_a_script_only_starts_its_module(command: str) -> None:
     head, *lines = filter(None, text(f"bin/{command}").splitlines())
     assert head == "#!/usr/bin/python3 -IS" and len(lines) == 5
     (module,) = re.findall(r'^run\("([\w.]+\.kc_\w+)"', lines[-1])

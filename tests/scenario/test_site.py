@@ -2,7 +2,7 @@
 
 import pytest
 
-from kisscluster.cluster.commands.common import load_node
+from kisscluster.cluster.commands.arguments import load_node
 from kisscluster.cluster.commands.migrate_queue import forecast
 from kisscluster.cluster.observe.last_good_config import known_vms
 from tests.scenario.language import parse_step

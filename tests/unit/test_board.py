@@ -2,7 +2,7 @@
 
 import pytest
 
-from kisscluster.cluster.observe.fence_check import first_program
+from kisscluster.cluster.for_tools.fence_check import first_program
 
 
 @pytest.mark.parametrize(("fence", "program"), [

@@ -5,15 +5,19 @@ from __future__ import annotations
 import subprocess
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
-from kisscluster.cluster.decide.facts import DRILL_GUEST, Links, NodeFacts, VmFacts
+from kisscluster.base.state import State
+from kisscluster.cluster.commands.kc_failover import plan_guests
+from kisscluster.cluster.decide.facts import Links, NodeFacts, VmFacts
 from kisscluster.cluster.decide.operator_flags import Flag
-from kisscluster.cluster.decide.plan import SEND, START, STOP, plan
+from kisscluster.cluster.decide.plan import SEND, START, STOP, Action
 from kisscluster.cluster.decide.quorum import decide
+from kisscluster.cluster.for_tools.drill_hooks import DRILL_GUEST
 from kisscluster.drill import guest, rules
-from kisscluster.drill.api import Record, ago
+from kisscluster.drill.api import NOTE, Record, ago
 from kisscluster.drill.rules import Sight, Situation, Stuck
 from tests.unit.facts import ALONE, APART, DEAD, EVEN, ISOLATED, PEER_PRIMARY, PRIMARY, SILENT, copy, node, vm
 
@@ -105,20 +109,28 @@ def test_a_quick_boot_excuses_no_error() -> None:
     assert not rules.is_too_early(slow._replace(error=True), 5, 3)
 
 
-def verbs(facts: NodeFacts, guest: VmFacts) -> list[set[str]]:
-    """For a real guest, and for the drill's. The drill's guest comes first: it must not change the other's plan."""
-    actions = plan(decide(facts), facts, [guest._replace(name=DRILL_GUEST, drill=True), guest], 6)
+def plan_in_drill(folder: Path, facts: NodeFacts, guest: VmFacts) -> list[Action]:
+    """The drill's guest comes first: it must not change the plan of the real guest, which has the same facts."""
+    local = Mock(state=State(str(folder)), config=Mock(deadtime=3))
+    local.state.write(NOTE, "begins")
+    return plan_guests(local, decide(facts), facts, [guest._replace(name=DRILL_GUEST), guest])
+
+
+def verbs(folder: Path, facts: NodeFacts, guest: VmFacts) -> list[set[str]]:
+    """For a real guest, and for the drill's."""
+    actions = plan_in_drill(folder, facts, guest)
     return [{one.verb for one in actions if one.vm == name} & {SEND, START, STOP} for name in ("web1", DRILL_GUEST)]
 
 
-def test_the_drills_guest_moves_only_when_its_node_is_dead() -> None:
-    assert verbs(node(me={"standby": True}), vm(PRIMARY, copy(PEER_PRIMARY), running=True)) == [{SEND}, set()]
-    assert verbs(node(peer={"standby": True}), vm(EVEN, copy(EVEN), at_home=False)) == [{START}, set()]
-    assert verbs(node(DEAD), vm(APART, at_home=False, even=True)) == [{START}, {START}]
+def test_the_drills_guest_moves_only_when_its_node_is_dead(tmp_path: Path) -> None:
+    running = vm(PRIMARY, copy(PEER_PRIMARY), running=True)
+    assert verbs(tmp_path, node(me={"standby": True}), running) == [{SEND}, set()]
+    assert verbs(tmp_path, node(peer={"standby": True}), vm(EVEN, copy(EVEN), at_home=False)) == [{START}, set()]
+    assert verbs(tmp_path, node(DEAD), vm(APART, at_home=False, even=True)) == [{START}, {START}]
 
 
-def test_its_disk_is_not_brought_up_after_a_boot() -> None:
-    actions = plan(decide(node()), node(), [vm(None, drill=True)._replace(name=DRILL_GUEST), vm(None)], 6)
+def test_its_disk_is_not_brought_up_after_a_boot(tmp_path: Path) -> None:
+    actions = plan_in_drill(tmp_path, node(), vm(None))
     assert [(one.verb, one.vm) for one in actions] == [("adjust", "web1")]
 
 

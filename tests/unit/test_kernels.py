@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from kisscluster.base.run import Runner
-from kisscluster.cluster.observe import drbd_module
+from kisscluster.monitoring import drbd_module
 
 RUNS = os.uname().release
 NEW = "98.12.107+deb13-amd64"

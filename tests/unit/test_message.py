@@ -12,7 +12,7 @@ from kisscluster.base.finding import LATE, Finding
 from kisscluster.base.node_names import PEER
 from kisscluster.base.problem import Problem, problem
 from kisscluster.cluster.decide.quorum import decide
-from kisscluster.cluster.observe.file_digests import CONFIG
+from kisscluster.cluster.for_tools.file_digests import CONFIG
 from kisscluster.monitoring.notify.alarms import alarms_of
 from kisscluster.monitoring.notify.due_messages import REMINDER, due
 from kisscluster.monitoring.notify.hooks import Notification

@@ -12,7 +12,7 @@ from kisscluster.base.config import Config, Node, Vm
 from kisscluster.base.exits import Failure
 from kisscluster.base.state import State
 from kisscluster.cluster.act.drbd import REFUSED
-from kisscluster.cluster.commands import common, kc_failover, kc_outdate, kc_promote, kc_quorum
+from kisscluster.cluster.commands import kc_failover, kc_outdate, kc_promote, kc_quorum, markers
 from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.decide.facts import Links
 from kisscluster.cluster.decide.plan import AHEAD, MIRRORED, Action
@@ -116,7 +116,7 @@ def test_ahead_is_removed_if_the_copies_reconnected_while_it_was_written(
     for name, value in facts.items():
         place.run.write(name, value)
     says(monkeypatch, line)
-    assert common.mark_ahead(call_of(place, monkeypatch), place, WEB1) == place.state.has("ahead/web1") == stays
+    assert markers.mark_ahead(call_of(place, monkeypatch), place, WEB1) == place.state.has("ahead/web1") == stays
 
 
 def test_nothing_is_outdated_by_an_old_look(place: LocalNode, monkeypatch: pytest.MonkeyPatch) -> None:

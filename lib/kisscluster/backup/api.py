@@ -13,7 +13,7 @@ from kisscluster.backup.nightly.jobs import (
     never_booted,
 )
 from kisscluster.backup.retention import policy_of
-from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.cluster.api import LocalNode
 
 __all__ = ["BACKUP", "COMPARE", "COMPARISON_RECORDS", "DISK_RECORDS", "PROVE"]
 __all__ += ["find_overdue", "find_unproven", "forget_compared", "last_success", "never_booted"]

@@ -24,15 +24,22 @@ from kisscluster.base.definition_text import skip_mistake
 from kisscluster.base.definition_yaml import read_keys, read_text
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.scratch import leaves_room
-from kisscluster.cluster.commands import thaw
-from kisscluster.cluster.commands.common import checked_vm_name, load_node, named_vm, unit_option, vm_argument
-from kisscluster.cluster.commands.guest_socket import fail_by_signals, socket_of
-from kisscluster.cluster.observe import kernel
-from kisscluster.cluster.observe.last_good_config import known_vms
+from kisscluster.base.signals import fail_by_signals
+from kisscluster.cluster.api import (
+    checked_vm_name,
+    kernel,
+    known_vms,
+    load_node,
+    named_vm,
+    thaw,
+    unit_option,
+    vm_argument,
+)
 from kisscluster.hypervisor import block_filters
 from kisscluster.hypervisor.block_filters import Disk, PausedGuest
 from kisscluster.hypervisor.hardware import EXTRA_VOLUMES
 from kisscluster.hypervisor.qmp import Qmp
+from kisscluster.toolkit.guest_socket import socket_of
 
 POLL_INTERVAL = 0.5
 BUSY_TIMEOUT = 120.0  # seconds that QEMU may be unresponsive while it copies

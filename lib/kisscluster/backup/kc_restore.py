@@ -23,19 +23,28 @@ from kisscluster.base import clock
 from kisscluster.base.atomic_write import replace
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.config import Vm, vm_names
+from kisscluster.base.confirmation import await_yes, confirm
 from kisscluster.base.definition_yaml import read_keys
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.signals import fail_by_signals
 from kisscluster.base.state import printable
 from kisscluster.base.systemd import unit
-from kisscluster.cluster.commands.common import await_yes, checked_vm_name, confirm, facts_of, load_node, set_flag
-from kisscluster.cluster.commands.guest_socket import fail_by_signals
-from kisscluster.cluster.commands.kc_vm_start import start_guest
-from kisscluster.cluster.commands.peer_ssh import addresses, ask_peer, peer_lock
-from kisscluster.cluster.decide.snapshot_state import ROLLBACK
-from kisscluster.cluster.observe import kernel, state_files
-from kisscluster.cluster.observe.last_good_config import good_vm, known_vms
-from kisscluster.cluster.observe.state_files import LocalNode, read_flag
+from kisscluster.cluster.api import (
+    ROLLBACK,
+    LocalNode,
+    checked_vm_name,
+    facts_of,
+    good_vm,
+    kernel,
+    known_vms,
+    load_node,
+    read_flag,
+    set_flag,
+    start_guest,
+    state_files,
+)
 from kisscluster.hypervisor.hardware import EXTRA_VOLUMES
+from kisscluster.toolkit.peer_ssh import addresses, ask_peer, peer_lock
 
 START_TIMEOUT = 60.0  # for the guest's start and for short commands; the restore itself may take days
 CONFIGURE_TIMEOUT = 3600.0

@@ -10,20 +10,39 @@ from contextlib import ExitStack, contextmanager
 
 from kisscluster.base import clock
 from kisscluster.base.cli import Call
+from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import as_value
 from kisscluster.base.systemd import unit, wait_for
-from kisscluster.cluster.act import drbd
-from kisscluster.cluster.commands import common
-from kisscluster.cluster.commands.kc_demote import demote
-from kisscluster.cluster.commands.kc_promote import PROMOTE_TIMEOUT, promote_once
-from kisscluster.cluster.commands.kc_vm_stop import power_off, stop_duration, wait_until_stopped
-from kisscluster.cluster.decide.operator_flags import NOT_BEGUN, Flag
-from kisscluster.cluster.decide.overwrite_rules import objection
-from kisscluster.cluster.decide.promote import CLAIM, DONE, GO, GO_ALONE, STALE_COPY, verdict
-from kisscluster.cluster.observe import kernel, state_files
-from kisscluster.cluster.observe.state_files import UNKNOWN, LocalNode, read_flag
+from kisscluster.cluster.api import (
+    CLAIM,
+    DONE,
+    GO,
+    GO_ALONE,
+    NOT_BEGUN,
+    PROMOTE_TIMEOUT,
+    STALE_COPY,
+    UNKNOWN,
+    Flag,
+    LocalNode,
+    claim,
+    clear_failure,
+    demote,
+    drbd,
+    facts_of,
+    kernel,
+    objection,
+    power_off,
+    promote_once,
+    read_flag,
+    renew_generation,
+    set_flag,
+    state_files,
+    stop_duration,
+    verdict,
+    wait_until_stopped,
+)
 
 FLAG_TIMEOUT = 30.0  # seconds for the peer to store the flag
 ROLE_TIMEOUT = 40.0  # seconds for the disk to become primary, or secondary again
@@ -54,21 +73,21 @@ def rewriting(call: Call, local: LocalNode, vm: Vm, command: str, now: bool = Fa
         if ended.status:
             # a leftover child process may still have the device open and write to it
             raise Failure(Exit.AGAIN, f"{vm.name}: drbdadm secondary: {ended.status}: {ended.message}")
-        common.clear_failure(call, local, vm.name)
-        finished = common.set_flag(call, local, f"unfinished/{vm.name}", False)
+        clear_failure(call, local, vm.name)
+        finished = set_flag(call, local, f"unfinished/{vm.name}", False)
     # If this node died before the peer knows, the guest would not fail over
     end = clock.monotonic() + local.config.deadtime
     while not call.dry and state_files.node_facts(local).alive and clock.monotonic() < end:
         if Flag.parse(local.run.read(f"peer/local/unfinished/{vm.name}")) >= finished:
             break
-        clock.sleep(common.POLL_INTERVAL)
+        clock.sleep(POLL_INTERVAL)
 
 
 def prepare(call: Call, local: LocalNode, vm: Vm, command: str, now: bool) -> None:
-    node, facts = common.facts_of(local, vm)
+    node, facts = facts_of(local, vm)
     mark, text = f"unfinished/{vm.name}", f"{local.config.me.name} {storable(command)}"
     intact = not facts.unfinished or facts.untouched and not facts.begun_there
-    mine = common.set_flag(call, local, mark, True, text + NOT_BEGUN * intact)
+    mine = set_flag(call, local, mark, True, text + NOT_BEGUN * intact)
     try:
         await_flag(call, local, vm.name, mine)
         if now:
@@ -77,21 +96,21 @@ def prepare(call: Call, local: LocalNode, vm: Vm, command: str, now: bool) -> No
             raise Failure(Exit.TIMEOUT, f"{vm.name}: the guest did not stop: nothing was changed")
         promote_disk(call, local, vm)
         if intact:
-            mine = common.set_flag(call, local, mark, True, text, after=mine)
+            mine = set_flag(call, local, mark, True, text, after=mine)
             await_flag(call, local, vm.name, mine)
-            later, disk = common.facts_of(local, vm)
+            later, disk = facts_of(local, vm)
             if node.alive and not later.alive and disk.me.drbd and disk.me.drbd.connected:
                 # the peer's copy would be written while its flag may still read NOT_BEGUN
                 raise Failure(Exit.AGAIN, f"{vm.name}: nothing was changed: the peer stopped responding: try again")
-        common.renew_generation(call, local, vm)
+        renew_generation(call, local, vm)
     except BaseException:
         if intact and read_flag(local, mark) == mine:
-            common.set_flag(call, local, mark, False)  # nothing was written
+            set_flag(call, local, mark, False)  # nothing was written
         raise
 
 
 def check_allowed(local: LocalNode, vm: Vm) -> None:
-    node, facts = common.facts_of(local, vm)
+    node, facts = facts_of(local, vm)
     if why := objection(node, facts):
         temporary = node.stale or facts.moving or facts.rewriting
         raise Failure(Exit.AGAIN if temporary else Exit.UNSAFE, f"{vm.name}: {local.config.names.put(why)}")
@@ -120,7 +139,7 @@ def await_flag(call: Call, local: LocalNode, vm: str, mine: Flag) -> None:
         if clock.monotonic() > end:
             why = f"{peer} did not confirm that the guest must stay down: does it run an older KISScluster?"
             raise Failure(Exit.UNAVAILABLE, f"{vm}: nothing was changed: {why}")
-        clock.sleep(common.POLL_INTERVAL)
+        clock.sleep(POLL_INTERVAL)
 
 
 def promote_disk(call: Call, local: LocalNode, vm: Vm) -> None:
@@ -130,7 +149,7 @@ def promote_disk(call: Call, local: LocalNode, vm: Vm) -> None:
     end = clock.monotonic() + ROLE_TIMEOUT
     with call.locked(f"lock/{vm.name}"):
         while not (call.dry and drbd.primary(call.runner, vm.name).status == 0):
-            node, facts = common.facts_of(local, vm)
+            node, facts = facts_of(local, vm)
             found = verdict(node, facts._replace(unfinished=""))
             why, status = found.reason, drbd.REFUSED
             if found.kind == DONE:  # left primary by a killed command
@@ -144,7 +163,7 @@ def promote_disk(call: Call, local: LocalNode, vm: Vm) -> None:
                     call.remove(local.run, f"claim/{vm.name}")
                     return
             elif found.kind == CLAIM:
-                common.claim(call, local, vm)
+                claim(call, local, vm)
             if found.kind == STALE_COPY or clock.monotonic() > end or status not in (0, drbd.REFUSED, Exit.AGAIN):
                 raise Failure(Exit.UNSAFE, f"{vm.name}: nothing was changed: {local.config.names.put(why)}")
-            clock.sleep(common.POLL_INTERVAL)
+            clock.sleep(POLL_INTERVAL)

@@ -17,11 +17,8 @@ from kisscluster.base.cli import Call, error_text
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import is_vm_name
-from kisscluster.cluster.commands import thaw
-from kisscluster.cluster.commands.peer_ssh import ask_peer
-from kisscluster.cluster.observe import state_files
-from kisscluster.cluster.observe.last_good_config import known_vms
-from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.cluster.api import LocalNode, known_vms, state_files, thaw
+from kisscluster.toolkit.peer_ssh import ask_peer
 
 PEER_TIMEOUT = 30.0
 

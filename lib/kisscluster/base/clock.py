@@ -6,6 +6,8 @@ base/ itself uses the real clocks: it waits for files and programs, which are no
 import time
 from collections.abc import Iterable
 
+POLL_INTERVAL = 0.1  # seconds between two checks of a condition that a command waits for
+
 
 def boottime() -> float:
     """Seconds since boot, including suspend, and never stepped. Safety decisions and `alive` use only this clock."""

@@ -1,6 +1,10 @@
 """The exit codes of all commands (kisscluster(7)). Only OK permits the next step."""
 
+import errno
+import os
 from enum import IntEnum
+
+RESOURCE_ERRORS = [errno.ENOSPC, errno.EDQUOT, errno.EROFS, errno.ENOMEM, errno.EMFILE, errno.ENFILE, errno.EAGAIN]
 
 
 class Exit(IntEnum):
@@ -26,3 +30,8 @@ class Failure(Exception):
     def __init__(self, status: Exit, message: str) -> None:
         super().__init__(message)
         self.status = status
+
+
+def is_out_of_resources(message: str) -> bool:
+    """True if an error message shows that this node lacks resources. The guest is not at fault then."""
+    return any(os.strerror(code) in message for code in RESOURCE_ERRORS)

@@ -11,14 +11,11 @@ from kisscluster.base import clock
 from kisscluster.base.atomic_write import replace
 from kisscluster.base.cleanup import Undo
 from kisscluster.base.cli import Call
+from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.config import vm_names
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import State, system_path
-from kisscluster.cluster.commands.common import POLL_INTERVAL, clear_failure, set_flag
-from kisscluster.cluster.commands.kc_demote import demote
-from kisscluster.cluster.decide.drbd_state import Drbd
-from kisscluster.cluster.observe import kernel, state_files
-from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.cluster.api import Drbd, LocalNode, clear_failure, demote, kernel, set_flag, state_files
 from kisscluster.configure import disks
 from kisscluster.configure.decide import resource_text, steps
 from kisscluster.configure.decide.facts import IMPORT

@@ -10,8 +10,7 @@ from kisscluster import VERSION
 from kisscluster.base.cli import Call, error_text
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import printable
-from kisscluster.cluster.commands.common import load_node
-from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.cluster.api import LocalNode, load_node
 from kisscluster.configure.act import Actor
 from kisscluster.configure.decide import facts, steps
 from kisscluster.configure.decide.plan import plan

@@ -3,11 +3,10 @@
 from typing import NamedTuple
 
 from kisscluster.base.state import as_value
-from kisscluster.cluster.decide.operator_flags import Flag
+from kisscluster.cluster.api import Flag, drill_hooks
 
-RESULT, PROGRESS = "drilled", "local/drill"
-NOTE = "drill"  # below /var/lib: a drill has begun, and is not cleaned up yet
-ASKS, EMPTYING, RESETS = "asks", "emptying", "resets"  # the phases of the node that is reset
+RESULT, PROGRESS, NOTE = drill_hooks.RESULT, drill_hooks.PROGRESS, drill_hooks.NOTE
+ASKS, EMPTYING, RESETS = drill_hooks.ASKS, "emptying", "resets"  # the phases of the node that is reset
 JOINED, READY, ARMED = "joined", "ready", "armed"  # those of its peer
 UNITS = (("day", 86400), ("hour", 3600), ("minute", 60))
 

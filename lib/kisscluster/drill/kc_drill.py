@@ -6,16 +6,25 @@ from contextlib import suppress
 
 from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command, error_text
+from kisscluster.base.confirmation import confirm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.systemd import enqueue
-from kisscluster.cluster.commands.common import confirm, is_typed, load_node, set_flag, unit_option
-from kisscluster.cluster.observe import state_files
-from kisscluster.cluster.observe.state_files import LocalNode, read_flag, read_own_flag
+from kisscluster.cluster.api import (
+    LocalNode,
+    drill_hooks,
+    is_typed,
+    load_node,
+    read_flag,
+    read_own_flag,
+    set_flag,
+    state_files,
+    unit_option,
+)
 from kisscluster.drill import guest, lead, network, rules, watch
 from kisscluster.drill.api import ARMED, ASKS, NOTE, PROGRESS, RESULT, Record, phase_of
 from kisscluster.drill.session import ASKED, BEGUN, BY_DRILL, OUTCOME, POLL, Relayed, Session, parse_outcome
 
-UNIT = "kc-drill.service"
+UNIT = drill_hooks.UNIT
 LAST_JOINED = "drill.joined"  # the peer may still be asking for a drill that was called off here
 START_TIME, PROGRAM_TIME, BOOT_TIME = 30.0, 30.0, 900  # seconds
 

@@ -8,14 +8,22 @@ from kisscluster.base.finding import Finding
 from kisscluster.base.node_names import quoted
 from kisscluster.base.state import State, system_path
 from kisscluster.base.systemd import unit
-from kisscluster.cluster.act.reset import reset
-from kisscluster.cluster.commands.common import PROVING, facts_of_all, set_flag
-from kisscluster.cluster.commands.leaving import disconnect_disks
-from kisscluster.cluster.decide.facts import DRILL_GUEST
-from kisscluster.cluster.decide.safety_rules import leaves_behind
-from kisscluster.cluster.observe import kernel, software_raid, state_files
-from kisscluster.cluster.observe.last_good_config import known_vms
-from kisscluster.cluster.observe.state_files import LocalNode, read_own_flag
+from kisscluster.cluster.api import (
+    DRILL_GUEST,
+    PROVING,
+    LocalNode,
+    disconnect_disks,
+    drill_hooks,
+    facts_of_all,
+    kernel,
+    known_vms,
+    leaves_behind,
+    read_own_flag,
+    reset,
+    set_flag,
+    software_raid,
+    state_files,
+)
 from kisscluster.drill import guest, network, rules
 from kisscluster.drill.api import ARMED, ASKS, EMPTYING, JOINED, NOTE, PROGRESS, READY, RESETS
 from kisscluster.drill.session import BY_DRILL, Session, failed
@@ -46,7 +54,7 @@ def situation(local: LocalNode, ident: str = "") -> rules.Situation:
     return rules.Situation(
         state_files.node_facts(local),
         [facts for _, _, facts in facts_of_all(local, vms)],
-        peer_drills=run.has("peer/local/drills"),
+        peer_drills=run.has(f"peer/{drill_hooks.SUPPORTED}"),
         power_on=bool(local.config.me.power_on),
         foreign=tuple(name for name in used if name not in names),
         jobs=tuple(jobs),

@@ -13,9 +13,10 @@ from contextlib import contextmanager, suppress
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.pipes import write
-from kisscluster.cluster.commands.common import vm_argument
-from kisscluster.cluster.commands.guest_socket import ENDS, fail_by_signals, socket_of
+from kisscluster.base.signals import ENDS, fail_by_signals
+from kisscluster.cluster.api import vm_argument
 from kisscluster.hypervisor.sockets import accepted, open_connection
+from kisscluster.toolkit.guest_socket import socket_of
 
 ESCAPE = b"\x1d"  # Ctrl-], as in telnet(1) and virsh(1)
 

@@ -12,10 +12,11 @@ from typing import Any
 from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.exits import Exit, Failure
-from kisscluster.cluster.commands.common import vm_argument
-from kisscluster.cluster.commands.guest_socket import ENDS, socket_of
+from kisscluster.base.signals import ENDS
+from kisscluster.cluster.api import vm_argument
 from kisscluster.hypervisor import agent
 from kisscluster.hypervisor.qmp import Qmp, request
+from kisscluster.toolkit.guest_socket import socket_of
 
 POLL_INTERVAL = 0.05  # seconds
 # action: (minimum and maximum number of arguments, their description)

@@ -8,16 +8,26 @@ from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command, error_text
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import as_value
-from kisscluster.cluster.commands.common import facts_of_all, load_node, set_flag, unit_option
-from kisscluster.cluster.commands.kc_vm_stop import stop_duration
-from kisscluster.cluster.commands.migrate_queue import running_here
-from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
-from kisscluster.cluster.decide.start_order import too_small
-from kisscluster.cluster.observe import state_files
-from kisscluster.cluster.observe.capacity import all_guests, node_capacity
-from kisscluster.cluster.observe.last_good_config import known_vms
-from kisscluster.cluster.observe.migration_queue import DEADLINE_AGE, DEADLINES, migrants
-from kisscluster.cluster.observe.state_files import LocalNode, read_own_flag
+from kisscluster.cluster.api import (
+    DEADLINE_AGE,
+    DEADLINES,
+    LocalNode,
+    NodeFacts,
+    VmFacts,
+    all_guests,
+    facts_of_all,
+    known_vms,
+    load_node,
+    migrants,
+    node_capacity,
+    read_own_flag,
+    running_here,
+    set_flag,
+    state_files,
+    stop_duration,
+    too_small,
+    unit_option,
+)
 from kisscluster.power import nut, rules, ups_status
 from kisscluster.power.rules import Facts, Report, Step
 from kisscluster.power.ups_status import Ups, Upsmon

@@ -8,25 +8,27 @@ from typing import NamedTuple
 from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command, error_text
 from kisscluster.base.config import Vm
+from kisscluster.base.confirmation import confirm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import Completed
 from kisscluster.base.state import printable
 from kisscluster.base.systemd import unit, wait_for
-from kisscluster.cluster.act import drbd
-from kisscluster.cluster.commands.common import (
+from kisscluster.cluster.api import (
+    LocalNode,
+    NodeFacts,
+    VmFacts,
+    changed_at,
     clear_ahead,
     clear_failure,
-    confirm,
+    drbd,
     facts_of_all,
+    kernel,
+    known_vms,
     load_node,
     renew_generation,
 )
-from kisscluster.cluster.commands.peer_ssh import ask_peer
-from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
-from kisscluster.cluster.observe import kernel
-from kisscluster.cluster.observe.last_good_config import known_vms
-from kisscluster.cluster.observe.state_files import LocalNode, changed_at
 from kisscluster.recovery.choices import SPLIT, STALE, Side, describe_copies, must_force, objection, question
+from kisscluster.toolkit.peer_ssh import ask_peer
 
 TRIES = 3
 STOP_MARGIN = 30.0  # seconds in addition to the guest's stop_timeout

@@ -157,13 +157,13 @@ MUTANTS = [
     Mutant("09-doubt-after-a-whole-deadtime", "the doubt begins as late as a takeover", {
         "cluster.heartbeat.liveness.Liveness.lapse": answers(lambda lapse, _: 4 * lapse)}),
     Mutant("10-ahead-is-written-afterwards", "the mark ahead comes after the first write", {
-        "cluster.commands.common.mark_ahead": becomes(lambda call, place, vm: True)}),
+        "cluster.commands.markers.mark_ahead": becomes(lambda call, place, vm: True)}),
     Mutant("11-ahead-stays-on-half-a-copy", "the mark ahead stays on a copy that is being overwritten", {
         "cluster.decide.sync_marks.is_mirrored": answers(lambda over, me, *_: over and me.same)}),
     Mutant("12-claim-against-a-primary", "who hears primary or ahead claims all the same", {
         "cluster.decide.facts.VmFacts.peer_primary": answers(lambda primary, vm: primary and vm.connected)}),
     Mutant("13-give-the-word-without-a-second-look", "the word is given without a look at ahead", {
-        "cluster.commands.common.mark_ahead": becomes(marked)}),
+        "cluster.commands.markers.mark_ahead": becomes(marked)}),
     Mutant("14-the-last-heard-word-wins", "of two words the peer's wins, whatever their counters", {
         "cluster.decide.operator_flags.Flag.__gt__": becomes(lambda word, other: word != Flag())}),
     Mutant("15-old-words-permit", "a word from before the event counts", {

@@ -11,8 +11,9 @@ from typing import Any
 import pytest
 
 from kisscluster.base.problem import Problem, problem
-from kisscluster.cluster.decide.snapshot_state import ACTIVE, SnapshotState
-from kisscluster.cluster.observe import snapshots, software_raid
+from kisscluster.cluster.for_tools import snapshots
+from kisscluster.cluster.for_tools.snapshot_state import ACTIVE, SnapshotState
+from kisscluster.cluster.observe import software_raid
 from kisscluster.drill.api import Record
 from kisscluster.monitoring.status import peer_problems
 from kisscluster.monitoring.status.kc_status import show_problems

@@ -12,14 +12,26 @@ from kisscluster.backup.store.write_image import write
 from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.config import Vm
+from kisscluster.base.confirmation import confirm
 from kisscluster.base.exits import Exit, Failure
-from kisscluster.cluster.commands.common import confirm, facts_of, load_node, named_vm, vm_argument, where_else
-from kisscluster.cluster.commands.guest_socket import Signalled, fail_by_signals
-from kisscluster.cluster.commands.snapshot_control import SEAL, ask, control_socket
-from kisscluster.cluster.decide.snapshot_state import ACTIVE, ROLLBACK, VOID, SnapshotState
-from kisscluster.cluster.observe import kernel
-from kisscluster.cluster.observe import snapshots as facts
-from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.base.signals import Signalled, fail_by_signals
+from kisscluster.cluster.api import (
+    ACTIVE,
+    ROLLBACK,
+    SEAL,
+    VOID,
+    LocalNode,
+    SnapshotState,
+    ask,
+    control_socket,
+    facts_of,
+    kernel,
+    load_node,
+    named_vm,
+    vm_argument,
+    where_else,
+)
+from kisscluster.cluster.api import snapshots as facts
 from kisscluster.hypervisor import hardware
 
 SEAL_TIMEOUT = 3600.0  # seconds for the saved blocks to reach the disk

@@ -12,25 +12,39 @@ from kisscluster.base.cleanup import Undo
 from kisscluster.base.cli import Call, Command, error_text
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.signals import fail_by_signals
 from kisscluster.base.systemd import unit, wait_for
-from kisscluster.cluster.commands import common, snapshot_control
-from kisscluster.cluster.commands.guest_socket import fail_by_signals, socket_of
-from kisscluster.cluster.commands.peer_ssh import PEER_TIMEOUT, ask_peer
-from kisscluster.cluster.decide.snapshot_state import ACTIVE, BEGUN, ROLLBACK, SEALED, SnapshotState
-from kisscluster.cluster.observe import snapshots as facts
-from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.cluster.api import (
+    ACTIVE,
+    BEGUN,
+    ROLLBACK,
+    SEALED,
+    LocalNode,
+    SnapshotState,
+    facts_of,
+    for_unit,
+    load_node,
+    named_vm,
+    snapshot_control,
+    unit_option,
+    vm_argument,
+    where_else,
+)
+from kisscluster.cluster.api import snapshots as facts
 from kisscluster.hypervisor import block_filters, qemu
+from kisscluster.toolkit.guest_socket import socket_of
+from kisscluster.toolkit.peer_ssh import PEER_TIMEOUT, ask_peer
 
 DONE, STARTED = "d", "s"  # steps for Undo; DONE needs no cleanup
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
-    common.vm_argument(parser)
+    vm_argument(parser)
     where = "folder for the data that the guest overwrites from now on (default /var/lib/kisscluster)"
     parser.add_argument("--scratch", metavar="FOLDER", help=where)
     how = parser.add_mutually_exclusive_group()
     how.add_argument("--delete", action="store_true", help="delete the snapshot")
-    common.unit_option(how, "--direct")
+    unit_option(how, "--direct")
 
 
 class Snapshot(LiveGuest):
@@ -94,9 +108,9 @@ def make(call: Call, local: LocalNode, vm: Vm) -> int:
 
 def delete(call: Call, local: LocalNode, vm: Vm) -> int:
     snapshot = facts.read(call.run, call.state, vm.name)
-    node, found = common.facts_of(local, vm)
+    node, found = facts_of(local, vm)
     if snapshot is None and found.peer.running:
-        raise Failure(Exit.NO, f"{vm.name} has no snapshot on this node, and {common.where_else(call, local, found)}")
+        raise Failure(Exit.NO, f"{vm.name} has no snapshot on this node, and {where_else(call, local, found)}")
     if ROLLBACK in found.unfinished:
         raise Failure(Exit.UNSAFE, f"{vm.name} has an unfinished rollback: kc-rollback {vm.name}")
     if not call.runner.announce(f"systemctl stop {unit('snapshot', vm.name)}"):
@@ -125,9 +139,9 @@ def delete_on_peer(call: Call, local: LocalNode, name: str) -> None:
 
 
 def work(call: Call) -> int:
-    local = common.load_node(call)
-    vm = common.named_vm(call, local)
-    if common.for_unit(call, "direct"):
+    local = load_node(call)
+    vm = named_vm(call, local)
+    if for_unit(call, "direct"):
         return snapshot_service.serve(call, vm)
     return delete(call, local, vm) if call.options.delete else make(call, local, vm)
 

@@ -21,14 +21,11 @@ from kisscluster.base.cli import error_text
 from kisscluster.base.config import Vm, vm_names
 from kisscluster.base.definition_yaml import read_keys
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.signals import Signalled
 from kisscluster.base.ssh import ask
 from kisscluster.base.state import expected_name, is_vm_name
-from kisscluster.cluster.commands.common import checked_vm_name
-from kisscluster.cluster.commands.guest_socket import Signalled
-from kisscluster.cluster.commands.peer_ssh import SSH_COMMAND, addresses
-from kisscluster.cluster.observe import state_files
-from kisscluster.cluster.observe.last_good_config import good_vm, known_vms
-from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.cluster.api import LocalNode, checked_vm_name, good_vm, known_vms, state_files
+from kisscluster.toolkit.peer_ssh import SSH_COMMAND, addresses
 
 EXPECTED = "expected the path of a backup's folder or archive"
 ONLY_AN_ID = re.compile(r"[0-9a-f]{8}|[0-9a-f]{64}")

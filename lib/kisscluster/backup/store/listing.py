@@ -15,9 +15,7 @@ from kisscluster.base.definition_text import size_text
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import is_vm_name
 from kisscluster.base.terminal import print_table
-from kisscluster.cluster.observe import state_files
-from kisscluster.cluster.observe.last_good_config import known_vms
-from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.cluster.api import LocalNode, known_vms, state_files
 
 HOUR, DAY = 3600, 86400
 

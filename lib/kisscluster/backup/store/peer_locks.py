@@ -4,8 +4,7 @@ from contextlib import suppress
 
 from kisscluster.backup.store import restic
 from kisscluster.base import clock
-from kisscluster.cluster.observe import state_files
-from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.cluster.api import LocalNode, state_files
 
 SEEN = "repository-locks"  # below /run/kisscluster: when each of the peer's locks was first seen, in seconds since boot
 REMEMBER = 30 * 86400

@@ -8,10 +8,9 @@ from contextlib import suppress
 from kisscluster.backup.verify import boot_verdict
 from kisscluster.base import clock
 from kisscluster.base.atomic_write import replace
-from kisscluster.cluster.commands.peer_ssh import PEER_TIMEOUT, ask_peer
-from kisscluster.cluster.observe import state_files
-from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.cluster.api import LocalNode, state_files
 from kisscluster.hypervisor.screenshot import Picture
+from kisscluster.toolkit.peer_ssh import PEER_TIMEOUT, ask_peer
 
 
 def save(local: LocalNode, name: str, good: bool, console: str, screen: Picture | None) -> str:

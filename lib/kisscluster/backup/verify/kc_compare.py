@@ -15,12 +15,19 @@ from kisscluster.base.cli import Call, Command
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import Completed
-from kisscluster.cluster.act import drbd
-from kisscluster.cluster.commands.common import clear_ahead, facts_of, load_node, named_vm, not_here, vm_argument
-from kisscluster.cluster.commands.guest_socket import fail_by_signals
-from kisscluster.cluster.commands.peer_ssh import ask_peer
-from kisscluster.cluster.observe import kernel
-from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.base.signals import fail_by_signals
+from kisscluster.cluster.api import (
+    LocalNode,
+    clear_ahead,
+    drbd,
+    facts_of,
+    kernel,
+    load_node,
+    named_vm,
+    not_here,
+    vm_argument,
+)
+from kisscluster.toolkit.peer_ssh import ask_peer
 
 ALGORITHM = "crc32c"  # cheap, and in every kernel
 DEFAULT_SHARE = 10  # percent of the time

@@ -4,24 +4,18 @@ import argparse
 
 from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command
+from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit
 from kisscluster.cluster.act import drbd
 from kisscluster.cluster.act.reset import reset
-from kisscluster.cluster.commands.common import (
-    POLL_INTERVAL,
-    checked_vm_name,
-    facts_of,
-    load_node,
-    named_vm,
-    vm_argument,
-)
+from kisscluster.cluster.commands.arguments import checked_vm_name, load_node, named_vm, vm_argument
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.plan import may_reconnect
 from kisscluster.cluster.decide.safety_rules import overtaken
 from kisscluster.cluster.observe import kernel
-from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.cluster.observe.state_files import LocalNode, facts_of
 
 REFUSAL_TIMEOUT = 3.0  # seconds within which the kernel drops a connection that it refuses
 

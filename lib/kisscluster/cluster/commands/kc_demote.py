@@ -4,21 +4,15 @@ import argparse
 
 from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command
+from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.exits import Exit
 from kisscluster.base.run import Completed
 from kisscluster.cluster.act import drbd
-from kisscluster.cluster.commands.common import (
-    POLL_INTERVAL,
-    checked_vm_name,
-    facts_of,
-    load_node,
-    named_vm,
-    unit_option,
-    vm_argument,
-)
+from kisscluster.cluster.commands.arguments import checked_vm_name, load_node, named_vm, unit_option, vm_argument
 from kisscluster.cluster.decide.plan import orphan
 from kisscluster.cluster.decide.quorum import decide
 from kisscluster.cluster.observe import kernel
+from kisscluster.cluster.observe.state_files import facts_of
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:

@@ -7,33 +7,23 @@ from kisscluster.base import clock, journal
 from kisscluster.base.cli import Call, Command, error_text, read_by_journal
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
-from kisscluster.base.systemd import SANDBOX_SCOPE, enqueue, unit
+from kisscluster.base.systemd import enqueue, unit
 from kisscluster.cluster.act import drbd
-from kisscluster.cluster.commands.common import (
-    PROVING,
-    REHEARSING,
-    claim,
-    clear_failure,
-    consume_wakeup,
-    exit_status,
-    facts_of,
-    facts_of_all,
-    is_typed,
-    load_node,
-    note_run,
-    request_migration,
-    unit_option,
-)
+from kisscluster.cluster.commands.arguments import is_typed, load_node, unit_option
+from kisscluster.cluster.commands.flags import clear_failure, request_migration
+from kisscluster.cluster.commands.markers import claim
+from kisscluster.cluster.commands.wakeups import consume_wakeup, note_run
 from kisscluster.cluster.decide import plan as plans
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.plan import Action, plan
-from kisscluster.cluster.decide.quorum import Decision, decide
+from kisscluster.cluster.decide.quorum import Decision, decide, exit_status
 from kisscluster.cluster.decide.safety_rules import both_ahead, is_mirrored, only_copy, waits_for_proof
 from kisscluster.cluster.decide.start_order import TURN, Guest, in_turn
+from kisscluster.cluster.for_tools import drill_hooks, hooks
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.capacity import guest, node_capacity
 from kisscluster.cluster.observe.last_good_config import known_vms
-from kisscluster.cluster.observe.state_files import LocalNode, vm_facts
+from kisscluster.cluster.observe.state_files import LocalNode, facts_of, facts_of_all, vm_facts
 
 UNITS = {
     plans.START: ("start", "vm"),
@@ -44,9 +34,6 @@ UNITS = {
     plans.MIGRATE: ("start", "migrate"),
     plans.TAKE: ("start", "migrate"),
 }
-
-# background jobs by their lock: they are stopped to free CPU and memory for guests, and restarted later
-BACKGROUND_UNITS = {REHEARSING: "kc-rehearse.service", PROVING: SANDBOX_SCOPE}
 
 # seconds, while the node shuts down: between two passes, the same during a long migration, and for one pass
 LEAVE_INTERVAL, LEAVE_LONG_INTERVAL, LEAVE_PASS_TIMEOUT = 0.2, 1.0, 10.0
@@ -173,10 +160,19 @@ def record_decision(call: Call, local: LocalNode) -> None:
         call.log(error_text(error))
 
 
+def plan_guests(local: LocalNode, decision: Decision, node: NodeFacts, facts: list[VmFacts]) -> list[Action]:
+    actions: list[Action] = []
+    for vm in facts:
+        applies = drill_hooks.decision_for(local.state, decision, node, vm)
+        if applies is not None:
+            actions += plan(applies, node, [vm], 2 * local.config.deadtime)
+    return actions
+
+
 def plan_with_migrations(
     local: LocalNode, decision: Decision, node: NodeFacts, vms: list[Vm], facts: list[VmFacts]
 ) -> list[Action]:
-    actions = plan(decision, node, facts, 2 * local.config.deadtime)
+    actions = plan_guests(local, decision, node, facts)
     leaving = {action.vm for action in actions if action.verb in (plans.SEND, plans.STOP)}
     if not leaving and not any(vm.me.missed for vm in facts):
         return actions
@@ -185,7 +181,7 @@ def plan_with_migrations(
 
     if crowded := without_room(local, vms, facts, leaving):
         facts = [vm._replace(peer=vm.peer._replace(unready=True)) if vm.name in crowded else vm for vm in facts]
-        actions = plan(decision, node, facts, 2 * local.config.deadtime)
+        actions = plan_guests(local, decision, node, facts)
     return schedule(local, node, vms, facts, actions) + retries(local, vms, facts)
 
 
@@ -207,7 +203,7 @@ def run_once(call: Call) -> int:
         queue = jobs(actions)
         summary = ",".join(f"{action.verb}:{action.vm}" for action in actions) or "none"
         if plans.busy(summary) or any(fact.frozen for fact in facts):
-            queue["stop"] += [name for lock, name in BACKGROUND_UNITS.items() if call.run.locked(lock)]
+            queue["stop"] += hooks.background_units(call)
         # a disk without a readable configuration also stays frozen until the peer is fenced
         if decision.fence and (any(waits_for_proof(node, fact) for fact in facts) or kernel.any_frozen()):
             queue["start"].append("kc-fence.service")

@@ -5,9 +5,10 @@ from contextlib import nullcontext, suppress
 
 from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command, read_by_journal
+from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import Completed
-from kisscluster.cluster.commands.common import POLL_INTERVAL, load_node
+from kisscluster.cluster.commands.arguments import load_node
 from kisscluster.cluster.decide.facts import NodeFacts
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.state_files import LocalNode, is_proven, peer_start

@@ -5,21 +5,15 @@ import os
 
 from kisscluster.base import clock, journal
 from kisscluster.base.cli import Call, Command, error_text
+from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.config import Resource
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.cluster.act.reset import reset
-from kisscluster.cluster.commands.common import (
-    POLL_INTERVAL,
-    checked_vm_name,
-    claim,
-    facts_of,
-    load_node,
-    mark_ahead,
-    vm_or_unknown,
-)
+from kisscluster.cluster.commands.arguments import checked_vm_name, load_node, vm_or_unknown
+from kisscluster.cluster.commands.markers import claim, mark_ahead
 from kisscluster.cluster.decide import fence_peer
 from kisscluster.cluster.observe import kernel
-from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.cluster.observe.state_files import LocalNode, facts_of
 
 LOCK_TIMEOUT = 5.0  # seconds for an earlier handler of the same resource to exit
 REASONS = {

@@ -6,15 +6,8 @@ from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.systemd import enqueue, unit
-from kisscluster.cluster.commands.common import (
-    for_unit,
-    load_node,
-    named_vm,
-    not_here,
-    request_migration,
-    unit_option,
-    vm_argument,
-)
+from kisscluster.cluster.commands.arguments import for_unit, load_node, named_vm, not_here, unit_option, vm_argument
+from kisscluster.cluster.commands.flags import request_migration
 from kisscluster.cluster.commands.migrate_common import DONE_TIMEOUT, READY_TIMEOUT, Move
 from kisscluster.cluster.commands.migrate_queue import WAIT, time_to_wait
 from kisscluster.cluster.commands.migrate_receive import receive

@@ -3,9 +3,10 @@
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.cluster.act import drbd
-from kisscluster.cluster.commands.common import facts_of, load_node, named_vm, vm_argument
+from kisscluster.cluster.commands.arguments import load_node, named_vm, vm_argument
 from kisscluster.cluster.decide.safety_rules import outdate_refusal
 from kisscluster.cluster.observe import disk_requests
+from kisscluster.cluster.observe.state_files import facts_of
 
 
 def work(call: Call) -> int:

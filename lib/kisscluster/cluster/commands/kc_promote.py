@@ -5,18 +5,11 @@ from kisscluster.base.cli import Call, Command
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit
 from kisscluster.cluster.act import drbd
-from kisscluster.cluster.commands.common import (
-    clear_ahead,
-    facts_of,
-    load_node,
-    mark_ahead,
-    named_vm,
-    request_promotion,
-    vm_argument,
-)
+from kisscluster.cluster.commands.arguments import load_node, named_vm, vm_argument
+from kisscluster.cluster.commands.markers import clear_ahead, mark_ahead, request_promotion
 from kisscluster.cluster.decide import promote
 from kisscluster.cluster.decide.promote import Verdict, verdict
-from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.cluster.observe.state_files import LocalNode, facts_of
 
 RETRY_DELAY = 0.3  # seconds for the kernel to notice that the peer is gone (docs/drbd.md, "Detection")
 PROMOTE_TIMEOUT = 40.0  # seconds for drbdadm and its handler; if interrupted, both would start over

@@ -6,10 +6,12 @@ from kisscluster.base.cli import Call, Command
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import is_vm_name
 from kisscluster.cluster.commands import periodic
-from kisscluster.cluster.commands.common import consume_wakeup, exit_status, load_node, note_run, unit_option
+from kisscluster.cluster.commands.arguments import load_node, unit_option
+from kisscluster.cluster.commands.wakeups import consume_wakeup, note_run
 from kisscluster.cluster.decide.facts import NodeFacts
 from kisscluster.cluster.decide.operator_flags import Flag
-from kisscluster.cluster.decide.quorum import Decision, decide, what_if
+from kisscluster.cluster.decide.quorum import Decision, decide, exit_status, what_if
+from kisscluster.cluster.for_tools import drill_hooks, hooks
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.state_files import LocalNode, is_proven, read_flag, read_own_flag
 
@@ -33,17 +35,6 @@ def decide_what_if(text: str) -> Decision:
         raise Failure(Exit.USAGE, f"--what-if: {error}") from None
 
 
-def is_abandoned(local: LocalNode, name: str) -> bool:
-    from kisscluster.cluster.decide.overwrite_rules import abandoned  # few runs need them
-    from kisscluster.cluster.observe import snapshots
-
-    return abandoned(
-        state_files.node_facts(local),
-        state_files.vm_facts(local, name, ""),
-        snapshots.read(local.run, local.state, name),
-    )
-
-
 def merge_flags(call: Call, local: LocalNode) -> bool:
     """Store the newest value of each flag from either node. Standby applies to one node and is not copied."""
     known = set[str]()
@@ -51,11 +42,12 @@ def merge_flags(call: Call, local: LocalNode) -> bool:
         on_peer = filter(is_vm_name, local.run.names(f"peer/local/{kind}"))  # the writer is not root: validate
         known |= {f"{kind}/{vm}" for vm in [*on_peer, *local.state.names(f"words/{kind}")]}
     changed = False
-    for name in sorted(known | {"drilled", "maintenance", "standby"}):
+    for name in sorted(known | {drill_hooks.RESULT, "maintenance", "standby"}):
         newest = read_own_flag(local, name) if name == "standby" else read_flag(local, name)
-        if newest.yes and name.startswith("unfinished/") and is_abandoned(local, name.partition("/")[2]):
+        kind, _, vm = name.partition("/")
+        if newest.yes and kind == "unfinished" and hooks.is_overwrite_abandoned(local, vm):
             newest = Flag(newest.counter + 1, False)  # a "yes" that the peer has just counted up wins over this
-            call.log(f"{name.partition('/')[2]}: may start again: the command ended before it wrote to the disks")
+            call.log(f"{vm}: may start again: the command ended before it wrote to the disks")
         if newest.counter:
             changed |= call.write(call.state, f"words/{name}", str(newest), durable=True)
             changed |= call.write(call.run, f"local/{name}", str(newest))
@@ -78,7 +70,7 @@ def record(call: Call, local: LocalNode) -> Decision:
     note_run(call, "kc-quorum")
     periodic.set_usermode_helper(call)
     periodic.publish_problems(call, local)
-    periodic.start_drill_unit(call, local)
+    drill_hooks.start_unit(call, local)
     changed = merge_flags(call, local)
     facts = state_files.node_facts(local)
     changed |= publish_state(call, local, facts)

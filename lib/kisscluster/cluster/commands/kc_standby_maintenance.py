@@ -4,8 +4,10 @@ import argparse
 
 from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command
+from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.exits import Exit, Failure
-from kisscluster.cluster.commands.common import POLL_INTERVAL, load_node, set_flag
+from kisscluster.cluster.commands.arguments import load_node
+from kisscluster.cluster.commands.flags import retry_migrations, set_flag
 from kisscluster.cluster.commands.migrate_queue import WAIT, forecast, time_to_wait
 from kisscluster.cluster.decide.operator_flags import Flag
 from kisscluster.cluster.observe import state_files
@@ -48,8 +50,7 @@ def work(call: Call, name: str) -> int:
     if asked != "status" and (flag.yes != (asked == "on") or flag.text):  # kc-power would end a flag with its text
         call.note_typed()
         set_flag(call, local, name, asked == "on")
-        for vm in local.run.names("local/missed"):  # give failed migrations a new chance
-            call.remove(local.run, f"local/missed/{vm}")
+        retry_migrations(call, local)
         if asked == "on" and not call.dry:
             call.log(f"undo it with: {call.program} off")
     on = flag.yes if asked == "status" else asked == "on"

@@ -7,31 +7,22 @@ from contextlib import suppress
 
 from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command, error_text
+from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.config import SECURE, Vm
-from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.exits import Exit, Failure, is_out_of_resources
 from kisscluster.base.run import environment
 from kisscluster.base.state import system_path
 from kisscluster.base.systemd import unit, wait_for
-from kisscluster.cluster.commands.common import (
-    POLL_INTERVAL,
-    clear_failure,
-    edited_vm,
-    facts_of,
-    for_unit,
-    is_out_of_resources,
-    load_node,
-    named_vm,
-    set_flag,
-    unit_option,
-    vm_argument,
-)
+from kisscluster.cluster.commands.arguments import edited_vm, for_unit, load_node, named_vm, unit_option, vm_argument
+from kisscluster.cluster.commands.flags import clear_failure, set_flag
 from kisscluster.cluster.decide.drbd_config import may_trim, options
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.quorum import HOLD, decide
 from kisscluster.cluster.decide.safety_rules import belongs_here, is_overwritten, preferred_here
+from kisscluster.cluster.for_tools import hooks
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.last_good_config import as_running
-from kisscluster.cluster.observe.state_files import LocalNode, read_flag
+from kisscluster.cluster.observe.state_files import LocalNode, facts_of, read_flag
 from kisscluster.hypervisor import firmware, hardware, qemu
 
 RETRY_INTERVAL = 1.0  # seconds; long, because many guests may wait for resources
@@ -123,25 +114,12 @@ def exec_qemu(call: Call, local: LocalNode, vm: Vm) -> int:
             call.run.write(f"local/running/{vm.name}", "")
         if call.run.has("turn"):
             call.wake("failover")
-        if incoming is None and call.run.has(f"snapshot/.{vm.name}"):
-            command = qemu.command(vm, call.run.root, volumes._replace(snap_to=attach_snapshot(call, vm.name, volumes)))
+        if incoming is None and hooks.has_snapshot(call, vm.name):
+            socket = hooks.attach_snapshot(call, vm.name, len(volumes.disks))
+            command = qemu.command(vm, call.run.root, volumes._replace(snap_to=socket))
         os.dup2(2, 1)
         os.execvpe(command[0], command, environment())
     return Exit.OK
-
-
-def attach_snapshot(call: Call, name: str, volumes: hardware.Volumes) -> str:
-    """Return the snapshot's data socket, or "" if the snapshot is void. The guest starts in both cases."""
-    from kisscluster.cluster.commands import snapshot_control
-
-    try:
-        snapshot_control.ask(
-            snapshot_control.control_socket(call, name), f"{snapshot_control.ATTACH} {len(volumes.disks)}"
-        )
-    except Failure as failure:
-        call.log(f"{name}: it starts without its snapshot: {failure}")
-        return ""
-    return snapshot_control.data_socket(call, name)
 
 
 def still_awaits_guest(local: LocalNode, vm: Vm) -> bool:

@@ -6,29 +6,26 @@ from contextlib import suppress
 from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.config import Resource, Vm
-from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.exits import Exit, Failure, is_out_of_resources
 from kisscluster.base.node_names import quoted
 from kisscluster.base.sd_notify import notify
 from kisscluster.base.state import as_value
 from kisscluster.base.systemd import unit, wait_for
-from kisscluster.cluster.commands.common import (
+from kisscluster.cluster.commands.arguments import (
     checked_vm_name,
-    clear_failure,
     edited_vm,
-    facts_of,
     for_unit,
-    is_out_of_resources,
     load_node,
     named_vm,
     not_here,
-    set_flag,
     unit_option,
     vm_argument,
     vm_or_unknown,
 )
+from kisscluster.cluster.commands.flags import clear_failure, set_flag
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.safety_rules import must_end
-from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.cluster.observe.state_files import LocalNode, facts_of
 from kisscluster.hypervisor import agent, qemu
 
 BUTTON_INTERVAL = 10.0  # seconds; some guests miss the first press of the power button

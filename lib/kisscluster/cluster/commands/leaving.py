@@ -4,16 +4,17 @@ from contextlib import suppress
 
 from kisscluster.base import clock
 from kisscluster.base.cli import Call
+from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Failure
 from kisscluster.cluster.act import drbd
-from kisscluster.cluster.commands.common import POLL_INTERVAL, facts_of, facts_of_all, load_node, named_vm
+from kisscluster.cluster.commands.arguments import load_node, named_vm
 from kisscluster.cluster.commands.migrate_queue import running_here, shutdown_allows
 from kisscluster.cluster.decide.safety_rules import awaits_takeover, leaves_behind
 from kisscluster.cluster.observe import protocol_v1
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.migration_queue import DEADLINES
-from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.cluster.observe.state_files import LocalNode, facts_of, facts_of_all
 
 DEADLINE = f"{DEADLINES}/leave"  # exists while guests migrate
 AHEAD_TIMEOUT, AHEAD_INTERVAL = 5.0, 0.2  # seconds for the peer to set `ahead` on the disks that it will have alone

@@ -7,17 +7,17 @@ from typing import Any
 
 from kisscluster.base import clock
 from kisscluster.base.cli import Call
+from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.signals import ENDS
 from kisscluster.base.systemd import enqueue, unit
 from kisscluster.cluster.act import drbd
-from kisscluster.cluster.commands.common import POLL_INTERVAL, facts_of
-from kisscluster.cluster.commands.guest_socket import ENDS
 from kisscluster.cluster.decide.compression import Method
 from kisscluster.cluster.decide.migrate import FIRST_PORT, PORTS, abort_reason
 from kisscluster.cluster.decide.quorum import decide
 from kisscluster.cluster.observe import kernel
-from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.cluster.observe.state_files import LocalNode, facts_of
 from kisscluster.hypervisor import multifd, qemu
 from kisscluster.hypervisor.qmp import Qmp
 

@@ -6,7 +6,6 @@ from typing import NamedTuple
 from kisscluster.base.cli import Call
 from kisscluster.base.config import Vm
 from kisscluster.base.durations import about
-from kisscluster.cluster.commands.common import facts_of_all
 from kisscluster.cluster.commands.kc_vm_stop import stop_duration
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.migrate import refusal
@@ -16,7 +15,7 @@ from kisscluster.cluster.decide.migration_time import slowed_time
 from kisscluster.cluster.decide.plan import DROP, FAILBACK, SEND, Action
 from kisscluster.cluster.observe import migration_sizes, state_files
 from kisscluster.cluster.observe.migration_queue import migrants, time_budget, without_room
-from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.cluster.observe.state_files import LocalNode, facts_of_all
 
 WAIT = 3600  # seconds: the default of --timeout for commands that wait for migrations
 

@@ -8,9 +8,10 @@ from kisscluster.base.node_names import quoted
 from kisscluster.base.state import as_value
 from kisscluster.base.systemd import enqueue, unit, wait_for
 from kisscluster.cluster.act import drbd
-from kisscluster.cluster.commands import migrate_method, thaw
+from kisscluster.cluster.commands import migrate_method
 from kisscluster.cluster.commands.migrate_common import CANCEL_TIMEOUT, DONE_TIMEOUT, Move, end_process
 from kisscluster.cluster.decide.migrate import DECLINED, LEFT, NO, SENDING, abort_reason, handed_over, port_of
+from kisscluster.cluster.for_tools import thaw
 from kisscluster.cluster.observe import kernel
 from kisscluster.hypervisor import multicast, qemu
 from kisscluster.hypervisor.agent import TIMEOUT as AGENT

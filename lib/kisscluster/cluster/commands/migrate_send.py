@@ -5,12 +5,13 @@ from contextlib import closing, suppress
 from typing import Any
 
 from kisscluster.base import clock
+from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.node_names import quoted
 from kisscluster.base.state import as_value
 from kisscluster.cluster.act import drbd
-from kisscluster.cluster.commands import migrate_method, thaw
-from kisscluster.cluster.commands.common import POLL_INTERVAL, request_migration
+from kisscluster.cluster.commands import migrate_method
+from kisscluster.cluster.commands.flags import request_migration
 from kisscluster.cluster.commands.migrate_common import (
     CANCEL_TIMEOUT,
     DONE_TIMEOUT,
@@ -23,13 +24,12 @@ from kisscluster.cluster.commands.migrate_steering import Steering
 from kisscluster.cluster.decide.compression import Method, method_of
 from kisscluster.cluster.decide.migrate import LEFT, MOVED, OVER, SENDING, STAYS, port_of, settled, should_move
 from kisscluster.cluster.decide.quorum import decide
+from kisscluster.cluster.for_tools import hooks
 from kisscluster.cluster.observe.cpu_compatibility import cpu_mismatch
 from kisscluster.cluster.observe.last_good_config import as_running
-from kisscluster.hypervisor import agent, io_threads, multifd, qemu
-from kisscluster.hypervisor.block_filters import detach_snapshot
+from kisscluster.hypervisor import io_threads, multifd, qemu
 from kisscluster.hypervisor.qmp import Qmp
 
-THAW_TIMEOUT = 60.0  # seconds; a backup may be freezing the guest right now
 SENT = ("finish-migrate", "postmigrate")  # states of query-status
 PAUSED = "pre-switchover"  # the guest is stopped, and QEMU waits before it sends the devices' state
 FREE_SPEED = 2000.0  # MiB/s at which an ending QEMU returns its memory, at least
@@ -109,7 +109,7 @@ def send_memory(move: Move, steering: Steering) -> str:
             return why
         elif info is not None and port_of(move.facts.peer.incoming)[0] and method_of(move.facts.peer.incoming):
             steering.apply()
-            if why := end_backup_and_snapshot(move) or begin(move):
+            if why := hooks.end_backup_and_snapshot(move.call, move.name, move.connect) or begin(move):
                 return why
             begun, end = True, clock.monotonic() + steering.time_limit()
 
@@ -123,23 +123,6 @@ def cancel(move: Move, status: object) -> None:
     move.qmp("migrate_cancel")
     if status == "cancelling":
         attempt(move, multifd.disconnect)
-
-
-def end_backup_and_snapshot(move: Move) -> str:
-    """A migration does not wait: a backup fails, a snapshot becomes void. Return why the guest must stay, or ""."""
-    if move.call.run.has(thaw.mark(move.name)):  # the peer takes the freeze over, unless it has an older release
-        with suppress(Failure):
-            agent.thaw(qemu.folder(move.call.run.root, move.name), THAW_TIMEOUT)
-    try:
-        if move.call.run.has(f"snapshot/.{move.name}"):
-            from kisscluster.cluster.commands import snapshot_control
-
-            with suppress(Failure):  # if it hangs, it sees later that the disk is primary on the peer
-                snapshot_control.end(move.call, move.name, "the guest moved to the other node")
-        detach_snapshot(move.connect)
-    except Failure as failure:
-        return str(failure)
-    return ""
 
 
 def begin(move: Move) -> str:

@@ -7,11 +7,11 @@ from kisscluster.base import clock
 from kisscluster.base.cli import Call
 from kisscluster.base.config_cache import parser_digest
 from kisscluster.base.state import State, as_value
-from kisscluster.base.systemd import enqueue
 from kisscluster.cluster.act.drbd import WRAPPER
-from kisscluster.cluster.commands.common import failover_pending
+from kisscluster.cluster.commands.wakeups import failover_pending
 from kisscluster.cluster.decide.facts import NodeFacts
 from kisscluster.cluster.decide.plan import busy
+from kisscluster.cluster.for_tools import hooks
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.node_faults import OF_OTHERS, node_findings
 from kisscluster.cluster.observe.state_files import RESET, LocalNode, hung_disks
@@ -19,7 +19,6 @@ from kisscluster.cluster.observe.state_files import RESET, LocalNode, hung_disks
 PLAIN_DRBDADM = "/sbin/drbdadm"
 SYNC_RECORD_INTERVAL = 60.0  # seconds between two records that the copies are in sync
 RESET_SHOWN = 86400.0  # seconds
-DRILL_PHASE_AGE = 60.0  # seconds; the unit of an older phase may have been killed during its clean-up
 # the peer's network cards, the CPU features of its KVM, and that it exists
 SAVED = {
     "card/storage": "peer/card/storage",
@@ -49,14 +48,6 @@ def publish_problems(call: Call, local: LocalNode) -> None:
     for name, what in found.items():
         if call.write(local.run, f"local/wrong/{name}", str(what)):
             call.log(what.text)
-
-
-def start_drill_unit(call: Call, local: LocalNode) -> None:
-    """Join the drill that the peer asks for, or clean up after an interrupted one: see drill/session.py."""
-    wanted = local.state.has("drill") or " asks " in (local.run.read("peer/local/drill") or "")
-    age = local.run.age("local/drill")
-    if wanted if age is None else age > DRILL_PHASE_AGE:
-        enqueue(call.runner, "start", ["kc-drill.service"])
 
 
 def record_reset(call: Call, local: LocalNode, node: NodeFacts) -> None:
@@ -90,18 +81,13 @@ def maintain_node(call: Call, local: LocalNode, digest: str) -> None:
     """Call this after the decision. Most of it waits until no guest starts or moves. `digest`: of the configuration."""
     if call.dry:
         return
-    if local.run.names("local/freezing") or local.run.names("backup"):  # a frozen guest does not wait for others
-        from kisscluster.cluster.commands.thaw import check_marks
-
-        check_marks(call)
+    hooks.thaw_abandoned_guests(call, local)  # a frozen guest does not wait for others
     if busy(local.run.read("plan") or ""):
         return
     # imported late: a failover waits for the decision
     from kisscluster.cluster.commands import weighing
     from kisscluster.cluster.commands.running_guests import check_guests
-    from kisscluster.cluster.observe.file_digests import facts_to_publish
     from kisscluster.cluster.observe.last_good_config import save_config
-    from kisscluster.cluster.observe.rehearsal_inputs import expected_fingerprint
     from kisscluster.hypervisor import kvm_cpu
 
     if not local.run.has("local/wrong/state"):  # do not recreate a folder that is missing or not mounted
@@ -115,14 +101,13 @@ def maintain_node(call: Call, local: LocalNode, digest: str) -> None:
         if theirs := local.run.read(f"peer/local/{what}"):
             call.write(local.run, what, theirs)
     check_guests(call, local)
+    hooks.clear_killed_comparison(call, local)
     weighing.record_node(call, local)
     weighing.queue_samples(call, local)
-    for folder, source in facts_to_publish(local, digest).items():
-        call.write_folder(local.run, folder, source)
+    hooks.publish_file_digests(call, local, digest)
     version = f"{digest} {parser_digest()}"
     if local.run.read("kept") != version and not local.run.has("local/wrong/state"):
         with suppress(OSError):  # the next tick reports it
             if save_config(local, lambda: failover_pending(call)):
                 call.write(local.run, "kept", version)
-    if local.run.read("rehearsed") != expected_fingerprint(local) and not local.run.has("local/drill"):
-        enqueue(call.runner, "start", ["kc-rehearse.service"])
+    hooks.start_rehearsal_if_due(call, local)

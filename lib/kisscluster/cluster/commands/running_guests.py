@@ -7,6 +7,7 @@ from kisscluster.base.cli import Call
 from kisscluster.base.exits import Failure
 from kisscluster.base.state import as_value
 from kisscluster.cluster.decide.facts import SILENT, UNTHAWED
+from kisscluster.cluster.for_tools import hooks
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.last_good_config import as_running, good_vm
 from kisscluster.cluster.observe.state_files import LocalNode, read_flag
@@ -32,8 +33,6 @@ def check_guests(call: Call, local: LocalNode) -> None:
             ask_qemu(call, local, name, min(left, QMP_TIMEOUT))
         if loose:
             repair_interfaces(call, local, name, loose, bridged)
-    if local.run.has("local/comparing") and not local.run.locked("lock/compare"):  # killed before its cleanup
-        call.remove(local.run, "local/comparing")
     for folder in ("local/halted", "local/queues", "silent"):
         for name in set(local.run.names(folder)) - set(names):
             call.remove(local.run, f"{folder}/{name}")
@@ -56,20 +55,13 @@ def ask_qemu(call: Call, local: LocalNode, name: str, timeout: float) -> None:
         state, refused = SILENT, False
     else:
         call.remove(local.run, f"silent/{name}")
-    halted = state if state not in RUNNING_STATES else UNTHAWED * is_unthawed(local, name)
+    halted = state
+    if state in RUNNING_STATES:
+        halted = UNTHAWED if hooks.is_unthawed(local, name) else ""
     if call.write_or_remove(local.run, f"local/halted/{name}", halted) and halted:
         call.log(f"{name}: the guest is halted: {halted}")
     reason = f"QEMU {there} on {local.config.peer.name} refuses the virtio queues that its own QEMU gave it"
     call.write_or_remove(local.run, f"local/queues/{name}", as_value(reason) * refused)
-
-
-def is_unthawed(local: LocalNode, name: str) -> bool:
-    """A backup or snapshot requested a freeze long ago, and the agent has not confirmed a thaw."""
-    if not local.run.has(f"local/freezing/{name}"):
-        return False
-    from kisscluster.cluster.commands.thaw import is_overdue  # an idle node does not need it
-
-    return is_overdue(local.run, name)
 
 
 def repair_interfaces(call: Call, local: LocalNode, name: str, loose: set[str], bridged: set[str]) -> None:

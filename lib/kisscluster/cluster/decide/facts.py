@@ -15,7 +15,6 @@ FLAGS = dict.fromkeys(("storage", "production", "ping", "trace"), UP_DOWN)
 FLAGS |= {"unbroken": YES_NO, "steady": YES_NO, "starting": YES_NO, "storage_ip": UP_DOWN, "production_ip": UP_DOWN}
 RARE = {"secret": ("other", "same"), "member": YES_NO}  # written only when they have the bad value
 FLAGS |= RARE
-DRILL_GUEST = "kc-drill"  # outside a drill, an administrator's guest may have this name
 SILENT = "silent"  # replaces QEMU's state of a guest if QEMU does not answer
 UNTHAWED = "unthawed"  # likewise: the guest runs, but a backup may have left it frozen
 
@@ -178,7 +177,6 @@ class VmFacts(NamedTuple):
     split: bool = False  # DRBD's split-brain handler has left its file
     handler: bool = False  # kc-fence-peer is running
     drbd_age: float = 0.0  # seconds since this node's DRBD state changed
-    drill: bool = False  # it is the drill's guest
 
     @property
     def connected(self) -> bool:

@@ -48,12 +48,7 @@ class Action(NamedTuple):
 def plan(decision: Decision, node: NodeFacts, vms: list[VmFacts], max_freeze: float) -> list[Action]:
     """All actions, in the order of the guests. `max_freeze`: seconds that a disk may be frozen without a handler."""
     out: list[Action] = []
-    for_all = decision
     for vm in vms:
-        if vm.drill and vm.me.drbd is None:
-            continue  # its disk was in memory, and is gone after a boot
-        # the drill's guest stays on its node, even in standby, until that node dies
-        decision = for_all._replace(kind=HOLD) if vm.drill and node.alive else for_all
         out += _bookkeeping(decision, node, vm)
         out += _storage(decision, node, vm, max_freeze)
         if why := in_progress(node, vm):

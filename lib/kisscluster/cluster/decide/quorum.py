@@ -2,6 +2,7 @@
 
 from typing import NamedTuple
 
+from kisscluster.base.exits import Exit
 from kisscluster.cluster.decide.facts import GONE, NEW, STEADY, Links, NodeFacts, Side
 
 ALL, HOME, NONE, HOLD = "all", "home", "none", "hold"
@@ -28,6 +29,12 @@ class Decision(NamedTuple):
 
     def __str__(self) -> str:
         return f"{self.kind} {self.reason}"
+
+
+def exit_status(decision: Decision) -> Exit:
+    if decision.stale:
+        return Exit.AGAIN
+    return Exit.OK if decision.quorum else Exit.NO_QUORUM
 
 
 def decide(facts: NodeFacts) -> Decision:

@@ -17,6 +17,7 @@ from kisscluster.base.sd_notify import notify
 from kisscluster.base.state import State
 from kisscluster.cluster.decide.facts import LOST
 from kisscluster.cluster.decide.sync_marks import ahead_lags
+from kisscluster.cluster.for_tools import drill_hooks
 from kisscluster.cluster.heartbeat.disk_watch import DiskWatch, promise
 from kisscluster.cluster.heartbeat.ethernet import ArpProbe, Frames
 from kisscluster.cluster.heartbeat.exchange_facts import NO_RESET, FactExchange, copy_of
@@ -246,7 +247,7 @@ class Daemon:
         age = self.peer_absent_at - self.system.began
         fresh = {"local/age": f"{age:.1f}"} if now - self.peer_absent_at < UPTIME_WINDOW and age < MAX_UPTIME else {}
         lasting = {"local/lan": lan, "local/deadtime": f"{self.config.deadtime:g}", "local/version": VERSION}
-        lasting["local/drills"] = ""  # this release has kc-drill
+        lasting[drill_hooks.SUPPORTED] = ""
         if NO_RESET in self.liveness.reported:
             fresh |= promise(self.liveness.links(now))
         if self._switch_works():

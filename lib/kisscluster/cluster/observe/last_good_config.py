@@ -14,7 +14,7 @@ from kisscluster.base.config import HARDWARE, Config, Vm, load, load_vm, load_vm
 from kisscluster.base.config_text import contents
 from kisscluster.base.exits import Failure
 from kisscluster.base.state import State
-from kisscluster.cluster.decide.facts import DRILL_GUEST
+from kisscluster.cluster.for_tools.drill_hooks import DRILL_GUEST
 from kisscluster.cluster.observe.state_files import LocalNode
 
 GOOD, RUNNING, NODE = "good", "good/running", "good/node"

@@ -1,13 +1,14 @@
 """Read the state files into facts. Every command decides from these."""
 
+from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from kisscluster.base import clock
-from kisscluster.base.config import Config, digest
+from kisscluster.base.config import Config, Resource, Vm, digest
 from kisscluster.base.finding import Finding, finding
 from kisscluster.base.state import State
 from kisscluster.cluster.decide.drbd_state import Drbd
-from kisscluster.cluster.decide.facts import DRILL_GUEST, LOST, STEADY, UNABLE, Copy, Links, NodeFacts, Side, VmFacts
+from kisscluster.cluster.decide.facts import LOST, STEADY, UNABLE, Copy, Links, NodeFacts, Side, VmFacts
 from kisscluster.cluster.decide.operator_flags import NOT_BEGUN, Flag
 from kisscluster.cluster.observe import kernel, protocol_v1
 
@@ -207,5 +208,15 @@ def vm_facts(local: LocalNode, name: str, home: str, disks: dict[str, Drbd] | No
         # A user who cannot check the locks leaves a frozen disk to the handler
         handler=run.locked(f"lock/fence-{name}") is not False or run.locked(f"lock/asked:{name}") is not False,
         drbd_age=me.drbd == mine and run.age(f"drbd/{name}") or 0.0,
-        drill=name == DRILL_GUEST and state.has("drill"),
     )
+
+
+def facts_of(local: LocalNode, vm: Resource) -> tuple[NodeFacts, VmFacts]:
+    """Read the facts again. Never base a permission on facts from an earlier read."""
+    return node_facts(local), vm_facts(local, vm.name, vm.node)
+
+
+def facts_of_all(local: LocalNode, vms: Iterable[Vm]) -> Iterator[tuple[Vm, NodeFacts, VmFacts]]:
+    """Read the facts of many guests with one read of /proc/drbd. Use this only to find guests that need work."""
+    node, disks = node_facts(local), kernel.read()
+    return ((vm, node, vm_facts(local, vm.name, vm.node, disks)) for vm in vms)

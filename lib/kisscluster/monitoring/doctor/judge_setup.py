@@ -8,8 +8,7 @@ from kisscluster.base.config import Config, Vm
 from kisscluster.base.finding import Finding
 from kisscluster.base.node_names import PEER, quoted
 from kisscluster.base.problem import Problem
-from kisscluster.cluster.decide.drbd_config import OPTIONS, ZEROES, options
-from kisscluster.cluster.observe.file_digests import CONFIG
+from kisscluster.cluster.api import CONFIG, OPTIONS, ZEROES, options
 from kisscluster.monitoring.status.differing_files import Difference, describe
 from kisscluster.monitoring.status.problems import HALF_FENCED
 

@@ -13,13 +13,7 @@ from kisscluster.base.config_text import as_text, contents, cut_off, short
 from kisscluster.base.exits import Exit
 from kisscluster.base.finding import Finding
 from kisscluster.base.problem import Problem
-from kisscluster.cluster.commands.common import load_node
-from kisscluster.cluster.commands.migrate_queue import Forecast, forecast
-from kisscluster.cluster.commands.peer_ssh import ask_peer
-from kisscluster.cluster.decide.drbd_config import options
-from kisscluster.cluster.observe import kernel, state_files
-from kisscluster.cluster.observe.fence_check import faults
-from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.cluster.api import Forecast, LocalNode, faults, forecast, kernel, load_node, options, state_files
 from kisscluster.monitoring.doctor import judge_firewall, judge_setup
 from kisscluster.monitoring.doctor.carrier import address_lost
 from kisscluster.monitoring.doctor.libvirt_guests import conflicts
@@ -31,6 +25,7 @@ from kisscluster.monitoring.status.cluster_status import named
 from kisscluster.monitoring.status.kc_status import show_problems
 from kisscluster.monitoring.status.ping_target import find_inner_ping
 from kisscluster.monitoring.status.room import find_shortage, spare_memory
+from kisscluster.toolkit.peer_ssh import ask_peer
 
 NOTABLE = 30.0  # seconds; a node that is emptied sooner needs no line
 

@@ -7,13 +7,9 @@ from contextlib import suppress
 from kisscluster.base.config import Config, Vm
 from kisscluster.base.run import Completed, Runner
 from kisscluster.base.state import State, system_path
-from kisscluster.cluster.decide.facts import NodeFacts
-from kisscluster.cluster.observe import kernel
-from kisscluster.cluster.observe.drbd_module import NEEDED
-from kisscluster.cluster.observe.file_digests import CONFIG
-from kisscluster.cluster.observe.node_faults import secret
-from kisscluster.cluster.observe.state_files import LocalNode, vm_facts
+from kisscluster.cluster.api import CONFIG, LocalNode, NodeFacts, kernel, secret, vm_facts
 from kisscluster.monitoring.doctor.judge_setup import DROP_IN, QUESTIONS, Setup
+from kisscluster.monitoring.drbd_module import NEEDED
 from kisscluster.monitoring.status.differing_files import differences
 
 

@@ -10,10 +10,8 @@ from typing import NamedTuple
 
 from kisscluster.base.node_names import Names
 from kisscluster.base.state import printable
-from kisscluster.cluster.decide import plan as plans
-from kisscluster.cluster.decide.facts import DRILL_GUEST
-from kisscluster.cluster.decide.migrate import DECLINED, MOVED, STAYS
-from kisscluster.cluster.decide.quorum import ALL, HOLD, HOME, NONE
+from kisscluster.cluster.api import ALL, DECLINED, DRILL_GUEST, HOLD, HOME, MOVED, NONE, STAYS
+from kisscluster.cluster.api import plan as plans
 
 Entry = Mapping[str, str]  # a journal entry's fields
 

@@ -13,9 +13,7 @@ from kisscluster.base.finding import finding
 from kisscluster.base.node_names import quoted
 from kisscluster.base.run import Completed
 from kisscluster.base.state import as_value
-from kisscluster.cluster.commands.common import load_node, note_run
-from kisscluster.cluster.observe.last_good_config import known_vms
-from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.cluster.api import LocalNode, known_vms, load_node, note_run
 from kisscluster.monitoring.doctor import judge_firewall
 from kisscluster.monitoring.doctor.read_firewall import read_firewall
 from kisscluster.monitoring.doctor.read_setup import programs

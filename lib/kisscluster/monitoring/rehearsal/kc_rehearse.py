@@ -17,20 +17,32 @@ from kisscluster.base.finding import DISK_REMEDIES, LATE, Finding, finding
 from kisscluster.base.node_names import quoted
 from kisscluster.base.state import as_value
 from kisscluster.base.systemd import unit
-from kisscluster.cluster.act import drbd
-from kisscluster.cluster.commands.common import REHEARSING, clear_failure, edited_vm, load_node
-from kisscluster.cluster.decide.drbd_config import options
-from kisscluster.cluster.decide.drbd_state import FAILED_DISK, Drbd
-from kisscluster.cluster.decide.plan import busy
-from kisscluster.cluster.decide.start_order import Capacity, Guest
-from kisscluster.cluster.observe import drbd_module, fence_check, kernel
-from kisscluster.cluster.observe.capacity import node_capacity
-from kisscluster.cluster.observe.cpu_compatibility import cpu_mismatch, with_processor
-from kisscluster.cluster.observe.last_good_config import known_vms
-from kisscluster.cluster.observe.rehearsal_inputs import RETRY_INTERVAL, fingerprint, was_unready
-from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.cluster.api import (
+    FAILED_DISK,
+    REHEARSING,
+    RETRY_INTERVAL,
+    Capacity,
+    Drbd,
+    Guest,
+    LocalNode,
+    busy,
+    clear_failure,
+    cpu_mismatch,
+    drbd,
+    edited_vm,
+    fence_check,
+    fingerprint,
+    kernel,
+    known_vms,
+    load_node,
+    node_capacity,
+    options,
+    was_unready,
+    with_processor,
+)
 from kisscluster.hypervisor import hardware, usb
 from kisscluster.hypervisor.trial_start import Trial, attempt, listening, missing_device, parts
+from kisscluster.monitoring import drbd_module
 from kisscluster.monitoring.rehearsal import traits
 from kisscluster.monitoring.rehearsal.drbdadm_errors import refused
 from kisscluster.monitoring.status.readiness import OTHER_FILES, no_guest

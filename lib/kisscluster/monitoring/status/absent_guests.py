@@ -6,10 +6,7 @@ from kisscluster.base.config import vm_names
 from kisscluster.base.node_names import ME, PEER
 from kisscluster.base.problem import Problem, problem
 from kisscluster.base.state import is_vm_name
-from kisscluster.cluster.decide.facts import DRILL_GUEST, NodeFacts
-from kisscluster.cluster.observe import kernel
-from kisscluster.cluster.observe.file_digests import CONFIG, FOLDERS, HANDMADE, PAIR
-from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.cluster.api import CONFIG, DRILL_GUEST, FOLDERS, HANDMADE, PAIR, LocalNode, NodeFacts, kernel
 from kisscluster.monitoring.notify.alarms import names
 
 

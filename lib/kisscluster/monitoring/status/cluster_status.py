@@ -10,13 +10,23 @@ from kisscluster.base import clock
 from kisscluster.base.config import Vm, vm_names
 from kisscluster.base.finding import DISK_REMEDIES
 from kisscluster.base.problem import Problem, problem
-from kisscluster.cluster.decide.facts import DRILL_GUEST, NodeFacts
-from kisscluster.cluster.decide.quorum import Decision, decide
-from kisscluster.cluster.observe import drbd_module, kernel, snapshots, state_files
-from kisscluster.cluster.observe.last_good_config import known_vms
-from kisscluster.cluster.observe.state_files import LocalNode, failover_stalled, read_flag, vm_facts
+from kisscluster.cluster.api import (
+    DRILL_GUEST,
+    Decision,
+    LocalNode,
+    NodeFacts,
+    decide,
+    failover_stalled,
+    kernel,
+    known_vms,
+    read_flag,
+    snapshots,
+    state_files,
+    vm_facts,
+)
 from kisscluster.drill.api import ARMED, NOTE, PROGRESS, RESULT, Record, phase_of
 from kisscluster.guests.api import deleted_definitions
+from kisscluster.monitoring import drbd_module
 from kisscluster.monitoring.notify.alarms import without_consequences
 from kisscluster.monitoring.status import during_drill, migrations, power_supply, problems, readiness, resync
 from kisscluster.monitoring.status.absent_guests import find_absent

@@ -3,8 +3,7 @@
 from kisscluster.base import clock
 from kisscluster.base.node_names import ME, PEER, from_peer
 from kisscluster.base.problem import Problem, problem
-from kisscluster.cluster.decide.facts import NodeFacts
-from kisscluster.cluster.observe.state_files import RESET, LocalNode, hung_disks
+from kisscluster.cluster.api import RESET, LocalNode, NodeFacts, hung_disks
 from kisscluster.monitoring.notify.alarms import names
 
 

@@ -10,8 +10,7 @@ from kisscluster.base.alarm_catalogue import Level
 from kisscluster.base.atomic_write import replace
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.exits import Exit, Failure
-from kisscluster.cluster.commands.common import load_node
-from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.cluster.api import LocalNode, load_node
 from kisscluster.drill.api import Record
 from kisscluster.hypervisor import usage
 from kisscluster.monitoring.notify.alarms import alarms_of

@@ -4,7 +4,7 @@ from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.exits import Exit
 from kisscluster.base.terminal import clean, paint, print_table
-from kisscluster.cluster.commands.common import load_node
+from kisscluster.cluster.api import load_node
 from kisscluster.drill.api import ago
 from kisscluster.monitoring.notify.alarms import names
 from kisscluster.monitoring.status import resync

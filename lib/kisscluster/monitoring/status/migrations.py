@@ -2,9 +2,7 @@
 
 from kisscluster.base.node_names import PEER
 from kisscluster.base.problem import Problem, problem
-from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
-from kisscluster.cluster.decide.migration_pace import MAX_SLOWED, Progress
-from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.cluster.api import MAX_SLOWED, LocalNode, NodeFacts, Progress, VmFacts
 
 
 def _progress(local: LocalNode, node: NodeFacts, vm: VmFacts) -> Progress | None:

@@ -10,10 +10,17 @@ from kisscluster.base.config import Vm, vm_names
 from kisscluster.base.finding import DISK_REMEDIES, Finding, finding
 from kisscluster.base.node_names import PEER
 from kisscluster.base.problem import Problem, problem
-from kisscluster.cluster.decide.facts import DRILL_GUEST, NodeFacts
-from kisscluster.cluster.observe import drbd_module, kernel
-from kisscluster.cluster.observe.node_faults import config_error
-from kisscluster.cluster.observe.state_files import LocalNode, failover_stalled, notify_stalled, read_flag
+from kisscluster.cluster.api import (
+    DRILL_GUEST,
+    LocalNode,
+    NodeFacts,
+    config_error,
+    failover_stalled,
+    kernel,
+    notify_stalled,
+    read_flag,
+)
+from kisscluster.monitoring import drbd_module
 from kisscluster.monitoring.status import peer_problems, readiness
 from kisscluster.monitoring.status.differences import find_utc_clocks
 from kisscluster.monitoring.status.hung_disks import find_resets, waiting_guests

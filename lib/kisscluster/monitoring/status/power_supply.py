@@ -2,8 +2,7 @@
 
 from kisscluster.base.node_names import PEER
 from kisscluster.base.problem import Problem, problem
-from kisscluster.cluster.decide.facts import NodeFacts
-from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.cluster.api import LocalNode, NodeFacts
 
 UNKNOWN_DELAY = 60.0  # seconds; NUT needs some time after a boot
 LOGIN_DELAY = 15.0  # seconds; upsmon logs in a moment after its server has started

@@ -6,7 +6,7 @@ from typing import Any, NamedTuple
 
 from kisscluster.base.definition_text import amount
 from kisscluster.base.durations import about
-from kisscluster.cluster.observe import kernel
+from kisscluster.cluster.api import kernel
 
 RUNNING, STARTING, PAUSED, STALLED = STATES = "running", "starting", "paused", "stalled"  # the last is the worst
 CONNECTIONS = {

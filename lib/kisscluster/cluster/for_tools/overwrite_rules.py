@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.safety_rules import is_overwritten
-from kisscluster.cluster.decide.snapshot_state import ROLLBACK, VOID, SnapshotState
+from kisscluster.cluster.for_tools.snapshot_state import ROLLBACK, VOID, SnapshotState
 
 
 def objection(node: NodeFacts, vm: VmFacts) -> str:

@@ -6,7 +6,7 @@ from contextlib import suppress
 from kisscluster.base.cli import Call
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.systemd import unit, wait_for
-from kisscluster.cluster.observe import snapshots as facts
+from kisscluster.cluster.for_tools import snapshots as facts
 from kisscluster.hypervisor import qemu
 
 REQUEST_TIMEOUT = 3.0  # seconds

@@ -9,7 +9,8 @@ from kisscluster.base import clock
 from kisscluster.base.config import Config, digest
 from kisscluster.base.state import State, system_path
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK
-from kisscluster.cluster.observe import fence_check, kernel
+from kisscluster.cluster.for_tools import fence_check
+from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.node_faults import REHEARSED
 from kisscluster.cluster.observe.state_files import LocalNode
 

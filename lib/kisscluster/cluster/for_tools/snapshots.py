@@ -3,7 +3,7 @@
 from kisscluster.base import clock
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import State
-from kisscluster.cluster.decide.snapshot_state import ACTIVE, MAX_AGE, SnapshotState
+from kisscluster.cluster.for_tools.snapshot_state import ACTIVE, MAX_AGE, SnapshotState
 from kisscluster.cluster.observe import kernel
 
 FACTS = "snapshot"

@@ -1,32 +1,12 @@
-"""Helpers for commands that talk to a guest: its sockets, and clean termination by signals."""
+"""Reach a socket of a running guest, or explain why that fails."""
 
-import signal
 from collections.abc import Iterator
 from contextlib import contextmanager
-from types import FrameType
 
 from kisscluster.base.cli import Call
 from kisscluster.base.exits import Exit, Failure
-from kisscluster.cluster.commands.common import facts_of, load_node, named_vm, not_here
+from kisscluster.cluster.api import facts_of, load_node, named_vm, not_here
 from kisscluster.hypervisor import qemu, sockets
-
-ENDS = (signal.SIGTERM, signal.SIGHUP, signal.SIGINT, signal.SIGQUIT)
-
-
-class Signalled(Failure):
-    """One of the signals in ENDS has arrived."""
-
-
-def _end(number: int, _: FrameType | None) -> None:
-    for other in ENDS:
-        signal.signal(other, signal.SIG_IGN)  # a second signal must not interrupt the cleanup
-    raise Signalled(Exit.NO, "interrupted" if number == signal.SIGINT else signal.Signals(number).name)
-
-
-def fail_by_signals() -> None:
-    """Turn termination signals into a Failure, so that cleanup code runs."""
-    for number in ENDS:
-        signal.signal(number, _end)
 
 
 @contextmanager

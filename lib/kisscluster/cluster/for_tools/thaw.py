@@ -8,9 +8,9 @@ A guest without the mark is never thawed: its administrator may have frozen it.
 from kisscluster.base import journal
 from kisscluster.base.cli import Call, read_by_journal
 from kisscluster.base.exits import Failure
+from kisscluster.base.signals import Signalled
 from kisscluster.base.state import State
 from kisscluster.base.systemd import enqueue, unit
-from kisscluster.cluster.commands.guest_socket import Signalled
 from kisscluster.hypervisor import agent, qemu
 
 FREEZING = "local/freezing"  # sent to the peer, so that it migrates with the guest

@@ -1,0 +1,88 @@
+"""The arguments that commands share, and the node and the guest that they name."""
+
+import argparse
+import os
+
+from kisscluster.base.cli import Call, read_by_journal
+from kisscluster.base.config import Resource, UnreadableVm, Vm, load_vm
+from kisscluster.base.config_cache import load_cache
+from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.state import expected_name
+from kisscluster.cluster.decide.facts import VmFacts
+from kisscluster.cluster.observe import state_files
+from kisscluster.cluster.observe.last_good_config import good_vm, load_config
+from kisscluster.cluster.observe.state_files import LocalNode
+
+
+def vm_argument(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("vm", metavar="VM", help="the name of the guest")
+
+
+def unit_option(parser: argparse._ActionsContainer, name: str) -> None:
+    """Add an option that only our units and the peer use. --help does not show it."""
+    parser.add_argument(name, action="store_true", help=argparse.SUPPRESS)
+
+
+def is_typed(call: Call) -> bool:
+    """True unless systemd started this process. It sets SYSTEMD_EXEC_PID, and SERVICE_RESULT for stop commands."""
+    return "SERVICE_RESULT" not in call.environment and call.environment.get("SYSTEMD_EXEC_PID") != str(os.getpid())
+
+
+def for_unit(call: Call, option: str) -> bool:
+    """True if this unit option is set. It would cut off a running guest, so only systemd may use it then."""
+    if not getattr(call.options, option):
+        return False
+    if not call.dry and is_typed(call):
+        from kisscluster.hypervisor import qemu
+
+        name = checked_vm_name(call.options.vm)
+        if not qemu.Process(call.run, name).gone(0):
+            text = f"{name} runs, and only its unit may call {call.program} --{option}: type {call.program} {name}"
+            raise Failure(Exit.USAGE, text)
+    return True
+
+
+def checked_vm_name(name: str) -> str:
+    """Validate a guest's name, which becomes part of paths and unit names."""
+    if expected := expected_name(name):
+        raise Failure(Exit.USAGE, f"{name!r}: expected a guest's name: {expected}")
+    return name
+
+
+def load_node(call: Call) -> LocalNode:
+    load_cache(call.run.root)
+    config = load_config(call.config_file, call.state)
+    call.names = None if read_by_journal() else config.names
+    return LocalNode(call.run, call.state, config)
+
+
+def named_vm(call: Call, local: LocalNode) -> Vm:
+    return good_vm(local, checked_vm_name(call.options.vm))
+
+
+def edited_vm(call: Call, local: LocalNode) -> Vm:
+    """Load the guest without the last good version as a fallback, so that errors in its file are reported."""
+    return load_vm(local.config, checked_vm_name(call.options.vm))
+
+
+def vm_or_unknown(call: Call) -> Resource:
+    """Load the guest, or a placeholder: a running guest must be handled even if its file is broken."""
+    name = checked_vm_name(call.options.vm)
+    try:
+        return good_vm(load_node(call), name)
+    except Failure as failure:
+        call.log(str(failure))
+        return UnreadableVm(name)
+
+
+def where_else(call: Call, local: LocalNode, facts: VmFacts) -> str:
+    """Describe where a guest is that does not run here, with the command to type there."""
+    there = local.config.peer.name
+    if not facts.peer.running:
+        return "does not run"
+    alive = state_files.node_facts(local).alive
+    return f"runs on {there}: {call.typed_on(there)}" if alive else f"ran on {there}, which is silent"
+
+
+def not_here(call: Call, local: LocalNode, facts: VmFacts) -> Failure:
+    return Failure(Exit.NO, f"{facts.name} {where_else(call, local, facts)}")

@@ -1,0 +1,55 @@
+"""Record what an administrator or a tool wants. kc-failover carries it out."""
+
+from kisscluster.base.cli import Call
+from kisscluster.base.config import Vm
+from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.systemd import enqueue, unit
+from kisscluster.cluster.decide.migrate import SENDING
+from kisscluster.cluster.decide.operator_flags import Flag
+from kisscluster.cluster.observe.state_files import LocalNode, read_flag
+
+
+def set_flag(call: Call, local: LocalNode, name: str, yes: bool, text: str = "", after: Flag | None = None) -> Flag:
+    """Store a flag durably, with a counter higher than any known from either node.
+
+    Raises Failure if `after` is given and is no longer the newest value.
+    """
+    with call.locked("lock/quorum"):  # otherwise kc-quorum could write back the previous value
+        last = read_flag(local, name)
+        if after not in (None, last) and not call.dry:
+            raise Failure(Exit.AGAIN, f"nothing was changed: the peer changed the flag {name} meanwhile: try again")
+        new = Flag(last.counter + 1, yes, text)
+        call.write(call.state, f"words/{name}", str(new), durable=True)
+        call.write(call.run, f"local/{name}", str(new))
+    call.wake("failover")
+    return new
+
+
+def renew_generation(call: Call, local: LocalNode, vm: Vm) -> None:
+    """Call this before the guest's disks go back in time. The ID is random: a counter would repeat on a new pair."""
+    if vm.has_generation:
+        import uuid  # few commands need it
+
+        set_flag(call, local, f"generation/{vm.name}", True, str(uuid.uuid4()))
+
+
+def clear_failure(call: Call, local: LocalNode, name: str) -> None:
+    """Forget that the guest failed or powered off here. systemd's start limit must not block the next start."""
+    for mark in ("failed", "off"):
+        call.remove(local.run, f"local/{mark}/{name}")
+    enqueue(call.runner, "reset-failed", [unit("vm", name)])
+
+
+def request_migration(call: Call, local: LocalNode, name: str, planned: bool = False) -> None:
+    """Request a live migration to the peer. kc-failover on both nodes carries it out. `planned`: not by hand."""
+    call.remove(local.run, f"local/missed/{name}")
+    call.write_or_remove(local.run, f"planned/{name}", "0" if planned else "")
+    call.write(local.run, f"migration/{name}", "asked")
+    call.write(local.run, f"local/outgoing/{name}", SENDING)
+    call.wake("failover")
+
+
+def retry_migrations(call: Call, local: LocalNode) -> None:
+    """Forget the failed migrations, so that each gets a new attempt."""
+    for name in local.run.names("local/missed"):
+        call.remove(local.run, f"local/missed/{name}")

@@ -1,0 +1,44 @@
+"""The markers on which the safety of the data rests: `ahead`, and the claim for a disk (docs/data-safety.md)."""
+
+from kisscluster.base.cli import Call
+from kisscluster.base.config import Resource, Vm
+from kisscluster.cluster.decide import promote
+from kisscluster.cluster.decide.safety_rules import may_keep_ahead
+from kisscluster.cluster.observe import kernel
+from kisscluster.cluster.observe.state_files import LocalNode, facts_of
+
+
+def clear_ahead(call: Call, local: LocalNode, name: str) -> None:
+    """Remove the marker `ahead`, unless this disk is the only copy that is being written."""
+    disk = kernel.read().get(name)
+    if disk is None or not disk.only_copy:
+        call.remove(local.state, f"ahead/{name}", durable=True)
+
+
+def mark_ahead(call: Call, local: LocalNode, vm: Resource) -> bool:
+    """Write `ahead`, then check again ("Mark first, look second"): a slow disk can take a minute for it."""
+    fresh, going = call.write(local.state, f"ahead/{vm.name}", "", durable=True), False
+    try:
+        going = may_keep_ahead(*facts_of(local, vm), fresh)
+    finally:
+        if fresh and not going:
+            clear_ahead(call, local, vm.name)
+    return going
+
+
+def claim(call: Call, local: LocalNode, vm: Resource) -> None:
+    """Ask the peer to yield the disk. If both nodes ask, the guest's home node wins."""
+    call.write(local.run, f"claim/{vm.name}", "home" if vm.node == local.config.me.name else "away")
+
+
+def request_promotion(call: Call, local: LocalNode, vm: Vm) -> promote.Verdict:
+    """Record why the disk cannot become primary here. Claim it if the peer only has to yield."""
+    node, facts = facts_of(local, vm)
+    found = promote.verdict(node, facts)
+    if found.kind == promote.CLAIM:
+        claim(call, local, vm)
+    elif not facts.frozen:
+        call.remove(local.run, f"claim/{vm.name}")
+    if found.kind in (promote.CLAIM, promote.STALE_COPY, promote.WAIT):
+        call.write(local.run, f"pending/{vm.name}", found.reason)
+    return found

@@ -1,0 +1,5 @@
+"""All that the core does only for the tools. A failover would work without this folder.
+
+hooks.py and drill_hooks.py have the calls from the core's commands. The other modules hold what the core and one tool
+must agree on.
+"""

@@ -1,0 +1,110 @@
+"""The calls that the core's commands make for backups, snapshots, rehearsals, comparisons and kc-status.
+
+A failover imports this module. So each function imports what it needs only when it has work.
+"""
+
+from collections.abc import Callable
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from kisscluster.base.cli import Call
+from kisscluster.base.exits import Failure
+from kisscluster.base.systemd import SANDBOX_SCOPE, enqueue
+from kisscluster.cluster.for_tools import drill_hooks
+from kisscluster.cluster.observe import state_files
+from kisscluster.cluster.observe.state_files import LocalNode
+
+if TYPE_CHECKING:
+    from kisscluster.hypervisor.qmp import Qmp
+
+REHEARSING, PROVING = "rehearsing", "proving"  # the locks of kc-rehearse, and of a boot test
+REHEARSAL_UNIT = "kc-rehearse.service"
+BACKGROUND_UNITS = {REHEARSING: REHEARSAL_UNIT, PROVING: SANDBOX_SCOPE}
+THAW_TIMEOUT = 60.0  # seconds; a backup may be freezing the guest right now
+
+
+def background_units(call: Call) -> list[str]:
+    """The running jobs that kc-failover stops to free CPU and memory for guests. They are restarted later."""
+    return [unit for lock, unit in BACKGROUND_UNITS.items() if call.run.locked(lock)]
+
+
+def has_snapshot(call: Call, name: str) -> bool:
+    """The service of this guest's snapshot has its control socket."""
+    return call.run.has(f"snapshot/.{name}")
+
+
+def attach_snapshot(call: Call, name: str, disks: int) -> str:
+    """Before a guest boots: return its snapshot's data socket, or "" if that is void. It boots in both cases."""
+    from kisscluster.cluster.for_tools import snapshot_control
+
+    try:
+        snapshot_control.ask(snapshot_control.control_socket(call, name), f"{snapshot_control.ATTACH} {disks}")
+    except Failure as failure:
+        call.log(f"{name}: it starts without its snapshot: {failure}")
+        return ""
+    return snapshot_control.data_socket(call, name)
+
+
+def end_backup_and_snapshot(call: Call, name: str, connect: "Callable[[], Qmp]") -> str:
+    """A migration does not wait: a backup fails, a snapshot becomes void. Return why the guest must stay, or ""."""
+    from kisscluster.cluster.for_tools import thaw
+    from kisscluster.hypervisor import agent, block_filters, qemu
+
+    if call.run.has(thaw.mark(name)):  # the peer takes the freeze over, unless it has an older release
+        with suppress(Failure):
+            agent.thaw(qemu.folder(call.run.root, name), THAW_TIMEOUT)
+    try:
+        if has_snapshot(call, name):
+            from kisscluster.cluster.for_tools import snapshot_control
+
+            with suppress(Failure):  # if it hangs, it sees later that the disk is primary on the peer
+                snapshot_control.end(call, name, "the guest moved to the other node")
+        block_filters.detach_snapshot(connect)
+    except Failure as failure:
+        return str(failure)
+    return ""
+
+
+def is_overwrite_abandoned(local: LocalNode, name: str) -> bool:
+    """A restore or rollback has ended before its first write."""
+    from kisscluster.cluster.for_tools import snapshots
+    from kisscluster.cluster.for_tools.overwrite_rules import abandoned
+
+    node, vm = state_files.node_facts(local), state_files.vm_facts(local, name, "")
+    return abandoned(node, vm, snapshots.read(local.run, local.state, name))
+
+
+def thaw_abandoned_guests(call: Call, local: LocalNode) -> None:
+    if local.run.names("local/freezing") or local.run.names("backup"):
+        from kisscluster.cluster.for_tools.thaw import check_marks
+
+        check_marks(call)
+
+
+def is_unthawed(local: LocalNode, name: str) -> bool:
+    """A backup or snapshot requested a freeze long ago, and the agent has not confirmed a thaw."""
+    if not local.run.has(f"local/freezing/{name}"):
+        return False
+    from kisscluster.cluster.for_tools.thaw import is_overdue
+
+    return is_overdue(local.run, name)
+
+
+def clear_killed_comparison(call: Call, local: LocalNode) -> None:
+    if local.run.has("local/comparing") and not local.run.locked("lock/compare"):
+        call.remove(local.run, "local/comparing")
+
+
+def publish_file_digests(call: Call, local: LocalNode, digest: str) -> None:
+    """With these, kc-status names the files that differ between the nodes. `digest`: of the configuration."""
+    from kisscluster.cluster.for_tools.file_digests import facts_to_publish
+
+    for folder, facts in facts_to_publish(local, digest).items():
+        call.write_folder(local.run, folder, facts)
+
+
+def start_rehearsal_if_due(call: Call, local: LocalNode) -> None:
+    from kisscluster.cluster.for_tools.rehearsal_inputs import expected_fingerprint
+
+    if local.run.read("rehearsed") != expected_fingerprint(local) and not local.run.has(drill_hooks.PROGRESS):
+        enqueue(call.runner, "start", [REHEARSAL_UNIT])

@@ -97,7 +97,7 @@ def report(parts: list[Part], unsteady: list[Outcome]) -> bool:
             print(f"\n--- {test.name}\n{test.text}")
     passed, skipped = (sum(found.count(outcome) for found in results) for outcome in ("passed", "skipped"))
     if failed:
-        print("\nfailed")  # once more, for who sees only the end of a log
+        print("\nfailed")  # once more, for the end of a log
         for test in failed:
             print(f"  {test.name}\n      {test.reason}")
     print(f"\n{passed + len(unsteady)} passed, {len(failed) + len(broken)} failed, {skipped} skipped")

@@ -18,7 +18,7 @@ LOGS = ROOT / "build/test"
 PYTEST = ["/usr/bin/python3", "-m", "pytest"]
 PR_SET_PDEATHSIG = 1
 NOTHING_RAN = 5  # pytest's exit status
-HANGS = 60 * 60  # seconds without a word of a test: twice what the longest one takes on a slow machine
+HANGS = 60 * 60  # seconds without an event: twice what the longest test takes on a slow machine
 TIDIES = 60  # seconds for its laboratories
 _libc = ctypes.CDLL(None)
 
@@ -41,7 +41,7 @@ class Part:
         self.log, self.events = LOGS / f"{name}.log", LOGS / f"{name}.events"
         self.process: subprocess.Popen[bytes] | None = None
         self.began = self.ended = self.heard = 0.0
-        self.said = 0  # bytes
+        self.reported = 0  # bytes
         self.alone = False  # no other part may run beside it
         self.hangs = HANGS
         self.interrupted = False
@@ -63,9 +63,9 @@ class Part:
     def is_over(self) -> bool:
         assert self.process
         if self.process.poll() is None:
-            said = self.events.stat().st_size if self.events.exists() else 0
-            if said != self.said:
-                self.said, self.heard = said, time.monotonic()
+            reported = self.events.stat().st_size if self.events.exists() else 0
+            if reported != self.reported:
+                self.reported, self.heard = reported, time.monotonic()
             if time.monotonic() - self.heard < self.hangs:
                 return False
         self.end()

@@ -1,4 +1,4 @@
-"""What the events of a pytest say about its tests."""
+"""The results of a pytest, read from its events."""
 
 from __future__ import annotations
 

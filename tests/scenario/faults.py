@@ -1,4 +1,4 @@
-"""Do to a pair of the real worlds what a scenario says."""
+"""The verbs of a scenario, on containers and virtual machines."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ class Faults:
         self.view, self.pair = view, view.pair
         self.full: set[str] = set()
         self.hanging: set[str] = set()  # nodes with a disk that hangs
-        self.lost: dict[tuple[str, Network], str] = {}  # what ip(8) is told to give the address back
+        self.lost: dict[tuple[str, Network], str] = {}  # the arguments with which ip(8) restores the address
 
     def do(self, step: Step) -> None:
         """One fault, or its repair."""
@@ -232,12 +232,12 @@ class Faults:
 
     def _clock(self, node: str, seconds: str) -> None:
         if self.view.world.name == "container":
-            raise LabError("a container's clock is its host's: say `not in container:` in the scenario")
+            raise LabError("a container's clock is its host's: add `not in container:` to the scenario")
         self.pair.run(node, f"date -s @$(($(date +%s) {seconds[0]} {seconds[1:]}))")
 
     # People
 
     def _type(self, node: str, status: str, command: str) -> None:
         done = self.pair.run(node, command, TYPED, check=False)
-        said = f"{node}: {command}: exit {done.returncode}\n{done.stdout}{done.stderr}"
-        assert done.returncode == int(status or 0), said
+        output = f"{node}: {command}: exit {done.returncode}\n{done.stdout}{done.stderr}"
+        assert done.returncode == int(status or 0), output

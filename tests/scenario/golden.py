@@ -17,12 +17,12 @@ def write(scenario: Scenario) -> bool:
     """The file's text but for its timeline stays as a person wrote it; False where the scenario fails."""
     path = FOLDER / f"{scenario.name}.scenario"
     try:
-        told = timeline(Play(scenario).run(), scenario.timeline)
+        lines = timeline(Play(scenario).run(), scenario.timeline)
     except Failed as failed:
         print(failed)
         return False
     text = path.read_text().partition(f"\n{TIMELINE}\n")[0].rstrip()
-    path.write_text(f"{text}\n\n{TIMELINE}\n{told}\n")
+    path.write_text(f"{text}\n\n{TIMELINE}\n{lines}\n")
     return True
 
 
@@ -37,14 +37,14 @@ def show(scenario: Scenario) -> bool:
 
 
 def main() -> int:
-    """All of the simulator's, or those whose names begin as said."""
+    """Handle all simulated scenarios, or those whose names begin with NAME."""
     command_line = argparse.ArgumentParser()
     command_line.add_argument("--story", action="store_true")
     command_line.add_argument("names", metavar="NAME", nargs="*", default=[""])
     options = command_line.parse_args()
     wanted = [scenario for scenario in load_all("simulator") if scenario.name.startswith(tuple(options.names))]
     done = [show(scenario) if options.story else write(scenario) for scenario in wanted]
-    print(f"{sum(done)} {'told' if options.story else 'timelines written'}, {len(done) - sum(done)} scenarios fail")
+    print(f"{sum(done)} {'lines' if options.story else 'timelines written'}, {len(done) - sum(done)} scenarios fail")
     return 0 if done and all(done) else 1
 
 

@@ -16,7 +16,7 @@ ROUND_TRIP = 1.5  # seconds; no guest moves there and back so quickly, and every
 OVERTAKEN = "the peer continued without this node"
 FREEZE = re.compile(r"^ *([\d.]+) .*drbd (\w+):.* susp\( ([01]) -> [01] \)")
 HANDLER = re.compile(r"^ *([\d.]+) .*kc-fence-peer.*?: (\w+): (its writes are frozen|continues without)")
-PROMISED = 2.0  # seconds from DRBD's notice until writes go on, where starting a command takes no time
+PROMISED = 2.0  # seconds from DRBD's notice until writes resume, if commands started at once
 STARTS = 3  # a handler, what it waits for from the peer, and what runs beside it
 MARK = "== journal"
 FAILED = "systemctl --failed --plain --no-legend"
@@ -72,9 +72,9 @@ class Invariants:
             self._copy_knows(node, vm)
 
     def _copy_knows(self, node: str, vm: str) -> None:
-        told = self.pair.acknowledged(vm)
+        logs = self.pair.acknowledged(vm)
         found = self.pair.counter(node, vm)
-        assert found >= told, f"{vm}: {told} writes acknowledged, {found} on the disk of {node}"
+        assert found >= logs, f"{vm}: {logs} writes acknowledged, {found} on the disk of {node}"
 
     # At the end
 
@@ -84,27 +84,27 @@ class Invariants:
         with ThreadPoolExecutor(len(NODES)) as pool:
             looks = dict(zip(NODES, pool.map(lambda node: self.view.look(node, status=True), NODES), strict=True))
             here = [node for node in NODES if looks[node]]
-            told = dict(zip(here, pool.map(self._told, here), strict=True))
+            logs = dict(zip(here, pool.map(self._logs, here), strict=True))
         if len(here) == len(NODES) and all(look and look.even() for look in looks.values()):
-            self._at_rest(told, [look for look in looks.values() if look])
-        for node, (_, journal) in told.items():
+            self._at_rest(logs, [look for look in looks.values() if look])
+        for node, (_, journal) in logs.items():
             self._no_split_brain(node, looks[node], journal)
             self._only_overtaken_nodes_reset(node, journal)
             if only_storage:
                 self._freezes(node, journal)
 
-    def _told(self, node: str) -> tuple[str, str]:
-        """The units that failed on a node, and what its journal says since the scenario began."""
+    def _logs(self, node: str) -> tuple[str, str]:
+        """The failed units of a node, and its journal since the scenario began."""
         journal = f"journalctl -q --no-pager -o short-monotonic --after-cursor='{self.cursors[node]}' | tr -d '[]'"
         command = f"{FAILED}; echo {MARK}; {journal}"
-        failed, _, said = self.pair.run(node, command, 60, check=False).stdout.partition(f"{MARK}\n")
-        return failed, said
+        failed, _, output = self.pair.run(node, command, 60, check=False).stdout.partition(f"{MARK}\n")
+        return failed, output
 
     def _is_well(self, node: str) -> bool:
         return not self.pair.run(node, FAILED, 60).stdout
 
-    def _at_rest(self, told: dict[str, tuple[str, str]], looks: list[Look]) -> None:
-        for node, (failed, _) in told.items():
+    def _at_rest(self, logs: dict[str, tuple[str, str]], looks: list[Look]) -> None:
+        for node, (failed, _) in logs.items():
             if failed and not all(look.code for look in looks):
                 # what failed for a reason that is over is well again with the next tick
                 wait(partial(self._is_well, node), TICK, f"{node}: kc-status is content with {failed}")
@@ -123,7 +123,7 @@ class Invariants:
         assert resets <= allowed, f"{node} was reset {resets} times and overtaken {overtaken} times"
 
     def _freezes(self, node: str, journal: str) -> None:
-        """Only the storage network was touched, so the peer's word is there at once."""
+        """Only the storage link had a fault, so the peer yields at once."""
         longest = max([*freezes(journal, FREEZE, "0"), *freezes(journal, HANDLER, "its writes are frozen")],
                       default=0.0)
         silent = max(longest_pause(self.view.dots(vm, self.started), self.started) for vm in VMS)
@@ -147,7 +147,7 @@ def freezes(journal: str, pattern: re.Pattern[str], begin: str) -> list[float]:
 
 
 def handler_starts(journal: str) -> list[float]:
-    """What the kernel's notice and a handler's first word lay apart: how slow the node was at that very moment."""
+    """The times from the kernel's notice to a handler's first line. They show how slow the node was."""
     out, since = [], dict[str, float]()
     for line in journal.splitlines():
         if match := FREEZE.match(line):
@@ -158,5 +158,5 @@ def handler_starts(journal: str) -> list[float]:
 
 
 def _cursor(pair: Pair, node: str) -> str:
-    said = pair.run(node, "journalctl -q -n 1 -o cat --show-cursor --no-pager").stdout
-    return said.rpartition("-- cursor: ")[2].strip()
+    output = pair.run(node, "journalctl -q -n 1 -o cat --show-cursor --no-pager").stdout
+    return output.rpartition("-- cursor: ")[2].strip()

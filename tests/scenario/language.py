@@ -22,7 +22,7 @@ PAUSE = "longest pause:"  # the last line of a timeline: what each guest waited 
 _NODE, _NET, _VM = r"(node[12])", r"(production|storage)", r"(web[12])"
 _SECONDS = r"(\d+(?:\.\d+)?)"
 
-# what an administrator would say; each with the pattern of its arguments
+# Each verb with the pattern of its arguments
 FAULTS: dict[str, str] = {
     "power off": _NODE,
     "power on": _NODE,
@@ -79,7 +79,7 @@ CONDITIONS: dict[str, str] = {
     "frozen": rf"{_VM} is frozen on {_NODE}",
     "disk": rf"{_VM} is (Primary|Secondary|Connected|WFConnection|StandAlone|SyncSource|SyncTarget|"
             rf"UpToDate|Consistent|Outdated|Inconsistent|Diskless) on {_NODE}",
-    "moves": rf"{_VM} moves from {_NODE}",  # its memory is on the cable
+    "moves": rf"{_VM} moves from {_NODE}",  # its memory is being sent
     "slowed": rf"{_VM} is slowed",  # by half or more, for its migration
     "booted": rf"{_VM} has rebooted",
     "mark": rf"{_VM} is (ahead|even|yielded|claimed|pending) on {_NODE}",
@@ -92,7 +92,7 @@ CONDITIONS: dict[str, str] = {
 
 
 class Mistake(ValueError):
-    """A scenario file that does not say what it means; the text names file and line."""
+    """An error in a scenario file. The text names the file and the line."""
 
 
 @dataclass(frozen=True)

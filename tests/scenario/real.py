@@ -41,7 +41,7 @@ class Watcher:
         self._thread.start()
 
     def add(self, step: Step) -> None:
-        """Watch this from now on."""
+        """Deadlines this from now on."""
         self.steps.append((step, time.monotonic()))
 
     def _watch(self) -> None:
@@ -69,7 +69,7 @@ class Watcher:
 
 
 def exact(step: Step) -> bool:
-    """Can it be told from the guests' dots alone, every one of them?"""
+    """Do the guests' dots alone decide this condition?"""
     condition = step.condition
     return bool(condition and condition.kind == "runs" and condition.words[1] in NODES and not condition.negated)
 
@@ -94,23 +94,23 @@ class Runner:
         self.view = View(pair, world)
         self.faults = Faults(self.view)
         self.started = time.monotonic()
-        self.told: list[str] = []
+        self.timeline: list[str] = []
 
-    def tell(self, text: str) -> None:
-        """One line of the timeline, for whoever looks for a fault or for what a scenario costs."""
-        self.told.append(f"{time.monotonic() - self.started:6.1f} s  {text}")
+    def note(self, text: str) -> None:
+        """Add a line to the timeline, which helps to find a fault or a slow step."""
+        self.timeline.append(f"{time.monotonic() - self.started:6.1f} s  {text}")
 
     def run(self) -> str:
         """Prepare, do every step, check, and put everything back that can be; the timeline."""
         strip = PowerStrip(self.pair.net, self.faults.cut) if self.scenario.fences() else None
         try:
             prepare(self.scenario, self.pair, self.view)
-            self.tell("begin")
+            self.note("begin")
             self._play()
         finally:
             if strip:
                 strip.close()
-        return "\n".join([self.scenario.name, *self.told])
+        return "\n".join([self.scenario.name, *self.timeline])
 
     def _play(self) -> None:
         watcher, invariants = Watcher(self.view), Invariants(self.scenario, self.view)
@@ -120,7 +120,7 @@ class Runner:
             self._finish(watcher, invariants)
         except AssertionError as error:
             raise type(error)("\n".join([str(error), f"{self.scenario.name} in the {self.world.name} world:",
-                                         *self.told])) from error
+                                         *self.timeline])) from error
         finally:
             watcher.close()
             self.faults.repair()
@@ -136,14 +136,14 @@ class Runner:
             getattr(self, f"_{step.verb}")(step)
         watcher.check()
         invariants.check()
-        self.tell(f"{step}: {time.monotonic() - begun:.2f} s")
+        self.note(f"{step}: {time.monotonic() - begun:.2f} s")
 
     def _finish(self, watcher: Watcher, invariants: Invariants) -> None:
         watcher.check()
         watcher.close()
         only_storage = all("storage" in step.words for step in self.scenario.steps if step.changes)
         invariants.check_end(only_storage and any(step.changes for step in self.scenario.steps))
-        self.tell("end")
+        self.note("end")
 
     @staticmethod
     def _wait(step: Step) -> None:
@@ -190,7 +190,7 @@ class Runner:
 
 
 def run(scenario: Scenario, pair: Pair, world: str) -> str:
-    """The timeline; raises AssertionError with it when something is not as the scenario says."""
+    """Return the timeline. If a condition fails, the AssertionError holds the timeline."""
     return Runner(scenario, pair, WORLDS[world]).run()
 
 
@@ -227,12 +227,12 @@ def prepare(scenario: Scenario, pair: Pair, view: View) -> None:
     if changed:
         with ThreadPoolExecutor(len(NODES)) as pool:  # at once, instead of with the tick
             list(pool.map(lambda node: pair.run(node, "kc-quorum -q", check=False), NODES))
-        _until_told(pair, view)
+        _await_config(pair, view)
     view.look_at_both()
 
 
-def _until_told(pair: Pair, view: View) -> None:
-    """Both nodes have read the same files and say so to each other, and nothing is left to settle."""
+def _await_config(pair: Pair, view: View) -> None:
+    """Wait until both nodes report the same configuration, and are healthy."""
     def same() -> bool:
         command = "cat /run/kisscluster/local/config /run/kisscluster/peer/local/config"
         found = [pair.run(node, command, check=False).stdout.split() for node in NODES]

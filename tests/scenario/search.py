@@ -112,7 +112,7 @@ def simpler(steps: Steps) -> list[Steps]:
 
 
 def scenario(found: Found) -> str:
-    """As a scenario file would tell it."""
+    """The finding as lines of a scenario file."""
     lines = [f"# {found.what}", f"pace: base={found.base} seed={found.seed} lag={found.lag:g}", ""]
     for gap, line in found.steps:
         lines += ([f"wait {round(gap, 6)}"] if gap else []) + [line]
@@ -120,7 +120,7 @@ def scenario(found: Found) -> str:
 
 
 def parallel(seconds: float, seed: int, processes: int, report: Callable[[Found], bool]) -> int:
-    """The number of runs of so many processes, each with `seconds` of processor time; ends where `report` says no."""
+    """Search in several processes for `seconds` of processor time each, or until `report` returns False."""
     read, write = os.pipe()
     pipe = read, write
     children = [_worker(slice(number, None, processes), seed + number, seconds, pipe) for number in range(processes)]
@@ -156,15 +156,15 @@ def _worker(share: slice, seed: int, seconds: float, pipe: tuple[int, int]) -> i
     os.close(read)
     try:
         searcher = Searcher(share, random.Random(seed))
-        start, told = spent(), 0
+        start, reported = spent(), 0
         while spent() - start < seconds:
             found = searcher.next()
-            if found or searcher.runs - told >= 20:
-                os.write(write, f"runs {searcher.runs - told}\n".encode())
-                told = searcher.runs
+            if found or searcher.runs - reported >= 20:
+                os.write(write, f"runs {searcher.runs - reported}\n".encode())
+                reported = searcher.runs
             if found:
                 os.write(write, f"found {json.dumps(asdict(searcher.shrink(found)))}\n".encode())
-        os.write(write, f"runs {searcher.runs - told}\n".encode())
+        os.write(write, f"runs {searcher.runs - reported}\n".encode())
         os._exit(0)
     except BrokenPipeError:
         os._exit(1)
@@ -180,7 +180,7 @@ def main() -> int:
     command_line.add_argument("--seconds", type=float, default=60)
     command_line.add_argument("--seed", type=int, default=1)
     command_line.add_argument("--processes", type=int, default=2)
-    command_line.add_argument("--all", action="store_true", help="go on after the first finding")
+    command_line.add_argument("--all", action="store_true", help="continue after the first finding")
     command_line.add_argument("--timeline", action="store_true")
     options = command_line.parse_args()
     found: list[Found] = []

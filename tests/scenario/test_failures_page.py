@@ -27,8 +27,8 @@ def test_every_scenario_has_one_row_and_every_section_some() -> None:
 
 def test_pauses_are_read_from_the_timeline() -> None:
     for scenario in load_all("simulator"):
-        for told in pause(scenario).split("<br>"):
-            assert re.fullmatch(r"(web\d )?(none|\d+\.\d s( \(silent at the end\))?)", told), scenario.name
+        for text in pause(scenario).split("<br>"):
+            assert re.fullmatch(r"(web\d )?(none|\d+\.\d s( \(silent at the end\))?)", text), scenario.name
 
 
 def test_a_group_without_a_place_is_told() -> None:

@@ -32,7 +32,7 @@ FIRST, AGAIN = {"node1": 5.0, "node2": 22.0}, 40.0  # seconds: kc-notify.timer
 SETTINGS = {"settle": "10", "failback_after": "60"}
 
 
-class Heard(NamedTuple):
+class Received(NamedTuple):
     """A message, and when it came."""
 
     time: float
@@ -42,13 +42,13 @@ class Heard(NamedTuple):
     text: str
 
 
-class Ears:
+class NotifyingPair:
     """A pair on which kc-notify runs."""
 
     def __init__(self, world: World) -> None:
         self.world = world
         self.due = dict(FIRST)
-        self.heard: list[Heard] = []
+        self.heard: list[Received] = []
         self.losses: Counter[tuple[str, str]] = Counter()
         self.restarts: Counter[tuple[str, str]] = Counter()
 
@@ -56,7 +56,7 @@ class Ears:
         node = commands.here().name
         for note in notes.get("pager", {}).values():
             event, subject = note.words
-            self.heard.append(Heard(self.world.now, node, event, subject, note.text))
+            self.heard.append(Received(self.world.now, node, event, subject, note.text))
         return {name: [Completed(0, "", "")] * len(its) for name, its in notes.items()}
 
     @contextmanager
@@ -72,10 +72,10 @@ class Ears:
         def losses(addresses: dict[str, str]) -> dict[str, int]:
             return {network: self.losses[commands.here().name, network] for network in addresses}
         with ExitStack() as stack:
-            for home, name, door in ((kc_notify, "programs", lambda *_: ["pager"]),
+            for home, name, patch in ((kc_notify, "programs", lambda *_: ["pager"]),
                                      (kc_notify, "call_all", self.call_all),
                                      (link_counters, "losses", losses), (Machine, "execute", show)):
-                stack.enter_context(mock.patch.object(home, name, door))
+                stack.enter_context(mock.patch.object(home, name, patch))
             stack.enter_context(mock.patch.dict(commands.PROGRAMS, {"kc-notify": kc_notify.main}))
             yield
 
@@ -103,38 +103,38 @@ class Ears:
 
 
 @cache
-def calm() -> Ears:
-    """Both nodes know what the other one told."""
+def quiet_pair() -> NotifyingPair:
+    """Each node knows what the other one has sent."""
     world = World(SETTINGS)
     world.begin()
-    ears = Ears(world)
-    with ears.listening():
-        ears.wait(GRACE + 2 * AGAIN)
-    assert not ears.heard
-    return ears
+    pair = NotifyingPair(world)
+    with pair.listening():
+        pair.wait(GRACE + 2 * AGAIN)
+    assert not pair.heard
+    return pair
 
 
 def heard(function: Callable[[], Any]) -> Any:
     """What the function hears in a copy of the calm pair."""
-    calm()  # once, before the copies are made
+    quiet_pair()  # once, before the copies are made
     return apart(function)
 
 
-def play(begin: str, end: str, times: int, on: float, off: float) -> tuple[list[Heard], list[Heard]]:
-    """What is told while it fails or comes and goes, and after that."""
-    ears = calm()
-    with ears.listening():
+def play(begin: str, end: str, times: int, on: float, off: float) -> tuple[list[Received], list[Received]]:
+    """The notifications during the fault, and those after it."""
+    pair = quiet_pair()
+    with pair.listening():
         for _ in range(times):
-            ears.do(begin)
-            ears.wait(on)
+            pair.do(begin)
+            pair.wait(on)
             if times > 1:
-                ears.do(end)
-                ears.wait(off)
-        before = len(ears.heard)
+                pair.do(end)
+                pair.wait(off)
+        before = len(pair.heard)
         if times == 1 and end:
-            ears.do(end)
-        ears.wait(400.0 if times == 1 else 900.0)
-    return ears.heard[:before], ears.heard[before:]
+            pair.do(end)
+        pair.wait(400.0 if times == 1 else 900.0)
+    return pair.heard[:before], pair.heard[before:]
 
 
 @pytest.mark.parametrize(("begin", "end", "subject"), [
@@ -178,29 +178,29 @@ def test_what_comes_and_goes_is_one_message(
 
 def test_a_loose_plug_is_told_by_one_node() -> None:
     """Its node has a LAN when it looks, and none when the other one does."""
-    def loose() -> list[Heard]:
-        ears = calm()
-        with ears.listening():
-            ears.wait(31.0)
+    def loose() -> list[Received]:
+        pair = quiet_pair()
+        with pair.listening():
+            pair.wait(31.0)
             for _ in range(10):
-                ears.do("unplug node1 production")
-                ears.wait(9.0)
-                ears.do("plug node1 production")
-                ears.wait(9.0)
-            ears.wait(3 * AGAIN)
-        return ears.heard
+                pair.do("unplug node1 production")
+                pair.wait(9.0)
+                pair.do("plug node1 production")
+                pair.wait(9.0)
+            pair.wait(3 * AGAIN)
+        return pair.heard
     (heard,) = apart(loose)
     assert "node1: the LAN's cable lost its signal" in heard.subject
 
 
 def test_a_node_that_is_back_leaves_to_the_other_one_what_that_has_told() -> None:
-    def days() -> list[Heard]:
-        ears = calm()
-        with ears.listening():
+    def days() -> list[Received]:
+        pair = quiet_pair()
+        with pair.listening():
             for line, lasts in (("fail disk node1 web1", 200.0), ("reboot node2", 300.0), ("spoil node1 space", 200.0)):
-                ears.do(line)
-                ears.wait(lasts)
-        return ears.heard
+                pair.do(line)
+                pair.wait(lasts)
+        return pair.heard
     assert [one.subject.split(";")[0] for one in heard(days)] == [
         "lab: critical: web1: its disk on node1 has failed", "lab: warning: node1: /etc/space: wrong"]
 

@@ -33,7 +33,7 @@ def cut(world: PoweredWorld, seconds: list[float]) -> None:
     """The power of each UPS fails for so long."""
     for ups, length in zip(world.upses, seconds, strict=True):
         if length:
-            world.say("ups", f"the power of {' and '.join(ups.nodes)} fails for {length:.1f} s")
+            world.note("ups", f"the power of {' and '.join(ups.nodes)} fails for {length:.1f} s")
             ups.fail()
             world.clock.after(length, None, setattr, ups, "mains", True)
     world.until(lambda: all(ups.mains for ups in world.upses), max(seconds) + 1)
@@ -193,7 +193,7 @@ def test_a_ups_in_bypass_does_not_end_a_failover() -> None:
     def steps(world: PoweredWorld) -> None:
         world.upses[0].more = "BYPASS"
         world.run(TIMER + 1)
-        world.calm.disturbed()
+        world.reboots.disturbed()
         Machine.off(world.node("node1"), "loses its power")
         world.run(50)
         assert not world.ends and set(world.node("node2").guests) == set(world.mirrors), world.story()
@@ -220,7 +220,7 @@ def test_a_node_in_standby_for_its_battery_takes_over_from_a_peer_without_lan() 
         world.upses[0].fail()
         assert world.until(lambda: not world.node("node1").guests, 90)
         world.run(5)
-        world.wires.ports["node2", "production"].carrier = False
+        world.networks.ports["node2", "production"].carrier = False
         assert world.until(lambda: set(world.node("node1").guests) == set(world.mirrors), 40), world.story()
         assert not stops(world)
     story(1, steps)

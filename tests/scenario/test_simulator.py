@@ -64,7 +64,7 @@ def test_what_can_be_supposed_can_be_seen(name: str, value: str) -> None:
 
 
 def test_a_finding_is_shrunk_to_an_end(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A run tells the moments at which its steps came, with the noise of floating point."""
+    """A run returns the times of its steps with the noise of floating point."""
     def again(_searcher: Searcher, steps: Steps, seed: int, lag: float, base: int) -> Found | None:
         played = [(gap + 2e-14, line) for gap, line in steps]
         return Found("1.00 broken", played, base, seed, lag) if "hang node1" in str(steps) and len(steps) > 1 else None

@@ -42,7 +42,7 @@ def arrivals(world, vms, node, limit):
     begun, out = world.now, {}
     while len(out) < len(vms) and world.now < begun + limit:
         world.run(1)
-        world.calm.look()
+        world.reboots.look()
         out |= {vm: world.now - begun for vm in vms if vm not in out and runs_on(world, vm, node)}
     assert not world.judge.found, world.story()
     assert set(out) == set(vms), world.story()
@@ -60,7 +60,7 @@ def test_a_reboot_restarts_no_guest_and_takes_the_time_of_the_forecast(hardware)
     faults.do(world, parse_step("reboot node1"))
     took = max(arrivals(world, guests_of(world, "node1"), "node2", 1800).values())
     print(f"forecast {before.seconds:.0f} s, took {took:.0f} s, pause {max(world.judge.longest.values()):.1f} s")
-    assert not world.calm.boots and not before.too_slow
+    assert not world.reboots.boots and not before.too_slow
     assert before.seconds == pytest.approx(took, rel=0.25)
     assert max(world.judge.longest.values()) < 4.5
 
@@ -71,8 +71,8 @@ def test_after_a_lost_lan_every_guest_is_back_within_four_minutes(hardware):
     world = site(hardware)
     faults.do(world, parse_step("unplug node1 production"))
     times = arrivals(world, guests_of(world, "node1"), "node2", 240)
-    print(f"last guest after {max(times.values()):.0f} s; restarted: {sorted(world.calm.boots)}")
-    assert set(world.calm.boots) <= {"web1", "vm10", "vm11"}
+    print(f"last guest after {max(times.values()):.0f} s; restarted: {sorted(world.reboots.boots)}")
+    assert set(world.reboots.boots) <= {"web1", "vm10", "vm11"}
 
 
 @pytest.mark.hours
@@ -82,7 +82,7 @@ def test_a_failback_slows_no_guest_by_half_for_more_than_a_minute(hardware):
     faults.do(world, parse_step("panic node1"))
     vms = guests_of(world, "node1")
     arrivals(world, vms, "node2", 30)
-    world.calm.boots.clear()
+    world.reboots.boots.clear()
     longest = 0.0
     for _ in range(1500):
         world.run(1)
@@ -93,7 +93,7 @@ def test_a_failback_slows_no_guest_by_half_for_more_than_a_minute(hardware):
     away = [vm for vm in vms if not runs_on(world, vm, "node1")]
     print(f"slowed for {longest:.0f} s; away: {away}")
     assert longest <= 60
-    assert away in ([], ["web1"]) and not world.calm.boots
+    assert away in ([], ["web1"]) and not world.reboots.boots
     assert world.healthy() and not world.judge.found
 
 
@@ -109,5 +109,5 @@ def test_a_reboot_with_too_little_time_migrates_the_important_guest_and_what_els
     faults.do(world, parse_step("reboot node1"))
     times = arrivals(world, guests_of(world, "node1"), "node2", 1560)
     assert min(times, key=times.get) == "vm10"
-    assert set(world.calm.boots) == set(before.too_slow) and len(before.too_slow) == 8
+    assert set(world.reboots.boots) == set(before.too_slow) and len(before.too_slow) == 8
     assert not any("stays" in line for _, _, line in world.lines), "no migration was begun in vain"

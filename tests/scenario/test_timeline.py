@@ -14,16 +14,16 @@ FAULT: Event = (1.0, "node1", "== hang node1")
 AHEAD: Event = (2.149, "node2", "web1: is ahead")
 RUNS: Event = (2.151, "node2", "web1: its QEMU runs")
 OTHER: Event = (2.3, "node2", "web2: its QEMU runs")
-TOLD = [FAULT, AHEAD, RUNS, OTHER]
+EVENTS = [FAULT, AHEAD, RUNS, OTHER]
 
 
-def told(events: list[Event], kept: str = "", pause: float = 3.249) -> str:
+def render(events: list[Event], kept: str = "", pause: float = 3.249) -> str:
     judge = SimpleNamespace(pauses=lambda: [("web1", pause, False), ("web2", 0.4, True)])
     return timeline(cast(World, SimpleNamespace(events=events, now=9.0, judge=judge)), kept)
 
 
 def test_a_timeline_is_read() -> None:
-    assert told(TOLD).splitlines() == [
+    assert render(EVENTS).splitlines() == [
         "   1.0  node1  == hang node1",
         "   2.1  node2  web1: is ahead",
         "   2.2  node2  web1: its QEMU runs",
@@ -33,21 +33,21 @@ def test_a_timeline_is_read() -> None:
 
 @pytest.mark.parametrize("shift", [-0.09, -0.001, 0.001, 0.09])
 def test_a_small_shift_changes_no_line(shift: float) -> None:
-    moved = [(time + shift, node, line) for time, node, line in TOLD]
-    assert told(moved, told(TOLD), 3.249 + shift) == told(TOLD)
+    moved = [(time + shift, node, line) for time, node, line in EVENTS]
+    assert render(moved, render(EVENTS), 3.249 + shift) == render(EVENTS)
 
 
 def test_whose_guest_comes_first_changes_no_line() -> None:
-    assert told([FAULT, (2.1, *OTHER[1:]), AHEAD, RUNS], told(TOLD)) != told(TOLD)
-    assert told([FAULT, (2.2, *OTHER[1:]), AHEAD, (2.25, *RUNS[1:])], told(TOLD)) == told(TOLD)
+    assert render([FAULT, (2.1, *OTHER[1:]), AHEAD, RUNS], render(EVENTS)) != render(EVENTS)
+    assert render([FAULT, (2.2, *OTHER[1:]), AHEAD, (2.25, *RUNS[1:])], render(EVENTS)) == render(EVENTS)
 
 
 @pytest.mark.parametrize("events", [
-    [FAULT, AHEAD, RUNS], [*TOLD, OTHER], [FAULT, AHEAD, RUNS, (2.5, *OTHER[1:])],
+    [FAULT, AHEAD, RUNS], [*EVENTS, OTHER], [FAULT, AHEAD, RUNS, (2.5, *OTHER[1:])],
     [FAULT, (2.149, *RUNS[1:]), (2.151, *AHEAD[1:]), OTHER]], ids=["less", "more", "later", "in another order"])
 def test_what_happens_otherwise_is_told(events: list[Event]) -> None:
-    assert told(events, told(TOLD)) != told(TOLD)
+    assert render(events, render(EVENTS)) != render(EVENTS)
 
 
 def test_a_longer_pause_is_told() -> None:
-    assert "web1 3.5 s" in told(TOLD, told(TOLD), 3.5)
+    assert "web1 3.5 s" in render(EVENTS, render(EVENTS), 3.5)

@@ -22,7 +22,7 @@ WAITED = re.compile(r"(web\d) (\d+\.\d) s")
 
 
 def timeline(world: World, kept: str) -> str:
-    """Of a run that has ended; `kept` is what the file says now."""
+    """The timeline of a finished run. `kept` is the one in the file."""
     known = defaultdict[tuple[str, str], list[float]](list)
     for match in LINE.finditer(kept):
         known[match[2], match[3]].append(float(match[1]))

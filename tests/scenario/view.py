@@ -72,7 +72,7 @@ class Look:
             self.decision = match[1]
 
     def sees(self, wanted: str) -> bool:
-        """Does the line of the file `links` say all of that?"""
+        """Does the file `links` hold all these facts?"""
         return set(wanted.split(",")) <= set(self.links.split())
 
     def even(self) -> bool:
@@ -82,7 +82,7 @@ class Look:
 
 
 class View:
-    """A pair during one scenario: who was told to do what, and what can be seen of it."""
+    """What can be seen of a pair during one scenario, and which nodes the scenario has hung or booted."""
 
     def __init__(self, pair: Pair, world: World) -> None:
         self.pair, self.world = pair, world
@@ -131,7 +131,7 @@ class View:
         return bool(before) and before[-1].node == other(node)
 
     def running(self, vm: str) -> set[str]:
-        """Where a guest runs now: who printed lately, unless the other one began after it had ended."""
+        """The nodes on which the guest printed lately, unless the other node began after it had ended."""
         recent = self.dots(vm, time.monotonic() - self.world.window)
         first = {node: min((dot.time for dot in recent if dot.node == node), default=0.0) for node in NODES}
         return {dot.node for dot in recent if dot.time >= first[other(dot.node)]}

@@ -60,8 +60,8 @@ class Seen:
 def signature(world: World) -> str:
     """Everything that what follows can depend on, ages to half a second."""
     ports = [(key, port.carrier, port.lost_in, port.lost_out, port.filter_in, port.filter_out, port.address, port.delay)
-             for key, port in world.wires.ports.items()]
-    parts = [repr(sorted(ports)), repr((world.wires.switch, world.wires.ping_address))]
+             for key, port in world.networks.ports.items()]
+    parts = [repr(sorted(ports)), repr((world.networks.switch, world.networks.ping_address))]
     for name, machine in world.machines.items():
         parts.append(f"{name} {machine.on} {machine.life.hung}")
         parts.append(repr(sorted(machine.var.everything().items())))
@@ -73,7 +73,7 @@ def signature(world: World) -> str:
         for side in machine.sides():
             meta = side.meta
             flags = meta.bitmap != 0, meta.primary, meta.peer_outdated, len(side.unacknowledged)
-            parts.append(f"{side.word()} {flags}")
+            parts.append(f"{side.drbd()} {flags}")
     for mirror in world.mirrors.values():
         contents = [side.content for side in mirror.sides.values()]
         newest = [mirror.history.contains(content, mirror.history.acknowledged) for content in contents]
@@ -151,7 +151,7 @@ class Walk:
 def worker(depth: int, end: float, seen: Seen, part: int, parts: int) -> Tally:
     """Every so-many-th first fault."""
     world = healthy(0)
-    world.watch.strict = True
+    world.deadlines.strict = True
     pass_time(world, EVERY)
     return Walk(depth, end, seen, part, parts).below(world, InForce(), [], depth)
 

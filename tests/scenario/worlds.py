@@ -22,7 +22,7 @@ class World:
     every: float  # between two looks of a watcher
     patience: float  # for one look at a node
     asks: bool  # what a node decides is asked anew; where that takes seconds, its last decision is read
-    settings: Mapping[str, object]  # of kisscluster.conf, where a scenario says nothing else
+    settings: Mapping[str, object]  # of kisscluster.conf, unless a scenario sets others
     guests: Mapping[str, object]  # the same for each guest
 
     def bound(self, seconds: float) -> float:
@@ -37,7 +37,7 @@ WORLDS = {
         World("container", factor=1.25, lag=2.0, window=1.5, calm=3.0, start=1.0, poll=0.1, every=0.25, patience=5.0,
               asks=True, settings=setup.SETTINGS, guests=setup.GUESTS),
         # by tcg a command takes a second or two instead of a twentieth, and a failover starts ten of them; how fast it
-        # is there is for make bench to say
+        # is there is measured by make bench
         World("virtual", factor=2.0, lag=45.0, window=3.0, calm=5.0, start=20.0, poll=0.5, every=2.0, patience=15.0,
               asks=False, settings=setup.SLOW, guests=setup.KVM_GUESTS),
     )

@@ -115,7 +115,7 @@ class Task(greenlet):
             self.ended(result)
 
     def resume(self, value: object) -> None:
-        """Let it go on, in the hub's next moment."""
+        """Switch to this process."""
         if self.paused:
             self.missed = True
         elif not self.gone:
@@ -157,7 +157,7 @@ def hang(life: Life) -> None:
 
 
 def wake(clock: Clock, life: Life) -> None:
-    """It goes on; what was due meanwhile happens now, in its order."""
+    """The machine resumes. What was due meanwhile happens now, in its order."""
     life.hung = False
     deferred, life.deferred = life.deferred, []
     for action, arguments in deferred:

@@ -60,8 +60,8 @@ def here() -> Machine:
     return machine
 
 
-class Hand(Runner):
-    """The door to other programs."""
+class SimRunner(Runner):
+    """Runs other programs on the simulated machine."""
 
     def query(self, *argv: str) -> Completed:
         return here().execute(argv, self.timeout)
@@ -91,8 +91,8 @@ class SimCall(Call):
         self.run, self.state, self.config_file = machine.run, machine.var, machine.config.file
         self.words = list(task.argv)
         self.given = task.environment
-        self.runner = Hand(self.dry, False, self.timeout)
-        self.said: dict[str, object] = {}
+        self.runner = SimRunner(self.dry, False, self.timeout)
+        self.answered: dict[str, object] = {}
 
     @property
     def environment(self) -> dict[str, str]:  # type: ignore[override]
@@ -100,10 +100,10 @@ class SimCall(Call):
         return {"SYSTEMD_EXEC_PID": str(os.getpid()), **self.given}
 
     def answer(self, **facts: object) -> None:
-        self.said = facts
+        self.answered = facts
 
     def log(self, line: str, level: int = 0) -> None:
-        here().say(f"{self.program}: {line}")
+        here().note(f"{self.program}: {line}")
 
     def syslog(self, line: str, level: int = 0) -> None:
         self.log(line)

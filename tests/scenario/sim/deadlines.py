@@ -1,4 +1,4 @@
-"""What must come true in time: sampled while a run goes on, beside what the judge sees at every write."""
+"""The promises that have a time limit. They are sampled during a run; judge.py checks each write."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from tests.scenario.language import NODES
 from tests.scenario.sim.guests import RECENT
-from tests.scenario.sim.permissions import GOOD, Tickets
+from tests.scenario.sim.permissions import GOOD, Permissions
 
 if TYPE_CHECKING:
     from tests.scenario.sim.machine import Machine
@@ -14,32 +14,32 @@ if TYPE_CHECKING:
 
 EVERY = 0.2  # seconds between two looks
 BLIND = 1.0  # seconds of the one double fault that cannot be survived without fencing
-IDLE = 5.0  # seconds in which a guest starts that could: what is left of it is stopped, and the lull tells
-FROZEN = 12.0  # seconds in which writes go on when the peer gives its word; a lost handler is noticed after 6
+IDLE = 5.0  # seconds in which a guest must start if it can
+FROZEN = 12.0  # seconds in which writes resume if the peer yields; a lost handler is noticed after 6
 STOPPING = 60.0  # seconds after which a guest that ignores its stop_timeout of one second is surely gone
 SOUND = 6.0  # seconds for which a node was well when its peer died: it knows all that there is to know
 ALONE = 12.0  # seconds in which it then runs what the peer ran
 STILL = 25.0  # seconds in which a guest writes again, wherever, when the newest copy is on a node that may use it
 HEARD = 3.0  # seconds after which nodes that hear each other know where a guest runs
-TOLD = 2.0  # seconds, and LATE, after which everybody knows that a node has no LAN
+LAN_KNOWN = 2.0  # seconds, and LATE, after which everybody knows that a node has no LAN
 WOKEN = 1.8  # seconds in which a command that was woken looks, unless it runs; one that failed is held back for one
 LATE = 3.5  # seconds that a decision to stop may lag behind what was true
 HELD = 4.0  # seconds more where a command was kept standing still
 
 
-class Watch:
+class Deadlines:
     """The promises with a time in them."""
 
     def __init__(self, world: World) -> None:
         self.world = world
-        self.tickets = Tickets(world)
+        self.permissions = Permissions(world)
         self.strict = False  # at the nominal pace only
         self.blind = 0.0
         self.idle: dict[str, float] = {}  # VM: since when it could run
         self.frozen: dict[str, float] = {}
         self.lost: dict[str, float] = {}  # node: since when it reaches nobody on the LAN
         self.sound: dict[str, float] = {}  # node: since when it is well, with its LAN, and has not stood still
-        self.last: dict[tuple[str, str], bool] = {}  # (node, VM): could it have gone on, had its peer died then?
+        self.last: dict[tuple[str, str], bool] = {}  # (node, VM): could it have continued, had its peer died then?
         self.heirs: set[tuple[str, str]] = set()  # (node, VM): whose peer died then
         self.heard = 0.0  # since when both hear each other
         self.good: dict[tuple[str, str], float] = {}  # (node, VM): when it last could have been given up there
@@ -47,19 +47,19 @@ class Watch:
     def look(self) -> None:
         """Once in EVERY seconds."""
         world = self.world
-        world.calm.look()
+        world.reboots.look()
         world.hangs.look()
         if not self.hear_each_other():
             self.heard = world.now
-        self.blind = self.blind + EVERY if world.nobody_can_tell() else 0.0
+        self.blind = self.blind + EVERY if world.is_split() else 0.0
         if self.blind > BLIND:
             world.judge.excuse()
         if world.judge.excused:
             return
-        self.tickets.look()
+        self.permissions.look()
         for node in NODES:
-            late = world.wires.ports[node, "production"].delay > 1
-            if not late and (world.wires.reaches_switch(node) or world.wires.both_ways("production")):
+            late = world.networks.ports[node, "production"].delay > 1
+            if not late and (world.networks.reaches_switch(node) or world.networks.both_ways("production")):
                 self.lost.pop(node, None)
             else:
                 self.lost.setdefault(node, world.now)
@@ -68,13 +68,13 @@ class Watch:
             else:
                 self.sound.setdefault(node, world.now)
         for vm in world.mirrors:
-            said = any(stopped(machine, vm) for machine in world.machines.values())
+            stop_wanted = any(stopped(machine, vm) for machine in world.machines.values())
             self._bound(self.idle, vm, IDLE, self._could_run(vm), "does not run, though it could on")
             self._bound(self.frozen, vm, FROZEN, self._could_thaw(vm), "stays frozen, though its peer lives, on")
-            self._bound(self.idle, f"{vm} still", STILL, self._could_go_on(vm), "stands still, with all data on")
+            self._bound(self.idle, f"{vm} still", STILL, self._could_continue(vm), "stands still, with all data on")
             self._bound(self.idle, f"{vm} alone", ALONE, self._inherits(vm), "waits for a person without having to")
             for node in NODES:
-                if said or self._can_be_given(node, vm):
+                if stop_wanted or self._can_be_given(node, vm):
                     self.good[node, vm] = world.now
                 self._stopping(world.machines[node], vm)
         for node in NODES:
@@ -84,7 +84,7 @@ class Watch:
         if not where:
             since.pop(name, None)
         elif self.world.now < self.world.held:
-            since[name] = self.world.now  # whoever is kept standing still is not late
+            since[name] = self.world.now  # a stalled command is not late
         elif self.strict and self.world.now - since.setdefault(name, self.world.now) > limit:
             self.world.violated(f"{name} {what} {where}")
 
@@ -110,33 +110,33 @@ class Watch:
             return ""
         for node in NODES:
             machine, side = world.machines[node], mirror.sides[node]
-            word = side.word()
-            if not self._well(node) or side.broken or word is None or word.frozen:
+            drbd = side.drbd()
+            if not self._well(node) or side.broken or drbd is None or drbd.frozen:
                 continue
             decision = world.status(node)["decision"]
             if decision not in ("all", "home"):
                 continue
             newest = mirror.history.contains(side.content, mirror.history.acknowledged)
             peer = world.machines[machine.peer]
-            asked = self._well(peer.name) and peer.var.peek(f"ahead/{vm}") is None  # who is there must give its word
+            asked = self._well(peer.name) and peer.var.peek(f"ahead/{vm}") is None  # a living peer must yield
             apart = machine.var.peek(f"ahead/{vm}") is not None and (not peer.on or asked)
             home = decision == "all" or node == world.home(vm)
-            if newest and (word.even and home or not word.connected and apart and word.disk in GOOD):
+            if newest and (drbd.even and home or not drbd.connected and apart and drbd.disk in GOOD):
                 return node
         return ""
 
-    def _could_go_on(self, vm: str) -> str:
+    def _could_continue(self, vm: str) -> str:
         """The node that is ahead with every write, while the peer is off or hears it, and has no better claim."""
         world, mirror = self.world, self.world.mirrors[vm]
         if world.now - world.judge.last.get(vm, 0.0) < RECENT:
             return ""
         for node in NODES:
             machine, side = world.machines[node], mirror.sides[node]
-            peer, word = world.machines[machine.peer], side.word()
+            peer, drbd = world.machines[machine.peer], side.drbd()
             there = not peer.on or self._well(peer.name) and self.hear_each_other()
-            if not (self._well(node) and there and word and word.disk in GOOD) or side.broken:
+            if not (self._well(node) and there and drbd and drbd.disk in GOOD) or side.broken:
                 continue
-            others = side.peer.word()
+            others = side.peer.drbd()
             rival = others and others.disk in GOOD and peer.var.peek(f"ahead/{vm}") is not None
             rival = rival or others and others.waiting and others.disk not in GOOD  # frozen until its cable is back
             held = any(stopped(each, vm) or _ended(each, vm) for each in (machine, peer) if each.on)
@@ -147,7 +147,7 @@ class Watch:
         return ""
 
     def started(self, machine: Machine, vm: str) -> None:
-        """Its QEMU begins: nobody starts a second one beside a guest that he hears of, whatever has happened before."""
+        """A QEMU starts. No node may start a guest that it knows to run on the peer."""
         world = self.world
         lately = world.now - max(self.heard, world.held) <= HEARD
         if not self.strict or vm not in world.machines[machine.peer].guests or lately:
@@ -163,10 +163,10 @@ class Watch:
     def _sound(self, node: str) -> bool:
         machine = self.world.machines[node]
         held = (machine.var.peek("words/maintenance") or "").startswith("yes")
-        return self._well(node) and self.world.wires.answered_in_time(node) and not held
+        return self._well(node) and self.world.networks.answered_in_time(node) and not held
 
     def _inherits(self, vm: str) -> str:
-        """The node that may go on alone by its peer's death, and has not; who fences may take as long as that does."""
+        """The node that should have taken the guest from its dead peer. Fencing has no time limit."""
         if self.world.fences:
             return ""
         for node in NODES:
@@ -184,7 +184,7 @@ class Watch:
         return ""
 
     def _agreed(self, vm: str) -> bool:
-        """Both run, hear each other and say that the copies are the same."""
+        """Both nodes run, hear each other and report equal copies."""
         machines = self.world.machines.values()
         well = all(machine.on and machine.daemon and machine.run.peek(f"even/{vm}") is not None for machine in machines)
         return well and self.world.mirrored() and self.hear_each_other()
@@ -194,19 +194,19 @@ class Watch:
         world, mirror = self.world, self.world.mirrors[vm]
         for node in NODES:
             side, peer = mirror.sides[node], mirror.sides[node].peer
-            word = side.word()
-            if word is None or not word.waiting or word.disk != "UpToDate" or word.connection == "StandAlone":
+            drbd = side.drbd()
+            if drbd is None or not drbd.waiting or drbd.disk != "UpToDate" or drbd.connection == "StandAlone":
                 continue
-            others = peer.word()
+            others = peer.drbd()
             there = self._well(node) and self._well(peer.node) and self.hear_each_other()
             newest = mirror.history.contains(side.content, mirror.history.acknowledged)
-            gone_on = world.machines[peer.node].var.peek(f"ahead/{vm}") is not None
-            if there and newest and others and not others.primary and not gone_on:
+            peer_ahead = world.machines[peer.node].var.peek(f"ahead/{vm}") is not None
+            if there and newest and others and not others.primary and not peer_ahead:
                 return node
         return ""
 
     def hear_each_other(self) -> bool:
-        """By the words of both."""
+        """Both nodes report the same network as up."""
         links = [machine.run.peek("links") or "" for machine in self.world.machines.values()]
         return any(all(f"{network}=up" in line for line in links) for network in ("storage", "production"))
 
@@ -215,10 +215,10 @@ class Watch:
     def _can_be_given(self, node: str, vm: str) -> bool:
         """Both copies good, its peer well and with a LAN, or not both without one since the same moment."""
         world = self.world
-        words = [side.word() for side in world.mirrors[vm].sides.values()]
+        states = [side.drbd() for side in world.mirrors[vm].sides.values()]
         peer = world.machines[node].peer
-        takes = self._well(peer) and world.now - self.lost.get(peer, world.now) <= TOLD
-        return all(word and word.even for word in words) and takes and not self._together()
+        takes = self._well(peer) and world.now - self.lost.get(peer, world.now) <= LAN_KNOWN
+        return all(drbd and drbd.even for drbd in states) and takes and not self._together()
 
     def _together(self) -> bool:
         """Did both lose their LAN in the same moment? Then nothing is gained by moving."""
@@ -232,9 +232,9 @@ class Watch:
         late = LATE + (HELD if world.now - world.held <= LATE else 0.0)
         lately = self._can_be_given(machine.name, vm) or world.now - self.good.get((machine.name, vm), -99.0) <= late
         if stopped(machine, vm):
-            world.calm.ended.add(vm)
+            world.reboots.ended.add(vm)
         elif not twice:
-            world.calm.stops(machine, vm)
+            world.reboots.stops(machine, vm)
         if self.strict and not (lately or twice or world.judge.excused or stopped(machine, vm)):
             world.violated(f"{vm} is stopped on {machine.name}, though its peer cannot take it")
 
@@ -244,8 +244,8 @@ class Watch:
             self.idle.pop(f"stop {machine.name} {vm}", None)
             return
         since = self.idle.setdefault(f"stop {machine.name} {vm}", self.world.now)
-        word = self.world.mirrors[vm].sides[machine.name].word()
-        frozen = word is None or word.frozen or any(each.life.hung or each.disk_troubled
+        drbd = self.world.mirrors[vm].sides[machine.name].drbd()
+        frozen = drbd is None or drbd.frozen or any(each.life.hung or each.disk_troubled
                                                     for each in self.world.machines.values() if each.on)
         if frozen:
             self.idle[f"stop {machine.name} {vm}"] = self.world.now
@@ -260,7 +260,7 @@ def _ended(machine: Machine, vm: str) -> bool:
 
 
 def stopped(machine: Machine, vm: str) -> bool:
-    """Did a person say so, as far as this node knows?"""
-    words = [machine.var.peek(f"words/stopped/{vm}"), machine.run.peek(f"local/stopped/{vm}"),
+    """Did an administrator stop the guest, as far as this node knows?"""
+    states = [machine.var.peek(f"words/stopped/{vm}"), machine.run.peek(f"local/stopped/{vm}"),
              machine.run.peek(f"peer/local/stopped/{vm}")]
-    return any((word or "").startswith("yes") for word in words)
+    return any((drbd or "").startswith("yes") for drbd in states)

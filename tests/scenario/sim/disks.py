@@ -50,7 +50,7 @@ class Pace:
 
 @dataclass
 class History:
-    """Which write replaced which, and the last one that a guest was told is on disk."""
+    """Which write replaced which, and the last write that was acknowledged to a guest."""
 
     parents: dict[int, int] = field(default_factory=dict)
     acknowledged: int = 0
@@ -83,7 +83,7 @@ class Side:
         self.waiting: list[Callable[[], object]] = []
         self.unacknowledged: dict[int, Callable[[bool], object]] = {}
         self.asking: Task | None = None
-        self.told: tuple[Role, Disk, int] | None = None
+        self.announced: tuple[Role, Disk, int] | None = None
 
     @property
     def peer(self) -> Side:
@@ -91,7 +91,7 @@ class Side:
 
     # What can be seen
 
-    def word(self) -> Drbd | None:
+    def drbd(self) -> Drbd | None:
         """As /proc/drbd has it; None while the resource is not up."""
         if self.state is None:
             return None
@@ -118,7 +118,7 @@ class Side:
         if self.state is None:
             return
         if self.linked_to and self.linked_to.state and self.linked_to.state.disk is Disk.DISKLESS:
-            # a peer without a disk is told of a new identifier as soon as there is one, not a slow message later
+            # a peer without a disk learns a new identifier at once, not with the next message
             self.linked_to.state.exposed = self.state.meta.current
         self.state = self.life = None
         self.waiting.clear()
@@ -144,11 +144,11 @@ class Side:
             return
         if state.disk is Disk.OUTDATED:
             self.outdated = self.mirror.clock.now
-        told = (state.role, state.disk, state.meta.current)
-        if self.linked_to and told != self.told:
-            self.told = told
-            self._send(lambda peer: peer._peer_is(*told))
-        self._let_go()
+        announced = (state.role, state.disk, state.meta.current)
+        if self.linked_to and announced != self.announced:
+            self.announced = announced
+            self._send(lambda peer: peer._peer_is(*announced))
+        self._release_writes()
         self.mirror.changed(self)
 
     def _peer_is(self, role: Role, disk: Disk, current: int) -> None:
@@ -180,7 +180,7 @@ class Side:
             self.state.disk = Disk.OUTDATED
             self.settle(self.state.disconnect())
 
-    def _let_go(self) -> None:
+    def _release_writes(self) -> None:
         state = self.state
         if state is None or state.frozen:
             return
@@ -225,7 +225,7 @@ class Side:
 
     def joined(self, peer: Side, connection: object) -> None:
         """The handshake went well on both sides."""
-        self.linked_to, self.connection, self.told, self.released = peer, connection, None, False
+        self.linked_to, self.connection, self.announced, self.released = peer, connection, None, False
         for number in list(self.unacknowledged):
             self._replicate(number)
 
@@ -353,7 +353,7 @@ class Side:
         return self.mirror.clock.wait()
 
     def need(self) -> Resource:
-        """The resource, or what drbdadm says where it is not up."""
+        """The resource, or drbdadm's error if it is down."""
         if self.state is None:
             raise Refused(10, f"{self.mirror.name}: Failure: (158) Unknown resource")
         return self.state
@@ -382,7 +382,7 @@ class Side:
             self.reattach()
 
     def allow_two_primaries(self, allowed: bool) -> None:
-        """`drbdadm net-options --allow-two-primaries=`, which the kernel tells its peer."""
+        """`drbdadm net-options --allow-two-primaries=`, which the kernel passes to its peer."""
         state = self.need()
         both = state.role is state.peer_role is Role.PRIMARY
         if state.conn is Conn.STANDALONE or both and not allowed:
@@ -409,12 +409,12 @@ class Side:
             self.settle()
 
     def reattach(self) -> None:
-        """The disk below is there again [drbd_adm_attach]: its meta-data say how old it is, a living peer mends it."""
+        """The disk below is back [drbd_adm_attach]. Its meta-data give its age, and a living peer resyncs it."""
         state, peer = self.state, self.linked_to
         if state is None or state.disk is not Disk.DISKLESS:
             return
         if peer and (peer.linked_to is not self or peer.state and peer.state.peer_disk is not Disk.DISKLESS):
-            return  # the word that it failed, or that the connection ended, is still on its way
+            return  # the peer has not yet learned that the disk failed, or that the connection ended
         alone = peer is None or peer.state is None or not state.linked or peer.state.disk is Disk.DISKLESS
         if state.role is Role.PRIMARY and alone:
             if state.exposed != self.meta.current:
@@ -481,7 +481,7 @@ class Side:
         if state.replicating:
             self._replicate(number)
         else:
-            self._let_go()
+            self._release_writes()
 
     def _replicate(self, number: int) -> None:
         def arrived(peer: Side) -> None:
@@ -528,7 +528,7 @@ class Mirror:
         return next(self._identifiers)
 
     def acknowledge(self, side: Side, number: int) -> None:
-        """The guest is told that this write is on disk."""
+        """Acknowledge this write to the guest."""
         good = self.history.contains(number, self.history.acknowledged)
         self.history.acknowledged = max(self.history.acknowledged, number) if good else number
         self.acknowledged(side, number, good)

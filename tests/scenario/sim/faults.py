@@ -24,7 +24,7 @@ def do(world: World, step: Step) -> None:
     node = step.words[0] if step.words and step.words[0] in world.machines else ""
     world.log(node or "pair", f"== {step}")
     if step.verb not in PLANNED:
-        world.calm.disturbed()
+        world.reboots.disturbed()
     FAULTS[step.verb](world, *step.words)
     world.rechecked()
 
@@ -55,34 +55,34 @@ def _wake(world: World, node: str) -> None:
 
 def _carrier(up: bool) -> Callable[[World, str, str], None]:
     def change(world: World, node: str, network: str) -> None:
-        world.wires.ports[node, network].carrier = up
+        world.networks.ports[node, network].carrier = up
         if network == "storage":  # one cable: both ends see it
             other = world.machines[node].peer
-            world.wires.ports[other, network].carrier = up
+            world.networks.ports[other, network].carrier = up
     return change
 
 
 def _drop(world: World, node: str, network: str, way: str) -> None:
-    port = world.wires.ports[node, network]
+    port = world.networks.ports[node, network]
     port.lost_in |= way in ("in", "")
     port.lost_out |= way in ("out", "")
 
 
 def _filter(world: World, node: str, network: str, way: str) -> None:
-    port = world.wires.ports[node, network]
+    port = world.networks.ports[node, network]
     port.filter_in |= way in ("in", "")
     port.filter_out |= way in ("out", "")
 
 
 def _address(there: bool) -> Callable[[World, str, str], None]:
     def change(world: World, node: str, network: str) -> None:
-        world.wires.ports[node, network].address = there
+        world.networks.ports[node, network].address = there
     return change
 
 
 def _card(world: World, node: str, state: str) -> None:
     """That of the production network, as Intel AMT does."""
-    world.wires.ports[node, "production"].card = state == "answers"
+    world.networks.ports[node, "production"].card = state == "answers"
 
 
 def _old_machine(world: World, node: str) -> None:
@@ -90,19 +90,19 @@ def _old_machine(world: World, node: str) -> None:
 
 
 def _delay(world: World, node: str, network: str, seconds: str) -> None:
-    world.wires.ports[node, network].delay = float(seconds)
+    world.networks.ports[node, network].delay = float(seconds)
 
 
 def _duplicate(world: World, node: str, network: str) -> None:
-    world.wires.ports[node, network].twice = True
+    world.networks.ports[node, network].twice = True
 
 
 def _reorder(world: World, node: str, network: str) -> None:
-    world.wires.ports[node, network].shuffled = True
+    world.networks.ports[node, network].shuffled = True
 
 
 def _narrow(world: World, node: str, network: str) -> None:
-    world.wires.ports[node, network].narrow = True
+    world.networks.ports[node, network].narrow = True
 
 
 def _load(world: World, vm: str, rate: str) -> None:
@@ -115,22 +115,22 @@ def _link(world: World, mbit: str) -> None:
 
 
 def _pass(world: World, node: str, network: str) -> None:
-    port = world.wires.ports[node, network]
-    world.wires.ports[node, network] = Port(carrier=port.carrier, address=port.address, card=port.card)
+    port = world.networks.ports[node, network]
+    world.networks.ports[node, network] = Port(carrier=port.carrier, address=port.address, card=port.card)
 
 
 def _part(parted: bool) -> Callable[[World, str], None]:
     def change(world: World, _: str) -> None:
-        world.wires.parted = parted
+        world.networks.parted = parted
     return change
 
 
 def _switch(world: World, state: str) -> None:
-    world.wires.switch = state == "on"
+    world.networks.switch = state == "on"
 
 
 def _ping_address(world: World, state: str) -> None:
-    world.wires.ping_address = state == "on"
+    world.networks.ping_address = state == "on"
 
 
 def _kill(world: World, node: str, process: str, vm: str) -> None:
@@ -288,8 +288,8 @@ def typed(world: World, machine: Machine, argv: tuple[str, ...], patience: float
 
 
 def _by_hand(world: World, machine: Machine, argv: tuple[str, ...]) -> int:
-    """What people type besides our own commands, as kc-status tells them."""
-    world.calm.disturbed()
+    """The other programs that an administrator types, as kc-status suggests them."""
+    world.reboots.disturbed()
     if argv[0] in ("rm", "touch"):
         for path in argv[1:]:
             if not path.startswith("-"):

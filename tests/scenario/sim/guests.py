@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from tests.scenario.sim.machine import Machine
 
 WRITE = 0.25  # seconds between two writes
-NARROW = 4  # times as long a move takes over a cable that is narrow for it
+NARROW = 4  # a migration takes so many times as long over a narrowed link
 RECENT = 1.5  # seconds within which a running guest has written
 
 
@@ -49,7 +49,7 @@ class Guest:
         self.side.write(self._written)
 
     def _written(self, good: bool) -> None:
-        """The answer; not before this moment is the guest told."""
+        """The write is acknowledged."""
         self.asleep = False
         if self.dying is not None:
             self._gone(self.dying)
@@ -61,14 +61,14 @@ class Guest:
 
     def resume(self) -> None:
         self.stopped = False
-        self._go_on()
+        self._resume_writing()
 
-    def _go_on(self) -> None:
+    def _resume_writing(self) -> None:
         if self.owed and self.status == "running":
             self.owed = False
             self._write()
 
-    def tell(self, command: str) -> None:
+    def obey(self, command: str) -> None:
         """QMP."""
         power = command == "system_powerdown" and self.quick and self.status == "running"
         if not self.stopped and (command == "quit" or power):
@@ -80,18 +80,18 @@ class Guest:
             return
         history = self.side.mirror.history
         peer = self.side.linked_to
-        # who is cut off reads its own disk, and writes nothing
+        # a disconnected node reads its own disk, and writes nothing
         disk = history.acknowledged if peer and peer.linked_to is self.side else self.side.content
         if self.memory is not None and not history.contains(self.memory, disk):
             self.machine.world.violated(f"{self.name} runs on {self.machine.name} with memory older than its disk")
         if self.memory is not None:
-            self.sending = "completed"  # QEMU says that of its own arrival, too
+            self.sending = "completed"  # the receiving QEMU reports that too
         self.memory, self.owed = None, True
         self._set("running")
 
     def _set(self, status: str) -> None:
         self.status = status
-        self._go_on()
+        self._resume_writing()
 
     # Sending its memory
 
@@ -116,7 +116,7 @@ class Guest:
         return {"status": self.sending, **figures} if self.sending else {}
 
     def _narrow(self) -> int:
-        return NARROW if self.machine.world.wires.ports[self.machine.peer, "storage"].narrow else 1
+        return NARROW if self.machine.world.networks.ports[self.machine.peer, "storage"].narrow else 1
 
     def _send(self, link: object) -> None:
         """The migrations from one node share the link."""
@@ -138,7 +138,7 @@ class Guest:
         """It goes home, its node could keep it, and nobody has typed kc-migrate."""
         world, machine = self.machine.world, self.machine
         may_stay = (machine.run.peek("decision") or "").startswith("home")
-        return world.home(self.name) == machine.peer and may_stay and self.name not in world.calm.typed
+        return world.home(self.name) == machine.peer and may_stay and self.name not in world.reboots.typed
 
     def cancel(self) -> None:
         """QMP: it runs on here, unless all was sent."""
@@ -184,7 +184,7 @@ class Guest:
             self.clock.after(self.machine.world.pace.last, self.machine.life, self._the_last, link)
 
     def _the_last(self, link: object) -> None:
-        """The other one has everything, and says so; that word may be lost."""
+        """The receiver has everything. Its confirmation may be lost."""
         target = self._linked(link, self._the_last)
         if target is not None:
             target.memory = self.side.mirror.history.acknowledged
@@ -207,7 +207,7 @@ class Guest:
     def _gone(self, status: int) -> None:
         del self.machine.guests[self.name]
         if self.memory is not None:
-            self.machine.world.calm.lost(self.machine, self.name)
+            self.machine.world.reboots.lost(self.machine, self.name)
         if self.sending == "active":
             self._fail("failed")
         if self.side.state:

@@ -35,7 +35,7 @@ class Hangs:
                 self.allowed[name] = now
             if not (hangs and self.allowed.get(name) == now and self._must_reset(machine)):
                 self.due.pop(name, None)
-            elif now - self.due.setdefault(name, now) > LATEST and self.world.watch.strict:
+            elif now - self.due.setdefault(name, now) > LATEST and self.world.deadlines.strict:
                 self.world.violated(f"{name} keeps a guest waiting for a disk that hangs")
 
     def reset(self, machine: Machine) -> None:
@@ -59,7 +59,7 @@ class Hangs:
             return "its peer's disk hangs too"
         if _flag(peer, "standby") or (_flag(machine, "maintenance") and _flag(peer, "maintenance")):
             return "an administrator has forbidden a failover"
-        if not self.world.wires.reaches_switch(peer.name):
+        if not self.world.networks.reaches_switch(peer.name):
             return "its peer would have no quorum"
         if any(_only_good_copy(side) for side in machine.sides()):
             return "it has the only good copy"
@@ -73,10 +73,10 @@ class Hangs:
         waits = any(side.backing.waited > 2 * timeout for side in in_use)
         heart = machine.units.heartbeat
         beats = machine.daemon is not None and heart is not None and not (heart.paused or machine.life.hung)
-        if not (timeout and waits and beats and world.mirrored() and world.watch.is_sound(peer.name)):
+        if not (timeout and waits and beats and world.mirrored() and world.deadlines.is_sound(peer.name)):
             return False
         marked = any(each.var.names("ahead") or _flag(each, "maintenance") for each in (machine, peer))
-        connected = world.wires.answered_in_time(machine.name) and world.watch.hear_each_other()
+        connected = world.networks.answered_in_time(machine.name) and world.deadlines.hear_each_other()
         return connected and not (marked or machine.run.full)
 
 
@@ -85,7 +85,7 @@ def _flag(machine: Machine, name: str) -> bool:
 
 
 def _only_good_copy(side: Side) -> bool:
-    history, theirs = side.mirror.history, side.peer.word()
+    history, theirs = side.mirror.history, side.peer.drbd()
     if theirs is not None and theirs.disk == "UpToDate" and history.contains(side.peer.content, history.acknowledged):
         return False
     return not side.broken and history.contains(side.content, history.acknowledged)

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 MOST_QUEUED = 200
 
 
-class Bell:
+class Selector:
     """What a selector waits for: somebody put something into one of its queues."""
 
     def __init__(self, machine: Machine) -> None:
@@ -27,14 +27,14 @@ class Bell:
         self.queues: dict[int, tuple[deque[Any], str]] = {}
         self.sleeper: Task | None = None
 
-    def number(self, door: Any) -> int:
+    def number(self, endpoint: Any) -> int:
         """As a file descriptor."""
-        if door not in self.known:
-            self.known.append(door)
-        return self.known.index(door)
+        if endpoint not in self.known:
+            self.known.append(endpoint)
+        return self.known.index(endpoint)
 
-    def register(self, door: Any, _events: int, data: str) -> None:
-        number = door if isinstance(door, int) else self.number(door)
+    def register(self, endpoint: Any, _events: int, data: str) -> None:
+        number = endpoint if isinstance(endpoint, int) else self.number(endpoint)
         self.queues[number] = (self.known[number].queue, data)
 
     def unregister(self, number: int) -> None:
@@ -60,7 +60,7 @@ class Bell:
         return self.ready()
 
 
-class Door:
+class Endpoint:
     """A socket on one of the networks."""
 
     def __init__(self, machine: Machine, network: str = "") -> None:
@@ -87,7 +87,7 @@ class Door:
         return arrives
 
 
-class Socket(Door):
+class Socket(Endpoint):
     """UDP."""
 
     def recvfrom(self, _: int) -> tuple[bytes, tuple[str, int]]:
@@ -99,11 +99,11 @@ class Socket(Door):
         sender = (machine.config.me._asdict()[self.network], machine.config.port)
         if machine.world.old:
             machine.world.old.hear(machine, self.network, datagram)
-        machine.world.wires.send(machine.name, machine.peer, self.network,
+        machine.world.networks.send(machine.name, machine.peer, self.network,
                                  lambda: machine.world.machines[machine.peer].arrived(self.network, datagram, sender))
 
 
-class Frames(Door):
+class Frames(Endpoint):
     """cluster/heartbeat/ethernet.py's Frames over the wires; an interface is called like its network."""
 
     def __init__(self, machine: Machine) -> None:
@@ -125,14 +125,14 @@ class Frames(Door):
     def send(self, network: str, datagram: bytes, _: bool) -> None:
         machine = self.machine
         card = f"{machine.name}{network[0]}".encode()
-        said = (datagram, network, card)
+        frame = (datagram, network, card)
         if machine.world.old:
             machine.world.old.hear(machine, network, datagram, card)
-        machine.world.wires.send(machine.name, machine.peer, network,
-                                 lambda: machine.world.machines[machine.peer].framed(said), ip=False)
+        machine.world.networks.send(machine.name, machine.peer, network,
+                                 lambda: machine.world.machines[machine.peer].framed(frame), ip=False)
 
 
-class Asker(Door):
+class ArpProbe(Endpoint):
     """cluster/heartbeat/ethernet.py's ArpProbe over the wires."""
 
     def __init__(self, machine: Machine, interface: str) -> None:
@@ -143,7 +143,7 @@ class Asker(Door):
         return interface != self.interface
 
     def ask(self, now: float, _: str) -> None:
-        self.machine.world.wires.ask(self.machine.name, self.machine.peer, self.network, self.when_answered(now))
+        self.machine.world.networks.ask(self.machine.name, self.machine.peer, self.network, self.when_answered(now))
 
     def answered(self, _: int) -> float | None:
         return self.queue.popleft() if self.queue else None
@@ -152,11 +152,11 @@ class Asker(Door):
         self.queue.clear()
 
 
-class Pinger(Door):
+class Pinger(Endpoint):
     """cluster/heartbeat/ping.py's Pinger over the wires."""
 
     def ask(self, _: str, now: float) -> None:
-        self.machine.world.wires.ping(self.machine.name, self.when_answered(now))
+        self.machine.world.networks.ping(self.machine.name, self.when_answered(now))
 
     def answers(self, most: int) -> list[float]:
         return [self.queue.popleft() for _ in range(min(most, len(self.queue)))]
@@ -169,7 +169,7 @@ class SimDaemon(Daemon):
         return True
 
 
-def doors(machine: Machine) -> System:
+def system(machine: Machine) -> System:
     """What is opened there."""
     bell = machine.bell
     out = System(
@@ -177,7 +177,7 @@ def doors(machine: Machine) -> System:
         socket=lambda address, port, peer: Socket(machine, machine.network_of(address)),
         frames=lambda addresses: Frames(machine),  # type: ignore[arg-type, return-value]
         pinger=lambda address, identity: Pinger(machine, machine.network_of(address)),  # type: ignore[arg-type, return-value]
-        arp_probe=lambda interface, address, owner: Asker(machine, interface),  # type: ignore[arg-type, return-value]
+        arp_probe=lambda interface, address, owner: ArpProbe(machine, interface),  # type: ignore[arg-type, return-value]
         token=lambda size: machine.world.token(),
         began=machine.began, reset=machine.reset)
     if machine.world.unsigned:
@@ -187,7 +187,7 @@ def doors(machine: Machine) -> System:
 
 def run(machine: Machine) -> int:
     """The process kc-heartbeat."""
-    machine.bell = Bell(machine)
-    machine.daemon = SimDaemon(machine.config, b"secret", machine.run, machine.var, doors(machine))
+    machine.bell = Selector(machine)
+    machine.daemon = SimDaemon(machine.config, b"secret", machine.run, machine.var, system(machine))
     machine.daemon.forever()
     return 0

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from tests.scenario.sim.world import World
 
 SLOWED = 60.0  # seconds
-TOLD = 1.0  # seconds until the peer has heard that a mark was taken back: two looks of the heartbeat
+HEARD = 1.0  # seconds until the peer has heard that a mark was taken back: two looks of the heartbeat
 
 
 class Judge:
@@ -23,7 +23,7 @@ class Judge:
         self.world = world
         self.found: list[str] = []
         self.cause: BaseException | None = None
-        self.writes: dict[str, dict[str, float]] = {}  # VM: node: when it was last told that a write is on disk
+        self.writes: dict[str, dict[str, float]] = {}  # VM: node: the time of its last acknowledged write
         self.began: dict[tuple[str, str], float] = {}  # (VM, node): the first of these writes, without a gap since
         self.last: dict[str, float] = {}  # VM: the last of these writes, wherever
         self.longest: dict[str, float] = {}  # VM: the longest time between two of them
@@ -49,7 +49,7 @@ class Judge:
 
     def throttled(self, vm: str, percent: int, seconds: float, failback: bool) -> None:
         self.slowed[vm] = self.slowed.get(vm, 0.0) + seconds if percent >= 50 and failback else 0.0
-        if self.slowed[vm] > SLOWED and self.world.now > self.world.held + TOLD:
+        if self.slowed[vm] > SLOWED and self.world.now > self.world.held + HEARD:
             self.violated(f"{vm} is slowed by half for more than {SLOWED:g} s, though it only goes home")
 
     def excuse(self) -> None:
@@ -82,9 +82,9 @@ class Judge:
         self.last[vm] = self.world.now
 
     def marked(self, side: Side) -> None:
-        """It is ahead; where kc-failover says so of a copy that is not primary, it only keeps what both have."""
-        word = side.word()
-        if self.world.machines[side.node].clock_task().program == "kc-failover" and word and not word.primary:
+        """The copy is ahead. If kc-failover marks a secondary, that has no write which the peer lacks."""
+        drbd = side.drbd()
+        if self.world.machines[side.node].clock_task().program == "kc-failover" and drbd and not drbd.primary:
             self.kept.add((side.mirror.name, side.node))
 
     def unmarked(self, side: Side) -> None:
@@ -95,15 +95,15 @@ class Judge:
             self.unmarked_at[side.mirror.name, side.node] = self.world.now
         # the peer may leave just after kc-failover saw them even: then its next look writes the mark again
         unsure = program == "kc-failover"
-        self.world.clock.after(TOLD if unsure else 0, None, self._unmarked_for_good, side, unsure)
+        self.world.clock.after(HEARD if unsure else 0, None, self._unmarked_for_good, side, unsure)
 
     def _unmarked_for_good(self, side: Side, unsure: bool) -> None:
-        word, vm = side.word(), side.mirror.name
+        drbd, vm = side.drbd(), side.mirror.name
         marked = self.world.machines[side.node].var.peek(f"ahead/{vm}") is not None
-        if word is None or not word.running_alone or marked or vm in self.loss_accepted:
+        if drbd is None or not drbd.running_alone or marked or vm in self.loss_accepted:
             return
         if unsure:
-            self.world.clock.after(TOLD, None, self._unmarked_for_good, side, False)
+            self.world.clock.after(HEARD, None, self._unmarked_for_good, side, False)
         else:
             self.violated(f"{vm}: {side.node} writes alone, and its mark ahead is taken away")
 
@@ -119,23 +119,23 @@ class Judge:
         return last is not None and self.world.now - last <= RECENT
 
     def running(self, vm: str) -> set[str]:
-        """Where it runs: who wrote lately, unless the other one began after that."""
+        """The nodes on which the guest wrote lately, unless the other node began after that."""
         recent = [node for node in self.writes[vm] if self._recent(vm, node)]
         return {node for node in recent
                 if not any(self.began.get((vm, other), 0.0) > self.writes[vm][node] for other in recent)}
 
     def reset(self, machine: Machine) -> None:
-        """Only who was overtaken is ever reset: the peer's copy has what this one lacks, or is about to."""
+        """Only an overtaken node may reset itself: the peer's copy has a write that it lacks, or is about to."""
         if not any(self._overtaken(machine, vm) for vm in self.world.mirrors):
             self.violated(f"{machine.name} was reset without having been overtaken")
 
     def _overtaken(self, machine: Machine, vm: str) -> bool:
-        """Is the peer ahead, or was it when it was last heard? Who does not go on takes the mark back."""
-        recent = self.world.now - self.unmarked_at.get((vm, machine.peer), -2 * TOLD) < 2 * TOLD
+        """Is the peer ahead, or was it when it was last heard? A peer that does not continue removes its mark."""
+        recent = self.world.now - self.unmarked_at.get((vm, machine.peer), -2 * HEARD) < 2 * HEARD
         ahead = recent or self.world.machines[machine.peer].var.has(f"ahead/{vm}")
         side = self.world.mirrors[vm].sides[machine.name]
-        word, state = side.word(), side.state
-        # of data with another identifier than it knew last, the kernel says that the peer went on
+        drbd, state = side.drbd(), side.state
+        # another identifier than the kernel knew last means that the peer has continued
         known = state is not None and state.exposed in (0, side.peer.meta.current)
-        only_kept = (vm, machine.peer) in self.kept and word is not None and word.disk in FAILED_DISK and known
+        only_kept = (vm, machine.peer) in self.kept and drbd is not None and drbd.disk in FAILED_DISK and known
         return ahead and not only_kept and not machine.var.has(f"ahead/{vm}")

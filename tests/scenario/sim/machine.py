@@ -21,7 +21,7 @@ from tests.scenario.sim import commands, heartbeat
 from tests.scenario.sim.clock import Clock, Life, Task, end, hang, wake
 from tests.scenario.sim.disks import Side
 from tests.scenario.sim.guests import Guest
-from tests.scenario.sim.state_in_memory import Memory
+from tests.scenario.sim.state_in_memory import StateInMemory
 from tests.scenario.sim.units import FLAGS, Units
 
 if TYPE_CHECKING:
@@ -52,7 +52,7 @@ class Machine:
         self.upsmon_conf: str = ""
         self.resets = 0
         self.looks = 0
-        self.var = Memory("/var/lib/kisscluster", self.wall, self.clock.sleep, self._var_changed)
+        self.var = StateInMemory("/var/lib/kisscluster", self.wall, self.clock.sleep, self._var_changed)
         self.var.writable = self._wait_for_system_disk
         self.life = Life()
         self.life.over = True
@@ -68,7 +68,7 @@ class Machine:
     def boot(self) -> None:
         """Switch it on."""
         self.life = Life()
-        self.run = Memory("/run/kisscluster", self.wall, self.clock.sleep, self._run_changed)
+        self.run = StateInMemory("/run/kisscluster", self.wall, self.clock.sleep, self._run_changed)
         self.run.pause = self.var.pause = self.world.between
         self.run.flagged = self._woken
         self.woken = False  # kc-failover is to look, and has not begun to
@@ -76,7 +76,7 @@ class Machine:
         self.var.locks.clear()
         self.guests: dict[str, Guest] = {}
         self.links: deque[tuple[float, str]] = deque(maxlen=32)  # what stood in that file, from when on
-        self.told: dict[str, str] = {}  # what stands in the story since it booted: the last word about each thing
+        self.logged: dict[str, str] = {}  # the last line about each subject since it booted
         self.bell: Any = None
         self.units = Units(self)
         self.answers_pings = False
@@ -150,7 +150,7 @@ class Machine:
         wake(self.clock, self.life)
         self.world.rechecked()
 
-    # Clocks and words
+    # Clocks and the log
 
     def boottime(self) -> float:
         """No two looks at a clock see the same time."""
@@ -168,8 +168,8 @@ class Machine:
     def log(self, line: str) -> None:
         self.world.log(self.name, line)
 
-    def say(self, line: str) -> None:
-        self.world.say(self.name, line.replace(os.path.dirname(self.config.file), "/etc/kisscluster"))
+    def note(self, line: str) -> None:
+        self.world.note(self.name, line.replace(os.path.dirname(self.config.file), "/etc/kisscluster"))
 
     def _run_changed(self, name: str) -> None:
         self.world.fact_changed(self, name)
@@ -179,7 +179,7 @@ class Machine:
             self.units.flagged()
         folder, _, vm = name.rpartition("/")
         if folder == "local/outgoing" and self.run.peek(name) == SENDING:
-            self.world.calm.asked(self, vm)
+            self.world.reboots.asked(self, vm)
 
     def _woken(self, name: str) -> None:
         self.woken |= name in FLAGS
@@ -198,18 +198,18 @@ class Machine:
             self.daemon.sockets[network].queue.append((datagram, sender))
             self.bell.ring()
 
-    def framed(self, said: tuple[bytes, str, bytes]) -> None:
+    def framed(self, frame: tuple[bytes, str, bytes]) -> None:
         """The same as a frame."""
         if self.on and self.daemon and self.bell and self.units.heartbeat:
-            self.daemon.frames.queue.append(said)
+            self.daemon.frames.queue.append(frame)
             self.bell.ring()
 
     def sides(self) -> list[Side]:
         return [mirror.sides[self.name] for mirror in self.world.mirrors.values()]
 
     def kernel(self) -> dict[str, Drbd]:
-        found = {side.mirror.name: side.word() for side in self.sides()}
-        return {name: word for name, word in found.items() if word is not None}
+        found = {side.mirror.name: side.drbd() for side in self.sides()}
+        return {name: drbd for name, drbd in found.items() if drbd is not None}
 
     # Processes
 
@@ -227,9 +227,9 @@ class Machine:
                 return heartbeat.run(self)
             return commands.start(commands.PROGRAMS[argv[0]])
         if argv[0] == "kc-vm-stop" and len(argv) == 2:
-            self.world.calm.ended.add(argv[1])  # by a person, wherever it is by then
+            self.world.reboots.ended.add(argv[1])  # by a person, wherever it is by then
         if argv[0] == "kc-migrate" and "--direct" not in argv:
-            self.world.calm.typed.add(argv[-1])
+            self.world.reboots.typed.add(argv[-1])
         task = self.clock.spawn(self.life, body, ended)
         task.owner, task.program, task.argv = self, argv[0], argv[1:]
         return task
@@ -240,7 +240,7 @@ class Machine:
             return Completed(0, "", "")  # its files are good
         self._wait_for_system_disk()
         self.world.between(argv[0])
-        self.world.deed(self)
+        self.world.action(self)
         if argv[0] == "drbdadm":
             self.clock.sleep(self.world.pace.tool())
             if not self._drbd_answers(argv[1], self.world.mirrors[argv[-1]].sides[self.name], timeout):
@@ -298,8 +298,8 @@ class Machine:
         elif verb == "get-gi":
             return side.meta.identifiers()
         elif verb == "dstate":
-            word = side.word()
-            return f"{word.disk}/{word.peer_disk}" if word else "Consistent" if side.meta.up_to_date else "Outdated"
+            drbd = side.drbd()
+            return f"{drbd.disk}/{drbd.peer_disk}" if drbd else "Consistent" if side.meta.up_to_date else "Outdated"
         else:
             raise AssertionError(f"drbdadm {verb}")
         return ""

@@ -1,4 +1,4 @@
-"""A guest that could move is never booted anew: who ends one that runs, and what was amiss with a move meanwhile."""
+"""Checks that the cluster never reboots a guest that it could have migrated."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ GIVEN_UP = 45.0  # seconds from what broke a move until the guest is shut down i
 LANLESS = 55.0  # seconds without a LAN after which a guest with a size may be restarted
 
 
-class Calm:
+class NeedlessReboots:
     """Since when each node could give each guest to its peer; any fault or repair begins a new count."""
 
     def __init__(self, world: World) -> None:
@@ -80,12 +80,12 @@ class Calm:
         return lanless or world.short_of_time or (machine.units.target_stopping and hurried)
 
     def lost(self, machine: Machine, vm: str) -> None:
-        """A guest ends that has got its memory from the peer and has not gone on with it."""
+        """A guest ends after it has received its memory from the peer, and before it has resumed."""
         if self._calm(machine.peer, vm):
             self.world.violated(f"{vm} has arrived on {machine.name} and is ended there, though nothing was amiss")
 
     def booted(self, machine: Machine, vm: str) -> None:
-        """A guest begins from nothing: who leaves in the same moment may not know of it."""
+        """A guest boots. A node that leaves in the same moment may not know of it."""
         since = self.since.get((machine.name, vm), 0.0)
         self.since[machine.name, vm] = max(since, self.world.now + BEGUN - KNOWN)
         if self.nothing_failed and vm in self.world.judge.last and vm not in self.ended:
@@ -102,11 +102,11 @@ class Calm:
     def _could_move(self, machine: Machine, vm: str) -> bool:
         """Both nodes work, the copies are the same, and the other node takes it."""
         world, peer = self.world, self.world.machines[machine.peer]
-        if world.now < world.held or not world.wires.hear_each_other("storage"):
+        if world.now < world.held or not world.networks.hear_each_other("storage"):
             return False
         if not (_works(machine) and _works(peer)) or peer.units.target_stopping:
             return False
-        words = [side.word() for side in world.mirrors[vm].sides.values()]
+        words = [side.drbd() for side in world.mirrors[vm].sides.values()]
         guest = machine.guests.get(vm)
         return all(word and word.even for word in words) and not (guest and guest.stopped) and self._takes(peer)
 
@@ -119,7 +119,7 @@ class Calm:
         return self._has_lan(peer.name) and room and not refuses
 
     def _has_lan(self, node: str) -> bool:
-        wires = self.world.wires
+        wires = self.world.networks
         return (wires.reaches_switch(node) or wires.both_ways("production")) and wires.delayed("production") < 1
 
 

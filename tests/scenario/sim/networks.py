@@ -1,4 +1,4 @@
-"""The two networks: who reaches whom, and how late."""
+"""The two networks, with their faults and delays."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ class Port:
 
 
 @dataclass
-class Wires:
+class Networks:
     """What lies between the machines."""
 
     clock: Clock
@@ -102,7 +102,7 @@ class Wires:
             self.clock.after(2 * self.lateness(self.ports[source, "production"]), None, answer)
 
     def ask(self, source: str, target: str, network: str, answer: Callable[[], object]) -> None:
-        """Who has that address (ARP)? The peer's kernel answers, if it has it."""
+        """An ARP request. The peer's kernel answers if it has the address."""
         if self.path(source, target, network):
             late = self.lateness(self.ports[source, network], self.ports[target, network])
             self.clock.after(late, None, self._reply, source, target, network, answer)

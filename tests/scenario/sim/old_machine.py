@@ -27,11 +27,11 @@ class OldMachine:
     def _turn(self) -> None:
         now, peer = self.world.clock.now, self.world.machines[self.new.peer]
         self.heart.loop(now, {})
-        for said in self.heart.speak(now, {"local/lan": "steady"}):
-            if not said.network.startswith("production") or not peer.daemon:
+        for message in self.heart.speak(now, {"local/lan": "steady"}):
+            if not message.network.startswith("production") or not peer.daemon:
                 continue
-            datagram = peer.daemon.system.seal(peer.daemon.key, said)
-            if said.network == "production":
+            datagram = peer.daemon.system.seal(peer.daemon.key, message)
+            if message.network == "production":
                 peer.arrived("production", datagram, (self.new.config.me.production, peer.config.port))
                 continue
             for machine in self.world.machines.values():
@@ -41,6 +41,6 @@ class OldMachine:
     def hear(self, machine: Machine, network: str, datagram: bytes, card: bytes = b"") -> None:
         """Something was sent to its address."""
         if network == "production" and machine.name == self.new.peer and machine.daemon:
-            said = machine.daemon.system.unseal(machine.daemon.key, datagram)
+            message = machine.daemon.system.unseal(machine.daemon.key, datagram)
             path = FRAMES[network] if card else network
-            self.heart.receive(self.world.clock.now, path, said and replace(said, network=path), card)
+            self.heart.receive(self.world.clock.now, path, message and replace(message, network=path), card)

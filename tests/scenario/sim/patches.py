@@ -41,7 +41,7 @@ def node_facts(place: LocalNode) -> NodeFacts:
     if getattr(task, "program", "") == "kc-failover":
         machine.woken = False
     facts = look(place)
-    machine.world.watch.tickets.believed(machine, facts, began)
+    machine.world.deadlines.permissions.believed(machine, facts, began)
     return facts
 
 
@@ -96,7 +96,7 @@ class Qmp:
                 guest.compressed = capability["state"]
         actions: dict[str, Callable[[], object]] = {
             "migrate": guest.migrate, "migrate_cancel": guest.cancel, "cont": guest.cont,
-            "quit": lambda: guest.tell("quit"), "system_powerdown": lambda: guest.tell("system_powerdown")}
+            "quit": lambda: guest.obey("quit"), "system_powerdown": lambda: guest.obey("system_powerdown")}
         if command in actions:
             actions[command]()
         return {}
@@ -134,7 +134,7 @@ def written(seconds: float, form: str = "%Y-%m-%d %H:%M") -> str:
     return strftime(form, gmtime(seconds))
 
 
-DOORS: dict[ModuleType, dict[str, Any]] = {
+PATCHES: dict[ModuleType, dict[str, Any]] = {
     clock: {"boottime": lambda: here().boottime(), "monotonic": lambda: here().boottime(),
             "format_time": written, "wall": lambda: here().wall(),
             "sleep": lambda seconds: here().clock.sleep(seconds)},
@@ -161,12 +161,12 @@ DOORS: dict[ModuleType, dict[str, Any]] = {
 
 @functools.cache
 def install() -> None:
-    """For the life of this process. A module that has one by its own name would go on using the real one."""
+    """For the life of this process. A module that imported one by name would keep the real one."""
     os.environ.pop("NOTIFY_SOCKET", None)
-    for home, doors in DOORS.items():
-        for name, door in doors.items():
+    for home, patches in PATCHES.items():
+        for name, patch in patches.items():
             real = getattr(home, name)
             others = [module.__name__ for module in list(sys.modules.values()) if module is not home
                       and module.__name__.startswith("kisscluster.") and real in vars(module).values()]
             assert not others, f"{home.__name__}.{name}: imported by its name in {others}"
-            setattr(home, name, door)
+            setattr(home, name, patch)

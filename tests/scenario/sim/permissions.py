@@ -1,4 +1,4 @@
-"""Who may go on without the other, by the commands' own code: what would break a promise if it were used now."""
+"""Checks which node may continue alone, by the commands' own code, even if it does not use that permission."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ GOOD = ("UpToDate", "Consistent")
 
 
 def _fresh(machine: Machine, vm: str) -> bool:
-    """Was the mark written just now? Whoever writes it looks again, and takes it back where that says no."""
+    """Was the mark written just now? Its writer checks again, and may remove it."""
     return (machine.var.age(f"ahead/{vm}") or 0.0) <= machine.var.sync_seconds + 0.001
 
 
@@ -30,7 +30,7 @@ def _looks_again(machine: Machine, vm: str) -> bool:
 
 
 def _unbroken(machine: Machine) -> bool:
-    """Without that nobody's death permits it anything; when it is so again it has heard the peer's newest words."""
+    """Without `unbroken`, the peer's death permits nothing. With it, the node has the peer's newest facts."""
     links = Links.parse(machine.run.peek("links") or "")
     return links is not None and links.unbroken
 
@@ -40,7 +40,7 @@ def _talks(machine: Machine) -> bool:
     return heart is not None and not (heart.paused or machine.life.hung)
 
 
-class Tickets:
+class Permissions:
     """Never two for one guest, none for a stale copy; nobody takes its peer for dead because it is cut off itself."""
 
     def __init__(self, world: World) -> None:
@@ -53,12 +53,12 @@ class Tickets:
         world = self.world
         awake = all(map(_talks, world.machines.values()))
         for network in NETWORKS:
-            if not (awake and world.wires.hear_each_other(network)):
+            if not (awake and world.networks.hear_each_other(network)):
                 self.message.pop(network, None)
             elif world.now - self.message.setdefault(network, world.now) > AWAKE:
                 self.apart = world.now
         for node in NODES:
-            if world.wires.reaches_switch(node):
+            if world.networks.reaches_switch(node):
                 self.switch[node] = world.now
         if world.mirrored():
             self.marks()
@@ -79,7 +79,7 @@ class Tickets:
             self.world.violated(f"both nodes could go on with {vm} alone: one is ahead, the other even")
 
     def believed(self, machine: Machine, facts: NodeFacts, began: float) -> None:
-        """Who takes its peer for dead must have seen it so: at one moment, not with one eye now and one later."""
+        """The facts that show the peer as dead must all have held at one moment."""
         if facts.stale or not facts.dead:
             return
         ends = [*[since for since, _ in machine.links][1:], self.world.clock.now]
@@ -88,7 +88,7 @@ class Tickets:
             self.world.violated(f"{machine.name} takes its peer for dead, and at no time has seen it so")
 
     def _both(self, vm: str) -> bool:
-        """Connected and the same, one is ahead and the other even: were they cut now, both might go on."""
+        """The copies are equal, one is ahead and the other even. After a cut both might continue."""
         one, two = self.world.machines.values()
         return any(here.on and there.on and here.var.peek(f"ahead/{vm}") is not None and not _looks_again(here, vm)
                    and there.run.peek(f"even/{vm}") is not None and (there.run.age("alive") or 0.0) < AWAKE
@@ -96,7 +96,7 @@ class Tickets:
                    for here, there in ((one, two), (two, one)))
 
     def _held(self, node: str) -> list[str]:
-        """The guests with which this node may go on alone now, if it is not off or standing still."""
+        """The guests with which this node may continue alone now, unless it is off or hangs."""
         machine = self.world.machines[node]
         if not machine.on or machine.life.hung:
             return []
@@ -108,8 +108,8 @@ class Tickets:
         facts = node_facts(place)
         if facts.dead and self._cut_off(node):
             self.world.violated(f"{node} takes its peer for dead, and is cut off itself")
-        words = {vm: mirror.sides[node].word() for vm, mirror in self.world.mirrors.items()}
-        return [vm for vm, word in words.items() if word and not word.connected and word.disk in GOOD
+        states = {vm: mirror.sides[node].drbd() for vm, mirror in self.world.mirrors.items()}
+        return [vm for vm, drbd in states.items() if drbd and not drbd.connected and drbd.disk in GOOD
                 and may_go_alone(facts, self._grounds(node, vm_facts(place, vm, self.world.home(vm))))]
 
     def _grounds(self, node: str, vm: VmFacts) -> VmFacts:

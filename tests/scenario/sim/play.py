@@ -22,7 +22,7 @@ MARK_FOLDERS = {"ahead": "ahead", "even": "even", "yielded": "yields", "claimed"
 
 
 class Failed(AssertionError):
-    """The scenario's promise does not hold; the text tells the story."""
+    """A promise of the scenario does not hold. The text has the whole run."""
 
 
 class Play:
@@ -54,7 +54,7 @@ class Play:
         world = self.world
         if step.changes:
             faults.do(world, step)
-            if self.scenario.header["survived"] == "no" and world.nobody_can_tell():
+            if self.scenario.header["survived"] == "no" and world.is_split():
                 world.judge.excuse()
             self._pass(0.0)
         elif step.condition is None:
@@ -76,14 +76,14 @@ class Play:
             if self.world.now > end:
                 raise Failed(self._story(step, "does not come true"))
             self._pass(GRID)
-        self.world.say("", f"-- {condition}")
+        self.world.note("", f"-- {condition}")
 
     def _pass(self, seconds: float) -> None:
         """Time passes; what must always or never be true is looked at."""
         end = self.world.now + seconds
         while True:
             self.world.run(min(GRID, max(0.0, end - self.world.now)))
-            self.world.calm.look()
+            self.world.reboots.look()
             self.world.hangs.look()
             for step in self.watched:
                 if step.condition and self.holds(step.condition) == (step.verb == "never"):
@@ -121,12 +121,12 @@ def _runs(world: World, vm: str, where: str) -> bool:
 
 
 def _frozen(world: World, vm: str, node: str) -> bool:
-    word = world.mirrors[vm].sides[node].word()
+    word = world.mirrors[vm].sides[node].drbd()
     return word is not None and word.frozen
 
 
 def _disk(world: World, vm: str, state: str, node: str) -> bool:
-    word = world.mirrors[vm].sides[node].word()
+    word = world.mirrors[vm].sides[node].drbd()
     return word is not None and state in (word.connection, word.role, word.disk)
 
 
@@ -142,7 +142,7 @@ def _slowed(world: World, vm: str) -> bool:
 
 
 def _booted(world: World, vm: str) -> bool:
-    return vm in world.calm.boots
+    return vm in world.reboots.boots
 
 
 def _mark(world: World, vm: str, mark: str, node: str) -> bool:
@@ -159,8 +159,8 @@ def _sees(world: World, node: str, facts: str) -> bool:
     machine = world.machines[node]
     if not machine.on or Links.parse(machine.run.peek("links") or "") is None:
         return False
-    told = world.inside(node, lambda call: seen(node_facts(load_node(call))))
-    return all(told[name] == value for name, _, value in (part.partition("=") for part in facts.split(",")))
+    seen_now = world.inside(node, lambda call: seen(node_facts(load_node(call))))
+    return all(seen_now[name] == value for name, _, value in (part.partition("=") for part in facts.split(",")))
 
 
 def seen(facts: NodeFacts) -> dict[str, str]:
@@ -170,7 +170,7 @@ def seen(facts: NodeFacts) -> dict[str, str]:
     return {name: values[0] if known[name] else values[1] for name, values in FACTS.items()}
 
 
-def _says(world: World, node: str, text: str) -> bool:
+def _reports(world: World, node: str, text: str) -> bool:
     if not world.machines[node].on:
         return False
     facts = world.status(node)
@@ -189,7 +189,7 @@ CONDITIONS: dict[str, Callable[..., bool]] = {
     "healthy": lambda world, *_: world.healthy(),
     "runs": _runs, "frozen": _frozen, "disk": _disk, "moves": _moves, "slowed": _slowed, "booted": _booted,
     "mark": _mark,
-    "decides": _decides, "sees": _sees, "says": _says,
+    "decides": _decides, "sees": _sees, "says": _reports,
     "resets": lambda world, node: world.machines[node].resets > 0,
     "off": lambda world, node: not world.machines[node].on,
 }

@@ -30,7 +30,7 @@ class Ups:
     capacity: float = 1000.0
     charge: float = 1000.0
     off_delay: float = 5.0
-    cycles: bool = True  # told to cut its outlets, it does so even if the power is back
+    cycles: bool = True  # it cuts its outlets on request even if the power is back
     mains: bool = True
     outlets: bool = True
     cuts_at: float = 0.0
@@ -196,7 +196,7 @@ class PoweredMachine(Machine):
             self.boot()
 
     def off(self, why: str) -> None:
-        """Whoever takes a guest's power needs the excuse of a battery that was too empty from the start."""
+        """A guest may lose its power only if the battery was too empty from the start."""
         if self.on and self.guests and (self.ups.charge > 0 or self.ups.enough):
             self.world.violated(f"{', '.join(self.guests)} still ran: {self.name} {why}")
         super().off(why)
@@ -218,7 +218,7 @@ class PoweredWorld(World):
         self.fast()
         self.stagger = seed * 1.7 % 5
         self.begin()
-        self.calm.strict = False  # a low battery ends guests that could have moved
+        self.reboots.strict = False  # a low battery ends guests that could have moved
         self.clock.after(STEP, None, self._drain)
 
     def node(self, name: str) -> PoweredMachine:
@@ -231,21 +231,21 @@ class PoweredWorld(World):
             ups.load = OWN_LOAD + sum(self.node(name).on for name in ups.nodes)
             change = RECHARGE if ups.mains else -ups.load * ups.outlets
             ups.charge = min(ups.capacity, max(0.0, ups.charge + change * STEP))
-            told = 0 < ups.cuts_at <= self.clock.now
-            ups.cuts_at *= not told
-            if ups.outlets and (told and ups.cycles or not ups.mains and (told or not ups.charge)):
+            cut_due = 0 < ups.cuts_at <= self.clock.now
+            ups.cuts_at *= not cut_due
+            if ups.outlets and (cut_due and ups.cycles or not ups.mains and (cut_due or not ups.charge)):
                 self._outlets(ups, False)
             elif ups.mains and not ups.outlets:
                 self._outlets(ups, True)
         if 0 < self.switch_at <= self.clock.now:
-            self.wires.switch, self.switch_at = True, 0.0
+            self.networks.switch, self.switch_at = True, 0.0
         self.clock.after(STEP, None, self._drain)
 
     def _outlets(self, ups: Ups, on: bool) -> None:
-        self.say("ups", f"the outlets of {' and '.join(ups.nodes)} are {'on' if on else 'off'}")
+        self.note("ups", f"the outlets of {' and '.join(ups.nodes)} are {'on' if on else 'off'}")
         ups.outlets = on
         if ups is self.upses[-1]:
-            self.wires.switch, self.switch_at = False, (self.clock.now + self.switch_boot) * on
+            self.networks.switch, self.switch_at = False, (self.clock.now + self.switch_boot) * on
         for machine in map(self.node, ups.nodes):
             if on:
                 firmware = self.rng.uniform(0, self.rng.choice((10, 10, 70)))

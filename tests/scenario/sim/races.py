@@ -1,4 +1,4 @@
-"""Where a command can be overtaken: between the looks by which it makes up its mind and the deed that follows."""
+"""Finds the races in a run: the moments between a command's reads and its action."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ from typing import NamedTuple
 
 from tests.scenario.sim.random_faults import MOVES, Draw, InForce
 
-Kind = tuple[str, str, str]  # program, deed, who is heard
+Kind = tuple[str, str, str]  # program, action, the node's links
 
 MOMENT = 0.001  # seconds before a look at which the line is played that makes it a long one
 NEAR = 400  # looks of all processes
 SOME = 100
-MOST = 1000  # deeds; a run that goes on for longer has shown enough
+MOST = 1000  # actions; a longer run has shown enough
 DULL = ("plan", "alive", "ip")  # what nobody decides by
 HEARD = "links"
 HEARTBEAT = "kc-heartbeat"
@@ -43,12 +43,12 @@ class Window(NamedTuple):
     program: str
     name: str
     number: int
-    deed: str  # what it is about to change
-    seen: str  # whom that node hears
+    action: str  # what it is about to change
+    seen: str  # the node's links
 
     @property
     def kind(self) -> Kind:
-        return self.program, self.deed, self.seen
+        return self.program, self.action, self.seen
 
 
 class Strike(NamedTuple):
@@ -60,13 +60,13 @@ class Strike(NamedTuple):
 
 
 class Record:
-    """The looks and deeds of all commands, while `on`; `seen`: whom a node hears at that moment."""
+    """The reads and actions of all commands, while `on`. `seen` returns a node's links."""
 
     def __init__(self, seen: Callable[[str], str]) -> None:
         self.on = False
         self.seen = seen
         self.looks: list[Look] = []
-        self.deeds: list[int] = []  # numbers of looks
+        self.actions: list[int] = []  # numbers of looks
         self.views: dict[int, str] = {}
 
     def look(self, time: float, node: str, program: str, name: str, process: object) -> None:
@@ -75,10 +75,10 @@ class Record:
                 self.views[len(self.looks)] = self.seen(node)
             self.looks.append(Look(time, node, program, name, process))
 
-    def deed(self, process: object) -> None:
+    def action(self, process: object) -> None:
         """What this process has looked at last, it changes now."""
         if self.on and self.looks and self.looks[-1].process is process and self.looks[-1].name not in DULL:
-            self.deeds.append(len(self.looks) - 1)
+            self.actions.append(len(self.looks) - 1)
             self.views[len(self.looks) - 1] = self.seen(self.looks[-1].node)
 
     def windows(self, began: float, rng: random.Random) -> list[Window]:
@@ -87,12 +87,12 @@ class Record:
         And at looks at what is heard of the peer, whatever comes of them.
         """
         out = []
-        for number in self.deeds[:MOST]:
-            deed = self.looks[number]
-            if deed.program == HEARTBEAT and not deed.name.startswith(MARKS):
-                continue  # what it tells is no deed
+        for number in self.actions[:MOST]:
+            action = self.looks[number]
+            if action.program == HEARTBEAT and not action.name.startswith(MARKS):
+                continue  # reporting a fact is no action
             for at in (number, self._other(number), rng.choice(self._looks(number))):
-                out.append(self._window(at, deed.name, self.views[number], began))
+                out.append(self._window(at, action.name, self.views[number], began))
         heard = [at for at in self.views if self.looks[at].name == HEARD]
         out += [self._window(at, HEARD, self.views[at], began) for at in rng.sample(heard, min(len(heard), SOME))]
         return [window for window in out if window.time > 0]
@@ -106,12 +106,12 @@ class Record:
         name = self.looks[number].name
         return next((at for at in self._looks(number) if self.looks[at].name != name), number)
 
-    def _window(self, at: int, deed: str, seen: str, began: float) -> Window:
+    def _window(self, at: int, action: str, seen: str, began: float) -> Window:
         look, count, first = self.looks[at], 0, at
         while first >= 0 and self.looks[first].time > look.time - MOMENT / 2:
             count += self.looks[first][1:4] == look[1:4]
             first -= 1
-        return Window(look.time - MOMENT - began, *look[1:4], count, deed, seen)
+        return Window(look.time - MOMENT - began, *look[1:4], count, action, seen)
 
 
 def choose(rng: random.Random, windows: list[Window], tried: Counter[Kind]) -> list[Window]:
@@ -126,12 +126,12 @@ def choose(rng: random.Random, windows: list[Window], tried: Counter[Kind]) -> l
     return [rng.choice(kinds[kind]) for kind in chosen for _ in range(TIMES)]
 
 
-def _weight(deed: str) -> int:
-    return 8 if deed.startswith(MARKS) else 5 if deed == HEARD else 1
+def _weight(action: str) -> int:
+    return 8 if action.startswith(MARKS) else 5 if action == HEARD else 1
 
 
 def strike(rng: random.Random, played: list[tuple[float, str]], window: Window) -> Strike:
-    """A command that stands still before a deed, and something that happens meanwhile."""
+    """A command stalls before an action, and something happens meanwhile."""
     force, now = InForce(), 0.0
     again = list[str]()  # what has been repaired, and may break once more
     rest = list(played)

@@ -65,7 +65,7 @@ RARE: list[Move] = [
     *[Move(f"{verb} {node} {net}", f"pass {node} {net}")
       for verb in ("duplicate", "reorder") for node in NODES for net in NETWORKS],
 ]
-# What breaks nothing by itself and makes other moments possible: a slow disk, words and writes that are late.
+# These break nothing, but open other races: a slow disk, late heartbeats and late writes.
 SLOW: list[Move] = [
     *_both("slow disk {node} 0.5", "quick disk {node}"),
     *_both("delay {node} production 0.4", "pass {node} production"),

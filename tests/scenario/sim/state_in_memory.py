@@ -11,7 +11,7 @@ from kisscluster.base.state import State
 Moment = Callable[[], float]
 
 
-class Memory(State):
+class StateInMemory(State):
     """The interface of base/state.py's State; another process may come between after a look and before a change."""
 
     def __init__(self, root: str, clock: Moment, sleep: Callable[[float], None],

@@ -72,7 +72,7 @@ def disturb(world: World, seed: int, lag: float) -> None:
     rng = world.rng
     rng.seed(seed)
     pace = world.pace
-    world.watch.strict = world.calm.strict = lag == 0
+    world.deadlines.strict = world.reboots.strict = lag == 0
     if lag > 0:
         pace.spread = 1 + rng.choice((0.0, 3.0, 15.0)) * lag
         pace.sync = rng.choice((0.0, 0.01, 0.5, 2.0)) * lag
@@ -83,7 +83,7 @@ def disturb(world: World, seed: int, lag: float) -> None:
         pace.disks.message = rng.choice((0.0005, 0.0005, 0.3))
         pace.disks.resync = rng.choice((0.1, 1.0, 6.0))
         pace.boot = rng.choice((2.0, 5.0, 9.0))
-        world.wires.lag = rng.choice((0.0, 0.005, 0.3)) * lag
+        world.networks.lag = rng.choice((0.0, 0.005, 0.3)) * lag
         world.interrupted = rng.choice((0.0, 0.0, 0.02)) * lag
     pass_time(world, 0.2 + rng.random() * 5)
 
@@ -137,18 +137,18 @@ def until_change(world: World) -> None:
         look = world.now + EVERY
         while world.changes == changes and world.now < look - 1e-6:
             world.step(look - world.now)
-        world.watch.look()
+        world.deadlines.look()
 
 
 def hopeless(world: World, line: str) -> bool:
-    """What only one disk has, its end takes away: nothing to be promised. Who hangs does not notice his disk."""
+    """No promise holds if the only good copy fails. A hung node does not notice its disk."""
     if not line.startswith("fail disk"):
         return False
     node = line.split()[2]
     mirror = world.mirrors["web1"]
     other = mirror.sides[node].peer
-    word = other.word()
-    good = word is not None and word.disk == "UpToDate" and not other.broken
+    drbd = other.drbd()
+    good = drbd is not None and drbd.disk == "UpToDate" and not other.broken
     deaf = world.machines[node].life.hung and other.linked_to is not None
     return deaf or not (good and mirror.sides[node].linked_to is other and mirror.path())
 
@@ -172,7 +172,7 @@ def pass_time(world: World, seconds: float) -> None:
     end = world.now + seconds
     while world.now < end - 1e-6 and not world.judge.found:
         world.run(min(EVERY, end - world.now))
-        world.watch.look()
+        world.deadlines.look()
     world.run(0)
 
 
@@ -199,9 +199,9 @@ def heal(world: World, force: InForce, soon: bool = False) -> None:
                 if not side.broken:
                     side.reattach()  # as `drbdadm adjust` after the disk was changed
         if world.now > end:
-            told = problems(world)
-            if not world.judge.excused and not (force.replaced and "until a human chooses" in told):
-                world.violated(f"not healthy {HEAL:g} s after the last repair: {told}")
+            reported = problems(world)
+            if not world.judge.excused and not (force.replaced and "until a human chooses" in reported):
+                world.violated(f"not healthy {HEAL:g} s after the last repair: {reported}")
             return
     for mirror in world.mirrors.values():
         for side in mirror.sides.values():
@@ -222,7 +222,7 @@ def _finish_migration(world: World) -> None:
 
 
 def _switch_on(world: World) -> bool:
-    """Whom its peer has switched off, perhaps as soon as it was on again."""
+    """Switch on the nodes that were fenced, perhaps just after they had returned."""
     off = [node for node, machine in world.machines.items() if not machine.on]
     for node in off:
         one(world, f"power on {node}")
@@ -247,10 +247,10 @@ def _take_back(world: World, force: InForce) -> None:
 
 
 def problems(world: World) -> str:
-    """What kc-status says."""
-    told = [f"{node}: {item['text']}" for node in NODES if world.machines[node].on
+    """The problems that kc-status reports."""
+    reported = [f"{node}: {item['text']}" for node in NODES if world.machines[node].on
             for item in world.status(node)["problems"]]
-    return "; ".join(told) or "kc-status is content"
+    return "; ".join(reported) or "kc-status is content"
 
 
 def attempt(world: World, steps: list[Draw], seed: int, lag: float, base: int) -> Found | None:

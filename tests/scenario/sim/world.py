@@ -18,21 +18,21 @@ from tests.lab.setup import kisscluster_conf, vm_conf
 from tests.scenario.language import NETWORKS, NODES
 from tests.scenario.sim import commands, patches
 from tests.scenario.sim.clock import Clock, Task
-from tests.scenario.sim.deadlines import Watch
+from tests.scenario.sim.deadlines import Deadlines
 from tests.scenario.sim.disks import Mirror, Side
 from tests.scenario.sim.disks import Pace as DiskPace
 from tests.scenario.sim.hangs import Hangs
 from tests.scenario.sim.judge import Judge
 from tests.scenario.sim.machine import Machine
-from tests.scenario.sim.needless_reboots import Calm
-from tests.scenario.sim.networks import Wires
+from tests.scenario.sim.needless_reboots import NeedlessReboots
+from tests.scenario.sim.networks import Networks
 from tests.scenario.sim.old_machine import OldMachine
 from tests.scenario.sim.races import Record
 from tests.scenario.sim.transfer import Hardware, Load
 from tests.scenario.timeline import Event
 
 HOMES = {"web1": "node1", "web2": "node2"}
-SILENT = ("alive", "wake", "plan")  # files whose change tells nothing new
+SILENT = ("alive", "wake", "plan")  # files whose change is no news
 
 
 @dataclass
@@ -44,7 +44,7 @@ class Pace:
     command: float = 0.06
     program: float = 0.03
     guest: float = 0.4
-    memory: float = 4.0  # a guest's memory over the storage cable
+    memory: float = 4.0  # a guest's memory over the storage link
     last: float = 0.1  # and what is left of it once the guest stands still
     boot: float = 5.0
     sync: float = 0.005
@@ -77,12 +77,12 @@ class World:
         self.rng = random.Random(seed)
         self.clock = Clock()
         self.pace = pace(self.rng)
-        self.lines: list[Event] = []  # the whole story, for who reads it
+        self.lines: list[Event] = []  # all that happened
         self.events: list[Event] = []  # what of it the scenario's file keeps
         self.changes = 0  # of state files, decisions, disks and guests, on both nodes
         self.judge = Judge(self)
-        self.watch = Watch(self)
-        self.calm = Calm(self)
+        self.deadlines = Deadlines(self)
+        self.reboots = NeedlessReboots(self)
         self.hangs = Hangs(self)
         self.unsigned = False
         self.obedient = False  # do guests obey the power button?
@@ -94,11 +94,11 @@ class World:
         self.record = Record(self.seen)
         self.old: OldMachine | None = None  # of a node that was replaced
         self.fences = fences or {}  # node: works, broken or board, which is its fence command, too
-        self.wires = Wires(self.clock, self.rng, self._answers)
+        self.networks = Networks(self.clock, self.rng, self._answers)
         self.mirrors: dict[str, Mirror] = {
-            name: Mirror(name, self.clock, self.rng, self.pace.disks, self.wires.drbd_lives, _task) for name in vms}
+            name: Mirror(name, self.clock, self.rng, self.pace.disks, self.networks.drbd_lives, _task) for name in vms}
         for mirror in self.mirrors.values():
-            mirror.late = lambda: self.wires.delayed("storage")
+            mirror.late = lambda: self.networks.delayed("storage")
             mirror.changed, mirror.handler, mirror.acknowledged = self._disk_changed, self._handler, self.judge.write
         files = {f"vm/{vm}.conf": self._vm_conf(vm, (vm_settings or {}).get(vm, {})) for vm in vms}
         written = commands.configured({"kisscluster.conf": kisscluster_conf(self.fences, **(settings or {})), **files})
@@ -112,7 +112,7 @@ class World:
         return vm_conf("web1", node=self.homes[vm], **size, **settings)
 
     def fast(self) -> None:
-        """For searches: what the datagrams say, without writing and checking them."""
+        """For searches: heartbeats are passed on without encoding and signature."""
         self.unsigned = True
 
     # Time
@@ -148,7 +148,7 @@ class World:
         self.events.clear()
         self.started = self.clock.now
         self.judge.begin()
-        self.calm.begin()
+        self.reboots.begin()
 
     def ready(self) -> bool:
         """Healthy, at home, and steady, both copies known to be even, and the guests weighed."""
@@ -176,18 +176,18 @@ class World:
             self.held = max(self.held, self.now + seconds)
             self.clock.sleep(seconds)
             if task.program == "kc-heartbeat" and seconds > 1:
-                self.watch.sound.pop(task.owner.name, None)  # it stood still, and says so
-                self.calm.disturbed()  # which may end a move
+                self.deadlines.sound.pop(task.owner.name, None)  # it stalled, and reports that
+                self.reboots.disturbed()  # which may end a move
 
     def seen(self, node: str) -> str:
-        """Whom that node hears."""
+        """The state of that node's links."""
         return (self.machines[node].run.peek("links") or "").partition(" unbroken")[0]
 
-    def deed(self, machine: Machine) -> None:
+    def action(self, machine: Machine) -> None:
         """One of its commands changes something, right after its last look."""
         task = getcurrent()
         if isinstance(task, Task) and task.owner is machine:
-            self.record.deed(task)
+            self.record.action(task)
 
     def _answers(self, node: str) -> bool:
         machine = self.machines[node]
@@ -196,15 +196,15 @@ class World:
     def token(self) -> str:
         return f"{self.rng.getrandbits(128):032x}"
 
-    # What is told
+    # The log
 
     def log(self, node: str, line: str) -> None:
-        """An event: no word of it is ours to choose."""
+        """An event of the timeline. It holds no message of the product."""
         self.events.append((self.now, node, line))
-        self.say(node, line)
+        self.note(node, line)
 
-    def say(self, node: str, line: str) -> None:
-        """For who reads the story."""
+    def note(self, node: str, line: str) -> None:
+        """A line for the full log only."""
         self.lines.append((self.now, node, line))
         self.changes += 1
 
@@ -219,57 +219,57 @@ class World:
         """State files that a reader of the story wants to see."""
         top = name.split("/")[0]
         self.changes += top not in SILENT
-        self.deed(machine)
+        self.action(machine)
         store = machine.var if name.startswith("/var/") else machine.run
         value = store.peek(name.removeprefix("/var/"))
         if top == "links":
             line = f"sees {value}" if value is not None else "kc-heartbeat says nothing any more"
-            self._tell(machine, name, line, self.say)
+            self._log_change(machine, name, line, self.note)
         elif top == "decision" and value:
-            self._tell(machine, name, f"decides {value.split()[0]}")
+            self._log_change(machine, name, f"decides {value.split()[0]}")
         elif top == "plan" and value:
             self._planned(machine, value)
         elif name.startswith(("/var/ahead", "/var/split-brain")):
             _, _, mark, vm = name.split("/")
             self.log(machine.name, f"{vm}: {'is' if value is not None else 'no longer'} {mark}")
             if mark == "ahead" and vm in self.mirrors:
-                told = self.judge.unmarked if value is None else self.judge.marked
-                told(self.mirrors[vm].sides[machine.name])
+                logged = self.judge.unmarked if value is None else self.judge.marked
+                logged(self.mirrors[vm].sides[machine.name])
         elif top == "yields":
             self.log(machine.name, f"{name.split('/')[1]}: {'gives' if value is not None else 'takes back'} its word")
 
     def _planned(self, machine: Machine, plan: str) -> None:
         """What kc-failover does now, and did not do at its last look."""
-        before = machine.told.get("plan", "").split(",")
-        machine.told["plan"] = plan
+        before = machine.logged.get("plan", "").split(",")
+        machine.logged["plan"] = plan
         for action in plan.split(","):
             verb, _, vm = action.partition(":")
             if vm and action not in before:
                 self.log(machine.name, f"{vm}: kc-failover: {verb}")
 
-    def _tell(self, machine: Machine, name: str, line: str, tell: Callable[[str, str], None] | None = None) -> None:
-        if machine.told.get(name) != line:
-            machine.told[name] = line
-            (tell or self.log)(machine.name, line)
+    def _log_change(self, machine: Machine, name: str, line: str, log: Callable[[str, str], None] | None = None) -> None:
+        if machine.logged.get(name) != line:
+            machine.logged[name] = line
+            (log or self.log)(machine.name, line)
 
     def _disk_changed(self, side: Side) -> None:
-        word = side.word()
-        if word and word.primary:
+        drbd = side.drbd()
+        if drbd and drbd.primary:
             self.judge.kept.discard((side.mirror.name, side.node))
-        self._tell(self.machines[side.node], f"disk/{side.mirror.name}", f"{side.mirror.name}: disk {word}")
+        self._log_change(self.machines[side.node], f"disk/{side.mirror.name}", f"{side.mirror.name}: disk {drbd}")
 
     def _handler(self, side: Side, name: str, done: Callable[[int], object]) -> None:
         self.machines[side.node].handler(side, name, done)
 
     def rechecked(self) -> None:
-        """Who reaches whom has changed."""
+        """A network or a machine has changed."""
         for mirror in self.mirrors.values():
             mirror.recheck()
 
     def ended(self, machine: Machine, key: str, status: int | None) -> None:
         """A unit's command ended."""
         if not self.judge.excused:
-            self.watch.tickets.marks()
+            self.deadlines.permissions.marks()
         program, _, vm = key.partition(" ")
         done = program == "kc-outdate" and status == 0
         if done and self.clock.now - self.mirrors[vm].sides[machine.name].outdated > 5:
@@ -314,16 +314,16 @@ class World:
         return all(sum(vm in machine.guests for machine in self.machines.values() if machine.on) == 1
                    for vm in self.mirrors)
 
-    def nobody_can_tell(self) -> bool:
+    def is_split(self) -> bool:
         """The double fault that needs fencing: both run and reach the switch, and neither can hear the other."""
         running = all(machine.on and not machine.life.hung for machine in self.machines.values())
-        apart = not any(map(self.wires.hear_each_other, NETWORKS))
-        return running and apart and all(self.wires.answered_in_time(node) for node in NODES)
+        apart = not any(map(self.networks.hear_each_other, NETWORKS))
+        return running and apart and all(self.networks.answered_in_time(node) for node in NODES)
 
     def mirrored(self) -> bool:
-        """Do both nodes say that all copies are the same?"""
-        words = [side.word() for mirror in self.mirrors.values() for side in mirror.sides.values()]
-        return all(word and word.even for word in words)
+        """Do both nodes report all copies as equal?"""
+        states = [side.drbd() for mirror in self.mirrors.values() for side in mirror.sides.values()]
+        return all(drbd and drbd.even for drbd in states)
 
     def healthy(self) -> bool:
         """kc-status is content on both nodes, every disk mirrored, every guest on one node."""

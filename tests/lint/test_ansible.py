@@ -50,13 +50,13 @@ def surroundings(collection: Path) -> dict[str, str]:
 @pytest.mark.parametrize(("module", "names"), [
     ("base.config", "load load_vm load_vms"), ("base.exits", "Failure"), ("act.hardware", "identity newest"),
     ("see.kernel", "processor")])
-def test_what_released_collections_import_is_there(module: str, names: str) -> None:
+def test_the_names_that_released_collections_import_exist(module: str, names: str) -> None:
     """They do without what they miss: a new guest would silently get the oldest hardware."""
     for name in names.split():
         assert callable(getattr(importlib.import_module(f"kisscluster.{module}"), name))
 
 
-def test_ansible_lint(collection: Path) -> None:
+def test_ansible_lint_passes(collection: Path) -> None:
     command = [tool("ansible-lint"), "--offline", "--nocolor", "-q"]
     environment = surroundings(collection) | {"PATH": f"{ROOT}/build/venv/bin:/usr/bin:/bin"}
     done = subprocess.run(command, cwd=collection, env=environment, capture_output=True, text=True)
@@ -65,7 +65,7 @@ def test_ansible_lint(collection: Path) -> None:
 
 @pytest.mark.parametrize("playbook", sorted(path.stem for path in (COLLECTION / "playbooks").glob("*.yml")))
 @pytest.mark.parametrize("program", ["debian", "venv"])
-def test_syntax(collection: Path, playbook: str, program: str) -> None:
+def test_each_playbook_passes_the_syntax_check(collection: Path, playbook: str, program: str) -> None:
     command = tool("ansible-playbook") if program == "venv" else str(DEBIAN)
     if not Path(command).exists():
         pytest.skip("ansible-core is not installed: make deps")
@@ -77,7 +77,7 @@ def test_syntax(collection: Path, playbook: str, program: str) -> None:
 @pytest.mark.long(minutes=1)
 @pytest.mark.parametrize("playbook", ["install", "upgrade", "vms"])
 @pytest.mark.parametrize("text", ["kisscluster:\n\thosts:\n", "cluster: {hosts: {node1: {}}}"], ids=["tab", "group"])
-def test_an_inventory_without_nodes_is_no_success(collection: Path, tmp_path: Path, text: str, playbook: str) -> None:
+def test_an_inventory_without_nodes_is_an_error(collection: Path, tmp_path: Path, text: str, playbook: str) -> None:
     inventory = tmp_path / "pair.yml"
     inventory.write_text(text)
     command = [tool("ansible-playbook"), "-i", str(inventory), f"kisscluster.pair.{playbook}"]
@@ -87,7 +87,7 @@ def test_an_inventory_without_nodes_is_no_success(collection: Path, tmp_path: Pa
 
 @pytest.mark.hours
 @pytest.mark.parametrize("program", [str(DEBIAN), "ansible-playbook"])
-def test_a_run_for_only_the_missing_node_is_no_success(collection: Path, tmp_path: Path, program: str) -> None:
+def test_a_run_limited_to_the_missing_node_fails(collection: Path, tmp_path: Path, program: str) -> None:
     inventory = tmp_path / "pair.yml"
     inventory.write_text("kisscluster: {hosts: {node1: {}, node2: {kisscluster_missing: true}}}")
     command = [tool(program), "-i", str(inventory), "kisscluster.pair.inventory"]
@@ -96,7 +96,7 @@ def test_a_run_for_only_the_missing_node_is_no_success(collection: Path, tmp_pat
         assert done.returncode == status and b"changed=1" not in done.stdout, done.stdout
 
 
-def test_a_machine_without_the_planner_is_named_in_the_report(collection: Path, tmp_path: Path) -> None:
+def test_the_vms_role_names_a_node_without_the_package(collection: Path, tmp_path: Path) -> None:
     """Both nodes are this machine, which has no KISScluster."""
     variables = {"ansible_connection": "local", "ansible_python_interpreter": "/usr/bin/python3",
                  "vms_definitions": str(tmp_path), "vms_report": f"{tmp_path}/report"}
@@ -121,7 +121,7 @@ def names_of_results(tasks: list[dict[str, Any]], conditional: bool = False) -> 
 
 
 @pytest.mark.parametrize("role", ROLES)
-def test_no_skipped_task_forgets_what_another_found(role: str) -> None:
+def test_no_skipped_task_overwrites_a_registered_result(role: str) -> None:
     """A task that is skipped registers that it was, in place of what was there."""
     yaml = pytest.importorskip("yaml")
     files = (COLLECTION / "roles" / role / "tasks").glob("*.yml")
@@ -146,6 +146,6 @@ def test_every_variable_is_specified_explained_and_has_its_default(role: str) ->
     assert specified <= shown
 
 
-def test_version_is_the_package_s() -> None:
+def test_the_collection_has_the_packages_version() -> None:
     (version,) = re.findall(r"^version: (\d+\.\d+)\.0$", text("ansible/galaxy.yml"), re.M)
     assert text("debian/changelog").startswith(f"kisscluster ({version})")

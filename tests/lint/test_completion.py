@@ -27,31 +27,31 @@ def complete(tmp_path: Path, *words: str) -> list[str]:
 
 
 @each_command
-def test_command_is_completed(command: str) -> None:
+def test_each_command_has_tab_completion(command: str) -> None:
     assert re.search(rf"^complete .*\b{command}\b", text("completions/kc").replace("\\\n", " "), re.M)
 
 
 @each_command
-def test_options_are_those_of_help(command: str, tmp_path: Path) -> None:
+def test_completion_offers_the_options_of_help(command: str, tmp_path: Path) -> None:
     usage = lint(ROOT / "bin" / command, "--help")
     assert set(complete(tmp_path, command, "--")) == set(re.findall(r"(?<![\w-])--[a-z][a-z-]*", usage))
 
 
 @each_command
-def test_vms_are_offered_where_help_wants_one(command: str, tmp_path: Path) -> None:
+def test_completion_offers_guests_if_the_command_takes_one(command: str, tmp_path: Path) -> None:
     wants = bool(re.search(r"\bVM\b", lint(ROOT / "bin" / command, "--help").split("\n\n")[0]))
     assert ("web1" in complete(tmp_path, command, "w")) == wants
 
 
-def test_switches_are_offered(tmp_path: Path) -> None:
+def test_completion_offers_on_and_off(tmp_path: Path) -> None:
     assert complete(tmp_path, "kc-standby", "o") == ["on", "off"]
     assert complete(tmp_path, "kc-maintenance", "") == ["on", "off", "status"]
 
 
-def test_only_as_many_vms_as_the_command_takes(tmp_path: Path) -> None:
+def test_completion_offers_no_second_guest(tmp_path: Path) -> None:
     assert complete(tmp_path, "kc-promote", "web1", "w") == []
 
 
-def test_timeout_and_files_are_not_taken_for_vms(tmp_path: Path) -> None:
+def test_completion_does_not_take_a_timeout_for_a_guest(tmp_path: Path) -> None:
     assert complete(tmp_path, "kc-promote", "--timeout", "") == []
     assert "web1" in complete(tmp_path, "kc-promote", "--timeout", "5", "w")

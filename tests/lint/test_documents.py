@@ -50,7 +50,7 @@ def typed(document: str) -> list[list[str]]:
 
 
 @pytest.mark.parametrize("document", DOCUMENTS)
-def test_what_is_typed_is_understood(document: str) -> None:
+def test_documented_command_lines_parse(document: str) -> None:
     for program, *words in typed(document):
         if program != "ansible-playbook":
             assert program in COMMANDS
@@ -63,7 +63,7 @@ def test_what_is_typed_is_understood(document: str) -> None:
 
 
 @pytest.mark.parametrize("document", PROSE)
-def test_variables_exist(document: str) -> None:
+def test_documented_ansible_variables_exist(document: str) -> None:
     assert set(re.findall(rf"`(?:-e )?({VARIABLE})", text(document))) <= variables()
 
 
@@ -74,7 +74,7 @@ def anchors(source: str) -> set[str]:
 
 
 @pytest.mark.parametrize("document", LINKING)
-def test_links_lead_somewhere(document: str) -> None:
+def test_links_and_their_anchors_exist(document: str) -> None:
     for target, anchor in re.findall(r"\]\((?!https?:)([^)#\s]*)#?([^)\s]*)\)", text(document)):
         file = (ROOT / document).parent / target if target else ROOT / document
         assert file.exists(), target
@@ -82,7 +82,7 @@ def test_links_lead_somewhere(document: str) -> None:
 
 
 @pytest.mark.parametrize("document", ["docs/code.md", "docs/data-safety.md"])
-def test_where_something_is_decided_is_true(document: str) -> None:
+def test_documented_functions_exist(document: str) -> None:
     """`cluster/decide/safety_rules.may_give_up`: the module has it."""
     found = re.findall(r"`((?:\w+/)+\w+)\.(?!py`)(\w+)`", text(document))
     named = [(module, name) for module, name in found if (LIB / module.partition("/")[0]).is_dir()]
@@ -92,12 +92,12 @@ def test_where_something_is_decided_is_true(document: str) -> None:
         assert re.search(rf"^ *(?:def |class |){name}\b(?=[(:]| =)", source, re.M), f"{module}.{name}"
 
 
-def test_the_table_of_the_rules_has_all_of_them() -> None:
+def test_the_table_of_safety_rules_lists_every_rule() -> None:
     page = text("docs/data-safety.md")
     assert re.findall(r"^\| \[(.*?)\]", page, re.M) == re.findall(r"^### (.*)", page, re.M)
 
 
-def test_what_the_sources_refer_to_is_there() -> None:
+def test_sections_that_comments_cite_exist() -> None:
     """`docs/drbd.md, "Fencing"`: the page has that section."""
     sources = [file.read_text(errors="replace") for folder in SOURCES for file in (ROOT / folder).rglob("*.py")]
     named = {found for source in sources for found in re.findall(r'docs/([\w-]+\.md), "([^"]+)"', source)}
@@ -106,7 +106,7 @@ def test_what_the_sources_refer_to_is_there() -> None:
         assert re.search(rf"^#+ {re.escape(title)}$", text(f"docs/{page}"), re.M), f"docs/{page}: {title}"
 
 
-def test_numbers_are_those_of_the_code() -> None:
+def test_documented_ports_and_limits_match_the_code() -> None:
     ports, port = (
         f"{FIRST_PORT} to {FIRST_PORT + PORTS - 1}",
         f"UDP {CLUSTER['port'][0].rpartition('=')[2].rstrip(')')}",
@@ -116,13 +116,13 @@ def test_numbers_are_those_of_the_code() -> None:
     assert f"at most {MAX_GUESTS} guests" in text("README.md")
 
 
-def test_figures_of_the_readme_are_those_of_their_page() -> None:
+def test_the_readmes_figures_match_the_performance_page() -> None:
     (told,) = re.findall(r"^Its programs take (?:.+\n)+", text("README.md"), re.M)
     figures = re.findall(r"\b\d+(?:\.\d+)? (?:s|MiB)\b", told)
     assert len(figures) > 1 and all(figure in text("docs/performance.md") for figure in figures)
 
 
-def test_the_guests_page_is_looked_at() -> None:
+def test_command_lines_are_found_on_the_guests_page() -> None:
     shown = [" ".join(words) for words in typed("docs/guests.md")]
     assert len(shown) > 15 and "kc-configure --check" in shown
 

@@ -50,21 +50,21 @@ VMS: dict[str, Callable[[], str]] = {
 
 
 @pytest.mark.parametrize("name", PAIRS)
-def test_pair(name: str, tmp_path: Path) -> None:
+def test_each_example_of_kisscluster_conf_loads(name: str, tmp_path: Path) -> None:
     (tmp_path / "kisscluster.conf").write_text(PAIRS[name]())
     config = load(str(tmp_path / "kisscluster.conf"))
     assert (config.cluster, config.me.name, config.peer.name) == ("demo", "node1", "node2")
 
 
 @pytest.mark.parametrize("name", VMS)
-def test_vm(name: str, tmp_path: Path) -> None:
+def test_each_example_of_a_guest_configuration_loads(name: str, tmp_path: Path) -> None:
     (tmp_path / "kisscluster.conf").write_text(PAIRS["install-by-hand"]())
     (tmp_path / "vm").mkdir()
     (tmp_path / "vm/web1.conf").write_text(VMS[name]())
     assert load_vm(load(str(tmp_path / "kisscluster.conf")), "web1").node == "node1"
 
 
-def test_as_shipped_it_is_inert() -> None:
+def test_the_shipped_configuration_is_incomplete_until_edited() -> None:
     with pytest.raises(Failure, match="missing"):
         load(str(ROOT / "etc/kisscluster/kisscluster.conf"))
 
@@ -109,7 +109,7 @@ for sys.argv in json.load(sys.stdin):
 """
 
 
-def test_the_newest_python_of_a_node_reads_what_is_typed() -> None:
+def test_documented_command_lines_parse_with_the_newest_python() -> None:
     """test_documents.py asks the oldest."""
     if os.geteuid() != 0:
         pytest.skip("a chroot needs root")

@@ -52,18 +52,18 @@ def documented_options(page: Path, title: str = "OPTIONS") -> set[str]:
     return {f"-{name}" for head in heads for name in re.findall(r"\bFl (\S+)", head)}
 
 
-def test_every_command_has_its_page_and_nothing_else_has() -> None:
+def test_manual_pages_match_the_commands() -> None:
     assert [page.name for page in PAGES] == sorted(OVERVIEWS + [f"{command}.8" for command in COMMANDS])
 
 
 @each_page
-def test_an_example_can_be_pasted(page: Path) -> None:
+def test_examples_fit_on_one_terminal_line(page: Path) -> None:
     lines = [re.sub(r"\\\(..|\\e", "x", line) for line in re.findall(r"^\.Dl (.*)$", text(page), re.M)]
     assert not [line for line in lines if len(line) > WIDTH]
 
 
 @each_page
-def test_mandoc_lint(page: Path) -> None:
+def test_mandoc_lint_passes(page: Path) -> None:
     talk = lint(tool("mandoc"), "-T", "lint", "-W", "warning", page).splitlines()
     own = re.compile(r"referenced manual not found: Xr (kc-\S+|kisscluster\S*)")
     assert not [line for line in talk if not own.search(line)]
@@ -108,7 +108,7 @@ def test_help_and_page_name_the_same_options(command: str) -> None:
 
 
 @each_command
-def test_exit_status_is_in_the_one_table(command: str) -> None:
+def test_each_exit_status_is_a_known_one(command: str) -> None:
     numbers = {int(number) for number in re.findall(r"^\.It (\d+)", section(man(command), "EXIT STATUS"), re.M)}
     assert numbers
     overview = section(ROOT / "man/kisscluster.7", "EXIT STATUS")
@@ -117,7 +117,7 @@ def test_exit_status_is_in_the_one_table(command: str) -> None:
         assert {Exit.OK, Exit.USAGE, Exit.BUG} <= numbers
 
 
-def test_overview_has_the_one_table() -> None:
+def test_the_overview_lists_every_exit_status() -> None:
     rows = re.findall(r"^\.It (\d+)\n\w", section(ROOT / "man/kisscluster.7", "EXIT STATUS"), re.M)
     assert [int(number) for number in rows] == list(Exit)
 
@@ -136,7 +136,7 @@ def test_configuration_pages_document_every_key() -> None:
     "page,known",
     [("kisscluster.conf.5", {**config.CLUSTER, **config.NODE}), ("kisscluster-vm.5", config.VM)],
 )
-def test_configuration_pages_tell_the_defaults(page: str, known: dict[str, tuple[str, str]]) -> None:
+def test_configuration_pages_give_the_defaults(page: str, known: dict[str, tuple[str, str]]) -> None:
     source = text(f"man/{page}")
     for key, (check, _) in known.items():
         default = re.search(r"default='?([^')]+)'?\)", check)
@@ -146,7 +146,7 @@ def test_configuration_pages_tell_the_defaults(page: str, known: dict[str, tuple
             assert re.search(rf"[Dd]efault:?\s+(is )?(\.?(Cm|Li|Ic) )?{re.escape(default[1])}\b", entry[1]), key
 
 
-def test_facts_to_be_supposed_are_documented() -> None:
+def test_what_if_facts_are_documented() -> None:
     (supposed,) = re.findall(r"^\.It Fl -what-if .*?(?=^\.El)", section(man("kc-quorum"), "OPTIONS"), re.M | re.S)
     words = {word for line in re.findall(r"^\.Cm (.+)", supposed, re.M) for word in re.findall(r"\w[\w.]*", line)}
     assert words == {*FACTS, *(value for values in FACTS.values() for value in values)}

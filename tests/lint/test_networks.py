@@ -154,14 +154,14 @@ def told(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactor
     return {name: json.loads(text)["msg"] for name, text in said}
 
 
-def test_what_the_files_would_not_define_is_refused(told: Answers) -> None:
+def test_the_installation_refuses_networks_that_it_cannot_keep(told: Answers) -> None:
     refusals = {name: " ".join(said["refused"].split()) for name, said in told.items() if said["refused"]}
     assert set(told) == set(CASES) and set(refusals) == set(REFUSED)
     for name, parts in REFUSED.items():
         assert re.search(".*".join(map(re.escape, parts)), refusals[name]), refusals[name]
 
 
-def test_what_a_node_has_of_ipv6(told: Answers) -> None:
+def test_the_installation_detects_a_nodes_ipv6_settings(told: Answers) -> None:
     def kept(name: str) -> list[object]:
         return [told[name]["lan"][key] for key in ("addresses", "gateway", "autoconf", "accept")]
 
@@ -173,7 +173,7 @@ def test_what_a_node_has_of_ipv6(told: Answers) -> None:
     assert kept("only_the_gateway_advertised") == [["2001:db8::11/64"], "", False, True]
 
 
-def test_a_vlan_of_the_same_tag_makes_room(told: Answers) -> None:
+def test_an_old_vlan_interface_with_the_same_tag_is_removed(told: Answers) -> None:
     """The kernel has each tag once on an interface, and the old name held the address."""
     release = " ".join(told["vlan_as_told"]["release"].split())
     assert release.startswith("systemctl try-restart NetworkManager; for link in eno1 enp3s0 eno1.10; do")
@@ -233,7 +233,7 @@ def test_ifup_makes_a_vlan_by_its_name(told: Answers, ifup: Path, tmp_path: Path
     assert "ip link add link eno1 name eno1.10 type vlan id 10" in said and "eno1.10 up master br0" in said
 
 
-def test_ifup_reads_the_example(ifup: Path, tmp_path: Path) -> None:
+def test_ifup_accepts_the_manuals_example(ifup: Path, tmp_path: Path) -> None:
     (tmp_path / "interfaces").write_text(block("docs/install.md", "auto br0"))
     options = "--no-act", "--verbose", f"--state-dir={tmp_path}", "-i", tmp_path / "interfaces"
     done = subprocess.run([ifup, *options, "--all"], capture_output=True, text=True)

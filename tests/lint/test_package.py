@@ -36,7 +36,7 @@ def test_the_licence_comes_with_the_sources_and_the_collection(name: str) -> Non
     assert "END OF TERMS AND CONDITIONS" in licence and licence == text("COPYING")
 
 
-def test_lintian(deb: Path) -> None:
+def test_lintian_passes(deb: Path) -> None:
     """Also its pedantic remarks: what is not mended stands in debian/kisscluster.lintian-overrides, with the reason."""
     assert lint(tool("lintian"), "--allow-root", "--tag-display-limit=0", "--pedantic", "--display-info", deb) == ""
 
@@ -63,7 +63,7 @@ def test_build_is_reproducible(deb: Path, tmp_path: Path) -> None:
     assert first == second
 
 
-def test_package_holds_what_the_checkout_holds(deb: Path) -> None:
+def test_the_package_has_all_modules_units_commands_and_pages(deb: Path) -> None:
     listed = subprocess.run(["dpkg", "-c", deb], capture_output=True, text=True, check=True).stdout
     paths = {line.split()[5].removeprefix("./") for line in listed.splitlines()}
     for path in (ROOT / "lib").rglob("*.py"):

@@ -138,7 +138,7 @@ def test_upgrade_stops_nothing_and_restarts_only_the_heartbeat(machine: Machine)
     upgrade_and_remove(machine)
 
 
-def test_installed_it_runs_and_is_inert(machine: Machine) -> None:
+def test_a_fresh_installation_works_and_starts_nothing(machine: Machine) -> None:
     assert "warn" not in machine.run("dpkg -i /tmp/new.deb").lower()
     names = re.findall("^Tests: (.*)", text("debian/tests/control"), re.M)
     for name in " ".join(names).split():  # as autopkgtest(1) runs them
@@ -157,7 +157,7 @@ def released() -> Path:
 
 
 @pytest.mark.parametrize("release", RELEASES)
-def test_upgraded_from_the_release_and_purged(release: str, deb: Path, released: Path) -> None:
+def test_upgrade_and_purge_keep_the_administrators_files(release: str, deb: Path, released: Path) -> None:
     """What people wrote and what the node knows outlives it, and no guest's unit is touched."""
     machine = Machine(root(release, deb), deb, released)
     own = "/etc/kisscluster/vm/web1.conf"
@@ -179,7 +179,7 @@ CONF = "/etc/kisscluster/kisscluster.conf"
 
 
 @pytest.mark.parametrize("commit", [package.RELEASED[0], pytest.param(package.RELEASED[-1], marks=pytest.mark.hours)])
-def test_nobody_is_asked_about_his_configuration(commit: str, deb: Path) -> None:
+def test_an_upgrade_keeps_an_edited_configuration_without_asking(commit: str, deb: Path) -> None:
     """Whoever has written his own keeps it, to the byte, at every upgrade, by apt without a terminal."""
     machine = Machine(root("trixie", deb), deb, package.released(commit))
     see = f"test -e {CONF} && find /etc/kisscluster /etc/needrestart -type f -exec cksum {{}} + | sort; true"
@@ -202,7 +202,7 @@ def test_nobody_is_asked_about_his_configuration(commit: str, deb: Path) -> None
         machine.close()
 
 
-def test_installed_again_and_purged_it_leaves_nothing(machine: Machine) -> None:
+def test_a_purge_leaves_no_file(machine: Machine) -> None:
     before = machine.files()
     machine.run("dpkg -i /tmp/new.deb && dpkg -i /tmp/new.deb")
     machine.run("kc-keygen && kc-status --version && touch /var/lib/kisscluster/ahead/web1")
@@ -211,7 +211,7 @@ def test_installed_again_and_purged_it_leaves_nothing(machine: Machine) -> None:
     assert machine.files() == before
 
 
-def test_nor_does_the_kernel_after_a_downgrade(deb: Path) -> None:
+def test_a_downgrade_resets_drbds_helper_program(deb: Path) -> None:
     """To a version without it, though a kc-quorum names it once more after prerm, whose last call is py3clean."""
     machine = Machine(root("trixie", deb), deb, package.released())
     try:
@@ -225,7 +225,7 @@ def test_nor_does_the_kernel_after_a_downgrade(deb: Path) -> None:
         machine.close()
 
 
-def test_the_kernel_never_calls_a_program_that_is_gone(machine: Machine) -> None:
+def test_removal_resets_drbds_helper_program_only_if_it_is_ours(machine: Machine) -> None:
     """It would take that for an answer of 0; another program than ours is somebody's own."""
     remove = "KC_USERMODE_HELPER=/tmp/helper dpkg -r kisscluster >/dev/null 2>&1; cat /tmp/helper"
     for program, left in (("/usr/libexec/kisscluster/drbdadm", "/sbin/drbdadm"), ("/opt/own", "/opt/own")):
@@ -256,7 +256,7 @@ def test_removal_is_refused_while_a_disk_is_primary(machine: Machine) -> None:
     machine.run(f"sed -i s,Primary/Secondary,Secondary/Primary, /tmp/drbd; {REMOVE}")
 
 
-def test_removal_does_not_care_about_other_disks(machine: Machine) -> None:
+def test_removal_ignores_drbd_resources_that_are_not_ours(machine: Machine) -> None:
     machine.run("dpkg -i /tmp/new.deb")
     disk(machine, "backup")
     machine.run(REMOVE)

@@ -28,12 +28,12 @@ def sections(page: str) -> list[str]:
 
 
 @pytest.mark.parametrize("pitfall", PITFALLS)
-def test_the_page_warns(pitfall: str) -> None:
+def test_the_manual_warns_of_each_pitfall(pitfall: str) -> None:
     page, patterns = PITFALLS[pitfall]
     found = any(all(re.search(pattern, section) for pattern in patterns) for section in sections(page))
     assert found, f"no section of {page} has {patterns}"
 
 
-def test_automatic_reboots_get_two_times() -> None:
+def test_the_manual_gives_the_nodes_different_reboot_times() -> None:
     about = " ".join(section for section in sections("docs/upgrade.md") if "Automatic-Reboot-Time" in section)
     assert len(set(re.findall(r"\b\d\d:\d\d\b", about))) >= 2

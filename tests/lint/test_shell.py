@@ -21,6 +21,6 @@ SHELL = [path for path in files() if is_shell(path)]
 
 
 @pytest.mark.parametrize("path", SHELL, ids=lambda path: str(path.relative_to(ROOT)))
-def test_shellcheck(path: Path) -> None:
+def test_shellcheck_passes(path: Path) -> None:
     shell = ["--shell=bash"] if path.parent.name == "completions" else []
     assert lint(tool("shellcheck"), *shell, path) == ""

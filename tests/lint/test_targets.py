@@ -11,19 +11,19 @@ from tests.runner.targets import long, short
 FILES = sorted((ROOT / "tests").glob("*/**/test_*.py"))
 
 
-def test_every_folder_belongs_to_a_target() -> None:
+def test_every_test_file_belongs_to_a_make_target() -> None:
     places = {place for part in short() for place in part.tests} | {"tests/virtual"}
     files = [file.relative_to(ROOT) for file in FILES]
     assert not [file for file in files if not {str(file), str(file.parent)} & places]
 
 
-def test_what_is_long_says_how_long() -> None:
+def test_each_long_mark_gives_its_minutes() -> None:
     texts = {file: file.read_text() for file in FILES}
     marks = {name: len(re.findall(r"mark\.long\b", text)) for name, text in texts.items()}
     assert marks == {name: len(re.findall(r"mark\.long\(minutes=\d+\)", text)) for name, text in texts.items()}
 
 
-def test_each_part_has_a_name_of_its_own() -> None:
+def test_the_runners_parts_have_unique_names() -> None:
     names = [part.name for part in short() + long()]
     assert len(set(names)) == len(names) > 10
 

@@ -38,21 +38,21 @@ def entries() -> list[list[str]]:
     return [re.findall(r"^### (.*)", part, re.M) for part in parts]
 
 
-def test_each_topic_has_its_entry() -> None:
+def test_each_alarm_topic_has_an_entry_on_the_trouble_page() -> None:
     assert sorted(sum(entries(), [])) == sorted(TOPICS)
     assert set(alarms.TOPICS) <= TOPICS
 
 
-def test_the_entries_are_in_order() -> None:
+def test_the_trouble_pages_entries_are_sorted() -> None:
     assert all(part == sorted(part) for part in entries())
 
 
-def test_each_key_in_the_code_is_a_row_and_each_row_is_used() -> None:
+def test_the_code_uses_exactly_the_catalogues_alarm_keys() -> None:
     strings = {node.value for node in NODES if isinstance(node, ast.Constant) and isinstance(node.value, str)}
     assert {one for one in strings if re.fullmatch(rf"({'|'.join(TOPICS)}):[a-z_]+", one)} == set(ALARMS)
 
 
-def test_each_template_gets_its_parameters() -> None:
+def test_each_alarm_text_gets_its_parameters() -> None:
     """Of a key that is computed, only some call of the same kind is known to give them."""
     calls = [(node.func.id, node) for node in NODES if isinstance(node, ast.Call) and isinstance(node.func, ast.Name)]
     checked, computed = set[str](), set[str]()
@@ -89,7 +89,7 @@ def test_critical_means_that_the_next_failover_would_fail(key: str, level: Level
     assert ALARMS[key].level == level
 
 
-def test_the_rows_of_a_topic_have_one_level() -> None:
+def test_the_alarms_of_a_topic_have_one_level() -> None:
     """A state file names only the topic. No state file has the topic `unfit`."""
     mixed = {key.partition(":")[0] for key, row in ALARMS.items() if row.level != level_of(key.partition(":")[0])}
     assert mixed == {"unfit"}

@@ -40,11 +40,11 @@ def named_units(path: Path) -> set[str]:
     return {f"{stem}.{kind}" for stem, kind in UNIT.findall(text(path))}
 
 
-def test_there_are_units() -> None:
+def test_the_main_units_exist() -> None:
     assert {"kisscluster.target", "kc-heartbeat.service", "kc-vm@.service"} <= NAMES
 
 
-def test_systemd_analyze_verify(tmp_path: Path) -> None:
+def test_systemd_analyze_verify_passes(tmp_path: Path) -> None:
     for unit in UNITS:
         source = text(unit).replace("/usr/bin/kc-", f"{ROOT}/bin/kc-")
         (tmp_path / unit.name).write_text(source, encoding="utf-8")
@@ -72,7 +72,7 @@ def test_unit_calls_commands_that_exist(unit: Path) -> None:
 
 
 @pytest.mark.parametrize("command", COMMANDS)
-def test_what_only_units_say_is_offered_to_nobody(command: str) -> None:
+def test_options_for_units_are_documented_but_hidden_from_help(command: str) -> None:
     """--help, completion and the pages' options are the same: test_completion.py, test_manual.py."""
     lines = re.findall(rf"^(?:Exec.*/usr/bin/)?{command} (--[a-z].*)", "\n".join([*map(text, UNITS), EXCHANGE]), re.M)
     said = {word for line in lines for word in re.findall(r"--[a-z-]+", line)} - {"--timeout"}
@@ -82,11 +82,11 @@ def test_what_only_units_say_is_offered_to_nobody(command: str) -> None:
     assert not [word for word in said if f".It Fl {word[1:]}" not in page], "what it does is said all the same"
 
 
-def test_only_the_target_is_installed() -> None:
+def test_only_the_target_has_an_install_section() -> None:
     assert [unit.name for unit in UNITS if "[Install]" in text(unit)] == ["kisscluster.target"]
 
 
-def test_an_upgrade_starts_what_the_target_has_wanted_since() -> None:
+def test_an_upgrade_starts_the_units_that_are_new_since_the_first_release() -> None:
     """The target is active already, and only the heartbeat is restarted; that starts what it wants itself."""
     first = {"kc-heartbeat.service", "kc-failover.path", "kc-failover.timer", "kc-leave.service"}  # of 26c90a7
     new = set(values(ROOT / "systemd/kisscluster.target", "Wants")) - first
@@ -94,7 +94,7 @@ def test_an_upgrade_starts_what_the_target_has_wanted_since() -> None:
 
 
 @pytest.mark.parametrize("unit", [u for u in OWN if u.suffix in (".path", ".timer")], ids=lambda unit: unit.name)
-def test_what_starts_others_starts_and_ends_with_the_target(unit: Path) -> None:
+def test_timers_and_paths_start_and_stop_with_the_target(unit: Path) -> None:
     assert unit.name in values(ROOT / "systemd/kisscluster.target", "Wants")
     assert values(unit, "PartOf") == ["kisscluster.target"]
     (stop,) = re.findall(r"deb-systemd-invoke stop (.*)", text("debian/kisscluster.prerm"))
@@ -102,13 +102,13 @@ def test_what_starts_others_starts_and_ends_with_the_target(unit: Path) -> None:
 
 
 @pytest.mark.parametrize("unit", [u for u in UNITS if u.suffix == ".service"], ids=lambda unit: unit.name)
-def test_service_that_runs_to_its_end_has_a_deadline(unit: Path) -> None:
+def test_each_oneshot_service_has_a_timeout(unit: Path) -> None:
     """A oneshot's start timeout is infinite by default (docs/platform.md, "Timeouts")."""
     if values(unit, "Type") == ["oneshot"]:
         assert values(unit, "TimeoutStartSec"), "TimeoutStartSec= is missing"
 
 
-def test_a_flag_starts_kc_failover_and_a_run_that_dies_is_not_started_as_fast_as_it_dies() -> None:
+def test_wake_up_files_start_kc_failover_with_a_pause_after_a_failure() -> None:
     """PathChanged= loses changes while its service runs, a start limit stops it (docs/platform.md, "Path units")."""
     (unit,) = (unit for unit in OWN if unit.suffix == ".path")
     flags = {f"/run/kisscluster/{folder}/{name}" for folder in ("wake", "heartbeat") for name in ("failover", "quorum")}
@@ -120,7 +120,7 @@ def test_a_flag_starts_kc_failover_and_a_run_that_dies_is_not_started_as_fast_as
 
 
 @pytest.mark.parametrize("unit", [u for u in UNITS if u.suffix == ".service"], ids=lambda unit: unit.name)
-def test_no_start_limit_stops_the_chain(unit: Path) -> None:
+def test_only_guests_have_a_start_limit(unit: Path) -> None:
     """A limit hit by a flapping link would stop a path unit for ever; only a VM that fails again and again has one."""
     limit = values(unit, "StartLimitIntervalSec")
     if unit.name == "kc-vm@.service":
@@ -130,17 +130,17 @@ def test_no_start_limit_stops_the_chain(unit: Path) -> None:
 
 
 @pytest.mark.parametrize("unit", [u for u in UNITS if u.suffix == ".service"], ids=lambda unit: unit.name)
-def test_what_a_command_says_reaches_the_journal_and_waits_for_nobody(unit: Path) -> None:
+def test_services_log_without_systemds_blocking_journal_stream(unit: Path) -> None:
     """systemd waits for a journal that hangs, so commands find it by themselves (base/journal.py)."""
     assert [*values(unit, "StandardOutput"), *values(unit, "StandardError")] in (["null"], ["null", "null"])
     assert ("/usr/bin/kc-" in text(unit)) == bool(SAID_BY.search(text(unit)))
 
 
-def test_kc_log_reads_what_every_unit_says() -> None:
+def test_kc_log_reads_the_journal_of_every_unit() -> None:
     assert {name for unit in UNITS for name in SAID_BY.findall(text(unit))} <= set(IDENTIFIERS)
 
 
-def test_the_program_on_the_network_is_shut_in(tmp_path: Path) -> None:
+def test_the_heartbeat_runs_in_a_sandbox(tmp_path: Path) -> None:
     """By `systemd-analyze security`; what a failover waits for has no sandbox (docs/platform.md, "Sandbox")."""
     copy = shutil.copy(ROOT / "systemd/kc-heartbeat.service", tmp_path)
     told = lint(tool("systemd-analyze"), "security", "--offline=yes", "--no-pager", copy)
@@ -148,14 +148,14 @@ def test_the_program_on_the_network_is_shut_in(tmp_path: Path) -> None:
     assert float(level) < 3.5
 
 
-def test_every_wake_flag_has_somebody_who_waits_and_somebody_who_raises_it() -> None:
+def test_each_wake_up_file_is_both_written_and_watched() -> None:
     waited = {name for unit in UNITS if unit.suffix == ".path" for name in re.findall(r"wake/([a-z]+)", text(unit))}
     calls = [call for path in LIB.rglob("*.py") for call in re.findall(r"wake\(([a-z\", ]+)\)", text(path))]
     raised = {name for call in calls for name in re.findall(r'"([a-z]+)"', call)}
     assert waited == raised
 
 
-def test_every_user_exists() -> None:
+def test_the_package_creates_every_system_user_that_is_named() -> None:
     users = set(re.findall(r"^u (\S+)", text("debian/kisscluster.sysusers"), re.M))
     assert users == {"_kisscluster", "_kisscluster-vm"}
     named = {user for unit in UNITS for user in values(unit, "User")} - {"root"}
@@ -193,7 +193,7 @@ def test_every_state_file_named_is_documented() -> None:
     ("", "", True), ("incoming", "16010 ready", False), ("outgoing", "go", True), ("outgoing", "gone", False),
     ("outgoing", "over", True),
 ])
-def test_a_guest_that_is_killed_for_its_move_has_not_failed(mark: str, word: str, failed: bool, tmp_path: Path) -> None:
+def test_a_qemu_killed_after_a_migration_is_no_failure(mark: str, word: str, failed: bool, tmp_path: Path) -> None:
     """systemd takes SIGKILL for a failure, though the unit is being stopped, and calls OnFailure=."""
     for folder in ("incoming", "outgoing"):
         (tmp_path / "local" / folder).mkdir(parents=True)

@@ -24,7 +24,9 @@ INTERRUPTED = 130  # the exit status
 
 
 def has_room(part: Part, running: list[Part], at_once: int) -> bool:
-    return not running or len(running) < at_once and not any(one.alone for one in (part, *running))
+    if not running:
+        return True
+    return len(running) < at_once and not any(one.alone for one in (part, *running))
 
 
 def play(parts: list[Part], at_once: int = 1) -> None:

@@ -82,12 +82,12 @@ class Part:
 
     @property
     def broke(self) -> str:
-        """Why its answer is none, although no test failed."""
+        """Why the part has no result although no test failed, or "" if it has one."""
         status = self.process.returncode if self.process else None
         found = self.result
-        if status == NOTHING_RAN or not status and not found.tests:
+        if status == NOTHING_RAN or (not status and not found.tests):
             return "no test ran"
-        if status not in (0, 1) or status and not found.failed():
+        if status not in (0, 1) or (status and not found.failed()):
             return f"pytest ended with {status}"
         if len(found.tests) < found.planned:
             return f"of {found.planned} tests only {len(found.tests)} ran"

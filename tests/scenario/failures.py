@@ -11,12 +11,12 @@ from tests.scenario.language import PAUSE, WORLDS, Mistake, Scenario, load_all
 
 FAILURES_PAGE = Path(__file__).parents[2] / "docs/failures.md"
 SCENARIOS_PAGE = Path(__file__).parents[2] / "build/scenarios.md"
-MAX_ROWS = 8  # per section of failures.md: the simplest scenarios that run in every world
+MAX_ROWS = 5  # per section of failures.md: the simplest scenarios that run in every world
 UNNOTICED = 0.5  # seconds; shorter pauses count as none, because a guest writes only four times a second
 SECTIONS = {  # heading: introduction, if the heading needs one
     "Power": "",
-    "Production network": "",
-    "Storage cable": "",
+    "LAN": "",
+    "Storage link": "",
     "Firewall and addresses": "The nodes still hear each other, because heartbeats are also sent as Ethernet frames.",
     "Switch and ping address": "These faults affect both nodes alike, so no guest migrates.",
     "Isolation": "",
@@ -121,13 +121,15 @@ def of_group(group: str, scenarios: list[Scenario]) -> list[Scenario]:
 
 
 def page(introduction: str, groups: dict[str, list[Scenario]], links: bool) -> str:
-    """The introduction, a table of contents and the sections."""
+    """The introduction and the sections. The long page, with `links`, also has a table of contents."""
     contents = "".join(f"- [{group}](#{group.lower().replace(' ', '-')})\n" for group in groups)
-    return "\n".join([introduction, contents, *(section(group, own, links) for group, own in groups.items())])
+    head = [introduction, contents] if links else [introduction]
+    return "\n".join([*head, *(section(group, own, links) for group, own in groups.items())])
 
 
 def section(group: str, scenarios: list[Scenario], links: bool) -> str:
-    head = [HEAD + " scenario |" * links, "|---" * (4 + links) + "|"]
+    columns = f"{HEAD} scenario |" if links else HEAD
+    head = [columns, re.sub(r"[^|]+", "---", columns)]
     introduction = [f"{SECTIONS[group]}\n"] if SECTIONS[group] else []
     return "\n".join([f"## {group}\n", *introduction, *head, *(row(one, links) for one in scenarios), ""])
 
@@ -140,7 +142,8 @@ def row(scenario: Scenario, links: bool) -> str:
     longest = pause(scenario).replace("silent at the end", "still down")
     cells = [sentence(header["title"]), result, longest, sentence(header["admin"])]
     cells = [cell.replace("|", chr(92) + "|") for cell in cells]
-    cells += [f"[{scenario.name}](../tests/scenarios/{scenario.name}.scenario) {where}"] * links
+    if links:
+        cells.append(f"[{scenario.name}](../tests/scenarios/{scenario.name}.scenario) {where}")
     return f"| {' | '.join(cells)} |"
 
 

@@ -44,7 +44,7 @@ def main() -> int:
     options = command_line.parse_args()
     wanted = [scenario for scenario in load_all("simulator") if scenario.name.startswith(tuple(options.names))]
     done = [show(scenario) if options.story else write(scenario) for scenario in wanted]
-    print(f"{sum(done)} {'lines' if options.story else 'timelines written'}, {len(done) - sum(done)} scenarios fail")
+    print(f"{sum(done)} {'shown' if options.story else 'timelines written'}, {len(done) - sum(done)} scenarios fail")
     return 0 if done and all(done) else 1
 
 

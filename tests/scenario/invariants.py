@@ -128,7 +128,7 @@ class Invariants:
                       default=0.0)
         silent = max(longest_pause(self.view.dots(vm, self.started), self.started) for vm in VMS)
         is_native = self.view.world.name == "container"
-        if longest > PROMISED or is_native and silent > SILENT:
+        if longest > PROMISED or (is_native and silent > SILENT):
             more = STARTS * max(command_seconds(self.pair, node), *handler_starts(journal), 0.0)
             assert longest <= PROMISED + more, f"{node}: frozen for {longest:.1f} s, allowed {PROMISED + more:.1f}"
             assert not is_native or silent <= SILENT + more, f"silent for {silent:.1f} s, allowed {SILENT + more:.1f}"

@@ -196,7 +196,7 @@ def run(scenario: Scenario, pair: Pair, world: str) -> str:
 
 def marked(world: str) -> list[Any]:
     """For pytest.mark.parametrize: the scenarios of a world."""
-    return [pytest.param(scenario, id=scenario.name, marks=[pytest.mark.daily] * scenario.daily(world))
+    return [pytest.param(scenario, id=scenario.name, marks=[pytest.mark.daily] if scenario.daily(world) else [])
             for scenario in load_all(world)]
 
 

@@ -11,15 +11,15 @@ from tests.scenario.failures import FAILURES_PAGE, SECTIONS, pause, short, whole
 from tests.scenario.language import Mistake, load_all
 
 
-def test_files_are_as_made() -> None:
+def test_the_failures_page_matches_the_scenarios() -> None:
     assert FAILURES_PAGE.read_text() == short(load_all()), "make golden"
 
 
-def test_an_administrator_can_read_it_in_one_sitting() -> None:
+def test_the_failures_page_stays_short() -> None:
     assert len(short(load_all()).split()) < 5000
 
 
-def test_every_scenario_has_one_row_and_every_section_some() -> None:
+def test_each_scenario_has_a_row_and_no_section_is_empty() -> None:
     names = sorted(scenario.name for scenario in load_all())
     assert sorted(re.findall(r"\.\./tests/scenarios/(\S+)\.scenario\)", whole(load_all()))) == names
     assert {scenario.header["group"] for scenario in load_all()} == set(SECTIONS)
@@ -31,7 +31,7 @@ def test_pauses_are_read_from_the_timeline() -> None:
             assert re.fullmatch(r"(web\d )?(none|\d+\.\d s( \(silent at the end\))?)", text), scenario.name
 
 
-def test_a_group_without_a_place_is_told() -> None:
+def test_an_unknown_group_is_refused() -> None:
     scenario = replace(load_all()[0])
     scenario.header = {**scenario.header, "group": "Weather"}
     with pytest.raises(Mistake, match="^a-.*: group: expected one of Power, "):

@@ -1,4 +1,4 @@
-"""The search is strong enough: what it found with a rule taken out breaks without the rule, and holds with it."""
+"""The tests are strong enough: without any one safety rule, a scenario, a finding or a unit test fails."""
 
 from __future__ import annotations
 
@@ -10,22 +10,24 @@ from tests.scenario.mutants import FOUND, MUTANTS, ROOT, RULES, Mutant
 from tests.scenario.mutants.find import inside
 
 REPLAY = "tests.scenario.mutants.replay"
-LATE = 600  # seconds: some are enough, but on a machine that does other things
+LATE = 600  # seconds, for a slow and busy machine
 SAFETY = ROOT / "docs/data-safety.md"
 
 
+@pytest.mark.long(minutes=3)
 @pytest.mark.parametrize("mutant", MUTANTS, ids=lambda mutant: mutant.name)
-def test_found(mutant: Mutant) -> None:
+def test_the_mutant_breaks_its_test(mutant: Mutant) -> None:
     file = FOUND / f"{mutant.name}.txt"
     bad = inside(mutant, [REPLAY, str(file)], LATE)
     assert bad.returncode == 1 and "nothing is broken" not in bad.stdout, bad.stdout + bad.stderr
-    assert "TypeError" not in bad.stdout + bad.stderr  # the mutant itself is wrong
+    assert "Traceback" not in bad.stderr, f"the replay itself failed:\n{bad.stderr}"
+    assert not re.search("TypeError|AttributeError|NameError", bad.stdout), f"the mutant is wrong:\n{bad.stdout}"
     if "\npace: " in file.read_text():  # all others are tests of their own
         good = inside(None, [REPLAY, str(file)], LATE)
         assert good.returncode == 0, good.stdout + good.stderr
 
 
-def test_every_rule_has_its_mutant() -> None:
+def test_every_safety_rule_has_a_mutant() -> None:
     rules = re.findall(r"^### (.*)$", SAFETY.read_text(), re.MULTILINE)
     numbers = {int(mutant.name[:2]) for mutant in MUTANTS}
     assert set(rules) == set(RULES.values()) and {number for number in numbers if number < 30} == set(RULES)

@@ -1,6 +1,6 @@
-"""Who is woken at night: one message when something fails, one when it is well, however often it comes and goes.
+"""A fault causes one notification, and its end another, however often it comes and goes.
 
-The simulated pair with kc-notify on both nodes, and a program that writes down what it is told.
+kc-notify runs on both nodes of the simulated pair, and the tests record what it sends.
 """
 
 from __future__ import annotations
@@ -151,12 +151,12 @@ def play(begin: str, end: str, times: int, on: float, off: float) -> tuple[list[
     ("spoil node1 space", "mend node1 space", "node1: /etc/space: wrong; all guests run"),
     ("spoil node2 config", "mend node2 config", "node2: /etc/config: wrong; all guests run"),
 ])
-def test_one_fault_is_one_message_and_one_when_it_is_well(begin: str, end: str, subject: str) -> None:
+def test_a_fault_and_its_repair_send_one_notification_each(begin: str, end: str, subject: str) -> None:
     wrong, well = heard(lambda: play(begin, end, 1, 200.0, 0.0))
     print(wrong, well, sep="\n")
     assert [one.event for one in wrong] == ["wrong"]
     assert re.search(rf": (critical|warning): {subject}$", wrong[0].subject)
-    assert [one.event for one in well] == ["well"] * (not end.startswith("power off"))
+    assert [one.event for one in well] == ([] if end.startswith("power off") else ["well"])
     assert all(len(line) < WIDTH + 2 for one in wrong + well for line in [one.subject, *one.text.splitlines()])
 
 
@@ -167,7 +167,7 @@ def test_one_fault_is_one_message_and_one_when_it_is_well(begin: str, end: str, 
     ("power off node2", "power on node2", 5, 60.0, 120.0, "node2 is dead"),
     ("crash node1 web1", "crash node2 db1", 7, 10.0, 50.0, "node1: web1 failed and was started again"),
 ])
-def test_what_comes_and_goes_is_one_message(
+def test_a_flapping_fault_sends_only_one_notification(
         begin: str, end: str, times: int, on: float, off: float, subject: str) -> None:
     wrong, well = heard(lambda: play(begin, end, times, on, off))
     print(wrong, well, sep="\n")
@@ -176,7 +176,7 @@ def test_what_comes_and_goes_is_one_message(
     assert [one.event for one in well] == ["well"] and not well[0].subject.endswith("it was")
 
 
-def test_a_loose_plug_is_told_by_one_node() -> None:
+def test_only_one_node_reports_a_loose_lan_plug() -> None:
     """Its node has a LAN when it looks, and none when the other one does."""
     def loose() -> list[Received]:
         pair = quiet_pair()
@@ -193,7 +193,7 @@ def test_a_loose_plug_is_told_by_one_node() -> None:
     assert "node1: the LAN's cable lost its signal" in heard.subject
 
 
-def test_a_node_that_is_back_leaves_to_the_other_one_what_that_has_told() -> None:
+def test_a_rebooted_node_does_not_repeat_its_peers_notification() -> None:
     def days() -> list[Received]:
         pair = quiet_pair()
         with pair.listening():
@@ -208,5 +208,5 @@ def test_a_node_that_is_back_leaves_to_the_other_one_what_that_has_told() -> Non
 @pytest.mark.parametrize("line", [
     "reboot node1", "reboot node2", "kill node1 kc-heartbeat",
     "type node2 kc-standby on", "type node1 kc-maintenance on"])
-def test_what_is_planned_is_no_news(line: str) -> None:
+def test_planned_work_sends_no_notification(line: str) -> None:
     assert heard(lambda: play(line, "", 1, 200.0, 0.0)) == ([], [])

@@ -93,13 +93,13 @@ def played(seed: int) -> tuple[str, list[str]]:
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_a_cut(seed: int) -> None:
+def test_the_pair_recovers_from_a_random_power_cut(seed: int) -> None:
     wrong, _ = played(seed)
     assert not wrong, wrong
 
 
 @pytest.mark.hours
-def test_a_thousand_cuts() -> None:
+def test_the_pair_recovers_from_a_thousand_random_power_cuts() -> None:
     seen: Counter[str] = Counter()
     for seed in range(1000):
         wrong, happened = played(seed)
@@ -119,7 +119,7 @@ BROKEN = {
 
 @pytest.mark.hours
 @pytest.mark.parametrize("rule", BROKEN)
-def test_a_broken_rule_is_noticed(rule: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_random_power_cuts_find_a_removed_rule(rule: str, monkeypatch: pytest.MonkeyPatch) -> None:
     name, broken, number, symptom = BROKEN[rule]
     site(number)
     monkeypatch.setattr(rules, name, broken)
@@ -135,7 +135,7 @@ def story(number: int, steps: Callable[[PoweredWorld], None]) -> None:
     assert not wrong, wrong
 
 
-def test_the_battery_lasts_nearly_twice_as_long() -> None:
+def test_on_battery_one_node_runs_all_guests_and_the_other_powers_off() -> None:
     def steps(world: PoweredWorld) -> None:
         (ups,) = world.upses
         ups.fail()
@@ -146,7 +146,7 @@ def test_the_battery_lasts_nearly_twice_as_long() -> None:
     story(0, steps)
 
 
-def test_a_standby_of_the_administrator_stays_and_a_node_that_was_off_stays_off() -> None:
+def test_a_power_cut_keeps_a_manual_standby_and_a_manual_poweroff() -> None:
     def steps(world: PoweredWorld) -> None:
         node2 = world.node("node2")
         assert faults.typed(world, node2, ("kc-standby", "on")) == 0
@@ -162,7 +162,7 @@ def test_a_standby_of_the_administrator_stays_and_a_node_that_was_off_stays_off(
     story(0, steps)
 
 
-def test_a_ups_that_often_fails_to_answer_holds_no_node_for_ever() -> None:
+def test_an_unreliable_ups_does_not_delay_the_boot_for_ever() -> None:
     def steps(world: PoweredWorld) -> None:
         node1 = world.node("node1")
 
@@ -180,7 +180,7 @@ def test_a_ups_that_often_fails_to_answer_holds_no_node_for_ever() -> None:
 
 @pytest.mark.hours
 @pytest.mark.parametrize("number", range(len(SITES)))
-def test_upsd_dies_on_battery(number: int) -> None:
+def test_the_pair_recovers_if_upsd_dies_on_battery(number: int) -> None:
     def steps(world: PoweredWorld) -> None:
         world.clock.after(12, None, setattr, world.node("node1"), "upsd", False)
         cut(world, [120.0] * len(world.upses))

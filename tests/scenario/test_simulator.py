@@ -15,14 +15,14 @@ from tests.scenario.timeline import timeline
 
 
 @pytest.mark.parametrize("scenario", load_all("simulator"), ids=lambda scenario: scenario.name)
-def test_simulated(scenario: Scenario) -> None:
+def test_scenario_keeps_its_promises_and_its_timeline(scenario: Scenario) -> None:
     """What changes the timeline on purpose runs `make golden`."""
     world = Play(scenario).run()
     print(world.story())  # pytest shows it where the timelines differ
     assert timeline(world, scenario.timeline) == scenario.timeline.rstrip("\n")
 
 
-def test_many_guests_wait_for_each_other_and_for_no_tick() -> None:
+def test_a_failover_of_many_guests_waits_for_no_periodic_run() -> None:
     """Two for each processor start at once; as soon as one has become QEMU the next follows."""
     names = tuple(f"vm{index:02d}" for index in range(12))
     world = simulated.World(vms=names, homes=dict.fromkeys(names, "node1"))
@@ -34,7 +34,7 @@ def test_many_guests_wait_for_each_other_and_for_no_tick() -> None:
     assert set(world.machines["node2"].guests) == set(names), world.story()
 
 
-def test_there_are_scenarios() -> None:
+def test_every_scenario_file_has_steps() -> None:
     assert len(list(FOLDER.glob("*.scenario"))) > 2
     for path in FOLDER.iterdir():
         assert path.suffix == ".scenario", path
@@ -44,26 +44,26 @@ def test_there_are_scenarios() -> None:
 @pytest.mark.parametrize("line", [
     "power off node3", "unplug node1 lan", "within 3", "wait 3 healthy", "within x healthy", "for 2 web1 flies",
     "kill node1 qemu", "kill node1 kc-heartbeat web1", "within 3 node1 sees storage=maybe", "drop node1 storage up"])
-def test_mistakes_are_told(line: str) -> None:
+def test_an_invalid_step_is_refused(line: str) -> None:
     with pytest.raises(Mistake):
         parse_step(line)
 
 
-def test_a_mistake_names_its_line() -> None:
+def test_a_syntax_error_names_file_and_line() -> None:
     text = "title: x\ngroup: x\nhappens: x\nadmin: x\nsurvived: yes\n\npower off node9\n"
     with pytest.raises(Mistake, match="^x.scenario:7: "):
         parse("x", text)
 
 
 @pytest.mark.parametrize(("name", "value"), [(name, value) for name, values in FACTS.items() for value in values])
-def test_what_can_be_supposed_can_be_seen(name: str, value: str) -> None:
+def test_each_what_if_fact_can_be_a_condition_of_a_scenario(name: str, value: str) -> None:
     """The facts of `kc-quorum --what-if`, by the same names."""
     others = seen(NodeFacts())
     assert seen(what_if({name: value})) == {**others, name: value}
     assert parse_step(f"within 1 node1 sees {name}={value}").condition
 
 
-def test_a_finding_is_shrunk_to_an_end(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_shrinking_a_finding_ends_despite_rounding_errors(monkeypatch: pytest.MonkeyPatch) -> None:
     """A run returns the times of its steps with the noise of floating point."""
     def again(_searcher: Searcher, steps: Steps, seed: int, lag: float, base: int) -> Found | None:
         played = [(gap + 2e-14, line) for gap, line in steps]

@@ -23,7 +23,7 @@ def table(head: str) -> str:
     return "\n".join(row.split(" | ")[0] for row in rows)
 
 
-def test_example_is_a_scenario() -> None:
+def test_the_pages_example_is_a_real_scenario() -> None:
     (example,) = re.findall(r"(?:^    title: .*\n)(?:(?:    .*)?\n)+", TEXT, re.M)
     shown = parse("shown", dedent(example))
     (path,) = [path for path in FOLDER.iterdir() if f"title: {shown.header['title']}\n" in path.read_text()]

@@ -22,7 +22,7 @@ def render(events: list[Event], kept: str = "", pause: float = 3.249) -> str:
     return timeline(cast(World, SimpleNamespace(events=events, now=9.0, judge=judge)), kept)
 
 
-def test_a_timeline_is_read() -> None:
+def test_a_timeline_has_a_line_for_each_event_and_the_pauses() -> None:
     assert render(EVENTS).splitlines() == [
         "   1.0  node1  == hang node1",
         "   2.1  node2  web1: is ahead",
@@ -32,12 +32,12 @@ def test_a_timeline_is_read() -> None:
 
 
 @pytest.mark.parametrize("shift", [-0.09, -0.001, 0.001, 0.09])
-def test_a_small_shift_changes_no_line(shift: float) -> None:
+def test_a_small_time_shift_does_not_change_the_timeline(shift: float) -> None:
     moved = [(time + shift, node, line) for time, node, line in EVENTS]
     assert render(moved, render(EVENTS), 3.249 + shift) == render(EVENTS)
 
 
-def test_whose_guest_comes_first_changes_no_line() -> None:
+def test_the_order_between_guests_does_not_change_the_timeline() -> None:
     assert render([FAULT, (2.1, *OTHER[1:]), AHEAD, RUNS], render(EVENTS)) != render(EVENTS)
     assert render([FAULT, (2.2, *OTHER[1:]), AHEAD, (2.25, *RUNS[1:])], render(EVENTS)) == render(EVENTS)
 
@@ -45,9 +45,9 @@ def test_whose_guest_comes_first_changes_no_line() -> None:
 @pytest.mark.parametrize("events", [
     [FAULT, AHEAD, RUNS], [*EVENTS, OTHER], [FAULT, AHEAD, RUNS, (2.5, *OTHER[1:])],
     [FAULT, (2.149, *RUNS[1:]), (2.151, *AHEAD[1:]), OTHER]], ids=["less", "more", "later", "in another order"])
-def test_what_happens_otherwise_is_told(events: list[Event]) -> None:
+def test_different_events_change_the_timeline(events: list[Event]) -> None:
     assert render(events, render(EVENTS)) != render(EVENTS)
 
 
-def test_a_longer_pause_is_told() -> None:
+def test_a_longer_pause_changes_the_timeline() -> None:
     assert "web1 3.5 s" in render(EVENTS, render(EVENTS), 3.5)

@@ -40,7 +40,7 @@ def timeline(world: World, kept: str) -> str:
 def pauses(world: World, kept: str) -> str:
     """How long each guest had to wait for a write, at most."""
     known = {match[1]: [float(match[2])] for match in WAITED.finditer(kept.rpartition(PAUSE)[2])}
-    return ", ".join(f"{vm} {steady(seconds, known.get(vm, [])):.1f} s{' (silent at the end)' * silent}"
+    return ", ".join(f"{vm} {steady(seconds, known.get(vm, [])):.1f} s{' (silent at the end)' if silent else ''}"
                      for vm, seconds, silent in world.judge.pauses())
 
 

@@ -114,7 +114,8 @@ class Walk:
     def _branch(self, world: World, force: InForce, steps: list[tuple[float, str]], left: int, gap: float, tally: Tally
                 ) -> None:
         for number, line in enumerate(force.possible(MOVES)):
-            if left == self.depth and number % self.parts != self.part or hopeless(world, line):
+            of_another_process = left == self.depth and number % self.parts != self.part
+            if of_another_process or hopeless(world, line):
                 continue
             if time.monotonic() >= self.end:
                 return

@@ -43,6 +43,13 @@ def _holds(name: str) -> bool:
     return True
 
 
+def _passes(test: str) -> bool:
+    status = pytest.main([*UNIT[1:-1], test])
+    if status not in (pytest.ExitCode.OK, pytest.ExitCode.TESTS_FAILED):
+        raise RuntimeError(f"{test} did not run")
+    return status == pytest.ExitCode.OK
+
+
 def main() -> int:
     ended = 0
     for name in sys.argv[1:]:
@@ -50,7 +57,7 @@ def main() -> int:
             ended |= not _holds(match[1])
             continue
         if match := re.search("^test: (.*)$", Path(name).read_text(), re.MULTILINE):
-            ended |= bool(pytest.main([*UNIT[1:-1], match[1]]))
+            ended |= not _passes(match[1])
             continue
         run = load(Path(name))
         found = attempt(healthy(run.base), timed(run.steps), run.seed, run.lag, run.base)

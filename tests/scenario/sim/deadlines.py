@@ -121,7 +121,9 @@ class Deadlines:
             asked = self._well(peer.name) and peer.var.peek(f"ahead/{vm}") is None  # a living peer must yield
             apart = machine.var.peek(f"ahead/{vm}") is not None and (not peer.on or asked)
             home = decision == "all" or node == world.home(vm)
-            if newest and (drbd.even and home or not drbd.connected and apart and drbd.disk in GOOD):
+            mirrored_at_home = drbd.even and home
+            ahead_alone = not drbd.connected and apart and drbd.disk in GOOD
+            if newest and (mirrored_at_home or ahead_alone):
                 return node
         return ""
 
@@ -133,12 +135,13 @@ class Deadlines:
         for node in NODES:
             machine, side = world.machines[node], mirror.sides[node]
             peer, drbd = world.machines[machine.peer], side.drbd()
-            there = not peer.on or self._well(peer.name) and self.hear_each_other()
+            there = not peer.on or (self._well(peer.name) and self.hear_each_other())
             if not (self._well(node) and there and drbd and drbd.disk in GOOD) or side.broken:
                 continue
             others = side.peer.drbd()
-            rival = others and others.disk in GOOD and peer.var.peek(f"ahead/{vm}") is not None
-            rival = rival or others and others.waiting and others.disk not in GOOD  # frozen until its cable is back
+            peer_ahead = others and others.disk in GOOD and peer.var.peek(f"ahead/{vm}") is not None
+            peer_frozen = others and others.waiting and others.disk not in GOOD  # until its link is back
+            rival = peer_ahead or peer_frozen
             held = any(stopped(each, vm) or _ended(each, vm) for each in (machine, peer) if each.on)
             newest = mirror.history.contains(side.content, mirror.history.acknowledged)
             ahead = machine.var.peek(f"ahead/{vm}") is not None

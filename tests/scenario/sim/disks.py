@@ -171,7 +171,8 @@ class Side:
         if self.state:
             was_frozen = self.state.frozen
             effects = self.state.fence_answered(code, epoch)
-            self.released = self.released or was_frozen and not self.state.frozen and not self.state.linked
+            thawed_alone = was_frozen and not self.state.frozen and not self.state.linked
+            self.released = self.released or thawed_alone
             self.settle(effects)
 
     def _may_be_target(self, code: int) -> None:
@@ -385,7 +386,7 @@ class Side:
         """`drbdadm net-options --allow-two-primaries=`, which the kernel passes to its peer."""
         state = self.need()
         both = state.role is state.peer_role is Role.PRIMARY
-        if state.conn is Conn.STANDALONE or both and not allowed:
+        if state.conn is Conn.STANDALONE or (both and not allowed):
             raise Refused(10, "Failure: (164) allow-two-primaries is needed or no network configured")
         self.two_primaries(allowed)
         self._send(lambda peer: peer.two_primaries(allowed))
@@ -413,7 +414,7 @@ class Side:
         state, peer = self.state, self.linked_to
         if state is None or state.disk is not Disk.DISKLESS:
             return
-        if peer and (peer.linked_to is not self or peer.state and peer.state.peer_disk is not Disk.DISKLESS):
+        if peer and (peer.linked_to is not self or (peer.state and peer.state.peer_disk is not Disk.DISKLESS)):
             return  # the peer has not yet learned that the disk failed, or that the connection ended
         alone = peer is None or peer.state is None or not state.linked or peer.state.disk is Disk.DISKLESS
         if state.role is Role.PRIMARY and alone:

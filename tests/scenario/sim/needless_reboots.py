@@ -82,7 +82,7 @@ class NeedlessReboots:
     def lost(self, machine: Machine, vm: str) -> None:
         """A guest ends after it has received its memory from the peer, and before it has resumed."""
         if self._calm(machine.peer, vm):
-            self.world.violated(f"{vm} has arrived on {machine.name} and is ended there, though nothing was amiss")
+            self.world.violated(f"{vm} has arrived on {machine.name} and is ended there, though nothing had failed")
 
     def booted(self, machine: Machine, vm: str) -> None:
         """A guest boots. A node that leaves in the same moment may not know of it."""
@@ -106,15 +106,15 @@ class NeedlessReboots:
             return False
         if not (_works(machine) and _works(peer)) or peer.units.target_stopping:
             return False
-        words = [side.drbd() for side in world.mirrors[vm].sides.values()]
+        states = [side.drbd() for side in world.mirrors[vm].sides.values()]
         guest = machine.guests.get(vm)
-        return all(word and word.even for word in words) and not (guest and guest.stopped) and self._takes(peer)
+        return all(drbd and drbd.even for drbd in states) and not (guest and guest.stopped) and self._takes(peer)
 
     def _takes(self, peer: Machine) -> bool:
         """Does nobody and nothing keep that node from running what the other one runs?"""
         world = self.world
-        said = [(peer, "standby"), *((machine, "maintenance") for machine in world.machines.values())]
-        refuses = any((machine.var.peek(f"words/{word}") or "").startswith("yes") for machine, word in said)
+        flags = [(peer, "standby"), *((machine, "maintenance") for machine in world.machines.values())]
+        refuses = any((machine.var.peek(f"words/{flag}") or "").startswith("yes") for machine, flag in flags)
         room = peer.memory - peer.config.reserve >= sum(vm.memory + OVERHEAD for vm in peer.vms.values())
         return self._has_lan(peer.name) and room and not refuses
 

@@ -48,7 +48,7 @@ class Networks:
         """Does a frame get from one node to the other now, if both run?"""
         out, into = self.ports[source, network], self.ports[target, network]
         good = out.carrier and into.carrier and not out.lost_out and not into.lost_in
-        return good and (network == "storage" or self.switch and not self.parted)
+        return good and (network == "storage" or (self.switch and not self.parted))
 
     def ip(self, source: str, target: str, network: str) -> bool:
         """Does a packet of IP?"""
@@ -109,5 +109,5 @@ class Networks:
 
     def _reply(self, source: str, target: str, network: str, answer: Callable[[], object]) -> None:
         port = self.ports[target, network]
-        if self.answers(target) and port.address or port.card:
+        if (self.answers(target) and port.address) or port.card:
             self.send(target, source, network, answer, ip=False)

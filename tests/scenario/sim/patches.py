@@ -71,7 +71,7 @@ class Qmp:
     def __init__(self, _: str, name: str, timeout: float) -> None:
         guest = here().guests.get(name)
         self.guest: Guest | None = guest
-        if guest is None or guest.stopped or guest.status == "finish-migrate" and guest.asleep:
+        if guest is None or guest.stopped or (guest.status == "finish-migrate" and guest.asleep):
             here().clock.sleep(timeout if guest else 0.0)
             raise Failure(Exit.UNAVAILABLE, f"/run/kisscluster/vm/{name}/qmp: QEMU does not answer")
 

@@ -68,15 +68,15 @@ class Permissions:
             holders = [node for node in NODES if vm in held[node]]
             marks = [machine.var.peek(f"ahead/{vm}") is not None for machine in world.machines.values()]
             if len(holders) == 2 and not all(marks):
-                world.violated(f"both nodes may go on with {vm} alone")
+                world.violated(f"both nodes may continue with {vm} alone")
             for node in holders:
                 if not mirror.history.contains(mirror.sides[node].content, mirror.history.acknowledged):
-                    world.violated(f"{node} may go on with a copy of {vm} that is not the newest")
+                    world.violated(f"{node} may continue with a copy of {vm} that is not the newest")
 
     def marks(self) -> None:
         """Also when a command has ended: it looks again no more."""
         for vm in filter(self._both, self.world.mirrors) if self.world.mirrored() else ():
-            self.world.violated(f"both nodes could go on with {vm} alone: one is ahead, the other even")
+            self.world.violated(f"both nodes could continue with {vm} alone: one is ahead, the other even")
 
     def believed(self, machine: Machine, facts: NodeFacts, began: float) -> None:
         """The facts that show the peer as dead must all have held at one moment."""

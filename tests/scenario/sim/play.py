@@ -121,13 +121,13 @@ def _runs(world: World, vm: str, where: str) -> bool:
 
 
 def _frozen(world: World, vm: str, node: str) -> bool:
-    word = world.mirrors[vm].sides[node].drbd()
-    return word is not None and word.frozen
+    drbd = world.mirrors[vm].sides[node].drbd()
+    return drbd is not None and drbd.frozen
 
 
 def _disk(world: World, vm: str, state: str, node: str) -> bool:
-    word = world.mirrors[vm].sides[node].drbd()
-    return word is not None and state in (word.connection, word.role, word.disk)
+    drbd = world.mirrors[vm].sides[node].drbd()
+    return drbd is not None and state in (drbd.connection, drbd.role, drbd.disk)
 
 
 def _moves(world: World, vm: str, node: str) -> bool:

@@ -209,7 +209,7 @@ class PoweredWorld(World):
 
     def __init__(self, upses: list[Ups], power_on: bool, fenced: bool, seed: int) -> None:
         settings = {"settle": "3", "failback_after": "4", "interval": "1", "deadtime": "4", "battery_delay": str(DELAY),
-                    "power_on": "power_on" * power_on, **({"fence_timeout": "10"} if fenced else {})}
+                    "power_on": "power_on" if power_on else "", **({"fence_timeout": "10"} if fenced else {})}
         self.upses, self.power_on = upses, power_on
         self.ends: list[tuple[str, str]] = []
         self.switch_boot = self.switch_at = 0.0
@@ -229,11 +229,15 @@ class PoweredWorld(World):
     def _drain(self) -> None:
         for ups in self.upses:
             ups.load = OWN_LOAD + sum(self.node(name).on for name in ups.nodes)
-            change = RECHARGE if ups.mains else -ups.load * ups.outlets
+            drain = ups.load if ups.outlets else 0.0
+            change = RECHARGE if ups.mains else -drain
             ups.charge = min(ups.capacity, max(0.0, ups.charge + change * STEP))
             cut_due = 0 < ups.cuts_at <= self.clock.now
-            ups.cuts_at *= not cut_due
-            if ups.outlets and (cut_due and ups.cycles or not ups.mains and (cut_due or not ups.charge)):
+            if cut_due:
+                ups.cuts_at = 0.0
+            obeys = cut_due and (ups.cycles or not ups.mains)
+            is_empty = not ups.mains and not ups.charge
+            if ups.outlets and (obeys or is_empty):
                 self._outlets(ups, False)
             elif ups.mains and not ups.outlets:
                 self._outlets(ups, True)
@@ -245,7 +249,7 @@ class PoweredWorld(World):
         self.note("ups", f"the outlets of {' and '.join(ups.nodes)} are {'on' if on else 'off'}")
         ups.outlets = on
         if ups is self.upses[-1]:
-            self.networks.switch, self.switch_at = False, (self.clock.now + self.switch_boot) * on
+            self.networks.switch, self.switch_at = False, self.clock.now + self.switch_boot if on else 0.0
         for machine in map(self.node, ups.nodes):
             if on:
                 firmware = self.rng.uniform(0, self.rng.choice((10, 10, 70)))

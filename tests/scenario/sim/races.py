@@ -82,7 +82,7 @@ class Record:
             self.views[len(self.looks) - 1] = self.seen(self.looks[-1].node)
 
     def windows(self, began: float, rng: random.Random) -> list[Window]:
-        """Right before each deed, at the last look at anything else before it, and at any look of that process.
+        """Right before each action, at the last look at anything else before it, and at any look of that process.
 
         And at looks at what is heard of the peer, whatever comes of them.
         """

@@ -223,7 +223,7 @@ class World:
         store = machine.var if name.startswith("/var/") else machine.run
         value = store.peek(name.removeprefix("/var/"))
         if top == "links":
-            line = f"sees {value}" if value is not None else "kc-heartbeat says nothing any more"
+            line = f"sees {value}" if value is not None else "kc-heartbeat reports nothing any more"
             self._log_change(machine, name, line, self.note)
         elif top == "decision" and value:
             self._log_change(machine, name, f"decides {value.split()[0]}")
@@ -233,8 +233,8 @@ class World:
             _, _, mark, vm = name.split("/")
             self.log(machine.name, f"{vm}: {'is' if value is not None else 'no longer'} {mark}")
             if mark == "ahead" and vm in self.mirrors:
-                logged = self.judge.unmarked if value is None else self.judge.marked
-                logged(self.mirrors[vm].sides[machine.name])
+                check = self.judge.unmarked if value is None else self.judge.marked
+                check(self.mirrors[vm].sides[machine.name])
         elif top == "yields":
             self.log(machine.name, f"{name.split('/')[1]}: {'gives' if value is not None else 'takes back'} its word")
 
@@ -247,7 +247,8 @@ class World:
             if vm and action not in before:
                 self.log(machine.name, f"{vm}: kc-failover: {verb}")
 
-    def _log_change(self, machine: Machine, name: str, line: str, log: Callable[[str, str], None] | None = None) -> None:
+    def _log_change(self, machine: Machine, name: str, line: str,
+                    log: Callable[[str, str], None] | None = None) -> None:
         if machine.logged.get(name) != line:
             machine.logged[name] = line
             (log or self.log)(machine.name, line)
@@ -273,14 +274,15 @@ class World:
         program, _, vm = key.partition(" ")
         done = program == "kc-outdate" and status == 0
         if done and self.clock.now - self.mirrors[vm].sides[machine.name].outdated > 5:
-            self.violated(f"{machine.name}: kc-outdate says that {vm} is outdated, and it is not")
+            self.violated(f"{machine.name}: kc-outdate reports that {vm} is outdated, and it is not")
         if status in (Exit.BUG, Exit.USAGE):
             self.violated(f"{machine.name}: {key} ended with {status}")
 
     def fence(self, machine: Machine, command: str) -> Completed:
         """The fence command of the peer: its power is cut, unless the command cannot."""
         self.clock.sleep(self.pace.fencing)
-        if command == "broken" or command == "board" and not self.machines[machine.peer].on:
+        board_is_off = command == "board" and not self.machines[machine.peer].on
+        if command == "broken" or board_is_off:
             return Completed(1, "", "no answer from its device")
         self.clock.after(0, None, self.machines[machine.peer].off, "is switched off by its peer")
         self.clock.sleep(0.01)

@@ -70,7 +70,7 @@ demo:               ## cut the power of a node, and watch its guest boot on the 
 	@tests/demo/run
 
 bench: $(DEPS)      ## measure failover time and resource use
-	$(PYTHON) -m tests.lab.bench
+	$(module) tests.bench
 
 # builds from a copy, so that the checkout stays clean; needs no compiler
 deb:         ## build the Debian package in build/deb

@@ -52,7 +52,7 @@ def test_as_it_is_and_then_virtio(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("static", [False, True], ids=["generated MAC", "static MAC"])
 def test_converted_by_virt_v2v(tmp_path: Path, static: bool) -> None:
-    """The sample is what virt-v2v 2.6 wrote for this .vmx; container/test_converted.py runs the real program.
+    """The sample is what virt-v2v 2.6 wrote for this .vmx; container/test_import_virt_v2v.py runs the real program.
 
     virt-v2v reads only generatedAddress, so it writes no <mac> for a static address.
     """

@@ -14,9 +14,9 @@ from pathlib import Path
 import pytest
 
 from tests.container.conftest import connected, make_healthy, ready, runs
-from tests.lab import container_root, package, recipes, setup
+from tests.lab import container_root, manual_steps, package, setup
 from tests.lab.container import ContainerPair
-from tests.lab.guests import mark, marked
+from tests.lab.memory_mark import mark, marked
 from tests.lab.pair import NODES, VMS, other, slowness
 
 pytestmark = pytest.mark.hours
@@ -55,7 +55,8 @@ def type_line(pair: ContainerPair, node: str, line: str) -> None:
 
 
 def test_the_guests_keep_running() -> None:
-    lines = [line for step in recipes.steps(recipes.section("upgrade", "From Debian 12 to 13")) for line in step.lines]
+    steps = manual_steps.steps(manual_steps.section("upgrade", "From Debian 12 to 13"))
+    lines = [line for step in steps for line in step.lines]
     with closing(ContainerPair(package.deb(), suites=dict.fromkeys(NODES, "bookworm"))) as pair:
         make_healthy(pair, {**setup.GUESTS, "nic": "virtio"})
         for vm, settings in VMS.items():

@@ -13,27 +13,29 @@ from typing import NamedTuple
 
 import pytest
 
+from tests.bench import figures
 from tests.container.conftest import connected, make_healthy, ready
-from tests.container.test_pair import nothing_lost
-from tests.container.test_upgrade import boots, reached, upgrade, version
-from tests.lab import bench, net, setup, strip
+from tests.container.test_pair_faults import nothing_lost
+from tests.container.test_upgrade_playbook import boots, reached, upgrade, version
+from tests.lab import fence_device, net, setup
 from tests.lab.container import ContainerPair
-from tests.lab.guests import mark, marked
+from tests.lab.control_machine import DEBIAN_13, recap
+from tests.lab.memory_mark import mark, marked
 from tests.lab.pair import NODES, VMS, slowness
-from tests.lab.site import DEBIAN_13, recap
 
 FIRMWARE = 16.0  # seconds from a reset to the boot: longer than a failover may take
 LATE, PAUSE = 200, 1.5  # seconds: for a drill; that a real guest may pause, far below a failover's time
 LEFTOVERS = ("find /etc/kisscluster /etc/drbd.d /var/lib/kisscluster /dev/drbd/by-res /sys/class/net/ -name '*drill*'"
              " ! -name drilled; find /run/kisscluster/local -name drill -o -name leaving")
-FENCES = {node: strip.COMMANDS["works"].format(node=node) for node in NODES}
+FENCES = {node: fence_device.COMMANDS["works"].format(node=node) for node in NODES}
 BIOS = "/usr/share/seabios/bios-256k.bin"
 
 
 def configure(pair: ContainerPair, fences: dict[str, str] | None = None, **changes: object) -> None:
     text = setup.kisscluster_conf(fences, **{**setup.SETTINGS, **changes})
     for node in NODES if fences else ():
-        text = text.replace(f"[[{node}]]\n", f'[[{node}]]\n    power_on = "{strip.POWER_ON.format(node=node)}"\n')
+        power_on = fence_device.POWER_ON.format(node=node)
+        text = text.replace(f"[[{node}]]\n", f'[[{node}]]\n    power_on = "{power_on}"\n')
     for node in NODES:
         pair.write(node, setup.CONFIG, text)
     pair.wait(lambda: ready(pair), 30, "the pair is healthy")
@@ -54,7 +56,7 @@ def pair(containers: ContainerPair) -> Iterator[ContainerPair]:
     for node in NODES:
         containers.write(node, *setup.LOSETUP)
         containers.nodes[node].firmware = FIRMWARE * slowness()
-    power = strip.PowerStrip(containers.net, cut, switch_on)
+    power = fence_device.PowerStrip(containers.net, cut, switch_on)
     yield containers
     power.close()
     containers.spoiled = True
@@ -119,7 +121,7 @@ def test_it_passes_and_everything_returns(pair: ContainerPair) -> None:
         assert f"last failover: just now, {seconds} s" in pair.run(node, "kc-status").stdout.replace(
             "1 minute ago", "just now")
         assert f"kisscluster_drill_failover_seconds {seconds}\n" in pair.run(node, "kc-metrics").stdout
-    benched = bench._failover(pair, "node1")
+    benched = figures._failover(pair, "node1")
     print(f"drill {seconds} s, bench {benched:.2f} s; web2 paused {pause:.2f} s")
     assert abs(seconds - benched) < 1.0 * slowness()
 

@@ -6,7 +6,7 @@ import base64
 import time
 from pathlib import Path
 
-from tests.container.test_pair import CALM, both_decide, fact, steady
+from tests.container.test_pair_faults import CALM, both_decide, fact, steady
 from tests.lab import package
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES, VMS

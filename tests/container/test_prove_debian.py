@@ -14,8 +14,8 @@ import pytest
 
 from kisscluster.backup.verify.boot_verdict import CONSOLE
 from tests.container.conftest import make_healthy, third_guest
-from tests.container.test_follow import acquaint
-from tests.lab import cloud_guest, package, screen, setup
+from tests.container.test_status_remedies import acquaint
+from tests.lab import cloud_guest, package, screenshot, setup
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES, VMS
 
@@ -137,7 +137,7 @@ def test_it_boots_and_reaches_nobody(pair: ContainerPair, tmp_path: Path) -> Non
     assert done.returncode == 0
     print(read(pair, "node1", "shop.txt").decode())
     for node in NODES:
-        shown = screen.text(read(pair, node, "shop.png"))
+        shown = screenshot.text(read(pair, node, "shop.png"))
         print(shown)
         assert NOBODY in shown and re.search(r"^\S+ login:$", shown, re.M)
     assert pair.run("node1", "test -e /root/listens && test ! -e /root/heard").returncode == 0
@@ -189,7 +189,7 @@ def test_what_boots_no_longer_is_told_after_a_round(pair: ContainerPair, tmp_pat
         print(status)
         assert all(f"kc-prove {vm}\n" in status for vm in broken)
         assert any(map(bool, (read(pair, node, f"{vm}.bad.png") for vm in broken)))
-    shown = screen.text(read(pair, "node1", "web2.bad.png"))
+    shown = screenshot.text(read(pair, "node1", "web2.bad.png"))
     assert "Kernel panic" in shown, shown
     for vm in broken:
         mailed = f"""grep -s 'filename="{vm}.bad.png"' /root/mail || true"""

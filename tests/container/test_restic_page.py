@@ -15,8 +15,8 @@ from tests.lab import container_root, package, setup
 from tests.lab.build import CHECKOUT
 from tests.lab.container import ContainerPair
 from tests.lab.container_node import Node
+from tests.lab.control_machine import Site
 from tests.lab.pair import NODES, PRODUCTION, STORAGE, wait
-from tests.lab.site import Site
 
 pytestmark = pytest.mark.hours  # CI has cli/test_restic
 PAGE = (CHECKOUT / "docs/restic.md").read_text()

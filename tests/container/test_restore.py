@@ -11,9 +11,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.container.test_ansible import DEFAULTS, DEFINITIONS, configure
-from tests.container.test_follow import acquaint
-from tests.container.test_pair import looks_once_more
+from tests.container.test_install_playbook import DEFAULTS, DEFINITIONS, configure
+from tests.container.test_pair_faults import looks_once_more
+from tests.container.test_status_remedies import acquaint
 from tests.lab import container_root, setup
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES, wait

@@ -8,7 +8,7 @@ import pytest
 
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES
-from tests.lab.there_and_back import counts, there_and_back, void_by_a_move
+from tests.lab.rollback import counts, there_and_back, void_by_a_move
 
 
 def test_there_and_back(cluster: ContainerPair) -> None:

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.lab.say import say
+from tests.lab.progress import say
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from tests.lab import build
 from tests.lab.debian_guest import MODULES, TOOLS, loader
-from tests.lab.say import run_logged
+from tests.lab.progress import run_logged
 from tests.lab.virtual_image import MASKED, OPTIONS, SUITE, run
 
 PACKAGES = ("systemd systemd-sysv systemd-resolved udev dbus iproute2 linux-image-cloud-amd64 tiny-initramfs "

@@ -14,7 +14,7 @@ from pathlib import Path
 from tests.lab import container_root, isolate
 from tests.lab.net import Net
 from tests.lab.pair import slowness, wait
-from tests.lab.say import LabError
+from tests.lab.progress import LabError
 
 BOOT_SECONDS = 60
 PANIC_SECONDS = 5  # until a node boots again after a panic, as the virtual ones do (panic=5)

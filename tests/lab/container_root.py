@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from tests.lab import build
-from tests.lab.say import LabError, run_logged
+from tests.lab.progress import LabError, run_logged
 
 SUITE = "trixie"
 DISKS = "/var/lib/lab-disks"

@@ -10,7 +10,7 @@ import struct
 from pathlib import Path
 
 from tests.lab import build
-from tests.lab.say import run_logged
+from tests.lab.progress import run_logged
 from tests.lab.virtual_image import OPTIONS, SUITE, run
 
 CONVERTER = "virt-v2v libguestfs-tools linux-image-cloud-amd64 tiny-initramfs".split()

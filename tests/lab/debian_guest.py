@@ -9,7 +9,7 @@ import shutil
 from pathlib import Path
 
 from tests.lab import build
-from tests.lab.say import run_logged
+from tests.lab.progress import run_logged
 from tests.lab.virtual_image import MASKED, OPTIONS, SUITE, initrd, run
 
 PACKAGES = "systemd systemd-sysv linux-image-cloud-amd64 tiny-initramfs busybox-static sqlite3 qemu-guest-agent".split()

@@ -13,7 +13,7 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import IO
 
-from tests.lab.say import LabError
+from tests.lab.progress import LabError
 
 CLONE_NEWNS = 0x00020000
 PR_SET_PDEATHSIG = 1

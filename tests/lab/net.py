@@ -14,7 +14,7 @@ from tests.lab.pair import INTERFACES, NETWORKS, NODES, PRODUCTION, STORAGE, SWI
 
 BRIDGE = ("type", "bridge")
 Direction = Literal["in", "out", "both"]
-WIRE = Path(__file__).with_name("wire.py")
+WIRE = Path(__file__).with_name("faulty_cable.py")
 FORWARDING, DISABLED = "3", "0"  # states of a bridge's port
 
 RULES = f"define nodes = {{ {', '.join([*PRODUCTION.values(), *STORAGE.values()])} }}" + """

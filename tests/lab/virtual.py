@@ -17,7 +17,7 @@ from pathlib import Path
 
 from tests.lab import build, isolate, net, package, pair, setup, speed
 from tests.lab.pair import NETWORKS, NODES, VMS, Dots, Network
-from tests.lab.say import LabError, say
+from tests.lab.progress import LabError, say
 from tests.lab.virtual_image import base, root_disk, run
 from tests.lab.virtual_node import CMDLINE, Qemu, accelerator, command_line, machine, slow_clock
 

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.lab import build
-from tests.lab.say import LabError, run_logged
+from tests.lab.progress import LabError, run_logged
 
 OVERLAY = Path(__file__).with_name("virtual_root")
 SUITE = "trixie"

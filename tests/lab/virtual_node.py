@@ -18,7 +18,7 @@ from typing import Any
 
 from tests.lab import build, isolate
 from tests.lab.pair import NETWORKS, Network, wait
-from tests.lab.say import LabError
+from tests.lab.progress import LabError
 from tests.lab.virtual_image import PROBED, Base
 
 MEMORY = 1024

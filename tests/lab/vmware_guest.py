@@ -11,7 +11,7 @@ import struct
 from pathlib import Path
 
 from tests.lab import build
-from tests.lab.say import run_logged
+from tests.lab.progress import run_logged
 from tests.lab.virtual_image import OPTIONS, SUITE, run
 
 ADDRESS = "192.0.2.50"

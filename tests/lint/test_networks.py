@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from tests.lab import build
-from tests.lab.say import run_logged
+from tests.lab.progress import run_logged
 from tests.lint.project import ROOT, tool
 from tests.lint.test_examples import block
 

@@ -11,12 +11,12 @@ from pathlib import Path
 import pytest
 
 from tests.lab import build, package
-from tests.lab.say import run_logged
+from tests.lab.progress import run_logged
 from tests.lint.project import ROOT, text, tool
 
 pytestmark = pytest.mark.long(minutes=4)
 
-# CI installs the package on Debian 12 in container/test_releases
+# CI installs the package on Debian 12 in container/test_mixed_debian_releases
 RELEASES = [pytest.param("bookworm", marks=pytest.mark.hours), "trixie"]
 OPTIONS = [
     "--variant=minbase",

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.lab.net import Net
-from tests.net.hearts import Hearts
+from tests.net.heartbeat_pair import Hearts
 
 
 @pytest.fixture(scope="session")

@@ -29,7 +29,7 @@ def _end_with_parent() -> None:
 
 
 def name_of(file: str) -> str:
-    """tests/container/test_pair.py gives container-pair. It is also the name of a file."""
+    """tests/container/test_pair_faults.py gives container-pair. It is also the name of a file."""
     return file.removeprefix("tests/").removesuffix(".py").replace("/test_", "-").replace("/", "-")
 
 

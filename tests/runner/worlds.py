@@ -18,7 +18,8 @@ HANGS = 4 * 3600  # seconds; a single test may take an hour
 # These keep both processors busy, and miss their limits beside other parts
 ALONE = ("tests/virtual/", "tests/container/test_scenarios.py")
 # Each test of these files builds on the one before, so they are repeated whole
-WHOLE = ("tests/virtual/test_install.py", "tests/virtual/test_volumes.py", "tests/container/test_upgrade.py")
+WHOLE = ("tests/virtual/test_playbooks.py", "tests/virtual/test_lvm_instructions.py",
+         "tests/container/test_upgrade_playbook.py")
 
 
 def records() -> Path:

@@ -11,7 +11,7 @@ from typing import cast
 
 from tests.lab.net import Direction
 from tests.lab.pair import NETWORKS, NODES, PRODUCTION, STORAGE, Network, wait
-from tests.lab.say import LabError
+from tests.lab.progress import LabError
 from tests.lab.virtual import VirtualPair
 from tests.scenario.language import Step
 from tests.scenario.view import SILENT, View

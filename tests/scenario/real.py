@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 
 from tests.lab import setup
+from tests.lab.fence_device import COMMANDS, PowerStrip
 from tests.lab.pair import NODES, VMS, Pair, longest_pause, start_seconds
-from tests.lab.strip import COMMANDS, PowerStrip
 from tests.scenario.faults import Faults
 from tests.scenario.invariants import Invariants
 from tests.scenario.language import Scenario, Step, load_all

@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 
 from tests.lab.pair import NODES, VMS, Dot, Pair, other
-from tests.lab.say import LabError
+from tests.lab.progress import LabError
 from tests.scenario.language import Condition
 from tests.scenario.worlds import World
 

@@ -7,8 +7,8 @@ from unittest import mock
 
 import pytest
 
-from tests.lab import bench, bench_beside
-from tests.lab.bench import Figure
+from tests.bench import figures, pacemaker_comparison
+from tests.bench.figures import Figure
 from tests.lab.pair import Dot
 
 
@@ -16,13 +16,13 @@ def test_who_runs_it_sees_at_the_end_what_is_above_its_limit(
         monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
     """The lines of an hour and a half have gone by."""
     slow, quick = Figure("30 guests", 38, 22, "s"), Figure("1 guest", 4, 5, "s")
-    monkeypatch.setattr(bench, "PARTS", {"slow": lambda: iter([slow]), "quick": lambda: iter([quick])})
+    monkeypatch.setattr(figures, "PARTS", {"slow": lambda: iter([slow]), "quick": lambda: iter([quick])})
     monkeypatch.setattr("sys.argv", ["bench"])
-    assert bench.main() == 1
+    assert figures.main() == 1
     last = capsys.readouterr().err.splitlines()[-1]
     assert last.split() == ["30", "guests", "38.00", "s", "limit", "22"]
     monkeypatch.setattr("sys.argv", ["bench", "quick"])
-    assert bench.main() == 0
+    assert figures.main() == 0
     assert not capsys.readouterr().err
 
 
@@ -31,20 +31,20 @@ def test_a_fault_counts_until_the_takeover_and_a_planned_move_by_its_pause(monke
     began = 100.0
     dots = [Dot(began + tenth / 10, "node1", tenth) for tenth in range(1, 91)]
     dots += [Dot(began + 9.5, "node2", 91), Dot(began + 9.6, "node2", 92)]
-    monkeypatch.setattr(bench_beside, "moved", lambda pair, strike: (dots, began))
-    monkeypatch.setattr(bench_beside, "resident", lambda pair: 22.0)
+    monkeypatch.setattr(pacemaker_comparison, "moved", lambda pair, strike: (dots, began))
+    monkeypatch.setattr(pacemaker_comparison, "resident", lambda pair: 22.0)
     monkeypatch.setattr("tests.lab.pair.time", mock.Mock(monotonic=lambda: dots[-1].time))
-    figures = {name: value for name, value, _ in bench_beside.measured(lambda: nullcontext(mock.Mock()), "")}
-    assert figures["LAN lost"] == pytest.approx(9.5)
-    assert figures["pause in a planned move"] == pytest.approx(0.5)
+    values = {name: value for name, value, _ in pacemaker_comparison.measured(lambda: nullcontext(mock.Mock()), "")}
+    assert values["LAN lost"] == pytest.approx(9.5)
+    assert values["pause in a planned move"] == pytest.approx(0.5)
 
 
 @pytest.mark.parametrize(("name", "ours", "status"), [("LAN lost", 6.8, 0), ("LAN lost", 6.9, 1), ("hang", 9.5, 1)])
 def test_pacemaker_is_shown_and_is_the_limit(
         monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], name: str, ours: float, status: int
 ) -> None:
-    monkeypatch.setattr(bench_beside, "beside", lambda on_virtual_machines: [(name, ours, 6.8, "s")])
-    monkeypatch.setattr(bench, "slow", lambda: 1.0)
+    monkeypatch.setattr(pacemaker_comparison, "beside", lambda on_virtual_machines: [(name, ours, 6.8, "s")])
+    monkeypatch.setattr(figures, "slow", lambda: 1.0)
     monkeypatch.setattr("sys.argv", ["bench", "others"])
-    assert bench.main() == status
+    assert figures.main() == status
     assert capsys.readouterr().out.endswith("; Pacemaker 6.80 s\n")

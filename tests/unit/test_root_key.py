@@ -1,4 +1,7 @@
-"""ssh-copy-id, as docs/backup.md has it, needs a default key of root. container/test_ansible.py types the command."""
+"""ssh-copy-id, as docs/backup.md has it, needs a default key of root.
+
+tests/container/test_install_playbook.py types the command.
+"""
 
 import shlex
 from typing import Any

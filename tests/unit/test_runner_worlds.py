@@ -14,7 +14,7 @@ from tests.cli.node import status, until
 from tests.runner import worlds
 from tests.runner.part import ROOT
 
-COPIED = ("pyproject.toml", "tests/conftest.py", "tests/lab/build.py", "tests/lab/say.py")
+COPIED = ("pyproject.toml", "tests/conftest.py", "tests/lab/build.py", "tests/lab/progress.py")
 TESTS = """\
 import os, subprocess, time, pytest
 

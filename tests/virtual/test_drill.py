@@ -5,8 +5,8 @@ from __future__ import annotations
 import json
 import time
 
+from tests.bench.virtual_failover import power_losses
 from tests.lab import virtual
-from tests.lab.bench_virtual import power_losses
 from tests.lab.pair import NODES
 from tests.virtual.conftest import Kept
 

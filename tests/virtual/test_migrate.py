@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import time
 
-from tests.lab.guests import mark, marked
+from tests.lab.memory_mark import mark, marked
 from tests.lab.pair import VMS, command_seconds, other
 from tests.lab.virtual import VirtualPair
 from tests.virtual.conftest import Kept

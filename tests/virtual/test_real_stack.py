@@ -11,7 +11,7 @@ from tests.demo import real, story
 from tests.demo.real import PATIENCE, RealStage
 from tests.demo.story import Narrator
 from tests.lab import package, setup, virtual
-from tests.lab.guests import mark, marked
+from tests.lab.memory_mark import mark, marked
 from tests.lab.pair import NODES, VMS, other
 
 pytestmark = pytest.mark.long(minutes=30)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tests.lab.there_and_back import there_and_back, void_by_a_move
+from tests.lab.rollback import there_and_back, void_by_a_move
 from tests.virtual.conftest import Kept
 
 

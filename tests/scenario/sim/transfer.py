@@ -1,4 +1,4 @@
-"""Guests with a size, and how QEMU sends their memory. tests/container/test_busy_guest.py compares this with QEMU.
+"""Guests with a size, and how QEMU sends their memory. tests/container/test_migrate_busy_guest.py checks it.
 
 Sizes are in MiB, speeds in MiB/s.
 """

@@ -1,0 +1,50 @@
+"""The cost of one changed definition, beside that of `ansible all -m ping` with the same inventory."""
+
+from __future__ import annotations
+
+import re
+import shlex
+import statistics
+from contextlib import closing
+
+from tests.container.test_install_playbook import DEFAULTS, DEFINITIONS
+from tests.container.test_status_remedies import acquaint
+from tests.lab import package, setup
+from tests.lab.container import ContainerPair
+from tests.lab.pair import NODES
+
+GUESTS, RUNS = (2, 40), 3
+PING = "ansible all -i /run/kisscluster/inventory.json -m ping"
+
+
+def processor_seconds(pair: ContainerPair, script: str) -> float:
+    """Of node1's processor, with all that the script starts."""
+    children = pair.run("node1", f"bash -c {shlex.quote(f'{script}; times')}", timeout=900).stdout.splitlines()[-1]
+    return sum(60 * int(minutes) + float(rest) for minutes, rest in re.findall(r"(\d+)m([\d.]+)s", children))
+
+
+def measure() -> tuple[float, float, float]:
+    """Medians: the ping, and the change with few and with many guests. All guests run."""
+    with closing(ContainerPair(package.deb())) as pair:
+        setup.write_config(pair, {}, **setup.SETTINGS)
+        acquaint(pair)
+        for node in NODES:
+            pair.run(node, "rm -f /var/lib/lab-disks/* && systemctl enable --now kisscluster.target")
+        # paused, because an emulated guest without a system would keep a processor busy
+        pair.write("node1", f"{DEFINITIONS}/defaults.yml", f"{DEFAULTS}disks: [1M]\nextra: -S\n")
+        pings, changes = [], []
+        for count in GUESTS:
+            for number in range(count):
+                pair.write("node1", f"{DEFINITIONS}/vm/vm{number}.yml", f"node: {NODES[number % 2]}\n")
+            pair.run("node1", "kc-configure", timeout=900)
+            running = f"test $(ls /run/kisscluster/local/running | wc -l) = {count // 2}"
+            for node in NODES:
+                pair.run(node, f"until {running}; do sleep 1; done", timeout=600)
+            found = []
+            for run in range(RUNS):
+                pair.write("node1", f"{DEFINITIONS}/vm/vm0.yml", f"node: node1\nmemory: {33 + run}\n")
+                found.append(processor_seconds(pair, "set -e; kc-configure"))
+                assert f"memory = {33 + run}\n" in pair.read("node2", "/etc/kisscluster/vm/vm0.conf")
+                pings.append(processor_seconds(pair, f"set -e; {PING}"))
+            changes.append(statistics.median(found))
+        return statistics.median(pings), changes[0], changes[1]

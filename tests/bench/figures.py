@@ -1,0 +1,294 @@
+"""make bench: the figures that are promised, measured here and now, beside their limits."""
+
+from __future__ import annotations
+
+import os
+import statistics
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import NamedTuple
+
+from kisscluster.cluster.for_tools import rehearsal_inputs
+from tests.bench import backup_cost, configure_cost, migration_time, pacemaker_comparison
+from tests.bench.command_cost import GUESTS, chain, doctor
+from tests.bench.idle_load import idle
+from tests.cli.node import FakeNode
+from tests.lab import container_root, package, setup
+from tests.lab.container import DISKS, ContainerPair
+from tests.lab.net import Net
+from tests.lab.pair import NODES, VMS, Vm, other, wait
+from tests.lab.setup import kisscluster_conf
+from tests.net.heartbeat_pair import Hearts
+
+DEADTIME, INTERVAL = 3.0, 0.5
+EMULATED_MIGRATION = 20.0  # seconds that the whole migration of the test guest may take under tcg
+COMMANDS = {
+    "kc-quorum": [], "kc-failover": ["-n"], "kc-promote": ["-n", "web1"], "kc-demote": ["-n", "web1"],
+    "kc-outdate": ["-n", "web1"], "kc-adjust": ["-n", "web1"], "kc-fence-peer": ["-n", "web1"], "kc-status": [],
+    "kc-vm-start": ["-n", "--direct", "web1"], "kc-vm-stop": ["-n", "--direct", "web1"],
+}
+CROWDS, EACH = (1, 10, 30), 0.68  # guests; seconds of one processor for each of them but the first
+RUNS = 5  # of a crowd, whose median counts
+A_SECOND = 18  # ticks: what guests do that run already is emulated, and no part of what is measured
+CALLS, POWER_LOSSES, IDLE = 15, 2, 20.0
+AT_REST = {2: 1.5, 500: 9.0}  # guests, and percent of one processor
+NOTHING = 0.015  # seconds of a processor for a Python that does nothing, where the limits were set
+
+
+def slow() -> float:
+    """How many times slower this machine is just now than the one on which the limits were set: no less than once."""
+    before, calls = os.times(), 10
+    for _ in range(calls):
+        subprocess.run(["/usr/bin/python3", "-I", "-c", "pass"], check=True)
+    after = os.times()
+    spent = after.children_user + after.children_system - before.children_user - before.children_system
+    return max(1.0, spent / calls / NOTHING)
+
+
+class Figure(NamedTuple):
+    name: str
+    measured: float
+    limit: float
+    unit: str
+    remark: str = ""
+
+
+def commands() -> Iterator[Figure]:
+    """Wall time of whole processes; the median, because these machines are noisy."""
+    with TemporaryDirectory() as base:
+        node, limit = FakeNode(Path(base)), 80 * slow()
+        for name, arguments in COMMANDS.items():
+            took = statistics.median(_wall(node, name, arguments) for _ in range(CALLS))
+            yield Figure(name, took * 1000, limit, "ms")
+
+
+def work() -> Iterator[Figure]:
+    """What a failover waits for, in instructions; and the look at the most guests that there may be."""
+    yield Figure("a failover's four commands", sum(chain()), 400, "M instructions")
+    yield Figure(f"kc-doctor, {GUESTS} guests, processor", doctor(), slow(), "s")
+
+
+def _wall(node: FakeNode, name: str, arguments: list[str]) -> float:
+    node.beat()
+    start = time.perf_counter()
+    subprocess.run(node.argv(name, *arguments), env=node.environment(), stdin=subprocess.DEVNULL,
+                   stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+    return time.perf_counter() - start
+
+
+def heartbeat() -> Iterator[Figure]:
+    """Two daemons that hear each other, at the default interval."""
+    net = Net()
+    for node in NODES:
+        net.plug_veth(node)
+    with TemporaryDirectory() as base:
+        hearts = Hearts(Path(base), net)
+        try:
+            for node in NODES:
+                (hearts.base / node / "etc/kisscluster.conf").write_text(kisscluster_conf(settle=1))
+            hearts.start()
+            hearts.settled()
+            pid = hearts.daemons["node1"].pid
+            before = _processor(pid)
+            time.sleep(IDLE)                              # the span that is measured
+            used = (_processor(pid) - before) / IDLE
+            yield Figure("kc-heartbeat, processor", used * 100, slow(), "%")
+            yield Figure("kc-heartbeat, resident", _resident(pid), 25, "MB")
+        finally:
+            hearts.close()
+            net.close()
+
+
+def _processor(pid: int) -> float:
+    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+    return (int(fields[11]) + int(fields[12])) / 100
+
+
+def _resident(pid: int) -> float:
+    lines = Path(f"/proc/{pid}/status").read_text().splitlines()
+    return next(int(line.split()[1]) for line in lines if line.startswith("VmRSS")) * 1024 / 1e6
+
+
+def idle_nodes() -> Iterator[Figure]:
+    """All of ours on a node where nothing happens, with few guests and with as many as are supported."""
+    for count, limit in AT_REST.items():
+        share = sum(idle(count).values())
+        yield Figure(f"idle node, {count} guests, processor", share * 100, limit * slow(), "%")
+
+
+def containers() -> Iterator[Figure]:
+    """Power loss to the guest's first dot on the survivor, native speed, a stand-in for DRBD."""
+    pair = ContainerPair(package.deb())
+    try:
+        for _ in range(POWER_LOSSES):
+            for victim in NODES:
+                limit = DEADTIME + 1.5 * slow()
+                yield Figure(f"container pair, power loss of {victim}", _failover(pair, victim), limit, "s")
+    finally:
+        pair.close()
+
+
+def _failover(pair: ContainerPair, victim: str) -> float:
+    pair.renew()
+    setup.write_config(pair, DISKS, settle=2)
+    for node in NODES:
+        pair.run(node, "systemctl start --no-block kisscluster.target")
+    wait(lambda: all(pair.run(node, "kc-status -q", check=False).returncode == 0 for node in NODES), 30, "healthy", 0.5)
+    vm = next(name for name, settings in VMS.items() if settings.home == victim)
+    dots = pair.dots(vm)
+    start = time.monotonic()
+    pair.power_off(victim)
+    wait(lambda: dots.after(start, other(victim)), 30, f"{vm} runs on {other(victim)}", 0.02)
+    return dots.after(start, other(victim))[0].time - start
+
+
+def crowds() -> Iterator[Figure]:
+    """Power loss of the home of 1, 10 and 30 guests, to the first dot of the last of them on the survivor."""
+    for count in CROWDS:
+        limit = DEADTIME + slow() * (1.5 + (count - 1) * EACH / len(os.sched_getaffinity(0)))
+        yield Figure(f"container pair, power loss, {count} guests", _crowd(count), limit, "s")
+
+
+def guests() -> Iterator[Figure]:
+    """What a look at many of them, and their rehearsals, take of one processor."""
+    count = CROWDS[-1]
+    with crowd(count) as pair:
+        limit = 80 * slow()
+        yield Figure(f"kc-status, {count} guests, processor", _used(pair, "kc-status -q", 10) * 1000, limit, "ms")
+        hourly = _used(pair, "kc-rehearse -q", 1) / rehearsal_inputs.REPEAT_INTERVAL
+        yield Figure(f"rehearsals of {count} guests, processor", hourly * 100, 1, "%")
+
+
+def _used(pair: ContainerPair, command: str, times: int) -> float:
+    """Seconds of one processor for a call on node1, with all that it starts."""
+    return configure_cost.processor_seconds(pair, f"for i in $(seq {times}); do {command}; done") / times
+
+
+@contextmanager
+def crowd(count: int) -> Iterator[ContainerPair]:
+    """A pair with so many guests, all at home on node1, that is well."""
+    kept = [(table, dict(table)) for table in (VMS, DISKS)]
+    VMS.clear()
+    VMS.update({f"vm{index:02d}": Vm("node1", 100 + index, 7800 + index, A_SECOND) for index in range(count)})
+    DISKS.clear()
+    DISKS.update({vm: f"{container_root.DISKS}/{vm}" for vm in VMS})
+    try:
+        with closing(ContainerPair(package.deb())) as pair:
+            setup.write_config(pair, DISKS, settle=2)
+            for node in NODES:
+                pair.run(node, "systemctl start --no-block kisscluster.target")
+            well = "kc-status -q" + "".join(f" && test -e /run/kisscluster/even/{vm}" for vm in VMS)
+            wait(lambda: all(pair.run(node, well, check=False).returncode == 0 for node in NODES), 240, "healthy", 1)
+            yield pair
+    finally:
+        for table, before in kept:
+            table.clear()
+            table.update(before)  # type: ignore[arg-type]
+
+
+def _crowd(count: int) -> float:
+    """Seconds until all of them are back; the median, because these machines are noisy."""
+    def once() -> float:
+        with crowd(count) as pair:
+            start = time.monotonic()
+            pair.power_off("node1")
+            wait(lambda: all(pair.dots(vm).after(start, "node2") for vm in VMS), 120, "all run on node2", 0.1)
+            return max(pair.dots(vm).after(start, "node2")[0].time for vm in VMS) - start
+    return statistics.median(once() for _ in range(RUNS))
+
+
+def configure() -> Iterator[Figure]:
+    """What one changed `memory` takes of the processor of the node where kc-configure runs."""
+    ping, few, many = configure_cost.measure()
+    first, second = configure_cost.GUESTS
+    yield Figure(f"kc-configure, {first} guests, processor", few / ping, 4, "pings", f"{few:.2f} s, ping {ping:.2f} s")
+    yield Figure(f"kc-configure, {second} guests, processor", many / few, 1.5, f"times {first} guests", f"{many:.2f} s")
+
+
+def night() -> Iterator[Figure]:
+    """How long a later night takes. It needs a quiet machine. The small disk shows what each backup costs to start."""
+    remarks, ratios = [], []
+    for kind, count in ((backup_cost.Fourfold, 3), (backup_cost.Ext4, 5)):
+        first, later, alone = backup_cost.times(kind, count)
+        runs = {"ours": later, "restic alone": alone, "the first night": first}
+        times = ", ".join(f"{who} {run.elapsed:.2f} s (processor {run.seconds:.2f} s)" for who, run in runs.items())
+        ratios.append(later.elapsed / alone.elapsed)
+        remarks.append(f"{kind.copies} GiB: {ratios[-1]:.2f} times; {times}")
+    yield Figure("restic, a later night, 4 GiB", ratios[0], 1.25, "times restic", "; ".join(remarks))
+
+
+def backups() -> Iterator[Figure]:
+    """Nights in a restic repository, for a disk of 1 GiB."""
+    found, nights = backup_cost.nights(), backup_cost.NIGHTS
+    remark = f"{found.first_room >> 20} and {found.room >> 20} MiB"
+    yield Figure(f"restic, room of {nights} nights", found.room / found.first_room, 1.5, "times one", remark)
+    remark = f"a restore takes {found.restore.seconds:.1f} s and {found.restore.memory:.0f} MiB"
+    yield Figure("restic, restores that differ", nights - found.exact, 0, "", remark)
+    large = backup_cost.large()
+    remark = f"{found.backup.memory:.1f} and {large.memory:.1f} MiB; 10 GiB took {large.seconds:.1f} s"
+    yield Figure("kc-backup, memory for 10 GiB", large.memory / found.backup.memory, 1.1, "times 1 GiB", remark)
+
+
+def migrations() -> Iterator[Figure]:
+    """Beside QEMU with its defaults, in the same run."""
+    limits = {migration_time.NARROW: 1 / 1.8, migration_time.WIDE: 1.1, migration_time.RANDOM: 1.1}
+    for name, ours, theirs, remark in migration_time.races():
+        remark = f"{ours:.1f} s, QEMU {theirs:.1f} s; {remark}"
+        yield Figure(f"migration, {name}", ours / theirs, limits[name], "times QEMU", remark)
+
+
+def pauses() -> Iterator[Figure]:
+    """The guest's pause in a migration, without huge pages."""
+    small, large = (migration_time.pauses(size) for size in (128, 4096))
+    remark = " and ".join(" ".join(f"{seconds:.2f}" for seconds in found) + " s" for found in (small, large))
+    yield Figure("pause with 4 GiB in use", sum(large) / sum(small), 1.5, "times 128 MiB", remark)
+
+
+def virtual() -> Iterator[Figure]:
+    """The same on the real kernel, with real DRBD, under tcg."""
+    from tests.bench.virtual_failover import power_losses
+
+    for victim, seconds in power_losses():
+        yield Figure(f"virtual pair, power loss of {victim}", seconds, DEADTIME + 15 * slow(), "s")
+
+
+def others(world: str) -> Iterator[Figure]:
+    """Beside Pacemaker. Its figure is the limit, or twice that where a program's start takes seconds (tcg).
+
+    There a lost LAN has a limit of its own, because a migration starts more programs than Pacemaker's restart.
+    """
+    for name, ours, theirs, unit in pacemaker_comparison.beside(world == "virtual"):
+        if name == pacemaker_comparison.LAN_LOST and world == "virtual":
+            limit = 2 * (DEADTIME + INTERVAL) + EMULATED_MIGRATION * slow()  # a loaded peer may confirm nothing
+        else:
+            limit = theirs * (2 if world == "virtual" else 1)
+        yield Figure(f"{world} pair, {name}", ours, limit, unit, f"Pacemaker {theirs:.2f} {unit}")
+
+
+PARTS: dict[str, Callable[[], Iterator[Figure]]] = {
+    "commands": commands, "work": work, "heartbeat": heartbeat, "idle": idle_nodes, "containers": containers,
+    "guests": guests, "configure": configure, "night": night, "backups": backups,
+    "migrations": migrations, "pauses": pauses,
+    "crowds": crowds, "others": lambda: others("container"), "virtual": virtual,
+    "virtual-others": lambda: others("virtual")}
+
+
+def main() -> int:
+    """All parts, or those named on the command line; 1 when a figure is above its limit, which the last lines name."""
+    over = []
+    for name in sys.argv[1:] or PARTS:
+        for figure in PARTS[name]():
+            within = figure.measured <= figure.limit
+            line = f"{figure.name:40} {figure.measured:8.2f} {figure.unit:3} limit {figure.limit:g}"
+            if figure.remark:
+                line += f"; {figure.remark}"
+            print(f"{'ok  ' if within else 'OVER'} {line}", flush=True)
+            over += [] if within else [line]
+    if over:
+        print("\nabove the limit:", *over, sep="\n", file=sys.stderr)
+    return 1 if over else 0

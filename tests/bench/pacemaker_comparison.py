@@ -1,0 +1,174 @@
+"""The same faults with Pacemaker and corosync, on the same nodes, with the same guest.
+
+Pacemaker runs without fencing, and its guest has a plain disk. That is faster and less safe than a real setup.
+corosync keeps its default timeouts.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, closing, contextmanager
+from functools import partial
+
+from tests.bench.virtual_failover import BEFORE
+from tests.lab import container, package, setup, virtual
+from tests.lab.container import ContainerPair
+from tests.lab.pair import NODES, PRODUCTION, STORAGE, SWITCH, Dot, Pair, longest_pause, wait
+
+PACKAGES = "corosync crmsh netbase pacemaker pacemaker-cli-utils resource-agents".split()
+VM, HOME, OTHER = "web1", "node1", "node2"
+SOON = 300.0  # seconds; an emulated machine takes minutes for what others do in one
+COROSYNC = """\
+totem {{
+  version: 2
+  cluster_name: lab
+  transport: knet
+  crypto_cipher: aes256
+  crypto_hash: sha256
+}}
+nodelist {{
+{nodes}
+}}
+quorum {{
+  provider: corosync_votequorum
+  two_node: 1
+  wait_for_all: 0
+}}
+"""
+MEMBER = """\
+  node {{
+    name: {name}
+    nodeid: {number}
+    ring0_addr: {production}
+    ring1_addr: {storage}
+  }}"""
+UNIT = """\
+[Service]
+Type=exec
+RuntimeDirectory=kisscluster/vm/{vm}
+ExecStart=/usr/bin/qemu-system-x86_64 -accel {accel} -m 32 -nodefaults -display none \\
+  -drive file={disk},format=raw,if=ide \\
+  -chardev socket,id=serial,path=/run/kisscluster/vm/{vm}/serial,server=on,wait=off -serial chardev:serial
+"""
+RESOURCES = f"""\
+property stonith-enabled=false no-quorum-policy=ignore
+primitive {VM} systemd:guest op monitor interval=10s
+primitive lan ocf:pacemaker:ping params host_list={SWITCH} attempts=1 timeout=1 dampen=1s \
+  op monitor interval=2s timeout=10s
+clone lans lan
+location home {VM} 50: {HOME}
+location needs-lan {VM} rule -inf: not_defined pingd or pingd lte 0
+"""
+LAN_LOST = "LAN lost"
+FAULTS: dict[str, Callable[[Pair], object]] = {
+    "power loss": lambda pair: pair.power_off(HOME),
+    "hang": lambda pair: pair.pause(HOME),
+    LAN_LOST: lambda pair: pair.cable(HOME, "production", False),
+}
+
+
+OURS, THEIRS = f"kc-migrate --no-wait {VM}", f"crm_resource --move --resource {VM} --node {OTHER}"
+Fresh = Callable[[], AbstractContextManager[Pair]]  # a pair that is well, with its guest at home
+
+
+def pacemaker(disk: str, accel: str, pair: Pair) -> None:
+    """From two bare nodes to a guest that runs at home."""
+    members = [MEMBER.format(name=node, number=number, production=PRODUCTION[node], storage=STORAGE[node])
+               for number, node in enumerate(NODES, 1)]
+    for node in NODES:
+        pair.write(node, "/etc/corosync/corosync.conf", COROSYNC.format(nodes="\n".join(members)))
+        pair.run(node, "head -c 128 /dev/zero > /etc/corosync/authkey && chmod 400 /etc/corosync/authkey")
+        pair.write(node, "/etc/systemd/system/guest.service", UNIT.format(vm=VM, disk=disk, accel=accel))
+        pair.run(node, "systemctl daemon-reload && systemctl restart corosync && systemctl restart pacemaker", SOON)
+    online = "crm_mon -1 | grep -q 'Online: .*node1 node2'"
+    wait(lambda: not pair.run(HOME, online, check=False).returncode, SOON, "both nodes are online", 0.5)
+    pair.write(HOME, "/root/resources", RESOURCES)
+    pair.run(HOME, "crm configure load update /root/resources", SOON)
+    wait(lambda: calm(pair), SOON, "the guest runs, and nothing is left to do", 0.5)
+
+
+def calm(pair: Pair) -> bool:
+    """Has Pacemaker done all that it wants to?"""
+    well = "crm_mon -1 | grep -q 'Online: .*node1 node2' && crm_mon -1 | grep -q 'Started: .*node1 node2'"
+    idle = "crmadmin -q -S $(crmadmin -q -D) | grep -q S_IDLE"
+    runs = bool(pair.dots(VM).after(time.monotonic() - 1, HOME))
+    return runs and not pair.run(HOME, f"{well} && {idle}", SOON, check=False).returncode
+
+
+def kisscluster(pair: Pair) -> None:
+    setup.write_config(pair, container.DISKS, settle=2)
+    setup.start(pair)
+    well = "kc-status -q"
+    wait(lambda: not any(pair.run(node, well, check=False).returncode for node in NODES), SOON, "healthy", 0.5)
+
+
+def contained(prepare: Callable[[Pair], None], *more: str) -> AbstractContextManager[Pair]:
+    """Two containers."""
+    pair = ContainerPair(None if more else package.deb(), more)
+    try:
+        prepare(pair)
+    except BaseException:
+        pair.close()
+        raise
+    return closing(pair)
+
+
+@contextmanager
+def ours() -> Iterator[Pair]:
+    """Two virtual machines, with real DRBD."""
+    with closing(virtual.restored(virtual.ready(**setup.SLOW))) as pair:
+        time.sleep(BEFORE)
+        yield pair
+
+
+@contextmanager
+def theirs() -> Iterator[Pair]:
+    """Booted each time: a node that finds itself restored is reset."""
+    with virtual.booted_pair(None, PACKAGES) as pair:
+        pacemaker(virtual.DISKS[VM], "kvm", pair)
+        yield pair
+
+
+def measured(fresh: Fresh, move: str) -> Iterator[tuple[str, float, str]]:
+    """How long the guest is away after each fault and in a planned move, and the memory that the programs take."""
+    for fault, strike in FAULTS.items():
+        with fresh() as pair:
+            yield fault, until_takeover(*moved(pair, strike)), "s"
+    with fresh() as pair:
+        yield "memory of the idle node's programs", resident(pair), "MiB"
+        # Clients reach the guest during a planned move, so only its pause counts
+        yield "pause in a planned move", longest_pause(*moved(pair, lambda pair: pair.run(HOME, move, SOON))), "s"
+
+
+def moved(pair: Pair, strike: Callable[[Pair], object]) -> tuple[list[Dot], float]:
+    """Strike, and wait for the guest on the other node. Return its dots since the strike, and the strike's time."""
+    began = time.monotonic()
+    strike(pair)
+    wait(lambda: pair.dots(VM).after(began, OTHER), SOON, "the guest runs on the other node", 0.02)
+    return pair.dots(VM).after(began), began
+
+
+def until_takeover(dots: list[Dot], fault: float) -> float:
+    """Seconds from a fault to the guest's first write on the other node.
+
+    Writes at home do not count: a guest on a node without a LAN still writes, but no client reaches it.
+    """
+    return min(dot.time for dot in dots if dot.node == OTHER) - fault
+
+
+def resident(pair: Pair) -> float:
+    """What runs all the time."""
+    ours = "ps -eo rss,args | awk '/[c]orosync|[p]acemaker|[k]c-heartbeat/ {sum += $1} END {print sum / 1024}'"
+    return float(pair.run(OTHER, ours).stdout)
+
+
+def beside(on_virtual_machines: bool) -> Iterator[tuple[str, float, float, str]]:
+    """Each figure of ours, and Pacemaker's."""
+    if on_virtual_machines:
+        ways: tuple[Fresh, Fresh] = ours, theirs
+    else:
+        alone = partial(pacemaker, container.DISKS[VM], "tcg")
+        ways = partial(contained, kisscluster), partial(contained, alone, *PACKAGES)
+    for (name, our, unit), (_, their, _) in zip(list(measured(ways[0], OURS)), measured(ways[1], THEIRS), strict=True):
+        yield name, our, their, unit

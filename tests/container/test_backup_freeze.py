@@ -1,0 +1,167 @@
+"""A Debian server whose agent has a slow hook keeps writing, whatever happens to its backup."""
+
+from __future__ import annotations
+
+import os
+import threading
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+import pytest
+
+from kisscluster.base.exits import Failure
+from kisscluster.hypervisor.agent import Agent
+from tests.container.test_import_debian_guest import BOOT, DEFAULTS, Serial, from_proxmox, pair, serial
+from tests.lab.ansible_by_nsenter import Ansible
+from tests.lab.container import ContainerPair
+from tests.lab.pair import NODES
+
+pytestmark = pytest.mark.hours
+__all__ = ["pair", "serial"]  # fixtures
+SLOW = 600  # seconds of the hook
+HOOK = f"""#!/bin/sh
+test "$1" = freeze || exit 0
+echo "hook begins" > /dev/ttyS0
+sleep {SLOW}
+echo "hook ends" > /dev/ttyS0
+"""
+# as docs/backup.md has it
+CONF = "[general]\nfsfreeze-hook=/etc/qemu/fsfreeze-hook\n"
+PREPARE = (f"mkdir -p /etc/qemu; printf %s '{HOOK}' > /etc/qemu/fsfreeze-hook; chmod +x /etc/qemu/fsfreeze-hook; "
+           f"printf %s '{CONF}' > /etc/qemu/qemu-ga.conf; echo KillMode=process >> /etc/systemd/system/agent.service; "
+           "systemctl daemon-reload; systemctl restart agent")
+# The containers share the host's memory, so this plays a shortage: the kernel kills the job, and for a while no
+# command of ours gets the memory to start
+STARVED = ("kc-failover.service", "kc-thaw@.service")
+SHORTAGE = "/run/systemd/system/{}.d/shortage.conf"
+READER = "(while :; do cat /dev/sd?; echo 1 > /proc/sys/vm/drop_caches; done > /dev/null &)"
+PAUSES = """import sys, time
+sys.path.insert(0, "/usr/share/kisscluster/lib")
+from kisscluster.hypervisor import block_filters, qemu
+for _ in range(int(sys.argv[1])):
+    with qemu.connect("/run/kisscluster", "shop", 30) as qmp, block_filters.at_rest(qmp):
+        pass
+    time.sleep(0.015)  # the guest sends new requests
+"""
+
+
+class Shop:
+    def __init__(self, pair: ContainerPair, serial: Serial) -> None:  # noqa: F811
+        self.pair, self.serial = pair, serial
+
+    def shell(self, line: str) -> None:
+        def done() -> bool:
+            with suppress(Failure), Agent(str(self.pair.nodes["node1"].inside("/run/kisscluster/vm/shop")), 30) as one:
+                one.execute("guest-exec", 30, path="/bin/sh", arg=["-c", f"{line}; echo done > /dev/ttyS0"])
+                return True
+            return False
+
+        since = len(self.serial.lines)
+        self.pair.wait(done, BOOT, "its agent answers")
+        self.serial.wait("^done$", "node1", since)
+
+    def holds(self, line: str) -> bool:
+        return self.pair.run("node1", line, check=False).returncode == 0
+
+    def rescues(self) -> int:
+        return self.pair.run("node1", "journalctl -t kc-backup").stdout.count("shop: thawed")
+
+    @contextmanager
+    def watched(self) -> Iterator[list[float]]:
+        """The seconds between its commits."""
+        gaps, over = [0.0], threading.Event()
+
+        def watch() -> None:
+            row, since = self.serial.committed, time.monotonic()
+            while not over.wait(0.5):
+                gaps.append(time.monotonic() - since)
+                if self.serial.committed > row:
+                    row, since = self.serial.committed, time.monotonic()
+
+        thread = threading.Thread(target=watch)
+        thread.start()
+        try:
+            yield gaps
+        finally:
+            over.set()
+            thread.join()
+
+    def hook_ends(self, since: int) -> None:
+        self.pair.wait(lambda: any("hook ends" in line.text for line in self.serial.lines[since:]),
+                       SLOW + BOOT, "the hook ends")
+
+    def night(self, fault: Callable[[], object]) -> float:
+        """The longest time without a commit, in a night whose backup meets this fault while the hook runs."""
+        for node in NODES:
+            self.pair.run(node, "rm -rf /run/kisscluster/tried /var/lib/kisscluster/past/backup.failed")
+        since, rescues = len(self.serial.lines), self.rescues()
+        with self.watched() as gaps:
+            self.pair.run("node1", "systemctl reset-failed; systemctl --no-block start kc-night")
+            self.serial.wait("hook begins", "node1", since)
+            fault()
+            self.hook_ends(since)
+            self.pair.wait(lambda: self.rescues() > rescues, 60, "the guest was frozen, and its thaw is reported")
+            self.serial.wait(f"^has {self.serial.committed + 3}$", "node1", since)
+        self.pair.run("node1", "systemctl stop kc-night", 150)
+        assert self.holds("test ! -e /run/kisscluster/local/freezing/shop")
+        return max(gaps)
+
+    def kill(self) -> None:
+        self.pair.run("node1", "systemctl kill --signal=KILL kc-night")
+
+    def stop(self) -> None:
+        self.pair.run("node1", "systemctl stop kc-night", 150)
+
+    def starve(self) -> None:
+        files = [SHORTAGE.format(unit) for unit in STARVED]
+        for file in files:
+            self.pair.write("node1", file, "[Service]\nLimitAS=8M\n")
+        self.pair.run("node1", "systemctl daemon-reload")
+        since = len(self.serial.lines)
+        self.kill()
+        self.pair.wait(lambda: self.holds("systemctl is-failed kc-failover"), 60, "the tick cannot start")
+        self.hook_ends(since)
+        self.pair.run("node1", f"rm {' '.join(files)}; systemctl daemon-reload")
+
+    def give_up(self) -> None:
+        failed = "grep -q 'did not freeze it' /var/lib/kisscluster/past/backup.failed/shop"
+        self.pair.wait(lambda: self.holds(failed), 200, "the backup gives up")
+        self.pair.wait(lambda: self.holds("kc-status | grep -q 'shop: it may be frozen'"), 120, "kc-status reports it")
+
+
+def start_shop(pair: ContainerPair, serial: Serial, tmp_path: Path) -> Shop:  # noqa: F811
+    definitions = tmp_path / "definitions"
+    (definitions / "vm").mkdir(parents=True)
+    (definitions / "defaults.yml").write_text(DEFAULTS)
+    at = pair.run("node1", "date +%H:%M").stdout.strip()
+    (definitions / "vm/shop.yml").write_text(f"{from_proxmox(pair)}backup: /srv/backup\nbackup_at: '{at}'\n")
+    for node in NODES:
+        pair.run(node, "mkdir -p /srv/backup")
+    done = Ansible(pair, tmp_path).play("vms", vms_definitions=str(definitions))
+    assert done.returncode == 0, done.stdout + done.stderr
+    serial.wait("has 3$", "node1")
+    return Shop(pair, serial)
+
+
+def test_no_pause_loses_an_interrupt(pair: ContainerPair, serial: Serial, tmp_path: Path) -> None:  # noqa: F811
+    """All threads share one processor, and the guest reads all the time: so QEMU's race is easy to lose."""
+    shop = start_shop(pair, serial, tmp_path)
+    shop.shell(READER)
+    pair.write("node1", "/root/pauses.py", PAUSES)
+    pair.run("node1", f"taskset -apc {max(os.sched_getaffinity(0))} $(cat /run/kisscluster/vm/shop/pid)")
+    for _ in range(6):
+        pair.run("node1", "python3 /root/pauses.py 500", 300)
+        serial.wait(f"^has {serial.committed + 2}$", "node1")
+
+
+def test_it_writes_again_within_a_minute(pair: ContainerPair, serial: Serial, tmp_path: Path) -> None:  # noqa: F811
+    shop = start_shop(pair, serial, tmp_path)
+    shop.shell(PREPARE)
+    shop.shell("true")  # the restarted agent answers
+    for fault in (shop.kill, shop.stop, shop.starve, shop.give_up):
+        gap = shop.night(fault)
+        print(f"{fault.__name__}: no commit for {gap:.1f} s at most", flush=True)
+        assert gap < 60
+    pair.wait(lambda: not shop.holds("kc-status | grep -q 'may be frozen'"), 60, "kc-status is content again")

@@ -19,6 +19,7 @@ from statistics import median
 from tempfile import TemporaryDirectory
 from typing import IO, NamedTuple
 
+from tests.bench.processor_time import process_seconds
 from tests.cli.node import FakeNode
 from tests.cli.qemu_guest import HALT, MIB, Guest
 from tests.cli.stores import PASSWORD, Site
@@ -87,8 +88,7 @@ class Ext4(Guest):
         subprocess.run(["/sbin/debugfs", "-wf-", self.disks[0]], input=script.encode(), capture_output=True, check=True)
 
     def seconds(self) -> float:
-        fields = Path(f"/proc/{self.process.pid}/stat").read_text().rpartition(")")[2].split()
-        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+        return process_seconds(self.process.pid)
 
 
 class Fourfold(Ext4):

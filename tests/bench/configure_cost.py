@@ -2,25 +2,18 @@
 
 from __future__ import annotations
 
-import re
-import shlex
 import statistics
 from contextlib import closing
 
-from tests.container.test_install_playbook import DEFAULTS, DEFINITIONS
-from tests.container.test_status_remedies import acquaint
+from tests.bench.processor_time import processor_seconds
+from tests.container.definitions import DEFAULTS, DEFINITIONS
+from tests.container.preparation import acquaint
 from tests.lab import package, setup
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES
 
 GUESTS, RUNS = (2, 40), 3
 PING = "ansible all -i /run/kisscluster/inventory.json -m ping"
-
-
-def processor_seconds(pair: ContainerPair, script: str) -> float:
-    """Of node1's processor, with all that the script starts."""
-    children = pair.run("node1", f"bash -c {shlex.quote(f'{script}; times')}", timeout=900).stdout.splitlines()[-1]
-    return sum(60 * int(minutes) + float(rest) for minutes, rest in re.findall(r"(\d+)m([\d.]+)s", children))
 
 
 def measure() -> tuple[float, float, float]:

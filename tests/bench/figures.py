@@ -8,7 +8,6 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterator
-from contextlib import closing, contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import NamedTuple
@@ -16,12 +15,14 @@ from typing import NamedTuple
 from kisscluster.cluster.for_tools import rehearsal_inputs
 from tests.bench import backup_cost, configure_cost, migration_time, pacemaker_comparison
 from tests.bench.command_cost import GUESTS, chain, doctor
+from tests.bench.container_failover import crowd, crowd_failover_seconds, failover_seconds
 from tests.bench.idle_load import idle
+from tests.bench.processor_time import process_seconds, processor_seconds
 from tests.cli.node import FakeNode
-from tests.lab import container_root, package, setup
-from tests.lab.container import DISKS, ContainerPair
+from tests.lab import package
+from tests.lab.container import ContainerPair
 from tests.lab.net import Net
-from tests.lab.pair import NODES, VMS, Vm, other, wait
+from tests.lab.pair import NODES
 from tests.lab.setup import kisscluster_conf
 from tests.net.heartbeat_pair import Hearts
 
@@ -33,8 +34,6 @@ COMMANDS = {
     "kc-vm-start": ["-n", "--direct", "web1"], "kc-vm-stop": ["-n", "--direct", "web1"],
 }
 CROWDS, EACH = (1, 10, 30), 0.68  # guests; seconds of one processor for each of them but the first
-RUNS = 5  # of a crowd, whose median counts
-A_SECOND = 18  # ticks: what guests do that run already is emulated, and no part of what is measured
 CALLS, POWER_LOSSES, IDLE = 15, 2, 20.0
 AT_REST = {2: 1.5, 500: 9.0}  # guests, and percent of one processor
 NOTHING = 0.015  # seconds of a processor for a Python that does nothing, where the limits were set
@@ -94,19 +93,14 @@ def heartbeat() -> Iterator[Figure]:
             hearts.start()
             hearts.settled()
             pid = hearts.daemons["node1"].pid
-            before = _processor(pid)
+            before = process_seconds(pid)
             time.sleep(IDLE)                              # the span that is measured
-            used = (_processor(pid) - before) / IDLE
+            used = (process_seconds(pid) - before) / IDLE
             yield Figure("kc-heartbeat, processor", used * 100, slow(), "%")
             yield Figure("kc-heartbeat, resident", _resident(pid), 25, "MB")
         finally:
             hearts.close()
             net.close()
-
-
-def _processor(pid: int) -> float:
-    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-    return (int(fields[11]) + int(fields[12])) / 100
 
 
 def _resident(pid: int) -> float:
@@ -128,30 +122,16 @@ def containers() -> Iterator[Figure]:
         for _ in range(POWER_LOSSES):
             for victim in NODES:
                 limit = DEADTIME + 1.5 * slow()
-                yield Figure(f"container pair, power loss of {victim}", _failover(pair, victim), limit, "s")
+                yield Figure(f"container pair, power loss of {victim}", failover_seconds(pair, victim), limit, "s")
     finally:
         pair.close()
-
-
-def _failover(pair: ContainerPair, victim: str) -> float:
-    pair.renew()
-    setup.write_config(pair, DISKS, settle=2)
-    for node in NODES:
-        pair.run(node, "systemctl start --no-block kisscluster.target")
-    wait(lambda: all(pair.run(node, "kc-status -q", check=False).returncode == 0 for node in NODES), 30, "healthy", 0.5)
-    vm = next(name for name, settings in VMS.items() if settings.home == victim)
-    dots = pair.dots(vm)
-    start = time.monotonic()
-    pair.power_off(victim)
-    wait(lambda: dots.after(start, other(victim)), 30, f"{vm} runs on {other(victim)}", 0.02)
-    return dots.after(start, other(victim))[0].time - start
 
 
 def crowds() -> Iterator[Figure]:
     """Power loss of the home of 1, 10 and 30 guests, to the first dot of the last of them on the survivor."""
     for count in CROWDS:
         limit = DEADTIME + slow() * (1.5 + (count - 1) * EACH / len(os.sched_getaffinity(0)))
-        yield Figure(f"container pair, power loss, {count} guests", _crowd(count), limit, "s")
+        yield Figure(f"container pair, power loss, {count} guests", crowd_failover_seconds(count), limit, "s")
 
 
 def guests() -> Iterator[Figure]:
@@ -159,47 +139,10 @@ def guests() -> Iterator[Figure]:
     count = CROWDS[-1]
     with crowd(count) as pair:
         limit = 80 * slow()
-        yield Figure(f"kc-status, {count} guests, processor", _used(pair, "kc-status -q", 10) * 1000, limit, "ms")
-        hourly = _used(pair, "kc-rehearse -q", 1) / rehearsal_inputs.REPEAT_INTERVAL
+        seconds = processor_seconds(pair, "kc-status -q", 10)
+        yield Figure(f"kc-status, {count} guests, processor", seconds * 1000, limit, "ms")
+        hourly = processor_seconds(pair, "kc-rehearse -q", 1) / rehearsal_inputs.REPEAT_INTERVAL
         yield Figure(f"rehearsals of {count} guests, processor", hourly * 100, 1, "%")
-
-
-def _used(pair: ContainerPair, command: str, times: int) -> float:
-    """Seconds of one processor for a call on node1, with all that it starts."""
-    return configure_cost.processor_seconds(pair, f"for i in $(seq {times}); do {command}; done") / times
-
-
-@contextmanager
-def crowd(count: int) -> Iterator[ContainerPair]:
-    """A pair with so many guests, all at home on node1, that is well."""
-    kept = [(table, dict(table)) for table in (VMS, DISKS)]
-    VMS.clear()
-    VMS.update({f"vm{index:02d}": Vm("node1", 100 + index, 7800 + index, A_SECOND) for index in range(count)})
-    DISKS.clear()
-    DISKS.update({vm: f"{container_root.DISKS}/{vm}" for vm in VMS})
-    try:
-        with closing(ContainerPair(package.deb())) as pair:
-            setup.write_config(pair, DISKS, settle=2)
-            for node in NODES:
-                pair.run(node, "systemctl start --no-block kisscluster.target")
-            well = "kc-status -q" + "".join(f" && test -e /run/kisscluster/even/{vm}" for vm in VMS)
-            wait(lambda: all(pair.run(node, well, check=False).returncode == 0 for node in NODES), 240, "healthy", 1)
-            yield pair
-    finally:
-        for table, before in kept:
-            table.clear()
-            table.update(before)  # type: ignore[arg-type]
-
-
-def _crowd(count: int) -> float:
-    """Seconds until all of them are back; the median, because these machines are noisy."""
-    def once() -> float:
-        with crowd(count) as pair:
-            start = time.monotonic()
-            pair.power_off("node1")
-            wait(lambda: all(pair.dots(vm).after(start, "node2") for vm in VMS), 120, "all run on node2", 0.1)
-            return max(pair.dots(vm).after(start, "node2")[0].time for vm in VMS) - start
-    return statistics.median(once() for _ in range(RUNS))
 
 
 def configure() -> Iterator[Figure]:

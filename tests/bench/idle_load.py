@@ -18,6 +18,7 @@ from kisscluster.base.config import load
 from kisscluster.base.state import State
 from kisscluster.cluster.for_tools.rehearsal_inputs import expected_fingerprint
 from kisscluster.cluster.observe.state_files import LocalNode
+from tests.bench.processor_time import process_seconds
 from tests.cli.node import FakeNode, put
 from tests.lab.net import Net
 from tests.lab.pair import NODES, wait
@@ -49,9 +50,9 @@ def idle(count: int) -> dict[str, float]:
                 found = re.search(r"^OnUnitInactiveSec=(\d+)s$", timer.read_text(), re.M)
                 assert found, timer
                 out[timer.stem] = _spent(nodes["node1"], timer.stem) / int(found[1])
-        before = _processor(beating["node1"])
+        before = process_seconds(beating["node1"])
         time.sleep(SPAN)                                  # the span that is measured
-        return {"kc-heartbeat": (_processor(beating["node1"]) - before) / SPAN, **out}
+        return {"kc-heartbeat": (process_seconds(beating["node1"]) - before) / SPAN, **out}
 
 
 def _guests(count: int) -> dict[str, list[str]]:
@@ -109,11 +110,6 @@ def _call(node: FakeNode, command: str) -> float:
     argv = node.argv(command)
     used = os.wait4(os.posix_spawn(argv[0], argv, _environment(node, "node1"), file_actions=NULL), 0)[2]
     return used.ru_utime + used.ru_stime
-
-
-def _processor(pid: int) -> float:
-    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-    return (int(fields[11]) + int(fields[12])) / 100
 
 
 if __name__ == "__main__":

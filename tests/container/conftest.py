@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import time
 from collections.abc import Generator, Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
+from pathlib import Path
 from typing import Any
 
 import pytest
 
+from tests.container.definitions import DEFAULTS, create_folder
 from tests.lab import container_root, package, setup
+from tests.lab.console import Serial
 from tests.lab.container import DISKS, OPEN, ContainerPair
 from tests.lab.pair import NODES, VMS, Vm, wait
 
@@ -62,6 +65,32 @@ def cluster(containers: ContainerPair) -> ContainerPair:
     if not recovered(containers):
         make_healthy(containers)
     return containers
+
+
+@pytest.fixture
+def pair() -> Iterator[ContainerPair]:
+    """A new healthy pair for one test. Many files replace this fixture."""
+    with closing(ContainerPair(package.deb())) as made:
+        make_healthy(made)
+        yield made
+
+
+@pytest.fixture
+def serial(pair: ContainerPair) -> Iterator[Serial]:
+    """The console of the guest `shop`."""
+    with closing(Serial(pair)) as console:
+        yield console
+
+
+@pytest.fixture
+def defaults() -> str:
+    """The text of defaults.yml in `definitions`. A file with other guests replaces this fixture."""
+    return DEFAULTS
+
+
+@pytest.fixture
+def definitions(tmp_path: Path, defaults: str) -> Path:
+    return create_folder(tmp_path, defaults)
 
 
 def recovered(pair: ContainerPair) -> bool:

@@ -8,9 +8,9 @@ import time
 
 import pytest
 
+from tests.container.checks import CALM, both_decide, both_read_it, fact, looks_once_more, since, steady
 from tests.container.conftest import connected
-from tests.container.test_pair_faults import CALM, both_decide, both_read_it, fact, looks_once_more, since, steady
-from tests.container.test_status_remedies import acquaint
+from tests.container.preparation import acquaint
 from tests.lab import setup
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES, VMS
@@ -24,7 +24,6 @@ def quick(cluster: ContainerPair) -> ContainerPair:
             cluster.write(node, f"/etc/kisscluster/vm/{vm}.conf", setup.vm_conf(vm, stop_timeout=1))
     both_read_it(cluster)
     return cluster
-
 
 
 def test_stopped_by_a_person_stays_stopped_on_both(quick: ContainerPair) -> None:

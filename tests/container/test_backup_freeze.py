@@ -13,13 +13,12 @@ import pytest
 
 from kisscluster.base.exits import Failure
 from kisscluster.hypervisor.agent import Agent
-from tests.container.test_import_debian_guest import BOOT, DEFAULTS, Serial, from_proxmox, pair, serial
-from tests.lab.ansible_by_nsenter import Ansible
+from tests.container.debian_server import start_shop
+from tests.lab.console import BOOT, Serial
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES
 
 pytestmark = pytest.mark.hours
-__all__ = ["pair", "serial"]  # fixtures
 SLOW = 600  # seconds of the hook
 HOOK = f"""#!/bin/sh
 test "$1" = freeze || exit 0
@@ -48,7 +47,7 @@ for _ in range(int(sys.argv[1])):
 
 
 class Shop:
-    def __init__(self, pair: ContainerPair, serial: Serial) -> None:  # noqa: F811
+    def __init__(self, pair: ContainerPair, serial: Serial) -> None:
         self.pair, self.serial = pair, serial
 
     def shell(self, line: str) -> None:
@@ -131,23 +130,18 @@ class Shop:
         self.pair.wait(lambda: self.holds("kc-status | grep -q 'shop: it may be frozen'"), 120, "kc-status reports it")
 
 
-def start_shop(pair: ContainerPair, serial: Serial, tmp_path: Path) -> Shop:  # noqa: F811
-    definitions = tmp_path / "definitions"
-    (definitions / "vm").mkdir(parents=True)
-    (definitions / "defaults.yml").write_text(DEFAULTS)
+def start_with_backups(pair: ContainerPair, serial: Serial, tmp_path: Path) -> Shop:
+    """The guest's nightly backup is due now."""
     at = pair.run("node1", "date +%H:%M").stdout.strip()
-    (definitions / "vm/shop.yml").write_text(f"{from_proxmox(pair)}backup: /srv/backup\nbackup_at: '{at}'\n")
     for node in NODES:
         pair.run(node, "mkdir -p /srv/backup")
-    done = Ansible(pair, tmp_path).play("vms", vms_definitions=str(definitions))
-    assert done.returncode == 0, done.stdout + done.stderr
-    serial.wait("has 3$", "node1")
+    start_shop(pair, serial, tmp_path, f"backup: /srv/backup\nbackup_at: '{at}'\n")
     return Shop(pair, serial)
 
 
-def test_no_pause_loses_an_interrupt(pair: ContainerPair, serial: Serial, tmp_path: Path) -> None:  # noqa: F811
+def test_no_pause_loses_an_interrupt(pair: ContainerPair, serial: Serial, tmp_path: Path) -> None:
     """All threads share one processor, and the guest reads all the time: so QEMU's race is easy to lose."""
-    shop = start_shop(pair, serial, tmp_path)
+    shop = start_with_backups(pair, serial, tmp_path)
     shop.shell(READER)
     pair.write("node1", "/root/pauses.py", PAUSES)
     pair.run("node1", f"taskset -apc {max(os.sched_getaffinity(0))} $(cat /run/kisscluster/vm/shop/pid)")
@@ -156,8 +150,8 @@ def test_no_pause_loses_an_interrupt(pair: ContainerPair, serial: Serial, tmp_pa
         serial.wait(f"^has {serial.committed + 2}$", "node1")
 
 
-def test_it_writes_again_within_a_minute(pair: ContainerPair, serial: Serial, tmp_path: Path) -> None:  # noqa: F811
-    shop = start_shop(pair, serial, tmp_path)
+def test_it_writes_again_within_a_minute(pair: ContainerPair, serial: Serial, tmp_path: Path) -> None:
+    shop = start_with_backups(pair, serial, tmp_path)
     shop.shell(PREPARE)
     shop.shell("true")  # the restarted agent answers
     for fault in (shop.kill, shop.stop, shop.starve, shop.give_up):

@@ -9,8 +9,8 @@ import pytest
 from kisscluster.base import config
 from kisscluster.configure.decide.definitions import OWN_KEYS
 from kisscluster.hypervisor.hardware import identity
-from tests.container.test_install_playbook import DEFAULTS, DEFINITIONS, configure
-from tests.container.test_status_remedies import acquaint
+from tests.container.definitions import DEFAULTS, DEFINITIONS, configure
+from tests.container.preparation import acquaint
 from tests.lab import container_root
 from tests.lab.container import DISK_MEBIBYTES, ContainerPair
 from tests.lab.pair import NODES, VMS

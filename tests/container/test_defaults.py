@@ -8,8 +8,8 @@ from collections.abc import Iterator
 
 import pytest
 
+from tests.container.checks import nothing_lost
 from tests.container.conftest import connected, healthy, runs
-from tests.container.test_pair_faults import nothing_lost
 from tests.lab import package, setup
 from tests.lab.container import DISKS, ContainerPair
 from tests.lab.pair import NODES, VMS, slowness, wait

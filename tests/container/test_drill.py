@@ -13,10 +13,10 @@ from typing import NamedTuple
 
 import pytest
 
-from tests.bench import figures
+from tests.bench.container_failover import failover_seconds
+from tests.container.checks import nothing_lost
 from tests.container.conftest import connected, make_healthy, ready
-from tests.container.test_pair_faults import nothing_lost
-from tests.container.test_upgrade_playbook import boots, reached, upgrade, version
+from tests.container.upgrades import boots, reached, upgrade, version
 from tests.lab import fence_device, net, setup
 from tests.lab.container import ContainerPair
 from tests.lab.control_machine import DEBIAN_13, recap
@@ -121,7 +121,7 @@ def test_it_passes_and_everything_returns(pair: ContainerPair) -> None:
         assert f"last failover: just now, {seconds} s" in pair.run(node, "kc-status").stdout.replace(
             "1 minute ago", "just now")
         assert f"kisscluster_drill_failover_seconds {seconds}\n" in pair.run(node, "kc-metrics").stdout
-    benched = figures._failover(pair, "node1")
+    benched = failover_seconds(pair, "node1")
     print(f"drill {seconds} s, bench {benched:.2f} s; web2 paused {pause:.2f} s")
     assert abs(seconds - benched) < 1.0 * slowness()
 

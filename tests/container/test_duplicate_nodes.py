@@ -7,8 +7,8 @@ from collections.abc import Iterator
 
 import pytest
 
+from tests.container.checks import fact, nothing_lost, since
 from tests.container.conftest import make_healthy
-from tests.container.test_pair_faults import fact, nothing_lost, since
 from tests.lab import net, package
 from tests.lab.container import ContainerPair
 from tests.lab.net import ip, mac

@@ -6,8 +6,8 @@ import time
 
 import pytest
 
-from tests.container.test_install_playbook import DEFAULTS, DEFINITIONS
-from tests.container.test_status_remedies import acquaint
+from tests.container.definitions import DEFAULTS, DEFINITIONS
+from tests.container.preparation import acquaint
 from tests.lab.container import DISK_MEBIBYTES, ContainerPair
 from tests.lab.pair import NODES, VMS, wait
 

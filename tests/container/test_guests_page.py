@@ -10,8 +10,8 @@ import pytest
 
 from tests.cli.test_export_page import ROWS, changed, lines
 from tests.container.conftest import make_healthy
-from tests.container.test_install_playbook import DEFINITIONS
-from tests.container.test_status_remedies import acquaint
+from tests.container.definitions import DEFINITIONS
+from tests.container.preparation import acquaint
 from tests.lab import build, cloud_guest, container_root, package
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES, PRODUCTION

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.container.test_pair_faults import CALM, nothing_lost, since, steady
+from tests.container.checks import CALM, nothing_lost, since, steady
 from tests.lab.container import ContainerPair
 from tests.lab.pair import VMS
 from tests.scenario.faults import RUN, fill, free

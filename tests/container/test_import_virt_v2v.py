@@ -6,8 +6,8 @@ import pytest
 
 from tests.cli.test_vmware_page import lines
 from tests.container.conftest import make_healthy
-from tests.container.test_install_playbook import DEFINITIONS
-from tests.container.test_status_remedies import acquaint
+from tests.container.definitions import DEFINITIONS
+from tests.container.preparation import acquaint
 from tests.lab import container_root, converted_guest, package
 from tests.lab.container import ContainerPair
 from tests.lab.virtual_image import run

@@ -9,10 +9,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.container.test_import_debian_guest import BOOT, Serial, lose_power, move
-from tests.container.test_install_playbook import DEFINITIONS
-from tests.container.test_restore import STORE, new_pair
+from tests.container.debian_server import lose_power, move
+from tests.container.definitions import DEFINITIONS
+from tests.container.preparation import STORE, new_pair
 from tests.lab import build, container_root, package, setup, vmware_guest
+from tests.lab.console import BOOT, Serial
 from tests.lab.container import ContainerPair
 from tests.lab.memory_mark import mark, marked
 
@@ -93,13 +94,6 @@ def pair(nodes: ContainerPair) -> ContainerPair:
     nodes.write("node1", "/root/bin/scp", '#!/bin/sh\nexec cp -r "${2#*:}" "$3"\n', 0o755)
     nodes.run("node1", f"mkdir -p {DEFINITIONS}/vm")
     return nodes
-
-
-@pytest.fixture
-def serial(pair: ContainerPair) -> Iterator[Serial]:
-    made = Serial(pair)
-    yield made
-    made.close()
 
 
 def typed(pair: ContainerPair, section: str) -> str:

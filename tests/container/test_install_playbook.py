@@ -11,6 +11,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.container.definitions import DEFAULTS, DEFINITIONS, configure
+from tests.container.preparation import ELSEWHERE
 from tests.lab import container_root
 from tests.lab.container import ContainerPair
 from tests.lab.control_machine import DEBIAN_13, Site, changed, recap
@@ -18,8 +20,6 @@ from tests.lab.pair import NODES, PRODUCTION, STORAGE, Pair
 from tests.lab.setup import CONFIG
 
 pytestmark = pytest.mark.long(minutes=4)
-# what a container cannot: it has the kernel of its host, and its networks are made for it
-ELSEWHERE = {f"kisscluster_manage_{part}": False for part in ("kernel", "lvm", "time")}
 
 
 @pytest.fixture(scope="module")
@@ -119,15 +119,7 @@ def test_again_from_a_node_changes_nothing(site: Site) -> None:
     assert site.pair.run("node1", "systemctl show -P MainPID kc-heartbeat.service").stdout == heart
 
 
-DEFINITIONS = "/etc/kisscluster/definitions"
 BOOKS = "/var/lib/kisscluster/definitions.git"
-DEFAULTS = f"pool: {container_root.DISKS}\nbridge: br0\nmemory: 32\ncpus: 1\ndisk: ide\naccel: tcg\nstop_timeout: 1\n"
-
-
-def configure(pair: Pair, node: str, *options: str, expect: int = 0) -> str:
-    done = pair.run(node, f"kc-configure {' '.join(options)}", timeout=600, check=False)
-    assert done.returncode == expect, done.stdout + done.stderr
-    return done.stdout + done.stderr
 
 
 def define(pair: Pair, node: str, memory: int, name: str = "web3") -> None:

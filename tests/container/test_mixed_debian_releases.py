@@ -8,8 +8,8 @@ from contextlib import closing
 
 import pytest
 
+from tests.container.checks import CALM
 from tests.container.conftest import connected, healthy, make_healthy, recovered, runs
-from tests.container.test_pair_faults import CALM
 from tests.lab import package, setup
 from tests.lab.container import ContainerPair
 from tests.lab.memory_mark import mark, marked

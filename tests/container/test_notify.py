@@ -6,16 +6,11 @@ import time
 
 import pytest
 
+from tests.container.notifications import HEARD, LONG_AGO, PAGER
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES
 
-HEARD = "/root/heard"
-PAGER = f"#!/bin/sh\necho \"$KC_EVENT $2\" >> {HEARD}\n"
 LOOSE = 7
-
-
-# Two that have just booted both tell, in doubt
-LONG_AGO = "cd /run/kisscluster/local && then=$(($(date +%s) - 3600)) && echo $then > tells && touch -d @$then tells"
 
 
 def looks_again(pair: ContainerPair) -> None:

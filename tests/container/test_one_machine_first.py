@@ -13,8 +13,8 @@ from typing import Any
 import pytest
 
 from tests.container.conftest import ready
-from tests.container.test_install_playbook import DEFAULTS, DEFINITIONS, ELSEWHERE
-from tests.container.test_status_remedies import acquaint
+from tests.container.definitions import DEFAULTS, DEFINITIONS
+from tests.container.preparation import ELSEWHERE, acquaint
 from tests.lab import build, container_root, manual_steps, setup
 from tests.lab.container import DISKS, ContainerPair
 from tests.lab.control_machine import DEBIAN_13, Site, changed, kept_process

@@ -2,22 +2,14 @@
 
 from __future__ import annotations
 
-import base64
 import time
-from pathlib import Path
 
-from tests.container.test_pair_faults import CALM, both_decide, fact, steady
-from tests.lab import package
+from tests.container.checks import CALM, both_decide, fact, steady
+from tests.container.preparation import unpack
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES, VMS
 
 RUNNING = "systemctl show -P MainPID kc-heartbeat.service"
-
-
-def unpack(pair: ContainerPair, node: str, deb: Path | None = None, path: str = "/tmp/new.deb") -> None:
-    """A package's file, as an administrator would have copied it."""
-    pair.write(node, "/tmp/deb.b64", base64.b64encode((deb or package.deb()).read_bytes()).decode())
-    pair.run(node, f"base64 -d /tmp/deb.b64 > {path} && rm /tmp/deb.b64")
 
 
 OLDER = """\

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.cli.test_prove import CONF, sector
-from tests.container.test_pair_faults import since
+from tests.container.checks import since
 from tests.lab.container import ContainerPair
 
 pytestmark = pytest.mark.long(minutes=2)

@@ -14,7 +14,7 @@ import pytest
 
 from kisscluster.backup.verify.boot_verdict import CONSOLE
 from tests.container.conftest import make_healthy, third_guest
-from tests.container.test_status_remedies import acquaint
+from tests.container.preparation import acquaint
 from tests.lab import cloud_guest, package, screenshot, setup
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES, VMS

@@ -9,20 +9,10 @@ from collections.abc import Callable
 import pytest
 
 from tests.container.conftest import make_healthy, sample
-from tests.container.test_install_playbook import DEFAULTS, ELSEWHERE
-from tests.container.test_notify import HEARD, LONG_AGO, PAGER
-from tests.container.test_status_remedies import (
-    LONG,
-    SETTLES,
-    SOON,
-    acquaint,
-    behind,
-    goes_on,
-    green,
-    new_machine,
-    nothing_lost,
-    screens,
-)
+from tests.container.definitions import DEFAULTS
+from tests.container.notifications import HEARD, LONG_AGO, PAGER
+from tests.container.preparation import ELSEWHERE, acquaint
+from tests.container.repairs import LONG, SETTLES, SOON, behind, goes_on, green, new_machine, nothing_lost, screens
 from tests.lab import container_root
 from tests.lab.container import DISK_MEBIBYTES, ContainerPair
 from tests.lab.control_machine import Site

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.cli.stores import RESTIC
+from tests.container.definitions import DEFAULTS, DEFINITIONS
 from tests.lab import container_root, package, setup
 from tests.lab.build import CHECKOUT
 from tests.lab.container import ContainerPair
@@ -22,8 +23,6 @@ pytestmark = pytest.mark.hours  # CI has cli/test_restic
 PAGE = (CHECKOUT / "docs/restic.md").read_text()
 PASSWORD, SERVER = "correct horse battery staple\n", "192.0.2.20"
 GUESTS = {"mail": "node1", "shop": "node2"}
-DEFINITIONS = "/etc/kisscluster/definitions"
-DEFAULTS = f"pool: {container_root.DISKS}\nbridge: br0\nmemory: 32\ncpus: 1\ndisk: ide\naccel: tcg\nstop_timeout: 1\n"
 ID = "6c986bae"  # the page's example
 RESTRICTED = "restic -o rclone.program='ssh restic@vault' -r rclone: -p /etc/kisscluster/backup.password"
 SECRET = b"a guest's own words "

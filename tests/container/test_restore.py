@@ -11,16 +11,15 @@ from pathlib import Path
 
 import pytest
 
-from tests.container.test_install_playbook import DEFAULTS, DEFINITIONS, configure
-from tests.container.test_pair_faults import looks_once_more
-from tests.container.test_status_remedies import acquaint
+from tests.container.checks import looks_once_more
+from tests.container.definitions import DEFAULTS, DEFINITIONS, configure
+from tests.container.preparation import STORE, new_pair
 from tests.lab import container_root, setup
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES, wait
 
 pytestmark = pytest.mark.hours  # CI has cli/test_restore and virtual/test_real_stack
 
-STORE = "/srv/backup"
 MIB = 48  # of shop's disk: so much that a kill finds it half written
 SPOILT, SAVED = b"?" * 4096, b"!" * 4096
 
@@ -54,17 +53,6 @@ def image_of(pair: ContainerPair) -> bytes:
         return raw.read_bytes()
     finally:
         raw.unlink()
-
-
-def new_pair(pair: ContainerPair) -> None:
-    """Without any guest."""
-    pair.renew()
-    setup.write_config(pair, {}, **setup.SETTINGS)
-    for node in NODES:
-        pair.run(node, f"rm -f {container_root.DISKS}/*; mkdir -p {STORE}")
-    acquaint(pair)
-    setup.start(pair)
-    wait(lambda: not any(pair.run(node, "kc-status -q", check=False).returncode for node in NODES), 60, "both are well")
 
 
 @pytest.fixture

@@ -8,24 +8,17 @@ from pathlib import Path
 import pytest
 
 from kisscluster.hypervisor.agent import Agent
-from tests.container.test_import_debian_guest import DEFAULTS, Serial, from_proxmox, pair, serial
-from tests.lab.ansible_by_nsenter import Ansible
+from tests.container.debian_server import start_shop
+from tests.lab.console import Serial
 from tests.lab.container import ContainerPair
 from tests.lab.rollback import copies, snapshot
 
 pytestmark = pytest.mark.hours
-__all__ = ["pair", "serial"]  # fixtures
 UPDATE = "rm -r /usr/share /usr/lib/python* /usr/lib/systemd/systemd; sync; systemctl reboot --force --force"
 
 
-def test_an_update_that_ruins_it(pair: ContainerPair, serial: Serial, tmp_path: Path) -> None:  # noqa: F811
-    definitions = tmp_path / "definitions"
-    (definitions / "vm").mkdir(parents=True)
-    (definitions / "defaults.yml").write_text(DEFAULTS)
-    (definitions / "vm/shop.yml").write_text(from_proxmox(pair))
-    done = Ansible(pair, tmp_path).play("vms", vms_definitions=str(definitions))
-    assert done.returncode == 0, done.stdout + done.stderr
-    serial.wait("has 3$", "node1")
+def test_an_update_that_ruins_it(pair: ContainerPair, serial: Serial, tmp_path: Path) -> None:
+    start_shop(pair, serial, tmp_path)
 
     before = snapshot(pair, "shop")
     last, since = serial.committed, len(serial.lines)

@@ -8,10 +8,9 @@ from pathlib import Path
 import pytest
 
 from tests.container.conftest import make_healthy
-from tests.container.test_install_playbook import ELSEWHERE
-from tests.container.test_nightly_backups import NIGHT, STORE, Calendar, heard, move_clocks, stored
-from tests.container.test_package import unpack
-from tests.container.test_status_remedies import acquaint
+from tests.container.nights import NIGHT, Calendar, move_clocks, stored
+from tests.container.notifications import heard
+from tests.container.preparation import ELSEWHERE, STORE, acquaint, unpack
 from tests.lab import package
 from tests.lab.container import ContainerPair
 from tests.lab.control_machine import Site

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import re
 import shlex
 import time
@@ -12,20 +11,28 @@ from typing import NamedTuple
 import pytest
 
 from tests.container.conftest import connected, make_healthy, sample, third_guest
-from tests.lab import container_root, setup
+from tests.container.preparation import RIGHT, acquaint
+from tests.container.repairs import (
+    LONG,
+    SETTLES,
+    SOON,
+    Line,
+    behind,
+    goes_on,
+    green,
+    new_machine,
+    nothing_lost,
+    runs_on,
+    screens,
+)
+from tests.lab import setup
 from tests.lab.container import DISK_MEBIBYTES, DISKS, ContainerPair
 from tests.lab.pair import NODES, VMS, other, slowness, wait
 from tests.scenario.faults import RUN, fill, free
 
 pytestmark = pytest.mark.long(minutes=3)
 
-SOON, LONG = 30, 90  # seconds until a fault is told, and until the program has mended it
-SETTLES = 6.0  # seconds in which what was typed shows, before something else is tried
-A_SECOND = 9  # writes of a guest
 LINES = 12  # of what a command said are shown when a test fails
-RIGHT = "/root/right"
-# Who is shown a mistake in a file puts the right lines back: into that file, and no other
-EDITOR = f'#!/bin/sh\nexec cp "{RIGHT}$1" "$1"\n'
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -44,47 +51,9 @@ def pair(containers: ContainerPair) -> ContainerPair:
     return containers
 
 
-def acquaint(pair: ContainerPair) -> None:
-    """Each node's root may log in on the other, and has an editor."""
-    key = "/root/.ssh/id_ed25519"
-    make = f"test -e {key} || ssh-keygen -q -t ed25519 -N '' -f {key}; cat {key}.pub"
-    keys = "".join(pair.run(node, f"install -d -m 0700 /root/.ssh && {make}").stdout for node in NODES)
-    stands_in = "".join(f"{key}={value}\n" for key, value in container_root.ENVIRONMENT.items())
-    for node in NODES:
-        pair.write(node, "/etc/environment", stands_in)  # for who comes by ssh
-        pair.write(node, "/root/.ssh/authorized_keys", keys, 0o600)
-        pair.write(node, "/root/.ssh/config", "StrictHostKeyChecking accept-new\nLogLevel ERROR\n")
-        pair.write(node, "/usr/local/bin/editor", EDITOR, 0o755)
-        pair.run(node, f"mkdir -p {RIGHT} && cp -a --parents /etc/kisscluster /etc/drbd.d {RIGHT}")
-
-
 def kept(pair: ContainerPair, node: str) -> bool:
     """Has it a copy of the configuration to go on with? It makes that a moment after its first start."""
     return not pair.run(node, "test -e /run/kisscluster/kept", check=False).returncode
-
-
-class Line(NamedTuple):
-    """A command that was shown: the node that the text names, what it was shown for, and what is typed."""
-
-    node: str
-    text: str
-    command: str
-
-
-def screens(pair: ContainerPair) -> tuple[bool, list[Line]]:
-    """What kc-status shows on the nodes that have power: is it content, and all that it says is wrong."""
-    content, lines = True, []
-    for node in filter(pair.is_on, NODES):
-        done = pair.run(node, "kc-status --json", check=False)
-        content &= done.returncode == 0
-        for item in json.loads(done.stdout)["problems"] if done.stdout else ():
-            there = re.search(r"type on (\S+)$", item["text"])
-            lines.append(Line(there[1] if there else node, f"{item['about']}: {item['text']}", item["command"]))
-    return content, lines
-
-
-def green(pair: ContainerPair) -> bool:
-    return screens(pair)[0]
 
 
 class Follower:
@@ -175,25 +144,6 @@ def test_a_mistake(pair: ContainerPair, name: str) -> None:
     nothing_lost(pair, before)
 
 
-def goes_on(pair: ContainerPair) -> None:
-    """Every guest writes, to two copies."""
-    moment = time.monotonic()
-    for vm in VMS:
-        pair.wait(lambda vm=vm: pair.dots(vm).after(moment), SOON, f"{vm} writes")  # type: ignore[misc]
-    wait(lambda: connected(pair), SOON, "all disks are mirrored")
-
-
-def behind(pair: ContainerPair) -> dict[str, int]:
-    """How many writes that a guest was told are on disk the worse copy lacks; more than none after a split brain."""
-    return {vm: pair.acknowledged(vm) - min(pair.counter(node, vm) for node in NODES) for vm in VMS}
-
-
-def nothing_lost(pair: ContainerPair, before: dict[str, int]) -> None:
-    """But for what is on its way between a guest and its dots."""
-    now = behind(pair)
-    assert all(now[vm] <= before[vm] + A_SECOND for vm in VMS), (before, now)
-
-
 def test_split_brain_of_all_guests(pair: ContainerPair) -> None:
     """Both networks between the nodes fail while both see the switch: all run twice."""
     moment = time.monotonic()
@@ -206,12 +156,6 @@ def test_split_brain_of_all_guests(pair: ContainerPair) -> None:
     pair.cable("node1", "storage", True)
     Follower(pair).until_green()
     goes_on(pair)
-
-
-def runs_on(pair: ContainerPair, vm: str) -> str:
-    last = pair.dots(vm).last()
-    assert last
-    return last.node
 
 
 @pytest.mark.hours  # the simulator plays this too
@@ -249,21 +193,6 @@ def test_root_gets_a_mail_about_a_dead_node(containers: ContainerPair) -> None:
     pair.wait(lambda: not pair.run("node2", told, check=False).returncode, 3 * SOON, "root is told")
     pair.power_on("node1")
     Follower(pair).until_green()
-
-
-KEYS = ("/root/.ssh/id_ed25519", "/root/.ssh/authorized_keys", "/root/.ssh/config")
-
-
-def new_machine(pair: ContainerPair, *files: str) -> None:
-    """In node2's place, with the package, root's keys, a place for disks, and these files."""
-    kept = {file: (pair.read("node2", file), pair.run("node2", f"stat -c %a {file}").stdout) for file in KEYS + files}
-    pair.power_off("node2")
-    pair.wait(lambda: all(runs_on(pair, vm) == "node1" for vm in VMS), SOON, "all guests run on node1")
-    pair.nodes["node2"].renew()
-    pair.power_on("node2")
-    for file, (text, mode) in kept.items():
-        pair.write("node2", file, text, int(mode, 8))
-    pair.run("node2", f"install -d {container_root.DISKS}")
 
 
 @pytest.mark.hours  # test_replace_page replaces a machine too

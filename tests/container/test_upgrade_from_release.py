@@ -11,9 +11,9 @@ from pathlib import Path
 
 import pytest
 
+from tests.container.checks import CALM, kept, nothing_lost, steady
 from tests.container.conftest import make_healthy, ready, runs, sample, third_guest
-from tests.container.test_package import unpack
-from tests.container.test_pair_faults import CALM, nothing_lost, steady
+from tests.container.preparation import unpack
 from tests.lab import package
 from tests.lab.container import ContainerPair
 from tests.lab.memory_mark import mark, marked
@@ -60,12 +60,6 @@ def upgraded(nodes: ContainerPair, request: pytest.FixtureRequest) -> ContainerP
         for node in NODES:
             upgrade(nodes, node)
     return nodes
-
-
-def kept(pair: ContainerPair, node: str) -> dict[str, str]:
-    """The files that people wrote, to the byte, and what the node must not forget."""
-    listing = "cd / && find etc/kisscluster etc/drbd.d var/lib/kisscluster/words -type f -exec cksum {} +"
-    return {line.split()[2]: line for line in pair.run(node, listing).stdout.splitlines()}
 
 
 def machine(pair: ContainerPair, vm: str, node: str) -> set[str]:

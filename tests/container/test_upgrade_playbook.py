@@ -12,10 +12,10 @@ import pytest
 
 from kisscluster import VERSION
 from kisscluster.cluster.decide import drbd_config
+from tests.container.checks import kept, nothing_lost
 from tests.container.conftest import make_healthy
-from tests.container.test_pair_faults import nothing_lost
-from tests.container.test_upgrade_from_release import kept
-from tests.lab import container_root, drbd_common, package, setup
+from tests.container.upgrades import boots, reached, upgrade, version
+from tests.lab import drbd_common, package, setup
 from tests.lab.container import ContainerPair
 from tests.lab.control_machine import DEBIAN_12, DEBIAN_13, Site, changed, recap
 from tests.lab.memory_mark import mark, marked
@@ -24,8 +24,7 @@ from tests.lab.pair import NODES, VMS, other
 NEWER = "99.0"
 OLD = [pytest.param(commit, marks=pytest.mark.hours) for commit in package.RELEASED[:-1]]
 LAST = pytest.param(package.RELEASED[-1], marks=pytest.mark.long(minutes=4))
-LATE, WELL, COUNTS = 500, 30, 10  # seconds
-QUICK: dict[str, object] = {"upgrade_return_seconds": 120, "upgrade_boot_seconds": 60}
+WELL, COUNTS = 30, 10  # seconds
 
 
 @pytest.fixture(scope="module")
@@ -36,31 +35,6 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
         yield reached(pair, tmp_path_factory.mktemp("upgrade"))
     finally:
         pair.close()
-
-
-def reached(pair: ContainerPair, top: Path) -> Site:
-    """By ssh, with the laboratory's stand-ins; one package of theirs is as new as can be."""
-    site = Site(pair, top, {})
-    for node in NODES:
-        lines = "".join(f"{key}={value}\n" for key, value in container_root.ENVIRONMENT.items())
-        pair.write(node, "/etc/environment", lines)
-        pair.write(node, *setup.LOSETUP)
-        site.offer(node, "1")
-        pair.run(node, "dpkg -i /srv/debs/kc-lab.deb", timeout=60)
-    return site
-
-
-def upgrade(site: Site, *options: str, expect: int = 0, program: str = DEBIAN_12, **variables: object) -> str:
-    variables = {"upgrade_deb": "", **QUICK, **variables}
-    return site.play(*options, playbook="upgrade", variables=variables, expect=expect, program=program, timeout=LATE)
-
-
-def version(site: Site, node: str, name: str) -> str:
-    return site.pair.run(node, f"dpkg-query -W -f '${{Version}}' {name}").stdout
-
-
-def boots(site: Site) -> list[int]:
-    return [site.pair.boots(node) for node in NODES]
 
 
 FENCED = f"""sed -i 's|^    storage = .*|&\\n    fence = "touch /root/fenced; false"|' {setup.CONFIG}"""

@@ -19,15 +19,6 @@ from tests.lab.pair import NODES
 
 pytestmark = pytest.mark.long(minutes=8)
 
-DEFAULTS = f"""\
-pool: {container_root.DISKS}
-bridge: br0
-memory: 32
-cpus: 1
-disk: ide
-accel: tcg
-stop_timeout: 1
-"""
 # the containers have no qemu-img; the guest of one sector is raw
 QEMU_IMG = """#!/bin/sh
 case $1 in
@@ -37,14 +28,6 @@ esac
 """
 IMAGE = "/root/guest.raw"
 Play = Callable[..., CompletedProcess[str]]
-
-
-@pytest.fixture
-def definitions(tmp_path: Path) -> Path:
-    folder = tmp_path / "definitions"
-    (folder / "vm").mkdir(parents=True)
-    (folder / "defaults.yml").write_text(DEFAULTS)
-    return folder
 
 
 @pytest.fixture

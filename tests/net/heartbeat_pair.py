@@ -11,13 +11,15 @@ from pathlib import Path
 
 from tests.lab import isolate
 from tests.lab.net import Net
-from tests.lab.pair import NODES, PRODUCTION, STORAGE, wait
+from tests.lab.pair import NODES, wait
 from tests.lab.setup import kisscluster_conf
 
 BIN = Path(__file__).resolve().parents[2] / "bin"
 RR = ["chrt", "--rr", "2"]  # as the unit has it; a group of processes may have no share of that
 URGENT = RR if subprocess.run([*RR, "true"], capture_output=True).returncode == 0 else []
 EVEN = " 10: cs:Connected ro:Secondary/Secondary ds:UpToDate/UpToDate C r-----\n"
+APART = " 10: cs:WFConnection ro:Secondary/Unknown ds:UpToDate/DUnknown C r-----\n"
+DEAD = "storage=down production=down ping=up trace=down unbroken=yes steady=yes starting=no "
 
 
 class Hearts:
@@ -115,4 +117,9 @@ class Hearts:
             self.kill(node)
 
 
-__all__ = ["EVEN", "NODES", "PRODUCTION", "STORAGE", "Hearts", "wait"]
+def cut_off(healthy: Hearts, node: str) -> None:
+    """Packets vanish, and both kernels see it."""
+    for network in ("production", "storage"):
+        healthy.net.silence(node, network, True)
+    for each in NODES:
+        healthy.drbd(each, APART)

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from tests.lab.net import Net, ip
-from tests.net.heartbeat_pair import NODES, PRODUCTION, Hearts, wait
-from tests.net.test_heartbeat import APART, DEAD, cut_off
+from tests.lab.pair import NODES, PRODUCTION, wait
+from tests.net.heartbeat_pair import APART, DEAD, Hearts, cut_off
 
 COPIES = {"node1": "192.0.2.21", "node2": "192.0.2.22"}
 

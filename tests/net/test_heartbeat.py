@@ -8,11 +8,9 @@ import time
 import pytest
 
 from kisscluster.cluster.heartbeat.ethernet import ARP_PACKET, REQUEST
-from tests.lab.pair import slowness
-from tests.net.heartbeat_pair import NODES, PRODUCTION, STORAGE, Hearts, wait
-from tests.net.test_lab_faults import packet_socket
-
-APART = " 10: cs:WFConnection ro:Secondary/Unknown ds:UpToDate/DUnknown C r-----\n"
+from tests.lab.pair import NODES, PRODUCTION, STORAGE, slowness, wait
+from tests.net.heartbeat_pair import APART, DEAD, Hearts, cut_off
+from tests.net.raw_socket import packet_socket
 
 
 @pytest.fixture
@@ -42,17 +40,6 @@ def test_one_way_link_is_down_on_both_sides(healthy: Hearts, direction: str) -> 
     healthy.net.silence("node1", "storage", False)
     for node in NODES:
         await_fact(healthy, node, "storage", "up")
-
-
-def cut_off(healthy: Hearts, node: str) -> None:
-    """Packets vanish, and both kernels see it."""
-    for network in ("production", "storage"):
-        healthy.net.silence(node, network, True)
-    for each in NODES:
-        healthy.drbd(each, APART)
-
-
-DEAD = "storage=down production=down ping=up trace=down unbroken=yes steady=yes starting=no "
 
 
 def test_silent_peer_is_dead_after_deadtime(healthy: Hearts) -> None:

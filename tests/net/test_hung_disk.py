@@ -2,7 +2,8 @@
 
 import pytest
 
-from tests.net.heartbeat_pair import NODES, Hearts, wait
+from tests.lab.pair import NODES, wait
+from tests.net.heartbeat_pair import Hearts
 
 LINE = " 10: cs:Connected ro:{} ds:UpToDate/UpToDate C r-----\n    ns:0 nr:0 dw:8 dr:4 al:1 bm:0 lo:{} pe:0 oos:0\n"
 

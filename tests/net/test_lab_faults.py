@@ -2,38 +2,21 @@
 
 from __future__ import annotations
 
-import ctypes
-import os
 import socket
 import struct
 import subprocess
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 
 from tests.lab.fence_device import COMMANDS, PowerStrip
 from tests.lab.net import Direction, Net
 from tests.lab.pair import NODES, STORAGE, other
+from tests.net.raw_socket import packet_socket
 
 IP, ARP, OURS = 0x0800, 0x0806, 0x88B5
-EVERY_TYPE = 3
 FROM = {node: bytes([2, 0, 0, 0, 1, number]) for number, node in enumerate(NODES)}  # no kernel sends from these
 Cable = dict[str, socket.socket]
-
-
-def packet_socket(netns: str, interface: str = "stor") -> socket.socket:
-    """A socket belongs to the network namespace in which it was made."""
-    libc = ctypes.CDLL(None, use_errno=True)
-    with Path("/proc/thread-self/ns/net").open() as home, Path(netns).open() as there:
-        assert not libc.setns(there.fileno(), 0), os.strerror(ctypes.get_errno())
-        try:
-            made = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(EVERY_TYPE))
-            made.bind((interface, EVERY_TYPE))
-        finally:
-            assert not libc.setns(home.fileno(), 0), os.strerror(ctypes.get_errno())
-    made.settimeout(60)
-    return made
 
 
 @pytest.fixture

@@ -9,9 +9,8 @@ from pathlib import Path
 import pytest
 
 from tests.lab.package import RELEASED
-from tests.lab.pair import NETWORKS
-from tests.net.heartbeat_pair import BIN, EVEN, NODES, Hearts, wait
-from tests.net.test_heartbeat import APART
+from tests.lab.pair import NETWORKS, NODES, wait
+from tests.net.heartbeat_pair import APART, BIN, EVEN, Hearts
 
 
 @pytest.fixture(scope="session", params=RELEASED)

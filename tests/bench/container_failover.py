@@ -1,0 +1,62 @@
+"""Seconds from a power loss until the guests write on the peer, on containers."""
+
+from __future__ import annotations
+
+import statistics
+import time
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+
+from tests.lab import container_root, package, setup
+from tests.lab.container import DISKS, ContainerPair
+from tests.lab.pair import NODES, VMS, Vm, other, wait
+
+RUNS = 5  # of a crowd, whose median counts
+A_SECOND = 18  # ticks: what guests do that run already is emulated, and no part of what is measured
+
+
+def failover_seconds(pair: ContainerPair, victim: str) -> float:
+    pair.renew()
+    setup.write_config(pair, DISKS, settle=2)
+    for node in NODES:
+        pair.run(node, "systemctl start --no-block kisscluster.target")
+    wait(lambda: all(pair.run(node, "kc-status -q", check=False).returncode == 0 for node in NODES), 30, "healthy", 0.5)
+    vm = next(name for name, settings in VMS.items() if settings.home == victim)
+    dots = pair.dots(vm)
+    start = time.monotonic()
+    pair.power_off(victim)
+    wait(lambda: dots.after(start, other(victim)), 30, f"{vm} runs on {other(victim)}", 0.02)
+    return dots.after(start, other(victim))[0].time - start
+
+
+@contextmanager
+def crowd(count: int) -> Iterator[ContainerPair]:
+    """A pair with so many guests, all at home on node1, that is well."""
+    kept = [(table, dict(table)) for table in (VMS, DISKS)]
+    VMS.clear()
+    VMS.update({f"vm{index:02d}": Vm("node1", 100 + index, 7800 + index, A_SECOND) for index in range(count)})
+    DISKS.clear()
+    DISKS.update({vm: f"{container_root.DISKS}/{vm}" for vm in VMS})
+    try:
+        with closing(ContainerPair(package.deb())) as pair:
+            setup.write_config(pair, DISKS, settle=2)
+            for node in NODES:
+                pair.run(node, "systemctl start --no-block kisscluster.target")
+            well = "kc-status -q" + "".join(f" && test -e /run/kisscluster/even/{vm}" for vm in VMS)
+            wait(lambda: all(pair.run(node, well, check=False).returncode == 0 for node in NODES), 240, "healthy", 1)
+            yield pair
+    finally:
+        for table, before in kept:
+            table.clear()
+            table.update(before)  # type: ignore[arg-type]
+
+
+def crowd_failover_seconds(count: int) -> float:
+    """Seconds until all of them are back; the median, because these machines are noisy."""
+    def once() -> float:
+        with crowd(count) as pair:
+            start = time.monotonic()
+            pair.power_off("node1")
+            wait(lambda: all(pair.dots(vm).after(start, "node2") for vm in VMS), 120, "all run on node2", 0.1)
+            return max(pair.dots(vm).after(start, "node2")[0].time for vm in VMS) - start
+    return statistics.median(once() for _ in range(RUNS))

@@ -13,7 +13,7 @@ import pytest
 
 from tests.cli.busy_process import busy_guest
 from tests.cli.node import DEAD, FakeNode
-from tests.unit.test_agent import card, guest, served, told
+from tests.unit.test_agent import card, reply, serving, with_sync
 
 THERE = {"vms": [{"name": "web2", "addresses": ["192.0.2.32"]}]}
 
@@ -46,8 +46,9 @@ def test_all_guests_of_both_nodes(pair: FakeNode) -> None:
     where = pair.run / "vm/web1"
     where.mkdir(parents=True)
     ports = {"query-chardev": [{"label": "agent", "frontend-open": True}]}
-    with served(where / "qmp", lambda command, _: told(ports.get(command, {})), b'{"QMP": {}}\n'), \
-            served(where / "agent", guest(lambda *_: told([card("02:00:c0:ff:ee:04", "192.0.2.31", "2001:db8::31")]))):
+    with serving(where / "qmp", lambda command, _: reply(ports.get(command, {})), b'{"QMP": {}}\n'), \
+            serving(where / "agent",
+                    with_sync(lambda *_: reply([card("02:00:c0:ff:ee:04", "192.0.2.31", "2001:db8::31")]))):
         done = pair.call("kc-list")
         here = json.loads(pair.call("kc-list", "--here", "--json").stdout)["vms"]
     assert (done.returncode, done.stderr) == (0, "")

@@ -21,8 +21,8 @@ Answer = Callable[[str, dict[str, object]], bytes]
 
 
 @contextmanager
-def served(path: Path, answer: Answer, greeting: bytes = b"") -> Iterator[list[str]]:
-    """A socket whose other end answers each command; what it was asked."""
+def serving(path: Path, answer: Answer, greeting: bytes = b"") -> Iterator[list[str]]:
+    """A socket whose other end answers each command. Yields the list of the commands that it has received."""
     asked: list[str] = []
 
     def serve() -> None:
@@ -34,9 +34,9 @@ def served(path: Path, answer: Answer, greeting: bytes = b"") -> Iterator[list[s
             with suppress(OSError), connection, connection.makefile("rb") as lines:
                 connection.sendall(greeting)
                 for line in lines:
-                    said = json.loads(line.lstrip(b"\xff"))
-                    asked.append(said["execute"])
-                    connection.sendall(answer(said["execute"], said.get("arguments", {})))
+                    request = json.loads(line.lstrip(b"\xff"))
+                    asked.append(request["execute"])
+                    connection.sendall(answer(request["execute"], request.get("arguments", {})))
 
     with socket.socket(socket.AF_UNIX) as listener:
         listener.bind(str(path))
@@ -46,73 +46,73 @@ def served(path: Path, answer: Answer, greeting: bytes = b"") -> Iterator[list[s
         listener.shutdown(socket.SHUT_RDWR)
 
 
-def told(value: object) -> bytes:
+def reply(value: object) -> bytes:
     return json.dumps({"return": value}).encode() + b"\n"
 
 
 @pytest.fixture(params=[True])
-def where(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[str]:
-    """A guest whose port is open, or not."""
+def folder(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[str]:
+    """The socket folder of a guest whose agent port is open, or closed."""
     ports = [{"label": "qmp", "frontend-open": True}, {"label": "agent", "frontend-open": request.param}]
     def monitor(command: str, _: dict[str, object]) -> bytes:
-        return told(ports if command == "query-chardev" else {})
+        return reply(ports if command == "query-chardev" else {})
 
-    with served(tmp_path / "qmp", monitor, b'{"QMP": {}}\n'):
+    with serving(tmp_path / "qmp", monitor, b'{"QMP": {}}\n'):
         yield str(tmp_path)
 
 
-def guest(more: Answer) -> Answer:
-    """It still says the end of what an earlier client had asked."""
+def with_sync(answer_others: Answer) -> Answer:
+    """An agent that synchronises, after it has sent the rest of its answer to an earlier client."""
     def answer(command: str, given: dict[str, object]) -> bytes:
         if command == "guest-sync-delimited":
-            return b'["the end of an earlier answer"\xff' + told({"old": 1}) + b"\xff" + told(given["id"])
-        return more(command, given)
+            return b'["the end of an earlier answer"\xff' + reply({"old": 1}) + b"\xff" + reply(given["id"])
+        return answer_others(command, given)
     return answer
 
 
-def test_it_is_asked_to_shut_down_and_need_not_answer(where: str) -> None:
-    with served(Path(where, "agent"), guest(lambda *_: b"")) as asked:
-        assert agent.shut_down(where)
+def test_shutdown_request_needs_no_answer(folder: str) -> None:
+    with serving(Path(folder, "agent"), with_sync(lambda *_: b"")) as asked:
+        assert agent.shut_down(folder)
         end = time.monotonic() + 60
         while "guest-shutdown" not in asked and time.monotonic() < end:
             time.sleep(0.01)
     assert asked == ["guest-sync-delimited", "guest-shutdown"]
 
 
-@pytest.mark.parametrize("where", [False], indirect=True)
-def test_nobody_waits_for_an_agent_that_is_not_there(where: str) -> None:
-    assert not agent.shut_down(where) and not agent.set_clock(where)
-    assert agent.cannot_freeze(where) == "no agent runs in it"
+@pytest.mark.parametrize("folder", [False], indirect=True)
+def test_commands_do_not_wait_for_an_absent_agent(folder: str) -> None:
+    assert not agent.shut_down(folder) and not agent.set_clock(folder)
+    assert agent.cannot_freeze(folder) == "no agent runs in it"
 
 
-@pytest.mark.parametrize(("late", "set_it"), [(60.0, True), (0.2, False), (-3600.0, False)])
-def test_only_a_clock_that_is_late_is_set(where: str, late: float, set_it: bool) -> None:
-    """One that is ahead did not get so by a pause."""
+@pytest.mark.parametrize(("late", "is_set"), [(60.0, True), (0.2, False), (-3600.0, False)])
+def test_guest_clock_is_set_only_if_it_is_late(folder: str, late: float, is_set: bool) -> None:
+    """A pause cannot have put the clock ahead."""
     clock: dict[str, Callable[[], bytes]] = {
-        "guest-get-time": lambda: told(int((time.time() - late) * 1e9)), "guest-set-time": lambda: told({}),
+        "guest-get-time": lambda: reply(int((time.time() - late) * 1e9)), "guest-set-time": lambda: reply({}),
     }
-    with served(Path(where, "agent"), guest(lambda command, _: clock[command]())) as asked:
-        assert agent.set_clock(where) == pytest.approx(late if set_it else 0.0, abs=0.5)
-    assert ("guest-set-time" in asked) == set_it
+    with serving(Path(folder, "agent"), with_sync(lambda command, _: clock[command]())) as asked:
+        assert agent.set_clock(folder) == pytest.approx(late if is_set else 0.0, abs=0.5)
+    assert ("guest-set-time" in asked) == is_set
 
 
 @pytest.mark.parametrize("thaws", [True, False])
-def test_after_a_refusal_the_hooks_undo_their_work(where: str, thaws: bool) -> None:
+def test_refused_freeze_is_followed_by_a_thaw(folder: str, thaws: bool) -> None:
     error = json.dumps({"error": {"class": "GenericError", "desc": "no \x1b[1m such thing"}}).encode() + b"\n"
 
     def answer(command: str, _: dict[str, object]) -> bytes:
-        return told(1) if thaws and command == "guest-fsfreeze-thaw" else error
+        return reply(1) if thaws and command == "guest-fsfreeze-thaw" else error
 
-    with served(Path(where, "agent"), guest(answer)) as asked, pytest.raises(Refused, match="thing") as caught:
-        agent.freeze(where)
+    with serving(Path(folder, "agent"), with_sync(answer)) as asked, pytest.raises(Refused, match="thing") as caught:
+        agent.freeze(folder)
     assert "\x1b" not in str(caught.value)
     assert "guest-fsfreeze-thaw" in asked
 
 
-def test_one_that_is_silent_ends_in_its_time(where: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_silent_agent_fails_after_the_timeout(folder: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(agent, "FREEZE_TIMEOUT", 0.3)
-    with served(Path(where, "agent"), lambda *_: b""), pytest.raises(Failure, match="does not answer") as caught:
-        agent.freeze(where)
+    with serving(Path(folder, "agent"), lambda *_: b""), pytest.raises(Failure, match="does not answer") as caught:
+        agent.freeze(folder)
     assert caught.value.status == Exit.UNAVAILABLE
 
 
@@ -126,30 +126,31 @@ def card(mac: str, *addresses: str) -> dict[str, object]:
     ([{"name": "down"}, 7, card("02:00:c0:ff:ee:04", "\x1b[2J")], []),
     ([card("02:00:c0:ff:ee:04", *["192.0.2.1"] * 100_000)], ["192.0.2.1"] * 16), ("none", []),
 ])
-def test_the_addresses_of_its_own_cards(where: str, cards: object, found: list[str]) -> None:
-    with served(Path(where, "agent"), guest(lambda *_: told(cards))):
-        assert agent.addresses(where, ("02:00:c0:ff:ee:04",)) == found
+def test_only_valid_addresses_of_the_guests_own_cards_are_listed(folder: str, cards: object, found: list[str]) -> None:
+    with serving(Path(folder, "agent"), with_sync(lambda *_: reply(cards))):
+        assert agent.addresses(folder, ("02:00:c0:ff:ee:04",)) == found
 
 
-def test_a_guest_that_is_slow_to_rest_is_thawed_too(where: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    """It hears nobody while it freezes, for longer than an agent that works needs for an answer."""
+def test_guest_that_freezes_slowly_is_thawed_too(folder: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    """While it freezes, the agent answers nothing for longer than the usual timeout."""
     answer = 0.2 * slowness()
     monkeypatch.setattr(agent, "TIMEOUT", answer)
 
     def slow(command: str, _: dict[str, object]) -> bytes:
         time.sleep(2 * answer)
-        return told("frozen" if command == "guest-fsfreeze-status" else 1)
+        return reply("frozen" if command == "guest-fsfreeze-status" else 1)
 
-    with served(Path(where, "agent"), guest(slow)) as asked:
-        agent.freeze(where)
-        with suppress(Failure), agent.Agent(where, 0.1) as busy:  # somebody has gone away in the middle of it
+    with serving(Path(folder, "agent"), with_sync(slow)) as asked:
+        agent.freeze(folder)
+        with suppress(Failure), agent.Agent(folder, 0.1) as busy:  # a client disconnects in the middle of a freeze
             busy.execute("guest-fsfreeze-freeze", 0.1)
-        assert agent.thaw(where, agent.FREEZE_TIMEOUT).was_frozen
+        assert agent.thaw(folder, agent.FREEZE_TIMEOUT).was_frozen
     assert asked[-1] == "guest-fsfreeze-thaw"
 
 
-def test_a_freeze_that_takes_too_long_is_a_timeout(where: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_freeze_that_takes_too_long_is_a_timeout(folder: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(agent, "FREEZE_TIMEOUT", 0.3)
-    with served(Path(where, "agent"), guest(lambda *_: b"")), pytest.raises(Failure, match=r"within 0\.3 s") as caught:
-        agent.freeze(where)
+    with serving(Path(folder, "agent"), with_sync(lambda *_: b"")), \
+            pytest.raises(Failure, match=r"within 0\.3 s") as caught:
+        agent.freeze(folder)
     assert caught.value.status == Exit.TIMEOUT

@@ -15,55 +15,55 @@ EVEN = "Connected Secondary/Secondary UpToDate/UpToDate r"
 APART = "WFConnection Secondary/Unknown UpToDate/DUnknown r"
 
 
-class Node:
-    """One heart and its files; the peer is whoever calls hear()."""
+class NodeWithFiles:
+    """The liveness and the state files of node1. The test plays its peer."""
 
     def __init__(self, base: Path) -> None:
         self.run, self.state = State(str(base / "run")), State(str(base / "lib"))
         self.kernel = {"web1": EVEN}
-        self.heart = Liveness(0.0, Times(0.5, 3.0, 1.0), "demo", ("node1", "node2"), "a" * 32)
-        self.beat = self.start()
+        self.liveness = Liveness(0.0, Times(0.5, 3.0, 1.0), "demo", ("node1", "node2"), "a" * 32)
+        self.exchange = self.start()
         self.now, self.seq = 0.0, 0
 
     def start(self) -> FactExchange:
         return FactExchange(self.run, self.state, True, lambda: {
-            name: word for name, line in self.kernel.items() if (word := Drbd.parse(line))})
+            name: drbd for name, line in self.kernel.items() if (drbd := Drbd.parse(line))})
 
     def round(self, **facts: str) -> set[str]:
-        """Hear the peer say these facts, after it heard all that we said; then one round of our own."""
+        """Receive these facts from a peer that has acknowledged everything, then run one round."""
         self.now += 0.5
         self.seq += 1
-        said = {name.replace("_", "/"): value for name, value in facts.items()}
-        self.heart.receive(self.now, "storage", Payload(
-            "demo", "node2", "storage", "b" * 32, self.seq, {"a" * 32: self.heart.seq}, said))
-        found = self.beat.local(self.heart)
-        self.heart.loop(self.now, found)
-        local = self.beat.mark(self.heart, found)
-        changed = self.beat.publish(self.now, self.heart, local, {})
-        self.heart.speak(self.now, local)
+        received = {name.replace("_", "/"): value for name, value in facts.items()}
+        self.liveness.receive(self.now, "storage", Payload(
+            "demo", "node2", "storage", "b" * 32, self.seq, {"a" * 32: self.liveness.seq}, received))
+        found = self.exchange.local(self.liveness)
+        self.liveness.loop(self.now, found)
+        local = self.exchange.mark(self.liveness, found)
+        changed = self.exchange.publish(self.now, self.liveness, local, {})
+        self.liveness.speak(self.now, local)
         return changed
 
 
 @pytest.fixture
-def node(tmp_path: Path) -> Node:
-    out = Node(tmp_path)
+def node(tmp_path: Path) -> NodeWithFiles:
+    out = NodeWithFiles(tmp_path)
     for _ in range(3):
         out.round(drbd_web1=EVEN)
     assert out.run.has("even/web1")
     return out
 
 
-def test_what_an_earlier_run_left(node: Node) -> None:
+def test_restart_keeps_the_markers_and_removes_old_facts(node: NodeWithFiles) -> None:
     for name in ("peer/local/running/web1", "peer/decision", "drbd/gone", "links"):
         node.run.write(name, "old")
     node.run.write("yields/web2", "")
     node.run.remove("peer/local/running/web1")               # leaves an empty folder
-    beat = node.start()
-    assert beat.marks == {"even/web1": "", "yields/web2": ""}
+    exchange = node.start()
+    assert exchange.marks == {"even/web1": "", "yields/web2": ""}
     assert not node.run.has("peer/decision") and not node.run.has("drbd/gone") and not node.run.has("links")
 
 
-def test_only_what_can_alter_a_decision_wakes(node: Node) -> None:
+def test_only_facts_that_can_change_a_decision_count_as_changes(node: NodeWithFiles) -> None:
     for _ in range(8):                                       # no longer starting, the LAN not yet steady
         node.round(drbd_web1=EVEN)
     assert node.round(drbd_web1=EVEN) == set()
@@ -72,7 +72,7 @@ def test_only_what_can_alter_a_decision_wakes(node: Node) -> None:
     assert node.round(drbd_web1=EVEN, local_fit="yes", claim_web1="home")
 
 
-def test_word_is_given_only_after_even_is_gone(node: Node) -> None:
+def test_node_yields_only_after_even_is_removed(node: NodeWithFiles) -> None:
     node.kernel["web1"] = APART
     node.round(drbd_web1=APART)
     assert node.run.has("even/web1")
@@ -88,16 +88,16 @@ def test_word_is_given_only_after_even_is_gone(node: Node) -> None:
     assert not node.run.has("yields/web1") and node.run.has("even/web1")
 
 
-def test_no_word_while_even_cannot_be_taken_back(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_node_does_not_yield_while_even_cannot_be_removed(node: NodeWithFiles, monkeypatch: pytest.MonkeyPatch) -> None:
     node.kernel["web1"] = APART
     monkeypatch.setattr(node.run, "remove", lambda *_: (_ for _ in ()).throw(OSError(30, "read-only")))
     for _ in range(3):
         node.round(drbd_web1=APART, claim_web1="home")
     assert node.run.has("even/web1") and not node.run.has("yields/web1")
-    assert node.beat.failed
+    assert node.exchange.failed
 
 
-def test_no_word_when_we_went_on_ourselves(node: Node) -> None:
+def test_node_that_is_ahead_does_not_yield(node: NodeWithFiles) -> None:
     node.kernel["web1"] = APART
     node.state.write("ahead/web1", "")
     for _ in range(3):
@@ -105,8 +105,9 @@ def test_no_word_when_we_went_on_ourselves(node: Node) -> None:
     assert not node.run.has("yields/web1")
 
 
-def test_word_is_taken_back_when_we_went_on_in_the_same_moment(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
-    """kc-fence-peer writes its mark between our first look and our word ("Mark first, look second")."""
+def test_yields_is_withdrawn_if_ahead_is_written_at_the_same_moment(
+        node: NodeWithFiles, monkeypatch: pytest.MonkeyPatch) -> None:
+    """kc-fence-peer writes `ahead` between the first check and the write of `yields` ("Mark first, look second")."""
     write = node.run.write
 
     def slow(name: str, text: str, durable: bool = False) -> bool:
@@ -121,18 +122,19 @@ def test_word_is_taken_back_when_we_went_on_in_the_same_moment(node: Node, monke
     assert node.state.has("ahead/web1")
 
 
-@pytest.mark.parametrize(("mine", "peers", "gives"), [("home", "away", False), ("away", "home", True),
+@pytest.mark.parametrize(("mine", "peers", "yields"), [("home", "away", False), ("away", "home", True),
                                                       ("home", "home", False), ("away", "away", False)])
-def test_who_gives_way(node: Node, mine: str, peers: str, gives: bool) -> None:
+def test_away_node_yields_if_both_nodes_claim_a_guest(node: NodeWithFiles, mine: str, peers: str, yields: bool) -> None:
     node.kernel["web1"] = APART
     node.run.write("claim/web1", mine)
     for _ in range(3):
         node.round(drbd_web1=APART, claim_web1=peers)
-    assert node.run.has("yields/web1") is gives
+    assert node.run.has("yields/web1") is yields
 
 
-def test_a_word_about_a_disk_never_stands_there_without_its_marks(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A command that looks in between would take the peer for one that is not ahead, or has not yielded."""
+def test_peers_disk_state_is_never_published_without_its_markers(
+        node: NodeWithFiles, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A command that reads in between would conclude that the peer is not ahead, or has not yielded."""
     done: list[tuple[bool, str]] = []
     write, remove = State.write, State.remove
 
@@ -153,8 +155,9 @@ def test_a_word_about_a_disk_never_stands_there_without_its_marks(node: Node, mo
     assert done.index((False, "peer/drbd/web1")) < done.index((False, "peer/yields/web1"))
 
 
-def test_half_of_the_facts_are_not_called_fresh(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
-    """/run has no room for one moment: the old links must not look as if they were seen now."""
+def test_alive_is_not_refreshed_if_a_fact_could_not_be_written(
+        node: NodeWithFiles, monkeypatch: pytest.MonkeyPatch) -> None:
+    """/run is full for a moment. The old `links` must not look current."""
     write = State.write
 
     def full(state: State, name: str, text: str, durable: bool = False) -> bool:
@@ -171,14 +174,14 @@ def test_half_of_the_facts_are_not_called_fresh(node: Node, monkeypatch: pytest.
     assert node.run.read("alive") != alive
 
 
-def test_the_peer_learns_a_generation_id(node: Node) -> None:
+def test_generation_id_is_sent_to_the_peer(node: NodeWithFiles) -> None:
     node.run.write("local/generation/web1", "yes 1 any")
-    assert node.beat.local(node.heart)["local/generation/web1"] == "yes 1 any"
+    assert node.exchange.local(node.liveness)["local/generation/web1"] == "yes 1 any"
 
 
-def test_the_peer_learns_of_a_snapshot_but_not_of_its_size(node: Node) -> None:
+def test_snapshot_is_sent_to_the_peer_without_its_size(node: NodeWithFiles) -> None:
     """The size changes all the time, and each change would wake the peer's kc-failover."""
     node.run.write("snapshot/web1", "65536")
-    assert node.beat.local(node.heart)["local/snapshot/web1"] == ""
+    assert node.exchange.local(node.liveness)["local/snapshot/web1"] == ""
     node.run.remove("snapshot/web1")
-    assert "local/snapshot/web1" not in node.beat.local(node.heart)
+    assert "local/snapshot/web1" not in node.exchange.local(node.liveness)

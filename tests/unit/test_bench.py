@@ -12,9 +12,9 @@ from tests.bench.figures import Figure
 from tests.lab.pair import Dot
 
 
-def test_who_runs_it_sees_at_the_end_what_is_above_its_limit(
+def test_figures_above_their_limit_are_repeated_at_the_end(
         monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
-    """The lines of an hour and a half have gone by."""
+    """After an hour and a half, the earlier lines have scrolled away."""
     slow, quick = Figure("30 guests", 38, 22, "s"), Figure("1 guest", 4, 5, "s")
     monkeypatch.setattr(figures, "PARTS", {"slow": lambda: iter([slow]), "quick": lambda: iter([quick])})
     monkeypatch.setattr("sys.argv", ["bench"])
@@ -26,7 +26,7 @@ def test_who_runs_it_sees_at_the_end_what_is_above_its_limit(
     assert not capsys.readouterr().err
 
 
-def test_a_fault_counts_until_the_takeover_and_a_planned_move_by_its_pause(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_fault_is_timed_until_the_failover_and_a_migration_by_its_pause(monkeypatch: pytest.MonkeyPatch) -> None:
     """The guest keeps writing at home for nine seconds, pauses for half a second, and continues on node2."""
     began = 100.0
     dots = [Dot(began + tenth / 10, "node1", tenth) for tenth in range(1, 91)]
@@ -40,7 +40,7 @@ def test_a_fault_counts_until_the_takeover_and_a_planned_move_by_its_pause(monke
 
 
 @pytest.mark.parametrize(("name", "ours", "status"), [("LAN lost", 6.8, 0), ("LAN lost", 6.9, 1), ("hang", 9.5, 1)])
-def test_pacemaker_is_shown_and_is_the_limit(
+def test_pacemakers_time_is_shown_and_is_the_limit(
         monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], name: str, ours: float, status: int
 ) -> None:
     monkeypatch.setattr(pacemaker_comparison, "beside", lambda on_virtual_machines: [(name, ours, 6.8, "s")])

@@ -11,9 +11,9 @@ from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.decide.facts import Copy, Links, NodeFacts, VmFacts
 from kisscluster.cluster.observe import kernel
 
-EVEN = Drbd("Connected", "Primary", "Secondary", "UpToDate", "UpToDate", frozen=False)
+IN_SYNC = Drbd("Connected", "Primary", "Secondary", "UpToDate", "UpToDate", frozen=False)
 TARGET = Drbd("SyncTarget", "Secondary", "Primary", "Inconsistent", "UpToDate", frozen=False)
-HERE = VmFacts("web1", True, Copy(drbd=EVEN, running=True))
+HERE = VmFacts("web1", True, Copy(drbd=IN_SYNC, running=True))
 LOG = """\
 6,1,1,-;block drbd10: conn( Connected -> VerifyS )
 6,2,1,-;block drbd10: Out of sync: start=16, size=8 (sectors)
@@ -23,62 +23,63 @@ LOG = """\
 """
 
 
-def test_what_the_kernel_says() -> None:
+def test_differing_blocks_are_read_from_the_kernel_log() -> None:
     assert compare_rules.parse_log(0, 10, LOG) == (True, [Portion(0, 16, 24), Portion(0, 2000, 2016)])
     assert compare_rules.parse_log(0, 100, LOG) == (False, [Portion(0, 800, 808)])
 
 
-def test_the_connection_counts_as_before_while_copies_are_compared() -> None:
-    """A takeover, a move and the heartbeat decide as if nothing happened."""
+def test_comparison_in_progress_counts_as_connected() -> None:
+    """Failovers, migrations and the heartbeat decide as they do without it."""
     for side in ("VerifyS", "VerifyT"):
         line = f"10: cs:{side} ro:Primary/Secondary ds:UpToDate/UpToDate C r-----"
-        assert kernel.parse(line) == {10: EVEN}
+        assert kernel.parse(line) == {10: IN_SYNC}
 
 
 @pytest.mark.parametrize(("node", "vm", "disks", "plan", "why"), [
-    (NodeFacts(), HERE, {"web1": EVEN}, "none", ""),
+    (NodeFacts(), HERE, {"web1": IN_SYNC}, "none", ""),
     (NodeFacts(), HERE._replace(me=HERE.me._replace(outgoing="go")), {}, "", "it is migrating"),
     (NodeFacts(), HERE._replace(me=Copy(drbd=TARGET)), {}, "", "its copies are not the same yet: see kc-status"),
-    (NodeFacts(), HERE, {"web1": EVEN, "web2": TARGET}, "", "the copy of web2 is being brought up to date"),
-    (NodeFacts(), HERE, {"web1": EVEN}, "start:web2", "guests start or move"),
+    (NodeFacts(), HERE, {"web1": IN_SYNC, "web2": TARGET}, "", "the copy of web2 is being brought up to date"),
+    (NodeFacts(), HERE, {"web1": IN_SYNC}, "start:web2", "guests start or move"),
 ])
-def test_what_is_in_the_way(node: NodeFacts, vm: VmFacts, disks: dict[str, Drbd], plan: str, why: str) -> None:
+def test_comparison_waits_for_migrations_resyncs_and_starts(
+        node: NodeFacts, vm: VmFacts, disks: dict[str, Drbd], plan: str, why: str) -> None:
     assert compare_rules.hindrance(node, vm, disks, plan) == why
 
 
-def test_it_ends_with_the_guest() -> None:
+def test_comparison_ends_when_the_guest_stops() -> None:
     assert not compare_rules.over(NodeFacts(), HERE)
     assert compare_rules.over(NodeFacts(), HERE._replace(me=HERE.me._replace(running=False)))
 
 
-def test_it_ends_with_the_peer() -> None:
+def test_comparison_ends_when_the_peer_is_lost() -> None:
     assert compare_rules.over(NodeFacts(stale="silent"), HERE) == "this node knows nothing of the peer: silent"
     assert compare_rules.over(NodeFacts(links=Links(storage=False, production=False)), HERE) == "the peer is not heard"
     assert not compare_rules.over(NodeFacts(links=Links(storage=False)), HERE)
 
 
-def test_only_the_copy_that_is_in_use_is_copied() -> None:
-    both = EVEN._replace(peer_role="Primary")
+def test_repair_copies_only_from_the_disk_that_is_in_use() -> None:
+    both = IN_SYNC._replace(peer_role="Primary")
     assert not compare_rules.repair_refusal(NodeFacts(), HERE, 1)
     assert "kc-compare web1" in compare_rules.repair_refusal(NodeFacts(), HERE, 0)
-    for drbd in (None, TARGET, both, EVEN._replace(role="Secondary"), EVEN._replace(connection="WFConnection")):
+    for drbd in (None, TARGET, both, IN_SYNC._replace(role="Secondary"), IN_SYNC._replace(connection="WFConnection")):
         assert compare_rules.repair_refusal(NodeFacts(), HERE._replace(me=HERE.me._replace(drbd=drbd)), 1), drbd
     assert compare_rules.repair_refusal(NodeFacts(stale="silent"), HERE, 1)
 
 
-def test_portions_take_as_long_as_they_should() -> None:
+def test_portion_size_follows_the_time_of_the_last_portion() -> None:
     assert compare_rules.next_size(1 << 17, 1.0) == 1 << 18, "at most twice as much"
     assert compare_rules.next_size(1 << 17, 60.0) == 1 << 16
     assert compare_rules.next_size(1 << 13, 1000.0) == compare_rules.SMALLEST
     assert compare_rules.next_size(1 << 25, 0.0) == compare_rules.LARGEST
 
 
-def test_places_near_each_other_are_compared_again_at_once() -> None:
+def test_nearby_differences_are_compared_again_in_one_portion() -> None:
     found = [Portion(0, 5000, 5008), Portion(0, 16, 24), Portion(1, 24, 32), Portion(0, 2000, 2008)]
     assert compare_rules.again(found) == [Portion(0, 16, 2008), Portion(0, 5000, 5008), Portion(1, 24, 32)]
 
 
-def test_new_disks_and_new_ends_are_told_from_what_was_compared() -> None:
+def test_new_disks_and_grown_parts_are_separated_from_compared_ones() -> None:
     disks = [Portion(0, 0, 800), Portion(1, 0, 80), Portion(100, 0, 16)]
     assert compare_rules.new_and_old(disks, {}) == (disks, [])
     compared = compare_rules.parse_compared("0:404 100:16")
@@ -86,7 +87,7 @@ def test_new_disks_and_new_ends_are_told_from_what_was_compared() -> None:
         [Portion(0, 400, 800), Portion(1, 0, 80)], [Portion(0, 0, 400), Portion(100, 0, 16)])
 
 
-def test_result() -> None:
+def test_differing_blocks_are_reported_with_the_repair_command() -> None:
     assert compare_rules.unequal("web1", compare_rules.result(0), True) == []
-    told = compare_rules.unequal("web1", compare_rules.result(1), False)[0]
-    assert "1 block of 4 KiB differ" in told.text and (told.command, told.there) == ("kc-compare --mend web1", PEER)
+    found = compare_rules.unequal("web1", compare_rules.result(1), False)[0]
+    assert "1 block of 4 KiB differ" in found.text and (found.command, found.there) == ("kc-compare --mend web1", PEER)

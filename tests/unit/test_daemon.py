@@ -28,75 +28,76 @@ def unbound(*_: object) -> socket.socket:
     return socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
 
 
-class Round:
-    """node1's kc-heartbeat, half a second at a time; node2 says what the test has it say."""
+class DaemonWithPeer:
+    """node1's kc-heartbeat, half a second at a time. The test sets the facts that node2 sends."""
 
     def __init__(self, base: Path) -> None:
         self.run, self.state = State(str(base / "run")), State(str(base / "lib"))
         config = Config("", "demo", "192.0.2.1", 5324, 0.5, 3.0, 0.0, "manual", 600, NODES, NODES[0], NODES[1])
         self.daemon = Daemon(config, b"k" * 32, self.run, self.state, System(socket=unbound))
-        self.heart = self.daemon.liveness
-        self.now, self.seq = self.heart.started, 0
-        self.says = {"local/lan": "steady", "drbd/web1": EVEN}
-        self.speaks = self.switch = True
+        self.liveness = self.daemon.liveness
+        self.now, self.seq = self.liveness.started, 0
+        self.peer_facts = {"local/lan": "steady", "drbd/web1": EVEN}
+        self.peer_sends = self.switch = True
 
     def step(self, seconds: float = 0.5) -> set[str]:
-        """Which commands were woken."""
+        """Run for that long, and return the commands that were woken."""
         self.run.remove("wake/failover")
         self.run.remove("wake/quorum")
         for _ in range(round(seconds / 0.5)):
             self.now += 0.5
             self.seq += 1
-            for network in ("storage", "production") if self.speaks else ():
-                self.heart.receive(self.now, network, Payload("demo", "node2", network, "b" * 32, self.seq * 2 +
-                                   (network == "production"), {self.heart.boot: self.heart.seq}, dict(self.says)))
+            for network in ("storage", "production") if self.peer_sends else ():
+                seq, heard = self.seq * 2 + (network == "production"), {self.liveness.boot: self.liveness.seq}
+                payload = Payload("demo", "node2", network, "b" * 32, seq, heard, dict(self.peer_facts))
+                self.liveness.receive(self.now, network, payload)
             if self.switch:
-                self.heart.answered("switch", self.now)
-                self.heart.answered("switch", self.now + 0.001)
-            local = self.daemon.exchange.local(self.heart)
-            self.heart.loop(self.now, local)
+                self.liveness.answered("switch", self.now)
+                self.liveness.answered("switch", self.now + 0.001)
+            local = self.daemon.exchange.local(self.liveness)
+            self.liveness.loop(self.now, local)
             self.daemon._round(self.now, local, tick=False)
         return set(self.run.names("wake"))
 
 
 @pytest.fixture
-def words() -> dict[str, str]:
+def disks() -> dict[str, str]:
     return {"web1": EVEN}
 
 
 @pytest.fixture
-def pair(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, words: dict[str, str]) -> Round:
-    """Healthy, and with nothing new for a while."""
+def pair(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, disks: dict[str, str]) -> DaemonWithPeer:
+    """A healthy pair in which nothing has changed for a while."""
     monkeypatch.setattr(Daemon, "_ping", lambda *_: None)
     monkeypatch.setattr(ethernet, "open_socket", lambda *_: None)
     monkeypatch.setattr(Daemon, "_speak", lambda self, now: self.liveness.speak(now, self.local))
-    monkeypatch.setattr(kernel, "read", lambda: {vm: word for vm, line in words.items() if (word := Drbd.parse(line))})
-    out = Round(tmp_path)
+    monkeypatch.setattr(kernel, "read", lambda: {vm: drbd for vm, line in disks.items() if (drbd := Drbd.parse(line))})
+    out = DaemonWithPeer(tmp_path)
     out.step(RECENT + 12)
     assert out.step(2) == set()
     return out
 
 
-def test_silence_wakes_at_once_and_the_votes_in_the_lull(pair: Round) -> None:
-    pair.speaks = False
+def test_silent_peer_wakes_failover_at_once_and_quorum_later(pair: DaemonWithPeer) -> None:
+    pair.peer_sends = False
     assert pair.step(2.5) == set()
     assert pair.step(1) == {"failover"}
     assert pair.step(LULL) == {"failover", "quorum"}
     assert pair.step(LULL) == set()
 
 
-def test_what_follows_from_the_age_of_a_change_is_looked_at_until_it_is_old(pair: Round) -> None:
-    pair.says["local/lan"] = "gone"
+def test_commands_are_woken_repeatedly_while_a_change_is_recent(pair: DaemonWithPeer) -> None:
+    pair.peer_facts["local/lan"] = "gone"
     pair.step(LULL + 1)
     for _ in range(round(RECENT / OFTEN)):
         assert pair.step(OFTEN) == {"failover", "quorum"}
     assert pair.step(OFTEN) == set()
 
 
-def test_nor_is_it_old_while_a_guest_waits_for_its_turn(pair: Round) -> None:
-    """Its `pause` may be longer."""
+def test_commands_are_woken_repeatedly_while_a_guest_waits_for_its_turn(pair: DaemonWithPeer) -> None:
+    """The guest's `pause` may be longer than a change counts as recent."""
     pair.run.write("turn", "")
-    pair.says["local/lan"] = "gone"
+    pair.peer_facts["local/lan"] = "gone"
     pair.step(LULL + 1)
     for _ in range(round(RECENT / OFTEN) + 3):
         assert pair.step(OFTEN) == {"failover", "quorum"}
@@ -105,50 +106,51 @@ def test_nor_is_it_old_while_a_guest_waits_for_its_turn(pair: Round) -> None:
     assert pair.step(OFTEN) == set()
 
 
-def test_a_disk_changes_and_the_lull_tells(pair: Round, words: dict[str, str]) -> None:
-    words["web1"] = "Connected Primary/Secondary UpToDate/UpToDate r"
-    assert pair.step(LULL) == set()                 # the peer's words about it went, and came again: the last news
+def test_changed_disk_role_wakes_the_commands_after_a_quiet_period(pair: DaemonWithPeer, disks: dict[str, str]) -> None:
+    disks["web1"] = "Connected Primary/Secondary UpToDate/UpToDate r"
+    assert pair.step(LULL) == set()  # the peer's facts about it were withdrawn and came again: the last change
     assert pair.step(1) == {"failover", "quorum"}
 
 
-def test_a_failed_disk_of_the_peer_wakes_at_once(pair: Round, words: dict[str, str]) -> None:
-    """The survivor's mark must be there before the peer dies."""
-    words["web1"] = "Connected Secondary/Primary UpToDate/Diskless r"
+def test_failed_disk_of_the_peer_wakes_failover_at_once(pair: DaemonWithPeer, disks: dict[str, str]) -> None:
+    """The survivor's marker must be written before the peer dies."""
+    disks["web1"] = "Connected Secondary/Primary UpToDate/Diskless r"
     assert pair.step() == {"failover"}
 
 
 @pytest.mark.parametrize("ahead", [True, False])
-def test_the_end_of_a_resync_wakes_who_is_ahead(pair: Round, words: dict[str, str], ahead: bool) -> None:
-    """Else a cable that is cut in the next seconds makes the peer believe that it was overtaken."""
+def test_end_of_a_resync_wakes_failover_on_the_node_that_is_ahead(
+        pair: DaemonWithPeer, disks: dict[str, str], ahead: bool) -> None:
+    """Otherwise, if the link is cut in the next seconds, the peer concludes that it was overtaken."""
     if ahead:
         pair.state.write("ahead/web1", "")
-    words["web1"] = SOURCE
-    pair.says["drbd/web1"] = "SyncTarget Secondary/Secondary Inconsistent/UpToDate r"
+    disks["web1"] = SOURCE
+    pair.peer_facts["drbd/web1"] = "SyncTarget Secondary/Secondary Inconsistent/UpToDate r"
     pair.step(4)
     assert pair.step() == set()
-    words["web1"] = pair.says["drbd/web1"] = EVEN
+    disks["web1"] = pair.peer_facts["drbd/web1"] = EVEN
     assert pair.step(1) == ({"failover"} if ahead else set())
 
 
 @pytest.mark.parametrize("name", ["local/stopped/web1", "local/maintenance"])
-def test_a_persons_word_is_kept_at_once(pair: Round, name: str) -> None:
-    """By kc-quorum: the node where it was said may go away and forget it, or be unable to say it again."""
-    pair.says[name] = "yes 1"
+def test_flag_from_the_peer_wakes_quorum_at_once(pair: DaemonWithPeer, name: str) -> None:
+    """kc-quorum stores it. The node where it was set may die and lose it, or be unable to send it again."""
+    pair.peer_facts[name] = "yes 1"
     assert pair.step() == {"failover", "quorum"}
 
 
-def test_what_lan_the_peer_has_wakes_at_once(pair: Round) -> None:
-    pair.says["local/lan"] = "gone"
+def test_change_of_the_peers_lan_wakes_failover_at_once(pair: DaemonWithPeer) -> None:
+    pair.peer_facts["local/lan"] = "gone"
     assert pair.step() == {"failover"}
     assert pair.step(LULL) == {"failover", "quorum"}
     assert pair.step(LULL) == set()
 
 
-def test_nobody_is_told_of_a_lan_where_our_commands_cannot_know_it(pair: Round, monkeypatch: pytest.MonkeyPatch
-                                                                   ) -> None:
-    """/run is full: the peer would give us what we cannot take."""
+def test_lan_is_reported_as_lost_while_state_files_cannot_be_written(
+        pair: DaemonWithPeer, monkeypatch: pytest.MonkeyPatch) -> None:
+    """/run is full. The peer would hand over guests that this node cannot take."""
     assert pair.daemon._facts_to_send(pair.now)["local/lan"] == "steady"
-    monkeypatch.setattr(State, "write", raises)
+    monkeypatch.setattr(State, "write", disk_full)
     pair.step()
     assert pair.daemon._facts_to_send(pair.now)["local/lan"] == "lost"
     monkeypatch.undo()
@@ -156,21 +158,21 @@ def test_nobody_is_told_of_a_lan_where_our_commands_cannot_know_it(pair: Round, 
     assert pair.daemon._facts_to_send(pair.now)["local/lan"] != "lost"
 
 
-def raises(*_: object) -> bool:
+def disk_full(*_: object) -> bool:
     raise OSError(28, "No space left on device")
 
 
-def test_own_lan_lost_wakes_when_it_is_lost_and_when_it_is_gone(pair: Round) -> None:
+def test_own_lan_wakes_failover_when_it_is_lost_and_when_it_is_gone(pair: DaemonWithPeer) -> None:
     pair.switch = False
-    receive = pair.heart.receive
-    pair.heart.receive = (  # type: ignore[method-assign]
+    receive = pair.liveness.receive
+    pair.liveness.receive = (  # type: ignore[method-assign]
         lambda now, network, payload, sender=b"": network == "storage" and receive(now, network, payload))
-    lans = [(pair.step(), pair.heart.lan(pair.now)) for _ in range(18)]
+    lans = [(pair.step(), pair.liveness.lan(pair.now)) for _ in range(18)]
     woken = [lan for names, lan in lans if "failover" in names]
     assert {"lost", "gone"} <= set(woken)
 
 
-def test_lost_ping_wakes_nobody_and_changes_no_heartbeat(pair: Round) -> None:
+def test_one_lost_ping_wakes_nothing_and_changes_no_heartbeat(pair: DaemonWithPeer) -> None:
     before = pair.daemon._facts_to_send(pair.now)
     for pair.switch in (False, True, True):
         assert pair.step() == set()
@@ -179,20 +181,21 @@ def test_lost_ping_wakes_nobody_and_changes_no_heartbeat(pair: Round) -> None:
 
 @pytest.mark.parametrize(("deadtime", "confirmed"), [("3", True), ("10", False)])
 def test_switch_is_confirmed_if_no_ping_was_lost_in_the_peers_deadtime(
-        pair: Round, deadtime: str, confirmed: bool) -> None:
+        pair: DaemonWithPeer, deadtime: str, confirmed: bool) -> None:
     pair.switch = False
     pair.step()
     pair.switch = True
     pair.step(5)
-    pair.says |= {"local/lan": "lost", "local/deadtime": deadtime}
+    pair.peer_facts |= {"local/lan": "lost", "local/deadtime": deadtime}
     pair.step()
     assert ("local/switch" in pair.daemon._facts_to_send(pair.now)) is confirmed
-    pair.says["local/lan"] = "new"
+    pair.peer_facts["local/lan"] = "new"
     pair.step()
     assert "local/switch" not in pair.daemon._facts_to_send(pair.now)
 
 
-def test_step_of_a_migration_does_not_wait_for_the_next_heartbeat(pair: Round, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_step_of_a_migration_does_not_wait_for_the_next_heartbeat(
+        pair: DaemonWithPeer, monkeypatch: pytest.MonkeyPatch) -> None:
     def select(timeout: float) -> list[object]:
         pair.now += timeout
         return []
@@ -204,26 +207,28 @@ def test_step_of_a_migration_does_not_wait_for_the_next_heartbeat(pair: Round, m
     pair.daemon.due = pair.now + 0.5
     pair.run.write("local/incoming/web1", "16010 ready")
     pair.daemon.once()
-    assert pair.heart.announced["local/incoming/web1"] == "16010 ready"
+    assert pair.liveness.announced["local/incoming/web1"] == "16010 ready"
     assert pair.now < pair.daemon.due
 
 
-def test_a_peer_that_leaves_is_marked_before_it_takes_its_copy(pair: Round, words: dict[str, str]) -> None:
-    words["web1"] = "Connected Primary/Secondary UpToDate/UpToDate r"
-    pair.says["drbd/web1"] = "Connected Secondary/Primary UpToDate/UpToDate r"
-    pair.says["even/web1"] = ""
+def test_leaving_peer_wakes_failover_before_it_disconnects_its_copy(
+        pair: DaemonWithPeer, disks: dict[str, str]) -> None:
+    disks["web1"] = "Connected Primary/Secondary UpToDate/UpToDate r"
+    pair.peer_facts["drbd/web1"] = "Connected Secondary/Primary UpToDate/UpToDate r"
+    pair.peer_facts["even/web1"] = ""
     pair.step(5)
     assert pair.step() == set()
-    pair.says["local/leaving"] = ""
+    pair.peer_facts["local/leaving"] = ""
     assert pair.step() == {"failover"}
-    del pair.says["even/web1"]
+    del pair.peer_facts["even/web1"]
     assert pair.step() == {"failover"}
 
 
-SAID = Payload("demo", "node2", "production/frames", "b" * 32, 5, {}, {"local/lan": "steady"}, "", "")
+PAYLOAD = Payload("demo", "node2", "production/frames", "b" * 32, 5, {}, {"local/lan": "steady"}, "", "")
 
 
-def arrive(pair: Round, monkeypatch: pytest.MonkeyPatch, frames: list[tuple[bytes, str, bytes]]) -> None:
+def deliver_frames(
+        pair: DaemonWithPeer, monkeypatch: pytest.MonkeyPatch, frames: list[tuple[bytes, str, bytes]]) -> None:
     def receive() -> tuple[bytes, str, bytes]:
         if not frames:
             raise BlockingIOError
@@ -233,21 +238,23 @@ def arrive(pair: Round, monkeypatch: pytest.MonkeyPatch, frames: list[tuple[byte
     assert not frames
 
 
-def test_a_replayed_frame_says_nothing_of_where_the_peer_is(pair: Round, monkeypatch: pytest.MonkeyPatch) -> None:
-    arrive(pair, monkeypatch, [(seal(pair.daemon.key, SAID), "br0", sender) for sender in (b"PEER_1", b"GUEST1")])
-    assert pair.daemon.frames.peers == {"production": b"PEER_1"} and pair.heart.dropped == 1
+def test_replayed_frame_does_not_change_the_peers_address(
+        pair: DaemonWithPeer, monkeypatch: pytest.MonkeyPatch) -> None:
+    frame = seal(pair.daemon.key, PAYLOAD)
+    deliver_frames(pair, monkeypatch, [(frame, "br0", sender) for sender in (b"PEER_1", b"GUEST1")])
+    assert pair.daemon.frames.peers == {"production": b"PEER_1"} and pair.liveness.dropped == 1
 
 
 @pytest.mark.parametrize(("key", "cluster"), [(b"o" * 32, "demo"), (b"k" * 32, "other")])
-def test_the_frames_of_another_pair_are_no_trouble(pair: Round, monkeypatch: pytest.MonkeyPatch, key: bytes,
-                                                   cluster: str) -> None:
-    """It tells everybody on the LAN while it looks for its own peer, perhaps with the same names or the same secret."""
-    arrive(pair, monkeypatch, [(seal(key, replace(SAID, cluster=cluster)), "br0", b"OTHER1")])
-    assert not pair.daemon.frames.peers and pair.heart.dropped == 0
+def test_frames_of_another_pair_are_ignored(
+        pair: DaemonWithPeer, monkeypatch: pytest.MonkeyPatch, key: bytes, cluster: str) -> None:
+    """That pair broadcasts while it looks for its own peer, perhaps with the same names or the same secret."""
+    deliver_frames(pair, monkeypatch, [(seal(key, replace(PAYLOAD, cluster=cluster)), "br0", b"OTHER1")])
+    assert not pair.daemon.frames.peers and pair.liveness.dropped == 0
 
 
-def test_a_second_one_takes_nothing_away(pair: Round, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A person types kc-heartbeat."""
+def test_second_daemon_removes_no_state_files(pair: DaemonWithPeer, monkeypatch: pytest.MonkeyPatch) -> None:
+    """An administrator types kc-heartbeat while the service runs."""
     def taken(*_: object) -> None:
         raise OSError(errno.EADDRINUSE, "Address already in use")
     before = {name: pair.run.read(name) for name in ("links", "peer/local/lan", "drbd/web1")}
@@ -257,8 +264,7 @@ def test_a_second_one_takes_nothing_away(pair: Round, monkeypatch: pytest.Monkey
     assert {name: pair.run.read(name) for name in before} == before
 
 
-def test_the_kernel_drops_what_strangers_send() -> None:
-    """Another address, and another port of the peer's."""
+def test_udp_socket_receives_only_from_the_peers_address_and_port() -> None:
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as peer:
         peer.bind(("127.0.0.2", 0))
         port = peer.getsockname()[1]
@@ -273,19 +279,20 @@ def test_the_kernel_drops_what_strangers_send() -> None:
                 mine.recv(65535)
 
 
-def test_how_old_the_kernel_is_is_told_to_who_hears_us_again(pair: Round, monkeypatch: pytest.MonkeyPatch) -> None:
-    """And to nobody else: a fact that changes all the time is told anew all the time."""
+def test_kernel_age_is_sent_only_around_a_loss_of_contact(
+        pair: DaemonWithPeer, monkeypatch: pytest.MonkeyPatch) -> None:
+    """It changes all the time, so each heartbeat would otherwise count as a change."""
     monkeypatch.setattr(pair.daemon, "system", pair.daemon.system._replace(began=pair.now - 100))
     assert "local/age" not in pair.daemon._facts_to_send(pair.now)
-    pair.speaks = False
+    pair.peer_sends = False
     pair.step(4)
-    told = pair.daemon._facts_to_send(pair.now)
-    assert told["local/age"] == "104.0" and told["local/version"] == VERSION
-    pair.speaks = True
+    sent = pair.daemon._facts_to_send(pair.now)
+    assert sent["local/age"] == "104.0" and sent["local/version"] == VERSION
+    pair.peer_sends = True
     pair.step()
     assert pair.daemon._facts_to_send(pair.now)["local/age"] == "104.0"
     pair.step(1)
     assert "local/age" not in pair.daemon._facts_to_send(pair.now)
-    pair.speaks = False
+    pair.peer_sends = False
     pair.step(1000)
     assert "local/age" not in pair.daemon._facts_to_send(pair.now)

@@ -20,33 +20,33 @@ DISK = "<disk type='file'><source file='/i/a.img'/><target dev='vda' bus='virtio
 
 
 def definition(found: Draft) -> tuple[dict[str, Any], str]:
-    """It is one that kc-configure takes once its owner has said how large the disks are, and where the images."""
+    """The values and the text of a draft. kc-configure must accept it once sizes and paths are filled in."""
     text = found.text()
     values = yaml.safe_load(text)
-    said: dict[str, Any] = {"disks": ["1G" if size == "unknown" else size for size in values["disks"]]}
+    completed: dict[str, Any] = {"disks": ["1G" if size == "unknown" else size for size in values["disks"]]}
     if "import" in values:
-        said["import"] = [image if isinstance(image, dict) else "/i/a" for image in values["import"]]
-    said |= {key: "/i/b" for key in ("nvram", "tpm_state") if key in values}
-    assert not definition_errors(values | said)
+        completed["import"] = [image if isinstance(image, dict) else "/i/a" for image in values["import"]]
+    completed |= {key: "/i/b" for key in ("nvram", "tpm_state") if key in values}
+    assert not definition_errors(values | completed)
     return values, text
 
 
-def undecided(values: dict[str, Any]) -> str:
-    """Why kc-configure refuses it."""
+def configure_errors(values: dict[str, Any]) -> str:
+    """Why kc-configure refuses this definition."""
     return definition_errors(values)
 
 
-def of_libvirt(devices: str = DISK, more: str = "<memory unit='gib'>2</memory>") -> tuple[dict[str, Any], str]:
+def from_libvirt(devices: str = DISK, more: str = "<memory unit='gib'>2</memory>") -> tuple[dict[str, Any], str]:
     kind = "<os><type machine='q35'>hvm</type></os>" if "<os" not in more else ""
     text = f"<domain type='kvm' xmlns:qemu='urn:q'>{more}{kind}<devices>{devices}</devices></domain>"
     return definition(kc_import.read_xml(text, "", ["br0"]))
 
 
-def of_proxmox(text: str) -> tuple[dict[str, Any], str]:
+def from_proxmox(text: str) -> tuple[dict[str, Any], str]:
     return definition(proxmox.read_proxmox(text, ["br0"]))
 
 
-@pytest.mark.parametrize(("devices", "told"), [
+@pytest.mark.parametrize(("devices", "comment"), [
     ("<hostdev type='pci'><source><address bus='0x0b' slot='0x07'/></source><address type='pci' bus='0x33'/></hostdev>",
      "hostdev type=pci source address bus=0x0b slot=0x07\n"),
     (f"<interface type='direct'><mac address='{MAC}'/><source dev='lan0' mode='vepa'/><mtu size='9000'/></interface>",
@@ -74,13 +74,13 @@ def of_proxmox(text: str) -> tuple[dict[str, Any], str]:
     ("<disk type='volume'><source pool='p' volume='v'/></disk>", "`virsh vol-path --pool p v`"),
     (DISK.replace("/></disk>", "/><encryption format='luks'/></disk>"), "encrypted:/i/a.img: libvirt has its key"),
 ])
-def test_a_device_of_libvirt_is_told(devices: str, told: str) -> None:
-    """At any depth, and nothing of how libvirt wires it."""
-    text = of_libvirt(devices)[1]
-    assert told in text and "0x33" not in text and "hidden" not in text
+def test_unsupported_device_becomes_a_comment(devices: str, comment: str) -> None:
+    """Settings at any depth are shown, but not libvirt's own addresses, and no password."""
+    text = from_libvirt(devices)[1]
+    assert comment in text and "0x33" not in text and "hidden" not in text
 
 
-@pytest.mark.parametrize(("more", "told"), [
+@pytest.mark.parametrize(("more", "comment"), [
     ("<sysinfo><system><entry name='serial'>A-17</entry></system></sysinfo>", "entry name=serial A-17"),
     ("<os><type machine='pc-i440fx-9'>hvm</type></os>", "the machine pc-i440fx-9"),
     ("<os><acpi><table type='slic'>/slic</table></acpi></os>", "os/acpi table type=slic /slic"),
@@ -98,8 +98,8 @@ def test_a_device_of_libvirt_is_told(devices: str, told: str) -> None:
     ("<vcpu current='2' cpuset='4-7'>4</vcpu>", "vcpu cpuset=4-7"),
     ("<uuid>abc</uuid>", "the invalid UUID abc"),
 ])
-def test_what_libvirt_says_of_the_machine_is_told(more: str, told: str) -> None:
-    assert told in of_libvirt(more=f"<memory>2097152</memory>{more}")[1]
+def test_unsupported_machine_setting_becomes_a_comment(more: str, comment: str) -> None:
+    assert comment in from_libvirt(more=f"<memory>2097152</memory>{more}")[1]
 
 
 @pytest.mark.parametrize(("system", "firmware"), [
@@ -110,15 +110,15 @@ def test_what_libvirt_says_of_the_machine_is_told(more: str, told: str) -> None:
     ("<os firmware='efi'><firmware><feature enabled='no' name='secure-boot'/></firmware></os>", "uefi"),
     ("<os firmware='efi'><firmware><feature enabled='yes' name='secure-boot'/></firmware></os>", "secureboot"),
 ])
-def test_a_firmware_stays_what_it_is(system: str, firmware: str | None) -> None:
-    assert of_libvirt(more=f"<memory>2097152</memory>{system}")[0].get("firmware") == firmware
+def test_firmware_type_is_recognised(system: str, firmware: str | None) -> None:
+    assert from_libvirt(more=f"<memory>2097152</memory>{system}")[0].get("firmware") == firmware
 
 
-def test_variables_that_libvirt_does_not_name() -> None:
-    """An older one chose the firmware at each start, and a guest may boot by nothing else than what is in there."""
+def test_uefi_variables_default_to_libvirts_path() -> None:
+    """An older libvirt does not name the file, and the guest may need the boot entries in it."""
     more = "<name>web</name><memory>2097152</memory><os firmware='efi'><loader stateless='no'/></os>"
-    assert of_libvirt(more=more)[0]["nvram"] == "/var/lib/libvirt/qemu/nvram/web_VARS.fd"
-    assert "nvram" not in of_libvirt(more=more.replace("'no'", "'yes'"))[0]
+    assert from_libvirt(more=more)[0]["nvram"] == "/var/lib/libvirt/qemu/nvram/web_VARS.fd"
+    assert "nvram" not in from_libvirt(more=more.replace("'no'", "'yes'"))[0]
 
 
 @pytest.mark.parametrize(("guest", "screen"), [
@@ -126,17 +126,17 @@ def test_variables_that_libvirt_does_not_name() -> None:
     ("<hostdev type='usb'><source><vendor id='0x0b05'/></source></hostdev>", None),
     ("vga: none\nhostpci0: 0b:00,x-vga=1", "socket"), ("vga: none\nusb0: host=1-1", None), ("vga: serial1", None),
 ])
-def test_a_guest_whose_screen_was_on_a_card_can_be_seen(guest: str, screen: str | None) -> None:
-    found, text = of_libvirt(guest) if "<" in guest else of_proxmox(f"memory: 512\n{guest}\n")
+def test_guest_with_a_passed_through_graphics_card_gets_vnc(guest: str, screen: str | None) -> None:
+    found, text = from_libvirt(guest) if "<" in guest else from_proxmox(f"memory: 512\n{guest}\n")
     assert found.get("vnc") == screen and ("may have been on a card" in text) == bool(screen)
 
 
-def test_what_a_windows_has_here_is_not_told() -> None:
+def test_hyper_v_flags_that_a_guest_gets_anyway_need_no_comment() -> None:
     flags = "".join(f"<{name} state='on'/>" for name in (*libvirt.HYPERV, "vendor_id")) + "<avic state='off'/>"
     more = f"<memory>2097152</memory><features><hyperv mode='custom'>{flags}</hyperv></features>"
-    assert "hyperv mode=custom vendor_id state=on\n" in of_libvirt(more=f"{more}<clock offset='localtime'/>")[1]
-    assert "relaxed" not in of_libvirt(more=more)[1], "a new guest has these with either clock"
-    assert "tlbflush state=on" in of_libvirt(more=more.replace("<ipi ", "<tlbflush "))[1]
+    assert "hyperv mode=custom vendor_id state=on\n" in from_libvirt(more=f"{more}<clock offset='localtime'/>")[1]
+    assert "relaxed" not in from_libvirt(more=more)[1], "a new guest has these with either clock"
+    assert "tlbflush state=on" in from_libvirt(more=more.replace("<ipi ", "<tlbflush "))[1]
     assert {f"hv-{name}" for name in libvirt.HYPERV} <= {flag.partition("=")[0] for flag in (*FROM_8, ON_INTEL)}
 
 
@@ -148,18 +148,18 @@ def test_what_a_windows_has_here_is_not_told() -> None:
     ("boot: order=hostpci0;net0\nhostpci0: 0000:01:00.0,pcie=1\nhostpci1: 0000:02:00.0\n",
      "hostpci0:0000:01:00.0,pcie=1"),
 ])
-def test_a_system_on_a_disk_that_was_passed_through(device: str, name: str) -> None:
-    """It is asked for, and nobody gets an empty disk instead."""
-    found = of_libvirt(device)[0] if "<" in device else of_proxmox(f"memory: 512\n{device}")[0]
+def test_passed_through_boot_disk_must_be_replaced_by_an_image(device: str, name: str) -> None:
+    """The guest must not get an empty disk instead."""
+    found = from_libvirt(device)[0] if "<" in device else from_proxmox(f"memory: 512\n{device}")[0]
     assert (found["import"], found["disks"]) == ([name], ["unknown"])
-    assert "expected a file's absolute path on the home node" in undecided({**found, "disks": ["1G"]})
+    assert "expected a file's absolute path on the home node" in configure_errors({**found, "disks": ["1G"]})
 
 
-def test_what_libvirt_leaves_out() -> None:
-    """It knows the bus by the disk's name, and takes an rtl8139 where no network card is named."""
+def test_libvirts_defaults_are_applied_to_omitted_settings() -> None:
+    """The bus follows from the disk's name, and a card without a model is an rtl8139."""
     devices = "<disk><source file='/i/a'/><target dev='sda'/></disk>"
     card = f"<interface><mac address='{MAC}'/><source bridge='br0'/></interface>"
-    found = of_libvirt(devices + card,
+    found = from_libvirt(devices + card,
                        "<memory unit='gib'>2</memory><uuid>4DEA22B31D52D8F32516782E98AB3FA0</uuid>"
                        "<vcpu current='2'>4</vcpu><clock offset='variable' basis='localtime'/>")[0]
     assert found == {"memory": 2048, "cpus": 2, "bridge": "br0", "mac": [MAC], "nic": "rtl8139", "disk": "scsi",
@@ -167,13 +167,13 @@ def test_what_libvirt_leaves_out() -> None:
                      "identity": "4dea22b3-1d52-d8f3-2516-782e98ab3fa0"}
 
 
-def test_every_disk_is_there_and_the_first_is_the_one_it_boots_from() -> None:
+def test_all_disks_are_imported_and_the_boot_disk_comes_first() -> None:
     devices = ("<disk><source file='/i/data'/><target dev='hda' bus='ide'/><boot order='2'/></disk>"
                "<disk device='lun'><source dev='/dev/system'/><target dev='sda' bus='scsi'/><boot order='1'/></disk>")
-    found, text = of_libvirt(devices)
+    found, text = from_libvirt(devices)
     assert (found["import"], found["disk"]) == (["there:/dev/system", "/i/data"], "scsi")
     assert "/dev/system comes first" in text and "passed through as a lun" in text
-    found, text = of_libvirt("<disk><source protocol='http' name='/i/a'><host name='h'/></source></disk>")
+    found, text = from_libvirt("<disk><source protocol='http' name='/i/a'><host name='h'/></source></disk>")
     assert found["import"] == ["http:/i/a"] and "http:/i/a: host name=h" in text
 
 
@@ -182,22 +182,21 @@ def test_every_disk_is_there_and_the_first_is_the_one_it_boots_from() -> None:
     ("raw", "/i/a.qcow2", {"file": "/i/a.qcow2", "format": "raw"}),
     ("qcow2", "/i/a.img", {"file": "/i/a.img", "format": "qcow2"}),
 ])
-def test_the_format_of_an_image_is_what_its_guest_said(form: str, name: str, image: object) -> None:
-    """What a raw disk begins with is written by its guest."""
+def test_image_format_is_taken_from_the_source_configuration(form: str, name: str, image: object) -> None:
+    """The format cannot be guessed, because the guest writes the first bytes of a raw disk."""
     driver = f"<driver name='qemu' type='{form}'/>" if form else "<driver name='qemu'/>"
-    found = of_libvirt(DISK.replace("<source", f"{driver}<source").replace("/i/a.img", name))[0]
+    found = from_libvirt(DISK.replace("<source", f"{driver}<source").replace("/i/a.img", name))[0]
     assert found["import"] == [image]
     if form:
-        assert of_proxmox(f"memory: 512\nscsi0: {name},format={form},size=1G\n")[0]["import"] == [image]
+        assert from_proxmox(f"memory: 512\nscsi0: {name},format={form},size=1G\n")[0]["import"] == [image]
 
 
-def test_what_a_guest_must_have_here() -> None:
-    """A disk, a network card, and a MAC address of its own for each card or for none."""
-    found, text = of_libvirt("")
+def test_missing_disk_missing_card_and_duplicate_mac_get_comments() -> None:
+    found, text = from_libvirt("")
     assert (found["disks"], found["bridge"], "import" in found) == (["unknown"], "none", False)
     assert "guest had no disk" in text and "guest had no virtual network card" in text
-    assert "expected a list of" in undecided(found)
-    found, text = of_libvirt(f"<interface><mac address='{MAC}'/><source bridge='br0'/></interface>" * 2)
+    assert "expected a list of" in configure_errors(found)
+    found, text = from_libvirt(f"<interface><mac address='{MAC}'/><source bridge='br0'/></interface>" * 2)
     assert (found["bridge"], "mac" in found) == (["br0", "br0"], False)
     assert f"new addresses replace {MAC}, {MAC}:" in text
 
@@ -215,12 +214,12 @@ def test_what_a_guest_must_have_here() -> None:
     ("virtio,bridge=vmbr0,link_down=1", "vmbr0,link_down=1"), ("virtio,bridge=vmbr0,link_down=0", "vmbr0"),
     ("virtio,bridge=vmbr0,trunks=2;3", "vmbr0,trunks=2;3"),
 ])
-def test_a_bridge_keeps_its_name_until_somebody_has_decided(card: str, bridge: str) -> None:
-    """And what is no bridge alone has a name that no bridge can have."""
+def test_unknown_network_becomes_a_placeholder_with_a_comment(card: str, bridge: str) -> None:
+    """Anything but a plain bridge gets a name that no bridge can have, so it cannot be applied by mistake."""
     if "type=" in card:
-        found, text = of_libvirt(f"<interface {card}</interface>")
+        found, text = from_libvirt(f"<interface {card}</interface>")
     else:
-        found, text = of_proxmox(f"memory: 512\nnet0: {card}\n")
+        found, text = from_proxmox(f"memory: 512\nnet0: {card}\n")
     assert found["bridge"] == bridge
     assert (f"replace `{bridge}` with a bridge of both nodes (this machine has br0)" in text) == (bridge != "br0")
     if re.search("[= ]", bridge):
@@ -235,12 +234,12 @@ def test_a_bridge_keeps_its_name_until_somebody_has_decided(card: str, bridge: s
     ("<memory unit='pages'>9</memory>", "<memory> 9, unit pages: expected"),
     ("<memory>99999</memory><vcpu>two</vcpu>", "<vcpu> two: expected a number"),
 ])
-def test_numbers_of_libvirt_that_are_none(more: str, why: str) -> None:
+def test_invalid_memory_and_processor_counts_are_refused(more: str, why: str) -> None:
     with pytest.raises(Foreign, match=why):
-        of_libvirt(more=more)
+        from_libvirt(more=more)
 
 
-@pytest.mark.parametrize(("line", "told"), [
+@pytest.mark.parametrize(("line", "comment"), [
     ("acpi: 0", "acpi: 0"), ("kvm: 0", "`accel: tcg`"), ("keyboard: fr", "keyboard: fr"),
     ("balloon: 256", "was 256 to 512 MiB; ballooning is not supported\nmemory: 512\n"),
     ("bios: ovmf.", "\nfirmware: ovmf.\n"), ("balloon: 256\nshares: 0", "\nmemory: 256\n"),
@@ -255,7 +254,6 @@ def test_numbers_of_libvirt_that_are_none(more: str, why: str) -> None:
     ("ide2: s:vm-7-cloudinit,media=cdrom", "touch /etc/cloud/cloud-init.disabled"),
     ("cdrom: s:iso/a.iso", "the CD s:iso/a.iso: insert it with kc-monitor"),
     ("tpmstate0: s:3,size=4M", "a TPM 1.2, s:3: with BitLocker"),
-    ("onboot: 0", "here the guest starts automatically"),
     ("cipassword: Tr0ub4dor", "a password for cloud-init"), ("description: a%3Ab%0Ac", "# a:b\n# c\n"),
     ("boot: order=net0;scsi0\nnet0: virtio", "network boot: "),
     ("net0: virtio,bridge=br0", "the file has no MAC address"), ("scsi1: s:2,size=0", "enter the size of s:2:"),
@@ -264,13 +262,13 @@ def test_numbers_of_libvirt_that_are_none(more: str, why: str) -> None:
     ("boot: nc\nbootdisk: scsi0\nnet0: virtio", "network boot: "),
     ("boot: cdn\nbootdisk: scsi1\nscsi1: s:2,size=1G", "s:2 comes first because it is the boot disk"),
 ])
-def test_a_line_of_proxmox_is_told(line: str, told: str) -> None:
-    text = of_proxmox(f"memory: 512\nscsi0: s:1,size=1G\n{line}\n")[1]
-    assert told in text and "Tr0ub4dor" not in text
+def test_unsupported_setting_becomes_a_comment(line: str, comment: str) -> None:
+    text = from_proxmox(f"memory: 512\nscsi0: s:1,size=1G\n{line}\n")[1]
+    assert comment in text and "Tr0ub4dor" not in text
 
 
-def test_options_of_proxmox_in_any_order() -> None:
-    found, text = of_proxmox(f"ostype: win11\nlocaltime: 0\ncores: 4\nvcpus: 3\nscsi0: size=1.5G,file=/i/a.raw\n"
+def test_options_are_read_in_any_order() -> None:
+    found, text = from_proxmox(f"ostype: win11\nlocaltime: 0\ncores: 4\nvcpus: 3\nscsi0: size=1.5G,file=/i/a.raw\n"
                              "onboot: 1\n"
                              f"net0: bridge=br0,e1000={MAC.upper()}\nstartup: 3,up=9,down=60\nwatchdog: action=reset\n"
                              "scsihw: virtio-scsi-pci\nmachine: q35\nserial0: socket\nvga: type=none\nkvm: on\n")
@@ -279,14 +277,14 @@ def test_options_of_proxmox_in_any_order() -> None:
     assert text.partition("Not imported:\n")[2] == "#   startup: up=9\n"
 
 
-@pytest.mark.parametrize(("word", "freeze"), [("0", "no"), ("off", "no"), ("1", None)])
-def test_a_guest_that_proxmox_does_not_freeze(word: str, freeze: str | None) -> None:
-    found, text = of_proxmox(f"memory: 512\nscsi0: s:1,size=1G\nagent: 1,freeze-fs-on-backup={word}\n")
+@pytest.mark.parametrize(("value", "freeze"), [("0", "no"), ("off", "no"), ("1", None)])
+def test_disabled_freeze_on_backup_is_kept(value: str, freeze: str | None) -> None:
+    found, text = from_proxmox(f"memory: 512\nscsi0: s:1,size=1G\nagent: 1,freeze-fs-on-backup={value}\n")
     assert found.get("freeze") == freeze and "freeze-fs-on-backup" not in text
 
 
-def test_what_only_proxmox_knows_is_not_told() -> None:
-    text = of_proxmox("memory: 512\nscsi0: s:1,size=1G\nscsihw: virtio-scsi-single\nmachine: q35\nautostart: 0\n"
+def test_settings_that_matter_only_to_proxmox_get_no_comment() -> None:
+    text = from_proxmox("memory: 512\nscsi0: s:1,size=1G\nscsihw: virtio-scsi-single\nmachine: q35\nautostart: 0\n"
                       "onboot: 1\nagent: 1,fstrim_cloned_disks=1\n#qmdump#map:scsi0:drive-scsi0:s:raw:\n")[1]
     assert "Not imported" not in text and "qmdump" not in text
 
@@ -295,40 +293,41 @@ def test_what_only_proxmox_knows_is_not_told() -> None:
     ("", False), ("onboot: 0", False), ("onboot: 1", True), ("[PENDING]\nonboot: 1", True),
     ("onboot: 1\n[PENDING]\ndelete: onboot", False),
 ])
-def test_a_missing_onboot_means_0(lines: str, autostart: bool) -> None:
-    text = of_proxmox(f"memory: 512\nscsi0: s:1,size=1G\n{lines}\n")[1]
+def test_missing_onboot_means_no_automatic_start(lines: str, autostart: bool) -> None:
+    text = from_proxmox(f"memory: 512\nscsi0: s:1,size=1G\n{lines}\n")[1]
     assert ("onboot: 0: here the guest starts automatically" in text) != autostart
 
 
-def test_a_guest_that_hibernates_is_refused() -> None:
+def test_hibernated_guest_is_refused() -> None:
     with pytest.raises(Foreign, match="its disks are incomplete: start it and shut it down"):
         proxmox.read_proxmox("memory: 512\nscsi0: s:1,size=1G\nlock: suspended\nvmstate: s:vm-1-state\n", [])
 
 
-def test_a_guest_of_proxmox_for_another_processor() -> None:
+def test_guest_for_another_architecture_is_refused() -> None:
     with pytest.raises(Foreign, match="a guest for aarch64"):
         proxmox.read_proxmox("arch: aarch64\nmemory: 512\n", [])
 
 
-def test_the_level_of_a_processor_stays() -> None:
-    found, text = of_proxmox("memory: 512\nscsi0: s:1,size=1G\ncpu: x86-64-v2-AES,flags=+pcid\n")
+def test_cpu_level_is_kept() -> None:
+    found, text = from_proxmox("memory: 512\nscsi0: s:1,size=1G\ncpu: x86-64-v2-AES,flags=+pcid\n")
     assert found["cpu"] == "x86-64-v2" and "x86-64-v2-AES" not in text
-    assert "cpu: Haswell" in of_proxmox("memory: 512\nscsi0: s:1,size=1G\ncpu: Haswell\n")[1]
+    assert "cpu: Haswell" in from_proxmox("memory: 512\nscsi0: s:1,size=1G\ncpu: Haswell\n")[1]
 
 
-def test_a_guest_of_proxmox_is_refused_until_its_disks_are_here() -> None:
-    """It never becomes a new, empty machine; what its firmware and its TPM remember comes along."""
-    found = of_proxmox("memory: 512\nbios: ovmf\nscsi0: s:1,size=1G\nscsi1: /dev/sdb,size=1G\n"
+def test_definition_is_refused_until_volumes_are_replaced_by_local_files() -> None:
+    """The guest must not become a new, empty machine. Its UEFI variables and TPM state are imported too."""
+    found = from_proxmox("memory: 512\nbios: ovmf\nscsi0: s:1,size=1G\nscsi1: /dev/sdb,size=1G\n"
                        "efidisk0: s:8,efitype=4m,pre-enrolled-keys=1,size=4M\ntpmstate0: s:9,size=4M,version=v2.0\n")[0]
     assert (found["import"], found["nvram"], found["tpm_state"]) == (["s:1", "there:/dev/sdb"], "s:8", "s:9")
     assert (found["firmware"], found["tpm"]) == ("secureboot", "yes")
     for key, value in (("import", "s:1"), ("import", "there:/dev/sdb"), ("nvram", "s:8"), ("tpm_state", "s:9")):
-        assert f"key {key}, value '{value}': expected a file's absolute path on the home node" in undecided(found)
+        expected = f"key {key}, value '{value}': expected a file's absolute path on the home node"
+        assert expected in configure_errors(found)
 
 
-def test_what_waits_for_the_next_start_there_is_so_here() -> None:
-    """Its next start is the one here; of the snapshots only the names are told."""
-    found, text = of_proxmox("memory: 512\nscsi0: s:1,size=1G\nscsi1: s:2,size=1G\nnet0: virtio,bridge=br0\n\n"
+def test_pending_changes_are_applied_and_snapshots_are_only_named() -> None:
+    """Proxmox would apply them at the guest's next start, which is the one here."""
+    found, text = from_proxmox("memory: 512\nscsi0: s:1,size=1G\nscsi1: s:2,size=1G\nnet0: virtio,bridge=br0\n\n"
                              "[PENDING]\ndelete: scsi1\nmemory: 1024\n\n[special:cloudinit]\nname: a\n\n"
                              + "".join(f"[day{day}]\n#daily\nmemory: 16\nscsi0: s:1,size=1G\n" for day in range(100)))
     assert (found["memory"], found["disks"], found["bridge"]) == (1024, ["1G"], "br0")

@@ -23,7 +23,7 @@ from tests.unit.facts import ALONE, APART, DEAD, EVEN, ISOLATED, PEER_PRIMARY, P
 
 AWAY = vm(PEER_PRIMARY, copy(PRIMARY, running=True))
 LEFT = vm("StandAlone Secondary/Unknown Outdated/DUnknown r", copy(ALONE, running=True, ahead=True))
-SOUND = Situation(node(), [AWAY])
+HEALTHY = Situation(node(), [AWAY])
 
 
 def refusal(now: Situation, **when: bool) -> str:
@@ -54,8 +54,9 @@ def refusal(now: Situation, **when: bool) -> str:
     ({"vms": [vm(PRIMARY, running=True, stays=True)]}, 107, "cannot migrate live"),
     ({"vms": [vm(snapshot=True)]}, 107, "snapshot"),
 ])
-def test_it_is_refused_at_the_start_and_before_the_reset(change: dict[str, Any], status: int, reason: str) -> None:
-    for now, last in ((SOUND, False), (SOUND._replace(vms=[LEFT]), True)):
+def test_drill_is_refused_at_its_start_and_again_before_the_reset(
+        change: dict[str, Any], status: int, reason: str) -> None:
+    for now, last in ((HEALTHY, False), (HEALTHY._replace(vms=[LEFT]), True)):
         assert not refusal(now, empty=last, detached=last)
         if "vms" in change and last:
             change = {"vms": change["vms"][-1:]}
@@ -63,17 +64,17 @@ def test_it_is_refused_at_the_start_and_before_the_reset(change: dict[str, Any],
         assert found.startswith(f"{status} ") and reason in found
 
 
-def test_it_may_begin_just_after_an_upgrade_has_restarted_the_heartbeat() -> None:
-    assert not refusal(SOUND._replace(node=node(Links(lan="new"))))
+def test_drill_may_begin_just_after_kc_heartbeat_has_restarted() -> None:
+    assert not refusal(HEALTHY._replace(node=node(Links(lan="new"))))
 
 
-def test_no_reset_while_a_real_guest_depends_on_the_node() -> None:
-    here = SOUND._replace(vms=[vm(PRIMARY, running=True)])
+def test_reset_is_refused_while_a_real_guest_depends_on_the_node() -> None:
+    here = HEALTHY._replace(vms=[vm(PRIMARY, running=True)])
     assert not refusal(here) and "runs on this node" in refusal(here, empty=True)
-    assert "would freeze" in refusal(SOUND, empty=True, detached=True)
-    assert "not in sync" in refusal(SOUND._replace(vms=[LEFT]), empty=True)
+    assert "would freeze" in refusal(HEALTHY, empty=True, detached=True)
+    assert "not in sync" in refusal(HEALTHY._replace(vms=[LEFT]), empty=True)
     unmarked = LEFT._replace(peer=LEFT.peer._replace(ahead=False))
-    assert "not in sync" in refusal(SOUND._replace(vms=[unmarked]), empty=True, detached=True)
+    assert "not in sync" in refusal(HEALTHY._replace(vms=[unmarked]), empty=True, detached=True)
     assert not refusal(Situation(node(me_fence=True), [vm(EVEN), LEFT], power_on=True), empty=True, detached=True)
 
 
@@ -94,16 +95,16 @@ RUNS = Sight(node(DEAD), vm(ALONE), qemu=True, wrote=True, answered=True)
     (RUNS._replace(wrote=False), "disk", False),
     (RUNS._replace(answered=False), "network", False),
 ])
-def test_the_step_that_is_stuck(seen: Sight, step: str, error: bool) -> None:
+def test_stuck_step_of_the_failover_is_identified(seen: Sight, step: str, error: bool) -> None:
     stuck = rules.stuck_at(seen)
     assert stuck and (stuck.step, stuck.error) == (step, error)
 
 
-def test_it_passes_even_if_the_node_is_back_meanwhile() -> None:
+def test_drill_passes_even_if_the_reset_node_is_already_back() -> None:
     assert rules.stuck_at(RUNS) is None and rules.stuck_at(RUNS._replace(node=node())) is None
 
 
-def test_a_quick_boot_excuses_no_error() -> None:
+def test_early_return_of_the_node_excuses_a_slow_step_but_no_error() -> None:
     slow = Stuck("fencing", "")
     assert rules.is_too_early(slow, 13, 3) and not rules.is_too_early(slow, 15, 3)
     assert not rules.is_too_early(slow._replace(error=True), 5, 3)
@@ -116,25 +117,25 @@ def plan_in_drill(folder: Path, facts: NodeFacts, guest: VmFacts) -> list[Action
     return plan_guests(local, decide(facts), facts, [guest._replace(name=DRILL_GUEST), guest])
 
 
-def verbs(folder: Path, facts: NodeFacts, guest: VmFacts) -> list[set[str]]:
+def drill_verbs(folder: Path, facts: NodeFacts, guest: VmFacts) -> list[set[str]]:
     """For a real guest, and for the drill's."""
     actions = plan_in_drill(folder, facts, guest)
     return [{one.verb for one in actions if one.vm == name} & {SEND, START, STOP} for name in ("web1", DRILL_GUEST)]
 
 
-def test_the_drills_guest_moves_only_when_its_node_is_dead(tmp_path: Path) -> None:
+def test_drill_guest_moves_only_when_its_node_is_dead(tmp_path: Path) -> None:
     running = vm(PRIMARY, copy(PEER_PRIMARY), running=True)
-    assert verbs(tmp_path, node(me={"standby": True}), running) == [{SEND}, set()]
-    assert verbs(tmp_path, node(peer={"standby": True}), vm(EVEN, copy(EVEN), at_home=False)) == [{START}, set()]
-    assert verbs(tmp_path, node(DEAD), vm(APART, at_home=False, even=True)) == [{START}, {START}]
+    assert drill_verbs(tmp_path, node(me={"standby": True}), running) == [{SEND}, set()]
+    assert drill_verbs(tmp_path, node(peer={"standby": True}), vm(EVEN, copy(EVEN), at_home=False)) == [{START}, set()]
+    assert drill_verbs(tmp_path, node(DEAD), vm(APART, at_home=False, even=True)) == [{START}, {START}]
 
 
-def test_its_disk_is_not_brought_up_after_a_boot(tmp_path: Path) -> None:
+def test_drill_guests_disk_is_not_brought_up_after_a_boot(tmp_path: Path) -> None:
     actions = plan_in_drill(tmp_path, node(), vm(None))
     assert [(one.verb, one.vm) for one in actions] == [("adjust", "web1")]
 
 
-def test_the_record() -> None:
+def test_drill_record_is_stored_in_a_flag_and_its_age_is_formatted() -> None:
     for record in (Record(), Record(1798000000, 4.1), Record(0, 0.0, "node1", "fencing: it ended with 1")):
         assert Record.of(Flag.parse(str(Flag(3, bool(record.reason), str(record))))) == record
     assert Record.of(Flag(1, True, "x nan")).reason and Record.of(Flag(1, False, f"{'9' * 200} 1")) == Record()
@@ -142,7 +143,7 @@ def test_the_record() -> None:
         "just now", "just now", "1 minute ago", "2 hours ago", "12 days ago"]
 
 
-def test_the_boot_sector_is_built_from_its_source(tmp_path: Path) -> None:
+def test_boot_sector_matches_its_assembler_source(tmp_path: Path) -> None:
     source = Path(guest.__file__).with_suffix(".s")
     (line,) = [line for line in source.read_text().splitlines() if line.startswith("#   as ")]
     (tmp_path / "guest.s").write_text(source.read_text())

@@ -33,7 +33,7 @@ table inet filter {
 STRICT = BY_HAND.replace("@trusted", "192.0.2.0/24")
 
 
-def hurt(rules: str | None, bridged: bool = True, vms: tuple[Vm, ...] = (guest(),)) -> set[str]:
+def blocked(rules: str | None, bridged: bool = True, vms: tuple[Vm, ...] = (guest(),)) -> set[str]:
     return set(findings(config(), list(vms), Firewall(rules, bridged, "enp3s0", (7790, 16010))))
 
 
@@ -56,10 +56,10 @@ def inbound(rule: str, rules: str) -> str:
     ("", set()), (None, set()), (DOCKER, {"bridged"}), (FIREWALLD, {*TOPICS}), (UFW, {*TOPICS}),
     (DOCKER + FIREWALLD, {*TOPICS}), (DOCKER.replace("policy drop", "policy accept"), set()),
 ], ids=["none", "unknown", "docker", "firewalld", "ufw", "two", "open"])
-def test_what_is_there_when_the_pair_comes(rules: str | None, topics: set[str]) -> None:
-    assert hurt(rules) == topics
-    assert hurt(rules, bridged=False) == topics - {"bridged"}
-    assert hurt(rules, vms=()) == topics - {"bridged"}
+def test_default_rules_of_common_firewalls_are_judged(rules: str | None, topics: set[str]) -> None:
+    assert blocked(rules) == topics
+    assert blocked(rules, bridged=False) == topics - {"bridged"}
+    assert blocked(rules, vms=()) == topics - {"bridged"}
 
 
 @pytest.mark.parametrize(("rule", "passes"), [
@@ -82,15 +82,15 @@ def test_what_is_there_when_the_pair_comes(rules: str | None, topics: set[str]) 
     ("ip protocol icmp accept", False),
     ('log prefix "accept " level info', False),
 ])
-def test_one_more_rule_for_what_is_forwarded(rule: str, passes: bool) -> None:
-    assert hurt(forward(rule)) == (set() if passes else {"bridged"})
+def test_added_forward_rule_is_judged_for_bridged_traffic(rule: str, passes: bool) -> None:
+    assert blocked(forward(rule)) == (set() if passes else {"bridged"})
 
 
-def test_each_bridge_has_to_be_let_pass() -> None:
+def test_each_bridge_needs_an_accepting_rule() -> None:
     two = (guest()._replace(bridge=("br0", "br20")),)
     rules = forward('iifname "br0" oifname "br0" accept')
-    assert hurt(rules, vms=two) == {"bridged"}
-    assert not hurt(forward('iifname "br20" accept', rules), vms=two)
+    assert blocked(rules, vms=two) == {"bridged"}
+    assert not blocked(forward('iifname "br20" accept', rules), vms=two)
 
 
 @pytest.mark.parametrize("rules", [FIREWALLD, UFW, STRICT], ids=["firewalld", "ufw", "by hand"])
@@ -104,13 +104,13 @@ def test_each_bridge_has_to_be_let_pass() -> None:
     ("ip saddr 10.0.0.3 accept", False),
     ('iifname "enp3s0" udp dport 5324 accept', False),
 ])
-def test_one_more_rule_for_the_peer(rule: str, passes: bool, rules: str) -> None:
-    assert ("firewall" not in hurt(inbound(rule, rules))) == passes
+def test_added_input_rule_is_judged_for_the_peers_traffic(rule: str, passes: bool, rules: str) -> None:
+    assert ("firewall" not in blocked(inbound(rule, rules))) == passes
 
 
-def test_a_set_whose_members_are_not_known_may_have_the_peer() -> None:
-    assert not hurt(BY_HAND)
-    assert hurt(STRICT) == {"firewall"}
+def test_set_with_unknown_members_may_contain_the_peer() -> None:
+    assert not blocked(BY_HAND)
+    assert blocked(STRICT) == {"firewall"}
 
 
 @pytest.mark.parametrize(("rules", "command"), [
@@ -118,7 +118,7 @@ def test_a_set_whose_members_are_not_known_may_have_the_peer() -> None:
     (UFW, "ufw allow from 10.0.0.2"),
     (STRICT, "editor /etc/nftables.conf && systemctl reload nftables.service"),
 ], ids=["firewalld", "ufw", "by hand"])
-def test_the_command_is_that_of_the_firewall(rules: str, command: str) -> None:
+def test_suggested_command_fits_the_firewall_in_use(rules: str, command: str) -> None:
     found = findings(config(), [guest()], Firewall(rules, False, "enp3s0", (7790,)))["firewall"]
     assert "keeps the peer out: TCP port 7790 is closed" in found.text and found.command("", "node2") == command
-    assert type(found).parse(str(found)) == found  # as the other node hears it
+    assert type(found).parse(str(found)) == found  # as the peer receives it

@@ -14,328 +14,328 @@ TIMES = Times(interval=0.5, deadtime=3.0, settle=5.0)
 EVEN = "Connected Secondary/Secondary UpToDate/UpToDate r"
 
 
-class Two:
-    """Two hearts and the wires between them."""
+class TwoNodes:
+    """The liveness of both nodes, and the networks between them."""
 
     def __init__(self) -> None:
         self.now = 100.0
-        self.hearts = {"node1": self.heart("node1", "node2", "a" * 32), "node2": self.heart("node2", "node1", "b" * 32)}
+        self.nodes = {"node1": self.start("node1", "node2", "a" * 32), "node2": self.start("node2", "node1", "b" * 32)}
         self.local: dict[str, dict[str, str]] = {"node1": {}, "node2": {}}
         self.cut: set[tuple[str, str]] = set()               # (sender, network)
         self.switch = True
         self.unanswered: set[str] = set()                    # whose pings the switch does not get
         self.wire: list[Payload] = []
 
-    def heart(self, me: str, peer: str, boot: str) -> Liveness:
+    def start(self, me: str, peer: str, boot: str) -> Liveness:
         return Liveness(self.now, TIMES, "demo", (me, peer), boot)
 
-    def step(self, seconds: float = 0.5, still: str = "") -> None:
-        """One interval: everybody loops, speaks, pings; `still`: that node does nothing."""
+    def step(self, seconds: float = 0.5, stalled: str = "") -> None:
+        """In each interval both nodes loop, ping and send. The node `stalled` does nothing."""
         for _ in range(round(seconds / 0.5)):
             self.now += 0.5
-            for name, heart in self.hearts.items():
-                if name != still:
-                    heart.loop(self.now, self.local[name])
+            for name, liveness in self.nodes.items():
+                if name != stalled:
+                    liveness.loop(self.now, self.local[name])
                     if self.switch and name not in self.unanswered:
-                        heart.answered("switch", self.now)
-                        heart.answered("switch", self.now + 0.001)
-            for name in self.hearts:
-                if name != still:
+                        liveness.answered("switch", self.now)
+                        liveness.answered("switch", self.now + 0.001)
+            for name in self.nodes:
+                if name != stalled:
                     self.speak(name)
 
     def speak(self, name: str) -> None:
         other = "node2" if name == "node1" else "node1"
-        for payload in self.hearts[name].speak(self.now, self.local[name]):
+        for payload in self.nodes[name].speak(self.now, self.local[name]):
             self.wire.append(payload)
             network, frame, _ = payload.network.partition("/")
             if (name, network) not in self.cut:
-                card = self.hearts[other].cards[network].address
-                self.hearts[other].receive(self.now, payload.network, payload, card if card and frame else b"")
+                card = self.nodes[other].cards[network].address
+                self.nodes[other].receive(self.now, payload.network, payload, card if card and frame else b"")
 
     def links(self, name: str) -> str:
-        """What is up, and what is so."""
-        words = str(self.hearts[name].links(self.now)).split()
-        return " ".join(word.partition("=")[0] for word in words if word.endswith(("=up", "=yes")))
+        """The names of the links that are up, and of the conditions that hold."""
+        fields = str(self.nodes[name].links(self.now)).split()
+        return " ".join(field.partition("=")[0] for field in fields if field.endswith(("=up", "=yes")))
 
 
 @pytest.fixture
-def two() -> Two:
-    out = Two()
+def pair() -> TwoNodes:
+    out = TwoNodes()
     out.step(6)
     healthy = "storage production ping trace unbroken steady storage_ip production_ip"
     assert out.links("node1") == out.links("node2") == healthy
     return out
 
 
-def test_starting_for_one_deadtime() -> None:
-    two = Two()
-    two.step(2.5)
-    assert "starting" in two.links("node1")
-    two.step(1)
-    assert "starting" not in two.links("node1")
+def test_node_counts_as_starting_for_one_deadtime() -> None:
+    pair = TwoNodes()
+    pair.step(2.5)
+    assert "starting" in pair.links("node1")
+    pair.step(1)
+    assert "starting" not in pair.links("node1")
 
 
-def test_one_way_link(two: Two) -> None:
-    two.cut.add(("node1", "storage"))
-    two.step(4)
-    assert "storage" not in two.links("node1").split() and "storage" not in two.links("node2").split()
-    assert "production" in two.links("node1")
+def test_one_way_link_is_down_on_both_nodes(pair: TwoNodes) -> None:
+    pair.cut.add(("node1", "storage"))
+    pair.step(4)
+    assert "storage" not in pair.links("node1").split() and "storage" not in pair.links("node2").split()
+    assert "production" in pair.links("node1")
 
 
-def test_silence_then_only_fresh_pings_count(two: Two) -> None:
-    two.cut = {("node1", network) for network in NETWORKS}
-    heart = two.hearts["node2"]
-    while heart.silent_since is None:
-        two.now += 0.1
-        heart.loop(two.now, {})
-        if heart.silent_since is None:
-            heart.answered("switch", two.now)
-    assert heart.wants_ping() and not heart.ping_up(two.now)
-    heart.answered("switch", two.now)
-    assert not heart.ping_up(two.now)
-    heart.answered("switch", two.now)                  # the same ping twice proves nothing new
-    assert not heart.ping_up(two.now)
-    heart.answered("switch", two.now + 0.01)
-    assert heart.ping_up(two.now + 0.02)
+def test_only_pings_sent_after_the_peer_fell_silent_count(pair: TwoNodes) -> None:
+    pair.cut = {("node1", network) for network in NETWORKS}
+    liveness = pair.nodes["node2"]
+    while liveness.silent_since is None:
+        pair.now += 0.1
+        liveness.loop(pair.now, {})
+        if liveness.silent_since is None:
+            liveness.answered("switch", pair.now)
+    assert liveness.wants_ping() and not liveness.ping_up(pair.now)
+    liveness.answered("switch", pair.now)
+    assert not liveness.ping_up(pair.now)
+    liveness.answered("switch", pair.now)                  # the same ping twice proves nothing new
+    assert not liveness.ping_up(pair.now)
+    liveness.answered("switch", pair.now + 0.01)
+    assert liveness.ping_up(pair.now + 0.02)
 
 
-def test_standstill(two: Two) -> None:
-    two.step(2, still="node1")
-    late = [payload for payload in two.wire if payload.node == "node2"][-8:]
-    heart = two.hearts["node1"]
-    heart.loop(two.now, {})
-    assert not heart.unbroken and heart.links(two.now).starting
+def test_stalled_node_needs_fresh_heartbeats_to_be_unbroken_again(pair: TwoNodes) -> None:
+    pair.step(2, stalled="node1")
+    late = [payload for payload in pair.wire if payload.node == "node2"][-8:]
+    liveness = pair.nodes["node1"]
+    liveness.loop(pair.now, {})
+    assert not liveness.unbroken and liveness.links(pair.now).starting
     for payload in late:
-        heart.receive(two.now, payload.network, payload)
-    assert not heart.unbroken                          # they lay in a queue and echo what was sent before
-    two.step(1)
-    assert heart.unbroken
+        liveness.receive(pair.now, payload.network, payload)
+    assert not liveness.unbroken  # they were queued, and acknowledge heartbeats from before the stall
+    pair.step(1)
+    assert liveness.unbroken
 
 
-def test_gap_of_half_deadtime_is_remembered_until_the_peer_speaks(two: Two) -> None:
-    two.switch = False
-    two.cut = {("node2", network) for network in NETWORKS}
-    two.step(1.5)
-    assert two.hearts["node1"].unbroken
-    two.step(0.5)
-    assert not two.hearts["node1"].unbroken
-    two.switch = True
-    two.step(3)
-    assert not two.hearts["node1"].unbroken
-    two.cut = set()
-    two.step(2)
-    assert two.hearts["node1"].unbroken
+def test_gap_of_half_a_deadtime_breaks_contact_until_the_peer_is_heard(pair: TwoNodes) -> None:
+    pair.switch = False
+    pair.cut = {("node2", network) for network in NETWORKS}
+    pair.step(1.5)
+    assert pair.nodes["node1"].unbroken
+    pair.step(0.5)
+    assert not pair.nodes["node1"].unbroken
+    pair.switch = True
+    pair.step(3)
+    assert not pair.nodes["node1"].unbroken
+    pair.cut = set()
+    pair.step(2)
+    assert pair.nodes["node1"].unbroken
 
 
-def test_mute_node_doubts_from_its_last_word_that_was_heard(two: Two) -> None:
-    """It hears the peer all the time, which was promoted meanwhile and writes: what is heard echoes old words."""
-    two.cut, two.unanswered = {("node1", network) for network in NETWORKS}, {"node1"}
-    mute, other = two.hearts["node1"], two.hearts["node2"]
-    two.step(2.5)
-    assert two.wire[-1].node == "node2" and mute.reports[-1].seq >= two.wire[-4].seq        # it hears everything
+def test_node_that_cannot_send_loses_contact_before_the_peer_declares_it_dead(pair: TwoNodes) -> None:
+    """It still receives everything, but those heartbeats acknowledge only its old ones."""
+    pair.cut, pair.unanswered = {("node1", network) for network in NETWORKS}, {"node1"}
+    mute, other = pair.nodes["node1"], pair.nodes["node2"]
+    pair.step(2.5)
+    assert pair.wire[-1].node == "node2" and mute.reports[-1].seq >= pair.wire[-4].seq        # it receives everything
     assert not mute.unbroken
-    assert other.alive(two.now)                                # the doubt comes first
-    two.step(4)
-    assert not mute.unbroken and not mute.alive(two.now) and not other.alive(two.now)
-    two.unanswered = set()
-    two.step(4)
+    assert other.alive(pair.now)                                # contact breaks first
+    pair.step(4)
+    assert not mute.unbroken and not mute.alive(pair.now) and not other.alive(pair.now)
+    pair.unanswered = set()
+    pair.step(4)
     assert not mute.unbroken                                   # the switch alone brings nothing back
-    two.cut = set()
-    two.step(1.5)
+    pair.cut = set()
+    pair.step(1.5)
     assert mute.unbroken
 
 
-def test_doubt_counts_from_what_the_peer_echoes(two: Two) -> None:
-    mute = two.hearts["node1"]
-    said = [payload for payload in two.wire if payload.node == "node2"][-1]
-    old = mute.sent[said.heard["a" * 32]]
+def test_contact_counts_from_when_the_acknowledged_heartbeat_was_sent(pair: TwoNodes) -> None:
+    mute = pair.nodes["node1"]
+    last = [payload for payload in pair.wire if payload.node == "node2"][-1]
+    old = mute.sent[last.heard["a" * 32]]
     mute.unbroken = False
-    mute.receive(old + 1.5, said.network, replace(said, seq=said.seq + 1))
+    mute.receive(old + 1.5, last.network, replace(last, seq=last.seq + 1))
     assert not mute.unbroken
-    mute.receive(old + 1.4, said.network, replace(said, seq=said.seq + 2))
+    mute.receive(old + 1.4, last.network, replace(last, seq=last.seq + 2))
     assert mute.unbroken
 
 
-def test_replay_of_anything_is_no_life(two: Two) -> None:
-    recorded = [payload for payload in two.wire if payload.node == "node1"]
-    two.step(4, still="node1")
-    heart = two.hearts["node2"]
-    assert not heart.alive(two.now)
+def test_replayed_heartbeats_are_no_sign_of_life(pair: TwoNodes) -> None:
+    recorded = [payload for payload in pair.wire if payload.node == "node1"]
+    pair.step(4, stalled="node1")
+    liveness = pair.nodes["node2"]
+    assert not liveness.alive(pair.now)
     for payload in recorded:
-        heart.receive(two.now, payload.network, payload)
-    assert not heart.alive(two.now)
-    assert heart.dropped >= len(recorded)
+        liveness.receive(pair.now, payload.network, payload)
+    assert not liveness.alive(pair.now)
+    assert liveness.dropped >= len(recorded)
 
 
-def test_withheld_datagram_is_no_life(two: Two) -> None:
+def test_withheld_heartbeat_is_no_sign_of_life(pair: TwoNodes) -> None:
     """An attacker who holds a good datagram back cannot use it after the peer's death."""
-    two.cut = {("node1", network) for network in NETWORKS}
-    two.step(0.5)
-    held = two.wire[-8:]
-    two.step(4, still="node1")
-    heart = two.hearts["node2"]
+    pair.cut = {("node1", network) for network in NETWORKS}
+    pair.step(0.5)
+    held = pair.wire[-8:]
+    pair.step(4, stalled="node1")
+    liveness = pair.nodes["node2"]
     for payload in held:
-        heart.receive(two.now, payload.network, payload)
-    assert not heart.alive(two.now)
+        liveness.receive(pair.now, payload.network, payload)
+    assert not liveness.alive(pair.now)
 
 
-def test_restart_is_heard_and_the_old_start_is_not(two: Two) -> None:
-    old = replace([p for p in two.wire if p.node == "node1"][-1], seq=10**6)
-    two.hearts["node1"] = two.heart("node1", "node2", "c" * 32)
-    two.step(1.5)
-    assert two.hearts["node2"].peer_boot == "c" * 32
-    before = two.hearts["node2"].dropped
-    assert not two.hearts["node2"].receive(two.now, old.network, old)
-    assert two.hearts["node2"].dropped == before + 1
+def test_restarted_peer_is_accepted_and_its_previous_run_is_dropped(pair: TwoNodes) -> None:
+    old = replace([p for p in pair.wire if p.node == "node1"][-1], seq=10**6)
+    pair.nodes["node1"] = pair.start("node1", "node2", "c" * 32)
+    pair.step(1.5)
+    assert pair.nodes["node2"].peer_boot == "c" * 32
+    before = pair.nodes["node2"].dropped
+    assert not pair.nodes["node2"].receive(pair.now, old.network, old)
+    assert pair.nodes["node2"].dropped == before + 1
 
 
-def test_other_cluster_node_and_network_are_dropped(two: Two) -> None:
-    heart = two.hearts["node2"]
-    good = replace([p for p in two.wire if p.node == "node1"][-1], seq=10**6)
+def test_heartbeat_for_another_cluster_node_or_network_is_dropped(pair: TwoNodes) -> None:
+    liveness = pair.nodes["node2"]
+    good = replace([p for p in pair.wire if p.node == "node1"][-1], seq=10**6)
     for bad in (replace(good, cluster="x"), replace(good, node="node2"), replace(good, network="storage"
                 if good.network != "storage" else "production")):
-        assert not heart.receive(two.now, good.network, bad)
-    assert heart.dropped == 3
+        assert not liveness.receive(pair.now, good.network, bad)
+    assert liveness.dropped == 3
 
 
-def test_peer_words_about_a_vm_must_be_newer_than_our_change(two: Two) -> None:
-    two.local = {"node1": {"drbd/web1": EVEN}, "node2": {"drbd/web1": EVEN, "local/fit": "yes"}}
-    two.step(1.5)
-    heart = two.hearts["node1"]
-    assert heart.peer_facts() == two.local["node2"]
-    stale = [p for p in two.wire if p.node == "node2"][-1]
-    two.local["node1"]["drbd/web1"] = EVEN.replace("Connected", "WFConnection")
-    heart.loop(two.now, two.local["node1"])
-    assert heart.peer_facts() == {"local/fit": "yes"}
-    heart.receive(two.now, stale.network, replace(stale, seq=stale.seq + 1))     # it had not heard us yet
-    assert heart.peer_facts() == {"local/fit": "yes"}
-    two.step(1)
-    assert heart.peer_facts() == two.local["node2"]
+def test_peers_facts_about_a_guest_must_be_newer_than_the_local_change(pair: TwoNodes) -> None:
+    pair.local = {"node1": {"drbd/web1": EVEN}, "node2": {"drbd/web1": EVEN, "local/fit": "yes"}}
+    pair.step(1.5)
+    liveness = pair.nodes["node1"]
+    assert liveness.peer_facts() == pair.local["node2"]
+    stale = [p for p in pair.wire if p.node == "node2"][-1]
+    pair.local["node1"]["drbd/web1"] = EVEN.replace("Connected", "WFConnection")
+    liveness.loop(pair.now, pair.local["node1"])
+    assert liveness.peer_facts() == {"local/fit": "yes"}
+    # sent before the change reached the peer
+    liveness.receive(pair.now, stale.network, replace(stale, seq=stale.seq + 1))
+    assert liveness.peer_facts() == {"local/fit": "yes"}
+    pair.step(1)
+    assert liveness.peer_facts() == pair.local["node2"]
 
 
-def test_a_node_that_leaves_wants_new_words_about_every_vm(two: Two) -> None:
-    """It leaves the disks by the peer's marks: an old word `ahead` may be over."""
-    two.local = {name: {"drbd/web1": EVEN, "drbd/web2": EVEN} for name in two.hearts}
-    two.local["node1"]["ahead/web1"] = ""
-    two.step(1.5)
-    leaving = two.hearts["node2"]
+def test_leaving_node_needs_fresh_facts_about_every_guest(pair: TwoNodes) -> None:
+    """It disconnects its disks according to the peer's markers, and an old `ahead` may no longer hold."""
+    pair.local = {name: {"drbd/web1": EVEN, "drbd/web2": EVEN} for name in pair.nodes}
+    pair.local["node1"]["ahead/web1"] = ""
+    pair.step(1.5)
+    leaving = pair.nodes["node2"]
     assert "ahead/web1" in leaving.peer_facts()
-    two.local["node2"]["local/leaving"] = ""
-    leaving.loop(two.now, two.local["node2"])
+    pair.local["node2"]["local/leaving"] = ""
+    leaving.loop(pair.now, pair.local["node2"])
     assert leaving.peer_facts() == {}
-    two.step(1)
-    assert leaving.peer_facts() == two.local["node1"]
+    pair.step(1)
+    assert leaving.peer_facts() == pair.local["node1"]
 
 
-def test_frames_are_enough(two: Two) -> None:
-    """A firewall, a lost address or a wrong netmask parts nobody."""
-    speak = two.hearts["node1"].speak
-    two.hearts["node1"].speak = lambda now, facts: [  # type: ignore[method-assign]
+def test_ethernet_frames_keep_the_links_up_without_ip(pair: TwoNodes) -> None:
+    """So a firewall, a lost address or a wrong netmask does not part the nodes."""
+    speak = pair.nodes["node1"].speak
+    pair.nodes["node1"].speak = lambda now, facts: [  # type: ignore[method-assign]
         payload for payload in speak(now, facts) if "frames" in payload.network]
-    two.step(4)
-    for name in two.hearts:
-        links = two.hearts[name].links(two.now)
+    pair.step(4)
+    for name in pair.nodes:
+        links = pair.nodes[name].links(pair.now)
         assert links.storage and links.production and not links.storage_ip and not links.production_ip
 
 
-def test_who_is_heard_is_not_dead_though_he_hears_nobody(two: Two) -> None:
-    two.cut = {("node2", network) for network in NETWORKS}
-    two.step(8)
-    links = two.hearts["node2"].links(two.now)
+def test_peer_that_sends_but_receives_nothing_is_not_dead(pair: TwoNodes) -> None:
+    pair.cut = {("node2", network) for network in NETWORKS}
+    pair.step(8)
+    links = pair.nodes["node2"].links(pair.now)
     assert links.trace and not links.storage and not links.production
-    two.local["node1"] = {"local/lan": "gone"}                 # he reaches no switch either: cut off, and harmless
-    two.step(0.5)
-    assert not two.hearts["node2"].links(two.now).trace
+    pair.local["node1"] = {"local/lan": "gone"}                 # it reaches no switch either: isolated, and harmless
+    pair.step(0.5)
+    assert not pair.nodes["node2"].links(pair.now).trace
 
 
-def test_a_peer_of_release_1_is_spoken_to_in_its_way(two: Two) -> None:
-    old = two.heart("node2", "node1", "d" * 32)
-    two.hearts["node2"] = old
+def test_peer_with_protocol_1_is_sent_protocol_1(pair: TwoNodes) -> None:
+    old = pair.start("node2", "node1", "d" * 32)
+    pair.nodes["node2"] = old
     speak, receive = old.speak, old.receive
     old.speak = lambda now, facts: [  # type: ignore[method-assign]
         payload for payload in speak(now, facts) if payload.release == 1]
     old.receive = lambda now, network, payload, sender=b"": (  # type: ignore[method-assign]
         payload is not None and payload.release == 1 and receive(now, network, payload))
-    two.local = {"node1": {"drbd/web1": EVEN}, "node2": {"drbd/web1": EVEN}}
-    two.step(9)
-    assert two.hearts["node1"].peer_release == 1
-    for name in two.hearts:
-        assert two.links(name).startswith("storage production ping trace unbroken steady")
-        assert two.hearts[name].peer_facts() == {"drbd/web1": EVEN}
-    assert {payload.release for payload in two.wire[-12:] if payload.network == "storage"} == {1}
+    pair.local = {"node1": {"drbd/web1": EVEN}, "node2": {"drbd/web1": EVEN}}
+    pair.step(9)
+    assert pair.nodes["node1"].peer_release == 1
+    for name in pair.nodes:
+        assert pair.links(name).startswith("storage production ping trace unbroken steady")
+        assert pair.nodes[name].peer_facts() == {"drbd/web1": EVEN}
+    assert {payload.release for payload in pair.wire[-12:] if payload.network == "storage"} == {1}
 
 
-def test_slices_replace_what_they_speak_of_and_nothing_else(two: Two) -> None:
-    """Whatever their order: a lost or late one spoils nothing."""
-    heart, said = two.hearts["node1"], [payload for payload in two.wire if payload.node == "node2"][-1]
-    echo, seq = heart.seq, said.seq
+def test_slice_replaces_only_the_facts_in_its_range(pair: TwoNodes) -> None:
+    """The order does not matter, so a lost or late slice does no harm."""
+    liveness, last = pair.nodes["node1"], [payload for payload in pair.wire if payload.node == "node2"][-1]
+    echo, seq = liveness.seq, last.seq
 
-    def tell(first: str, end: str, *facts: str, late: int = 0) -> None:
+    def receive_slice(first: str, end: str, *facts: str, late: int = 0) -> None:
         nonlocal seq
         seq += 10
-        told = dict.fromkeys(facts, "")
-        said_now = replace(said, seq=seq - late, first=first, end=end, facts=told, heard={"a" * 32: echo})
-        heart.paths[said.network].seen.clear()
-        heart.receive(two.now, said.network, said_now)
-    tell("", "~", "even/a", "even/m", "even/z")
-    tell("m", "~", "even/m")
-    assert set(heart.reported) == {"even/a", "even/m"}
-    tell("", "m", "even/b")
-    assert set(heart.reported) == {"even/b", "even/m"}
-    tell("", "m", "even/a", late=15)
-    assert set(heart.reported) == {"even/b", "even/m"}
-    tell("c", "c", "even/c")                                   # a greeting speaks of nothing
-    assert set(heart.reported) == {"even/b", "even/m"}
-    heart.notice({"claim/m": "home"})
-    assert set(heart.peer_facts()) == {"even/b"} and heart.knows("b") and not heart.knows("m")
-    echo = heart.seq + 1
-    heart.sent[echo] = two.now
-    tell("k", "~", "even/m")
-    assert set(heart.peer_facts()) == {"even/b", "even/m"}
+        sent = dict.fromkeys(facts, "")
+        payload = replace(last, seq=seq - late, first=first, end=end, facts=sent, heard={"a" * 32: echo})
+        liveness.paths[last.network].seen.clear()
+        liveness.receive(pair.now, last.network, payload)
+    receive_slice("", "~", "even/a", "even/m", "even/z")
+    receive_slice("m", "~", "even/m")
+    assert set(liveness.reported) == {"even/a", "even/m"}
+    receive_slice("", "m", "even/b")
+    assert set(liveness.reported) == {"even/b", "even/m"}
+    receive_slice("", "m", "even/a", late=15)
+    assert set(liveness.reported) == {"even/b", "even/m"}
+    receive_slice("c", "c", "even/c")                                   # a greeting has an empty range
+    assert set(liveness.reported) == {"even/b", "even/m"}
+    liveness.notice({"claim/m": "home"})
+    assert set(liveness.peer_facts()) == {"even/b"} and liveness.knows("b") and not liveness.knows("m")
+    echo = liveness.seq + 1
+    liveness.sent[echo] = pair.now
+    receive_slice("k", "~", "even/m")
+    assert set(liveness.peer_facts()) == {"even/b", "even/m"}
 
 
-def test_unbroken_only_by_all_of_the_peers_words(two: Two) -> None:
-    """It went on with a guest meanwhile, and the slice that says so is lost."""
-    two.local = {name: {"drbd/web1": EVEN} for name in two.hearts}
-    two.cut = {(name, network) for name in two.hearts for network in NETWORKS}
-    two.switch = False
-    two.step(6)
-    cut_off = two.hearts["node2"]
-    cut_off.speak(two.now, {})
-    said = replace([p for p in two.wire if p.node == "node1"][-4], seq=10**6, heard={cut_off.boot: cut_off.seq})
-    cut_off.receive(two.now, said.network, replace(said, end="a"))
+def test_contact_is_unbroken_only_after_all_slices_have_arrived(pair: TwoNodes) -> None:
+    """The peer may have continued with a guest meanwhile, and the slice with that fact may be lost."""
+    pair.local = {name: {"drbd/web1": EVEN} for name in pair.nodes}
+    pair.cut = {(name, network) for name in pair.nodes for network in NETWORKS}
+    pair.switch = False
+    pair.step(6)
+    cut_off = pair.nodes["node2"]
+    cut_off.speak(pair.now, {})
+    last = replace([p for p in pair.wire if p.node == "node1"][-4], seq=10**6, heard={cut_off.boot: cut_off.seq})
+    cut_off.receive(pair.now, last.network, replace(last, end="a"))
     assert not cut_off.unbroken
-    cut_off.receive(two.now, said.network, replace(said, first="a", seq=10**6 + 1))
+    cut_off.receive(pair.now, last.network, replace(last, first="a", seq=10**6 + 1))
     assert cut_off.unbroken
 
 
-def test_a_deaf_node_is_heard_by_what_it_says_of_itself(two: Two) -> None:
-    """Other slices say nothing of its LAN."""
-    two.cut = {("node2", network) for network in NETWORKS}
-    two.local["node1"] = {"local/lan": "gone"}
-    two.step(8)
-    said = replace([p for p in two.wire if p.node == "node1"][-1], seq=10**6, first="a", facts={})
-    two.hearts["node2"].receive(two.now, said.network, said)
-    assert not two.hearts["node2"].trace(two.now)
+def test_slice_without_the_peers_lan_does_not_revive_an_isolated_peer(pair: TwoNodes) -> None:
+    pair.cut = {("node2", network) for network in NETWORKS}
+    pair.local["node1"] = {"local/lan": "gone"}
+    pair.step(8)
+    last = replace([p for p in pair.wire if p.node == "node1"][-1], seq=10**6, first="a", facts={})
+    pair.nodes["node2"].receive(pair.now, last.network, last)
+    assert not pair.nodes["node2"].trace(pair.now)
 
 
-def test_what_a_peer_can_make_us_remember_is_bounded(two: Two) -> None:
-    heart, said = two.hearts["node1"], [payload for payload in two.wire if payload.node == "node2"][-1]
+def test_number_of_stored_peer_facts_is_bounded(pair: TwoNodes) -> None:
+    liveness, last = pair.nodes["node1"], [payload for payload in pair.wire if payload.node == "node2"][-1]
     for number in range(30):
         names = {f"claim/a{number:02d}x{index:04d}": "" for index in range(1990)}
-        part = replace(said, first=f"a{number:02d}", end=f"a{number:02d}~", facts=names)
-        heart.receive(two.now, said.network, replace(part, seq=10**6 + number, heard={heart.boot: heart.seq}))
-    assert len(heart.reported) == MAX_PEER_FACTS
+        part = replace(last, first=f"a{number:02d}", end=f"a{number:02d}~", facts=names)
+        liveness.receive(pair.now, last.network, replace(part, seq=10**6 + number, heard={liveness.boot: liveness.seq}))
+    assert len(liveness.reported) == MAX_PEER_FACTS
 
 
-@pytest.mark.parametrize(("told", "unbroken"), [("30", True), ("3", False), ("", True), ("nonsense", True)])
-def test_the_peer_goes_on_after_its_own_deadtime(told: str, unbroken: bool) -> None:
-    """A file was changed on one node only: half of the longer one would be too late to doubt."""
-    two = Two()
-    two.hearts["node1"] = Liveness(100.0, replace(TIMES, deadtime=12.0), "demo", ("node1", "node2"), "a" * 32)
-    two.local["node2"] = {"local/deadtime": told} if told else {}
-    two.step(15)
-    assert two.hearts["node1"].unbroken
-    two.cut, two.switch = {(name, network) for name in two.hearts for network in NETWORKS}, False
-    two.step(4)
-    assert two.hearts["node1"].unbroken is unbroken
+@pytest.mark.parametrize(("sent", "unbroken"), [("30", True), ("3", False), ("", True), ("nonsense", True)])
+def test_contact_breaks_by_the_shorter_deadtime_of_the_two_nodes(sent: str, unbroken: bool) -> None:
+    """The setting was changed on one node only. Half of the longer deadtime would be too late."""
+    pair = TwoNodes()
+    pair.nodes["node1"] = Liveness(100.0, replace(TIMES, deadtime=12.0), "demo", ("node1", "node2"), "a" * 32)
+    pair.local["node2"] = {"local/deadtime": sent} if sent else {}
+    pair.step(15)
+    assert pair.nodes["node1"].unbroken
+    pair.cut, pair.switch = {(name, network) for name in pair.nodes for network in NETWORKS}, False
+    pair.step(4)
+    assert pair.nodes["node1"].unbroken is unbroken

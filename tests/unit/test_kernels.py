@@ -14,7 +14,7 @@ NEW = "98.12.107+deb13-amd64"
 
 @pytest.fixture
 def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """With a modinfo(8) that says what stands in the module."""
+    """A root folder with a modinfo(8) that prints the content of the module's file."""
     (tmp_path / "bin").mkdir()
     (tmp_path / "boot").mkdir()
     program = tmp_path / "bin/modinfo"
@@ -36,7 +36,7 @@ def install(machine: Path, release: str, version: str | None) -> None:
     modules = machine / "lib/modules" / release
     modules.mkdir(parents=True)
     (machine / f"boot/vmlinuz-{release}").touch()
-    (modules / "modules.dep").write_text("kernel/drivers/block/drbd/drbd.ko.xz:" * (version is not None))
+    (modules / "modules.dep").write_text("" if version is None else "kernel/drivers/block/drbd/drbd.ko.xz:")
     if version is not None:
         (modules / "drbd.ko").write_text(f"{version}\n")
 
@@ -45,20 +45,20 @@ def load(machine: Path, version: str) -> None:
     (machine / "proc").write_text(f"version: {version} (api:1/proto:86-101)\nsrcversion: 637677C4EAFCF5D1D5446B0\n")
 
 
-@pytest.mark.parametrize(("version", "told"), [
+@pytest.mark.parametrize(("version", "text"), [
     ("8.4.11", ""), ("9.3.3", "has DRBD 9.3.3, and"), (None, "has no DRBD, and")])
-def test_the_next_kernel_is_looked_at_before_it_boots(machine: Path, version: str | None, told: str) -> None:
+def test_next_kernel_is_checked_for_drbd_8_4_before_it_boots(machine: Path, version: str | None, text: str) -> None:
     install(machine, "98.9.1+deb13-amd64", "8.4.11")
     install(machine, NEW, version)
     found = drbd_module.unfit_next(Runner(False, False, 30))
-    assert told in found.text and bool(found) == bool(told) and not drbd_module.unfit()
+    assert text in found.text and bool(found) == bool(text) and not drbd_module.unfit()
     if found:
         command = f"apt remove linux-image-{NEW} && apt-mark hold linux-image-amd64"
         assert found.what == NEW and found.command("", "node2") == command
 
 
-def test_what_cannot_be_told_is_no_alarm(machine: Path) -> None:
-    """dpkg is at work on it, or the node has no modinfo."""
+def test_unknown_drbd_version_is_no_alarm(machine: Path) -> None:
+    """dpkg is still installing the kernel, or modinfo fails."""
     (machine / f"boot/vmlinuz-{NEW}").touch()
     assert not drbd_module.unfit_next(Runner(False, False, 30))
     install(machine, "98.13.1+deb13-amd64", "9.3.3")
@@ -66,7 +66,7 @@ def test_what_cannot_be_told_is_no_alarm(machine: Path) -> None:
     assert not drbd_module.unfit_next(Runner(False, False, 30))
 
 
-def test_after_the_boot_the_module_is_looked_at(machine: Path) -> None:
+def test_running_kernel_without_drbd_8_4_is_reported_with_a_remedy(machine: Path) -> None:
     load(machine, "9.3.3")
     assert str(drbd_module.unfit()) == f"the kernel {RUNS} has DRBD 9.3.3, and guests need 8.4"
     install(machine, "1.2.3-amd64", "8.4.11")

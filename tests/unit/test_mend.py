@@ -17,7 +17,7 @@ from kisscluster.monitoring.rehearsal import kc_rehearse
 from kisscluster.monitoring.rehearsal.kc_rehearse import lacking
 
 CONF = "/etc/kisscluster/kisscluster.conf"
-GUEST = Vm("swtpm", "node1", 64, 1, ("br0",), (), 50, 120, "scsi", "tcg", "", "utc", "")  # called as a program is
+GUEST = Vm("swtpm", "node1", 64, 1, ("br0",), (), 50, 120, "scsi", "tcg", "", "utc", "")  # named like a program
 
 
 @pytest.mark.parametrize(("gone", "vm", "command"), [
@@ -29,8 +29,9 @@ GUEST = Vm("swtpm", "node1", 64, 1, ("br0",), (), 50, 120, "scsi", "tcg", "", "u
       for file in ("/srv/swtpm/drivers.iso", "/srv/ovmf/x.iso", "/srv/dev/kvm", "/srv/usr/share/OVMF/a", "/srv/br0")
       for extra in ("-cdrom {}", "-drive media=cdrom,file={} -cdrom /srv/there.iso")),
 ])
-def test_what_its_qemu_needs(gone: str, vm: Vm, command: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Whatever the file, or the guest, is called."""
+def test_missing_file_is_reported_with_the_command_that_provides_it(
+        gone: str, vm: Vm, command: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The remedy does not depend on the name of the file or of the guest."""
     missing = {gone}
     monkeypatch.setattr("os.path.exists", lambda file: file not in missing)
     found = lacking(vm, vm.extra)
@@ -39,48 +40,49 @@ def test_what_its_qemu_needs(gone: str, vm: Vm, command: str, monkeypatch: pytes
     assert not lacking(vm, vm.extra)
 
 
-def test_a_node_with_a_new_disk_could_start_guests(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A QEMU that is slow to answer on a busy machine would be one more alarm."""
-    run, vms, with_ = State(str(tmp_path)), [GUEST, GUEST._replace(name="web1")], mock.Mock()
+def test_node_is_not_tested_while_all_its_guests_only_lack_volumes(
+        tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """After a disk was replaced, a QEMU that answers slowly on the busy machine would be one more alarm."""
+    run, vms, checks = State(str(tmp_path)), [GUEST, GUEST._replace(name="web1")], mock.Mock()
     monkeypatch.setattr(kc_rehearse, "attempted", lambda *_: (Finding("it did not answer"), None))
-    for mend, told in (("volume", False), ("", True)):
-        for vm, why in zip(vms, ("volume", mend), strict=True):
+    for remedy, reported in (("volume", False), ("", True)):
+        for vm, why in zip(vms, ("volume", remedy), strict=True):
             run.write(f"local/unready/{vm.name}", str(Finding("x", why)))
-        assert bool(kc_rehearse.node_fault(mock.Mock(), mock.Mock(run=run), vms, with_)) is told
+        assert bool(kc_rehearse.node_fault(mock.Mock(), mock.Mock(run=run), vms, checks)) is reported
 
 
-def test_a_line_is_read_as_it_was_written() -> None:
+def test_finding_survives_formatting_and_parsing() -> None:
     for found in (Finding("there is no bridge br1", "bridge", "br1"), Finding("x", "idle"),
-                  Finding("words alone"), Finding()):
+                  Finding("only a text"), Finding()):
         assert Finding.parse(str(found)) == found
     assert Finding.parse(None) == Finding() and not Finding("", "idle") and str(Finding("", "idle")) == ""
 
 
 @pytest.mark.parametrize("line", ["'/swtpm/a': No such file", "x [nosuch]", "[idle]", "x [idle", "swtpm"])
-def test_words_alone_have_no_command(line: str) -> None:
-    """As an older node says them, or a program."""
+def test_text_without_a_known_remedy_has_no_command(line: str) -> None:
+    """Such lines come from an older node, or from another program."""
     assert Finding.parse(line) == Finding(line) and Finding(line).command(CONF, "node2") == ""
 
 
 @pytest.mark.parametrize("what", ["a b", "$(reboot)", "a;b", "-rf", "", "'"])
-def test_the_peer_types_nothing_here(what: str) -> None:
-    """Whoever breaks into its kc-heartbeat could say this."""
+def test_unsafe_argument_from_the_peer_gives_no_command(what: str) -> None:
+    """A compromised kc-heartbeat on the peer could send these."""
     for found in (Finding.parse(f"x [file {what}]"), Finding("x", "file", what)):
         assert found.command(CONF, "node2") == ""
 
 
-def test_a_long_text_keeps_its_command() -> None:
+def test_long_text_is_cut_and_keeps_its_remedy() -> None:
     line = str(Finding("drbdadm: " + quoted("x" * 999), "drbd", "old.res"))
     assert Finding.parse(line).remedy == "drbd" and '" [' in line and len(line) <= TEXT <= MAX_FACT_LENGTH
 
 
-def test_every_command_can_be_made() -> None:
-    for mend in REMEDIES.keys() - {LATE}:
-        command = Finding("x", mend, "/srv/a").command(CONF, "node2", "web1")
+def test_every_remedy_gives_a_complete_command() -> None:
+    for remedy in REMEDIES.keys() - {LATE}:
+        command = Finding("x", remedy, "/srv/a").command(CONF, "node2", "web1")
         assert command and "{what}" not in command and "{peer}" not in command
     assert Finding("x", "full", "/run").command(CONF, "node2") == FULL[0].format(what="/run")
 
 
-def test_names_are_put_into_our_own_words_alone() -> None:
-    said = f"the peer says {quoted('connection reset by the peer')}"
-    assert Names("node1", "node2").put(said) == 'node2 says "connection reset by the peer"'
+def test_quoted_text_is_left_unchanged() -> None:
+    text = f"the peer reports {quoted('connection reset by the peer')}"
+    assert Names("node1", "node2").put(text) == 'node2 reports "connection reset by the peer"'

@@ -25,7 +25,7 @@ from tests.cli.node import CONF
 from tests.unit import facts as f
 
 NODES = "node1", "node2"
-SEEN = 10  # lines on a phone
+VISIBLE_LINES = 10  # lines on a phone
 
 
 @pytest.fixture
@@ -34,28 +34,28 @@ def config(tmp_path: Path) -> Config:
     return load(str(tmp_path / "kisscluster.conf"), mine="node1")._replace(file="/etc/kisscluster/kisscluster.conf")
 
 
-def told(config: Config, *wrongs: Problem) -> Notification:
-    """By node1, as long as all guests run."""
-    now = alarms_of([one.named(config.names) for one in wrongs], f.node(), *NODES)
+def notification(config: Config, *found: Problem) -> Notification:
+    """The notification that node1 sends about these problems while all guests run."""
+    now = alarms_of([one.named(config.names) for one in found], f.node(), *NODES)
     [message] = messages(due(now, {}, dict.fromkeys(now, float(REMINDER)), 1_790_000_000, True), now)
     return compose(config, message._replace(guests=ALL_RUN, more=("Running on node1: web1; on node2: web2",)))
 
 
 @pytest.mark.parametrize("here", [True, False])
-@pytest.mark.parametrize("mend", sorted(REMEDIES.keys() - {LATE}))
-def test_what_can_be_typed_is_seen_at_once(config: Config, mend: str, here: bool) -> None:
-    """And on which node."""
-    found = Finding("this node lacks something", mend, "/var/lib/kisscluster")
+@pytest.mark.parametrize("remedy", sorted(REMEDIES.keys() - {LATE}))
+def test_command_and_its_node_are_in_the_first_ten_lines(config: Config, remedy: str, here: bool) -> None:
+    found = Finding("this node lacks something", remedy, "/var/lib/kisscluster")
     [item] = node({"state": found}, config.file, *(NODES if here else NODES[::-1]), here)
-    lines = told(config, item).text.splitlines()
-    assert f"Commands to type on {NODES[not here]}:" in lines[: SEEN - 1]
+    lines = notification(config, item).text.splitlines()
+    assert f"Commands to type on {NODES[not here]}:" in lines[: VISIBLE_LINES - 1]
     assert max(map(len, lines)) <= WIDTH + 2
 
 
-def test_files_that_differ_are_compared_by_a_command_in_short_lines(config: Config) -> None:
-    lines = told(config, describe(config, CONFIG, [Difference(config.file, newer=True)])).text.splitlines()
+def test_command_that_compares_differing_files_has_short_lines(config: Config) -> None:
+    lines = notification(config, describe(config, CONFIG, [Difference(config.file, newer=True)])).text.splitlines()
     assert any("scp -p /etc/kisscluster/kisscluster.conf" in line for line in lines), lines
-    assert any("diff <(cd /etc/kisscluster" in line for line in lines[:SEEN]) and max(map(len, lines)) <= WIDTH + 2
+    assert any("diff <(cd /etc/kisscluster" in line for line in lines[:VISIBLE_LINES])
+    assert max(map(len, lines)) <= WIDTH + 2
 
 
 @pytest.mark.parametrize("item", [
@@ -65,30 +65,30 @@ def test_files_that_differ_are_compared_by_a_command_in_short_lines(config: Conf
     *problems.pair_problems(f.node(f.DEAD, fence=True, me_fence=True),
                             decide(f.node(f.DEAD, fence=True, me_fence=True))),
 ])
-def test_nobody_is_told_to_confirm_what_he_does_not_know(config: Config, item: Problem) -> None:
-    text = told(config, item).text
+def test_warning_comes_before_the_command_that_confirms_a_power_off(config: Config, item: Problem) -> None:
+    text = notification(config, item).text
     assert text.index("only once node2 is off for sure") < text.index("    kc-fence --confirm")
     assert "only once the peer is off for sure" in item.shown()["text"]
 
 
-@pytest.mark.parametrize(("item", "words"), [
+@pytest.mark.parametrize(("item", "phrase"), [
     (Problem("storage", "pair", "the storage link is down"), "some may stay down"),
     (Problem("version", "pair", "the nodes differ"), "This can wait until morning."),
     (Problem("maintenance", "pair", "maintenance is on"), ""),
 ])
-def test_whether_to_get_up(config: Config, item: Problem, words: str) -> None:
-    text = told(config, item).text
-    assert words in text and ("morning" in text) is ("morning" in words)
+def test_notification_states_whether_the_problem_is_urgent(config: Config, item: Problem, phrase: str) -> None:
+    text = notification(config, item).text
+    assert phrase in text and ("morning" in text) is ("morning" in phrase)
 
 
-@pytest.mark.parametrize(("mend", "command"), [("file", ""), ("resource", ""), ("masked", "systemctl unmask /srv/a")])
-def test_what_both_nodes_lack_is_not_copied_from_one_to_the_other(mend: str, command: str) -> None:
-    found = Finding("it needs /srv/a", mend, "/srv/a")
+@pytest.mark.parametrize(("remedy", "command"), [("file", ""), ("resource", ""), ("masked", "systemctl unmask /srv/a")])
+def test_file_that_both_nodes_lack_gets_no_copy_command(remedy: str, command: str) -> None:
+    found = Finding("it needs /srv/a", remedy, "/srv/a")
     [item] = describe_unready("web1", "web1.conf", NODES, found, found)
     assert item.command == command and ("on both nodes" in item.advice) is bool(command)
 
 
-def test_a_definition_is_changed_where_kc_configure_reads_it() -> None:
+def test_remedy_for_a_bad_definition_edits_the_file_that_kc_configure_reads() -> None:
     found = Finding("its definition cannot be read", "edit")
     [item] = describe_unready("web1", "/etc/a/web1.yml", NODES, found, found)
     assert item.command == "editor /etc/a/web1.yml && kc-configure web1" and not item.advice
@@ -99,14 +99,10 @@ def test_a_definition_is_changed_where_kc_configure_reads_it() -> None:
     (f.ALONE, "StandAlone Secondary/Unknown Outdated/DUnknown r", PEER),
     ("Connected Primary/Secondary UpToDate/Inconsistent r", f.EVEN, ""),
 ])
-def test_copies_that_stay_apart_are_told_with_what_joins_them(line: str, peers: str | None, there: str) -> None:
+def test_disconnected_copies_are_reported_with_kc_adjust_on_the_right_node(
+        line: str, peers: str | None, there: str) -> None:
     [item] = problems.vm_problems(f.node(), f.vm(line, f.copy(peers), running=True), "")
     assert (item.topic, item.command, item.there) == ("apart", "kc-adjust -v web1", there)
-
-
-def test_a_failed_disk_that_may_have_the_newest_data_is_not_thrown_away() -> None:
-    old = f.vm("Connected Secondary/Secondary UpToDate/Diskless r", f.copy(f.EVEN, ahead=True))
-    assert "may have what the other copy lacks" in problems.vm_problems(f.node(), old, "")[0].advice
 
 
 @pytest.mark.parametrize(("state", "command"), [
@@ -114,6 +110,6 @@ def test_a_failed_disk_that_may_have_the_newest_data_is_not_thrown_away() -> Non
     ("internal-error", "kc-monitor web1 reset && kc-monitor web1 qmp cont"),
     ("prelaunch", "kc-monitor web1 qmp cont"),
 ])
-def test_a_guest_that_was_reset_goes_on(state: str, command: str) -> None:
-    """QEMU resets one that stands still, says prelaunch, and waits."""
+def test_halted_guest_is_reported_with_the_command_that_resumes_it(state: str, command: str) -> None:
+    """After the reset of a halted guest, QEMU reports `prelaunch` and waits."""
     assert describe_halted("web1", state, "").command == command

@@ -5,13 +5,13 @@ from kisscluster.base.node_names import Names, from_peer
 NAMES = Names("node1", "node2", "192.0.2.1")
 
 
-def test_names() -> None:
-    assert NAMES.put("this node hears the peer's word") == "node1 hears node2's word"
+def test_placeholders_are_replaced_by_node_names_and_the_ping_address() -> None:
+    assert NAMES.put("this node hears the peer's ping") == "node1 hears node2's ping"
     assert NAMES.put("the ping address does not answer") == "the ping address 192.0.2.1 does not answer"
     assert Names("a", "b").put("the ping address does not answer") == "the ping address does not answer"
     assert NAMES.put("the peers; this nodes") == "the peers; this nodes"
-    assert Names("the peer", "x").put("this node") == "the peer", "a name is no word to be replaced"
+    assert Names("the peer", "x").put("this node") == "the peer", "a name is not replaced again"
 
 
-def test_words_of_the_peer() -> None:
+def test_text_from_the_peer_has_both_roles_swapped() -> None:
     assert from_peer("this node cannot; the peer can") == "the peer cannot; this node can"

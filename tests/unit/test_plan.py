@@ -14,15 +14,15 @@ STANDBY = node(me={"standby": True})
 AWOKEN = copy(f.FROZEN, running=True)
 FAILED = "Connected Primary/Secondary Diskless/UpToDate r"
 SURVIVOR = "Connected Secondary/Primary UpToDate/Diskless r"
-GONE_ON = copy("WFConnection Primary/Unknown UpToDate/Outdated r", ahead=True)
+CONTINUED = copy("WFConnection Primary/Unknown UpToDate/Outdated r", ahead=True)
 
 
-def verbs(where: NodeFacts, what: VmFacts) -> list[str]:
-    actions = plan(decide(where), where, [what], max_freeze=6)
+def verbs(facts: NodeFacts, guest: VmFacts) -> list[str]:
+    actions = plan(decide(facts), facts, [guest], max_freeze=6)
     return [f"{action.verb} {action.mark.rpartition('/')[2]}".strip() for action in actions]
 
 
-@pytest.mark.parametrize(("where", "what", "expected"), [
+@pytest.mark.parametrize(("facts", "guest", "expected"), [
     (node(), vm(), ["start"]),
     (node(), vm(f.PRIMARY, running=True), []),
     (node(), vm(at_home=False), []),
@@ -47,9 +47,9 @@ def verbs(where: NodeFacts, what: VmFacts) -> list[str]:
     (STANDBY, vm(f.PRIMARY), ["demote"]),
     (node(), vm(f.EVEN, copy(f.EVEN), ahead=True, at_home=False), ["mirrored"]),
     (node(), vm("SyncTarget Secondary/Primary Inconsistent/UpToDate r", ahead=True, at_home=False), ["mirrored"]),
-    (node(), vm(f.APART, GONE_ON, yields=True), ["outdate"]),
-    (node(), vm(f.APART, GONE_ON, yields=True, ahead=True), ["mirrored"]),   # if the disk says so, too
-    (node(), vm(f.OUTDATED, GONE_ON, yields=True), []),
+    (node(), vm(f.APART, CONTINUED, yields=True), ["outdate"]),
+    (node(), vm(f.APART, CONTINUED, yields=True, ahead=True), ["mirrored"]),   # if DRBD's state agrees
+    (node(), vm(f.OUTDATED, CONTINUED, yields=True), []),
     (node(), vm("StandAlone Secondary/Unknown UpToDate/DUnknown r", at_home=False), ["adjust"]),
     (node(), vm("StandAlone Secondary/Unknown UpToDate/DUnknown r", at_home=False, split=True), []),
     (node(f.ISOLATED), vm("StandAlone Secondary/Unknown UpToDate/DUnknown r"), []),
@@ -62,13 +62,14 @@ def verbs(where: NodeFacts, what: VmFacts) -> list[str]:
     (node(), vm(f.PRIMARY, copy(f.PRIMARY, running=True), at_home=False, running=True), ["stop"]),
     (node(), vm(f.PRIMARY, copy(f.PRIMARY, running=True), running=True), []),
     (node(stale="no heartbeat"), vm(None), []),
-    (node(), vm("WFConnection Primary/Unknown UpToDate/Inconsistent r", running=True), ["ahead"]),  # nobody was asked
+    # no fence handler was called
+    (node(), vm("WFConnection Primary/Unknown UpToDate/Inconsistent r", running=True), ["ahead"]),
     (node(), vm(f.ALONE, running=True, ahead=True), []),
     (node(maintenance=True), vm(None), []),
     (node(maintenance=True), vm("StandAlone Secondary/Unknown UpToDate/DUnknown r"), []),
     (node(maintenance=True), vm(f.FROZEN, running=True, drbd_age=7), ["adjust"]),
     (node(stale="no heartbeat"), vm(f.PRIMARY, running=True), []),
-    # whose disk failed is not given the survivor's guest, and the survivor's is not stopped for one that wakes
+    # the survivor's guest neither moves to a node whose disk failed, nor stops for a node that wakes
     (node(), vm(f.ALONE, AWOKEN, at_home=False, running=True, ahead=True), []),
     (node(), vm(f.ALONE, copy(f.ALONE, running=True, ahead=True), at_home=False, running=True, ahead=True), ["stop"]),
     (node(), vm(SURVIVOR, copy(FAILED), at_home=False), ["ahead"]),           # the peer's guest writes here alone
@@ -81,17 +82,18 @@ def verbs(where: NodeFacts, what: VmFacts) -> list[str]:
     (node(), vm(f.PEER_PRIMARY, copy(running=True), at_home=False, off=True), ["started"]),
     (node(), vm(f.PEER_PRIMARY, copy(running=True), failed=True), ["started"]),
     (node(f.DEAD), vm(f.APART, copy(running=True), failed=True), []),
-    (node(peer={"standby": True}), vm(f.EVEN, copy(off=True), at_home=False), []),  # it wished to be off
+    (node(peer={"standby": True}), vm(f.EVEN, copy(off=True), at_home=False), []),  # the guest powered itself off
     (node(f.DEAD), vm(f.APART, copy(off=True), at_home=False, even=True), ["start"]),
-    (node(f.NO_LAN, peer={"lan": ""}), vm(), []),  # who can serve it?
+    (node(f.NO_LAN, peer={"lan": ""}), vm(), []),  # no node is known to have a LAN
     (node(), vm(unfinished="kc-restore web1"), []),
     (node(f.DEAD), vm(f.APART, even=True, unfinished="kc-restore web1"), []),
     (node(), vm(f.PRIMARY, running=True, unfinished="kc-restore web1"), ["stop"]),
     (node(), vm(f.PRIMARY, unfinished="kc-restore web1", rewriting=True), []),
-    (node(), vm(f.PRIMARY, unfinished="kc-restore web1"), ["demote"]),        # whoever wrote it was killed
+    (node(), vm(f.PRIMARY, unfinished="kc-restore web1"), ["demote"]),        # the restore was killed
 ])
-def test_plan(where: NodeFacts, what: VmFacts, expected: list[str]) -> None:
-    assert verbs(where, what) == expected
+def test_planned_actions_follow_from_the_node_and_disk_state(
+        facts: NodeFacts, guest: VmFacts, expected: list[str]) -> None:
+    assert verbs(facts, guest) == expected
 
 
 AWAY: dict[str, Any] = {"at_home": False, "running": True}
@@ -99,15 +101,15 @@ THERE = copy("Connected Secondary/Primary UpToDate/UpToDate r")
 GOES_HOME: dict[str, Any] = {"failback": "migrate"}
 
 
-@pytest.mark.parametrize(("where", "what", "expected"), [
+@pytest.mark.parametrize(("facts", "guest", "expected"), [
     (node(**GOES_HOME), vm(f.PRIMARY, THERE, **AWAY), ["send"]),
     (node(), vm(f.PRIMARY, THERE, **AWAY), []),                               # its home is not steady for long enough
     (node(failback="manual"), vm(f.PRIMARY, THERE, **AWAY), []),
     (node(failback="restart"), vm(f.PRIMARY, THERE, **AWAY), ["stop"]),
     (node(failback="restart"), vm(f.PRIMARY, THERE, at_home=False), ["demote"]),       # and is not started here again
     (node(**GOES_HOME), vm(f.PRIMARY, THERE, at_home=True, running=True), []),
-    (node(**GOES_HOME), vm(f.PRIMARY, copy(), **AWAY), []),                   # the peer has not said that it is good
-    (node(**GOES_HOME), vm(f.PRIMARY, THERE._replace(moved_away=True), **AWAY), []),    # a person moved it here
+    (node(**GOES_HOME), vm(f.PRIMARY, copy(), **AWAY), []),                   # the peer has not reported a good copy
+    (node(**GOES_HOME), vm(f.PRIMARY, THERE._replace(moved_away=True), **AWAY), []),    # an administrator moved it here
     (node(**GOES_HOME), vm(f.PRIMARY, THERE, snapshot=True, **AWAY), []),
     (node(failback="restart"), vm(f.PRIMARY, THERE, snapshot=True, **AWAY), []),
     (node(failback="restart"), vm(f.PRIMARY, THERE, snapshot=True, at_home=False), ["start"]),      # after a crash
@@ -133,27 +135,30 @@ GOES_HOME: dict[str, Any] = {"failback": "migrate"}
     (STANDBY, vm(f.PRIMARY, running=True, tried="home", missed="the cable"), ["drop missed", "send"]),
     (STANDBY, vm(f.PRIMARY, running=True, outgoing="go"), ["migrate"]),
     (STANDBY, vm(f.PRIMARY, running=True, outgoing="go", tried="none", missed="deaf"), ["migrate", "stop"]),
-    (STANDBY, vm(f.PRIMARY, running=True, outgoing="over", tried="none", missed="deaf"), ["migrate"]),  # that first
+    # the migration is closed first
+    (STANDBY, vm(f.PRIMARY, running=True, outgoing="over", tried="none", missed="deaf"), ["migrate"]),
     (STANDBY, vm(f.PRIMARY, copy(incoming="16000"), running=True), []),
     (node(me={"leaving": True}), vm(f.PRIMARY, running=True), ["send"]),
     (node(me={"leaving": True}, peer={"leaving": True}), vm(f.PRIMARY, running=True), []),
     (node(), vm(f.PRIMARY, running=True, tried="none", missed="the cable"), ["drop missed"]),
-    (node(maintenance=True), vm(f.PRIMARY, running=True, tried="none", missed="the cable"), []),  # who knows?
+    # nothing changes in maintenance
+    (node(maintenance=True), vm(f.PRIMARY, running=True, tried="none", missed="the cable"), []),
     (node(f.SILENT), vm(f.ALONE, running=True, ahead=True, tried="none", missed="the cable"), ["drop missed"]),
     (node(), vm(f.PRIMARY, running=True, moved_away=True), ["drop kept"]),
-    # it has gone, its unit has not
+    # the guest has migrated, but its unit is still active
     (node(), vm(f.PEER_PRIMARY, copy(running=True), running=True, moved_away=True), ["idle"]),
     (STANDBY, vm(f.PEER_PRIMARY, copy(running=True), running=True), ["idle"]),
     (node(), vm(f.PRIMARY, running=True, moved_away=True, outgoing="go"), ["migrate"]),
     (node(), vm("SyncTarget Secondary/Primary Inconsistent/UpToDate r", copy(outgoing="go"), at_home=False), []),
     (node(), vm(f.PEER_PRIMARY, copy(f.PRIMARY, running=True, outgoing="go"), at_home=False), ["take"]),
 ])
-def test_moves(where: NodeFacts, what: VmFacts, expected: list[str]) -> None:
-    assert verbs(where, what) == expected
+def test_migrations_and_failbacks_are_planned_only_when_they_are_safe(
+        facts: NodeFacts, guest: VmFacts, expected: list[str]) -> None:
+    assert verbs(facts, guest) == expected
 
 
 @pytest.mark.parametrize("obstacle", [{"stays": True}, {"missed": "it failed", "tried": "none"}, {"snapshot": True}])
-def test_lan_that_may_return_costs_no_restart_and_no_snapshot(obstacle: dict[str, Any]) -> None:
+def test_briefly_lost_lan_costs_no_restart_and_no_snapshot(obstacle: dict[str, Any]) -> None:
     lost, guest = f.NO_LAN._replace(lan="lost"), vm(f.PRIMARY, running=True, **obstacle)
     assert verbs(node(lost, lost_alone=True), vm(f.PRIMARY, running=True)) == ["send"]
     assert verbs(node(lost, lost_alone=True), guest) == []

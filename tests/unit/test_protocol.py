@@ -14,7 +14,7 @@ from kisscluster.base.state import is_vm_name
 from kisscluster.cluster.heartbeat.protocol import END, FRAME, MAX_FACTS, Payload, about, seal, slices, unseal
 
 KEY = b"k" * 64
-SAID = Payload("demo", "node2", "storage", "ab" * 16, 7, {"cd" * 16: 5},
+PAYLOAD = Payload("demo", "node2", "storage", "ab" * 16, 7, {"cd" * 16: 5},
                {"drbd/web1": "Connected Secondary/Secondary UpToDate/UpToDate r", "even/web1": "", "local/fit": "yes"})
 RELEASES = (b"KCH1", b"KCH2")
 
@@ -24,28 +24,29 @@ def signed(body: bytes, magic: bytes) -> bytes:
 
 
 def altered(magic: bytes, **changes: Any) -> bytes:
-    said = {name: value for name, value in {**SAID.__dict__, **changes}.items() if name != "release"}
+    payload = {name: value for name, value in {**PAYLOAD.__dict__, **changes}.items() if name != "release"}
     if magic == b"KCH1":
-        return signed(json.dumps({name: said[name] for name in said if name not in ("first", "end")}).encode(), magic)
-    facts = zlib.compress(json.dumps(said.pop("facts")).encode())
-    return signed(json.dumps(said).encode() + b"\n" + facts, magic)
+        known = {name: payload[name] for name in payload if name not in ("first", "end")}
+        return signed(json.dumps(known).encode(), magic)
+    facts = zlib.compress(json.dumps(payload.pop("facts")).encode())
+    return signed(json.dumps(payload).encode() + b"\n" + facts, magic)
 
 
 @pytest.mark.parametrize("release", [1, 2])
-def test_round_trip(release: int) -> None:
-    said = replace(SAID, release=release)
-    assert unseal(KEY, seal(KEY, said)) == said == unseal(KEY, altered(RELEASES[release - 1]))
+def test_sealed_payload_is_unsealed_unchanged(release: int) -> None:
+    payload = replace(PAYLOAD, release=release)
+    assert unseal(KEY, seal(KEY, payload)) == payload == unseal(KEY, altered(RELEASES[release - 1]))
 
 
-def test_other_key_and_every_flipped_octet_are_refused() -> None:
-    datagram = seal(KEY, SAID)
+def test_wrong_key_and_any_flipped_bit_are_refused() -> None:
+    datagram = seal(KEY, PAYLOAD)
     assert unseal(b"other" * 10, datagram) is None
     for index in range(len(datagram)):
         assert unseal(KEY, datagram[:index] + bytes([datagram[index] ^ 1]) + datagram[index + 1:]) is None
 
 
 @given(st.binary(max_size=200))
-def test_garbage(data: bytes) -> None:
+def test_random_bytes_are_refused(data: bytes) -> None:
     assert unseal(KEY, data) is None
     for magic in RELEASES:
         assert unseal(KEY, magic + data) is None
@@ -62,16 +63,16 @@ def test_garbage(data: bytes) -> None:
     {"extra": 1}, {"node": "n" * 65},
 ])
 @pytest.mark.parametrize("magic", RELEASES)
-def test_authentic_but_malformed(changes: dict[str, Any], magic: bytes) -> None:
+def test_signed_but_malformed_payload_is_refused(changes: dict[str, Any], magic: bytes) -> None:
     assert unseal(KEY, altered(magic, **changes)) is None
 
 
-def test_deeply_nested_json() -> None:
+def test_deeply_nested_json_is_refused() -> None:
     assert unseal(KEY, signed(b"[" * 100000, b"KCH1")) is None
     assert unseal(KEY, signed(b"{}\n" + zlib.compress(b"[" * 50000), b"KCH2")) is None
 
 
-def test_facts_that_unpack_to_too_much() -> None:
+def test_facts_that_decompress_beyond_the_limit_are_refused() -> None:
     assert unseal(KEY, signed(b"{}\n" + zlib.compress(b" " * 10**8), b"KCH2")) is None
 
 
@@ -83,25 +84,26 @@ FACTS = st.dictionaries(
 
 @settings(max_examples=50)
 @given(FACTS)
-def test_every_slice_fits_a_frame_and_together_they_tell_all(facts: dict[str, str]) -> None:
+def test_each_slice_fits_a_frame_and_together_they_hold_all_facts(facts: dict[str, str]) -> None:
     parts = slices(facts)
     assert [part[0] for part in parts] == ["", *(part[1] for part in parts[:-1])] and parts[-1][1] == END
     heard = {f"{number:032x}": 1 << 62 for number in range(6)}
     for first, end, inside in parts:
         assert all(first <= about(name) < end for name in inside)
-        longest = replace(SAID, cluster="c" * 32, node="n" * 63, network="production/frames", heard=heard, seq=1 << 62)
+        longest = replace(PAYLOAD, cluster="c" * 32, node="n" * 63, network="production/frames", heard=heard,
+                          seq=1 << 62)
         assert len(seal(KEY, replace(longest, facts=inside, first=first, end=end))) <= FRAME
-    told = {name: value for part in parts for name, value in part[2].items()}
-    assert told.keys() == facts.keys() and all(facts[name].startswith(value) for name, value in told.items())
+    sent = {name: value for part in parts for name, value in part[2].items()}
+    assert sent.keys() == facts.keys() and all(facts[name].startswith(value) for name, value in sent.items())
 
 
-def test_a_crowd_is_told_in_a_few_frames() -> None:
-    """500 VMs; and however well they pack, no slice is refused for what is in it."""
+def test_facts_of_500_guests_fit_into_a_few_frames() -> None:
+    """However well they compress, no slice holds more facts than the receiver accepts."""
     line = "Connected Primary/Secondary UpToDate/UpToDate r"
     facts = {f"{kind}/web{n}": value for n in range(500) for kind, value in (
         ("drbd", line), ("even", ""), ("local/running", ""), ("local/stopped", "no 3"), ("claim", ""))}
     parts = slices(facts)
     assert len(parts) < 20 and all(len(part[2]) <= MAX_FACTS for part in parts)
     for first, end, inside in parts:
-        said = replace(SAID, facts=inside, first=first, end=end)
-        assert unseal(KEY, seal(KEY, said)) == said
+        payload = replace(PAYLOAD, facts=inside, first=first, end=end)
+        assert unseal(KEY, seal(KEY, payload)) == payload

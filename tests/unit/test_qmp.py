@@ -27,8 +27,8 @@ LONG = 60.0  # seconds, which a busy machine needs for nothing here
 
 
 @contextmanager
-def talker(path: Path, talk: Callable[[socket.socket], object]) -> Iterator[str]:
-    """Something that listens where QEMU should."""
+def fake_qemu(path: Path, send: Callable[[socket.socket], object]) -> Iterator[str]:
+    """Listen where QEMU would, and pass the connection to `send`. Yields the socket's path."""
     listener = socket.socket(socket.AF_UNIX)
     listener.bind(str(path / "qmp"))
     listener.listen(1)
@@ -37,7 +37,7 @@ def talker(path: Path, talk: Callable[[socket.socket], object]) -> Iterator[str]
         with suppress(OSError):
             connection = listener.accept()[0]
             with connection:
-                talk(connection)
+                send(connection)
     thread = threading.Thread(target=serve)
     thread.start()
     try:
@@ -47,65 +47,65 @@ def talker(path: Path, talk: Callable[[socket.socket], object]) -> Iterator[str]
         thread.join()
 
 
-def refused(path: str) -> Failure:
-    """It ends in its time, and says that QEMU does not answer."""
+def assert_unavailable(path: str) -> Failure:
+    """The command fails within its timeout, and reports that QEMU does not answer."""
     begun = time.monotonic()
-    with pytest.raises(Failure, match="does not answer") as raised, Qmp(path, PATIENCE) as asked:
-        asked.execute("quit")
+    with pytest.raises(Failure, match="does not answer") as raised, Qmp(path, PATIENCE) as qmp:
+        qmp.execute("quit")
     assert raised.value.status == Exit.UNAVAILABLE
     assert time.monotonic() - begun < PATIENCE + 10 * slowness()
     return raised.value
 
 
-@pytest.mark.parametrize("said", [
+@pytest.mark.parametrize("answer", [
     b"", b"{", b"\n", b"\xff\xfe\n", b"[]\n", b"5\n", b'{"error": null}\n', b'{"error": []}\n', b'{"return": null}\n',
     b"[" * 100000 + b"\n",
-], ids=lambda said: repr(said[:20]))
-def test_what_is_no_answer(said: bytes, tmp_path: Path) -> None:
-    with talker(tmp_path, lambda client: client.sendall(GREETING + said)) as path:
-        refused(path)
+], ids=lambda answer: repr(answer[:20]))
+def test_malformed_answer_counts_as_no_answer(answer: bytes, tmp_path: Path) -> None:
+    with fake_qemu(tmp_path, lambda client: client.sendall(GREETING + answer)) as path:
+        assert_unavailable(path)
 
 
-def for_ever(data: bytes, pause: float = 0) -> Callable[[socket.socket], None]:
-    def talk(client: socket.socket) -> None:
+def endless(data: bytes, pause: float = 0) -> Callable[[socket.socket], None]:
+    def send(client: socket.socket) -> None:
         end = time.monotonic() + 2 * LONG
         while time.monotonic() < end:
             client.sendall(data)
             time.sleep(pause)
-    return talk
+    return send
 
 
 @pytest.mark.parametrize(("data", "pause"), [
     (b"x" * 65536, 0), (b"x", 0.05), (b'{"event": "RESET"}\n' * 1000, 0), (b'{"event": "RESET"}\n', 0.05),
 ], ids=["line", "slow line", "events", "slow events"])
-def test_what_has_no_end(data: bytes, pause: float, tmp_path: Path) -> None:
+def test_endless_output_is_cut_off_in_bounded_time_and_memory(data: bytes, pause: float, tmp_path: Path) -> None:
     tracemalloc.start()
     try:
-        with talker(tmp_path, for_ever(data, pause)) as path:
-            refused(path)
+        with fake_qemu(tmp_path, endless(data, pause)) as path:
+            assert_unavailable(path)
         assert tracemalloc.get_traced_memory()[1] < 10 * json_lines.MAX_BYTES
     finally:
         tracemalloc.stop()
 
 
 def is_read(client: socket.socket) -> bool:
-    """Has the other side everything that it was sent?"""
+    """Has the other side read everything that was sent?"""
     left = array.array("i", [0])
     fcntl.ioctl(client, termios.TIOCOUTQ, left)
     return not left[0]
 
 
-def test_answers_events_and_refusals(tmp_path: Path) -> None:
-    def talk(client: socket.socket) -> None:
+def test_answers_errors_and_events_are_kept_apart(tmp_path: Path) -> None:
+    def send(client: socket.socket) -> None:
         client.sendall(GREETING + DONE + b'{"event": "RESET"}\n{"return": {"status": "run')
         while not is_read(client):
             time.sleep(0.001)
         client.sendall(b'ning"}}\n{"error": {"desc": "no such command"}}\n{"event": "RESET"}\n')
-        while client.recv(65536):  # until it has enough
+        while client.recv(65536):  # until the client closes the connection
             pass
-    with talker(tmp_path, talk) as path, Qmp(path, LONG) as asked:
-        assert asked.execute("query-status") == {"status": "running"}
+    with fake_qemu(tmp_path, send) as path, Qmp(path, LONG) as qmp:
+        assert qmp.execute("query-status") == {"status": "running"}
         with pytest.raises(Failure, match="nothing: no such command") as raised:
-            asked.execute("nothing")
+            qmp.execute("nothing")
         assert raised.value.status == Exit.NO
-        assert asked.wait("RESET", 2, 0.2) and not asked.wait("RESET", 3, 0.1)
+        assert qmp.wait("RESET", 2, 0.2) and not qmp.wait("RESET", 3, 0.1)

@@ -26,8 +26,8 @@ class Guest:
         return {"vring-num": 1024}
 
 
-def test_no_queue_is_asked_for_that_another_program_serves() -> None:
-    """virtiofsd and its like stop a queue when they are asked how far it is."""
+def test_queues_that_another_program_serves_are_not_queried() -> None:
+    """virtiofsd and similar programs stop a queue when its state is queried."""
     guest: Any = Guest("disk", "net0", "share")
     assert too_long(guest)
     assert guest.asked == [("disk", 0)]

@@ -9,11 +9,11 @@ from kisscluster.cluster.decide.quorum import decide, what_if
 from tests.unit.facts import DEAD, ISOLATED, SILENT, node
 
 
-def supposed(text: str) -> str:
-    return decide(what_if(dict(word.split("=") for word in text.split(",") if word))).kind
+def decision_for(text: str) -> str:
+    return decide(what_if(dict(fact.split("=") for fact in text.split(",") if fact))).kind
 
 
-@pytest.mark.parametrize(("facts", "word"), [
+@pytest.mark.parametrize(("facts", "kind"), [
     ("", "home"),
     ("starting=yes", "hold"),
     ("starting=yes,maintenance=yes", "hold"),
@@ -39,38 +39,37 @@ def supposed(text: str) -> str:
     ("storage=down,ping=down", "home"),
     ("storage=down,standby=yes", "none"),
 ])
-def test_table(facts: str, word: str) -> None:
-    assert supposed(facts) == word
+def test_decision_follows_the_documented_table(facts: str, kind: str) -> None:
+    assert decision_for(facts) == kind
 
 
-def test_a_machine_whose_place_another_one_holds_starts_nothing() -> None:
-    """Nor does it switch the peer off."""
+def test_replaced_machine_neither_starts_guests_nor_fences() -> None:
     facts = node(DEAD._replace(member=False), fence=True, unreachable=True)
     found = decide(facts)
     assert (found.kind, found.alarm, found.quorum, found.fence) == ("hold", "duplicate:replaced", False, False)
     assert not (facts.dead or facts.silent_machine or facts._replace(proven=True).dead)
 
 
-@pytest.mark.parametrize(("mine", "peers", "word"), [
-    ("steady", "gone", "all"), ("new", "gone", "home"),                        # it may go again
+@pytest.mark.parametrize(("mine", "peers", "kind"), [
+    ("steady", "gone", "all"), ("new", "gone", "home"),                        # the new LAN may fail again
     ("gone", "steady", "none"), ("gone", "new", "hold"), ("gone", "lost", "hold"), ("gone", "", "hold"),
     ("gone", "gone", "home"),                                                  # nothing is gained by moving
-    ("lost", "steady", "hold"), ("lost", "lost", "hold"),                      # a moment's view
+    ("lost", "steady", "hold"), ("lost", "lost", "hold"),                      # it may return in a moment
     ("steady", "lost", "home"), ("steady", "new", "home"), ("steady", "", "home"), ("new", "steady", "home"),
 ])
-def test_lans(mine: str, peers: str, word: str) -> None:
-    assert decide(node(Links(lan=mine), peer={"lan": peers})).kind == word
+def test_guests_belong_on_the_node_with_a_steady_lan(mine: str, peers: str, kind: str) -> None:
+    assert decide(node(Links(lan=mine), peer={"lan": peers})).kind == kind
 
 
-@pytest.mark.parametrize(("peer", "word"), [
+@pytest.mark.parametrize(("peer", "kind"), [
     ({}, "none"), ({"lan": "new"}, "hold"), ({"lan": "lost"}, "hold"), ({"standby": True}, "home")])
-def test_lost_lan_is_left_at_once_if_a_steady_peer_reaches_the_switch(peer: dict[str, object], word: str) -> None:
-    assert decide(node(Links(lan="lost"), peer=peer, lost_alone=True)).kind == word
+def test_lost_lan_is_left_at_once_if_a_steady_peer_reaches_the_switch(peer: dict[str, object], kind: str) -> None:
+    assert decide(node(Links(lan="lost"), peer=peer, lost_alone=True)).kind == kind
 
 
 @pytest.mark.parametrize("asked", [{"standby": True}, {"leaving": True}])
-def test_what_somebody_asks_for_waits_for_nothing(asked: dict[str, bool]) -> None:
-    """That a LAN is gone may be a moment's view; that a person said so is not."""
+def test_standby_and_shutdown_take_effect_without_delay(asked: dict[str, bool]) -> None:
+    """A lost LAN may return in a moment, but an administrator's request is certain."""
     assert decide(node(peer=asked)).kind == "all"
     assert decide(node(Links(lan="new"), peer=asked)).kind == "home"
     assert decide(node(me=asked, peer={"lan": "new"})).kind == "none"
@@ -79,14 +78,14 @@ def test_what_somebody_asks_for_waits_for_nothing(asked: dict[str, bool]) -> Non
 
 
 @pytest.mark.parametrize("network", ["storage", "production"])
-def test_a_network_without_ip_is_told(network: str) -> None:
+def test_link_without_ip_raises_an_alarm_about_a_firewall(network: str) -> None:
     no_ip: dict[str, Any] = {f"{network}_ip": False}
     found = decide(node(Links(**no_ip)))
     assert found.kind == "home" and found.alarm and network in found.reason and "firewall" in found.reason
     assert "firewall" not in decide(node(Links(**{**no_ip, network: False}))).reason
 
 
-def test_alarm_and_fence() -> None:
+def test_dead_peer_is_fenced_only_by_a_node_with_quorum() -> None:
     assert decide(node(SILENT)).alarm
     assert decide(node(DEAD, fence=True)).fence
     given_up = decide(node(DEAD, fence=True, unreachable=True))
@@ -96,14 +95,14 @@ def test_alarm_and_fence() -> None:
     assert decide(node(stale="no heartbeat")).stale
 
 
-@pytest.mark.parametrize(("words", "named"), [({"ping": "yes"}, "ping=up"), ({"standby": "up"}, "standby=yes"),
+@pytest.mark.parametrize(("given", "named"), [({"ping": "yes"}, "ping=up"), ({"standby": "up"}, "standby=yes"),
                                               ({"colour": "yes"}, "colour")])
-def test_what_if_names_the_mistake(words: dict[str, str], named: str) -> None:
+def test_what_if_names_the_invalid_fact(given: dict[str, str], named: str) -> None:
     with pytest.raises(ValueError, match=named):
-        what_if(words)
+        what_if(given)
 
 
-def test_links_line_is_all_or_nothing() -> None:
+def test_links_line_is_parsed_completely_or_not_at_all() -> None:
     for links in (DEAD, ISOLATED, Links(lan="new", silence=12.5)):
         assert Links.parse(str(links)) == links
     assert Links.parse(str(DEAD).replace("lan=steady", "lan=well")) is None

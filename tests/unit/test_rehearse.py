@@ -16,7 +16,7 @@ from kisscluster.hypervisor.trial_start import missing_device, takes
     ("-serial unix:/run/x.sock", True), ("-serial file:/tmp/log", True),
     ("-device usb-host,hostbus=1,hostaddr=4", True),
 ])
-def test_what_it_takes(extra: str, taken: bool) -> None:
+def test_extra_options_that_claim_a_file_or_device_are_recognised(extra: str, taken: bool) -> None:
     assert takes(extra) is taken
 
 
@@ -24,7 +24,7 @@ def test_what_it_takes(extra: str, taken: bool) -> None:
     ("-device vfio-pci,host=01:00.0", ""), ("-device vfio-pci,host=0000:02:00.0", "/sys/bus/pci/devices/0000:02:00.0"),
     ("-mem-path /dev/hugepages -object rng-random,filename=/dev/hwrng", "/dev/hwrng"), ("-name a:b", ""),
 ])
-def test_a_device_that_is_taken_from_the_node_must_be_there(
+def test_missing_passed_through_device_is_named(
         extra: str, missing: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("KC_ROOT", str(tmp_path))
     for there in ("dev/hugepages", "sys/bus/pci/devices/0000:01:00.0"):

@@ -38,25 +38,26 @@ def settings(text: str) -> dict[str, Any]:
 
 
 def written(folder: Path, fence: str | None = None, before: str = "", **inventory: object) -> Config:
-    """What node1 understands of the file that an installation writes; `before`: the file that the pair had."""
+    """The file that an installation writes, as node1 loads it. `before`: the file that the pair had."""
     # as Ansible sets it
     environment = jinja2.Environment(trim_blocks=True, keep_trailing_newline=True, undefined=jinja2.ChainableUndefined)
     had = settings(before)
-    said = {"kisscluster_cluster": "demo", "kisscluster_ping": "192.0.2.1", "kisscluster_nodes": ["node1", "node2"],
-            "kisscluster_newest": "5", "kisscluster_current": had["settings"],
-            "kisscluster_current_fences": had["fences"], "kisscluster_current_power_ons": had["power_ons"], **inventory}
+    variables = {
+        "kisscluster_cluster": "demo", "kisscluster_ping": "192.0.2.1", "kisscluster_nodes": ["node1", "node2"],
+        "kisscluster_newest": "5", "kisscluster_current": had["settings"],
+        "kisscluster_current_fences": had["fences"], "kisscluster_current_power_ons": had["power_ons"], **inventory}
     derived = yaml.safe_load((ROLE / "vars/main.yml").read_text())
     role = yaml.safe_load((ROLE / "defaults/main.yml").read_text())
     role |= {key: derived[key] for key in ("kisscluster_fence_seconds", "kisscluster_machine")}
     for name, value in role.items():
         is_template = str(value).startswith("{{")
-        said.setdefault(name, environment.compile_expression(value[2:-2])(said) if is_template else value)
+        variables.setdefault(name, environment.compile_expression(value[2:-2])(variables) if is_template else value)
     fences = {} if fence is None else {"kisscluster_fence": fence}
     fences |= {key: str(value) for key, value in inventory.items() if key == "kisscluster_power_on"}
-    said["hostvars"] = {f"node{number}": {"kisscluster_production": f"192.0.2.1{number}", **fences,
+    variables["hostvars"] = {f"node{number}": {"kisscluster_production": f"192.0.2.1{number}", **fences,
                                           "kisscluster_storage": f"10.0.0.{number}"} for number in (1, 2)}
     template = environment.from_string((ROLE / "templates/kisscluster.conf.j2").read_text())
-    (folder / "kisscluster.conf").write_text(template.render(said))
+    (folder / "kisscluster.conf").write_text(template.render(variables))
     return load(str(folder / "kisscluster.conf"), mine="node1")
 
 
@@ -65,29 +66,30 @@ def written(folder: Path, fence: str | None = None, before: str = "", **inventor
     'a """b""" c\nd "e"', "ipmi # not a comment", "ipmi %(x)s $HOME",
 ])
 @pytest.mark.parametrize("timeout", [30, 0, 12.5, ""])
-def test_configuration(tmp_path: Path, fence: str, timeout: float | str) -> None:
+def test_fence_command_and_timeout_reach_the_configuration_unchanged(
+        tmp_path: Path, fence: str, timeout: float | str) -> None:
     found = written(tmp_path, fence, kisscluster_fence_seconds=timeout, kisscluster_machine="4" if timeout else "")
     assert (found.peer.fence, found.fence_timeout) == (fence, None if timeout == "" else timeout)
     assert found.hardware == (4 if timeout else 1) and not found.backup
 
 
-def test_where_the_backups_go(tmp_path: Path) -> None:
+def test_backup_settings_reach_the_configuration(tmp_path: Path) -> None:
     found = written(tmp_path, kisscluster_backup="nas:/srv/a, b", kisscluster_backup_at=["02:00", "14:00"])
     assert (found.backup, found.backup_at, found.backups) == ("nas:/srv/a, b", ("02:00", "14:00"), 14)
 
 
-def test_the_nodes_reach_each_other_on_the_port_that_ansible_uses(tmp_path: Path) -> None:
-    """And know the host key by the name that it is kept under."""
+def test_ssh_between_the_nodes_uses_the_port_that_ansible_uses(tmp_path: Path) -> None:
+    """The host key is looked up by the name under which it is stored."""
     tasks = yaml.safe_load((ROLE / "tasks/ssh.yml").read_text())
     text = next(task["ansible.builtin.copy"]["content"] for task in tasks if "ansible.builtin.copy" in task)
     template = jinja2.Environment(trim_blocks=True, autoescape=False).from_string(text)
-    said: dict[str, Any] = {"kisscluster_peer": "node2", "kisscluster_peer_addresses": ["192.0.2.12", "10.0.0.2"]}
-    for node2, told in ({"ansible_port": 2222}, {"port 2222", "hostkeyalias node2"}), ({}, {"port 22"}):
+    variables: dict[str, Any] = {"kisscluster_peer": "node2", "kisscluster_peer_addresses": ["192.0.2.12", "10.0.0.2"]}
+    for node2, expected in ({"ansible_port": 2222}, {"port 2222", "hostkeyalias node2"}), ({}, {"port 22"}):
         file = tmp_path / "config"
-        file.write_text(template.render(said | {"hostvars": {"node2": node2}}).replace("localuser root", ""))
+        file.write_text(template.render(variables | {"hostvars": {"node2": node2}}).replace("localuser root", ""))
         for host in ("node2", "10.0.0.2"):
             found = subprocess.run(["ssh", "-GF", file, host], capture_output=True, text=True, check=True).stdout
-            assert {line for line in found.splitlines() if line.startswith(("port ", "hostkeyalias "))} == told
+            assert {line for line in found.splitlines() if line.startswith(("port ", "hostkeyalias "))} == expected
 
 
 TYPED = """\
@@ -112,7 +114,7 @@ backup_keep = 8 weeks, 1 Year"""
 @pytest.mark.parametrize("fence", [
     'fence = "ipmi off"', "\tfence\t= ipmi -P secret#1 off  # the board", 'fence = """\n  a=1\n  [ -n $a ]"""',
     "fence = ipmi --user=''", """fence = "'a b' off\""""])
-def test_an_installation_keeps_what_was_typed(tmp_path: Path, lines: str, fence: str) -> None:
+def test_installation_keeps_settings_that_were_edited_by_hand(tmp_path: Path, lines: str, fence: str) -> None:
     """Also a missing line: without fence_timeout a fence command must succeed, and hardware is 1 without its line."""
     file = tmp_path / "kisscluster.conf"
     file.write_text(FILE.format(lines=lines, fence=fence))
@@ -123,7 +125,7 @@ def test_an_installation_keeps_what_was_typed(tmp_path: Path, lines: str, fence:
     assert file.read_text() == first, "a second run changes nothing"
 
 
-def test_the_inventory_overrides_what_was_typed(tmp_path: Path) -> None:
+def test_inventory_overrides_settings_that_were_edited_by_hand(tmp_path: Path) -> None:
     """Also with a value that is the default."""
     before = FILE.format(lines=TYPED, fence="fence = ipmi off")
     found = written(tmp_path, "", before, kisscluster_backups=14, kisscluster_settle=30, kisscluster_backup=False)
@@ -190,12 +192,12 @@ def test_power_on_is_written_kept_and_removed(tmp_path: Path) -> None:
     ("backups = 30\nbackups = 3", "", "line 4: key backups: expected it only once"),
     ("", "backup = /srv/backup", r"line 8: key backup: .* above \[nodes\]"),
 ])
-def test_a_line_that_would_be_lost_is_refused(lines: str, fence: str, why: str) -> None:
+def test_line_that_a_rewrite_would_lose_is_refused(lines: str, fence: str, why: str) -> None:
     with pytest.raises(ValueError, match=why):
         settings(FILE.format(lines=lines, fence=fence))
 
 
-def test_the_secret_is_written_as_the_heartbeat_takes_it(tmp_path: Path) -> None:
+def test_secret_gets_a_mode_that_kc_heartbeat_accepts(tmp_path: Path) -> None:
     tasks = yaml.safe_load((ROOT / "ansible/roles/kisscluster/tasks/configure.yml").read_text())
     [copy] = [task["ansible.builtin.copy"] for task in tasks if task["name"] == "Install the secret on both nodes"]
     (tmp_path / "secret").write_text("0" * 64)

@@ -8,15 +8,15 @@ from typing import Any
 
 import pytest
 
-from tests.lint.project import text
+from tests.lint.project import ROOT
 
 yaml: Any = pytest.importorskip("yaml")
 
 
-def test_the_installation_gives_root_a_default_key() -> None:
-    """And keeps one that exists."""
+def test_installation_gives_root_a_default_ssh_key_and_keeps_an_existing_one() -> None:
+    """ssh-copy-id in docs/backup.md needs one."""
     made = {}
-    for task in yaml.safe_load(text("ansible/roles/kisscluster/tasks/ssh.yml")):
+    for task in yaml.safe_load((ROOT / "ansible/roles/kisscluster/tasks/ssh.yml").read_text()):
         words = shlex.split(task.get("ansible.builtin.command", ""))
         if words[:1] == ["ssh-keygen"]:
             made[words[words.index("-f") + 1]] = task["args"]["creates"]

@@ -25,31 +25,32 @@ PEER_FAILED = "Connected Secondary/Secondary UpToDate/Diskless r"
 BROKEN = Links(storage=False, production=False, trace=False, unbroken=False)
 
 
-@pytest.mark.parametrize(("where", "what", "yes"), [
+@pytest.mark.parametrize(("facts", "guest", "expected"), [
     (node(f.DEAD), vm(f.APART, even=True), True),
     (node(f.DEAD), vm(f.APART), False),                                   # storage cut, later the peer dies
     (node(BROKEN), vm(f.APART, even=True), False),                        # woke up beside a peer that died
     (node(f.SILENT), vm(f.APART, even=True), False),                      # only its heartbeat is dead
-    (node(f.ISOLATED), vm(f.APART, even=True), False),                    # it is I who is cut off
-    (node(f.DEAD, fence=True), vm(f.APART, even=True), False),            # a fence command must say so first
+    (node(f.ISOLATED), vm(f.APART, even=True), False),                    # this node is the isolated one
+    (node(f.DEAD, fence=True), vm(f.APART, even=True), False),            # the fence command must succeed first
     (node(f.DEAD, fence=True, proven=True), vm(f.APART, even=True), True),
     (node(f.DEAD, fence=True, unreachable=True), vm(f.APART, even=True), True),  # a board that died with its machine
     (node(f.SILENT, fence=True, unreachable=True), vm(f.APART, even=True), False),
-    (node(f.DEAD), vm(f.APART, even=True, yields=True), False),           # I gave my word
+    (node(f.DEAD), vm(f.APART, even=True, yields=True), False),           # this node has yielded
     (node(), vm(f.APART, copy(yields=True)), True),
     (node(), vm(f.APART, copy(yields=True), yields=True), False),
-    (node(f.DEAD), vm(f.APART, copy(yields=True)), False),                # a dead peer's word is no word
+    (node(f.DEAD), vm(f.APART, copy(yields=True)), False),                # a dead peer's `yields` does not count
     (node(), vm(f.APART, even=True), False),
     (node(f.ISOLATED), vm(f.APART, ahead=True), True),                    # the last survivor, rebooted
     (node(stale="no heartbeat"), vm(f.APART, ahead=True), False),
     (node(Links(starting=True)), vm(f.APART, ahead=True), False),
     (node(f.DEAD._replace(member=False)), vm(f.APART, ahead=True), False),     # a copy, or the old machine
 ])
-def test_alone(where: NodeFacts, what: VmFacts, yes: bool) -> None:
-    assert may_go_alone(where, what) is yes
+def test_node_continues_alone_only_if_the_peer_cannot_have_newer_data(
+        facts: NodeFacts, guest: VmFacts, expected: bool) -> None:
+    assert may_go_alone(facts, guest) is expected
 
 
-@pytest.mark.parametrize(("where", "what", "yes"), [
+@pytest.mark.parametrize(("facts", "guest", "expected"), [
     (node(), vm(f.PRIMARY), True),
     (node(peer={"lan": "gone"}), vm(f.PRIMARY), False),
     (node(me={"config": "a"}, peer={"config": "b"}), vm(f.PRIMARY), False),
@@ -57,17 +58,17 @@ def test_alone(where: NodeFacts, what: VmFacts, yes: bool) -> None:
     (node(), vm(f.ALONE), False),
     (node(), vm("SyncSource Primary/Secondary UpToDate/Inconsistent r"), False),
 ])
-def test_give_up(where: NodeFacts, what: VmFacts, yes: bool) -> None:
-    assert may_give_up(where, what) is yes
+def test_guest_is_given_up_only_if_the_peer_can_take_it(facts: NodeFacts, guest: VmFacts, expected: bool) -> None:
+    assert may_give_up(facts, guest) is expected
 
 
-@pytest.mark.parametrize(("word", "what", "yes"), [
+@pytest.mark.parametrize(("kind", "guest", "expected"), [
     ("all", vm(at_home=False), True), ("none", vm(), False), ("hold", vm(), False),
     ("home", vm(), True), ("home", vm(at_home=False), False),
     ("home", vm(f.APART, copy(ahead=True)), False), ("home", vm(f.APART, ahead=True, at_home=False), True),
     ("home", vm(f.APART, copy(ahead=True), ahead=True), True),
     ("home", vm(None), True), ("home", vm(None, copy(ahead=True)), False),
-    # connected: the good copy, whatever the marks of yesterday say ("The good copy first")
+    # connected: the good copy wins, whatever old markers there are ("The good copy first")
     ("home", vm("SyncTarget Secondary/Secondary Inconsistent/UpToDate r"), False),
     ("home", vm("SyncSource Secondary/Secondary UpToDate/Inconsistent r", at_home=False), True),
     ("home", vm(PEER_FAILED, at_home=False), True), ("home", vm(FAILED), False),
@@ -76,21 +77,21 @@ def test_give_up(where: NodeFacts, what: VmFacts, yes: bool) -> None:
     ("all", vm("SyncTarget Secondary/Secondary Inconsistent/UpToDate r"), True),
     ("none", vm(PEER_FAILED), False), ("hold", vm(PEER_FAILED), False),
 ])
-def test_belongs(word: str, what: VmFacts, yes: bool) -> None:
-    assert belongs_here(word, node(), what) is yes
+def test_guest_belongs_where_the_decision_and_the_good_copy_put_it(kind: str, guest: VmFacts, expected: bool) -> None:
+    assert belongs_here(kind, node(), guest) is expected
 
 
-@pytest.mark.parametrize(("where", "yes"), [
+@pytest.mark.parametrize(("facts", "expected"), [
     (node(peer={"lan": "gone"}), True), (node(peer={"standby": True}), True),
     (node(peer={"lan": "lost"}), False), (node(peer={"lan": ""}), False),
     (node(f.NO_LAN, peer={"lan": "gone"}), False), (node(f.SILENT, peer={"lan": "gone"}), False),
 ])
-def test_who_runs_nowhere_does_not_wait_for_a_steady_lan(where: NodeFacts, yes: bool) -> None:
-    assert belongs_here("home", where, vm(at_home=False)) is yes
-    assert not belongs_here("none", where, vm(at_home=False))
+def test_guest_that_runs_nowhere_starts_here_if_its_home_node_cannot_run_it(facts: NodeFacts, expected: bool) -> None:
+    assert belongs_here("home", facts, vm(at_home=False)) is expected
+    assert not belongs_here("none", facts, vm(at_home=False))
 
 
-@pytest.mark.parametrize(("what", "yes"), [
+@pytest.mark.parametrize(("guest", "expected"), [
     (vm(f.ALONE, running=True, ahead=True), False),  # a planned reboot of the peer: it runs on here
     (vm(f.ALONE.removesuffix("r") + "s", running=True), True),
     (vm(f.APART, even=True), True), (vm(None, even=True), True), (vm(f.APART, running=True, even=True), True),
@@ -100,12 +101,13 @@ def test_who_runs_nowhere_does_not_wait_for_a_steady_lan(where: NodeFacts, yes: 
     (vm(f.APART, even=True, stopped=True), False), (vm(f.APART, even=True, off=True), False),
     (vm(f.APART, even=True, failed=True), False),
 ])
-def test_who_waits_for_a_proof(what: VmFacts, yes: bool) -> None:
-    assert waits_for_proof(node(f.DEAD), what) is yes
-    assert waits_for_proof(node(f.DEAD._replace(unbroken=False)), what) is (yes and (what.frozen or what.me.ahead))
+def test_only_a_guest_that_could_continue_waits_for_fencing(guest: VmFacts, expected: bool) -> None:
+    assert waits_for_proof(node(f.DEAD), guest) is expected
+    needs_no_even = guest.frozen or guest.me.ahead
+    assert waits_for_proof(node(f.DEAD._replace(unbroken=False)), guest) is (expected and needs_no_even)
 
 
-@pytest.mark.parametrize(("where", "what", "word"), [
+@pytest.mark.parametrize(("facts", "guest", "kind"), [
     (node(), vm(f.PRIMARY), promote.DONE),
     (node(), vm(), promote.GO),
     (node(), vm(f.PEER_PRIMARY), promote.REFUSE),
@@ -124,25 +126,25 @@ def test_who_waits_for_a_proof(what: VmFacts, yes: bool) -> None:
     (node(), vm(f.APART, copy(f.ALONE, ahead=True), ahead=True), promote.REFUSE),
     # beside a failed disk the kernel compares nothing: a copy of last week is UpToDate there
     (node(), vm(PEER_FAILED, copy(FAILED, ahead=True)), promote.WAIT),
-    (node(), vm(PEER_FAILED), promote.WAIT),                               # is it? it has not said yet
+    (node(), vm(PEER_FAILED), promote.WAIT),  # the peer has not reported yet whether it is ahead
     (node(), vm(PEER_FAILED, copy(FAILED)), promote.GO),                   # it failed while both were the same
     (node(), vm(PEER_FAILED, copy(FAILED, ahead=True), ahead=True), promote.GO),
     (node(), vm(FAILED, copy(PEER_FAILED), ahead=True), promote.WAIT),
     (node(), vm(FAILED, copy(PEER_FAILED, ahead=True)), promote.GO),
 ])
-def test_promotion(where: NodeFacts, what: VmFacts, word: str) -> None:
-    assert verdict(where, what).kind == word
+def test_promotion_verdict_follows_the_state_of_both_copies(facts: NodeFacts, guest: VmFacts, kind: str) -> None:
+    assert verdict(facts, guest).kind == kind
 
 
-@pytest.mark.parametrize(("where", "what", "promoting", "code"), [
+@pytest.mark.parametrize(("facts", "guest", "promoting", "code"), [
     (node(), vm(f.FROZEN, copy(yields=True)), False, 4),
     (node(f.DEAD), vm(f.FROZEN, even=True), False, 5),
     (node(f.DEAD, fence=True, proven=True), vm(f.FROZEN, even=True), False, 7),
     (node(), vm(f.FROZEN), False, fence_peer.WAIT),
     (node(f.ISOLATED), vm(f.FROZEN, even=True), False, fence_peer.WAIT),
     (node(), vm(f.FROZEN, copy(ahead=True)), False, fence_peer.RESET),
-    (node()._replace(stale="silent"), vm(f.FROZEN, copy(ahead=True)), False, fence_peer.WAIT),  # an old word
-    (node(f.ISOLATED), vm(f.FROZEN, copy(ahead=True)), False, fence_peer.WAIT),      # its last word: it must speak
+    (node()._replace(stale="silent"), vm(f.FROZEN, copy(ahead=True)), False, fence_peer.WAIT),  # a stale report
+    (node(f.ISOLATED), vm(f.FROZEN, copy(ahead=True)), False, fence_peer.WAIT),      # the peer must be heard now
     (node(), vm(f.FROZEN, copy(ahead=True), ahead=True), False, 5),
     (node(), vm(f.ALONE), False, fence_peer.OVER),
     (node(), vm(f.PRIMARY), False, fence_peer.OVER),
@@ -153,26 +155,27 @@ def test_promotion(where: NodeFacts, what: VmFacts, word: str) -> None:
     (node(f.DEAD), vm(f.CONSISTENT, ahead=True), True, 4),
     (node(f.DEAD, fence=True, proven=True), vm(f.CONSISTENT, ahead=True), True, 4),   # never 7 for Consistent
 ])
-def test_fence_peer(where: NodeFacts, what: VmFacts, promoting: bool, code: int) -> None:
-    assert answer(where, what, promoting) == code
+def test_exit_code_for_drbd_follows_the_state_of_both_copies(
+        facts: NodeFacts, guest: VmFacts, promoting: bool, code: int) -> None:
+    assert answer(facts, guest, promoting) == code
 
 
-def test_never_six() -> None:
-    """6 would spoil our copy when the peer's may be lost next."""
-    for where in (node(), node(f.DEAD), node(f.ISOLATED), node(f.SILENT)):
+def test_exit_code_is_never_6() -> None:
+    """6 would outdate this copy, and the peer's may be lost next."""
+    for facts in (node(), node(f.DEAD), node(f.ISOLATED), node(f.SILENT)):
         for mine in (f.FROZEN, f.APART, f.CONSISTENT, f.OUTDATED):
             for peer in (copy(), copy(f.PRIMARY, ahead=True), copy(yields=True)):
                 for promoting in (True, False):
-                    assert answer(where, vm(mine, peer), promoting) != 6
+                    assert answer(facts, vm(mine, peer), promoting) != 6
 
 
-def test_overtaken_needs_a_living_peer() -> None:
+def test_node_counts_as_overtaken_only_by_a_living_peer() -> None:
     assert overtaken(node(), vm(f.FROZEN, copy(ahead=True)))
     assert not overtaken(node(f.DEAD), vm(f.FROZEN, copy(ahead=True)))
     assert not overtaken(node(), vm(f.FROZEN, copy(ahead=True), ahead=True))
 
 
-@pytest.mark.parametrize(("where", "what", "yes"), [
+@pytest.mark.parametrize(("facts", "guest", "expected"), [
     (node(), vm(f.PEER_PRIMARY), True),
     (node(), vm(f.PEER_PRIMARY, ahead=True), False),                          # both would stay ahead, and apart
     (node(), vm(f.PRIMARY), False),
@@ -182,32 +185,34 @@ def test_overtaken_needs_a_living_peer() -> None:
     (node(peer={"leaving": True}), vm(f.PEER_PRIMARY), False),
     (node(f.DEAD, stale="no heartbeat"), vm(f.PEER_PRIMARY), False),
 ])
-def test_part_before_a_shutdown(where: NodeFacts, what: VmFacts, yes: bool) -> None:
-    assert leaves_behind(where, what) is yes
+def test_shutdown_disconnects_only_in_sync_disks_that_the_peer_uses(
+        facts: NodeFacts, guest: VmFacts, expected: bool) -> None:
+    assert leaves_behind(facts, guest) is expected
 
 
-@pytest.mark.parametrize(("where", "what", "only"), [
+@pytest.mark.parametrize(("facts", "guest", "only"), [
     (node(), vm(f.ALONE), True),
     (node(), vm(f.PRIMARY, copy(f.PEER_PRIMARY, even=True)), False),
-    (node(peer={"leaving": True}), vm(f.PRIMARY, copy(f.PEER_PRIMARY, even=True)), False),   # it could still go on
+    (node(peer={"leaving": True}), vm(f.PRIMARY, copy(f.PEER_PRIMARY, even=True)), False),   # it could still continue
     (node(peer={"leaving": True}), vm(f.PRIMARY, copy(f.PEER_PRIMARY)), True),
-    (node(peer={"leaving": True}), vm(f.PRIMARY), False),                                    # it has not spoken since
+    (node(peer={"leaving": True}), vm(f.PRIMARY), False),                                    # it has not reported since
     (node(peer={"leaving": True}), vm(f.EVEN, copy(f.EVEN)), False),
     (node(f.DEAD, peer={"leaving": True}), vm(f.PRIMARY, copy(f.PEER_PRIMARY)), False),
     (node(), vm(None), False),
 ])
-def test_only_copy(where: NodeFacts, what: VmFacts, only: bool) -> None:
-    """The mark stands before the peer, which shuts down, takes its copy away."""
-    assert only_copy(where, what) is only
+def test_copy_counts_as_the_only_one_before_a_leaving_peer_disconnects(
+        facts: NodeFacts, guest: VmFacts, only: bool) -> None:
+    """The marker must be written before the peer takes its copy away."""
+    assert only_copy(facts, guest) is only
     if only:
-        assert not is_mirrored(where, what)
+        assert not is_mirrored(facts, guest)
 
 
-@pytest.mark.parametrize(("what", "yes"), [
+@pytest.mark.parametrize(("guest", "expected"), [
     (vm(f.APART, copy(ahead=True), ahead=True), True),
     (vm(f.APART, copy(), ahead=True), False),        # the newest copy
-    (vm(f.ALONE, copy(ahead=True), ahead=True), False),  # it writes: both went on
+    (vm(f.ALONE, copy(ahead=True), ahead=True), False),  # it writes: both have continued
     (vm(f.EVEN, copy(ahead=True), ahead=True), False), (vm(None, copy(ahead=True), ahead=True), False),
 ])
-def test_a_mark_is_doubted_where_the_peer_went_on(what: VmFacts, yes: bool) -> None:
-    assert both_ahead(what) is yes
+def test_ahead_is_doubted_if_the_peer_is_ahead_too(guest: VmFacts, expected: bool) -> None:
+    assert both_ahead(guest) is expected

@@ -32,8 +32,10 @@ def test_it(number):
     ("container", "", 1, True, "0 passed, 1 failed"),
     ("unit", "true", 1, True, "0 passed, 1 failed"),
 ])
-def test_a_failed_test(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], folder: str,
-                       ci: str, count: int, heals: bool, last: str) -> None:
+def test_only_a_few_laboratory_tests_are_repeated_and_only_in_ci(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], folder: str,
+    ci: str, count: int, heals: bool, last: str
+) -> None:
     (tmp_path / "tests" / folder).mkdir(parents=True)
     shutil.copy(part.ROOT / "tests/conftest.py", tmp_path / "tests")
     (tmp_path / "tests" / folder / "test_it.py").write_text(TESTS.format(count=count, heals=heals))

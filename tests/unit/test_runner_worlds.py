@@ -78,7 +78,7 @@ def checkout(tmp_path: Path) -> Checkout:
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL], ids=lambda number: number.name)
-def test_it_continues_after_a_signal(checkout: Checkout, number: int) -> None:
+def test_run_continues_after_a_signal_and_leaves_no_process(checkout: Checkout, number: int) -> None:
     checkout.add("tests/container/test_it.py", "a", "b", "c [::] d")
     checkout.write("build/b.hangs", "")
     runner = checkout.start()
@@ -95,7 +95,7 @@ def test_it_continues_after_a_signal(checkout: Checkout, number: int) -> None:
     assert checkout.output.startswith("1 of 3 tests have passed")
 
 
-def test_a_test_is_repeated_until_it_passes_with_these_sources(checkout: Checkout) -> None:
+def test_only_failed_tests_are_repeated_until_the_sources_change(checkout: Checkout) -> None:
     checkout.add("tests/container/test_it.py", "a", "b")
     checkout.write("build/a.fails", "")
     assert checkout.run(expect=1) == ["a", "b"]

@@ -40,7 +40,7 @@ backup: /etc
 """
 
 
-def test_the_keys_that_kc_backup_writes() -> None:
+def test_keys_that_kc_backup_writes_are_restored() -> None:
     saved = read("mail.yml", "mail", TEXT)
     assert saved.when == "2026-11-30 02:00:00 +0100" and saved.identity == "4dea22b3-1d52-48f3-a516-782e98ab3fa0"
     assert saved.sizes == (20 * GIB, GIB // 2) and saved.planned.keys() == {0, 1, 100} and not saved.refused
@@ -60,14 +60,14 @@ def test_a_guest_from_vmware_keeps_its_hardware(slots: str) -> None:
     assert re.sub("[][]", "", lines[2]).replace(":", " =") in as_conf(saved, "node1").replace('"', "")
 
 
-def test_what_names_something_of_this_node() -> None:
+def test_keys_that_name_files_or_guests_of_this_node_become_comments() -> None:
     saved = read("mail.yml", "mail", TEXT + OTHERS)
     assert saved.refused.keys() == {"extra", "was", "pool", "iso", "backup"}
     assert saved.values() == read("mail.yml", "mail", TEXT).values()
     assert "extra" not in as_conf(saved, "node1") and "was" not in as_conf(saved, "node1")
     made = definition(saved, "a\nwas: web1", "node1", ["node1", "node2"], False)
-    told = [line for line in made.splitlines() if any(key in line for key in ("extra", "was", "pool", "iso", "backup"))]
-    assert len(told) == 7 and all(line.startswith("#") for line in told)
+    mentions = [line for line in made.splitlines() if any(key in line for key in saved.refused)]
+    assert len(mentions) == 7 and all(line.startswith("#") for line in mentions)
 
 
 @pytest.mark.parametrize(("line", "taken"), [
@@ -75,7 +75,7 @@ def test_what_names_something_of_this_node() -> None:
     ("vnc: ':1'", False), ("vnc: 0.0.0.0:7", False), ("vnc: '[::]:7'", False), ("vnc: 192.0.2.1:7", False),
     ("vnc: 127.0.0.1:1,websocket=on", False), ("vnc: unix:/etc/x", False), ("vnc: unix:5", False),
 ])
-def test_only_a_local_display_without_options(line: str, taken: bool) -> None:
+def test_vnc_is_kept_only_for_a_local_display_without_options(line: str, taken: bool) -> None:
     saved = read("mail.yml", "mail", f"{line}\ndisks: [1M]")
     assert ("vnc" not in saved.refused) == taken
     assert saved.values()["vnc"] == (line[5:].strip("'") if taken else "socket")
@@ -85,7 +85,7 @@ def test_only_a_local_display_without_options(line: str, taken: bool) -> None:
     "disks: [20G, 512M]", "disks: [ 20 GB,512MiB ]", 'disks: ["20G", \'512M\']', "disks:\n- 20G  # the system\n- 512M",
     "disks:\n  - 20G\n\n  - 512M\n", "disks: [20G,\n  512M]\r\n", "disks: [20G,\n512M\n]",
 ])
-def test_the_sizes_however_they_are_written(written: str) -> None:
+def test_disk_sizes_are_read_in_any_yaml_layout(written: str) -> None:
     assert read("mail.yml", "mail", f"memory: 16\n{written}\ncpus: 1").sizes == (20 * GIB, GIB // 2)
 
 
@@ -98,9 +98,10 @@ def test_the_sizes_however_they_are_written(written: str) -> None:
     ('memory: "16\\nextra = -S"', "key memory, value '16 extra = -S': expected MiB"),
     ("mac: ['a, b']", "key mac"), ("memory: 16\nmemory: 17", "key memory: expected it once"),
 ])
-def test_a_mistake_is_named(line: str, why: str) -> None:
+def test_invalid_value_is_refused_with_its_key(line: str, why: str) -> None:
+    text = line if "disks" in line else f"{line}\ndisks: [1M]"
     with pytest.raises(Failure) as found:
-        read("mail.yml", "mail", line + "\ndisks: [1M]" * ("disks" not in line)).values()
+        read("mail.yml", "mail", text).values()
     assert found.value.status == Exit.CONFIG and str(found.value).startswith("mail.yml: ") and why in str(found.value)
 
 
@@ -111,8 +112,8 @@ PIECES = ["extra", "was", "pool", "iso", "import", "vnc", "node", "identity", "b
 
 @settings(derandomize=True, max_examples=300)
 @given(st.lists(st.tuples(st.sampled_from(PIECES[:9]), st.lists(st.sampled_from(PIECES), max_size=6)), max_size=3))
-def test_no_text_brings_in_another_key(lines: list[tuple[str, list[str]]]) -> None:
-    """Whatever is written, Ansible reads only known keys in what is made of it, and none names a path."""
+def test_no_text_can_inject_another_key(lines: list[tuple[str, list[str]]]) -> None:
+    """Whatever the backup holds, Ansible finds only known keys in the result, and none names a path."""
     text = "disks: [1M]\nmemory: 16\n" + "".join(f"{key}: {''.join(value)}\n" for key, value in lines)
     try:
         made = definition(read("mail.yml", "mail", text), text, "node1", ["node1", "node2"], False)

@@ -16,7 +16,7 @@ from tests.lab.standin.model import Options
 
 
 def calls_for_a_write(folder: Path, resources: int) -> int:
-    """Calls of Python functions: a busy machine needs as many."""
+    """The number of Python calls for one write. Unlike time, it does not depend on the machine's load."""
     counted = 0
 
     def count(_frame: object, event: str, _argument: object) -> None:
@@ -43,7 +43,7 @@ def calls_for_a_write(folder: Path, resources: int) -> int:
 
 def test_a_write_costs_the_same_however_many_resources_there_are(
         tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Or the laboratory makes the product look slow where there are many guests."""
+    """Otherwise the laboratory would make the product look slow with many guests."""
     monkeypatch.setattr(daemon, "FileSystem", lambda *_: None)
     monkeypatch.setattr(daemon, "PROC", tmp_path / "proc")
     monkeypatch.setattr(daemon, "BY_RES", tmp_path / "by-res")

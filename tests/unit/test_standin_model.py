@@ -26,7 +26,7 @@ GOOD = {"current": 0x100, "consistent": True, "up_to_date": True}
 
 
 class World:
-    """Two nodes and a wire: what they say to each other arrives at once, or not at all."""
+    """Two nodes and a link. Their messages arrive at once, or not at all."""
 
     def __init__(self, options: Options = STONITH, **meta: object) -> None:
         identifiers: Iterator[int] = count(0x1000, 2)
@@ -61,7 +61,7 @@ class World:
                 target.overwritten(source.meta.bitmap)
 
     def half_connect(self, node: int) -> None:
-        """Both say hello, the answer comes too late for one of them."""
+        """Both send their greeting, but the answer comes too late for one of them."""
         self.nodes[node].meet(self.nodes[1 - node].hello())
         self.nodes[node].lost()
 
@@ -102,7 +102,7 @@ def world() -> World:
     return world
 
 
-def test_connected(world: World) -> None:
+def test_two_good_copies_connect_as_secondaries(world: World) -> None:
     assert world.show() == ["Connected ro:Secondary/Secondary ds:UpToDate/UpToDate r"] * 2
 
 
@@ -112,7 +112,7 @@ def test_second_primary_is_refused(world: World) -> None:
     assert world.promote(1) == 11
 
 
-def test_two_primaries_when_allowed() -> None:
+def test_two_primaries_are_possible_when_allowed() -> None:
     world = World(Options(two_primaries=True))
     world.connect()
     assert [world.promote(0), world.promote(1)] == [0, 0]
@@ -123,14 +123,14 @@ def test_outdate_while_connected_does_nothing(world: World) -> None:
     assert world.nodes[1].disk is Disk.UPTODATE
 
 
-def test_outdate(world: World) -> None:
+def test_outdated_copy_cannot_be_promoted(world: World) -> None:
     world.lose()
     world.nodes[1].outdate()
     assert world.nodes[1].disk is Disk.OUTDATED
     assert world.promote(1, code=5) == 17
 
 
-def test_outdate_refused_by_a_primary(world: World) -> None:
+def test_primary_refuses_to_be_outdated(world: World) -> None:
     world.promote(0)
     world.lose()
     with pytest.raises(Refused) as refused:
@@ -138,7 +138,7 @@ def test_outdate_refused_by_a_primary(world: World) -> None:
     assert refused.value.code == 17
 
 
-def test_outdate_of_an_inconsistent_copy() -> None:
+def test_inconsistent_copy_refuses_to_be_outdated() -> None:
     with pytest.raises(Refused) as refused:
         World(consistent=False).nodes[0].outdate()
     assert refused.value.code == 5
@@ -153,7 +153,7 @@ def test_primary_freezes_when_its_peer_is_lost(world: World) -> None:
 
 
 @pytest.mark.parametrize(("code", "peer"), [(3, "Inconsistent"), (4, "Outdated"), (5, "Outdated"), (7, "Outdated")])
-def test_handler_releases(world: World, code: int, peer: str) -> None:
+def test_handler_codes_3_4_5_and_7_unfreeze_the_primary(world: World, code: int, peer: str) -> None:
     world.promote(0)
     world.lose()
     before = world.nodes[0].meta.current
@@ -163,14 +163,14 @@ def test_handler_releases(world: World, code: int, peer: str) -> None:
 
 
 @pytest.mark.parametrize("code", [0, 1, 2, 6, 20])
-def test_handler_that_does_not_release(world: World, code: int) -> None:
+def test_other_handler_codes_leave_the_primary_frozen(world: World, code: int) -> None:
     world.promote(0)
     world.lose()
     world.nodes[0].fence_answered(code, world.nodes[0].epoch)
     assert world.nodes[0].frozen
 
 
-def test_late_answer_is_ignored(world: World) -> None:
+def test_handler_answer_after_a_reconnection_is_ignored(world: World) -> None:
     world.promote(0)
     world.lose()
     epoch = world.nodes[0].epoch
@@ -192,7 +192,8 @@ def test_disconnect_and_connect_call_the_handler_again(world: World) -> None:
 @pytest.mark.parametrize(("code", "status", "disk"), [
     (3, 0, Disk.UPTODATE), (4, 0, Disk.UPTODATE), (5, 0, Disk.UPTODATE), (7, 0, Disk.UPTODATE),
     (6, 17, Disk.OUTDATED), (1, 11, Disk.UPTODATE), (0, 11, Disk.UPTODATE)])
-def test_promotion_of_an_uptodate_copy(world: World, code: int, status: int, disk: Disk) -> None:
+def test_promotion_of_an_uptodate_copy_depends_on_the_handlers_code(
+        world: World, code: int, status: int, disk: Disk) -> None:
     world.lose()
     assert world.promote(1, code) == status
     assert world.nodes[1].disk is disk
@@ -201,13 +202,14 @@ def test_promotion_of_an_uptodate_copy(world: World, code: int, status: int, dis
 @pytest.mark.parametrize(("code", "status", "disk"), [
     (3, 0, Disk.UPTODATE), (4, 0, Disk.UPTODATE), (7, 0, Disk.UPTODATE), (5, 17, Disk.CONSISTENT),
     (6, 17, Disk.OUTDATED), (1, 17, Disk.CONSISTENT)])
-def test_promotion_of_a_consistent_copy(world: World, code: int, status: int, disk: Disk) -> None:
+def test_promotion_of_a_consistent_copy_depends_on_the_handlers_code(
+        world: World, code: int, status: int, disk: Disk) -> None:
     assert world.reboot(1).disk is Disk.CONSISTENT
     assert world.promote(1, code) == status
     assert world.nodes[1].disk is disk
 
 
-def test_promotion_without_a_handler() -> None:
+def test_promotion_succeeds_without_a_fence_handler() -> None:
     world = World(Options())
     assert world.nodes[0].disk is Disk.UPTODATE
     assert world.promote(0) == 0
@@ -234,7 +236,7 @@ def test_handler_is_called_up_to_four_times(world: World) -> None:
     assert calls == 4
 
 
-def test_first_try_after_a_crash_answers_11(world: World) -> None:
+def test_first_promotion_after_the_primarys_crash_exits_with_11(world: World) -> None:
     """The tries are used up by the wait for the dead Primary; the next call finds the peer fenced."""
     world.promote(0)
     survivor = world.nodes[1]
@@ -258,8 +260,8 @@ def test_peer_outdated_survives_a_reboot(world: World) -> None:
     assert world.promote(0, code=1) == 0
 
 
-def test_overtaken_primary(world: World) -> None:
-    """Paused, overtaken, resumed: refused, no split brain, and the promoted one forgets whom it outdated."""
+def test_overtaken_primary_stays_frozen_and_is_resynced_after_a_reboot(world: World) -> None:
+    """There is no split brain, and the promoted node forgets that it has outdated its peer."""
     world.promote(0)
     world.nodes[1].lost()
     assert world.promote(1, code=5) == 0
@@ -278,7 +280,7 @@ def test_overtaken_primary(world: World) -> None:
                             "Connected ro:Primary/Secondary ds:UpToDate/UpToDate r"]
 
 
-def test_resync_direction_and_handlers(world: World) -> None:
+def test_resync_runs_from_the_newer_copy_and_calls_the_handlers(world: World) -> None:
     world.promote(0)
     world.lose()
     world.nodes[0].fence_answered(4, world.nodes[0].epoch)
@@ -292,7 +294,7 @@ def test_resync_direction_and_handlers(world: World) -> None:
     assert world.show()[0] == "Connected ro:Primary/Secondary ds:UpToDate/UpToDate r"
 
 
-def test_interrupted_resync_goes_on_in_the_same_direction(world: World) -> None:
+def test_interrupted_resync_continues_in_the_same_direction(world: World) -> None:
     world.promote(0)
     world.lose()
     world.nodes[0].fence_answered(4, world.nodes[0].epoch)
@@ -317,7 +319,7 @@ def test_a_resync_that_only_one_side_saw_begin_begins_again(world: World, half: 
         world.lose()
 
 
-def test_source_that_missed_the_end_of_the_resync(world: World) -> None:
+def test_source_that_missed_the_end_of_the_resync_disconnects(world: World) -> None:
     """The target was promoted elsewhere; a running Primary refuses to be its target."""
     world.promote(0)
     world.lose()
@@ -338,14 +340,14 @@ def test_crashed_primary_is_the_source_for_a_peer_that_was_not_promoted(world: W
     assert [node.conn for node in world.nodes] == [Conn.SOURCE, Conn.TARGET]
 
 
-def test_crash_of_both(world: World) -> None:
+def test_two_crashed_secondaries_reconnect_without_a_resync(world: World) -> None:
     world.reboot(0)
     world.reboot(1)
     world.connect()
     assert world.show() == ["Connected ro:Secondary/Secondary ds:UpToDate/UpToDate r"] * 2
 
 
-def test_split_brain(world: World) -> None:
+def test_split_brain_parts_the_nodes_until_one_copy_is_discarded(world: World) -> None:
     world.lose()
     for node in (0, 1):
         assert world.promote(node, code=5) == 0
@@ -359,7 +361,7 @@ def test_split_brain(world: World) -> None:
     assert [node.conn for node in world.nodes] == [Conn.TARGET, Conn.SOURCE]
 
 
-def test_zero_changes_are_discarded(world: World) -> None:
+def test_copy_without_changes_loses_a_split_brain_automatically(world: World) -> None:
     world.lose()
     for node in (0, 1):
         assert world.promote(node, code=5) == 0
@@ -369,22 +371,22 @@ def test_zero_changes_are_discarded(world: World) -> None:
     assert [node.conn for node in world.nodes] == [Conn.TARGET, Conn.SOURCE]
 
 
-def test_unrelated_data(world: World) -> None:
+def test_copies_with_unrelated_data_do_not_connect(world: World) -> None:
     world.lose()
     world.metas[0].current = 0x9999
     world.connect()
     assert [node.conn for node in world.nodes] == [Conn.STANDALONE] * 2
 
 
-def test_different_two_primaries_settings(world: World) -> None:
+def test_different_two_primaries_settings_part_the_nodes(world: World) -> None:
     world.lose()
     world.nodes[0].options = Options(Fencing.STONITH, two_primaries=True)
     world.connect()
     assert [node.conn for node in world.nodes] == [Conn.STANDALONE] * 2
 
 
-def test_frozen_primary_meets_a_rebooted_peer(world: World) -> None:
-    """What was on its way cannot just be sent again: part, then resync."""
+def test_frozen_primary_resyncs_a_rebooted_peer(world: World) -> None:
+    """The open requests cannot simply be sent again, so the nodes first disconnect."""
     world.promote(0)
     world.reboot(1)
     world.connect()
@@ -404,7 +406,7 @@ def test_graceful_disconnect_outdates_the_secondary(world: World, leaver: int) -
     assert not world.nodes[0].frozen
 
 
-def test_demotion(world: World) -> None:
+def test_demotion_is_refused_while_the_device_is_open(world: World) -> None:
     world.promote(0)
     world.nodes[0].opens = 1
     with pytest.raises(Refused) as refused:
@@ -416,7 +418,7 @@ def test_demotion(world: World) -> None:
     assert not world.nodes[0].frozen
 
 
-def test_resume_io_makes_a_split_brain_candidate(world: World) -> None:
+def test_resume_io_unfreezes_and_starts_a_new_data_generation(world: World) -> None:
     world.promote(0)
     world.lose()
     world.nodes[0].resume_io()
@@ -424,7 +426,7 @@ def test_resume_io_makes_a_split_brain_candidate(world: World) -> None:
     assert world.metas[0].bitmap
 
 
-def test_skipping_the_first_sync() -> None:
+def test_first_sync_can_be_skipped_only_once() -> None:
     world = World(consistent=False, up_to_date=False, current=JUST_CREATED)
     world.connect()
     assert world.show() == ["Connected ro:Secondary/Secondary ds:Inconsistent/Inconsistent r"] * 2
@@ -436,7 +438,7 @@ def test_skipping_the_first_sync() -> None:
     assert refused.value.code == 10
 
 
-def test_failed_disk(world: World) -> None:
+def test_primary_with_a_failed_disk_continues_diskless(world: World) -> None:
     world.promote(0)
     assert world.nodes[0].disk_failed() == [Effect.IO_ERROR]
     world.nodes[1].peer_is(Role.PRIMARY, Disk.DISKLESS)
@@ -445,8 +447,8 @@ def test_failed_disk(world: World) -> None:
 
 
 @pytest.mark.parametrize("promoted", [True, False])
-def test_a_disk_that_came_back_is_mended_after_a_break_too(world: World, promoted: bool) -> None:
-    """The source has an identifier for it, though nobody had written meanwhile."""
+def test_reattached_disk_is_resynced_even_after_a_disconnection(world: World, promoted: bool) -> None:
+    """The source has an identifier for it, although nothing was written meanwhile."""
     if promoted:
         world.promote(0)
     node, source = world.nodes[1], world.nodes[0]

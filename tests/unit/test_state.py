@@ -19,7 +19,7 @@ def state(tmp_path: Path) -> State:
     return State(str(tmp_path))
 
 
-def test_a_planted_link_leads_nobody_away(state: State, tmp_path: Path) -> None:
+def test_planted_symlink_is_never_written_through(state: State, tmp_path: Path) -> None:
     victim = tmp_path / "victim"
     victim.write_text("as it was\n")
     (tmp_path / f".decision.{os.getpid()}").symlink_to(victim)
@@ -33,13 +33,13 @@ def test_a_planted_link_leads_nobody_away(state: State, tmp_path: Path) -> None:
     assert victim.read_text() == "as it was\n" and not (tmp_path / "made").exists()
 
 
-def test_a_half_written_fact_of_a_dead_process_is_in_nobodys_way(state: State, tmp_path: Path) -> None:
+def test_temporary_file_of_a_dead_process_does_not_block_a_write(state: State, tmp_path: Path) -> None:
     (tmp_path / f".decision.{os.getpid()}").write_text("half of a very long fac")
     assert state.write("decision", "none") and state.read("decision") == "none"
     assert state.names("") == ["decision"]
 
 
-def test_no_look_waits_or_follows(state: State, tmp_path: Path) -> None:
+def test_read_neither_waits_on_a_pipe_nor_follows_a_symlink(state: State, tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "fifo")
     assert state.read("fifo") == ""
     writer = os.open(tmp_path / "fifo", os.O_RDWR)
@@ -52,7 +52,7 @@ def test_no_look_waits_or_follows(state: State, tmp_path: Path) -> None:
         state.read("link")
 
 
-def test_who_has_a_lock_is_named(state: State, tmp_path: Path) -> None:
+def test_holder_of_a_lock_is_named(state: State, tmp_path: Path) -> None:
     script = "import fcntl, sys; own = open(sys.argv[3], 'w'); fcntl.flock(own, 2); print(flush=True); input()"
     line = [sys.executable, "-c", script, "/usr/bin/kc-prove", "web1", str(tmp_path / "proving")]
     with subprocess.Popen(line, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as other:
@@ -62,20 +62,20 @@ def test_who_has_a_lock_is_named(state: State, tmp_path: Path) -> None:
         other.communicate(b"\n")
 
 
-def test_a_fact_has_one_line_of_bounded_length(state: State, tmp_path: Path) -> None:
+def test_read_returns_one_line_of_bounded_length(state: State, tmp_path: Path) -> None:
     (tmp_path / "long").write_text("x" * 10_000_000)
     (tmp_path / "two").write_text("one\ntwo\n")
     assert len(state.read("long") or "") == 4096
     assert state.read("two") == "one"
 
 
-def test_what_was_cut_is_no_news_again(state: State) -> None:
+def test_rewriting_a_truncated_value_is_no_change(state: State) -> None:
     text = as_value("x" * (TEXT - 1) + " and more")
     assert state.write("local/unmovable/web1", text)
     assert not state.write("local/unmovable/web1", text)
 
 
-def test_a_full_disk_is_named(state: State, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_full_disk_error_names_the_file(state: State, monkeypatch: pytest.MonkeyPatch) -> None:
     def full(*_: object) -> None:
         raise OSError(errno.ENOSPC, "No space left on device")
     monkeypatch.setattr(os, "rename", full)
@@ -84,7 +84,7 @@ def test_a_full_disk_is_named(state: State, monkeypatch: pytest.MonkeyPatch) -> 
     assert caught.value.filename == state.path("local/standby")
 
 
-def test_a_durable_mark_is_synced_before_it_has_its_name(state: State, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_durable_file_is_synced_before_it_is_renamed(state: State, monkeypatch: pytest.MonkeyPatch) -> None:
     synced = []
     monkeypatch.setattr(os, "fsync", lambda fd: synced.append((os.readlink(f"/proc/self/fd/{fd}"), state.has("ahead"))))
     state.write("ahead", "", durable=True)
@@ -94,9 +94,9 @@ def test_a_durable_mark_is_synced_before_it_has_its_name(state: State, monkeypat
     assert len(synced) == 2
 
 
-def test_what_may_not_outlive_a_power_loss_is_not_said(
+def test_durable_write_is_undone_if_the_sync_fails(
         state: State, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Whoever tried again would find the mark, and go on without ever having synced it."""
+    """Otherwise a second attempt would find the marker, and continue although it was never synced."""
     def fails(folder: str) -> None:
         raise OSError(5, "Input/output error", folder)
     monkeypatch.setattr(State, "sync", staticmethod(fails))

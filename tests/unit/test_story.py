@@ -15,31 +15,31 @@ BOOT = "4d0418f22abb4c34830107a00931b752"
 NAMES = Names("node1", "node2")
 
 
-def said(program: str, text: str, **fields: str) -> Entry:
-    """As a command's unit has it."""
+def logged(program: str, text: str, **fields: str) -> Entry:
+    """A journal entry from a command's unit."""
     unit = {"_SYSTEMD_UNIT": f"{program}.service", "_UID": "0", "_TRANSPORT": "stdout", "_PID": "77"}
     return {"SYSLOG_IDENTIFIER": program, "MESSAGE": text, "__REALTIME_TIMESTAMP": "0", **unit, **fields}
 
 
 def by_systemd(number: str, unit: str, **fields: str) -> Entry:
-    return said("systemd", "", _PID="1", UNIT=unit, MESSAGE_ID=number, **fields)
+    return logged("systemd", "", _PID="1", UNIT=unit, MESSAGE_ID=number, **fields)
 
 
 def by_kernel(text: str) -> Entry:
-    return said("kernel", text, _TRANSPORT="kernel")
+    return logged("kernel", text, _TRANSPORT="kernel")
 
 
 def by_guest(text: str, **fields: str) -> Entry:
-    return said("kc-vm", text, _SYSTEMD_UNIT="kc-vm@web1.service", **fields)
+    return logged("kc-vm", text, _SYSTEMD_UNIT="kc-vm@web1.service", **fields)
 
 
-def told(*entries: Entry) -> list[str]:
-    story = events.of_node(NAMES, entries, {10: "web1", 11: "web2"})
-    return [f"{event.vm}: {event.text}" + (f" x{event.times}" if event.times > 1 else "") for event in story]
+def shown(*entries: Entry) -> list[str]:
+    found = events.of_node(NAMES, entries, {10: "web1", 11: "web2"})
+    return [f"{event.vm}: {event.text}" + (f" x{event.times}" if event.times > 1 else "") for event in found]
 
 
-def test_a_real_journal() -> None:
-    """As the line that kc-log runs found it: a boot, a new VM, and its end by a person."""
+def test_real_journal_gives_the_expected_events() -> None:
+    """The sample is the output of kc-log's journalctl: a boot, a new guest, and its stop by an administrator."""
     found = read_journal.entries("\n".join(reversed(REAL.splitlines())))
     assert len(found) == len(REAL.splitlines()) - 1
     assert [(event.vm, event.text) for event in events.of_node(NAMES, found, {})] == [
@@ -59,37 +59,39 @@ def test_a_real_journal() -> None:
     assert read_journal.boots(REAL) == [Boot(BOOT, 1797855145.0, 1797855778.0, True)]
 
 
-def test_who_stood_still_has_not_just_started() -> None:
+def test_hold_is_shown_after_a_stall_but_not_after_a_start() -> None:
     why = "the heartbeat is starting, or this node stood still a moment ago"
-    hold, started = said("kc-quorum", f"kc-quorum: decision: hold: {why}"), by_systemd(STARTED, "kc-heartbeat.service")
-    assert told(started, hold) == []
-    assert told(started, hold, hold) == told(hold) == [f": nothing is changed here: {NAMES.put(why)}"]
+    hold = logged("kc-quorum", f"kc-quorum: decision: hold: {why}")
+    started = by_systemd(STARTED, "kc-heartbeat.service")
+    assert shown(started, hold) == []
+    assert shown(started, hold, hold) == shown(hold) == [f": nothing is changed here: {NAMES.put(why)}"]
 
 
-def test_boots_as_older_systemds_write_them() -> None:
+def test_boot_list_of_an_older_systemd_is_parsed() -> None:
     lines = [f"-1 {'a' * 32} Mon 2026-12-21 12:00:00 UTC\u2014Mon 2026-12-21 12:00:09 UTC",
              f" 0 {'b' * 32} Mon 2026-12-21 12:01:00 UTC\u2014Mon 2026-12-21 12:02:00 UTC"]
     boots = read_journal.boots("\n".join(lines))
     assert [(boot.last - boot.first, boot.runs) for boot in boots] == [(9, False), (60, True)]
 
 
-def test_a_journal_that_was_cut_is_known_whatever_language_it_has(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_truncation_is_detected_by_bytes_and_not_by_characters(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(read_journal, "MAX_BYTES", 100)
     assert read_journal.is_cut("\u00fc" * 50) and not read_journal.is_cut("u" * 99)
 
 
 @pytest.mark.parametrize(("entry", "line"), [
-    (said("kc-leave", "kc-quorum: decision: none: this node is leaving"), ": no guest belongs here: node1 is leaving"),
-    (said("kc-failover", "kc-failover: stop web1: a person stopped it"), "web1: is shut down: a person stopped it"),
-    (said("kc-failover", "kc-failover: web1: ahead: /var: No space left"), "web1: ahead: /var: No space left"),
-    (said("kc-failover", "kc-failover: systemctl: Connection refused"), ": systemctl: Connection refused"),
-    (said("kc-fence-peer", "web1: the peer continued without this node: resetting it"),
+    (logged("kc-leave", "kc-quorum: decision: none: this node is leaving"),
+     ": no guest belongs here: node1 is leaving"),
+    (logged("kc-failover", "kc-failover: stop web1: a person stopped it"), "web1: is shut down: a person stopped it"),
+    (logged("kc-failover", "kc-failover: web1: ahead: /var: No space left"), "web1: ahead: /var: No space left"),
+    (logged("kc-failover", "kc-failover: systemctl: Connection refused"), ": systemctl: Connection refused"),
+    (logged("kc-fence-peer", "web1: the peer continued without this node: resetting it"),
      "web1: node2 continued without node1: resetting it"),
-    (said("kc-migrate", 'stays web1: QEMU says "the peer"'), 'web1: stays here: QEMU says "the peer"'),
-    (said("kc-typed", "typed by eva: logger 'this node'"), ": typed by eva: logger 'this node'"),
+    (logged("kc-migrate", 'stays web1: QEMU gave "the peer"'), 'web1: stays here: QEMU gave "the peer"'),
+    (logged("kc-typed", "typed by eva: logger 'this node'"), ": typed by eva: logger 'this node'"),
     (by_guest("qemu-system-x86_64: reset by the peer"), "web1: its QEMU reports: reset by the peer"),
-    (said("kc-typed", "web1: typed by eva: kc-vm-stop web1"), "web1: typed by eva: kc-vm-stop web1"),
-    (said("kc-typed", "typed by eva: kc-standby on"), ": typed by eva: kc-standby on"),
+    (logged("kc-typed", "web1: typed by eva: kc-vm-stop web1"), "web1: typed by eva: kc-vm-stop web1"),
+    (logged("kc-typed", "typed by eva: kc-standby on"), ": typed by eva: kc-standby on"),
     (by_guest("kc-vm-stop: web1: did not shut down within 120 s, ending it"),
      "web1: did not shut down within 120 s, ending it"),
     (by_guest("qemu-system-x86_64: Could not open '/dev/x'"), "web1: its QEMU reports: Could not open '/dev/x'"),
@@ -101,111 +103,111 @@ def test_a_journal_that_was_cut_is_known_whatever_language_it_has(monkeypatch: p
      "web2: the copy here is brought up to date: 1444 KiB"),
     (by_kernel("block drbd12: disk( UpToDate -> Failed )"), "drbd12: the disk here has failed"),
 ])
-def test_lines_that_are_told(entry: Entry, line: str) -> None:
-    assert told(entry) == [line]
+def test_relevant_journal_entry_becomes_an_event(entry: Entry, line: str) -> None:
+    assert shown(entry) == [line]
 
 
 @pytest.mark.parametrize("entry", [
-    said("kc-failover", "kc-failover: adjust web1: its DRBD resource is not up here"),
-    said("kc-failover", "kc-failover: ask web1: the disks are not connected", PRIORITY="7"),
-    said("kc-fence-peer", "web1: DRBD asks for its promotion", PRIORITY="7"),
-    said("sshd", "Accepted publickey for root"),
+    logged("kc-failover", "kc-failover: adjust web1: its DRBD resource is not up here"),
+    logged("kc-failover", "kc-failover: ask web1: the disks are not connected", PRIORITY="7"),
+    logged("kc-fence-peer", "web1: DRBD asks for its promotion", PRIORITY="7"),
+    logged("sshd", "Accepted publickey for root"),
     by_guest(" "), by_guest(f"qemu-system-x86_64: -blockdev {{}}: {HARMLESS} and it doesn't have a backing file."),
     by_systemd(STARTED, "kc-heartbeat.service"), by_systemd(STARTED, "ssh.service"),
     by_systemd(FAILED, "ssh.service", UNIT_RESULT="signal"),
     by_kernel("block drbd10: Began resync as SyncTarget (will sync 0 KB [0 bits set])."),
     by_kernel("drbd web1: conn( Unconnected -> WFConnection )"), by_kernel("usb 1-1: drbd"),
 ])
-def test_lines_that_tell_nothing(entry: Entry) -> None:
-    assert told(entry) == []
+def test_irrelevant_journal_entry_is_left_out(entry: Entry) -> None:
+    assert shown(entry) == []
 
 
-def test_nobody_speaks_for_another() -> None:
-    """A guest that broke out of its QEMU, and a user of this node, write what they like into the journal."""
-    lie = "kc-quorum: decision: all: the peer is dead"
-    as_quorum = by_guest(lie, SYSLOG_IDENTIFIER="kc-quorum", _TRANSPORT="syslog")
-    assert told(as_quorum) == [f"web1: its QEMU reports: {lie}"]
-    assert told(by_guest("kc-vm-stop: web2: gone")) == ["web1: its QEMU reports: kc-vm-stop: web2: gone"]
-    assert told(by_guest("web1: typed by eva: x")) == ["web1: its QEMU reports: web1: typed by eva: x"]
-    assert told(said("kc-quorum", lie, _UID="1000", _SYSTEMD_UNIT="session-1.scope")) == []
+def test_forged_entry_is_not_attributed_to_a_command() -> None:
+    """A guest that broke out of its QEMU, or any user of this node, can write anything into the journal."""
+    forged = "kc-quorum: decision: all: the peer is dead"
+    as_quorum = by_guest(forged, SYSLOG_IDENTIFIER="kc-quorum", _TRANSPORT="syslog")
+    assert shown(as_quorum) == [f"web1: its QEMU reports: {forged}"]
+    assert shown(by_guest("kc-vm-stop: web2: gone")) == ["web1: its QEMU reports: kc-vm-stop: web2: gone"]
+    assert shown(by_guest("web1: typed by eva: x")) == ["web1: its QEMU reports: web1: typed by eva: x"]
+    assert shown(logged("kc-quorum", forged, _UID="1000", _SYSTEMD_UNIT="session-1.scope")) == []
 
 
-def test_only_printable_characters() -> None:
-    (line,) = told(by_guest("a\x1b[2Jb\u202ec\nd" + "e" * 1000))
+def test_event_text_is_printable_and_bounded() -> None:
+    (line,) = shown(by_guest("a\x1b[2Jb\u202ec\nd" + "e" * 1000))
     assert line.startswith("web1: its QEMU reports: a?[2Jb?c de") and len(line) < 320
 
 
-def test_a_move_is_no_start_and_no_end() -> None:
+def test_migration_is_not_shown_as_a_start_or_a_stop() -> None:
     runs, ended = by_systemd(STARTED, "kc-vm@web1.service"), by_systemd(ENDED, "kc-vm@web1.service")
-    moved = said("kc-migrate", "kc-migrate: moved web1: to the peer while running")
-    assert told(moved, ended) == ["web1: has moved to node2 while running"]
-    take = said("kc-failover", "kc-failover: take web1: live migration from the peer")
+    moved = logged("kc-migrate", "kc-migrate: moved web1: to the peer while running")
+    assert shown(moved, ended) == ["web1: has moved to node2 while running"]
+    take = logged("kc-failover", "kc-failover: take web1: live migration from the peer")
     taken = "web1: is taken over: live migration from node2"
-    assert told(take, runs, ended) == [taken, "web1: its QEMU has ended"]
-    start = said("kc-failover", "kc-failover: start web1: it belongs here: x")
-    assert told(moved, start, runs)[1:] == ["web1: is started: it belongs here: x", "web1: its QEMU runs"]
-    declined = said("kc-migrate", "kc-migrate: declined web1: the disks are not connected")
+    assert shown(take, runs, ended) == [taken, "web1: its QEMU has ended"]
+    start = logged("kc-failover", "kc-failover: start web1: it belongs here: x")
+    assert shown(moved, start, runs)[1:] == ["web1: is started: it belongs here: x", "web1: its QEMU runs"]
+    declined = logged("kc-migrate", "kc-migrate: declined web1: the disks are not connected")
     killed = by_systemd(FAILED, "kc-vm@web1.service", UNIT_RESULT="signal")
-    assert told(take, runs, declined, killed) == [taken, "web1: is not taken over: the disks are not connected"]
+    assert shown(take, runs, declined, killed) == [taken, "web1: is not taken over: the disks are not connected"]
 
 
-def test_an_older_version_s_journal_is_told_as_it_is() -> None:
-    """It marks nothing."""
-    handed = said("kc-migrate", "kc-migrate: web1: handed over")
+def test_journal_of_an_older_version_is_shown_unchanged() -> None:
+    """Its lines have no verbs that mark the kind of event."""
+    handed = logged("kc-migrate", "kc-migrate: web1: handed over")
     ended = by_systemd(ENDED, "kc-vm@web1.service")
-    assert told(handed, ended) == ["web1: handed over", "web1: its QEMU has ended"]
-    frozen = said("kc-fence-peer", "web1: DRBD asks, writes are frozen: WFConnection", PRIORITY="4")
-    assert told(frozen) == ["web1: DRBD asks, writes are frozen: WFConnection"]
+    assert shown(handed, ended) == ["web1: handed over", "web1: its QEMU has ended"]
+    frozen = logged("kc-fence-peer", "web1: DRBD asks, writes are frozen: WFConnection", PRIORITY="4")
+    assert shown(frozen) == ["web1: DRBD asks, writes are frozen: WFConnection"]
 
 
-def test_the_same_again_is_counted_only_where_nothing_came_between() -> None:
-    """Else a link that flaps would seem to be well at the end."""
-    down = said("kc-quorum", "kc-quorum: decision: home: the storage link is down")
-    well = said("kc-quorum", "kc-quorum: decision: home: both nodes are well")
-    assert told(down, down, well, down)[0].endswith("down x2") and len(told(down, down, well, down)) == 3
-    other = said("kc-fence-peer", "web1: x")
-    assert told(down, other, down) == [": each guest belongs on its home node: the storage link is down x2", "web1: x"]
-    assert len(told(down, {**down, "__REALTIME_TIMESTAMP": "301000000"})) == 2
+def test_repeated_event_is_counted_only_if_nothing_came_between() -> None:
+    """Otherwise a flapping link would seem healthy at the end."""
+    down = logged("kc-quorum", "kc-quorum: decision: home: the storage link is down")
+    healthy = logged("kc-quorum", "kc-quorum: decision: home: both nodes are well")
+    assert shown(down, down, healthy, down)[0].endswith("down x2") and len(shown(down, down, healthy, down)) == 3
+    other = logged("kc-fence-peer", "web1: x")
+    assert shown(down, other, down) == [": each guest belongs on its home node: the storage link is down x2", "web1: x"]
+    assert len(shown(down, {**down, "__REALTIME_TIMESTAMP": "301000000"})) == 2
 
 
-def test_the_end_of_a_node() -> None:
+def test_shutdown_is_distinguished_from_a_power_loss() -> None:
     boots = [Boot("a", 10, 20, False), Boot("b", 30, 40, False), Boot("c", 50, 60, True)]
     planned = by_systemd(STOPPED, SHUTDOWN, _BOOT_ID="a")
-    story = events.of_boots("node1", boots, [planned])
-    assert [int(event.time) for event in story] == [10, 20, 30, 40, 50]
-    assert "has shut down" in story[1].text and "before a power loss" in story[3].text
+    found = events.of_boots("node1", boots, [planned])
+    assert [int(event.time) for event in found] == [10, 20, 30, 40, 50]
+    assert "has shut down" in found[1].text and "before a power loss" in found[3].text
 
 
-def test_what_a_person_asked_for() -> None:
-    story = [Event(3, "node2", "", "x"), Event(1, "node1", "web1", "x"), Event(2, "node2", "web2", "x")]
-    assert [event.time for event in events.timeline(story, [], 0, 9)] == [1, 2, 3]
-    assert [event.time for event in events.timeline(story, ["web2"], 0, 9)] == [2, 3]
-    assert [event.time for event in events.timeline(story, [], 1.5, 2.5)] == [2]
+def test_timeline_is_sorted_and_filtered_by_guest_and_time() -> None:
+    found = [Event(3, "node2", "", "x"), Event(1, "node1", "web1", "x"), Event(2, "node2", "web2", "x")]
+    assert [event.time for event in events.timeline(found, [], 0, 9)] == [1, 2, 3]
+    assert [event.time for event in events.timeline(found, ["web2"], 0, 9)] == [2, 3]
+    assert [event.time for event in events.timeline(found, [], 1.5, 2.5)] == [2]
 
 
 @pytest.mark.parametrize("line", ['{"MESSAGE":"x"}', '{"MESSAGE":', '[1]', '{"__REALTIME_TIMESTAMP":"soon"}', "-- --"])
-def test_what_is_no_entry(line: str) -> None:
+def test_invalid_json_line_is_skipped(line: str) -> None:
     assert read_journal.entries(line) == []
 
 
-def test_values_that_are_no_text() -> None:
+def test_binary_repeated_and_oversized_fields_become_text() -> None:
     """systemd.journal-export-formats(7): bytes as numbers, a field that is there twice, one that is too long."""
     line = '{"__REALTIME_TIMESTAMP":"1","A":[104,195,182],"B":["x","y"],"C":null,"D":[]}'
     (entry,) = read_journal.entries(line)
     assert (entry["A"], entry["B"], entry["C"], entry["D"]) == ("h\u00f6", "x", "", "")
 
 
-def test_a_drill_does_not_differ_in_its_configuration() -> None:
+def test_differing_configuration_is_not_shown_during_a_drill() -> None:
     """Each node defines the drill's guest at its own time."""
-    differs = said("kc-failover", "kc-failover: decision: home: the nodes' configuration differs")
+    differs = logged("kc-failover", "kc-failover: decision: home: the nodes' configuration differs")
     begins, ends = (by_systemd(number, "kc-drill.service") for number in (STARTED, ENDED))
-    assert told(begins, differs, ends) == []
-    assert len(told(begins, ends, differs)) == 1
+    assert shown(begins, differs, ends) == []
+    assert len(shown(begins, ends, differs)) == 1
 
 
-def test_the_drill_its_guest_and_its_migrations_are_kept_apart() -> None:
-    assert told(
-        said("kc-drill", "kc-drill: web1 migrates to node2"),
-        said("kc-typed", "web1: typed by root: kc-migrate web1", _SYSTEMD_UNIT="kc-drill.service"),
-        said("kc-fence-peer", "kc-drill: continues without the other copy"),
+def test_drill_events_are_kept_apart_from_those_of_its_guest() -> None:
+    assert shown(
+        logged("kc-drill", "kc-drill: web1 migrates to node2"),
+        logged("kc-typed", "web1: typed by root: kc-migrate web1", _SYSTEMD_UNIT="kc-drill.service"),
+        logged("kc-fence-peer", "kc-drill: continues without the other copy"),
     ) == [": web1 migrates to node2", "kc-drill: continues without the other copy"]

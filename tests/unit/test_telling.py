@@ -38,20 +38,20 @@ NOW = 1_800_000_000
 DOWN = Alarm("down", "web1", Level.CRITICAL, "not running")
 
 
-def found(where: NodeFacts, *more: Problem) -> dict[str, Alarm]:
-    return alarms_of([*problems.pair_problems(where, decide(where)), *more], where, "node1", "node2")
+def alarms_for(facts: NodeFacts, *more: Problem) -> dict[str, Alarm]:
+    return alarms_of([*problems.pair_problems(facts, decide(facts)), *more], facts, "node1", "node2")
 
 
-def told(**changes: Any) -> Sent:
+def sent(**changes: Any) -> Sent:
     return Sent(NOW - 900, 0, NOW - 800, NOW - 800, ME, (), Level.CRITICAL, "not running")._replace(**changes)
 
 
-def test_each_trouble_of_the_links_is_a_matter_of_its_own() -> None:
-    """However the decision puts them together: they come and go one by one."""
-    troubles = {"storage": Links(storage=False), "production": Links(production=False), "ping": Links(ping=False)}
-    alone = {name: found(node(links)) for name, links in troubles.items()}
-    assert [[one.topic for one in its.values()] for its in alone.values()] == [[name] for name in troubles]
-    both = found(node(Links(storage=False, ping=False)))
+def test_each_link_fault_is_an_alarm_of_its_own() -> None:
+    """They begin and end one by one, however the decision combines them."""
+    faults = {"storage": Links(storage=False), "production": Links(production=False), "ping": Links(ping=False)}
+    alone = {name: alarms_for(node(links)) for name, links in faults.items()}
+    assert [[one.topic for one in its.values()] for its in alone.values()] == [[name] for name in faults]
+    both = alarms_for(node(Links(storage=False, ping=False)))
     assert both == alone["storage"] | alone["ping"]
     (cause,) = causes(both.values())
     assert cause.text.startswith("; ".join(one.text for one in both.values()))
@@ -60,19 +60,19 @@ def test_each_trouble_of_the_links_is_a_matter_of_its_own() -> None:
 @pytest.mark.parametrize("asked", [{"maintenance": True}, {"me": {"standby": True}}, {"peer": {"standby": True}}])
 @pytest.mark.parametrize(
     "links", [Links(storage=False), Links(ping=False), Links(storage_ip=False), f.DEAD, f.ISOLATED])
-def test_what_a_person_asked_for_ends_no_trouble(links: Links, asked: dict[str, Any]) -> None:
-    """Work on the network, in maintenance: nobody is told that the cable is well again while it is out."""
-    assert found(node(links)).keys() <= found(node(links, **asked)).keys()
+def test_maintenance_and_standby_end_no_alarm(links: Links, asked: dict[str, Any]) -> None:
+    """During work on the network, no recovery may be reported while the cable is still out."""
+    assert alarms_for(node(links)).keys() <= alarms_for(node(links, **asked)).keys()
 
 
-@pytest.mark.parametrize(("where", "worst"), [
+@pytest.mark.parametrize(("facts", "worst"), [
     (node(f.DEAD), Level.CRITICAL),
     (node(f.ISOLATED), Level.CRITICAL),
     (node(f.SILENT), Level.CRITICAL),
     (node(f.NO_LAN), Level.CRITICAL),
     (node(stale="kc-heartbeat is not running"), Level.CRITICAL),
     (node(Links(storage=False)), Level.CRITICAL),                      # what the other one writes now would be lost
-    (node(Links(ping=False)), Level.CRITICAL),                         # nobody would take over
+    (node(Links(ping=False)), Level.CRITICAL),                         # no failover would happen
     (node(Links(production=False)), Level.WARNING),
     (node(Links(storage_ip=False)), Level.WARNING),
     (node(maintenance=True), Level.WARNING),
@@ -81,11 +81,11 @@ def test_what_a_person_asked_for_ends_no_trouble(links: Links, asked: dict[str, 
     (node(peer={"unable": True}), Level.CRITICAL),
     (node(f.NO_LAN, peer={"standby": True}), Level.CRITICAL),          # a standby excuses no fault of the other node
 ])
-def test_critical_is_what_keeps_the_next_takeover_from_coming(where: NodeFacts, worst: Level) -> None:
-    assert min(one.level for one in found(where).values()) == worst
+def test_fault_that_prevents_the_next_failover_is_critical(facts: NodeFacts, worst: Level) -> None:
+    assert min(one.level for one in alarms_for(facts).values()) == worst
 
 
-def test_a_guest_that_is_down_is_critical_and_one_that_is_resynced_is_not() -> None:
+def test_stopped_guest_and_failed_disk_are_critical_and_a_resync_is_not() -> None:
     (down,) = problems.vm_problems(node(), vm(), "")
     assert level_of(down.topic) == Level.CRITICAL
     syncing = vm("SyncSource Primary/Secondary UpToDate/Inconsistent r", running=True)
@@ -96,127 +96,127 @@ def test_a_guest_that_is_down_is_critical_and_one_that_is_resynced_is_not() -> N
     assert level_of("a topic that nobody has thought of") == Level.CRITICAL
 
 
-def test_what_follows_from_a_dead_node_is_not_told_beside_it() -> None:
+def test_consequences_of_a_dead_peer_get_no_alarm_of_their_own() -> None:
     apart = problems.vm_problems(node(f.DEAD), vm(f.ALONE, running=True), "")
     assert [one.topic for one in apart] == ["apart"]
-    assert list(found(node(f.DEAD), *apart)) == ["peer.node2"]
-    assert list(found(node(), *apart)) == ["apart.web1"]
+    assert list(alarms_for(node(f.DEAD), *apart)) == ["peer.node2"]
+    assert list(alarms_for(node(), *apart)) == ["apart.web1"]
 
 
-def test_whom_a_node_s_words_are_about() -> None:
+def test_alarm_about_a_node_is_keyed_by_that_node() -> None:
     mine, theirs = Problem("state", "pair", "node1 is full"), Problem("state", "node2", "node2 is full")
-    assert list(found(node(), mine, theirs)) == ["state.node1", "state.node2"]
+    assert list(alarms_for(node(), mine, theirs)) == ["state.node1", "state.node2"]
 
 
-def test_the_same_words_are_one_cause() -> None:
+def test_alarms_with_the_same_text_are_one_cause() -> None:
     items = [Problem("down", f"web{number}", "not running: no bridge", f"ip {number}") for number in range(12)]
-    (cause,) = causes(found(node(), *items).values())
+    (cause,) = causes(alarms_for(node(), *items).values())
     assert str(cause).startswith("web0, web1, ") and str(cause).endswith("web9 and 2 more: not running: no bridge")
     assert len(cause.commands) == 12
 
 
-def test_of_two_nodes_exactly_one_tells_unless_that_is_not_certain() -> None:
-    """Each by its own facts, which are the other's in a mirror."""
+def test_exactly_one_node_is_on_duty_and_in_doubt_both_are() -> None:
+    """Each node decides from its own facts, which mirror those of the other."""
     lans = ("steady", "new", "lost", "gone")
     for mine, theirs in itertools.product(lans, lans):
         first = node(me={"lan": mine}, peer={"lan": theirs})
         second = node(me={"lan": theirs}, peer={"lan": mine})
         assert on_duty(first, False, GRACE, GRACE) != on_duty(second, True, GRACE, GRACE)
     for second_one in (True, False):
-        for where in (node(f.DEAD), node(f.SILENT), node(stale="who knows")):
-            assert on_duty(where, second_one, 0, GRACE)
+        for facts in (node(f.DEAD), node(f.SILENT), node(stale="no heartbeat")):
+            assert on_duty(facts, second_one, 0, GRACE)
         assert on_duty(node(), second_one, GRACE, GRACE - 1), "the other one has just come back"
         assert not on_duty(node(), second_one, GRACE - 1, GRACE)
-        assert on_duty(node(), second_one, 0, 0), "neither knows what the other one told"
+        assert on_duty(node(), second_one, 0, 0), "neither knows what the other one has sent"
 
 
-def test_only_what_lasts_is_told() -> None:
+def test_only_a_lasting_alarm_or_recovery_is_notified() -> None:
     assert due({DOWN.key: DOWN}, {}, {DOWN.key: MIN_DURATION - 1}, NOW, True) == {}
-    assert due({}, {DOWN.key: told()}, {DOWN.key: RECOVERY_TIME - 1}, NOW, True) == {}, "it may flap"
+    assert due({}, {DOWN.key: sent()}, {DOWN.key: RECOVERY_TIME - 1}, NOW, True) == {}, "it may flap"
     news = due({DOWN.key: DOWN}, {}, {DOWN.key: 60}, NOW, True)
     assert news == {DOWN.key: Sent(NOW - 60, 0, NOW, NOW, ME, (ALL,), Level.CRITICAL, "not running")}
 
 
-@pytest.mark.parametrize("where", [
+@pytest.mark.parametrize("facts", [
     node(maintenance=True), node(me={"standby": True}), node(peer={"standby": True}),
     node(f.DEAD, peer={"standby": True, "leaving": True}),              # and switched it off
 ])
-def test_what_a_person_has_done_is_a_reminder_to_him(where: NodeFacts) -> None:
-    now = found(where)
+def test_maintenance_and_standby_are_notified_only_as_a_late_reminder(facts: NodeFacts) -> None:
+    now = alarms_for(facts)
     assert due(now, {}, dict.fromkeys(now, REMINDER - 1), NOW, True) == {}
     assert due(now, {}, dict.fromkeys(now, REMINDER), NOW, True).keys() == now.keys() != set()
 
 
-@pytest.mark.parametrize("where", [
+@pytest.mark.parametrize("facts", [
     node(f.DEAD, peer={"standby": True}), node(f.DEAD, peer={"leaving": True}),
     node(me={"unable": True}, peer={"standby": True}),
 ])
-def test_what_nobody_asked_for_is_told_at_once_beside_it(where: NodeFacts) -> None:
-    now = found(where)
+def test_real_fault_during_a_standby_is_notified_at_once(facts: NodeFacts) -> None:
+    now = alarms_for(facts)
     assert due(now, {}, dict.fromkeys(now, MIN_DURATION), NOW, True)
 
 
-def test_a_replaced_disk_is_well_again_once_with_all_its_guests() -> None:
+def test_failed_disk_recovers_once_for_all_its_guests() -> None:
     """Their volumes are made, and filled, one after the other."""
     disks = [Problem("disk", f"web{number}", "its disk has failed") for number in (1, 2)]
-    old = {key: told() for key in found(node(), *disks)}
+    old = {key: sent() for key in alarms_for(node(), *disks)}
     for more in (disks[1:], [*disks[1:], Problem("resync", "web1", "")], [Problem("resync", "web2", "")]):
-        assert changed(found(node(), *more), old, node()) == []
+        assert changed(alarms_for(node(), *more), old, node()) == []
     assert changed({}, old, node()) == ["disk.web1", "disk.web2"]
 
 
-def test_who_told_the_trouble_tells_its_end() -> None:
+def test_node_that_sent_an_alarm_sends_its_recovery() -> None:
     for by, duty, mine in ((ME, False, True), (PEER, False, False), (PEER, True, True)):
-        (new,) = due({}, {DOWN.key: told(by=by)}, {DOWN.key: RECOVERY_TIME}, NOW, duty).values()
-        assert (new.by == ME, new.owed, new.until) == (mine, (ALL,) * mine, NOW - RECOVERY_TIME)
+        (new,) = due({}, {DOWN.key: sent(by=by)}, {DOWN.key: RECOVERY_TIME}, NOW, duty).values()
+        assert (new.by == ME, new.owed, new.until) == (mine, (ALL,) if mine else (), NOW - RECOVERY_TIME)
 
 
 @pytest.mark.parametrize(("ago", "duty", "again"), [(GRACE - 1, True, True), (GRACE, True, False), (1, False, False)])
-def test_what_a_peer_may_not_have_told_before_it_died_is_told(ago: int, duty: bool, again: bool) -> None:
-    left = {DOWN.key: told(by=PEER, at=NOW - ago)}
+def test_recent_alarm_of_a_dead_peer_is_sent_again(ago: int, duty: bool, again: bool) -> None:
+    left = {DOWN.key: sent(by=PEER, at=NOW - ago)}
     assert bool(due({DOWN.key: DOWN}, left, {}, NOW, duty)) == again
 
 
-def test_a_peer_is_found_mute_before_what_it_did_not_tell_is_forgotten() -> None:
+def test_grace_period_outlasts_the_detection_of_a_peer_that_does_not_notify() -> None:
     assert GRACE > NOTIFY_OVERDUE + 3 * 40
 
 
-def test_what_this_node_cannot_see_is_not_over() -> None:
-    known = {key: told() for key in ("down.web1", "space.node2", "production.pair", "peer.node2")}
+def test_alarm_does_not_end_while_this_node_cannot_check_it() -> None:
+    known = {key: sent() for key in ("down.web1", "space.node2", "production.pair", "peer.node2")}
     assert changed({}, known, node()) == sorted(known)
     assert changed({}, known, node(stale="kc-heartbeat is not running")) == []
     assert "production.pair" not in changed({}, known, node(f.DEAD))
 
 
-def test_a_dead_node_is_well_again_when_the_copies_are_the_same() -> None:
+def test_dead_peer_recovers_only_after_the_resync() -> None:
     resync = Alarm("resync", "web1", Level.WARNING, "disks are SyncSource")
-    known = {"peer.node2": told()}
+    known = {"peer.node2": sent()}
     assert changed({resync.key: resync}, known, node()) == []
     assert changed({}, known, node()) == ["peer.node2"]
 
 
-def test_what_was_told_is_read_as_it_was_written() -> None:
-    for one in (told(), told(owed=("mail", "pager"), until=NOW, text="a=b text=c  d")):
+def test_sent_record_survives_formatting_and_parsing() -> None:
+    for one in (sent(), sent(owed=("mail", "pager"), until=NOW, text="a=b text=c  d")):
         assert Sent.parse(str(one)) == one
-    assert not [line for line in (None, "", "since=1", str(told())[:40]) if Sent.parse(line)]
+    assert not [line for line in (None, "", "since=1", str(sent())[:40]) if Sent.parse(line)]
 
 
 @pytest.mark.parametrize(("ago", "again"), [
     (due_messages.RETRY_INTERVAL, True), (due_messages.RETRY_INTERVAL - 1, False), (-3600, True)])
-def test_a_program_that_failed_is_tried_again(ago: int, again: bool) -> None:
+def test_failed_hook_is_retried_after_the_interval(ago: int, again: bool) -> None:
     """Also where the clock was an hour ahead at that time."""
-    owed = {DOWN.key: told(owed=("mail",), tried=NOW - ago)}
+    owed = {DOWN.key: sent(owed=("mail",), tried=NOW - ago)}
     assert bool(due({DOWN.key: DOWN}, owed, {}, NOW, True)) == again
 
 
-def test_what_came_and_went_in_an_hour_yet_to_come_does_not_go_on() -> None:
+def test_flapping_ends_after_a_quiet_period_or_if_the_clock_is_set_back() -> None:
     often = Series(9, 9, NOW - 90, NOW)
     assert often.goes_on(NOW + 60) and not often.goes_on(NOW - 3600) and not often.goes_on(NOW + QUIET)
 
 
-def test_nothing_is_remembered_for_ever() -> None:
-    over = told(until=NOW - 60, at=NOW)
-    assert over.over(NOW) and not told().over(NOW + 10 * due_messages.DAY)
+def test_record_of_an_ended_alarm_expires() -> None:
+    over = sent(until=NOW - 60, at=NOW)
+    assert over.over(NOW) and not sent().over(NOW + 10 * due_messages.DAY)
     assert not over._replace(owed=("mail",)).over(NOW + 60)
     assert over._replace(owed=("mail",)).over(NOW + due_messages.DAY)
     assert not over._replace(by=PEER).over(NOW + 60) and over._replace(by=PEER).over(NOW + GRACE)
@@ -227,21 +227,23 @@ NO_BACKUP = {"backup.web1": Alarm("backup", "web1", Level.WARNING, "no good back
 
 @pytest.mark.parametrize(("age", "again"), [(-60, False), (WEEK - 1, False), (WEEK, True), (-9 * WEEK, True)])
 def test_missing_backups_are_reported_again_each_week(age: int, again: bool) -> None:
-    old = {"backup.web1": told(at=NOW - age), DOWN.key: told(at=NOW - age)}
-    assert repeated({**NO_BACKUP, DOWN.key: DOWN}, old, NOW) == ["backup.web1"] * again
+    old = {"backup.web1": sent(at=NOW - age), DOWN.key: sent(at=NOW - age)}
+    assert repeated({**NO_BACKUP, DOWN.key: DOWN}, old, NOW) == (["backup.web1"] if again else [])
     assert not repeated({}, old, NOW)
 
 
-@pytest.mark.parametrize(("duty", "lasted", "peer_told", "by", "at"), [
+@pytest.mark.parametrize(("duty", "lasted", "peer_sent", "by", "at"), [
     (True, MIN_DURATION, NOW - WEEK, ME, NOW),
     (False, MIN_DURATION, NOW - WEEK, None, None),          # it waits for the peer
     (False, due_messages.DUTY_TIMEOUT, NOW - WEEK, ME, NOW),         # which is an older release, and repeats nothing
     (False, MIN_DURATION, NOW - 10, PEER, NOW - 10),
     (True, MIN_DURATION, NOW - WEEK // 2, PEER, NOW - WEEK // 2),  # the nodes' weeks began on different days
 ])
-def test_one_node_repeats_an_alarm(duty: bool, lasted: int, peer_told: int, by: str | None, at: int | None) -> None:
-    old = told(since=NOW - 2 * WEEK, at=NOW - WEEK)
-    theirs = {due_messages.LISTS: "yes", "backup.web1": str(peer_told)}
+def test_only_one_node_repeats_an_alarm(
+        duty: bool, lasted: int, peer_sent: int, by: str | None, at: int | None) -> None:
+    old = sent(since=NOW - 2 * WEEK, at=NOW - WEEK)
+    theirs = {due_messages.LISTS: "yes", "backup.web1": str(peer_sent)}
     news = due(NO_BACKUP, {"backup.web1": old}, {"backup.web1": lasted}, NOW, duty, WEEK, theirs)
-    expected = [(by, at, old.since, (ALL,) * (by == ME))] if by else []
+    owed = (ALL,) if by == ME else ()
+    expected = [(by, at, old.since, owed)] if by else []
     assert [(one.by, one.at, one.since, one.owed) for one in news.values()] == expected

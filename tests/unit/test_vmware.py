@@ -96,12 +96,14 @@ def archive(files: dict[str, bytes], *more: tarfile.TarInfo, form: int = tarfile
 
 def header(name: str, kind: bytes, size: int = 0) -> tarfile.TarInfo:
     member = tarfile.TarInfo(name)
-    member.type, member.size, member.linkname = kind, size, "/etc/passwd" * (kind == tarfile.SYMTYPE)
+    member.type, member.size = kind, size
+    if kind == tarfile.SYMTYPE:
+        member.linkname = "/etc/passwd"
     return member
 
 
 @pytest.mark.parametrize("name", sorted(file.name for file in SAMPLES.glob("*.*")))
-def test_a_sample(name: str) -> None:
+def test_each_sample_gives_the_expected_definition_and_comments(name: str) -> None:
     values, comments = WANTED[name]
     found, text = read((SAMPLES / name).read_text())
     assert found == {**yaml.safe_load(f"{{{values}}}"), "vnc": "socket"}
@@ -137,7 +139,7 @@ def test_a_sample(name: str) -> None:
     ('sata0:0.sharing = "multi-writer"', {}, "sharing=multi-writer"),
     ('bios.bootOrder = "ethernet0,hdd"', {}, "network boot"),
 ])
-def test_a_setting_of_a_vmx(lines: str, wanted: dict[str, Any], comment: str) -> None:
+def test_vmx_setting_gives_the_expected_keys_and_comment(lines: str, wanted: dict[str, Any], comment: str) -> None:
     found, text = read(f"{VMX}{lines}\n")
     assert {key: found.get(key) for key in wanted} == wanted and comment in text and "Tr0ub4dor" not in text
 
@@ -160,18 +162,19 @@ def test_a_setting_of_a_vmx(lines: str, wanted: dict[str, Any], comment: str) ->
      {"firmware": "secureboot"}, ""),
     ("vmware.vmci", "vmware.vtpm", {"tpm": "yes"}, "a new TPM"),
 ])
-def test_a_setting_of_an_ovf(old: str, new: str, wanted: dict[str, Any], comment: str) -> None:
+def test_ovf_setting_gives_the_expected_keys_and_comment(
+        old: str, new: str, wanted: dict[str, Any], comment: str) -> None:
     assert old in OVF
     found, text = read(OVF.replace(old, new))
     assert {key: found.get(key) for key in wanted} == wanted and comment in text
 
 
-def test_a_uefi_guest_of_virt_v2v_has_no_variables_to_copy() -> None:
+def test_uefi_guest_of_virt_v2v_has_no_variables_to_copy() -> None:
     found, text = read((SAMPLES.parent / "virt-v2v.xml").read_text().replace("<os>", "<os firmware='efi'>"))
     assert found["firmware"] == "uefi" and "nvram" not in found and "libvirt's default" not in text
 
 
-def test_a_vmx_as_windows_saves_it(tmp_path: Path) -> None:
+def test_vmx_is_read_in_the_encodings_of_windows(tmp_path: Path) -> None:
     text, file = VMX.replace("files.vmdk", "B\u00fcro.vmdk"), tmp_path / "a.vmx"
     for content in (text.encode(), text.encode("utf-16"), text.replace("\n", "\r\n").encode("utf-8-sig"),
                     text.replace("UTF-8", "windows-1252").encode("cp1252")):
@@ -180,11 +183,14 @@ def test_a_vmx_as_windows_saves_it(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("packed", "split"), [(False, False), (True, False), (False, True), (True, True)])
-def test_the_commands_in_the_comments_make_the_images(tmp_path: Path, packed: bool, split: bool) -> None:
+def test_commands_in_the_comments_unpack_the_images(tmp_path: Path, packed: bool, split: bool) -> None:
     """The descriptor comes last here, in a folder of the archive."""
-    name, content = "it's $1.vmdk" + ".gz" * packed, gzip.compress(b"first") if packed else b"first"
+    name, content, how = "it's $1.vmdk", b"first", ""
+    if packed:
+        name, content, how = f"{name}.gz", gzip.compress(content), ' ovf:compression="gzip"'
     parts = {f"{name}.000000000": content[:3], f"{name}.000000001": content[3:]} if split else {name: content}
-    how = ' ovf:compression="gzip"' * packed + ' ovf:chunkSize="3"' * split
+    if split:
+        how += ' ovf:chunkSize="3"'
     files = {**parts, "books-disk2.vmdk": b"second", "._a.ovf": b"",
              "a.ovf": OVF.replace('books-disk1.vmdk"', f'{name}"{how}').encode()}
     file = tmp_path / "my books.ova"
@@ -196,7 +202,7 @@ def test_the_commands_in_the_comments_make_the_images(tmp_path: Path, packed: bo
     assert [Path(image).read_bytes() for image in found["import"]] == [b"first", b"second"]
 
 
-def test_a_large_disk_in_an_archive_is_skipped(tmp_path: Path) -> None:
+def test_large_disk_in_an_archive_is_skipped_without_reading_it(tmp_path: Path) -> None:
     size = 100 << 30
     with (tmp_path / "a.ova").open("wb") as file:
         file.write(header("books-disk1.vmdk", tarfile.REGTYPE, size).tobuf(tarfile.PAX_FORMAT))
@@ -251,7 +257,7 @@ REFUSED: list[tuple[str | bytes, str]] = [
 
 
 @pytest.mark.parametrize("case", range(len(REFUSED)))
-def test_what_is_refused_is_refused_quickly(tmp_path: Path, case: int) -> None:
+def test_invalid_or_oversized_file_is_refused_quickly(tmp_path: Path, case: int) -> None:
     content, why = REFUSED[case]
     (tmp_path / "a").write_bytes(content.encode() if isinstance(content, str) else content)
     started = time.process_time()

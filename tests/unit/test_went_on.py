@@ -11,7 +11,7 @@ NEVER = "5A1C7F0000000001:0000000000000000:AB00000000000001:0000000000000000:1:1
 WROTE = "5A1C7F0000000003:5A1C7F0000000001:AB00000000000001:0000000000000000:1:1:0:0:0:1\n"
 
 
-class Told(Runner):
+class FixedRunner(Runner):
     def __init__(self, ended: Completed) -> None:
         super().__init__(False, False, 1)
         self.ended = ended
@@ -31,5 +31,5 @@ class Told(Runner):
     (20, NEVER, True),
     (124, "", True),
 ])
-def test_what_cannot_be_told_counts_as_gone_on(status: int, text: str, expected: bool) -> None:
-    assert has_diverged(Told(Completed(status, text, "")), "web1") is expected
+def test_copy_counts_as_diverged_unless_its_identifiers_prove_otherwise(status: int, text: str, expected: bool) -> None:
+    assert has_diverged(FixedRunner(Completed(status, text, "")), "web1") is expected

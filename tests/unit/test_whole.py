@@ -9,8 +9,8 @@ import pytest
 from kisscluster.base.atomic_write import replace
 
 
-def test_a_disk_that_fills_up_half_way_leaves_what_was_there(tmp_path: Path) -> None:
-    """write(2) then says how little it took, and fails only the next time."""
+def test_full_disk_leaves_the_old_file_unchanged(tmp_path: Path) -> None:
+    """write(2) first returns a short count, and fails only at the next call."""
     file = tmp_path / "web1.conf"
     file.write_text("before")
     soft, hard = resource.getrlimit(resource.RLIMIT_FSIZE)
@@ -24,7 +24,7 @@ def test_a_disk_that_fills_up_half_way_leaves_what_was_there(tmp_path: Path) -> 
     assert os.listdir(tmp_path) == ["web1.conf"] and file.read_text() == "before"
 
 
-def test_it_is_as_readable_as_another(tmp_path: Path) -> None:
+def test_new_file_gets_the_mode_of_the_given_one(tmp_path: Path) -> None:
     secret, copy = tmp_path / "secret", tmp_path / "copy"
     secret.touch(mode=0o640)
     secret.chmod(0o640)

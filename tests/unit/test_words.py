@@ -19,9 +19,9 @@ srcversion: 637677C4EAFCF5D1D5446B0
 """
 
 
-def test_proc_drbd() -> None:
+def test_proc_drbd_is_parsed_by_minor() -> None:
     found = parse(PROC)
-    assert {minor: str(word) for minor, word in found.items()} == {
+    assert {minor: str(drbd) for minor, drbd in found.items()} == {
         10: "Connected Primary/Secondary UpToDate/UpToDate r",
         11: "StandAlone Primary/Unknown UpToDate/DUnknown s",
         12: "SyncTarget Secondary/Primary Inconsistent/UpToDate r"}
@@ -31,11 +31,11 @@ def test_proc_drbd() -> None:
 @pytest.mark.parametrize("line", ["", None, "Connected", "Connected Primary/Secondary UpToDate/UpToDate",
                                   "Connected King/Secondary UpToDate/UpToDate r",
                                   "Connected Primary/Secondary UpToDate/UpToDate r extra"])
-def test_not_drbds_words(line: str | None) -> None:
+def test_invalid_state_line_is_not_parsed(line: str | None) -> None:
     assert Drbd.parse(line) is None
 
 
-def test_worst_of_several_volumes() -> None:
+def test_resource_has_the_worst_state_of_its_volumes() -> None:
     lines = ["Connected Primary/Secondary UpToDate/UpToDate r", "SyncSource Primary/Secondary UpToDate/Inconsistent r"]
     assert str(Drbd.worst([Drbd.parse(line) for line in lines])) == lines[1]  # type: ignore[misc]
     lines[1] = "WFConnection Secondary/Unknown Consistent/DUnknown s"
@@ -43,8 +43,8 @@ def test_worst_of_several_volumes() -> None:
         "WFConnection Primary/Secondary Consistent/DUnknown s")
 
 
-@pytest.mark.parametrize(("line", "yes"), [
-    ("WFConnection Primary/Unknown UpToDate/Inconsistent r", True),           # the kernel asked nobody
+@pytest.mark.parametrize(("line", "expected"), [
+    ("WFConnection Primary/Unknown UpToDate/Inconsistent r", True),           # the kernel called no fence handler
     ("StandAlone Primary/Unknown UpToDate/DUnknown r", True),
     ("WFConnection Primary/Unknown UpToDate/DUnknown s", False),              # nothing is written
     ("WFConnection Secondary/Unknown UpToDate/DUnknown r", False),
@@ -57,12 +57,12 @@ def test_worst_of_several_volumes() -> None:
     ("Connected Primary/Secondary Diskless/Diskless r", False),
     ("SyncSource Primary/Secondary UpToDate/Inconsistent r", False),          # the kernel knows that one
 ])
-def test_only_copy(line: str, yes: bool) -> None:
-    word = Drbd.parse(line)
-    assert word is not None and word.only_copy is yes
+def test_copy_is_the_only_one_if_writes_do_not_reach_the_peer(line: str, expected: bool) -> None:
+    drbd = Drbd.parse(line)
+    assert drbd is not None and drbd.only_copy is expected
 
 
-def test_newest_human_word_wins() -> None:
+def test_flag_with_the_highest_counter_wins() -> None:
     assert max(Flag.parse("yes 7"), Flag.parse("no 8"), Flag.parse(None)) == Flag(8, False)
     assert max(Flag.parse("no 7"), Flag.parse("yes 7")) == Flag(7, True)
     assert Flag.parse("") == Flag.parse("on") == Flag(0, True)

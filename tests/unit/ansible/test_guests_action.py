@@ -21,7 +21,7 @@ def pair(tmp_path: Path) -> Pair:
     return made
 
 
-def test_a_missing_folder_is_named(pair: Pair) -> None:
+def test_missing_definitions_folder_is_named(pair: Pair) -> None:
     shutil.rmtree(pair.folder / "vm")
     assert pair.refusal().startswith(f"{pair.folder}/vm: not found") and not pair.run().done
 

@@ -49,7 +49,7 @@ def derived(name: str, status: dict[str, object], **given: object) -> Any:
     return JINJA.from_string(templates[name]).render(defaults | templates | given, upgrade_start=start)
 
 
-@pytest.mark.parametrize(("wrongs", "status", "begins"), [
+@pytest.mark.parametrize(("found", "status", "begins"), [
     ([], 0, True), ([], 78, False), ([HALF_FENCED], 1, False), ([problem("peer:card")], 1, False),
     ([peer_problems.version("0.2", "0.1")], 1, True),
     ([peer_problems.version("0.2", peer_problems.OLD), HALF_FENCED], 1, False),
@@ -59,9 +59,9 @@ def derived(name: str, status: dict[str, object], **given: object) -> Any:
     ([problem("room:tight", node="node1", need=2, has=1)], 1, True),
     ([problem("room:too_small", node="node1", need=2, has=1, guests="web1")], 0, False),  # web1 could not move
 ])
-def test_it_begins_only_with_harmless_problems(wrongs: list[Problem], status: int, begins: bool) -> None:
+def test_upgrade_begins_only_with_harmless_problems(found: list[Problem], status: int, begins: bool) -> None:
     """An upgrade that stopped half-way continues the next day."""
-    lines = [f"! {wrong.about}: {wrong.text}" for wrong in wrongs]
+    lines = [f"! {item.about}: {item.text}" for item in found]
     assert refuses("Refuse if kc-status lists a problem", rc=status, stdout_lines=lines) is not begins
 
 
@@ -71,7 +71,7 @@ def test_it_begins_only_with_harmless_problems(wrongs: list[Problem], status: in
     ([problem("unlike:ups", node="node2"), problem("resync:running", "web1", node="node1")], 1, False),
     ([problem("power:battery", node="node1")], 1, False),
 ])
-def test_a_warning_that_only_the_new_release_knows_does_not_stop_it_half_way(
+def test_warning_that_only_the_new_release_knows_does_not_stop_the_upgrade(
     found: list[Problem], status: int, continues: bool, capsys: pytest.CaptureFixture[str]
 ) -> None:
     show_problems([item.shown() for item in found])
@@ -100,7 +100,7 @@ def test_the_check_refuses_a_snapshot_in_short_lines(tmp_path: Path) -> None:
     assert not [line for line in done.stdout.splitlines() if len(line) >= 200 and not line.startswith("[ERROR]")]
 
 
-def test_each_usable_snapshot_counts() -> None:
+def test_only_usable_snapshots_are_listed() -> None:
     rows = [
         {"name": "running", "runs_on": "node1", "snapshot": snapshots.summary(KEPT)},
         {"name": "stopped", "runs_on": "-", "snapshot": snapshots.summary(KEPT)},
@@ -117,24 +117,25 @@ def test_each_usable_snapshot_counts() -> None:
     (Record(1798000000, 4.1), {"upgrade_drill": False}, False),
     (Record(1798000000, 4.1), {"upgrade_drill": "false"}, False),
 ])
-def test_it_drills_after_a_pass_or_when_asked(record: Record | None, given: dict[str, object], drills: bool) -> None:
+def test_upgrade_runs_a_drill_if_one_has_passed_before_or_on_request(
+        record: Record | None, given: dict[str, object], drills: bool) -> None:
     """None: a release without kc-drill."""
     assert derived("upgrade_drills", {} if record is None else {"drill": record._asdict()}, **given) is drills
 
 
 @pytest.mark.parametrize("sample", sorted((ROOT / "tests/samples/mdstat").iterdir()), ids=lambda path: path.name)
-def test_it_refuses_the_arrays_that_kc_status_reports(sample: Path) -> None:
+def test_upgrade_refuses_the_raid_arrays_that_kc_status_reports(sample: Path) -> None:
     text = sample.read_text()
     assert refuses("Refuse if an array is degraded", stdout=text.rstrip("\n")) == any(software_raid.parse(text))
 
 
 @pytest.mark.parametrize(("version", "good"), [("8.4.11", True), ("9.3.3", False), ("", False), (None, True)])
-def test_an_upgrade_moves_nothing_for_another_drbd(tmp_path: Path, version: str | None, good: bool) -> None:
-    """It is installed already, or has just been fetched; None: the node has no kernel of its own."""
+def test_upgrade_refuses_a_kernel_without_drbd_8_4(tmp_path: Path, version: str | None, good: bool) -> None:
+    """The kernel is already installed, or was just downloaded. None: the node has no kernel of its own."""
     kernel, archives = "98.12.107+deb13-amd64", tmp_path / "archives"
     for folder in ("boot", "bin", "archives", "deb/DEBIAN"):
         (tmp_path / folder).mkdir(parents=True)
-    modinfo = tmp_path / "bin/modinfo"  # the last word is the module, or its file
+    modinfo = tmp_path / "bin/modinfo"  # the last argument is the module, or its file
     modinfo.write_text("#!/bin/sh\nfor last; do :; done\ncat $last\n")
     modinfo.chmod(0o755)
     (tmp_path / "drbd").write_text(version or "")
@@ -150,7 +151,7 @@ def test_an_upgrade_moves_nothing_for_another_drbd(tmp_path: Path, version: str 
     package = archives / f"linux-image-{kernel}_1_amd64.deb"
     subprocess.run(["dpkg-deb", "--build", tmp_path / "deb", package], check=True)
 
-    def told(file: str, name: str) -> str:
+    def output(file: str, name: str) -> str:
         script = JINJA.from_string(upgrade_task(file, name)["ansible.builtin.shell"])
         line = str(script.render(upgrade_kernels=[f"linux-image-{kernel}"])).replace("/boot", f"{tmp_path}/boot")
         line = line.replace("/var/cache/apt/archives", str(archives))
@@ -161,10 +162,10 @@ def test_an_upgrade_moves_nothing_for_another_drbd(tmp_path: Path, version: str 
     def holds(file: str, name: str, **facts: object) -> bool:
         return bool(JINJA.compile_expression(upgrade_task(file, name)["ansible.builtin.assert"]["that"])(**facts))
 
-    next_ = told("check", "Get the DRBD version of the kernel that boots next")
+    next_ = output("check", "Get the DRBD version of the kernel that boots next")
     assert next_ == ("" if version is None else f"{kernel} {version}".strip())
     assert holds("check", "Check that the next kernel has DRBD 8.4", upgrade_kernel={"stdout": next_}) is good
     if version is not None:
-        brought = told("download", "Get the DRBD version of the downloaded kernel")
+        brought = output("download", "Get the DRBD version of the downloaded kernel")
         assert brought == version
         assert holds("download", "Check that the new kernel has DRBD 8.4", upgrade_brought={"stdout": brought}) is good

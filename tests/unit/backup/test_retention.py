@@ -30,6 +30,6 @@ def test_periods_without_a_backup_do_not_count() -> None:
     assert after_nights(days, 1, "3 months") == ["2024-01-31", "2024-02-10", "2026-05-09"]
 
 
-def test_no_periods_and_impossible_dates_keep_nothing_more() -> None:
+def test_zero_periods_and_impossible_dates_keep_no_further_backup() -> None:
     names = ["mail_2026-13-45_020000", "mail_2026-12-01_020000", "mail_2026-12-02_020000.6c986bae"]
     assert surplus(names, 1, ["0 days"]) == surplus(names, 1, ["5 years"]) == names[:2]

@@ -65,7 +65,7 @@ def test_an_error_names_its_line(text: str, why: str) -> None:
         ("a: &n 4\ncpus: *n", 4, None),
     ],
 )
-def test_a_value_that_yaml_changes_silently_is_doubted(text: str, taken: object, doubt: str | None) -> None:
+def test_value_that_yaml_changes_silently_gets_a_warning(text: str, taken: object, doubt: str | None) -> None:
     keys, doubts = parse(text)
     assert (keys["cpus"], doubts.get("cpus")) == (taken, doubt)
 

@@ -24,7 +24,8 @@ HERE, THERE = "127.0.0.1", "127.0.0.2"
     ({"top/lower_a": "", "top/lower_b": "", "top/bonding/active_slave": "b"}, 2500),
     ({"top/lower_br": "", "br/speed": "10000", "br/lower_b": "", "br/lower_tap": ""}, 2500),
 ], ids=["card", "no carrier", "no report", "bond", "bond with a spare", "VLAN on a bridge"])
-def test_card_speed(files: dict[str, str], speed: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_card_speed_is_found_through_bonds_bridges_and_vlans(
+        files: dict[str, str], speed: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("KC_ROOT", str(tmp_path))
     for name, text in {**{f"sys/class/net/{name}": text for name, text in (CARDS | files).items()},
                        "proc/net/route": ROUTES.strip()}.items():
@@ -33,7 +34,7 @@ def test_card_speed(files: dict[str, str], speed: int, tmp_path: Path, monkeypat
     assert link_speed.card_speed("10.0.0.2") == speed
 
 
-def test_only_the_peer_may_measure_and_only_while_it_is_served() -> None:
+def test_speed_test_serves_only_the_peer_and_frees_its_port() -> None:
     with socket.create_server((HERE, 0)) as taken:
         port = taken.getsockname()[1]
         with link_speed.serving(HERE, port, THERE) as opened:

@@ -387,7 +387,7 @@ class Pair:
         return playbook.play(self.ask, nodes, self.folder, only, check)
 
     def apply(self, *only: str, nodes: Sequence[str] = ("node1", "node2")) -> list[str]:
-        """A run without errors; its lines. No cluster starts a guest here, so those words are left out."""
+        """The lines of a run without errors. No cluster starts a guest here, so that remark is removed."""
         done = self.run(*only, nodes=nodes)
         assert not done.errors
         return [line.removesuffix(", does not run yet: see kc-status") for line in done.lines]

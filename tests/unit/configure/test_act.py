@@ -120,7 +120,7 @@ def stop_at(pair: Pair, images: Images, victim: str, number: int, error: BaseExc
 )
 @pytest.mark.parametrize("victim", ["node1", "node2"])
 @pytest.mark.parametrize("work", [create, import_images, grow_running, grow_and_add, rename, remove, replace_a_disk])
-def test_the_next_run_ends_the_work(
+def test_next_run_completes_an_interrupted_one(
     tmp_path: Path, work: Callable[[Pair], Images], victim: str, error: BaseException
 ) -> None:
     whole = Pair(tmp_path / "whole")
@@ -141,7 +141,7 @@ def test_the_next_run_ends_the_work(
         assert all(pair.holds(path, image) for disks in images.values() for path, image in disks.items())
 
 
-def test_a_failure_holds_up_only_its_own_guest(pair: Pair) -> None:
+def test_failed_step_stops_only_its_own_guest(pair: Pair) -> None:
     pair.define("a")
     pair.define("b")
     pair.broken["drbdadm adjust a"] = Completed(1, "", "no\x1b[2J way")
@@ -184,7 +184,7 @@ def test_a_disk_whose_resource_does_not_come_up_is_not_skipped_silently(pair: Pa
     assert pair.run().errors[0] == "vm/old.yml: node1: disk 0 cannot grow: its DRBD resource is not up"
 
 
-def test_disks_that_do_not_connect_give_no_guest(pair: Pair) -> None:
+def test_guest_is_not_defined_if_its_disks_do_not_connect(pair: Pair) -> None:
     pair.define("new")
     pair.cable = False
     assert "its disks do not connect" in pair.run().errors[0] and not pair.node1.conf("new")
@@ -244,7 +244,7 @@ def test_a_guest_that_is_being_restored_stays_stopped(pair: Pair) -> None:
     assert (pair.node1.state / "words/stopped/clone").read_text() == "yes 7"
 
 
-def test_a_new_disk_has_not_been_compared(pair: Pair) -> None:
+def test_new_disk_counts_as_not_compared(pair: Pair) -> None:
     grow_and_add(pair)
     pair.node1.mark("past/compare.once/old", "1700000000 0:2048 1:2048 10:8")
     pair.apply()

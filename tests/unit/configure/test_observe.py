@@ -24,7 +24,7 @@ def variables(length: int, whole: int) -> bytes:
     ],
     ids=range(6),
 )
-def test_the_state_of_a_machine_is_recognised(pair: Pair, key: str, content: bytes, why: str) -> None:
+def test_files_for_uefi_variables_and_tpm_state_are_checked(pair: Pair, key: str, content: bytes, why: str) -> None:
     (file := pair.base / "state").write_bytes(content)
     pair.define("win", "firmware: uefi\ntpm: yes\n", **{"import": pair.image("win"), key: str(file)})
     if why:
@@ -43,7 +43,7 @@ def test_a_node_that_cannot_list_its_resources_stops_everything(pair: Pair) -> N
     )
 
 
-def test_no_file_is_blamed_for_another_drbd(pair: Pair, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_wrong_drbd_version_is_reported_instead_of_a_parse_error(pair: Pair, monkeypatch: pytest.MonkeyPatch) -> None:
     pair.node2.file("/etc/drbd.d/a.res").touch()
     pair.broken["drbdadm dump-xml"] = Completed(10, "", "/etc/drbd.d/a.res:9: Parse error")
     monkeypatch.setattr("kisscluster.cluster.observe.kernel.drbd_version", lambda: "9.3.3")

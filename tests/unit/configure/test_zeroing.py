@@ -40,7 +40,7 @@ def volume(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.M
 
 
 @pytest.mark.parametrize(("volume", "left"), [("tmpfs", 0), ("ramfs", SIZE - disks.CLEARED)], indirect=["volume"])
-def test_a_new_volume_is_zeroed_only_without_writing(volume: Path, left: int) -> None:
+def test_new_volume_is_zeroed_only_if_the_device_can_unmap(volume: Path, left: int) -> None:
     disks.create(CALL, "/dev/vg0/web1", SIZE, begun=False)
     assert SIZE - volume.read_bytes().count(0) == left
 

@@ -51,7 +51,7 @@ def test_a_missing_device_is_named(selectors: str) -> None:
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="needs root, to give a file away")
-def test_the_group_kvm_may_open_it(dongle: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_device_of_the_group_kvm_can_be_opened(dongle: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(grp, "getgrnam", lambda name: grp.struct_group((name, "x", 104, [])))
     os.chown(dongle, 0, 104)
     dongle.chmod(0o660)

@@ -9,13 +9,14 @@ from pathlib import Path
 
 import pytest
 
-from kisscluster.images.api import Request, examine, pieces, refusal
+from kisscluster.images import rules
+from kisscluster.images.api import Request, examine, pieces
 from tests.unit.images.samples import DISK, SIZE, made, patch
 
 
 def command(image: Path, form: str = "") -> list[str]:
     source, disk = examine(Request(str(image), form, bool(form))), image.parent.with_name("disk")
-    assert not refusal(source)
+    assert not rules.refusal(source)
     disk.write_bytes(bytes(SIZE))
     (piece,) = pieces(source, str(disk))
     return piece.argv
@@ -27,7 +28,7 @@ def error(argv: list[str]) -> str:
     return done.stderr
 
 
-def test_damage_within_the_data_fails_the_copy_with_a_sentence(tmp_path: Path) -> None:
+def test_damaged_data_fails_the_copy_with_one_line(tmp_path: Path) -> None:
     image = made(tmp_path, "qcow2 zlib")
     patch(image, image.stat().st_size - 70_000, b"\xff" * 50_000)
     assert error(command(image)).startswith(f"{image} could not be copied. If it is damaged, copy it again: qemu-img: ")
@@ -71,6 +72,6 @@ def test_a_block_device_is_copied(tmp_path: Path, sample: str, form: str) -> Non
         link.symlink_to(device)
         subprocess.run(command(link, form), check=True)
         assert (tmp_path / "disk").read_bytes() == DISK
-        assert ("it looks like qcow2" in refusal(examine(Request(str(link))))) == (sample == "qcow2")
+        assert ("it looks like qcow2" in rules.refusal(examine(Request(str(link))))) == (sample == "qcow2")
     finally:
         subprocess.run(["/sbin/losetup", "-d", device], check=True)

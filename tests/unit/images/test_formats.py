@@ -48,7 +48,7 @@ def lengths(chance: random.Random, whole: int) -> Iterator[int]:
 
 
 @pytest.mark.parametrize("sample", SAMPLES)
-def test_a_cut_image_is_refused_or_its_copy_is_exact(tmp_path: Path, sample: str) -> None:
+def test_truncated_image_is_refused_or_its_copy_is_exact(tmp_path: Path, sample: str) -> None:
     image, chance = made(tmp_path, sample), random.Random(sample)
     for least in (2 * MIB, SIZE):
         result = imported(image, least)
@@ -114,7 +114,7 @@ def test_a_name_outside_the_folder_is_refused(tmp_path: Path, kind: str) -> None
 
 
 @pytest.mark.parametrize("sample", ["qcow2 zstd", "qcow", "qed", "vmdk stream", "vdi", "vhd", "parallels"])
-def test_nonsense_in_a_header_raises_nothing(tmp_path: Path, sample: str) -> None:
+def test_corrupt_header_raises_no_exception(tmp_path: Path, sample: str) -> None:
     image, chance = made(tmp_path, sample), random.Random(sample)
     with image.open("rb") as stream:
         head, kind = stream.read(1024), read_layout(Content(stream.fileno())).format
@@ -126,7 +126,7 @@ def test_nonsense_in_a_header_raises_nothing(tmp_path: Path, sample: str) -> Non
 
 
 @pytest.mark.parametrize("options", ["compression_type=zlib", "compression_type=zstd", "compat=0.10"])
-def test_a_whole_backup_may_end_within_a_sector(tmp_path: Path, options: str) -> None:
+def test_complete_qcow2_backup_may_end_within_a_sector(tmp_path: Path, options: str) -> None:
     """Only qemu-img convert pads the last compressed cluster."""
     (tmp_path / "data").write_bytes(DISK[-(64 << 10) :])
     sh(f"qemu-img create -qf qcow2 -o {options} disk0 1M; qemu-io -c 'write -c -s data 64k 64k' disk0")(tmp_path)

@@ -33,7 +33,7 @@ def test_only_the_last_table_of_a_whole_image_is_walked(tmp_path: Path, monkeypa
 
 
 @pytest.mark.parametrize(("kind", "flag"), [("qcow2", ""), ("qcow2", "-c"), ("qcow", ""), ("qed", ""), ("vmdk", "")])
-def test_a_cut_is_noticed_if_the_first_table_has_the_last_data(tmp_path: Path, kind: str, flag: str) -> None:
+def test_truncation_is_noticed_if_the_first_table_has_the_last_data(tmp_path: Path, kind: str, flag: str) -> None:
     writes = " ".join(f"-c 'write {flag} -P 7 {at} 64k'" for at in ("0", "3G", "3073M", "3074M", "1M"))
     sh(f"qemu-img create -qf {kind} disk 4G; qemu-io {writes} disk")(tmp_path)
     disk = tmp_path / "disk"
@@ -43,7 +43,7 @@ def test_a_cut_is_noticed_if_the_first_table_has_the_last_data(tmp_path: Path, k
 
 
 @pytest.mark.parametrize("grain", [4095, 4096, 9000])
-def test_a_cut_is_noticed_in_a_large_snapshot_of_esxi(tmp_path: Path, grain: int) -> None:
+def test_truncation_is_noticed_in_a_large_esxi_snapshot(tmp_path: Path, grain: int) -> None:
     delta = tmp_path / "delta"
     delta.write_bytes(sesparse(bytes(MIB)))
     patch(delta, 3 * SECTOR, struct.pack("<Q", 3 << 60 | grain % 4096 << 48 | grain >> 12))

@@ -41,7 +41,7 @@ def gpt(sector: int, last: int) -> bytes:
 
 @pytest.mark.parametrize("head", [mbr(4095), gpt(512, 4095), gpt(4096, 511), b"XFSB" + struct.pack(">IQ", 4096, 512),
                                   b""], ids=["MBR", "GPT", "GPT with 4 KiB", "XFS", "ext4"])
-def test_a_raw_file_must_hold_its_partitions_or_its_file_system(tmp_path: Path, head: bytes) -> None:
+def test_raw_file_must_hold_its_partitions_or_its_file_system(tmp_path: Path, head: bytes) -> None:
     """The printed command is the way out for a disk that was always too small."""
     image = tmp_path / "it's.img"
     image.write_bytes(head.ljust(2 * MIB, b"\0"))
@@ -57,12 +57,12 @@ def test_a_raw_file_must_hold_its_partitions_or_its_file_system(tmp_path: Path, 
 
 @pytest.mark.parametrize("head", [b"Disk error\r\n".ljust(510, b"e") + b"\x55\xaa", mbr(50000, 0xA5, 0), mbr(9999, 0)],
                          ids=["boot sector", "dummy partition", "unused entry"])
-def test_only_a_real_partition_counts(tmp_path: Path, head: bytes) -> None:
+def test_boot_code_and_dummy_partitions_do_not_count_as_partitions(tmp_path: Path, head: bytes) -> None:
     (tmp_path / "shop.img").write_bytes(head.ljust(MIB, b"\0"))
     assert not refusal(tmp_path / "shop.img")
 
 
-def test_a_data_file_stands_for_its_vmdk_only_if_it_is_the_whole_disk(tmp_path: Path) -> None:
+def test_data_file_stands_for_its_vmdk_only_if_it_is_the_whole_disk(tmp_path: Path) -> None:
     image = made(tmp_path, "vmdk split flat")
     first = image.with_name("shop-f001.vmdk")
     patch(first, 0, mbr(8))
@@ -73,20 +73,20 @@ def test_a_data_file_stands_for_its_vmdk_only_if_it_is_the_whole_disk(tmp_path: 
     assert refusal(first).endswith(f"expected at least {MIB}: copy it again")
 
 
-def test_a_split_vmdk_whose_list_of_extents_is_cut_is_refused(tmp_path: Path) -> None:
+def test_split_vmdk_with_a_truncated_list_of_extents_is_refused(tmp_path: Path) -> None:
     image = made(tmp_path, "vmdk split flat")
     image.write_text(image.read_text().rpartition("RW ")[0])
     assert refusal(image).endswith("it is damaged or truncated: copy it again")
 
 
 @pytest.mark.parametrize("line", ['RDONLY 8 FLAT "shop-f002.vmdk" 0', "RW 8 ZERO", 'RW 8 VMFSRDM "shop-rdm.vmdk"'])
-def test_an_extent_that_qemu_would_skip_is_refused(tmp_path: Path, line: str) -> None:
+def test_extent_that_qemu_would_skip_is_refused(tmp_path: Path, line: str) -> None:
     image = made(tmp_path, "vmdk split flat")
     image.write_text(descriptor("twoGbMaxExtentFlat", line, 'RW 2048 FLAT "shop-f001.vmdk" 0'))
     assert refusal(image).endswith("cannot be checked: convert it to raw or qcow2")
 
 
-def test_a_raw_device_mapping_gets_the_command_that_copies_it(tmp_path: Path) -> None:
+def test_raw_device_mapping_is_refused_with_the_command_that_copies_it(tmp_path: Path) -> None:
     (tmp_path / "lun.vmdk").write_text(descriptor("vmfsPassthroughRawDeviceMap", 'RW 8 VMFSRDM "lun-rdmp.vmdk"'))
     assert "(RDM), and holds no data: on ESXi, run `vmkfstools -i lun.vmdk -d thin " in refusal(tmp_path / "lun.vmdk")
 
@@ -123,7 +123,7 @@ def test_an_overlay_is_recognized_by_the_path_on_its_old_host(tmp_path: Path) ->
 
 
 @pytest.mark.parametrize(("sample", "ending"), [("vhdx", "avhdx"), ("vhd", "AVHD")])
-def test_a_disk_beside_its_checkpoint_is_refused(tmp_path: Path, sample: str, ending: str) -> None:
+def test_disk_beside_its_checkpoint_is_refused(tmp_path: Path, sample: str, ending: str) -> None:
     image = made(tmp_path, sample)
     other = image.with_name(f"shop_2_{GUID}.{ending}")
     other.write_bytes(b"of another disk")
@@ -156,7 +156,7 @@ def differencing_vdi(data: bytearray) -> None:
 
 
 @pytest.mark.parametrize(("sample", "name"), [("vhd", "child.vhd"), ("vhdx", "child.vhdx"), ("vdi", "Snapshots/a.vdi")])
-def test_a_differencing_disk_and_its_parent_are_refused(tmp_path: Path, sample: str, name: str) -> None:
+def test_differencing_disk_and_its_parent_are_refused(tmp_path: Path, sample: str, name: str) -> None:
     image = made(tmp_path, sample)
     data, child = bytearray(image.read_bytes()), image.parent / name
     {"vhd": differencing_vhd, "vhdx": differencing_vhdx, "vdi": differencing_vdi}[sample](data)
@@ -173,7 +173,7 @@ def test_a_parent_that_has_changed_since_its_snapshot_is_refused(tmp_path: Path)
     assert "its CID is aaaa0001: expected b: shut the guest down" in refusal(image)
 
 
-def test_the_footer_of_a_fixed_vhd_is_not_counted(tmp_path: Path) -> None:
+def test_footer_of_a_fixed_vhd_is_not_counted(tmp_path: Path) -> None:
     image = made(tmp_path, sh(f"truncate -s 4M ../disk.raw; {converted('vpc', '-o subformat=fixed,force_size=on')}"))
     found = examine("shop", Copy("import", 0, str(image), ""))
     assert (found.refusal, found.size) == ("", 4 * MIB)
@@ -189,13 +189,13 @@ def test_an_appliance_cannot_name_a_file_of_the_node(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("line", ["RW\n8 FLAT", "RW +8 FLAT", "RW 8FLAT"])
-def test_an_extent_in_unusual_spelling_is_refused(tmp_path: Path, line: str) -> None:
+def test_extent_in_unusual_spelling_is_refused(tmp_path: Path, line: str) -> None:
     image = made(tmp_path, "vmdk flat")
     image.write_text(descriptor("monolithicFlat", 'RW 8 FLAT "shop-flat.vmdk" 0', f'{line} "../disk.raw" 0'))
     assert refusal(image).endswith("it is damaged or truncated: copy it again")
 
 
-def test_a_descriptor_inside_a_sparse_file_cannot_name_extents(tmp_path: Path) -> None:
+def test_descriptor_inside_a_sparse_file_cannot_name_extents(tmp_path: Path) -> None:
     image = made(tmp_path, "vmdk sparse")
     patch(image, 12, bytes(8))
     patch(image, SECTOR, descriptor("monolithicFlat", 'RW 8 FLAT "../disk.raw" 0').encode() + b"\0")
@@ -207,7 +207,7 @@ def test_uefi_variables_cannot_name_a_file_of_the_node(tmp_path: Path) -> None:
     assert "in another folder" in examine("shop", Copy("nvram", 100, f"{image.parent}/vars.qcow2", "qcow2")).refusal
 
 
-def test_a_pipe_is_never_opened(tmp_path: Path) -> None:
+def test_pipe_is_never_opened(tmp_path: Path) -> None:
     image = made(tmp_path, "vmdk flat")
     sh("rm shop-flat.vmdk; mkfifo shop-flat.vmdk")(image.parent)
     for file in (image, image.with_name("shop-flat.vmdk")):
@@ -235,7 +235,7 @@ def test_a_failed_download_is_refused(tmp_path: Path, content: bytes, cause: str
     assert cause in why and why.endswith("download it again")
 
 
-def test_a_missing_qemu_img_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_missing_qemu_img_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     image = tmp_path / "disk.raw"
     image.write_bytes(bytes(510) + b"\x55\xaa")
     monkeypatch.setattr("kisscluster.base.run.environment", lambda: {"PATH": str(tmp_path)})

@@ -30,13 +30,13 @@ def test_lost_serial_numbers_get_advice(plain: str, old: str, new: str) -> None:
     assert (sections(plain), sections(plain.replace(old, new))) == ([], ["Disk serial numbers"])
 
 
-def test_more_than_six_disks_get_a_way_out() -> None:
+def test_more_than_six_disks_get_advice() -> None:
     lsi = f'{PLAIN}scsi0.present = "TRUE"\nscsi0.virtualDev = "lsilogic"\n{LSI}'
     assert sections(lsi) == ["More than six disks"] and "set `disk: scsi`" in read(lsi)[1]
     assert sections(f'{lsi}sata0:0.present = "FALSE"\n') == sections(lsi.replace("lsilogic", "pvscsi")) == []
 
 
-def test_the_lost_address_of_a_converted_guest_gets_advice() -> None:
+def test_lost_mac_of_a_converted_guest_gets_advice() -> None:
     assert "virt-v2v drops a static MAC" in read(re.sub("<mac .*", "", CONVERTED))[1]
     assert "virt-v2v drops" not in read(CONVERTED)[1]
 

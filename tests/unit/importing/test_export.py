@@ -40,7 +40,8 @@ def manifest(files: dict[str, bytes], algorithm: str = "sha256", line: str = "{}
     ({"a.ovf": SIZED.replace(b'size="5"', b'size="0"'), **DISKS}, manifest(DISKS, "sha512")),
     ({"a.ovf": SPLIT, **PARTS}, manifest(PARTS)), ({"a.ovf": SPLIT, **PARTS}, manifest(DISKS)),
 ], ids=["whole", "size 0", "a checksum for each part", "one checksum for all parts"])
-def test_a_whole_export(imported: Read, files: dict[str, bytes], listed: bytes) -> None:
+def test_complete_export_gets_no_comment_about_its_files(
+        imported: Read, files: dict[str, bytes], listed: bytes) -> None:
     assert not re.search("checksum|missing", imported({**files, "a.mf": listed}))
 
 

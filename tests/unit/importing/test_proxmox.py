@@ -9,7 +9,7 @@ from tests.unit.configure.planned import STORAGE, WEB, confs, planned
 
 
 @pytest.mark.parametrize(("localtime", "clock"), [(0, "utc"), (1, "localtime")])
-def test_windows_from_proxmox_gets_its_flags(localtime: int, clock: str) -> None:
+def test_imported_windows_gets_its_hyper_v_flags_with_either_clock(localtime: int, clock: str) -> None:
     draft = read_proxmox(f"ostype: win11\nlocaltime: {localtime}\nmemory: 4096\n", ["br0"])
     text = confs(planned({"win": {**WEB, **draft.values}}))["win"]
     vm = parse_vm("", "win", text.encode(), list(STORAGE), 1)

@@ -22,13 +22,13 @@ MANY = 20000
     ('RemoteDisplay.vnc.password = "Tr0ub4dor', True), ('isolation tools = "TRUE"', True), ("[hardening]", True),
     ('sata0:1.fileName = "a.iso', True), ('ethernet5.address = "00:\nethernet5.present = "FALSE"', True),
 ])
-def test_an_unneeded_line_of_a_vmx(line: str, skipped: bool) -> None:
+def test_unneeded_vmx_line_does_not_change_the_definition(line: str, skipped: bool) -> None:
     found, text = read(f"{VMX}{line}\n")
     assert found == read(VMX)[0] and "Tr0ub4dor" not in text
     assert (f"cannot be read in the file: line {len(VMX.splitlines()) + 1}\n" in text) == skipped
 
 
-def test_a_hardening_line_removes_no_device_from_an_excerpt() -> None:
+def test_hardening_line_removes_no_device_from_an_excerpt() -> None:
     excerpt = (SAMPLES / "excerpt.vmx").read_text()
     assert read(f'{excerpt}usb.present = "FALSE"\n')[0] == read(excerpt)[0]
 
@@ -37,7 +37,7 @@ def test_a_hardening_line_removes_no_device_from_an_excerpt() -> None:
     "numvcpus = \u201c6\u201d", "NUMVCPUS='6'", "\ufeffnumvcpus\u00a0=\u00a06", 'numvcpus = "6" // more',
     'numvcpus = "6\u201d',
 ])
-def test_a_needed_line_as_people_type_it(line: str) -> None:
+def test_line_is_read_with_any_quotes_case_and_blanks(line: str) -> None:
     assert read(VMX + line)[0]["cpus"] == 6
 
 
@@ -46,7 +46,7 @@ def test_a_needed_line_as_people_type_it(line: str) -> None:
     ('"memSize" = "8192"', "memsize"), ('scsi0:1.present = TRUE"', "scsi0:1.present"),
     ('ethernet0.address = "00:50" "56"', "ethernet0.address"), ('a = "1"firmware = "efi"', "firmware"),
 ])
-def test_a_needed_line_of_a_vmx_is_never_skipped(line: str, key: str) -> None:
+def test_unreadable_vmx_line_with_a_needed_key_is_refused(line: str, key: str) -> None:
     with pytest.raises(Foreign, match=f"line {len(VMX.splitlines()) + 1}: {key} cannot be read"):
         read(f"{VMX}{line}\n")
 
@@ -55,11 +55,11 @@ def test_a_needed_line_of_a_vmx_is_never_skipped(line: str, key: str) -> None:
     "root@pve:~# cat 100.conf", "memory was raised in May", "[to do] more disks", "hostpci*: none", "balloon: some",
     "Memory: too little", "  # cores: 7", "#a\u2028cores: 7", "keyboard = de",
 ])
-def test_an_unneeded_line_of_proxmox(line: str) -> None:
+def test_unneeded_proxmox_line_does_not_change_the_definition(line: str) -> None:
     assert read(CONF.replace("\nname:", f"\n{line}\nname:", 1))[0] == read(CONF)[0]
 
 
-def test_a_needed_line_of_proxmox_is_never_skipped() -> None:
+def test_unreadable_proxmox_line_with_a_needed_key_is_refused() -> None:
     assert read(CONF.replace("cores: 2", "Cores : 6", 1))[0]["cpus"] == 6
     for line in ("cores = 2", "cores 2", "- scsi5: a:1,size=1G"):
         with pytest.raises(Foreign, match=r"line \d+: expected `(cores|scsi5): VALUE`"):
@@ -68,7 +68,7 @@ def test_a_needed_line_of_proxmox_is_never_skipped() -> None:
         read("scsi0: a:1\nbefore]\nscsi0: a:2\nsnaptime: 1\n")
 
 
-def test_an_unneeded_part_of_libvirts_xml() -> None:
+def test_unneeded_xml_does_not_change_the_definition() -> None:
     for more in ("<!-- <!ENTITY -->", "<devices><video/></devices>"):
         assert read(XML.replace("</domain>", f"{more}</domain>"))[0] == read(XML)[0]
 

@@ -40,7 +40,8 @@ MACS, SHOWN = ["08:00:27:11:22:33", "08:00:27:aa:bb:cc"], f"01020304-0506-4708-{
     ('"DVD"', '"Network"', {}, "network boot"),
     (">AHCI<", ">VirtioSCSI<", {"disk": "scsi"}, ""),
 ])
-def test_a_setting(old: str, new: str, wanted: dict[str, Any], comment: str) -> None:
+def test_virtualbox_setting_gives_the_expected_keys_and_comment(
+        old: str, new: str, wanted: dict[str, Any], comment: str) -> None:
     assert old in OVF
     found, text = read(OVF.replace(old, new))
     assert {key: found.get(key) for key in wanted} == wanted and comment in text
@@ -50,6 +51,6 @@ def test_a_setting(old: str, new: str, wanted: dict[str, Any], comment: str) -> 
     ('"Debian_64"', '"Debian_arm64"', "for ARM"), ('"EFI"', '"coreboot"', "expected bios or efi"),
     ("<Network>", "<Network>" + '<Adapter enabled="true"/>' * 501, "at most 500"),
 ], ids=["ARM", "firmware", "cards"])
-def test_a_guest_that_cannot_run_here(old: str, new: str, why: str) -> None:
+def test_guest_that_cannot_run_here_is_refused(old: str, new: str, why: str) -> None:
     with pytest.raises(Foreign, match=why):
         read(OVF.replace(old, new))

@@ -12,48 +12,48 @@ from kisscluster.power import rules
 from kisscluster.power.rules import BATTERY, LOW, MAINS, PRIMARY, SECONDARY, Facts, Report
 from kisscluster.power.ups_status import Ups, Upsmon, faults, obeys, own_state
 
-WORDS = "OL OB LB HB RB CHRG DISCHRG BYPASS CAL OFF OVER TRIM BOOST FSD ALARM".split()
+FLAGS = "OL OB LB HB RB CHRG DISCHRG BYPASS CAL OFF OVER TRIM BOOST FSD ALARM".split()
 LOST = frozenset[str]()
 
 
 def statuses() -> Iterator[frozenset[str]]:
-    for length in range(1, len(WORDS) + 1):
-        yield from map(frozenset, combinations(WORDS, length))
+    for length in range(1, len(FLAGS) + 1):
+        yield from map(frozenset, combinations(FLAGS, length))
 
 
-def on_battery(words: frozenset[str]) -> bool:
-    return "OB" in words and "CAL" not in words
+def on_battery(flags: frozenset[str]) -> bool:
+    return "OB" in flags and "CAL" not in flags
 
 
 def outcome(role: str, readings: list[frozenset[str]], upsmon: Upsmon, peer: Report) -> tuple[bool, bool]:
     """After these readings: does the node obey upsmon, and does it shut down by itself an hour later?"""
     me = Report(MAINS, role)
-    for words in readings:
-        me = me.updated(own_state(Ups(role, words), upsmon, me, peer), role, 0.0)
+    for flags in readings:
+        me = me.updated(own_state(Ups(role, flags), upsmon, me, peer), role, 0.0)
     step = rules.decide(Facts(me, peer, NodeFacts(), [], 3600, 20, 120, False, False, words=readings[-1]))
     return obeys(me, Ups(role, readings[-1]), upsmon), step.action in (rules.SHUT_DOWN, rules.FORCE)
 
 
 @pytest.mark.parametrize("role", [PRIMARY, SECONDARY])
 def test_guests_are_shut_down_only_on_battery_or_if_forced(role: str) -> None:
-    for words in statuses():
-        cut, forced = on_battery(words), "FSD" in words
-        low = forced or (cut and "LB" in words)
-        assert outcome(role, [LOST, words], Upsmon(), Report()) == (cut or forced, low), words
-        assert outcome(role, [words, LOST], Upsmon(), Report()) == (cut or forced, cut or forced), words
+    for flags in statuses():
+        cut, forced = on_battery(flags), "FSD" in flags
+        low = forced or (cut and "LB" in flags)
+        assert outcome(role, [LOST, flags], Upsmon(), Report()) == (cut or forced, low), flags
+        assert outcome(role, [flags, LOST], Upsmon(), Report()) == (cut or forced, cut or forced), flags
 
 
 @pytest.mark.parametrize(("role", "peer"), [(PRIMARY, Report()), (SECONDARY, Report(MAINS, PRIMARY))])
 def test_fsd_from_an_upsmon_that_gave_up_counts_only_on_battery(role: str, peer: Report) -> None:
-    for words in statuses():
-        assert outcome(role, [LOST, words], Upsmon(gave_up=True), peer)[0] == on_battery(words), words
-        assert outcome(role, [words, LOST], Upsmon(gave_up=True), peer) == (on_battery(words),) * 2, words
+    for flags in statuses():
+        assert outcome(role, [LOST, flags], Upsmon(gave_up=True), peer)[0] == on_battery(flags), flags
+        assert outcome(role, [flags, LOST], Upsmon(gave_up=True), peer) == (on_battery(flags),) * 2, flags
 
 
-def test_a_typed_shutdown_and_that_of_the_primary_are_always_obeyed() -> None:
-    for words in [LOST, *statuses()]:
-        assert own_state(Ups(PRIMARY, words), Upsmon(requested=True, gave_up=True), Report(), Report()) == LOW
-        assert own_state(Ups(SECONDARY, words), Upsmon(gave_up=True), Report(), Report(LOW, PRIMARY)) == LOW
+def test_shutdown_by_the_administrator_or_the_nut_primary_is_always_obeyed() -> None:
+    for flags in [LOST, *statuses()]:
+        assert own_state(Ups(PRIMARY, flags), Upsmon(requested=True, gave_up=True), Report(), Report()) == LOW
+        assert own_state(Ups(SECONDARY, flags), Upsmon(gave_up=True), Report(), Report(LOW, PRIMARY)) == LOW
 
 
 def test_upsmon_is_obeyed_if_nothing_is_known() -> None:
@@ -65,7 +65,7 @@ def test_upsmon_is_obeyed_if_nothing_is_known() -> None:
     ("OL CHRG", MAINS), ("OL LB", MAINS), ("OB CAL", MAINS), ("OB LB CAL", MAINS), ("OL OFF", MAINS), ("BYPASS", MAINS),
     ("OL DISCHRG", MAINS), ("OB DISCHRG", BATTERY), ("OB BYPASS", BATTERY), ("OB LB", LOW), ("FSD OB CAL", LOW),
     ("FSD OL", LOW), ("OFF", rules.UNKNOWN), ("", rules.UNKNOWN)])
-def test_the_states_of_nut(status: str, state: str) -> None:
+def test_nut_status_is_mapped_to_mains_battery_or_low(status: str, state: str) -> None:
     assert Ups(PRIMARY, frozenset(status.split())).state == state
 
 

@@ -58,7 +58,7 @@ def test_blocks_in_any_order_give_the_disk(client, seed):
     assert client.server.complete.wait(30)
 
 
-def test_an_early_block_is_answered_in_the_end_and_never_written_before_its_turn(client, monkeypatch):
+def test_early_block_is_acknowledged_but_not_written_before_its_turn(client, monkeypatch):
     monkeypatch.setattr(nbd_to_pipe, "PATIENCE", 0.01)
     client.send(1)
     assert client.answered() == 1

@@ -32,12 +32,12 @@ def store_with(*snapshots: dict[str, object]) -> ResticStore:
 
 @pytest.mark.parametrize("time", ["2026-13-01_020000", "2026-02-30_020000", "2026-12-21_250000", "0000-01-01_000000",
                                   "2026-12-21_020061", "\u0662026-12-21_020000"])
-def test_an_impossible_date_is_no_backup(time: str) -> None:
+def test_name_with_an_impossible_date_is_no_backup(time: str) -> None:
     assert not is_of("mail", f"mail_{time}")
     assert list(parse_snapshots(json.dumps([snapshot("a", f"mail_{time}"), snapshot("b")]))) == [f"{NAME}.bbbbbbbb"]
 
 
-def test_a_claim_to_an_earlier_id_counts_only_if_it_is_the_only_candidate() -> None:
+def test_snapshot_replaces_its_original_only_if_it_is_the_only_candidate() -> None:
     first, claim = f"{NAME}.aaaaaaaa", snapshot("b", original="a" * 64)
     assert store_with(claim).current(first) == f"{NAME}.bbbbbbbb"
     assert store_with(claim, snapshot("a")).current(first) == first
@@ -46,7 +46,7 @@ def test_a_claim_to_an_earlier_id_counts_only_if_it_is_the_only_candidate() -> N
 
 
 @pytest.mark.parametrize("password", ["se/cret", "se@cret", "se cret:/@", "secret" * 99])
-def test_a_password_is_hidden_whole(password: str) -> None:
+def test_password_is_hidden_completely_in_error_messages(password: str) -> None:
     assert restic.summary(f"Fatal: no rest:https://me@site:{password}@nas/x") == "no rest:https://me@site:***@nas/x"
 
 
@@ -54,7 +54,8 @@ def test_a_password_is_hidden_whole(password: str) -> None:
     ("blob not removed, server response: 403 Forbidden (403)", True), ("client.RemoveObject: Access Denied.", True),
     ("connection lost", False), ("server response: 500 Internal Server Error (500)", False),
 ])
-def test_only_a_refusal_to_delete_is_normal(monkeypatch: pytest.MonkeyPatch, error: str, refused: bool) -> None:
+def test_refused_deletion_is_tolerated_and_other_errors_are_not(
+        monkeypatch: pytest.MonkeyPatch, error: str, refused: bool) -> None:
     store = store_with(snapshot("a"))
     stderr = f"Remove(<snapshot/aaaa>) returned error, retrying after 1s: {error}\nunable to remove <snapshot/aaaa>\n"
     monkeypatch.setattr(store.restic, "run", lambda *_, **__: Completed(0, "", stderr))
@@ -65,7 +66,8 @@ def test_only_a_refusal_to_delete_is_normal(monkeypatch: pytest.MonkeyPatch, err
             store.remove(store.names("mail"))
 
 
-def test_a_live_peers_lock_is_not_removed_by_a_wrong_clock(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_lock_of_a_living_peer_is_not_removed_because_of_a_wrong_clock(
+        tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     node, locks = FakeNode(tmp_path), ["a" * 64]
     node.beat(-9000)
     config = load(str(node.etc / "kisscluster.conf"), mine="node1")

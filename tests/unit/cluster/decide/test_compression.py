@@ -7,16 +7,16 @@ from kisscluster.cluster.decide.migrate import port_of
 
 
 @pytest.mark.parametrize(("link", "zstd", "compressed"), [(112, 250, True), (1120, 250, False), (112, 60, False)])
-def test_compression_must_outrun_the_link(link: float, zstd: float, compressed: bool) -> None:
+def test_compression_is_chosen_only_if_it_is_faster_than_the_link(link: float, zstd: float, compressed: bool) -> None:
     assert method_of(f"16010 {choose(link, zstd)}") == Method(compressed, link)
 
 
-def test_without_an_offer_the_report_is_that_of_older_releases() -> None:
+def test_report_without_compression_is_that_of_older_releases() -> None:
     assert port_of(f"16010 {Method()}") == (16010, True)
     assert method_of("16010 ready") == Method()
 
 
 @pytest.mark.parametrize("incoming", ["", "16010", "16010 no: zstd 1.00", "16010 zstd", "16010 lz4 1.00",
                                       "16010 zstd nan", "16010 zstd -1.00", f"16010 zstd {'9' * 400}.0"])
-def test_nothing_else_means_that_qemu_listens(incoming: str) -> None:
+def test_invalid_report_does_not_count_as_a_listening_qemu(incoming: str) -> None:
     assert method_of(incoming) is None

@@ -31,7 +31,7 @@ def test_a_node_may_reset_itself_if_its_peer_can_take_over() -> None:
     ({}, Successor("home"), "the peer is not ready to take over"),  # an older release, which knows nothing of the hang
     ({"me": HUNG | {"config": "a"}, "peer": {"config": "b"}}, READY, "the nodes' configuration differs"),
 ])
-def test_no_reset_unless_the_peer_would_take_over(changes, peer, why):
+def test_reset_is_refused_unless_the_peer_would_take_over(changes, peer, why):
     assert reset_refusal(f.node(**{"me": HUNG, **changes}), [WAITING], peer) == why
 
 
@@ -46,7 +46,7 @@ def test_no_reset_unless_the_peer_would_take_over(changes, peer, why):
     f.vm(SOURCE, f.copy("SyncTarget Primary/Secondary Inconsistent/UpToDate r")),  # the peer's guest reads from here
     f.vm(f.OUTDATED, f.copy("WFConnection Secondary/Unknown Diskless/DUnknown r", ahead=True)),
 ])
-def test_no_reset_while_the_peer_lacks_a_good_copy_of_any_guest(other) -> None:
+def test_reset_is_refused_while_the_peer_lacks_a_good_copy_of_any_guest(other) -> None:
     vms = [WAITING, other._replace(name="db")]
     assert reset_refusal(f.node(me=HUNG), vms, READY) == "the peer has no good copy of db"
 
@@ -60,12 +60,12 @@ def test_a_copy_that_the_peer_does_not_need_prevents_no_reset(other) -> None:
     assert reset_refusal(f.node(me=HUNG), [WAITING, other._replace(name="db")], READY) == ""
 
 
-def test_no_reset_if_a_guest_could_not_start_on_the_peer() -> None:
+def test_reset_is_refused_if_a_guest_could_not_start_on_the_peer() -> None:
     unready = WAITING._replace(peer=WAITING.peer._replace(unready=True))
     assert reset_refusal(f.node(me=HUNG), [unready], READY) == "web1 could not start on the peer"
 
 
-def test_no_reset_under_running_guests_while_no_guest_waits() -> None:
+def test_reset_is_refused_while_all_running_guests_have_working_disks() -> None:
     vms = [f.vm(f.APART, f.copy(f.ALONE, ahead=True)), WAITING._replace(name="db")]
     assert reset_refusal(f.node(me=HUNG), vms, READY) == "the disks of the guests that it runs still answer"
     assert reset_refusal(f.node(me=HUNG), vms[:1], READY) == ""
@@ -86,7 +86,7 @@ def test_a_missing_copy_is_named_before_any_other_reason() -> None:
     ({}, False, SEND), ({"stays": True}, False, ""), ({"snapshot": True}, False, ""),
     ({"missed": "it took too long", "tried": "none"}, False, ""), ({"stays": True}, True, STOP),
 ])
-def test_a_hang_alone_costs_another_guest_neither_a_restart_nor_its_snapshot(guest, standby, how) -> None:
+def test_hung_disk_costs_another_guest_neither_a_restart_nor_its_snapshot(guest, standby, how) -> None:
     node = f.node(me=HUNG | {"standby": standby})
     vm = f.vm(f.PRIMARY, f.copy(f.PEER_PRIMARY), running=True, **guest)._replace(name="db")
     assert how_to_move(decide(node), node, vm) == how

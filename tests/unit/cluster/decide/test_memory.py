@@ -5,16 +5,16 @@ from kisscluster.cluster.decide import memory
 GIB = 1024
 
 
-def test_a_large_guest_needs_its_tables_twice_and_more() -> None:
+def test_memory_overhead_grows_with_a_guests_size_and_processors() -> None:
     assert memory.most(64 * GIB, 1) == 64 * GIB + 64 + 436
     assert memory.most(64 * GIB, 32) == memory.most(64 * GIB, 1) + 31
 
 
-def test_a_start_asks_for_no_more_than_in_release_0_3() -> None:
+def test_start_needs_no_more_memory_than_in_release_0_3() -> None:
     assert (memory.least(64 * GIB), memory.for_starts(256 * GIB, 256)) == (64 * GIB + 64, 256 * GIB - 256)
 
 
-def test_the_nodes_share_grows_with_its_memory_and_its_disks() -> None:
+def test_memory_reserved_for_the_node_grows_with_its_memory_and_disks() -> None:
     assert memory.for_certain(256 * GIB, 256, 2 << 20) == 256 * GIB - 256 - 2 * GIB - 64
     assert memory.for_certain(256 * GIB, 8 * GIB, 2 << 20) == 248 * GIB, "a large reserve includes them"
     assert memory.for_certain(100, 0, 0) == 0

@@ -37,7 +37,7 @@ def test_a_long_migration_has_the_link_to_itself():
     assert chosen({"a": 4}, busy=60, slots=1) == []
 
 
-def test_of_two_guests_that_do_not_both_fit_one_migrates():
+def test_only_one_guest_migrates_if_the_time_is_too_short_for_two():
     assert chosen({"a": TWENTY_GIB, "b": TWENTY_GIB}, time=Budget(300)) == ["send a", "late b"]
 
 
@@ -63,7 +63,7 @@ def test_without_a_lan_a_quick_guest_does_not_wait_for_a_long_migration():
     assert chosen({"dc": 12}, busy=140, slots=1, time=Budget(1500)) == []
 
 
-def test_a_lan_that_is_only_lost_has_the_same_limit_and_costs_no_restart():
+def test_briefly_lost_lan_has_the_same_time_limit_but_restarts_no_guest():
     time = budget(node(NO_LAN._replace(lan="lost"), lost_alone=True), inf, 500)
     assert chosen({"db": 600, "web": 150}, time=time) == ["send web", "late db"]
 

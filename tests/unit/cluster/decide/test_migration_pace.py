@@ -49,7 +49,7 @@ def test_a_longer_pause_comes_before_any_throttle(hardware):
 
 
 @pytest.mark.parametrize("hardware", PLAIN, ids=str)
-def test_the_database_arrives_and_is_slowed_no_more_than_needed(hardware):
+def test_busy_database_migrates_and_is_slowed_no_more_than_needed(hardware):
     seen = list(steered(DATABASE, hardware))
     assert max(pace.now.throttle for pace in seen) == 75
     assert seen[-1].now.seconds < 1000
@@ -67,7 +67,7 @@ def test_a_failback_that_slows_the_guest_only_briefly_continues():
     assert not why and pace.slowed > 0
 
 
-def test_a_guest_that_no_throttle_slows_enough_is_given_up():
+def test_migration_is_given_up_if_no_throttle_slows_the_guest_enough():
     load = Load(GIB, GIB, rate=50_000, hot=GIB)
     why, pace = first_reason(load, PLAIN[1], load.weight())
     assert "99 %" in why and pace.now.seconds < 200

@@ -30,14 +30,14 @@ def test_the_link_or_the_processor_limits_the_speed(link, ratio, speed):
     assert speed_of(link, Weight(GIB, GIB, ratio)) == pytest.approx(speed)
 
 
-def test_each_throttle_halves_the_guests_time():
+def test_each_throttle_step_halves_the_guests_processor_time():
     assert [next_throttle(percent) for percent in (0, 50, 75, 88, 97, 99)] == [50, 75, 88, 94, 99, 99]
 
 
 @pytest.mark.parametrize("load", [DATABASE, LARGE, SMALL_DATABASE, FILE_SERVER, MOSTLY_UNUSED], ids=str)
 @pytest.mark.parametrize("hardware", [
     Hardware(), Hardware(compression=0), Hardware(compression=0, qemu=7), Hardware(mbit=10000)], ids=str)
-def test_the_forecast_is_within_a_quarter_of_the_time(load, hardware):
+def test_forecast_is_within_a_quarter_of_the_simulated_time(load, hardware):
     took = HANDOVER + list(steered(load, hardware))[-1].now.seconds
     link = Link(hardware.speed, hardware.compression, SYNC_TIMER if hardware.qemu >= 10 else inf)
     assert duration(link, load.weight()) == pytest.approx(took, rel=0.25)

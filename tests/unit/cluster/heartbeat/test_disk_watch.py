@@ -76,7 +76,7 @@ def test_the_disk_with_open_requests_is_named_after_30_seconds(machine: Machine)
     assert machine.run(1, written=4) == {}
 
 
-def test_the_node_resets_itself_after_two_minutes(machine: Machine) -> None:
+def test_node_resets_itself_after_its_disk_has_hung_for_two_minutes(machine: Machine) -> None:
     machine.run(121)
     assert machine.resets == [121]
 
@@ -103,7 +103,7 @@ def test_a_request_that_is_lost_on_a_busy_disk_hangs_after_15_minutes(machine: M
     assert machine.resets[0] == 901 + 90
 
 
-def test_one_member_of_a_mirror_that_hangs_is_enough(machine: Machine) -> None:
+def test_one_hung_raid_member_counts_as_a_hung_disk(machine: Machine) -> None:
     machine.put("sda3/inflight", "1 0\n")
     for request in range(31):
         machine.put("sda3/stat", f"{request} 0 0 0 0 0 0 0 1 0 0\n")

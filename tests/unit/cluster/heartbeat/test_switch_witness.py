@@ -29,11 +29,12 @@ def witness(answered: list[float], interval: float = 0.5) -> SwitchWitness:
     pytest.param([*pings(0, 10), 4.0, 9.5], True, id="late and repeated replies"),
     pytest.param([*pings(0, 7), *pings(9, 10), 7.5], False, id="a late reply closes no gap"),
 ])
-def test_confirmation(answered: list[float], confirms: bool) -> None:
+def test_switch_is_confirmed_only_if_no_ping_was_lost_since_the_peers_outage(
+        answered: list[float], confirms: bool) -> None:
     assert witness(answered).confirms(DEADTIME) is confirms
 
 
-def test_long_interval_is_no_lost_ping() -> None:
+def test_long_ping_interval_is_not_taken_for_a_lost_ping() -> None:
     assert witness(pings(0, 10, 2.0), 2.0).confirms(DEADTIME)
 
 

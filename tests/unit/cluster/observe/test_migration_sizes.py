@@ -31,7 +31,8 @@ def node(folder: Path, files: dict[str, object]) -> Any:
     ({"link": "nan inf", "local/zstd": "-1", "peer/local/zstd": 90}, Link(GIGABIT, 0)),
     ({"link/folder": ""}, Link(GIGABIT, 0)),
 ])
-def test_link(files: dict[str, object], expected: Link, tmp_path: Path) -> None:
+def test_link_speed_is_read_from_state_files_or_defaults_to_a_gigabit(
+        files: dict[str, object], expected: Link, tmp_path: Path) -> None:
     assert link(node(tmp_path, files)) == expected
 
 
@@ -44,12 +45,13 @@ def test_link(files: dict[str, object], expected: Link, tmp_path: Path) -> None:
     ({"vm/web1/pid/unreadable": "", "weight/web1": Sample(7, 1200, SAMPLED)}, SAMPLED._replace(used=1300)),
     ({"vm/web1/pid": "../self", "weight/web1": "7 1 2"}, Weight(4096, 4096)),
 ], ids=["nothing", "no sample", "grown", "swapped out", "restarted", "not root", "damaged"])
-def test_weight(files: dict[str, object], expected: Weight, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_memory_in_use_is_estimated_from_the_sample_and_the_process(
+        files: dict[str, object], expected: Weight, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(migration_sizes, "resident", lambda pid: 1500 if pid == 7 else 0)
     assert weight(node(tmp_path, files), VM) == expected
 
 
-def test_resident_size() -> None:
+def test_resident_size_follows_the_memory_of_the_process() -> None:
     before, held = migration_sizes.resident(os.getpid()), b"x" * (64 << 20)
     assert migration_sizes.resident(os.getpid()) - before == pytest.approx(len(held) >> 20, abs=8)
     assert migration_sizes.resident(0) == 0

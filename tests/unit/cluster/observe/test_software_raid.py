@@ -32,11 +32,11 @@ def found(root: Path, mdstat: str) -> str:
 
 
 @pytest.mark.parametrize("name", sorted({*FAULTS, *(path.name for path in SAMPLES.iterdir())}))
-def test_sample(root: Path, name: str) -> None:
+def test_each_mdstat_sample_gives_the_expected_fault(root: Path, name: str) -> None:
     assert found(root, (SAMPLES / name).read_text()) == FAULTS.get(name, "")
 
 
-def test_a_kernel_without_md(root: Path) -> None:
+def test_kernel_without_md_has_no_fault(root: Path) -> None:
     assert not software_raid.find_fault()
 
 

@@ -15,7 +15,7 @@ from tests.unit.configure.planned import WEB
     extra=st.text() | st.text("ab'\"\n\t #\\,="),
     bridges=st.lists(st.sampled_from(["br0", "br1", "a.b-c"]), min_size=1, max_size=3),
 )
-def test_the_commands_read_what_is_written_or_refuse_it(extra: str, bridges: list[str]) -> None:
+def test_written_configuration_is_read_back_unchanged_or_refused(extra: str, bridges: list[str]) -> None:
     text = ""
     with suppress(ValueError):
         text = conf_text.text({**WEB, "bridge": bridges, "extra": extra})

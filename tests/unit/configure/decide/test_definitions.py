@@ -28,7 +28,7 @@ from tests.unit.configure.planned import WEB, planned, refusal
         ("2.5G", 0),
     ],
 )
-def test_sizes_are_written_as_memory_is(text: object, size: int) -> None:
+def test_size_needs_a_whole_number_and_a_unit(text: object, size: int) -> None:
     assert size_of(text) == size
 
 
@@ -83,7 +83,7 @@ def test_one_run_reports_all_errors_of_a_file(pair: Pair) -> None:
     ]
 
 
-def test_an_empty_definition_gives_one_line() -> None:
+def test_empty_definition_gives_one_error_with_all_missing_keys() -> None:
     assert refusal({"web1": {}}) == "vm/web1.yml: keys node, memory, cpus, bridge, disks: missing"
 
 
@@ -97,7 +97,7 @@ def test_an_empty_definition_gives_one_line() -> None:
         ("home", "1 to 48 letters"),
     ],
 )
-def test_some_names_are_refused(name: str, why: str) -> None:
+def test_reserved_and_invalid_guest_names_are_refused(name: str, why: str) -> None:
     assert refusal({name: WEB}).startswith(f"vm/{name}.yml: expected another name: {why}")
     assert "reserved" not in refusal({name: {"state": "absent"}}), "what is left of such a guest can be removed"
 
@@ -130,7 +130,7 @@ def test_an_unreadable_common_file_stops_everything(pair: Pair, file: str) -> No
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
-def test_a_definition_is_read_as_editors_save_it(pair: Pair, encoding: str) -> None:
+def test_definition_is_read_in_utf_8_and_utf_16(pair: Pair, encoding: str) -> None:
     (pair.folder / "vm/a.yml").write_bytes("# größer\r\ncpus: 4\r\n".encode(encoding))
     assert pair.apply() == ["a: created"] and "cpus = 4\n" in pair.node2.conf("a")
 
@@ -141,7 +141,7 @@ def test_a_legacy_encoding_is_refused_with_its_line(pair: Pair) -> None:
 
 
 @pytest.mark.parametrize("name", ["web2.yaml", "web2.YAML", "web2.Yml", "web2.yml.txt"])
-def test_another_ending_is_an_error(pair: Pair, name: str) -> None:
+def test_file_that_does_not_end_with_yml_is_an_error(pair: Pair, name: str) -> None:
     (pair.folder / f"vm/{name}").touch()
     assert pair.refusal() == f"vm/{name}: expected a name that ends with .yml"
 

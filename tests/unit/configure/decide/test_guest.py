@@ -22,7 +22,7 @@ OLD, NEW = "Old, x86-64-v2, GenuineIntel 1", "New, x86-64-v4, GenuineIntel 2"
         ((7, 7), (NEW, ""), {"hardware": 8}),
     ],
 )
-def test_a_new_guest_gets_what_both_nodes_have(
+def test_new_guest_gets_the_hardware_and_cpu_that_both_nodes_support(
     qemus: tuple[int, ...], processors: tuple[str, ...], wanted: object
 ) -> None:
     nodes = [
@@ -39,7 +39,7 @@ def test_a_new_guest_can_run_on_a_node_with_an_older_release(older: list[int], w
     assert at_creation(nodes) == {"hardware": wanted}
 
 
-def test_a_definition_and_emulation_override_it() -> None:
+def test_definition_and_emulation_override_the_default_hardware_and_cpu() -> None:
     nodes = empty_nodes(request_for({}))
     nodes[0].processor, nodes[1].processor = OLD, NEW
     texts = confs(planned({"a": WEB, "b": {**WEB, "hardware": 1}, "c": {**WEB, "accel": "tcg"}}, None, nodes))
@@ -51,7 +51,7 @@ def test_a_definition_and_emulation_override_it() -> None:
 
 
 @given(st.integers(1, 1 << 46))
-def test_drbd_leaves_at_least_what_was_asked_for(size: int) -> None:
+def test_volume_holds_the_requested_size_beside_drbds_metadata(size: int) -> None:
     for extent in (1 << 20, 4 << 20, 1 << 30):
         sectors = -(-with_metadata(size) // extent) * extent // 512
         meta = (-(-sectors // (1 << 18)) * 8 + 72) * 512  # docs/drbd.md, "Meta-data"

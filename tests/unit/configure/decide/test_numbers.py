@@ -18,7 +18,7 @@ def numbers_of(definitions: dict[str, Any], numbers: dict[str, Any] | None = Non
     return yaml.safe_load(planned(definitions, numbers).numbers) or numbers
 
 
-def test_the_first_guest_gets_the_first_numbers() -> None:
+def test_first_guest_gets_the_first_port_and_minor() -> None:
     assert numbers_of({"web1": WEB}) == {
         "web1": {"port": 7790, "hardware": 8, "disks": [{"minor": 10, "path": "/dev/vg0/web1"}]}
     }
@@ -29,13 +29,13 @@ def test_the_first_guest_gets_the_first_numbers() -> None:
     st.lists(st.tuples(st.sampled_from("abcde"), st.integers(0, 4)), max_size=8),
     st.lists(st.integers(0, 8), max_size=3, unique=True),
 )
-def test_numbers_never_change_and_never_collide(story: list[tuple[str, int]], foreign: list[int]) -> None:
+def test_ports_and_minors_never_change_and_never_collide(changes: list[tuple[str, int]], foreign: list[int]) -> None:
     """Guests come, get disks, go (0) and come again, beside foreign resources."""
     files: dict[str, Any] = {}
     numbers: dict[str, Any] = {}
     nodes = empty_nodes(request_for({}))
     nodes[1].resources = {f"x{n}": Resource(7788 + n, [Volume(1, 8 + n, f"/dev/sdb{n}")], "", "") for n in foreign}
-    for name, disks in story:
+    for name, disks in changes:
         had = len(numbers.get(name, {}).get("disks", []))
         files[name] = {**WEB, "disks": ["1G"] * max(disks, had)} if disks else {"state": "absent"}
         before, numbers = numbers, yaml.safe_load(planned(files, numbers, nodes).numbers) or numbers
@@ -60,11 +60,11 @@ def test_firmware_and_tpm_have_volumes_of_their_own() -> None:
     }
 
 
-def test_a_refused_guest_gets_no_numbers() -> None:
+def test_refused_guest_gets_no_port_or_minor() -> None:
     assert list(numbers_of({"a": {**WEB, "pool": "vg9"}, "b": WEB})) == ["b"]
 
 
-def test_lost_numbers_are_taken_from_the_nodes(pair: Pair) -> None:
+def test_lost_numbers_file_is_rebuilt_from_the_nodes(pair: Pair) -> None:
     pair.define("a", tpm=True)
     pair.node2.qemu = "7.2.0"
     pair.apply()
@@ -84,7 +84,7 @@ def test_lost_hardware_is_taken_from_an_edited_configuration(pair: Pair, lines: 
     assert pair.numbers()["a"]["hardware"] == 5
 
 
-def test_numbers_that_disagree_are_refused(pair: Pair) -> None:
+def test_port_that_differs_between_the_nodes_is_refused(pair: Pair) -> None:
     pair.define("a")
     pair.apply()
     file = pair.node2.file("/etc/drbd.d/a.res")
@@ -115,7 +115,7 @@ def test_a_damaged_entry_stops_everything(pair: Pair, entry: object, why: str) -
         assert line.startswith(f"numbers.yml: {name}: ") and why in line and "from git" in line
 
 
-def test_a_disk_is_never_taken_away(pair: Pair) -> None:
+def test_removing_a_disk_from_a_definition_is_refused(pair: Pair) -> None:
     pair.define("a", disks=["1M", "1M"])
     pair.apply()
     pair.define("a")
@@ -126,7 +126,7 @@ def test_a_disk_is_never_taken_away(pair: Pair) -> None:
     assert pair.refusal().endswith("delete the entry of a in numbers.yml")
 
 
-def test_merged_histories_may_give_a_number_twice() -> None:
+def test_port_that_a_git_merge_gave_to_two_guests_is_refused() -> None:
     both = {**numbers_of({"mail": WEB}), **numbers_of({"shop": WEB})}
     made = planned({"mail": WEB, "shop": WEB}, both)
     assert made.errors == [
@@ -188,7 +188,8 @@ def test_a_finished_rename_is_never_undone(pair: Pair) -> None:
     assert pair.apply() == ["a: created"] and set(pair.node1.tags) == {"/dev/vg0/a", "/dev/vg0/a_2"}
 
 
-def test_each_entry_can_be_deleted_alone(pair: Pair) -> None:
+def test_numbers_file_has_no_yaml_anchors(pair: Pair) -> None:
+    """So each entry can be deleted alone."""
     with (pair.folder / "defaults.yml").open("a") as defaults:
         defaults.write(f"import: [{pair.image('image')}]\n")
     for name in "ab":

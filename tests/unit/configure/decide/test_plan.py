@@ -16,7 +16,7 @@ from tests.lint.project import ROOT
 from tests.unit.configure.planned import WEB, empty_nodes, request_for
 
 
-def test_the_files_are_those_of_the_last_release() -> None:
+def test_written_files_equal_those_of_the_last_release() -> None:
     """The sample has what the collection of 0.3 wrote for these definitions, byte for byte.
 
     A new guest gets the newest hardware that both nodes have, which was 7 for that release.
@@ -39,7 +39,7 @@ def test_the_planner_changes_none_of_its_arguments() -> None:
 
 
 @pytest.mark.parametrize("more", [{}, {"import": "/a"}, {"pool": "none"}, {"mac": "02:00:00:00:00:01"}], ids=str)
-def test_the_time_grows_with_the_number_of_guests_and_no_faster(more: dict[str, object]) -> None:
+def test_planning_time_grows_linearly_with_the_number_of_guests(more: dict[str, object]) -> None:
     """Sixteen times as many guests. Work on all guests for each guest would take 256 times as long."""
 
     def seconds(guests: int) -> float:

@@ -50,7 +50,7 @@ def web(pair: Pair) -> Pair:
         ),
     ],
 )
-def test_a_new_guest_is_refused(web: Pair, keys: dict[str, Any], why: str) -> None:
+def test_new_guest_that_the_nodes_cannot_take_is_refused(web: Pair, keys: dict[str, Any], why: str) -> None:
     web.node2.qemu = "7.2.0"
     web.define("shop", **keys)
     assert web.refusal().startswith(f"vm/shop.yml: {why}") and "shop" not in web.numbers()
@@ -72,7 +72,7 @@ def test_two_guests_cannot_share_a_display(pair: Pair) -> None:
     ]
 
 
-def test_a_refused_guest_keeps_its_address(web: Pair) -> None:
+def test_refused_guest_keeps_its_mac_address(web: Pair) -> None:
     web.define("web1", disks=["1M"], mac="02:00:00:00:00:01")
     web.define("shop", mac=MAC)
     assert web.refusal().splitlines()[1:] == [
@@ -92,7 +92,7 @@ def test_guests_that_share_a_uuid_already_may_change(web: Pair) -> None:
     assert web.apply() == ["twin: order 50 -> 7"]
 
 
-def test_a_new_disk_is_refused_if_the_nodes_have_unlike_sector_sizes(web: Pair) -> None:
+def test_new_disk_is_refused_if_the_nodes_have_different_sector_sizes(web: Pair) -> None:
     for node, size in zip(web.nodes, (512, 4096), strict=True):
         disk = node.file("/sys/devices/sdb")
         (disk / "queue").mkdir(parents=True)
@@ -155,7 +155,7 @@ def test_a_disk_in_an_unknown_state_is_not_taken_for_an_empty_one(web: Pair) -> 
         ),
     ],
 )
-def test_some_changes_need_a_stopped_guest(web: Pair, keys: dict[str, Any], why: str) -> None:
+def test_adding_a_disk_and_removing_a_guest_need_a_stopped_guest(web: Pair, keys: dict[str, Any], why: str) -> None:
     web.node2.start("web1")
     web.define("web1", **keys)
     assert web.refusal().endswith(why)
@@ -189,7 +189,7 @@ def test_only_a_whole_and_stopped_guest_is_renamed(web: Pair, mark: str, why: st
 
 
 @pytest.fixture
-def half(pair: Pair) -> Pair:
+def interrupted(pair: Pair) -> Pair:
     """The copy to the guest `shop` has failed."""
     pair.define("shop", **{"import": pair.image("shop")})
     pair.broken["sh"] = Completed(1, "", "Input/output error")
@@ -199,24 +199,24 @@ def half(pair: Pair) -> Pair:
 
 
 @pytest.mark.parametrize("retired", [False, True])
-def test_no_guest_starts_from_half_an_image(half: Pair, retired: bool) -> None:
+def test_no_guest_starts_from_a_half_copied_image(interrupted: Pair, retired: bool) -> None:
     if retired:
-        half.define("shop", state="absent")
-        half.apply()
-    half.define("shop")
-    assert half.refusal().startswith("vm/shop.yml: its disks may hold only part of an image: name the image")
-    assert not half.run(nodes=["node1"]).rounds
-    half.undefine("shop")
-    half.define("other", was="shop", **{"import": half.image("shop")})
-    assert "shop cannot be renamed while its disks are half written" in half.refusal()
+        interrupted.define("shop", state="absent")
+        interrupted.apply()
+    interrupted.define("shop")
+    assert interrupted.refusal().startswith("vm/shop.yml: its disks may hold only part of an image: name the image")
+    assert not interrupted.run(nodes=["node1"]).rounds
+    interrupted.undefine("shop")
+    interrupted.define("other", was="shop", **{"import": interrupted.image("shop")})
+    assert "shop cannot be renamed while its disks are half written" in interrupted.refusal()
 
 
-def test_the_mark_of_an_import_overwrites_no_disk_that_was_made_by_hand(half: Pair) -> None:
-    half.node2.tags["/dev/vg0/shop"] = ""
-    assert "its disks may hold only part of an image" in half.refusal()
+def test_import_marker_does_not_permit_overwriting_a_hand_made_disk(interrupted: Pair) -> None:
+    interrupted.node2.tags["/dev/vg0/shop"] = ""
+    assert "its disks may hold only part of an image" in interrupted.refusal()
 
 
-def test_the_mark_of_an_earlier_guest_overwrites_no_renamed_one(web: Pair) -> None:
+def test_import_marker_of_an_earlier_guest_does_not_overwrite_a_renamed_one(web: Pair) -> None:
     web.define("web1", state="absent")
     web.apply()
     web.undefine("web1")
@@ -225,14 +225,14 @@ def test_the_mark_of_an_earlier_guest_overwrites_no_renamed_one(web: Pair) -> No
     assert web.refusal().endswith("If they are whole, remove /var/lib/kisscluster/import.shop on both nodes")
 
 
-def test_the_mark_stays_if_the_disks_are_not_found(half: Pair) -> None:
-    half.define("shop", state="absent")
-    half.apply()
-    (half.folder / "numbers.yml").unlink()
-    half.define("shop", state="absent", remove_disks=True)
-    half.apply()
-    half.define("shop")
-    assert "only part of an image" in half.refusal()
+def test_import_marker_stays_if_the_disks_are_not_found(interrupted: Pair) -> None:
+    interrupted.define("shop", state="absent")
+    interrupted.apply()
+    (interrupted.folder / "numbers.yml").unlink()
+    interrupted.define("shop", state="absent", remove_disks=True)
+    interrupted.apply()
+    interrupted.define("shop")
+    assert "only part of an image" in interrupted.refusal()
 
 
 def test_an_old_definition_removes_no_foreign_volume(web: Pair) -> None:
@@ -243,10 +243,10 @@ def test_an_old_definition_removes_no_foreign_volume(web: Pair) -> None:
 
 
 @pytest.mark.parametrize("lost", [0, 1])
-def test_the_mark_of_one_node_is_enough(half: Pair, lost: int) -> None:
-    (half.nodes[lost].state / "import.shop").unlink()
-    half.apply()
-    assert half.holds("/dev/vg0/shop", half.image("shop"))
+def test_import_marker_on_one_node_is_enough_to_repeat_the_copy(interrupted: Pair, lost: int) -> None:
+    (interrupted.nodes[lost].state / "import.shop").unlink()
+    interrupted.apply()
+    assert interrupted.holds("/dev/vg0/shop", interrupted.image("shop"))
 
 
 def test_kept_disks_are_used_again_and_never_overwritten(pair: Pair) -> None:

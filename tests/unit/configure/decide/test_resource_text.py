@@ -23,7 +23,7 @@ BY_HAND = """resource web1 {{
 PLAIN, TUNED = (BY_HAND.format(more=more, meta="internal") for more in ("", "al-extents 257; "))
 
 
-def test_the_file_of_an_earlier_release_is_ours() -> None:
+def test_resource_file_of_an_earlier_release_is_recognised_as_generated() -> None:
     released = (ROOT / "tests/released/samples/web1.res").read_text()
     assert resource_text.is_ours("web1", Resource(0, [], FILE, f"# a comment\n{released}"))
     assert not resource_text.is_ours(
@@ -46,7 +46,7 @@ def test_the_file_of_an_earlier_release_is_ours() -> None:
         ('resource web1 { handlers { fence-peer "/bin/mine; #1"; } }', ["handlers fence-peer /bin/mine; #1"]),
     ],
 )
-def test_what_a_rewrite_would_lose(text: str, lost: list[str]) -> None:
+def test_settings_that_a_rewrite_would_lose_are_listed(text: str, lost: list[str]) -> None:
     found = Resource(0, [], FILE, text)
     assert not resource_text.is_ours("web1", found) and resource_text.beyond("web1", found, STORAGE) == lost
 
@@ -141,7 +141,7 @@ def test_a_disk_that_was_set_up_by_hand_is_never_initialised_or_filled(pair: Pai
 
 
 @pytest.mark.parametrize("text", [PLAIN.replace("internal", "/dev/vg0/meta"), PLAIN], ids=["external", "partition"])
-def test_some_disks_cannot_be_enlarged(pair: Pair, text: str) -> None:
+def test_partition_and_disk_with_external_metadata_cannot_be_enlarged(pair: Pair, text: str) -> None:
     by_hand(pair, text)
     for node in pair.nodes if text == PLAIN else ():
         del node.tags[DISK]

@@ -62,7 +62,7 @@ def test_a_larger_disk_is_reported_even_if_drbd_has_the_room_already(web: Pair) 
     assert web.apply() == ["web2: disk 0 grown to 2M"]
 
 
-def test_a_check_reports_the_same_and_changes_nothing(web: Pair) -> None:
+def test_check_mode_reports_the_changes_and_applies_none(web: Pair) -> None:
     before = web.numbers()
     web.define("web1", memory="4G", disks=["2M"])
     web.define("web3")
@@ -92,7 +92,7 @@ CONF, RESOURCE = "/etc/kisscluster/vm/web2.conf", "/etc/drbd.d/web2.res"
     ],
     ids=range(6),
 )
-def test_a_change_on_a_node_is_noticed_and_mended(web: Pair, spoil: Callable[[Node], None], line: str) -> None:
+def test_manual_change_on_one_node_is_noticed_and_repaired(web: Pair, spoil: Callable[[Node], None], line: str) -> None:
     spoil(web.node2)
     assert web.apply() == [f"web2: {line}"] and not web.run().rounds
     assert all(web.node1.file(path).read_text() == web.node2.file(path).read_text() for path in (CONF, RESOURCE))
@@ -125,14 +125,14 @@ def test_a_node_that_is_alone_does_not_take_a_lost_disk_for_a_new_one(web: Pair)
     assert (web.node1.state / "past/compare.once/web2").read_text() == "1 0:8"
 
 
-def test_a_peer_that_is_reached_is_not_missing(pair: Pair) -> None:
+def test_reachable_peer_is_configured_despite_the_key_missing(pair: Pair) -> None:
     edit(pair.node1, "/etc/kisscluster/kisscluster.conf", "[nodes]", "missing = node2\n[nodes]")
     pair.define("a")
     pair.apply()
     assert "drbdadm new-current-uuid --clear-bitmap a/0" in pair.node1.calls
 
 
-def test_what_needs_both_nodes_waits_while_one_is_away(web: Pair) -> None:
+def test_changes_that_need_both_nodes_wait_while_one_is_away(web: Pair) -> None:
     before = web.numbers()
     web.define("web1", memory="4G", disks=["2M", "1M"], firmware="uefi", tpm=False)
     web.define("web2", state="absent")
@@ -143,7 +143,7 @@ def test_what_needs_both_nodes_waits_while_one_is_away(web: Pair) -> None:
     assert [kind(step) for (step,) in done.rounds] == ["Define"]
 
 
-def test_volumes_with_numbers_wait_too(web: Pair) -> None:
+def test_already_allocated_volumes_are_not_created_while_a_node_is_away(web: Pair) -> None:
     """A failed run has allocated them. Created on one node, they would keep the guest from starting."""
     web.define("web2", memory="2G", disks=["1M", "1M"], tpm=True)
     web.broken["lvcreate"] = Completed(5, "", "broken")
@@ -160,14 +160,14 @@ def test_a_node_without_its_peer_installed_does_the_work_of_both(pair: Pair) -> 
     assert not pair.run(nodes=["node1"]).rounds
 
 
-def test_a_guest_with_an_image_holds_up_no_other(pair: Pair) -> None:
+def test_guest_with_an_image_delays_no_other_guest(pair: Pair) -> None:
     pair.define("a", **{"import": pair.image("a")})
     pair.define("b")
     order = [(step["guest"], kind(step)) for steps in pair.run().rounds for step in steps]
     assert order.index(("b", "AwaitStart")) < order.index(("a", "CopyPiece"))
 
 
-def test_the_cd_boots_only_beside_an_empty_disk(pair: Pair) -> None:
+def test_cd_is_booted_only_for_a_guest_with_an_empty_disk(pair: Pair) -> None:
     iso = pair.image("cd")
     pair.define("new", iso=iso)
     assert pair.run().lines == [

@@ -19,7 +19,7 @@ def shown(text: str) -> tuple[str, str]:
 
 
 @pytest.mark.parametrize("sample", ["source", "target"])
-def test_both_nodes_see_the_same_in_either_unit(sample: str) -> None:
+def test_source_and_target_show_the_same_progress(sample: str) -> None:
     assert resync.parse((SAMPLES / sample).read_text()) == {
         50: Volume("running", 17783460 << 10, 17404 * MIB, 2456 << 10),
         51: Volume("running", 2055424 << 10, 2097052 << 10, 2448 << 10),
@@ -38,12 +38,12 @@ def test_both_nodes_see_the_same_in_either_unit(sample: str) -> None:
     ("50: cs:SyncSource", "50: cs:Connected", "resync at 1 %: 2.0 GiB left, about 14 min",
      "1 guest: 2.0 GiB left at 2.4 MiB/s, about 14 min"),
 ])
-def test_a_guests_disks_are_one_resync(old: str, new: str, guest: str, whole: str) -> None:
+def test_disks_of_a_guest_are_summed_up_as_one_resync(old: str, new: str, guest: str, whole: str) -> None:
     assert shown(SOURCE.replace(old, new)) == (guest, whole)
 
 
 @pytest.mark.parametrize("sample", ["paused-source", "paused-target"])
-def test_a_resync_that_does_not_run_has_no_time(sample: str) -> None:
+def test_paused_or_starting_resync_has_no_time_estimate(sample: str) -> None:
     text = (SAMPLES / sample).read_text()
     assert shown(text) == ("resync paused: 18.9 GiB left", "1 guest: 18.9 GiB left")
     assert shown(text.replace("PausedSync", "WFBitMap"))[0] == "resync starting: 18.9 GiB left"
@@ -54,7 +54,7 @@ def test_other_states_are_no_resync(state: str) -> None:
     assert resync.parse(SOURCE.replace("SyncSource", state)) == {}
 
 
-def test_a_large_disk_gets_the_link_when_the_small_ones_are_done() -> None:
+def test_estimate_gives_a_large_disk_the_whole_link_once_the_others_are_done() -> None:
     volumes = {minor: Volume("running", 10 * GIB, 20 * GIB, 10 * MIB) for minor in range(9)}
     volumes[9] = Volume("running", 1000 * GIB, 1000 * GIB, 10 * MIB)
     found = resync.summarise(volumes, {f"web{minor}": [minor] for minor in volumes})
@@ -62,7 +62,7 @@ def test_a_large_disk_gets_the_link_when_the_small_ones_are_done() -> None:
     assert found.of("web9")["seconds_left"] == found.of_all()["seconds_left"] == round(1090 * 1024 / 100)
 
 
-def test_a_paused_guest_hides_only_its_own_time_and_that_of_all() -> None:
+def test_paused_guest_removes_only_its_own_estimate_and_the_total() -> None:
     volumes = {1: Volume("running", GIB, GIB, MIB), 2: Volume("paused", GIB, 0, 0)}
     found = resync.summarise(volumes, {"a": [1], "b": [2]})
     assert [one["seconds_left"] for one in (found.of("a"), found.of("b"), found.of_all())] == [1024, None, None]

@@ -13,7 +13,7 @@ import pytest
 
 from tests.cli.busy_process import busy_guest
 from tests.cli.node import DEAD, FakeNode
-from tests.unit.test_agent import card, reply, serving, with_sync
+from tests.unit.hypervisor.fake_agent import card, reply, serving, with_sync
 
 THERE = {"vms": [{"name": "web2", "addresses": ["192.0.2.32"]}]}
 

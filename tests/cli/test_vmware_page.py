@@ -13,7 +13,7 @@ import pytest
 from tests.cli.node import BIN
 from tests.lab.build import CHECKOUT
 from tests.lab.converted_guest import VMX
-from tests.unit.test_vmware import OVF, archive
+from tests.unit.importing.samples import OVF, archive
 
 yaml: Any = pytest.importorskip("yaml")  # what Ansible reads definitions with
 PRELUDE = 'scp() { cp -r "there/${2##*/}" "$3"; }; kc-configure() { :; }; kc-vm-stop() { :; }; kc-vm-start() { :; }\n'

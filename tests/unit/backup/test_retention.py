@@ -1,6 +1,10 @@
-"""Which backups the key backup_keep preserves."""
+"""Which backups the keys `backups` and `backup_keep` preserve."""
+
+from __future__ import annotations
 
 from datetime import date, timedelta
+
+import pytest
 
 from kisscluster.backup.retention import surplus
 
@@ -33,3 +37,44 @@ def test_periods_without_a_backup_do_not_count() -> None:
 def test_zero_periods_and_impossible_dates_keep_no_further_backup() -> None:
     names = ["mail_2026-13-45_020000", "mail_2026-12-01_020000", "mail_2026-12-02_020000.6c986bae"]
     assert surplus(names, 1, ["0 days"]) == surplus(names, 1, ["5 years"]) == names[:2]
+
+
+def names(*days: int, month: str = "12") -> list[str]:
+    return [f"mail_2026-{month}-{day:02}_020000" for day in days]
+
+
+@pytest.mark.parametrize(("most", "gone"), [
+    (14, []), (4, []), (3, names(19)), (2, names(19, 20)), (1, names(19, 20, 21))])
+def test_newest_backups_are_kept_whatever_their_age(most: int, gone: list[str]) -> None:
+    assert surplus(names(19, 20, 21, 22), most) == gone
+
+
+def remaining(made: list[str], most: int) -> list[str]:
+    """What remains when these backups are made one after the other, as kc-backup deletes."""
+    there: list[str] = []
+    for name in made:
+        gone = surplus([*there, name], most)
+        there = [one for one in [*there, name] if one not in gone]
+    return there
+
+
+@pytest.mark.parametrize("form", ["mail_2026-12-{}", "mail_2026-12-{}.tar.zst", "old_2020-01-01_mail_2026-12-{}"])
+def test_manual_backups_do_not_displace_those_of_other_days(form: str) -> None:
+    nights = [form.format(f"{day:02}_020000") for day in range(1, 15)]
+    by_hand = [form.format(f"14_10{minute:02}00") for minute in range(20)]
+    assert remaining(nights + by_hand, 14) == [*nights[:-1], by_hand[-1]]
+    assert remaining(nights + by_hand, 16) == [*nights[:-1], *by_hand[-3:]]
+    assert remaining(nights + by_hand, 1) == by_hand[-1:]
+
+
+def test_later_of_two_daily_backups_is_kept() -> None:
+    made = [f"mail_2026-12-{day:02}_{hour}0000" for day in range(1, 21) for hour in ("02", "14")]
+    assert remaining(made[:14], 14) == made[:14]
+    assert remaining(made, 14) == made[1::2][-14:]
+
+
+def test_clock_that_was_set_back_deletes_no_new_backup() -> None:
+    made = [*names(19, 20), "mail_2026-12-21_150000", "mail_2026-12-21_100000"]
+    assert remaining(made, 3) == [*names(19, 20), made[-1]]
+    wrong = [f"mail_2000-01-01_00{minute:02}00" for minute in range(9)]  # its battery is empty, and it boots often
+    assert remaining(names(19, 20, 21) + wrong, 3) == [*names(20, 21), wrong[-1]]

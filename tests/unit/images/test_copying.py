@@ -11,7 +11,9 @@ import pytest
 
 from kisscluster.images import rules
 from kisscluster.images.api import Request, examine, pieces
-from tests.unit.images.samples import DISK, SIZE, made, patch
+from tests.unit.images.asked import refusal
+from tests.unit.images.folders import ESXI, RAW_DISK, SECOND_SNAPSHOT, SNAPSHOT, shell
+from tests.unit.images.samples import DISK, MIB, SIZE, made, patch
 
 
 def command(image: Path, form: str = "") -> list[str]:
@@ -75,3 +77,45 @@ def test_a_block_device_is_copied(tmp_path: Path, sample: str, form: str) -> Non
         assert ("it looks like qcow2" in rules.refusal(examine(Request(str(link))))) == (sample == "qcow2")
     finally:
         subprocess.run(["/sbin/losetup", "-d", device], check=True)
+
+
+@pytest.mark.parametrize("least", [MIB, 1 << 30], ids=["in pieces", "at once"])
+@pytest.mark.parametrize(("make", "name"), [
+    ("true", "disk.raw"), ("qemu-img convert -c -O qcow2 disk.raw shop.qcow2", "shop.qcow2"), (ESXI, "shop.vmdk"),
+    ("qemu-img convert -O vmdk -o subformat=streamOptimized disk.raw shop.vmdk", "shop.vmdk"),
+    ("qemu-img convert -O vhdx disk.raw shop.vhdx", "shop.vhdx"),
+    (f"{ESXI}; {SNAPSHOT}; {SECOND_SNAPSHOT}; "
+     "for to in disk.raw shop-000002.vmdk; do qemu-io -c 'write -P 7 1M 1k' $to; done",
+     "shop-000002.vmdk")], ids=["raw", "qcow2", "flat", "streamOptimized", "vhdx", "snapshots"])
+def test_copy_equals_the_image_in_each_format(folder: Path, make: str, name: str, least: int) -> None:
+    """The disk is larger than the image, and is not empty."""
+    shell(folder, make)
+    disk = folder / "disk"
+    assert not refusal(folder / name)
+    disk.write_bytes(b"!" * 4 * MIB)
+    found = pieces(examine(Request(str(folder / name))), str(disk), least)
+    assert len(found) == (3 if least == MIB else 1) and sum(piece.size for piece in found) == len(RAW_DISK)
+    for piece in found:
+        subprocess.run(piece.argv, check=True)
+    assert disk.read_bytes() == (folder / "disk.raw").read_bytes().ljust(4 * MIB, b"!")
+
+
+@pytest.mark.parametrize("piece_size", [MIB, 2 * MIB])
+def test_image_is_copied_past_the_page_cache(tmp_path: Path, piece_size: int) -> None:
+    """Otherwise a write that fails later would go unnoticed."""
+    if subprocess.run(["stat", "-fc", "%T", tmp_path], capture_output=True, text=True).stdout == "tmpfs\n":
+        pytest.skip("a tmpfs is all page cache")
+    image, disk = tmp_path / "image", tmp_path / "disk"
+    image.write_bytes(b"a disk".ljust(2 * MIB, b"\n"))
+    with disk.open("wb") as stream:
+        stream.truncate(2 * MIB)
+    for piece in pieces(examine(Request(str(image), "raw", named=True)), str(disk), piece_size):
+        subprocess.run(piece.argv, check=True)
+    assert subprocess.run(["fincore", "-no", "PAGES", disk], capture_output=True, text=True).stdout.strip() == "0"
+    assert disk.read_bytes() == image.read_bytes()
+
+
+def test_large_image_has_at_most_a_hundred_pieces(folder: Path) -> None:
+    for size in ((100 << 30) + 512, 16 << 40):
+        found = pieces(examine(Request(str(folder / "disk.raw")))._replace(size=size), "/b")
+        assert len(found) == 100 and sum(piece.size for piece in found) == size

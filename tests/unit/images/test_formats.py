@@ -1,7 +1,6 @@
 """Seeded properties of every format: an image is refused, or its copy equals the original disk.
 
-KC_IMAGE_ROUNDS=300 tries more cases.
-"""
+KC_IMAGE_ROUNDS=300 tries more cases."""
 
 from __future__ import annotations
 
@@ -14,16 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from kisscluster.images.api import (
-    DAMAGED_BACKUP,
-    Content,
-    Request,
-    backup_refusal,
-    examine,
-    pieces,
-    read_layout,
-    refusal,
-)
+from kisscluster.images.api import Content, Request, examine, pieces, read_layout, refusal
 from tests.unit.images.samples import DISK, MIB, SAMPLES, SIZE, descriptor, made, patch, sh
 
 ROUNDS = int(os.environ.get("KC_IMAGE_ROUNDS", "4"))
@@ -123,17 +113,3 @@ def test_corrupt_header_raises_no_exception(tmp_path: Path, sample: str) -> None
             patch(image, at, chance.choice([bytes(8), b"\xff" * 8, chance.randbytes(2)]))
             assert read_layout(Content(stream.fileno()), kind).format == kind
             patch(image, 0, head)
-
-
-@pytest.mark.parametrize("options", ["compression_type=zlib", "compression_type=zstd", "compat=0.10"])
-def test_complete_qcow2_backup_may_end_within_a_sector(tmp_path: Path, options: str) -> None:
-    """Only qemu-img convert pads the last compressed cluster."""
-    (tmp_path / "data").write_bytes(DISK[-(64 << 10) :])
-    sh(f"qemu-img create -qf qcow2 -o {options} disk0 1M; qemu-io -c 'write -c -s data 64k 64k' disk0")(tmp_path)
-    whole, found = (tmp_path / "disk0").stat().st_size, []
-    assert whole % 512 > 8
-    with (tmp_path / "disk0").open("r+b") as stream:
-        for length in (whole, whole - 8):
-            stream.truncate(length)
-            found.append(backup_refusal(read_layout(Content(stream.fileno()), "qcow2"), length))
-    assert found == ["", DAMAGED_BACKUP]

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from kisscluster.importing.draft import Foreign
-from tests.unit.test_vmware import OVF, archive, read_file
+from tests.unit.importing.samples import OVF, archive, read_file
 
 FIRST, SECOND = "books-disk1.vmdk", "books-disk2.vmdk"
 DISKS = {FIRST: b"first", SECOND: b"second"}

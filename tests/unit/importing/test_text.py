@@ -1,76 +1,16 @@
-"""A line that the definition does not need never refuses a file, and no file takes long."""
+"""The encodings of a foreign file, and the time that a huge one may take."""
 
 from __future__ import annotations
 
 import time
+from pathlib import Path
 
 import pytest
 
 from kisscluster.importing.draft import Foreign
-from tests.unit.test_vmware import SAMPLES, VMX, read
+from tests.unit.importing.samples import VMX, XML, read, read_file
 
-CONF, XML = ((SAMPLES.parent / name).read_text() for name in ("proxmox.conf", "libvirt.xml"))
 MANY = 20000
-
-
-@pytest.mark.parametrize(("line", "skipped"), [
-    ('pciPassthru*.present = "FALSE"', False), ('ethernet[0-9].filter$.name = "a"', False),
-    ('sound.present = "maybe"', False), ('floppy0.present = ""', False), ('cleanShutdown = "perhaps"', False),
-    ('uefi.secureBoot.enabled = "x"', False), ('sata0:1.fileName = "a.iso"\nsata0:1.startConnected = "x"', False),
-    ("// hardened in May", False), ('log.keepOld = "10" ; by the guide', False), ("\0\0\0", False),
-    ('annotation = "a "b" c"', True), ('displayName = "open', True), ("firmware was updated in May", True),
-    ('RemoteDisplay.vnc.password = "Tr0ub4dor', True), ('isolation tools = "TRUE"', True), ("[hardening]", True),
-    ('sata0:1.fileName = "a.iso', True), ('ethernet5.address = "00:\nethernet5.present = "FALSE"', True),
-])
-def test_unneeded_vmx_line_does_not_change_the_definition(line: str, skipped: bool) -> None:
-    found, text = read(f"{VMX}{line}\n")
-    assert found == read(VMX)[0] and "Tr0ub4dor" not in text
-    assert (f"cannot be read in the file: line {len(VMX.splitlines()) + 1}\n" in text) == skipped
-
-
-def test_hardening_line_removes_no_device_from_an_excerpt() -> None:
-    excerpt = (SAMPLES / "excerpt.vmx").read_text()
-    assert read(f'{excerpt}usb.present = "FALSE"\n')[0] == read(excerpt)[0]
-
-
-@pytest.mark.parametrize("line", [
-    "numvcpus = \u201c6\u201d", "NUMVCPUS='6'", "\ufeffnumvcpus\u00a0=\u00a06", 'numvcpus = "6" // more',
-    'numvcpus = "6\u201d',
-])
-def test_line_is_read_with_any_quotes_case_and_blanks(line: str) -> None:
-    assert read(VMX + line)[0]["cpus"] == 6
-
-
-@pytest.mark.parametrize(("line", "key"), [
-    ('firmware = "efi', "firmware"), ('firmware: "efi"', "firmware"), ("numvcpus 6", "numvcpus"),
-    ('"memSize" = "8192"', "memsize"), ('scsi0:1.present = TRUE"', "scsi0:1.present"),
-    ('ethernet0.address = "00:50" "56"', "ethernet0.address"), ('a = "1"firmware = "efi"', "firmware"),
-])
-def test_unreadable_vmx_line_with_a_needed_key_is_refused(line: str, key: str) -> None:
-    with pytest.raises(Foreign, match=f"line {len(VMX.splitlines()) + 1}: {key} cannot be read"):
-        read(f"{VMX}{line}\n")
-
-
-@pytest.mark.parametrize("line", [
-    "root@pve:~# cat 100.conf", "memory was raised in May", "[to do] more disks", "hostpci*: none", "balloon: some",
-    "Memory: too little", "  # cores: 7", "#a\u2028cores: 7", "keyboard = de",
-])
-def test_unneeded_proxmox_line_does_not_change_the_definition(line: str) -> None:
-    assert read(CONF.replace("\nname:", f"\n{line}\nname:", 1))[0] == read(CONF)[0]
-
-
-def test_unreadable_proxmox_line_with_a_needed_key_is_refused() -> None:
-    assert read(CONF.replace("cores: 2", "Cores : 6", 1))[0]["cpus"] == 6
-    for line in ("cores = 2", "cores 2", "- scsi5: a:1,size=1G"):
-        with pytest.raises(Foreign, match=r"line \d+: expected `(cores|scsi5): VALUE`"):
-            read(CONF.replace("cores: 2", line, 1))
-    with pytest.raises(Foreign, match="a snapshot's settings have no heading"):
-        read("scsi0: a:1\nbefore]\nscsi0: a:2\nsnaptime: 1\n")
-
-
-def test_unneeded_xml_does_not_change_the_definition() -> None:
-    for more in ("<!-- <!ENTITY -->", "<devices><video/></devices>"):
-        assert read(XML.replace("</domain>", f"{more}</domain>"))[0] == read(XML)[0]
 
 
 def with_devices(devices: str) -> str:
@@ -100,3 +40,11 @@ def test_time_and_output_grow_only_with_the_file(text: str) -> None:
     started = time.process_time()
     printed = read(text)[1]
     assert time.process_time() - started < 3 and len(printed) < 20 * len(text)
+
+
+def test_vmx_is_read_in_the_encodings_of_windows(tmp_path: Path) -> None:
+    text, file = VMX.replace("files.vmdk", "B\u00fcro.vmdk"), tmp_path / "a.vmx"
+    for content in (text.encode(), text.encode("utf-16"), text.replace("\n", "\r\n").encode("utf-8-sig"),
+                    text.replace("UTF-8", "windows-1252").encode("cp1252")):
+        file.write_bytes(content)
+        assert read_file(file)[0]["import"] == [f"{tmp_path}/B\u00fcro.vmdk"]

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from kisscluster.importing.draft import Foreign
-from tests.unit.test_vmware import SAMPLES, TAIL, read
+from tests.unit.importing.samples import SAMPLES, TAIL, read
 
 OVF = (SAMPLES / "virtualbox.ovf").read_text()
 EFI, RTC = '<Firmware type="EFI"/>', '<RTC localOrUTC="UTC"/>'

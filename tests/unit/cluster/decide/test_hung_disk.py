@@ -3,8 +3,6 @@
 import pytest
 
 from kisscluster.cluster.decide.hung_disk import Successor, awaits_migration, reset_refusal
-from kisscluster.cluster.decide.plan import SEND, STOP, how_to_move
-from kisscluster.cluster.decide.quorum import decide
 from tests.unit import facts as f
 
 READY = Successor()
@@ -80,13 +78,3 @@ def test_a_migration_delays_the_reset_by_at_most_the_timeout(name: str, seconds:
 def test_a_missing_copy_is_named_before_any_other_reason() -> None:
     node = f.node(me=HUNG, peer=HUNG, maintenance=True)
     assert reset_refusal(node, [f.vm(f.ALONE, ahead=True)], READY) == "the peer has no good copy of web1"
-
-
-@pytest.mark.parametrize(("guest", "standby", "how"), [
-    ({}, False, SEND), ({"stays": True}, False, ""), ({"snapshot": True}, False, ""),
-    ({"missed": "it took too long", "tried": "none"}, False, ""), ({"stays": True}, True, STOP),
-])
-def test_hung_disk_costs_another_guest_neither_a_restart_nor_its_snapshot(guest, standby, how) -> None:
-    node = f.node(me=HUNG | {"standby": standby})
-    vm = f.vm(f.PRIMARY, f.copy(f.PEER_PRIMARY), running=True, **guest)._replace(name="db")
-    assert how_to_move(decide(node), node, vm) == how

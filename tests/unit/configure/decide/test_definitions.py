@@ -7,29 +7,10 @@ from typing import Any
 
 import pytest
 
-from kisscluster.base.definition_text import size_of
 from kisscluster.configure.decide.definitions import Folder
 from kisscluster.configure.decide.facts import Request
 from tests.unit.configure.model import Pair
 from tests.unit.configure.planned import WEB, planned, refusal
-
-
-@pytest.mark.parametrize(
-    ("text", "size"),
-    [
-        ("20G", 20 << 30),
-        ("20 GB", 20 << 30),
-        ("512mib", 512 << 20),
-        ("2T", 2 << 40),
-        ("20", 0),
-        (20, 0),
-        ("0G", 0),
-        ("20Gbit", 0),
-        ("2.5G", 0),
-    ],
-)
-def test_size_needs_a_whole_number_and_a_unit(text: object, size: int) -> None:
-    assert size_of(text) == size
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,119 @@
+"""make worlds on a tiny checkout: it continues where it was interrupted, and leaves nothing behind."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import signal
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from tests.cli.node import status, until
+from tests.runner import worlds
+from tests.runner.part import ROOT
+
+COPIED = ("pyproject.toml", "tests/conftest.py", "tests/lab/build.py", "tests/lab/progress.py")
+TESTS = """\
+import os, subprocess, time, pytest
+
+@pytest.fixture
+def laboratory():
+    yield
+    open("build/tidied", "w").close()
+
+@pytest.mark.hours
+@pytest.mark.parametrize("name", {names})
+def test_it(laboratory, name):
+    with open("build/ran", "a") as ran:
+        print(name, file=ran)
+    if os.path.exists(f"build/{{name}}.hangs"):
+        os.unlink("build/tidied")
+        with open("build/left.new", "w") as left:
+            print(os.getpid(), subprocess.Popen(["sleep", "300"]).pid, file=left)
+        os.rename("build/left.new", "build/left")
+        time.sleep(300)
+    assert not os.path.exists(f"build/{{name}}.fails")
+
+def test_of_another_target():
+    assert False
+"""
+
+
+class Checkout:
+    def __init__(self, top: Path) -> None:
+        self.top, self.build = top, top / "build"
+        shutil.copytree(ROOT / "tests/runner", top / "tests/runner", ignore=shutil.ignore_patterns("test_*.py"))
+        for name in COPIED:
+            self.write(name, (ROOT / name).read_text())
+        self.write(".gitignore", "build\n")
+        self.write("build/ran", "")
+        subprocess.run(["git", "init", "--quiet", top], check=True)
+
+    def write(self, name: str, text: str) -> None:
+        (self.top / name).parent.mkdir(parents=True, exist_ok=True)
+        (self.top / name).write_text(text)
+
+    def add(self, file: str, *names: str) -> None:
+        self.write(file, TESTS.format(names=names))
+
+    def start(self, *options: str) -> subprocess.Popen[str]:
+        self.write("build/ran", "")
+        environment = {**os.environ, "PYTHONPATH": ".", "PYTHONDONTWRITEBYTECODE": "1"}
+        return subprocess.Popen(["/usr/bin/python3", "-m", "tests.runner", "worlds", *options], cwd=self.top,
+                                env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+
+    def run(self, *options: str, expect: int = 0) -> list[str]:
+        """The tests that ran."""
+        runner = self.start(*options)
+        self.output = runner.communicate()[0]
+        assert runner.returncode == expect, self.output
+        return (self.build / "ran").read_text().splitlines()
+
+
+@pytest.fixture
+def checkout(tmp_path: Path) -> Checkout:
+    return Checkout(tmp_path)
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL], ids=lambda number: number.name)
+def test_run_continues_after_a_signal_and_leaves_no_process(checkout: Checkout, number: int) -> None:
+    checkout.add("tests/container/test_it.py", "a", "b", "c [::] d")
+    checkout.write("build/b.hangs", "")
+    runner = checkout.start()
+    try:
+        until((checkout.build / "left").exists)
+    finally:
+        runner.send_signal(number)
+        runner.communicate()
+    assert runner.returncode == (130 if number == signal.SIGINT else -number)
+    until(lambda: not any(status(int(pid)) for pid in (checkout.build / "left").read_text().split()))
+    assert (checkout.build / "tidied").exists()
+    (checkout.build / "b.hangs").unlink()
+    assert checkout.run() == ["b", "c [::] d"]
+    assert checkout.output.startswith("1 of 3 tests have passed")
+
+
+def test_only_failed_tests_are_repeated_until_the_sources_change(checkout: Checkout) -> None:
+    checkout.add("tests/container/test_it.py", "a", "b")
+    checkout.write("build/a.fails", "")
+    assert checkout.run(expect=1) == ["a", "b"]
+    (checkout.build / "a.fails").unlink()
+    assert checkout.run() == ["a"]
+    assert checkout.run() == [] and checkout.output.startswith("2 of 2 tests have passed")
+    assert checkout.run("--afresh") == ["a", "b"]
+    checkout.write("lib/new.py", "")
+    assert checkout.run() == ["a", "b"]
+
+
+def test_tests_that_build_on_each_other_are_repeated_together(checkout: Checkout) -> None:
+    checkout.add(worlds.WHOLE[0], "a", "b")
+    checkout.write("build/b.fails", "")
+    assert checkout.run(expect=1) == checkout.run(expect=1) == ["a", "b"]
+
+
+def test_a_file_that_cannot_be_imported_fails_the_run(checkout: Checkout) -> None:
+    checkout.add("tests/container/test_it.py", "a")
+    checkout.write("tests/container/test_broken.py", "import nothing_of_that_name\n")
+    assert checkout.run(expect=1) == [] and "nothing_of_that_name" in checkout.output

@@ -1,0 +1,214 @@
+"""The role `kisscluster`: the product accepts the files that it writes, and its checks refuse unfit nodes."""
+
+import os
+import shlex
+import subprocess
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from kisscluster.base.config import Config, load
+from kisscluster.base.exits import Failure
+from kisscluster.base.secret import read_secret
+from tests.lint.project import ROOT, tool
+from tests.unit.ansible.conf_file import FILE, settings
+
+jinja2: Any = pytest.importorskip("jinja2")  # as Ansible has them
+yaml: Any = pytest.importorskip("yaml")
+ROLE = ROOT / "ansible/roles/kisscluster"
+LVM_VARIABLES = ('{"kisscluster_installed": ["node1", "node2"], "kisscluster_volume_group": "vg0", '
+                 '"kisscluster_disks": []}')
+
+
+def written(folder: Path, fence: str | None = None, before: str = "", **inventory: object) -> Config:
+    """The file that an installation writes, as node1 loads it. `before`: the file that the pair had."""
+    # as Ansible sets it
+    environment = jinja2.Environment(trim_blocks=True, keep_trailing_newline=True, undefined=jinja2.ChainableUndefined)
+    had = settings(before)
+    variables = {
+        "kisscluster_cluster": "demo", "kisscluster_ping": "192.0.2.1", "kisscluster_nodes": ["node1", "node2"],
+        "kisscluster_newest": "5", "kisscluster_current": had["settings"],
+        "kisscluster_current_fences": had["fences"], "kisscluster_current_power_ons": had["power_ons"], **inventory}
+    derived = yaml.safe_load((ROLE / "vars/main.yml").read_text())
+    role = yaml.safe_load((ROLE / "defaults/main.yml").read_text())
+    role |= {key: derived[key] for key in ("kisscluster_fence_seconds", "kisscluster_machine")}
+    for name, value in role.items():
+        is_template = str(value).startswith("{{")
+        variables.setdefault(name, environment.compile_expression(value[2:-2])(variables) if is_template else value)
+    fences = {} if fence is None else {"kisscluster_fence": fence}
+    fences |= {key: str(value) for key, value in inventory.items() if key == "kisscluster_power_on"}
+    variables["hostvars"] = {f"node{number}": {"kisscluster_production": f"192.0.2.1{number}", **fences,
+                                          "kisscluster_storage": f"10.0.0.{number}"} for number in (1, 2)}
+    template = environment.from_string((ROLE / "templates/kisscluster.conf.j2").read_text())
+    (folder / "kisscluster.conf").write_text(template.render(variables))
+    return load(str(folder / "kisscluster.conf"), mine="node1")
+
+
+@pytest.mark.parametrize("fence", [
+    "", "true", "ipmi 'a b'", 'ipmi "a b"', """ipmi "a b" 'c, d'""", 'i="ipmi"\nuntil $i off; do sleep 1; done',
+    'a """b""" c\nd "e"', "ipmi # not a comment", "ipmi %(x)s $HOME",
+])
+@pytest.mark.parametrize("timeout", [30, 0, 12.5, ""])
+def test_fence_command_and_timeout_reach_the_configuration_unchanged(
+        tmp_path: Path, fence: str, timeout: float | str) -> None:
+    found = written(tmp_path, fence, kisscluster_fence_seconds=timeout, kisscluster_machine="4" if timeout else "")
+    assert (found.peer.fence, found.fence_timeout) == (fence, None if timeout == "" else timeout)
+    assert found.hardware == (4 if timeout else 1) and not found.backup
+
+
+def test_backup_settings_reach_the_configuration(tmp_path: Path) -> None:
+    found = written(tmp_path, kisscluster_backup="nas:/srv/a, b", kisscluster_backup_at=["02:00", "14:00"])
+    assert (found.backup, found.backup_at, found.backups) == ("nas:/srv/a, b", ("02:00", "14:00"), 14)
+
+
+def test_ssh_between_the_nodes_uses_the_port_that_ansible_uses(tmp_path: Path) -> None:
+    """The host key is looked up by the name under which it is stored."""
+    tasks = yaml.safe_load((ROLE / "tasks/ssh.yml").read_text())
+    text = next(task["ansible.builtin.copy"]["content"] for task in tasks if "ansible.builtin.copy" in task)
+    template = jinja2.Environment(trim_blocks=True, autoescape=False).from_string(text)
+    variables: dict[str, Any] = {"kisscluster_peer": "node2", "kisscluster_peer_addresses": ["192.0.2.12", "10.0.0.2"]}
+    for node2, expected in ({"ansible_port": 2222}, {"port 2222", "hostkeyalias node2"}), ({}, {"port 22"}):
+        file = tmp_path / "config"
+        file.write_text(template.render(variables | {"hostvars": {"node2": node2}}).replace("localuser root", ""))
+        for host in ("node2", "10.0.0.2"):
+            found = subprocess.run(["ssh", "-GF", file, host], capture_output=True, text=True, check=True).stdout
+            assert {line for line in found.splitlines() if line.startswith(("port ", "hostkeyalias "))} == expected
+
+
+TYPED = """\
+port = 5400
+interval = 0.25
+deadtime = 4
+\tsettle\t= "60"  # a slow switch
+failback = manual
+failback_after = 60
+reserve = 1024
+pause = 2.5
+fence_timeout = 12.5
+hardware = 4
+backup = "backup@nas:/srv/a, b"
+backup_at = 03:00, 14:00  # twice
+backups = 30
+backup_keep = 8 weeks, 1 Year"""
+
+
+@pytest.mark.parametrize("lines", [TYPED, "backup = no", "backup = /srv/backup", "backups = 30", "backup_at = 03:00",
+                                   "backup_keep = 3 months"])
+@pytest.mark.parametrize("fence", [
+    'fence = "ipmi off"', "\tfence\t= ipmi -P secret#1 off  # the board", 'fence = """\n  a=1\n  [ -n $a ]"""',
+    "fence = ipmi --user=''", """fence = "'a b' off\""""])
+def test_installation_keeps_settings_that_were_edited_by_hand(tmp_path: Path, lines: str, fence: str) -> None:
+    """Also a missing line: without fence_timeout a fence command must succeed, and hardware is 1 without its line."""
+    file = tmp_path / "kisscluster.conf"
+    file.write_text(FILE.format(lines=lines, fence=fence))
+    before = load(str(file), mine="node1")
+    assert written(tmp_path, before=file.read_text()) == before
+    first = file.read_text()
+    written(tmp_path, before=first)
+    assert file.read_text() == first, "a second run changes nothing"
+
+
+def test_inventory_overrides_settings_that_were_edited_by_hand(tmp_path: Path) -> None:
+    """Also with a value that is the default."""
+    before = FILE.format(lines=TYPED, fence="fence = ipmi off")
+    found = written(tmp_path, "", before, kisscluster_backups=14, kisscluster_settle=30, kisscluster_backup=False)
+    assert (found.backups, found.settle, found.backup, found.peer.fence) == (14, 30, "no", "")
+    assert (found.backup_at, found.reserve) == (("03:00", "14:00"), 1024)
+
+
+@pytest.mark.parametrize("before", ["", (ROOT / "etc/kisscluster/kisscluster.conf").read_text()], ids=["no", "deb"])
+def test_a_new_pair_gets_the_defaults(tmp_path: Path, before: str) -> None:
+    found = written(tmp_path, before=before)
+    (tmp_path / "kisscluster.conf").write_text(FILE.format(lines="hardware = 5\nfence_timeout = 30", fence=""))
+    assert found == load(found.file, mine="node1")
+
+
+@pytest.mark.parametrize("fence", ["", "fence = ''  # none", "fence ="])
+def test_a_pair_without_fence_commands_gets_a_fence_timeout(tmp_path: Path, fence: str) -> None:
+    assert written(tmp_path, before=FILE.format(lines="", fence=fence)).fence_timeout == 30
+
+
+def test_a_misspelt_key_is_refused_and_not_dropped(tmp_path: Path) -> None:
+    with pytest.raises(Failure, match="key bakup"):
+        written(tmp_path, before=FILE.format(lines="bakup = /srv/backup", fence=""))
+
+
+def test_battery_delay_is_written_and_kept(tmp_path: Path) -> None:
+    assert written(tmp_path, kisscluster_battery_delay=0).battery_delay == 0
+    assert written(tmp_path, before=FILE.format(lines="battery_delay = 30", fence="")).battery_delay == 30
+
+
+def test_hang_timeout_is_written_and_kept(tmp_path: Path) -> None:
+    """The default gets no line, because an older version would refuse it."""
+    assert written(tmp_path).hang_timeout == 120
+    assert "hang_timeout" not in (tmp_path / "kisscluster.conf").read_text()
+    assert written(tmp_path, kisscluster_hang_timeout=0).hang_timeout == 0
+    assert written(tmp_path, before=FILE.format(lines="hang_timeout = 300", fence="")).hang_timeout == 300
+    with pytest.raises(Failure, match="key hang_timeout, value .*10.*: expected seconds from 30 to 86400, or 0"):
+        written(tmp_path, kisscluster_hang_timeout=10)
+
+
+def test_accept_overcommit_is_written_kept_and_removed(tmp_path: Path) -> None:
+    """The default gets no line, because an older version would refuse it."""
+    before = FILE.format(lines="accept_overcommit = yes", fence="")
+    assert written(tmp_path, kisscluster_accept_overcommit=True).accept_overcommit == "yes"
+    assert written(tmp_path, before=before).accept_overcommit == "yes"
+    written(tmp_path, before=before, kisscluster_accept_overcommit=False)
+    assert "overcommit" not in (tmp_path / "kisscluster.conf").read_text()
+    written(tmp_path)
+    assert "overcommit" not in (tmp_path / "kisscluster.conf").read_text()
+
+
+def test_power_on_is_written_kept_and_removed(tmp_path: Path) -> None:
+    """Without a command there is no line, because an older version would refuse it."""
+    command = """ipmi -P 'secret#1' "on", now"""
+    assert written(tmp_path, kisscluster_power_on=command).peer.power_on == command
+    before = FILE.format(lines="", fence="power_on = ipmi -P secret#1 on  # the board")
+    assert written(tmp_path, before=before).peer.power_on == "ipmi -P secret#1 on"
+    written(tmp_path, before=before, kisscluster_power_on="")
+    assert "power_on" not in (tmp_path / "kisscluster.conf").read_text()
+
+
+def test_secret_gets_a_mode_that_kc_heartbeat_accepts(tmp_path: Path) -> None:
+    tasks = yaml.safe_load((ROOT / "ansible/roles/kisscluster/tasks/configure.yml").read_text())
+    [copy] = [task["ansible.builtin.copy"] for task in tasks if task["name"] == "Install the secret on both nodes"]
+    (tmp_path / "secret").write_text("0" * 64)
+    (tmp_path / "secret").chmod(int(copy["mode"], 8))
+    assert read_secret(str(tmp_path / "secret")) == b"0" * 64
+
+
+def test_installation_gives_root_a_default_ssh_key_and_keeps_an_existing_one() -> None:
+    """ssh-copy-id in docs/backup.md needs one."""
+    made = {}
+    for task in yaml.safe_load((ROOT / "ansible/roles/kisscluster/tasks/ssh.yml").read_text()):
+        words = shlex.split(task.get("ansible.builtin.command", ""))
+        if words[:1] == ["ssh-keygen"]:
+            made[words[words.index("-f") + 1]] = task["args"]["creates"]
+    defaults = [key for key in made if key.startswith("/root/.ssh/id_")]
+    assert defaults and all(made[key] == key for key in defaults), made
+
+
+LVM_PLAY = """\
+- hosts: all
+  gather_facts: false
+  vars_files: [{role}/vars/main.yml]
+  environment: {{PATH: "{folder}:/usr/bin:/bin", SIZE: "{{{{ size }}}}"}}
+  tasks: [import_tasks: {role}/tasks/check_lvm.yml]
+"""
+
+
+@pytest.mark.parametrize(("size", "status"), [(512, 0), (4096, 2)])
+def test_different_sector_sizes_are_refused(tmp_path: Path, size: int, status: int) -> None:
+    """The role checks the disks of both nodes before it changes anything. LVM and lsblk are stubs."""
+    for program, script in (("vgs", "echo '  vg0 /dev/sdb'"), ("lsblk", "echo $SIZE")):
+        (tmp_path / program).write_text(f"#!/bin/sh\n{script}\n")
+        (tmp_path / program).chmod(0o755)
+    (tmp_path / "hosts").write_text(f"node1 size=512\nnode2 size={size}\n")
+    (tmp_path / "play.yml").write_text(LVM_PLAY.format(role=ROOT / "ansible/roles/kisscluster", folder=tmp_path))
+    options = ["-i", "hosts", "-c", "local", "-e", LVM_VARIABLES, "-e", "ansible_python_interpreter=/usr/bin/python3"]
+    done = subprocess.run([tool("ansible-playbook"), *options, "play.yml"], cwd=tmp_path, capture_output=True,
+                          text=True, stdin=subprocess.DEVNULL,
+                          env=os.environ | {"HOME": str(tmp_path), "LC_ALL": "C.UTF-8"})
+    assert done.returncode == status, done.stdout + done.stderr
+    assert ("512 bytes on node1, 4096 bytes on node2." in done.stdout) == bool(status)

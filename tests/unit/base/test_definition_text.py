@@ -1,0 +1,25 @@
+"""Sizes, as guest definitions have them."""
+
+from __future__ import annotations
+
+import pytest
+
+from kisscluster.base.definition_text import size_of
+
+
+@pytest.mark.parametrize(
+    ("text", "size"),
+    [
+        ("20G", 20 << 30),
+        ("20 GB", 20 << 30),
+        ("512mib", 512 << 20),
+        ("2T", 2 << 40),
+        ("20", 0),
+        (20, 0),
+        ("0G", 0),
+        ("20Gbit", 0),
+        ("2.5G", 0),
+    ],
+)
+def test_size_needs_a_whole_number_and_a_unit(text: object, size: int) -> None:
+    assert size_of(text) == size

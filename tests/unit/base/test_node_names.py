@@ -1,0 +1,24 @@
+"""The decision's texts have "this node" and "the peer". The administrator gets their names."""
+
+from __future__ import annotations
+
+from kisscluster.base.node_names import Names, from_peer, quoted
+
+NAMES = Names("node1", "node2", "192.0.2.1")
+
+
+def test_placeholders_are_replaced_by_node_names_and_the_ping_address() -> None:
+    assert NAMES.put("this node hears the peer's ping") == "node1 hears node2's ping"
+    assert NAMES.put("the ping address does not answer") == "the ping address 192.0.2.1 does not answer"
+    assert Names("a", "b").put("the ping address does not answer") == "the ping address does not answer"
+    assert NAMES.put("the peers; this nodes") == "the peers; this nodes"
+    assert Names("the peer", "x").put("this node") == "the peer", "a name is not replaced again"
+
+
+def test_text_from_the_peer_has_both_roles_swapped() -> None:
+    assert from_peer("this node cannot; the peer can") == "the peer cannot; this node can"
+
+
+def test_quoted_text_is_left_unchanged() -> None:
+    text = f"the peer reports {quoted('connection reset by the peer')}"
+    assert Names("node1", "node2").put(text) == 'node2 reports "connection reset by the peer"'

@@ -1,0 +1,116 @@
+"""Running other programs: their status, their output and their timeout."""
+
+import os
+import signal
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+
+from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.run import MAX_OUTPUT, SHELL, Completed, run
+from tests.lab.pair import slowness
+
+
+def shell(script: str, timeout: float = 10, given: str = "") -> Completed:
+    return run(["sh", "-c", script], timeout, given)
+
+
+def typed(line: str, timeout: float) -> Completed:
+    return run(SHELL, timeout, line, group=True)
+
+
+def test_exit_status_and_both_outputs_are_returned() -> None:
+    assert shell("echo yes; echo no >&2; exit 3") == Completed(3, "yes\n", "no\n")
+    assert shell("kill -TERM $$").status == 128 + 15
+    assert shell("printf '\\377'").stdout == "\ufffd"
+
+
+def test_standard_input_is_the_given_text_or_empty() -> None:
+    assert shell("cat", given="a\nb\n").stdout == "a\nb\n"
+    assert shell("cat").stdout == ""
+
+
+def test_program_is_killed_at_its_timeout(tmp_path: Path) -> None:
+    limit, start = 0.3 * slowness(), time.monotonic()
+    ended = shell(f"echo $$ > {tmp_path}/pid; exec sleep 300", limit)
+    assert ended.status == 124 and f"{limit:g} s" in ended.message
+    assert time.monotonic() - start < 30 * slowness()
+    with pytest.raises(ProcessLookupError):
+        os.kill(int((tmp_path / "pid").read_text()), 0)
+
+
+def test_surviving_grandchild_does_not_delay_the_result() -> None:
+    """A fence command may leave a program behind; its own status is the proof."""
+    ended = shell("sleep 300 & echo $!", 60)
+    assert (ended.status, ended.stderr) == (0, "")
+    os.kill(int(ended.stdout), signal.SIGKILL)  # it lives on
+
+
+def test_program_is_found_in_the_system_path_or_gives_status_127(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("PATH", "/nonexistent")
+    assert shell("exit 0").status == 0
+    assert run(["no-such-program"], 1) == Completed(127, "", "no-such-program: No such file or directory")
+    assert run(["/etc/passwd"], 1).status == 127
+
+
+def test_unkillable_program_does_not_delay_the_result(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A dead disk or file server can hold a process in state D."""
+    kill, sent = os.kill, []
+    monkeypatch.setattr(os, "kill", lambda pid, signal: sent.append((pid, signal)))
+    start = time.monotonic()
+    ended = shell("exec sleep 300", timeout=0.3)
+    (pid, number), = sent
+    kill(pid, 0)  # it lives
+    assert ended.status == 124 and time.monotonic() - start < 60 and number == signal.SIGKILL
+    kill(pid, signal.SIGKILL)
+    os.waitpid(pid, 0)
+
+
+def test_lost_exit_status_is_no_success() -> None:
+    """If the caller ignores SIGCHLD, the kernel discards the status of each child."""
+    before = signal.signal(signal.SIGCHLD, signal.SIG_IGN)
+    try:
+        assert shell("exit 0").status == 127
+    finally:
+        signal.signal(signal.SIGCHLD, before)
+
+
+def test_output_that_is_sent_to_a_file_is_not_captured(tmp_path: Path) -> None:
+    with open(tmp_path / "said", "w") as out:
+        assert run(["sh", "-c", "echo yes; echo no >&2; exit 3"], 10, out=out.fileno()) == Completed(3, "", "")
+    assert (tmp_path / "said").read_text() == "yes\nno\n"
+
+
+def test_signals_that_python_ignores_are_not_inherited() -> None:
+    ignored = int(shell("grep SigIgn /proc/self/status").stdout.split()[1], 16)
+    assert not [each for each in (signal.SIGPIPE, signal.SIGXFSZ) if ignored >> (each - 1) & 1]
+
+
+def test_shell_line_is_read_from_standard_input() -> None:
+    assert typed("cat; echo 'a b'\necho no >&2; exit 3", 10) == Completed(3, "a b\n", "no\n")
+    assert typed("kill -KILL $$", 10).status == 128 + 9
+    assert typed("sleep 60 & exit 0", 30).status == 0
+    assert typed("if", 10).status == 2
+
+
+@pytest.mark.parametrize("start_it", [typed, shell])
+def test_endless_output_does_not_fill_the_memory(start_it: Callable[[str, float], Completed]) -> None:
+    ended = start_it("exec yes", 300)
+    assert ended.status == 124 and f"{MAX_OUTPUT >> 20} MiB" in ended.message
+
+
+@pytest.mark.parametrize(("done", "status", "text"), [
+    (Completed(1, "", "no such\n  disk\n"), Exit.UNAVAILABLE, "lvs: no such disk"),
+    (Completed(5, "", ""), Exit.UNAVAILABLE, "lvs: exit status 5"),
+    (Completed(124, "", "too slow"), Exit.AGAIN, "lvs: too slow"),
+])
+def test_a_checked_program_fails_with_its_message_or_its_status(done: Completed, status: Exit, text: str) -> None:
+    with pytest.raises(Failure) as raised:
+        done.checked("lvs", on_timeout=Exit.AGAIN)
+    assert (raised.value.status, str(raised.value)) == (status, text)
+
+
+def test_a_checked_program_returns_its_output() -> None:
+    assert Completed(0, "vg0\n", "a warning").checked("vgs") == "vg0\n"

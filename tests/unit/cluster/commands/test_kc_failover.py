@@ -1,0 +1,38 @@
+"""Races in kc-failover and kc-quorum that a real run would almost never show. tests/cli has the whole commands."""
+
+from typing import Any
+
+import pytest
+
+from kisscluster.cluster.commands import kc_failover, kc_quorum
+from kisscluster.cluster.decide.plan import AHEAD, MIRRORED, Action
+from kisscluster.cluster.observe.state_files import LocalNode
+from tests.unit.cluster.local_node import CONTINUED, WEB1, RecordingState, call_for, set_kernel_state
+from tests.unit.facts import EVEN
+
+
+@pytest.mark.parametrize("module", [kc_failover, kc_quorum])
+def test_wake_up_file_is_removed_before_anything_is_read(
+        local: LocalNode, monkeypatch: pytest.MonkeyPatch, module: Any) -> None:
+    """A later change creates it again. If it were removed afterwards, that change would wait for the next tick."""
+    assert isinstance(local.run, RecordingState)
+    files = [f"{folder}/{module.__name__.rpartition('.kc_')[2]}" for folder in ("wake", "heartbeat")]
+    for file in files:
+        local.run.flag(file)
+    local.run.did.clear()
+    module.work(call_for(local, monkeypatch))
+    assert [local.run.did.count(f"remove {file}") for file in files] == [1, 1]
+    last = max(local.run.did.index(f"remove {file}") for file in files)
+    assert last < local.run.did.index("read alive") and last < local.run.did.index("read links")
+
+
+@pytest.mark.parametrize(("verb", "mark", "line"), [(AHEAD, False, EVEN), (MIRRORED, True, CONTINUED)],
+                         ids=["ahead", "mirrored"])
+def test_ahead_changes_only_if_the_kernels_current_state_agrees(
+        local: LocalNode, monkeypatch: pytest.MonkeyPatch, verb: str, mark: bool, line: str) -> None:
+    """The disk's state may have changed since kc-heartbeat read it ("New facts only")."""
+    if mark:
+        local.state.write("ahead/web1", "")
+    set_kernel_state(monkeypatch, line)
+    kc_failover.update_marks(call_for(local, monkeypatch), local, Action(verb, "web1", ""), WEB1)
+    assert local.state.has("ahead/web1") == mark

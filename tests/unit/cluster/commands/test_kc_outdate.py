@@ -1,0 +1,23 @@
+"""A race in kc-outdate. tests/cli has the whole command."""
+
+import pytest
+
+from kisscluster.base.clock import boottime
+from kisscluster.base.exits import Failure
+from kisscluster.cluster.commands import kc_outdate
+from kisscluster.cluster.decide.facts import Links
+from kisscluster.cluster.observe.state_files import LocalNode
+from tests.unit.cluster.local_node import CONTINUED, call_for, set_kernel_state
+from tests.unit.facts import EVEN
+
+
+def test_disk_is_not_outdated_on_stale_facts(local: LocalNode, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The disks have reconnected, and kc-heartbeat has not reported that yet ("New facts only")."""
+    local.run.write("drbd/web1", "WFConnection Secondary/Unknown UpToDate/DUnknown r")
+    local.run.write("yields/web1", "")
+    local.run.write("peer/drbd/web1", CONTINUED)
+    local.run.write("alive", f"{boottime():.3f}")
+    local.run.write("links", str(Links()))
+    set_kernel_state(monkeypatch, EVEN)
+    with pytest.raises(Failure, match="has not reported on its disk"):
+        kc_outdate.work(call_for(local, monkeypatch))

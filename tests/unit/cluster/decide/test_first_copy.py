@@ -1,0 +1,27 @@
+"""Whether a disk may be declared the only copy while the peer is not installed yet."""
+
+from __future__ import annotations
+
+import pytest
+
+from kisscluster.cluster.decide.drbd_state import Drbd
+from kisscluster.cluster.decide.first_copy import refusal
+from tests.unit.facts import ALONE, CONSISTENT, DEAD, EVEN, node
+
+BLANK = "WFConnection Secondary/Unknown Inconsistent/DUnknown r"
+NEW, CONTINUED, MIRRORED = (4, 0), (0x2000, 4), (0x2000, 0)
+
+
+@pytest.mark.parametrize("volumes", [[NEW], [NEW, NEW], [CONTINUED, NEW], [CONTINUED]])
+def test_first_copy_is_allowed_for_unmirrored_disks_while_the_peer_is_missing(volumes: list[tuple[int, int]]) -> None:
+    assert refusal(node(DEAD, missing=True), Drbd.parse(BLANK), volumes) == ""
+    assert "no line `missing`" in refusal(node(DEAD), Drbd.parse(BLANK), volumes)
+
+
+@pytest.mark.parametrize(("line", "volumes", "why"), [
+    (CONSISTENT, [MIRRORED], "has been mirrored"), (BLANK, [NEW, MIRRORED], "has been mirrored"),
+    (EVEN, [NEW], "has been mirrored"), (BLANK, [], "not up"), (None, [NEW], "not up"), (ALONE, [NEW], "primary"),
+    ("StandAlone Secondary/Unknown Diskless/DUnknown r", [NEW], "has failed")])
+def test_first_copy_is_refused_for_a_mirrored_busy_or_failed_disk(
+        line: str | None, volumes: list[tuple[int, int]], why: str) -> None:
+    assert why in refusal(node(DEAD, missing=True), Drbd.parse(line), volumes)

@@ -1,0 +1,53 @@
+"""Whether this node may make a guest's disk primary."""
+
+from __future__ import annotations
+
+from itertools import product
+
+import pytest
+
+from kisscluster.cluster.decide import promote
+from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
+from kisscluster.cluster.decide.promote import may_promote, verdict
+from tests.unit import facts as f
+from tests.unit.facts import APART, CONSISTENT, DEAD, ISOLATED, OUTDATED, SILENT, copy, node, vm
+
+FAILED = "Connected Secondary/Secondary Diskless/UpToDate r"
+PEER_FAILED = "Connected Secondary/Secondary UpToDate/Diskless r"
+BLANK = "WFConnection Secondary/Unknown Inconsistent/DUnknown r"
+
+
+@pytest.mark.parametrize(("facts", "guest", "kind"), [
+    (node(), vm(f.PRIMARY), promote.DONE),
+    (node(), vm(), promote.GO),
+    (node(), vm(f.PEER_PRIMARY), promote.REFUSE),
+    (node(), vm(f.EVEN, copy("WFConnection Primary/Unknown UpToDate/DUnknown s")), promote.REFUSE),
+    (node(stale="dead"), vm(), promote.WAIT),
+    (node(), vm(None), promote.WAIT),
+    (node(f.DEAD), vm(f.OUTDATED, even=True), promote.STALE_COPY),
+    (node(f.DEAD), vm("WFConnection Secondary/Unknown Inconsistent/DUnknown r", ahead=True), promote.STALE_COPY),
+    (node(f.DEAD), vm(f.APART, even=True), promote.GO_ALONE),
+    (node(), vm(f.APART), promote.CLAIM),
+    (node(), vm(f.APART, copy(f.FROZEN)), promote.REFUSE),
+    (node(), vm(f.APART, copy(f.APART, ahead=True)), promote.WAIT),
+    (node(f.DEAD), vm(f.APART), promote.CLAIM),
+    (node(), vm(f.APART, ahead=True), promote.CLAIM),                      # what the living peer does is not known
+    (node(), vm(f.APART, copy(f.APART), ahead=True), promote.GO_ALONE),
+    (node(), vm(f.APART, copy(f.ALONE, ahead=True), ahead=True), promote.REFUSE),
+    # beside a failed disk the kernel compares nothing: a copy of last week is UpToDate there
+    (node(), vm(PEER_FAILED, copy(FAILED, ahead=True)), promote.WAIT),
+    (node(), vm(PEER_FAILED), promote.WAIT),  # the peer has not reported yet whether it is ahead
+    (node(), vm(PEER_FAILED, copy(FAILED)), promote.GO),                   # it failed while both were the same
+    (node(), vm(PEER_FAILED, copy(FAILED, ahead=True), ahead=True), promote.GO),
+    (node(), vm(FAILED, copy(PEER_FAILED), ahead=True), promote.WAIT),
+    (node(), vm(FAILED, copy(PEER_FAILED, ahead=True)), promote.GO),
+])
+def test_promotion_verdict_follows_the_state_of_both_copies(facts: NodeFacts, guest: VmFacts, kind: str) -> None:
+    assert verdict(facts, guest).kind == kind
+
+
+def test_missing_peer_permits_only_a_complete_copy_that_is_ahead() -> None:
+    disks = (APART, CONSISTENT, OUTDATED, BLANK)
+    for links, line, even, ahead in product((DEAD, SILENT, ISOLATED), disks, (False, True), (False, True)):
+        allowed = may_promote(node(links, missing=True), vm(line, even=even, ahead=ahead))
+        assert allowed == (ahead and line in (APART, CONSISTENT))

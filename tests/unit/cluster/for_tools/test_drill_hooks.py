@@ -1,0 +1,40 @@
+"""How a drill changes the plan of kc-failover."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from unittest.mock import Mock
+
+from kisscluster.base.state import State
+from kisscluster.cluster.commands.kc_failover import plan_guests
+from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
+from kisscluster.cluster.decide.plan import SEND, START, STOP, Action
+from kisscluster.cluster.decide.quorum import decide
+from kisscluster.cluster.for_tools.drill_hooks import DRILL_GUEST
+from kisscluster.drill.api import NOTE
+from tests.unit.facts import APART, DEAD, EVEN, PEER_PRIMARY, PRIMARY, copy, node, vm
+
+
+def plan_in_drill(folder: Path, facts: NodeFacts, guest: VmFacts) -> list[Action]:
+    """The drill's guest comes first: it must not change the plan of the real guest, which has the same facts."""
+    local = Mock(state=State(str(folder)), config=Mock(deadtime=3))
+    local.state.write(NOTE, "begins")
+    return plan_guests(local, decide(facts), facts, [guest._replace(name=DRILL_GUEST), guest])
+
+
+def drill_verbs(folder: Path, facts: NodeFacts, guest: VmFacts) -> list[set[str]]:
+    """For a real guest, and for the drill's."""
+    actions = plan_in_drill(folder, facts, guest)
+    return [{one.verb for one in actions if one.vm == name} & {SEND, START, STOP} for name in ("web1", DRILL_GUEST)]
+
+
+def test_drill_guest_moves_only_when_its_node_is_dead(tmp_path: Path) -> None:
+    running = vm(PRIMARY, copy(PEER_PRIMARY), running=True)
+    assert drill_verbs(tmp_path, node(me={"standby": True}), running) == [{SEND}, set()]
+    assert drill_verbs(tmp_path, node(peer={"standby": True}), vm(EVEN, copy(EVEN), at_home=False)) == [{START}, set()]
+    assert drill_verbs(tmp_path, node(DEAD), vm(APART, at_home=False, even=True)) == [{START}, {START}]
+
+
+def test_drill_guests_disk_is_not_brought_up_after_a_boot(tmp_path: Path) -> None:
+    actions = plan_in_drill(tmp_path, node(), vm(None))
+    assert [(one.verb, one.vm) for one in actions] == [("adjust", "web1")]

@@ -1,0 +1,281 @@
+"""Which commands kc-heartbeat wakes, and when. The daemon runs without a network, on a virtual clock."""
+
+from __future__ import annotations
+
+import errno
+import socket
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from kisscluster import VERSION
+from kisscluster.base.config import Config, Node
+from kisscluster.base.state import State
+from kisscluster.cluster.decide.drbd_state import Drbd
+from kisscluster.cluster.heartbeat import ethernet
+from kisscluster.cluster.heartbeat.daemon import LULL, OFTEN, RECENT, Daemon
+from kisscluster.cluster.heartbeat.protocol import Payload, seal
+from kisscluster.cluster.heartbeat.sockets import System
+from kisscluster.cluster.observe import kernel
+from tests.unit.facts import EVEN
+
+SOURCE = "SyncSource Secondary/Secondary UpToDate/Inconsistent r"
+NODES = (Node("node1", "192.0.2.11", "10.0.0.1", ""), Node("node2", "192.0.2.12", "10.0.0.2", ""))
+PAYLOAD = Payload("demo", "node2", "production/frames", "b" * 32, 5, {}, {"local/lan": "steady"}, "", "")
+
+
+def unbound(*_: object) -> socket.socket:
+    return socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+
+
+class DaemonWithPeer:
+    """node1's kc-heartbeat, half a second at a time. The test sets the facts that node2 sends."""
+
+    def __init__(self, base: Path) -> None:
+        self.run, self.state = State(str(base / "run")), State(str(base / "lib"))
+        config = Config("", "demo", "192.0.2.1", 5324, 0.5, 3.0, 0.0, "manual", 600, NODES, NODES[0], NODES[1])
+        self.daemon = Daemon(config, b"k" * 32, self.run, self.state, System(socket=unbound))
+        self.liveness = self.daemon.liveness
+        self.now, self.seq = self.liveness.started, 0
+        self.peer_facts = {"local/lan": "steady", "drbd/web1": EVEN}
+        self.peer_sends = self.switch = True
+
+    def step(self, seconds: float = 0.5) -> set[str]:
+        """Run for that long, and return the commands that were woken."""
+        self.run.remove("wake/failover")
+        self.run.remove("wake/quorum")
+        for _ in range(round(seconds / 0.5)):
+            self.now += 0.5
+            self.seq += 1
+            for network in ("storage", "production") if self.peer_sends else ():
+                seq, heard = self.seq * 2 + (network == "production"), {self.liveness.boot: self.liveness.seq}
+                payload = Payload("demo", "node2", network, "b" * 32, seq, heard, dict(self.peer_facts))
+                self.liveness.receive(self.now, network, payload)
+            if self.switch:
+                self.liveness.answered("switch", self.now)
+                self.liveness.answered("switch", self.now + 0.001)
+            local = self.daemon.exchange.local(self.liveness)
+            self.liveness.loop(self.now, local)
+            self.daemon._round(self.now, local, tick=False)
+        return set(self.run.names("wake"))
+
+
+@pytest.fixture
+def disks() -> dict[str, str]:
+    return {"web1": EVEN}
+
+
+@pytest.fixture
+def pair(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, disks: dict[str, str]) -> DaemonWithPeer:
+    """A healthy pair in which nothing has changed for a while."""
+    monkeypatch.setattr(Daemon, "_ping", lambda *_: None)
+    monkeypatch.setattr(ethernet, "open_socket", lambda *_: None)
+    monkeypatch.setattr(Daemon, "_speak", lambda self, now: self.liveness.speak(now, self.local))
+    monkeypatch.setattr(kernel, "read", lambda: {vm: drbd for vm, line in disks.items() if (drbd := Drbd.parse(line))})
+    out = DaemonWithPeer(tmp_path)
+    out.step(RECENT + 12)
+    assert out.step(2) == set()
+    return out
+
+
+def test_silent_peer_wakes_failover_at_once_and_quorum_later(pair: DaemonWithPeer) -> None:
+    pair.peer_sends = False
+    assert pair.step(2.5) == set()
+    assert pair.step(1) == {"failover"}
+    assert pair.step(LULL) == {"failover", "quorum"}
+    assert pair.step(LULL) == set()
+
+
+def test_commands_are_woken_repeatedly_while_a_change_is_recent(pair: DaemonWithPeer) -> None:
+    pair.peer_facts["local/lan"] = "gone"
+    pair.step(LULL + 1)
+    for _ in range(round(RECENT / OFTEN)):
+        assert pair.step(OFTEN) == {"failover", "quorum"}
+    assert pair.step(OFTEN) == set()
+
+
+def test_commands_are_woken_repeatedly_while_a_guest_waits_for_its_turn(pair: DaemonWithPeer) -> None:
+    """The guest's `pause` may be longer than a change counts as recent."""
+    pair.run.write("turn", "")
+    pair.peer_facts["local/lan"] = "gone"
+    pair.step(LULL + 1)
+    for _ in range(round(RECENT / OFTEN) + 3):
+        assert pair.step(OFTEN) == {"failover", "quorum"}
+    pair.run.remove("turn")
+    pair.step(OFTEN)
+    assert pair.step(OFTEN) == set()
+
+
+def test_changed_disk_role_wakes_the_commands_after_a_quiet_period(pair: DaemonWithPeer, disks: dict[str, str]) -> None:
+    disks["web1"] = "Connected Primary/Secondary UpToDate/UpToDate r"
+    assert pair.step(LULL) == set()  # the peer's facts about it were withdrawn and came again: the last change
+    assert pair.step(1) == {"failover", "quorum"}
+
+
+def test_failed_disk_of_the_peer_wakes_failover_at_once(pair: DaemonWithPeer, disks: dict[str, str]) -> None:
+    """The survivor's marker must be written before the peer dies."""
+    disks["web1"] = "Connected Secondary/Primary UpToDate/Diskless r"
+    assert pair.step() == {"failover"}
+
+
+@pytest.mark.parametrize("ahead", [True, False])
+def test_end_of_a_resync_wakes_failover_on_the_node_that_is_ahead(
+        pair: DaemonWithPeer, disks: dict[str, str], ahead: bool) -> None:
+    """Otherwise, if the link is cut in the next seconds, the peer concludes that it was overtaken."""
+    if ahead:
+        pair.state.write("ahead/web1", "")
+    disks["web1"] = SOURCE
+    pair.peer_facts["drbd/web1"] = "SyncTarget Secondary/Secondary Inconsistent/UpToDate r"
+    pair.step(4)
+    assert pair.step() == set()
+    disks["web1"] = pair.peer_facts["drbd/web1"] = EVEN
+    assert pair.step(1) == ({"failover"} if ahead else set())
+
+
+@pytest.mark.parametrize("name", ["local/stopped/web1", "local/maintenance"])
+def test_flag_from_the_peer_wakes_quorum_at_once(pair: DaemonWithPeer, name: str) -> None:
+    """kc-quorum stores it. The node where it was set may die and lose it, or be unable to send it again."""
+    pair.peer_facts[name] = "yes 1"
+    assert pair.step() == {"failover", "quorum"}
+
+
+def test_change_of_the_peers_lan_wakes_failover_at_once(pair: DaemonWithPeer) -> None:
+    pair.peer_facts["local/lan"] = "gone"
+    assert pair.step() == {"failover"}
+    assert pair.step(LULL) == {"failover", "quorum"}
+    assert pair.step(LULL) == set()
+
+
+def test_lan_is_reported_as_lost_while_state_files_cannot_be_written(
+        pair: DaemonWithPeer, monkeypatch: pytest.MonkeyPatch) -> None:
+    """/run is full. The peer would hand over guests that this node cannot take."""
+    assert pair.daemon._facts_to_send(pair.now)["local/lan"] == "steady"
+    monkeypatch.setattr(State, "write", disk_full)
+    pair.step()
+    assert pair.daemon._facts_to_send(pair.now)["local/lan"] == "lost"
+    monkeypatch.undo()
+    pair.step()
+    assert pair.daemon._facts_to_send(pair.now)["local/lan"] != "lost"
+
+
+def disk_full(*_: object) -> bool:
+    raise OSError(28, "No space left on device")
+
+
+def test_own_lan_wakes_failover_when_it_is_lost_and_when_it_is_gone(pair: DaemonWithPeer) -> None:
+    pair.switch = False
+    receive = pair.liveness.receive
+    pair.liveness.receive = (  # type: ignore[method-assign]
+        lambda now, network, payload, sender=b"": network == "storage" and receive(now, network, payload))
+    lans = [(pair.step(), pair.liveness.lan(pair.now)) for _ in range(18)]
+    woken = [lan for names, lan in lans if "failover" in names]
+    assert {"lost", "gone"} <= set(woken)
+
+
+def test_one_lost_ping_wakes_nothing_and_changes_no_heartbeat(pair: DaemonWithPeer) -> None:
+    before = pair.daemon._facts_to_send(pair.now)
+    for pair.switch in (False, True, True):
+        assert pair.step() == set()
+        assert pair.daemon._facts_to_send(pair.now) == before
+
+
+@pytest.mark.parametrize(("deadtime", "confirmed"), [("3", True), ("10", False)])
+def test_switch_is_confirmed_if_no_ping_was_lost_in_the_peers_deadtime(
+        pair: DaemonWithPeer, deadtime: str, confirmed: bool) -> None:
+    pair.switch = False
+    pair.step()
+    pair.switch = True
+    pair.step(5)
+    pair.peer_facts |= {"local/lan": "lost", "local/deadtime": deadtime}
+    pair.step()
+    assert ("local/switch" in pair.daemon._facts_to_send(pair.now)) is confirmed
+    pair.peer_facts["local/lan"] = "new"
+    pair.step()
+    assert "local/switch" not in pair.daemon._facts_to_send(pair.now)
+
+
+def test_step_of_a_migration_does_not_wait_for_the_next_heartbeat(
+        pair: DaemonWithPeer, monkeypatch: pytest.MonkeyPatch) -> None:
+    def select(timeout: float) -> list[object]:
+        pair.now += timeout
+        return []
+
+    pair.run.write("local/incoming/web1", "16010")
+    pair.step()
+    monkeypatch.setattr(pair.daemon.selector, "select", select)
+    monkeypatch.setattr("kisscluster.base.clock.boottime", lambda: pair.now)
+    pair.daemon.due = pair.now + 0.5
+    pair.run.write("local/incoming/web1", "16010 ready")
+    pair.daemon.once()
+    assert pair.liveness.announced["local/incoming/web1"] == "16010 ready"
+    assert pair.now < pair.daemon.due
+
+
+def test_leaving_peer_wakes_failover_before_it_disconnects_its_copy(
+        pair: DaemonWithPeer, disks: dict[str, str]) -> None:
+    disks["web1"] = "Connected Primary/Secondary UpToDate/UpToDate r"
+    pair.peer_facts["drbd/web1"] = "Connected Secondary/Primary UpToDate/UpToDate r"
+    pair.peer_facts["even/web1"] = ""
+    pair.step(5)
+    assert pair.step() == set()
+    pair.peer_facts["local/leaving"] = ""
+    assert pair.step() == {"failover"}
+    del pair.peer_facts["even/web1"]
+    assert pair.step() == {"failover"}
+
+
+def deliver_frames(
+        pair: DaemonWithPeer, monkeypatch: pytest.MonkeyPatch, frames: list[tuple[bytes, str, bytes]]) -> None:
+    def receive() -> tuple[bytes, str, bytes]:
+        if not frames:
+            raise BlockingIOError
+        return frames.pop(0)
+    monkeypatch.setattr(pair.daemon.frames, "receive", receive)
+    pair.daemon._read("frames")
+    assert not frames
+
+
+def test_replayed_frame_does_not_change_the_peers_address(
+        pair: DaemonWithPeer, monkeypatch: pytest.MonkeyPatch) -> None:
+    frame = seal(pair.daemon.key, PAYLOAD)
+    deliver_frames(pair, monkeypatch, [(frame, "br0", sender) for sender in (b"PEER_1", b"GUEST1")])
+    assert pair.daemon.frames.peers == {"production": b"PEER_1"} and pair.liveness.dropped == 1
+
+
+@pytest.mark.parametrize(("key", "cluster"), [(b"o" * 32, "demo"), (b"k" * 32, "other")])
+def test_frames_of_another_pair_are_ignored(
+        pair: DaemonWithPeer, monkeypatch: pytest.MonkeyPatch, key: bytes, cluster: str) -> None:
+    """That pair broadcasts while it looks for its own peer, perhaps with the same names or the same secret."""
+    deliver_frames(pair, monkeypatch, [(seal(key, replace(PAYLOAD, cluster=cluster)), "br0", b"OTHER1")])
+    assert not pair.daemon.frames.peers and pair.liveness.dropped == 0
+
+
+def test_second_daemon_removes_no_state_files(pair: DaemonWithPeer, monkeypatch: pytest.MonkeyPatch) -> None:
+    """An administrator types kc-heartbeat while the service runs."""
+    def taken(*_: object) -> None:
+        raise OSError(errno.EADDRINUSE, "Address already in use")
+    before = {name: pair.run.read(name) for name in ("links", "peer/local/lan", "drbd/web1")}
+    assert None not in before.values()
+    with pytest.raises(OSError, match="already in use"):
+        Daemon(pair.daemon.config, b"k" * 32, pair.run, pair.state, System(socket=taken))
+    assert {name: pair.run.read(name) for name in before} == before
+
+
+def test_kernel_age_is_sent_only_around_a_loss_of_contact(
+        pair: DaemonWithPeer, monkeypatch: pytest.MonkeyPatch) -> None:
+    """It changes all the time, so each heartbeat would otherwise count as a change."""
+    monkeypatch.setattr(pair.daemon, "system", pair.daemon.system._replace(began=pair.now - 100))
+    assert "local/age" not in pair.daemon._facts_to_send(pair.now)
+    pair.peer_sends = False
+    pair.step(4)
+    sent = pair.daemon._facts_to_send(pair.now)
+    assert sent["local/age"] == "104.0" and sent["local/version"] == VERSION
+    pair.peer_sends = True
+    pair.step()
+    assert pair.daemon._facts_to_send(pair.now)["local/age"] == "104.0"
+    pair.step(1)
+    assert "local/age" not in pair.daemon._facts_to_send(pair.now)
+    pair.peer_sends = False
+    pair.step(1000)
+    assert "local/age" not in pair.daemon._facts_to_send(pair.now)

@@ -1,0 +1,295 @@
+"""Whether the peer is alive, and whether its facts are current."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from kisscluster.cluster.heartbeat.liveness import MAX_PEER_FACTS, Liveness
+from kisscluster.cluster.heartbeat.peer_identity import NETWORKS
+from tests.unit.cluster.heartbeat.nodes import TIMES, TwoNodes
+from tests.unit.facts import EVEN
+
+
+@pytest.fixture
+def pair() -> TwoNodes:
+    out = TwoNodes()
+    out.step(6)
+    healthy = "storage production ping trace unbroken steady storage_ip production_ip"
+    assert out.links("node1") == out.links("node2") == healthy
+    return out
+
+
+def test_node_counts_as_starting_for_one_deadtime() -> None:
+    pair = TwoNodes()
+    pair.step(2.5)
+    assert "starting" in pair.links("node1")
+    pair.step(1)
+    assert "starting" not in pair.links("node1")
+
+
+def test_one_way_link_is_down_on_both_nodes(pair: TwoNodes) -> None:
+    pair.cut.add(("node1", "storage"))
+    pair.step(4)
+    assert "storage" not in pair.links("node1").split() and "storage" not in pair.links("node2").split()
+    assert "production" in pair.links("node1")
+
+
+def test_only_pings_sent_after_the_peer_fell_silent_count(pair: TwoNodes) -> None:
+    pair.cut = {("node1", network) for network in NETWORKS}
+    liveness = pair.nodes["node2"]
+    while liveness.silent_since is None:
+        pair.now += 0.1
+        liveness.loop(pair.now, {})
+        if liveness.silent_since is None:
+            liveness.answered("switch", pair.now)
+    assert liveness.wants_ping() and not liveness.ping_up(pair.now)
+    liveness.answered("switch", pair.now)
+    assert not liveness.ping_up(pair.now)
+    liveness.answered("switch", pair.now)                  # the same ping twice proves nothing new
+    assert not liveness.ping_up(pair.now)
+    liveness.answered("switch", pair.now + 0.01)
+    assert liveness.ping_up(pair.now + 0.02)
+
+
+def test_stalled_node_needs_fresh_heartbeats_to_be_unbroken_again(pair: TwoNodes) -> None:
+    pair.step(2, stalled="node1")
+    late = [payload for payload in pair.wire if payload.node == "node2"][-8:]
+    liveness = pair.nodes["node1"]
+    liveness.loop(pair.now, {})
+    assert not liveness.unbroken and liveness.links(pair.now).starting
+    for payload in late:
+        liveness.receive(pair.now, payload.network, payload)
+    assert not liveness.unbroken  # they were queued, and acknowledge heartbeats from before the stall
+    pair.step(1)
+    assert liveness.unbroken
+
+
+def test_gap_of_half_a_deadtime_breaks_contact_until_the_peer_is_heard(pair: TwoNodes) -> None:
+    pair.switch = False
+    pair.cut = {("node2", network) for network in NETWORKS}
+    pair.step(1.5)
+    assert pair.nodes["node1"].unbroken
+    pair.step(0.5)
+    assert not pair.nodes["node1"].unbroken
+    pair.switch = True
+    pair.step(3)
+    assert not pair.nodes["node1"].unbroken
+    pair.cut = set()
+    pair.step(2)
+    assert pair.nodes["node1"].unbroken
+
+
+def test_node_that_cannot_send_loses_contact_before_the_peer_declares_it_dead(pair: TwoNodes) -> None:
+    """It still receives everything, but those heartbeats acknowledge only its old ones."""
+    pair.cut, pair.unanswered = {("node1", network) for network in NETWORKS}, {"node1"}
+    mute, other = pair.nodes["node1"], pair.nodes["node2"]
+    pair.step(2.5)
+    assert pair.wire[-1].node == "node2" and mute.reports[-1].seq >= pair.wire[-4].seq        # it receives everything
+    assert not mute.unbroken
+    assert other.alive(pair.now)                                # contact breaks first
+    pair.step(4)
+    assert not mute.unbroken and not mute.alive(pair.now) and not other.alive(pair.now)
+    pair.unanswered = set()
+    pair.step(4)
+    assert not mute.unbroken                                   # the switch alone brings nothing back
+    pair.cut = set()
+    pair.step(1.5)
+    assert mute.unbroken
+
+
+def test_contact_counts_from_when_the_acknowledged_heartbeat_was_sent(pair: TwoNodes) -> None:
+    mute = pair.nodes["node1"]
+    last = [payload for payload in pair.wire if payload.node == "node2"][-1]
+    old = mute.sent[last.heard["a" * 32]]
+    mute.unbroken = False
+    mute.receive(old + 1.5, last.network, replace(last, seq=last.seq + 1))
+    assert not mute.unbroken
+    mute.receive(old + 1.4, last.network, replace(last, seq=last.seq + 2))
+    assert mute.unbroken
+
+
+def test_replayed_heartbeats_are_no_sign_of_life(pair: TwoNodes) -> None:
+    recorded = [payload for payload in pair.wire if payload.node == "node1"]
+    pair.step(4, stalled="node1")
+    liveness = pair.nodes["node2"]
+    assert not liveness.alive(pair.now)
+    for payload in recorded:
+        liveness.receive(pair.now, payload.network, payload)
+    assert not liveness.alive(pair.now)
+    assert liveness.dropped >= len(recorded)
+
+
+def test_withheld_heartbeat_is_no_sign_of_life(pair: TwoNodes) -> None:
+    """An attacker who holds a good datagram back cannot use it after the peer's death."""
+    pair.cut = {("node1", network) for network in NETWORKS}
+    pair.step(0.5)
+    held = pair.wire[-8:]
+    pair.step(4, stalled="node1")
+    liveness = pair.nodes["node2"]
+    for payload in held:
+        liveness.receive(pair.now, payload.network, payload)
+    assert not liveness.alive(pair.now)
+
+
+def test_restarted_peer_is_accepted_and_its_previous_run_is_dropped(pair: TwoNodes) -> None:
+    old = replace([p for p in pair.wire if p.node == "node1"][-1], seq=10**6)
+    pair.nodes["node1"] = pair.start("node1", "node2", "c" * 32)
+    pair.step(1.5)
+    assert pair.nodes["node2"].peer_boot == "c" * 32
+    before = pair.nodes["node2"].dropped
+    assert not pair.nodes["node2"].receive(pair.now, old.network, old)
+    assert pair.nodes["node2"].dropped == before + 1
+
+
+def test_heartbeat_for_another_cluster_node_or_network_is_dropped(pair: TwoNodes) -> None:
+    liveness = pair.nodes["node2"]
+    good = replace([p for p in pair.wire if p.node == "node1"][-1], seq=10**6)
+    for bad in (replace(good, cluster="x"), replace(good, node="node2"), replace(good, network="storage"
+                if good.network != "storage" else "production")):
+        assert not liveness.receive(pair.now, good.network, bad)
+    assert liveness.dropped == 3
+
+
+def test_peers_facts_about_a_guest_must_be_newer_than_the_local_change(pair: TwoNodes) -> None:
+    pair.local = {"node1": {"drbd/web1": EVEN}, "node2": {"drbd/web1": EVEN, "local/fit": "yes"}}
+    pair.step(1.5)
+    liveness = pair.nodes["node1"]
+    assert liveness.peer_facts() == pair.local["node2"]
+    stale = [p for p in pair.wire if p.node == "node2"][-1]
+    pair.local["node1"]["drbd/web1"] = EVEN.replace("Connected", "WFConnection")
+    liveness.loop(pair.now, pair.local["node1"])
+    assert liveness.peer_facts() == {"local/fit": "yes"}
+    # sent before the change reached the peer
+    liveness.receive(pair.now, stale.network, replace(stale, seq=stale.seq + 1))
+    assert liveness.peer_facts() == {"local/fit": "yes"}
+    pair.step(1)
+    assert liveness.peer_facts() == pair.local["node2"]
+
+
+def test_leaving_node_needs_fresh_facts_about_every_guest(pair: TwoNodes) -> None:
+    """It disconnects its disks according to the peer's markers, and an old `ahead` may no longer hold."""
+    pair.local = {name: {"drbd/web1": EVEN, "drbd/web2": EVEN} for name in pair.nodes}
+    pair.local["node1"]["ahead/web1"] = ""
+    pair.step(1.5)
+    leaving = pair.nodes["node2"]
+    assert "ahead/web1" in leaving.peer_facts()
+    pair.local["node2"]["local/leaving"] = ""
+    leaving.loop(pair.now, pair.local["node2"])
+    assert leaving.peer_facts() == {}
+    pair.step(1)
+    assert leaving.peer_facts() == pair.local["node1"]
+
+
+def test_ethernet_frames_keep_the_links_up_without_ip(pair: TwoNodes) -> None:
+    """So a firewall, a lost address or a wrong netmask does not part the nodes."""
+    speak = pair.nodes["node1"].speak
+    pair.nodes["node1"].speak = lambda now, facts: [  # type: ignore[method-assign]
+        payload for payload in speak(now, facts) if "frames" in payload.network]
+    pair.step(4)
+    for name in pair.nodes:
+        links = pair.nodes[name].links(pair.now)
+        assert links.storage and links.production and not links.storage_ip and not links.production_ip
+
+
+def test_peer_that_sends_but_receives_nothing_is_not_dead(pair: TwoNodes) -> None:
+    pair.cut = {("node2", network) for network in NETWORKS}
+    pair.step(8)
+    links = pair.nodes["node2"].links(pair.now)
+    assert links.trace and not links.storage and not links.production
+    pair.local["node1"] = {"local/lan": "gone"}                 # it reaches no switch either: isolated, and harmless
+    pair.step(0.5)
+    assert not pair.nodes["node2"].links(pair.now).trace
+
+
+def test_peer_with_protocol_1_is_sent_protocol_1(pair: TwoNodes) -> None:
+    old = pair.start("node2", "node1", "d" * 32)
+    pair.nodes["node2"] = old
+    speak, receive = old.speak, old.receive
+    old.speak = lambda now, facts: [  # type: ignore[method-assign]
+        payload for payload in speak(now, facts) if payload.release == 1]
+    old.receive = lambda now, network, payload, sender=b"": (  # type: ignore[method-assign]
+        payload is not None and payload.release == 1 and receive(now, network, payload))
+    pair.local = {"node1": {"drbd/web1": EVEN}, "node2": {"drbd/web1": EVEN}}
+    pair.step(9)
+    assert pair.nodes["node1"].peer_release == 1
+    for name in pair.nodes:
+        assert pair.links(name).startswith("storage production ping trace unbroken steady")
+        assert pair.nodes[name].peer_facts() == {"drbd/web1": EVEN}
+    assert {payload.release for payload in pair.wire[-12:] if payload.network == "storage"} == {1}
+
+
+def test_slice_replaces_only_the_facts_in_its_range(pair: TwoNodes) -> None:
+    """The order does not matter, so a lost or late slice does no harm."""
+    liveness, last = pair.nodes["node1"], [payload for payload in pair.wire if payload.node == "node2"][-1]
+    echo, seq = liveness.seq, last.seq
+
+    def receive_slice(first: str, end: str, *facts: str, late: int = 0) -> None:
+        nonlocal seq
+        seq += 10
+        sent = dict.fromkeys(facts, "")
+        payload = replace(last, seq=seq - late, first=first, end=end, facts=sent, heard={"a" * 32: echo})
+        liveness.paths[last.network].seen.clear()
+        liveness.receive(pair.now, last.network, payload)
+    receive_slice("", "~", "even/a", "even/m", "even/z")
+    receive_slice("m", "~", "even/m")
+    assert set(liveness.reported) == {"even/a", "even/m"}
+    receive_slice("", "m", "even/b")
+    assert set(liveness.reported) == {"even/b", "even/m"}
+    receive_slice("", "m", "even/a", late=15)
+    assert set(liveness.reported) == {"even/b", "even/m"}
+    receive_slice("c", "c", "even/c")                                   # a greeting has an empty range
+    assert set(liveness.reported) == {"even/b", "even/m"}
+    liveness.notice({"claim/m": "home"})
+    assert set(liveness.peer_facts()) == {"even/b"} and liveness.knows("b") and not liveness.knows("m")
+    echo = liveness.seq + 1
+    liveness.sent[echo] = pair.now
+    receive_slice("k", "~", "even/m")
+    assert set(liveness.peer_facts()) == {"even/b", "even/m"}
+
+
+def test_contact_is_unbroken_only_after_all_slices_have_arrived(pair: TwoNodes) -> None:
+    """The peer may have continued with a guest meanwhile, and the slice with that fact may be lost."""
+    pair.local = {name: {"drbd/web1": EVEN} for name in pair.nodes}
+    pair.cut = {(name, network) for name in pair.nodes for network in NETWORKS}
+    pair.switch = False
+    pair.step(6)
+    cut_off = pair.nodes["node2"]
+    cut_off.speak(pair.now, {})
+    last = replace([p for p in pair.wire if p.node == "node1"][-4], seq=10**6, heard={cut_off.boot: cut_off.seq})
+    cut_off.receive(pair.now, last.network, replace(last, end="a"))
+    assert not cut_off.unbroken
+    cut_off.receive(pair.now, last.network, replace(last, first="a", seq=10**6 + 1))
+    assert cut_off.unbroken
+
+
+def test_slice_without_the_peers_lan_does_not_revive_an_isolated_peer(pair: TwoNodes) -> None:
+    pair.cut = {("node2", network) for network in NETWORKS}
+    pair.local["node1"] = {"local/lan": "gone"}
+    pair.step(8)
+    last = replace([p for p in pair.wire if p.node == "node1"][-1], seq=10**6, first="a", facts={})
+    pair.nodes["node2"].receive(pair.now, last.network, last)
+    assert not pair.nodes["node2"].trace(pair.now)
+
+
+def test_number_of_stored_peer_facts_is_bounded(pair: TwoNodes) -> None:
+    liveness, last = pair.nodes["node1"], [payload for payload in pair.wire if payload.node == "node2"][-1]
+    for number in range(30):
+        names = {f"claim/a{number:02d}x{index:04d}": "" for index in range(1990)}
+        part = replace(last, first=f"a{number:02d}", end=f"a{number:02d}~", facts=names)
+        liveness.receive(pair.now, last.network, replace(part, seq=10**6 + number, heard={liveness.boot: liveness.seq}))
+    assert len(liveness.reported) == MAX_PEER_FACTS
+
+
+@pytest.mark.parametrize(("sent", "unbroken"), [("30", True), ("3", False), ("", True), ("nonsense", True)])
+def test_contact_breaks_by_the_shorter_deadtime_of_the_two_nodes(sent: str, unbroken: bool) -> None:
+    """The setting was changed on one node only. Half of the longer deadtime would be too late."""
+    pair = TwoNodes()
+    pair.nodes["node1"] = Liveness(100.0, replace(TIMES, deadtime=12.0), "demo", ("node1", "node2"), "a" * 32)
+    pair.local["node2"] = {"local/deadtime": sent} if sent else {}
+    pair.step(15)
+    assert pair.nodes["node1"].unbroken
+    pair.cut, pair.switch = {(name, network) for name in pair.nodes for network in NETWORKS}, False
+    pair.step(4)
+    assert pair.nodes["node1"].unbroken is unbroken

@@ -1,0 +1,105 @@
+"""The heartbeat's format: nothing is parsed before the HMAC is verified, and every field is checked."""
+
+import hmac
+import json
+import zlib
+from dataclasses import replace
+from typing import Any
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from kisscluster.base.state import is_vm_name
+from kisscluster.cluster.heartbeat.protocol import END, FRAME, MAX_FACTS, about, seal, slices, unseal
+from tests.unit.cluster.heartbeat.payloads import KEY, PAYLOAD
+
+RELEASES = (b"KCH1", b"KCH2")
+NAMES = st.from_regex(r"[A-Za-z][A-Za-z0-9._-]{0,47}", fullmatch=True).filter(is_vm_name)
+FACTS = st.dictionaries(
+    st.one_of(st.builds("drbd/{}".format, NAMES), st.builds("local/missed/{}".format, NAMES), st.just("decision")),
+    st.text(st.characters(min_codepoint=32, max_codepoint=126), max_size=300), max_size=60)
+
+
+def signed(body: bytes, magic: bytes) -> bytes:
+    return magic + hmac.digest(KEY, magic + body, "sha256") + body
+
+
+def altered(magic: bytes, **changes: Any) -> bytes:
+    payload = {name: value for name, value in {**PAYLOAD.__dict__, **changes}.items() if name != "release"}
+    if magic == b"KCH1":
+        known = {name: payload[name] for name in payload if name not in ("first", "end")}
+        return signed(json.dumps(known).encode(), magic)
+    facts = zlib.compress(json.dumps(payload.pop("facts")).encode())
+    return signed(json.dumps(payload).encode() + b"\n" + facts, magic)
+
+
+@pytest.mark.parametrize("release", [1, 2])
+def test_sealed_payload_is_unsealed_unchanged(release: int) -> None:
+    payload = replace(PAYLOAD, release=release)
+    assert unseal(KEY, seal(KEY, payload)) == payload == unseal(KEY, altered(RELEASES[release - 1]))
+
+
+def test_wrong_key_and_any_flipped_bit_are_refused() -> None:
+    datagram = seal(KEY, PAYLOAD)
+    assert unseal(b"other" * 10, datagram) is None
+    for index in range(len(datagram)):
+        assert unseal(KEY, datagram[:index] + bytes([datagram[index] ^ 1]) + datagram[index + 1:]) is None
+
+
+@given(st.binary(max_size=200))
+def test_random_bytes_are_refused(data: bytes) -> None:
+    assert unseal(KEY, data) is None
+    for magic in RELEASES:
+        assert unseal(KEY, magic + data) is None
+        assert unseal(KEY, signed(data, magic)) is None
+
+
+@pytest.mark.parametrize("changes", [
+    {"seq": -1}, {"seq": "7"}, {"seq": True}, {"seq": 1 << 63}, {"boot": "../../etc"}, {"boot": 7},
+    {"heard": []}, {"heard": {"x": -1}}, {"heard": {str(n): n for n in range(9)}}, {"facts": []},
+    {"facts": {"../alive": ""}}, {"facts": {"drbd/../../x": ""}}, {"facts": {"drbd/-web": ""}},
+    {"facts": {"links": ""}},
+    {"facts": {"even/web1": "a\nb"}}, {"facts": {"even/web1": "x" * 301}}, {"facts": {"even/web1": 1}},
+    {"facts": {"local/fit/a/b": ""}}, {"facts": {f"even/v{n}": "" for n in range(2001)}},
+    {"extra": 1}, {"node": "n" * 65},
+])
+@pytest.mark.parametrize("magic", RELEASES)
+def test_signed_but_malformed_payload_is_refused(changes: dict[str, Any], magic: bytes) -> None:
+    assert unseal(KEY, altered(magic, **changes)) is None
+
+
+def test_deeply_nested_json_is_refused() -> None:
+    assert unseal(KEY, signed(b"[" * 100000, b"KCH1")) is None
+    assert unseal(KEY, signed(b"{}\n" + zlib.compress(b"[" * 50000), b"KCH2")) is None
+
+
+def test_facts_that_decompress_beyond_the_limit_are_refused() -> None:
+    assert unseal(KEY, signed(b"{}\n" + zlib.compress(b" " * 10**8), b"KCH2")) is None
+
+
+@settings(max_examples=50)
+@given(FACTS)
+def test_each_slice_fits_a_frame_and_together_they_hold_all_facts(facts: dict[str, str]) -> None:
+    parts = slices(facts)
+    assert [part[0] for part in parts] == ["", *(part[1] for part in parts[:-1])] and parts[-1][1] == END
+    heard = {f"{number:032x}": 1 << 62 for number in range(6)}
+    for first, end, inside in parts:
+        assert all(first <= about(name) < end for name in inside)
+        longest = replace(PAYLOAD, cluster="c" * 32, node="n" * 63, network="production/frames", heard=heard,
+                          seq=1 << 62)
+        assert len(seal(KEY, replace(longest, facts=inside, first=first, end=end))) <= FRAME
+    sent = {name: value for part in parts for name, value in part[2].items()}
+    assert sent.keys() == facts.keys() and all(facts[name].startswith(value) for name, value in sent.items())
+
+
+def test_facts_of_500_guests_fit_into_a_few_frames() -> None:
+    """However well they compress, no slice holds more facts than the receiver accepts."""
+    line = "Connected Primary/Secondary UpToDate/UpToDate r"
+    facts = {f"{kind}/web{n}": value for n in range(500) for kind, value in (
+        ("drbd", line), ("even", ""), ("local/running", ""), ("local/stopped", "no 3"), ("claim", ""))}
+    parts = slices(facts)
+    assert len(parts) < 20 and all(len(part[2]) <= MAX_FACTS for part in parts)
+    for first, end, inside in parts:
+        payload = replace(PAYLOAD, facts=inside, first=first, end=end)
+        assert unseal(KEY, seal(KEY, payload)) == payload

@@ -1,0 +1,55 @@
+"""Sockets that answer as QEMU's monitor and a guest's agent do."""
+
+from __future__ import annotations
+
+import json
+import socket
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+Answer = Callable[[str, dict[str, object]], bytes]
+
+
+@contextmanager
+def serving(path: Path, answer: Answer, greeting: bytes = b"") -> Iterator[list[str]]:
+    """A socket whose other end answers each command. Yields the list of the commands that it has received."""
+    asked: list[str] = []
+
+    def serve() -> None:
+        while True:
+            try:
+                connection, _ = listener.accept()
+            except OSError:
+                return
+            with suppress(OSError), connection, connection.makefile("rb") as lines:
+                connection.sendall(greeting)
+                for line in lines:
+                    request = json.loads(line.lstrip(b"\xff"))
+                    asked.append(request["execute"])
+                    connection.sendall(answer(request["execute"], request.get("arguments", {})))
+
+    with socket.socket(socket.AF_UNIX) as listener:
+        listener.bind(str(path))
+        listener.listen()
+        threading.Thread(target=serve, daemon=True).start()
+        yield asked
+        listener.shutdown(socket.SHUT_RDWR)
+
+
+def reply(value: object) -> bytes:
+    return json.dumps({"return": value}).encode() + b"\n"
+
+
+def with_sync(answer_others: Answer) -> Answer:
+    """An agent that synchronises, after it has sent the rest of its answer to an earlier client."""
+    def answer(command: str, given: dict[str, object]) -> bytes:
+        if command == "guest-sync-delimited":
+            return b'["the end of an earlier answer"\xff' + reply({"old": 1}) + b"\xff" + reply(given["id"])
+        return answer_others(command, given)
+    return answer
+
+
+def card(mac: str, *addresses: str) -> dict[str, object]:
+    return {"name": "eth0", "hardware-address": mac, "ip-addresses": [{"ip-address": one} for one in addresses]}

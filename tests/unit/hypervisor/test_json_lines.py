@@ -1,0 +1,60 @@
+"""A compromised QEMU can send anything. That must cause no crash, no long wait and no large use of memory."""
+
+from __future__ import annotations
+
+import socket
+import time
+import tracemalloc
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+
+from kisscluster.base.exits import Exit, Failure
+from kisscluster.hypervisor import json_lines
+from kisscluster.hypervisor.qmp import Qmp
+from tests.lab.pair import slowness
+from tests.unit.hypervisor.fake_qemu import GREETING, LONG, fake_qemu
+
+PATIENCE = 0.5
+
+
+def assert_unavailable(path: str) -> Failure:
+    """The command fails within its timeout, and reports that QEMU does not answer."""
+    begun = time.monotonic()
+    with pytest.raises(Failure, match="does not answer") as raised, Qmp(path, PATIENCE) as qmp:
+        qmp.execute("quit")
+    assert raised.value.status == Exit.UNAVAILABLE
+    assert time.monotonic() - begun < PATIENCE + 10 * slowness()
+    return raised.value
+
+
+@pytest.mark.parametrize("answer", [
+    b"", b"{", b"\n", b"\xff\xfe\n", b"[]\n", b"5\n", b'{"error": null}\n', b'{"error": []}\n', b'{"return": null}\n',
+    b"[" * 100000 + b"\n",
+], ids=lambda answer: repr(answer[:20]))
+def test_malformed_answer_counts_as_no_answer(answer: bytes, tmp_path: Path) -> None:
+    with fake_qemu(tmp_path, lambda client: client.sendall(GREETING + answer)) as path:
+        assert_unavailable(path)
+
+
+def endless(data: bytes, pause: float = 0) -> Callable[[socket.socket], None]:
+    def send(client: socket.socket) -> None:
+        end = time.monotonic() + 2 * LONG
+        while time.monotonic() < end:
+            client.sendall(data)
+            time.sleep(pause)
+    return send
+
+
+@pytest.mark.parametrize(("data", "pause"), [
+    (b"x" * 65536, 0), (b"x", 0.05), (b'{"event": "RESET"}\n' * 1000, 0), (b'{"event": "RESET"}\n', 0.05),
+], ids=["line", "slow line", "events", "slow events"])
+def test_endless_output_is_cut_off_in_bounded_time_and_memory(data: bytes, pause: float, tmp_path: Path) -> None:
+    tracemalloc.start()
+    try:
+        with fake_qemu(tmp_path, endless(data, pause)) as path:
+            assert_unavailable(path)
+        assert tracemalloc.get_traced_memory()[1] < 10 * json_lines.MAX_BYTES
+    finally:
+        tracemalloc.stop()

@@ -1,0 +1,34 @@
+"""Which of a running guest's devices may be queried for the length of their queues."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from kisscluster.hypervisor.virtio_queues import too_long
+
+KINDS = {"disk": "virtio-blk-device", "net0": "virtio-net-device", "share": "vhost-user-fs-device"}
+
+
+class Guest:
+    """Each of its queues has 1024 entries."""
+
+    def __init__(self, *devices: str) -> None:
+        self.devices, self.asked = devices, list[object]()
+
+    def items(self, _: str) -> list[dict[str, Any]]:
+        return [{"path": device} for device in self.devices]
+
+    def request(self, _: str, arguments: dict[str, str]) -> str:
+        return KINDS[arguments["path"]]
+
+    def execute(self, _: str, path: str, queue: int) -> dict[str, Any]:
+        self.asked.append((path, queue))
+        return {"vring-num": 1024}
+
+
+def test_queues_that_another_program_serves_are_not_queried() -> None:
+    """virtiofsd and similar programs stop a queue when its state is queried."""
+    guest: Any = Guest("disk", "net0", "share")
+    assert too_long(guest)
+    assert guest.asked == [("disk", 0)]
+    assert not too_long(Guest("share"))  # type: ignore[arg-type]

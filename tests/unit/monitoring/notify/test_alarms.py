@@ -1,0 +1,74 @@
+"""How problems become alarms, and alarms are grouped by their cause."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from kisscluster.base.alarm_catalogue import Level
+from kisscluster.base.problem import Problem
+from kisscluster.cluster.decide.facts import Links, NodeFacts
+from kisscluster.monitoring.notify.alarms import causes
+from kisscluster.monitoring.status import problems
+from tests.unit import facts as f
+from tests.unit.facts import node, vm
+from tests.unit.monitoring.notify.pair_alarms import alarms_for
+
+
+def test_each_link_fault_is_an_alarm_of_its_own() -> None:
+    """They begin and end one by one, however the decision combines them."""
+    faults = {"storage": Links(storage=False), "production": Links(production=False), "ping": Links(ping=False)}
+    alone = {name: alarms_for(node(links)) for name, links in faults.items()}
+    assert [[one.topic for one in its.values()] for its in alone.values()] == [[name] for name in faults]
+    both = alarms_for(node(Links(storage=False, ping=False)))
+    assert both == alone["storage"] | alone["ping"]
+    (cause,) = causes(both.values())
+    assert cause.text.startswith("; ".join(one.text for one in both.values()))
+
+
+@pytest.mark.parametrize("asked", [{"maintenance": True}, {"me": {"standby": True}}, {"peer": {"standby": True}}])
+@pytest.mark.parametrize(
+    "links", [Links(storage=False), Links(ping=False), Links(storage_ip=False), f.DEAD, f.ISOLATED])
+def test_maintenance_and_standby_end_no_alarm(links: Links, asked: dict[str, Any]) -> None:
+    """During work on the network, no recovery may be reported while the cable is still out."""
+    assert alarms_for(node(links)).keys() <= alarms_for(node(links, **asked)).keys()
+
+
+@pytest.mark.parametrize(("facts", "worst"), [
+    (node(f.DEAD), Level.CRITICAL),
+    (node(f.ISOLATED), Level.CRITICAL),
+    (node(f.SILENT), Level.CRITICAL),
+    (node(f.NO_LAN), Level.CRITICAL),
+    (node(stale="kc-heartbeat is not running"), Level.CRITICAL),
+    (node(Links(storage=False)), Level.CRITICAL),                      # what the other one writes now would be lost
+    (node(Links(ping=False)), Level.CRITICAL),                         # no failover would happen
+    (node(Links(production=False)), Level.WARNING),
+    (node(Links(storage_ip=False)), Level.WARNING),
+    (node(maintenance=True), Level.WARNING),
+    (node(me={"standby": True}), Level.WARNING),
+    (node(peer={"standby": True}), Level.WARNING),
+    (node(peer={"unable": True}), Level.CRITICAL),
+    (node(f.NO_LAN, peer={"standby": True}), Level.CRITICAL),          # a standby excuses no fault of the other node
+])
+def test_fault_that_prevents_the_next_failover_is_critical(facts: NodeFacts, worst: Level) -> None:
+    assert min(one.level for one in alarms_for(facts).values()) == worst
+
+
+def test_consequences_of_a_dead_peer_get_no_alarm_of_their_own() -> None:
+    apart = problems.vm_problems(node(f.DEAD), vm(f.ALONE, running=True), "")
+    assert [one.topic for one in apart] == ["apart"]
+    assert list(alarms_for(node(f.DEAD), *apart)) == ["peer.node2"]
+    assert list(alarms_for(node(), *apart)) == ["apart.web1"]
+
+
+def test_alarm_about_a_node_is_keyed_by_that_node() -> None:
+    mine, theirs = Problem("state", "pair", "node1 is full"), Problem("state", "node2", "node2 is full")
+    assert list(alarms_for(node(), mine, theirs)) == ["state.node1", "state.node2"]
+
+
+def test_alarms_with_the_same_text_are_one_cause() -> None:
+    items = [Problem("down", f"web{number}", "not running: no bridge", f"ip {number}") for number in range(12)]
+    (cause,) = causes(alarms_for(node(), *items).values())
+    assert str(cause).startswith("web0, web1, ") and str(cause).endswith("web9 and 2 more: not running: no bridge")
+    assert len(cause.commands) == 12

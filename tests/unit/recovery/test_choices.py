@@ -1,0 +1,54 @@
+"""Which of two copies may be kept, and what the administrator sees before choosing."""
+
+from __future__ import annotations
+
+import pytest
+
+from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
+from kisscluster.recovery.choices import OLDER, SPLIT, STALE, Side, describe_copies, must_force, objection, question
+from tests.unit import facts as f
+from tests.unit.facts import copy, node, vm
+
+SPLIT_VM = vm("StandAlone Primary/Unknown UpToDate/DUnknown r", running=True, split=True)
+OLD_VM = vm(f.OUTDATED, ahead=True)
+
+
+@pytest.mark.parametrize(("facts", "guest", "kind"), [
+    (node(), SPLIT_VM, SPLIT),
+    (node(), vm(f.ALONE, copy(f.ALONE, ahead=True), running=True, ahead=True), SPLIT),
+    (node(), OLD_VM, OLDER),
+    (node(f.DEAD), vm(f.OUTDATED), STALE),
+    (node(f.DEAD), vm(f.CONSISTENT), STALE),
+    (node(f.SILENT), vm(f.CONSISTENT), ""),       # it may run there: the peer must first be confirmed off
+    (node(), vm(), ""),
+])
+def test_situation_that_needs_an_administrators_choice_is_recognised(
+        facts: NodeFacts, guest: VmFacts, kind: str) -> None:
+    assert question(facts, guest) == kind
+
+
+@pytest.mark.parametrize(("kind", "facts", "guest", "keep_mine", "why"), [
+    (SPLIT, node(), SPLIT_VM, True, ""), (SPLIT, node(), SPLIT_VM, False, ""),
+    (SPLIT, node(f.DEAD), SPLIT_VM, False, "must be on"),    # the only copy at hand is not thrown away
+    (OLDER, node(), OLD_VM, False, ""), (OLDER, node(), OLD_VM, True, "the newer one"),
+    (STALE, node(f.DEAD), vm(f.OUTDATED), True, ""), (STALE, node(f.DEAD), vm(f.OUTDATED), False, "switch it on"),
+])
+def test_unsafe_choice_of_a_copy_is_refused(
+        kind: str, facts: NodeFacts, guest: VmFacts, keep_mine: bool, why: str) -> None:
+    text = objection(kind, facts, guest, keep_mine)
+    assert why in text and bool(why) == bool(text)
+
+
+@pytest.mark.parametrize(("line", "forced"), [(f.OUTDATED, True), (f.CONSISTENT, False), (f.APART, False)])
+def test_promotion_is_forced_only_for_an_outdated_disk(line: str, forced: bool) -> None:
+    assert must_force(vm(line)) is forced
+
+
+def test_description_shows_both_copies_and_the_possible_choices() -> None:
+    sides = Side("node1", "2026-12-21 03:12", 120, running=True), Side("node2", "2026-12-21 03:13", 4)
+    text = "\n".join(describe_copies("web1", SPLIT, sides, alive=True))
+    assert "node1: has 120 MiB that the other copy lacks, since 2026-12-21 03:12; its guest runs" in text
+    assert "node2: has 4 MiB" in text and "--keep node1" in text and "--keep node2" in text
+    text = "\n".join(describe_copies("web1", STALE, (sides[1], Side("node1", reached=False)), alive=False))
+    assert "may lack what node1 wrote since 2026-12-21 03:13" in text
+    assert "Switch on node1, and nothing is lost" in text and "--keep node2" in text and "--keep node1" not in text

@@ -133,6 +133,11 @@ def test_definitions_of_the_guests_page_can_be_planned() -> None:
     (defaults,) = re.findall(r"printf '%s\\n' (.*) > defaults.yml", page)
     common = {"pool": "vg0", **yaml.safe_load("\n".join(shlex.split(defaults)))}
     files = [yaml.safe_load(block) for block in re.findall(r"^(?: {4}\w+: .*\n){2,}", page, re.M)]
-    assert len(files) == 5
+    assert len(files) == 4
     definitions = {f"vm{number}": {**common, **one} for number, one in enumerate(files)}
-    assert len(confs(planned(definitions))) == 5
+    assert len(confs(planned(definitions))) == 4
+
+
+def test_the_example_of_kisscluster_vm_can_be_planned() -> None:
+    example = "".join(re.findall(r"^\w+: .*\n", section(ROOT / "man/kisscluster-vm.5", "EXAMPLES"), re.M))
+    assert len(confs(planned({"db": {"pool": "vg0", **yaml.safe_load(example)}}))) == 1

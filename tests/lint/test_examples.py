@@ -45,7 +45,6 @@ PAIRS: dict[str, Callable[[], str]] = {
 }
 VMS: dict[str, Callable[[], str]] = {
     "install-by-hand": lambda: block(BY_HAND, "node   = node1"),
-    "kisscluster-vm(5)": lambda: block("man/kisscluster-vm.5", "node   = node1").split("\n.")[0] + "\n",
 }
 
 
@@ -87,7 +86,7 @@ def disk_options(document: str) -> list[str]:
     return found[1].split()
 
 
-@pytest.mark.parametrize("document", ["man/kisscluster-vm.5", "tests/lab/setup.py", COMMON, OF_A_VM])
+@pytest.mark.parametrize("document", ["tests/lab/setup.py", COMMON, OF_A_VM])
 def test_every_document_and_the_laboratory_have_the_same_drbd_options(document: str) -> None:
     assert disk_options(document) == disk_options(BY_HAND)
 

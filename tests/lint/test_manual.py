@@ -11,6 +11,7 @@ import pytest
 from kisscluster.base import config
 from kisscluster.base.exits import Exit
 from kisscluster.cluster.decide.quorum import FACTS
+from kisscluster.configure.decide.definitions import OWN_KEYS
 from tests.lint.project import COMMANDS, MODULES, PAGES, ROOT, lint, section, text, tool
 
 OVERVIEWS = ["kisscluster.7", "kisscluster.conf.5", "kisscluster-vm.5", "kisscluster-state.5"]
@@ -129,7 +130,8 @@ def test_overview_lists_every_command() -> None:
 def test_configuration_pages_document_every_key() -> None:
     conf = items(text("man/kisscluster.conf.5"), "Ic")
     assert sorted(conf) == sorted([*config.CLUSTER, *config.NODE])
-    assert sorted(items(text("man/kisscluster-vm.5"), "Ic")) == sorted(config.VM)
+    heads = re.findall(r"^\.It Ic (.*)", text("man/kisscluster-vm.5"), re.M)
+    assert sorted(key for head in heads for key in head.split(" , ")) == sorted([*config.VM, *OWN_KEYS])
 
 
 @pytest.mark.parametrize(
@@ -140,9 +142,9 @@ def test_configuration_pages_give_the_defaults(page: str, known: dict[str, tuple
     source = text(f"man/{page}")
     for key, (check, _) in known.items():
         default = re.search(r"default='?([^')]+)'?\)", check)
-        entry = re.search(rf"^\.It Ic {key}\b.*?\n(.*?)(?=^\.It |^\.El)", source, re.M | re.S)
+        entry = re.search(rf"^\.It Ic (?:\w+ , )*{key}\b.*?\n(.*?)(?=^\.It |^\.El)", source, re.M | re.S)
         assert entry
-        if default and default[1] != "list(":
+        if default and default[1] not in ("list(", "None"):  # for these the page says what applies instead
             assert re.search(rf"[Dd]efault:?\s+(is )?(\.?(Cm|Li|Ic) )?{re.escape(default[1])}\b", entry[1]), key
 
 

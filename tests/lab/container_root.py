@@ -75,7 +75,7 @@ def layers(deb: Path | None, more: Sequence[str] = (), suite: str = SUITE) -> li
 
 def _base(suite: str) -> Path:
     standin = Path(__file__).parent / "standin"
-    sources = [file for file in standin.iterdir() if file.is_file()]
+    sources = [file for file in standin.iterdir() if file.is_file() and not file.name.startswith("test_")]
     system = build.cached("root", build.digest(suite, *PACKAGES), lambda work: _bootstrap(work, suite))
     set_up = (*MASKED, *DISABLED, repr(FILES), repr(ENVIRONMENT))
     key = build.digest(system.name, *set_up, build.digest_files(standin, sources))

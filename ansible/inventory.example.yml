@@ -65,7 +65,7 @@ kisscluster:
     # kisscluster_hang_timeout: 120       # seconds until a node whose disk hangs resets itself; 0: never
     # kisscluster_battery_delay: 120      # seconds on a UPS's battery before guests migrate
     # kisscluster_fence_timeout: 30       # seconds for which a failing fence command is retried; 0: for ever.
-    #                                     # A new pair gets 30. That risks a split brain: see install.md, "Fence commands"
+    #                                     # A new pair gets 30. That risks a split brain: see docs/fencing.md
     # kisscluster_backup: /srv/backup     # store for nightly backups: see docs/backup.md; default: none
     # kisscluster_backup_password: "..."  # for a restic repository; keep a copy outside the nodes
     # kisscluster_backup_at: ["02:00"]    # times of the backups, in quotes

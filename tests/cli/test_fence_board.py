@@ -1,4 +1,4 @@
-"""The fence command that kisscluster.conf(5) shows, against a management board made of software."""
+"""The fence command that docs/fencing.md shows, against a management board made of software."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ import pytest
 from kisscluster.base.config import load
 from kisscluster.base.run import SHELL, run
 from tests.lab.pair import slowness
-from tests.lint.project import text, tool
+from tests.lint.project import tool
 from tests.lint.test_examples import PAIRS
 
 PASSWORD = "geheim"
@@ -75,7 +75,7 @@ def command(tmp_path: Path, port: int, monkeypatch: pytest.MonkeyPatch) -> str:
     """As the page has it, but for where the board and the password are; this board knows no newer cipher than 3."""
     tool("ipmitool")
     monkeypatch.setenv("KC_NODE", "node1")
-    (tmp_path / "kisscluster.conf").write_text(PAIRS["kisscluster.conf(5)"]())
+    (tmp_path / "kisscluster.conf").write_text(PAIRS["fencing"]())
     (tmp_path / "password").write_text(PASSWORD + "\n")
     out = load(str(tmp_path / "kisscluster.conf")).peer.fence
     changes = {"-H 192.0.2.22 ": f"-H 127.0.0.1 -p {port} -C 3 ", "/etc/kisscluster/board": str(tmp_path / "password")}
@@ -98,7 +98,6 @@ def test_it_fails_in_time_where_nothing_answers(tmp_path: Path, silent: int, mon
     assert run(SHELL, 12 * slowness(), command(tmp_path, silent, monkeypatch)).status == 1
 
 
-def test_the_manual_shows_the_same() -> None:
-    lines = re.search(r'( +fence +=.*?done""")', PAIRS["kisscluster.conf(5)"](), re.S)
-    assert lines
-    assert " ".join(lines[1].split()) in " ".join(text("docs/install-by-hand.md").split())
+def test_both_nodes_get_the_same_command() -> None:
+    first, second = re.findall(r'fence += """(.*?)"""', PAIRS["fencing"](), re.S)
+    assert first.replace("192.0.2.21", "192.0.2.22") == second

@@ -57,7 +57,7 @@ DONE: dict[tuple[str, int], Callable[[ContainerPair], None]] = {
     ("A machine", 0): lambda pair: new_machine(pair, "/usr/local/sbin/lvcreate"),
     ("A disk", 1): new_disk, ("The switch", 0): new_switch}
 # what the files say that node2's networks are configured with, from its next boot on
-FILES = {"An address on the LAN": (PRODUCTION, "192.0.2.22"), "An address on the storage cable": (STORAGE, "10.0.0.12")}
+FILES = {"An address on the LAN": (PRODUCTION, "192.0.2.22"), "An address on the storage link": (STORAGE, "10.0.0.12")}
 
 
 def type_line(pair: ContainerPair, node: str, line: str) -> None:

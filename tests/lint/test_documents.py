@@ -18,7 +18,7 @@ from tests.unit.configure.planned import confs, planned
 
 yaml: Any = pytest.importorskip("yaml")  # what Ansible reads definitions with
 PAGES_TO_TYPE = "backup export guests import install install-by-hand monitoring replace trouble upgrade vmware".split()
-PAGES_TO_TYPE += ["drill", "power", "weekend", "restic", "one-file"]
+PAGES_TO_TYPE += ["drill", "power", "weekend", "restic", "one-file", "fencing", "networks"]
 PROSE = ["README.md", *(f"docs/{page}.md" for page in PAGES_TO_TYPE), "ansible/README.md"]
 LINKING = ["README.md", *(f"docs/{page.name}" for page in (ROOT / "docs").glob("*.md"))]
 DOCUMENTS = [*PROSE, *(f"man/{page.name}" for page in PAGES)]
@@ -92,9 +92,10 @@ def test_documented_functions_exist(document: str) -> None:
         assert re.search(rf"^ *(?:def |class |){name}\b(?=[(:]| =)", source, re.M), f"{module}.{name}"
 
 
-def test_the_table_of_safety_rules_lists_every_rule() -> None:
-    page = text("docs/data-safety.md")
-    assert re.findall(r"^\| \[(.*?)\]", page, re.M) == re.findall(r"^### (.*)", page, re.M)
+def test_every_safety_rule_names_its_code() -> None:
+    rules = re.findall(r"^### ([^\n]*)(.*?)(?=^##)", text("docs/data-safety.md"), re.M | re.S)
+    assert len(rules) > 10
+    assert not [title for title, rule in rules if not re.search(r"`(?:\w+/)+\w+\.\w+`", rule)]
 
 
 def test_sections_that_comments_cite_exist() -> None:
@@ -111,7 +112,7 @@ def test_documented_ports_and_limits_match_the_code() -> None:
         f"{FIRST_PORT} to {FIRST_PORT + PORTS - 1}",
         f"UDP {CLUSTER['port'][0].rpartition('=')[2].rstrip(')')}",
     )
-    firewall = text("docs/install-by-hand.md")
+    firewall = text("docs/networks.md")
     assert f"TCP {ports}" in firewall and port in firewall
     assert f"at most {MAX_GUESTS} guests" in text("README.md")
 

@@ -41,7 +41,7 @@ BY_HAND = "docs/install-by-hand.md"
 PAIRS: dict[str, Callable[[], str]] = {
     "shipped": uncommented,
     "install-by-hand": lambda: block(BY_HAND, "cluster  = demo"),
-    "kisscluster.conf(5)": lambda: block("man/kisscluster.conf.5", "cluster  = demo").split("\n.")[0] + "\n",
+    "fencing": lambda: block("docs/fencing.md", "cluster  = demo"),
 }
 VMS: dict[str, Callable[[], str]] = {
     "install-by-hand": lambda: block(BY_HAND, "node   = node1"),

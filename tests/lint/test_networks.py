@@ -234,7 +234,7 @@ def test_ifup_makes_a_vlan_by_its_name(told: Answers, ifup: Path, tmp_path: Path
 
 
 def test_ifup_accepts_the_manuals_example(ifup: Path, tmp_path: Path) -> None:
-    (tmp_path / "interfaces").write_text(block("docs/install.md", "auto br0"))
+    (tmp_path / "interfaces").write_text(block("docs/networks.md", "auto br0"))
     options = "--no-act", "--verbose", f"--state-dir={tmp_path}", "-i", tmp_path / "interfaces"
     done = subprocess.run([ifup, *options, "--all"], capture_output=True, text=True)
     assert done.returncode == 0 and "ip link set bond0 up master br0" in done.stderr, done.stderr

@@ -26,7 +26,7 @@
       Set kisscluster_{{ item }}_interface: {{ kisscluster_this.link }} and
       kisscluster_{{ item }}_vlan: {{ kisscluster_this.linkinfo.info_data.id }}.
       {% else %}
-      Set kisscluster_network: leave, and configure the bridge and the addresses yourself: docs/install.md has an example.
+      Set kisscluster_network: leave, and configure the bridge and the addresses yourself: docs/networks.md has an example.
       {% endif %}
     quiet: true
   loop: [production, storage]

@@ -1,4 +1,4 @@
-"""Fourteen nights of backups to restic: their room, time and memory. `make bench` prints the figures.
+"""Fourteen nights of backups to restic: their space, time and memory.
 
 The guest is a real QEMU. Its disk is an ext4 with files of this machine, and gains 1 % of its size in files each night.
 """
@@ -107,7 +107,7 @@ class Large(Ext4):
 def new_site(guest: type[Ext4]) -> Iterator[tuple[Site, Ext4]]:
     with TemporaryDirectory(dir="/var/tmp") as base, closing(Site(FakeNode(Path(base)), "restic", guest)) as site:
         shutil.rmtree(site.folder)
-        site.restic("init")  # with a key as slow as people's
+        site.restic("init")  # with a key of the usual cost
         assert isinstance(site.guest, Ext4)
         yield site, site.guest
 
@@ -125,7 +125,7 @@ def usage(command: list[str], variables: dict[str, str], source: IO[bytes] | Non
     return Usage(elapsed, ended[2].ru_utime + ended[2].ru_stime, peak / 1024)
 
 
-def ours(site: Site, *command: str) -> Usage:
+def run_command(site: Site, *command: str) -> Usage:
     with site.node.beating():
         return usage(site.node.argv(*command), site.node.environment())
 
@@ -133,7 +133,7 @@ def ours(site: Site, *command: str) -> Usage:
 def back_up(site: Site, guest: Ext4) -> Usage:
     """Includes what the guest's QEMU needs to read and send the disk."""
     guest.uncache()
-    before, used = guest.seconds(), ours(site, "kc-backup", "-q", "web1")
+    before, used = guest.seconds(), run_command(site, "kc-backup", "-q", "web1")
     return used._replace(seconds=used.seconds + guest.seconds() - before)
 
 
@@ -149,7 +149,7 @@ def restic_alone(site: Site, guest: Ext4) -> Usage:
     return used
 
 
-def middle(runs: list[Usage]) -> Usage:
+def medians(runs: list[Usage]) -> Usage:
     return Usage(*map(median, zip(*runs, strict=True)))
 
 
@@ -170,7 +170,7 @@ def times(kind: type[Ext4], count: int) -> tuple[Usage, Usage, Usage]:
             guest.add_files(night)
             alone.append(restic_alone(site, guest))
             later.append(back_up(site, guest))
-        return first, middle(later), middle(alone)
+        return first, medians(later), medians(alone)
 
 
 def nights() -> Nights:
@@ -183,7 +183,7 @@ def nights() -> Nights:
         site.stop()
         exact = 0
         for name, wanted in zip(site.listed(), digests, strict=True):
-            restore = ours(site, "kc-restore", "-q", "--yes", name)
+            restore = run_command(site, "kc-restore", "-q", "--yes", name)
             exact += digest(site.devices[0]) == wanted
         assert len(set(digests)) == NIGHTS
         return Nights(first_room, room(site), exact, backup, restore)

@@ -7,7 +7,7 @@ from contextlib import closing
 
 from tests.bench.processor_time import processor_seconds
 from tests.container.definitions import DEFAULTS, DEFINITIONS
-from tests.container.preparation import acquaint
+from tests.container.preparation import set_up_ssh
 from tests.lab import package, setup
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES
@@ -20,7 +20,7 @@ def measure() -> tuple[float, float, float]:
     """Medians: the ping, and the change with few and with many guests. All guests run."""
     with closing(ContainerPair(package.deb())) as pair:
         setup.write_config(pair, {}, **setup.SETTINGS)
-        acquaint(pair)
+        set_up_ssh(pair)
         for node in NODES:
             pair.run(node, "rm -f /var/lib/lab-disks/* && systemctl enable --now kisscluster.target")
         # paused, because an emulated guest without a system would keep a processor busy

@@ -11,8 +11,8 @@ from tests.lab import container_root, package, setup
 from tests.lab.container import DISKS, ContainerPair
 from tests.lab.pair import NODES, VMS, Vm, other, wait
 
-RUNS = 5  # of a crowd, whose median counts
-A_SECOND = 18  # ticks: what guests do that run already is emulated, and no part of what is measured
+RUNS = 5  # for each number of guests
+ONE_WRITE_A_SECOND = 18  # ticks between two writes; rare writes keep the emulated guests from loading the machine
 
 
 def failover_seconds(pair: ContainerPair, victim: str) -> float:
@@ -31,10 +31,10 @@ def failover_seconds(pair: ContainerPair, victim: str) -> float:
 
 @contextmanager
 def crowd(count: int) -> Iterator[ContainerPair]:
-    """A pair with so many guests, all at home on node1, that is well."""
+    """A healthy pair with that many guests, all at home on node1."""
     kept = [(table, dict(table)) for table in (VMS, DISKS)]
     VMS.clear()
-    VMS.update({f"vm{index:02d}": Vm("node1", 100 + index, 7800 + index, A_SECOND) for index in range(count)})
+    VMS.update({f"vm{index:02d}": Vm("node1", 100 + index, 7800 + index, ONE_WRITE_A_SECOND) for index in range(count)})
     DISKS.clear()
     DISKS.update({vm: f"{container_root.DISKS}/{vm}" for vm in VMS})
     try:
@@ -42,8 +42,8 @@ def crowd(count: int) -> Iterator[ContainerPair]:
             setup.write_config(pair, DISKS, settle=2)
             for node in NODES:
                 pair.run(node, "systemctl start --no-block kisscluster.target")
-            well = "kc-status -q" + "".join(f" && test -e /run/kisscluster/even/{vm}" for vm in VMS)
-            wait(lambda: all(pair.run(node, well, check=False).returncode == 0 for node in NODES), 240, "healthy", 1)
+            probe = "kc-status -q" + "".join(f" && test -e /run/kisscluster/even/{vm}" for vm in VMS)
+            wait(lambda: all(pair.run(node, probe, check=False).returncode == 0 for node in NODES), 240, "healthy", 1)
             yield pair
     finally:
         for table, before in kept:
@@ -52,7 +52,7 @@ def crowd(count: int) -> Iterator[ContainerPair]:
 
 
 def crowd_failover_seconds(count: int) -> float:
-    """Seconds until all of them are back; the median, because these machines are noisy."""
+    """Seconds until all guests write on the peer; the median, because these machines are noisy."""
     def once() -> float:
         with crowd(count) as pair:
             start = time.monotonic()

@@ -1,4 +1,4 @@
-"""make bench: the figures that are promised, measured here and now, beside their limits."""
+"""The benchmarks by name. Each yields figures with their limits."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from tests.lab.container import ContainerPair
 from tests.lab.net import Net
 from tests.lab.pair import NODES
 from tests.lab.setup import kisscluster_conf
-from tests.net.heartbeat_pair import Hearts
+from tests.net.heartbeat_pair import HeartbeatPair
 
 DEADTIME, INTERVAL = 3.0, 0.5
 EMULATED_MIGRATION = 20.0  # seconds that the whole migration of the test guest may take under tcg
@@ -33,20 +33,20 @@ COMMANDS = {
     "kc-outdate": ["-n", "web1"], "kc-adjust": ["-n", "web1"], "kc-fence-peer": ["-n", "web1"], "kc-status": [],
     "kc-vm-start": ["-n", "--direct", "web1"], "kc-vm-stop": ["-n", "--direct", "web1"],
 }
-CROWDS, EACH = (1, 10, 30), 0.68  # guests; seconds of one processor for each of them but the first
+GUEST_COUNTS, SECONDS_PER_GUEST = (1, 10, 30), 0.68  # processor seconds for each guest but the first
 CALLS, POWER_LOSSES, IDLE = 15, 2, 20.0
-AT_REST = {2: 1.5, 500: 9.0}  # guests, and percent of one processor
-NOTHING = 0.015  # seconds of a processor for a Python that does nothing, where the limits were set
+IDLE_LIMITS = {2: 1.5, 500: 9.0}  # guests, and percent of one processor
+PYTHON_START = 0.015  # processor seconds of an empty Python program on the machine where the limits were set
 
 
 def slow() -> float:
-    """How many times slower this machine is just now than the one on which the limits were set: no less than once."""
+    """How many times slower this machine is now than the one on which the limits were set; at least 1."""
     before, calls = os.times(), 10
     for _ in range(calls):
         subprocess.run(["/usr/bin/python3", "-I", "-c", "pass"], check=True)
     after = os.times()
     spent = after.children_user + after.children_system - before.children_user - before.children_system
-    return max(1.0, spent / calls / NOTHING)
+    return max(1.0, spent / calls / PYTHON_START)
 
 
 class Figure(NamedTuple):
@@ -86,7 +86,7 @@ def heartbeat() -> Iterator[Figure]:
     for node in NODES:
         net.plug_veth(node)
     with TemporaryDirectory() as base:
-        hearts = Hearts(Path(base), net)
+        hearts = HeartbeatPair(Path(base), net)
         try:
             for node in NODES:
                 (hearts.base / node / "etc/kisscluster.conf").write_text(kisscluster_conf(settle=1))
@@ -109,8 +109,8 @@ def _resident(pid: int) -> float:
 
 
 def idle_nodes() -> Iterator[Figure]:
-    """All of ours on a node where nothing happens, with few guests and with as many as are supported."""
-    for count, limit in AT_REST.items():
+    """All of KISScluster's programs on an idle node, with two guests and with the most that are supported."""
+    for count, limit in IDLE_LIMITS.items():
         share = sum(idle(count).values())
         yield Figure(f"idle node, {count} guests, processor", share * 100, limit * slow(), "%")
 
@@ -129,14 +129,14 @@ def containers() -> Iterator[Figure]:
 
 def crowds() -> Iterator[Figure]:
     """Power loss of the home of 1, 10 and 30 guests, to the first dot of the last of them on the survivor."""
-    for count in CROWDS:
-        limit = DEADTIME + slow() * (1.5 + (count - 1) * EACH / len(os.sched_getaffinity(0)))
+    for count in GUEST_COUNTS:
+        limit = DEADTIME + slow() * (1.5 + (count - 1) * SECONDS_PER_GUEST / len(os.sched_getaffinity(0)))
         yield Figure(f"container pair, power loss, {count} guests", crowd_failover_seconds(count), limit, "s")
 
 
 def guests() -> Iterator[Figure]:
-    """What a look at many of them, and their rehearsals, take of one processor."""
-    count = CROWDS[-1]
+    """The processor time of kc-status and of the rehearsals, with many guests."""
+    count = GUEST_COUNTS[-1]
     with crowd(count) as pair:
         limit = 80 * slow()
         seconds = processor_seconds(pair, "kc-status -q", 10)
@@ -159,7 +159,7 @@ def night() -> Iterator[Figure]:
     for kind, count in ((backup_cost.Fourfold, 3), (backup_cost.Ext4, 5)):
         first, later, alone = backup_cost.times(kind, count)
         runs = {"ours": later, "restic alone": alone, "the first night": first}
-        times = ", ".join(f"{who} {run.elapsed:.2f} s (processor {run.seconds:.2f} s)" for who, run in runs.items())
+        times = ", ".join(f"{name} {run.elapsed:.2f} s (processor {run.seconds:.2f} s)" for name, run in runs.items())
         ratios.append(later.elapsed / alone.elapsed)
         remarks.append(f"{kind.copies} GiB: {ratios[-1]:.2f} times; {times}")
     yield Figure("restic, a later night, 4 GiB", ratios[0], 1.25, "times restic", "; ".join(remarks))
@@ -201,9 +201,9 @@ def virtual() -> Iterator[Figure]:
 
 
 def others(world: str) -> Iterator[Figure]:
-    """Beside Pacemaker. Its figure is the limit, or twice that where a program's start takes seconds (tcg).
+    """Compare with Pacemaker. Its figure is the limit, or twice that under tcg, where a program's start takes seconds.
 
-    There a lost LAN has a limit of its own, because a migration starts more programs than Pacemaker's restart.
+    There a lost LAN has its own limit, because a migration starts more programs than Pacemaker's restart.
     """
     for name, ours, theirs, unit in pacemaker_comparison.beside(world == "virtual"):
         if name == pacemaker_comparison.LAN_LOST and world == "virtual":
@@ -222,7 +222,7 @@ PARTS: dict[str, Callable[[], Iterator[Figure]]] = {
 
 
 def main() -> int:
-    """All parts, or those named on the command line; 1 when a figure is above its limit, which the last lines name."""
+    """Run the parts named on the command line, or all. Exit with 1, and list them, if figures exceed their limits."""
     over = []
     for name in sys.argv[1:] or PARTS:
         for figure in PARTS[name]():

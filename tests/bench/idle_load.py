@@ -1,4 +1,4 @@
-"""What an idle node spends on all of ours: on its heartbeat, and on each command as often as its timer starts it."""
+"""The processor time of an idle node: its heartbeat, and each command as often as its timer starts it."""
 
 from __future__ import annotations
 
@@ -27,11 +27,11 @@ from tests.lab.setup import kisscluster_conf
 UNITS = Path(__file__).resolve().parents[2] / "systemd"
 SPAN, CALLS = 20.0, 9
 NULL = [(os.POSIX_SPAWN_OPEN, number, os.devnull, os.O_RDWR, 0) for number in range(3)]
-ASKED = "nft --stateless --terse list", "systemctl show"  # by each kc-notify
+QUERIES = "nft --stateless --terse list", "systemctl show"  # by each kc-notify
 
 
 def idle(count: int) -> dict[str, float]:
-    """Seconds of a processor for each second, by program, with so many guests of which half run here."""
+    """Each program's share of a processor, with that many guests. Half of them run on this node."""
     net = Net()
     for node in NODES:
         net.plug_veth(node)
@@ -43,7 +43,7 @@ def idle(count: int) -> dict[str, float]:
             stack.enter_context(nodes["node1"].qemu(vm=vm))
         beating = {node: _heartbeat(stack, node, files) for node, files in nodes.items()}
         links, mirrored = nodes["node1"].run / "links", nodes["node1"].run / f"even/web{count}"
-        wait(lambda: mirrored.exists() and "steady=yes" in links.read_text(), 60, "well")
+        wait(lambda: mirrored.exists() and "steady=yes" in links.read_text(), 60, "the pair is healthy")
         out = {}
         for timer in sorted(UNITS.glob("*.timer")):
             if not timer.is_symlink():
@@ -93,15 +93,15 @@ def _heartbeat(stack: ExitStack, name: str, node: FakeNode) -> int:
 
 def _spent(node: FakeNode, command: str) -> float:
     """Seconds of a processor for a call that finds nothing to do; the median, because these machines are noisy."""
-    for name in (command, "kc-quorum", "kc-failover"):    # once for what is new
+    for name in (command, "kc-quorum", "kc-failover"):    # the first runs have work to do
         _call(node, name)
     with mock.patch.dict(os.environ, _environment(node, "node1")):
         place = LocalNode(State(str(node.run)), State(str(node.lib)), load(str(node.etc / "kisscluster.conf")))
-        put(node.run / "rehearsed", expected_fingerprint(place))           # else each tick begins it
+        put(node.run / "rehearsed", expected_fingerprint(place))           # or each tick would start one
     _call(node, command)
     node.called()
     out = statistics.median(_call(node, command) for _ in range(CALLS))
-    done = [line for line in node.called() if not line.startswith(ASKED)]
+    done = [line for line in node.called() if not line.startswith(QUERIES)]
     assert not done, f"it had something to do: {done[0]}"
     return out
 

@@ -36,7 +36,7 @@ busybox cat $disk > /dev/null"""
 
 @contextmanager
 def running(guests: Mapping[str, Mapping[str, object]], debian: str = "") -> Iterator[ContainerPair]:
-    """A pair that is well, with these guests. `debian`: which of them is no boot sector."""
+    """A healthy pair with these guests. `debian` names the one that is a Debian system instead of a boot sector."""
     with closing(ContainerPair(package.deb())) as pair:
         setup.write_config(pair, {vm: DISKS[vm] for vm in guests}, settle=2)
         for node in NODES:
@@ -48,8 +48,8 @@ def running(guests: Mapping[str, Mapping[str, object]], debian: str = "") -> Ite
                 shutil.copyfile(root, pair.nodes[node].root / DISKS[debian].lstrip("/"))
                 pair.run(node, FILES, PATIENCE)
         setup.start(pair)
-        well = "kc-status -q && test -e /run/kisscluster/peer/local/zstd"
-        wait(lambda: all(pair.run(node, well, check=False).returncode == 0 for node in NODES), 90, "healthy", 0.5)
+        probe = "kc-status -q && test -e /run/kisscluster/peer/local/zstd"
+        wait(lambda: all(pair.run(node, probe, check=False).returncode == 0 for node in NODES), 90, "healthy", 0.5)
         yield pair
 
 
@@ -94,20 +94,20 @@ def status(pair: ContainerPair, node: str, vm: str, folder: str = "/run/kissclus
         return ""
 
 
-def by_us(pair: ContainerPair, node: str, vm: str) -> float:
+def by_kc_migrate(pair: ContainerPair, node: str, vm: str) -> float:
     """Seconds from the command until the guest runs on the peer."""
     begun = time.monotonic()
     pair.run(node, f"kc-migrate --no-wait {vm}")
     wait(lambda: status(pair, other(node), vm) == "running", PATIENCE, f"{vm} runs on {other(node)}")
     seconds = time.monotonic() - begun
-    heard = f"/run/kisscluster/peer/local/outgoing/{vm}"
-    wait(lambda: not pair.nodes[other(node)].inside(heard), 60, "the migration is over")
+    outgoing = f"/run/kisscluster/peer/local/outgoing/{vm}"
+    wait(lambda: not pair.nodes[other(node)].inside(outgoing), 60, "the migration is over")
     return seconds
 
 
 def race(pair: ContainerPair, node: str, vm: str) -> tuple[float, float, str]:
     before, theirs = migration.sent(pair, node), by_qemu(pair, node, vm)
-    between, ours = migration.sent(pair, node), by_us(pair, node, vm)
+    between, ours = migration.sent(pair, node), by_kc_migrate(pair, node, vm)
     return ours, theirs, f"{migration.sent(pair, node) - between:.0f} and {between - before:.0f} MiB on the wire"
 
 
@@ -135,7 +135,7 @@ def pauses(memory: int) -> list[float]:
             for number in range(MOVES):
                 time.sleep(number / MOVES / 2)  # each move begins at another moment between two heartbeats
                 begun = time.monotonic()
-                by_us(pair, NODES[number % 2], "web1")
+                by_kc_migrate(pair, NODES[number % 2], "web1")
                 found.append(pair.dots("web1").longest_pause(begun))
     finally:
         prctl(PR_SET_THP_DISABLE, 0, 0, 0, 0)

@@ -69,11 +69,11 @@ FAULTS: dict[str, Callable[[Pair], object]] = {
 
 
 OURS, THEIRS = f"kc-migrate --no-wait {VM}", f"crm_resource --move --resource {VM} --node {OTHER}"
-Fresh = Callable[[], AbstractContextManager[Pair]]  # a pair that is well, with its guest at home
+Fresh = Callable[[], AbstractContextManager[Pair]]  # a healthy pair with its guest at home
 
 
-def pacemaker(disk: str, accel: str, pair: Pair) -> None:
-    """From two bare nodes to a guest that runs at home."""
+def start_pacemaker(disk: str, accel: str, pair: Pair) -> None:
+    """Set up Pacemaker on two bare nodes, and wait until the guest runs at home."""
     members = [MEMBER.format(name=node, number=number, production=PRODUCTION[node], storage=STORAGE[node])
                for number, node in enumerate(NODES, 1)]
     for node in NODES:
@@ -85,26 +85,25 @@ def pacemaker(disk: str, accel: str, pair: Pair) -> None:
     wait(lambda: not pair.run(HOME, online, check=False).returncode, SOON, "both nodes are online", 0.5)
     pair.write(HOME, "/root/resources", RESOURCES)
     pair.run(HOME, "crm configure load update /root/resources", SOON)
-    wait(lambda: calm(pair), SOON, "the guest runs, and nothing is left to do", 0.5)
+    wait(lambda: is_idle(pair), SOON, "the guest runs, and nothing is left to do", 0.5)
 
 
-def calm(pair: Pair) -> bool:
-    """Has Pacemaker done all that it wants to?"""
-    well = "crm_mon -1 | grep -q 'Online: .*node1 node2' && crm_mon -1 | grep -q 'Started: .*node1 node2'"
+def is_idle(pair: Pair) -> bool:
+    """Does the guest run at home, and has Pacemaker nothing left to do?"""
+    probe = "crm_mon -1 | grep -q 'Online: .*node1 node2' && crm_mon -1 | grep -q 'Started: .*node1 node2'"
     idle = "crmadmin -q -S $(crmadmin -q -D) | grep -q S_IDLE"
     runs = bool(pair.dots(VM).after(time.monotonic() - 1, HOME))
-    return runs and not pair.run(HOME, f"{well} && {idle}", SOON, check=False).returncode
+    return runs and not pair.run(HOME, f"{probe} && {idle}", SOON, check=False).returncode
 
 
-def kisscluster(pair: Pair) -> None:
+def start_kisscluster(pair: Pair) -> None:
     setup.write_config(pair, container.DISKS, settle=2)
     setup.start(pair)
-    well = "kc-status -q"
-    wait(lambda: not any(pair.run(node, well, check=False).returncode for node in NODES), SOON, "healthy", 0.5)
+    probe = "kc-status -q"
+    wait(lambda: not any(pair.run(node, probe, check=False).returncode for node in NODES), SOON, "healthy", 0.5)
 
 
-def contained(prepare: Callable[[Pair], None], *more: str) -> AbstractContextManager[Pair]:
-    """Two containers."""
+def container_pair(prepare: Callable[[Pair], None], *more: str) -> AbstractContextManager[Pair]:
     pair = ContainerPair(None if more else package.deb(), more)
     try:
         prepare(pair)
@@ -124,9 +123,9 @@ def ours() -> Iterator[Pair]:
 
 @contextmanager
 def theirs() -> Iterator[Pair]:
-    """Booted each time: a node that finds itself restored is reset."""
+    """Two virtual machines with Pacemaker. They boot each time, because a restored node would be reset."""
     with virtual.booted_pair(None, PACKAGES) as pair:
-        pacemaker(virtual.DISKS[VM], "kvm", pair)
+        start_pacemaker(virtual.DISKS[VM], "kvm", pair)
         yield pair
 
 
@@ -158,17 +157,17 @@ def until_takeover(dots: list[Dot], fault: float) -> float:
 
 
 def resident(pair: Pair) -> float:
-    """What runs all the time."""
+    """MiB of the programs that run all the time."""
     ours = "ps -eo rss,args | awk '/[c]orosync|[p]acemaker|[k]c-heartbeat/ {sum += $1} END {print sum / 1024}'"
     return float(pair.run(OTHER, ours).stdout)
 
 
 def beside(on_virtual_machines: bool) -> Iterator[tuple[str, float, float, str]]:
-    """Each figure of ours, and Pacemaker's."""
+    """Yield each figure's name, KISScluster's value, Pacemaker's value, and the unit."""
     if on_virtual_machines:
         ways: tuple[Fresh, Fresh] = ours, theirs
     else:
-        alone = partial(pacemaker, container.DISKS[VM], "tcg")
-        ways = partial(contained, kisscluster), partial(contained, alone, *PACKAGES)
+        alone = partial(start_pacemaker, container.DISKS[VM], "tcg")
+        ways = partial(container_pair, start_kisscluster), partial(container_pair, alone, *PACKAGES)
     for (name, our, unit), (_, their, _) in zip(list(measured(ways[0], OURS)), measured(ways[1], THEIRS), strict=True):
         yield name, our, their, unit

@@ -20,18 +20,18 @@ from kisscluster.hypervisor.block_filters import snapshot_nodes
 
 MIB = 1 << 20
 SIZE = 1024 * MIB
-# octets of each write, octets from one to the next, how many of them, how many at once
+# bytes of each write, bytes from one to the next, number of writes, writes in flight
 CASES = {"4 KiB, each to another piece": (4096, 65536, 8000, 1), "4 KiB, one after the other": (4096, 4096, 32000, 1),
          "1 MiB": (MIB, MIB, 800, 4)}
 
 
 def seconds(node: dict[str, object], case: tuple[int, int, int, int]) -> float:
-    """Of one run."""
+    """The duration of one run of `qemu-img bench`."""
     size, step, count, depth = map(str, case)
-    told = subprocess.run(["qemu-img", "bench", "-w", "--pattern=7", "-t", "none", "-n", "-s", size, "-S", step,
+    output = subprocess.run(["qemu-img", "bench", "-w", "--pattern=7", "-t", "none", "-n", "-s", size, "-S", step,
                            "-c", count, "-d", depth, f"json:{json.dumps(node)}"],
                           check=True, text=True, capture_output=True).stdout
-    return float(re.findall(r"([\d.]+) seconds", told)[-1])
+    return float(re.findall(r"([\d.]+) seconds", output)[-1])
 
 
 def with_snapshot(disk: dict[str, object], folder: str, case: tuple[int, int, int, int]) -> float:
@@ -39,10 +39,10 @@ def with_snapshot(disk: dict[str, object], folder: str, case: tuple[int, int, in
     keeper = BlockServer(path, [Disk(f"{folder}/0", folder)], lambda: [0])
     nobody, _other = socket.socketpair()
 
-    def look() -> None:
+    def serve() -> None:
         while not over.is_set():
             keeper.poll(POLL_INTERVAL, nobody)
-    thread = threading.Thread(target=look)
+    thread = threading.Thread(target=serve)
     thread.start()
     (client, _, server), (driver, _, options) = snapshot_nodes(0, path)
     try:

@@ -1,6 +1,6 @@
-"""Power loss to the guest's first dot on the survivor, on the real kernel with real DRBD.
+"""Seconds from a power loss until the guest writes on the peer, on the real kernel and DRBD.
 
-The commits of releases as arguments: those are measured in turn with this checkout.
+Arguments name the commits of releases, which are measured after this checkout.
 """
 
 from __future__ import annotations

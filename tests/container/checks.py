@@ -8,33 +8,33 @@ from collections.abc import Callable
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES, VMS, slowness
 
-CALM = 3.0                    # seconds: the pauses of a busy machine are shorter, a move takes longer
+MAX_PAUSE = 3.0  # seconds; a busy machine pauses a guest for less, and a restart takes longer
 
 
-def fact(pair: ContainerPair, node: str, path: str) -> str:
-    """A state file, or nothing."""
+def state_file(pair: ContainerPair, node: str, path: str) -> str:
+    """The content of a state file, or "" if it is missing."""
     return pair.run(node, f"cat /run/kisscluster/{path}", check=False).stdout.strip()
 
 
-def both_decide(pair: ContainerPair, words: str) -> None:
-    """A node that stood still, or whose LAN has just changed, needs a moment for it."""
+def wait_for_decision(pair: ContainerPair, prefix: str) -> None:
+    """Wait until the decision of both nodes begins with that text."""
     for node in NODES:
-        pair.wait(lambda node=node: fact(pair, node, "decision").startswith(words), 15, f"{node}: {words}")  # type: ignore[misc]
+        pair.wait(lambda node=node: state_file(pair, node, "decision").startswith(prefix), 15, f"{node}: {prefix}")  # type: ignore[misc]
 
 
-def since(pair: ContainerPair, vm: str, moment: float, node: str) -> Callable[[], object]:
-    """Did a guest print on that node after that moment?"""
+def wrote_since(pair: ContainerPair, vm: str, moment: float, node: str) -> Callable[[], object]:
+    """A condition for wait(): has the guest written on that node since that moment?"""
     return lambda: pair.dots(vm).after(moment, node)
 
 
-def nothing_lost(pair: ContainerPair, vm: str, node: str) -> None:
-    """The counter on the disk is never below what the guest said it had written."""
+def assert_no_write_lost(pair: ContainerPair, vm: str, node: str) -> None:
+    """The node's copy has every write that the guest saw confirmed."""
     dots = len(pair.dots(vm))
     assert pair.counter(node, vm) >= dots > 0
 
 
-def steady(pair: ContainerPair, vm: str, start: float, longest: float) -> None:
-    """A guest printed at home all the time since, with no pause longer than that."""
+def assert_ran_at_home(pair: ContainerPair, vm: str, start: float, longest: float) -> None:
+    """The guest has written only on its home node since `start`, and never paused for `longest` seconds."""
     home = VMS[vm].home
     dots = pair.dots(vm).after(start)
     times = [start, *(dot.time for dot in dots), time.monotonic()]
@@ -42,28 +42,28 @@ def steady(pair: ContainerPair, vm: str, start: float, longest: float) -> None:
     assert max(after - before for before, after in zip(times, times[1:], strict=False)) < longest * slowness()
 
 
-def looks_once_more(pair: ContainerPair, node: str) -> None:
-    """kc-failover has looked at everything from now on, and what it began is done."""
+def run_failover_once(pair: ContainerPair, node: str) -> None:
+    """Start kc-failover, and wait until it and the jobs that it queued have ended."""
     now = time.monotonic() * 1e6
     when = "systemctl show -P ExecMainStartTimestampMonotonic -P ExecMainExitTimestampMonotonic kc-failover.service"
 
-    def looked() -> bool:
+    def has_run() -> bool:
         begun, ended = map(float, pair.run(node, when).stdout.split())
         return now < begun < ended and "kc-" not in pair.run(node, "systemctl list-jobs --no-legend").stdout
     pair.run(node, "touch /run/kisscluster/wake/failover")
-    pair.wait(looked, 15, f"kc-failover looks once more on {node}")
+    pair.wait(has_run, 15, f"kc-failover runs once more on {node}")
 
 
-def both_read_it(pair: ContainerPair) -> None:
-    """What was written to the configuration is known on both nodes, and on each that the other knows it."""
+def wait_until_config_is_read(pair: ContainerPair) -> None:
+    """Wait until each node has read the new configuration, and knows that its peer has."""
     for node in NODES:
         pair.run(node, "kc-quorum")
     facts = [(node, name) for node in NODES for name in ("local/config", "peer/local/config")]
-    words = pair.run("node1", "kc-quorum -q; cat /run/kisscluster/local/config").stdout.strip()
-    pair.wait(lambda: all(fact(pair, *each) == words for each in facts), 15, "both read the configuration")
+    digest = pair.run("node1", "kc-quorum -q; cat /run/kisscluster/local/config").stdout.strip()
+    pair.wait(lambda: all(state_file(pair, *each) == digest for each in facts), 15, "both read the configuration")
 
 
-def kept(pair: ContainerPair, node: str) -> dict[str, str]:
-    """The files that people wrote, to the byte, and what the node must not forget."""
+def stored_files(pair: ContainerPair, node: str) -> dict[str, str]:
+    """Checksums of the configuration and of the persistent flags, by path."""
     listing = "cd / && find etc/kisscluster etc/drbd.d var/lib/kisscluster/words -type f -exec cksum {} +"
     return {line.split()[2]: line for line in pair.run(node, listing).stdout.splitlines()}

@@ -1,4 +1,4 @@
-"""Fixtures of the container pair: `lab` is two bare nodes, `cluster` a healthy KISScluster on them."""
+"""Fixtures of the container pair: `lab` is two nodes without a running KISScluster, `cluster` a healthy pair."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def sample(cases: Iterable[str], *in_ci: str) -> list[Any]:
 
 @pytest.fixture(scope="session")
 def containers() -> Iterator[ContainerPair]:
-    """The one pair of all tests that need nothing else."""
+    """The pair that most tests share."""
     pair = ContainerPair(package.deb())
     yield pair
     pair.close()
@@ -37,7 +37,7 @@ def containers() -> Iterator[ContainerPair]:
 
 @contextmanager
 def third_guest(home: str = "node1") -> Iterator[None]:
-    """web3, from the next installation of a pair on."""
+    """Add the guest web3 to every pair that is created or renewed meanwhile."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setitem(VMS, "web3", Vm(home, 12, 7792))
         patch.setitem(DISKS, "web3", f"{container_root.DISKS}/web3")
@@ -46,7 +46,7 @@ def third_guest(home: str = "node1") -> Iterator[None]:
 
 @pytest.fixture
 def lab(containers: ContainerPair) -> ContainerPair:
-    """Two nodes as from the installation, their disks up; KISScluster is not started."""
+    """Two freshly installed nodes with connected disks. KISScluster is not started."""
     pair = containers
     if not idle(pair):
         pair.renew()
@@ -61,7 +61,7 @@ def lab(containers: ContainerPair) -> ContainerPair:
 
 @pytest.fixture
 def cluster(containers: ContainerPair) -> ContainerPair:
-    """A pair that is well, its guests at home; one that the test before left so is taken over."""
+    """A healthy pair with its guests at home. The previous test's pair is reused if it is healthy."""
     if not recovered(containers):
         make_healthy(containers)
     return containers
@@ -94,7 +94,7 @@ def definitions(tmp_path: Path, defaults: str) -> Path:
 
 
 def recovered(pair: ContainerPair) -> bool:
-    """Is it well, or does it get well by itself in less time than a new one takes?"""
+    """Is the pair healthy, or does it recover in less time than a new pair takes?"""
     end = time.monotonic() + RECOVERY
     if pair.spoiled or not both_run(pair) or configuration(pair) != pair.configuration:
         return False
@@ -106,7 +106,7 @@ def recovered(pair: ContainerPair) -> bool:
 
 
 def make_healthy(pair: ContainerPair, guest: Mapping[str, object] = setup.GUESTS) -> None:
-    """From the installation to guests that run at home; guest: the keys of every definition."""
+    """Renew and configure the pair, and wait until its guests run. `guest`: the keys of every guest."""
     pair.renew()
     setup.write_config(pair, DISKS, guest, **setup.SETTINGS)
     setup.start(pair)
@@ -115,7 +115,7 @@ def make_healthy(pair: ContainerPair, guest: Mapping[str, object] = setup.GUESTS
 
 
 def configuration(pair: ContainerPair) -> list[str]:
-    """What its files are known by."""
+    """Checksums of each node's configuration files."""
     sums = "cksum /etc/kisscluster/kisscluster.conf /etc/kisscluster/vm/*.conf /etc/drbd.d/*"
     return [pair.run(node, sums, check=False).stdout for node in NODES]
 
@@ -133,7 +133,7 @@ def both_run(pair: ContainerPair) -> bool:
 
 
 def connected(pair: ContainerPair) -> bool:
-    """Are both nodes on, and all disks in sync in their eyes?"""
+    """Are both nodes on, and does each report all disks as in sync?"""
     if not both_run(pair):
         return False
     texts = [pair.run(node, "cat $KC_PROC_DRBD").stdout for node in NODES]
@@ -141,26 +141,26 @@ def connected(pair: ContainerPair) -> bool:
 
 
 def healthy(pair: ContainerPair) -> bool:
-    """Does each guest run at home, is each node ready to lose the other, and do both say that all is well?"""
+    """Does each guest run at home with all its writes mirrored, and is each node ready for a failover?"""
     return (both_run(pair) and all(pair.counter(node, vm) >= pair.acknowledged(vm) for node in NODES for vm in VMS)
             and all(runs(pair, vm, VMS[vm].home) for vm in VMS) and connected(pair) and ready(pair))
 
 
 def ready(pair: ContainerPair) -> bool:
-    """Is kc-status content on both nodes, and may each take over every guest?"""
-    well = "kc-status -q" + "".join(f" && test -e /run/kisscluster/even/{vm}" for vm in VMS)
-    return all(pair.run(node, well, check=False).returncode == 0 for node in NODES)
+    """Does kc-status report no problem on either node, and could each node start every guest?"""
+    probe = "kc-status -q" + "".join(f" && test -e /run/kisscluster/even/{vm}" for vm in VMS)
+    return all(pair.run(node, probe, check=False).returncode == 0 for node in NODES)
 
 
 def runs(pair: ContainerPair, vm: str, node: str) -> bool:
-    """Does a guest print its dots there, and only there?"""
+    """Does the guest print its dots on that node only?"""
     recent = pair.dots(vm).after(time.monotonic() - 1)
     return bool(recent) and all(dot.node == node for dot in recent)
 
 
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport() -> Generator[None, Any, None]:
-    """Show what both nodes said when a test failed; the next one gets a new pair."""
+    """After a failed test, show both nodes' state and journal, and have the pair renewed."""
     report: pytest.TestReport = (yield).get_result()
     if report.failed:
         for pair in OPEN:

@@ -14,8 +14,8 @@ from tests.lab.console import Serial
 from tests.lab.container import ContainerPair
 
 IMAGES = "/srv/images"
-# As Proxmox has it; SIZE is that of each disk. Its volumes lie in THERE, by the names of docs/import.md
-CONF = """bios: ovmf
+# The guest in Proxmox. SIZE stands for each disk's size. Its volumes are in OLD_HOST, named as in docs/import.md
+PROXMOX_CONF = """bios: ovmf
 boot: order=scsi0
 cores: 1
 efidisk0: local-lvm:vm-100-disk-0,efitype=4m,size=4M
@@ -32,49 +32,50 @@ smbios1: uuid=4dea22b3-1d52-48f3-a516-782e98ab3fa0
 tpmstate0: local-lvm:vm-100-disk-2,size=4M,version=v2.0
 vga: serial0
 """
-THERE = "/srv/there"
-NEW_TPM = (f"truncate -s 4M {THERE}/vm-100-disk-2 && cd /tmp && swtpm socket --tpm2 --daemon --pid file=swtpm.pid"
-           f" --tpmstate backend-uri=file://{THERE}/vm-100-disk-2 --server type=unixio,path=/tmp/swtpm.data"
+OLD_HOST = "/srv/there"
+NEW_TPM = (f"truncate -s 4M {OLD_HOST}/vm-100-disk-2 && cd /tmp && swtpm socket --tpm2 --daemon --pid file=swtpm.pid"
+           f" --tpmstate backend-uri=file://{OLD_HOST}/vm-100-disk-2 --server type=unixio,path=/tmp/swtpm.data"
            " --flags not-need-init,startup-clear && kill $(cat swtpm.pid)")
 DEFAULTS = f"node: node1\npool: {container_root.DISKS}\naccel: tcg\nstop_timeout: 1\ncpu: x86-64-v3\n"
 
 
-def typed(pair: ContainerPair, node: str, section: str, more: str = "") -> str:
-    """Its definition, once docs/import.md has been typed there; another machine is a folder here."""
+def type_import_page(pair: ContainerPair, node: str, section: str, more: str = "") -> str:
+    """Type a section of docs/import.md on the node, and return the definition. A folder plays the old host."""
     for name, program in test_import_page.ELSEWHERE.items():
-        pair.write(node, f"/root/bin/{name}", f"#!/bin/sh\n{program.replace('THERE', THERE)}\n", 0o755)
-    lines = test_import_page.lines(section).replace("oldhost:/var/lib/libvirt", f"oldhost:{THERE}")
+        pair.write(node, f"/root/bin/{name}", f"#!/bin/sh\n{program.replace('THERE', OLD_HOST)}\n", 0o755)
+    lines = test_import_page.lines(section).replace("oldhost:/var/lib/libvirt", f"oldhost:{OLD_HOST}")
     pair.write(node, "/root/typed", f"PATH=/root/bin:$PATH\nmkdir -p vm\n{lines}{more}")
     pair.run(node, "cd /root && bash -e typed", timeout=120)
     return pair.run(node, "cat /root/vm/shop.yml").stdout
 
 
 def from_proxmox(pair: ContainerPair) -> str:
-    there, conf = pair.nodes["node1"].root / THERE.lstrip("/"), CONF
+    """Put the guest into a fake Proxmox on node1, and return the definition that kc-import makes of it."""
+    there, conf = pair.nodes["node1"].root / OLD_HOST.lstrip("/"), PROXMOX_CONF
     there.mkdir(parents=True)
     for disk, number in zip(debian_guest.disks(), (1, 3), strict=True):
         shutil.copy(disk, there / f"vm-100-disk-{number}")
         conf = conf.replace("SIZE", str(-(-disk.stat().st_size >> 20)), 1)
-    pair.run("node1", f"cp /usr/share/OVMF/OVMF_VARS_4M.fd {THERE}/vm-100-disk-0 && {NEW_TPM}")
+    pair.run("node1", f"cp /usr/share/OVMF/OVMF_VARS_4M.fd {OLD_HOST}/vm-100-disk-0 && {NEW_TPM}")
     pair.write("node1", "/etc/pve/qemu-server/100.conf", conf)
-    return typed(pair, "node1", "From Proxmox", f"fetch local-lvm:vm-100-disk-3 {IMAGES}/root.raw\n")
+    return type_import_page(pair, "node1", "From Proxmox", f"fetch local-lvm:vm-100-disk-3 {IMAGES}/root.raw\n")
 
 
-def move(pair: ContainerPair, serial: Serial) -> None:
-    """While it runs: the rows go on, and nothing is found anew."""
-    well = f"test -e /run/kisscluster/even/{serial.name} && kc-status -q"
-    pair.wait(lambda: pair.run("node1", well, check=False).returncode == 0, 60, "the pair is well")
+def migrate_and_check(pair: ContainerPair, serial: Serial) -> None:
+    """Migrate the guest to node2. It keeps committing rows, and does not boot."""
+    probe = f"test -e /run/kisscluster/even/{serial.name} && kc-status -q"
+    pair.wait(lambda: pair.run("node1", probe, check=False).returncode == 0, 60, "the pair is healthy")
     since = len(serial.lines)
     pair.run("node1", f"kc-migrate {serial.name}", timeout=180)
     serial.wait(r"^has \d+$", "node2", since)
     assert not [line for line in serial.lines[since:] if line.text.startswith("finds")]
 
 
-def lose_power(pair: ContainerPair, serial: Serial) -> None:
-    """Every row that it had called committed is there."""
-    time.sleep(1)                                               # in the middle of its work, wherever that is
+def cut_power_and_check(pair: ContainerPair, serial: Serial) -> None:
+    """Cut node2's power. The guest boots on node1, and finds every committed row."""
+    time.sleep(1)  # so that the power fails at some point of a transaction
     pair.power_off("node2")
-    time.sleep(0.3)                                             # what it had said is read
+    time.sleep(0.3)  # until its last lines have been read
     last, since = serial.committed, len(serial.lines)
     assert int(serial.wait(r"^finds ok (\d+)$", "node1", since)[1]) >= last > 0
     serial.wait(f"^has {last + 3}$", "node1", since)

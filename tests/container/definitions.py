@@ -12,6 +12,7 @@ DEFAULTS = f"pool: {container_root.DISKS}\nbridge: br0\nmemory: 32\ncpus: 1\ndis
 
 
 def configure(pair: Pair, node: str, *options: str, expect: int = 0) -> str:
+    """Run kc-configure, check its exit status, and return its output."""
     done = pair.run(node, f"kc-configure {' '.join(options)}", timeout=600, check=False)
     assert done.returncode == expect, done.stdout + done.stderr
     return done.stdout + done.stderr

@@ -7,14 +7,14 @@ from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from datetime import date, datetime, timedelta
 
-from tests.container.notifications import HEARD, PAGER
+from tests.container.notifications import HOOK, RECEIVED
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES, other
 
-# Containers have their host's clock. Theirs stays, and so does what is measured since boot: only these live in
-# another night, also where they call each other, or by ssh
-PROGRAMS = ("kc-backup", "kc-compare", "kc-night", "kc-notify", "kc-prove", "kc-status")
-LATER = """\
+# Containers share the host's clock. So only these commands get a shifted date, also when they call each other or
+# come by ssh. Their monotonic clock is not shifted
+SHIFTED_COMMANDS = ("kc-backup", "kc-compare", "kc-night", "kc-notify", "kc-prove", "kc-status")
+SHIFT_CLOCK = """\
 #!/bin/sh
 export FAKETIME="$(cat /run/later)" FAKETIME_DONT_FAKE_MONOTONIC=1
 name=$(basename "$0")
@@ -22,25 +22,25 @@ name=$(basename "$0")
 exec env LD_PRELOAD=/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1 "/usr/bin/$name" "$@"
 """
 UNIT = "[Service]\nExecStart=\nExecStart=/usr/local/bin/kc-night\n"
-# with its agent for passwords it ended by SIGTERM now and then
-NIGHT = "systemctl start --no-ask-password kc-night.service"
-MINUTES = 600  # seconds for a night on a busy machine
+# With its password agent, systemctl sometimes ended by SIGTERM
+RUN_NIGHT = "systemctl start --no-ask-password kc-night.service"
+NIGHT_TIME = 600  # seconds for a night on a busy machine
 
 
-def move_clocks(pair: ContainerPair) -> None:
-    """From now on only a Calendar starts the nights' work and the messages."""
+def install_shifted_clock(pair: ContainerPair) -> None:
+    """From now on only a Calendar starts the nightly jobs and the notifications."""
     for node in NODES:
-        pair.write(node, "/etc/kisscluster/notify.d/pager", PAGER, 0o755)
+        pair.write(node, "/etc/kisscluster/notify.d/pager", HOOK, 0o755)
         pair.write(node, "/etc/systemd/system/kc-night.service.d/later.conf", UNIT)
         pair.run(node, "systemctl daemon-reload")
-        for name in PROGRAMS:
-            pair.write(node, f"/usr/local/bin/{name}", LATER, 0o755)
-        pair.run(node, f"touch {HEARD}; systemctl restart kc-heartbeat.service")
-        pair.run(node, "systemctl stop kc-night.timer kc-notify.timer")  # which that has started
+        for name in SHIFTED_COMMANDS:
+            pair.write(node, f"/usr/local/bin/{name}", SHIFT_CLOCK, 0o755)
+        pair.run(node, f"touch {RECEIVED}; systemctl restart kc-heartbeat.service")
+        pair.run(node, "systemctl stop kc-night.timer kc-notify.timer")  # the restart has started them
 
 
 class Calendar:
-    """Day 0 is today; at a time of the day both nodes do something, at once."""
+    """Runs commands at a simulated date and hour. Day 0 is today."""
 
     def __init__(self, pair: ContainerPair) -> None:
         self.pair, self.today = pair, datetime.combine(date.today(), datetime.min.time())
@@ -50,27 +50,27 @@ class Calendar:
 
         def do(node: str) -> None:
             self.pair.write(node, "/run/later", f"{later:+.0f}")
-            self.pair.run(node, command, MINUTES)
+            self.pair.run(node, command, NIGHT_TIME)
         with ThreadPoolExecutor() as pool:
             list(pool.map(do, nodes))
 
     def notify(self, day: int, first: float = 8) -> None:
-        """Each node looks twice, and hears what the other one has told: their timers never strike together for long."""
+        """Run kc-notify twice on each node in turn. Each learns what its peer has sent, as with real timers."""
         for hour in (first, first + 0.05):
             for node in NODES:
                 self.at(day, hour, "kc-notify", [node])
-                self.pair.wait(lambda node=node: self.told(node) == self.told(other(node), "peer/"),  # type: ignore[misc]
-                               20, f"it is heard what {node} has told")
+                self.pair.wait(lambda node=node: self.sent(node) == self.sent(other(node), "peer/"),  # type: ignore[misc]
+                               20, f"the peer knows what {node} has sent")
 
-    def told(self, node: str, of: str = "") -> str:
+    def sent(self, node: str, of: str = "") -> str:
         return self.pair.run(node, f"ls /run/kisscluster/{of}local/told", check=False).stdout
 
     def name(self, day: int) -> str:
         return f"{self.today + timedelta(days=day):%Y-%m-%d}"
 
 
-def stored(pair: ContainerPair, folder: str) -> list[tuple[str, str]]:
-    """Of whom, and of which day; whatever else lies there would not come apart."""
+def stored_backups(pair: ContainerPair, folder: str) -> list[tuple[str, str]]:
+    """The guest and the day of each backup. Any other file in the folder fails the test."""
     names = [name.split("_") for name in pair.run("node1", f"ls -A {folder}").stdout.split()]
     assert all(len(name) == 3 and name[2].endswith(".tar.zst") for name in names)
     return sorted((vm, day) for vm, day, _ in names)

@@ -9,27 +9,27 @@ from tests.lab import container_root, package, setup
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES, wait
 
-RIGHT = "/root/right"
-# Who is shown a mistake in a file puts the right lines back: into that file, and no other
-EDITOR = f'#!/bin/sh\nexec cp "{RIGHT}$1" "$1"\n'
+GOOD_FILES = "/root/right"
+# Plays an administrator who corrects the one file that kc-status names
+EDITOR = f'#!/bin/sh\nexec cp "{GOOD_FILES}$1" "$1"\n'
 
 
-def acquaint(pair: ContainerPair) -> None:
-    """Each node's root may log in on the other, and has an editor."""
+def set_up_ssh(pair: ContainerPair) -> None:
+    """Let root log in on the peer. Also install an editor that restores today's configuration files."""
     key = "/root/.ssh/id_ed25519"
     make = f"test -e {key} || ssh-keygen -q -t ed25519 -N '' -f {key}; cat {key}.pub"
     keys = "".join(pair.run(node, f"install -d -m 0700 /root/.ssh && {make}").stdout for node in NODES)
-    stands_in = "".join(f"{key}={value}\n" for key, value in container_root.ENVIRONMENT.items())
+    variables = "".join(f"{key}={value}\n" for key, value in container_root.ENVIRONMENT.items())
     for node in NODES:
-        pair.write(node, "/etc/environment", stands_in)  # for who comes by ssh
+        pair.write(node, "/etc/environment", variables)  # for commands that come by ssh
         pair.write(node, "/root/.ssh/authorized_keys", keys, 0o600)
         pair.write(node, "/root/.ssh/config", "StrictHostKeyChecking accept-new\nLogLevel ERROR\n")
         pair.write(node, "/usr/local/bin/editor", EDITOR, 0o755)
-        pair.run(node, f"mkdir -p {RIGHT} && cp -a --parents /etc/kisscluster /etc/drbd.d {RIGHT}")
+        pair.run(node, f"mkdir -p {GOOD_FILES} && cp -a --parents /etc/kisscluster /etc/drbd.d {GOOD_FILES}")
 
 
-def unpack(pair: ContainerPair, node: str, deb: Path | None = None, path: str = "/tmp/new.deb") -> None:
-    """A package's file, as an administrator would have copied it."""
+def copy_package(pair: ContainerPair, node: str, deb: Path | None = None, path: str = "/tmp/new.deb") -> None:
+    """Copy a package file to a node; by default this checkout's."""
     pair.write(node, "/tmp/deb.b64", base64.b64encode((deb or package.deb()).read_bytes()).decode())
     pair.run(node, f"base64 -d /tmp/deb.b64 > {path} && rm /tmp/deb.b64")
 
@@ -37,16 +37,16 @@ def unpack(pair: ContainerPair, node: str, deb: Path | None = None, path: str = 
 STORE = "/srv/backup"
 
 
-def new_pair(pair: ContainerPair) -> None:
-    """Without any guest."""
+def renew_without_guests(pair: ContainerPair) -> None:
+    """Renew and start the pair, with ssh between the nodes and no guest."""
     pair.renew()
     setup.write_config(pair, {}, **setup.SETTINGS)
     for node in NODES:
         pair.run(node, f"rm -f {container_root.DISKS}/*; mkdir -p {STORE}")
-    acquaint(pair)
+    set_up_ssh(pair)
     setup.start(pair)
-    wait(lambda: not any(pair.run(node, "kc-status -q", check=False).returncode for node in NODES), 60, "both are well")
+    wait(lambda: not any(pair.run(node, "kc-status -q", check=False).returncode for node in NODES), 60, "healthy")
 
 
-# what a container cannot: it has the kernel of its host, and its networks are made for it
-ELSEWHERE = {f"kisscluster_manage_{part}": False for part in ("kernel", "lvm", "time")}
+# Parts of the playbook `install` that need a kernel of the node's own
+NOT_IN_CONTAINERS = {f"kisscluster_manage_{part}": False for part in ("kernel", "lvm", "time")}

@@ -1,4 +1,4 @@
-"""A Debian server whose agent has a slow hook keeps writing, whatever happens to its backup."""
+"""A Debian guest with a slow freeze hook keeps writing, whatever happens to its backup."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ echo "hook begins" > /dev/ttyS0
 sleep {SLOW}
 echo "hook ends" > /dev/ttyS0
 """
-# as docs/backup.md has it
+# as the manual describes it
 CONF = "[general]\nfsfreeze-hook=/etc/qemu/fsfreeze-hook\n"
 PREPARE = (f"mkdir -p /etc/qemu; printf %s '{HOOK}' > /etc/qemu/fsfreeze-hook; chmod +x /etc/qemu/fsfreeze-hook; "
            f"printf %s '{CONF}' > /etc/qemu/qemu-ga.conf; echo KillMode=process >> /etc/systemd/system/agent.service; "
@@ -61,15 +61,15 @@ class Shop:
         self.pair.wait(done, BOOT, "its agent answers")
         self.serial.wait("^done$", "node1", since)
 
-    def holds(self, line: str) -> bool:
+    def succeeds(self, line: str) -> bool:
         return self.pair.run("node1", line, check=False).returncode == 0
 
-    def rescues(self) -> int:
+    def thaws(self) -> int:
         return self.pair.run("node1", "journalctl -t kc-backup").stdout.count("shop: thawed")
 
     @contextmanager
     def watched(self) -> Iterator[list[float]]:
-        """The seconds between its commits."""
+        """Record the seconds between the guest's commits."""
         gaps, over = [0.0], threading.Event()
 
         def watch() -> None:
@@ -92,19 +92,19 @@ class Shop:
                        SLOW + BOOT, "the hook ends")
 
     def night(self, fault: Callable[[], object]) -> float:
-        """The longest time without a commit, in a night whose backup meets this fault while the hook runs."""
+        """Start a nightly backup, cause the fault while the hook runs, and return the longest time without a commit."""
         for node in NODES:
             self.pair.run(node, "rm -rf /run/kisscluster/tried /var/lib/kisscluster/past/backup.failed")
-        since, rescues = len(self.serial.lines), self.rescues()
+        since, thaws = len(self.serial.lines), self.thaws()
         with self.watched() as gaps:
             self.pair.run("node1", "systemctl reset-failed; systemctl --no-block start kc-night")
             self.serial.wait("hook begins", "node1", since)
             fault()
             self.hook_ends(since)
-            self.pair.wait(lambda: self.rescues() > rescues, 60, "the guest was frozen, and its thaw is reported")
+            self.pair.wait(lambda: self.thaws() > thaws, 60, "the guest was frozen, and its thaw is reported")
             self.serial.wait(f"^has {self.serial.committed + 3}$", "node1", since)
         self.pair.run("node1", "systemctl stop kc-night", 150)
-        assert self.holds("test ! -e /run/kisscluster/local/freezing/shop")
+        assert self.succeeds("test ! -e /run/kisscluster/local/freezing/shop")
         return max(gaps)
 
     def kill(self) -> None:
@@ -120,14 +120,14 @@ class Shop:
         self.pair.run("node1", "systemctl daemon-reload")
         since = len(self.serial.lines)
         self.kill()
-        self.pair.wait(lambda: self.holds("systemctl is-failed kc-failover"), 60, "the tick cannot start")
+        self.pair.wait(lambda: self.succeeds("systemctl is-failed kc-failover"), 60, "the tick cannot start")
         self.hook_ends(since)
         self.pair.run("node1", f"rm {' '.join(files)}; systemctl daemon-reload")
 
     def give_up(self) -> None:
         failed = "grep -q 'did not freeze it' /var/lib/kisscluster/past/backup.failed/shop"
-        self.pair.wait(lambda: self.holds(failed), 200, "the backup gives up")
-        self.pair.wait(lambda: self.holds("kc-status | grep -q 'shop: it may be frozen'"), 120, "kc-status reports it")
+        self.pair.wait(lambda: self.succeeds(failed), 200, "the backup gives up")
+        self.pair.wait(lambda: self.succeeds("kc-status | grep -q 'shop: it may be frozen'"), 120, "it is reported")
 
 
 def start_with_backups(pair: ContainerPair, serial: Serial, tmp_path: Path) -> Shop:
@@ -139,8 +139,9 @@ def start_with_backups(pair: ContainerPair, serial: Serial, tmp_path: Path) -> S
     return Shop(pair, serial)
 
 
-def test_no_pause_loses_an_interrupt(pair: ContainerPair, serial: Serial, tmp_path: Path) -> None:
-    """All threads share one processor, and the guest reads all the time: so QEMU's race is easy to lose."""
+def test_guest_keeps_writing_after_3000_short_pauses(pair: ContainerPair, serial: Serial, tmp_path: Path) -> None:
+    """All threads share one processor, and the guest reads all the time. That makes QEMU likely to lose an interrupt.
+    """
     shop = start_with_backups(pair, serial, tmp_path)
     shop.shell(READER)
     pair.write("node1", "/root/pauses.py", PAUSES)
@@ -150,7 +151,8 @@ def test_no_pause_loses_an_interrupt(pair: ContainerPair, serial: Serial, tmp_pa
         serial.wait(f"^has {serial.committed + 2}$", "node1")
 
 
-def test_it_writes_again_within_a_minute(pair: ContainerPair, serial: Serial, tmp_path: Path) -> None:
+def test_frozen_guest_writes_again_within_a_minute_when_its_backup_fails(
+        pair: ContainerPair, serial: Serial, tmp_path: Path) -> None:
     shop = start_with_backups(pair, serial, tmp_path)
     shop.shell(PREPARE)
     shop.shell("true")  # the restarted agent answers
@@ -158,4 +160,4 @@ def test_it_writes_again_within_a_minute(pair: ContainerPair, serial: Serial, tm
         gap = shop.night(fault)
         print(f"{fault.__name__}: no commit for {gap:.1f} s at most", flush=True)
         assert gap < 60
-    pair.wait(lambda: not shop.holds("kc-status | grep -q 'may be frozen'"), 60, "kc-status is content again")
+    pair.wait(lambda: not shop.succeeds("kc-status | grep -q 'may be frozen'"), 60, "kc-status is content again")

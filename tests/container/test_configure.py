@@ -1,4 +1,4 @@
-"""kc-configure as people have it, with Ansible's own defaults: what is wrong is refused before anything is written."""
+"""kc-configure with Ansible's defaults: its output, and what it refuses before it writes anything."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from kisscluster.base import config
 from kisscluster.configure.decide.definitions import OWN_KEYS
 from kisscluster.hypervisor.hardware import identity
 from tests.container.definitions import DEFAULTS, DEFINITIONS, configure
-from tests.container.preparation import acquaint
+from tests.container.preparation import set_up_ssh
 from tests.lab import container_root
 from tests.lab.container import DISK_MEBIBYTES, ContainerPair
 from tests.lab.pair import NODES, VMS
@@ -18,7 +18,7 @@ from tests.lab.pair import NODES, VMS
 pytestmark = pytest.mark.long(minutes=2)
 
 WEB1, MAC = identity("web1"), config.derived_mac("web1", 0)
-# Of each key values that are wrong, as they stand in a file, and a word of what is expected instead
+# For each key: wrong values as they stand in a file, and a part of the error message
 WRONG: dict[str, list[tuple[str, str]]] = {
     "node": [("node3", "node1 or node2")],
     "memory": [("15", "at least 16"), ("4 apples", "at least 16")],
@@ -60,7 +60,7 @@ WRONG: dict[str, list[tuple[str, str]]] = {
 def pair(cluster: ContainerPair) -> ContainerPair:
     """Both guests are known to kc-configure."""
     if cluster.run("node1", f"test -e {DEFINITIONS}/.git", check=False).returncode:
-        acquaint(cluster)
+        set_up_ssh(cluster)
         cluster.write("node1", f"{DEFINITIONS}/defaults.yml", f"{DEFAULTS}disks: [{DISK_MEBIBYTES - 1}M]\n")
         for vm, settings in VMS.items():
             define(cluster, vm, f"node: {settings.home}\n")
@@ -72,15 +72,15 @@ def define(pair: ContainerPair, vm: str, text: str) -> None:
     pair.write("node1", f"{DEFINITIONS}/vm/{vm}.yml", text)
 
 
-def written(pair: ContainerPair) -> list[str]:
-    """All that kc-configure writes, on both nodes, but for the definitions themselves, which a person has written."""
-    look = (f"cd {DEFINITIONS} && git log --format=%H && cksum numbers.yml; ls -s {container_root.DISKS}"
+def written_state(pair: ContainerPair) -> list[str]:
+    """All that kc-configure writes on both nodes, without the definitions themselves."""
+    command = (f"cd {DEFINITIONS} && git log --format=%H && cksum numbers.yml; ls -s {container_root.DISKS}"
             " /var/lib/kisscluster; cksum /etc/kisscluster/*.conf /etc/kisscluster/vm/* /etc/drbd.d/*;"
             " drbdadm sh-resources; sed 's/ .*//' $KC_PROC_DRBD")
-    return [pair.run(node, look).stdout for node in NODES]
+    return [pair.run(node, command).stdout for node in NODES]
 
 
-def test_the_output_has_one_line_for_each_guest_that_changed(pair: ContainerPair) -> None:
+def test_output_has_one_line_for_each_changed_guest(pair: ContainerPair) -> None:
     """Ansible must not take a user's text for a template."""
     define(pair, "web1", "node: node1\nmemory: 64\n")
     define(pair, "erp", "node: node1\nextra: -smbios 'type=1,serial={{ 1/0 }}{% x'\n")
@@ -116,7 +116,7 @@ exec /usr/bin/qemu-img "$@"
 AT_A_TERMINAL = "systemd-run --unit=typed -p StandardError=file:/run/typed -p KillMode=process kc-configure cut"
 
 
-def test_ctrl_c_in_a_copy_gives_one_line_and_leaves_no_disk_primary(pair: ContainerPair) -> None:
+def test_ctrl_c_during_an_import_prints_one_line_and_leaves_no_disk_primary(pair: ContainerPair) -> None:
     pair.run("node1", IMAGE)
     pair.write("node1", "/usr/local/bin/qemu-img", ENDLESS_COPY, mode=0o755)
     define(pair, "cut", IMPORT.format("node1"))
@@ -132,7 +132,7 @@ def test_ctrl_c_in_a_copy_gives_one_line_and_leaves_no_disk_primary(pair: Contai
 
 
 @pytest.mark.hours
-def test_an_empty_definition_and_too_many_guests_get_one_line(pair: ContainerPair) -> None:
+def test_empty_definition_and_too_many_guests_each_give_a_one_line_error(pair: ContainerPair) -> None:
     pair.run("node1", f"cd {DEFINITIONS} && mv defaults.yml /root && touch vm/blank.yml")
     lines = pair.run("node1", "kc-configure --check blank", timeout=600, check=False).stderr.splitlines()
     pair.run("node1", f"cd {DEFINITIONS} && mv /root/defaults.yml . && rm vm/blank.yml")
@@ -144,52 +144,52 @@ def test_an_empty_definition_and_too_many_guests_get_one_line(pair: ContainerPai
 
 
 @pytest.mark.hours
-def test_a_wrong_value_of_any_key_is_refused_before_anything_is_written(pair: ContainerPair) -> None:
-    """All wrong files at once; those that are named are taken away, until none is left."""
+def test_wrong_value_of_any_key_is_refused_before_anything_is_written(pair: ContainerPair) -> None:
+    """All wrong files exist at once. Each run's reported files are removed, until none is left."""
     assert set(WRONG) == {*config.VM, *OWN_KEYS}, "a key that is new needs a value that is wrong"
-    files = {f"{key}-{number}": (key, value, told)
-             for key, values in WRONG.items() for number, (value, told) in enumerate(values)}
-    before = written(pair)
+    files = {f"{key}-{number}": (key, value, expected)
+             for key, values in WRONG.items() for number, (value, expected) in enumerate(values)}
+    before = written_state(pair)
     for name, (key, value, _) in files.items():
-        define(pair, name, "".join(f"{word}: {said}\n" for word, said in {"node": "node1", key: value}.items()))
+        define(pair, name, "".join(f"{left}: {right}\n" for left, right in {"node": "node1", key: value}.items()))
     for _ in range(4):
-        said = configure(pair, "node1", expect=1)
-        for name, (key, _, told) in list(files.items()):
-            if found := re.search(rf"^.*vm/{name}\.yml: key {key}, value .*$", said, re.M):
-                assert told in found[0], found[0]
+        output = configure(pair, "node1", expect=1)
+        for name, (key, _, expected) in list(files.items()):
+            if found := re.search(rf"^.*vm/{name}\.yml: key {key}, value .*$", output, re.M):
+                assert expected in found[0], found[0]
                 pair.run("node1", f"rm {DEFINITIONS}/vm/{name}.yml")
                 del files[name]
         if not files:
             break
-    assert not files and written(pair) == before
+    assert not files and written_state(pair) == before
 
 
 @pytest.mark.hours
-def test_a_guest_that_seems_to_have_got_another_name(pair: ContainerPair) -> None:
-    """It would be a new one with empty disks."""
-    before = written(pair)
+def test_renamed_definition_is_refused_without_was_or_while_the_guest_runs(pair: ContainerPair) -> None:
+    """Otherwise it would become a new guest with empty disks."""
+    before = written_state(pair)
     pair.run("node1", f"cd {DEFINITIONS} && mv vm/web1.yml vm/shop.yml")
     assert "vm/shop.yml: key was, missing: web1 has the same settings" in configure(pair, "node1", expect=1)
     define(pair, "shop", "node: node1\nidentity: web1\ncpus: 2\n")
-    said = configure(pair, "node1", expect=1)
-    assert "key identity, value 'web1'" in said and "if you renamed it, add this to its new file: was: web1" in said
+    output = configure(pair, "node1", expect=1)
+    assert "key identity, value 'web1'" in output and "if you renamed it, add this to its new file: was: web1" in output
     define(pair, "shop", "node: node1\nwas: web1\n")
     assert "key was, value 'web1': web1 runs on node1, and must be stopped" in configure(pair, "node1", expect=1)
-    assert written(pair) == before
+    assert written_state(pair) == before
     pair.run("node1", f"cd {DEFINITIONS} && rm vm/shop.yml && git checkout vm/web1.yml")
 
 
 @pytest.mark.hours
-def test_what_is_wrong_with_one_guest_holds_up_no_other(pair: ContainerPair) -> None:
-    """Nor does it reach the other node, until it is mended; a name on the command line is for that guest alone."""
+def test_wrong_definition_does_not_block_other_guests(pair: ContainerPair) -> None:
+    """It reaches the peer only once it is corrected. Names on the command line limit the run to those guests."""
     define(pair, "bad", "node: node1\nclock: local\n")
-    assert len(configure(pair, "node1", expect=1).splitlines()) == 2, "what was reached, and the mistake"
+    assert len(configure(pair, "node1", expect=1).splitlines()) == 2, "the result, and the error"
     define(pair, "good", "node: node1\n")
     define(pair, "later", "node: node1\n")
     pair.run("node1", f"git -C {DEFINITIONS} add vm/bad.yml")
-    before = written(pair)
+    before = written_state(pair)
     wrong = "kc-configure: vm/bad.yml: key clock, value 'local': expected utc or localtime"
-    assert configure(pair, "node1", "--check", expect=1).splitlines()[-1] == wrong and written(pair) == before
+    assert configure(pair, "node1", "--check", expect=1).splitlines()[-1] == wrong and written_state(pair) == before
     assert configure(pair, "node1", "good", "bad", expect=1).splitlines()[-1] == wrong
     each = f"for vm in bad good later; do ls $vm.conf {DEFINITIONS}/vm/$vm.yml; done"
     there = f"cd /etc/kisscluster/vm; {each} 2>/dev/null || true"
@@ -210,8 +210,8 @@ exec /usr/bin/qemu-img "$@"
 
 
 @pytest.mark.hours
-def test_what_fails_on_the_way_holds_up_that_guest_alone(pair: ContainerPair) -> None:
-    """No cluster starts it before it is whole; its definition is known to both nodes, so that either can go on."""
+def test_failed_import_does_not_block_other_guests(pair: ContainerPair) -> None:
+    """The guest does not start before its disk is complete. Both nodes have its definition, so either can finish it."""
     image, program = "/root/amiss.qcow2", "/usr/local/bin/qemu-img"
     pair.run("node2", f"qemu-img create -q -f qcow2 {image} 1M")
     pair.write("node2", program, BAD_DISK, mode=0o755)
@@ -219,8 +219,8 @@ def test_what_fails_on_the_way_holds_up_that_guest_alone(pair: ContainerPair) ->
     define(pair, "behind", "node: node1\n")
     last = configure(pair, "node1", expect=1).splitlines()[-1]
     assert last.startswith("kc-configure: vm/amiss.yml: node2: ") and "Input/output error" in last, last
-    look = "cd /etc/kisscluster/vm; ls amiss.conf behind.conf 2>/dev/null; drbdadm role amiss"
-    assert [pair.run(node, look).stdout.split() for node in NODES] == [["behind.conf", "Secondary/Secondary"]] * 2
+    command = "cd /etc/kisscluster/vm; ls amiss.conf behind.conf 2>/dev/null; drbdadm role amiss"
+    assert [pair.run(node, command).stdout.split() for node in NODES] == [["behind.conf", "Secondary/Secondary"]] * 2
     pair.run("node2", f"rm {program}")
     configure(pair, "node2")
     for node in NODES:
@@ -228,16 +228,16 @@ def test_what_fails_on_the_way_holds_up_that_guest_alone(pair: ContainerPair) ->
 
 
 @pytest.mark.hours
-def test_what_can_be_done_while_the_other_node_is_off(pair: ContainerPair) -> None:
-    """A new guest waits for it; one that is there is changed, and one that is wrong is named."""
+def test_existing_guests_change_and_new_ones_wait_while_the_peer_is_off(pair: ContainerPair) -> None:
+    """A wrong definition is still reported."""
     pair.power_off("node2")
     pair.wait(lambda: "alive" not in pair.run("node1", "kc-status", check=False).stdout.splitlines()[0], 10, "dead")
     define(pair, "web1", "node: node1\norder: 7\n")
     define(pair, "waits", "node: node1\n")
     define(pair, "wrong", "node: node1\ndisks: [unknown]\n")
-    said = configure(pair, "node1", expect=1)
-    assert "waits: only node1 is reachable" in said
-    assert "vm/wrong.yml: key disks, value ['unknown']" in said.splitlines()[-1]
+    output = configure(pair, "node1", expect=1)
+    assert "waits: only node1 is reachable" in output
+    assert "vm/wrong.yml: key disks, value ['unknown']" in output.splitlines()[-1]
     pair.run("node1", "cd /etc/kisscluster/vm && grep 'order = 7' web1.conf && ! ls waits.conf")
     pair.run("node1", f"rm {DEFINITIONS}/vm/wrong.yml")
     pair.power_on("node2")
@@ -247,8 +247,8 @@ def test_what_can_be_done_while_the_other_node_is_off(pair: ContainerPair) -> No
     pair.run("node2", "cd /etc/kisscluster/vm && grep 'order = 7' web1.conf && ls waits.conf")
 
 
-# Guests that a person made: their meta-data on another volume, and on a whole partition
-BY_HAND = """resource {vm} {{
+# Hand-written resources: one has external meta-data, and one uses a whole partition
+RESOURCE = """resource {vm} {{
   protocol C;
   disk {{ {more}fencing resource-and-stonith; on-io-error detach; }}
   volume 0 {{ device minor {minor}; disk {disk}; meta-disk {meta}; }}
@@ -256,7 +256,7 @@ BY_HAND = """resource {vm} {{
   on node2 {{ address 10.0.0.2:{port}; }}
 }}
 """
-MADE = {
+HAND_MADE = {
     "db": {"minor": 30, "port": 7830, "disk": "/dev/vg0/db", "meta": "/dev/vg0/db-meta", "more": "al-extents 257; "},
     "files": {"minor": 31, "port": 7831, "disk": "/dev/sdb1", "meta": "internal", "more": ""},
 }
@@ -264,11 +264,11 @@ MADE = {
 
 @pytest.fixture
 def by_hand(pair: ContainerPair) -> ContainerPair:
-    """They are mirrored, and have no definition yet."""
-    for vm, said in MADE.items():
+    """Two guests' disks are mirrored, and have no definition yet."""
+    for vm, keys in HAND_MADE.items():
         for node in NODES:
-            pair.run(node, f"mkdir -p /dev/vg0 && truncate -s 4M {said['disk']} && truncate -s 1M /dev/vg0/db-meta")
-            pair.write(node, f"/etc/drbd.d/{vm}.res", BY_HAND.format(vm=vm, **said))
+            pair.run(node, f"mkdir -p /dev/vg0 && truncate -s 4M {keys['disk']} && truncate -s 1M /dev/vg0/db-meta")
+            pair.write(node, f"/etc/drbd.d/{vm}.res", RESOURCE.format(vm=vm, **keys))
             pair.run(node, f"drbdadm create-md --force {vm}/0 && drbdadm adjust {vm}")
         pair.wait(lambda vm=vm: "Connected" in pair.run("node1", f"drbdadm cstate {vm}").stdout, 10, "connected")  # type: ignore[misc]
         pair.run("node1", f"drbdadm new-current-uuid --clear-bitmap {vm}/0")
@@ -276,20 +276,20 @@ def by_hand(pair: ContainerPair) -> ContainerPair:
 
 
 @pytest.mark.hours
-def test_what_a_person_wrote_for_drbd_stays(by_hand: ContainerPair) -> None:
-    pair, look = by_hand, "cksum /etc/drbd.d/*.res; drbdadm dstate db files"
-    before = [pair.run(node, look).stdout for node in NODES]
-    for vm in MADE:
+def test_hand_written_drbd_resources_are_adopted_unchanged(by_hand: ContainerPair) -> None:
+    pair, command = by_hand, "cksum /etc/drbd.d/*.res; drbdadm dstate db files"
+    before = [pair.run(node, command).stdout for node in NODES]
+    for vm in HAND_MADE:
         define(pair, vm, "node: node1\ndisks: [4M]\n")
     configure(pair, "node1")
-    for vm in MADE:
+    for vm in HAND_MADE:
         pair.run("node2", f"test -e /etc/kisscluster/vm/{vm}.conf")
-    for change, told in {
+    for change, expected in {
         "disks: [5M]": "expected at most the 4 MiB of /dev/vg0/db",
         "disks: [4M, 1M]": "/etc/drbd.d/db.res has settings that kc-configure does not know"
                            " (disk al-extents 257; meta-disk",
         "disks: [4M]\nfirmware: uefi": "key firmware, value 'uefi': /etc/drbd.d/db.res has settings",
     }.items():
         define(pair, "db", f"node: node1\n{change}\n")
-        assert told in configure(pair, "node1", expect=1)
-    assert [pair.run(node, look).stdout for node in NODES] == before
+        assert expected in configure(pair, "node1", expect=1)
+    assert [pair.run(node, command).stdout for node in NODES] == before

@@ -23,7 +23,7 @@ pytestmark = pytest.mark.hours
 
 NEEDS_MIRROR = ("apt update", "apt --download-only full-upgrade")
 ANSWERS = 'APT::Get::Assume-Yes "true";\nDpkg::Options { "--force-confold"; };\n'
-APT_TIME, PATIENCE, CALM = 1200, 60, 3.0  # seconds; CALM: the longest pause of a guest
+APT_TIME, PATIENCE, MAX_PAUSE = 1200, 60, 3.0  # seconds; MAX_PAUSE is a guest's
 
 
 def prepare(pair: ContainerPair, node: str) -> None:
@@ -54,7 +54,7 @@ def type_line(pair: ContainerPair, node: str, line: str) -> None:
         assert "kc-standby --wait on" not in line or output.endswith("standby=on\n")
 
 
-def test_the_guests_keep_running() -> None:
+def test_guests_keep_running_while_both_nodes_upgrade_from_debian_12_to_13() -> None:
     steps = manual_steps.steps(manual_steps.section("upgrade", "From Debian 12 to 13"))
     lines = [line for step in steps for line in step.lines]
     with closing(ContainerPair(package.deb(), suites=dict.fromkeys(NODES, "bookworm"))) as pair:
@@ -76,7 +76,7 @@ def test_the_guests_keep_running() -> None:
             pair.run(node, f"until {steady}; do sleep 0.2; done", PATIENCE)
         pause = max(pair.dots(vm).longest_pause(began) for vm in VMS)
         print(f"the guests paused for at most {pause:.2f} s")
-        assert pause < CALM * slowness()
+        assert pause < MAX_PAUSE * slowness()
         written = {vm: pair.acknowledged(vm) for vm in VMS}
         pair.power_off("node1")
         pair.wait(lambda: all(runs(pair, vm, "node2") for vm in VMS), PATIENCE, "both guests fail over")

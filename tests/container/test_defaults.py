@@ -1,4 +1,4 @@
-"""Only what has to be set is set: the shipped kisscluster.conf, and journald as Debian has it."""
+"""A pair with the shipped kisscluster.conf and Debian's own journald settings."""
 
 from __future__ import annotations
 
@@ -8,17 +8,17 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.container.checks import nothing_lost
+from tests.container.checks import assert_no_write_lost
 from tests.container.conftest import connected, healthy, runs
 from tests.lab import package, setup
 from tests.lab.container import DISKS, ContainerPair
 from tests.lab.pair import NODES, VMS, slowness, wait
 
-STEADY = 30  # seconds: `settle`
-SOON = 30  # seconds beside that
+SETTLE = 30  # seconds: `settle`
+SOON = 30  # further seconds
 # the names and addresses of the example are those of the laboratory
 FILL_IN = f"sed -i '/cluster  = demo/,$s/^# //' {setup.CONFIG}"
-NIGHT = "rm /etc/systemd/system/kc-night.timer.d/lab.conf && systemctl daemon-reload"
+USE_SHIPPED_TIMER = "rm /etc/systemd/system/kc-night.timer.d/lab.conf && systemctl daemon-reload"
 
 
 @pytest.fixture
@@ -32,13 +32,13 @@ def pair() -> Iterator[ContainerPair]:
             pair.run(node, f"{FILL_IN} && rm /etc/systemd/journald.conf.d/lab.conf")
             pair.run(node, "systemctl restart systemd-journald")
         setup.start(pair)
-        wait(lambda: healthy(pair), STEADY + SOON, "the pair is healthy", 0.2)
+        wait(lambda: healthy(pair), SETTLE + SOON, "the pair is healthy", 0.2)
         yield pair
     finally:
         pair.close()
 
 
-def test_a_power_loss_and_the_way_home(pair: ContainerPair) -> None:
+def test_guest_fails_over_and_migrates_home_with_default_settings(pair: ContainerPair) -> None:
     lost = time.monotonic()
     pair.power_off("node1")
     pair.wait(lambda: runs(pair, "web1", "node2"), SOON, "web1 runs on node2")
@@ -46,17 +46,16 @@ def test_a_power_loss_and_the_way_home(pair: ContainerPair) -> None:
     assert next(dot.time for dot in dots if dot.node == "node2") - lost < 10 * slowness()
     pair.power_on("node1")
     pair.wait(lambda: connected(pair), SOON, "the copies are the same")
-    nothing_lost(pair, "web1", "node1")
+    assert_no_write_lost(pair, "web1", "node1")
     home = "kc-migrate web1"
-    pair.wait(lambda: not pair.run("node2", home, 60, check=False).returncode, STEADY + SOON, "web1 moves home")
-    pair.wait(lambda: healthy(pair), SOON, "all is well")
+    pair.wait(lambda: not pair.run("node2", home, 60, check=False).returncode, SETTLE + SOON, "web1 moves home")
+    pair.wait(lambda: healthy(pair), SOON, "the pair is healthy")
     assert all(runs(pair, vm, VMS[vm].home) for vm in VMS)
 
 
-def test_the_nights_work_is_looked_at_by_itself(lab: ContainerPair) -> None:
-    """With the timer as it is shipped, each node does it at the latest ten minutes after it is due."""
+def test_shipped_timer_runs_kc_night_within_eleven_minutes(lab: ContainerPair) -> None:
     lab.spoiled = True  # the next test gets the laboratory's timer again
     for node in NODES:
-        lab.run(node, f"{NIGHT} && systemctl restart kc-night.timer")
+        lab.run(node, f"{USE_SHIPPED_TIMER} && systemctl restart kc-night.timer")
         (timer,) = json.loads(lab.run(node, "systemctl list-timers --all --output=json kc-night.timer").stdout)
         assert 0 < timer["next"] / 1e6 - time.time() < 11 * 60

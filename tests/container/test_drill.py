@@ -14,9 +14,9 @@ from typing import NamedTuple
 import pytest
 
 from tests.bench.container_failover import failover_seconds
-from tests.container.checks import nothing_lost
+from tests.container.checks import assert_no_write_lost
 from tests.container.conftest import connected, make_healthy, ready
-from tests.container.upgrades import boots, reached, upgrade, version
+from tests.container.upgrades import boots, prepare_for_upgrade, upgrade, version
 from tests.lab import fence_device, net, setup
 from tests.lab.container import ContainerPair
 from tests.lab.control_machine import DEBIAN_13, recap
@@ -24,7 +24,8 @@ from tests.lab.memory_mark import mark, marked
 from tests.lab.pair import NODES, VMS, slowness
 
 FIRMWARE = 16.0  # seconds from a reset to the boot: longer than a failover may take
-LATE, PAUSE = 200, 1.5  # seconds: for a drill; that a real guest may pause, far below a failover's time
+TIMEOUT = 200  # seconds for a drill
+PAUSE = 1.5  # seconds that a real guest may pause; a failover takes much longer
 LEFTOVERS = ("find /etc/kisscluster /etc/drbd.d /var/lib/kisscluster /dev/drbd/by-res /sys/class/net/ -name '*drill*'"
              " ! -name drilled; find /run/kisscluster/local -name drill -o -name leaving")
 FENCES = {node: fence_device.COMMANDS["works"].format(node=node) for node in NODES}
@@ -65,10 +66,10 @@ def pair(containers: ContainerPair) -> Iterator[ContainerPair]:
 
 
 def drill(pair: ContainerPair, options: str = "") -> subprocess.CompletedProcess[str]:
-    """Reset node1; what node2 reports."""
-    begun = pair.run("node1", f"kc-drill --yes --no-wait {options}", timeout=LATE, check=False)
+    """Run a drill of node1, and return node2's report."""
+    begun = pair.run("node1", f"kc-drill --yes --no-wait {options}", timeout=TIMEOUT, check=False)
     assert begun.returncode == 0, begun.stderr
-    return pair.run("node2", "kc-drill --wait", timeout=LATE, check=False)
+    return pair.run("node2", "kc-drill --wait", timeout=TIMEOUT, check=False)
 
 
 def is_clean(pair: ContainerPair) -> bool:
@@ -94,17 +95,17 @@ def add_network(pair: ContainerPair) -> None:
     pair.wait(lambda: not any(pair.run(node, same, check=False).returncode for node in NODES), 20, "both know it")
 
 
-def undisturbed(pair: ContainerPair, start: float) -> float:
-    """The real guests have written on node2 all the time; their longest pause."""
+def assert_guests_undisturbed(pair: ContainerPair, start: float) -> float:
+    """The real guests have kept writing on node2. Returns their longest pause."""
     pause = max(pair.dots(vm).longest_pause(start) for vm in VMS)
     assert pause < PAUSE * slowness()
     for vm in VMS:
-        nothing_lost(pair, vm, "node2")
+        assert_no_write_lost(pair, vm, "node2")
     return pause
 
 
 @pytest.mark.hours
-def test_it_passes_and_everything_returns(pair: ContainerPair) -> None:
+def test_drill_passes_and_leaves_the_pair_as_it_was(pair: ContainerPair) -> None:
     configure(pair, failback_after=3)
     for vm, settings in VMS.items():
         mark(pair, settings.home, vm)
@@ -127,7 +128,7 @@ def test_it_passes_and_everything_returns(pair: ContainerPair) -> None:
 
 
 @pytest.mark.long(minutes=2)
-def test_it_passes_with_fencing_and_a_second_network(pair: ContainerPair) -> None:
+def test_drill_passes_with_fencing_and_a_second_network(pair: ContainerPair) -> None:
     configure(pair, FENCES)
     empty_node1(pair)
     add_network(pair)
@@ -137,15 +138,15 @@ def test_it_passes_with_fencing_and_a_second_network(pair: ContainerPair) -> Non
     pair.run("node2", "journalctl -b -t kc-failover -o cat | grep -q 'start kc-drill: .*proven off'")
     pair.wait(lambda: is_clean(pair), 60, "nothing is left")
     pair.run("node1", "kc-standby status")
-    print(f"{done.stdout.strip()}; real guests paused {undisturbed(pair, start):.2f} s")
+    print(f"{done.stdout.strip()}; real guests paused {assert_guests_undisturbed(pair, start):.2f} s")
 
 
 @pytest.mark.hours
-def test_status_and_log_show_no_fault_of_a_good_drill(pair: ContainerPair) -> None:
+def test_status_and_log_show_no_fault_for_a_passing_drill(pair: ContainerPair) -> None:
     since = f"@{time.time():.0f}"
-    pair.run("node1", "kc-drill --yes --no-wait", timeout=LATE)
+    pair.run("node1", "kc-drill --yes --no-wait", timeout=TIMEOUT)
     watch = "while out=$(kc-status); test -e /run/kisscluster/local/drill; do echo \"$out\"; sleep 0.3; done"
-    status = pair.run("node2", watch, LATE).stdout
+    status = pair.run("node2", watch, TIMEOUT).stdout
     pair.run("node2", "kc-drill --wait")
     pair.wait(lambda: is_clean(pair) and ready(pair), 60, "nothing is left, and the standby has ended")
     log = "".join(pair.run(node, f"kc-log --since {since}").stdout for node in NODES)
@@ -156,7 +157,7 @@ def test_status_and_log_show_no_fault_of_a_good_drill(pair: ContainerPair) -> No
 
 
 @pytest.mark.hours
-def test_it_waits_for_spanning_tree(pair: ContainerPair) -> None:
+def test_drill_waits_for_a_bridge_with_spanning_tree(pair: ContainerPair) -> None:
     """A new port forwards after 30 seconds, and so does the tap of each guest."""
     empty_node1(pair)
     for node in NODES:
@@ -167,7 +168,7 @@ def test_it_waits_for_spanning_tree(pair: ContainerPair) -> None:
 
 
 @pytest.mark.hours
-def test_a_node_that_is_back_at_once_gives_no_result(pair: ContainerPair) -> None:
+def test_drill_gives_no_result_if_the_node_reboots_before_the_failover(pair: ContainerPair) -> None:
     pair.nodes["node1"].firmware = 0.0
     done = drill(pair)
     assert done.returncode == 112 and "was back before a failover was due" in done.stderr
@@ -176,10 +177,10 @@ def test_a_node_that_is_back_at_once_gives_no_result(pair: ContainerPair) -> Non
 
 @pytest.mark.hours
 @pytest.mark.parametrize(("node", "phase"), [("node1", "resets"), ("node2", "ready")])
-def test_a_killed_drill_leaves_nothing(pair: ContainerPair, node: str, phase: str) -> None:
+def test_killed_drill_leaves_nothing_behind(pair: ContainerPair, node: str, phase: str) -> None:
     """In the phase `resets` the real disks are disconnected. node2 is slowed, so that it does not confirm at once."""
     before, start = pair.boots("node1"), time.monotonic()
-    pair.run("node1", "kc-drill --yes --no-wait", timeout=LATE)
+    pair.run("node1", "kc-drill --yes --no-wait", timeout=TIMEOUT)
     if node == "node1":
         pair.run("node2", "until test -e /run/kisscluster/peer/local/leaving; do sleep 0.02; done; "
                           "systemctl kill -s STOP kc-drill.service")
@@ -231,7 +232,7 @@ FAULTS = {
 
 @pytest.mark.hours
 @pytest.mark.parametrize("name", FAULTS)
-def test_it_finds_a_fault(pair: ContainerPair, name: str) -> None:
+def test_drill_fails_and_names_the_faulty_step(pair: ContainerPair, name: str) -> None:
     fault = FAULTS[name]
     if fault.fence:
         configure(pair, {**FENCES, "node1": fault.fence}, fence_timeout=0)
@@ -252,7 +253,7 @@ def test_it_finds_a_fault(pair: ContainerPair, name: str) -> None:
         with suppress(subprocess.CalledProcessError):
             pair.net.run("nft", "add table bridge fault; delete table bridge fault")
     assert done.returncode == 1 and f"the drill failed: {fault.reason}" in done.stderr, done.stderr
-    pause = undisturbed(pair, start)
+    pause = assert_guests_undisturbed(pair, start)
     for node in NODES if fault.returns else NODES[1:]:
         alarm = f"kc-status | grep -F 'the drill of node1 failed: {fault.reason}'"
         pair.wait(lambda: not pair.run(node, alarm, check=False).returncode, 30, f"{node} shows it")  # noqa: B023
@@ -263,33 +264,33 @@ def test_it_finds_a_fault(pair: ContainerPair, name: str) -> None:
 
 
 @pytest.mark.hours
-def test_the_playbook_takes_at_most_a_minute_longer(pair: ContainerPair, tmp_path: Path) -> None:
-    """It drills when asked, and from then on by default."""
-    site, seconds = reached(pair, tmp_path), list[float]()
+def test_drill_adds_at_most_a_minute_to_the_upgrade_playbook(pair: ContainerPair, tmp_path: Path) -> None:
+    """The playbook runs a drill when asked, and from then on by default."""
+    control, seconds = prepare_for_upgrade(pair, tmp_path), list[float]()
     for options, drills in (([], False), (["-e", "upgrade_drill=true"], True), ([], True)):
         if seconds:
             pair.run("node2", "kc-migrate web1", timeout=60)
-        site.is_well(30)
-        before, start = boots(site), time.monotonic()
-        told = upgrade(site, "--limit", "node1", *options)
+        control.wait_until_healthy(30)
+        before, start = boots(control), time.monotonic()
+        output = upgrade(control, "--limit", "node1", *options)
         seconds.append(time.monotonic() - start)
-        assert boots(site) == [before[0] + 1, before[1]] and ("the drill of node1 passed" in told) == drills
+        assert boots(control) == [before[0] + 1, before[1]] and ("the drill of node1 passed" in output) == drills
         assert ("last failover" in pair.run("node1", "kc-status").stdout) == drills
     print(f"one node without the drill: {seconds[0]:.0f} s, with it: {seconds[1]:.0f} s")
     assert seconds[1] - seconds[0] < 60
 
 
 @pytest.mark.hours
-def test_the_playbook_stops_after_a_failed_drill(pair: ContainerPair, tmp_path: Path) -> None:
+def test_upgrade_playbook_stops_after_a_failed_drill(pair: ContainerPair, tmp_path: Path) -> None:
     configure(pair, {**FENCES, "node1": "false"}, fence_timeout=5)
-    site = reached(pair, tmp_path)
+    control = prepare_for_upgrade(pair, tmp_path)
     for node in NODES:
-        site.offer(node, "2")
-    before = boots(site)
-    told = upgrade(site, expect=2, program=DEBIAN_13, upgrade_drill=True)
-    assert "the drill failed: fencing: the fence command on node2 ended with 1" in told
-    assert boots(site) == [before[0] + 1, before[1]] and not recap(told)["node2"]["changed"]
-    assert [version(site, node, "kc-lab") for node in NODES] == ["2", "1"]
+        control.offer(node, "2")
+    before = boots(control)
+    output = upgrade(control, expect=2, program=DEBIAN_13, upgrade_drill=True)
+    assert "the drill failed: fencing: the fence command on node2 ended with 1" in output
+    assert boots(control) == [before[0] + 1, before[1]] and not recap(output)["node2"]["changed"]
+    assert [version(control, node, "kc-lab") for node in NODES] == ["2", "1"]
     pair.run("node1", "kc-standby status && kc-standby off")
     pair.run("node2", "kc-drill --dismiss")
-    site.is_well(30)
+    control.wait_until_healthy(30)

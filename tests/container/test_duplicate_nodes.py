@@ -1,4 +1,4 @@
-"""Other machines have the pair's names and secret: it goes on, takes over as ever, and nothing old starts."""
+"""Other machines have the pair's names and secret. The pair still fails over, and they start no guest."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.container.checks import fact, nothing_lost, since
+from tests.container.checks import assert_no_write_lost, state_file, wrote_since
 from tests.container.conftest import make_healthy
 from tests.lab import net, package
 from tests.lab.container import ContainerPair
@@ -28,7 +28,7 @@ def other_mac(machine: str, network: Network) -> str:
 
 @pytest.fixture
 def copies(cluster: ContainerPair, monkeypatch: pytest.MonkeyPatch) -> Iterator[ContainerPair]:
-    """Two machines with disks as the pair's were once, off, and plugged into its LAN."""
+    """Two switched-off machines with old copies of the pair's disks, plugged into its LAN."""
     pair = ContainerPair(package.deb())
     make_healthy(pair)
     saved = "test -s /var/lib/kisscluster/card/storage -a -s /var/lib/kisscluster/card/production"
@@ -53,12 +53,12 @@ def status(pair: ContainerPair, node: str) -> str:
 
 
 def newest(pair: ContainerPair, nodes: tuple[str, ...]) -> dict[str, int]:
-    """What was written last; DRBD may match the copies meanwhile."""
+    """Each guest's highest counter on these nodes. DRBD may resync the copies meanwhile."""
     return {vm: max(pair.counter(node, vm) for node in nodes) for vm in VMS}
 
 
 def readdress(copies: ContainerPair, monkeypatch: pytest.MonkeyPatch) -> None:
-    """On the LAN; their storage cable is their own."""
+    """Give the copies other LAN addresses. They have their own storage link."""
     for node in NODES:
         file = copies.nodes[node].root / CONFIG.lstrip("/")
         text = file.read_text()
@@ -71,10 +71,11 @@ def readdress(copies: ContainerPair, monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.mark.parametrize(("on", "victim"), [pytest.param(("node2",), "node2", marks=pytest.mark.hours),
                                             (NODES, "node1")])
-def test_takeover_beside_others(cluster: ContainerPair, copies: ContainerPair, on: tuple[str, ...], victim: str,
-                                monkeypatch: pytest.MonkeyPatch) -> None:
-    """The old machine of node2, which was replaced; or a copy of both nodes, with addresses of its own."""
-    boots = [fact(cluster, node, "peer/boot") for node in NODES]
+def test_failover_works_beside_machines_with_the_same_names_and_secret(
+        cluster: ContainerPair, copies: ContainerPair, on: tuple[str, ...], victim: str,
+        monkeypatch: pytest.MonkeyPatch) -> None:
+    """They are node2's replaced machine, or clones of both nodes with their own addresses."""
+    boots = [state_file(cluster, node, "peer/boot") for node in NODES]
     written = newest(copies, on)
     with monkeypatch.context() as patch:
         if on == NODES:
@@ -89,12 +90,12 @@ def test_takeover_beside_others(cluster: ContainerPair, copies: ContainerPair, o
         wait(lambda node=node: "another machine holds" in status(copies, node),  # type: ignore[misc]
              NAMED, f"the other {node} knows that its place is taken", 0.5)
     for node, boot in zip(NODES, boots, strict=True):
-        wait(lambda node=node: fact(cluster, node, "links").startswith(UP), 10, f"all links of {node}")  # type: ignore[misc]
-        assert fact(cluster, node, "peer/boot") == boot
+        wait(lambda node=node: state_file(cluster, node, "links").startswith(UP), 10, f"all links of {node}")  # type: ignore[misc]
+        assert state_file(cluster, node, "peer/boot") == boot
     survivor, died = other(victim), time.monotonic()
     cluster.power_off(victim)
     for vm, settings in VMS.items():
         if settings.home == victim:
-            cluster.wait(since(cluster, vm, died, survivor), 8, f"{vm} boots on {survivor}")
-        nothing_lost(cluster, vm, survivor)
+            cluster.wait(wrote_since(cluster, vm, died, survivor), 8, f"{vm} boots on {survivor}")
+        assert_no_write_lost(cluster, vm, survivor)
     assert newest(copies, on) == written

@@ -1,4 +1,4 @@
-"""One fault in the middle of a long command, another one half a minute later: nothing waits for the dead."""
+"""One fault hits in the middle of a long command, and another half a minute later."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import time
 import pytest
 
 from tests.container.definitions import DEFAULTS, DEFINITIONS
-from tests.container.preparation import acquaint
+from tests.container.preparation import set_up_ssh
 from tests.lab.container import DISK_MEBIBYTES, ContainerPair
 from tests.lab.pair import NODES, VMS, wait
 
@@ -15,7 +15,7 @@ pytestmark = pytest.mark.long(minutes=2)
 BETWEEN, LONGEST = 30, 60  # seconds
 STORE = "/srv/backup"
 BEFORE = {"restore": f"mkdir -p {STORE} && kc-backup web1 {STORE}", "rollback": "kc-snapshot web1"}
-# What is typed on node1, and where what can be seen while it is in the middle
+# The command for node1, and a node with a check that succeeds while the command is under way
 LINES = {
     "restore": (f"kc-restore --yes {STORE}/web1_*", "node2", "pgrep -f '^flock .*web1:restore'"),
     "configure": ("kc-configure", "node2", "pgrep -f '^flock .*configure'"),
@@ -28,9 +28,9 @@ STOPS = ("restore", "rollback")  # a guest whose disks are half written stays do
 
 @pytest.fixture
 def pair(cluster: ContainerPair) -> ContainerPair:
-    """Whose roots greet everybody."""
+    """root's shell prints a greeting, which commands that come by ssh must tolerate."""
     if cluster.run("node1", "test -e /root/.bashrc.greets", check=False).returncode:
-        acquaint(cluster)
+        set_up_ssh(cluster)
         cluster.write("node1", f"{DEFINITIONS}/defaults.yml", f"{DEFAULTS}disks: [{DISK_MEBIBYTES - 1}M]\n")
         for vm, settings in VMS.items():
             cluster.write("node1", f"{DEFINITIONS}/vm/{vm}.yml", f"node: {settings.home}\n")
@@ -39,7 +39,7 @@ def pair(cluster: ContainerPair) -> ContainerPair:
     return cluster
 
 
-def strike(pair: ContainerPair, fault: str, pid: str) -> None:
+def cause_fault(pair: ContainerPair, fault: str, pid: str) -> None:
     what, _, node = fault.partition(" ")
     if what == "kill":
         pair.run("node1", f"kill -KILL {pid}", check=False)
@@ -51,11 +51,11 @@ def strike(pair: ContainerPair, fault: str, pid: str) -> None:
         pair.power_on(node)
 
 
-def at_work(pair: ContainerPair) -> str:
-    """What is left of such commands on the nodes that are on, also what holds a lock for the other node."""
-    look = ("pgrep -af '^flock |[k]c-(restore|configure|compare|rollback|migrate)'; cd /run/kisscluster &&"
+def leftovers(pair: ContainerPair) -> str:
+    """The processes and state files of these commands on the nodes that are on, including locks held for the peer."""
+    probe = ("pgrep -af '^flock |[k]c-(restore|configure|compare|rollback|migrate)'; cd /run/kisscluster &&"
             " ls -d local/comparing local/outgoing/* local/incoming/* 2> /dev/null")
-    return "".join(pair.run(node, look, check=False).stdout for node in NODES if pair.is_on(node))
+    return "".join(pair.run(node, probe, check=False).stdout for node in NODES if pair.is_on(node))
 
 
 @pytest.mark.parametrize(("command", "first", "second"), [
@@ -70,24 +70,25 @@ def at_work(pair: ContainerPair) -> str:
     pytest.param("move", "off node2", "on node2", marks=pytest.mark.hours),
     pytest.param("move", "storage node1", "off node2", marks=pytest.mark.hours),
 ])
-def test_nothing_waits_for_what_no_longer_exists(pair: ContainerPair, command: str, first: str, second: str) -> None:
+def test_interrupted_command_leaves_no_process_or_lock_waiting(
+        pair: ContainerPair, command: str, first: str, second: str) -> None:
     pair.net.narrow("node2", "storage", command == "move")
     pair.run("node1", BEFORE.get(command, "true"), timeout=120)
-    line, node, look = LINES[command]
+    line, node, probe = LINES[command]
     pid = pair.run("node1", f"setsid {line} > /root/said 2>&1 & echo $!").stdout.strip()
-    wait(lambda: not pair.run(node, look, check=False).returncode, LONGEST, f"{line} is in the middle", 0.01)
+    wait(lambda: not pair.run(node, probe, check=False).returncode, LONGEST, f"{line} is in the middle", 0.01)
     pair.run("node1", f"kill -STOP {pid}")  # so that a slow machine strikes in time
     struck = time.monotonic()
-    strike(pair, first, pid)
+    cause_fault(pair, first, pid)
     if pair.is_on("node1"):
         pair.run("node1", f"kill -CONT {pid}", check=False)
     if first in ("off node1", "kill") or (command, first) == ("comparison", "off node2"):
-        wait(lambda: not at_work(pair), BETWEEN, "what was left of it has ended")
+        wait(lambda: not leftovers(pair), BETWEEN, "its processes have ended")
     ended = time.monotonic() - struck
     time.sleep(max(0.0, BETWEEN - ended))
     struck = time.monotonic()
-    strike(pair, second, pid)
-    wait(lambda: not at_work(pair), LONGEST, "nothing waits")
+    cause_fault(pair, second, pid)
+    wait(lambda: not leftovers(pair), LONGEST, "nothing waits")
     if command not in STOPS:
         alive = [node for node in NODES if pair.is_on(node)]
         wait(lambda: any(pair.dots("web1").after(struck, node) for node in alive), LONGEST, "its guest runs")

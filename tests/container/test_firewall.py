@@ -1,4 +1,4 @@
-"""firewalld is started beside a pair at work: kc-status names what it cuts off, and what is typed then helps."""
+"""firewalld starts on a running pair. kc-status reports what it blocks, and suggests commands that open it."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from tests.lab.pair import NODES, PRODUCTION, SWITCH
 pytestmark = pytest.mark.long(minutes=2)
 
 TOPICS = {"bridged", "firewall"}
-# A port of the bridge with a machine behind it, as a guest is one
+# A network namespace on the bridge plays a guest
 GUEST = """
 ip netns add guest
 ip link add tap0 type veth peer name eth0 netns guest
@@ -22,9 +22,9 @@ ip link set tap0 master br0 up
 ip -n guest address add {address}/24 dev eth0
 ip -n guest link set eth0 up
 """
-# The switch has nobody at that port, and says so; a firewall says another thing, or nothing
+# The switch refuses a connection to that port. A firewall gives another error, or none
 REACHES = f"ip netns exec guest timeout 2 bash -c ': > /dev/tcp/{SWITCH}/9' 2>&1 | grep -q refused"
-# A container's kernel settings are the host's but for its networks, which the laboratory does not let it write either
+# Lets the container change the kernel settings of its own networks
 OWN_SETTINGS = """
 mount --bind /proc/sys/net /proc/sys/net
 mount -o remount,rw,bind /proc/sys/net
@@ -51,22 +51,22 @@ def reaches(pair: ContainerPair) -> list[bool]:
 
 
 def problems(pair: ContainerPair, node: str) -> dict[str, str]:
-    """The firewall's own, and the commands for them; looked at now, and not at the next tick."""
+    """Check the firewall now, and return the suggested command for each of its problems."""
     pair.run(node, "systemctl start kc-notify.service")
-    told = json.loads(pair.run(node, "kc-status --json", check=False).stdout)["problems"]
-    return {item["topic"]: item["command"] for item in told if item["topic"] in TOPICS and item["about"] == "pair"}
+    found = json.loads(pair.run(node, "kc-status --json", check=False).stdout)["problems"]
+    return {item["topic"]: item["command"] for item in found if item["topic"] in TOPICS and item["about"] == "pair"}
 
 
-def test_what_kc_status_has_typed_lets_guests_out_and_the_peer_in(pair: ContainerPair) -> None:
+def test_commands_suggested_by_kc_status_open_the_firewall_for_guests_and_peer(pair: ContainerPair) -> None:
     assert reaches(pair) == [True, True]
     for node in NODES:
         assert not problems(pair, node)
         pair.run(node, "systemctl enable --now firewalld")
     assert reaches(pair) == [False, False]
     for node in NODES:
-        told = problems(pair, node)
-        assert set(told) == TOPICS
-        for command in told.values():
+        found = problems(pair, node)
+        assert set(found) == TOPICS
+        for command in found.values():
             pair.run(node, command)
         assert not problems(pair, node)
     assert reaches(pair) == [True, True]

@@ -1,4 +1,4 @@
-"""What docs/guests.md and docs/export.md have people type."""
+"""The commands of docs/guests.md and docs/export.md, typed on the container pair."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ import pytest
 from tests.cli.test_export_page import ROWS, changed, lines
 from tests.container.conftest import make_healthy
 from tests.container.definitions import DEFINITIONS
-from tests.container.preparation import acquaint
+from tests.container.preparation import set_up_ssh
 from tests.lab import build, cloud_guest, container_root, package
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES, PRODUCTION
@@ -21,33 +21,32 @@ IMAGES = "/srv/images"
 TOOLS = ("cloud-image-utils guestfs-tools linux-image-amd64 sudo virtinst libvirt-clients libvirt-daemon-system "
          "swtpm-tools").split()
 DEFAULTS = f"pool: {container_root.DISKS}\nbridge: br0\nmemory: 512\ncpus: 1\naccel: tcg\nfirmware: uefi\n"
-BOOT = 600  # seconds until a guest with cloud-init lets people in, under tcg on a busy machine
+BOOT = 600  # seconds until a guest with cloud-init accepts ssh, under tcg on a busy machine
 SHOP = "192.0.2.30"
-LOOK = "hostname; cat /etc/machine-id /etc/ssh/ssh_host_ed25519_key.pub /sys/class/net/e*/address"
+IDENTITY = "hostname; cat /etc/machine-id /etc/ssh/ssh_host_ed25519_key.pub /sys/class/net/e*/address"
 PAGE = (build.CHECKOUT / "docs/guests.md").read_text()
 
 
 @pytest.fixture(scope="module")
 def pair() -> Iterator[ContainerPair]:
-    """With what the page has people install."""
+    """A healthy pair with the packages that the pages require."""
     made = ContainerPair(package.deb(), TOOLS)
     try:
         make_healthy(made)
-        acquaint(made)
+        set_up_ssh(made)
         yield made
     finally:
         made.close()
 
 
 def blocks(section: str) -> list[str]:
-    """What is indented there, each without its indentation."""
+    """The code blocks of a section, without their indentation."""
     text = PAGE.split(f"# {section}\n")[1]
     text = re.split(r"^#+ ", text, maxsplit=1, flags=re.M)[0]
     return [re.sub(r"^ {4}", "", block, flags=re.M) for block in re.findall(r"(?:^ {4}.*\n|^\n(?= {4}))+", text, re.M)]
 
 
-def test_a_colleague_restarts_one_guest(pair: ContainerPair) -> None:
-    """And nothing else, by no other word."""
+def test_sudo_rule_lets_a_colleague_restart_one_guest_and_nothing_else(pair: ContainerPair) -> None:
     rule, typed = blocks("A colleague who restarts one guest")
     for node in NODES:
         pair.run(node, "useradd helpdesk")
@@ -60,24 +59,24 @@ def test_a_colleague_restarts_one_guest(pair: ContainerPair) -> None:
         stopped = pair.acknowledged("web1")
         pair.wait(lambda: pair.acknowledged("web1") > stopped + 5, 30, "web1 runs again")  # noqa: B023
     assert "typed by helpdesk: kc-vm-stop web1" in pair.run("node1", "journalctl -t kc-typed").stdout
-    for words in ("kc-vm-stop web2", "kc-vm-stop --now web1", "kc-vm-start --config /tmp/own.conf web1",
+    for command in ("kc-vm-stop web2", "kc-vm-stop --now web1", "kc-vm-start --config /tmp/own.conf web1",
                   "kc-vm-start web1 --run-dir /tmp", "kc-vm-start --direct web1", "KC_STATE_DIR=/tmp kc-vm-start web1"):
-        refused = pair.run("node1", f"runuser -u helpdesk -- sudo -n {words}", check=False)
-        assert refused.returncode == 1 and "kc-vm" not in refused.stdout, words
+        refused = pair.run("node1", f"runuser -u helpdesk -- sudo -n {command}", check=False)
+        assert refused.returncode == 1 and "kc-vm" not in refused.stdout, command
 
 
-def test_a_guest_leaves_for_libvirt(pair: ContainerPair) -> None:
-    """node2 is that machine, too. The guest goes on there, and kc-import reads back what it was."""
+def test_guest_exported_to_libvirt_runs_there_and_can_be_imported_again(pair: ContainerPair) -> None:
+    """node2 also plays the libvirt host."""
     pair.run("node1", f"mkdir -p {IMAGES}; echo {PRODUCTION['node2']} newhost >> /etc/hosts")
     last = pair.acknowledged("web1")
-    told = pair.run("node1", f"set -e\n{lines('Its disks').replace('shop', 'web1')}", timeout=60).stdout
-    uuid, mac = re.findall(r"^(?:uuid |mac=)(\S+)$", told, re.M)
+    output = pair.run("node1", f"set -e\n{lines('Its disks').replace('shop', 'web1')}", timeout=60).stdout
+    uuid, mac = re.findall(r"^(?:uuid |mac=)(\S+)$", output, re.M)
     typed = lines("To libvirt").replace("--cpu host-passthrough", "--virt-type qemu").replace("2048", "64")
     here = typed.replace("shop", "web1").replace("73686f70-0000-8000-8000-000000000000", uuid)
     pair.run("node1", f"set -e\n{here.replace('52:54:00:12:34:56', mac)}", timeout=60)
     file = "/var/lib/libvirt/images/web1.qcow2"
     count = f"qemu-io -rU -f qcow2 -c 'read -v 512 4' {file}"
-    pair.wait(lambda: counted(pair.run("node2", count).stdout) > last + 5, 20, "it counts on")
+    pair.wait(lambda: parse_counter(pair.run("node2", count).stdout) > last + 5, 20, "it keeps counting")
     found = pair.run("node2", "virsh dumpxml web1 | kc-import -").stdout
     assert f'identity: "{uuid}"' in found and f'mac: ["{mac}"]' in found and "disk: scsi" in found
     pair.run("node2", f"virsh destroy web1; virsh undefine web1; mv {file} {file.replace('web1', 'shop')}")
@@ -88,23 +87,23 @@ def test_a_guest_leaves_for_libvirt(pair: ContainerPair) -> None:
     pair.run("node1", "kc-vm-start web1")
 
 
-def counted(dump: str) -> int:
+def parse_counter(dump: str) -> int:
     """The guest's counter, as qemu-io(1) shows it."""
     return int("".join(reversed(re.findall(r": +(\w\w) +(\w\w) +(\w\w) +(\w\w) ", dump)[0])), 16)
 
 
-def inside(pair: ContainerPair, address: str, command: str) -> list[str]:
-    """The lines that it answers to a person who comes by ssh."""
+def ssh_lines(pair: ContainerPair, address: str, command: str) -> list[str]:
+    """Run a command in the guest by ssh, and return its lines."""
     return pair.run("node1", f"ssh -o ConnectTimeout=5 debian@{address} '{command}'", timeout=60).stdout.splitlines()
 
 
-def lets_in(pair: ContainerPair, address: str) -> None:
-    come = f"ssh -o ConnectTimeout=5 debian@{address} true"
-    pair.wait(lambda: not pair.run("node1", come, timeout=60, check=False).returncode, BOOT, f"{address} lets one in")
+def wait_for_ssh(pair: ContainerPair, address: str) -> None:
+    login = f"ssh -o ConnectTimeout=5 debian@{address} true"
+    pair.wait(lambda: not pair.run("node1", login, timeout=60, check=False).returncode, BOOT, f"{address} accepts ssh")
 
 
-def test_a_guest_of_a_cloud_image_and_its_clone(pair: ContainerPair) -> None:
-    """Each has its name, and people's key. The clone has nothing that only shop may have, and shop is what it was."""
+def test_cloud_image_guest_and_its_clone_get_different_identities(pair: ContainerPair) -> None:
+    """Each has its own name and the user's key. The clone shares no ID with shop, and shop is unchanged."""
     user, net, make, definition = blocks("With cloud-init")
     images = pair.nodes["node1"].root / IMAGES.lstrip("/")
     images.mkdir(parents=True, exist_ok=True)
@@ -117,15 +116,15 @@ def test_a_guest_of_a_cloud_image_and_its_clone(pair: ContainerPair) -> None:
     pair.write("node1", f"{DEFINITIONS}/defaults.yml", DEFAULTS)
     pair.write("node1", f"{DEFINITIONS}/vm/shop.yml", definition.replace("20G", f"{image.stat().st_size >> 20}M"))
     pair.run("node1", "kc-configure", timeout=300)
-    lets_in(pair, SHOP)
-    inside(pair, SHOP, "sudo systemd-machine-id-setup --commit")  # its image has no unit for that
-    shop = inside(pair, SHOP, LOOK)
+    wait_for_ssh(pair, SHOP)
+    ssh_lines(pair, SHOP, "sudo systemd-machine-id-setup --commit")  # its image has no unit for that
+    shop = ssh_lines(pair, SHOP, IDENTITY)
     assert shop[0] == "shop"
 
     first, _, typed = blocks("Clone")[0].lstrip().replace("mail", "shop").replace("192.0.2.20", SHOP).partition("\n")
     [folder] = re.findall(r"backup=(\S+)", pair.run("node1", first, timeout=600).stdout)
     pair.run("node1", "set -e\n" + re.sub(r"^cd .*", f"cd {folder}", typed), timeout=900)
-    lets_in(pair, "192.0.2.21")
-    clone = inside(pair, "192.0.2.21", LOOK)
+    wait_for_ssh(pair, "192.0.2.21")
+    clone = ssh_lines(pair, "192.0.2.21", IDENTITY)
     assert clone[0] == "shop2" and len(clone) == len(shop) and not set(clone) & set(shop)
-    assert inside(pair, SHOP, LOOK) == shop
+    assert ssh_lines(pair, SHOP, IDENTITY) == shop

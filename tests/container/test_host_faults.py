@@ -1,4 +1,4 @@
-"""A host that is not well: what fails beside us must not reach the guests."""
+"""Faults of a node's own system, such as a hung journal or a full /run, must not harm the guests."""
 
 from __future__ import annotations
 
@@ -7,13 +7,13 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.container.checks import CALM, nothing_lost, since, steady
+from tests.container.checks import MAX_PAUSE, assert_no_write_lost, assert_ran_at_home, wrote_since
 from tests.lab.container import ContainerPair
 from tests.lab.pair import VMS
 from tests.scenario.faults import RUN, fill, free
 
-# Whoever speaks to it as syslog(3), systemd and logger(1) do waits from now on
-HANG = """\
+# Stops journald and fills its sockets, so that syslog(3), systemd and logger(1) block
+HANG_JOURNAL = """\
 kill -STOP $(pidof systemd-journald)
 python3 - <<'END'
 import socket
@@ -29,7 +29,7 @@ for kind, path in (socket.SOCK_DGRAM, "/dev/log"), (socket.SOCK_STREAM, "/run/sy
 END
 """
 
-OLD = """\
+OLD_DEBIAN_HANDLERS = """\
 global { usage-count no; }
 common { handlers {
   pri-on-incon-degr "touch /root/ran; echo b > /proc/sysrq-trigger ; reboot -f"; pri-lost-after-sb "touch /root/ran";
@@ -37,38 +37,38 @@ common { handlers {
 """
 
 
-ILL = {"journal": (HANG, "kill -CONT $(pidof systemd-journald)"), "run": (fill("/run", 0), free("/run"))}
+FAULTS = {"journal": (HANG_JOURNAL, "kill -CONT $(pidof systemd-journald)"), "run": (fill("/run", 0), free("/run"))}
 
 
-@pytest.fixture(params=ILL)
-def ill(cluster: ContainerPair, request: pytest.FixtureRequest) -> Iterator[ContainerPair]:
-    """A healthy pair; on node2 the journal hangs, and nothing more fits into its sockets; or /run is full."""
-    begin, end = ILL[request.param]
+@pytest.fixture(params=FAULTS)
+def faulty(cluster: ContainerPair, request: pytest.FixtureRequest) -> Iterator[ContainerPair]:
+    """A healthy pair, except that node2's journal hangs or its /run is full."""
+    begin, end = FAULTS[request.param]
     cluster.run("node2", begin)
     yield cluster
     cluster.run("node2", end)
 
 
-def test_it_freezes_no_guest(ill: ContainerPair) -> None:
+def test_hung_journal_or_full_run_freezes_no_guest_when_the_storage_link_fails(faulty: ContainerPair) -> None:
     start = time.monotonic()
-    ill.cable("node1", "storage", False)
-    ill.wait(lambda: "WFConnection" in ill.run("node2", "cat $KC_PROC_DRBD").stdout, 8, "DRBD notices")
+    faulty.cable("node1", "storage", False)
+    faulty.wait(lambda: "WFConnection" in faulty.run("node2", "cat $KC_PROC_DRBD").stdout, 8, "DRBD notices")
     for vm, settings in VMS.items():
-        ill.wait(since(ill, vm, time.monotonic() + 0.2, settings.home), 8, f"{vm} goes on")
-        steady(ill, vm, start, 6.0)
-    ill.cable("node1", "storage", True)
+        faulty.wait(wrote_since(faulty, vm, time.monotonic() + 0.2, settings.home), 8, f"{vm} continues")
+        assert_ran_at_home(faulty, vm, start, 6.0)
+    faulty.cable("node1", "storage", True)
 
 
-def test_it_stops_no_takeover(ill: ContainerPair) -> None:
+def test_hung_journal_or_full_run_does_not_block_a_failover(faulty: ContainerPair) -> None:
     start = time.monotonic()
-    ill.power_off("node1")
+    faulty.power_off("node1")
     for vm in VMS:
-        ill.wait(since(ill, vm, start + CALM, "node2"), 12, f"{vm} runs on node2")
-        nothing_lost(ill, vm, "node2")
+        faulty.wait(wrote_since(faulty, vm, start + MAX_PAUSE, "node2"), 12, f"{vm} runs on node2")
+        assert_no_write_lost(faulty, vm, "node2")
 
 
-def test_full_state_files_leave_no_guest_down(cluster: ContainerPair) -> None:
-    """systemd tries a start three times in three seconds, and it is no failure of the guest."""
+def test_guest_starts_once_a_full_run_directory_has_room_again(cluster: ContainerPair) -> None:
+    """systemd tries three starts in three seconds. That must not count as a failure of the guest."""
     cluster.power_off("node1")
     begun = "grep -q '10: cs:WFConnection ro:Primary' $KC_PROC_DRBD"
     cluster.wait(lambda: not cluster.run("node2", begun, check=False).returncode, 12, "web1's disk is primary on node2")
@@ -80,15 +80,15 @@ def test_full_state_files_leave_no_guest_down(cluster: ContainerPair) -> None:
     finally:
         cluster.run("node2", free(RUN))
     there_is_room = time.monotonic()
-    cluster.wait(since(cluster, "web1", there_is_room + 1, "node2"), 12, "web1 runs on node2")
+    cluster.wait(wrote_since(cluster, "web1", there_is_room + 1, "node2"), 12, "web1 runs on node2")
     assert cluster.run("node2", "ls /run/kisscluster/local/failed").stdout == ""
 
 
-def test_a_disk_that_is_being_filled_resets_no_node(cluster: ContainerPair) -> None:
-    """Called as the kernel calls it, with the file that Debian had for years."""
+def test_drbd_handler_that_would_reset_the_node_is_not_run(cluster: ContainerPair) -> None:
+    """The helper is called as the kernel calls it, with the handlers that Debian shipped for years."""
     boots = cluster.boots("node2")
     kept = cluster.read("node2", "/etc/drbd.d/global_common.conf")
-    cluster.write("node2", "/etc/drbd.d/global_common.conf", OLD)
+    cluster.write("node2", "/etc/drbd.d/global_common.conf", OLD_DEBIAN_HANDLERS)
     try:
         helper = "$(cat $KC_USERMODE_HELPER)"
         cluster.run("node2", f"{helper} pri-on-incon-degr minor-10 <&- >&- 2>&-; test ! -e /root/ran")

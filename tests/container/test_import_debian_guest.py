@@ -1,6 +1,4 @@
-"""Debian servers with a database move in from Proxmox and libvirt; one gets another name, moves, and loses a node's
-power.
-"""
+"""Debian servers with a database are imported from Proxmox and libvirt, and keep their data in daily use."""
 
 from __future__ import annotations
 
@@ -12,13 +10,21 @@ from pathlib import Path
 
 import pytest
 
-from tests.container.debian_server import DEFAULTS, IMAGES, THERE, from_proxmox, lose_power, move, typed
+from tests.container.debian_server import (
+    DEFAULTS,
+    IMAGES,
+    OLD_HOST,
+    cut_power_and_check,
+    from_proxmox,
+    migrate_and_check,
+    type_import_page,
+)
 from tests.lab import debian_guest
 from tests.lab.ansible_by_nsenter import Ansible
 from tests.lab.console import BOOT, Serial
 from tests.lab.container import ContainerPair
 
-# As libvirt has it, on the other node
+# The guest in libvirt, on node2
 XML = f"""<domain type='kvm'>
   <name>shop</name><uuid>c2a1d9a4-6f0e-4c57-9d3e-0f4a6b1c7e55</uuid>
   <memory unit='MiB'>256</memory><vcpu>1</vcpu>
@@ -54,21 +60,21 @@ def play(pair: ContainerPair, definitions: Path, tmp_path: Path) -> Callable[[],
 
 
 @pytest.mark.long(minutes=7)
-def test_a_server_with_uefi_and_tpm_is_imported_saved_and_migrated(pair: ContainerPair, serial: Serial,
-                                                                   definitions: Path, play: Callable[[], None]) -> None:
+def test_guest_with_uefi_and_tpm_is_imported_backed_up_and_migrated(
+        pair: ContainerPair, serial: Serial, definitions: Path, play: Callable[[], None]) -> None:
     """The steps of the next test that need only one boot."""
     pair.run("node1", "kc-vm-stop web1 && kc-vm-stop web2", timeout=60)  # they would only cost processor time
     (definitions / "vm/shop.yml").write_text(from_proxmox(pair))
     play()
     serial.wait("has 3$", "node1")
     assert serial.wait("^tpm 2", "node1")
-    back_up_at_rest(pair, serial)
-    move(pair, serial)
+    back_up_while_writing(pair, serial)
+    migrate_and_check(pair, serial)
 
 
 @pytest.mark.hours
-def test_a_debian_server_moves_in(pair: ContainerPair, serial: Serial, definitions: Path,
-                                  play: Callable[[], None]) -> None:
+def test_imported_guest_keeps_its_data_through_rename_backup_migration_failover_and_restore(
+        pair: ContainerPair, serial: Serial, definitions: Path, play: Callable[[], None]) -> None:
     (definitions / "vm/shop.yml").write_text(from_proxmox(pair))
     (definitions / "vm/old.yml").write_text(from_libvirt(pair))
     old = Serial(pair, "old")
@@ -82,27 +88,27 @@ def test_a_debian_server_moves_in(pair: ContainerPair, serial: Serial, definitio
     pair.run("node2", "kc-vm-stop old", timeout=60)
 
     rename(pair, serial, definitions, play)
-    saved = back_up(pair, serial, definitions, play)
-    move(pair, serial)
-    lose_power(pair, serial)
+    saved = back_up_and_boot_a_copy(pair, serial, definitions, play)
+    migrate_and_check(pair, serial)
+    cut_power_and_check(pair, serial)
     restore(pair, serial, saved)
 
 
 def from_libvirt(pair: ContainerPair) -> str:
     """Its second disk is on this machine already."""
     start, root = debian_guest.disks()
-    there, images = (pair.nodes["node2"].root / path.lstrip("/") for path in (THERE, IMAGES))
+    there, images = (pair.nodes["node2"].root / path.lstrip("/") for path in (OLD_HOST, IMAGES))
     for folder in (images, there / "images", there / "qemu/nvram"):
         folder.mkdir(parents=True)
     shutil.copy(root, images / "old.raw")
     subprocess.run(["qemu-img", "convert", "-O", "qcow2", start, there / "images/shop.qcow2"], check=True)
-    pair.run("node2", f"cp /usr/share/OVMF/OVMF_VARS_4M.fd {THERE}/qemu/nvram/shop_VARS.fd")
-    pair.write("node2", f"{THERE}/shop.xml", XML)
-    return typed(pair, "node2", "From libvirt")
+    pair.run("node2", f"cp /usr/share/OVMF/OVMF_VARS_4M.fd {OLD_HOST}/qemu/nvram/shop_VARS.fd")
+    pair.write("node2", f"{OLD_HOST}/shop.xml", XML)
+    return type_import_page(pair, "node2", "From libvirt")
 
 
 def rename(pair: ContainerPair, serial: Serial, definitions: Path, play: Callable[[], None]) -> None:
-    """It is stopped for that, and has its disks, its MAC address, its UUID and its firmware's variables afterwards."""
+    """The stopped guest keeps its disks, its MAC address, its UUID and its UEFI variables."""
     pair.run("node1", "kc-vm-stop shop", timeout=60)
     last, since, kept = serial.committed, len(serial.lines), serial.wait("firmware keeps [0-9a-f-]{36}", "node1")[0]
     (definitions / "vm/shop.yml").rename(definitions / "vm/shop-01.example.com.yml")
@@ -119,8 +125,8 @@ def rename(pair: ContainerPair, serial: Serial, definitions: Path, play: Callabl
     serial.wait(f"^has {last + 3}$", "node1", since)
 
 
-def back_up_at_rest(pair: ContainerPair, serial: Serial) -> int:
-    """While it writes. Returns the last row that was committed before."""
+def back_up_while_writing(pair: ContainerPair, serial: Serial) -> int:
+    """Return the last row that was committed before the backup."""
     def listens() -> bool:
         ports = json.loads(pair.run("node1", f"kc-monitor {serial.name} qmp query-chardev").stdout)
         return any(port["label"] == "agent" and port["frontend-open"] for port in ports)
@@ -133,11 +139,9 @@ def back_up_at_rest(pair: ContainerPair, serial: Serial) -> int:
     return last
 
 
-def back_up(pair: ContainerPair, serial: Serial, definitions: Path, play: Callable[[], None]) -> int:
-    """Another guest on the other node finds every row that was committed before the backup, and is shut down by its
-    agent. Returns the last of these rows.
-    """
-    last = back_up_at_rest(pair, serial)
+def back_up_and_boot_a_copy(pair: ContainerPair, serial: Serial, definitions: Path, play: Callable[[], None]) -> int:
+    """A copy on node2 finds all rows from before the backup, and its agent shuts it down. Returns the last of them."""
+    last = back_up_while_writing(pair, serial)
     [made] = (pair.nodes["node1"].root / IMAGES.lstrip("/")).glob(f"{serial.name}_*")
     shutil.copytree(made, pair.nodes["node2"].root / IMAGES.lstrip("/") / made.name)
     lines = (made / f"{serial.name}.yml").read_text().splitlines()
@@ -153,13 +157,13 @@ def back_up(pair: ContainerPair, serial: Serial, definitions: Path, play: Callab
         assert "ending it" not in pair.run("node2", "journalctl -u kc-vm@copy").stdout
     finally:
         copy.close()
-    assert serial.committed > last  # it never stood still for long
+    assert serial.committed > last  # the original kept writing
     return last
 
 
 def restore(pair: ContainerPair, serial: Serial, saved: int) -> None:
-    """In its place, while the other node is off: every row that was committed before the backup, and its firmware's
-    variables; what came later is gone.
+    """Restore in place while node2 is off. Rows from before the backup and the UEFI variables return; later rows do
+    not.
     """
     later, since, kept = serial.committed, len(serial.lines), serial.wait("firmware keeps .*", "node1")[0]
     pair.run("node1", f"kc-restore --yes {IMAGES}/{serial.name}_*", timeout=600)

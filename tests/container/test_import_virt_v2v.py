@@ -1,4 +1,4 @@
-"""A Debian guest from VMware moves in by virt-v2v, as docs/vmware.md has it."""
+"""Import a Debian guest from VMware with virt-v2v, by the commands of docs/vmware.md."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import pytest
 from tests.cli.test_vmware_page import lines
 from tests.container.conftest import make_healthy
 from tests.container.definitions import DEFINITIONS
-from tests.container.preparation import acquaint
+from tests.container.preparation import set_up_ssh
 from tests.lab import container_root, converted_guest, package
 from tests.lab.container import ContainerPair
 from tests.lab.virtual_image import run
@@ -17,14 +17,14 @@ DEFAULTS = f"pool: {container_root.DISKS}\naccel: tcg\nstop_timeout: 1\n"
 BOOT = 400  # seconds under tcg, on a busy machine
 
 
-def test_a_converted_guest_answers_on_its_address() -> None:
+def test_guest_converted_by_virt_v2v_boots_and_answers_on_its_address() -> None:
     """virt-v2v runs in a root of its own, because the nodes have another Debian."""
     convert, _, rest = lines("Converted by virt-v2v").partition(" &&\n")
     folder = converted_guest.converted(convert)
     pair = ContainerPair(package.deb())
     try:
         make_healthy(pair)
-        acquaint(pair)
+        set_up_ssh(pair)
         pair.run("node1", "mkdir -p /srv/images")
         run("cp", "-r", "--sparse=always", folder, pair.nodes["node1"].root / converted_guest.FOLDER)
         pair.write("node1", f"{DEFINITIONS}/defaults.yml", DEFAULTS)

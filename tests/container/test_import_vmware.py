@@ -1,4 +1,4 @@
-"""A Debian server from VMware moves in by the commands of docs/vmware.md, and keeps its hardware and its address."""
+"""Import a Debian server from VMware by the commands of docs/vmware.md. It keeps its hardware and its address."""
 
 from __future__ import annotations
 
@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.container.debian_server import lose_power, move
+from tests.container.debian_server import cut_power_and_check, migrate_and_check
 from tests.container.definitions import DEFINITIONS
-from tests.container.preparation import STORE, new_pair
+from tests.container.preparation import STORE, renew_without_guests
 from tests.lab import build, container_root, package, setup, vmware_guest
 from tests.lab.console import BOOT, Serial
 from tests.lab.container import ContainerPair
@@ -88,15 +88,15 @@ def nodes() -> Iterator[ContainerPair]:
 
 @pytest.fixture
 def pair(nodes: ContainerPair) -> ContainerPair:
-    """ESXi is a folder of node1."""
-    new_pair(nodes)
+    """A folder on node1 plays ESXi."""
+    renew_without_guests(nodes)
     nodes.write("node1", f"{DEFINITIONS}/defaults.yml", DEFAULTS)
     nodes.write("node1", "/root/bin/scp", '#!/bin/sh\nexec cp -r "${2#*:}" "$3"\n', 0o755)
     nodes.run("node1", f"mkdir -p {DEFINITIONS}/vm")
     return nodes
 
 
-def typed(pair: ContainerPair, section: str) -> str:
+def type_section(pair: ContainerPair, section: str) -> str:
     """Type the commands of that section on node1, and return their output."""
     page = (build.CHECKOUT / "docs/vmware.md").read_text().split(f"## {section}\n")[1].split("\n## ")[0]
     lines = [line for line in re.findall(r"(?m)^ {4}(.*)", page) if not re.match(r"\w+: ", line)]
@@ -111,23 +111,23 @@ def folder(pair: ContainerPair, path: str) -> Path:
     return made
 
 
-def answers(pair: ContainerPair, node: str) -> None:
+def wait_for_ping(pair: ContainerPair, node: str) -> None:
     """The guest answers that node's ping on its old address."""
     ping = f"ping -c1 -W1 {vmware_guest.ADDRESS}"
     pair.wait(lambda: not pair.run(node, ping, check=False).returncode, 60, f"shop answers {node}")
 
 
-def boots(serial: Serial, since: int, card: str = "vmxnet3", controller: str = "vmw_pvscsi") -> int:
+def wait_for_boot(serial: Serial, since: int, card: str = "vmxnet3", controller: str = "vmw_pvscsi") -> int:
     """The guest boots on node1 with these drivers, and answers. Returns the last row that it finds."""
     assert serial.wait("card .*", "node1", since)[0] == f"card ens192 {MAC} {card}"
     assert serial.wait("^controllers (.*)", "node1", since)[1].split() == sorted({"ahci", controller})
     found = int(serial.wait(r"^finds ok (\d+)$", "node1", since)[1])
     serial.wait(f"^has {found + 3}$", "node1", since)
-    answers(serial.pair, "node1")
+    wait_for_ping(serial.pair, "node1")
     return found
 
 
-def on_esxi(pair: ContainerPair, vmx: str, disk: Path, size: int = SIZE) -> None:
+def put_on_esxi(pair: ContainerPair, vmx: str, disk: Path, size: int = SIZE) -> None:
     there = folder(pair, "/vmfs/volumes/datastore1/shop")
     (there / "shop.vmx").write_text(vmx)
     (there / "shop.vmdk").write_text(DESCRIPTOR.format(sectors=size // 512))
@@ -136,7 +136,7 @@ def on_esxi(pair: ContainerPair, vmx: str, disk: Path, size: int = SIZE) -> None
 
 
 @pytest.mark.long(minutes=2)
-def test_a_boot_sector_writes_through_pvscsi_and_migrates(pair: ContainerPair, tmp_path: Path) -> None:
+def test_imported_guest_writes_through_pvscsi_and_migrates(pair: ContainerPair, tmp_path: Path) -> None:
     """The laboratory's guest needs no Debian: its BIOS drives the controller."""
     def writes() -> None:
         def count() -> int:
@@ -147,8 +147,8 @@ def test_a_boot_sector_writes_through_pvscsi_and_migrates(pair: ContainerPair, t
 
     disk = tmp_path / "guest.raw"
     disk.write_bytes(setup.guest_disk(2))
-    on_esxi(pair, VMX, disk, 2 * MIB)
-    typed(pair, "As it is")
+    put_on_esxi(pair, VMX, disk, 2 * MIB)
+    type_section(pair, "As it is")
     writes()
     mark(pair, "node1", "shop")
     pair.wait(lambda: not pair.run("node1", "kc-migrate shop", 120, check=False).returncode, 60, "shop migrates")
@@ -159,33 +159,34 @@ def test_a_boot_sector_writes_through_pvscsi_and_migrates(pair: ContainerPair, t
 
 
 @pytest.mark.hours
-def test_from_a_vmx_file(pair: ContainerPair, serial: Serial) -> None:
-    on_esxi(pair, VMX, vmware_guest.disk())
-    output = typed(pair, "As it is")
+def test_guest_from_a_vmx_file_survives_rollback_restore_migration_and_failover(
+        pair: ContainerPair, serial: Serial) -> None:
+    put_on_esxi(pair, VMX, vmware_guest.disk())
+    output = type_section(pair, "As it is")
     steps = ("1.1 GiB to copy", r"1.0 GiB of 1.1 GiB copied, \d+ MiB/s, about", "created from ")
     assert re.search(".*".join(f"shop: {step}" for step in steps), output, re.S), output
-    assert boots(serial, 0) == 0
+    assert wait_for_boot(serial, 0) == 0
     pair.run("node2", "kc-rehearse shop", timeout=120)
     saved = back_up(pair, serial)
     roll_back(pair, serial)
     later, since = serial.committed, len(serial.lines)
     pair.run("node1", f"kc-restore --yes {STORE}/shop_*", timeout=600)
-    assert saved <= boots(serial, since) < later
+    assert saved <= wait_for_boot(serial, since) < later
     booted = max(number for number, line in enumerate(serial.lines) if line.text.startswith("card "))
     del serial.lines[:booted]  # the rows that the restore has discarded, also those written while it began
     pair.run("node1", f"systemd-run --unit=traffic ping -q -i 0.02 -s 4000 {vmware_guest.ADDRESS}")
-    move(pair, serial)
+    migrate_and_check(pair, serial)
     pair.run("node1", "systemctl stop traffic")
-    answers(pair, "node1")
+    wait_for_ping(pair, "node1")
     since = len(serial.lines)
-    lose_power(pair, serial)
-    boots(serial, since)
+    cut_power_and_check(pair, serial)
+    wait_for_boot(serial, since)
     pair.run("node1", "kc-vm-stop shop", timeout=120)
     assert "booted=yes" in pair.run("node1", f"kc-prove --timeout {BOOT} {STORE}/shop_*", timeout=BOOT * 2).stdout
 
 
 def back_up(pair: ContainerPair, serial: Serial) -> int:
-    """While it writes. Returns the last row that was committed before it."""
+    """Back up the writing guest, and return the last row that was committed before."""
     last = serial.committed
     done = pair.run("node1", f"kc-backup shop {STORE}", timeout=300)
     assert "at_rest=yes" in done.stdout, done.stderr
@@ -201,26 +202,27 @@ def roll_back(pair: ContainerPair, serial: Serial) -> None:
     pair.run("node1", "kc-vm-stop shop", timeout=120)
     since = len(serial.lines)
     pair.run("node1", "kc-rollback --yes shop && kc-vm-start shop", timeout=300)
-    assert before <= boots(serial, since) <= after
+    assert before <= wait_for_boot(serial, since) <= after
 
 
 @pytest.mark.hours
-def test_from_an_ova_file_then_virtio(pair: ContainerPair, serial: Serial, tmp_path: Path) -> None:
+def test_guest_from_an_ova_file_boots_and_can_change_to_virtio(
+        pair: ContainerPair, serial: Serial, tmp_path: Path) -> None:
     disk = vmware_guest.disk()
     (tmp_path / "shop.ovf").write_text(OVF.replace("CAPACITY", str(disk.stat().st_size)))
     export = ["qemu-img", "convert", "-O", "vmdk", "-o", "subformat=streamOptimized", disk, "shop-disk1.vmdk"]
     pack = ["tar", "--format=ustar", "-cf", folder(pair, "/srv/images/shop") / "shop.ova", "shop.ovf", export[-1]]
     for command in (export, pack):
         subprocess.run(list(map(str, command)), cwd=tmp_path, check=True)
-    typed(pair, "From an .ova or .ovf")
-    assert boots(serial, 0) == 0
+    type_section(pair, "From an .ova or .ovf")
+    assert wait_for_boot(serial, 0) == 0
     last, since = serial.committed, len(serial.lines)
-    typed(pair, "Change to virtio")
-    assert boots(serial, since, "virtio_net", "virtio_scsi") >= last
+    type_section(pair, "Change to virtio")
+    assert wait_for_boot(serial, since, "virtio_net", "virtio_scsi") >= last
 
 
 @pytest.mark.hours
-def test_with_uefi_it_boots_from_sata(pair: ContainerPair, serial: Serial) -> None:
-    on_esxi(pair, f'{VMX}firmware = "efi"\n', vmware_guest.disk())
-    typed(pair, "As it is")
-    assert boots(serial, 0, controller="ahci") == 0
+def test_uefi_guest_from_vmware_boots_from_sata(pair: ContainerPair, serial: Serial) -> None:
+    put_on_esxi(pair, f'{VMX}firmware = "efi"\n', vmware_guest.disk())
+    type_section(pair, "As it is")
+    assert wait_for_boot(serial, 0, controller="ahci") == 0

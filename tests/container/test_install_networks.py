@@ -1,4 +1,4 @@
-"""The installation sets up the networks of machines with more addresses: Ansible comes by one of those, and is back."""
+"""The playbook `install` sets up the networks of machines with two addresses, and is connected by the second."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import pytest
 
 from tests.container.conftest import sample
 from tests.lab.container import ContainerPair
-from tests.lab.control_machine import DEBIAN_13, Site, kept_process
+from tests.lab.control_machine import DEBIAN_13, ControlMachine, mitogen_environment
 from tests.lab.pair import NODES, PRODUCTION, SWITCH
 
 pytestmark = pytest.mark.long(minutes=2)
@@ -22,7 +22,7 @@ PLAY = """\
     - include_role: {name: kisscluster.pair.kisscluster, tasks_from: network}
     - assert: {that: kisscluster_files is not changed}
 """
-# A laboratory's node has its bridge already, and may write no setting of the kernel's
+# Removes the laboratory's bridge, and lets the node change the kernel settings of its networks
 BARE = """\
 set -e
 mount --bind /proc/sys/net /proc/sys/net
@@ -47,18 +47,19 @@ def machines() -> Iterator[ContainerPair]:
 
 
 @pytest.mark.parametrize("kind", sample(["networkd", "ifupdown"], "ifupdown"))
-def test_what_the_machine_had_is_there_afterwards(machines: ContainerPair, tmp_path: Path, kind: str) -> None:
+def test_playbook_keeps_the_machines_addresses_route_and_mtu(
+        machines: ContainerPair, tmp_path: Path, kind: str) -> None:
     machines.renew()
     for node in NODES:
         machines.run(node, BARE.format(own=PRODUCTION[node], switch=SWITCH))
     names = {"kisscluster_production_interface": "prod", "kisscluster_storage_interface": "stor"}
     settings = {"kisscluster_network": kind, "kisscluster_gateway": SWITCH, **names}
     second = {"ansible_host": "{{ kisscluster_production }}0"}
-    site = Site(machines, tmp_path, settings, second, kept_process())
+    control = ControlMachine(machines, tmp_path, settings, second, mitogen_environment())
     (tmp_path / "networks.yml").write_text(PLAY)
-    site.type(f"{DEBIAN_13} -i pair.yml networks.yml", {})
+    control.type(f"{DEBIAN_13} -i pair.yml networks.yml", {})
     for node in NODES:
         own = PRODUCTION[node]
-        told = machines.run(node, f"ip -brief -4 address; ip route get {SWITCH}; ip link show stor").stdout
-        assert f" {own}/24" in told and f" {own}0/32" in told and f" dev br0 src {own} " in told
-        assert " mtu 1400 " in told
+        output = machines.run(node, f"ip -brief -4 address; ip route get {SWITCH}; ip link show stor").stdout
+        assert f" {own}/24" in output and f" {own}0/32" in output and f" dev br0 src {own} " in output
+        assert " mtu 1400 " in output

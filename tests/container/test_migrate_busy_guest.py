@@ -1,4 +1,4 @@
-"""Real QEMUs behind a narrow link: a busy guest beside the simulator's model, and a large one at a reboot."""
+"""Migrations of busy and large guests with real QEMUs over a slow link, compared with the simulator's model."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ def start_busy_guest(pair, rate, hot):
     pair.wait(lambda: pair.dots(VM).after(started) and ready(pair), PATIENCE, "it has filled its memory")
 
 
-def send(pair, node, mbit=MBIT, until_throttle=100):
+def timed_migration(pair, node, mbit=MBIT, until_throttle=100):
     """Seconds from the first page until the handover, and until each throttle."""
     migration.narrow(pair, mbit)
     pair.run(node, f"kc-migrate --no-wait {VM}")
@@ -80,32 +80,32 @@ def modelled(node, rate, hot, mbit=MBIT):
     return steered(Load(32, USED, rate=rate, hot=hot), Hardware(mbit, compression=0, qemu=QEMU[node]))
 
 
-def arrived(pair, node):
+def wait_for_arrival(pair, node):
     pair.wait(lambda: pair.run(node, f"ls /run/kisscluster/local/running/{VM}", check=False).returncode == 0
               and not state(pair, other(node), f"local/outgoing/{VM}"), PATIENCE, "it has arrived")
 
 
 @pytest.mark.parametrize(("rate", "hot"), [(50, 8), pytest.param(1.5, 16, marks=pytest.mark.hours)])
-def test_a_busy_guest_arrives_at_full_speed_in_the_time_of_the_model(pair, rate, hot):
-    """The first one never fits into a pause of 0.3 s."""
+def test_busy_guest_migrates_unthrottled_in_the_time_that_the_model_predicts(pair, rate, hot):
+    """In the first case the rewritten memory never fits into a pause of 0.3 s."""
     start_busy_guest(pair, rate, hot)
     for node in NODES:
-        took, throttles = send(pair, node)
+        took, throttles = timed_migration(pair, node)
         expected = list(modelled(node, rate, hot))[-1]
         pause = hot / Hardware(MBIT).speed if expected.is_busy else 0
         print(f"QEMU {QEMU[node]}: {took:.1f} s; the model: {expected.now.seconds + pause:.1f} s")
         assert took == pytest.approx(expected.now.seconds + pause, rel=0.25, abs=2) and not throttles
-        arrived(pair, other(node))
+        wait_for_arrival(pair, other(node))
 
 
 @pytest.mark.hours
 @pytest.mark.parametrize("node", NODES)
-def test_the_throttle_rises_by_halves_at_the_times_of_the_model(pair, node):
+def test_throttle_rises_at_the_times_that_the_model_predicts(pair, node):
     start_busy_guest(pair, 50, USED)
     if node == "node2":
         pair.run("node1", f"kc-migrate {VM}", PATIENCE)
-        arrived(pair, node)
-    _, throttles = send(pair, node, SLOW, until_throttle=75)
+        wait_for_arrival(pair, node)
+    _, throttles = timed_migration(pair, node, SLOW, until_throttle=75)
     expected = {}
     for pace in modelled(node, 50, USED, SLOW):
         expected.setdefault(pace.now.throttle, pace.now.seconds)
@@ -117,7 +117,7 @@ def test_the_throttle_rises_by_halves_at_the_times_of_the_model(pair, node):
     pair.wait(lambda: pair.run(other(node), shown, check=False).returncode == 0, 15, "the peer shows it")
 
 
-def large_guest(pair, mbit):
+def start_large_guest(pair, mbit):
     make_healthy(pair, {**setup.GUESTS, "memory": 128})
     migration.fill(pair, "node1", VM, 128, migration.RANDOM)
     migration.narrow(pair, mbit)
@@ -126,15 +126,15 @@ def large_guest(pair, mbit):
 
 
 @pytest.mark.hours
-def test_a_reboot_waits_for_a_migration_of_more_than_five_minutes(pair):
-    memory = large_guest(pair, 3)
+def test_reboot_waits_for_a_migration_of_more_than_five_minutes(pair):
+    memory = start_large_guest(pair, 3)
     pair.run("node1", "systemctl reboot", check=False)
     took = pair.wait(lambda: runs(pair, VM, "node2"), 600, "it runs on node2")
     assert migration.digest(pair, "node2", VM, 128) == memory and took > 300
 
 
-def test_a_guest_whose_migration_runs_out_of_time_boots_on_the_peer_at_once(pair):
-    large_guest(pair, 8)
+def test_guest_boots_on_the_peer_at_once_when_its_migration_times_out_at_a_reboot(pair):
+    start_large_guest(pair, 8)
     pair.write("node1", "/etc/systemd/system/slow.service", SLOW_TO_STOP)
     shorter = "sed -E 's/(--leave --timeout) [0-9]+/\\1 8/' /usr/lib/systemd/system/kc-leave.service"
     pair.run("node1", f"{shorter} > /etc/systemd/system/kc-leave.service")

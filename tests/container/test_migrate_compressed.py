@@ -27,7 +27,7 @@ def nodes() -> Iterator[ContainerPair]:
 
 @pytest.fixture
 def pair(nodes: ContainerPair) -> ContainerPair:
-    """Well, with a guest whose memory is in use, behind a link of 200 Mbit/s."""
+    """A healthy pair with a guest whose memory is in use, and a storage link of 200 Mbit/s."""
     make_healthy(nodes, GUESTS)
     for node in NODES:
         nodes.wait(lambda node=node: nodes.nodes[node].inside("/run/kisscluster/peer/local/zstd"), PATIENCE, "zstd")  # type: ignore[misc]
@@ -36,7 +36,7 @@ def pair(nodes: ContainerPair) -> ContainerPair:
     return nodes
 
 
-def move(pair: ContainerPair, node: str) -> float:
+def migrate(pair: ContainerPair, node: str) -> float:
     """Migrate the guest away from a node. Returns the share of its memory that crossed the link."""
     before, digest = migration.sent(pair, node), migration.digest(pair, node, VM, MEMORY)
     pair.run(node, f"kc-migrate {VM}", PATIENCE)
@@ -45,25 +45,25 @@ def move(pair: ContainerPair, node: str) -> float:
     return (migration.sent(pair, node) - before) / MEMORY
 
 
-def test_a_slow_link_gets_compression_from_the_first_migration_on(pair: ContainerPair) -> None:
-    assert move(pair, "node1") < 0.6
-    assert move(pair, "node2") < 0.6
+def test_first_migration_over_a_slow_link_is_compressed(pair: ContainerPair) -> None:
+    assert migrate(pair, "node1") < 0.6
+    assert migrate(pair, "node2") < 0.6
     assert 10 < float(pair.read("node1", "/run/kisscluster/link").split()[1]) < 25
 
 
 @pytest.mark.hours
-def test_a_qemu_that_arrived_compressed_leaves_plain_over_a_fast_link(pair: ContainerPair) -> None:
+def test_migration_over_a_fast_link_is_uncompressed_even_after_a_compressed_one(pair: ContainerPair) -> None:
     for node in NODES:
         migration.narrow(pair, 200)
-        assert move(pair, node) < 0.6
+        assert migrate(pair, node) < 0.6
         migration.narrow(pair, 0)
-        assert move(pair, other(node)) > 0.9
-        assert move(pair, node) > 0.9
+        assert migrate(pair, other(node)) > 0.9
+        assert migrate(pair, node) > 0.9
 
 
 @pytest.mark.hours
 @pytest.mark.parametrize("victim", ["receiving QEMU", "sender", "receiver"])
-def test_the_guest_arrives_though_a_process_is_killed_half_way(pair: ContainerPair, victim: str) -> None:
+def test_guest_arrives_although_a_process_is_killed_during_its_migration(pair: ContainerPair, victim: str) -> None:
     migration.narrow(pair, 80)
     for node in NODES:
         there, digest = other(node), migration.digest(pair, node, VM, MEMORY)
@@ -80,11 +80,11 @@ def test_the_guest_arrives_though_a_process_is_killed_half_way(pair: ContainerPa
 
 
 @pytest.mark.hours
-def test_plain_both_ways_with_the_last_release(pair: ContainerPair) -> None:
+def test_migrations_to_and_from_the_last_release_are_uncompressed(pair: ContainerPair) -> None:
     """The guest reaches node2 compressed. After the downgrade, that node even keeps reporting that it can compress."""
-    assert move(pair, "node1") < 0.6
+    assert migrate(pair, "node1") < 0.6
     (pair.nodes["node2"].root / "root/old.deb").write_bytes(package.released(package.RELEASED[-1]).read_bytes())
     pair.run("node2", "dpkg -i /root/old.deb </dev/null", PATIENCE)
     pair.wait(lambda: ready(pair), PATIENCE, "both nodes are healthy")
     for node in ("node2", "node1"):
-        assert move(pair, node) > 0.9
+        assert migrate(pair, node) > 0.9

@@ -1,4 +1,4 @@
-"""A pair in the middle of its upgrade: node1 is Debian 13, node2 still 12, or ahead: with backports, or testing."""
+"""A pair with different Debian releases: node1 has Debian 13, and node2 has 12, backports or testing."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from contextlib import closing
 
 import pytest
 
-from tests.container.checks import CALM
+from tests.container.checks import MAX_PAUSE
 from tests.container.conftest import connected, healthy, make_healthy, recovered, runs
 from tests.lab import package, setup
 from tests.lab.container import ContainerPair
@@ -31,21 +31,21 @@ def nodes(request: pytest.FixtureRequest) -> Iterator[ContainerPair]:
 
 @pytest.fixture
 def mixed(nodes: ContainerPair) -> ContainerPair:
-    """Well; one that the test before left so is taken over."""
+    """A healthy pair. The previous test's pair is reused if it is healthy."""
     if not recovered(nodes):
         make_healthy(nodes, {**setup.GUESTS, "nic": "virtio"})
     return nodes
 
 
-def test_they_are_what_they_are_said_to_be(mixed: ContainerPair, request: pytest.FixtureRequest) -> None:
+def test_nodes_have_the_expected_debian_and_qemu_versions(mixed: ContainerPair, request: pytest.FixtureRequest) -> None:
     other_one = OTHERS[request.node.callspec.params["nodes"]]
     for node, (debian, version) in {"node1": NEW, "node2": other_one}.items():
         mixed.run(node, f". /etc/os-release && test $VERSION_CODENAME = {debian}")
         assert f"version {version}" in mixed.run(node, "qemu-system-x86_64 -version").stdout
 
 
-def move(pair: ContainerPair, vm: str, there: str) -> None:
-    """A node that is just back takes nothing yet."""
+def migrate(pair: ContainerPair, vm: str, there: str) -> None:
+    """Retry the migration, because a node that has just returned refuses it at first."""
     here = other(there)
     command = f"kc-migrate {vm}"
     pair.wait(lambda: pair.run(here, command, PATIENCE, check=False).returncode == 0, PATIENCE, f"{here}: {command}")
@@ -53,29 +53,29 @@ def move(pair: ContainerPair, vm: str, there: str) -> None:
 
 
 def refused(pair: ContainerPair, vm: str, there: str) -> bool:
-    """QEMU 11 takes over no guest that 10.0.13 has started with a virtio card: both nodes say so beforehand."""
+    """QEMU 11 cannot receive a guest with a virtio card from 10.0.13. Check that both nodes report that beforehand."""
     if there != "node2" or " 11." not in pair.run("node2", "qemu-system-x86_64 -version").stdout:
         return False
-    said = f"! {vm}: cannot migrate live, so a planned move restarts it: QEMU 11."
-    pair.wait(lambda: all(said in pair.run(node, "kc-status", check=False).stdout for node in NODES), PATIENCE, said)
+    warning = f"! {vm}: cannot migrate live, so a planned move restarts it: QEMU 11."
+    pair.wait(lambda: all(warning in pair.run(node, "kc-status", check=False).stdout for node in NODES),
+              PATIENCE, warning)
     assert pair.run("node1", f"kc-migrate {vm}", PATIENCE, check=False).returncode != 0
     return True
 
 
 @pytest.mark.parametrize("vm", VMS)
-def test_a_guest_moves_where_it_can(mixed: ContainerPair, vm: str) -> None:
-    """From the old QEMU to the new one and from the new to the old; it does not boot, whether it moves or not."""
+def test_guest_migrates_between_qemu_versions_or_is_refused_without_a_reboot(mixed: ContainerPair, vm: str) -> None:
     home, began = VMS[vm].home, time.monotonic()
     mark(mixed, home, vm)
     if not refused(mixed, vm, other(home)):
-        move(mixed, vm, other(home))
-        move(mixed, vm, home)
+        migrate(mixed, vm, other(home))
+        migrate(mixed, vm, home)
     assert marked(mixed, home, vm), "it has booted"
-    assert mixed.dots(vm).longest_pause(began) < CALM * slowness()
+    assert mixed.dots(vm).longest_pause(began) < MAX_PAUSE * slowness()
 
 
 @pytest.mark.parametrize("vm", VMS)
-def test_its_home_dies(mixed: ContainerPair, vm: str) -> None:
+def test_guest_fails_over_between_debian_releases(mixed: ContainerPair, vm: str) -> None:
     home, there = VMS[vm].home, other(VMS[vm].home)
     mixed.power_off(home)
     mixed.wait(lambda: runs(mixed, vm, there), PATIENCE, f"{vm} runs on {there}")
@@ -84,5 +84,5 @@ def test_its_home_dies(mixed: ContainerPair, vm: str) -> None:
     if refused(mixed, vm, home):
         mixed.run(there, f"kc-vm-stop {vm} && kc-vm-start {vm}", PATIENCE)
     else:
-        move(mixed, vm, home)
-    mixed.wait(lambda: healthy(mixed), PATIENCE, "all is well")
+        migrate(mixed, vm, home)
+    mixed.wait(lambda: healthy(mixed), PATIENCE, "the pair is healthy")

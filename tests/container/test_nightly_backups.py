@@ -1,4 +1,4 @@
-"""Nights of backups on the pair, with real ssh, while the clock of the commands goes from day to day."""
+"""Nightly backups over real ssh, with a clock that is shifted from day to day."""
 
 from __future__ import annotations
 
@@ -8,9 +8,9 @@ from collections.abc import Iterator
 import pytest
 
 from tests.container.conftest import make_healthy, third_guest
-from tests.container.nights import NIGHT, Calendar, move_clocks, stored
-from tests.container.notifications import heard
-from tests.container.preparation import STORE, acquaint
+from tests.container.nights import RUN_NIGHT, Calendar, install_shifted_clock, stored_backups
+from tests.container.notifications import received
+from tests.container.preparation import STORE, set_up_ssh
 from tests.lab import setup
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES, other
@@ -30,22 +30,23 @@ def web3() -> Iterator[None]:
 @pytest.fixture
 def pair(containers: ContainerPair) -> ContainerPair:
     make_healthy(containers)
-    acquaint(containers)
+    set_up_ssh(containers)
     containers.run("node1", f"mkdir -p {STORE} {OWN}")
     settings = {**setup.SETTINGS, "backup": f"root@node1:{STORE}", "backups": KEPT}
     for node in NODES:
         containers.write(node, setup.CONFIG, setup.kisscluster_conf(**settings))
         own = setup.vm_conf("web3", **setup.GUESTS, backup=f"root@node1:{OWN}")
         containers.write(node, "/etc/kisscluster/vm/web3.conf", own)
-    move_clocks(containers)
+    install_shifted_clock(containers)
     return containers
 
 
 @pytest.mark.parametrize(("nights", "stopped", "fails"), [(6, 4, 5), pytest.param(30, 12, 20, marks=pytest.mark.hours)])
-def test_nights(pair: ContainerPair, nights: int, stopped: int, fails: int) -> None:
-    """web1 moves every other day, web2 is stopped one day, and from some night on the backups of web3 fail."""
+def test_nightly_backups_keep_the_newest_and_report_a_failure_once(
+        pair: ContainerPair, nights: int, stopped: int, fails: int) -> None:
+    """web1 migrates every other day, and web2 is stopped on one day. From some night on, web3's backups fail."""
     calendar, place = Calendar(pair), "node1"
-    calendar.at(0, 20, NIGHT)
+    calendar.at(0, 20, RUN_NIGHT)
     for day in range(1, nights + 1):
         if day == stopped:
             pair.run("node2", "kc-vm-stop web2", 60)
@@ -54,15 +55,16 @@ def test_nights(pair: ContainerPair, nights: int, stopped: int, fails: int) -> N
         if day % 2 == 0:
             pair.run(place, "kc-migrate web1", 60)
             place = other(place)
-        calendar.at(day, 2.1, NIGHT)
-        calendar.at(day, 3.2, NIGHT)
+        calendar.at(day, 2.1, RUN_NIGHT)
+        calendar.at(day, 3.2, RUN_NIGHT)
         calendar.notify(day)
-        assert len(heard(pair)) == (day > fails), (day, heard(pair))
+        assert len(received(pair)) == (day > fails), (day, received(pair))
 
     newest = [("web1", calendar.name(day)) for day in range(nights - KEPT + 1, nights + 1)]
-    assert stored(pair, STORE) == newest + [("web2", calendar.name(day)) for day in range(stopped - KEPT, stopped)]
-    assert stored(pair, f"{OWN}.gone") == [("web3", calendar.name(day)) for day in range(fails - KEPT, fails)]
-    assert "web3: no good backup since" in heard(pair)[0] and heard(pair)[0].startswith("wrong ")
+    before_its_stop = [("web2", calendar.name(day)) for day in range(stopped - KEPT, stopped)]
+    assert stored_backups(pair, STORE) == newest + before_its_stop
+    assert stored_backups(pair, f"{OWN}.gone") == [("web3", calendar.name(day)) for day in range(fails - KEPT, fails)]
+    assert "web3: no good backup since" in received(pair)[0] and received(pair)[0].startswith("wrong ")
     seen = [json.loads(pair.run(node, "kc-status --json", check=False).stdout) for node in NODES]
     for facts in seen:
         [trouble] = [item for item in facts["problems"] if item["topic"] == "backup"]
@@ -72,6 +74,6 @@ def test_nights(pair: ContainerPair, nights: int, stopped: int, fails: int) -> N
     assert ages[0] == ages[1] and all(ages[0].values())
 
     pair.run("node1", f"mv {OWN}.gone {OWN}")
-    calendar.at(nights + 1, 2.1, NIGHT)
+    calendar.at(nights + 1, 2.1, RUN_NIGHT)
     calendar.notify(nights + 1)
-    assert [line.split()[0] for line in heard(pair)] == ["wrong", "well"]
+    assert [line.split()[0] for line in received(pair)] == ["wrong", "well"]

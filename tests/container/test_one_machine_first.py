@@ -1,4 +1,4 @@
-"""docs/weekend.md, typed as it stands: one machine, its guests, the second machine, and a power loss at each stage."""
+"""A pair begins with one machine, by the manual's commands: its guests, the second machine, and power losses."""
 
 from __future__ import annotations
 
@@ -14,26 +14,26 @@ import pytest
 
 from tests.container.conftest import ready
 from tests.container.definitions import DEFAULTS, DEFINITIONS
-from tests.container.preparation import ELSEWHERE, acquaint
+from tests.container.preparation import NOT_IN_CONTAINERS, set_up_ssh
 from tests.lab import build, container_root, manual_steps, setup
 from tests.lab.container import DISKS, ContainerPair
-from tests.lab.control_machine import DEBIAN_13, Site, changed, kept_process
+from tests.lab.control_machine import DEBIAN_13, ControlMachine, changed, mitogen_environment
 from tests.lab.pair import NODES, PRODUCTION, STORAGE, VMS
 
 PAGE = (build.CHECKOUT / "docs/weekend.md").read_text()
 INSTALL, MOVE, CHECK, INSTALL_AGAIN, MIRROR = manual_steps.steps(PAGE)
 LINE = "node2 is not installed yet: nothing is mirrored"
-PAGER = '#!/bin/sh\necho "$*" >> /var/tmp/alarms\n'
+HOOK = '#!/bin/sh\necho "$*" >> /var/tmp/alarms\n'
 
 
-class Weekend(Site):
-    """Counts what a person types."""
+class Installation(ControlMachine):
+    """Counts the commands that the administrator types."""
 
     missing = True
 
     def __init__(self, pair: ContainerPair, top: Path) -> None:
-        settings = {"kisscluster_network": "leave", "kisscluster_backup": "/srv/backup", **ELSEWHERE}
-        super().__init__(pair, top, settings, environment=kept_process())
+        settings = {"kisscluster_network": "leave", "kisscluster_backup": "/srv/backup", **NOT_IN_CONTAINERS}
+        super().__init__(pair, top, settings, environment=mitogen_environment())
         self.lab = pair
         self.typed: list[str] = []
 
@@ -45,19 +45,19 @@ class Weekend(Site):
         return dict(found)
 
     def follow(self, step: manual_steps.Step) -> str:
-        said = ""
+        output = ""
         for line in step.lines:
-            for vm in VMS if manual_steps.EACH in line else ("web1",):
+            for vm in VMS if manual_steps.EACH_GUEST in line else ("web1",):
                 self.typed.append(typed := line.partition("#")[0].strip().replace("web1", vm))
-                if step.where == [manual_steps.DESK]:
-                    said += self.type(typed, {})
+                if step.where == [manual_steps.CONTROL_MACHINE]:
+                    output += self.type(typed, {})
                 else:
                     done = self.lab.run("node1", typed, timeout=600)
-                    said += done.stdout + done.stderr
-        print(said[-1500:])
-        return said
+                    output += done.stdout + done.stderr
+        print(output[-1500:])
+        return output
 
-    def all_count(self, node: str | None) -> None:
+    def wait_for_both_guests(self, node: str | None) -> None:
         now = time.monotonic()
         self.lab.wait(lambda: all(self.lab.dots(vm).after(now, node) for vm in VMS), 60, f"both guests count: {node}")
 
@@ -67,7 +67,7 @@ class Weekend(Site):
         self.lab.power_off(node)
         return confirmed
 
-    def has_all(self, node: str, confirmed: dict[str, int]) -> None:
+    def assert_has_writes(self, node: str, confirmed: dict[str, int]) -> None:
         assert all(self.lab.counter(node, vm) >= confirmed[vm] > 0 for vm in VMS)
 
 
@@ -78,55 +78,55 @@ def proc_drbd(pair: ContainerPair, node: str) -> str:
 
 
 def make_blank(pair: ContainerPair, node: str) -> None:
-    """The laboratory gives a new machine the guests' disks. Commands by ssh need its stand-ins."""
+    """Remove the disks that the laboratory gives each node, and set its variables for commands that come by ssh."""
     pair.run(node, f"rm -f {container_root.DISKS}/* && mkdir -p /srv/backup")
     lines = "".join(f"{key}={value}\n" for key, value in container_root.ENVIRONMENT.items())
     pair.write(node, "/etc/environment", lines)
 
 
 @pytest.fixture
-def weekend(tmp_path: Path) -> Iterator[Weekend]:
-    """node2 is on and answers on the LAN, as ESXi would. There is no storage cable."""
+def installation(tmp_path: Path) -> Iterator[Installation]:
+    """node2 is on and answers on the LAN, as ESXi would. There is no storage link."""
     with closing(ContainerPair(None)) as pair:
         for node in NODES:
             make_blank(pair, node)
         pair.cable("node1", "storage", False)
-        yield Weekend(pair, tmp_path)
+        yield Installation(pair, tmp_path)
 
 
 @pytest.mark.long(minutes=9)
-def test_the_weekend(weekend: Weekend) -> None:
+def test_pair_grows_from_one_machine_and_survives_a_power_loss_at_each_stage(installation: Installation) -> None:
     for stage in (first_machine, power_loss_alone, second_machine, power_loss_in_the_resync, failover):
         began = time.monotonic()
-        stage(weekend)
+        stage(installation)
         print(f"== {stage.__name__}: {time.monotonic() - began:.0f} s")
-    print("== typed:", *weekend.typed, sep="\n")
-    assert len(weekend.typed) == 8  # seven, and kc-configure once more after the power loss
+    print("== typed:", *installation.typed, sep="\n")
+    assert len(installation.typed) == 8  # seven, and kc-configure once more after the power loss
 
 
-def first_machine(site: Weekend) -> None:
-    pair = site.lab
-    assert changed(site.follow(INSTALL))[1] == 0
-    pair.write("node1", "/etc/kisscluster/notify.d/pager", PAGER, 0o755)
-    site.give_image("node1", "/root/guest.qcow2")
+def first_machine(installation: Installation) -> None:
+    pair = installation.lab
+    assert changed(installation.follow(INSTALL))[1] == 0
+    pair.write("node1", "/etc/kisscluster/notify.d/pager", HOOK, 0o755)
+    installation.give_image("node1", "/root/guest.qcow2")
     pair.write("node1", f"{DEFINITIONS}/defaults.yml", f"{DEFAULTS}disks: [2M]\nimport: /root/guest.qcow2\n")
     for vm, settings in VMS.items():
         pair.write("node1", f"{DEFINITIONS}/vm/{vm}.yml", f"node: {settings.home}\n")
-    assert "wait" not in site.follow(MOVE)
-    site.all_count("node1")
+    assert "wait" not in installation.follow(MOVE)
+    installation.wait_for_both_guests("node1")
     pair.wait(lambda: not pair.run("node1", "kc-status -q", check=False).returncode, 20, "node1 has no problem")
-    assert site.follow(CHECK).count(LINE) == 1
+    assert installation.follow(CHECK).count(LINE) == 1
     assert len(pair.run("node1", "kc-restore").stdout.split("/srv/backup")) == 1 + len(VMS)
     doctor = json.loads(pair.run("node1", "kc-doctor --json", check=False).stdout)
     assert not {"ssh", "same", "mtu_lost"} & set(doctor["unknown"]), doctor
 
 
-def power_loss_alone(site: Weekend) -> None:
-    pair = site.lab
-    site.has_all("node1", site.cut_power("node1"))
+def power_loss_alone(installation: Installation) -> None:
+    pair = installation.lab
+    installation.assert_has_writes("node1", installation.cut_power("node1"))
     pair.power_on("node1")
     pair.cable("node1", "storage", False)
-    site.all_count("node1")
+    installation.wait_for_both_guests("node1")
     pair.wait(lambda: not pair.run("node1", "kc-status -q", check=False).returncode, 20, "node1 has no problem")
     pair.run("node1", "kc-notify; find /run/kisscluster/news -type f -exec touch -d -10min {} +; kc-notify")
     assert "node2" not in pair.run("node1", "cat /var/tmp/alarms", check=False).stdout
@@ -134,11 +134,11 @@ def power_loss_alone(site: Weekend) -> None:
     pair.run("node2", "test ! -e /etc/kisscluster/secret")
 
 
-def second_machine(site: Weekend) -> None:
-    pair, began = site.lab, time.monotonic()
+def second_machine(installation: Installation) -> None:
+    pair, began = installation.lab, time.monotonic()
     pair.cable("node1", "storage", True)
-    site.missing = False
-    changed(site.follow(INSTALL_AGAIN))
+    installation.missing = False
+    changed(installation.follow(INSTALL_AGAIN))
     assert all("missing" not in pair.read(node, setup.CONFIG) for node in NODES)
     assert all(pair.dots(vm).longest_pause(began) < 5 for vm in VMS)
 
@@ -149,48 +149,48 @@ def second_machine(site: Weekend) -> None:
 
     expected = [("node2 does not have the guests yet: nothing is mirrored", "kc-configure")]
     pair.wait(lambda: all(problems(node) == expected for node in NODES), 60, "each node shows one problem")
-    site.missing = True
-    assert "Remove kisscluster_missing" in site.play(expect=2, program=DEBIAN_13)
-    site.missing = False
+    installation.missing = True
+    assert "Remove kisscluster_missing" in installation.play(expect=2, program=DEBIAN_13)
+    installation.missing = False
 
 
-def power_loss_in_the_resync(site: Weekend) -> None:
+def power_loss_in_the_resync(installation: Installation) -> None:
     """The stand-in's resync takes 0.4 seconds. kc-configure dies with node1."""
-    pair = site.lab
+    pair = installation.lab
     with ThreadPoolExecutor(1) as pool:
-        running = pool.submit(site.follow, MIRROR)
+        running = pool.submit(installation.follow, MIRROR)
         while "SyncTarget" not in proc_drbd(pair, "node2"):
             assert not running.done(), running.result()
             time.sleep(0.01)
-        confirmed = site.cut_power("node1")
+        confirmed = installation.cut_power("node1")
         assert isinstance(running.exception(), AssertionError)
     pair.wait(lambda: "is dead" in pair.run("node2", "kc-status", check=False).stdout, 30, "node2 notices")
     assert "ds:Inconsistent/" in proc_drbd(pair, "node2") and "Primary" not in proc_drbd(pair, "node2")
-    site.has_all("node1", confirmed)
+    installation.assert_has_writes("node1", confirmed)
     assert not any(pair.dots(vm).after(0, "node2") for vm in VMS)
     pair.power_on("node1")
-    site.all_count(None)  # web2 boots on its home node if the resync has ended by then
-    site.follow(MIRROR)
+    installation.wait_for_both_guests(None)  # web2 boots on its home node if the resync has ended by then
+    installation.follow(MIRROR)
     pair.wait(lambda: ready(pair), 60, "everything is mirrored")
-    site.all_count(None)
+    installation.wait_for_both_guests(None)
 
 
-def failover(site: Weekend) -> None:
-    confirmed, began = site.cut_power("node1"), time.monotonic()
-    site.has_all("node2", confirmed)
-    site.all_count("node2")
+def failover(installation: Installation) -> None:
+    confirmed, began = installation.cut_power("node1"), time.monotonic()
+    installation.assert_has_writes("node2", confirmed)
+    installation.wait_for_both_guests("node2")
     print(f"== both guests count on node2 after {time.monotonic() - began:.1f} s")
-    site.has_all("node2", {vm: site.lab.acknowledged(vm) for vm in VMS})
+    installation.assert_has_writes("node2", {vm: installation.lab.acknowledged(vm) for vm in VMS})
 
 
 @pytest.mark.hours
-def test_by_hand(containers: ContainerPair) -> None:
+def test_pair_grows_from_one_machine_without_ansible(containers: ContainerPair) -> None:
     """docs/install-by-hand.md, "One machine first". The guests' disks hold their data already, and `missing` stays."""
     pair = containers
     pair.renew()
     pair.spoiled = True  # for the next test
     setup.write_config(pair, DISKS, setup.GUESTS, missing="node2", **setup.SETTINGS)
-    acquaint(pair)
+    set_up_ssh(pair)
     for node in NODES:
         pair.run(node, f"rm {container_root.DISKS}/*.meta")
     pair.run("node2", f"for disk in {container_root.DISKS}/*; do shred -zn0 $disk; done; rm -r /etc/kisscluster/*")
@@ -201,7 +201,7 @@ def test_by_hand(containers: ContainerPair) -> None:
         pair.run("node1", f"kc-adjust --first-copy {vm}", timeout=60)
     pair.wait(lambda: all(len(pair.dots(vm)) > 3 for vm in VMS), 60, "both guests count")
     assert proc_drbd(pair, "node1").count("ds:UpToDate/Outdated") == len(VMS)
-    third_guest_comes_and_goes(pair)
+    create_and_remove_a_third_guest(pair)
     pair.run("node2", "scp -pr node1:/etc/kisscluster /etc/")
     for vm in VMS:
         pair.run("node2", f"drbdadm create-md {vm}")
@@ -213,7 +213,7 @@ def test_by_hand(containers: ContainerPair) -> None:
     assert all(pair.acknowledged(vm) <= pair.counter("node1", vm) for vm in VMS)
 
 
-def third_guest_comes_and_goes(pair: ContainerPair) -> None:
+def create_and_remove_a_third_guest(pair: ContainerPair) -> None:
     """On one node a guest is created, gets a second disk, is restored as a copy, and removed. No disk can grow."""
     def configure(text: str) -> str:
         pair.write("node1", f"{DEFINITIONS}/vm/web3.yml", text)
@@ -233,12 +233,12 @@ def third_guest_comes_and_goes(pair: ContainerPair) -> None:
 
 
 @pytest.mark.hours
-def test_an_interrupted_import_is_repeated_when_the_home_node_arrives(containers: ContainerPair) -> None:
+def test_interrupted_import_is_repeated_when_the_home_node_arrives(containers: ContainerPair) -> None:
     pair = containers
     pair.renew()
     pair.spoiled = True  # for the next test
     setup.write_config(pair, {}, missing="node2", **setup.SETTINGS)
-    acquaint(pair)
+    set_up_ssh(pair)
     for node in NODES:
         pair.run(node, f"mv {DISKS['web2']} /root/web2.raw")
         make_blank(pair, node)
@@ -252,11 +252,11 @@ def test_an_interrupted_import_is_repeated_when_the_home_node_arrives(containers
     pair.wait(lambda: "node2 is alive" in pair.run("node1", "kc-status", check=False).stdout, 30, "node2 is heard")
     pair.run("node1", "kc-configure", timeout=600)
     pair.wait(lambda: pair.counter("node1", "web2") > 3, 60, "the whole image runs, and is mirrored")
-    no_image_overwrites_the_guest(pair)
+    assert_no_second_import(pair)
 
 
-def no_image_overwrites_the_guest(pair: ContainerPair) -> None:
-    """Neither if its record has come back on a node that lacks the guest, nor if its new name has an old record."""
+def assert_no_second_import(pair: ContainerPair) -> None:
+    """An old import flag must not overwrite the guest: neither on a node that lacks it, nor under its new name."""
     records, text = "/var/lib/kisscluster/import.", f"{DEFAULTS}node: node2\ndisks: [2M]\nimport: /root/web2.raw\n"
     pair.run("node1", "kc-vm-stop web2", timeout=60)
     pair.write("node2", "/usr/local/bin/qemu-img", '#!/bin/sh\nexit 1\n', 0o755)  # any copy would fail the run

@@ -1,4 +1,4 @@
-"""The faults of the design's table, in the container pair: real systemd, real networks, real guests."""
+"""Power, network and disk faults on the container pair, with real systemd, networks and guests."""
 
 from __future__ import annotations
 
@@ -9,7 +9,15 @@ from contextlib import contextmanager
 
 import pytest
 
-from tests.container.checks import CALM, both_decide, both_read_it, fact, nothing_lost, since, steady
+from tests.container.checks import (
+    MAX_PAUSE,
+    assert_no_write_lost,
+    assert_ran_at_home,
+    state_file,
+    wait_for_decision,
+    wait_until_config_is_read,
+    wrote_since,
+)
 from tests.lab.container import ContainerPair
 from tests.lab.net import ip, mac
 from tests.lab.pair import INTERFACES, NETWORKS, NODES, PRODUCTION, VMS, other
@@ -18,120 +26,119 @@ from tests.lab.setup import vm_conf
 DEADTIME = 3.0
 
 
-def even(pair: ContainerPair, node: str, vm: str) -> bool:
-    """Does the node know that both copies are the same, so that it could go on alone?"""
+def is_even(pair: ContainerPair, node: str, vm: str) -> bool:
+    """Does the node know that both copies are equal, so that it could run the guest alone?"""
     return pair.run(node, f"test -e /run/kisscluster/even/{vm}", check=False).returncode == 0
 
 
-def test_healthy(cluster: ContainerPair) -> None:
-    """Every guest at home, both copies the same, nobody complains."""
+def test_healthy_pair_runs_and_mirrors_each_guest_at_home(cluster: ContainerPair) -> None:
     for vm, settings in VMS.items():
-        nothing_lost(cluster, vm, settings.home)
-        nothing_lost(cluster, vm, other(settings.home))
-    both_decide(cluster, "home ")
+        assert_no_write_lost(cluster, vm, settings.home)
+        assert_no_write_lost(cluster, vm, other(settings.home))
+    wait_for_decision(cluster, "home ")
     assert cluster.run("node1", "systemctl --failed --plain --no-legend").stdout == ""
 
 
-def test_heartbeat_killed_ten_times(cluster: ContainerPair) -> None:
-    """A crash of ours is no reason to touch a guest."""
+def test_killing_the_heartbeat_ten_times_disturbs_no_guest(cluster: ContainerPair) -> None:
     start = time.monotonic()
     for _ in range(10):
         cluster.run("node1", "systemctl kill -s KILL kc-heartbeat.service", check=False)
         time.sleep(0.25)
     for vm in VMS:
-        steady(cluster, vm, start, CALM)
-    both_decide(cluster, "home ")
+        assert_ran_at_home(cluster, vm, start, MAX_PAUSE)
+    wait_for_decision(cluster, "home ")
 
 
-def test_switch_dead(cluster: ContainerPair) -> None:
-    """Nobody has a LAN: nothing is gained by moving."""
+def test_dead_switch_moves_no_guest(cluster: ContainerPair) -> None:
+    """Neither node has a LAN, so a migration would gain nothing."""
     start = time.monotonic()
     cluster.switch(False)
-    both_decide(cluster, "home the production link is down")
+    wait_for_decision(cluster, "home the production link is down")
     cluster.switch(True)
-    both_decide(cluster, "home both nodes are healthy")
+    wait_for_decision(cluster, "home both nodes are healthy")
     for vm in VMS:
-        steady(cluster, vm, start, CALM)
+        assert_ran_at_home(cluster, vm, start, MAX_PAUSE)
 
 
-def test_ping_address_silent(cluster: ContainerPair) -> None:
-    """A lost ping alone moves nothing."""
+def test_silent_ping_address_moves_no_guest(cluster: ContainerPair) -> None:
     start = time.monotonic()
     cluster.net.ping_address(False)
-    both_decide(cluster, "home the ping address does not answer")
+    wait_for_decision(cluster, "home the ping address does not answer")
     cluster.net.ping_address(True)
     for vm in VMS:
-        steady(cluster, vm, start, CALM)
+        assert_ran_at_home(cluster, vm, start, MAX_PAUSE)
 
 
-def test_storage_cable_out_and_in(cluster: ContainerPair) -> None:
-    """Writes freeze until the other node yields, about a second; then everything goes on at home."""
+def test_guests_stay_at_home_without_the_storage_link_and_resync_afterwards(cluster: ContainerPair) -> None:
+    """Writes freeze for about a second, until the peer yields."""
     start = time.monotonic()
     cluster.cable("node1", "storage", False)
-    cluster.wait(lambda: fact(cluster, "node2", "drbd/web1").startswith("WFConnection"), 8, "DRBD notices")
+    cluster.wait(lambda: state_file(cluster, "node2", "drbd/web1").startswith("WFConnection"), 8, "DRBD notices")
     for vm, settings in VMS.items():
-        cluster.wait(since(cluster, vm, time.monotonic() + 0.2, settings.home), 8, f"{vm} goes on")
+        cluster.wait(wrote_since(cluster, vm, time.monotonic() + 0.2, settings.home), 8, f"{vm} continues")
     for vm in VMS:
-        steady(cluster, vm, start, 6.0)
+        assert_ran_at_home(cluster, vm, start, 6.0)
         assert cluster.run(VMS[vm].home, f"test -e /var/lib/kisscluster/ahead/{vm}", check=False).returncode == 0
     cluster.cable("node1", "storage", True)
     for vm in VMS:
-        cluster.wait(lambda vm=vm: "Connected" in fact(cluster, "node1", f"drbd/{vm}")  # type: ignore[misc]
-                     and fact(cluster, "node1", f"drbd/{vm}").endswith("UpToDate/UpToDate r"), 10, f"{vm} in sync")
+        cluster.wait(lambda vm=vm: "Connected" in state_file(cluster, "node1", f"drbd/{vm}")  # type: ignore[misc]
+                     and state_file(cluster, "node1", f"drbd/{vm}").endswith("UpToDate/UpToDate r"),
+                     10, f"{vm} in sync")
         cluster.wait(lambda vm=vm: cluster.run(  # type: ignore[misc]
-            VMS[vm].home, f"test -e /var/lib/kisscluster/ahead/{vm}", check=False).returncode, 8, "nobody is ahead")
-        nothing_lost(cluster, vm, other(VMS[vm].home))
+            VMS[vm].home, f"test -e /var/lib/kisscluster/ahead/{vm}", check=False).returncode, 8, "no copy is ahead")
+        assert_no_write_lost(cluster, vm, other(VMS[vm].home))
 
 
-def test_disk_fails(cluster: ContainerPair) -> None:
-    """The guest runs on over the network, and kc-status tells."""
+def test_guest_keeps_running_on_the_peers_copy_when_its_disk_fails(cluster: ContainerPair) -> None:
+    """kc-status reports the disk."""
     start = time.monotonic()
     cluster.run("node1", "drbdadm detach web1")  # the stand-in takes it for an error of the disk
-    cluster.wait(lambda: "Diskless/UpToDate" in fact(cluster, "node1", "drbd/web1"), 5, "kc-heartbeat notices")
-    cluster.wait(since(cluster, "web1", time.monotonic() + 2, "node1"), 5, "web1 goes on")
-    steady(cluster, "web1", start, CALM)
-    nothing_lost(cluster, "web1", "node2")
+    cluster.wait(lambda: "Diskless/UpToDate" in state_file(cluster, "node1", "drbd/web1"), 5, "kc-heartbeat notices")
+    cluster.wait(wrote_since(cluster, "web1", time.monotonic() + 2, "node1"), 5, "web1 continues")
+    assert_ran_at_home(cluster, "web1", start, MAX_PAUSE)
+    assert_no_write_lost(cluster, "web1", "node2")
     assert "Diskless" in cluster.run("node1", "kc-status", check=False).stdout
 
 
-def test_production_cable_of_the_home(cluster: ContainerPair) -> None:
-    """A guest whose LAN is gone goes where there is one; the other node's guests are not touched."""
+def test_guest_moves_to_the_peer_when_its_node_loses_the_lan(cluster: ContainerPair) -> None:
+    """The peer's own guest is not disturbed."""
     for node in NODES:
         cluster.write(node, "/etc/kisscluster/vm/web1.conf", vm_conf("web1", stop_timeout=1))
-    both_read_it(cluster)
+    wait_until_config_is_read(cluster)
     start = time.monotonic()
     cluster.cable("node1", "production", False)
-    took = cluster.wait(since(cluster, "web1", start, "node2"), 40, "web1 runs on node2")
-    print(f"production cable: first dot after {took:.2f} s")
-    cluster.wait(lambda: "UpToDate/UpToDate" in fact(cluster, "node2", "drbd/web1"), 5, "mirrored all the time")
-    nothing_lost(cluster, "web1", "node2")
-    steady(cluster, "web2", start, CALM)
+    took = cluster.wait(wrote_since(cluster, "web1", start, "node2"), 40, "web1 runs on node2")
+    print(f"LAN cable: first dot after {took:.2f} s")
+    cluster.wait(lambda: "UpToDate/UpToDate" in state_file(cluster, "node2", "drbd/web1"), 5, "mirrored all the time")
+    assert_no_write_lost(cluster, "web1", "node2")
+    assert_ran_at_home(cluster, "web2", start, MAX_PAUSE)
 
 
-def test_power_loss_of_each_in_turn(cluster: ContainerPair, record_property: Callable[[str, object], None]) -> None:
-    """The guests of a dead node boot on the other one about deadtime later; it comes back and resyncs."""
+def test_guests_fail_over_when_either_node_loses_power(
+        cluster: ContainerPair, record_property: Callable[[str, object], None]) -> None:
+    """They boot on the peer after about `deadtime`. The node then returns and resyncs."""
     for victim, vm in (("node1", "web1"), ("node2", "web2")):
         survivor, start = other(victim), time.monotonic()
         cluster.power_off(victim)
-        cluster.wait(since(cluster, vm, start, survivor), 15, f"{vm} runs on {survivor}")
+        cluster.wait(wrote_since(cluster, vm, start, survivor), 15, f"{vm} runs on {survivor}")
         took = cluster.dots(vm).after(start, survivor)[0].time - start
         print(f"power loss of {victim}: first dot after {took:.2f} s (deadtime {DEADTIME} s)")
         record_property(f"first_dot_after_{victim}", round(took, 2))
         for name in VMS:
-            cluster.wait(since(cluster, name, time.monotonic() + 0.5, survivor), 5, f"{name} goes on running")
-            nothing_lost(cluster, name, survivor)
+            cluster.wait(wrote_since(cluster, name, time.monotonic() + 0.5, survivor), 5, f"{name} keeps running")
+            assert_no_write_lost(cluster, name, survivor)
         cluster.power_on(victim)
         for name in VMS:
-            cluster.wait(lambda name=name, victim=victim: even(cluster, victim, name), 20, "resync")  # type: ignore[misc]
+            cluster.wait(lambda name=name, victim=victim: is_even(cluster, victim, name), 20, "resync")  # type: ignore[misc]
         moved = time.monotonic()
     for vm in VMS:
-        cluster.wait(since(cluster, vm, moved + 0.5, "node1"), 5, f"{vm} stays where it is")
-        nothing_lost(cluster, vm, "node2")
+        cluster.wait(wrote_since(cluster, vm, moved + 0.5, "node1"), 5, f"{vm} stays where it is")
+        assert_no_write_lost(cluster, vm, "node2")
 
 
 @contextmanager
 def card_answers(pair: ContainerPair, node: str) -> Iterator[None]:
-    """Another machine at the switch, with its hardware address and its IP address, as Intel AMT has both."""
+    """Plug in another machine with the node's MAC and IP address, as Intel AMT has them."""
     netns, port = f"{pair.net.prefix}card", "card"
     ip("netns", "add", netns)
     try:
@@ -145,8 +152,8 @@ def card_answers(pair: ContainerPair, node: str) -> Iterator[None]:
 
 
 @pytest.mark.long(minutes=1)
-def test_a_card_that_answers_for_a_dead_node_holds_up_one_takeover(cluster: ContainerPair) -> None:
-    """A person's word, which kc-status asks for, has node2 know the card for good."""
+def test_network_card_that_answers_for_a_dead_node_blocks_only_the_first_failover(cluster: ContainerPair) -> None:
+    """kc-status asks for a confirmation. After that, node2 remembers that this card always answers."""
     kept = "/var/lib/kisscluster/card/production"
     address = mac("node1", "production")
 
@@ -164,114 +171,113 @@ def test_a_card_that_answers_for_a_dead_node_holds_up_one_takeover(cluster: Cont
                 cluster.wait(is_named, 10, "kc-status names it")
                 assert not cluster.dots("web1").after(start + 0.5, "node2")
                 cluster.run("node2", "kc-fence --confirm")
-            cluster.wait(since(cluster, "web1", start, "node2"), 15, "web1 runs on node2")
+            cluster.wait(wrote_since(cluster, "web1", start, "node2"), 15, "web1 runs on node2")
             cluster.wait(is_kept(f"{address} always"), 20, "the card is known")
             cluster.run("node2", "systemctl restart kc-heartbeat.service")
         cluster.power_on("node1")
         for name in VMS:
-            cluster.wait(lambda name=name: even(cluster, "node1", name), 30, "resync")  # type: ignore[misc]
+            cluster.wait(lambda name=name: is_even(cluster, "node1", name), 30, "resync")  # type: ignore[misc]
         cluster.run("node2", "kc-migrate web1", timeout=60)
-        cluster.wait(since(cluster, "web1", time.monotonic(), "node1"), 15, "web1 is at home")
+        cluster.wait(wrote_since(cluster, "web1", time.monotonic(), "node1"), 15, "web1 is at home")
 
 
-def test_nobody_can_hold_a_failover_back(cluster: ContainerPair) -> None:
-    """An ordinary user locks all that he can open, and what he knows by name."""
+def test_unprivileged_user_cannot_block_a_failover_with_locks(cluster: ContainerPair) -> None:
+    """The user locks every readable state file, and tries the lock files by name."""
     home, survivor = VMS["web1"].home, other(VMS["web1"].home)
     locks = "lock/{failover,quorum,fence,web1,fence-web1}"
     held = (f"cd /run/kisscluster; for file in {locks} $(find . /var/lib/kisscluster -readable ! -type l ! -type s); "
             "do flock $file sleep 300 2>/dev/null & done; wait")
     user = "setpriv --reuid=daemon --regid=daemon --clear-groups bash -c"
     cluster.run(survivor, f"systemd-run --quiet --unit=held -- {user} {shlex.quote(held.replace('$', '$$'))}")
-    cluster.wait(lambda: "sleep 300" in cluster.run(survivor, "ps -u daemon -o args", check=False).stdout, 5, "he does")
+    cluster.wait(lambda: "sleep 300" in cluster.run(survivor, "ps -u daemon -o args", check=False).stdout, 5, "locks")
     start = time.monotonic()
     cluster.power_off(home)
-    cluster.wait(since(cluster, "web1", start, survivor), 8, f"web1 runs on {survivor}")
+    cluster.wait(wrote_since(cluster, "web1", start, survivor), 8, f"web1 runs on {survivor}")
     cluster.run(survivor, "systemctl is-active held && systemctl stop held")
     cluster.power_on(home)
 
 
-def test_paused_node_was_overtaken(cluster: ContainerPair) -> None:
-    """Its guest already runs on the other node when it wakes: it resets itself, and nothing is lost."""
+def test_hung_node_resets_itself_when_it_wakes_after_a_failover(cluster: ContainerPair) -> None:
+    """Its guest already runs on the peer, and no write is lost."""
     boots, start = cluster.nodes["node1"].boots, time.monotonic()
     cluster.pause("node1")
-    cluster.wait(since(cluster, "web1", start, "node2"), 15, "web1 runs on node2")
+    cluster.wait(wrote_since(cluster, "web1", start, "node2"), 15, "web1 runs on node2")
     woken = time.monotonic()
     cluster.resume("node1")
     cluster.wait(lambda: cluster.nodes["node1"].boots > boots, 20, "node1 resets itself")
     assert not cluster.dots("web1").after(woken, "node1")
-    cluster.wait(since(cluster, "web1", time.monotonic(), "node2"), 5, "web1 goes on")
-    nothing_lost(cluster, "web1", "node2")
+    cluster.wait(wrote_since(cluster, "web1", time.monotonic(), "node2"), 5, "web1 continues")
+    assert_no_write_lost(cluster, "web1", "node2")
 
 
-def test_node_cut_off_from_everything(cluster: ContainerPair) -> None:
-    """Isolated it is frozen; when it hears the other again it was overtaken."""
+def test_isolated_node_freezes_its_guest_and_resets_itself_on_reconnection(cluster: ContainerPair) -> None:
     boots, start = cluster.nodes["node1"].boots, time.monotonic()
     for network in NETWORKS:
         cluster.silence("node1", network, True)
-    took = cluster.wait(since(cluster, "web1", start, "node2"), 15, "web1 runs on node2")
+    took = cluster.wait(wrote_since(cluster, "web1", start, "node2"), 15, "web1 runs on node2")
     assert not cluster.dots("web1").after(start + took, "node1"), "the isolated node still acknowledged a write"
-    cluster.wait(lambda: fact(cluster, "node1", "decision").startswith("hold "), 8, "node1 knows that it is cut off")
+    cluster.wait(lambda: state_file(cluster, "node1", "decision").startswith("hold "), 8, "node1 decides hold")
     for network in NETWORKS:
         cluster.silence("node1", network, False)
     cluster.wait(lambda: cluster.nodes["node1"].boots > boots, 20, "node1 resets itself")
-    nothing_lost(cluster, "web1", "node2")
+    assert_no_write_lost(cluster, "web1", "node2")
 
 
-def test_storage_cut_then_home_dies_then_both(cluster: ContainerPair) -> None:
-    """The survivor's copy is stale: the guest stays down, and a human is told how to accept the loss.
+def test_stale_copy_is_not_started_after_the_node_with_the_newer_one_dies(cluster: ContainerPair) -> None:
+    """kc-status explains how to accept the loss.
 
-    When the survivor loses power, too, and comes back alone, the guest that was ahead there starts, and only that.
+    When the survivor also loses power and returns alone, it starts only the guest whose newer copy it has.
     """
     cluster.cable("node1", "storage", False)
     cluster.wait(lambda: cluster.run("node1", "test -e /var/lib/kisscluster/ahead/web1", check=False).returncode == 0,
-                 10, "node1 goes on alone")
-    cluster.wait(lambda: "Outdated" in fact(cluster, "node2", "drbd/web1"), 10, "node2 writes down that it yielded")
+                 10, "node1 continues alone")
+    cluster.wait(lambda: "Outdated" in state_file(cluster, "node2", "drbd/web1"), 10, "node2's copy is outdated")
     start = time.monotonic()
     cluster.power_off("node1")
-    cluster.wait(lambda: fact(cluster, "node2", "decision").startswith("all "), 15, "node2 takes all")
-    told = cluster.run("node2", "kc-status", check=False)
-    assert "! web1: not running: " in told.stdout and "what node1 wrote last" in told.stdout
-    cluster.wait(since(cluster, "web2", time.monotonic(), "node2"), 5, "web2 still runs")
+    cluster.wait(lambda: state_file(cluster, "node2", "decision").startswith("all "), 15, "node2 takes all")
+    status = cluster.run("node2", "kc-status", check=False)
+    assert "! web1: not running: " in status.stdout and "what node1 wrote last" in status.stdout
+    cluster.wait(wrote_since(cluster, "web2", time.monotonic(), "node2"), 5, "web2 still runs")
     cluster.power_off("node2")
     cluster.power_on("node2")
-    cluster.wait(since(cluster, "web2", time.monotonic(), "node2"), 15, "web2 runs alone")
-    cluster.wait(since(cluster, "web2", time.monotonic() + 1, "node2"), 5, "web2 goes on running")
-    nothing_lost(cluster, "web2", "node2")
+    cluster.wait(wrote_since(cluster, "web2", time.monotonic(), "node2"), 15, "web2 runs alone")
+    cluster.wait(wrote_since(cluster, "web2", time.monotonic() + 1, "node2"), 5, "web2 keeps running")
+    assert_no_write_lost(cluster, "web2", "node2")
     assert not cluster.dots("web1").after(start + 0.5)
 
 
-def says(pair: ContainerPair, words: str) -> None:
-    """Both nodes' kc-status tell it."""
+def wait_for_status(pair: ContainerPair, text: str) -> None:
+    """Wait until kc-status prints that text on both nodes."""
     for node in NODES:
-        pair.wait(lambda node=node: words in pair.run(node, "kc-status", check=False).stdout, 15, f"{node}: {words}")  # type: ignore[misc]
+        pair.wait(lambda node=node: text in pair.run(node, "kc-status", check=False).stdout, 15, f"{node}: {text}")  # type: ignore[misc]
 
 
-def test_a_mistake_in_one_drbd_file_costs_one_guest(cluster: ContainerPair) -> None:
-    """drbdadm reads all files first; the other guest is taken over all the same, and both nodes had told."""
+def test_syntax_error_in_one_drbd_file_does_not_block_the_failover_of_other_guests(cluster: ContainerPair) -> None:
+    """drbdadm reads all files before it acts. Both nodes report the error beforehand."""
     cluster.run("node2", "sed -i 's/protocol C;/protocol C/' /etc/drbd.d/web2.res")
-    says(cluster, "/etc/drbd.d/web2.res:3: Parse error: ';' expected")
+    wait_for_status(cluster, "/etc/drbd.d/web2.res:3: Parse error: ';' expected")
     start = time.monotonic()
     cluster.power_off("node1")
-    cluster.wait(since(cluster, "web1", start, "node2"), 15, "web1 runs on node2")
-    nothing_lost(cluster, "web1", "node2")
+    cluster.wait(wrote_since(cluster, "web1", start, "node2"), 15, "web1 runs on node2")
+    assert_no_write_lost(cluster, "web1", "node2")
     cluster.run("node2", "sed -i 's/protocol C$/protocol C;/' /etc/drbd.d/web2.res && kc-adjust -v web2")
-    cluster.wait(since(cluster, "web2", time.monotonic(), "node2"), 8, "web2 goes on once its file is mended")
+    cluster.wait(wrote_since(cluster, "web2", time.monotonic(), "node2"), 8, "web2 runs once its file is fixed")
 
 
-def test_a_host_name_with_its_domain_stops_no_guest(cluster: ContainerPair) -> None:
-    """DRBD compares the whole name with its files: the node's own guest goes on, and the other's starts."""
+def test_host_name_with_a_domain_does_not_block_a_failover(cluster: ContainerPair) -> None:
+    """DRBD compares the whole host name with the names in its files."""
     cluster.run("node1", "hostname node1.example.com")
-    says(cluster, "the host name is node1.example.com")
+    wait_for_status(cluster, "the host name is node1.example.com")
     start = time.monotonic()
     cluster.power_off("node2")
-    cluster.wait(since(cluster, "web2", start, "node1"), 15, "web2 runs on node1")
-    cluster.wait(since(cluster, "web1", time.monotonic(), "node1"), 8, "web1 goes on")
+    cluster.wait(wrote_since(cluster, "web2", start, "node1"), 15, "web2 runs on node1")
+    cluster.wait(wrote_since(cluster, "web1", time.monotonic(), "node1"), 8, "web1 continues")
     for vm in VMS:
-        nothing_lost(cluster, vm, "node1")
+        assert_no_write_lost(cluster, vm, "node1")
 
 
-def test_a_guest_with_several_queues_moves_while_it_runs(cluster: ContainerPair) -> None:
-    """Its interface is made for them on either node."""
+def test_guest_with_several_network_queues_migrates_live(cluster: ContainerPair) -> None:
+    """Each node must create its tap device with those queues."""
     file = "/etc/kisscluster/vm/web1.conf"
     before = cluster.read("node1", file)
 
@@ -283,7 +289,7 @@ def test_a_guest_with_several_queues_moves_while_it_runs(cluster: ContainerPair)
     restart(before.replace("cpus = 1", "cpus = 2") + "hardware = 4\n")
     for node in ("node2", "node1"):
         cluster.run(other(node), "kc-migrate web1", timeout=60)
-        cluster.wait(since(cluster, "web1", time.monotonic(), node), 15, f"web1 runs on {node}")
+        cluster.wait(wrote_since(cluster, "web1", time.monotonic(), node), 15, f"web1 runs on {node}")
         line = cluster.run(node, "tr '\\0' ' ' < /proc/$(systemctl show -P MainPID kc-vm@web1)/cmdline").stdout
         assert "-incoming" in line and "queues=2" in line
     restart(before)

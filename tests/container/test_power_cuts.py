@@ -18,11 +18,11 @@ from tests.lab.ups import DEVICE, POWER_ON, Mains, Ups
 
 DELAY = 20  # battery_delay
 RECOVERY = 240  # seconds
-Site = Callable[..., Mains]
+MakeSite = Callable[..., Mains]
 
 
-def typed(heading: str) -> str:
-    """The commands of that section, for another driver."""
+def page_commands(heading: str) -> str:
+    """The commands of that section of the page, changed to the driver dummy-ups."""
     page = (build.CHECKOUT / "docs/power.md").read_text()
     (step,) = manual_steps.steps(page.partition(f"## {heading}\n")[2].partition("\n## ")[0])
     return "\n".join(["set -e", *step.lines]).replace("usbhid-ups", "dummy-ups").replace("= auto", f"= {DEVICE}")
@@ -37,7 +37,7 @@ def pair(request: pytest.FixtureRequest) -> Iterator[ContainerPair]:
 
 
 @pytest.fixture
-def site(pair: ContainerPair) -> Iterator[Site]:
+def site(pair: ContainerPair) -> Iterator[MakeSite]:
     """Makes a healthy pair on these UPSes. web2 takes much longer to stop than web1."""
     made: list[Mains] = []
 
@@ -50,11 +50,11 @@ def site(pair: ContainerPair) -> Iterator[Site]:
         setup.start(pair)
         made.append(Mains(pair, list(upses)))
         for ups in upses:
-            pair.run(ups.nodes[0], typed("The node with the cable"), timeout=120)
+            pair.run(ups.nodes[0], page_commands("The node with the cable"), timeout=120)
             for node in ups.nodes[1:]:
-                pair.run(node, typed("The node without a cable"), timeout=120)
+                pair.run(node, page_commands("The node without a cable"), timeout=120)
         until(lambda: sum(clients(pair, ups.nodes[0]) for ups in upses) == len(NODES), 60, "each upsmon has logged in")
-        recovers(made[0])
+        wait_for_recovery(made[0])
         return made[0]
     yield make
     for mains in made:
@@ -62,7 +62,7 @@ def site(pair: ContainerPair) -> Iterator[Site]:
 
 
 def until(condition: Callable[[], object], timeout: float, what: str, every: float = 1.0) -> None:
-    """A node may be off, or go off, while it is asked."""
+    """Wait for a condition, also if a node is off or goes off meanwhile."""
     def holds() -> bool:
         with suppress(AssertionError, LabError, OSError, ValueError):
             return bool(condition())
@@ -79,7 +79,7 @@ def power(pair: ContainerPair, node: str) -> dict[str, str]:
     return found
 
 
-def recovers(mains: Mains) -> None:
+def wait_for_recovery(mains: Mains) -> None:
     """Both nodes are on, each guest runs at home, and both copies hold every write that it saw confirmed."""
     pair = mains.pair
     until(lambda: mains.faults or healthy(pair) and power(pair, "node1") == dict.fromkeys(NODES, "mains"), RECOVERY,
@@ -90,7 +90,7 @@ def recovers(mains: Mains) -> None:
         assert confirmed and all(pair.counter(node, vm) >= confirmed for node in NODES)
 
 
-def has(pair: ContainerPair, node: str, name: str) -> bool:
+def has_state_file(pair: ContainerPair, node: str, name: str) -> bool:
     return bool(pair.nodes[node].inside(f"/run/kisscluster/{name}"))
 
 
@@ -100,44 +100,44 @@ def never_restarted(pair: ContainerPair, since: float) -> bool:
     return not stopped and all(pair.dots(vm).longest_pause(since) < 10 for vm in VMS)
 
 
-def node2_leaves(mains: Mains) -> None:
+def wait_for_poweroff_of_node2(mains: Mains) -> None:
     until(lambda: ("node2", "poweroff") in mains.ends, DELAY + 90, "node2 switches off")
     assert all(runs(mains.pair, vm, "node1") for vm in VMS)
 
 
 @pytest.mark.hours
-def test_ten_seconds(site: Site, pair: ContainerPair) -> None:
+def test_ten_second_power_cut_changes_nothing(site: MakeSite, pair: ContainerPair) -> None:
     mains = site(ups := Ups(NODES))
     ups.mains, began = False, time.monotonic()
     time.sleep(10)
     ups.mains = True
     time.sleep(DELAY + 15)  # nothing may happen, not even late
-    recovers(mains)
+    wait_for_recovery(mains)
     assert not mains.ends and all(dot.node == VMS[vm].home for vm in VMS for dot in pair.dots(vm).after(began))
 
 
 @pytest.mark.hours
-def test_ten_minutes(site: Site, pair: ContainerPair) -> None:
+def test_long_power_cut_moves_guests_to_node1_and_switches_node2_off(site: MakeSite, pair: ContainerPair) -> None:
     mains = site(ups := Ups(NODES))
     ups.mains, began = False, time.monotonic()
     until(lambda: power(pair, "node2") == dict.fromkeys(NODES, "battery"), 30, "kc-status shows the battery")
     assert "node1 runs on battery [power]" in pair.run("node2", "kc-status", check=False).stdout
     assert 'kisscluster_on_battery{node="node2"} 1' in pair.run("node1", "kc-metrics").stdout
-    node2_leaves(mains)
+    wait_for_poweroff_of_node2(mains)
     time.sleep(began + 600 - time.monotonic())
     assert not pair.is_on("node2")
     assert "node1 runs on battery" in pair.run("node1", "journalctl -t kc-notify").stdout
     ups.mains = True
-    recovers(mains)
+    wait_for_recovery(mains)
     assert mains.ends == [("node2", "poweroff")] and not ups.cuts and never_restarted(pair, began)
 
 
 @pytest.mark.hours
-def test_until_the_battery_is_empty(site: Site, pair: ContainerPair) -> None:
+def test_guests_are_shut_down_before_the_battery_is_empty(site: MakeSite, pair: ContainerPair) -> None:
     """This UPS ignores the command to cut its outlets, so node1 boots again on the last of the battery."""
     mains = site(ups := Ups(NODES, obeys=False))
     ups.mains = False
-    node2_leaves(mains)
+    wait_for_poweroff_of_node2(mains)
     ups.low = True
     until(lambda: ("node1", "reboot") in mains.ends, 90, "node1 shuts down")
     down = time.monotonic()
@@ -147,39 +147,43 @@ def test_until_the_battery_is_empty(site: Site, pair: ContainerPair) -> None:
     assert not any(pair.dots(vm).after(down) for vm in VMS)
     ups.mains, ups.low = True, False
     until(lambda: "until the power is back" in pair.run("node1", "kc-status", check=False).stdout, 60, "node1 waits")
-    recovers(mains)
+    wait_for_recovery(mains)
 
 
 MOMENTS: dict[str, Callable[[Mains], object]] = {
-    "migration": lambda mains: has(mains.pair, "node2", "local/outgoing/web2"),
-    "poweroff": lambda mains: has(mains.pair, "node2", "local/leaving") or mains.ends,
-    "guests_stop": lambda mains: has(mains.pair, "node1", "local/stopping/web2"),
-    "ups_is_told": lambda mains: mains.upses[0].cuts_at,
+    "migration": lambda mains: has_state_file(mains.pair, "node2", "local/outgoing/web2"),
+    "poweroff": lambda mains: has_state_file(mains.pair, "node2", "local/leaving") or mains.ends,
+    "guests_stop": lambda mains: has_state_file(mains.pair, "node1", "local/stopping/web2"),
+    "ups_gets_command": lambda mains: mains.upses[0].cuts_at,
     "outlets_are_cut": lambda mains: mains.upses[0].cuts,
 }
 
 
 @pytest.mark.long(minutes=5)
 @pytest.mark.parametrize("moment", sample(MOMENTS, "outlets_are_cut"))
-def test_the_power_returns(site: Site, moment: str) -> None:
-    """At guests_stop the UPS does not cut its outlets afterwards; at ups_is_told it does, and node1 is up by then."""
+def test_pair_recovers_whenever_the_power_returns(site: MakeSite, moment: str) -> None:
+    """At guests_stop the UPS does not cut its outlets afterwards.
+
+    At ups_gets_command it does, and node1 is up by then.
+    """
     mains = site(ups := Ups(NODES, cycles=moment != "guests_stop"))
     ups.mains = False
     if moment not in ("migration", "poweroff"):
-        node2_leaves(mains)
+        wait_for_poweroff_of_node2(mains)
         ups.low = True
     until(lambda: MOMENTS[moment](mains), DELAY + 90, moment, every=0.02)
     ups.mains, ups.low = True, False
     if moment != "migration":
         last = ("node2", "poweroff") if moment == "poweroff" else ("node1", "reboot")
         until(lambda: last in mains.ends, 90, "the shutdown ends")
-    recovers(mains)
-    assert ups.cuts == (moment in ("ups_is_told", "outlets_are_cut"))
+    wait_for_recovery(mains)
+    assert ups.cuts == (moment in ("ups_gets_command", "outlets_are_cut"))
 
 
 @pytest.mark.hours
 @pytest.mark.parametrize("pair", [container_root.SUITE, "bookworm"], indirect=True)
-def test_without_power_on_both_stay_and_the_ups_waits_for_the_slower(site: Site, pair: ContainerPair) -> None:
+def test_without_power_on_both_nodes_stay_on_and_the_ups_waits_for_both_shutdowns(
+        site: MakeSite, pair: ContainerPair) -> None:
     mains = site(ups := Ups(NODES), power_on="")
     ups.mains = False
     until(lambda: "see power_on" in pair.run("node2", "kc-power").stdout, DELAY + 40, "node2 stays")
@@ -187,11 +191,11 @@ def test_without_power_on_both_stay_and_the_ups_waits_for_the_slower(site: Site,
     until(lambda: ups.cuts, 120, "the UPS cuts its outlets")
     assert mains.ends[:2] == [("node2", "reboot"), ("node1", "reboot")]
     ups.mains, ups.low = True, False
-    recovers(mains)
+    wait_for_recovery(mains)
 
 
 @pytest.mark.hours
-def test_a_ups_for_each_node(site: Site, pair: ContainerPair) -> None:
+def test_with_a_ups_for_each_node_guests_move_to_the_better_supplied_one(site: MakeSite, pair: ContainerPair) -> None:
     mains = site(first := Ups(("node1",)), second := Ups(("node2",)))
     first.mains, began = False, time.monotonic()
     until(lambda: runs(pair, "web1", "node2"), DELAY + 60, "web1 leaves the node on battery")
@@ -204,7 +208,7 @@ def test_a_ups_for_each_node(site: Site, pair: ContainerPair) -> None:
     until(lambda: second.cuts, 90, "node2's UPS cuts its outlets")
     for ups in first, second:
         ups.mains, ups.low = True, False
-    recovers(mains)
+    wait_for_recovery(mains)
 
 
 def refusals(pair: ContainerPair, node: str) -> int:
@@ -215,12 +219,12 @@ def upsmon_log(pair: ContainerPair, node: str) -> str:
     return pair.run(node, "journalctl --boot -u nut-monitor").stdout
 
 
-def shown(pair: ContainerPair, node: str) -> str:
+def status(pair: ContainerPair, node: str) -> str:
     return pair.run(node, "kc-status", check=False).stdout
 
 
 @pytest.mark.hours
-def test_lost_contact_in_bypass_stops_no_guest(site: Site, pair: ContainerPair) -> None:
+def test_lost_contact_with_a_ups_in_bypass_stops_no_guest(site: MakeSite, pair: ContainerPair) -> None:
     """Debian 13's upsmon gives such a UPS up at the first failed poll."""
     mains = site(ups := Ups(NODES, more="BYPASS"))
     until(lambda: all("on bypass" in upsmon_log(pair, node) for node in NODES), 30, "each upsmon has read the status")
@@ -230,7 +234,7 @@ def test_lost_contact_in_bypass_stops_no_guest(site: Site, pair: ContainerPair) 
     until(lambda: all(runs(pair, vm, "node2") for vm in VMS), 30, "node2 runs both guests")
     pair.power_on("node1")
     until(lambda: clients(pair, "node1") == len(NODES), 60, "each upsmon has logged in again")
-    recovers(mains)
+    wait_for_recovery(mains)
 
     until(lambda: "on bypass" in upsmon_log(pair, "node1"), 30, "node1's upsmon has read the status")
     pair.run("node1", "systemctl stop nut-driver@ups")  # now the primary gives up as well, and sets FSD
@@ -238,7 +242,7 @@ def test_lost_contact_in_bypass_stops_no_guest(site: Site, pair: ContainerPair) 
     pair.run("node1", "systemctl start nut-driver@ups")
     until(lambda: mains.ends or refusals(pair, "node1"), 60, "node1's upsmon asks for a shutdown")
     until(lambda: mains.ends or clients(pair, "node1") == len(NODES), 60, "each upsmon has logged in again")
-    recovers(mains)
+    wait_for_recovery(mains)
     assert not mains.ends and pair.run("node1", "upsc ups ups.status").stdout.split() == ["OL", "BYPASS"]
     pair.run("node1", "test ! -e /etc/killpower")
 
@@ -249,14 +253,15 @@ def test_lost_contact_in_bypass_stops_no_guest(site: Site, pair: ContainerPair) 
 
 @pytest.mark.hours
 @pytest.mark.parametrize("pair", [container_root.SUITE, "bookworm"], indirect=True)
-def test_a_ups_without_runtime_or_charge(site: Site, pair: ContainerPair) -> None:
+def test_ups_that_reports_no_runtime_or_charge_shuts_the_nodes_down_on_low_battery(
+        site: MakeSite, pair: ContainerPair) -> None:
     mains = site(ups := Ups(NODES, measures=False), power_on="")
     ups.more = "RB"
     login = "sed -i 's/ 1 secondary [a-z]* / 1 secondary {} /' /etc/nut/upsmon.conf && systemctl restart nut-monitor"
     pair.run("node2", login.format("wrong"))
     pair.run("node2", "rm -f /run/kisscluster/lock/power.login")  # saves the minute until the next check
-    until(lambda: "node1's UPS reports a worn battery" in shown(pair, "node2"), 30, "the battery is a warning", 3)
-    until(lambda: "node2 would not be shut down by NUT" in shown(pair, "node1"), 120, "the password is a warning", 3)
+    until(lambda: "node1's UPS reports a worn battery" in status(pair, "node2"), 30, "the battery is a warning", 3)
+    until(lambda: "node2 would not be shut down by NUT" in status(pair, "node1"), 120, "the password is a warning", 3)
     pair.run("node2", login.format("secondary"))
     until(lambda: clients(pair, "node1") == len(NODES), 30, "node2's upsmon has logged in")
     ups.mains, ups.low = False, True

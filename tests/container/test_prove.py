@@ -1,4 +1,4 @@
-"""A backup boots in a box on a pair, and a takeover does not wait for it."""
+"""kc-prove boots a backup in isolation on a running pair, and does not delay a failover."""
 
 from __future__ import annotations
 
@@ -9,17 +9,17 @@ from pathlib import Path
 import pytest
 
 from tests.cli.test_prove import CONF, sector
-from tests.container.checks import since
+from tests.container.checks import wrote_since
 from tests.lab.container import ContainerPair
 
 pytestmark = pytest.mark.long(minutes=2)
 
 FOLDER = "/srv/mail_2026-12-21_020000"
-TAKEOVER = 12.0  # seconds, as of a pair that does nothing beside
+FAILOVER_TIME = 12.0  # seconds, as on an idle pair
 
 
-def put(pair: ContainerPair, node: str, tmp_path: Path, text: str) -> None:
-    """A backup whose guest says that on its console."""
+def write_backup(pair: ContainerPair, node: str, tmp_path: Path, text: str) -> None:
+    """Write a backup whose guest prints that text on its console."""
     (tmp_path / "disk.raw").write_bytes(sector(text))
     subprocess.run(["qemu-img", "convert", "-O", "qcow2", tmp_path / "disk.raw", tmp_path / "disk0.qcow2"], check=True)
     pair.run(node, f"mkdir -p {FOLDER}")
@@ -28,21 +28,21 @@ def put(pair: ContainerPair, node: str, tmp_path: Path, text: str) -> None:
     there.write_bytes((tmp_path / "disk0.qcow2").read_bytes())
 
 
-def test_a_backup_boots_in_a_box(cluster: ContainerPair, tmp_path: Path) -> None:
-    put(cluster, "node1", tmp_path, "mail login: ")
+def test_kc_prove_boots_a_backup_and_leaves_nothing_behind(cluster: ContainerPair, tmp_path: Path) -> None:
+    write_backup(cluster, "node1", tmp_path, "mail login: ")
     assert "booted=yes" in cluster.run("node1", f"kc-prove {FOLDER}", timeout=90).stdout
     left = cluster.run("node1", "systemctl is-active kc-prove.scope; ls /run/kisscluster/box /var/tmp", check=False)
     assert left.stdout.startswith("inactive\n") and "kc-prove." not in left.stdout
 
 
-def test_a_takeover_ends_it(cluster: ContainerPair, tmp_path: Path) -> None:
-    put(cluster, "node2", tmp_path, "It boots")
+def test_failover_ends_a_running_boot_test(cluster: ContainerPair, tmp_path: Path) -> None:
+    write_backup(cluster, "node2", tmp_path, "It boots")
     cluster.wait(lambda: cluster.read("node2", "/run/kisscluster/plan").strip() == "none", 30, "nothing starts there")
     cluster.run("node2", f"(kc-prove {FOLDER}; echo $? > /root/proven) > /root/said 2>&1 < /dev/null &")
     boots = "systemctl is-active kc-prove.scope"
     cluster.wait(lambda: cluster.run("node2", boots, check=False).returncode == 0, 30, "it boots")
     lost = time.monotonic()
     cluster.power_off("node1")
-    cluster.wait(since(cluster, "web1", lost, "node2"), TAKEOVER, "web1 runs on node2")
+    cluster.wait(wrote_since(cluster, "web1", lost, "node2"), FAILOVER_TIME, "web1 runs on node2")
     cluster.wait(lambda: "75" in cluster.run("node2", "cat /root/proven", check=False).stdout, 10, "it was ended")
-    print(f"taken over in {time.monotonic() - lost:.1f} s")
+    print(f"failover in {time.monotonic() - lost:.1f} s")

@@ -1,4 +1,4 @@
-"""A real Debian server with UEFI and a TPM boots from its backup in a box, and is found out once it does not."""
+"""kc-prove with backups of a real Debian server that has UEFI and a TPM: one that boots, and some that do not."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ import pytest
 
 from kisscluster.backup.verify.boot_verdict import CONSOLE
 from tests.container.conftest import make_healthy, third_guest
-from tests.container.preparation import acquaint
+from tests.container.preparation import set_up_ssh
 from tests.lab import cloud_guest, package, screenshot, setup
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES, VMS
 
 pytestmark = pytest.mark.hours
-BOOT, WITHOUT = 400, 150  # seconds under tcg, on a busy machine; it takes a minute
-ROUND = 900  # seconds for three that do not boot
+BOOT, SHORT_TIMEOUT = 400, 150  # seconds under tcg, on a busy machine; it takes a minute
+ROUND = 900  # seconds for the boot tests of three broken backups
 MAC = "52:54:00:12:34:77"
 STORE = "/srv/backup"
 FIRMWARE = "/usr/share/OVMF/OVMF_VARS_4M.fd"
@@ -39,7 +39,7 @@ firmware: uefi
 tpm: "yes"
 disks: [2G]
 """
-# every frame that anybody on this node's networks sends with the guest's address
+# Records each frame with the guest's MAC address on any network of the node
 SNIFF = f"""\
 import socket
 heard = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(3))
@@ -49,11 +49,11 @@ while True:
         open("/root/heard", "a").write("frame\\n")
 """
 
-# Nobody may log in, and its agent does not answer, before it has sent to all, and heard nothing
-NOBODY = "Silence on all lines"
+# The guest offers no login and no agent until it has tried all addresses of the LAN, and got no answer
+ISOLATED = "Silence on all lines"
 UNIT = "[Service]\nType=oneshot\nExecStart=/bin/sh /etc/send\n"
 AFTER = "[Unit]\nRequires=send.service\nAfter=send.service\n"
-SIGNS = ("serial-getty@ttyS0", "getty@tty1", "qemu-guest-agent")
+SIGNS_OF_A_BOOT = ("serial-getty@ttyS0", "getty@tty1", "qemu-guest-agent")
 SEND = f"""\
 until card=$(ls /sys/class/net | grep ^enp); do sleep 0.2; done
 ip link set $card up
@@ -65,9 +65,9 @@ do
     busybox arping -q -c 2 -I $card $to && exit 1
     busybox ping -q -c 1 -W 1 $to && exit 1
 done
-test $(sent) -gt $((before + 5)) && echo {NOBODY} > /etc/issue
+test $(sent) -gt $((before + 5)) && echo {ISOLATED} > /etc/issue
 """
-PROVE = f"#!/bin/sh\nexec /usr/bin/kc-prove --timeout {WITHOUT} \"$@\"\n"  # its 900 seconds are for people's guests
+PROVE = f"#!/bin/sh\nexec /usr/bin/kc-prove --timeout {SHORT_TIMEOUT} \"$@\"\n"  # the default is 900 s
 
 
 @pytest.fixture(scope="module")
@@ -77,7 +77,7 @@ def pair() -> Iterator[ContainerPair]:
         made = ContainerPair(package.deb())
         try:
             make_healthy(made)
-            acquaint(made)
+            set_up_ssh(made)
             made.write("node1", "/root/sniff.py", SNIFF)
             made.run("node1", "python3 /root/sniff.py > /dev/null 2>&1 < /dev/null &")
             yield made
@@ -85,8 +85,8 @@ def pair() -> Iterator[ContainerPair]:
             made.close()
 
 
-def put(pair: ContainerPair, node: str, vm: str, disk: Path) -> str:
-    """A backup of that guest in its store: its folder."""
+def write_backup(pair: ContainerPair, node: str, vm: str, disk: Path) -> str:
+    """Put a backup of that disk into the node's store, and return its folder."""
     folder = f"{STORE}/{vm}_2026-12-21_020000"
     pair.run(node, f"mkdir -p {folder}; cp {FIRMWARE} {folder}/firmware.fd; truncate -s 4M {folder}/tpm.state")
     pair.write(node, f"{folder}/{vm}.yml", DEFINITION)
@@ -95,8 +95,8 @@ def put(pair: ContainerPair, node: str, vm: str, disk: Path) -> str:
     return folder
 
 
-def changed(folder: Path, *commands: str) -> Path:
-    """The same disk after debugfs(8) has done that to its system."""
+def edited_disk(folder: Path, *commands: str) -> Path:
+    """A copy of the guest's disk, changed by these commands of debugfs(8)."""
     disk, system = folder / "disk.raw", folder / "system.raw"
     subprocess.run(["cp", "--sparse=always", cloud_guest.disk(), disk], check=True)
     start, size = struct.unpack("<2I", disk.read_bytes()[470:478])  # of the second partition
@@ -110,8 +110,8 @@ def changed(folder: Path, *commands: str) -> Path:
     return disk
 
 
-def written(folder: Path, path: str, text: str) -> list[str]:
-    """The commands that put such a file into it."""
+def write_commands(folder: Path, path: str, text: str) -> list[str]:
+    """The debugfs commands that create that file."""
     file = folder / path.replace("/", "_")
     file.write_text(text)
     return [f"write {file} {path}"]
@@ -121,31 +121,31 @@ def both(pair: ContainerPair, command: str) -> list[str]:
     return [pair.run(node, command).stdout for node in NODES]
 
 
-def read(pair: ContainerPair, node: str, name: str) -> bytes:
+def read_evidence(pair: ContainerPair, node: str, name: str) -> bytes:
     return (pair.nodes[node].root / "var/lib/kisscluster/screen" / name).read_bytes()
 
 
-def test_it_boots_and_reaches_nobody(pair: ContainerPair, tmp_path: Path) -> None:
+def test_debian_backup_boots_without_reaching_any_network(pair: ContainerPair, tmp_path: Path) -> None:
     units = "/etc/systemd/system"
-    commands = [*written(tmp_path, "/etc/send", SEND), *written(tmp_path, f"{units}/send.service", UNIT)]
-    for sign in SIGNS:
+    commands = [*write_commands(tmp_path, "/etc/send", SEND), *write_commands(tmp_path, f"{units}/send.service", UNIT)]
+    for sign in SIGNS_OF_A_BOOT:
         folder = f"{units}/{sign}.service.d"
-        commands += [f"mkdir {folder}", *written(tmp_path, f"{folder}/after.conf", AFTER)]
-    folder = put(pair, "node1", "shop", changed(tmp_path, *commands))
+        commands += [f"mkdir {folder}", *write_commands(tmp_path, f"{folder}/after.conf", AFTER)]
+    folder = write_backup(pair, "node1", "shop", edited_disk(tmp_path, *commands))
     done = pair.run("node1", f"kc-prove --timeout {BOOT} {folder}", timeout=BOOT + 60, check=False)
     print(done.stdout, done.stderr, pair.run("node1", "journalctl -t kc-prove -o cat").stdout)
     assert done.returncode == 0
-    print(read(pair, "node1", "shop.txt").decode())
+    print(read_evidence(pair, "node1", "shop.txt").decode())
     for node in NODES:
-        shown = screenshot.text(read(pair, node, "shop.png"))
+        shown = screenshot.text(read_evidence(pair, node, "shop.png"))
         print(shown)
-        assert NOBODY in shown and re.search(r"^\S+ login:$", shown, re.M)
+        assert ISOLATED in shown and re.search(r"^\S+ login:$", shown, re.M)
     assert pair.run("node1", "test -e /root/listens && test ! -e /root/heard").returncode == 0
 
 
 def without_its_loader(folder: Path) -> Path:
-    """Its firmware then looks for one on its networks."""
-    disk = changed(folder)
+    """The firmware then tries to boot from the network."""
+    disk = edited_disk(folder)
     with disk.open("r+b") as stream:
         stream.seek(cloud_guest.START)
         stream.write(bytes(1 << 20))
@@ -154,21 +154,22 @@ def without_its_loader(folder: Path) -> Path:
 
 def with_an_empty_init(folder: Path) -> Path:
     init = "/usr/lib/systemd/systemd"
-    return changed(folder, f"rm {init}", *written(folder, init, ""))
+    return edited_disk(folder, f"rm {init}", *write_commands(folder, init, ""))
 
 
 def with_a_disk_that_its_definition_lacks(folder: Path) -> Path:
-    return changed(folder, "rm /etc/fstab", *written(folder, "/etc/fstab", "/dev/sdb /srv ext4 defaults 0 2\n"))
+    fstab = write_commands(folder, "/etc/fstab", "/dev/sdb /srv ext4 defaults 0 2\n")
+    return edited_disk(folder, "rm /etc/fstab", *fstab)
 
 
-def test_what_boots_no_longer_is_told_after_a_round(pair: ContainerPair, tmp_path: Path) -> None:
-    """On both nodes, and by a mail with what each of them showed; the backups are as they were."""
+def test_backups_that_do_not_boot_are_reported_with_a_screenshot(pair: ContainerPair, tmp_path: Path) -> None:
+    """Both nodes report them, root gets the screenshots by mail, and the backups are unchanged."""
     now = int(time.time())
     at = time.strftime("%H:%M", time.localtime(now - 600))
     broken = {"web1": without_its_loader, "web2": with_an_empty_init, "web3": with_a_disk_that_its_definition_lacks}
-    for vm, spoil in broken.items():
+    for vm, damage in broken.items():
         (tmp_path / vm).mkdir()
-        put(pair, VMS[vm].home, vm, spoil(tmp_path / vm))
+        write_backup(pair, VMS[vm].home, vm, damage(tmp_path / vm))
         for node in NODES:
             for kind, when, text in (("backup", now, f"{STORE}/{vm}_2026-12-21_020000"), ("compare", now, "the same"),
                                      ("prove", now - 8 * 86400, f"in 60 s from {vm}_2026-12-14_020000: {CONSOLE}")):
@@ -178,18 +179,18 @@ def test_what_boots_no_longer_is_told_after_a_round(pair: ContainerPair, tmp_pat
         pair.write(node, "/usr/local/bin/kc-prove", PROVE, 0o755)
         pair.run(node, f"mkdir -p {STORE}")
         pair.write(node, setup.CONFIG, setup.kisscluster_conf(**setup.SETTINGS, backup=STORE, backup_at=at))
-    look = f"cd {STORE}; find . -type f -printf '%p %s %T@ ' -exec md5sum {{}} +"
-    before = both(pair, look)
+    checksums = f"cd {STORE}; find . -type f -printf '%p %s %T@ ' -exec md5sum {{}} +"
+    before = both(pair, checksums)
     with ThreadPoolExecutor() as pool:
         list(pool.map(lambda node: pair.run(node, "systemctl start kc-night.service", ROUND), NODES))
 
-    assert both(pair, look) == before
+    assert both(pair, checksums) == before
     for node in NODES:
         status = pair.run(node, "kc-status", check=False).stdout
         print(status)
         assert all(f"kc-prove {vm}\n" in status for vm in broken)
-        assert any(map(bool, (read(pair, node, f"{vm}.bad.png") for vm in broken)))
-    shown = screenshot.text(read(pair, "node1", "web2.bad.png"))
+        assert any(map(bool, (read_evidence(pair, node, f"{vm}.bad.png") for vm in broken)))
+    shown = screenshot.text(read_evidence(pair, "node1", "web2.bad.png"))
     assert "Kernel panic" in shown, shown
     for vm in broken:
         mailed = f"""grep -s 'filename="{vm}.bad.png"' /root/mail || true"""

@@ -1,4 +1,4 @@
-"""Every command of docs/replace.md is typed where the page says, and the pair is as it was."""
+"""Every procedure of docs/replace.md, typed where the page prescribes, leaves a healthy pair."""
 
 from __future__ import annotations
 
@@ -10,13 +10,23 @@ import pytest
 
 from tests.container.conftest import make_healthy, sample
 from tests.container.definitions import DEFAULTS
-from tests.container.notifications import HEARD, LONG_AGO, PAGER
-from tests.container.preparation import ELSEWHERE, acquaint
-from tests.container.repairs import LONG, SETTLES, SOON, behind, goes_on, green, new_machine, nothing_lost, screens
+from tests.container.notifications import BACKDATE_DUTY, HOOK, RECEIVED
+from tests.container.preparation import NOT_IN_CONTAINERS, set_up_ssh
+from tests.container.repairs import (
+    REPAIR_TIME,
+    REPORT_TIME,
+    SETTLE_TIME,
+    assert_no_further_loss,
+    has_no_problem,
+    missing_writes,
+    read_status,
+    replace_node2,
+    wait_for_mirrored_writes,
+)
 from tests.lab import container_root
 from tests.lab.container import DISK_MEBIBYTES, ContainerPair
-from tests.lab.control_machine import Site
-from tests.lab.manual_steps import BY_HAND, DESK, EACH, WITH_ANSIBLE, Step
+from tests.lab.control_machine import ControlMachine
+from tests.lab.manual_steps import BY_HAND, CONTROL_MACHINE, EACH_GUEST, WITH_ANSIBLE, Step
 from tests.lab.pair import NODES, PRODUCTION, STORAGE, VMS, slowness
 
 pytestmark = pytest.mark.long(minutes=1)
@@ -34,7 +44,7 @@ SETTINGS = {"The switch": {"kisscluster_ping": "192.0.2.2"}}  # what is changed 
 @pytest.fixture
 def pair(containers: ContainerPair) -> ContainerPair:
     make_healthy(containers)
-    acquaint(containers)
+    set_up_ssh(containers)
     for name, script in LVM.items():
         for node in NODES:
             containers.write(node, f"/usr/local/sbin/{name}", f"#!/bin/sh\n{script}\n", 0o755)
@@ -52,17 +62,18 @@ def new_switch(pair: ContainerPair) -> None:
     pair.net.run("ip", "address", "add", "192.0.2.2/24", "dev", "prod")
 
 
-# what is done with hands, before which block
-DONE: dict[tuple[str, int], Callable[[ContainerPair], None]] = {
-    ("A machine", 0): lambda pair: new_machine(pair, "/usr/local/sbin/lvcreate"),
+# Physical work, by the section and the number of the block that follows it
+MANUAL_WORK: dict[tuple[str, int], Callable[[ContainerPair], None]] = {
+    ("A machine", 0): lambda pair: replace_node2(pair, "/usr/local/sbin/lvcreate"),
     ("A disk", 1): new_disk, ("The switch", 0): new_switch}
-# what the files say that node2's networks are configured with, from its next boot on
-FILES = {"An address on the LAN": (PRODUCTION, "192.0.2.22"), "An address on the storage link": (STORAGE, "10.0.0.12")}
+# node2's addresses from its next boot on
+NEW_ADDRESSES = {"An address on the LAN": (PRODUCTION, "192.0.2.22"),
+                 "An address on the storage link": (STORAGE, "10.0.0.12")}
 
 
 def type_line(pair: ContainerPair, node: str, line: str) -> None:
-    """For each guest, where it names one; a reboot is over when the node is back."""
-    for vm in VMS if EACH in line else ("",):
+    """Type a line, once for each guest if it asks for that. After `reboot`, wait until the node is back."""
+    for vm in VMS if EACH_GUEST in line else ("",):
         boots = pair.boots(node)
         typed = line.replace("web1", vm or "web1").replace("enp3s0", "stor")
         pair.run(node, f"bash -c {shlex.quote(typed)}", timeout=60)
@@ -71,23 +82,24 @@ def type_line(pair: ContainerPair, node: str, line: str) -> None:
 
 
 @pytest.fixture(scope="module")
-def desk(containers: ContainerPair, tmp_path_factory: pytest.TempPathFactory) -> Site:
-    """Where Ansible runs, and what the playbooks have made of the pair already."""
-    return Site(containers, tmp_path_factory.mktemp("desk"), {"kisscluster_network": "leave", **ELSEWHERE})
+def control(containers: ContainerPair, tmp_path_factory: pytest.TempPathFactory) -> ControlMachine:
+    settings = {"kisscluster_network": "leave", **NOT_IN_CONTAINERS}
+    return ControlMachine(containers, tmp_path_factory.mktemp("control"), settings)
 
 
 @pytest.mark.hours
 @pytest.mark.parametrize("name", WITH_ANSIBLE)
-def test_with_ansible(pair: ContainerPair, desk: Site, name: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The same page, its other way; what it says to change in pair.yml is changed."""
+def test_replacement_with_ansible_leaves_a_healthy_pair(
+        pair: ContainerPair, control: ControlMachine, name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    """pair.yml is changed as the page prescribes."""
     for node in NODES:
-        desk.enter(node)
+        control.authorise_key(node)
     define(pair)
-    play(pair, name, WITH_ANSIBLE[name], monkeypatch, desk)
+    play(pair, name, WITH_ANSIBLE[name], monkeypatch, control)
 
 
 def define(pair: ContainerPair) -> None:
-    """The guests as kc-configure knows them."""
+    """Define the existing guests for kc-configure."""
     pair.write("node1", "/etc/kisscluster/definitions/defaults.yml", f"{DEFAULTS}disks: [{DISK_MEBIBYTES}M]\n")
     for vm, settings in VMS.items():
         pair.write("node1", f"/etc/kisscluster/definitions/vm/{vm}.yml", f"node: {settings.home}\n")
@@ -95,98 +107,99 @@ def define(pair: ContainerPair) -> None:
 
 
 @pytest.mark.parametrize("name", sample(BY_HAND, "A machine"))
-def test_by_hand(pair: ContainerPair, name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_replacement_by_hand_leaves_a_healthy_pair(
+        pair: ContainerPair, name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     play(pair, name, BY_HAND[name], monkeypatch)
 
 
 def play(pair: ContainerPair, name: str, recipe: list[Step], monkeypatch: pytest.MonkeyPatch,
-         desk: Site | None = None) -> None:
-    before, began = behind(pair), time.monotonic()
-    if name in FILES:
-        addresses, new = FILES[name]
+         control: ControlMachine | None = None) -> None:
+    before, began = missing_writes(pair), time.monotonic()
+    if name in NEW_ADDRESSES:
+        addresses, new = NEW_ADDRESSES[name]
         monkeypatch.setitem(addresses, "node2", new)
     for number, step in enumerate(recipe):
-        if by_hands := DONE.get((name, number)):
-            by_hands(pair)
+        if work := MANUAL_WORK.get((name, number)):
+            work(pair)
         for node in step.where:
             for line in step.lines:
                 print(f"{time.monotonic() - began:5.1f} {node}# {line}")
-                if node == DESK:
-                    assert desk
-                    desk.type(line, SETTINGS.get(name, {}))
+                if node == CONTROL_MACHINE:
+                    assert control
+                    control.type(line, SETTINGS.get(name, {}))
                 else:
                     type_line(pair, node, line)
-    pair.wait(lambda: green(pair), SOON, "all is well")
-    goes_on(pair)
-    nothing_lost(pair, before)
+    pair.wait(lambda: has_no_problem(pair), REPORT_TIME, "the pair is healthy")
+    wait_for_mirrored_writes(pair)
+    assert_no_further_loss(pair, before)
 
 
-# What a node sees now has lasted for ten minutes
-A_WHILE = "kc-notify; find /run/kisscluster/news -type f -exec touch -d '10 minutes ago' {} +; kc-notify"
+# Runs kc-notify as if the node's present problems had lasted for ten minutes
+NOTIFY_LATER = "kc-notify; find /run/kisscluster/news -type f -exec touch -d '10 minutes ago' {} +; kc-notify"
 
 
-def at_rest(pair: ContainerPair) -> None:
-    """What kc-status shows stays the same, and was tried."""
+def wait_for_stable_status(pair: ContainerPair) -> None:
+    """Wait until the rehearsals have ended, and kc-status no longer changes."""
     tried = "test -e /run/kisscluster/rehearsed && ! systemctl is-active kc-rehearse.service"
     on = list(filter(pair.is_on, NODES))
-    pair.wait(lambda: not any(pair.run(node, tried, check=False).returncode for node in on), LONG, "all is tried")
-    seen, since = screens(pair), time.monotonic()
-    while time.monotonic() < since + SETTLES * slowness():
-        if (now := screens(pair)) != seen:
+    pair.wait(lambda: not any(pair.run(node, tried, check=False).returncode for node in on), REPAIR_TIME, "rehearsed")
+    seen, since = read_status(pair), time.monotonic()
+    while time.monotonic() < since + SETTLE_TIME * slowness():
+        if (now := read_status(pair)) != seen:
             seen, since = now, time.monotonic()
         time.sleep(0.5)
 
 
 def shut_down(pair: ContainerPair, name: str) -> None:
-    """As a person does who wants to open the machine: it does not boot again."""
+    """Power the node off for good. A container would otherwise boot again."""
     node = pair.nodes[name]
     node.firmware = 3600.0
     pair.run(name, "systemctl poweroff", check=False)
-    pair.wait(lambda: not node.process, LONG, "it is off")
+    pair.wait(lambda: not node.process, REPAIR_TIME, "it is off")
     pair.power_off(name)
     node.firmware = 0.0
 
 
 @pytest.mark.hours
-def test_a_new_disk_is_two_messages(pair: ContainerPair, desk: Site) -> None:
-    """That it has failed, and that all is well again; each step takes a person ten minutes."""
-    heard: list[str] = []
+def test_disk_replacement_sends_only_two_notifications(pair: ContainerPair, control: ControlMachine) -> None:
+    """One reports the failure, and one the recovery. Each step takes the administrator ten minutes."""
+    notifications: list[str] = []
 
-    def a_while_later(what: str) -> None:
-        at_rest(pair)
+    def ten_minutes_later(what: str) -> None:
+        wait_for_stable_status(pair)
         for node in filter(pair.is_on, NODES):
-            pair.run(node, A_WHILE, check=False, timeout=60)
-            heard.extend(pair.run(node, f"cat {HEARD}; : > {HEARD}").stdout.splitlines())
-            print(f"-- {what}: {node}", *heard, pair.run(node, "kc-status", check=False).stdout, sep="\n")
+            pair.run(node, NOTIFY_LATER, check=False, timeout=60)
+            notifications.extend(pair.run(node, f"cat {RECEIVED}; : > {RECEIVED}").stdout.splitlines())
+            print(f"-- {what}: {node}", *notifications, pair.run(node, "kc-status", check=False).stdout, sep="\n")
 
     for node in NODES:
-        desk.enter(node)
+        control.authorise_key(node)
     define(pair)
     for node in NODES:
-        pair.write(node, "/etc/kisscluster/notify.d/pager", PAGER, 0o755)
-        pair.run(node, f"touch {HEARD}; systemctl start kc-notify.service; {LONG_AGO}")
-    a_while_later("healthy")
-    assert heard == []
+        pair.write(node, "/etc/kisscluster/notify.d/pager", HOOK, 0o755)
+        pair.run(node, f"touch {RECEIVED}; systemctl start kc-notify.service; {BACKDATE_DUTY}")
+    ten_minutes_later("healthy")
+    assert notifications == []
     for vm in VMS:
         pair.fail_disk("node2", vm, True)
-    pair.wait(lambda: not green(pair), SOON, "it is told")
-    a_while_later("failed")
-    assert heard == ["wrong lab: critical: web1, web2: its disk on node2 has failed; all guests run"]
+    pair.wait(lambda: not has_no_problem(pair), REPORT_TIME, "kc-status reports it")
+    ten_minutes_later("failed")
+    assert notifications == ["wrong lab: critical: web1, web2: its disk on node2 has failed; all guests run"]
     standby, install, configure, back = WITH_ANSIBLE["A disk"]
     for line in standby.lines:
         type_line(pair, "node2", line)
-    a_while_later("standby")
+    ten_minutes_later("standby")
     shut_down(pair, "node2")
-    a_while_later("off")
+    ten_minutes_later("off")
     new_disk(pair)
-    a_while_later("a new disk")
+    ten_minutes_later("a new disk")
     for line in install.lines:
-        desk.type(line, {})
-    a_while_later("installed")
+        control.type(line, {})
+    ten_minutes_later("installed")
     for node, step in (("node1", configure), ("node2", back)):
         for line in step.lines:
             type_line(pair, node, line)
-    pair.wait(lambda: green(pair), SOON, "all is well")
-    a_while_later("well")
-    a_while_later("later")
-    assert len(heard) == 2 and heard[1].startswith("well lab: web1, web2 recovered "), heard
+    pair.wait(lambda: has_no_problem(pair), REPORT_TIME, "the pair is healthy")
+    ten_minutes_later("well")
+    ten_minutes_later("later")
+    assert len(notifications) == 2 and notifications[1].startswith("well lab: web1, web2 recovered "), notifications

@@ -16,7 +16,7 @@ from tests.lab import container_root, package, setup
 from tests.lab.build import CHECKOUT
 from tests.lab.container import ContainerPair
 from tests.lab.container_node import Node
-from tests.lab.control_machine import Site
+from tests.lab.control_machine import ControlMachine
 from tests.lab.pair import NODES, PRODUCTION, STORAGE, wait
 
 pytestmark = pytest.mark.hours  # CI has cli/test_restic
@@ -94,7 +94,7 @@ class Place:
                 done = machine.run(f"set -e; cd; export {ANSWERS}\n{lines}", timeout=600, stdin=PASSWORD)
                 assert "[backup]" not in done.stdout
 
-    def let_in(self) -> None:
+    def copy_public_keys(self) -> None:
         for node, key in self.keys.items():
             (self.server.root / f"root/{node}.pub").write_text(key)
 
@@ -126,7 +126,7 @@ def place() -> Iterator[Place]:
             yield place
 
 
-def test_a_nas_and_a_second_site(place: Place) -> None:
+def test_backups_reach_a_nas_and_a_second_site_and_are_restored_from_there(place: Place) -> None:
     pair, server = place.pair, place.server
     place.new_server()
     server.run("useradd -m restic && echo restic:laboratory | chpasswd && mkdir -p /etc/cron.d")
@@ -152,10 +152,10 @@ def test_a_nas_and_a_second_site(place: Place) -> None:
     assert (server.root / "root/back.raw").read_bytes()[4096 : 4 << 20] == disk_of("mail")[4096:]
 
 
-def test_a_server_that_only_adds_outlasts_root_and_the_loss_of_both_nodes(place: Place) -> None:
+def test_append_only_server_keeps_backups_from_root_and_restores_two_new_nodes(place: Place) -> None:
     pair, server, heading = place.pair, place.server, "A server that only adds"
     place.new_server()
-    place.let_in()
+    place.copy_public_keys()
     place.type(heading, 0, 5)
     pair.run("node2", "kc-backup shop", 300)
     before, names = place.files(), place.listed("node1")
@@ -175,7 +175,7 @@ def test_a_server_that_only_adds_outlasts_root_and_the_loss_of_both_nodes(place:
 
     old_keys = place.keys
     place.new_pair()
-    place.let_in()
+    place.copy_public_keys()
     place.type("After the loss of both nodes", 0, 2)
     allowed = server.run("cat /home/restic/.ssh/authorized_keys").stdout
     assert not any(key.split()[1] in allowed for key in old_keys.values())
@@ -197,14 +197,14 @@ def test_a_server_that_only_adds_outlasts_root_and_the_loss_of_both_nodes(place:
     assert set(place.listed("node1")) == set(GUESTS)
 
 
-def test_the_playbook_demands_a_password_and_never_replaces_it(tmp_path: Path) -> None:
+def test_playbook_requires_a_backup_password_and_never_replaces_it(tmp_path: Path) -> None:
     settings = {f"kisscluster_manage_{part}": False for part in ("kernel", "lvm", "time")}
     with closing(ContainerPair(None, RESTIC)) as pair:
-        site = Site(pair, tmp_path, {**settings, "kisscluster_backup": "restic:sftp:restic@nas:pair"})
-        assert "Keep a copy outside the two nodes" in site.play(expect=2)
+        control = ControlMachine(pair, tmp_path, {**settings, "kisscluster_backup": "restic:sftp:restic@nas:pair"})
+        assert "Keep a copy outside the two nodes" in control.play(expect=2)
         variables = {"kisscluster_backup_password": PASSWORD.strip(), "kisscluster_backup_keep": ["8 weeks"]}
-        assert PASSWORD.strip() not in site.play("--diff", variables=variables)
-        assert "expected one password" in site.play(variables={"kisscluster_backup_password": "other"}, expect=2)
+        assert PASSWORD.strip() not in control.play("--diff", variables=variables)
+        assert "expected one password" in control.play(variables={"kisscluster_backup_password": "other"}, expect=2)
         for node in NODES:
             file = "/etc/kisscluster/backup.password"
             assert pair.run(node, f"stat -c %a {file}; cat {file}").stdout == f"600\n{PASSWORD}"

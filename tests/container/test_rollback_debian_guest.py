@@ -1,4 +1,4 @@
-"""An update ruins a Debian server: it panics at each boot, and goes back to its snapshot."""
+"""An update makes a Debian guest panic at each boot, and a rollback repairs it."""
 
 from __future__ import annotations
 
@@ -11,13 +11,14 @@ from kisscluster.hypervisor.agent import Agent
 from tests.container.debian_server import start_shop
 from tests.lab.console import Serial
 from tests.lab.container import ContainerPair
-from tests.lab.rollback import copies, snapshot
+from tests.lab.rollback import disk_checksums, snapshot
 
 pytestmark = pytest.mark.hours
 UPDATE = "rm -r /usr/share /usr/lib/python* /usr/lib/systemd/systemd; sync; systemctl reboot --force --force"
 
 
-def test_an_update_that_ruins_it(pair: ContainerPair, serial: Serial, tmp_path: Path) -> None:
+def test_rollback_repairs_a_debian_guest_that_an_update_has_ruined(
+        pair: ContainerPair, serial: Serial, tmp_path: Path) -> None:
     start_shop(pair, serial, tmp_path)
 
     before = snapshot(pair, "shop")
@@ -32,9 +33,9 @@ def test_an_update_that_ruins_it(pair: ContainerPair, serial: Serial, tmp_path: 
     begun = time.monotonic()
     done = pair.run("node1", "kc-rollback --yes shop", 120)
     print(f"{done.stdout.strip()}, in {time.monotonic() - begun:.1f} s")
-    assert copies(pair, "shop") == [before, before]
+    assert disk_checksums(pair, "shop") == [before, before]
     since = len(serial.lines)
     pair.run("node1", "kc-vm-start shop", 60)
     found = serial.wait(r"^finds ok (\d+)$", "node1", since)
-    assert last <= int(found[1]) <= last + 1  # the last one may not have been told
+    assert last <= int(found[1]) <= last + 1  # the last one may not have been printed
     serial.wait(f"^has {last + 3}$", "node1", since)

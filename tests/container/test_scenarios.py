@@ -22,7 +22,7 @@ Outcome = tuple[BaseException | None, str]
 
 
 class Pairs:
-    """One pair a thread, and what became of each scenario."""
+    """One pair for each thread, and each scenario's outcome."""
 
     def __init__(self, scenarios: list[language.Scenario]) -> None:
         isolate.enter()
@@ -58,7 +58,7 @@ class Pairs:
         return pair
 
     def close(self) -> None:
-        """Let nothing begin any more, and leave nothing behind."""
+        """Cancel the remaining scenarios, and remove the pairs."""
         self.pool.shutdown(cancel_futures=True)
         for pair in self.all:
             pair.close()
@@ -66,16 +66,16 @@ class Pairs:
 
 @pytest.fixture(scope="module")
 def pairs(request: pytest.FixtureRequest) -> Iterator[Pairs]:
-    """Begins with all scenarios that are to be tested."""
+    """Starts all selected scenarios."""
     items = [item for item in request.session.items if isinstance(item, pytest.Function)]
-    chosen = [item.callspec.params["scenario"] for item in items if item.function is test_scenario]
+    chosen = [item.callspec.params["scenario"] for item in items if item.function is test_scenario_passes_on_containers]
     pairs = Pairs(cast(list[language.Scenario], chosen))
     yield pairs
     pairs.close()
 
 
 @pytest.mark.parametrize("scenario", real.marked("container"))
-def test_scenario(pairs: Pairs, scenario: language.Scenario) -> None:
+def test_scenario_passes_on_containers(pairs: Pairs, scenario: language.Scenario) -> None:
     error, story = pairs.outcomes[scenario.name].result()
     print(story)
     if error:

@@ -27,7 +27,7 @@ vnc = socket
 firmware = secureboot
 extra = "-device usb-host,vendorid=0x1234,productid=0x5678"
 """
-LATE = 45
+TIMEOUT = 45
 
 
 @pytest.fixture(scope="module")
@@ -62,7 +62,7 @@ def add_guest(pair: ContainerPair) -> None:
 
 def wait_for_guest(pair: ContainerPair, node: str) -> None:
     status = "kc-monitor win11 qmp query-status"
-    pair.wait(lambda: '"status": "running"' in pair.run(node, status, check=False).stdout, LATE, f"win11 on {node}")
+    pair.wait(lambda: '"status": "running"' in pair.run(node, status, check=False).stdout, TIMEOUT, f"win11 on {node}")
 
 
 def keys(pair: ContainerPair, node: str) -> str:
@@ -77,11 +77,11 @@ def recipe(heading: str) -> str:
 
 def type_recipe(pair: ContainerPair, heading: str) -> str:
     pair.write("node1", "/root/typed", recipe(heading))
-    return pair.run("node1", "bash -e /root/typed", timeout=LATE).stderr
+    return pair.run("node1", "bash -e /root/typed", timeout=TIMEOUT).stderr
 
 
 @pytest.mark.long(minutes=1)
-def test_new_variables_hold_the_keys_of_2023(pair: ContainerPair) -> None:
+def test_new_uefi_variables_hold_the_secure_boot_keys_of_2023(pair: ContainerPair) -> None:
     for node in NODES:
         found = keys(pair, node)
         assert all(f"subject CN={name}" in found for name in (*KEYS, *KEPT)), found
@@ -90,28 +90,28 @@ def test_new_variables_hold_the_keys_of_2023(pair: ContainerPair) -> None:
 
 
 @pytest.mark.long(minutes=1)
-def test_a_missing_dongle_is_shown_for_each_node(pair: ContainerPair) -> None:
+def test_missing_usb_device_is_reported_for_each_node(pair: ContainerPair) -> None:
     def is_shown() -> bool:
         status = pair.run("node1", "kc-status", check=False).stdout
         return all(f"on {node} it would lack its USB device: no USB device with" in status for node in NODES)
 
     for node in NODES:
-        pair.run(node, "kc-rehearse win11", timeout=LATE)
-    pair.wait(is_shown, LATE, "the warning for both nodes")
+        pair.run(node, "kc-rehearse win11", timeout=TIMEOUT)
+    pair.wait(is_shown, TIMEOUT, "the warning for both nodes")
 
 
 @pytest.mark.hours
-def test_old_variables_get_the_keys_by_the_manual_and_keep_them_on_the_peer(pair: ContainerPair) -> None:
+def test_manual_adds_the_keys_of_2023_to_old_variables_and_the_peer_has_them(pair: ContainerPair) -> None:
     for node in NODES:
         pair.run(node, f"mv {CERTIFICATES} {CERTIFICATES}.away")
     assert "warning: win11: Secure Boot lacks" in type_recipe(pair, "UEFI does not start")
-    pair.wait(lambda: "[keys]" in pair.run("node2", "kc-status", check=False).stdout, LATE, "the peer's warning")
+    pair.wait(lambda: "[keys]" in pair.run("node2", "kc-status", check=False).stdout, TIMEOUT, "the peer's warning")
     pair.run("node1", f"mv {CERTIFICATES}.away {CERTIFICATES}")
     assert KEYS[0] not in keys(pair, "node1")
 
     assert "warning" not in type_recipe(pair, "Secure Boot keys of 2023")
-    pair.wait(lambda: not pair.run("node1", "kc-status -q", check=False).returncode, LATE, "the pair is healthy")
-    pair.run("node1", "kc-migrate win11", timeout=LATE)
+    pair.wait(lambda: not pair.run("node1", "kc-status -q", check=False).returncode, TIMEOUT, "the pair is healthy")
+    pair.run("node1", "kc-migrate win11", timeout=TIMEOUT)
     wait_for_guest(pair, "node2")
     assert all(name in keys(pair, "node2") for name in (*KEYS, *KEPT))
     assert "[keys]" not in pair.run("node2", "kc-status", check=False).stdout

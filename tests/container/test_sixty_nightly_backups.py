@@ -8,12 +8,12 @@ from pathlib import Path
 import pytest
 
 from tests.container.conftest import make_healthy
-from tests.container.nights import NIGHT, Calendar, move_clocks, stored
-from tests.container.notifications import heard
-from tests.container.preparation import ELSEWHERE, STORE, acquaint, unpack
+from tests.container.nights import RUN_NIGHT, Calendar, install_shifted_clock, stored_backups
+from tests.container.notifications import received
+from tests.container.preparation import NOT_IN_CONTAINERS, STORE, copy_package, set_up_ssh
 from tests.lab import package
 from tests.lab.container import ContainerPair
-from tests.lab.control_machine import Site
+from tests.lab.control_machine import ControlMachine
 from tests.lab.pair import NODES
 from tests.lab.setup import CONFIG
 
@@ -34,11 +34,11 @@ def pair() -> Iterator[ContainerPair]:
     pair = ContainerPair(package.released(RELEASE))
     try:
         make_healthy(pair)
-        acquaint(pair)
+        set_up_ssh(pair)
         pair.run("node1", f"mkdir -p {STORE}")
         for node in NODES:
             pair.run(node, f"sed -i '1i backup = root@node1:{STORE}' {CONFIG}")
-        move_clocks(pair)
+        install_shifted_clock(pair)
         yield pair
     finally:
         pair.close()
@@ -61,7 +61,7 @@ def edit(pair: ContainerPair, script: str) -> None:
 
 def upgrade(pair: ContainerPair) -> None:
     for node in NODES:
-        unpack(pair, node, path="/root/new.deb")
+        copy_package(pair, node, path="/root/new.deb")
         pair.run(node, "dpkg -i /root/new.deb </dev/null", SOON)
     settle(pair)
 
@@ -72,7 +72,7 @@ def replace_disk(pair: ContainerPair, top: Path) -> None:
     pair.wait(lambda: "Diskless" in pair.run("node2", "cat $KC_PROC_DRBD").stdout, SOON, "the disk has failed")
     pair.fail_disk("node2", "web1", False, empty=True)
     settle(pair)
-    Site(pair, top, {"kisscluster_network": "leave", **ELSEWHERE}).play()
+    ControlMachine(pair, top, {"kisscluster_network": "leave", **NOT_IN_CONTAINERS}).play()
     assert all(pair.read(node, CONFIG).startswith("# Written by Ansible") for node in NODES)
     settle(pair)
 
@@ -95,25 +95,25 @@ def afternoon(pair: ContainerPair, calendar: Calendar, day: int, top: Path) -> N
             calendar.at(day, 16 + number / 4, "kc-backup web1", ["node1"])
 
 
-def test_sixty_nights(pair: ContainerPair, tmp_path: Path) -> None:
+def test_sixty_nights_keep_the_newest_backups_and_report_each_gap(pair: ContainerPair, tmp_path: Path) -> None:
     """The last backup of each of the newest 14 days is there, and each gap was reported within two days."""
     calendar = Calendar(pair)
     alarms: dict[str, list[int]] = {vm: [] for vm in GUESTS}  # the days on which one came
-    calendar.at(0, 20, NIGHT)
+    calendar.at(0, 20, RUN_NIGHT)
     for day in range(1, NIGHTS + 1):
         if day not in NO_TIMER:
-            calendar.at(day, 2.1, NIGHT)
-        made = [vm for vm in GUESTS if day not in NO_STORE and (vm, calendar.name(day)) in stored(pair, STORE)]
+            calendar.at(day, 2.1, RUN_NIGHT)
+        made = [vm for vm in GUESTS if day not in NO_STORE and (vm, calendar.name(day)) in stored_backups(pair, STORE)]
         assert made == ([] if day in (*NO_STORE, *NO_LINE, *NO_TIMER) else list(GUESTS)), day
         calendar.notify(day, 15 + day / 100)  # a little later each day: a week is then really over
-        print(day, heard(pair), flush=True)
+        print(day, received(pair), flush=True)
         for vm, days in alarms.items():
-            lines = [line for line in heard(pair) if line.startswith("wrong ") and "backup" in line and vm in line]
+            lines = [line for line in received(pair) if line.startswith("wrong ") and "backup" in line and vm in line]
             days += [day] * (len(lines) - len(days))
         afternoon(pair, calendar, day, tmp_path)
 
     expected = [NO_STORE.start + 1, NO_LINE.start, NO_LINE.start + 7, NO_TIMER.start + 1]
-    assert alarms == dict.fromkeys(GUESTS, expected), heard(pair)
+    assert alarms == dict.fromkeys(GUESTS, expected), received(pair)
     newest = range(NIGHTS - KEPT + 1, NIGHTS + 1)
-    assert stored(pair, STORE) == [(vm, calendar.name(day)) for vm in GUESTS for day in newest]
+    assert stored_backups(pair, STORE) == [(vm, calendar.name(day)) for vm in GUESTS for day in newest]
     pair.run("node1", f"ls {STORE}/web1_{calendar.name(BUSY_DAY)}_204*")  # the last one by hand began at 20:45

@@ -1,4 +1,4 @@
-"""A state before an update, on the pair: the guest is killed, stopped, goes back, and moves."""
+"""kc-snapshot and kc-rollback on the container pair."""
 
 from __future__ import annotations
 
@@ -8,23 +8,23 @@ import pytest
 
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES
-from tests.lab.rollback import counts, there_and_back, void_by_a_move
+from tests.lab.rollback import check_migration_voids_snapshot, check_rollback, wait_for_writes
 
 
-def test_there_and_back(cluster: ContainerPair) -> None:
-    assert there_and_back(cluster) < 20
-    void_by_a_move(cluster)
+def test_rollback_restores_the_disks_and_a_migration_voids_the_snapshot(cluster: ContainerPair) -> None:
+    assert check_rollback(cluster) < 20
+    check_migration_voids_snapshot(cluster)
 
 
 def generation(pair: ContainerPair, node: str) -> str:
-    """As the QEMU that runs there reports it."""
-    counts(pair, node)
+    """The guest's generation ID, as its QEMU on that node reports it."""
+    wait_for_writes(pair, node)
     return str(json.loads(pair.run(node, "kc-monitor web1 qmp query-vm-generation-id", 60).stdout)["guid"])
 
 
 @pytest.mark.long(minutes=1)
-def test_away_from_home_with_a_generation_id(cluster: ContainerPair) -> None:
-    """The guest restarts beside its snapshot. Its ID changes with the rollback, and with nothing else."""
+def test_generation_id_changes_only_with_a_rollback(cluster: ContainerPair) -> None:
+    """Away from home, the guest restarts on the node that has its snapshot."""
     pair = cluster
     for node in NODES:
         pair.run(node, "sed -i '/^hardware/d; $a hardware = 6' /etc/kisscluster/vm/web1.conf")
@@ -43,7 +43,7 @@ def test_away_from_home_with_a_generation_id(cluster: ContainerPair) -> None:
     pair.run("node1", "kc-snapshot web1", 120)
     pair.run("node1", "setsid flock /run/kisscluster/lock/web1 sleep 600 > /dev/null 2>&1 &")
     pair.run("node1", "setsid kc-rollback --yes web1 > /dev/null 2>&1 &")
-    heard = "grep 'not begun' /var/lib/kisscluster/words/unfinished/web1"
-    pair.wait(lambda: not pair.run("node2", heard, check=False).returncode, 60, "node2 has the mark")
+    has_flag = "grep 'not begun' /var/lib/kisscluster/words/unfinished/web1"
+    pair.wait(lambda: not pair.run("node2", has_flag, check=False).returncode, 60, "node2 has the flag")
     pair.power_off("node1")
     assert generation(pair, "node2") == second

@@ -1,4 +1,4 @@
-"""Green means ready: one ordinary mistake after the other; both nodes tell it before it matters, and its end."""
+"""kc-status reports ordinary mistakes on both nodes before a failover suffers from them."""
 
 from __future__ import annotations
 
@@ -18,23 +18,24 @@ from tests.lab.pair import NODES
 
 pytestmark = pytest.mark.long(minutes=3)
 
-SOON = 30  # seconds in which both nodes must have told it, or its end
-# The guest that runs has its display already, and the mount ends with the power; of the others nothing tries a start
-PASSING = {"display", "state-read-only", "stopped-but-for-the-heartbeat", "no-failover", "no-start"}
+SOON = 30  # seconds until both nodes report a mistake, or its repair
+# Left out of the power loss test: a running guest has its display already, a power loss ends the mount, and after
+# the other mistakes nothing tries a start
+NOT_FOR_POWER_LOSS = {"display", "state-read-only", "stopped-but-for-the-heartbeat", "no-failover", "no-start"}
 STATE = "/var/lib/kisscluster"
 
 
 class Mistake(NamedTuple):
-    """Typed on a node, or on both; what kc-status must say on both; and how it is mended there."""
+    """A command for one node or both, the text that kc-status must report, and the command that undoes it."""
 
     node: str
     typed: str
-    told: str
-    mended: str
+    reported: str
+    undo: str
 
 
 def edit(vm: str, line: str) -> tuple[str, str]:
-    """A line that a person adds to a definition, and takes out again."""
+    """Commands that add a line to a guest's configuration, and that remove it again."""
     file = f"/etc/kisscluster/vm/{vm}.conf"
     return f"cp {file} /root/{vm}.conf; echo {line!r} >> {file}", f"cp /root/{vm}.conf {file}"
 
@@ -82,29 +83,29 @@ def mistakes() -> dict[str, Mistake]:
     }
 
 
-def told(pair: ContainerPair, node: str) -> str:
-    """What kc-status has to say there."""
+def problems(pair: ContainerPair, node: str) -> str:
+    """The problems that kc-status reports on that node."""
     status = json.loads(pair.run(node, "kc-status --json", check=False).stdout)
     return "\n".join(f"{item['about']}: {item['text']}" for item in status["problems"])
 
 
-def content(pair: ContainerPair) -> bool:
+def has_no_problem(pair: ContainerPair) -> bool:
     return not any(pair.run(node, "kc-status -q", check=False).returncode for node in NODES)
 
 
 @pytest.mark.parametrize("name", sample(mistakes(), "another-port", "image-on-one-node", "paused"))
-def test_both_nodes_tell_it_and_its_end(cluster: ContainerPair, name: str) -> None:
+def test_both_nodes_report_a_mistake_until_it_is_undone(cluster: ContainerPair, name: str) -> None:
     mistake = mistakes()[name]
     where = NODES if mistake.node == "both" else (mistake.node,)
     for node in where:
         cluster.run(node, mistake.typed)
     try:
         for node in NODES:
-            cluster.wait(lambda node=node: mistake.told in told(cluster, node), SOON, f"{node} tells it")  # type: ignore[misc]
+            cluster.wait(lambda node=node: mistake.reported in problems(cluster, node), SOON, f"{node} reports it")  # type: ignore[misc]
     finally:
         for node in where:
-            cluster.run(node, mistake.mended)
-    cluster.wait(lambda: content(cluster), SOON, "both are content again")
+            cluster.run(node, mistake.undo)
+    cluster.wait(lambda: has_no_problem(cluster), SOON, "both are healthy again")
 
 
 def runs_on(pair: ContainerPair, vm: str) -> str:
@@ -113,45 +114,45 @@ def runs_on(pair: ContainerPair, vm: str) -> str:
 
 
 def rehearse(pair: ContainerPair) -> None:
-    """Have each node do now what its next quiet ticks would do: keep the files as they are, and try all guests."""
+    """Do now what the next ticks would do: save a copy of the configuration, and rehearse all guests."""
     for node in NODES:
         pair.run(node, "for tick in 1 2 3; do kc-quorum -q; done; kc-rehearse -q; test -e /run/kisscluster/kept")
 
 
-def listed(pair: ContainerPair, node: str) -> str:
+def status_text(pair: ContainerPair, node: str) -> str:
     return pair.run(node, "kc-status", check=False).stdout
 
 
-def moves(pair: ContainerPair, node: str, vm: str) -> bool:
+def migrates(pair: ContainerPair, node: str, vm: str) -> bool:
     return pair.run(node, f"kc-migrate {vm}", check=False).returncode == 0
 
 
-def test_a_guest_moves_with_what_it_runs_with(cluster: ContainerPair) -> None:
-    """An edit waits for the next start, and kc-status says so."""
-    for node in NODES:  # a moment after the first start both have a copy of what it runs with
+def test_migration_keeps_the_running_definition_after_an_edit(cluster: ContainerPair) -> None:
+    """The edit applies at the next start, and kc-status reports that."""
+    for node in NODES:  # shortly after the first start, each saves a copy of the configuration
         cluster.wait(lambda node=node: cluster.run(node, "test -e /run/kisscluster/kept", check=False).returncode == 0,  # type: ignore[misc]
                      SOON, f"{node} has kept it")
-    typed, mended = edit("web1", "cpus = 2")
+    typed, undo = edit("web1", "cpus = 2")
     for node in NODES:
         cluster.run(node, typed.replace("echo", "sed -i /^cpus/d /etc/kisscluster/vm/web1.conf; echo"))
     try:
         for node in NODES:
-            cluster.wait(lambda node=node: "older definition" in listed(cluster, node), SOON, f"{node} tells it")  # type: ignore[misc]
-        cluster.wait(lambda: content(cluster), SOON, "that is nothing wrong")
+            cluster.wait(lambda node=node: "older definition" in status_text(cluster, node), SOON, f"{node} reports it")  # type: ignore[misc]
+        cluster.wait(lambda: has_no_problem(cluster), SOON, "that is no problem")
         here = runs_on(cluster, "web1")
         for node in (here, *(one for one in NODES if one != here)):
             # at once, or when the other node has ended its part of the last move
-            cluster.wait(lambda node=node: moves(cluster, node, "web1"), SOON, f"it leaves {node}")  # type: ignore[misc]
+            cluster.wait(lambda node=node: migrates(cluster, node, "web1"), SOON, f"it leaves {node}")  # type: ignore[misc]
         asked = cluster.run(here, "kc-monitor web1 qmp query-cpus-fast").stdout
         assert asked.count("cpu-index") == 1, asked
     finally:
         for node in NODES:
-            cluster.run(node, mended)
-    cluster.wait(lambda: content(cluster), SOON, "both are content again")
+            cluster.run(node, undo)
+    cluster.wait(lambda: has_no_problem(cluster), SOON, "both are healthy again")
 
 
-def test_an_interface_goes_back_into_its_bridge(cluster: ContainerPair) -> None:
-    """`systemctl restart networking` makes the bridge anew."""
+def test_guest_interface_is_put_back_into_its_bridge(cluster: ContainerPair) -> None:
+    """`systemctl restart networking` creates the bridge anew, without its ports."""
     master = "readlink /sys/class/net/web1.0/master"
     here = runs_on(cluster, "web1")
     cluster.run(here, "ip link set web1.0 nomaster")
@@ -159,20 +160,20 @@ def test_an_interface_goes_back_into_its_bridge(cluster: ContainerPair) -> None:
     cluster.wait(lambda: cluster.run(here, master, check=False).stdout.strip().endswith("/br0"), SOON, "it is back")
 
 
-def test_what_failed_for_a_reason_that_is_gone_starts_again(cluster: ContainerPair) -> None:
+def test_failed_guest_starts_again_once_the_cause_is_gone(cluster: ContainerPair) -> None:
     here = runs_on(cluster, "web1")
     cluster.run(here, "ip link set br0 name br7")
     try:
-        cluster.wait(lambda: "there is no bridge br0" in told(cluster, here), SOON, "it is told")
+        cluster.wait(lambda: "there is no bridge br0" in problems(cluster, here), SOON, "it is reported")
         cluster.run(here, "systemctl kill --signal=KILL kc-vm@web1")
-        cluster.wait(lambda: "failed again and again" in told(cluster, here), SOON, "it stays down")
+        cluster.wait(lambda: "failed again and again" in problems(cluster, here), SOON, "it stays down")
     finally:
         cluster.run(here, "ip link set br7 name br0")
-    cluster.wait(lambda: content(cluster), SOON, "it runs again")
+    cluster.wait(lambda: has_no_problem(cluster), SOON, "it runs again")
 
 
-def test_a_start_in_vain_is_no_success(cluster: ContainerPair) -> None:
-    typed, mended = edit("web1", "extra = -device nosuch")
+def test_kc_vm_start_fails_with_the_reason_if_qemu_cannot_start(cluster: ContainerPair) -> None:
+    typed, undo = edit("web1", "extra = -device nosuch")
     for node in NODES:
         cluster.run(node, typed)
     try:
@@ -182,16 +183,16 @@ def test_a_start_in_vain_is_no_success(cluster: ContainerPair) -> None:
         assert done.returncode == 69 and "'nosuch' is not a valid device model name" in done.stdout, done
     finally:
         for node in NODES:
-            cluster.run(node, mended)
+            cluster.run(node, undo)
     cluster.run(home, "kc-vm-start web1")
-    cluster.wait(lambda: content(cluster), SOON, "both are content again")
+    cluster.wait(lambda: has_no_problem(cluster), SOON, "both are healthy again")
 
 
 @pytest.mark.parametrize("seed", range(int(os.environ.get("SEEDS", "2"))))
-def test_the_light_tells_what_the_next_power_loss_does(cluster: ContainerPair, seed: int) -> None:
-    """No green one before a takeover that fails, and no red one before a good one."""
+def test_kc_status_predicts_whether_a_failover_will_succeed(cluster: ContainerPair, seed: int) -> None:
+    """It must warn before a failover that fails, and must not warn before one that works."""
     vm, victim, survivor = "web1", "node1", "node2"
-    table = {name: item for name, item in mistakes().items() if name not in PASSING}
+    table = {name: item for name, item in mistakes().items() if name not in NOT_FOR_POWER_LOSS}
     mistake = table[random.Random(seed).choice(sorted(table))]
     where = NODES if mistake.node == "both" else (mistake.node,)
     rehearse(cluster)
@@ -199,18 +200,19 @@ def test_the_light_tells_what_the_next_power_loss_does(cluster: ContainerPair, s
         cluster.run(node, mistake.typed)
     try:
         rehearse(cluster)
-        cluster.wait(lambda: mistake.told in told(cluster, survivor), SOON, "it is told")
-        said = told(cluster, survivor)
+        cluster.wait(lambda: mistake.reported in problems(cluster, survivor), SOON, "it is reported")
+        reported = problems(cluster, survivor)
         warning = f"{vm}: could not start on ({survivor}|either)|{survivor} cannot start any guest"
-        promised = not re.search(warning, said)
+        expects_success = not re.search(warning, reported)
         cluster.power_off(victim)
         moment = time.monotonic()
-        if promised:
-            cluster.wait(lambda: cluster.dots(vm).after(moment, survivor), SOON, f"{vm} boots there: {said}")
+        if expects_success:
+            cluster.wait(lambda: cluster.dots(vm).after(moment, survivor), SOON, f"{vm} boots there: {reported}")
         else:
             failed = f"test -e /run/kisscluster/local/failed/{vm}"
-            cluster.wait(lambda: not cluster.run(survivor, failed, check=False).returncode, SOON, f"{vm} fails: {said}")
+            cluster.wait(lambda: not cluster.run(survivor, failed, check=False).returncode,
+                         SOON, f"{vm} fails: {reported}")
     finally:
         cluster.power_on(victim) if not cluster.is_on(victim) else None
         for node in where:
-            cluster.run(node, mistake.mended, check=False)
+            cluster.run(node, mistake.undo, check=False)

@@ -1,4 +1,4 @@
-"""A pair as a release made it, with guests that write: an upgrade to this tree loses nothing, nor does the way back."""
+"""A pair that a release has set up is upgraded to this checkout, and downgraded again. Nothing is lost."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.container.checks import CALM, kept, nothing_lost, steady
+from tests.container.checks import MAX_PAUSE, assert_no_write_lost, assert_ran_at_home, stored_files
 from tests.container.conftest import make_healthy, ready, runs, sample, third_guest
-from tests.container.preparation import unpack
+from tests.container.preparation import copy_package
 from tests.lab import package
 from tests.lab.container import ContainerPair
 from tests.lab.memory_mark import mark, marked
@@ -25,13 +25,13 @@ pytestmark = pytest.mark.long(minutes=4)
 SOON = 30.0  # seconds
 GUESTS = ("web1", "web2")
 TICK = ("kc-failover.path", "kc-failover.timer")
-# what a guest sees of its machine: an operating system may ask for a new licence, or call its card otherwise
+# The guest's hardware. After a change its system may ask for a new licence, or rename its network card
 MACHINE = r"-(?:uuid|smp|m|rtc|drive|cpu) \S+|-machine [\w.-]+|-device \S+|mac=[\w:]+"
 
 
 @pytest.fixture(scope="module", params=sample(package.RELEASED, *package.UPGRADED))
 def release(request: pytest.FixtureRequest) -> Path:
-    """Its package."""
+    """The release's package."""
     return package.released(request.param)
 
 
@@ -44,16 +44,16 @@ def nodes(release: Path) -> Iterator[ContainerPair]:
 
 @pytest.fixture
 def released(nodes: ContainerPair) -> ContainerPair:
-    """Healthy, and with one guest that a person has stopped."""
+    """A healthy pair with the released package. web3 is stopped by kc-vm-stop."""
     make_healthy(nodes)
     nodes.run("node1", "kc-vm-stop web3")
-    well(nodes)
+    wait_until_ready(nodes)
     return nodes
 
 
 @pytest.fixture
 def upgraded(nodes: ContainerPair, request: pytest.FixtureRequest) -> ContainerPair:
-    """The same with this tree's package on both nodes; one that the test before left so is taken over."""
+    """The same pair with this checkout's package. The previous test's pair is reused if it has that."""
     version = "dpkg-query -Wf '${Version}' kisscluster"
     if nodes.spoiled or any(nodes.run(node, version).stdout not in package.deb().name for node in NODES):
         request.getfixturevalue("released")
@@ -62,26 +62,26 @@ def upgraded(nodes: ContainerPair, request: pytest.FixtureRequest) -> ContainerP
     return nodes
 
 
-def machine(pair: ContainerPair, vm: str, node: str) -> set[str]:
+def hardware(pair: ContainerPair, vm: str, node: str) -> set[str]:
     line = pair.run(node, f"tr '\\0' ' ' < /proc/$(cat /run/kisscluster/vm/{vm}/pid)/cmdline").stdout
     return set(re.findall(MACHINE, line))
 
 
 def upgrade(pair: ContainerPair, node: str) -> None:
-    """As people type it, where nobody can answer a question."""
-    unpack(pair, node, path=f"/root/{package.deb().name}")
+    """Upgrade with apt-get, without a terminal."""
+    copy_package(pair, node, path=f"/root/{package.deb().name}")
     pair.run(node, "cd /root && apt-get install ./kisscluster_*.deb </dev/null", timeout=60)
-    one_tick(pair, node)
+    assert_one_failover_timer(pair, node)
 
 
 def units(pair: ContainerPair, node: str) -> set[str]:
-    """What is at work and starts commands, each by the one name that systemd lists."""
+    """The active path and timer units."""
     listed = "systemctl list-units --state=active,activating --plain --no-legend 'kc-*.path' 'kc-*.timer'"
     return {line.split()[0] for line in pair.run(node, listed).stdout.splitlines()}
 
 
-def one_tick(pair: ContainerPair, node: str) -> None:
-    """No timer and no path of the release is left beside the new ones, and a script may go on to use their names."""
+def assert_one_failover_timer(pair: ContainerPair, node: str) -> None:
+    """None of the release's timers and paths is left, but their names still work in scripts."""
     assert units(pair, node) == {*TICK, "kc-night.timer", "kc-notify.timer"}
     for one in TICK:
         for name in (one, one.replace("failover", "quorum")):
@@ -97,25 +97,25 @@ def one_tick(pair: ContainerPair, node: str) -> None:
     assert units(pair, node) == {*TICK, "kc-night.timer", "kc-notify.timer"}
 
 
-def well(pair: ContainerPair) -> None:
+def wait_until_ready(pair: ContainerPair) -> None:
     pair.wait(lambda: ready(pair), SOON, "both nodes are healthy, and each may take over")
 
 
-def stopped(pair: ContainerPair, node: str) -> bool:
+def reports_stopped_guest(pair: ContainerPair, node: str) -> bool:
     return "stopped by " in pair.run(node, "kc-status", check=False).stdout
 
 
-def test_node_by_node_below_guests_that_write(released: ContainerPair) -> None:
-    """node1 while its guest runs there; node2 once it has given its own away, by the commands of the release."""
+def test_upgrade_of_one_node_after_the_other_keeps_guests_and_files(released: ContainerPair) -> None:
+    """node1 is upgraded while its guest runs. node2 is first emptied by the release's own commands."""
     pair = released
-    files = {node: kept(pair, node) for node in NODES}
-    machines = {vm: machine(pair, vm, VMS[vm].home) for vm in GUESTS}
+    files = {node: stored_files(pair, node) for node in NODES}
+    machines = {vm: hardware(pair, vm, VMS[vm].home) for vm in GUESTS}
     assert min(map(len, machines.values())) > 8 and "etc/kisscluster/vm/web3.conf" in files["node2"]
     for vm in GUESTS:
         mark(pair, VMS[vm].home, vm)
     began = time.monotonic()
     upgrade(pair, "node1")
-    well(pair)
+    wait_until_ready(pair)
     for vm in GUESTS:
         assert {dot.node for dot in pair.dots(vm).after(began)} == {VMS[vm].home}
     pair.run("node2", "kc-standby on --wait", timeout=60)
@@ -123,70 +123,70 @@ def test_node_by_node_below_guests_that_write(released: ContainerPair) -> None:
     upgrade(pair, "node2")
     pair.run("node2", "kc-standby off")
     for node in NODES:
-        assert files[node].items() <= kept(pair, node).items()
-        pair.wait(lambda node=node: not pair.run(node, "kc-status -q", check=False).returncode, SOON, f"{node} is well")  # type: ignore[misc]
-        assert stopped(pair, node)
+        assert files[node].items() <= stored_files(pair, node).items()
+        pair.wait(lambda node=node: not pair.run(node, "kc-status -q", check=False).returncode, SOON, f"{node} is fine")  # type: ignore[misc]
+        assert reports_stopped_guest(pair, node)
     pair.wait(lambda: not pair.run("node1", "kc-migrate web2", 60, check=False).returncode, SOON, "web2 goes home")
     for vm in GUESTS:
         assert marked(pair, VMS[vm].home, vm), f"{vm} has booted"
-        assert pair.dots(vm).longest_pause(began) < CALM * slowness()
-    assert machine(pair, "web1", "node1") == machines["web1"], "it still runs in the QEMU of the release"
+        assert pair.dots(vm).longest_pause(began) < MAX_PAUSE * slowness()
+    assert hardware(pair, "web1", "node1") == machines["web1"], "it still runs in the QEMU of the release"
     for vm in GUESTS:
         pair.run("node1", shlex.join(["kc-vm-stop", vm]), timeout=60)
         pair.run("node1", shlex.join(["kc-vm-start", vm]), timeout=60)
         pair.wait(lambda vm=vm: runs(pair, vm, VMS[vm].home), SOON, f"{vm} runs at home")  # type: ignore[misc]
-        assert machine(pair, vm, VMS[vm].home) == machines[vm], "it finds another machine when it boots"
+        assert hardware(pair, vm, VMS[vm].home) == machines[vm], "it finds another machine when it boots"
 
 
-def take_over(pair: ContainerPair, victim: str) -> None:
-    """Its power fails: the other one runs all guests, and gives them back."""
+def fail_over_and_back(pair: ContainerPair, victim: str) -> None:
+    """Cut the victim's power. The peer runs all guests, and later returns the victim's."""
     survivor = other(victim)
-    well(pair)
+    wait_until_ready(pair)
     pair.power_off(victim)
     pair.wait(lambda: all(runs(pair, vm, survivor) for vm in GUESTS), SOON, "both run on the other node")
     pair.power_on(victim)
     (vm,) = (vm for vm in GUESTS if VMS[vm].home == victim)
     home = f"kc-migrate {vm}"
     pair.wait(lambda: not pair.run(survivor, home, 60, check=False).returncode, 2 * SOON, f"{vm} goes home")
-    assert stopped(pair, victim) and not pair.dots("web3").after(time.monotonic() - 1)
+    assert reports_stopped_guest(pair, victim) and not pair.dots("web3").after(time.monotonic() - 1)
     for vm in GUESTS:
-        nothing_lost(pair, vm, VMS[vm].home)
+        assert_no_write_lost(pair, vm, VMS[vm].home)
 
 
-@pytest.mark.hours  # after an upgrade the pair is the one of test_pair_faults
+@pytest.mark.hours  # CI has the same faults in test_pair_faults
 @pytest.mark.parametrize("victim", NODES)
-def test_then_each_takes_over(upgraded: ContainerPair, victim: str) -> None:
-    take_over(upgraded, victim)
+def test_guests_fail_over_after_the_upgrade(upgraded: ContainerPair, victim: str) -> None:
+    fail_over_and_back(upgraded, victim)
 
 
 @pytest.mark.hours  # lint/test_package_life downgrades too
-def test_a_downgrade_by_mistake_and_forward_again(upgraded: ContainerPair, release: Path) -> None:
-    """Between the two, each node loses its power once: the released one, and the new one."""
+def test_downgrade_and_second_upgrade_keep_guests_and_files(upgraded: ContainerPair, release: Path) -> None:
+    """While the versions differ, each node loses power once."""
     pair = upgraded
-    unpack(pair, "node1", release, "/root/old.deb")
+    copy_package(pair, "node1", release, "/root/old.deb")
     for node in NODES:
         pair.run(node, f"sed -i '1i fence_timeout = 30' {CONFIG} && systemctl restart kc-heartbeat")
-    well(pair)
+    wait_until_ready(pair)
     began = time.monotonic()
-    said = pair.run("node1", "dpkg -i /root/old.deb </dev/null 2>&1", timeout=60).stdout
+    output = pair.run("node1", "dpkg -i /root/old.deb </dev/null 2>&1", timeout=60).stdout
     if pair.run("node1", "kc-status -q", check=False).returncode == 78:
-        assert "does not understand the configuration" in said and "fence_timeout" in said
+        assert "does not understand the configuration" in output and "fence_timeout" in output
         for node in NODES:
             pair.run(node, f"sed -i 1d {CONFIG} && systemctl restart kc-heartbeat")
-    files = {node: kept(pair, node) for node in NODES}
+    files = {node: stored_files(pair, node) for node in NODES}
     wanted = re.findall(r"\S+\.(?:path|timer)", pair.run("node1", "systemctl show -P Wants kisscluster.target").stdout)
-    assert units(pair, "node1") >= {*TICK, *wanted}, "the release's own are not at work"
+    assert units(pair, "node1") >= {*TICK, *wanted}, "the release's units are not active"
     program = pair.run("node1", "cat $KC_USERMODE_HELPER").stdout.strip()
     pair.run("node1", f"test -x {program}")
-    well(pair)
+    wait_until_ready(pair)
     for vm in GUESTS:
-        steady(pair, vm, began, CALM)
+        assert_ran_at_home(pair, vm, began, MAX_PAUSE)
     for victim in reversed(NODES):
-        take_over(pair, victim)
+        fail_over_and_back(pair, victim)
     upgrade(pair, "node1")
-    well(pair)
+    wait_until_ready(pair)
     for node in NODES:
-        assert files[node].items() <= kept(pair, node).items()
+        assert files[node].items() <= stored_files(pair, node).items()
     for vm in GUESTS:
         pair.wait(lambda vm=vm: runs(pair, vm, VMS[vm].home), SOON, f"{vm} runs at home")  # type: ignore[misc]
-        nothing_lost(pair, vm, other(VMS[vm].home))
+        assert_no_write_lost(pair, vm, other(VMS[vm].home))

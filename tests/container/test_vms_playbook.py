@@ -1,4 +1,4 @@
-"""The playbook kisscluster.pair.vms on two nodes: every kind of change, and each a second time."""
+"""The playbook `vms` on two nodes, with each kind of change."""
 
 from __future__ import annotations
 
@@ -45,8 +45,8 @@ def write(definitions: Path, vm: str, text: str) -> None:
     (definitions / f"vm/{vm}.yml").write_text(text)
 
 
-def well(done: CompletedProcess[str], **expected: int) -> None:
-    """It ended well; the number of changes of each node, where that matters."""
+def assert_succeeded(done: CompletedProcess[str], **expected: int) -> None:
+    """`expected`: the number of changes on each node, if that matters."""
     assert done.returncode == 0, done.stdout + done.stderr
     assert not expected or changes(done) == expected, done.stdout
 
@@ -58,59 +58,59 @@ def counter(pair: ContainerPair, node: str, vm: str) -> int:
 
 
 def size_seen(pair: ContainerPair, node: str, vm: str) -> int:
-    """What QEMU shows its guest."""
+    """The disk size that QEMU shows to the guest."""
     nodes = json.loads(pair.run(node, f"kc-monitor {vm} qmp query-named-block-nodes").stdout)
     return next(int(node["image"]["virtual-size"]) for node in nodes if node.get("node-name") == "disk0")
 
 
 @pytest.mark.hours  # the next test adopts web1 too
-def test_vms_made_by_hand_are_taken_as_they_are(cluster: ContainerPair, play: Play, definitions: Path) -> None:
+def test_hand_made_guests_are_adopted_without_a_restart(cluster: ContainerPair, play: Play, definitions: Path) -> None:
     start = time.monotonic()
     write(definitions, "web5", "node: node2\ndisks: [1M]\n")
-    well(play("--check", "--diff"))
+    assert_succeeded(play("--check", "--diff"))
     assert not (definitions / "numbers.yml").exists()
     cluster.run("node1", f"test ! -e /etc/drbd.d/web5.res && test ! -e {container_root.DISKS}/web5")
     (definitions / "vm/web5.yml").unlink()
     done = play(program="/usr/bin/ansible-playbook")  # Debian 12's; the others are by that of Debian 13
-    well(done)
+    assert_succeeded(done)
     assert "web2 has no definition, and is left as it is" in done.stdout
     assert "minor: 10" in (definitions / "numbers.yml").read_text()
-    well(play(program="/usr/bin/ansible-playbook"), node1=0, node2=0)
+    assert_succeeded(play(program="/usr/bin/ansible-playbook"), node1=0, node2=0)
     assert {dot.node for dot in cluster.dots("web1").after(start)} == {"node1"}
 
 
-def test_a_new_vm_is_filled_from_an_image_and_boots(cluster: ContainerPair, play: Play, definitions: Path) -> None:
+def test_guest_is_imported_grown_renamed_and_removed(cluster: ContainerPair, play: Play, definitions: Path) -> None:
     for node in NODES:
         cluster.write(node, "/usr/local/bin/qemu-img", QEMU_IMG, mode=0o755)
     write(definitions, "web3", f"node: node1\ndisks: [2M]\nimport: {IMAGE}\n")
     cluster.nodes["node1"].root.joinpath(IMAGE.lstrip("/")).write_bytes(setup.guest_disk(1))
-    well(play())
+    assert_succeeded(play())
     for node in NODES:
         cluster.wait(lambda node=node: counter(cluster, node, "web3") > 5, 20, f"web3 counts on {node}")  # type: ignore[misc]
-    grow_it(cluster, play, definitions)
-    rename_it(cluster, play, definitions)
-    remove_it(cluster, play, definitions)
+    grow_guest(cluster, play, definitions)
+    rename_guest(cluster, play, definitions)
+    remove_guest(cluster, play, definitions)
 
 
-def grow_it(cluster: ContainerPair, play: Play, definitions: Path) -> None:
-    """Online, while the guest writes; more memory waits for its next start, and that is said."""
+def grow_guest(cluster: ContainerPair, play: Play, definitions: Path) -> None:
+    """The disk grows while the guest writes. More memory applies at the next start, as the output reports."""
     write(definitions, "web3", f"node: node1\ndisks: [5M]\nmemory: 33\nimport: {IMAGE}\n")
     done = play()
-    well(done)
+    assert_succeeded(done)
     assert "\nweb3: disk 0 grown to 5M, memory 32M -> 33M, applies at the next start\n" in done.stdout
     assert size_seen(cluster, "node1", "web3") >= 5 << 20
     before = counter(cluster, "node2", "web3")
-    cluster.wait(lambda: counter(cluster, "node2", "web3") > before, 5, "web3 goes on, mirrored")
+    cluster.wait(lambda: counter(cluster, "node2", "web3") > before, 5, "web3 keeps writing")
 
 
 def hardware(cluster: ContainerPair, node: str, vm: str) -> list[str]:
-    """The UUID and the MAC address that its guest sees."""
+    """The UUID and the MAC address that the guest sees."""
     line = cluster.run(node, f"tr '\\0' ' ' < /proc/$(systemctl show -P MainPID kc-vm@{vm})/cmdline").stdout
     return re.findall(r"-uuid (\S+)|mac=([0-9a-f:]+)", line)
 
 
-def rename_it(cluster: ContainerPair, play: Play, definitions: Path) -> None:
-    """A name as people have them; its disk and its hardware stay."""
+def rename_guest(cluster: ContainerPair, play: Play, definitions: Path) -> None:
+    """The new name has capitals and a dot. The guest keeps its disk and its hardware."""
     before, count = hardware(cluster, "node1", "web3"), counter(cluster, "node1", "web3")
     (definitions / "vm/web3.yml").unlink()
     write(definitions, "Web-03.example", "node: node1\ndisks: [5M]\nidentity: web3\n")
@@ -122,8 +122,8 @@ def rename_it(cluster: ContainerPair, play: Play, definitions: Path) -> None:
     ids, restored = "/var/lib/kisscluster/words/generation", "yes 1 324e6eaf-d1d1-4bf6-bf41-b9bb6c91fb87"
     for node in NODES:
         cluster.run(node, f"mkdir -p {ids} && echo {restored} > {ids}/web3")
-    well(play())
-    cluster.wait(lambda: counter(cluster, "node2", "web3") > count, 30, "it goes on under its new name")
+    assert_succeeded(play())
+    cluster.wait(lambda: counter(cluster, "node2", "web3") > count, 30, "it runs under its new name")
     assert restored.split()[2] in cluster.run("node1", "kc-monitor Web-03.example qmp query-vm-generation-id").stdout
     assert len(before) == 2 and hardware(cluster, "node1", "Web-03.example") == before
     for node in NODES:
@@ -131,44 +131,44 @@ def rename_it(cluster: ContainerPair, play: Play, definitions: Path) -> None:
     cluster.run("node1", "kc-vm-stop Web-03.example")
     (definitions / "vm/Web-03.example.yml").unlink()
     write(definitions, "shop", "node: node1\ndisks: [5M]\nwas: Web-03.example\n")
-    well(play())
+    assert_succeeded(play())
     cluster.wait(lambda: hardware(cluster, "node1", "shop") == before, 30, "it has another name again")
 
 
-def remove_it(cluster: ContainerPair, play: Play, definitions: Path) -> None:
-    """Only by an explicit word, never while it runs, and its disks are kept unless that is asked for."""
+def remove_guest(cluster: ContainerPair, play: Play, definitions: Path) -> None:
+    """Removal needs `state: absent` and a stopped guest. The disks stay unless `remove_disks` is set."""
     write(definitions, "shop", "state: absent\n")
     refused = play()
     assert refused.returncode == 2 and "kc-vm-stop shop" in refused.stdout
     cluster.run("node2", "kc-vm-stop shop")
     cluster.wait(lambda: "Secondary/" in cluster.run("node1", "drbdadm role shop").stdout, 10, "shop is stopped")
-    well(play())
+    assert_succeeded(play())
     for node in NODES:
         cluster.run(node, f"test ! -e /etc/kisscluster/vm/shop.conf && test -e {container_root.DISKS}/web3")
     write(definitions, "shop", "state: absent\nremove_disks: true\n")
-    well(play())
+    assert_succeeded(play())
     for node in NODES:
         cluster.run(node, f"test ! -e {container_root.DISKS}/web3")
 
 
 @pytest.mark.hours  # test_one_machine_first runs the playbook on one node too
-def test_while_the_other_node_is_off(cluster: ContainerPair, play: Play, definitions: Path) -> None:
-    """What can be done here is done; a new disk waits."""
+def test_new_guest_waits_while_the_peer_is_off_and_changes_apply_at_once(
+        cluster: ContainerPair, play: Play, definitions: Path) -> None:
     cluster.power_off("node2")
     write(definitions, "web4", "node: node1\ndisks: [1M]\n")
     write(definitions, "web1", "node: node1\ndisks: [1M]\nmemory: 33\n")
-    well(play(nodes=("node1",)))
+    assert_succeeded(play(nodes=("node1",)))
     cluster.run("node1", "grep -q 33 /etc/kisscluster/vm/web1.conf && test ! -e /etc/kisscluster/vm/web4.conf")
     cluster.power_on("node2")
     cluster.wait(lambda: connected(cluster), 60, "the copies are connected")
-    well(play())
+    assert_succeeded(play())
     cluster.run("node2", "grep -q 33 /etc/kisscluster/vm/web1.conf && test -e /etc/kisscluster/vm/web4.conf")
     assert "UpToDate/UpToDate" in cluster.run("node2", "drbdadm dstate web4").stdout
 
 
 @pytest.mark.hours
-def test_a_new_machine_gets_the_disks(cluster: ContainerPair, play: Play, definitions: Path) -> None:
-    """It has been installed in place of a dead node; the guests run on the other one all the while."""
+def test_replacement_machine_gets_the_disks_while_the_guests_keep_running(
+        cluster: ContainerPair, play: Play, definitions: Path) -> None:
     files = {name: cluster.read("node1", name) for name in (setup.CONFIG, setup.SECRET)}
     cluster.power_off("node2")
     cluster.wait(lambda: cluster.dots("web2").after(time.monotonic() - 1, "node1"), 60, "web2 runs on node1")
@@ -180,7 +180,7 @@ def test_a_new_machine_gets_the_disks(cluster: ContainerPair, play: Play, defini
     for vm, home in (("web1", "node1"), ("web2", "node2")):
         write(definitions, vm, f"node: {home}\ndisks: [2M]\n")
     started = cluster.run("node1", "systemctl show -P MainPID kc-vm@web1 kc-vm@web2").stdout
-    well(play())
+    assert_succeeded(play())
     for vm in ("web1", "web2"):
         count = counter(cluster, "node1", vm)
         cluster.wait(lambda vm=vm, count=count: counter(cluster, "node2", vm) > count, 60, f"{vm} is mirrored")  # type: ignore[misc]

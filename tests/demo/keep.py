@@ -39,7 +39,7 @@ def offer(nodes: VirtualPair, narrator: Narrator) -> None:
         narrator.chapter(HELP)
         while (words := _ask(narrator)) not in (["quit"], ["exit"], ["q"]):
             try:
-                obey(nodes, narrator, words)
+                run_command(nodes, narrator, words)
             except subprocess.TimeoutExpired:
                 print("The node does not answer.")
 
@@ -62,7 +62,7 @@ def _ask(narrator: Narrator) -> list[str]:
         watcher.join()
 
 
-def obey(nodes: VirtualPair, narrator: Narrator, words: list[str]) -> None:
+def run_command(nodes: VirtualPair, narrator: Narrator, words: list[str]) -> None:
     """Carry out one line of HELP."""
     match words:
         case []:

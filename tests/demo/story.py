@@ -53,7 +53,7 @@ class Stage(Protocol):
         """The node's state files of events.WATCHED. None if it does not answer."""
 
     def status(self, node: str) -> tuple[bool, str]:
-        """Is kc-status content, and what does it print?"""
+        """Does kc-status report no problem, and what does it print?"""
 
     def last_write(self, vm: str) -> Write | None:
         """The guest's latest write."""

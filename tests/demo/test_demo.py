@@ -26,7 +26,7 @@ NO_TUN = "test ! -d /dev/net || mount -t tmpfs none /dev/net"
     pytest.param(f"setpriv --bounding-set=-sys_admin {DEMO}", "permits no namespaces", marks=needs_root),
     pytest.param(f"unshare --mount sh -c '{NO_TUN}; {DEMO}'", "has no tun device", marks=needs_root),
 ], ids=["user", "namespaces", "tun"])
-def test_it_names_the_obstacle_and_plays_in_the_simulator(command: str, reason: str) -> None:
+def test_demo_names_what_the_machine_lacks_and_runs_in_the_simulator(command: str, reason: str) -> None:
     done = subprocess.run(command, shell=True, cwd=build.CHECKOUT, input="", capture_output=True, text=True)
     assert (done.returncode, done.stderr) == (0, "")
     assert re.search(f"^The demo runs in the simulator, because .*{reason}", done.stdout, re.M)
@@ -35,7 +35,7 @@ def test_it_names_the_obstacle_and_plays_in_the_simulator(command: str, reason: 
     assert re.search(r"web1 ran on node2 3\.\d s after the power loss; no write lost", done.stdout)
 
 
-def test_a_wait_lasts_as_long_as_there_are_events(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_demo_waits_as_long_as_new_events_occur(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(simulated, "PATIENCE", 8.0)
     stage = SimulatedStage()
     narrator = story.Narrator(stage)
@@ -46,7 +46,7 @@ def test_a_wait_lasts_as_long_as_there_are_events(monkeypatch: pytest.MonkeyPatc
         narrator.wait_for_writes({"web1": "node2"})
 
 
-def test_a_lost_write_fails_the_story(capsys: pytest.CaptureFixture[str]) -> None:
+def test_lost_write_fails_the_demo(capsys: pytest.CaptureFixture[str]) -> None:
     stage = SimulatedStage()
     stage.world.judge.violated("web1: a write is missing")
     with pytest.raises(story.DemoError, match="web1: a write is missing"):
@@ -55,7 +55,7 @@ def test_a_lost_write_fails_the_story(capsys: pytest.CaptureFixture[str]) -> Non
 
 
 @pytest.mark.parametrize(("reported", "on_peer", "lost"), [(10, 10, False), (10, 9, True), (9, 9, False), (5, 8, True)])
-def test_the_peer_may_lack_only_the_write_in_flight(reported: int, on_peer: int, lost: bool) -> None:
+def test_demo_accepts_only_the_write_in_flight_as_missing_on_the_peer(reported: int, on_peer: int, lost: bool) -> None:
     """The dead node's disk has ten writes, and the guest has reported some of them."""
     nodes, dots = mock.Mock(), Dots()
     dots.add("node1")
@@ -67,7 +67,7 @@ def test_the_peer_may_lack_only_the_write_in_flight(reported: int, on_peer: int,
 
 
 @pytest.mark.parametrize(("command", "deadtime"), [(0.05, 3), (1.3, 7), (4.0, 20), (500.0, 60)])
-def test_every_speed_gives_a_valid_configuration(tmp_path: Path, command: float, deadtime: int) -> None:
+def test_every_machine_speed_gives_a_valid_configuration(tmp_path: Path, command: float, deadtime: int) -> None:
     file = tmp_path / "kisscluster.conf"
     file.write_text(setup.kisscluster_conf(**real.settings(real.deadtime_for(command))))
     assert load(str(file), mine="node1").deadtime == deadtime
@@ -78,7 +78,8 @@ def test_every_speed_gives_a_valid_configuration(tmp_path: Path, command: float,
     ("plug storage", [("node1", "storage", True), ("node2", "storage", True)]),
     ("unplug node3 lan", []),
 ])
-def test_a_kept_pair_obeys(line: str, cables: list[tuple[str, str, bool]]) -> None:
+def test_plug_and_unplug_at_the_demo_prompt_act_on_the_right_cables(
+        line: str, cables: list[tuple[str, str, bool]]) -> None:
     nodes = mock.Mock()
-    keep.obey(nodes, mock.Mock(), line.split())
+    keep.run_command(nodes, mock.Mock(), line.split())
     assert [call.args for call in nodes.cable.call_args_list] == cables

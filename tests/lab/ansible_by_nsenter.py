@@ -1,4 +1,4 @@
-"""Ansible on this machine against the nodes of a laboratory: as ssh would reach them, without one."""
+"""Run Ansible on this machine against container nodes, with nsenter in place of ssh."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ from tests.lab.build import CHECKOUT
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES
 
-# ssh's last words are the host and the command; here they are two files and a command for nsenter
+# ssh's last arguments are the host and the command. A file with the host's name holds its PID for nsenter
 SSH = """\
 #!/bin/bash
 node=${{@: -2:1}} command=${{@: -1}}
 test -e "{base}/$node" || exec sh -c 'echo "$0: unreachable" >&2; exit 255' "$node"
 exec env -i {environment} nsenter -t "$(cat "{base}/$node")" -a -- /bin/sh -c "$command"
 """
-# sftp's last word is [host], and it reads what to do: `put 'from' 'to'`
+# sftp's last argument is [host], and its input is: `put 'from' 'to'`
 SFTP = """\
 #!/bin/bash
 node=${{@: -1}} && read -r line && eval "set -- $line" && test "$1 $#" = "put 3" || exit 1
@@ -36,15 +36,15 @@ class Ansible:
         target = base / "collections/ansible_collections/kisscluster/pair"
         target.parent.mkdir(parents=True)
         target.symlink_to(CHECKOUT / "ansible")
-        (base / "ansible.cfg").write_text("")  # as people have it
+        (base / "ansible.cfg").write_text("")  # Ansible's defaults
         environment = {**container_root.ENVIRONMENT, "HOME": "/root", "LC_ALL": "C.UTF-8"}
-        words = " ".join(f"{key}={shlex.quote(value)}" for key, value in environment.items())
+        assignments = " ".join(f"{key}={shlex.quote(value)}" for key, value in environment.items())
         for name, text in (("ssh", SSH), ("sftp", SFTP)):
-            (base / name).write_text(text.format(base=base, environment=words))
+            (base / name).write_text(text.format(base=base, environment=assignments))
             (base / name).chmod(0o755)
 
     def inventory(self, nodes: tuple[str, ...] = NODES) -> Path:
-        """Both nodes, or one."""
+        """Write an inventory of these nodes, and return its path."""
         for node in NODES:
             (self.base / node).unlink(missing_ok=True)
             if self.pair.is_on(node):
@@ -57,7 +57,7 @@ class Ansible:
 
     def play(self, playbook: str, *options: str, nodes: tuple[str, ...] = NODES, program: str = "ansible-playbook",
              **variables: str) -> subprocess.CompletedProcess[str]:
-        """Run a playbook of the collection; the answer of its recap is at the end of stdout."""
+        """Run a playbook of the collection."""
         command = [program, "-i", str(self.inventory(nodes)), f"kisscluster.pair.{playbook}", *options]
         for key, value in variables.items():
             command += ["-e", f"{key}={value}"]

@@ -1,4 +1,4 @@
-"""Build slow things once: a cache in $KC_LAB_DIR keyed by a digest of what they are made of."""
+"""Cache slow builds in $KC_LAB_DIR, keyed by a digest of their inputs."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.lab.progress import say
+from tests.lab.progress import report_progress
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 
@@ -52,7 +52,7 @@ def locked(name: str) -> Iterator[None]:
 
 
 def cached(kind: str, key: str, build: Callable[[Path], None]) -> Path:
-    """The directory KIND-KEY; if it is missing, build(empty directory) makes it, whole or not at all."""
+    """Return the directory KIND-KEY. If it is missing, build(empty directory) creates it atomically."""
     final = lab_dir() / f"{kind}-{key}"
     if final.exists():
         return final
@@ -67,7 +67,7 @@ def _build(kind: str, final: Path, build: Callable[[Path], None]) -> None:
     work = final.with_name(final.name + ".tmp")
     shutil.rmtree(work, ignore_errors=True)
     work.mkdir()
-    say(f"building {kind} (once; kept in {final})")
+    report_progress(f"building {kind} (once; kept in {final})")
     build(work)
     work.rename(final)
-    say(f"built {kind} in {time.monotonic() - started:.0f} s")
+    report_progress(f"built {kind} in {time.monotonic() - started:.0f} s")

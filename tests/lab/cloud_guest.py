@@ -1,4 +1,4 @@
-"""A guest as the makers of distributions give it away: one disk that any cloud-init may make a machine of."""
+"""A guest like a distribution's cloud image: one disk, which cloud-init configures at the first boot."""
 
 from __future__ import annotations
 
@@ -22,10 +22,10 @@ until /busybox mount -t ext4 -o noatime /dev/sd?2 /root 2>/dev/null; do /busybox
 exec /busybox switch_root /root /usr/lib/systemd/systemd
 """
 COMMAND = "console=ttyS0 console=tty0 quiet mitigations=off"
-# what cloud-init finds its disk by, and what logs in people: by ssh, on its screen and on its console
+# cloud-init needs udev to find its disk. The others allow logins by ssh, on the screen and on the console
 NEEDED = ("systemd-udev-trigger.service", "systemd-logind.service", "systemd-user-sessions.service",
           "getty.target", "getty@.service", "serial-getty@.service")
-START = 1 << 20  # octets before the first partition
+START = 1 << 20  # bytes before the first partition
 
 
 def disk() -> Path:
@@ -55,7 +55,7 @@ def _build(work: Path) -> None:
 
 
 def _join(work: Path, parts: list[Path]) -> None:
-    """The partitions of one disk."""
+    """Join the partitions into one disk."""
     place, table = START, b""
     with (work / "disk.raw").open("wb") as out:
         for part, kind in zip(parts, (0xEF, 0x83), strict=True):

@@ -20,7 +20,7 @@ class Line(NamedTuple):
 
 
 class Serial:
-    """What a guest says on its serial port, wherever it runs."""
+    """Collects a guest's console lines from both nodes."""
 
     def __init__(self, pair: ContainerPair, name: str = "shop") -> None:
         self.pair, self.lines, self.name = pair, [Line("", "")], name
@@ -49,19 +49,19 @@ class Serial:
             self.lines += [Line(node, text.strip()) for text in whole]
 
     def wait(self, pattern: str, node: str, since: int = 0) -> re.Match[str]:
-        """The first such line of a guest on that node."""
+        """Wait for the first line from that node that matches, beginning at line `since`."""
         def found() -> re.Match[str] | None:
-            told = (line.text for line in self.lines[since:] if line.node == node)
-            return next(filter(None, (re.search(pattern, text) for text in told)), None)
+            texts = (line.text for line in self.lines[since:] if line.node == node)
+            return next(filter(None, (re.search(pattern, text) for text in texts)), None)
 
-        self.pair.wait(found, BOOT, f"{self.name} on {node} says {pattern}; last: {self.lines[-5:]}")
+        self.pair.wait(found, BOOT, f"{self.name} on {node} prints {pattern}; last: {self.lines[-5:]}")
         match = found()
         assert match
         return match
 
     @property
     def committed(self) -> int:
-        """The last row that the guest called committed."""
+        """The last row that the guest has reported as committed."""
         return max(int(line.text[4:]) for line in self.lines if re.fullmatch(r"has \d+", line.text))
 
     def close(self) -> None:

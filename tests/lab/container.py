@@ -22,20 +22,20 @@ from tests.lab.serial import Collector
 
 DISK_MEBIBYTES = 2
 DISK_SPACE = "16g"  # of both nodes, whatever memory this machine has: kc-prove wants 8 GiB free
-PAUSE = 1.0  # seconds before a command is typed again
-# What the chain says every few seconds
+PAUSE = 1.0  # seconds before a command is retried
+# Journal lines of every tick
 NOISE = re.compile(r"systemd\[1\]: (Starting |Finished )?kc-(quorum|failover)\.service( - |: Deactivated)")
 _numbers = itertools.count()
 META = {"current": 0, "bitmap": 0, "history": [0, 0], "consistent": True, "up_to_date": True, "peer_outdated": False,
         "primary": False, "dirty": []}
 DISKS = {vm: f"{container_root.DISKS}/{vm}" for vm in VMS}
-OPEN: list[ContainerPair] = []  # for who has to tell what a test has left
+OPEN: list[ContainerPair] = []  # for the report of a failed test
 
 
 class ContainerPair:
-    """A Pair whose nodes are containers. Without a deb the nodes have no KISScluster: the laboratory alone.
+    """A Pair of containers. Without `deb`, the nodes have no KISScluster.
 
-    more: further Debian packages in both nodes; suites: a node's Debian, if it is not the newest.
+    `more`: further Debian packages for both nodes. `suites`: a node's Debian release, if it is not the newest.
     """
 
     def __init__(self, deb: Path | None, more: Sequence[str] = (), suites: Mapping[str, str] | None = None) -> None:
@@ -56,13 +56,13 @@ class ContainerPair:
         self.collector = Collector(lambda node, vm: self.nodes[node].inside(f"/run/kisscluster/vm/{vm}/serial"))
         self._watcher = threading.Thread(target=self._watch, daemon=True)
         self._watcher.start()
-        self.spoiled = False  # by a test that failed: whoever takes the pair over renews it
-        self.configuration: list[str] = []  # as it was when both nodes were well
+        self.spoiled = False  # by a test; the next one renews the pair
+        self.configuration: list[str] = []  # as it was when both nodes were healthy
         OPEN.append(self)
         self._together(Node.boot)
 
     def renew(self) -> None:
-        """Both nodes as new, every fault healed, both booted."""
+        """Reset both nodes to their first boot, and end every fault."""
         self._together(Node.renew)
         self.net.heal()
         self.collector.forget()
@@ -106,7 +106,7 @@ class ContainerPair:
 
     def run(self, node: str, command: str, timeout: float = 30, check: bool = True
             ) -> subprocess.CompletedProcess[str]:
-        """Run a shell command as root inside a node; one that asks for it is run again, as a person would."""
+        """Run a shell command as root inside a node. Retry it while it exits with "try again"."""
         end = time.monotonic() + timeout
         while True:
             try:
@@ -137,7 +137,7 @@ class ContainerPair:
         return self.nodes[node].has_power
 
     def boots(self, node: str) -> int:
-        """How often it has booted since this pair is here."""
+        """How often the node has booted since this pair was created."""
         return self.nodes[node].boots
 
     def pause(self, node: str) -> None:
@@ -145,7 +145,7 @@ class ContainerPair:
         self.nodes[node].freeze(True)
 
     def resume(self, node: str) -> None:
-        """It goes on as if nothing had been."""
+        """End a pause."""
         self.nodes[node].freeze(False)
 
     def cable(self, node: str, network: Network, up: bool) -> None:
@@ -153,15 +153,15 @@ class ContainerPair:
         self.net.cable(node, network, up)
 
     def silence(self, node: str, network: Network, on: bool) -> None:
-        """Packets of that link vanish without a trace, or do not any more."""
+        """Drop the packets of that link while its carrier stays up, or stop doing so."""
         self.net.silence(node, network, on)
 
     def switch(self, up: bool) -> None:
-        """The production switch dies or comes back."""
+        """Switch the LAN's switch off or on."""
         self.net.switch(up)
 
     def fail_disk(self, node: str, vm: str, failed: bool, empty: bool = False) -> None:
-        """The stand-in takes `detach` for an error of the disk."""
+        """The stand-in treats `detach` as a disk error."""
         if empty:
             self._empty_disk(node, vm)
         self.run(node, f"drbdadm {'detach' if failed else 'attach'} {vm}")
@@ -178,7 +178,7 @@ class ContainerPair:
         return self.collector.dots[vm]
 
     def acknowledged(self, vm: str) -> int:
-        """How many writes a guest was told are on disk."""
+        """How many writes the guest has seen confirmed."""
         return len(self.dots(vm))
 
     def counter(self, node: str, vm: str) -> int:
@@ -198,7 +198,7 @@ class ContainerPair:
         return "\n".join([line for line in text.splitlines() if not NOISE.search(line)][-lines:])
 
     def story(self, node: str) -> str:
-        """What somebody who looks for a fault wants to see."""
+        """The node's status, state files and journal, for the report of a failure."""
         if not self.nodes[node].process:
             return f"{node} is off\n{self.journal(node)}"
         command = "kc-status; cat $KC_PROC_DRBD; cd /run/kisscluster && grep -rs . --exclude-dir=vm ."

@@ -18,7 +18,7 @@ from tests.lab.progress import LabError
 
 BOOT_SECONDS = 60
 PANIC_SECONDS = 5  # until a node boots again after a panic, as the virtual ones do (panic=5)
-# A write to the host's sysrq-trigger would reset the host: no node may run before it cannot be reached
+# A write to the host's sysrq-trigger would reset the host, so a node covers that file before it boots
 INIT = """\
 #!/bin/sh
 if test -e /proc/sysrq-trigger; then
@@ -61,7 +61,7 @@ class Node:
         self.renew()
 
     def renew(self) -> None:
-        """Off, and its disk as it was when the package had just been installed."""
+        """Switch the node off, and reset its disk to the fresh installation."""
         with self.lock:
             self.kill()
             subprocess.run(["umount", str(self.root)], check=False, capture_output=True)
@@ -131,7 +131,7 @@ class Node:
             self.has_power = False
 
     def _end(self) -> None:
-        """Nothing more is sent, then nothing runs any more, then its kernel's sockets are gone."""
+        """Silence the node's ports, kill its processes, and remove its network namespace, in this order."""
         self.reboots_at = 0.0
         if self.process:
             self.net.numb(self.name, True)
@@ -156,7 +156,7 @@ class Node:
             (self.groups[0] / file).write_text(value)
 
     def freeze(self, on: bool) -> None:
-        """Stand still, or go on."""
+        """Pause or resume the whole node."""
         if on:
             self.net.numb(self.name, True)
         self._write_group("cgroup.freeze", "1" if on else "0")
@@ -172,19 +172,19 @@ class Node:
                 if self.reboots_at and time.monotonic() > self.reboots_at:
                     self.boot()
                 return
-            wish = self.sysrq.read_text().strip()
+            request = self.sysrq.read_text().strip()
             gone = not os.path.exists(f"/proc/{self.leader}")
-            if wish or gone:
+            if request or gone:
                 self.sysrq.write_text("")
-            if wish[:1] == "o":
+            if request[:1] == "o":
                 self.kill()
-            elif gone or wish[:1] in ("b", "c"):
+            elif gone or request[:1] in ("b", "c"):
                 self._end()
-            if (gone or wish[:1] == "b") and not self.firmware:
+            if (gone or request[:1] == "b") and not self.firmware:
                 self.boot()
-            elif gone or wish[:1] == "b":
+            elif gone or request[:1] == "b":
                 self.reboots_at = time.monotonic() + self.firmware
-            elif wish[:1] == "c":
+            elif request[:1] == "c":
                 self.reboots_at = time.monotonic() + PANIC_SECONDS
         finally:
             self.lock.release()
@@ -196,7 +196,7 @@ class Node:
         return Path(f"/proc/{self.leader}/root{path}")
 
     def inside(self, path: str) -> Path | None:
-        """The same if the node runs and the path exists."""
+        """Like root_path(), but None if the node is off or the path is missing."""
         with contextlib.suppress(OSError):
             if self.process and self.root_path(path).exists():
                 return self.root_path(path)
@@ -227,7 +227,7 @@ class Node:
         return done
 
     def close(self) -> None:
-        """Off, and nothing left."""
+        """Switch the node off, and remove its cgroups and files."""
         self.kill()
         deadline = time.monotonic() + 2
         while any(group.exists() for group in self.groups) and time.monotonic() < deadline:

@@ -14,7 +14,7 @@ from tests.lab.progress import LabError, run_logged
 
 SUITE = "trixie"
 DISKS = "/var/lib/lab-disks"
-# One root for all: what a node needs, then what people have beside it, and what the tests type
+# One root for all tests: what a node needs, what real nodes often have, and what the tests use
 PACKAGES = """
 systemd systemd-sysv dbus udev iproute2 iputils-ping procps kmod util-linux nftables socat
 python3 python3-configobj python3-icmplib drbd-utils qemu-system-x86 seabios
@@ -51,7 +51,7 @@ ExecStart=/usr/bin/python3 -B -m tests.lab.standin.daemon
 """,
     "etc/systemd/system.conf.d/lab.conf": "[Manager]\nDefaultEnvironment={environment}\n",
     "etc/systemd/journald.conf.d/lab.conf": "[Journal]\nStorage=persistent\nRateLimitBurst=0\nSyncIntervalSec=1s\n",
-    # the night's work would change what a test looks at, whenever that runs between 02:00 and 07:00
+    # the nightly jobs would disturb any test that runs between 02:00 and 07:00
     "etc/systemd/system/kc-night.timer.d/lab.conf": "[Timer]\nOnActiveSec=\nOnUnitInactiveSec=\nOnActiveSec=10000d\n",
     "etc/hosts": "127.0.0.1 localhost\n192.0.2.11 node1\n192.0.2.12 node2\n",
 }
@@ -176,7 +176,7 @@ def cgroup_roots() -> list[Path]:
 
 
 def check_host() -> None:
-    """Refuse to start where it cannot work, and say why."""
+    """Raise LabError if this machine's kernel lacks something."""
     for module in ("fuse", "overlay", "tun", "veth", "nf_tables"):
         subprocess.run(["sh", "-c", f"modprobe -q {module}"], check=False, stderr=subprocess.DEVNULL)
     known = Path("/proc/filesystems").read_text().split()
@@ -186,7 +186,7 @@ def check_host() -> None:
 
 
 def sweep() -> None:
-    """Remove what laboratories left that were killed: their cgroups and directories are empty by now."""
+    """Remove the cgroups and directories of killed laboratories."""
     for top in cgroup_roots():
         for group in top.glob("kclab-*"):
             if not os.path.exists(f"/proc/{group.name.split('-')[1]}"):

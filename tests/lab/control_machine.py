@@ -1,4 +1,4 @@
-"""A third machine with Ansible, which sits at the switch of two nodes and reaches them by ssh."""
+"""Ansible's control machine: it is plugged into the switch, and reaches both nodes by ssh."""
 
 from __future__ import annotations
 
@@ -30,18 +30,18 @@ SETTINGS: dict[str, object] = {
     "kisscluster_cluster": "lab", "kisscluster_ping": SWITCH, "kisscluster_accel": "tcg", "kisscluster_settle": 3}
 
 
-def kept_process() -> dict[str, str]:
-    """One Python process a node for all tasks of a run, by mitogen: a new one for each takes seconds under tcg."""
+def mitogen_environment() -> dict[str, str]:
+    """Variables that keep one Python process on each node. A new one for each task takes seconds under tcg."""
     program = shutil.which(DEBIAN_13)
     plugins = Path(program).parents[1].glob("lib/*/site-packages/ansible_mitogen/plugins/strategy") if program else []
     return {"ANSIBLE_STRATEGY": "mitogen_linear", "ANSIBLE_STRATEGY_PLUGINS": str(next(iter(plugins))),
             "ANSIBLE_TIMEOUT": "120"}
 
 
-class Site:
-    """The collection of this checkout, a key that both nodes let in, and an inventory of the two.
+class ControlMachine:
+    """This checkout's collection, an ssh key that both nodes accept, and their inventory.
 
-    environment: what ansible-playbook is told beside that.
+    `environment`: further variables for ansible-playbook.
     """
 
     def __init__(self, pair: Pair, top: Path, settings: Mapping[str, object], hosts: Mapping[str, object] = {},
@@ -53,17 +53,17 @@ class Site:
         shutil.copytree(build.CHECKOUT / "ansible", top / COLLECTION)
         subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", self.key], check=True)
         for node in NODES:
-            self.enter(node)
+            self.authorise_key(node)
 
-    def enter(self, node: str) -> None:
-        """A new machine lets the key in."""
+    def authorise_key(self, node: str) -> None:
+        """Authorise the key on a node."""
         key = self.key.with_suffix(".pub").read_text().strip()
         self.pair.run(node, f"install -d -m 0700 /root/.ssh && umask 077 && echo '{key}' >> /root/.ssh/authorized_keys")
-        # the package lists are as new as they must be
+        # so that the playbook does not update the package lists
         self.pair.run(node, "install -d /var/lib/apt/periodic && touch /var/lib/apt/periodic/update-success-stamp")
 
     def inventory(self, deb: str, nodes: tuple[str, ...] = NODES, **connections: str) -> dict[str, object]:
-        """These nodes; connections: how Ansible reaches a node, if not by ssh."""
+        """The inventory of these nodes. `connections`: how Ansible reaches a node, if not by ssh."""
         hosts = {node: {"ansible_host": PRODUCTION[node], "ansible_connection": connections.get(node, "ssh"),
                         "ansible_python_interpreter": "/usr/bin/python3", "ansible_user": "root", **self.hosts,
                         "kisscluster_production": PRODUCTION[node], "kisscluster_storage": STORAGE[node]}
@@ -72,7 +72,7 @@ class Site:
         return {"kisscluster": {"hosts": hosts, "vars": settings}}
 
     def give_image(self, node: str, path: str) -> None:
-        """A guest's disk as another system would hand it over."""
+        """Put the test guest on a node as a qcow2 image."""
         raw, qcow2 = self.top / "guest.raw", self.top / "guest.qcow2"
         raw.write_bytes(setup.guest_disk(1))
         subprocess.run(["qemu-img", "convert", "-O", "qcow2", "-c", raw, qcow2], check=True)
@@ -80,34 +80,34 @@ class Site:
         self.pair.write(node, f"{path}.base64", text)
         self.pair.run(node, f"base64 -d {path}.base64 > {path}")
 
-    def is_well(self, seconds: float) -> None:
-        """Wait until kc-status of both nodes is content."""
-        def well(node: str) -> bool:
+    def wait_until_healthy(self, seconds: float) -> None:
+        """Wait until kc-status reports no problem on either node."""
+        def is_healthy(node: str) -> bool:
             return self.pair.run(node, "kc-status -q", timeout=seconds, check=False).returncode == 0
 
-        self.pair.wait(lambda: all(map(well, NODES)), seconds, "kc-status of both nodes says that all is well")
+        self.pair.wait(lambda: all(map(is_healthy, NODES)), seconds, "both nodes are healthy")
 
-    def counts(self, vm: str, node: str, seconds: float) -> None:
-        """Wait until a guest prints something there from now on."""
+    def wait_for_writes(self, vm: str, node: str, seconds: float) -> None:
+        """Wait until the guest writes on that node."""
         moment = time.monotonic()
         self.pair.wait(lambda: self.pair.dots(vm).after(moment, node), seconds, f"{vm} counts on {node}")
 
     def offer(self, node: str, version: str) -> None:
-        """The node's only package source has kc-lab in that version."""
+        """Make a local source with that version of the dummy package kc-lab the node's only source."""
         self.pair.run(node, OFFER.format(version=version))
         self.pair.write(node, "/etc/apt/sources.list", "deb [trusted=yes] file:/srv/debs ./\n")
 
     def play(self, *options: str, playbook: str = "install", nodes: tuple[str, ...] = NODES,
              variables: Mapping[str, object] | None = None, expect: int = 0, timeout: float = 2700,
              program: str = DEBIAN_12) -> str:
-        """What ansible-playbook prints."""
+        """Run a playbook, check its exit status, and return its output."""
         extra = ["-e", json.dumps(variables)] if variables else []
         self._write_inventory(nodes)
         words = [program, "-i", "pair.yml", f"kisscluster.pair.{playbook}", *options, *extra]
         return self._run(words, expect, timeout)
 
     def type(self, line: str, changes: Mapping[str, object]) -> str:
-        """A line of the documents, where pair.yml lies; changes: settings that are other ones now."""
+        """Run a command of the manual beside pair.yml. `changes`: settings that differ from now on."""
         self._write_inventory(NODES, changes)
         return self._run(["sh", "-c", line], 0, 2700)
 
@@ -117,7 +117,7 @@ class Site:
         (self.top / "pair.yml").write_text(json.dumps(inventory))  # which is YAML, too
 
     def _run(self, words: list[str], expect: int, timeout: float) -> str:
-        """Beside the switch; every process of it ends with it."""
+        """Run a command in the switch's namespace. All its processes end with it."""
         command = self.pair.net.enter("unshare", "--pid", "--fork", "--kill-child", *words)
         environment = {
             **os.environ, **self.environment, "ANSIBLE_COLLECTIONS_PATH": str(self.top), "HOME": str(self.top),
@@ -129,14 +129,14 @@ class Site:
         return done.stdout
 
 
-def recap(said: str) -> dict[str, dict[str, int]]:
+def recap(output: str) -> dict[str, dict[str, int]]:
     """The numbers at the end of a run."""
-    rows = re.findall(r"^(node\d) +: (.*)$", said, re.M)
+    rows = re.findall(r"^(node\d) +: (.*)$", output, re.M)
     return {node: {key: int(value) for key, value in re.findall(r"(\w+)=(\d+)", row)} for node, row in rows}
 
 
-def changed(said: str, nodes: tuple[str, ...] = NODES) -> list[int]:
-    """How much was changed on each node; nothing failed."""
-    found = recap(said)
+def changed(output: str, nodes: tuple[str, ...] = NODES) -> list[int]:
+    """Check that no task failed, and return the number of changes on each node."""
+    found = recap(output)
     assert set(found) == set(nodes) and not any(row["failed"] + row["unreachable"] for row in found.values())
     return [found[node]["changed"] for node in nodes]

@@ -1,6 +1,6 @@
-"""A guest as people have them: Debian's kernel, systemd and a database, on two disks, started by UEFI.
+"""A typical guest: Debian's kernel, systemd and a database on two disks, started by UEFI.
 
-It says on its serial port what it finds at every boot, and each row once it is committed.
+On its serial port it prints what it finds at each boot, and each row once it is committed.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ done
 exec /busybox switch_root /root /usr/lib/systemd/systemd
 """
 COMMAND = "console=ttyS0 quiet loglevel=3 panic=1 mitigations=off systemd.show_status=no systemd.log_target=null"
-# A variable of its firmware is written once, and must be there ever after.
+# The guest writes one UEFI variable at its first boot, which must then persist.
 # With less than EXTRA, SQLite calls committed what a power loss may undo.
 SHOP = """#!/bin/sh
 exec > /dev/ttyS0
@@ -59,7 +59,7 @@ ExecStart=/usr/local/bin/shop
 
 
 def disks() -> list[Path]:
-    """Two raw images: what its firmware starts, and its root."""
+    """Two raw images: the disk that UEFI boots, and the root file system."""
     texts = (INIT, COMMAND, SHOP, UNIT, AGENT, SHUTDOWN)
     key = build.digest(SUITE, *PACKAGES, *TOOLS, *OPTIONS, *MASKED, *MODULES, *texts)
     folder = build.cached("debian-guest", key, _build)
@@ -97,7 +97,7 @@ def _build(work: Path) -> None:
 
 
 def loader(root: Path, disk: Path, init: str, command: str) -> None:
-    """Kernel, initrd and command line as one program where every UEFI looks for one."""
+    """Write a disk with kernel, initrd and command line as one EFI program, at UEFI's default path."""
     (root / "tmp/initrd").write_bytes(initrd(root, MODULES, init=init))
     kernel = next((root / "boot").glob("vmlinuz-*")).relative_to(root)
     program = "BOOTX64.EFI"

@@ -1,7 +1,7 @@
-"""A bad cable: frames between a port of a laboratory and its bridge pass through here, late, twice or out of order.
+"""A faulty cable between a laboratory's port and its bridge: it delays, duplicates or reorders frames.
 
-The kernel may lack netem. The port's own bridge state is "disabled", so that only this process moves its frames; with
-the virtio header in front they keep their unfinished checksums and segments.
+The kernel may lack netem. The port's bridge state is "disabled", so that only this process moves its frames. The virtio
+header preserves their unfinished checksums and segments.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ LATE, EVERY = 0.05, 3  # a reordered link keeps every third frame back for so lo
 
 
 def open_port(name: str) -> socket.socket:
-    """Whatever comes out of a network interface, and what is sent goes into it."""
+    """A socket that receives and sends all frames of an interface."""
     port = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(ETH_P_ALL))
     port.setsockopt(SOL_PACKET, PACKET_VNET_HDR, 1)
     port.bind((name, ETH_P_ALL))
@@ -52,7 +52,7 @@ def times(kind: str, seconds: float) -> Iterator[list[float]]:
             yield [LATE if number % EVERY == 0 else 0.0]
 
 
-class Wire:
+class FaultyCable:
     """Both directions of one cable."""
 
     def __init__(self, port: str, tap: str, kind: str, seconds: float) -> None:
@@ -88,7 +88,7 @@ class Wire:
 
 
 if __name__ == "__main__":
-    wire = Wire(sys.argv[1], sys.argv[2], sys.argv[3], float(sys.argv[4]))
+    cable = FaultyCable(sys.argv[1], sys.argv[2], sys.argv[3], float(sys.argv[4]))
     print("ready", flush=True)
     while True:
-        wire.once()
+        cable.once()

@@ -1,4 +1,4 @@
-"""A power strip in the production network: what a fence command talks to."""
+"""A fence device on the LAN: a power strip, which also plays each node's management board."""
 
 from __future__ import annotations
 
@@ -27,9 +27,9 @@ COMMANDS = {
 
 
 class PowerStrip:
-    """Answers `off` on its address in the switch's namespace once the node that was named has no power any more.
+    """Listens on the switch's address, and answers `off` once the named node has no power.
 
-    For a node's management board it answers only while that node has power. cut: says whether there was any to cut.
+    As a management board it answers only while that node has power. `cut` returns whether it had.
     """
 
     def __init__(self, net: Net, cut: Callable[[str], bool], switch_on: Callable[[str], None] | None = None) -> None:

@@ -42,7 +42,7 @@ def enter() -> None:
         _mount("-t", "tmpfs", "lab", directory)
     _entered.append(os.getpid())
     atexit.register(undo_all)
-    # as ^C, which a shell has its background jobs ignore: to pytest SystemExit is one failed test, and on to the next
+    # All act like ^C, which background jobs ignore. pytest would count SystemExit as one failed test, and continue
     for number in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):
         signal.signal(number, signal.default_int_handler)
 
@@ -52,18 +52,18 @@ def _mount(*arguments: str) -> None:
 
 
 def on_exit(undo: Callable[[], None]) -> None:
-    """Have something undone at exit, the last first, unless it was forgotten before."""
+    """Register a cleanup for the exit. The last one runs first."""
     _undo.append(undo)
 
 
 def forget(undo: Callable[[], None]) -> None:
-    """It has been undone already."""
+    """Remove a cleanup that has run already."""
     if undo in _undo:
         _undo.remove(undo)
 
 
 def undo_all() -> None:
-    """Undo what is left."""
+    """Run the remaining cleanups."""
     while _undo:
         _undo.pop()()
 
@@ -96,6 +96,6 @@ def spawn(command: Sequence[str], log: IO[bytes], before: Callable[[], None] = l
 
 
 def _launch() -> None:
-    """A thread of its own, since children die with the thread that started them, and this one never ends."""
+    """Start children from a thread that never ends, because they die with the thread that started them."""
     while True:
         _to_launch.get()()

@@ -1,4 +1,4 @@
-"""The recipes of the manual as what is typed, and where."""
+"""Read the manual's procedures as commands, each with the machine on which it is typed."""
 
 from __future__ import annotations
 
@@ -8,31 +8,31 @@ from typing import NamedTuple
 from tests.lab import build
 from tests.lab.pair import NODES
 
-DESK = "desk"  # where Ansible runs
-WHERE = {"node1": ["node1"], "node2": ["node2"], "both nodes": list(NODES), "Ansible runs": [DESK]}
-EACH = "# for each guest"
+CONTROL_MACHINE = "control"  # where Ansible runs
+WHERE = {"node1": ["node1"], "node2": ["node2"], "both nodes": list(NODES), "Ansible runs": [CONTROL_MACHINE]}
+EACH_GUEST = "# for each guest"
 
 
 class Step(NamedTuple):
-    """What is typed, and where."""
+    """A block of commands, and the machines on which it is typed."""
 
     where: list[str]
     lines: list[str]
 
 
 def steps(text: str) -> list[Step]:
-    """The blocks of a text; the line above each ends by saying where it is typed."""
+    """The code blocks of a text. The line above each ends with the machine on which it is typed."""
     out = []
     for above, block in re.findall(r"([^\n]+)\n\n((?: {4}.+\n)+)", text):
-        said = re.search(r"([Oo]n|[Ww]here) (node1|node2|both nodes|Ansible runs):$", above)
-        assert said, f"where is this typed? {above}"
+        place = re.search(r"([Oo]n|[Ww]here) (node1|node2|both nodes|Ansible runs):$", above)
+        assert place, f"where is this typed? {above}"
         lines = re.sub(r"\|\n +", "| ", block).splitlines()
-        out.append(Step(WHERE[said[2]], [line.strip() for line in lines]))
+        out.append(Step(WHERE[place[2]], [line.strip() for line in lines]))
     return out
 
 
 def recipes(way: str) -> dict[str, list[Step]]:
-    """By heading; what stands before the two ways and after them belongs to both."""
+    """The steps of docs/replace.md by heading. Those before and after the two ways belong to both."""
     page = (build.CHECKOUT / "docs/replace.md").read_text()
     out = {}
     for section in re.split(r"^## ", page, flags=re.M)[1:]:

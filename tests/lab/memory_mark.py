@@ -1,4 +1,4 @@
-"""A mark in a guest's memory: it crosses every migration, and no boot."""
+"""A mark in a guest's memory. It survives a migration, but not a boot."""
 
 from __future__ import annotations
 
@@ -18,12 +18,12 @@ def mark(pair: Pair, node: str, vm: str) -> None:
 
 
 def marked(pair: Pair, node: str, vm: str) -> bool:
-    """Is it still the same guest that was marked?"""
-    said = monitor(pair, node, vm, f"xp /1hx {END:#x}")
-    return int(said.split(":")[1], 16) != EMPTY
+    """Has the guest kept running since it was marked?"""
+    output = monitor(pair, node, vm, f"xp /1hx {END:#x}")
+    return int(output.split(":")[1], 16) != EMPTY
 
 
 def monitor(pair: Pair, node: str, vm: str, line: str) -> str:
-    """What QEMU's monitor for people answers."""
-    words = json.dumps({"command-line": line})
-    return str(json.loads(pair.run(node, f"kc-monitor {vm} qmp human-monitor-command '{words}'").stdout))
+    """Run a command in QEMU's human monitor, and return its output."""
+    arguments = json.dumps({"command-line": line})
+    return str(json.loads(pair.run(node, f"kc-monitor {vm} qmp human-monitor-command '{arguments}'").stdout))

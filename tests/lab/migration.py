@@ -1,4 +1,4 @@
-"""What tests of migrations do on containers: narrow the link, and fill or compare a guest's memory."""
+"""Helpers for migrations on containers: narrow the link, and fill or compare a guest's memory."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def fill(pair: ContainerPair, node: str, vm: str, memory: int, block: str = TEXT
 
 
 def digest(pair: ContainerPair, node: str, vm: str, memory: int) -> str:
-    """Of what fill() writes to."""
+    """A checksum of the memory that fill() writes."""
     code = "print(hashlib.md5(b''.join(os.pread(memory, 1 << 20, at) for at in places)).hexdigest())"
     return _with_memory(pair, node, vm, memory, code)
 

@@ -1,4 +1,4 @@
-"""A laboratory's networks: a namespace with a bridge `prod`, which is the switch, and a bridge `stor`."""
+"""A laboratory's networks: a namespace with the bridge `prod` as the LAN's switch, and `stor` as the storage link."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from tests.lab.pair import INTERFACES, NETWORKS, NODES, PRODUCTION, STORAGE, SWI
 
 BRIDGE = ("type", "bridge")
 Direction = Literal["in", "out", "both"]
-WIRE = Path(__file__).with_name("faulty_cable.py")
+FAULTY_CABLE = Path(__file__).with_name("faulty_cable.py")
 FORWARDING, DISABLED = "3", "0"  # states of a bridge's port
 
 RULES = f"define nodes = {{ {', '.join([*PRODUCTION.values(), *STORAGE.values()])} }}" + """
@@ -59,7 +59,7 @@ def mac(machine: str, network: Network) -> str:
 
 
 class Net:
-    """The switch, the storage cable, and what is plugged into them.
+    """The switch, the storage link, and what is plugged into them.
 
     isolate.enter() makes the namespaces' names private to this process; several networks in one process differ
     by the prefix of these names.
@@ -118,7 +118,7 @@ class Net:
         return f"/run/netns/{netns}"
 
     def unplug_veth(self, node: str) -> None:
-        """Take a node's namespace away, with whatever its kernel still wanted to send."""
+        """Remove a node's namespace, and with it all unsent packets."""
         for network in NETWORKS:
             self._end_wire(self.port(node, network))
             ip("link", "delete", self.port(node, network), netns=self.netns, check=False)
@@ -162,11 +162,11 @@ class Net:
                 self._member(name, on, self.port(node, network))
 
     def narrow(self, node: str, network: Network, on: bool) -> None:
-        """Let a moving guest's memory through to a node so slowly that a move lasts; nothing else is slower."""
+        """Slow down migrations to that node, and no other traffic."""
         self._member("narrow", on, self.port(node, network))
 
     def numb(self, node: str, on: bool) -> None:
-        """All ports of a node neither take nor give anything, and keep their carrier: it stands still."""
+        """Stop all traffic on the node's ports, while they keep their carrier."""
         for network in NETWORKS:
             port = self.port(node, network)
             self._state(self._tap(port) if port in self.wires else port, DISABLED if on else FORWARDING)
@@ -183,13 +183,13 @@ class Net:
         return port.replace("node", "wire")
 
     def spoil(self, node: str, network: Network, kind: str, seconds: float = 0.0) -> None:
-        """What passes a node's cable arrives later (delay), twice (duplicate) or out of order (reorder)."""
+        """Make the node's cable delay, duplicate or reorder frames."""
         self.mend(node, network)
         self.wires[self.port(node, network)] = kind, seconds
         self._start_wire(self.port(node, network), network)
 
     def mend(self, node: str, network: Network) -> None:
-        """A good cable again; what is still on its way is lost."""
+        """Undo spoil(). Frames in flight are lost."""
         port = self.port(node, network)
         if self.wires.pop(port, None):
             self._end_wire(port)
@@ -201,11 +201,11 @@ class Net:
         self._ip("link", "set", tap, "master", INTERFACES[network])
         self._ip("link", "set", tap, "up")
         self._state(port, DISABLED)
-        command = self.enter(sys.executable, "-I", str(WIRE), port, tap, kind, str(seconds))
-        said, says = os.pipe()
-        with os.fdopen(says, "wb") as out:
+        command = self.enter(sys.executable, "-I", str(FAULTY_CABLE), port, tap, kind, str(seconds))
+        reader, writer = os.pipe()
+        with os.fdopen(writer, "wb") as out:
             self._running[port] = isolate.spawn(command, out)
-        with os.fdopen(said, "rb") as lines:
+        with os.fdopen(reader, "rb") as lines:
             if lines.readline() != b"ready\n":
                 raise RuntimeError(f"{port}: its bad cable does not work")
 
@@ -221,17 +221,17 @@ class Net:
         self._member("parted", on, *(self.port(node, network) for node in NODES))
 
     def _member(self, name: str, on: bool, *ports: str) -> None:
-        """Put ports, with what stands for them while their cable is bad, into a set of RULES, or take them out."""
+        """Add ports and their faulty cables' taps to a set of RULES, or remove them."""
         names = ", ".join(f'"{each}"' for port in ports for each in (port, self._tap(port)))
         element = f"{'add' if on else 'delete'} element bridge lab {name} {{ {names} }}"
         subprocess.run(self.enter("nft", element), check=on, capture_output=True)
 
     def switch(self, up: bool) -> None:
-        """The production switch loses or gets back its power."""
+        """Switch the LAN's switch off or on."""
         self._ip("link", "set", INTERFACES["production"], "up" if up else "down")
 
     def ping_address(self, up: bool) -> None:
-        """The switch forwards as ever, but does (or does not any more) answer pings."""
+        """Let the switch answer pings or not. It keeps forwarding."""
         self._ip("address", "replace" if up else "delete", f"{SWITCH}/24", "dev", INTERFACES["production"])
 
     def heal(self) -> None:
@@ -246,7 +246,7 @@ class Net:
                 self.cable(node, network, True)
 
     def close(self) -> None:
-        """Take everything away; twice is once."""
+        """Remove all namespaces. A second call does nothing."""
         isolate.forget(self.close)
         for node in list(self.nodes):
             self.unplug_veth(node)

@@ -19,7 +19,7 @@ OUTSIDE = ("tests/", ".ci/", ".gitignore", "pyproject.toml")
 
 
 def sources() -> list[Path]:
-    """The files that the package is made of: what git knows or would add, without the tests."""
+    """The package's source files: all that git knows or would add, except the tests."""
     command = ["git", "-c", "safe.directory=*", "ls-files", "-z", "-co", "--exclude-standard"]
     listed = subprocess.run(command, cwd=build.CHECKOUT, capture_output=True, text=True, check=True).stdout
     inside = [name for name in listed.split("\0") if name and not name.startswith(OUTSIDE)]

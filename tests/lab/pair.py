@@ -1,4 +1,4 @@
-"""What every laboratory offers: two nodes, their faults, and what their guests say."""
+"""What every laboratory offers: two nodes, their faults, and their guests' output."""
 
 from __future__ import annotations
 
@@ -86,7 +86,7 @@ class Pair(Protocol):
 
     @property
     def net(self) -> Net:
-        """What they are plugged into."""
+        """The networks that the nodes are plugged into."""
 
     def run(self, node: str, command: str, timeout: float = 30, check: bool = True
             ) -> subprocess.CompletedProcess[str]:
@@ -108,31 +108,31 @@ class Pair(Protocol):
         """Has it power, as far as one can see from outside?"""
 
     def boots(self, node: str) -> int:
-        """How often it has booted since this pair is here."""
+        """How often the node has booted since this pair was created."""
 
     def pause(self, node: str) -> None:
         """The whole node stands still and answers nothing."""
 
     def resume(self, node: str) -> None:
-        """It goes on as if nothing had been."""
+        """End a pause."""
 
     def cable(self, node: str, network: Network, up: bool) -> None:
         """Pull a cable out (the node sees its carrier go) or put it back."""
 
     def silence(self, node: str, network: Network, on: bool) -> None:
-        """Packets of that link vanish without a trace, or do not any more."""
+        """Drop the packets of that link while its carrier stays up, or stop doing so."""
 
     def switch(self, up: bool) -> None:
-        """The production switch dies or comes back: neither forwarding nor its own address."""
+        """Switch the LAN's switch off or on. While off, it neither forwards nor answers pings."""
 
     def fail_disk(self, node: str, vm: str, failed: bool, empty: bool = False) -> None:
-        """The disk below a guest's DRBD has errors; or the same one, or an empty one, is attached in order."""
+        """Make a guest's backing disk fail, or attach it again. `empty`: attach an empty one instead."""
 
     def dots(self, vm: str) -> Dots:
         """What a guest printed so far."""
 
     def acknowledged(self, vm: str) -> int:
-        """How many writes a guest was told are on disk; no copy that anybody uses may know of fewer."""
+        """How many writes the guest has seen confirmed. No copy in use may have fewer."""
 
     def counter(self, node: str, vm: str) -> int:
         """The counter on that node's copy of the guest's disk."""
@@ -171,7 +171,7 @@ def slowness() -> float:
 
 
 def wait(predicate: Callable[[], object], timeout: float, what: str, every: float = 0.05) -> float:
-    """Wait until a predicate holds; the seconds it took, or an AssertionError that says what was awaited.
+    """Wait until a predicate holds, and return the seconds. The AssertionError names `what`.
 
     A busy or slow machine gets more time.
     """
@@ -182,6 +182,6 @@ def wait(predicate: Callable[[], object], timeout: float, what: str, every: floa
             if late:
                 raise AssertionError(f"not within {end - started:.1f} s: {what}")
             late, end = True, started + timeout * slowness()
-        time.sleep(max(every, time.monotonic() - asked))  # who asks takes at most half of what there is to do the work
+        time.sleep(max(every, time.monotonic() - asked))  # polling takes at most half of the time
         asked = time.monotonic()
     return time.monotonic() - started

@@ -1,4 +1,4 @@
-"""Progress of slow things, on stderr."""
+"""Print the progress of slow builds on stderr."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ class LabError(RuntimeError):
     """The laboratory itself, not what is tested in it, does not work."""
 
 
-def say(text: str) -> None:
-    """One line of progress."""
+def report_progress(text: str) -> None:
+    """Print one line."""
     print(f"lab: {text}", file=sys.stderr, flush=True)
 
 
 def run_logged(command: Sequence[str], log: Path, what: str, *, cwd: Path | None = None,
                env: Mapping[str, str] | None = None, stdin: str = "") -> None:
-    """Run a slow command with its output in a log; say every few seconds that it still works."""
+    """Run a slow command with its output in a log, and print its last line every few seconds."""
     started = time.monotonic()
     pipe, both = subprocess.PIPE, subprocess.STDOUT
     with log.open("ab") as out, subprocess.Popen(command, stdin=pipe, stdout=out, stderr=both, cwd=cwd,
@@ -40,4 +40,4 @@ def _watch(wait: Callable[[float], int], log: Path, what: str, started: float) -
             return wait(5.0)
         except subprocess.TimeoutExpired:
             lines = log.read_text(errors="replace").splitlines() or [""]
-            say(f"{what}: {time.monotonic() - started:.0f} s: {lines[-1].strip()[:70]}")
+            report_progress(f"{what}: {time.monotonic() - started:.0f} s: {lines[-1].strip()[:70]}")

@@ -1,4 +1,4 @@
-"""A guest goes back to its snapshot, whatever happened to it since: the same story on every pair."""
+"""Checks of kc-snapshot and kc-rollback that run on both containers and virtual machines."""
 
 from __future__ import annotations
 
@@ -9,60 +9,60 @@ from tests.lab.pair import NODES, VMS, Pair, other
 VM = "web1"
 HOME = VMS[VM].home
 BY_RES = "${KC_BY_RES:-/dev/drbd/by-res}"
-LATE = 240.0  # seconds for a command in an emulated machine
+TIMEOUT = 240.0  # seconds for a command in an emulated machine
 
 
-def copies(pair: Pair, vm: str = VM) -> list[str]:
-    """What lies on each node's own disks; the guest is stopped, and the lock keeps the cluster's hands off them."""
+def disk_checksums(pair: Pair, vm: str = VM) -> list[str]:
+    """A checksum of each node's copy. The guest is stopped, and the lock keeps kc-failover from the disk."""
     read = f"drbdadm primary {vm}; cat {BY_RES}/{vm}/* | sha256sum; drbdadm secondary {vm}"
     lock = f"/run/kisscluster/lock/{vm}"
-    return [pair.run(node, f"flock {lock} sh -ec '{read}'", LATE).stdout.split()[0] for node in NODES]
+    return [pair.run(node, f"flock {lock} sh -ec '{read}'", TIMEOUT).stdout.split()[0] for node in NODES]
 
 
-def counts(pair: Pair, node: str = HOME) -> None:
-    """From now on, it writes there."""
+def wait_for_writes(pair: Pair, node: str = HOME) -> None:
+    """Wait until the guest writes on that node."""
     since = time.monotonic()
-    pair.wait(lambda: len(pair.dots(VM).after(since, node)) > 5, LATE, f"{VM} runs on {node}")
+    pair.wait(lambda: len(pair.dots(VM).after(since, node)) > 5, TIMEOUT, f"{VM} runs on {node}")
 
 
 def snapshot(pair: Pair, vm: str = VM, node: str = HOME) -> str:
-    """Of a guest that stands still, to know what its disks hold."""
-    pair.run(node, f"kc-monitor {vm} qmp stop", LATE)
-    pair.run(node, f"kc-snapshot {vm}", LATE)
+    """Take a snapshot while the guest is paused, and return the checksum of its disks."""
+    pair.run(node, f"kc-monitor {vm} qmp stop", TIMEOUT)
+    pair.run(node, f"kc-snapshot {vm}", TIMEOUT)
     read = f"for disk in {BY_RES}/{vm}/*; do dd if=$disk iflag=direct bs=64K status=none; done | sha256sum"
-    told = pair.run(node, read, LATE).stdout
-    pair.run(node, f"kc-monitor {vm} qmp cont", LATE)
-    return told.split()[0]
+    output = pair.run(node, read, TIMEOUT).stdout
+    pair.run(node, f"kc-monitor {vm} qmp cont", TIMEOUT)
+    return output.split()[0]
 
 
-def there_and_back(pair: Pair) -> float:
-    """How many seconds the way back takes."""
+def check_rollback(pair: Pair) -> float:
+    """A snapshot survives a reset, a crash and a restart of the guest. Returns the seconds of the rollback."""
     before = snapshot(pair)
-    counts(pair)
-    pair.run(HOME, f"kc-monitor {VM} reset", LATE)
-    counts(pair)
+    wait_for_writes(pair)
+    pair.run(HOME, f"kc-monitor {VM} reset", TIMEOUT)
+    wait_for_writes(pair)
     pair.run(HOME, f"kill -9 $(cat /run/kisscluster/vm/{VM}/pid)")
-    counts(pair)
-    pair.run(HOME, f"kc-vm-stop {VM} && kc-vm-start {VM}", LATE)
-    counts(pair)
-    assert "snapshot of" in pair.run(HOME, "kc-status", LATE, check=False).stdout
-    pair.run(HOME, f"kc-vm-stop {VM}", LATE)
+    wait_for_writes(pair)
+    pair.run(HOME, f"kc-vm-stop {VM} && kc-vm-start {VM}", TIMEOUT)
+    wait_for_writes(pair)
+    assert "snapshot of" in pair.run(HOME, "kc-status", TIMEOUT, check=False).stdout
+    pair.run(HOME, f"kc-vm-stop {VM}", TIMEOUT)
     begun = time.monotonic()
-    pair.run(HOME, f"kc-rollback --yes {VM}", LATE)
+    pair.run(HOME, f"kc-rollback --yes {VM}", TIMEOUT)
     took = time.monotonic() - begun
-    assert copies(pair) == [before, before]
-    pair.run(HOME, f"kc-vm-start {VM}", LATE)
-    counts(pair)
+    assert disk_checksums(pair) == [before, before]
+    pair.run(HOME, f"kc-vm-start {VM}", TIMEOUT)
+    wait_for_writes(pair)
     return took
 
 
-def void_by_a_move(pair: Pair) -> None:
-    """It is not held up, and there is no way back to what only the other node knows."""
+def check_migration_voids_snapshot(pair: Pair) -> None:
+    """A snapshot does not block a migration, but cannot be rolled back afterwards."""
     snapshot(pair)
-    pair.run(HOME, f"kc-migrate {VM}", LATE)
-    counts(pair, other(HOME))
-    told = pair.run(HOME, "kc-status", LATE, check=False).stdout
-    assert "is void: the guest moved to the other node" in told, told
-    refused = pair.run(HOME, f"kc-rollback --yes {VM}", LATE, check=False)
+    pair.run(HOME, f"kc-migrate {VM}", TIMEOUT)
+    wait_for_writes(pair, other(HOME))
+    output = pair.run(HOME, "kc-status", TIMEOUT, check=False).stdout
+    assert "is void: the guest moved to the other node" in output, output
+    refused = pair.run(HOME, f"kc-rollback --yes {VM}", TIMEOUT, check=False)
     assert refused.returncode == 1 and "void" in refused.stderr
-    pair.run(HOME, f"kc-snapshot --delete {VM}", LATE)
+    pair.run(HOME, f"kc-snapshot --delete {VM}", TIMEOUT)

@@ -1,4 +1,4 @@
-"""What a picture of a guest's screen says, where its letters are those of every PC."""
+"""Read the text in a screenshot of a console with the standard VGA font."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import struct
 import zlib
 from pathlib import Path
 
-FONT = Path("/usr/share/seabios/vgabios-stdvga.bin")  # has them, 16 octets each
+FONT = Path("/usr/share/seabios/vgabios-stdvga.bin")  # 16 bytes for each letter
 LETTER_A = bytes.fromhex("000010386cc6c6fec6c6c6c600000000")
 WIDTH, HEIGHT = 8, 16
 
@@ -31,8 +31,8 @@ def text(png: bytes) -> str:
 
 
 def font() -> dict[str, int]:
-    """What each letter looks like; Linux draws f, m, v, w and x otherwise."""
+    """The bitmap of each letter. Linux draws f, m, v, w and x differently."""
     data = FONT.read_bytes()
     start = data.index(LETTER_A) - ord("A") * HEIGHT
     drawn = {chr(code): data[start + code * HEIGHT:start + (code + 1) * HEIGHT] for code in range(33, 127)}
-    return {letter: int.from_bytes(octets) for letter, octets in drawn.items()}
+    return {letter: int.from_bytes(bitmap) for letter, bitmap in drawn.items()}

@@ -27,11 +27,11 @@ class Collector:
         self._thread.start()
 
     def listen(self, vm: str, on: bool) -> None:
-        """Leave a guest's serial port to somebody else for a while: it serves one client at a time."""
+        """Leave a guest's serial port to another client, or take it back. It serves one at a time."""
         (self.deaf.discard if on else self.deaf.add)(vm)
 
     def forget(self) -> None:
-        """The guests begin anew."""
+        """Forget all dots."""
         self.dots = {vm: Dots() for vm in VMS}
 
     def _collect(self) -> None:

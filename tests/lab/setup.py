@@ -17,7 +17,7 @@ HANDLER = "/usr/bin/kc-fence-peer"
 SECTOR = 512
 # Containers have no loop devices, and the stand-in for DRBD takes the file itself: path, text and mode
 LOSETUP = "/usr/local/sbin/losetup", '#!/bin/sh\ntest "$1" != --find || echo "$3"\n', 0o755
-# of a pair on which scenarios run; under tcg it takes some seconds until the peer hears that a LAN is back
+# For scenarios. Under tcg the peer needs some seconds to notice that a LAN is back
 SETTINGS: dict[str, object] = {"settle": 3}
 SLOW: dict[str, object] = {"settle": 10}
 GUESTS: dict[str, object] = {"stop_timeout": 1}  # the guest of one sector knows no power button
@@ -119,7 +119,7 @@ def write_config(pair: Pair, disks: Mapping[str, str], guest: Mapping[str, objec
 
 
 def start(pair: Pair) -> None:
-    """Switch KISScluster on, also for the next boot; does not wait."""
+    """Start and enable KISScluster, without waiting."""
     for node in NODES:
         pair.run(node, "systemctl enable --now --no-block kisscluster.target")
 

@@ -1,4 +1,4 @@
-"""The laboratory itself: its faults do what they say, and it leaves nothing behind."""
+"""The container laboratory itself: its faults work, and it leaves nothing behind."""
 
 from __future__ import annotations
 
@@ -28,8 +28,7 @@ def reaches(pair: ContainerPair, address: str, node: str = "node1") -> bool:
     return pair.run(node, f"ping -q -c 1 -W 1 {address}", check=False).returncode == 0
 
 
-def test_networks_and_their_faults(lab: ContainerPair) -> None:
-    """Cable, silence and switch each cut what they should, and only that."""
+def test_each_network_fault_cuts_only_its_own_paths(lab: ContainerPair) -> None:
     def seen() -> list[bool]:
         return [reaches(lab, address) for address in (SWITCH, PRODUCTION["node2"], STORAGE["node2"])]
 
@@ -49,8 +48,7 @@ def test_networks_and_their_faults(lab: ContainerPair) -> None:
     assert seen() == [True, True, True]
 
 
-def test_power_and_pause(lab: ContainerPair) -> None:
-    """Off and frozen nodes answer nothing; what was on the disk is there again."""
+def test_paused_or_powered_off_node_answers_nothing_and_keeps_its_files(lab: ContainerPair) -> None:
     lab.run("node2", "echo kept > /var/kept; (while echo x; do sleep 0.02; done) > /var/ticks 2>&1 & true")
     lab.pause("node2")
     ticks = (lab.nodes["node2"].root / "var/ticks").stat().st_size
@@ -65,8 +63,7 @@ def test_power_and_pause(lab: ContainerPair) -> None:
     assert lab.read("node2", "/var/kept") == "kept\n"
 
 
-def test_reset_of_a_node_is_not_one_of_the_host(lab: ContainerPair) -> None:
-    """Both ways to reset end in a power cycle of the node."""
+def test_reset_inside_a_container_reboots_the_node_and_not_the_host(lab: ContainerPair) -> None:
     for command in ("echo b > $KC_SYSRQ", "systemctl reboot --force --force"):
         boots = lab.nodes["node2"].boots
         lab.run("node2", command, check=False)
@@ -76,22 +73,21 @@ def test_reset_of_a_node_is_not_one_of_the_host(lab: ContainerPair) -> None:
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGKILL])
-def test_nothing_is_left_behind(number: signal.Signals) -> None:
-    """However a laboratory ends, its processes, names and mounts end, too."""
+def test_killed_laboratory_leaves_no_process_or_mount_behind(number: signal.Signals) -> None:
     lab = subprocess.Popen([sys.executable, "-c", OTHER_LAB], cwd=build.CHECKOUT, stdout=subprocess.PIPE,
                            stderr=subprocess.DEVNULL, start_new_session=True)
     assert lab.stdout and lab.stdout.readline() == b"ready\n"
-    assert left_of(lab.pid)
+    assert processes_of(lab.pid)
     os.killpg(lab.pid, number)
     lab.wait(20)
-    wait(lambda: not left_of(lab.pid), 5, f"nothing is left but {left_of(lab.pid)}")
+    wait(lambda: not processes_of(lab.pid), 5, f"nothing is left but {processes_of(lab.pid)}")
     assert f"run-{lab.pid}-" not in Path("/proc/mounts").read_text()
     if number is not signal.SIGKILL:  # the next laboratory sweeps after that
         assert not [group for top in cgroup_roots() for group in top.glob(f"kclab-{lab.pid}-*")]
         assert not list(build.lab_dir().glob(f"run-{lab.pid}-*"))
 
 
-def left_of(pid: int) -> list[str]:
+def processes_of(pid: int) -> list[str]:
     """The processes in the cgroups of a laboratory."""
     groups = [group for top in cgroup_roots() for group in top.glob(f"kclab-{pid}-*/**/cgroup.procs")]
     return [process for group in groups for process in group.read_text().split()]

@@ -32,13 +32,12 @@ def line(pair: ContainerPair, node: str) -> str:
     return " ".join([*words[:3], words[-1][0]])
 
 
-def becomes(pair: ContainerPair, node: str, expected: str, timeout: float = 6) -> float:
-    """Wait until a node shows that line."""
+def wait_for_state(pair: ContainerPair, node: str, expected: str, timeout: float = 6) -> float:
+    """Wait until the node's line contains that text."""
     return pair.wait(lambda: expected in line(pair, node), timeout, f"{node}: {expected}")
 
 
-def answer(pair: ContainerPair, node: str, handler: str) -> None:
-    """What the fence-peer handler of a node will do."""
+def set_fence_handler(pair: ContainerPair, node: str, handler: str) -> None:
     pair.write(node, "/etc/fence-answer", handler)
 
 
@@ -50,8 +49,7 @@ def start_guest(pair: ContainerPair, node: str) -> None:
     pair.wait(lambda: pair.dots("web1").after(start, node), 20, f"the guest prints on {node}")
 
 
-def test_commands(lab: ContainerPair) -> None:
-    """Roles, refusals, exit codes and what the device does with an opener."""
+def test_drbdadm_commands_give_the_real_exit_codes_and_output(lab: ContainerPair) -> None:
     assert line(lab, "node1") == "Connected Secondary/Secondary UpToDate/UpToDate r"
     for opener, error in (("head -c1", "Wrong medium type"), ("exec 3<>", "Read-only file system")):
         assert error in lab.run("node1", f"LC_ALL=C bash -c '{opener} {DEVICE}'", check=False).stderr
@@ -71,35 +69,35 @@ def test_commands(lab: ContainerPair) -> None:
     assert lab.run("node1", "drbdadm dstate web1").stdout.strip() == "Consistent"
 
 
-def test_storage_lost_handler_answers_and_resync(lab: ContainerPair) -> None:
-    """Frozen until the handler says 5; the other is refused, then resynced, and no write is lost."""
+def test_lost_link_freezes_writes_until_the_fence_handler_answers(lab: ContainerPair) -> None:
+    """The peer may not be promoted, and resyncs later. No write is lost."""
     start_guest(lab, "node1")
-    answer(lab, "node1", "until test -e /root/answer; do sleep 0.1; done; exit 5")
+    set_fence_handler(lab, "node1", "until test -e /root/answer; do sleep 0.1; done; exit 5")
     lab.silence("node1", "storage", True)
-    noticed = [becomes(lab, node, "WFConnection") for node in ("node2", "node1")]
+    noticed = [wait_for_state(lab, node, "WFConnection") for node in ("node2", "node1")]
     assert sum(noticed) < 3.5 * slowness()
     assert line(lab, "node1") == "WFConnection Primary/Unknown UpToDate/DUnknown s"
     frozen = lab.counter("node1", "web1")
     lab.wait(lambda: lab.run("node1", "pgrep -f root/answer", check=False).stdout, 5, "the handler is called")
     assert lab.counter("node1", "web1") == frozen
     lab.run("node1", "touch /root/answer")
-    lab.wait(lambda: lab.counter("node1", "web1") > frozen, 5, "the guest goes on")
-    becomes(lab, "node1", "Primary/Unknown UpToDate/Outdated r")
+    lab.wait(lambda: lab.counter("node1", "web1") > frozen, 5, "the guest continues")
+    wait_for_state(lab, "node1", "Primary/Unknown UpToDate/Outdated r")
     assert drbd(lab, "node2", "primary") == 11
     assert drbd(lab, "node2", "outdate") == 0
     assert drbd(lab, "node2", "primary") == 17
     assert lab.counter("node1", "web1") > lab.counter("node2", "web1")
     lab.silence("node1", "storage", False)
-    becomes(lab, "node2", "SyncTarget Secondary/Primary Inconsistent/UpToDate")
-    becomes(lab, "node2", "Connected Secondary/Primary UpToDate/UpToDate")
+    wait_for_state(lab, "node2", "SyncTarget Secondary/Primary Inconsistent/UpToDate")
+    wait_for_state(lab, "node2", "Connected Secondary/Primary UpToDate/UpToDate")
     lab.power_off("node1")
     assert lab.counter("node2", "web1") >= len(lab.dots("web1"))
 
 
-def test_promotion_after_a_power_loss(lab: ContainerPair) -> None:
-    """The first try finds out that the peer is dead, the next succeeds; the dead node comes back as the target."""
+def test_survivor_is_promoted_after_a_power_loss_and_resyncs_its_peer(lab: ContainerPair) -> None:
+    """The first try finds that the peer is dead, and the second succeeds."""
     start_guest(lab, "node1")
-    answer(lab, "node2", "exit 5")
+    set_fence_handler(lab, "node2", "exit 5")
     lab.power_off("node1")
     dots = len(lab.dots("web1"))
     tries = [drbd(lab, "node2", "primary") for _ in range(2)]
@@ -108,21 +106,21 @@ def test_promotion_after_a_power_loss(lab: ContainerPair) -> None:
     assert lab.counter("node2", "web1") >= dots
     lab.power_on("node1")
     assert drbd(lab, "node1", "adjust") == 0
-    becomes(lab, "node1", "Connected Secondary/Primary UpToDate/UpToDate")
+    wait_for_state(lab, "node1", "Connected Secondary/Primary UpToDate/UpToDate")
     assert lab.counter("node1", "web1") == lab.counter("node2", "web1")
 
 
-def test_overtaken_node_wakes(lab: ContainerPair) -> None:
-    """It stays frozen, its QEMU cannot be killed, and only a reset helps."""
+def test_old_primary_that_wakes_after_a_failover_stays_frozen_until_a_reset(lab: ContainerPair) -> None:
+    """Its QEMU cannot be killed."""
     start_guest(lab, "node1")
-    answer(lab, "node2", "exit 7")
+    set_fence_handler(lab, "node2", "exit 7")
     lab.pause("node1")
-    becomes(lab, "node2", "WFConnection")
+    wait_for_state(lab, "node2", "WFConnection")
     dots = len(lab.dots("web1"))
     assert drbd(lab, "node2", "primary") == 0
     lab.resume("node1")
-    becomes(lab, "node1", "WFConnection Primary/Unknown UpToDate/DUnknown s")
-    becomes(lab, "node2", "StandAlone Primary/Unknown")
+    wait_for_state(lab, "node1", "WFConnection Primary/Unknown UpToDate/DUnknown s")
+    wait_for_state(lab, "node2", "StandAlone Primary/Unknown")
     assert len(lab.dots("web1")) <= dots + 1  # a write may have been answered in the moment of the pause
     lab.run("node1", "pkill -9 qemu", check=False)
     ended = "ps -C qemu-system-x86 -o stat= | grep Z"
@@ -135,40 +133,37 @@ def test_overtaken_node_wakes(lab: ContainerPair) -> None:
     assert drbd(lab, "node1", "adjust") == 0
     assert line(lab, "node1") == "WFConnection Secondary/Unknown Consistent/DUnknown r"
     assert drbd(lab, "node2", "connect") == 0
-    becomes(lab, "node1", "Connected Secondary/Primary UpToDate/UpToDate")
+    wait_for_state(lab, "node1", "Connected Secondary/Primary UpToDate/UpToDate")
 
 
-def test_graceful_disconnect(lab: ContainerPair) -> None:
-    """A Secondary that leaves a Primary knows that it will be stale."""
+def test_secondary_that_disconnects_from_a_primary_becomes_outdated(lab: ContainerPair) -> None:
     assert drbd(lab, "node1", "primary") == 0
     assert drbd(lab, "node2", "disconnect") == 0
-    becomes(lab, "node2", "StandAlone Secondary/Unknown Outdated/DUnknown")
-    becomes(lab, "node1", "WFConnection Primary/Unknown UpToDate/Outdated r")
+    wait_for_state(lab, "node2", "StandAlone Secondary/Unknown Outdated/DUnknown")
+    wait_for_state(lab, "node1", "WFConnection Primary/Unknown UpToDate/Outdated r")
     assert [drbd(lab, "node2", verb) for verb in ("disconnect", "connect")] == [10, 0]
-    becomes(lab, "node2", "Connected Secondary/Primary UpToDate/UpToDate")
+    wait_for_state(lab, "node2", "Connected Secondary/Primary UpToDate/UpToDate")
 
 
-def test_split_brain(lab: ContainerPair) -> None:
-    """Both were promoted and wrote: apart until one gives up its data."""
+def test_split_brain_stays_disconnected_until_one_node_discards_its_data(lab: ContainerPair) -> None:
     lab.silence("node1", "storage", True)
     for node in ("node1", "node2"):
-        answer(lab, node, "exit 5")
-        becomes(lab, node, "WFConnection")
+        set_fence_handler(lab, node, "exit 5")
+        wait_for_state(lab, node, "WFConnection")
         assert drbd(lab, node, "primary") == 0
         lab.run(node, f"echo {node} | dd of={DEVICE} bs=512 seek=9 conv=notrunc,sync")
         assert drbd(lab, node, "secondary") == 0
     lab.silence("node1", "storage", False)
     for node in ("node1", "node2"):
-        becomes(lab, node, "StandAlone")
+        wait_for_state(lab, node, "StandAlone")
     assert drbd(lab, "node1", "connect --discard-my-data") == 0
     assert drbd(lab, "node2", "connect") == 0
-    becomes(lab, "node1", "Connected Secondary/Secondary UpToDate/UpToDate")
+    wait_for_state(lab, "node1", "Connected Secondary/Secondary UpToDate/UpToDate")
     assert drbd(lab, "node1", "primary") == 0
     assert "node2" in lab.run("node1", f"dd if={DEVICE} bs=512 skip=9 count=1").stdout
 
 
-def test_two_primaries_and_back(lab: ContainerPair) -> None:
-    """The migration window: set on one side, valid on both."""
+def test_allow_two_primaries_set_on_one_node_applies_to_both(lab: ContainerPair) -> None:
     assert drbd(lab, "node1", "primary") == 0
     assert drbd(lab, "node1", "net-options --allow-two-primaries=yes") == 0
     lab.wait(lambda: drbd(lab, "node2", "primary") == 0, 2, "node2 is primary, too")
@@ -180,42 +175,38 @@ def test_two_primaries_and_back(lab: ContainerPair) -> None:
     assert drbd(lab, "node1", "primary") == 11
 
 
-def test_local_address_gone(lab: ContainerPair) -> None:
-    """DRBD gives up, and adjust refuses until the address is back."""
+def test_lost_local_address_disconnects_drbd_until_it_is_back(lab: ContainerPair) -> None:
     lab.run("node2", "ip address del 10.0.0.2/24 dev stor")
-    becomes(lab, "node2", "StandAlone", 8)
+    wait_for_state(lab, "node2", "StandAlone", 8)
     done = lab.run("node2", "drbdadm adjust web1", check=False)
     assert (done.returncode, "not found on this host" in done.stderr) == (10, True)
     lab.run("node2", "ip address add 10.0.0.2/24 dev stor")
     assert drbd(lab, "node2", "adjust") == 0
-    becomes(lab, "node2", "Connected")
+    wait_for_state(lab, "node2", "Connected")
 
 
-def test_first_sync_can_be_skipped(lab: ContainerPair) -> None:
-    """create-md on both, then new-current-uuid on one."""
+def test_new_current_uuid_skips_the_first_resync(lab: ContainerPair) -> None:
     for node in ("node1", "node2"):
         assert [drbd(lab, node, verb) for verb in ("down", "create-md", "create-md --force")] == [0, 1, 0]
     for node in ("node1", "node2"):
         assert drbd(lab, node, "adjust") == 0
-    becomes(lab, "node1", "Connected Secondary/Secondary Inconsistent/Inconsistent")
+    wait_for_state(lab, "node1", "Connected Secondary/Secondary Inconsistent/Inconsistent")
     assert lab.run("node1", "drbdadm new-current-uuid --clear-bitmap web1/0").returncode == 0
-    becomes(lab, "node2", "Connected Secondary/Secondary UpToDate/UpToDate")
+    wait_for_state(lab, "node2", "Connected Secondary/Secondary UpToDate/UpToDate")
 
 
-def test_handler_environment(lab: ContainerPair) -> None:
-    """What drbdadm gives to a handler."""
-    answer(lab, "node1", "env > /tmp/handler; exit 5")
+def test_fence_handler_gets_drbds_environment_variables(lab: ContainerPair) -> None:
+    set_fence_handler(lab, "node1", "env > /tmp/handler; exit 5")
     assert drbd(lab, "node1", "primary") == 0
     lab.power_off("node2")
-    becomes(lab, "node1", "UpToDate/Outdated")
+    wait_for_state(lab, "node1", "UpToDate/Outdated")
     environment = set(lab.read("node1", "/tmp/handler").splitlines())
     assert environment >= {"DRBD_RESOURCE=web1", "DRBD_MINOR=10", "DRBD_PEER=node2", "DRBD_PEERS=node2",
                            "DRBD_PEER_ADDRESS=10.0.0.2", "DRBD_PEER_AF=ipv4", "DRBD_CONF=/etc/drbd.conf",
                            "HOME=/", "TERM=linux"}
 
 
-def test_words_of_its_grammar(lab: ContainerPair) -> None:
-    """The real parser refuses each of them as a name, and reads it in quotes."""
+def test_real_drbd_parser_accepts_its_keywords_as_names_only_in_quotes(lab: ContainerPair) -> None:
     lab.write("node1", "/tmp/words", "".join(f"{word}\n" for word in sorted([*GRAMMAR, "web"])))
     on = "".join(f"on node{n} {{ address 10.0.0.{n}:7799; }}" for n in (1, 2))
     text = f"resource %s {{ volume 0 {{ device minor 99; disk /dev/vdx; meta-disk internal; }} {on} }}"
@@ -233,14 +224,14 @@ def test_words_of_its_grammar(lab: ContainerPair) -> None:
     "echo oops >> /etc/drbd.d/global_common.conf",
     "hostname node1.example.com",
 ])
-def test_a_mistake_elsewhere_keeps_no_handler_from_running(mistake: str, lab: ContainerPair) -> None:
-    """The package's own drbdadm, called as the kernel does: by the resource, and by the minor of its disk."""
+def test_handlers_still_run_after_a_mistake_in_another_drbd_file(mistake: str, lab: ContainerPair) -> None:
+    """The package's wrapper is called as the kernel calls it: with the resource, and with its disk's minor."""
     restore = "rm /etc/drbd.d/a.res; cp -a /tmp/good/* /etc/drbd.d; hostname node1"
     lab.run("node1", f"rm -rf /tmp/good; cp -a /etc/drbd.d /tmp/good; {mistake}")
     try:
         mark, calls = "/var/lib/kisscluster/ahead/web1", "'fence-peer web1' 'before-resync-target minor-10'"
         call = f"touch {mark}; for call in {calls}; do {WRAPPER} $call <&- >&- 2>&-; echo $?; done; rm {mark}"
-        answer(lab, "node1", "exit 5")
+        set_fence_handler(lab, "node1", "exit 5")
         assert lab.run("node1", call).stdout.split() == ["5", "1"]
         assert drbd(lab, "node1", "role") in (1, 10)
         assert lab.run("node1", f"{WRAPPER} role web1").stdout == "Secondary/Secondary\n"

@@ -1,4 +1,4 @@
-"""What lies around the container pair in a power cut: UPSes for dummy-ups, outlets, firmware, management boards."""
+"""Power cuts for the container pair: UPSes for NUT's dummy-ups, their outlets, firmware and management boards."""
 
 from __future__ import annotations
 
@@ -22,17 +22,17 @@ sleep 60
 
 @dataclass
 class Ups:
-    """The first of its nodes has the cable."""
+    """One UPS. The first of its nodes has the data cable."""
 
     nodes: tuple[str, ...]
     mains: bool = True
     low: bool = False
     outlets: bool = True
-    obeys: bool = True  # it cuts its outlets when it is told to
+    obeys: bool = True  # it cuts its outlets on command
     cycles: bool = True  # and also if the power is back by then
     cuts_at: float = 0.0
     cuts: int = 0
-    more: str = ""  # further words of its status
+    more: str = ""  # further flags in ups.status
     measures: bool = True  # it reports its runtime and its charge, and never LB; otherwise only LB
 
     def shown(self) -> str:
@@ -43,7 +43,7 @@ class Ups:
 
 @dataclass
 class Mains:
-    """A thread that plays them. The switch hangs on the last UPS, and boots more slowly than the nodes."""
+    """A thread that simulates the UPSes. The switch is on the last UPS, and boots more slowly than the nodes."""
 
     pair: ContainerPair
     upses: list[Ups]
@@ -86,7 +86,7 @@ class Mains:
                 file.with_suffix(".new").replace(file)
 
     def empty(self, ups: Ups) -> None:
-        """Its battery gives up."""
+        """The battery runs out now."""
         ups.cuts_at = time.monotonic()
 
     def _outlets(self, ups: Ups) -> None:

@@ -17,7 +17,7 @@ from pathlib import Path
 
 from tests.lab import build, isolate, net, package, pair, setup, speed
 from tests.lab.pair import NETWORKS, NODES, VMS, Dots, Network
-from tests.lab.progress import LabError, say
+from tests.lab.progress import LabError, report_progress
 from tests.lab.virtual_image import base, root_disk, run
 from tests.lab.virtual_node import CMDLINE, Qemu, accelerator, command_line, machine, slow_clock
 
@@ -31,9 +31,9 @@ BOOT = 120.0
 KEEP = 86400.0
 STATE = "memory"
 DOTS = "dots"
-SWITCH_MAC = "52:54:00:00:01:fe"  # restored nodes know the switch of their past
+SWITCH_MAC = "52:54:00:00:01:fe"  # restored nodes have it in their ARP cache
 STEADY = {"storage=up", "production=up", "ping=up", "trace=up", "unbroken=yes", "steady=yes"}
-STORY = (
+DIAGNOSIS = (
     "kc-status; cat /run/kisscluster/links /proc/drbd; systemctl --failed --no-legend; "
     "journalctl -b -n 80 --no-pager"
 )
@@ -136,7 +136,7 @@ class VirtualPair:
         return done
 
     def both(self, command: str, timeout: float = 60) -> list[str]:
-        """Run a command on both nodes at the same time; what they said."""
+        """Run a command on both nodes at the same time, and return their output."""
         with ThreadPoolExecutor(len(NODES)) as pool:
             return [done.stdout for done in pool.map(lambda node: self.run(node, command, timeout), NODES)]
 
@@ -174,7 +174,7 @@ class VirtualPair:
         return node in self.machines and self.machines[node].process.poll() is None
 
     def boots(self, node: str) -> int:
-        """How often it began to boot since this pair is here."""
+        """How often the node began to boot since this pair was created."""
         return self.started[node] + (self.machines[node].resets if node in self.machines else 0)
 
     def pause(self, node: str) -> None:
@@ -183,7 +183,7 @@ class VirtualPair:
         self.machines[node].qmp("stop")
 
     def resume(self, node: str) -> None:
-        """It goes on as if nothing had been."""
+        """End a pause."""
         self.machines[node].qmp("cont")
         self.paused.discard(node)
 
@@ -194,15 +194,15 @@ class VirtualPair:
             self.machines[node].qmp("set_link", name=f"nic-{network}", up=up)
 
     def silence(self, node: str, network: Network, on: bool) -> None:
-        """Packets of that link vanish without a trace, or do not any more."""
+        """Drop the packets of that link while its carrier stays up, or stop doing so."""
         self.net.silence(node, network, on)
 
     def switch(self, up: bool) -> None:
-        """The production switch dies or comes back."""
+        """Switch the LAN's switch off or on."""
         self.net.switch(up)
 
     def fail_disk(self, node: str, vm: str, failed: bool, empty: bool = False) -> None:
-        """Every read and write of it fails; a disk in order is attached again, as a person would."""
+        """Make every read and write of the guest's disk fail, or attach the disk again."""
         self.machines[node].fail_disk(vm, failed)
         if empty:
             with (self.directory / node / f"{vm}.raw").open("r+b") as disk:
@@ -227,7 +227,7 @@ class VirtualPair:
         return self.printed[vm]
 
     def acknowledged(self, vm: str) -> int:
-        """How many writes a guest was told are on disk; no copy that anybody uses may know of fewer."""
+        """How many writes the guest has seen confirmed. No copy in use may have fewer."""
         return self.before[vm] + len(self.printed[vm])
 
     def files(self, node: str, paths: Sequence[str]) -> dict[str, str] | None:
@@ -364,9 +364,9 @@ def counts(nodes: VirtualPair, vm: str, node: str) -> bool:
 
 
 def settled(nodes: VirtualPair) -> bool:
-    """Does every guest count at home, and is each node ready to lose the other at this moment?
+    """Does every guest write at home, and is each node ready for a failover?
 
-    Restored nodes go on some tenths of a second apart, and DRBD may have lost its peer for a moment.
+    Restored nodes resume some tenths of a second apart, so DRBD may have lost its peer for a moment.
     """
     marks = "cd /run/kisscluster" + "".join(f" && test -e even/{vm} -a ! -e yields/{vm}" for vm in VMS)
     return all(counts(nodes, vm, VMS[vm].home) for vm in VMS) and all(
@@ -375,14 +375,14 @@ def settled(nodes: VirtualPair) -> bool:
 
 
 def restored(snapshot: Path) -> VirtualPair:
-    """The pair of a snapshot, in seconds, ready for whatever is to happen to it."""
+    """Restore a pair from a snapshot, and wait until it has settled."""
     nodes = VirtualPair(snapshot)
     try:
-        # each look keeps a node from settling
+        # frequent polling would keep a node from settling
         pair.wait(lambda: settled(nodes), 60, "the restored pair has settled", 0.5)
     except BaseException as error:
         if isinstance(error, AssertionError):
-            say(story(nodes))
+            report_progress(story(nodes))
         nodes.close()
         raise
     return nodes
@@ -421,7 +421,7 @@ def _forget_old(*used: Path) -> None:
 
 
 def steady(nodes: VirtualPair) -> None:
-    """Wait until both nodes see nothing left to wait for."""
+    """Wait until both nodes report all links as up and steady."""
     for node in NODES:
         nodes.wait(partial(is_steady, nodes, node), 120, f"{node} sees everything up and steady")
 
@@ -433,7 +433,7 @@ def is_steady(nodes: VirtualPair, node: str) -> bool:
 
 
 @contextlib.contextmanager
-def booted_pair(deb: Path | None, more: Sequence[str] = (), report: Callable[[str], object] = say,
+def booted_pair(deb: Path | None, more: Sequence[str] = (), report: Callable[[str], object] = report_progress,
                 slower: int = 1) -> Iterator[VirtualPair]:
     """Both nodes booted from nothing. They have the guests' volumes, and no configuration.
 
@@ -445,7 +445,7 @@ def booted_pair(deb: Path | None, more: Sequence[str] = (), report: Callable[[st
         _forget_old(nodes.root.parent)
         for node in NODES:
             nodes.booted(node)
-        say(f"both nodes booted in {time.monotonic() - started:.0f} s")
+        report_progress(f"both nodes booted in {time.monotonic() - started:.0f} s")
         make_volumes(nodes)
         yield nodes
     except (AssertionError, subprocess.TimeoutExpired):
@@ -456,12 +456,12 @@ def booted_pair(deb: Path | None, more: Sequence[str] = (), report: Callable[[st
 
 
 def story(nodes: VirtualPair) -> str:
-    """What both nodes would tell an administrator who wonders what went wrong."""
-    told = []
+    """Both nodes' status and journal, for the report of a failure."""
+    reports = []
     for node, qemu in nodes.machines.items():
         try:
-            done = qemu.run(STORY, 30 * nodes.slowdown)
-            told.append(f"--- {node}\n{done.stdout}{done.stderr}")
+            done = qemu.run(DIAGNOSIS, 30 * nodes.slowdown)
+            reports.append(f"--- {node}\n{done.stdout}{done.stderr}")
         except (subprocess.TimeoutExpired, OSError):
-            told.append(f"--- {node} does not answer; the end of its console:\n{nodes.console(node)[-2000:]}")
-    return "\n".join(told)
+            reports.append(f"--- {node} does not answer; the end of its console:\n{nodes.console(node)[-2000:]}")
+    return "\n".join(reports)

@@ -35,7 +35,7 @@ class BarePair(VirtualPair):
         return bare_disk(self.base)
 
     def new_disk(self, node: str) -> None:
-        """Off, an empty one in the place of the old one, and on."""
+        """Switch the node off, replace its disk for guests by an empty one, and boot it."""
         self.power_off(node)
         self._make_disk(self.directory / node / "pool.raw")
         self.power_on(node)

@@ -44,7 +44,7 @@ MASKED = (
 NODE_MASKED = [*MASKED, "lvm2-monitor.service", "blk-availability.service"]
 DISABLED = ["ssh.service", "sshd-keygen.service"]  # a test that needs ssh starts it
 ENABLED = dict.fromkeys(("lab-net.service", "lab-devices.service", "lab-agent.service"), "sysinit.target")
-# A machine before the installation has what Debian's package sources have, and a laboratory no way to them.
+# The playbook would install these, but a laboratory cannot reach Debian's mirrors.
 BARE = "ansible-core bash-completion git python3-apt systemd-timesyncd".split()
 BARE_MASKED = (
     "getty.target apt-daily.timer apt-daily-upgrade.timer dpkg-db-backup.timer fstrim.timer e2scrub_all.timer "
@@ -183,7 +183,7 @@ def _trust_each_other(root: Path) -> None:
 
 
 def bare_disk(debian: Base) -> Path:
-    """The same of a machine that nobody has made a node yet: its networks are Debian's, and so are its services."""
+    """A raw disk image of a machine without KISScluster, with Debian's own networks and services."""
     def furnish(root: Path) -> None:
         _furnish(root, BARE_MASKED, {"lab-agent.service": ENABLED["lab-agent.service"]})
         shutil.copy("/etc/resolv.conf", root / "etc/resolv.conf")

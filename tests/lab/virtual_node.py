@@ -32,7 +32,7 @@ QEMU_SECONDS = 600.0  # for its start and its answers; only a QEMU that hangs re
 PROBE_SECONDS = 20.0  # a kernel on a working KVM needs one
 RESET_ONCE = 5.0  # seconds; SeaBIOS resets once more after a reset of the kernel
 NETWORK_BYTE: dict[Network, int] = {"production": 1, "storage": 2}
-# without what hardens a kernel: under tcg each address that differs from the last time is code translated anew
+# Kernel hardening is off, because tcg translates code anew for each randomised address
 CMDLINE = (
     "console=ttyS0 quiet loglevel=4 net.ifnames=0 systemd.show_status=0 systemd.hostname={name} "
     "systemd.machine_id={machine:032x} "
@@ -59,14 +59,14 @@ def offers_kvm(base: Base, accel: str, timeout: float) -> bool:
     command = [*machine(accel), "-kernel", str(base.kernel), "-initrd", str(base.initrd), "-no-reboot",
                "-append", "console=ttyS0 quiet panic=-1 rdinit=/probe", "-serial", "stdio"]
     try:
-        said = subprocess.run(command, timeout=timeout, capture_output=True, stdin=subprocess.DEVNULL).stdout
+        output = subprocess.run(command, timeout=timeout, capture_output=True, stdin=subprocess.DEVNULL).stdout
     except subprocess.TimeoutExpired:
         return False
-    return PROBED.encode() in said
+    return PROBED.encode() in output
 
 
 def slow_clock(factor: int, age: float) -> list[str]:
-    """The words before QEMU's command that make all clocks of a node `factor` times slower.
+    """The prefix of QEMU's command that makes all clocks of a node `factor` times slower.
 
     DRBD, systemd and KISScluster have many time limits, and a node's periodic work takes a fixed time each second. A
     slower clock adapts all of them to a slow host at once. `age`: the seconds since the pair's clocks were right.

@@ -1,6 +1,6 @@
-"""Runs inside a virtual node instead of kc-rehearse, and takes every rehearsal for a good one.
+"""Replaces kc-rehearse inside a virtual node, and reports every rehearsal as passed.
 
-An emulated machine has no time to emulate others beside its guests. What rehearsals find is shown by the containers.
+An emulated node has no time for rehearsals beside its guests. The containers test them.
 """
 
 from kisscluster.base.config import load

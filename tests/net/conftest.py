@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from tests.lab.net import Net
-from tests.net.heartbeat_pair import Hearts
+from tests.net.heartbeat_pair import HeartbeatPair
 
 
 @pytest.fixture(scope="session")
@@ -19,8 +19,8 @@ def net() -> Iterator[Net]:
 
 
 @pytest.fixture
-def hearts(net: Net, tmp_path: Path) -> Iterator[Hearts]:
-    pair = Hearts(tmp_path, net)
+def heartbeats(net: Net, tmp_path: Path) -> Iterator[HeartbeatPair]:
+    pair = HeartbeatPair(tmp_path, net)
     yield pair
     pair.close()
     net.heal()

@@ -15,15 +15,15 @@ from tests.lab.pair import NODES, wait
 from tests.lab.setup import kisscluster_conf
 
 BIN = Path(__file__).resolve().parents[2] / "bin"
-RR = ["chrt", "--rr", "2"]  # as the unit has it; a group of processes may have no share of that
-URGENT = RR if subprocess.run([*RR, "true"], capture_output=True).returncode == 0 else []
+RR = ["chrt", "--rr", "2"]  # as in the unit; a cgroup may forbid it
+REAL_TIME = RR if subprocess.run([*RR, "true"], capture_output=True).returncode == 0 else []
 EVEN = " 10: cs:Connected ro:Secondary/Secondary ds:UpToDate/UpToDate C r-----\n"
-APART = " 10: cs:WFConnection ro:Secondary/Unknown ds:UpToDate/DUnknown C r-----\n"
+DISCONNECTED = " 10: cs:WFConnection ro:Secondary/Unknown ds:UpToDate/DUnknown C r-----\n"
 DEAD = "storage=down production=down ping=up trace=down unbroken=yes steady=yes starting=no "
 
 
-class Hearts:
-    """Both nodes' daemons; an interval of 0.1 s and a deadtime of 1.2 s, so that a test takes seconds."""
+class HeartbeatPair:
+    """Both nodes' daemons, with an interval of 0.1 s and a deadtime of 1.2 s, so that a test takes seconds."""
 
     def __init__(self, base: Path, net: Net, secret: str = "") -> None:
         self.net = net
@@ -49,13 +49,13 @@ class Hearts:
         self.drbd(node, EVEN)
 
     def drbd(self, node: str, text: str) -> None:
-        """What the kernel says on that node."""
+        """Set the node's /proc/drbd."""
         (self.base / node / "proc.new").write_text("version: 8.4.11 (api:1/proto:86-101)\n" + text)
         (self.base / node / "proc.new").rename(self.base / node / "proc")
 
     def command(self, node: str, name: str, *arguments: str) -> list[str]:
         home, folder = self.base / node, self.bins.get(node, BIN)
-        return ["nsenter", f"--net=/run/netns/{self.net.prefix}{node}", "--", *URGENT, str(folder / name),
+        return ["nsenter", f"--net=/run/netns/{self.net.prefix}{node}", "--", *REAL_TIME, str(folder / name),
                 "--config", str(home / "etc/kisscluster.conf"), "--run-dir", str(home / "run"), *arguments]
 
     def environment(self, node: str) -> dict[str, str]:
@@ -70,7 +70,7 @@ class Hearts:
                                                   preexec_fn=isolate.die_with_parent)
 
     def kill(self, node: str) -> bytes:
-        """SIGKILL; what the daemon had said on stderr."""
+        """Kill the daemon, and return its stderr."""
         daemon = self.daemons.pop(node)
         daemon.send_signal(signal.SIGCONT)
         daemon.kill()
@@ -81,7 +81,7 @@ class Hearts:
                               capture_output=True, env=self.environment(node), timeout=60)
 
     def inside(self, node: str, command: str, undo: str) -> None:
-        """Run a command in the node's network; close() runs the other one."""
+        """Run a command in the node's network namespace. close() runs `undo`."""
         self.undo.append((node, undo))
         self._inside(node, command)
 
@@ -99,15 +99,15 @@ class Hearts:
             return None
 
     def fact(self, node: str, name: str) -> str | None:
-        """One word of the file `links`."""
-        words = dict(word.split("=") for word in (self.read(node, "links") or "").split())
-        return words.get(name)
+        """One value of the state file `links`."""
+        values = dict(word.split("=") for word in (self.read(node, "links") or "").split())
+        return values.get(name)
 
     def settled(self) -> None:
-        """Wait until both see everything up, both copies even, and no daemon is starting."""
-        healthy = "storage=up production=up ping=up trace=up unbroken=yes steady=yes starting=no storage_ip=up"
+        """Wait until both nodes report all links as up and steady."""
+        pair = "storage=up production=up ping=up trace=up unbroken=yes steady=yes starting=no storage_ip=up"
         for node in NODES:
-            wait(lambda node=node: (self.read(node, "links") or "").startswith(healthy), 10,  # type: ignore[misc]
+            wait(lambda node=node: (self.read(node, "links") or "").startswith(pair), 10,  # type: ignore[misc]
                  f"healthy links on {node}")
 
     def close(self) -> None:
@@ -117,9 +117,9 @@ class Hearts:
             self.kill(node)
 
 
-def cut_off(healthy: Hearts, node: str) -> None:
-    """Packets vanish, and both kernels see it."""
+def cut_off(pair: HeartbeatPair, node: str) -> None:
+    """Drop all packets of that node, and let DRBD report the lost connection on both."""
     for network in ("production", "storage"):
-        healthy.net.silence(node, network, True)
+        pair.net.silence(node, network, True)
     for each in NODES:
-        healthy.drbd(each, APART)
+        pair.drbd(each, DISCONNECTED)

@@ -1,4 +1,4 @@
-"""What kc-heartbeat sees, on real interfaces."""
+"""What kc-heartbeat reports about its links and its peer, on real network interfaces."""
 
 import socket
 import subprocess
@@ -9,30 +9,30 @@ import pytest
 
 from kisscluster.cluster.heartbeat.ethernet import ARP_PACKET, REQUEST
 from tests.lab.pair import NODES, PRODUCTION, STORAGE, slowness, wait
-from tests.net.heartbeat_pair import APART, DEAD, Hearts, cut_off
+from tests.net.heartbeat_pair import DEAD, DISCONNECTED, HeartbeatPair, cut_off
 from tests.net.raw_socket import packet_socket
 
 
 @pytest.fixture
-def healthy(hearts: Hearts) -> Hearts:
-    hearts.start()
-    hearts.settled()
-    return hearts
+def healthy(heartbeats: HeartbeatPair) -> HeartbeatPair:
+    heartbeats.start()
+    heartbeats.settled()
+    return heartbeats
 
 
-def await_fact(hearts: Hearts, node: str, name: str, value: str) -> None:
-    wait(lambda: hearts.fact(node, name) == value, 5, f"{name}={value} on {node}")
+def await_fact(heartbeats: HeartbeatPair, node: str, name: str, value: str) -> None:
+    wait(lambda: heartbeats.fact(node, name) == value, 5, f"{name}={value} on {node}")
 
 
-def test_healthy_pair_is_even(healthy: Hearts) -> None:
+def test_healthy_pair_reports_both_copies_as_equal(healthy: HeartbeatPair) -> None:
     for node in NODES:
         wait(lambda: all(healthy.path(node, "even/web1").exists() for node in NODES), 5, "even on both")
         assert healthy.read(node, "drbd/web1") == "Connected Secondary/Secondary UpToDate/UpToDate r"
-        wait(lambda: all(healthy.path(node, "peer/drbd/web1").exists() for node in NODES), 5, "the peer's word on both")
+        wait(lambda: all(healthy.path(node, "peer/drbd/web1").exists() for node in NODES), 5, "peer/drbd on both")
 
 
 @pytest.mark.parametrize("direction", ["in", "out"])
-def test_one_way_link_is_down_on_both_sides(healthy: Hearts, direction: str) -> None:
+def test_one_way_link_counts_as_down_on_both_nodes(healthy: HeartbeatPair, direction: str) -> None:
     healthy.net.silence("node1", "storage", True, direction)  # type: ignore[arg-type]
     for node in NODES:
         await_fact(healthy, node, "storage", "down")
@@ -42,7 +42,7 @@ def test_one_way_link_is_down_on_both_sides(healthy: Hearts, direction: str) -> 
         await_fact(healthy, node, "storage", "up")
 
 
-def test_silent_peer_is_dead_after_deadtime(healthy: Hearts) -> None:
+def test_silent_peer_counts_as_dead_after_deadtime(healthy: HeartbeatPair) -> None:
     wait(lambda: healthy.read("node2", "even/web1") is not None, 5, "even")
     cut_off(healthy, "node1")
     cut = time.monotonic()
@@ -57,7 +57,7 @@ def test_silent_peer_is_dead_after_deadtime(healthy: Hearts) -> None:
     assert (done.returncode, done.stdout.split()[0]) == (106, "decision=hold")
 
 
-def test_connected_drbd_is_a_trace(healthy: Hearts) -> None:
+def test_connected_drbd_counts_as_a_sign_of_life(healthy: HeartbeatPair) -> None:
     for network in ("production", "storage"):
         healthy.net.silence("node1", network, True)
     await_fact(healthy, "node2", "production", "down")
@@ -65,11 +65,11 @@ def test_connected_drbd_is_a_trace(healthy: Hearts) -> None:
     assert healthy.fact("node2", "trace") == "up"
 
 
-def test_killed_heartbeat_leaves_a_trace(healthy: Hearts) -> None:
-    """Its kernel answers for its address, also one that answers no ping."""
+def test_node_with_a_killed_heartbeat_still_counts_as_alive(healthy: HeartbeatPair) -> None:
+    """Its kernel answers ARP, even if it ignores pings."""
     ignore = "sysctl -qw net.ipv4.icmp_echo_ignore_all="
     healthy.inside("node1", f"{ignore}1", f"{ignore}0")
-    healthy.drbd("node2", APART)
+    healthy.drbd("node2", DISCONNECTED)
     healthy.kill("node1")
     await_fact(healthy, "node2", "storage", "down")
     await_fact(healthy, "node2", "production", "down")
@@ -77,7 +77,7 @@ def test_killed_heartbeat_leaves_a_trace(healthy: Hearts) -> None:
     assert healthy.run("node2", "kc-quorum").stdout.startswith("decision=home")
 
 
-def test_own_standstill_is_noticed(healthy: Hearts) -> None:
+def test_heartbeat_that_was_paused_behaves_as_after_a_start(healthy: HeartbeatPair) -> None:
     daemon = healthy.daemons["node1"]
     daemon.send_signal(19)
     wait(lambda: healthy.fact("node2", "production") == "down", 4, "silent")
@@ -86,7 +86,7 @@ def test_own_standstill_is_noticed(healthy: Hearts) -> None:
     healthy.settled()
 
 
-def test_restarted_peer_is_heard_again(healthy: Hearts) -> None:
+def test_restarted_peer_is_heard_again(healthy: HeartbeatPair) -> None:
     boot = healthy.read("node2", "peer/boot")
     healthy.kill("node1")
     healthy.start("node1")
@@ -94,7 +94,7 @@ def test_restarted_peer_is_heard_again(healthy: Hearts) -> None:
     healthy.settled()
 
 
-def test_killed_ten_times_nobody_is_dead(healthy: Hearts) -> None:
+def test_peer_stays_alive_through_ten_heartbeat_restarts(healthy: HeartbeatPair) -> None:
     for _ in range(10):
         healthy.kill("node1")
         healthy.start("node1")
@@ -104,36 +104,36 @@ def test_killed_ten_times_nobody_is_dead(healthy: Hearts) -> None:
     healthy.settled()
 
 
-def ip(hearts: Hearts, node: str, *arguments: str) -> None:
+def ip(heartbeats: HeartbeatPair, node: str, *arguments: str) -> None:
     subprocess.run(["ip", "-n", node, *arguments], check=True)
 
 
-def test_interface_that_loses_its_address_and_appears_late(hearts: Hearts) -> None:
-    ip(hearts, "node1", "address", "del", f"{PRODUCTION['node1']}/24", "dev", "br0")
-    ip(hearts, "node1", "address", "del", f"{STORAGE['node1']}/24", "dev", "stor")
+def test_heartbeats_continue_on_an_interface_without_an_ip_address(heartbeats: HeartbeatPair) -> None:
+    ip(heartbeats, "node1", "address", "del", f"{PRODUCTION['node1']}/24", "dev", "br0")
+    ip(heartbeats, "node1", "address", "del", f"{STORAGE['node1']}/24", "dev", "stor")
     try:
-        hearts.start()
+        heartbeats.start()
         for network in ("storage", "production"):
-            await_fact(hearts, "node1", network, "up")             # it speaks where the peer's frames arrive
-            assert hearts.fact("node1", f"{network}_ip") == "down"
-        ip(hearts, "node1", "address", "add", f"{STORAGE['node1']}/24", "dev", "stor")
-        await_fact(hearts, "node1", "storage_ip", "up")
+            await_fact(heartbeats, "node1", network, "up")             # it sends where the peer's frames arrive
+            assert heartbeats.fact("node1", f"{network}_ip") == "down"
+        ip(heartbeats, "node1", "address", "add", f"{STORAGE['node1']}/24", "dev", "stor")
+        await_fact(heartbeats, "node1", "storage_ip", "up")
     finally:
-        ip(hearts, "node1", "address", "replace", f"{STORAGE['node1']}/24", "dev", "stor")
-        ip(hearts, "node1", "address", "replace", f"{PRODUCTION['node1']}/24", "dev", "br0")
-    hearts.settled()
-    ip(hearts, "node1", "address", "del", f"{PRODUCTION['node1']}/24", "dev", "br0")
+        ip(heartbeats, "node1", "address", "replace", f"{STORAGE['node1']}/24", "dev", "stor")
+        ip(heartbeats, "node1", "address", "replace", f"{PRODUCTION['node1']}/24", "dev", "br0")
+    heartbeats.settled()
+    ip(heartbeats, "node1", "address", "del", f"{PRODUCTION['node1']}/24", "dev", "br0")
     try:
-        await_fact(hearts, "node1", "production_ip", "down")
-        await_fact(hearts, "node1", "ping", "down")
-        assert hearts.fact("node1", "production") == hearts.fact("node2", "production") == "up"
+        await_fact(heartbeats, "node1", "production_ip", "down")
+        await_fact(heartbeats, "node1", "ping", "down")
+        assert heartbeats.fact("node1", "production") == heartbeats.fact("node2", "production") == "up"
     finally:
-        ip(hearts, "node1", "address", "add", f"{PRODUCTION['node1']}/24", "dev", "br0")
-    hearts.settled()
+        ip(heartbeats, "node1", "address", "add", f"{PRODUCTION['node1']}/24", "dev", "br0")
+    heartbeats.settled()
 
 
-def test_garbage_at_full_rate(healthy: Hearts) -> None:
-    """From the peer's own address and port, for three seconds; what others send is dropped by the kernel."""
+def test_flood_of_garbage_packets_does_not_break_the_link(healthy: HeartbeatPair) -> None:
+    """It comes from the peer's own address and port for three seconds. The kernel drops other senders."""
     flood = (
         "import os,socket,sys,time\n"
         "s=socket.socket(socket.AF_INET,socket.SOCK_DGRAM)\n"
@@ -153,8 +153,7 @@ def test_garbage_at_full_rate(healthy: Hearts) -> None:
     assert b"dropped datagrams" in healthy.kill("node1")
 
 
-def test_replayed_and_forged_datagrams_are_no_life(healthy: Hearts) -> None:
-    """What was recorded on the wire does not keep a dead peer alive."""
+def test_replayed_heartbeats_do_not_keep_a_dead_peer_alive(healthy: HeartbeatPair) -> None:
     record = (
         "import select,socket\n"
         "s=socket.socket(socket.AF_PACKET,socket.SOCK_RAW,socket.htons(3)); s.bind(('node2-stor',0)); s.settimeout(2)\n"
@@ -174,7 +173,7 @@ def test_replayed_and_forged_datagrams_are_no_life(healthy: Hearts) -> None:
     cut_off(healthy, "node1")
     recorder.stdin.write("\n")
     recorder.stdin.flush()
-    wait(lambda: healthy.fact("node2", "storage") == "down", 2, "a replay is no life")
+    wait(lambda: healthy.fact("node2", "storage") == "down", 2, "the replay is ignored")
     assert recorder.poll() is None
     recorder.communicate("\n")
     assert recorder.returncode == 0
@@ -186,7 +185,7 @@ FIREWALL = "nft 'table inet f {{ chain i {{ type filter hook input priority 0; i
 
 
 @pytest.mark.parametrize("nodes", [["node1"], ["node1", "node2"]], ids=["one node", "both"])
-def test_no_firewall_parts_the_nodes(healthy: Hearts, nodes: list[str]) -> None:
+def test_heartbeats_pass_a_firewall_that_drops_all_ip_from_the_peer(healthy: HeartbeatPair, nodes: list[str]) -> None:
     for node in nodes:
         peer = NODES[1 - NODES.index(node)]
         healthy.inside(node, FIREWALL.format(f"{STORAGE[peer]}, {PRODUCTION[peer]}"), "nft delete table inet f")
@@ -197,7 +196,7 @@ def test_no_firewall_parts_the_nodes(healthy: Hearts, nodes: list[str]) -> None:
             "up", "up", "up", "yes"]
 
 
-def test_another_machine_with_a_dead_nodes_address_is_no_sign_of_life(healthy: Hearts) -> None:
+def test_other_machine_with_a_dead_nodes_address_is_no_sign_of_life(healthy: HeartbeatPair) -> None:
     address = f"{PRODUCTION['node1']}/24"
     healthy.net.run("ip", "address", "add", address, "dev", "prod")
     try:
@@ -207,8 +206,8 @@ def test_another_machine_with_a_dead_nodes_address_is_no_sign_of_life(healthy: H
         healthy.net.run("ip", "address", "delete", address, "dev", "prod")
 
 
-def test_another_machine_is_no_sign_of_life_after_a_restart_either(healthy: Hearts) -> None:
-    """kc-quorum keeps which hardware address the peer has."""
+def test_other_machine_with_a_dead_nodes_address_is_ignored_after_a_restart_too(healthy: HeartbeatPair) -> None:
+    """kc-quorum saves the peer's MAC address."""
     kept, address = healthy.base / "node2/lib/card/production", f"{PRODUCTION['node1']}/24"
     wait(lambda: healthy.run("node2", "kc-quorum") and kept.exists(), 10, "it is kept")
     healthy.net.run("ip", "address", "add", address, "dev", "prod")
@@ -222,8 +221,8 @@ def test_another_machine_is_no_sign_of_life_after_a_restart_either(healthy: Hear
         healthy.net.run("ip", "address", "delete", address, "dev", "prod")
 
 
-def test_a_machine_that_looks_for_its_own_address_finds_no_conflict(healthy: Hearts) -> None:
-    """node1 boots, and asks whether anybody has its address (RFC 5227): no question of node2's looks the same."""
+def test_arp_probes_do_not_look_like_an_address_conflict_to_a_booting_peer(healthy: HeartbeatPair) -> None:
+    """A booting node1 asks whether its address is taken (RFC 5227). node2's requests must not look like that."""
     healthy.kill("node1")
     with packet_socket("/run/netns/node1", "br0") as port:
         asked: list[str] = []
@@ -235,8 +234,8 @@ def test_a_machine_that_looks_for_its_own_address_finds_no_conflict(healthy: Hea
     assert not {"0.0.0.0", PRODUCTION["node1"]}.intersection(asked)
 
 
-def test_full_run(healthy: Hearts) -> None:
-    """No space: nothing is lost but freshness, and all is well again when there is some."""
+def test_heartbeat_keeps_sending_while_its_run_directory_is_full(healthy: HeartbeatPair) -> None:
+    """It writes its state files again once there is room."""
     run = healthy.path("node1", "")
     healthy.kill("node1")
     subprocess.run(["mount", "-t", "tmpfs", "-o", "size=256k", "none", str(run)], check=True)
@@ -249,7 +248,7 @@ def test_full_run(healthy: Hearts) -> None:
             except OSError:
                 pass
         healthy.start("node1")
-        wait(lambda: healthy.fact("node2", "production") == "up", 6, "it speaks though it cannot write")
+        wait(lambda: healthy.fact("node2", "production") == "up", 6, "it sends though it cannot write")
         assert healthy.run("node1", "kc-promote", "web1").returncode == 69 or not healthy.read("node1", "alive")
         filler.unlink()
         wait(lambda: healthy.fact("node1", "production") == "up", 6, "it writes again")

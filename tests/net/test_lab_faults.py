@@ -1,4 +1,4 @@
-"""Faults of the laboratory that need no node: what its firewall drops, and when a management board answers."""
+"""The laboratory's firewall and fence device, tested without nodes."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ Cable = dict[str, socket.socket]
 
 @pytest.fixture
 def cable(net: Net) -> Iterator[Cable]:
-    """Both ends of the storage cable, for whole frames."""
+    """A raw socket at each end of the storage link."""
     ends = {node: packet_socket(f"/run/netns/{net.prefix}{node}") for node in NODES}
     yield ends
     for end in ends.values():
@@ -30,7 +30,7 @@ def cable(net: Net) -> Iterator[Cable]:
 
 
 def ip_packet(source: str, target: str) -> bytes:
-    """Without content, and with its checksum: a bridge may drop what is no valid IP."""
+    """An empty packet with a valid checksum, because a bridge may drop invalid IP."""
     addresses = socket.inet_aton(source), socket.inet_aton(target)
     header = struct.pack("!BBHHHBBH4s4s", 0x45, 0, 20, 0, 0, 64, 253, 0, *addresses)
     total = sum(struct.unpack("!10H", header))
@@ -38,7 +38,7 @@ def ip_packet(source: str, target: str) -> bytes:
 
 
 def arriving(cable: Cable, sender: str) -> set[int]:
-    """Which of the three types of frames reach the other node; what has not come before the last is lost."""
+    """The frame types that reach the peer. A frame that has not arrived before the last one counts as lost."""
     receiver = other(sender)
     packet = ip_packet(STORAGE[sender], STORAGE[receiver])
     for kind in (IP, ARP, OURS):
@@ -52,7 +52,8 @@ def arriving(cable: Cable, sender: str) -> set[int]:
 
 
 @pytest.mark.parametrize("direction,deaf", [("in", {"node1"}), ("out", {"node2"}), ("both", {"node1", "node2"})])
-def test_firewall_drops_ip_and_nothing_else(net: Net, cable: Cable, direction: Direction, deaf: set[str]) -> None:
+def test_lab_firewall_drops_ip_packets_and_no_other_frames(
+        net: Net, cable: Cable, direction: Direction, deaf: set[str]) -> None:
     def without_ip() -> set[str]:
         found = {other(sender): arriving(cable, sender) for sender in NODES}
         assert all(types >= {ARP, OURS} for types in found.values())
@@ -65,7 +66,7 @@ def test_firewall_drops_ip_and_nothing_else(net: Net, cable: Cable, direction: D
     assert without_ip() == set()
 
 
-def test_board_answers_as_long_as_its_node_has_power(net: Net) -> None:
+def test_fake_management_board_answers_only_while_its_node_has_power(net: Net) -> None:
     powered = set(NODES)
 
     def cut(node: str) -> bool:

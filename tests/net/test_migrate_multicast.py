@@ -1,4 +1,4 @@
-"""A guest that moves while it runs, and a switch that forwards a multicast group only to where a member reported it."""
+"""After a live migration, a switch with multicast snooping must forward the guest's groups to the new node."""
 
 from __future__ import annotations
 
@@ -14,10 +14,10 @@ from tests.cli.test_migrate import HERE, FakeQemu, qemu
 from tests.lab.net import Net, ip
 from tests.lab.pair import NODES, wait
 
-ADDRESS, NEIGHBOURS = "2001:db8::50", "ff02::1:ff00:50"  # the group in which others look for the first
+ADDRESS, NEIGHBOURS = "2001:db8::50", "ff02::1:ff00:50"  # its solicited-node group
 GROUP = "239.1.2.3"
 HUB, GUEST = "hub", "guest"
-# All reports of a new address and a new group leave within milliseconds: none comes by itself after the move
+# The guest sends all its membership reports within milliseconds, so none follows the migration by chance
 SETTINGS = """\
 net.ipv4.conf.default.igmpv3_unsolicited_report_interval=1
 net.ipv6.conf.default.mldv2_unsolicited_report_interval=1
@@ -32,7 +32,7 @@ def inside(netns: str, *command: str) -> str:
 
 
 def plug(node: str) -> None:
-    """The guest hangs on a hub, and so sees no change of its link when it moves, as with QEMU."""
+    """Move the guest. It is behind a hub, so that its link does not change, as with QEMU."""
     for each in NODES:
         ip("link", "set", each, "nomaster", netns=HUB)
     ip("link", "set", node, "master", "hub", netns=HUB)
@@ -40,7 +40,7 @@ def plug(node: str) -> None:
 
 @pytest.fixture
 def guest(net: Net) -> Iterator[None]:
-    """On node1, with an address and a group; it repeats no report later on. No querier asks for them either."""
+    """A guest on node1 with an address and a group. It repeats no report, and no querier asks for one."""
     for netns in (HUB, GUEST):
         ip("netns", "add", netns)
     try:
@@ -71,7 +71,7 @@ def members(net: Net, node: str) -> set[str]:
     return {entry["grp"] for entry in found[0]["mdb"] if entry["port"] == net.port(node, "production")}
 
 
-def test_a_switch_learns_at_once_where_a_guest_has_moved(net: Net, guest: None, tmp_path: Path) -> None:
+def test_switch_learns_the_multicast_groups_of_a_migrated_guest_at_once(net: Net, guest: None, tmp_path: Path) -> None:
     wait(lambda: members(net, "node1") >= {NEIGHBOURS, GROUP}, 20, "the switch knows where the guest is")
     plug("node2")
     node = FakeNode(tmp_path)

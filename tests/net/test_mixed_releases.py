@@ -10,7 +10,7 @@ import pytest
 
 from tests.lab.package import RELEASED
 from tests.lab.pair import NETWORKS, NODES, wait
-from tests.net.heartbeat_pair import APART, BIN, EVEN, Hearts
+from tests.net.heartbeat_pair import BIN, DISCONNECTED, EVEN, HeartbeatPair
 
 
 @pytest.fixture(scope="session", params=RELEASED)
@@ -23,31 +23,32 @@ def released(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFa
     return folder / "bin"
 
 
-def decides(hearts: Hearts, node: str, word: str) -> bool:
-    return hearts.run(node, "kc-quorum").stdout.startswith(f"decision={word}")
+def decides(heartbeats: HeartbeatPair, node: str, decision: str) -> bool:
+    return heartbeats.run(node, "kc-quorum").stdout.startswith(f"decision={decision}")
 
 
-def content(hearts: Hearts) -> bool:
-    """Both hear each other, have a steady LAN, know that the copies are the same, and that the other is fit."""
-    words = [decides(hearts, node, "home") for node in NODES]
-    seen = [hearts.fact(node, name) for node in NODES for name in ("storage", "production", "steady")]
-    known = [hearts.read(node, "even/web1") is not None and hearts.read(node, "peer/local/fit") for node in NODES]
-    return all(words) and seen == ["up", "up", "yes"] * 2 and known == ["yes", "yes"]
+def is_healthy(heartbeats: HeartbeatPair) -> bool:
+    """Do both nodes hear each other, have a steady LAN and equal copies, and know that the peer is fit?"""
+    decisions = [decides(heartbeats, node, "home") for node in NODES]
+    seen = [heartbeats.fact(node, name) for node in NODES for name in ("storage", "production", "steady")]
+    known = [heartbeats.read(node, "even/web1") is not None and heartbeats.read(node, "peer/local/fit")
+             for node in NODES]
+    return all(decisions) and seen == ["up", "up", "yes"] * 2 and known == ["yes", "yes"]
 
 
 @pytest.mark.parametrize("old", NODES)
-def test_old_and_new_node_work_together(hearts: Hearts, released: Path, old: str) -> None:
-    """Either takes over when the other dies, and hears it again when it is back."""
-    hearts.bins[old] = released
-    hearts.start()
+def test_released_and_current_node_detect_each_others_death_and_return(
+        heartbeats: HeartbeatPair, released: Path, old: str) -> None:
+    heartbeats.bins[old] = released
+    heartbeats.start()
     for survivor, dead in (NODES, NODES[::-1]):
-        wait(partial(content, hearts), 15, "both are content")
-        hearts.kill(dead)
+        wait(partial(is_healthy, heartbeats), 15, "both are healthy")
+        heartbeats.kill(dead)
         for network in NETWORKS:
-            hearts.net.silence(dead, network, True)
-        hearts.drbd(survivor, APART)
-        wait(partial(decides, hearts, survivor, "all"), 6, f"{survivor} takes over")
+            heartbeats.net.silence(dead, network, True)
+        heartbeats.drbd(survivor, DISCONNECTED)
+        wait(partial(decides, heartbeats, survivor, "all"), 6, f"{survivor} takes over")
         for network in NETWORKS:
-            hearts.net.silence(dead, network, False)
-        hearts.drbd(survivor, EVEN)
-        hearts.start(dead)
+            heartbeats.net.silence(dead, network, False)
+        heartbeats.drbd(survivor, EVEN)
+        heartbeats.start(dead)

@@ -1,4 +1,4 @@
-"""The virtual pair, a healthy KISScluster on two machines: restored where the test before has not left it so."""
+"""A healthy virtual pair. It is restored from a snapshot unless the previous test has left it healthy."""
 
 from __future__ import annotations
 
@@ -16,8 +16,8 @@ CONFIG = "cat /etc/kisscluster/kisscluster.conf /etc/kisscluster/vm/*"
 PATIENCE = 5.0  # seconds; to restore one takes as long
 
 
-class Kept:
-    """The pair that the test before left, and the configuration that it had at first."""
+class SharedPair:
+    """The pair that the previous test has left, and its original configuration."""
 
     def __init__(self, snapshot: Path) -> None:
         self.snapshot = snapshot
@@ -26,15 +26,15 @@ class Kept:
         self.spoiled = False
 
     def take(self) -> VirtualPair:
-        """A pair that is well, its guests at home."""
-        if self.pair and (self.spoiled or not self._well(self.pair)):
+        """Return a healthy pair with its guests at home."""
+        if self.pair and (self.spoiled or not self._is_healthy(self.pair)):
             self.close()
         if not self.pair:
             self.pair = virtual.restored(self.snapshot)
             self.config, self.spoiled = self.pair.both(CONFIG), False
         return self.pair
 
-    def _well(self, pair: VirtualPair) -> bool:
+    def _is_healthy(self, pair: VirtualPair) -> bool:
         if not all(pair.is_on(node) for node in NODES) or pair.both(CONFIG) != self.config:
             return False
         try:
@@ -58,18 +58,18 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 
 @pytest.fixture(scope="session")
-def kept() -> Iterator[Kept]:
-    """Begins with a healthy pair, frozen."""
-    keeper = Kept(virtual.ready(**setup.SLOW))
-    yield keeper
-    keeper.close()
+def shared() -> Iterator[SharedPair]:
+    """Builds the snapshot of a healthy pair, or finds it in the cache."""
+    owner = SharedPair(virtual.ready(**setup.SLOW))
+    yield owner
+    owner.close()
 
 
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
-    """Show what both nodes say when a test failed."""
+    """After a failed test, show both nodes' state and journal."""
     report: pytest.TestReport = (yield).get_result()
-    keeper = getattr(item, "funcargs", {}).get("kept")
-    if report.failed and keeper and keeper.pair:
-        keeper.spoiled = True
-        report.sections.append(("both nodes", virtual.story(keeper.pair)))
+    owner = getattr(item, "funcargs", {}).get("shared")
+    if report.failed and owner and owner.pair:
+        owner.spoiled = True
+        report.sections.append(("both nodes", virtual.story(owner.pair)))

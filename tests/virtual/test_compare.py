@@ -1,4 +1,4 @@
-"""The copies of a running guest's disk are compared, and mended, on real DRBD."""
+"""kc-compare compares and repairs the copies of a running guest's disk, on the real DRBD."""
 
 from __future__ import annotations
 
@@ -9,24 +9,24 @@ import pytest
 from tests.lab import virtual
 from tests.lab.pair import NODES, other
 from tests.lab.virtual import VirtualPair
-from tests.virtual.conftest import Kept
+from tests.virtual.conftest import SharedPair
 
 SLOW = 200.0  # seconds: under tcg a disk of 4 MiB takes 30 of them
-TAKEOVER = 60.0  # seconds under tcg, on a busy machine; it takes 20
+FAILOVER_TIME = 60.0  # seconds under tcg, on a busy machine; it takes 20
 DEAD = 3.0  # seconds until a peer counts as dead; until then web1 writes nothing
-DISK, PLACE = virtual.DISKS["web1"], 100  # web1's below DRBD, and the block from which on it is spoilt
-SERVE = "systemctl start ssh.service"
+DISK, PLACE = virtual.DISKS["web1"], 100  # web1's backing volume, and the first block that is corrupted
+START_SSH = "systemctl start ssh.service"
 
 
 def copies(pair: VirtualPair) -> list[str]:
-    """What both nodes have there."""
+    """A checksum of those blocks on each node."""
     return pair.both(f"dd if={DISK} bs=4k skip={PLACE} count=3 iflag=direct status=none | md5sum")
 
 
-def test_a_spoilt_copy_is_found_and_mended_from_the_one_in_use(kept: Kept) -> None:
-    pair = kept.take()
-    kept.spoiled = True
-    pair.both(SERVE)
+def test_corrupted_copy_is_found_and_repaired_from_the_one_in_use(shared: SharedPair) -> None:
+    pair = shared.take()
+    shared.spoiled = True
+    pair.both(START_SSH)
     dots, began, good = pair.dots("web1"), time.monotonic(), copies(pair)[0]
     pair.run("node2", f"dd if=/dev/urandom of={DISK} bs=4k seek={PLACE} count=3 oflag=direct")
     assert copies(pair)[1] != good
@@ -44,19 +44,19 @@ def test_a_spoilt_copy_is_found_and_mended_from_the_one_in_use(kept: Kept) -> No
 
 
 @pytest.mark.parametrize("dies", NODES)
-def test_a_node_dies_while_the_copies_are_compared(kept: Kept, dies: str) -> None:
-    """web1 goes on without waiting for it, and the nodes meet again, also where only one of them was to compare."""
-    pair = kept.take()
-    kept.spoiled = True
-    pair.both(SERVE)
+def test_guest_continues_when_a_node_dies_during_a_comparison(shared: SharedPair, dies: str) -> None:
+    """The nodes connect again afterwards, even if only one had set the verify algorithm."""
+    pair = shared.take()
+    shared.spoiled = True
+    pair.both(START_SSH)
     pair.run("node1", "systemd-run --unit compared --property RemainAfterExit=yes kc-compare --share 100 web1")
     pair.wait(lambda: "VerifyS" in pair.read("node1", "/proc/drbd"), SLOW, "the copies are being compared")
     pair.power_off(dies)
     lost, stays = time.monotonic(), other(dies)
-    pair.wait(lambda: pair.dots("web1").after(lost + DEAD, stays), TAKEOVER, f"web1 goes on on {stays}")
+    pair.wait(lambda: pair.dots("web1").after(lost + DEAD, stays), FAILOVER_TIME, f"web1 continues on {stays}")
     print(f"{dies} died: web1 stood still for {pair.dots('web1').longest_pause(lost - 1):.1f} s")
     pair.power_on(dies)
-    pair.run(dies, SERVE)
+    pair.run(dies, START_SSH)
     pair.wait(lambda: all(virtual.all_up_to_date(pair, node) for node in NODES), SLOW, "the copies are the same again")
     if dies != "node1":  # it has not waited for the dead node
         assert pair.run("node1", "systemctl show --value --property ExecMainStatus compared").stdout == "75\n"
@@ -74,15 +74,15 @@ print(reads / (time.monotonic() - begun))
 """
 
 
-def test_reads_go_on_beside_a_comparison(kept: Kept) -> None:
-    """From web1's disk, where it runs, without the rests that take nine tenths of the time."""
-    pair = kept.take()
-    kept.spoiled = True
-    pair.both(SERVE)
+def test_guest_keeps_a_quarter_of_its_read_rate_during_a_comparison(shared: SharedPair) -> None:
+    """This comparison runs without the rests that usually take nine tenths of its time."""
+    pair = shared.take()
+    shared.spoiled = True
+    pair.both(START_SSH)
     pair.write("node1", "/root/reader.py", READER)
 
     def reads(command: str) -> float:
-        """Each second, while that command runs."""
+        """Reads per second while that command runs."""
         beside = "touch /run/go; python3 /root/reader.py > /run/reads & "
         return float(pair.run("node1", f"{beside}{command}; rm /run/go; wait; cat /run/reads", SLOW).stdout.split()[-1])
 

@@ -78,7 +78,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
         yield Site(nodes, tmp_path_factory.mktemp("site") / "definitions")
 
 
-def test_a_guest_is_grown_renamed_retired_and_removed(site: Site) -> None:
+def test_guests_are_grown_renamed_retired_and_removed(site: Site) -> None:
     for name in "abc":
         site.define(name, IMPORT)
     site.apply()
@@ -106,7 +106,7 @@ def test_a_guest_is_grown_renamed_retired_and_removed(site: Site) -> None:
     ] * 2
 
 
-def test_an_import_that_is_stopped_at_any_step_is_finished_by_the_next_run(site: Site) -> None:
+def test_import_stopped_at_any_step_is_finished_by_the_next_run(site: Site) -> None:
     """There is one guest for each step of each node. Guests do not depend on each other, so they share the runs."""
     stops = {f"{node}-{number}": (node, number) for node in NODES for number in range(len(STEPS[node]))}
     seen: dict[tuple[str, str], list[str]] = {}

@@ -1,4 +1,4 @@
-"""A pair begins with one machine, on the real DRBD, as docs/install-by-hand.md has it."""
+"""A pair begins with one machine, on the real DRBD and without Ansible."""
 
 from __future__ import annotations
 
@@ -12,30 +12,30 @@ SLOW = 180  # seconds
 CREATE = f"for vm in {' '.join(VMS)}; do drbdadm create-md --force $vm && drbdadm up $vm || exit; done"
 
 
-def holds(nodes: VirtualPair, node: str, line: str) -> bool:
+def succeeds(nodes: VirtualPair, node: str, line: str) -> bool:
     return nodes.run(node, line, SLOW, check=False).returncode == 0
 
 
-def all_run_on(nodes: VirtualPair, node: str) -> None:
+def wait_until_all_run_on(nodes: VirtualPair, node: str) -> None:
     for vm in VMS:
         nodes.wait(partial(virtual.counts, nodes, vm, node), SLOW, f"{vm} runs on {node}")
         acknowledged = nodes.acknowledged(vm)
         assert nodes.counter(node, vm) >= acknowledged > 0
 
 
-def test_the_first_copy_survives_a_power_loss_and_fills_the_second() -> None:
+def test_single_node_survives_a_power_loss_and_later_mirrors_to_a_new_peer() -> None:
     with virtual.booted_pair(package.deb()) as nodes:
         virtual.write_config(nodes, missing="node2", **setup.SLOW)
         nodes.cable("node1", "storage", False)
         nodes.run("node1", f"{CREATE}; systemctl enable --now kisscluster.target; sync", SLOW)
         for vm in VMS:
             nodes.run("node1", f"kc-adjust --timeout 120 --first-copy {vm}", SLOW)
-        all_run_on(nodes, "node1")
+        wait_until_all_run_on(nodes, "node1")
         assert "node2 is not installed yet" in nodes.run("node1", "kc-status", SLOW, check=False).stdout
 
         nodes.power_off("node1")
         nodes.power_on("node1")
-        all_run_on(nodes, "node1")
+        wait_until_all_run_on(nodes, "node1")
         # an interrupted kc-configure repeats this step
         assert "adjusted=no" in nodes.run("node1", "kc-adjust --timeout 120 --first-copy web1", SLOW).stdout
 
@@ -43,6 +43,6 @@ def test_the_first_copy_survives_a_power_loss_and_fills_the_second() -> None:
         nodes.both(f"sed -i '/^missing/d' {setup.CONFIG}")
         nodes.run("node2", f"{CREATE}; systemctl enable --now kisscluster.target", SLOW)
         even = " && ".join(f"test -e /run/kisscluster/even/{vm}" for vm in VMS)
-        nodes.wait(lambda: virtual.is_steady(nodes, "node2") and holds(nodes, "node2", even), SLOW, "all is mirrored")
+        nodes.wait(lambda: virtual.is_steady(nodes, "node2") and succeeds(nodes, "node2", even), SLOW, "mirrored")
         nodes.power_off("node1")
-        all_run_on(nodes, "node2")
+        wait_until_all_run_on(nodes, "node2")

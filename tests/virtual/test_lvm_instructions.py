@@ -1,4 +1,4 @@
-"""What the documents have an administrator type to LVM, on real volume groups; only sizes and disks are others."""
+"""The manual's LVM commands on real volume groups. Only sizes and device names are changed."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from tests.lab.manual_steps import BY_HAND
 from tests.lab.pair import PRODUCTION
 from tests.lab.virtual_bare import BarePair
 
-LATE = 60.0  # seconds
+TIMEOUT = 60.0  # seconds
 MIB = 1 << 20
 
 
@@ -33,41 +33,41 @@ def guest_disk(top: Path) -> str:
 
 @pytest.fixture(scope="module")
 def pair() -> Iterator[BarePair]:
-    """Two machines whose roots know each other; node1 has a volume of a size that nobody would type."""
+    """node2's root may log in on node1. One of node1's volumes has an odd size."""
     pair = BarePair()
     try:
-        pair.run("node2", "ssh-keygen -q -t ed25519 -N '' -f /root/.ssh/id_ed25519", LATE)
-        pair.run("node1", "install -d -m 0700 /root/.ssh", LATE)
+        pair.run("node2", "ssh-keygen -q -t ed25519 -N '' -f /root/.ssh/id_ed25519", TIMEOUT)
+        pair.run("node1", "install -d -m 0700 /root/.ssh", TIMEOUT)
         pair.write("node1", "/root/.ssh/authorized_keys", pair.read("node2", "/root/.ssh/id_ed25519.pub"), 0o600)
-        pair.run("node2", f"echo {PRODUCTION['node1']} node1 >> /etc/hosts", LATE)
+        pair.run("node2", f"echo {PRODUCTION['node1']} node1 >> /etc/hosts", TIMEOUT)
         pair.write("node2", "/root/.ssh/config", "StrictHostKeyChecking accept-new\nLogLevel ERROR\n")
         pair.run("node1", "vgcreate vg0 /dev/vdb && lvcreate --yes --size 20484K --name web1 vg0"
-                          " && lvcreate --yes --size 9M --name web1.1 vg0", LATE)
+                          " && lvcreate --yes --size 9M --name web1.1 vg0", TIMEOUT)
         yield pair
     finally:
         pair.close()
 
 
-def test_the_volumes_of_a_new_disk(pair: BarePair) -> None:
+def test_commands_for_a_new_disk_create_volumes_of_the_peers_sizes(pair: BarePair) -> None:
     typed = [line for step in BY_HAND["A disk"] for line in step.lines if re.search(r"\b(vg|lv)create\b", line)]
     assert len(typed) == 2
     for line in typed:
-        pair.run("node2", line.replace("/dev/sdb", "/dev/vdb"), 2 * LATE)
-    first, second = pair.both("lvs --noheadings --units b --options lv_name,lv_size vg0", LATE)
+        pair.run("node2", line.replace("/dev/sdb", "/dev/vdb"), 2 * TIMEOUT)
+    first, second = pair.both("lvs --noheadings --units b --options lv_name,lv_size vg0", TIMEOUT)
     assert first == second and first.split()[::2] == ["web1", "web1.1"]
 
 
-def test_a_look_into_the_other_copy(pair: BarePair, tmp_path: Path) -> None:
-    """docs/trouble.md, "What was only on the other copy": and that copy is as it was."""
+def test_commands_for_reading_the_other_copy_leave_it_unchanged(pair: BarePair, tmp_path: Path) -> None:
+    """They stand in docs/trouble.md, "What was only on the other copy"."""
     pair.write("node2", "/root/disk", guest_disk(tmp_path))
-    pair.run("node2", "base64 -d /root/disk | gunzip > /dev/vg0/web1", LATE)
-    before = pair.run("node2", "cksum < /dev/vg0/web1", LATE).stdout
+    pair.run("node2", "base64 -d /root/disk | gunzip > /dev/vg0/web1", TIMEOUT)
+    before = pair.run("node2", "cksum < /dev/vg0/web1", TIMEOUT).stdout
     text = (build.CHECKOUT / "docs/trouble.md").read_text().partition("## What was only on the other copy")[2]
     for line in re.findall(r"^ {4}(.+)", text, re.M):
-        pair.run("node2", line.replace("5G", "8M"), LATE)
+        pair.run("node2", line.replace("5G", "8M"), TIMEOUT)
     assert pair.read("node2", "/mnt/rows") == "lost\n"
     end = text.rpartition("Copy what you need")[2]
     for line in re.findall(r"`(.+?)`", end):
-        pair.run("node2", line.replace("lvremove", "lvremove --yes"), LATE)
-    assert pair.run("node2", "cksum < /dev/vg0/web1", LATE).stdout == before
-    assert pair.run("node2", "lvs --noheadings --options lv_name vg0", LATE).stdout.split() == ["web1", "web1.1"]
+        pair.run("node2", line.replace("lvremove", "lvremove --yes"), TIMEOUT)
+    assert pair.run("node2", "cksum < /dev/vg0/web1", TIMEOUT).stdout == before
+    assert pair.run("node2", "lvs --noheadings --options lv_name vg0", TIMEOUT).stdout.split() == ["web1", "web1.1"]

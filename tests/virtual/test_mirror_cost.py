@@ -97,7 +97,7 @@ def pair() -> Iterator[Pair]:
         yield made
 
 
-def test_the_options_of_version_0_3_cost_more_and_change_while_a_guest_writes(pair: Pair) -> None:
+def test_drbd_options_of_version_0_3_cost_more_writes_and_are_upgraded_online(pair: Pair) -> None:
     old = drbd_common.of_version_0_3()
     pair.apply(old)
     assert pair.cost(1237)["node1"][0] > 1500
@@ -118,7 +118,7 @@ def test_the_options_of_version_0_3_cost_more_and_change_while_a_guest_writes(pa
         assert re.search(r"al-extents\s+6433;", shown) and re.search(r"max-buffers\s+8000;", shown)
 
 
-def test_1000_random_writes_cause_at_most_1050_writes(pair: Pair) -> None:
+def test_1000_random_guest_writes_cause_at_most_1050_disk_writes(pair: Pair) -> None:
     pair.apply(drbd_common.installed())
     assert 1000 <= pair.cost(EXTENTS)["node1"][0] <= 1050
 
@@ -133,8 +133,8 @@ def in_resync(pair: Pair) -> Pair:
 
 
 @pytest.mark.parametrize("buffers", [64, 192])
-def test_a_resync_needs_52_buffers_for_each_mib_a_second(in_resync: Pair, buffers: int) -> None:
-    """To scale: an emulated node does not reach the 40 MiB/s of DRBD's 2,048 buffers."""
+def test_resync_speed_is_proportional_to_max_buffers(in_resync: Pair, buffers: int) -> None:
+    """It needs 52 buffers for each MiB/s. An emulated node does not reach the 40 MiB/s of DRBD's 2,048 buffers."""
     pair = in_resync
     pair.both(f"drbdadm net-options --max-buffers={buffers} web1")
     before, began = pair.left(), time.monotonic()
@@ -144,7 +144,7 @@ def test_a_resync_needs_52_buffers_for_each_mib_a_second(in_resync: Pair, buffer
     assert 0.6 < speed / (buffers / 51.2) < 1.1
 
 
-def test_both_nodes_show_the_progress(in_resync: Pair) -> None:
+def test_both_nodes_show_the_progress_of_a_resync(in_resync: Pair) -> None:
     pair = in_resync
     for node in NODES:
         found = pair.resync(node)

@@ -126,7 +126,7 @@ class Acts:
         assert not self.stage.lost_writes()
 
 
-def test_kvm_guests_survive_everything_on_the_kernels_drbd() -> None:
+def test_kvm_guests_survive_power_loss_migration_restore_and_hang_on_real_drbd() -> None:
     with virtual.booted_pair(package.deb(), slower=real.clock_factor()) as nodes:
         acts = Acts(real.prepare(nodes, failback="manual"))
         checks = (acts.stack, acts.flags, acts.rehearsal)

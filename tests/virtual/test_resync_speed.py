@@ -1,4 +1,4 @@
-"""A copy is made again beside a guest that writes all the time, with its share of the storage cable."""
+"""A resync gets its share of the storage link while a guest writes all the time."""
 
 from __future__ import annotations
 
@@ -32,18 +32,18 @@ done' > /dev/null 2>&1 < /dev/null &"""
 
 
 class Pair(VirtualPair):
-    """With one more disk, that no guest has."""
+    """A pair with one more disk, which no guest uses."""
 
     disks = {**VirtualPair.disks, "big": MIB}
 
     def narrow(self, *rate: str) -> None:
-        """The storage cable carries no more."""
+        """Limit the storage link to that rate."""
         for node in NODES:
             words = ["tc", "qdisc", "replace", "dev", self.net.port(node, "storage"), "root", "tbf", "rate", *rate]
             subprocess.run(self.net.enter(*words, "latency", "100ms"), check=True)
 
     def state(self) -> tuple[str, int]:
-        """DRBD's word for the connection, and the KiB by which the copies differ."""
+        """DRBD's connection state, and the KiB by which the copies differ."""
         found = re.search(r"50: cs:(\S+).*?oos:(\d+)", self.read("node1", "/proc/drbd"), re.S)
         assert found
         return found[1], int(found[2])
@@ -62,7 +62,7 @@ def pair() -> Iterator[Pair]:
 
 
 def rates() -> str:
-    """Those that the installation writes for such a cable."""
+    """The rate options that the playbook `install` writes for such a link."""
     line = next(line for line in TEMPLATE.read_text().splitlines() if "c-max-rate" in line)
     line = line.replace("{{ kisscluster_cable }}", str(CABLE)).rstrip(" }")
     share = r"{{ \[kisscluster_cable \| int // (\d+), 100\] \| min }}"
@@ -70,7 +70,7 @@ def rates() -> str:
 
 
 def measured(pair: Pair, options: str) -> tuple[float, float]:
-    """MiB a second that the resync does, and that a writer gets beside it."""
+    """MiB/s of the resync, and of a writer that runs meanwhile."""
     for node in NODES:
         pair.write(node, "/etc/drbd.d/big.res", RES.replace("RATES", options))
     pair.both("drbdadm adjust big")
@@ -79,7 +79,7 @@ def measured(pair: Pair, options: str) -> tuple[float, float]:
     pair.run("node1", WRITER)
     pair.wait(lambda: pair.read("node1", "/run/wrote").count("\n") > 1, 60, "the writer writes")
     before, wrote, began = pair.state(), pair.read("node1", "/run/wrote").count("\n"), time.monotonic()
-    time.sleep(SECONDS)                                            # what is measured is what is done in that time
+    time.sleep(SECONDS)                                            # the measurement
     after, now, took = pair.state(), pair.read("node1", "/run/wrote").count("\n"), time.monotonic() - began
     pair.run("node1", "rm -f /run/go")
     pair.narrow("800mbit", "burst", "640k")
@@ -88,7 +88,7 @@ def measured(pair: Pair, options: str) -> tuple[float, float]:
     return (before[1] - after[1]) / 1024 / took, (now - wrote) / took
 
 
-def test_a_busy_guests_copy_is_whole_again_soon(pair: Pair) -> None:
+def test_resync_gets_a_fifth_of_the_link_beside_a_busy_guest(pair: Pair) -> None:
     for node in NODES:
         pair.write(node, "/etc/drbd.d/big.res", RES.replace("RATES", ""))
     pair.both("drbdadm create-md --force big && drbdadm up big")

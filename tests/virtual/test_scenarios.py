@@ -5,16 +5,18 @@ from __future__ import annotations
 import pytest
 
 from tests.scenario import language, real
-from tests.virtual.conftest import Kept
+from tests.virtual.conftest import SharedPair
 
 
 @pytest.mark.parametrize("scenario", real.marked("virtual"))
-def test_scenario(kept: Kept, scenario: language.Scenario) -> None:
-    """A bound that is missed is tried once more, on another pair: two tcg nodes on two busy processors stand still for
-    seconds. What must never be fails at once."""
+def test_scenario_passes_on_virtual_machines(shared: SharedPair, scenario: language.Scenario) -> None:
+    """A missed time limit is retried once on another pair, because emulated nodes can stall for seconds.
+
+    A violated safety rule fails at once.
+    """
     try:
-        print(real.run(scenario, kept.take(), "virtual"))
+        print(real.run(scenario, shared.take(), "virtual"))
     except real.Late as late:
         print(f"once more: {late}")
-        kept.close()
-        print(real.run(scenario, kept.take(), "virtual"))
+        shared.close()
+        print(real.run(scenario, shared.take(), "virtual"))

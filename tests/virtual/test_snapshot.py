@@ -1,13 +1,13 @@
-"""A guest goes back to its snapshot on real DRBD: its disk is as it was, on both nodes."""
+"""kc-snapshot and kc-rollback on the real DRBD."""
 
 from __future__ import annotations
 
-from tests.lab.rollback import there_and_back, void_by_a_move
-from tests.virtual.conftest import Kept
+from tests.lab.rollback import check_migration_voids_snapshot, check_rollback
+from tests.virtual.conftest import SharedPair
 
 
-def test_there_and_back(kept: Kept) -> None:
-    pair = kept.take()
-    kept.spoiled = True
-    print(f"the way back took {there_and_back(pair):.1f} s")
-    void_by_a_move(pair)
+def test_rollback_restores_the_disks_and_a_migration_voids_the_snapshot(shared: SharedPair) -> None:
+    pair = shared.take()
+    shared.spoiled = True
+    print(f"the rollback took {check_rollback(pair):.1f} s")
+    check_migration_voids_snapshot(pair)

@@ -67,7 +67,8 @@ def _speed(text: str) -> int:
 
 
 class Backup(LiveGuest):
-    pace, next_check = Pace(0.0, 0.0), 0.0
+    pace = Pace(0.0, 0.0)
+    next_check = 0.0
 
     @cached_property
     def nightly_bytes(self) -> int:
@@ -163,8 +164,10 @@ def definition(backup: Backup, target: Target, every: list[Disk], small: Iterabl
     # `import` fills the disks in their order, so it ends at a gap
     files = {"import": [image(disk, target) for disk in every[: min(skipped, default=None)]]}
     files |= {EXTRA_VOLUMES[SMALL[name]].image_key: [name] for name in small}
-    defaults, pool = read_keys(f"{folder}/defaults.yml"), read_keys(f"{folder}/vm/{vm.name}.yml").get("pool")
-    sizes, remarks = [disk.size for disk in every], [checksums.PROMISE] if target.has_checksums else []
+    defaults = read_keys(f"{folder}/defaults.yml")
+    pool = read_keys(f"{folder}/vm/{vm.name}.yml").get("pool")
+    sizes = [disk.size for disk in every]
+    remarks = [checksums.PROMISE] if target.has_checksums else []
     saved = vm._replace(backup_skip=skipped)
     return saved_definition.for_backup(saved, when, target.place, sizes, files, defaults, pool, remarks)
 
@@ -229,7 +232,8 @@ def back_up(backup: Backup, where: Store | None, tries: int = TRIES) -> tuple[st
             if where:
                 pruning.after_backup(call, backup.local, where, vm, target.made)
     except Failure:
-        if not (where and target.was_locked) or tries == 1:
+        may_retry = target.was_locked and tries > 1
+        if where is None or not may_retry:
             raise
         where.wait_until_free(lambda why: call.log(f"{vm.name}: waiting: {why}"))
         return back_up(backup, where, tries - 1)
@@ -259,7 +263,9 @@ def work(call: Call) -> int:
     backup = Backup(call, local, vm)
     if not os.path.isdir(options.scratch):
         raise Failure(Exit.USAGE, f"--scratch {options.scratch}: expected an existing folder")
-    where = store_of(local, vm, f"expected a folder: kc-backup {vm.name} FOLDER") if options.target is None else None
+    where = None
+    if options.target is None:
+        where = store_of(local, vm, f"expected a folder: kc-backup {vm.name} FOLDER")
     if options.prune and where:
         if call.runner.announce(f"kc-backup --prune {vm.name}"):
             fail_by_signals()

@@ -74,8 +74,12 @@ class Restore:
         self.is_clone = self.name != self.of and not self.renamed
         # docs/guests.md, "Clone": virt-sysprep changes the images in the current folder
         self.backup.may_be_edited = self.is_clone and call.options.backup == "."
-        args = ["--as", self.name] * (self.name != self.of) + ["--yes"] * call.options.yes
-        self.again = shlex.join(["kc-restore", str(self.backup), *args])
+        again = ["kc-restore", str(self.backup)]
+        if self.name != self.of:
+            again += ["--as", self.name]
+        if call.options.yes:
+            again.append("--yes")
+        self.again = shlex.join(again)
         self.progress, self.end = ("", 0), 0.0
         self.file = f"{local.config.definitions}/vm/{self.name}.yml"
 
@@ -121,10 +125,11 @@ class Restore:
         lines = [f"{vm.name} will be as it was at {self.saved.when}. What was written since then will be lost."]
         lines.append(f"  from {self.backup}")
         lines += [f"  {line}" for line in describe(images, there)]
-        runs = config.me.name if facts.me.running else config.peer.name if node.alive and facts.peer.running else ""
         since = self.call.runner.query("systemctl", "show", "-P", "InactiveEnterTimestamp", unit("vm", vm.name)).stdout
-        if runs:
-            lines.append(f"It runs on {runs} now, and will be shut down.")
+        if facts.me.running:
+            lines.append(f"It runs on {config.me.name} now, and will be shut down.")
+        elif node.alive and facts.peer.running:
+            lines.append(f"It runs on {config.peer.name} now, and will be shut down.")
         elif since.strip():
             lines.append(f"It ran here until {since.strip()}.")
         asks = not (self.call.options.yes or self.call.dry)
@@ -163,7 +168,8 @@ class Restore:
         config, folder, origin = self.local.config, os.path.dirname(self.file), str(self.backup)
         defaults, nodes = f"{config.definitions}/defaults.yml", [node.name for node in config.nodes]
         files = []
-        if found.defaults and not os.path.exists(defaults) and not glob.glob(f"{glob.escape(folder)}/*"):
+        has_definitions = os.path.exists(defaults) or glob.glob(f"{glob.escape(folder)}/*")
+        if found.defaults and not has_definitions:
             common = saved_definition.read_keys(f"{origin}/{DEFAULTS}", "", found.defaults)
             files.append((defaults, common, saved_definition.defaults(common, origin, nodes)))
         if not os.path.exists(self.file) or is_retired(self.file):
@@ -208,13 +214,17 @@ def check_new_guest(job: Restore) -> None:
     """Raise Failure if the guest cannot be created now, or if that would overwrite disks without consent."""
     local = job.local
     for vm in known_vms(local)[0]:  # kc-configure would refuse the name and leave the definition behind
-        why = "had that name, and still has the UUID derived from it" * (vm.identity == job.name)
-        why = why or "differs from it only in case" * (job.is_clone and vm.name.lower() == job.name.lower())
+        why = ""
+        if vm.identity == job.name:
+            why = "had that name, and still has the UUID derived from it"
+        elif job.is_clone and vm.name.lower() == job.name.lower():
+            why = "differs from it only in case"
         if why:
             raise Failure(Exit.USAGE, f"--as {job.name}: {vm.name} {why}: expected a new name")
     if not state_files.node_facts(local).missing:
         check_peer(job)
-    if has_left_disks(job.file) and not (job.interrupted or job.call.options.yes or job.call.dry):
+    must_ask = not (job.interrupted or job.call.options.yes or job.call.dry)
+    if must_ask and has_left_disks(job.file):
         confirm(f"{job.name} was retired, and its disks were kept: their data will be lost")
 
 
@@ -251,7 +261,8 @@ def restore_lock(job: Restore) -> Iterator[None]:
     me, peer = local.config.me, local.config.peer
     timeout = PEER_LOCK_TIMEOUT if me == local.config.nodes[0] else 0
     with call.locked(lock, 0):
-        for address in addresses(local) if state_files.node_facts(local).alive and not call.dry else ():
+        asks_peer = state_files.node_facts(local).alive and not call.dry
+        for address in addresses(local) if asks_peer else ():
             with peer_lock(address, call.run.path(lock), f"kc-restore on {me.name}", timeout) as (there, _):
                 if there.status is None:  # the lock is ours, or the peer hangs
                     yield
@@ -264,7 +275,8 @@ def restore_lock(job: Restore) -> Iterator[None]:
 def restore(job: Restore) -> None:
     call, local, name = job.call, job.local, job.name
     there = name in vm_names(local.config)
-    if there and call.options.name and not (job.interrupted or job.renamed):
+    is_same_guest = job.interrupted or job.renamed
+    if there and call.options.name and not is_same_guest:
         raise Failure(Exit.USAGE, f"--as {name}: that guest exists: expected a new name")
     if there:
         vm = good_vm(local, name)
@@ -292,7 +304,8 @@ def restore(job: Restore) -> None:
 
 
 def work(call: Call) -> int:
-    local, call.runner.timeout = load_node(call), START_TIMEOUT
+    local = load_node(call)
+    call.runner.timeout = START_TIMEOUT
     if call.options.backup is None:
         if call.options.name or call.options.yes:
             raise Failure(Exit.USAGE, "expected a backup; kc-restore alone lists them")

@@ -84,7 +84,6 @@ class LiveGuest:
 
         The freeze may take a minute. The guest can migrate meanwhile, and its freeze mark follows it.
         """
-        self.resume()
         with self.pinned(), self.pausing():
             block_filters.detach_backup(self.qmp)
         thaw.rescue(self.call, self.vm.name, agent.TIMEOUT)
@@ -105,9 +104,16 @@ class LiveGuest:
         return disks
 
     @contextmanager
+    def locked(self, timeout: float) -> Iterator[None]:
+        """Take the guest's lock. First resume it, or pausing() would blame a killed command's pause on the user."""
+        self.resume()
+        with self.call.locked(f"lock/{self.vm.name}", timeout):
+            yield
+
+    @contextmanager
     def pinned(self) -> Iterator[None]:
         """Keep the guest from migrating."""
-        with self.call.locked(f"lock/{self.vm.name}", LOCK_TIMEOUT):
+        with self.locked(LOCK_TIMEOUT):
             if why := self.abort_reason():
                 raise Failure(Exit.AGAIN, why)
             yield
@@ -135,7 +141,7 @@ class LiveGuest:
             self.log_not_frozen(str(refused))
             return False
         except Failure as failure:
-            advice = ": shorten its hooks, or set `freeze = no`" * (failure.status == Exit.TIMEOUT)
+            advice = ": shorten its hooks, or set `freeze = no`" if failure.status == Exit.TIMEOUT else ""
             raise Failure(failure.status, f"{failure}{advice}") from None
         return True
 

@@ -5,7 +5,7 @@ with NOT_BEGUN, and kc-quorum clears it if the command dies.
 """
 
 import os
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 
 from kisscluster.base import clock
@@ -76,18 +76,15 @@ def rewriting(call: Call, local: LocalNode, vm: Vm, command: str, now: bool = Fa
         clear_failure(call, local, vm.name)
         finished = set_flag(call, local, f"unfinished/{vm.name}", False)
     # If this node died before the peer knows, the guest would not fail over
-    end = clock.monotonic() + local.config.deadtime
-    while not call.dry and state_files.node_facts(local).alive and clock.monotonic() < end:
-        if Flag.parse(local.run.read(f"peer/local/unfinished/{vm.name}")) >= finished:
-            break
-        clock.sleep(POLL_INTERVAL)
+    wait_for_peer(call, local, lambda: peers_flag(local, vm.name) >= finished, local.config.deadtime)
 
 
 def prepare(call: Call, local: LocalNode, vm: Vm, command: str, now: bool) -> None:
     node, facts = facts_of(local, vm)
     mark, text = f"unfinished/{vm.name}", f"{local.config.me.name} {storable(command)}"
-    intact = not facts.unfinished or facts.untouched and not facts.begun_there
-    mine = set_flag(call, local, mark, True, text + NOT_BEGUN * intact)
+    nothing_written = facts.untouched and not facts.begun_there
+    intact = not facts.unfinished or nothing_written
+    mine = set_flag(call, local, mark, True, text + NOT_BEGUN if intact else text)
     try:
         await_flag(call, local, vm.name, mine)
         if now:
@@ -99,7 +96,9 @@ def prepare(call: Call, local: LocalNode, vm: Vm, command: str, now: bool) -> No
             mine = set_flag(call, local, mark, True, text, after=mine)
             await_flag(call, local, vm.name, mine)
             later, disk = facts_of(local, vm)
-            if node.alive and not later.alive and disk.me.drbd and disk.me.drbd.connected:
+            fell_silent = node.alive and not later.alive
+            still_mirrored = disk.me.drbd is not None and disk.me.drbd.connected
+            if fell_silent and still_mirrored:
                 # the peer's copy would be written while its flag may still read NOT_BEGUN
                 raise Failure(Exit.AGAIN, f"{vm.name}: nothing was changed: the peer stopped responding: try again")
         renew_generation(call, local, vm)
@@ -127,19 +126,35 @@ def storable(command: str) -> str:
     return command if as_value(command) == command else UNKNOWN
 
 
+def peers_flag(local: LocalNode, vm: str) -> Flag:
+    return Flag.parse(local.run.read(f"peer/local/unfinished/{vm}"))
+
+
+def wait_for_peer(call: Call, local: LocalNode, has_flag: Callable[[], bool], seconds: float) -> bool:
+    """Return False if the peer is alive, and still lacks the flag after that time."""
+    end = clock.monotonic() + seconds
+    while not call.dry and state_files.node_facts(local).alive:
+        if has_flag():
+            break
+        if clock.monotonic() > end:
+            return False
+        clock.sleep(POLL_INTERVAL)
+    return True
+
+
 def await_flag(call: Call, local: LocalNode, vm: str, mine: Flag) -> None:
     """Wait until a live peer has stored the flag. Raise Failure if it has set a newer one."""
-    name, peer, end = f"unfinished/{vm}", local.config.peer.name, clock.monotonic() + FLAG_TIMEOUT
-    while not call.dry and state_files.node_facts(local).alive:
-        if read_flag(local, name) != mine:
+    peer = local.config.peer.name
+
+    def has_flag() -> bool:
+        if read_flag(local, f"unfinished/{vm}") != mine:
             raise Failure(Exit.AGAIN, f"{vm}: {peer} has just begun to overwrite its disks, too")
-        theirs = Flag.parse(local.run.read(f"peer/local/{name}"))
-        if theirs.yes and theirs.counter == mine.counter:
-            return
-        if clock.monotonic() > end:
-            why = f"{peer} did not confirm that the guest must stay down: does it run an older KISScluster?"
-            raise Failure(Exit.UNAVAILABLE, f"{vm}: nothing was changed: {why}")
-        clock.sleep(POLL_INTERVAL)
+        theirs = peers_flag(local, vm)
+        return theirs.yes and theirs.counter == mine.counter
+
+    if not wait_for_peer(call, local, has_flag, FLAG_TIMEOUT):
+        why = f"{peer} did not confirm that the guest must stay down: does it run an older KISScluster?"
+        raise Failure(Exit.UNAVAILABLE, f"{vm}: nothing was changed: {why}")
 
 
 def promote_disk(call: Call, local: LocalNode, vm: Vm) -> None:
@@ -148,15 +163,19 @@ def promote_disk(call: Call, local: LocalNode, vm: Vm) -> None:
         wait_for(call.runner, "stop", unit(kind, vm.name), ROLE_TIMEOUT)
     end = clock.monotonic() + ROLE_TIMEOUT
     with call.locked(f"lock/{vm.name}"):
-        while not (call.dry and drbd.primary(call.runner, vm.name).status == 0):
+        if call.dry:
+            drbd.primary(call.runner, vm.name)
+            return
+        while True:
             node, facts = facts_of(local, vm)
             found = verdict(node, facts._replace(unfinished=""))
             why, status = found.reason, drbd.REFUSED
             if found.kind == DONE:  # left primary by a killed command
-                status = demote(call, vm.name, end).status and drbd.REFUSED
+                status = drbd.REFUSED if demote(call, vm.name, end).status else 0
                 why = "its disk is still in use on this node"
             elif found.kind in (GO, GO_ALONE):
-                call.runner.timeout, before = PROMOTE_TIMEOUT, call.runner.timeout
+                before = call.runner.timeout
+                call.runner.timeout = PROMOTE_TIMEOUT
                 status = promote_once(call, local, vm, found.kind == GO_ALONE)
                 call.runner.timeout = before
                 if status == 0:
@@ -164,6 +183,7 @@ def promote_disk(call: Call, local: LocalNode, vm: Vm) -> None:
                     return
             elif found.kind == CLAIM:
                 claim(call, local, vm)
-            if found.kind == STALE_COPY or clock.monotonic() > end or status not in (0, drbd.REFUSED, Exit.AGAIN):
+            may_succeed_later = found.kind != STALE_COPY and status in (0, drbd.REFUSED, Exit.AGAIN)
+            if not may_succeed_later or clock.monotonic() > end:
                 raise Failure(Exit.UNSAFE, f"{vm.name}: nothing was changed: {local.config.names.put(why)}")
             clock.sleep(POLL_INTERVAL)

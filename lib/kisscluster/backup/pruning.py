@@ -39,7 +39,7 @@ def is_backing_up(local: LocalNode) -> bool:
 
 
 def _surplus(local: LocalNode, store: Store, vm: Vm, newest: str) -> list[str]:
-    """`newest`: the address of the last backup. It always stays, whatever the clock says."""
+    """`newest`: the address of the last backup. It always stays, even if the clock is wrong."""
     names = [name for name in store.names(vm.name) if store.address(name) != newest]
     if newest:
         names.append(os.path.basename(newest))
@@ -74,8 +74,9 @@ def prune(call: Call, local: LocalNode, store: Store, of: Vm) -> None:
     for vm in vms:
         last = job_history.read(local, BACKUP, vm.name)
         made = os.path.basename(last.text) if last else ""
+        is_in_this_store = last is not None and last.text == store.address(made)
         # If the last backup is gone, the older ones are needed
-        if last and last.text == store.address(made) and store.current(made) in store.names(vm.name):
+        if is_in_this_store and store.current(made) in store.names(vm.name):
             old += _surplus(local, store, vm, store.address(store.current(made)))
     if store.remove(old):  # in a store that refuses deletion, pruning would only add data
         store.prune()

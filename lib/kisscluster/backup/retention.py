@@ -40,7 +40,8 @@ def surplus(names: Sequence[str], count: int, periods: Sequence[str] = ()) -> Se
     """
     last = set({DAY.findall(name)[-1]: name for name in names}.values())
     kept = {name for period in periods for name in _last_of_each(names, period)}
-    return [name for name in sorted(names, key=last.__contains__)[: max(0, len(names) - count)] if name not in kept]
+    oldest = sorted(names, key=lambda name: name in last)[: max(0, len(names) - count)]
+    return [name for name in oldest if name not in kept]
 
 
 def _last_of_each(names: Sequence[str], period: str) -> Iterator[str]:

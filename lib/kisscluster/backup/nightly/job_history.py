@@ -39,9 +39,14 @@ class Record(NamedTuple):
 Records = dict[str, Record]  # by KIND/VM
 
 
+def is_plausible(when: float, now: float) -> bool:
+    """A time in the future comes from a wrong clock."""
+    return when <= now + CLOCKS
+
+
 def newest(now: float, *records: Record | None) -> Record | None:
-    """A record dated in the future comes from a wrong clock, and loses against any other."""
-    return max(filter(None, records), key=lambda one: (one.when <= now + CLOCKS, one), default=None)
+    """A record from a wrong clock loses against any other."""
+    return max(filter(None, records), key=lambda one: (is_plausible(one.when, now), one), default=None)
 
 
 def read(local: LocalNode, kind: str, vm: str) -> Record | None:
@@ -112,7 +117,8 @@ def parse(local: LocalNode, text: str) -> Records:
     for line in text.splitlines():
         name, _, rest = line.partition(" ")
         kind, _, vm = name.partition("/")
-        if KIND.fullmatch(kind) and is_vm_name(vm) and vm in guests and (record := Record.parse(rest)):
+        is_known = KIND.fullmatch(kind) and is_vm_name(vm) and vm in guests
+        if is_known and (record := Record.parse(rest)):
             out[name] = record
     return out
 

@@ -52,7 +52,7 @@ def _known_since(local: LocalNode, vm: Vm) -> float:
     for file in (local.config.file, f"{local.config.vm_folder}/{vm.name}.conf"):
         with suppress(OSError):
             found.append(os.stat(file).st_mtime)
-    return max(time for time in found if time <= clock.wall() + job_history.CLOCKS)  # not from a wrong clock
+    return max(time for time in found if job_history.is_plausible(time, clock.wall()))
 
 
 def backups(local: LocalNode, vms: Iterable[Vm]) -> Iterator[tuple[Vm, Task]]:
@@ -63,20 +63,33 @@ def backups(local: LocalNode, vms: Iterable[Vm]) -> Iterator[tuple[Vm, Task]]:
 
 
 def proofs(local: LocalNode, vms: Iterable[Vm]) -> Iterator[tuple[Vm, Task]]:
-    """The jobs that follow the backups: a weekly boot test and a monthly comparison."""
+    """The jobs that follow the backups: a weekly boot test and a monthly comparison.
+
+    A failed run also counts as a turn, or a job that always fails would starve the others.
+    """
     for vm in vms:
-        plan = policy_of(local.config, vm)
-        kinds = [(PROVE, WEEK)] * bool(plan.store and last_success(local, BACKUP, vm.name)) + [(COMPARE, MONTH)]
-        for rank, (kind, interval) in enumerate(kinds, 1):
-            found = task(local, kind, vm, plan.at)
-            # A failed run also counts as a turn, or a job that always fails would starve the others
-            turn = max(found.good, found.failed if kind == COMPARE else last_success(local, PROVE_BAD, vm.name))
-            wanted = (found.good or turn * (kind == PROVE)) < clock.wall() - interval
-            if kind == PROVE and (cut := last_success(local, PROVE_LONG, vm.name)) > turn:
-                turn, wanted = cut, cut < clock.wall() - interval  # or it would fill the line every day
-            if kind == PROVE and unreadable(local, vm):
-                wanted = True  # every night, so that the alarm ends with the first good backup
-            yield vm, found._replace(times=found.times if wanted else (), good=turn, rank=rank)
+        plan, rank = policy_of(local.config, vm), 1
+        if plan.store and last_success(local, BACKUP, vm.name):
+            yield vm, _boot_test(local, vm, plan.at)._replace(rank=rank)
+            rank += 1
+        yield vm, _comparison(local, vm, plan.at)._replace(rank=rank)
+
+
+def _boot_test(local: LocalNode, vm: Vm, at: tuple[str, ...]) -> Task:
+    found, week_ago = task(local, PROVE, vm, at), clock.wall() - WEEK
+    turn = max(found.good, last_success(local, PROVE_BAD, vm.name))
+    wanted = (found.good or turn) < week_ago
+    if (cut := last_success(local, PROVE_LONG, vm.name)) > turn:
+        turn, wanted = cut, cut < week_ago  # or it would fill the line every day
+    if unreadable(local, vm):
+        wanted = True  # every night, so that the alarm ends with the first good backup
+    return found._replace(times=found.times if wanted else (), good=turn)
+
+
+def _comparison(local: LocalNode, vm: Vm, at: tuple[str, ...]) -> Task:
+    found = task(local, COMPARE, vm, at)
+    wanted = found.good < clock.wall() - MONTH
+    return found._replace(times=found.times if wanted else (), good=max(found.good, found.failed))
 
 
 def prunings(local: LocalNode, vms: Sequence[Vm]) -> Iterator[tuple[Vm, Task]]:
@@ -119,8 +132,8 @@ def last_success(local: LocalNode, kind: str, name: str) -> int:
 
 
 def _moment(found: job_history.Record | None) -> int:
-    """The time of a record. One in the future comes from a wrong clock, and counts as 0."""
-    return found.when if found and found.when <= clock.wall() + job_history.CLOCKS else 0
+    """The time of a record. One from a wrong clock counts as 0."""
+    return found.when if found and job_history.is_plausible(found.when, clock.wall()) else 0
 
 
 def unreadable(local: LocalNode, vm: Vm) -> str:
@@ -140,17 +153,21 @@ def is_too_long_to_read(local: LocalNode, vm: Vm) -> bool:
 
 def find_unproven(local: LocalNode, node: NodeFacts, conf: Vm, vm: VmFacts, lacking: int) -> list[Problem]:
     """Copies that differ, and a backup that is unreadable or no longer boots. `lacking` is DRBD's out-of-sync count."""
-    here, compared = running_where(node, vm) != "peer", job_history.read(local, COMPARE, vm.name)
-    good, bad = (job_history.read(local, kind, vm.name) for kind in (PROVE, PROVE_BAD))
-    out = unequal(vm.name, compared.text, here) if compared and lacking and vm.me.same else []
+    here = running_where(node, vm) != "peer"
+    there, out = "" if here else PEER, []
+    compared = job_history.read(local, COMPARE, vm.name)
+    may_differ = lacking > 0 and vm.me.same  # DRBD has marked blocks, and no resync will copy them
+    if compared and may_differ:
+        out += unequal(vm.name, compared.text, here)
     if why := unreadable(local, conf):
-        return [*out, problem("unbootable:unreadable", vm.name, PEER * (not here), reason=why)]
+        return [*out, problem("unbootable:unreadable", vm.name, there, reason=why)]
     if is_too_long_to_read(local, conf):
-        out = [*out, problem("unbootable:unread", vm.name, PEER * (not here))]
-    fails = policy_of(local.config, conf).store and _moment(bad) > _moment(good)
-    return out + (
-        [problem("unbootable:newest", vm.name, PEER * (not here), reason=bad.text)] if good and bad and fails else []
-    )
+        out.append(problem("unbootable:unread", vm.name, there))
+    good, bad = (job_history.read(local, kind, vm.name) for kind in (PROVE, PROVE_BAD))
+    fails_now = policy_of(local.config, conf).store and _moment(bad) > _moment(good)
+    if good and bad and fails_now:
+        out.append(problem("unbootable:newest", vm.name, there, reason=bad.text))
+    return out
 
 
 def never_booted(local: LocalNode, vm: Vm) -> str:
@@ -163,12 +180,15 @@ def never_booted(local: LocalNode, vm: Vm) -> str:
         return ""
     # kc-night also records a failure after each test that ran to its end, with less detail
     found = job_history.read(local, PROVE_BAD, vm.name) or job_history.read(local, f"{PROVE}.failed", vm.name)
-    return found and found.text.removeprefix("not proven: ") or "not tested yet"
+    why = found.text.removeprefix("not proven: ") if found else ""
+    return why or "not tested yet"
 
 
 def on_since(local: LocalNode, node: NodeFacts) -> float:
     """Since when at least one node has been on. A night with both nodes off does not count as missed."""
-    starts = [local.run.read("local/tells"), node.alive and local.run.read("peer/local/tells")]
+    starts = [local.run.read("local/tells")]
+    if node.alive:
+        starts.append(local.run.read("peer/local/tells"))
     return min((float(start) for start in starts if start and start.isdecimal()), default=0.0)
 
 
@@ -202,6 +222,6 @@ def find_overdue(local: LocalNode, node: NodeFacts, vm: Vm, facts: VmFacts) -> l
             why = "none was started"
             if failed and failed.when > found.good:
                 why = failed.text.removeprefix("no backup: ")
-            return [problem("backup:overdue", vm.name, PEER * (at == "peer"), since=last, reason=why)]
+            return [problem("backup:overdue", vm.name, PEER if at == "peer" else "", since=last, reason=why)]
         return find_unpruned(local, vm)
     return []

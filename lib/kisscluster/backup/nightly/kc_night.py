@@ -10,6 +10,7 @@ from kisscluster.backup.nightly.jobs import BACKUP, COMPARE, PROVE, PROVE_LONG, 
 from kisscluster.backup.nightly.schedule import Task, due, is_expected, may_work
 from kisscluster.backup.pruning import is_backing_up, is_restoring
 from kisscluster.backup.retention import policy_of
+from kisscluster.backup.store.interface import Store
 from kisscluster.backup.store.stores import open_store
 from kisscluster.base import clock, journal
 from kisscluster.base.cli import Call, Command
@@ -40,13 +41,16 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 
 def note_expected(call: Call, local: LocalNode) -> None:
     """Record since when each guest's missed nights count: since it is new, was started, or the pair was switched on."""
-    new, disks, on = {}, kernel.read(), on_since(local, state_files.node_facts(local))
+    new, disks = {}, kernel.read()
+    on = on_since(local, state_files.node_facts(local))
     for vm, task in backups(local, known_vms(local)[0]):
         text = "" if is_expected(vm_facts(local, vm.name, vm.node, disks)) else UNWANTED
         old = job_history.read(local, f"{task.kind}.since", vm.name)
         if old and old.text != UNWANTED and task.was_excused:
             continue
-        if old is None or old.text != text or not text and task.good < on <= clock.wall():
+        has_changed = old is None or old.text != text
+        pair_was_off = not text and task.good < on <= clock.wall()
+        if has_changed or pair_was_off:
             new[f"{task.kind}.since/{vm.name}"] = text
     job_history.write_all(call, local, new)
 
@@ -77,25 +81,33 @@ def needs_store(local: LocalNode) -> bool:
     return any(runs) or is_restoring(local) or is_backing_up(local)
 
 
-def store_hangs(local: LocalNode, task: Task) -> bool:
-    """A job that writes to a dead NFS server cannot time out by itself."""
-    vms = [vm for vm in known_vms(local)[0] if vm.name == task.vm]
-    stores = [policy_of(local.config, vm).store for vm in vms]
-    return task.kind != COMPARE and any(open_store(local.config, text).hangs() for text in stores if text)
+def store_of(local: LocalNode, task: Task) -> Store | None:
+    """The store that a job uses, if any."""
+    if task.kind == COMPARE:
+        return None
+    text = next((policy_of(local.config, vm).store for vm in known_vms(local)[0] if vm.name == task.vm), "")
+    return open_store(local.config, text) if text else None
+
+
+def reason_to_stop(local: LocalNode, task: Task, store: Store | None) -> str:
+    if task.kind == PRUNE and needs_store(local):
+        return "a backup or a restore needs the store"
+    if task.kind != BACKUP and next_task(local, backups):
+        return BACKUP_DUE
+    if store and store.hangs():  # a job that writes to a dead NFS server cannot time out by itself
+        return "the store does not answer: is its server on?"
+    return ""
 
 
 def run_preemptible(local: LocalNode, task: Task, line: list[str]) -> Completed:
     """Run a job, but stop it when a backup or its retry is due: comparing a large disk takes days."""
+    store = store_of(local, task)
     end, why = clock.monotonic() + JOB_TIMEOUT, ""
     with Running(line) as program:
         while not why:
             if program.ended(POLL_INTERVAL):
                 return program.result()
-            if task.kind != BACKUP and next_task(local, backups):
-                why = BACKUP_DUE
-            if task.kind == PRUNE and needs_store(local):
-                why = "a backup or a restore needs the store"
-            why = why or "the store does not answer: is its server on?" * store_hangs(local, task)
+            why = reason_to_stop(local, task, store)
             if not why and clock.monotonic() > end:
                 why = TOO_LONG
         program.end()
@@ -119,8 +131,11 @@ def run_task(call: Call, local: LocalNode, task: Task) -> bool:
     line = [command, *options, "--config", call.config_file, "--run-dir", call.run.root, task.vm]
     if not call.runner.announce(shlex.join(line)):
         return True
-    begun, done = clock.monotonic(), run_preemptible(local, task, line)
-    if task.kind == PROVE and done.stderr in (BACKUP_DUE, TOO_LONG) and clock.monotonic() - begun > LONG_READ:
+    begun = clock.monotonic()
+    done = run_preemptible(local, task, line)
+    was_cut_off = done.stderr in (BACKUP_DUE, TOO_LONG)
+    was_reading = task.kind == PROVE and clock.monotonic() - begun > LONG_READ
+    if was_cut_off and was_reading:
         job_history.write_here(call, local, f"{PROVE_LONG}/{task.vm}", "")
     if done.status:
         why = done.stderr.strip().rpartition("\n")[2] or f"exit status {done.status}"
@@ -140,7 +155,8 @@ def work(call: Call) -> int:
         job_history.sync(call, local)
         note_expected(call, local)
         while task := next_task(local):
-            done += run_task(call, local, task)
+            if run_task(call, local, task):
+                done += 1
             local = load_node(call)  # the configuration may have changed meanwhile
             if call.dry:
                 break

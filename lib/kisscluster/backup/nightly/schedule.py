@@ -64,5 +64,7 @@ def is_expected(vm: VmFacts) -> bool:
 def may_work(node: NodeFacts, vm: VmFacts, silent: float) -> bool:
     """Whether the guest runs here and nothing more urgent is going on. `silent`: seconds without the peer."""
     leaves = node.me.leaving or node.me.standby
-    busy = node.stale or leaves or not (node.alive or node.missing) and silent < SETTLE_TIME
-    return vm.me.running and not (busy or vm.moving or vm.frozen or vm.stopped)
+    peer_just_lost = not (node.alive or node.missing) and silent < SETTLE_TIME
+    node_is_busy = node.stale or leaves or peer_just_lost
+    guest_is_busy = vm.moving or vm.frozen or vm.stopped
+    return vm.me.running and not (node_is_busy or guest_is_busy)

@@ -91,7 +91,8 @@ def reserve(vm: Vm, folder: str, held: ExitStack) -> None:
 
 def roll_back(call: Call, local: LocalNode, vm: Vm, snapshot: SnapshotState, reserved: ExitStack) -> int:
     """Seal the snapshot before the first write, so that an interrupted rollback can be repeated."""
-    why, done = f"its snapshot is void: {snapshot.text}" if snapshot.phase == VOID else "", 0
+    why = f"its snapshot is void: {snapshot.text}" if snapshot.phase == VOID else ""
+    done = 0
     with rewriting(call, local, vm, f"kc-rollback --yes {vm.name}", True) as devices:
         reserved.close()
         if snapshot.phase == ACTIVE and call.runner.announce(f"kc-snapshot: {SEAL} {vm.name}"):

@@ -66,7 +66,6 @@ class Snapshot(LiveGuest):
         name, path = self.vm.name, snapshot_control.data_socket(self.call, self.vm.name)
         with Undo(self.clean_up) as undo:
             undo.note(DONE)
-            self.resume()
             with self.pinned():
                 self.detach()
             undo.note(STARTED)
@@ -118,8 +117,7 @@ def delete(call: Call, local: LocalNode, vm: Vm) -> int:
     with call.locked(f"lock/{vm.name}:backup", 0):
         snapshot_control.end(call, vm.name, "the administrator deleted it")
         guest = Snapshot(call, local, vm)
-        guest.resume()
-        with call.locked(f"lock/{vm.name}"):
+        with guest.locked(call.timeout):
             guest.detach()
         if snapshot and snapshot.phase == SEALED:
             shutil.rmtree(snapshot_service.sealed_folder(snapshot.text, vm.name), ignore_errors=True)

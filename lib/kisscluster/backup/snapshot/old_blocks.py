@@ -54,7 +54,9 @@ class Disk:
     def put(self, offset: int, data: bytearray) -> None:
         """Save whole blocks. A block of zeroes takes no space."""
         end = offset + len(data)
-        if offset % BLOCK_SIZE or end > self.size or end % BLOCK_SIZE and end != self.size:
+        begins_at_block = offset % BLOCK_SIZE == 0
+        ends_at_block = end % BLOCK_SIZE == 0 or end == self.size
+        if not (begins_at_block and ends_at_block) or end > self.size:
             raise OSError(errno.EINVAL, f"QEMU sent {len(data)} bytes at {offset}")
         for start in range(0, len(data), BLOCK_SIZE):
             number, block = (offset + start) // BLOCK_SIZE, data[start : start + BLOCK_SIZE]

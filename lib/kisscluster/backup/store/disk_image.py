@@ -141,6 +141,8 @@ class Image:
             if program.status:
                 why = PERCENT.sub("", output.read().decode(errors="replace")).strip()
                 why = f"{self.name}: {why or program.status}"
-                raise BadFile(why) if program.status == 1 and not device else Failure(Exit.UNAVAILABLE, why)
+                if program.status == 1 and not device:  # nothing was written, so the image is at fault
+                    raise BadFile(why)
+                raise Failure(Exit.UNAVAILABLE, why)
         if os.fstat(self.file.fileno()).st_size < self.length:  # qemu-img has copied only what was left
             raise BadFile(f"{self.name}: it was truncated while it was read")

@@ -75,14 +75,17 @@ def find_backup(local: LocalNode, name: str, scratch: str) -> Chosen:
     folder, base = os.path.split(name.rstrip("/"))
     day = None if name in known else DATED.search(base)
     vm = base[: day.start()] if day else name
-    if day and folder.startswith("/") and folder == config.backup.rstrip("/") and not os.path.exists(name):
+    is_in_store = folder.startswith("/") and folder == config.backup.rstrip("/")
+    if day and is_in_store and not os.path.exists(name):
         name = base  # a path that kc-backup printed on the peer
     if day and is_repository(config, repository := name.rpartition("/")[0]):
         return _choose(*_find(local, _as_configured(local, repository), vm, base), scratch)
-    if name not in known and ("/" in name or ":" in name or os.path.exists(name)):
-        return Chosen(reader.opened(name, scratch, vm.rpartition(":")[2] if day else ""))
-    if name not in known and ONLY_AN_ID.fullmatch(name) and not store_of(local, None, EXPECTED).names(name):
-        raise Failure(Exit.USAGE, f"{name}: {WHOLE_NAME}")
+    if name not in known:
+        is_path = "/" in name or ":" in name or os.path.exists(name)
+        if is_path:
+            return Chosen(reader.opened(name, scratch, vm.rpartition(":")[2] if day else ""))
+        if ONLY_AN_ID.fullmatch(name) and not store_of(local, None, EXPECTED).names(name):
+            raise Failure(Exit.USAGE, f"{name}: {WHOLE_NAME}")
     own = good_vm(local, vm) if checked_vm_name(vm) in known else None
     names = [vm, *former_names(local, own)] if own and not day else [vm]
     best, stores = _find_any(local, store_of(local, own, EXPECTED), names, name if day else "")
@@ -154,21 +157,27 @@ def _find(local: LocalNode, where: Store, vm: str, name: str) -> tuple[str, dict
             store = of_peer(local, where) if on_peer else where
             found = dict.fromkeys(store.names(vm), store) | found
             name, newest = store.current(name), store.current(newest)
-            if newest and not name and newest not in found and (why := store.damage(newest)):
+            newest_is_lost = newest and not name and newest not in found
+            if newest_is_lost and (why := store.damage(newest)):
                 errors.append(why)
         except (Failure, OSError) as failure:
             errors.append(error_text(failure))
         matching = [one for one in found if not name or is_meant(name, one)]
         best = by_age(matching)[-1] if matching else ""
-        if best and (name or (best == newest and not state_files.node_facts(local).alive)):
+        if best and name:
+            break
+        if best and best == newest and not state_files.node_facts(local).alive:
             break  # do not wait for a dead peer
-    if not best or (errors and not name and newest and by_age([newest, best])[-1] != best):
+    wants_newest = newest and not name
+    may_miss_newest = errors and wants_newest and by_age([newest, best])[-1] != best
+    if not best or may_miss_newest:
         nodes = "" if only_here else f" on {local.config.me.name} or {local.config.peer.name}"
         text = f"expected {name or newest or f'a backup of {vm}'} in {where}{nodes}, found {best or 'none'}"
         if last and not newest:
             errors.append(f"the last one was made elsewhere: {last.text}")
         raise Failure(Exit.UNAVAILABLE, "; ".join([text, *errors]))
-    if (twins := [one for one in matching if date(one) == date(best)])[1:]:
+    twins = [one for one in matching if date(one) == date(best)]
+    if len(twins) > 1:
         if newest not in twins or name:
             raise Failure(Exit.UNSAFE, f"{where} has several backups of that time: name one of {', '.join(twins)}")
         best = newest
@@ -177,7 +186,9 @@ def _find(local: LocalNode, where: Store, vm: str, name: str) -> tuple[str, dict
 
 def of_peer(local: LocalNode, where: Store) -> Store:
     why, known = "", addresses(local)
-    for address in known if state_files.node_facts(local).links.storage else known[1:]:
+    if not state_files.node_facts(local).links.storage:
+        known = known[1:]
+    for address in known:
         tried = ask([*SSH_COMMAND, address, "true"], COMMAND_TIMEOUT)
         if not tried.status:
             return where.on_peer(address) or where

@@ -342,14 +342,16 @@ def opened(name: str, scratch: str, vm: str = "") -> Source:
 
 def _send_script(path: str, no_link: bool) -> str:
     there = shlex.quote(path)
-    link = f"if test -L {there}; then echo it is a link: expected a backup >&2; exit 1; fi; " * no_link
+    link = f"if test -L {there}; then echo it is a link: expected a backup >&2; exit 1; fi; " if no_link else ""
     odd = f"elif test -e {there} && test ! -f {there}; then echo expected a regular file or a folder >&2; exit 1"
     return f"{link}if test -d {there}; then cd -- {there} && {PACK}; {odd}; else exec cat -- {there}; fi"
 
 
 def volume_of(name: str) -> tuple[int, str]:
-    disk = DISK.fullmatch(name)
-    return (int(disk[1]), disk[2]) if disk else (SMALL.get(name, -1), RAW if name in SMALL else "")
+    """The volume number and the format of an image in a backup; -1 and "" for any other file."""
+    if disk := DISK.fullmatch(name):
+        return int(disk[1]), disk[2]
+    return (SMALL[name], RAW) if name in SMALL else (-1, "")
 
 
 def _is_definition(name: str) -> bool:

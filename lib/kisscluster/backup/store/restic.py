@@ -120,7 +120,8 @@ class Restic:
 
     def __init__(self, repository: str, shown: str, etc: str, may_expire: MayExpire | None = None) -> None:
         self.may_expire = may_expire
-        self.repository, self.shown, self.options = repository, shown, list[str]()
+        self.repository, self.shown = repository, shown
+        self.options: list[str] = []
         self.password, self.settings = f"{etc}/{PASSWORD}", f"{etc}/{SETTINGS}"
         if repository.startswith(BY_SSH):
             ssh = shlex.join([*SSH, repository.removeprefix(BY_SSH)])
@@ -166,7 +167,8 @@ class Restic:
     def run_locking(self, arguments: Sequence[str], until: re.Pattern[str] | None = None) -> Completed:
         """Run a command that locks the repository. If a dead restic has left a lock, remove it and try again."""
         done = self.run(arguments, until=until)
-        if done.status and LOCKED in done.stderr and self._may_unlock() and not self.run(["unlock"]).status:
+        was_locked = done.status and LOCKED in done.stderr
+        if was_locked and self._may_unlock() and not self.run(["unlock"]).status:
             done = self.run(arguments, until=until)
         return done
 
@@ -176,19 +178,28 @@ class Restic:
         It removes a lock that is old by our clock, which may be wrong. It tests a younger lock of this host by a SIGHUP
         to its PID. After a reboot, that may be a guest's QEMU.
         """
-        names, stale, harm = self._locks(), False, False
-        for name in names if len(names) <= MAX_LOCKS else ():
+        names = self._locks()
+        if len(names) > MAX_LOCKS:
+            return False
+        stale = harm = False
+        for name in names:
             with suppress(ValueError, KeyError, TypeError):  # the lock is gone, or restic cannot read it either
                 lock = json.loads(self.run(["--no-lock", "cat", "lock", name]).stdout)
-                age, host = clock.wall() - datetime.fromisoformat(lock["time"]).timestamp(), str(lock["hostname"])
-                old, nearly_old = age > STALE_AFTER, age > STALE_AFTER - untrusted.STALL_TIMEOUT
+                age = clock.wall() - datetime.fromisoformat(lock["time"]).timestamp()
+                host = str(lock["hostname"])
+                old = age > STALE_AFTER
+                nearly_old = age > STALE_AFTER - untrusted.STALL_TIMEOUT
                 if host == os.uname().nodename:
                     program = _program(int(lock["pid"]))
                     stale |= old or not program
-                    harm |= nearly_old if program == "restic" else bool(program) and not old
+                    if program == "restic":
+                        harm |= nearly_old
+                    elif program:
+                        harm |= not old
                 else:
                     stale |= old
-                    harm |= bool(self.may_expire and not self.may_expire(name, host) and nearly_old)
+                    may_be_in_use = self.may_expire is not None and not self.may_expire(name, host)
+                    harm |= may_be_in_use and nearly_old
         return stale and not harm and self._locks() == names
 
     def _locks(self) -> set[str]:

@@ -56,7 +56,8 @@ class Snapshot(NamedTuple):
 
 def parse_snapshots(text: str) -> dict[str, Snapshot]:
     """Return our snapshots by name, and ignore all others. Raises ValueError if the text is no list."""
-    entries, found = json.loads(text) or [], list[tuple[str, Snapshot]]()
+    entries = json.loads(text) or []
+    found: list[tuple[str, Snapshot]] = []
     if not isinstance(entries, list):
         raise ValueError("expected a list")
     for entry in entries:
@@ -203,7 +204,8 @@ class Upload(Pipe):
 
         The list of old backups is fetched meanwhile: each restic first spends half a second on its key.
         """
-        self.size, folder = size, tarfile.TarInfo(self.name)
+        self.size = size
+        folder = tarfile.TarInfo(self.name)
         folder.type, folder.mode, folder.mtime = tarfile.DIRTYPE, 0o700, int(clock.wall())
         with closing(Process(*self.store.restic.call("--no-lock", *LIST))) as listing:
             process = self._start(folder.tobuf(tarfile.GNU_FORMAT))

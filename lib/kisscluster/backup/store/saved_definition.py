@@ -62,10 +62,10 @@ class Saved(NamedTuple):
 
     @property
     def refused(self) -> dict[str, str | list[str]]:
-        known = {*TAKEN, *NAMES, "disks"}
-        return {
-            key: text for key, text in self.raw.items() if key not in known or key == "vnc" and not self._has_safe_vnc
-        }
+        accepted = {*TAKEN, *NAMES, "disks"}
+        if not self._has_safe_vnc:
+            accepted.discard("vnc")
+        return {key: text for key, text in self.raw.items() if key not in accepted}
 
     @property
     def _has_safe_vnc(self) -> bool:
@@ -101,7 +101,9 @@ def for_backup(
     values: dict[str, object] = {}
     for key in VM:
         value = getattr(vm, key)
-        if value not in ("", ()) and (key in explicit or key not in defaults or value != defaults[key]):
+        is_default = key in defaults and value == defaults[key]
+        is_needed = key in explicit or not is_default
+        if is_needed and value not in ("", ()):
             values[key] = list(value) if isinstance(value, tuple) else _number(value)
     if vm.mac == tuple(derived_mac(vm.identity or vm.name, index) for index in range(len(vm.mac))):
         del values["mac"]
@@ -139,7 +141,9 @@ def read_keys(file: str, vm: str, text: str) -> Saved:
 
 
 def _list(value: str | list[str]) -> list[str]:
-    return value if isinstance(value, list) else [value] * bool(value)
+    if isinstance(value, list):
+        return value
+    return [value] if value else []
 
 
 def _as_conf(value: str | list[str]) -> str:
@@ -165,9 +169,11 @@ def definition(saved: Saved, origin: str, node: str, nodes: Sequence[str], secon
     `second`: the guest is a clone, and gets its own MAC address and identity.
     """
     values = saved.values()
-    values["node"] = values["node"] if values.get("node") in nodes else node
-    for key in ("mac", "identity") if second else ():
-        values.pop(key, None)
+    if values.get("node") not in nodes:
+        values["node"] = node
+    if second:
+        values.pop("mac", None)
+        values.pop("identity", None)
     return _render(saved, origin, values)
 
 

@@ -124,8 +124,9 @@ class Archive(Pipe):
 
     def explain(self, why: str) -> str:
         """Prefer the message of ssh to "Broken pipe"."""
-        ended = self.sender is not None and self.sender.ended(1)
-        return f"{self.store}: {ended and self.sender and self.sender.result().message or why}"
+        if self.sender and self.sender.ended(1):
+            why = self.sender.result().message or why
+        return f"{self.store}: {why}"
 
     def finish(self) -> None:
         super().finish()

@@ -18,6 +18,7 @@ MAX_FILES = 500  # per backup
 MAX_HEADER_SIZE = 1 << 19  # limit for the tar headers of one file, and for the end of the archive
 BUFFER = 1 << 16
 STALL_TIMEOUT = 180.0  # seconds for a server to send or accept the next byte; a sleeping disk has to spin up
+NOT_REGULAR = {stat.S_IFLNK: "a link", stat.S_IFDIR: "a folder"}
 
 
 class BadFile(Failure):
@@ -35,7 +36,7 @@ def open_file(path: str, folder: int | None = None, shown: str = "") -> IO[bytes
     try:
         mode = os.fstat(found).st_mode
         if not stat.S_ISREG(mode):
-            kind = "a link" if stat.S_ISLNK(mode) else "a folder" if stat.S_ISDIR(mode) else "a pipe or a device"
+            kind = NOT_REGULAR.get(stat.S_IFMT(mode), "a pipe or a device")
             raise BadFile(f"{shown or path}: it is {kind}: expected a regular file")
         return open(f"/proc/self/fd/{found}", "rb", buffering=0)
     finally:

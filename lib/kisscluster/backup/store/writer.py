@@ -84,7 +84,8 @@ class Folder:
     @contextmanager
     def receive(self, disk: Disk, path: str) -> Iterator[Receiver]:
         """Listen for one disk."""
-        (make, serve), name = self.commands(disk, path), image(disk, self)
+        make, serve = self.commands(disk, path)
+        name = image(disk, self)
         self.put(name, _made_by(make))
         made = Image(self.files[name], f"{self.part}/{name}", QCOW2)
         with made.running(["sh", "-c", SERVE, "sh", *serve], writes=True) as server:

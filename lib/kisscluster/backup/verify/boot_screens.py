@@ -29,7 +29,9 @@ def save(local: LocalNode, name: str, good: bool, console: str, screen: Picture 
                 os.unlink(path)
     if state_files.node_facts(local).alive:
         _copy_to_peer(local, folder, files)
-    return f"{file}.png" if png else f"{file}.txt" if text else ""
+    if png:
+        return f"{file}.png"
+    return f"{file}.txt" if text else ""
 
 
 def _copy_to_peer(local: LocalNode, folder: str, files: dict[str, bytes]) -> None:

@@ -70,8 +70,10 @@ def new_and_old(disks: Iterable[Portion], compared: dict[int, int]) -> tuple[lis
     new, old = list[Portion](), list[Portion]()
     for disk in disks:
         end = min(disk.end, compared.get(disk.volume, 0) // SECTORS * SECTORS)
-        new += [disk._replace(start=end)] * (end < disk.end)
-        old += [disk._replace(end=end)] * (end > 0)
+        if end < disk.end:
+            new.append(disk._replace(start=end))
+        if end > 0:
+            old.append(disk._replace(end=end))
     return new, old
 
 
@@ -122,4 +124,4 @@ def unequal(name: str, text: str, here: bool) -> list[Problem]:
     """`text` is the stored result. `here` is true if the guest runs on this node."""
     if text == EQUAL:
         return []
-    return [problem("unequal:blocks", name, PEER * (not here), result=text)]
+    return [problem("unequal:blocks", name, "" if here else PEER, result=text)]

@@ -67,9 +67,12 @@ class Comparison:
     def hindrance(self) -> str:
         """Return why the comparison has to wait, or "". Raise Failure if it has to end."""
         node, facts = facts_of(self.local, self.vm)
-        why = compare_rules.over(node, facts) or ("it took too long" if clock.monotonic() > self.end else "")
+        why = compare_rules.over(node, facts)
+        if not why and clock.monotonic() > self.end:
+            why = "it took too long"
         if why:
-            raise Failure(Exit.AGAIN, f"{self.vm.name}: not compared{' to the end' * self.begun}: {why}")
+            result = "not compared to the end" if self.begun else "not compared"
+            raise Failure(Exit.AGAIN, f"{self.vm.name}: {result}: {why}")
         return compare_rules.hindrance(node, facts, kernel.read(), self.call.run.read("plan") or "")
 
     def pause(self, seconds: float) -> None:
@@ -96,7 +99,8 @@ class Comparison:
             self.halt(int(os.path.basename(device)))
         if self.ready:
             return
-        on_peer, state = self.unset_on_peer(), kernel.read().get(self.vm.name)
+        on_peer = self.unset_on_peer()
+        state = kernel.read().get(self.vm.name)
         if state is None or state.connection == "StandAlone":
             return  # a reconnect applies the resource file
         if on_peer.status and state.connected:
@@ -123,7 +127,8 @@ class Comparison:
         self.begun = True
         undo.note(SETTING)
         ended = Completed(0, "", "") if self.ready else drbd.verify_alg(self.call.runner, name, ALGORITHM)
-        ended = ended if ended.status else drbd.verify(self.call.runner, name, part.volume, part.start, part.end)
+        if not ended.status:
+            ended = drbd.verify(self.call.runner, name, part.volume, part.start, part.end)
         if ended.status and not self.hindrance():
             raise Failure(Exit.UNAVAILABLE, f"{name}: drbdadm: {ended.message}")
         logged = ""
@@ -150,7 +155,9 @@ class Comparison:
 
     def compare_all(self, parts: list[Portion], undo: Undo, judge: Judge | None = None) -> list[Portion]:
         """Compare portion by portion, with pauses, and return the differences. `judge` filters those of a portion."""
-        found, size, whole, interruptions = list[Portion](), FIRST_PORTION, sum(part.blocks for part in parts), 0
+        found: list[Portion] = []
+        whole = sum(part.blocks for part in parts)
+        size, interruptions = FIRST_PORTION, 0
         pause = (100 - self.call.options.share) / self.call.options.share
         while parts:
             while self.hindrance():
@@ -165,7 +172,8 @@ class Comparison:
                 raise Failure(Exit.UNAVAILABLE, f"{self.vm.name}: not compared: DRBD does not finish: see dmesg")
             if outcome.whole:
                 found += differing
-                parts = [parts[0]._replace(start=part.end)] * (part.end < parts[0].end) + parts[1:]
+                rest = parts[0]._replace(start=part.end)
+                parts = [rest, *parts[1:]] if rest.start < rest.end else parts[1:]
                 size = compare_rules.next_size(part.end - part.start, took)
             left = sum(one.blocks for one in parts)
             self.call.draw(f"{self.vm.name}: {100 - left * 100 // max(1, whole)} % compared")
@@ -208,7 +216,8 @@ class Comparison:
         found = self.compare_all(old, undo)
         places = compare_rules.again(found)
         if len(places) < compare_rules.MANY:
-            self.pause(RECHECK_DELAY * (bool(places) and self.call.options.share < 100))
+            if places and self.call.options.share < 100:
+                self.pause(RECHECK_DELAY)
             found = self.compare_all(places, undo)
         return sum(part.blocks for part in found)
 
@@ -261,7 +270,7 @@ def run(call: Call, local: LocalNode, vm: Vm) -> int:
         blocks = comparison.differing(undo)
     call.draw("")
     comparison.record_progress()
-    copied = f", and {comparison.copied} blocks of new disks copied" * bool(comparison.copied)
+    copied = f", and {comparison.copied} blocks of new disks copied" if comparison.copied else ""
     note(call, local, vm, blocks, f"compared{copied}")
     if blocks:
         call.log(f"{vm.name}: its two copies differ: {compare_rules.result(blocks)}")

@@ -84,19 +84,30 @@ class BootTest:
         self.console = (self.console + sandbox.read_console())[-4000:]
         if clock.monotonic() - self.screenshot_at >= SCREEN_INTERVAL:
             self.screenshot(sandbox)
-        found = [AGENT] * sandbox.agent_answers() + [CONSOLE] * boot_verdict.asks_for_login(self.console)
-        settled = self.rests >= REST and self.screen and not self.screen.is_blank
-        if not found and settled and sandbox.bytes_written() >= WROTE:
-            found = [SCREEN]
+        found = []
+        if sandbox.agent_answers():
+            found.append(AGENT)
+        if boot_verdict.asks_for_login(self.console):
+            found.append(CONSOLE)
+        if not found and self.screen_has_settled() and sandbox.bytes_written() >= WROTE:
+            found.append(SCREEN)
         return next((sign for sign in found if boot_verdict.is_enough(sign, self.before)), "")
+
+    def screen_has_settled(self) -> bool:
+        return self.rests >= REST and self.screen is not None and not self.screen.is_blank
 
     def screenshot(self, sandbox: Sandbox) -> None:
         """Take a screenshot. An unchanged screen counts only while the guest is idle."""
-        now, before, cpu_time, moment = sandbox.screenshot(), self.screen, sum(sandbox.cpu_time()), clock.monotonic()
-        idle = cpu_time - self.cpu_time < IDLE * (moment - self.screenshot_at)
-        rests = idle and now and before and now.rests(before)
-        self.rests = self.rests + moment - self.screenshot_at if rests else 0.0
-        self.screen, self.cpu_time, self.screenshot_at = now or before, cpu_time, moment
+        now, before = sandbox.screenshot(), self.screen
+        cpu_time, moment = sum(sandbox.cpu_time()), clock.monotonic()
+        passed = moment - self.screenshot_at
+        is_idle = cpu_time - self.cpu_time < IDLE * passed
+        if is_idle and now and before and now.rests(before):
+            self.rests += passed
+        else:
+            self.rests = 0.0
+        self.screen = now or before
+        self.cpu_time, self.screenshot_at = cpu_time, moment
 
     def await_login(self, sandbox: Sandbox) -> None:
         """Wait for the login screen, for the screenshot: the agent answers earlier."""
@@ -132,7 +143,8 @@ class Reading:
         self.own = None  # the guest, if its newest backup is meant: an older one raises no alarm
         for vm in known_vms(local)[0]:
             last = job_history.read(local, BACKUP, vm.name)
-            if call.options.backup == vm.name or (last and call.options.backup in (last.text, basename(last.text))):
+            newest = (last.text, basename(last.text)) if last else ()
+            if call.options.backup in (vm.name, *newest):
                 self.own = vm
 
     def record(self, why: str) -> None:
@@ -248,7 +260,9 @@ def report(test: BootTest, backup: str, took: float, sign: str, why: str) -> int
         kind, text = PROVE, boot_verdict.result(took, sign, backup)
         line = f"booted {text}"
     else:
-        line = f"does not boot from {backup}: {why}" + f"; its screen: {path} on {local.config.me.name}" * bool(path)
+        line = f"does not boot from {backup}: {why}"
+        if path:
+            line += f"; its screen: {path} on {local.config.me.name}"
         kind, text = PROVE_BAD, as_value(line.removeprefix("does not boot from "))
     if newest:
         job_history.write(call, local, kind, vm, text)

@@ -88,7 +88,7 @@ class Sandbox:
 
     def script(self, volumes: Volumes) -> str:
         state = f"backend-uri=file://{volumes.tpm}"
-        tpm = [shlex.join(firmware.tpm(self.vm, self.where, state))] * bool(volumes.tpm)
+        tpm = [shlex.join(firmware.tpm(self.vm, self.where, state))] if volumes.tpm else []
         return "\n".join(["set -e", *tpm, f"exec {shlex.join([*self._limits(), *self._qemu(volumes)])}"])
 
     def _limits(self) -> list[str]:
@@ -139,7 +139,10 @@ class Sandbox:
                 found = self.opened.enter_context(open_connection(f"{self.where}/serial", TIMEOUT))
                 found.setblocking(False)
                 return found
-            if why := self.ended() or "its QEMU does not answer" * (clock.monotonic() > end):
+            why = self.ended()
+            if not why and clock.monotonic() > end:
+                why = "its QEMU does not answer"
+            if why:
                 raise Failure(Exit.UNAVAILABLE, f"{self.vm.name}: not proven: {why}")
             clock.sleep(0.05)
 

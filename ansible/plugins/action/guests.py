@@ -50,7 +50,8 @@ def merged(results: list[Result], key: str) -> list[tuple[str, str]]:
 class ActionModule(ActionBase):  # type: ignore[misc]
     def run(self, tmp: None = None, task_vars: Result | None = None) -> Result:
         super().run(tmp, task_vars)
-        self.variables, arguments = task_vars or {}, dict(self._task.args)
+        self.variables = task_vars or {}
+        arguments = dict(self._task.args)
         result: Result = getattr(self, arguments.pop("stage"))(**arguments)
         return result
 

@@ -155,13 +155,17 @@ class Actor:
 
     def _grow(self, step: steps.Grow) -> str:
         """DRBD first, then QEMU. A QEMU that starts later sees the new size by itself."""
-        name, note, words = step.guest, f"{UNFINISHED}/{steps.note(step.guest, step.volume)}", ""
+        name, words = step.guest, ""
+        note = f"{UNFINISHED}/{steps.note(name, step.volume)}"
         # the resource may have come up only a moment ago
         self._wait_for_drbd(name, lambda state: state.connected or _has_size(step), self._left(CONNECT_TIMEOUT))
         if not (state := kernel.read().get(name)):
             raise Failure(Exit.UNAVAILABLE, f"{volume_name(step.volume)} cannot grow: its DRBD resource is not up")
-        if state.primary or (step.home and state.peer_role != "Primary"):
-            if not _has_size(step) and (not state.even or state.peer_role == "Primary"):
+        peer_is_primary = state.peer_role == "Primary"
+        is_responsible = state.primary or (step.home and not peer_is_primary)
+        if is_responsible:
+            can_grow = state.even and not peer_is_primary
+            if not _has_size(step) and not can_grow:
                 why = "it can grow only when in sync and not being migrated"
                 return f"{volume_name(step.volume)} is {state.connection} {state.disk}/{state.peer_disk}: {why}"
             self.local.run.write(note, "")
@@ -184,7 +188,8 @@ class Actor:
         """False if a backup is in the way."""
         listed = self.call.runner.query("kc-monitor", name, "qmp", "query-named-block-nodes")
         nodes = json.loads("[]" if listed.status == Exit.NO else listed.checked("kc-monitor"))
-        seen, size = {one.get("node-name"): one["image"]["virtual-size"] for one in nodes}, kernel.sizes(name)[number]
+        seen = {one.get("node-name"): one["image"]["virtual-size"] for one in nodes}
+        size = kernel.sizes(name)[number]
         if seen.get(f"disk{number}", size) < size:
             if f"kc-guard{number}" in seen:
                 return False
@@ -232,6 +237,8 @@ class Actor:
 
         wait_until(lambda: place() or run.has(f"local/failed/{name}"), seconds)
         words = f"runs on {place()}" if place() else "does not run yet: see kc-status"
-        if step.iso and not (place() == config.me.name and wait_until(boots, START_TIMEOUT)):
-            return f"{words}; to boot the CD: kc-monitor {name} boot {step.iso}"
-        return f"{words} from the CD" if step.iso else words
+        if not step.iso:
+            return words
+        if place() == config.me.name and wait_until(boots, START_TIMEOUT):
+            return f"{words} from the CD"
+        return f"{words}; to boot the CD: kc-monitor {name} boot {step.iso}"

@@ -18,7 +18,7 @@ from kisscluster.configure.observe import look
 
 CLASS = "//class"  # no guest, file or disk has this name
 CLASSES = {name: kind for module in (facts, steps) for name, kind in vars(module).items() if is_dataclass(kind)}
-# A round goes on when its caller has died. The next run waits for it, so that it plans from what the round has left.
+# A round continues when its caller has died. The next run waits for it, so that it plans from what the round has left.
 LOCK, TIMEOUT = "lock/configure:round", 900.0  # seconds, also for each program
 
 
@@ -71,9 +71,8 @@ def serve(
             raise Failure(Exit.CONFIG, local.config.mistake)
         with call.locked(LOCK):
             if verb == "look":
-                return encode(
-                    {"facts": look(call, local, facts.Request(**given)), "version": [*map(int, VERSION.split("."))]}
-                )
+                version = [int(number) for number in VERSION.split(".")]
+                return encode({"facts": look(call, local, facts.Request(**given)), "version": version})
             return encode(take(call, local, given))
     except (Failure, OSError) as error:
         return encode({"error": error_text(error)})

@@ -105,12 +105,15 @@ def _add_disks(call: Call, node: Node, definition: Definition, folder: Folder) -
                 disk.data = Data.WRITTEN if up else _data(call, ["drbdadm"], f"{name}/{volume.number}")
     for path, minor in wanted.items():
         in_use = path in node.disks and node.disks[path].data in list(Data)
-        if (disk := disks.add(node, path)) and not in_use and not (definition.absent and disk.tagged):
+        disk = disks.add(node, path)
+        if disk is None or in_use:
+            continue
+        if not (definition.absent and disk.tagged):
             disk.data = _data(call, ["drbdmeta", minor, "v08", path, "internal"])
 
 
 def _data(call: Call, program: list[str], *volume: str) -> str:
-    """A disk in an unknown state must not be taken for an empty one. `get-gi` fails silently; `dump-md` says why."""
+    """A disk in an unknown state must not be taken for an empty one. `get-gi` fails silently; `dump-md` prints why."""
     done = call.runner.query(*program, "get-gi", *volume)
     with suppress(ValueError):
         if not done.status:
@@ -148,7 +151,8 @@ def _machine_state_error(copy: Copy, size: int, head: bytes) -> str:
     """A copy of such a volume is larger than its content."""
     if copy.volume == hardware.TPM_VOLUME and (size > EXTRA_SIZE or not head.startswith(TPM_MAGIC)):
         return "expected the state of a TPM in one file, as Proxmox and kc-backup store it"
-    fits = hardware.VARIABLES <= size <= EXTRA_SIZE and (copy.format != "raw" or head[32:].startswith(NVRAM_HEADER))
+    has_header = copy.format != "raw" or head[32:].startswith(NVRAM_HEADER)
+    fits = hardware.VARIABLES <= size <= EXTRA_SIZE and has_header
     if copy.volume == hardware.FIRMWARE_VOLUME and not fits:
         remedy = "to convert others see /usr/share/doc/kisscluster/import.md"
         return f"expected UEFI variables of the 4 MB firmware, {hardware.VARIABLES} bytes: {remedy}"

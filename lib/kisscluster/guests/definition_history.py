@@ -32,22 +32,26 @@ class Git:
         """The bare repository of each node that can be reached."""
         return {self.node: self.bare, **({self.peer.name: self.url(self.peer.address)} if self.peer else {})}
 
+    @property
+    def peer_has_repository(self) -> bool:
+        return self.peer is not None and self.peer.has_repository
+
     def url(self, address: str) -> str:
         return f"ssh://root@{address}{self.bare}"
 
-    def argv(self, *words: str) -> list[str]:
+    def argv(self, *args: str) -> list[str]:
         # with `simple`, git passes only a host and a command to this wrapper, and no ssh options
         transport = ["-c", f"core.sshCommand={shlex.join([*STREAM, *SSH])}", "-c", "ssh.variant=simple"]
-        return ["git", "-C", self.work, *(transport if words[0] in ("fetch", "push") else []), *words]
+        return ["git", "-C", self.work, *(transport if args[0] in ("fetch", "push") else []), *args]
 
-    def query(self, *words: str) -> Completed:
-        return self.call.runner.query(*self.argv(*words))
+    def query(self, *args: str) -> Completed:
+        return self.call.runner.query(*self.argv(*args))
 
-    def has(self, *words: str) -> bool:
-        return self.query(*words).status == 0
+    def has(self, *args: str) -> bool:
+        return self.query(*args).status == 0
 
-    def do(self, *words: str) -> None:
-        self.run(words[0], *self.argv(*words))
+    def do(self, *args: str) -> None:
+        self.run(args[0], *self.argv(*args))
 
     def run(self, what: str, *argv: str) -> None:
         self.call.runner.do(*argv).checked(what, on_timeout=Exit.TIMEOUT)
@@ -64,15 +68,13 @@ class Git:
         return f'{found}; test -z "$locks" || {{ {running}; test $? -ne 1; }} || {free}'
 
     def has_history(self) -> bool:
-        return bool(self.peer and self.peer.has_repository) or any(
-            map(os.path.exists, (self.bare, f"{self.work}/.git"))
-        )
+        return self.peer_has_repository or os.path.exists(self.bare) or os.path.exists(f"{self.work}/.git")
 
     def prepare(self, config: Config) -> None:
         """Create both repositories of this node, set up so that a manual `git push` also goes to both nodes."""
-        for path, words in ((self.bare, ["--bare", self.bare]), (f"{self.work}/.git", [self.work])):
+        for path, args in ((self.bare, ["--bare", self.bare]), (f"{self.work}/.git", [self.work])):
             if not os.path.exists(f"{path}/HEAD"):  # the folder alone may be left by a killed `git init`
-                self.run("init", "git", "init", "--quiet", "--initial-branch=main", *words)
+                self.run("init", "git", "init", "--quiet", "--initial-branch=main", *args)
         if not self.has("config", "user.email"):  # a manual merge needs it
             self.do("config", "user.name", "root")
             self.do("config", "user.email", f"root@{self.node}")
@@ -88,7 +90,9 @@ class Git:
         """Update the peer's push URL, since its address may have changed. Keep URLs that the administrator added."""
         key = "remote.origin.pushurl"
         found = self.query("config", "--get-all", key).stdout.splitlines()
-        if there in found or found and not self.peer:
+        if there in found:
+            return
+        if found and not self.peer:  # the peer is down, so its address is only a guess
             return
         for url in found:
             if url.startswith("ssh://root@") and url.endswith(self.bare):
@@ -101,7 +105,7 @@ class Git:
         if self.has("rev-parse", "-q", "--verify", "MERGE_HEAD") or not self.has("symbolic-ref", "-q", "HEAD"):
             raise Failure(Exit.NO, f"a merge or rebase is not finished: git -C {self.work} status")
         for name, url in self.remotes.items():
-            if name == self.node or self.peer and self.peer.has_repository:
+            if name == self.node or self.peer_has_repository:
                 self.do("fetch", "--quiet", url, f"+refs/heads/*:refs/remotes/{name}/*")
             if self.has("rev-parse", "-q", "--verify", f"{name}/main"):
                 self.fast_forward(f"{name}/main", change)
@@ -118,12 +122,12 @@ class Git:
                 f"to merge them: git -C {self.work} merge --no-edit {other}, then kc-configure",
             )
         if change:
-            self.check_conflicts(other, *["HEAD"] * (not unborn))
+            self.check_conflicts(other, [] if unborn else ["HEAD"])
             self.do("merge", "--quiet", "--ff-only", other)
         else:
             self.call.log(f"{other} has commits that are not here yet: a run without --check pulls them first")
 
-    def check_conflicts(self, other: str, *head: str) -> None:
+    def check_conflicts(self, other: str, head: list[str]) -> None:
         """Raise Failure NO if a file was changed differently in the working copy and, since `head`, in `other`."""
         there = self.query("diff", "--name-only", "-z", *head, other).stdout.split("\0")
         if both := [name for name in self.changed() if name in there]:

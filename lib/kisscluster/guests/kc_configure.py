@@ -25,9 +25,10 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 def wait_for_same_config(call: Call, local: LocalNode, peer: Peer) -> None:
     """Make both nodes read their new files. Without this wait, they would report for some seconds that these differ."""
     run_dir = local.run
-    # local/resources describes the old files until the next rehearsal rewrites it
-    stale = f"rm -f {run_dir.path('local/resources')}; " * (run_dir.read("rehearsed") != expected_fingerprint(local))
-    reload = f"{stale}kc-quorum -q --run-dir {run_dir.root} --config {local.config.file}"
+    reload = f"kc-quorum -q --run-dir {run_dir.root} --config {local.config.file}"
+    if run_dir.read("rehearsed") != expected_fingerprint(local):
+        # local/resources describes the old files until the next rehearsal rewrites it
+        reload = f"rm -f {run_dir.path('local/resources')}; {reload}"
     ours, theirs = run_dir.path("local/config"), run_dir.path("peer/local/config")
     same = f"test ! -e {ours} || test ! -e {theirs} || cmp -s {ours} {theirs}"
     wait = f"for poll in $(seq {MAX_POLLS}); do {same} && exit; sleep 0.2; done; exit 1"

@@ -27,7 +27,8 @@ def connect_peer(call: Call, local: LocalNode) -> Iterator[Peer | None]:
         call.log(local.config.names.put(MISSING))
         yield None
         return
-    lock, other, errors = "" if call.dry else call.run.path("lock/configure"), local.config.peer, []
+    lock = "" if call.dry else call.run.path("lock/configure")
+    other, errors = local.config.peer, []
     owner = f"kc-configure on {local.config.me.name}"
     look = f"test -e {call.state.path('definitions.git')}/HEAD && echo stocked || echo empty"
     for peer in [Peer(other.name, address) for address in addresses(local)]:

@@ -49,7 +49,8 @@ class Outcome(NamedTuple):
         if deleted:  # deleting changes nothing on the nodes, but a refused guest may need the file back
             new = next((new for new, old in self.renamed.items() if old == file), "")
             return self.applied(new, False, vms) if new else not (self.refused or vms)
-        return file not in self.refused and (not vms or file in {NUMBERS, DEFAULTS, *(f"vm/{vm}.yml" for vm in vms)})
+        is_chosen = not vms or file in {NUMBERS, DEFAULTS, *(f"vm/{vm}.yml" for vm in vms)}
+        return is_chosen and file not in self.refused
 
 
 def time_limit(call: Call, config: Config) -> float:
@@ -74,7 +75,7 @@ def borrow_collection(call: Call, local: LocalNode, peer: Peer | None, folder: s
 
 
 def wait_for_ansible(argv: list[str], limit: float, out: int) -> int:
-    """Return its status. Killed at once, it would leave workers behind that go on copying."""
+    """Return its status. Killed at once, it would leave workers behind that continue to copy."""
     with Running([*WITH_US, *argv], group=False, out=out) as ansible:
         try:
             return ansible.result().status if ansible.ended(limit) else Exit.TIMEOUT
@@ -97,12 +98,16 @@ def run_playbook(call: Call, config: Config, peer: Peer | None, environment: lis
     settings = [YAML_OUTPUT, *(one for one in environment if one != BRIEF)] if call.options.verbose else environment
     argv = ["env", *settings, "ansible-playbook", "-i", call.run.path("inventory.json"), PLAYBOOK]
     argv += ["-e", f"vms_definitions={config.definitions}", "-e", f"vms_report={call.run.path(REPORT)}"]
-    argv += ["-e", json.dumps({"vms_only": call.options.vms})] if call.options.vms else []
-    argv += ["--check", "--diff"] if call.options.check else []
+    if call.options.vms:
+        argv += ["-e", json.dumps({"vms_only": call.options.vms})]
+    if call.options.check:
+        argv += ["--check", "--diff"]
     if not call.options.verbose:
         argv = ["sh", "-c", 'exec "$@" 2>"$0"', call.run.path(LOG), *argv]
     out = os.open(os.devnull, os.O_WRONLY | os.O_CLOEXEC) if call.options.quiet else 2
-    status = wait_for_ansible(argv, time_limit(call, config), out) if call.runner.announce(shlex.join(argv)) else 0
+    status = 0
+    if call.runner.announce(shlex.join(argv)):
+        status = wait_for_ansible(argv, time_limit(call, config), out)
     exits = {127: Exit.UNAVAILABLE, 4: Exit.UNAVAILABLE, 124: Exit.TIMEOUT}
     if call.run.has(REPORT) and not call.dry:
         with open(call.run.path(REPORT), encoding="utf-8") as stream:

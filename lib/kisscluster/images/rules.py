@@ -108,7 +108,8 @@ def _no_image(source: Source) -> str:
         return "it is empty: expected an image: copy or download it again"
     if top.kind == Kind.DEVICE and not request.format and top.layout.format != RAW:  # its guest may have written that
         return f"it looks like {top.layout.format}: expected {{file: {request.file}, format: raw}}, or that format"
-    if request.named and request.format == RAW and (request.file.endswith(".raw") or top.kind == Kind.DEVICE):
+    is_named_raw = request.named and request.format == RAW
+    if is_named_raw and (request.file.endswith(".raw") or top.kind == Kind.DEVICE):
         return ""  # whatever is on it, it is its guest's own
     if why := no_image(request.file, top.head, source.inside):
         return why
@@ -188,7 +189,9 @@ def _outdated(source: Source, other: File) -> str:
     is_checkpoint = any(re.fullmatch(CHECKPOINT, other.wanted.name.removeprefix(stem)) for stem in stems)
     by_name = layout.parent and basename(layout.parent.name) in names
     by_identity = own.format == layout.format == "vdi" and layout.parent_identity == own.identity
-    if not (is_checkpoint or by_name or by_identity) or other.path in (file.path for file in source.files):
+    is_child = is_checkpoint or by_name or by_identity
+    is_in_chain = any(other.path == file.path for file in source.files)
+    if not is_child or is_in_chain:
         return ""
     newer = f"its snapshot {_shown(other.path)} has newer data"
     if is_checkpoint or layout.flaw == Flaw.DIFFERENCING:

@@ -35,7 +35,9 @@ def in_folder(file: str, wanted: list[Exported]) -> Export:
     sizes = {}
     for below in {"", *(os.path.dirname(one.name) for one in wanted)}:
         place = os.path.join(folder, below)
-        for name in os.listdir(place) if os.path.isdir(place) and os.access(place, os.R_OK) else []:
+        if not (os.path.isdir(place) and os.access(place, os.R_OK)):
+            continue
+        for name in os.listdir(place):
             if os.path.isfile(path := os.path.join(place, name)):
                 sizes[os.path.join(below, name)] = os.path.getsize(path)
     return Export(descriptor, sizes, lambda name: open(os.path.join(folder, name), "rb"))

@@ -248,7 +248,7 @@ def _disk(element: Element, out: Draft) -> None:
     inside = [child for child in ([] if source is None else source) if child.tag != "seclabel"]
     others = [child for child in element if child.tag not in DEVICE_PARTS and child.tag != "backingStore"]
     out.unsupported += [f"{short(image)}: {_describe(child)}" for child in inside + others]
-    if element.find("encryption") is not None or source is not None and source.find("encryption") is not None:
+    if any(part is not None and part.find("encryption") is not None for part in (element, source)):
         image = f"encrypted:{image}"
         out.note("import", f"{image}: libvirt has its key; decrypt the image with `qemu-img convert`")
     bus = target.get("bus") or TARGETS.get(target.get("dev", "")[:2], "ide")
@@ -259,7 +259,10 @@ def _hostdev(element: Element, out: Draft) -> None:
     """A passed-through device counts as a disk if it is a SCSI device or the guest boots from it."""
     kind = element.get("type", "")
     if element.find("boot") is None and kind != "scsi":
-        (out.lacks_pci_card if kind == "pci" else out.unsupported.append)(_describe(element))
+        if kind == "pci":
+            out.lacks_pci_card(_describe(element))
+        else:
+            out.unsupported.append(_describe(element))
         return
     name = " ".join([f"type={kind}", *map(_describe, element.findall("source/*"))])
     out.disks.append(Disk(name, None, kind if kind == "scsi" else "", _rank(element)))

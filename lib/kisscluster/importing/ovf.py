@@ -65,7 +65,8 @@ def read_ovf(envelope: Element, package: Package, bridges: list[str]) -> Draft:
     out.name = _fields(guest).get("Name") or _fields(guest).get("id", "")
     for line in guest.findtext("{*}AnnotationSection/{*}Annotation", "").strip().splitlines():
         out.note("", line)
-    items, config = _items(sections[0], _configuration(envelope, out)), _config(sections[0])
+    items = _items(sections[0], _configuration(envelope, out))
+    config = _config(sections[0])
     _size(items, out)
     boot = [_fields(section) for section in guest.findall("{*}BootOrderSection")]
     if boot and boot[0].get("type") == "net":
@@ -118,7 +119,7 @@ def _items(hardware: Element, configuration: str) -> list[Fields]:
     found: dict[tuple[str, str], Fields] = {}
     for position, element in enumerate(child for child in hardware if local_name(child.tag) in ITEMS):
         item = _config(element) | _fields(element)
-        chosen = configuration in item["configuration"].split() if item.get("configuration") else True
+        chosen = not item.get("configuration") or configuration in item["configuration"].split()
         if chosen and item.get("bound", "normal") == "normal":
             found.setdefault((item.get("InstanceID", f"#{position}"), item.get("ResourceType", "")), {}).update(item)
     limit_devices(len(found))
@@ -168,8 +169,10 @@ def _system(guest: Element, hardware: Element, config: Fields, out: Draft) -> No
 
 def _bus(controller: Fields) -> str:
     kind, model = controller.get("ResourceType"), controller.get("ResourceSubType", "").lower()
-    if kind == IDE or "ahci" in model:
-        return "ide" if kind == IDE else "sata"
+    if kind == IDE:
+        return "ide"
+    if "ahci" in model:
+        return "sata"
     return CONTROLLERS.get(model, model or "lsilogic")
 
 
@@ -195,14 +198,12 @@ def _disks(envelope: Element, items: list[Fields], order: list[str], package: Pa
         size = _bytes(disk.get("capacity", ""), disk.get("capacityAllocationUnits") or "byte")
         rank = order.index(item["InstanceID"]) if item.get("InstanceID") in order else LAST_RANK
         form = "vmdk" if "vmdk" in disk.get("format", "") else ""
-        out.disks.append(
-            Disk(name, size, _bus(controllers.get(item.get("Parent"), {})), rank, form, "fileRef" not in disk)
-        )
+        bus = _bus(controllers.get(item.get("Parent"), {}))
+        out.disks.append(Disk(name, size, bus, rank, form, empty="fileRef" not in disk))
     vmware.check_boot_disk(bool(order), out)
     for item in items:
-        if item.get("ResourceType") in REMOVABLE and (
-            file := files.get(item.get("HostResource", "").rpartition("/")[2])
-        ):
+        file = files.get(item.get("HostResource", "").rpartition("/")[2])
+        if file and item.get("ResourceType") in REMOVABLE:
             out.lacks_cd(file.get("href", ""))
 
 
@@ -216,15 +217,19 @@ def _file(file: Fields, package: Package, out: Draft) -> str:
     """The path of a disk's image. If the file is split or compressed, a comment has the command that makes it."""
     name, split = file.get("href", ""), "chunkSize" in file
     first = ".000000000" if split else ""
-    name = os.path.normpath(name if name + first in package.names else unquote(name)) if vmware.is_below(name) else name
+    if vmware.is_below(name):
+        name = os.path.normpath(name if name + first in package.names else unquote(name))
     if package.complete and name + first not in package.names:
         raise Foreign(f"the archive lacks the disk {name + first}: copy or export it again")
     path, packed = vmware.image(name, package.folder, out), file.get("compression") == "gzip"
     if not vmware.is_below(name):
         return path
     out.exported.append(Exported(name, number(file.get("size", "")), split))
-    whole = (path.removesuffix(".gz") if path.endswith(".gz") else f"{path}.vmdk") if packed else path
-    if package.folder and not (package.complete or os.path.isfile(path + first) or os.path.isfile(whole)):
+    whole = path
+    if packed:
+        whole = path.removesuffix(".gz") if path.endswith(".gz") else f"{path}.vmdk"
+    is_there = package.complete or os.path.isfile(path + first) or os.path.isfile(whole)
+    if package.folder and not is_there:
         out.note("import", f"{path}{first} is missing: copy it from the export")
     if split:
         read = f"cat {shlex.quote(path)}.?????????{' | zcat' if packed else ''}"

@@ -79,7 +79,8 @@ def _check(config: dict[str, str], skipped: bool) -> None:
         raise Foreign("this is a container: expected a virtual machine")
     if (arch := config.pop("arch", "x86_64")) != "x86_64":
         raise Foreign(f"this is a guest for {arch}: expected x86_64")
-    if not any(map(DEVICE.fullmatch, config)) and len(TYPICAL_KEYS & set(config)) < (2 if skipped else 1):
+    needed = 2 if skipped else 1
+    if not any(map(DEVICE.fullmatch, config)) and len(TYPICAL_KEYS & set(config)) < needed:
         raise Foreign(f"unknown format: expected {KNOWN_FORMATS}")
     if skipped and "snaptime" in config:
         raise Foreign("a snapshot's settings have no heading: expected a line such as [before] above them")
@@ -130,7 +131,8 @@ def _guest(config: dict[str, str], out: Draft) -> None:
         out.values["firmware"] = bios
     _boot(config, out)
     _vga(_options(config.pop("vga", "")), out)
-    if config.pop("localtime", "1" if config.get("ostype", "").startswith("w") else "0") == "1":
+    is_windows = config.get("ostype", "").startswith("w")
+    if config.pop("localtime", "1" if is_windows else "0") == "1":
         out.values["clock"] = "localtime"
     for key in sorted(config, key=_sort_key):
         _setting(key, config[key], out)
@@ -320,5 +322,5 @@ def _disk(key: str, value: str, rank: int, out: Draft) -> None:
     if BOOLEANS.get(options.get("backup", ""), options.get("backup")) == "0":
         out.unsupported.append(f"{key}: backup=0: to leave it out here, set backup_skip")
     found = re.fullmatch(r"([0-9]{1,15}(?:\.[0-9]+)?)([KMGT]?)", options.get("size", ""))
-    size = int(float(found[1]) * UNITS[found[2]]) or None if found else None  # size=0 means unknown
-    out.disks.append(Disk(_volume(options), size, re.sub(r"\d", "", key), rank, options.get("format", "raw")))
+    size = int(float(found[1]) * UNITS[found[2]]) if found else 0  # Proxmox writes size=0 for an unknown one
+    out.disks.append(Disk(_volume(options), size or None, re.sub(r"\d", "", key), rank, options.get("format", "raw")))

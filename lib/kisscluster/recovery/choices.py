@@ -26,7 +26,9 @@ class Side(NamedTuple):
         wrote = f"has {self.mib} MiB that the other copy lacks" if self.mib else "has nothing that the other copy lacks"
         if self.mib is None:
             wrote = "its disk is not up"
-        return f"{self.node}: {wrote}{f', since {self.since}' * bool(self.since)}{'; its guest runs' * self.running}"
+        since = f", since {self.since}" if self.since else ""
+        runs = "; its guest runs" if self.running else ""
+        return f"{self.node}: {wrote}{since}{runs}"
 
 
 def question(node: NodeFacts, vm: VmFacts) -> str:
@@ -58,11 +60,12 @@ def describe_copies(name: str, kind: str, sides: tuple[Side, Side], alive: bool)
         OLDER: f"{me.node if me.mib else other.node} continued alone, but DRBD reports its copy as the older one",
         STALE: f"the copy here may lack what {other.node} wrote{f' since {me.since}' if me.since else ' last'}",
     }
-    out = [f"{name}: {heads[kind]}", *(f"  {side}" for side in sides if kind != STALE)]
+    out = [f"{name}: {heads[kind]}"]
     if kind == STALE:
         out.append(f"  {'Repair the disk of' if alive else 'Switch on'} {other.node}, and nothing is lost.")
         out.append(f"  Or lose what it wrote alone, and start {name} here:")
         return [*out, f"    kc-resolve {name} --keep {me.node}"]
+    out += [f"  {side}" for side in sides]
     out.append("  One copy stays; what was written only to the other one is lost. Choose:")
     out += [f"    kc-resolve {name} --keep {side.node}" for side in sides]
     return [

@@ -59,9 +59,11 @@ def cases(call: Call, local: LocalNode) -> list[Case]:
         if node.stale:
             raise Failure(Exit.AGAIN, node.stale)
         kind = question(node, facts)
-        # The peer has called us, and this node may not have noticed the split brain
-        apart = call.options.here and call.options.keep and node.alive and not facts.connected
-        out.append(Case(vm, node, facts, kind or SPLIT * bool(apart)))
+        called_by_peer = call.options.here and call.options.keep
+        is_apart = node.alive and not facts.connected
+        if not kind and called_by_peer and is_apart:
+            kind = SPLIT  # this node may not have noticed the split brain
+        out.append(Case(vm, node, facts, kind))
     return [case for case in out if case.kind]
 
 
@@ -72,9 +74,9 @@ def side(local: LocalNode, name: str, lacking: int | None) -> Side:
     return Side(local.config.me.name, next(filter(None, known), ""), lacking, running)
 
 
-def there(call: Call, local: LocalNode, *words: str) -> Completed:
+def there(call: Call, local: LocalNode, *args: str) -> Completed:
     """Run kc-resolve on the peer."""
-    return ask_peer(local, shlex.join(["kc-resolve", "--here", *words]), clock.monotonic() + call.timeout)
+    return ask_peer(local, shlex.join(["kc-resolve", "--here", *args]), clock.monotonic() + call.timeout)
 
 
 def peer_sides(call: Call, local: LocalNode, names: list[str]) -> dict[str, Side]:
@@ -83,8 +85,10 @@ def peer_sides(call: Call, local: LocalNode, names: list[str]) -> dict[str, Side
     if call.options.here:
         return out
     ended = there(call, local, "--json", *names)
+    if ended.status not in (Exit.OK, Exit.NO):
+        return out
     try:
-        for name, report in json.loads(ended.stdout).items() if ended.status in (Exit.OK, Exit.NO) else ():
+        for name, report in json.loads(ended.stdout).items():
             if name in out:
                 mib = report["mib"] if isinstance(report["mib"], int) else None
                 out[name] = Side(other.name, str(report["since"])[:16], mib, report["running"] is True)
@@ -174,17 +178,19 @@ def apply_choice(call: Call, local: LocalNode, found: list[Case]) -> int:
     for case in found:
         if case.kind == STALE:
             accept_loss(call, local, case)
+        elif mine:
+            offer_copy(call, local, case.vm)
         else:
-            (offer_copy if mine else take_peers_copy)(call, local, case.vm)
+            take_peers_copy(call, local, case.vm)
     call.wake("failover")
     if not call.options.here:
         call.note_typed()
     both = [case.vm.name for case in found if case.kind != STALE]
     if both and not (call.options.here or call.dry):
-        words = ["--yes", "--keep", call.options.keep, *both]
-        ended = there(call, local, *words)
+        args = ["--yes", "--keep", call.options.keep, *both]
+        ended = there(call, local, *args)
         if ended.status:
-            line = f"kc-resolve --here {' '.join(words)}"
+            line = f"kc-resolve --here {' '.join(args)}"
             why = f"{other.name} has not done its part ({ended.message or ended.status})"
             raise Failure(Exit.AGAIN, f"{why}; type on {other.name}: {line}")
     call.answer(kept=call.options.keep, vms=" ".join(names))

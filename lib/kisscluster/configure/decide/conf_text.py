@@ -18,7 +18,7 @@ def line(key: str, value: object) -> str:
     if key in SWITCHES and isinstance(value, bool):
         value = "yes" if value else "no"
     if isinstance(value, list):
-        return f"{key} = {', '.join(map(_quoted, value))}{'' if value[1:] else ','}\n"
+        return f"{key} = {', '.join(map(_quoted, value))}{'' if len(value) > 1 else ','}\n"
     return f"{key} = {_quoted(value)}\n"
 
 
@@ -26,9 +26,12 @@ def _quoted(value: object) -> str:
     if isinstance(value, bool) or not isinstance(value, str | int | float):
         raise ValueError(f"{value!r}: expected a text or a number; put it in quotes")
     text = str(value)
-    if not re.sub(r"[\n\t]", "", text).isprintable() or ("'''" in text and '"""' in text):
+    is_printable = re.sub(r"[\n\t]", "", text).isprintable()
+    has_both_triple_quotes = "'''" in text and '"""' in text
+    if not is_printable or has_both_triple_quotes:
         raise ValueError(f"{value!r}: expected printable characters, and plain spaces")
-    if text and not re.search(r"[\"',#\n]", text) and text == text.strip():
+    needs_quotes = not text or re.search(r"[\"',#\n]", text) or text != text.strip()
+    if not needs_quotes:
         return text
     if "\n" in text or ('"' in text and "'" in text):
         return f"'''{text}'''" if '"""' in text else f'"""{text}"""'

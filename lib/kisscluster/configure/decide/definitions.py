@@ -82,7 +82,9 @@ class Definition:
         """Where a new volume belongs."""
         pool = str(self.values["pool"])
         first = f"{pool}/{self.name}" if pool.startswith("/") else f"/dev/{pool}/{self.name}"
-        return f"{first}.{EXTRA_VOLUMES[number].key if number in EXTRA_VOLUMES else number}" if number else first
+        if number in EXTRA_VOLUMES:
+            return f"{first}.{EXTRA_VOLUMES[number].key}"
+        return f"{first}.{number}" if number else first
 
     @property
     def copies(self) -> list[Copy]:
@@ -131,7 +133,7 @@ class Definition:
         if owner := reserved.by(self.name):
             yield self.error(f"expected another name: {self.name} is reserved by {owner}")
         if missing := [key for key in REQUIRED if key not in self.values]:
-            yield self.error(f"key{'s' if missing[1:] else ''} {', '.join(missing)}: missing")
+            yield self.error(f"key{'s' if len(missing) > 1 else ''} {', '.join(missing)}: missing")
         for key in filter(self.values.__contains__, VM):
             try:
                 conf_text.line(key, self.values[key])
@@ -199,11 +201,13 @@ class Folder:
         guests = 0
         for path in paths:
             own, doubts = self._read(path)
-            values, inherited = {"pool": self.request.pool, **common, **own}, common.keys() - own.keys()
+            values = {"pool": self.request.pool, **common, **own}
+            inherited = common.keys() - own.keys()
             doubts = {**_port_as_display(values), **{key: unsure[key] for key in inherited & unsure.keys()}, **doubts}
             definition = Definition(path.removeprefix("vm/").removesuffix(".yml"), values, inherited, doubts)
             self.all[definition.name] = definition
-            guests += not definition.absent
+            if not definition.absent:
+                guests += 1
             if guests > MAX_GUESTS:
                 self.errors = [Error("vm", f"vm: {len(paths)} definitions: expected at most {MAX_GUESTS} guests")]
                 return

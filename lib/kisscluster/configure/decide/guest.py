@@ -80,7 +80,8 @@ class Guest:
     @cached_property
     def conf(self) -> str:
         values, kept = dict(self.definition.values), self.record.kept
-        for number in self.definition.sizes.keys() & EXTRA_VOLUMES.keys() - {one.number for one in self.volumes}:
+        wanted = self.definition.sizes.keys() & EXTRA_VOLUMES.keys()
+        for number in wanted - {one.number for one in self.volumes}:
             del values[EXTRA_VOLUMES[number].key]
         # the nodes' CPU level does not apply to emulation
         keys = ("identity", "hardware") if values.get("accel") == "tcg" else ("identity", *CREATION_KEYS)
@@ -111,16 +112,19 @@ class Guest:
     @cached_property
     def blank(self) -> list[int]:
         """The volumes that hold no data on any node. A node that is alone cannot know that."""
+        if is_alone(self.nodes):
+            return []
         return [
             volume.number
-            for volume in ([] if is_alone(self.nodes) else self.volumes)
+            for volume in self.volumes
             if all(self.is_empty(node, volume) and not self.is_theirs(node, volume) for node in self.nodes)
         ]
 
     @property
     def half_filled(self) -> bool:
         """The mark is set on both nodes before a disk is created, and removed only when all images are copied."""
-        return any(IMPORT + self.name in node.marks for node in self.nodes) and not self.exists and 0 not in self.blank
+        is_marked = any(IMPORT + self.name in node.marks for node in self.nodes)
+        return is_marked and not self.exists and 0 not in self.blank
 
     @property
     def runs(self) -> bool:
@@ -129,9 +133,13 @@ class Guest:
     @property
     def waits(self) -> bool:
         """A node that is alone creates nothing, and cannot know whether a new guest has all its data."""
+        if not is_alone(self.nodes):
+            return False
+        if not self.resource(self.nodes[0]):
+            return True
         empty = any(self.is_empty(self.nodes[0], volume) for volume in self.volumes)
-        unsure = self.definition.copies or self.half_filled or empty
-        return is_alone(self.nodes) and (not self.resource(self.nodes[0]) or bool(unsure and not self.exists))
+        may_lack_data = bool(self.definition.copies) or self.half_filled or empty
+        return may_lack_data and not self.exists
 
     @property
     def needs_peer(self) -> bool:
@@ -149,7 +157,8 @@ class Guest:
         copies = self.definition.copies
         blank = all(copy.volume in self.blank for copy in copies)
         ours = not any(self.is_theirs(node, volume) for node in self.nodes for volume in self.volumes)
-        return bool(copies) and not self.exists and (blank or (self.half_filled and ours))
+        may_overwrite = blank or (self.half_filled and ours)
+        return bool(copies) and not self.exists and may_overwrite
 
     @cached_property
     def by_hand(self) -> list[Node]:

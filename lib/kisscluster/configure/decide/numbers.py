@@ -25,9 +25,8 @@ class Record(Numbers):
 
     @classmethod
     def of(cls, entry: Mapping[str, Any]) -> "Record":
-        disks = dict(enumerate(entry["disks"])) | {
-            number: entry[key] for key, number in EXTRA_KEYS.items() if key in entry
-        }
+        disks = dict(enumerate(entry["disks"]))
+        disks |= {number: entry[key] for key, number in EXTRA_KEYS.items() if key in entry}
         kept = {key: value for key, value in entry.items() if key not in ("port", "disks", *EXTRA_KEYS)}
         return cls(entry["port"], [Volume(number, one["minor"], one["path"]) for number, one in disks.items()], kept)
 
@@ -104,13 +103,11 @@ class Ledger:
         for name, record in list(records.items()):
             old = record.kept.get("was", "")
             unfinished = not self.found(name) and any(found.agrees_with(record) for found in self.found(old))
-            if unfinished and name not in self.defined and old in self.chosen and old not in records:
+            file_is_back = name not in self.defined and old in self.chosen and old not in records
+            if unfinished and file_is_back:
                 records[old] = records.pop(name)
-                record.kept = {
-                    key: value
-                    for key, value in record.kept.items()
-                    if (key, value) not in (("was", old), ("identity", old))
-                }
+                of_rename = (("was", old), ("identity", old))
+                record.kept = {key: value for key, value in record.kept.items() if (key, value) not in of_rename}
         for one in self.present:
             old = one.was
             if not old or (one.name in records and records[one.name].kept.get("was") == old):
@@ -118,9 +115,8 @@ class Ledger:
             if old in self.chosen:
                 yield one.wrong("was", f"vm/{old}.yml still exists: rename the file with git mv")
             elif one.name in records or self.found(one.name):
-                yield one.wrong(
-                    "was", f"there is, or was, another guest {one.name}: expected a name that was never used"
-                )
+                why = f"there is, or was, another guest {one.name}: expected a name that was never used"
+                yield one.wrong("was", why)
             elif old not in records and (not self.found(old) or old in taken):
                 yield one.wrong("was", "no guest of that name is known")
             else:
@@ -174,7 +170,9 @@ class Ledger:
         """Give each guest the lowest numbers that were never used, by us or by a foreign resource."""
         used = [*self.records.values(), *(found for node in self.nodes for found in node.resources.values())]
         volumes = [volume for numbers in used for volume in numbers.volumes]
-        ports, minors, paths = {one.port for one in used}, {one.minor for one in volumes}, {one.path for one in volumes}
+        ports = {one.port for one in used}
+        minors = {one.minor for one in volumes}
+        paths = {one.path for one in volumes}
         free_ports = (port for port in range(request.first_port, LAST_PORT + 1) if port not in ports)
         free_minors = (minor for minor in count(request.first_minor) if minor not in minors)
         for one in self.present:

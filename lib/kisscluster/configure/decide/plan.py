@@ -64,9 +64,8 @@ class Attempt:
             if errors := list(check):
                 return errors
         for name, definition in ledger.chosen.items():
-            guest = Guest(
-                definition, ledger.records.get(name, Record(0, [])), self.nodes, ledger.old_names.get(name, "")
-            )
+            record = ledger.records.get(name, Record(0, []))
+            guest = Guest(definition, record, self.nodes, ledger.old_names.get(name, ""))
             if alone and guest.needs_peer:
                 self.notes.append(WAITS.format(name, self.nodes[0].name))
             if definition.absent and not alone:
@@ -109,7 +108,7 @@ class Attempt:
         """Disks are removed before new ones are created, so their room counts as free."""
         room = {(node.name, pool): size for node in self.nodes for pool, size in node.room.items()}
         freed = [one for guest in self.absent if guest.definition.values.get("remove_disks") for one in guest.volumes]
-        for node, volume in [(node, volume) for node in self.nodes for volume in freed]:
+        for node, volume in product(self.nodes, freed):
             disk, pool = node.disks.get(volume.path), pool_of(volume.path)
             if disk and not disk.thin and pool in node.extents:
                 room[node.name, pool] += disk.size
@@ -132,7 +131,8 @@ class Attempt:
         return list(filter(None, out))
 
     def plan(self, refusal: Plan) -> Plan:
-        entries, defined = {name: record.entry() for name, record in self.ledger.records.items()}, self.folder.all
+        entries = {name: record.entry() for name, record in self.ledger.records.items()}
+        defined = self.folder.all
         pieces = {guest.name: stages.pieces(guest) for guest in self.present if guest.fills}
         # a guest whose file was renamed without `was` must not be offered for removal
         undefined = [UNDEFINED.format(name) for name in self.undefined if name not in refusal.old_names]

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
+from itertools import product
 
 from kisscluster.base.config import VM, Vm
 from kisscluster.base.config_parser import stated
@@ -31,7 +32,9 @@ def of_conf(definition: Definition, text: str, nodes: Sequence[Node]) -> Iterato
             elif not found[3]:
                 yield definition.at_source(definition.error(found[1], found[2]))
     for node in nodes:
-        for bridge in definition.listed("bridge") if node.confs.get(definition.name) != text else ():
+        if node.confs.get(definition.name) == text:
+            continue
+        for bridge in definition.listed("bridge"):
             if bridge not in node.bridges and re.fullmatch(r"[\w.-]+", str(bridge)):
                 why = f"expected a bridge of {node.name}, which has {', '.join(node.bridges) or 'none'}"
                 yield definition.at_source(definition.wrong("bridge", why, bridge))
@@ -63,7 +66,9 @@ def of_removal(guest: Guest) -> Iterator[Error]:
     for node in guest.nodes:
         if guest.name in node.running:
             yield definition.wrong("state", _stop_first(guest.name, node))
-        for volume in guest.volumes if definition.values.get("remove_disks") else ():
+        if not definition.values.get("remove_disks"):
+            continue
+        for volume in guest.volumes:
             disk = node.disks.get(volume.path)
             if disk and disk.fixed:
                 yield definition.wrong("remove_disks", f"{volume.path} is not a logical volume: remove it by hand")
@@ -108,12 +113,13 @@ def _of_images(guest: Guest) -> Iterator[Error]:
         mark = f"If they are whole, remove /var/lib/kisscluster/{IMPORT}{guest.name} on both nodes"
         yield definition.error(f"its disks may hold only part of an image: {remedy}. {mark}")
     elif definition.copies and not guest.fills and not _has_its_images(guest):
-        yield definition.wrong(
-            "import", f"its disks exist, and are never overwritten: remove the key, or {REMOVE_FIRST}"
-        )
+        why = f"its disks exist, and are never overwritten: remove the key, or {REMOVE_FIRST}"
+        yield definition.wrong("import", why)
     if 0 in guest.blank and (why := home.images.get(f"{guest.name}/iso", Image()).refusal):
         yield definition.wrong("iso", why)
-    for copy in definition.copies if guest.fills else ():
+    if not guest.fills:
+        return
+    for copy in definition.copies:
         image, room = home.images[f"{guest.name}/{copy.volume}"], guest.sizes[copy.volume]
         if image.refusal:
             yield definition.wrong(copy.key, image.refusal, copy.file)
@@ -161,12 +167,15 @@ def _of_rename(guest: Guest, old: str) -> Iterator[str]:
     """An interrupted rename may continue, although its copies are not connected."""
     begun = not all(old in node.confs for node in guest.nodes)
     for node in guest.nodes:
-        state, marks = guest.state(node), {kind + old for kind in COPY_MARKS} & node.marks
+        state = guest.state(node)
+        is_marked = any(kind + old in node.marks for kind in COPY_MARKS)
+        in_sync = state is not None and state.even and not is_marked
+        half_imported = IMPORT + old in node.marks and not guest.exists
         if old in node.running:
             yield _stop_first(old, node)
-        elif f"unfinished/{old}" in node.flags or (IMPORT + old in node.marks and not guest.exists):
+        elif f"unfinished/{old}" in node.flags or half_imported:
             yield f"{old} cannot be renamed while its disks are half written: finish that under the old name"
-        elif not begun and (marks or not state or not state.even):
+        elif not begun and not in_sync:
             yield f"{old} cannot be renamed until both copies of its disks are in sync: see kc-status"
 
 
@@ -183,7 +192,8 @@ def _of_node(guest: Guest, node: Node) -> Iterator[Error]:
 def _of_resource(guest: Guest, node: Node) -> Iterator[Error]:
     """A hand-written resource is rewritten only if that loses nothing."""
     definition, found = guest.definition, guest.resource(node)
-    if not guest.by_hand or guest.keeps_resource(node) or (found and node not in guest.by_hand):
+    is_ours_here = found and node not in guest.by_hand
+    if not guest.by_hand or guest.keeps_resource(node) or is_ours_here:
         return
     owner = node if found else guest.by_hand[0]
     name = guest.name_on(owner)
@@ -216,9 +226,8 @@ def _of_disk(guest: Guest, node: Node, volume: Volume) -> Iterator[Error]:
     elif fixed and disk.size < size:
         why = f"expected at most the {disk.size >> 20} MiB of {path}: enlarge that device by hand"
     elif not fixed and disk.size >= with_metadata(size) + disk.extent:
-        why = (
-            f"a disk is never made smaller: expected its earlier size; with DRBD's meta-data it has {disk.size >> 20}M"
-        )
+        why = "a disk is never made smaller: expected its earlier size; "
+        why += f"with DRBD's meta-data it has {disk.size >> 20}M"
     elif data not in list(Data):
         why = f"{path}: {data}"
     elif data == Data.NO_METADATA and guest.is_theirs(node, volume):
@@ -230,9 +239,10 @@ def _of_disk(guest: Guest, node: Node, volume: Volume) -> Iterator[Error]:
 def of_room(guest: Guest, room: dict[tuple[str, str], int]) -> list[Error]:
     """Take the room for its disks from `room`, which has the bytes by node and pool, unless there is an error."""
     errors, left = [], dict(room)
-    for node, volume in [(node, volume) for node in guest.nodes for volume in guest.volumes]:
+    for node, volume in product(guest.nodes, guest.volumes):
         disk, size = node.disks.get(volume.path), with_metadata(guest.sizes[volume.number])
-        if disk and (disk.size >= size or disk.thin or guest.is_fixed(node, volume) or is_alone(guest.nodes)):
+        cannot_grow = guest.is_fixed(node, volume) or is_alone(guest.nodes)
+        if disk and (disk.size >= size or disk.thin or cannot_grow):
             continue
         pool, key, why = pool_of(volume.path), _key(volume.number), ""
         extent = node.extents.get(pool, 0)
@@ -241,11 +251,13 @@ def of_room(guest: Guest, room: dict[tuple[str, str], int]) -> list[Error]:
         elif not extent:  # files are sparse
             why = f"{pool} has {node.room[pool] >> 20} MiB in total" if size > node.room[pool] else ""
         else:
-            more, free = -(-size // extent) * extent - (disk.size if disk else 0), left[node.name, pool]
+            more = -(-size // extent) * extent - (disk.size if disk else 0)
+            free = left[node.name, pool]
             left[node.name, pool] -= more
             if more > free >= 0:
                 why = f"volume group {pool} has {free >> 20} MiB left, but {more >> 20} MiB are needed"
-        errors += [guest.definition.wrong(key, f"{node.name}: {why}")] if why else []
+        if why:
+            errors.append(guest.definition.wrong(key, f"{node.name}: {why}"))
     if not errors:
         room.update(left)
     return errors

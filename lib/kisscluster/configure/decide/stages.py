@@ -36,9 +36,10 @@ def _unmark(node: Node, prefixes: Iterable[str], name: str) -> list[Step]:
 def mark(guest: Guest, node: Node) -> Iterator[Step]:
     """An outdated mark could make a later run overwrite what the guest has written."""
     marked, state = IMPORT + guest.name in node.marks, guest.state(node)
-    if marked and state and state.primary and guest.name not in node.running:
+    left_primary = state is not None and state.primary and guest.name not in node.running
+    if marked and left_primary:
         yield steps.Demote()
-    wanted = marked and not guest.exists if guest.definition.absent else guest.fills
+    wanted = (marked and not guest.exists) if guest.definition.absent else guest.fills
     if marked != wanted:
         yield steps.Mark(IMPORT + guest.name, wanted)
     if guest.old_name:
@@ -50,9 +51,9 @@ def release(guest: Guest, node: Node) -> Iterator[Step]:
     if old := guest.old_name:
         if guest.name not in node.resources:
             yield from _unmark(node, COPY_MARKS, guest.name)
-        yield from (
-            steps.MoveMark(kind + old, kind + guest.name) for kind in MOVED_BY_RENAME if kind + old in node.marks
-        )
+        for kind in MOVED_BY_RENAME:
+            if kind + old in node.marks:
+                yield steps.MoveMark(kind + old, kind + guest.name)
         yield steps.Release(old)
     if guest.definition.absent and (guest.name in node.confs or guest.name in node.resources):
         kept = "" if guest.definition.values.get("remove_disks") else ", its disks are kept"
@@ -62,9 +63,9 @@ def release(guest: Guest, node: Node) -> Iterator[Step]:
 
 def remove_disks(guest: Guest, node: Node) -> Iterator[Step]:
     if guest.definition.values.get("remove_disks"):
-        yield from (
-            steps.RemoveDisk(one.path, words="disks deleted") for one in guest.volumes if one.path in node.disks
-        )
+        for volume in guest.volumes:
+            if volume.path in node.disks:
+                yield steps.RemoveDisk(volume.path, words="disks deleted")
 
 
 def forget_disks(guest: Guest, node: Node) -> Iterator[Step]:
@@ -77,21 +78,27 @@ def forget_disks(guest: Guest, node: Node) -> Iterator[Step]:
 
 def attach(guest: Guest, node: Node) -> Iterator[Step]:
     """Existing disks are enlarged last: DRBD looks for its meta-data at their end."""
-    found, state = guest.resource(node) if guest.name in node.resources else None, guest.state(node)
+    found = guest.resource(node) if guest.name in node.resources else None
+    state = guest.state(node)
     wanted = [(one, node.disks.get(one.path), with_metadata(guest.sizes[one.number])) for one in guest.volumes]
     for volume, disk, size in wanted:
         if not disk or NEW_TAG in disk.tags:
             yield steps.CreateDisk(volume.path, size, begun=bool(disk))
     text = "" if guest.keeps_resource(node) else guest.resource_text(node)
-    text = "" if found and found.text == text else text
+    if found and found.text == text:
+        text = ""
     new = [one for one in guest.volumes if guest.data(node, one) == Data.NO_METADATA]
     down = [one for one in guest.volumes if not found or str(one.number) not in found.sizes]
     replaced = bool(state and state.disk in FAILED_DISK) and any(guest.is_empty(node, one) for one in guest.volumes)
-    if text or new or down or replaced or steps.note(guest.name) in node.unfinished:
-        reconnect = bool(found and state and not state.primary and (new or down or replaced))
+    lacks_volumes = bool(new or down or replaced)
+    was_interrupted = steps.note(guest.name) in node.unfinished
+    if text or lacks_volumes or was_interrupted:
+        is_secondary = found is not None and state is not None and not state.primary
+        reconnect = is_secondary and lacks_volumes
         yield steps.Attach(text, new, guest.blank, reconnect, words=_attach_words(guest, node, bool(text)))
     for volume, disk, size in wanted:
-        if disk and disk.size < size and not guest.is_fixed(node, volume) and not is_alone(guest.nodes):
+        can_grow = not guest.is_fixed(node, volume) and not is_alone(guest.nodes)
+        if disk and disk.size < size and can_grow:
             grows = _size_in_use(guest, volume) < guest.sizes[volume.number]  # then Grow reports it
             yield steps.EnlargeDisk(volume.path, size, words="" if grows else _grown(guest, volume))
     if _joins(guest, node):
@@ -128,18 +135,22 @@ def mirror(guest: Guest, node: Node) -> Iterator[Step]:
     stuck = state and (state.connection, state.disk, state.peer_disk) == ("Connected", "UpToDate", "Inconsistent")
     leads = node is guest.home and len(guest.nodes) > 1 and not guest.runs and not guest.keeps_resource(node)
     only_node = bool(node.missing) and len(guest.nodes) == 1
-    if only_node and (not guest.exists or any(guest.is_empty(node, volume) for volume in guest.volumes)):
+    has_empty_disk = any(guest.is_empty(node, volume) for volume in guest.volumes)
+    if only_node and (not guest.exists or has_empty_disk):
         yield steps.FirstCopy()
     elif leads and (guest.blank or new or stuck):
         yield steps.Mirror(guest.blank)
 
 
 def grow(guest: Guest, node: Node) -> Iterator[Step]:
-    for volume in guest.volumes if not is_alone(guest.nodes) else ():
+    if is_alone(guest.nodes):
+        return
+    for volume in guest.volumes:
         size, now = guest.sizes[volume.number], _size_in_use(guest, volume)
         new = all(guest.data(one, volume) == Data.NO_METADATA for one in guest.nodes)
         begun = any(steps.note(guest.name, volume.number) in one.unfinished for one in guest.nodes)
-        if (now < size or begun) and not new and not guest.is_fixed(node, volume):
+        is_due = now < size or begun
+        if is_due and not new and not guest.is_fixed(node, volume):
             yield steps.Grow(volume.number, size, node is guest.home, words=_grown(guest, volume) if now else "")
 
 
@@ -183,10 +194,12 @@ def _define_words(guest: Guest, node: Node) -> str:
     words = ", ".join(conf_text.changes(old, new) if old else ()) or "configuration rewritten"
     if any(one.confs.get(guest.name) != node.confs[guest.name] for one in guest.nodes):
         return f"{words} on {node.name}"
-    return f"{words}, applies at the next start" if guest.runs and old and old.edition != new.edition else words
+    needs_restart = old is not None and old.edition != new.edition
+    return f"{words}, applies at the next start" if guest.runs and needs_restart else words
 
 
 def start(guest: Guest, node: Node) -> Iterator[Step]:
     """The CD boots only beside an empty disk, because an installer may overwrite the disk without asking."""
     if _starts(guest) and node is guest.home:
-        yield steps.AwaitStart(str(guest.definition.values.get("iso") or "") if 0 in guest.blank else "")
+        iso = str(guest.definition.values.get("iso") or "")
+        yield steps.AwaitStart(iso if 0 in guest.blank else "")

@@ -44,8 +44,8 @@ def test_it_prints_its_steps_and_does_nothing_unasked(able: FakeNode, options: l
 @pytest.mark.parametrize(("facts", "status", "reason"), [
     ({"peer/local/drills": None}, 69, "node2 runs a release without kc-drill"),
     ({"peer/local/drill": "0a0b emptying"}, 107, "another drill"),
-    ({"local/ups": "battery 12"}, 107, "battery"),
-    ({"peer/local/ups": "low 12"}, 107, "battery"),
+    ({"local/ups": "battery primary 12.0"}, 107, "battery"),
+    ({"peer/local/ups": "low secondary 12.0"}, 107, "battery"),
     ({"peer/local/maintenance": "yes 1"}, 107, "maintenance"),
     ({"peer/local/wrong/raid": "a software RAID is degraded: md0 [raid md0]"}, 107, "on node2, a software RAID is"),
 ])

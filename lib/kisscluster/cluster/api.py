@@ -16,7 +16,7 @@ HOMES = {
     "act.reset": "reset",
     "commands.arguments": "checked_vm_name edited_vm for_unit is_typed load_node named_vm not_here unit_option "
         "vm_argument where_else",
-    "commands.flags": "clear_failure renew_generation set_flag",
+    "commands.flags": "clear_failure renew_generation retry_migrations set_flag",
     "commands.kc_demote": "demote",
     "commands.kc_fence": "LAST_LOGGED",
     "commands.kc_promote": "PROMOTE_TIMEOUT promote_once",
@@ -77,7 +77,7 @@ if TYPE_CHECKING:
         vm_argument,
         where_else,
     )
-    from kisscluster.cluster.commands.flags import clear_failure, renew_generation, set_flag
+    from kisscluster.cluster.commands.flags import clear_failure, renew_generation, retry_migrations, set_flag
     from kisscluster.cluster.commands.kc_demote import demote
     from kisscluster.cluster.commands.kc_fence import LAST_LOGGED
     from kisscluster.cluster.commands.kc_promote import PROMOTE_TIMEOUT, promote_once

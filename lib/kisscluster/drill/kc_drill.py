@@ -158,7 +158,7 @@ def clean_up(call: Call, local: LocalNode) -> int:
             finally:
                 if note == ARMED and not state_files.node_facts(local).alive:
                     watch.stop_fencing(call)
-                    watch.power_on(call, local)
+                    watch.switch_peer_on(call, local)
                 local.state.write(NOTE, BEGUN, durable=True)  # a repeated clean-up must not undo a real fencing
             local.state.remove(NOTE, durable=True)
             call.wake("failover")

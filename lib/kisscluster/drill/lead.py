@@ -27,6 +27,7 @@ from kisscluster.cluster.api import (
 from kisscluster.drill import guest, network, rules
 from kisscluster.drill.api import ARMED, ASKS, EMPTYING, JOINED, NOTE, PROGRESS, READY, RESETS
 from kisscluster.drill.session import BY_DRILL, Session, failed
+from kisscluster.power.api import read_report
 
 LEAVING = "local/leaving"
 SYNC_TIME, PING_TIME, RESET_TIME = 300.0, 2.0, 10.0  # seconds
@@ -58,7 +59,7 @@ def situation(local: LocalNode, ident: str = "") -> rules.Situation:
         power_on=bool(local.config.me.power_on),
         foreign=tuple(name for name in used if name not in names),
         jobs=tuple(jobs),
-        battery=any((run.read(f"{whose}local/ups") or "").startswith(("battery", "low")) for whose in ("", "peer/")),
+        battery=any(read_report(run, whose).cut for whose in ("", "peer/")),
         other_drill=drills != {ident} or not ident and local.state.has(NOTE),
         boot_in_log=is_boot_in_log(),
         raid=software_raid.find_fault().text,

@@ -18,6 +18,7 @@ from kisscluster.cluster.api import (
 from kisscluster.drill import guest, network, rules
 from kisscluster.drill.api import ARMED, JOINED, NOTE, READY, RESETS
 from kisscluster.drill.session import OVER, POLL, Relayed, Session, failed
+from kisscluster.power.api import power_on
 
 SAMPLE, LOOK = 0.1, 0.5  # seconds between two reads of the guest's disk, and of the facts
 MAX_LOAD = 0.03  # share of a processor for reading the facts: watching must not slow the failover
@@ -128,21 +129,20 @@ def stop_fencing(call: Call) -> None:
     call.runner.do("systemctl", "stop", "kc-fence.service")
 
 
-def power_on(call: Call, local: LocalNode) -> int:
-    """Return the command's exit status. Its output is not shown, because it may hold a password."""
-    command = local.config.peer.power_on
-    return call.runner.shell(command, "power_on", POWER_ON_TIMEOUT).status if command else 0
+def switch_peer_on(call: Call, local: LocalNode) -> str:
+    """Return why that failed, or ""."""
+    return power_on(call, local.config, POWER_ON_TIMEOUT)
 
 
 def await_return(drill: Session, before: str, boot_time: float) -> None:
     """Raises Failure unless the peer comes back. A fence device that is still busy may miss one power_on."""
-    end, tried, status = clock.monotonic() + boot_time, -POWER_ON_INTERVAL, 0
+    end, tried, failure = clock.monotonic() + boot_time, -POWER_ON_INTERVAL, ""
     while not is_back(drill.local, before):
         if clock.monotonic() > end:
-            why = f"its power_on command ended with {status}" if status else "look at its console"
+            why = failure or "look at its console"
             raise failed("return", f"the peer was not back {boot_time:g} s after the failover; {why}")
         if clock.monotonic() - tried >= POWER_ON_INTERVAL:
-            status, tried = power_on(drill.call, drill.local), clock.monotonic()
+            failure, tried = switch_peer_on(drill.call, drill.local), clock.monotonic()
         clock.sleep(POLL)
 
 

@@ -41,6 +41,7 @@ def unfit_next(runner: Runner) -> Finding:
         return Finding()
     modinfo = runner.query("modinfo", "-k", release, "-F", "version", "drbd")
     version = modinfo.stdout.strip()
-    if version.startswith(NEEDED) or not version and "not found" not in modinfo.stderr:  # or modinfo cannot tell
+    is_unknown = not version and "not found" not in modinfo.stderr
+    if version.startswith(NEEDED) or is_unknown:
         return Finding()
     return finding("kernel:next", release, found=_drbd(version))

@@ -21,6 +21,7 @@ from kisscluster.cluster.api import (
     migrants,
     node_capacity,
     read_own_flag,
+    retry_migrations,
     running_here,
     set_flag,
     state_files,
@@ -29,16 +30,18 @@ from kisscluster.cluster.api import (
     unit_option,
 )
 from kisscluster.power import nut, rules, ups_status
+from kisscluster.power.api import REPORT, power_on, read_report
 from kisscluster.power.rules import Facts, Report, Step
 from kisscluster.power.ups_status import Ups, Upsmon
 
-REPORT, LOGGED, OUTPUT = "local/ups", "lock/power.told", "lock/power.talk"  # only root can read lock/
+LOGGED = "lock/power.told"  # only root can read lock/
 ALARM, UNMONITORED = "local/upsalarm", "local/upsmon"
 LOGIN, ENDING = "lock/power.login", "lock/power.low"
 HOLD, OWED = "power/hold", "power/wake"  # these two survive a reboot
 DEADLINE = f"{DEADLINES}/power"
 OURS = "battery"  # the text of a standby flag that kc-power has set
-QUERY_TIMEOUT, POLL_INTERVAL, MAX_OUTPUT_LENGTH = 5.0, 1.0, 4000  # seconds; characters
+QUERY_TIMEOUT, POLL_INTERVAL = 5.0, 1.0  # seconds
+MAX_LOGGED = 4000  # characters
 WATCH_INTERVAL = 2.0  # seconds
 READING_AGE = 20.0  # seconds: at most, by kc-power.timer
 LOGIN_INTERVAL = 60.0  # seconds between two checks of an upsmon that was logged in
@@ -59,24 +62,26 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def own_report(call: Call, state: str, role: str) -> Report:
-    return Report.parse(call.run.read(REPORT)).updated(state, role, clock.boottime())
+    return read_report(call.run).updated(state, role, clock.boottime())
 
 
 def judge(call: Call, ups: Ups, upsmon: Upsmon, peer: Report) -> Report:
-    old = Report.parse(call.run.read(REPORT))
+    old = read_report(call.run)
     return old.updated(ups_status.own_state(ups, upsmon, old, peer), ups.role, clock.boottime())
 
 
 def upsmon_log(call: Call) -> Upsmon:
-    last = Report.parse(call.run.read(REPORT))
+    last = read_report(call.run)
     unreadable = clock.boottime() - last.since if last.state == rules.UNKNOWN else 0.0
     return nut.upsmon_log(call.runner, unreadable + READING_AGE)
 
 
 def periodic_report(call: Call, ups: Ups, peer: Report) -> Report:
     """Read upsmon's log only if the UPS leaves a doubt."""
-    me, upsmon = judge(call, ups, Upsmon(), peer), Upsmon()
-    if me.lost_on_battery or ("FSD" in ups.words and ups.supply in (rules.MAINS, rules.UNKNOWN)):
+    upsmon = Upsmon()
+    me = judge(call, ups, upsmon, peer)
+    forced_without_cut = "FSD" in ups.words and ups.supply in (rules.MAINS, rules.UNKNOWN)
+    if me.lost_on_battery or forced_without_cut:
         upsmon = upsmon_log(call)
         if "FSD" in ups.words:  # --low may have restarted NUT meanwhile, which ends both FSD and the log
             ups = nut.read(call.runner) or ups
@@ -87,7 +92,7 @@ def periodic_report(call: Call, ups: Ups, peer: Report) -> Report:
 
 
 def peer_report(call: Call, node: NodeFacts) -> Report:
-    return Report.parse(call.run.read(f"peer/{REPORT}")) if node.alive and not node.stale else Report()
+    return read_report(call.run, "peer/") if node.alive and not node.stale else Report()
 
 
 def record_wake(call: Call, local: LocalNode, me: Report, node: NodeFacts) -> bool:
@@ -100,27 +105,45 @@ def record_wake(call: Call, local: LocalNode, me: Report, node: NodeFacts) -> bo
     return call.state.has(OWED) and bool(local.config.peer.power_on)
 
 
+def is_our_standby(local: LocalNode) -> bool:
+    standby = read_own_flag(local, "standby")
+    return standby.yes and standby.text == OURS
+
+
 def observe(call: Call, local: LocalNode, ups: Ups) -> Facts:
     config, node = local.config, state_files.node_facts(local)
-    peer, vms, obstacle, too_slow = peer_report(call, node), list[VmFacts](), "", False
+    peer = peer_report(call, node)
     me = periodic_report(call, ups, peer)
     me = me._replace(wakes=record_wake(call, local, me, node), room=False)
+    vms: list[VmFacts] = []
+    obstacle, too_slow = "", False
     if me.cut or peer.cut:
         guests, errors = known_vms(local)
         me = me._replace(room=not too_small(all_guests(local, guests), node_capacity(local)))
         vms = [facts for _, _, facts in facts_of_all(local, guests)]
         running = set(call.run.names("local/running"))
-        # a guest without a readable configuration, or with more queues than the peer's QEMU would have
-        stuck = running - {vm.name for vm in vms} | running & set(call.run.names("local/queues"))
+        unreadable = running - {vm.name for vm in vms}
+        with_more_queues = running & set(call.run.names("local/queues"))  # than the peer's QEMU would have
+        stuck = unreadable | with_more_queues
         obstacle = f"{min(stuck)}: it cannot be live-migrated" if stuck else "".join(errors[:1])
         seconds = [guest.seconds for guest in migrants(local, running_here(local, guests))]
         # without a runtime, only each single migration has a limit
         needed = sum(seconds) if ups.runtime else max(seconds, default=0.0)
         too_slow = needed > time_for_migrations(local, ups.runtime)
-    standby, lasted = read_own_flag(local, "standby"), clock.boottime() - me.since
-    ours = standby.yes and standby.text == OURS
-    delay, second = config.battery_delay, config.second
-    return Facts(me, peer, node, vms, lasted, ups.off_delay, delay, second, ours, obstacle, ups.words, too_slow)
+    return Facts(
+        me,
+        peer,
+        node,
+        vms,
+        lasted=clock.boottime() - me.since,
+        off_delay=ups.off_delay,
+        delay=config.battery_delay,
+        second=config.second,
+        our_standby=is_our_standby(local),
+        obstacle=obstacle,
+        words=ups.words,
+        too_slow=too_slow,
+    )
 
 
 def why_unmonitored(call: Call, local: LocalNode, ups: Ups) -> str:
@@ -167,7 +190,7 @@ def shut_down(call: Call) -> None:
     try:
         me = Report(rules.LOW)
         with logging_errors(call):  # /run and /var may each be full or read-only
-            me = own_report(call, rules.LOW, Report.parse(call.run.read(REPORT)).role or rules.PRIMARY)
+            me = own_report(call, rules.LOW, read_report(call.run).role or rules.PRIMARY)
             call.write(call.run, ENDING, "")
             call.write(call.run, REPORT, str(me))
         with logging_errors(call):
@@ -182,22 +205,12 @@ def shut_down(call: Call) -> None:
         systemctl(call, "reboot")
 
 
-def wake_peer(call: Call, local: LocalNode) -> str:
-    """Return why the command failed, or "". Its output may hold a password."""
-    ended = call.runner.shell(local.config.peer.power_on, "power_on", call.timeout)
-    if not ended.status:
-        return ""
-    call.run.write(OUTPUT, ended.message[-MAX_OUTPUT_LENGTH:])
-    return f"power_on ended with {ended.status}; its output is in {call.run.path(OUTPUT)}"
-
-
 def act(call: Call, local: LocalNode, step: Step) -> str:
     """Return why upsmon or the peer's power_on failed, or ""."""
     if step.action in (rules.STANDBY, rules.RESUME):
         on = step.action == rules.STANDBY
         set_flag(call, local, "standby", on, OURS if on else "")
-        for vm in call.run.names("local/missed"):  # as kc-standby does
-            call.remove(call.run, f"local/missed/{vm}")
+        retry_migrations(call, local)
     elif step.action == rules.POWER_OFF:
         systemctl(call, "poweroff")
     elif step.action == rules.SHUT_DOWN:
@@ -205,20 +218,21 @@ def act(call: Call, local: LocalNode, step: Step) -> str:
     elif step.action == rules.FORCE:
         done = call.runner.do("upsmon", "-c", "fsd")
         return f"upsmon -c fsd: {done.message}" if done.status else ""
-    return wake_peer(call, local) if step.action == rules.WAKE else ""
+    elif step.action == rules.WAKE:
+        return power_on(call, local.config, call.timeout)
+    return ""
 
 
 def log_change(call: Call, state: str, *parts: str) -> None:
     line = ": ".join(filter(None, (SENTENCES[state], *parts)))
     with suppress(OSError):
-        if not call.dry and call.run.write(LOGGED, line.encode("ascii", "replace").decode()[:MAX_OUTPUT_LENGTH]):
+        if not call.dry and call.run.write(LOGGED, line.encode("ascii", "replace").decode()[:MAX_LOGGED]):
             call.log(line)
 
 
 def forget(call: Call, local: LocalNode) -> int:
     """NUT does not use kc-power, or no longer does."""
-    standby = read_own_flag(local, "standby")
-    if standby.yes and standby.text == OURS:
+    if is_our_standby(local):
         set_flag(call, local, "standby", False)
     for name in (REPORT, ALARM, UNMONITORED, DEADLINE):
         call.remove(call.run, name)
@@ -243,10 +257,12 @@ def run_once(call: Call) -> int:
     if rules.is_back(facts.me.state, facts.lasted, facts.off_delay):
         call.remove(call.state, HOLD, durable=True)  # left by a wait that was killed
     error = act(call, local, step) or ups.error
-    unmonitored, status = why_unmonitored(call, local, ups), " ".join(sorted(ups.words))
+    unmonitored = why_unmonitored(call, local, ups)
+    status = " ".join(sorted(ups.words))
     call.write_or_remove(call.run, UNMONITORED, as_value(unmonitored))
     call.write_or_remove(call.run, ALARM, as_value(ups.alarm) if "alarm" in facts.me.faults else "")
-    error, action = error or ups.mistake, "" if step.action == rules.NOTHING else step.action
+    error = error or ups.mistake
+    action = "" if step.action == rules.NOTHING else step.action
     log_change(call, facts.me.state, action, step.reason, error, f"the UPS reports {status}" if facts.me.faults else "")
     reason = call.named(error or step.reason or unmonitored)
     call.answer(power=facts.me.state, action=step.action, reason=reason, status=status)
@@ -267,7 +283,8 @@ def false_alarm(call: Call) -> Ups | None:
         return None
     upsmon, peer = upsmon_log(call), heard_report(call)
     while ups and not ups_status.obeys(judge(call, ups, upsmon, peer), ups, upsmon):
-        if ups.role == rules.PRIMARY or "FSD" not in ups.words or call.dry or clock.monotonic() > end:
+        depends_on_primary = ups.role != rules.PRIMARY and "FSD" in ups.words
+        if not depends_on_primary or call.dry or clock.monotonic() > end:
             return ups
         clock.sleep(POLL_INTERVAL)  # the primary is asked after its secondary: it then reports low, or ends FSD
         ups, heard = nut.read(call.runner), heard_report(call)
@@ -317,8 +334,9 @@ def wait_for_peer(call: Call) -> int:
     local, end = load_node(call), clock.monotonic() + call.timeout
     while (call.run.has(ENDING) or call.state.has(HOLD)) and not call.dry:
         node = state_files.node_facts(local)
-        busy = node.alive and not node.stale and node.peer.leaving and bool(call.run.names("peer/local/running"))
-        if not rules.must_wait(Report.parse(call.run.read(REPORT)), peer_report(call, node), busy):
+        is_heard = node.alive and not node.stale
+        busy = is_heard and node.peer.leaving and bool(call.run.names("peer/local/running"))
+        if not rules.must_wait(read_report(call.run), peer_report(call, node), busy):
             break
         if clock.monotonic() > end:
             raise Failure(Exit.TIMEOUT, "the peer has not finished its shutdown")

@@ -81,20 +81,24 @@ class Step(NamedTuple):
 
 
 def is_back(state: str, lasted: float, off_delay: float) -> bool:
-    """The power is back, and a UPS that was told to cut its outlets has had the time to do so."""
-    return state == MAINS and lasted >= off_delay + MARGIN or state == UNKNOWN and lasted >= UNKNOWN_LIMIT
+    """The power is back, and a UPS that has the command to cut its outlets has had the time to do so."""
+    if state == MAINS:
+        return lasted >= off_delay + MARGIN
+    return state == UNKNOWN and lasted >= UNKNOWN_LIMIT
 
 
 def may_start(state: str, lasted: float, since_cut: float, off_delay: float) -> bool:
     """A UPS that often fails to answer never stays in one state for long, and must not keep the guests off for ever."""
-    return is_back(state, lasted, off_delay) or state == MAINS and since_cut >= UNKNOWN_LIMIT + off_delay
+    cut_is_long_past = state == MAINS and since_cut >= UNKNOWN_LIMIT + off_delay
+    return is_back(state, lasted, off_delay) or cut_is_long_past
 
 
 def owes_wake(before: bool, me: Report, peer: Report, node: NodeFacts) -> bool:
     """A peer that was on during a cut must be on after it. One that was off before stays off."""
     if node.stale or not node.alive:
         return before
-    return me.cut or peer.cut or before and node.peer.leaving
+    peer_goes_off = before and node.peer.leaving
+    return me.cut or peer.cut or peer_goes_off
 
 
 def migration_time(runtime: float, longest_stop: float) -> float:
@@ -127,7 +131,8 @@ def decide(facts: Facts) -> Step:
         return _on_battery(facts)
     if facts.our_standby:
         return Step(RESUME, "this node is not on battery any more")
-    if me.wakes and not (node.alive or node.maintenance) and is_back(me.state, facts.lasted, facts.off_delay):
+    may_wake = me.wakes and not node.maintenance
+    if may_wake and not node.alive and is_back(me.state, facts.lasted, facts.off_delay):
         return Step(WAKE, "the power is back, and the peer is silent")
     return Step(NOTHING, "")
 
@@ -136,14 +141,16 @@ def _at_low_battery(facts: Facts) -> Step:
     if facts.lasted >= UPSMON_LIMIT:
         return Step(SHUT_DOWN, "upsmon has not reacted")
     # Only a shutdown through the primary's upsmon reaches other machines, and makes the UPS cut its outlets
-    if facts.me.role == PRIMARY and "OB" in facts.words and not facts.words & {"LB", "FSD"}:
+    upsmon_sees_no_need = "OB" in facts.words and not facts.words & {"LB", "FSD"}
+    if facts.me.role == PRIMARY and upsmon_sees_no_need:
         return Step(FORCE, "less is left than battery.runtime.low or battery.charge.low")
     return Step(NOTHING, "")
 
 
 def _on_battery(facts: Facts) -> Step:
     node = facts.node
-    if facts.lasted < facts.delay or facts.peer.state == MAINS and facts.lasted < PEER_DELAY:
+    peer_may_follow = facts.peer.state == MAINS and facts.lasted < PEER_DELAY
+    if facts.lasted < facts.delay or peer_may_follow:
         return Step(NOTHING, "")
     if why := _no_gain(facts):
         return Step(RESUME if facts.our_standby else NOTHING, why)
@@ -162,7 +169,8 @@ def _on_battery(facts: Facts) -> Step:
 def _saves_battery(facts: Facts) -> bool:
     """True if this is the node to switch off. If a third machine has the UPS's cable, the second node is."""
     me, peer = facts.me, facts.peer
-    return me.role == SECONDARY and peer.state == BATTERY and (peer.role == PRIMARY or facts.second)
+    both_on_one_battery = me.role == SECONDARY and peer.state == BATTERY
+    return both_on_one_battery and (peer.role == PRIMARY or facts.second)
 
 
 def _no_gain(facts: Facts) -> str:

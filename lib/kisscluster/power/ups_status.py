@@ -54,11 +54,13 @@ def own_state(ups: Ups, upsmon: Upsmon, old: Report, peer: Report) -> str:
     if follows and peer.state == LOW:  # the primary is about to cut the outlets, even if this node cannot read the UPS
         return LOW
     forced = "FSD" in ups.words or upsmon.forced
-    if ups.supply == BATTERY and (forced or (ups.short and old.cut)):  # two readings, so that a flicker passes
+    runs_out = ups.short and old.cut  # two readings, so that a flicker passes
+    if ups.supply == BATTERY and (forced or runs_out):
         return LOW
     # A primary's upsmon also sets FSD when it gives up, and only that node's log shows it
     doubted = follows or (ups.role == PRIMARY and upsmon.gave_up)
-    return LOW if upsmon.requested or (forced and not doubted) else ups.supply
+    must_follow = forced and not doubted
+    return LOW if upsmon.requested or must_follow else ups.supply
 
 
 def obeys(me: Report, ups: Ups, upsmon: Upsmon) -> bool:

@@ -8,6 +8,7 @@ from kisscluster.base.cli import Call, Command, read_by_journal
 from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import Completed
+from kisscluster.base.secret_output import keep_output
 from kisscluster.cluster.commands.arguments import load_node
 from kisscluster.cluster.decide.facts import NodeFacts
 from kisscluster.cluster.observe import kernel, state_files
@@ -15,7 +16,6 @@ from kisscluster.cluster.observe.state_files import LocalNode, is_proven, peer_s
 
 REBOOT_GRACE = 300.0  # seconds for a peer to return from a planned shutdown
 MIN_COMMAND_TIMEOUT, RETRY_INTERVAL = 5.0, 1.0  # seconds
-OUTPUT_FILE, MAX_OUTPUT_LENGTH = "lock/fence.talk", 4000  # only root can read lock/; characters
 LAST_LOGGED = "lock/fence.told"  # the start of the peer's silence and the exit status that was last logged
 
 
@@ -82,13 +82,13 @@ def run_fence_command(call: Call, local: LocalNode, begun: NodeFacts) -> bool:
 
 
 def report_failure(call: Call, local: LocalNode, ended: Completed, record: str, skip_repeat: bool) -> None:
-    """Only root may read the output: it may hold a password. With `skip_repeat`, the same status is logged once."""
+    """With `skip_repeat`, the same status is logged once."""
     old = local.run.read(LAST_LOGGED) if skip_repeat else None
+    result = keep_output(local.run, "fence.talk", ended)
     with suppress(OSError):
-        local.run.write(OUTPUT_FILE, ended.message[-MAX_OUTPUT_LENGTH:])
         local.run.write(LAST_LOGGED, record)
     if record != old:
-        call.log(f"the fence command ended with {ended.status}; its output is in {local.run.path(OUTPUT_FILE)}")
+        call.log(f"the fence command {result}")
 
 
 def leave_to_votes(call: Call, local: LocalNode, facts: NodeFacts) -> None:

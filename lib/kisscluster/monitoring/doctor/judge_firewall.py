@@ -65,8 +65,12 @@ def findings(config: Config, vms: list[Vm], seen: Firewall) -> dict[str, Finding
         out["bridged"] = finding("bridged:cut_off", bridge=cut[0])
     peer = {**NEW, "in": seen.storage, "kind": "local", "from": config.peer.storage, "to": config.me.storage}
     if closed := [port for port in seen.ports if drops(tables, "input", {**peer, "port": str(port)})]:
-        key = "firewall:ufw" if "chain ufw-" in rules else "firewall:nft"
-        key = "firewall:firewalld" if "table inet firewalld " in rules else key
+        if "table inet firewalld " in rules:
+            key = "firewall:firewalld"
+        elif "chain ufw-" in rules:
+            key = "firewall:ufw"
+        else:
+            key = "firewall:nft"
         out["firewall"] = finding(key, config.peer.storage, port=closed[0])
     return out
 
@@ -79,8 +83,10 @@ def read(text: str) -> list[dict[str, Chain]]:
         for name, lines in re.findall(r"(?ms)^\tchain (\S+) \{$(.*?)^\t\}", body):
             first, *rest = [line.strip() for line in lines.splitlines() if line.strip()] or [""]
             base = re.match(r"type filter hook (\w+) .*?;(?: policy (\w+);)?", first)
-            other = first.startswith("type ")
-            chains[name] = Chain(base[1], base[2] or "accept", rest) if base else Chain("", "", [first][other:] + rest)
+            if base:
+                chains[name] = Chain(base[1], base[2] or "accept", rest)
+            else:
+                chains[name] = Chain("", "", rest if first.startswith("type ") else [first, *rest])
         tables.append(chains)
     return tables
 
@@ -93,10 +99,13 @@ def drops(tables: list[dict[str, Chain]], hook: str, packet: Packet) -> bool:
 
 def _walk(chains: dict[str, Chain], name: str, packet: Packet) -> str:
     """A chain's verdict. Empty if the packet returns to the calling chain."""
-    for rule in chains[name].rules if name in chains else ():
+    if name not in chains:
+        return ""
+    for rule in chains[name].rules:
         certain, action, target = _apply(rule, packet)
         if action in ("jump", "goto"):
-            action = _walk(chains, target, packet) or "return" * (action == "goto")
+            without_verdict = "return" if action == "goto" else ""
+            action = _walk(chains, target, packet) or without_verdict
         if action in ("accept", "queue"):
             return "accept"
         if action and certain:
@@ -113,8 +122,12 @@ def _apply(rule: str, packet: Packet) -> tuple[bool, str, str]:
         value = packet.get(MATCHES[question]) if question in MATCHES else ""
         if by_map:
             return _mapped(value, wanted)
-        answer = _is_one(value, wanted) if question in MATCHES else False
-        answers.append(answer if answer is None or question not in MATCHES else answer != bool(negated))
+        if question not in MATCHES:  # it is about another protocol
+            answers.append(False)
+        elif (answer := _is_one(value, wanted)) is None:
+            answers.append(None)
+        else:
+            answers.append(not answer if negated else answer)
         return ""
 
     rest = re.sub(IGNORED, "", rule)
@@ -138,7 +151,9 @@ def _mapped(value: str | None, pairs: str) -> str:
 
 def _is_one(value: str | None, wanted: str) -> bool | None:
     answers = {_is(value, one.strip(' "')) for one in wanted.strip("{ }").split(",")}
-    return True if True in answers else None if None in answers else False
+    if True in answers:
+        return True
+    return None if None in answers else False
 
 
 def _is(value: str | None, wanted: str) -> bool | None:
@@ -152,7 +167,9 @@ def _is(value: str | None, wanted: str) -> bool | None:
     if re.fullmatch(ADDRESS, value) and re.fullmatch(ADDRESS, address):
         first, number, last = (_number(one) >> 32 - int(length or 32) for one in (address, value, high or address))
         return first <= number <= last
-    return value == wanted or wanted.endswith("*") and value.startswith(wanted[:-1])
+    if wanted.endswith("*"):
+        return value.startswith(wanted[:-1])
+    return value == wanted
 
 
 def _number(address: str) -> int:

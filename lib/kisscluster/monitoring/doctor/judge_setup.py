@@ -87,7 +87,9 @@ def findings(config: Config, vms: list[Vm], facts: Setup) -> Iterator[Problem]:
         if " handlers " in option and ENDS.search(value):
             yield _handler(me, *option.split(" handlers "))
     resources = {option.split(" ")[1] for option in settings if option.startswith("resource ")}
-    for vm in vms if facts.dump is not None else []:
+    if facts.dump is None:
+        return
+    for vm in vms:
         if vm.name in resources:
             yield from _disk(config, vm.name, facts, settings)
         else:

@@ -45,11 +45,13 @@ def reaches(call: Call, local: LocalNode) -> tuple[list[Problem], list[str]]:
     """Test ssh to the peer. Returns the problems, and ["ssh"] if it could not be tested."""
     node = state_files.node_facts(local)
     if node.stale or not node.alive:
-        return [], ["ssh"] * (not node.missing)
+        return [], [] if node.missing else ["ssh"]
     results = ask_peer(local, "true", clock.monotonic() + call.timeout)
-    if results.status and os.geteuid():  # only root needs it
+    if not results.status:
+        return [], []
+    if os.geteuid():  # only root needs it
         return [], ["ssh"]
-    return [judge_setup.ssh_problem(local.config, results.message)] * bool(results.status), []
+    return [judge_setup.ssh_problem(local.config, results.message)], []
 
 
 def find_cut_off(local: LocalNode) -> Iterator[Problem]:
@@ -99,10 +101,16 @@ def work(call: Call) -> int:
     lost_ssh, no_ssh = reaches(call, local)
     bad_stores, untried = try_stores(local, call.timeout)
     found = named(local, found + lost_ssh + bad_stores)
-    unknown = judge_setup.unknown(facts) + ["firewall"] * (rules.rules is None) + ["libvirt"] * is_closed() + no_ssh
-    unknown += untried
+    unknown = judge_setup.unknown(facts)
+    if rules.rules is None:
+        unknown.append("firewall")
+    if is_closed():
+        unknown.append("libvirt")
+    unknown += no_ssh + untried
     show(call, me, found, unknown, forecast(local, vms))
-    return Exit.NO if found else Exit.CANNOT_TELL if unknown else Exit.OK
+    if found:
+        return Exit.NO
+    return Exit.CANNOT_TELL if unknown else Exit.OK
 
 
 main = Command("kc-doctor", "Check this node's setup and print a fix for each finding.", work, timeout=10)

@@ -3,6 +3,7 @@
 import json
 import os
 from contextlib import suppress
+from typing import Any
 
 from kisscluster.base.config import Config, Vm
 from kisscluster.base.run import Completed, Runner
@@ -14,41 +15,60 @@ from kisscluster.monitoring.status.differing_files import differences
 
 
 def read_setup(local: LocalNode, vms: list[Vm], node: NodeFacts, runner: Runner) -> Setup:
+    config, disks, version = local.config, kernel.read(), kernel.drbd_version()
+    words = _settings(config, runner, version)
+    key = None
+    with suppress(OSError):
+        key = secret(config.secret)
+    own = _links_by_address(runner)
+    heard = node.alive and not node.stale
+
+    same = None
+    if node.missing or (heard and node.peer.config):
+        same = not node.conflict
+
+    storage = (own or {}).get(config.me.storage)
+    mtu_lost = 0 if node.missing else None
+    if heard and node.links.storage and storage:
+        mtu_lost = _mtu_lost(runner, storage["mtu"], config.peer.storage)
+
+    dump = runner.query("drbdadm", "dump") if version.startswith(NEEDED) else Completed(127, "", "")
+    still = [vm.name for vm in vms if vm.name in disks and not vm_facts(local, vm.name, vm.node, disks).moving]
+    return Setup(
+        words=words,
+        same=same,
+        secret=key,
+        addresses=None if own is None else {address: link["ifname"] for address, link in own.items()},
+        mtu_lost=mtu_lost,
+        dump=None if dump.status else dump.stdout,
+        up=frozenset(disks),
+        changes={} if dump.status else _all_changes(runner, still),
+        unlike=differences(local, CONFIG) if node.conflict else (),
+    )
+
+
+def _settings(config: Config, runner: Runner, drbd_version: str) -> dict[str, str | None]:
+    """By the keys of GOOD. What is not installed or not wanted is left out."""
     root = State(system_path(""))
     unwanted = ("grep", "-qsx", "RuntimeWatchdogSec=0", root.path(DROP_IN[1:]))
     watchdog = root.has("dev/watchdog0") and runner.query(*unwanted).status
     installed = {"watchdog": watchdog, "lvm": root.has("usr/sbin/lvmconfig")}
-    asked = [name for name in QUESTIONS if installed.get(name, True)]
-    results = {name: runner.query(*QUESTIONS[name].split()) for name in asked}
-    words = {name: None if ended.status else ended.stdout.strip() for name, ended in results.items()}
-    config, disks = local.config, kernel.read()
-    links, key = None, None
-    with suppress(OSError):
-        key = secret(config.secret)
-    with suppress(ValueError):
+    results = {name: runner.query(*QUESTIONS[name].split()) for name in QUESTIONS if installed.get(name, True)}
+    return {
+        **{name: None if ended.status else ended.stdout.strip() for name, ended in results.items()},
+        "panic": root.read("proc/sys/kernel/panic"),
+        "drbd": drbd_version,
+        "told": _can_notify(config, root, runner),
+    }
+
+
+def _links_by_address(runner: Runner) -> dict[str, dict[str, Any]] | None:
+    """The interface of each of this node's addresses, as ip(8) describes it. None if that fails."""
+    try:
         links = json.loads(runner.query("ip", "-json", "-details", "address").stdout)
-    own = {address.get("local"): link for link in links or [] for address in link.get("addr_info", [])}
-    heard = node.alive and not node.stale
-    size = own[config.me.storage]["mtu"] if heard and node.links.storage and config.me.storage in own else 0
-    version = kernel.drbd_version()
-    dump = runner.query("drbdadm", "dump") if version.startswith(NEEDED) else Completed(127, "", "")
-    still = [vm.name for vm in vms if vm.name in disks and not vm_facts(local, vm.name, vm.node, disks).moving]
-    return Setup(
-        {
-            **words,
-            "panic": root.read("proc/sys/kernel/panic"),
-            "drbd": version,
-            "told": _can_notify(config, root, runner),
-        },
-        not node.conflict if heard and node.peer.config or node.missing else None,
-        key,
-        None if links is None else {address: link["ifname"] for address, link in own.items()},
-        _mtu_lost(runner, size, config.peer.storage) if size else 0 if node.missing else None,
-        None if dump.status else dump.stdout,
-        frozenset(disks),
-        {} if dump.status else _all_changes(runner, still),
-        differences(local, CONFIG) if node.conflict else (),
-    )
+    except ValueError:
+        return None
+    return {address.get("local"): link for link in links for address in link.get("addr_info", [])}
 
 
 def programs(folder: str, runner: Runner) -> list[str]:

@@ -112,22 +112,27 @@ class Node:
         if guest := GUEST.fullmatch(unit):  # ignore its identifier, which QEMU could forge
             return guest[1], self._guest(text, guest[1])
         program = entry.get("SYSLOG_IDENTIFIER", "")
-        if not program.startswith("kc-") or entry.get("_UID") != "0" and unit != "kc-heartbeat.service":
+        is_trusted = entry.get("_UID") == "0" or unit == "kc-heartbeat.service"
+        if not (program.startswith("kc-") and is_trusted):
             return "", ""
         if program == "kc-typed" and unit == DRILL_UNIT:  # nobody has typed the drill's kc-migrate
             return "", ""
         match = re.match(r"(kc-[a-z-]+): ", text)  # kc-leave.service runs several
         if match and (match[1] != DRILL_GUEST or program == "kc-drill"):  # the drill's guest has its command's name
             program, text = match[1], text[match.end() :]
-        vm, text = self._command(program, text) if entry.get("PRIORITY") != DEBUG_PRIORITY else ("", "")
+        if entry.get("PRIORITY") == DEBUG_PRIORITY:
+            return "", ""
+        vm, text = self._command(program, text)
         return vm, text if program == "kc-typed" else self.names.put(text)
 
     def _command(self, program: str, text: str) -> tuple[str, str]:
         if match := re.fullmatch(r"decision: (\w+): (.*)", text):
             fresh, self.fresh = self.fresh, False
-            # in a drill, one node defines the drill's guest before the other
-            expected = (fresh and match[1] == HOLD) or (self.drilling and match[2] == DIFFERS)
-            return "", "" if expected else f"{DECISIONS.get(match[1], match[1])}: {match[2]}"
+            is_first_hold = fresh and match[1] == HOLD
+            is_due_to_drill = self.drilling and match[2] == DIFFERS  # one node defines the drill's guest first
+            if is_first_hold or is_due_to_drill:
+                return "", ""
+            return "", f"{DECISIONS.get(match[1], match[1])}: {match[2]}"
         if program in ("kc-failover", "kc-migrate") and (match := ACTION.fullmatch(text)):
             return match[2], self._action(*match.groups())
         match = ABOUT.fullmatch(text) if program != "kc-heartbeat" else None  # its prefixes name networks
@@ -149,7 +154,8 @@ class Node:
         if unit == DRILL_UNIT:
             self.drilling = what == STARTED
         if guest is None:
-            return "", f"{unit} failed: {result}" if what == FAILED and re.match(r"kc-[a-z-]+\.", unit) else ""
+            ours_failed = what == FAILED and re.match(r"kc-[a-z-]+\.", unit)
+            return "", f"{unit} failed: {result}" if ours_failed else ""
         text = {STARTED: "runs", ENDED: "has ended", FAILED: f"failed: {result}"}.get(what, "")
         if text and guest[1] in self.moving:  # the migration's own lines are more useful
             self.moving.remove(guest[1])
@@ -214,6 +220,6 @@ def timeline(events: Iterable[Event], vms: Iterable[str], since: float, until: f
 def peer_state_event(names: Names, name: str, value: str, time: float) -> Event:
     """The event for a state file that an unreachable peer sent last."""
     folder, _, vm = name.rpartition("/")
-    word, _, why = value.partition(" ")
-    text = PEER_TEXTS.get(folder) or f"{DECISIONS.get(word, word)}: {why}"
+    kind, _, why = value.partition(" ")
+    text = PEER_TEXTS.get(folder) or f"{DECISIONS.get(kind, kind)}: {why}"
     return Event(time, names.me, one_line(vm if folder else ""), one_line(f"{names.put(text)} (heard here)"))

@@ -80,20 +80,20 @@ def print_events(call: Call, nodes: list[str], events: list[Event]) -> None:
         print(json.dumps({"nodes": nodes, "events": [event._asdict() for event in events]}))
         return
     for event in events:
-        about, times = f"{event.vm}: " if event.vm else "", f" ({event.times} times)" if event.times > 1 else ""
+        about = f"{event.vm}: " if event.vm else ""
+        times = f" ({event.times} times)" if event.times > 1 else ""
         print(f"{stamp(event.time)} {event.node} {about}{event.text}{times}")
     if not events:
         call.log("nothing happened" if os.geteuid() == 0 else "no events are visible to you: try as root")
 
 
 def work(call: Call) -> int:
-    local, vms = load_node(call), [checked_vm_name(name) for name in call.options.vm]
-    since, until, end = parse_time(call, "since"), parse_time(call, "until"), clock.monotonic() + call.timeout
-    line, me, peer = (
-        read_journal.shell_command(since - LOOKBACK, until, call.timeout / 2),
-        local.config.me.name,
-        local.config.peer,
-    )
+    local = load_node(call)
+    me, peer = local.config.me.name, local.config.peer
+    vms = [checked_vm_name(name) for name in call.options.vm]
+    since, until = parse_time(call, "since"), parse_time(call, "until")
+    end = clock.monotonic() + call.timeout
+    line = read_journal.shell_command(since - LOOKBACK, until, call.timeout / 2)
     if call.dry:
         print(line, shlex.join([*SSH_COMMAND, f"root@{peer.storage}", line]), sep="\n")
         return Exit.OK

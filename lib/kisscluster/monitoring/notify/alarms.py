@@ -87,12 +87,13 @@ class Cause(NamedTuple):
 
 def names(about: tuple[str, ...]) -> str:
     more = len(about) - MAX_NAMES
-    return ", ".join(about[:MAX_NAMES]) + f" and {more} more" * (more > 0)
+    shown = ", ".join(about[:MAX_NAMES])
+    return f"{shown} and {more} more" if more > 0 else shown
 
 
 def _of(about: tuple[str, ...], text: str) -> str:
-    speaks_of_itself = about == ("pair",) or re.match(rf"{re.escape(about[0])}('s)? ", text)
-    return text if speaks_of_itself else f"{names(about)}: {text}"
+    has_subject = about == ("pair",) or re.match(rf"{re.escape(about[0])}('s)? ", text)
+    return text if has_subject else f"{names(about)}: {text}"
 
 
 def alarms_of(problems: list[Problem], node: NodeFacts, me: str, peer: str) -> dict[str, Alarm]:
@@ -108,14 +109,17 @@ def alarms_of(problems: list[Problem], node: NodeFacts, me: str, peer: str) -> d
             about = me
         elif topic == "peer":
             about = peer
-        text, commands = item.text, (ShellCommand(item.command, bool(item.there)),) * bool(item.command)
-        wanted = topic in FLAGS or topic == "unfit" and meant
-        advice = (item.advice,) * bool(item.advice)
+        text = item.text
+        commands: tuple[ShellCommand, ...] = (ShellCommand(item.command, bool(item.there)),) if item.command else ()
+        advice: tuple[str, ...] = (item.advice,) if item.advice else ()
+        unfit_on_purpose = topic == "unfit" and meant
+        wanted = topic in FLAGS or unfit_on_purpose
         new = Alarm(topic, about, level_of(topic, key), text, commands, advice, wanted)
         old = out.get(new.key)
         if old:
             merged = old.text if text in old.text else f"{old.text}; {text}"
-            level, commands, advice = min(old.level, new.level), old.commands + commands, old.advice + advice
+            level = min(old.level, new.level)
+            commands, advice = old.commands + commands, old.advice + advice
             new = old._replace(level=level, text=merged, commands=commands, advice=advice)
         out[new.key] = new
     return out

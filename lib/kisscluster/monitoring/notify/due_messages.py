@@ -60,8 +60,9 @@ class Sent(NamedTuple):
 
     def over(self, now: int) -> bool:
         """The record can be deleted."""
-        waits = self.owed and now - self.at < DAY or self.by == PEER and now - self.at < GRACE
-        return self.until > 0 and not waits
+        is_retried = bool(self.owed) and now - self.at < DAY
+        may_be_unsent = self.by == PEER and now - self.at < GRACE
+        return self.until > 0 and not (is_retried or may_be_unsent)
 
     @property
     def event(self) -> str:
@@ -85,10 +86,13 @@ def on_duty(node: NodeFacts, second: bool, mine: float, peers: float) -> bool:
     `mine` and `peers` are the seconds for which each kc-notify has run since its boot. A node that has just booted
     does not know what was sent meanwhile, and may mistake a new alarm for an old one, so nothing is left to it yet.
     """
-    if node.stale or not node.alive or peers < GRACE or node.peer.hung:  # its programs may hang with its disk
+    peer_is_reliable = peers >= GRACE and not node.peer.hung  # its programs may hang with its disk
+    if node.stale or not node.alive or not peer_is_reliable:
         return True
     lan, peers_lan = (LANS.get(side.lan, 0) for side in (node.me, node.peer))
-    return lan > peers_lan if lan != peers_lan else mine >= GRACE and not second
+    if lan != peers_lan:
+        return lan > peers_lan
+    return mine >= GRACE and not second
 
 
 def changed(
@@ -101,7 +105,7 @@ def changed(
     topics = {one.topic for one in now.values()}
     quiet = {key for key in old - active if key not in restless}
     over = {key for key in quiet if _is_over(topic_of(key.partition(".")[0]), topics, node)}
-    return sorted(active - old | over)
+    return sorted((active - old) | over)
 
 
 def repeated(now: Mapping[str, Alarm], sent: Mapping[str, Sent], clock: int) -> list[str]:
@@ -138,25 +142,34 @@ def due(
     out = {}
     for key, lasted in changing.items():
         old, one = sent.get(key), now.get(key)
-        if lasted < (_delay(one) if one else RECOVERY_TIME):
+        delay = _delay(one) if one else RECOVERY_TIME
+        if lasted < delay:
             continue
         if one:
-            since, heard = int(clock - lasted), (theirs or {}).get(wire_name(key), "")
-            done, at = heard.isdecimal() and int(heard) > since - MAX_SKEW, clock
+            since, at = int(clock - lasted), clock
+            heard = (theirs or {}).get(wire_name(key), "")
             if old and not old.until:  # repeated: the week counts from the last message of either node
-                done = heard.isdecimal() and abs(clock - int(heard)) < WEEK
-                since, at = old.since, min(clock, int(heard)) if done else clock
-            mine = (duty or theirs is not None and lasted >= DUTY_TIMEOUT) and not done
-            if mine or done or theirs is None:
-                by = ME if mine else PEER
-                out[key] = Sent(since, 0, at, clock, by, (ALL,) * mine, one.level, one.text)
+                since = old.since
+                peer_has_sent = heard.isdecimal() and abs(clock - int(heard)) < WEEK
+                if peer_has_sent:
+                    at = min(clock, int(heard))
+            else:
+                peer_has_sent = heard.isdecimal() and int(heard) > since - MAX_SKEW
+            peer_is_late = theirs is not None and lasted >= DUTY_TIMEOUT
+            if (duty or peer_is_late) and not peer_has_sent:
+                out[key] = Sent(since, 0, at, clock, ME, (ALL,), one.level, one.text)
+            elif peer_has_sent or theirs is None:
+                out[key] = Sent(since, 0, at, clock, PEER, (), one.level, one.text)
         elif old:
-            mine = old.by == ME or duty and peers <= clock - old.at  # the node that reported it reports its end
-            by, until = ME if mine else PEER, int(clock - lasted)
-            out[key] = Sent(old.since, until, clock, clock, by, (ALL,) * mine, Level.NOTICE, old.text)
+            # The node that reported it reports its end, unless that node has restarted since
+            peer_has_restarted = peers <= clock - old.at
+            mine = old.by == ME or (duty and peer_has_restarted)
+            by, owed = (ME, (ALL,)) if mine else (PEER, ())
+            out[key] = Sent(old.since, int(clock - lasted), clock, clock, by, owed, Level.NOTICE, old.text)
     for key in sent.keys() - changing.keys():
         old = sent[key]
-        if old.by == PEER and duty and peers <= clock - old.at < GRACE:
+        may_be_unsent = old.by == PEER and peers <= clock - old.at < GRACE
+        if duty and may_be_unsent:
             out[key] = old._replace(tried=clock, by=ME, owed=(ALL,))
         elif old.owed and not 0 <= clock - old.tried < RETRY_INTERVAL:  # a clock may be set back
             out[key] = old._replace(tried=clock)

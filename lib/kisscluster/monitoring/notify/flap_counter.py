@@ -30,7 +30,7 @@ class Series(NamedTuple):
 
     def counted(self, number: int, now: int, judged: bool = True) -> Series:
         """`number` is a counter, or 1 while the fault lasts. An increase is ignored unless `judged`."""
-        more = max(0, number - self.seen) * judged
+        more = max(0, number - self.seen) if judged else 0
         if not more:
             return self._replace(seen=number)
         if now - self.last >= QUIET:
@@ -49,4 +49,6 @@ def describe(found: Iterable[Series], now: int, since: Callable[[int], str]) -> 
     """The series that are flapping, most frequent first. `since` formats a time."""
     worst = sorted((one for one in found if one.goes_on(now)), key=lambda one: -one.times)
     lines = [f"{one.text}: {one.times} times since {since(one.first)}" for one in worst[:MAX_SHOWN]]
-    return "; ".join(lines + [f"and {len(worst) - MAX_SHOWN} more"] * (len(worst) > MAX_SHOWN))
+    if len(worst) > MAX_SHOWN:
+        lines.append(f"and {len(worst) - MAX_SHOWN} more")
+    return "; ".join(lines)

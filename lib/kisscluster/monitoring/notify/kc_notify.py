@@ -47,7 +47,8 @@ def describe_result(ended: Completed) -> str:
 def deliver(call: Call, local: LocalNode, batch: list[Message]) -> list[dict[str, Completed]]:
     """Return each hook's result for each message. A hook that was deleted is not retried."""
     notes: dict[str, dict[int, Notification]] = {}
-    for name in programs(folder(local), call.runner) if any(message.owed for message in batch) else ():
+    hooks = programs(folder(local), call.runner) if any(message.owed for message in batch) else []
+    for name in hooks:
         for index, message in enumerate(batch):
             if ALL in message.owed or name in message.owed:
                 its = compose(local.config, message)
@@ -89,13 +90,16 @@ def with_context(seen: Overview, local: LocalNode, message: Message) -> Message:
         down = tuple(row["name"] for row in seen.vms if row["name"] in waiting | lost)
         message = message._replace(guests=f"down: {names(down)}" if down else ALL_RUN)
     dead = f"peer.{peer}" in message.cause.keys
-    more = [f"{peer} had announced a shutdown or reboot."] * (dead and seen.node.peer.leaving)
+    more = []
+    if dead and seen.node.peer.leaving:
+        more.append(f"{peer} had announced a shutdown or reboot.")
     if dead and seen.taken:
         more.append(f"Now running on {me}: {', '.join(seen.taken)}")
     elif not seen.node.stale:
         on = {node: tuple(row["name"] for row in seen.vms if row["runs_on"] == node) for node in (me, peer)}
         where = "; ".join(f"on {node}: {names(vms)}" for node, vms in on.items() if vms)
-        more += [f"Running {where}"] * bool(where)
+        if where:
+            more.append(f"Running {where}")
     return message._replace(more=tuple(more))
 
 
@@ -150,8 +154,9 @@ def uptimes(local: LocalNode) -> tuple[float, float]:
     run = local.run
     since, heard = run.read("peer/local/tells") or "", run.age("peer/local/tells") or 0.0
     peers = max(0.0, clock.wall() - int(since)) if since.isdecimal() else heard
-    able = not run.has("peer/local/wrong/notify")  # its hooks fail, or its kc-notify has stalled
-    return run.age("local/tells") or 0.0, able and peers or 0.0
+    if run.has("peer/local/wrong/notify"):  # its hooks fail, or its kc-notify has stalled
+        peers = 0.0
+    return run.age("local/tells") or 0.0, peers
 
 
 def sent_by_peer(local: LocalNode) -> dict[str, str] | None:
@@ -176,8 +181,8 @@ def work(call: Call) -> int:
             changing = [key for key in changing if not key.startswith(CONFIGURED)]
         mine, peers = uptimes(local)
         duty = on_duty(seen.node, config.second, mine, peers)
-        ages, knows = watch(call, local, seen, changing), seen.node.alive and peers or 0.0
-        news = due(now, sent, ages, moment, duty, knows, sent_by_peer(local))
+        ages = watch(call, local, seen, changing)
+        news = due(now, sent, ages, moment, duty, peers if seen.node.alive else 0.0, sent_by_peer(local))
         found = [with_context(seen, local, message) for message in messages(news, now)]
         open_ = {key for key, one in {**sent, **news}.items() if not one.until}
         flapping.publish(call, local, series, open_)

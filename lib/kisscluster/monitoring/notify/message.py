@@ -53,9 +53,8 @@ def messages(news: dict[str, Sent], now: dict[str, Alarm]) -> list[Message]:
     for (event, owed), found in groups.items():
         for cause in causes(found):
             records = [news[key] for key in cause.keys]
-            out.append(
-                Message(event, cause, min(one.since for one in records), max(one.until for one in records), owed)
-            )
+            since, until = min(one.since for one in records), max(one.until for one in records)
+            out.append(Message(event, cause, since, until, owed))
     return out
 
 
@@ -70,10 +69,13 @@ def sample_message(config: Config) -> Message:
 
 def subject_of(config: Config, message: Message) -> str:
     """What has happened, and whether guests are down."""
-    level = f"{message.cause.level.name.lower()}: " * (message.event == PROBLEM)
-    head, end = f"{config.cluster}: {level}", f"; {message.guests}" * bool(message.guests)
-    text, whom = as_value(str(message)), f"{names(message.cause.parts[0][0])}: "
-    return head + shortened(text, max(MIN_SUBJECT, WIDTH - len(head + end)), 1 + text.startswith(whom)) + end
+    level = f"{message.cause.level.name.lower()}: " if message.event == PROBLEM else ""
+    head = f"{config.cluster}: {level}"
+    end = f"; {message.guests}" if message.guests else ""
+    text = as_value(str(message))
+    begins_with_names = text.startswith(f"{names(message.cause.parts[0][0])}: ")
+    room = max(MIN_SUBJECT, WIDTH - len(head + end))
+    return head + shortened(text, room, least=2 if begins_with_names else 1) + end
 
 
 def advice_of(message: Message) -> list[str]:
@@ -81,7 +83,8 @@ def advice_of(message: Message) -> list[str]:
     out = [f"{line[0].upper()}{line[1:]}." for line in message.cause.advice]
     if message.event == PROBLEM and message.cause.level == Level.WARNING:
         topics = {key.partition(".")[0] for key in message.cause.keys}
-        out += ["This can wait until morning."] * topics.isdisjoint(FLAGS)
+        if topics.isdisjoint(FLAGS):
+            out.append("This can wait until morning.")
     elif message.guests == ALL_RUN:
         out.append("All guests run. If anything else fails now, some may stay down.")
     return out
@@ -90,9 +93,10 @@ def advice_of(message: Message) -> list[str]:
 def compose(config: Config, message: Message) -> Notification:
     """The hook's input, as kc-notify(8) specifies it."""
     cause = message.cause
-    commands, left = cause.commands[:MAX_COMMANDS], len(cause.commands) - MAX_COMMANDS
-    if message.event == PROBLEM:
-        commands = (*commands, *[ShellCommand("kc-status")] * (left > 0 or not commands))
+    commands = cause.commands[:MAX_COMMANDS]
+    is_cut = len(commands) < len(cause.commands)
+    if message.event == PROBLEM and (is_cut or not commands):
+        commands = (*commands, ShellCommand("kc-status"))
     facts = {
         "KC_EVENT": message.event,
         "KC_LEVEL": cause.level.name.lower(),
@@ -106,9 +110,11 @@ def compose(config: Config, message: Message) -> Notification:
     lines = [line for text in paragraphs for line in wrapped(text)]
     for there, node in ((False, config.me.name), (True, config.peer.name)):
         typed = [line for command in commands if command.there == there for line in wrap_command(command.line)]
-        lines += ["", f"Commands to type on {node}:", *typed] if typed else []
+        if typed:
+            lines += ["", f"Commands to type on {node}:", *typed]
     lines += ["", f"Since:   {moment(message.since)}"]
-    lines += [f"Until:   {moment(message.until)}"] * (message.event == RECOVERY)
+    if message.event == RECOVERY:
+        lines.append(f"Until:   {moment(message.until)}")
     lines += [*wrapped(names(cause.about), "About:   "), f"Sent by: {config.me.name}, of the pair {config.cluster}"]
     plain = {name: _plain(value) for name, value in facts.items()}
     return Notification((message.event, plain["KC_SUBJECT"]), plain, _plain("\n".join(lines)) + "\n")

@@ -24,7 +24,7 @@ def wrap_command(command: str) -> list[str]:
         if out[-1] and len(out[-1]) + len(whole) + 6 > WIDTH:
             out[-1] += "" if out[-1].endswith(JOINTS) else " \\"
             out.append("    ")
-        out[-1] += " " * bool(out[-1].strip()) + word
+        out[-1] += f" {word}" if out[-1].strip() else word
     return [f"    {line}" for line in out]
 
 

@@ -77,7 +77,7 @@ def stage(call: Call, local: LocalNode) -> tuple[list[Vm], list[str], Stage]:
     shown = call.runner.query("systemctl", "show", *properties, "kc-vm@VM.service").stdout
     hidden = [folder for name, folders in HIDDEN.items() for folder in folders if f"{name}=no" not in shown]
     unfit = drbd_module.unfit()
-    files = {} if unfit else refused(call.runner, names) or {}
+    files = {} if unfit else (refused(call.runner, names) or {})
     masks = "list-unit-files --plain --no-legend --state=masked,masked-runtime kc-*".split()
     masked = {line.split()[0] for line in call.runner.query("systemctl", *masks).stdout.splitlines() if line.strip()}
     addresses = [word for word in output.split() if re.fullmatch(r"[0-9a-f.:]+/\d+", word)]
@@ -86,20 +86,21 @@ def stage(call: Call, local: LocalNode) -> tuple[list[Vm], list[str], Stage]:
     return vms, errors, Stage(addresses, hidden, unfit, files, room, names, masked, disks, bridges, ports)
 
 
-def missing_copy(call: Call, vm: Vm, word: Drbd | None) -> Finding:
+def missing_copy(call: Call, vm: Vm, state: Drbd | None) -> Finding:
     """What this node's copy lacks, as on a new disk. Nothing is found on a failed disk that does not answer."""
     for disk in drbd.backing_disks(call.runner, vm.name):
         if os.path.exists(disk):
             continue
         group, is_device = os.path.dirname(disk), disk.startswith("/dev/")
         is_volume = is_device and disk.count("/") == 3 and group not in ("/dev/mapper", "/dev/disk")
-        known = not is_device and os.path.isdir(group)
-        if known or is_volume and call.runner.query("vgs", os.path.basename(group)).status == 0:
+        has_folder = not is_device and os.path.isdir(group)
+        has_group = is_volume and call.runner.query("vgs", os.path.basename(group)).status == 0
+        if has_folder or has_group:
             return finding("disk:no_volume", disk.removeprefix("/dev/"))
         return finding("disk:no_group", missing=f"volume group {os.path.basename(group)}" if is_volume else disk)
     if drbd.lacks_metadata(call.runner, vm.name):
         return finding("disk:blank")
-    answers = word is not None and drbd.metadata_readable(call.runner, vm.name)
+    answers = state is not None and drbd.metadata_readable(call.runner, vm.name)
     return finding("disk:answers") if answers else Finding()
 
 
@@ -111,12 +112,14 @@ def obstacle(call: Call, vm: Vm, shared: Stage) -> Finding:
         for name in (unit(kind, vm.name), unit(kind, "")):
             if name in shared.masked:
                 return finding("unready:masked", name)
-    devices, word = kernel.volumes(vm.name), shared.disks.get(vm.name)
+    devices, state = kernel.volumes(vm.name), shared.disks.get(vm.name)
     known = call.runner.query("drbdadm", "sh-dev", vm.name)
     # A disk that is up without a file is gone after a boot. An error in another file hides whether it has one
-    if known.status and (not devices or known.status in drbd.UNREAD and not shared.refused):
+    lacks_file = known.status in drbd.UNREAD and not shared.refused
+    if known.status and (not devices or lacks_file):
         return finding("unready:resource", error=quoted(known.message))
-    if (word is None or word.disk in FAILED_DISK) and (found := missing_copy(call, vm, word)):
+    is_diskless = state is None or state.disk in FAILED_DISK
+    if is_diskless and (found := missing_copy(call, vm, state)):
         return found
     if devices:
         try:
@@ -134,9 +137,12 @@ def obstacle(call: Call, vm: Vm, shared: Stage) -> Finding:
 def lacking(vm: Vm, extra: str) -> Finding:
     """Find a missing file. This runs only after QEMU has failed, because a hanging file server would block it."""
     needs = [("/usr/bin/qemu-system-x86_64", "unready:package", "qemu-system-x86")]
-    needs += [("/usr/bin/swtpm", "unready:package", "swtpm")] * (vm.tpm == "yes")
-    needs += [(f"{hardware.FIRMWARE}CODE_4M.fd", "unready:package", "ovmf")] * (vm.firmware != BIOS)
-    needs += [("/dev/kvm", "unready:kvm", "")] * (vm.accel == "kvm")
+    if vm.tpm == "yes":
+        needs.append(("/usr/bin/swtpm", "unready:package", "swtpm"))
+    if vm.firmware != BIOS:
+        needs.append((f"{hardware.FIRMWARE}CODE_4M.fd", "unready:package", "ovmf"))
+    if vm.accel == "kvm":
+        needs.append(("/dev/kvm", "unready:kvm", ""))
     needs += [(word, "unready:file", word) for word in parts(extra) if word.startswith("/")]
     for file, key, what in needs:
         if not os.path.exists(file):
@@ -150,9 +156,11 @@ def attempted(call: Call, local: LocalNode, vm: Vm, shared: Stage) -> tuple[Find
     disks = len(hardware.classify_volumes(vm, devices).disks) if devices else 1
     tried = attempt(call.runner, with_processor(local, vm), local.run.root, shared.addresses, shared.hidden, disks)
     if not tried.why:
-        gone = "" if tried.whole else missing_device(vm.extra)
-        return finding("unready:device", path=gone) if gone else usb.obstacle(vm, fatal=True), tried
-    return lacking(vm, vm.extra if tried.whole else "") or finding("unready:error", error=quoted(tried.why)), tried
+        if not tried.whole and (gone := missing_device(vm.extra)):
+            return finding("unready:device", path=gone), tried
+        return usb.obstacle(vm, fatal=True), tried
+    missing = lacking(vm, vm.extra if tried.whole else "")
+    return missing or finding("unready:error", error=quoted(tried.why)), tried
 
 
 def port_conflict(ports: tuple[str, ...], others: dict[str, tuple[str, ...]]) -> Finding:
@@ -160,7 +168,9 @@ def port_conflict(ports: tuple[str, ...], others: dict[str, tuple[str, ...]]) ->
     for other, theirs in others.items():
         for pair in product(ports, theirs):
             protocols, hosts, numbers = map(set, zip(*(re.split(r" |:(?=[^:]*$)", one) for one in pair), strict=True))
-            if len(protocols) == len(numbers) == 1 and (len(hosts) == 1 or hosts & {"0.0.0.0", "::"}):
+            same_port = len(protocols) == len(numbers) == 1
+            same_address = len(hosts) == 1 or hosts & {"0.0.0.0", "::"}
+            if same_port and same_address:
                 return finding("unready:port", port=pair[0].partition(" ")[2], other=other)
     return Finding()
 
@@ -185,7 +195,8 @@ def note(call: Call, local: LocalNode, name: str, found: Finding, tried: Trial =
     ports = as_value(", ".join(tried.ports))
     results = {"local/unready": str(found), "local/unmovable": as_value(tried.stays), "listens": ports}
     before = Finding.parse(local.run.read(f"local/unready/{name}"))
-    if before and not found and before.remedy != LATE and local.run.has(f"local/failed/{name}"):
+    is_repaired = before and before.remedy != LATE and not found
+    if is_repaired and local.run.has(f"local/failed/{name}"):
         last = local.run.age(f"retried/{name}")
         if last is not None and last < RETRY_INTERVAL:
             return  # no rehearsal shows why it fails, so it would be restarted and reported endlessly
@@ -262,7 +273,8 @@ def rehearse_all(call: Call, local: LocalNode) -> int:
     before = vm_names(local.config)
     vms, errors, shared = stage(call, local)
     # A file that was added or removed meanwhile does not count as unreadable
-    names, good = sorted({*before} & {*vm_names(local.config)} | {*shared.order}), []
+    lasting = set(before) & set(vm_names(local.config))
+    names, good = sorted(lasting | set(shared.order)), []
     for line in errors:
         call.log(line)
     for name in set(names) - set(shared.order):
@@ -276,7 +288,8 @@ def rehearse_all(call: Call, local: LocalNode) -> int:
             call.log("guests are starting or moving: the rehearsal is repeated afterwards", journal.DEBUG)
             return Exit.AGAIN
         try:
-            good += [vm.name] * rehearse_one(call, local, vm, shared)
+            if rehearse_one(call, local, vm, shared):
+                good.append(vm.name)
         except Failure as failure:
             if failure.status != Exit.TIMEOUT:  # no trial can run here: wait for a change
                 call.write(local.run, "rehearsed", fingerprints[was_unready(local)])

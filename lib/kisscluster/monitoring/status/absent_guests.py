@@ -27,7 +27,9 @@ def find_absent(local: LocalNode, node: NodeFacts) -> tuple[set[str], list[Probl
             effect = f"only {source} has a copy" if has else "nothing is mirrored"
             by_hand = set(vms) <= set(undefined)
             key = "resource:by_hand" if by_hand else "resource:absent"
-            there = PEER if side == (PEER if by_hand else ME) else ""  # scp fetches; kc-configure needs the definitions
+            # scp is typed on the node that lacks the guests, and kc-configure on the one with the definitions
+            on_peer = side == PEER if by_hand else side == ME
+            there = PEER if on_peer else ""
             files = {"names": " ".join(vms), "source": source, "folder": shlex.quote(config.vm_folder)}
             found.append(problem(key, "pair", there, node=side, guests=guests, effect=effect, **files))
             absent.update(vms)

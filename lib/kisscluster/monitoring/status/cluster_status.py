@@ -59,6 +59,7 @@ class Overview(NamedTuple):
     remarks: list[Problem]  # shown, but they cause no alarm
     taken: list[str]  # guests that run here, and ran on the peer when it was last heard
     defined: dict[str, Vm]
+    power: dict[str, str]  # by node: mains, battery, low or unknown
     drill: Record = Record()
 
 
@@ -68,7 +69,9 @@ def config_problems(local: LocalNode, errors: list[str]) -> Iterator[Problem]:
     for line in errors:
         files.setdefault(line.partition(": ")[0], []).append(line)
     for file, lines in files.items():
-        path, error = shlex.quote(file), lines[0] + f" (and {len(lines) - 1} more: kc-doctor)" * (len(lines) > 1)
+        path, error = shlex.quote(file), lines[0]
+        if len(lines) > 1:
+            error += f" (and {len(lines) - 1} more: kc-doctor)"
         if not os.path.exists(file):
             yield problem("config:missing", "configuration", error=error, what=path, peer=local.config.peer.name)
         elif os.access(file, os.R_OK):
@@ -78,24 +81,41 @@ def config_problems(local: LocalNode, errors: list[str]) -> Iterator[Problem]:
 
 
 def look(local: LocalNode) -> Overview:
-    config, (vms, errors) = local.config, known_vms(local)
+    config = local.config
+    vms, errors = known_vms(local)
     vms = [vm for vm in vms if vm.name != DRILL_GUEST or not local.state.has(NOTE)]
     node = state_files.node_facts(local)
     decision = decide(node)
-    fix = kernel.why_unwritable(local.run.root).command(config.file, config.peer.name)
+    power = power_supply.reports(local, node)
     absent, not_yet = find_absent(local, node)
-    found = [*problems.pair_problems(node, decision, fix), *find_differences(Pair(local, node, vms, absent))]
-    errors = [line for line in errors if not line.startswith(tuple(f"{config.vm_folder}/{vm}.conf:" for vm in absent))]
-    found += find_hung(local, node) + ([] if node.alive else find_resets(local))
-    found += [*not_yet, *config_problems(local, errors)]
-    found = power_supply.with_power_problems(local, node, found)
-    unready, deleted = find_unready(local, node, {vm.name for vm in vms}), deleted_definitions(config)
+    unready = find_unready(local, node, {vm.name for vm in vms})
+    deleted = deleted_definitions(config)
+
+    fix = kernel.why_unwritable(local.run.root).command(config.file, config.peer.name)
+    found = problems.pair_problems(node, decision, fix)
+    found += find_differences(Pair(local, node, vms, absent))
+    found += find_hung(local, node)
+    if not node.alive:
+        found += find_resets(local)
+    found += not_yet
+    of_absent = tuple(f"{config.vm_folder}/{vm}.conf:" for vm in absent)
+    found += config_problems(local, [line for line in errors if not line.startswith(of_absent)])
+    found = power_supply.with_power_problems(local, node, power, found)
     names = config.me.name, config.peer.name
     for name, both in unready.items():
         found += readiness.describe_unready(name, definition(local, name), names, *both, deleted.get(name, ""))
-    found = named(local, found + of_nodes(local, node) + find_halted(local, node) + find_inner_ping(local, vms))
-    decision = decision._replace(reason=config.names.put(decision.reason))
-    seen = Overview(node, decision, [], found, standing_remarks(local, node, vms), [], {vm.name: vm for vm in vms})
+    found += of_nodes(local, node) + find_halted(local, node) + find_inner_ping(local, vms)
+
+    seen = Overview(
+        node=node,
+        decision=decision._replace(reason=config.names.put(decision.reason)),
+        vms=[],
+        problems=named(local, found),
+        remarks=standing_remarks(local, node, vms),
+        taken=[],
+        defined={vm.name: vm for vm in vms},
+        power={name: report.state for name, report in power.items()},
+    )
     diskless = {name for name, both in unready.items() if DISK_REMEDIES & {one.remedy for one in both}}
     add_guests(local, seen, diskless, absent)
     shortage, accepted = find_shortage(local, node, vms)
@@ -108,7 +128,7 @@ def with_drill(local: LocalNode, seen: Overview) -> Overview:
     """A node that a drill has reset counts as rebooting, so that kc-notify reports no death."""
     record, node = Record.of(read_flag(local, RESULT)), seen.node
     if record.reason:
-        there = record.node * (record.node != local.config.me.name)
+        there = "" if record.node == local.config.me.name else record.node
         seen.problems.append(problem("drill:failed", there=there, node=record.node, reason=record.reason))
     if progress := local.run.read(PROGRESS):
         seen.remarks.append(problem("drill:running"))
@@ -120,15 +140,18 @@ def with_drill(local: LocalNode, seen: Overview) -> Overview:
 
 def add_guests(local: LocalNode, seen: Overview, diskless: set[str], absent: set[str]) -> None:
     """Add each guest's row, problems and remarks to `seen`."""
-    node, outdated = seen.node, find_outdated(local, seen.node, list(seen.defined.values()))
-    stalled = "kc-failover does not run on this node" * bool(failover_stalled(local.run, clock.boottime()))
+    node = seen.node
+    outdated = find_outdated(local, node, list(seen.defined.values()))
+    stalled = "kc-failover does not run on this node" if failover_stalled(local.run, clock.boottime()) else ""
     has_drbd, disks, lacking = not drbd_module.unfit(), kernel.read(), kernel.out_of_sync()
     configured = vm_names(local.config)
     for name, conf in seen.defined.items():
         facts = vm_facts(local, name, conf.node, disks)
         found = problems.vm_problems(node, facts, local.run.read(f"pending/{name}") or stalled)
         # A new disk, a disk that hangs, or a kernel without DRBD already has a line of its own
-        explained = {"apart", "disk", "resource"} if name in diskless else set() if has_drbd else {"resource"}
+        explained = set() if has_drbd else {"resource"}
+        if name in diskless:
+            explained |= {"apart", "disk", "resource"}
         if name in (*node.me.hung, *node.peer.hung):
             explained.add("apart")
         found = [item for item in found if item.topic not in explained]
@@ -141,11 +164,17 @@ def add_guests(local: LocalNode, seen: Overview, diskless: set[str], absent: set
         row = vm_row(local, node, conf, facts, found, lacking.get(name))
         done = {key: last_success(local, task, name) for key, task in DONE.items()}
         seen.vms.append(row | {"older": name in outdated, "snapshot": summary} | done)
-        if name in absent:  # that line explains it for the node that lacks the guest
-            found = [item for item in found if item.key != "resource:down" or not item.there and name in configured]
+        if name in absent:
+            found = [item for item in found if not is_explained_by_absence(item, name in configured)]
         seen.problems.extend(found)
         if not node.alive and facts.me.running and facts.peer.running:
             seen.taken.append(name)
+
+
+def is_explained_by_absence(item: Problem, is_configured_here: bool) -> bool:
+    """For a guest that one node lacks. A disk that is down on the other node remains a problem."""
+    is_about_lacking_node = bool(item.there) or not is_configured_here
+    return item.key == "resource:down" and is_about_lacking_node
 
 
 def gather(local: LocalNode) -> Facts:
@@ -169,7 +198,7 @@ def gather(local: LocalNode) -> Facts:
         "peer_dead": node.dead,
         "peer_drilled": any(item.key == "peer:drilled" for item in listed),
         "peer_missing": node.missing,
-        "power": power_supply.states(local, node),
+        "power": seen.power,
         "drill": seen.drill._asdict(),
         "resync": resyncs.of_all(),
         "vms": [row | {"resync": resyncs.of(row["name"])} for row in seen.vms],
@@ -181,5 +210,3 @@ def definition(local: LocalNode, vm: str) -> str:
     """The file to edit: the definition if there is one, else the guest configuration."""
     file = f"{local.config.definitions}/vm/{vm}.yml"
     return file if os.path.exists(file) else f"{local.config.vm_folder}/{vm}.conf"
-
-

@@ -14,6 +14,7 @@ from kisscluster.monitoring.rehearsal import traits
 from kisscluster.monitoring.rehearsal.traits import REACHED, UNKNOWN
 from kisscluster.monitoring.status import peer_problems
 from kisscluster.monitoring.status.differing_files import unexplained
+from kisscluster.power.api import REPORT
 
 
 class Pair(NamedTuple):
@@ -76,7 +77,7 @@ def _resources(pair: Pair) -> Values:
 def _has_ups(pair: Pair) -> Values:
     if pair.local.run.read("peer/local/version") in (None, "0.2"):  # before kc-power
         return {}
-    mine, theirs = ("yes" if pair.local.run.has(f"{whose}local/ups") else "no" for whose in ("", "peer/"))
+    mine, theirs = ("yes" if pair.local.run.has(whose + REPORT) else "no" for whose in ("", "peer/"))
     return {PAIR: (mine, theirs)}
 
 
@@ -91,7 +92,11 @@ def _mtu(_: Pair, found: Difference) -> Problem:
 def _zone(_: Pair, found: Difference) -> Problem:
     mine, theirs = (text.partition(" ")[2] or text for text in (found.mine, found.theirs))
     # UTC is what nobody has set. Between two other zones, only the administrator can choose
-    right, there = (theirs, "") if mine.endswith("UTC") else (mine, PEER) if theirs.endswith("UTC") else ("", "")
+    right, there = "", ""
+    if mine.endswith("UTC"):
+        right = theirs
+    elif theirs.endswith("UTC"):
+        right, there = mine, PEER
     zone = right if re.fullmatch(r"[A-Za-z][\w/+-]*", right) else "ZONE"  # the peer's text becomes part of a command
     return problem("unlike:zone", there=there, mine=mine, theirs=theirs, zone=zone)
 
@@ -125,8 +130,10 @@ def find_differences(pair: Pair) -> Iterator[Problem]:
         return
     together = pair.local.run.age("peer/boot") or 0.0
     for trait in TRAITS:
+        if together < trait.patience:
+            continue
         groups: dict[tuple[str, str], list[str]] = {}
-        for subject, both in trait.values(pair).items() if together >= trait.patience else ():
+        for subject, both in trait.values(pair).items():
             if UNKNOWN not in both and len({text.partition(" ")[0] for text in both}) > 1:
                 groups.setdefault(both, []).append(subject)
         for both, subjects in groups.items():

@@ -26,9 +26,12 @@ class Difference(NamedTuple):
 
     def copy(self, peer: str) -> str:
         """The command that copies the newer file over the older one, and makes DRBD read it."""
-        ends = (self.path, f"{peer}:{self.path}")
-        adjust = f" && {f'ssh {peer} ' * self.newer}kc-adjust -v {self.vm}" * bool(self.vm)
-        return f"scp -p {' '.join(ends if self.newer else ends[::-1])}{adjust}"
+        here, there = self.path, f"{peer}:{self.path}"
+        if self.newer:
+            copy, adjust = f"scp -p {here} {there}", f"ssh {peer} kc-adjust -v {self.vm}"
+        else:
+            copy, adjust = f"scp -p {there} {here}", f"kc-adjust -v {self.vm}"
+        return f"{copy} && {adjust}" if self.vm else copy
 
 
 def compare(config: Config) -> str:
@@ -42,11 +45,18 @@ def describe(config: Config, topic: str, found: Sequence[Difference]) -> Problem
     peer = config.peer.name
     show = compare(config) if topic == CONFIG else f"drbdadm dump | diff -I ^# - <(ssh -n {peer} drbdadm dump)"
     names = [f"{one.path} (newer on {'this node' if one.newer else 'the peer'})" for one in found[:MAX_FILES]]
-    names += [f"{len(found) - MAX_FILES} more"] * (len(found) > MAX_FILES)
-    files = f": {', '.join(names)}" * bool(found)
+    if len(found) > MAX_FILES:
+        names.append(f"{len(found) - MAX_FILES} more")
+    files = f": {', '.join(names)}" if found else ""
     by_hand = [one.copy(peer) for one in found if not one.made and not one.invalid][:MAX_FILES]
-    advice = COPY_NEWER if by_hand else FIX_FIRST if any(one.invalid for one in found) else RUN_CONFIGURE
-    advice += "; copy files that you edited by hand, such as kisscluster.conf, with scp" * (not found)
+    if by_hand:
+        advice = COPY_NEWER
+    elif any(one.invalid for one in found):
+        advice = FIX_FIRST
+    elif found:
+        advice = RUN_CONFIGURE
+    else:
+        advice = f"{RUN_CONFIGURE}; copy files that you edited by hand, such as kisscluster.conf, with scp"
     key = "config:differs" if topic == CONFIG else "resources:differ"
     return problem(key, files=files, commands="; ".join([show, *by_hand]), advice=advice)
 
@@ -67,10 +77,13 @@ def differences(local: LocalNode, topic: str, ignored: Collection[str] = ()) -> 
     out = []
     for name in sorted({*mine, *theirs}.difference(ignored), key=lambda name: (name != PAIR, name)):
         here, there = mine.get(name), theirs.get(name)
-        if (here and here[1]) != (there and there[1]):
-            newer = bool(here and (not there or int(here[2]) >= int(there[2])))
-            made = topic == CONFIG and os.path.exists(f"{local.config.definitions}/vm/{name}.yml")
-            fault = "peer/" * (not newer) + ("local/wrong/config" if name == PAIR else f"local/unready/{name}")
-            invalid = Finding.parse(local.run.read(fault)).remedy == ("edit" if topic == CONFIG else "syntax")
-            out.append(Difference(path_of(local, topic, name), newer, made, name * (topic == RESOURCES), invalid))
+        if (here and here[1]) == (there and there[1]):
+            continue
+        newer = int(here[2]) >= int(there[2]) if here and there else bool(here)
+        made = topic == CONFIG and os.path.exists(f"{local.config.definitions}/vm/{name}.yml")
+        fault = "local/wrong/config" if name == PAIR else f"local/unready/{name}"
+        remedy = Finding.parse(local.run.read(fault if newer else f"peer/{fault}")).remedy
+        invalid = remedy == ("edit" if topic == CONFIG else "syntax")
+        vm = name if topic == RESOURCES else ""
+        out.append(Difference(path_of(local, topic, name), newer, made, vm, invalid))
     return out

@@ -25,7 +25,8 @@ def differs(local: LocalNode, vm: VmFacts, lacking: int | None) -> str:
     if not vm.me.drbd.connected and not vm.me.ahead:
         lacking = None
     same = changed_at(local.state, f"same/{vm.name}")
-    return ", ".join([f"since {same}"] * bool(same) + [f"{lacking} MiB"] * bool(lacking))
+    parts = [f"since {same}" if same else "", f"{lacking} MiB" if lacking else ""]
+    return ", ".join(filter(None, parts))
 
 
 def away(local: LocalNode, node: NodeFacts, conf: Vm, vm: VmFacts) -> str:
@@ -33,7 +34,8 @@ def away(local: LocalNode, node: NodeFacts, conf: Vm, vm: VmFacts) -> str:
     if runs_on(local, node, vm) in ("-", conf.node) or node.missing:
         return ""
     config = local.config
-    if (vm.peer if vm.at_home else vm.me).snapshot:
+    running_copy = vm.peer if vm.at_home else vm.me
+    if running_copy.snapshot:
         return "stays until its snapshot ends"
     if vm.me.moved_away or vm.peer.moved_away:
         return f"moved by hand; to bring it home: kc-migrate {vm.name}"
@@ -43,7 +45,8 @@ def away(local: LocalNode, node: NodeFacts, conf: Vm, vm: VmFacts) -> str:
         return f"too busy to migrate, goes home at a quieter time; to move it now, slowed down: kc-migrate {vm.name}"
     if not node.alive:
         return f"goes home when {config.peer.name} is back"
-    if (node.me if vm.at_home else node.peer).standby:
+    home = node.me if vm.at_home else node.peer
+    if home.standby:
         return f"goes home after kc-standby off on {conf.node}"
     if not vm.me.same:
         return "goes home once its copies are the same"

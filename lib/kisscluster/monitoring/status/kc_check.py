@@ -28,7 +28,9 @@ def print_state(call: Call, status: int, text: str, numbers: dict[str, tuple[int
         shown = [
             f"{name}={value};;;0;{'' if maximum is None else maximum}" for name, (value, maximum) in numbers.items()
         ]
-        line = f"{STATUS_NAMES[status]} - {text}" + f" | {' '.join(shown)}" * bool(shown)
+        line = f"{STATUS_NAMES[status]} - {text}"
+        if shown:
+            line += f" | {' '.join(shown)}"
     if not call.options.quiet:
         print(line)
     return status
@@ -59,8 +61,14 @@ def work(call: Call) -> int:
         text = f"{me} is healthy; {seen.decision.reason}" if seen.node.missing else f"{me} and {peer} are healthy"
         return print_state(call, OK, text, numbers(seen, levels))
     text = "; ".join(as_value(str(cause)) for cause in grouped[:MAX_CAUSES])
-    text += f"; and {len(grouped) - MAX_CAUSES} more" * (len(grouped) > MAX_CAUSES)
-    status = CRITICAL if Level.CRITICAL in levels else UNKNOWN if unseen else WARNING
+    if len(grouped) > MAX_CAUSES:
+        text += f"; and {len(grouped) - MAX_CAUSES} more"
+    if Level.CRITICAL in levels:
+        status = CRITICAL
+    elif unseen:
+        status = UNKNOWN
+    else:
+        status = WARNING
     return print_state(call, status, text, numbers(seen, levels))
 
 

@@ -44,7 +44,9 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 def state_of(row: Facts) -> str:
     if row["runs_on"] == "-":
         return "stopped" if row["stopped"] else "down"
-    return "moving" if row["moving"] else "frozen" if row["frozen"] or row["hung"] else "running"
+    if row["moving"]:
+        return "moving"
+    return "frozen" if row["frozen"] or row["hung"] else "running"
 
 
 def ask_agents(call: Call, macs: dict[str, tuple[str, ...]]) -> Addresses:
@@ -56,7 +58,8 @@ def ask_agents(call: Call, macs: dict[str, tuple[str, ...]]) -> Addresses:
             if clock.monotonic() < end:
                 return agent.addresses(qemu.folder(call.run.root, name), macs[name])
         except Failure as failure:
-            denied.extend([name] * (failure.status == Exit.PERMISSION))
+            if failure.status == Exit.PERMISSION:
+                denied.append(name)
         except OSError:
             pass
         return []

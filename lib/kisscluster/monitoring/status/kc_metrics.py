@@ -16,7 +16,6 @@ from kisscluster.hypervisor import usage
 from kisscluster.monitoring.notify.alarms import alarms_of
 from kisscluster.monitoring.status import resync
 from kisscluster.monitoring.status.cluster_status import Overview, look
-from kisscluster.monitoring.status.power_supply import states
 
 
 class Metric(NamedTuple):
@@ -79,7 +78,7 @@ def metrics(local: LocalNode, seen: Overview) -> Iterator[Metric]:
         links = {name: getattr(node.links, name) for name in ("storage", "production", "ping")}
         yield Metric("link_up", "Whether the peer or the ping address answers there.", links, "link")
         yield Metric("peer_alive", "Whether the peer is heard.", {"": node.alive})
-    if known := {name: state != "mains" for name, state in states(local, node).items() if state != "unknown"}:
+    if known := {name: state != "mains" for name, state in seen.power.items() if state != "unknown"}:
         yield Metric("on_battery", "Whether the node's UPS runs on battery.", known, "node")
     yield from drill_metrics(seen.drill)
     if not seen.vms:

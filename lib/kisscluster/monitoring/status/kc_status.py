@@ -12,15 +12,21 @@ from kisscluster.monitoring.status.cluster_status import gather
 from kisscluster.monitoring.status.guest_row import Facts
 
 
+def peer_state(facts: Facts) -> str:
+    if facts["peer_drilled"]:
+        return "rebooting"
+    if facts["peer_alive"]:
+        return "alive"
+    return "dead" if facts["peer_dead"] else "silent"
+
+
 def print_screen(facts: Facts) -> None:
     facts = clean(facts)
-    peer = "alive" if facts["peer_alive"] else "dead" if facts["peer_dead"] else "silent"
-    reason = facts["reason"]
-    if facts["peer_drilled"]:
-        peer, reason = "rebooting", f"a drill has reset {facts['peer']}"
+    reason = f"a drill has reset {facts['peer']}" if facts["peer_drilled"] else facts["reason"]
     dot = paint("●", 32) if facts["healthy"] else paint("×", 31)
-    whole = not facts["peer_missing"]  # otherwise the decision says it all
-    print(f"{dot} {facts['cluster']}: this is {facts['node']}" + f", its peer {facts['peer']} is {peer}" * whole)
+    whole = not facts["peer_missing"]  # otherwise the decision explains it
+    peer = f", its peer {facts['peer']} is {peer_state(facts)}" if whole else ""
+    print(f"{dot} {facts['cluster']}: this is {facts['node']}{peer}")
     print(f"  decision  {facts['decision']}: {reason}")
     ways = " ".join(f"{name}={value}" for name, value in facts["links"].items())
     if whole:
@@ -81,7 +87,8 @@ def _remark(row: Facts) -> str:
         return str(row["moving"])
     away = f"away from home: {row['away']}" if row["away"] else ""
     differs = resync.guest_text(row["resync"]) or (f"not mirrored ({row['differs']})" if row["differs"] else "")
-    older = f"runs with an older definition until kc-vm-stop {row['name']} && kc-vm-start {row['name']}" * row["older"]
+    restart = f"kc-vm-stop {row['name']} && kc-vm-start {row['name']}"
+    older = f"runs with an older definition until {restart}" if row["older"] else ""
     return ", ".join(filter(None, (differs, away, older, snapshot)))
 
 

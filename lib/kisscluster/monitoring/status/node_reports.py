@@ -42,10 +42,12 @@ def from_both(local: LocalNode, node: NodeFacts, folder: str) -> list[tuple[str,
     """Each file of local/FOLDER: its name, its text on this node, and its text on a peer that is alive."""
     mine, theirs = f"local/{folder}", f"peer/local/{folder}"
     names = {*local.run.names(mine), *(local.run.names(theirs) if node.alive else ())}
-    return [
-        (name, local.run.read(f"{mine}/{name}") or "", node.alive and local.run.read(f"{theirs}/{name}") or "")
-        for name in sorted(names)
-    ]
+    out = []
+    for name in sorted(names):
+        here = local.run.read(f"{mine}/{name}")
+        there = local.run.read(f"{theirs}/{name}") if node.alive else None
+        out.append((name, here or "", there or ""))
+    return out
 
 
 def of_nodes(local: LocalNode, node: NodeFacts) -> list[Problem]:
@@ -70,11 +72,14 @@ def of_nodes(local: LocalNode, node: NodeFacts) -> list[Problem]:
 def of_peer(local: LocalNode, node: NodeFacts) -> Iterator[Problem]:
     """Problems of the peer's machine that only this node can see."""
     run, peer = local.run, local.config.peer
-    machines = run.read("peer/duplicates") or node.alive and run.read("peer/local/duplicates")
+    machines = run.read("peer/duplicates")
+    if not machines and node.alive:
+        machines = run.read("peer/local/duplicates")
     if machines and node.links.member and not node.stale:
         secret = shlex.quote(local.config.secret)
         yield peer_problems.duplicates(machines, secret, peer.name, peer.storage, node.links.storage_ip)
-    seems_on = not (node.stale or node.alive or node.dead or node.missing) and node.links.trace and node.links.ping
+    is_silent = not (node.stale or node.alive or node.dead or node.missing)
+    seems_on = is_silent and node.links.trace and node.links.ping
     if seems_on and not any(disk.connected for disk in kernel.read().values()):
         yield problem("peer:card")
 
@@ -96,16 +101,18 @@ def find_unready(local: LocalNode, node: NodeFacts, readable: set[str]) -> dict[
         found = Finding.parse(line)
         return Finding() if found.text == node_reason else found
 
-    found = {
-        name: (own_reason(mine if name in {*readable, readiness.OTHER_FILES} else "", here), own_reason(theirs, there))
-        for name, mine, theirs in from_both(local, node, "unready")
-        if name != DRILL_GUEST or name in readable
-    }
-    return {
-        name: both
-        for name, both in found.items()
-        if any(both) and (DISK_REMEDIES & {one.remedy for one in both} or not read_flag(local, f"stopped/{name}").yes)
-    }
+    out = {}
+    for name, mine, theirs in from_both(local, node, "unready"):
+        if name == DRILL_GUEST and name not in readable:
+            continue
+        is_known_here = name in readable or name == readiness.OTHER_FILES
+        both = own_reason(mine if is_known_here else "", here), own_reason(theirs, there)
+        if not any(both):
+            continue
+        lacks_disk = any(one.remedy in DISK_REMEDIES for one in both)
+        if lacks_disk or not read_flag(local, f"stopped/{name}").yes:
+            out[name] = both
+    return out
 
 
 def find_halted(local: LocalNode, node: NodeFacts) -> list[Problem]:
@@ -151,6 +158,7 @@ def fences(local: LocalNode, node: NodeFacts) -> list[Problem]:
     if config.fence_timeout is None and (config.me.fence or config.peer.fence):
         known = local.run.read("peer/local/version")
         return [problem("fences:no_timeout", file=config.file)] if known else []
-    if config.fence_timeout and node.fence and node.silent_machine and not node.dead:
+    waits_for_fencing = node.fence and node.silent_machine and not node.dead
+    if config.fence_timeout and waits_for_fencing:
         return [problem("peer:timeout", seconds=config.fence_timeout)]
     return []

@@ -24,5 +24,5 @@ def find_inner_ping(local: LocalNode, vms: list[Vm], own: Collection[str] = ()) 
     if not owner:
         return []
     others = [address for address, mac in neighbours.items() if mac not in owners and address != config.peer.storage]
-    examples = f", such as {', '.join(sorted(others)[:MAX_SUGGESTIONS])}" * bool(others)
+    examples = f", such as {', '.join(sorted(others)[:MAX_SUGGESTIONS])}" if others else ""
     return [problem("vote:inside", address=config.ping, owner=owner, file=config.file, examples=examples)]

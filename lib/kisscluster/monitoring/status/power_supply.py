@@ -3,6 +3,7 @@
 from kisscluster.base.node_names import PEER
 from kisscluster.base.problem import Problem, problem
 from kisscluster.cluster.api import LocalNode, NodeFacts
+from kisscluster.power.api import MAINS, PRIMARY, REPORT, UNKNOWN, Report, read_report
 
 UNKNOWN_DELAY = 60.0  # seconds; NUT needs some time after a boot
 LOGIN_DELAY = 15.0  # seconds; upsmon logs in a moment after its server has started
@@ -17,45 +18,53 @@ FAULTS = {
 }
 
 
-def _files(local: LocalNode, node: NodeFacts) -> dict[str, str]:
-    return {local.config.me.name: "local/ups"} | ({local.config.peer.name: "peer/local/ups"} if node.alive else {})
+def _whose(local: LocalNode, name: str) -> tuple[str, str]:
+    """The prefix of a node's state files, and where a command for it is typed."""
+    return ("", "") if name == local.config.me.name else ("peer/", PEER)
 
 
-def states(local: LocalNode, node: NodeFacts) -> dict[str, str]:
-    """By node: mains, battery, low or unknown. A node without a UPS and a silent peer are left out."""
-    found = {name: (local.run.read(file) or "").partition(" ")[0] for name, file in _files(local, node).items()}
-    return {name: state for name, state in found.items() if state in ("mains", *KEYS)}
+def reports(local: LocalNode, node: NodeFacts) -> dict[str, Report]:
+    """By node. A node without a UPS and a silent peer are left out."""
+    found = {local.config.me.name: read_report(local.run)}
+    if node.alive:
+        found[local.config.peer.name] = read_report(local.run, "peer/")
+    return {name: report for name, report in found.items() if report.state}
 
 
-def _faults(local: LocalNode, node: NodeFacts) -> list[Problem]:
+def _faults(local: LocalNode, node: NodeFacts, known: dict[str, Report]) -> list[Problem]:
     """What is wrong with each node's UPS and upsmon. A UPS that both nodes share is named once."""
-    files, out = _files(local, node), []
-    reports = {name: (local.run.read(file) or "").split() for name, file in files.items()}
-    of_primary = {word for words in reports.values() if "primary" in words for word in words}
-    for name, words in reports.items():
-        whose, there = ("", "") if name == local.config.me.name else ("peer/", PEER)
+    of_primary = {fault for report in known.values() if report.role == PRIMARY for fault in report.faults}
+    me, peer, out = local.config.me.name, local.config.peer.name, []
+    for name in (me, peer) if node.alive else (me,):
+        report = known.get(name, Report())
+        whose, there = _whose(local, name)
         alarm = local.run.read(f"{whose}local/upsalarm") or "it names no reason"
-        for fault, key in FAULTS.items():
-            if fault in words and ("primary" in words or fault not in of_primary):
-                out.append(problem(key, name, there, node=name, reason=alarm))
+        for fault in report.faults:
+            if report.role == PRIMARY or fault not in of_primary:
+                out.append(problem(FAULTS[fault], name, there, node=name, reason=alarm))
         file = f"{whose}local/upsmon"
         if (reason := local.run.read(file)) and (local.run.age(file) or 0) >= LOGIN_DELAY:
             out.append(problem("power:unmonitored", name, there, node=name, reason=reason))
     return out
 
 
-def with_power_problems(local: LocalNode, node: NodeFacts, found: list[Problem]) -> list[Problem]:
-    me, peer, out = local.config.me.name, local.config.peer.name, _faults(local, node)
-    known = states(local, node)
-    for name, state in known.items():
-        new = state == "unknown" and (local.run.age(_files(local, node)[name]) or 0) < UNKNOWN_DELAY
-        if state in KEYS and not new:
-            out.append(problem(KEYS[state], name, PEER if name == peer else "", node=name))
+def with_power_problems(
+    local: LocalNode, node: NodeFacts, known: dict[str, Report], found: list[Problem]
+) -> list[Problem]:
+    """`known`: the result of reports()."""
+    me, peer = local.config.me.name, local.config.peer.name
+    out = _faults(local, node, known)
+    for name, report in known.items():
+        whose, there = _whose(local, name)
+        is_starting = report.state == UNKNOWN and (local.run.age(whose + REPORT) or 0) < UNKNOWN_DELAY
+        if report.state in KEYS and not is_starting:
+            out.append(problem(KEYS[report.state], name, there, node=name))
     if known and node.stale and local.state.has("power/hold"):  # kc-heartbeat is held back on purpose
         waiting = problem("power:waiting", me, node=me, file=local.state.path("power/hold"))
         return [*out, waiting, *(one for one in found if one.key != "facts:stale")]
-    if known and not (node.alive or node.stale) and local.state.has("power/wake"):
+    peer_is_silent = not (node.alive or node.stale)
+    if known and peer_is_silent and local.state.has("power/wake"):
         out.append(problem("power:off", peer, node=peer))
-        if known.get(me) != "mains":  # switching the peer on would drain the battery
+        if known.get(me, Report()).state != MAINS:  # switching the peer on would drain the battery
             found = [one._replace(advice="") if one.key == "peer:dead" else one for one in found]
     return out + found

@@ -43,10 +43,16 @@ def pair_problems(node: NodeFacts, decision: Decision, fix: str = "") -> list[Pr
         out.append(_unfit(node.peer, PEER, ": it could not take over now"))
     # A flag must not hide a problem, or kc-notify would report it as ended
     me, peer = (side._replace(standby=False) for side in (node.me, node.peer))
-    unflagged, topics = node._replace(maintenance=False, me=me, peer=peer), {one.topic for one in out}
+    unflagged = node._replace(maintenance=False, me=me, peer=peer)
+    topics = {one.topic for one in out}
     out += [one for one in _of_decision(unflagged, decide(unflagged)) if one.topic not in topics]
-    out += [problem("maintenance:on")] * node.maintenance + [HALF_FENCED] * (node.fence != node.me_fence)
-    return out + [problem("standby:on")] * node.me.standby
+    if node.maintenance:
+        out.append(problem("maintenance:on"))
+    if node.fence != node.me_fence:
+        out.append(HALF_FENCED)
+    if node.me.standby:
+        out.append(problem("standby:on"))
+    return out
 
 
 def _of_decision(node: NodeFacts, decision: Decision) -> list[Problem]:
@@ -57,19 +63,22 @@ def _of_decision(node: NodeFacts, decision: Decision) -> list[Problem]:
             if key != "config:differs"  # differences.py names the files
         ]
     if decision.alarm == "unfit":
-        effect = ": the peer has not reported yet whether it could run the guests" * (decision.kind == HOLD)
+        effect = ": the peer has not reported yet whether it could run the guests" if decision.kind == HOLD else ""
         return [_unfit(node.peer, PEER) if decision.kind == ALL else _unfit(node.me, ME, effect)]
-    there = PEER * (decision.alarm == "peer:silent")
+    there = PEER if decision.alarm == "peer:silent" else ""
     return [problem(decision.alarm, there=there, reason=decision.reason)] if decision.alarm else []
 
 
 def _unfit(side: Side, name: str, effect: str = "") -> Problem:
     if side.asked:
         key = "unfit:leaving" if side.leaving else "unfit:standby"
+    elif not side.lan:
+        key = "unfit:unknown"
+    elif side.lan in (STEADY, NEW) and side.unable:
+        key = "unfit:unable"
     else:
-        key = "unfit:unable" if side.lan in (STEADY, NEW) and side.unable else "unfit:no_lan"
-    key = key if side.asked or side.lan else "unfit:unknown"
-    return problem(key, there=PEER * (name == PEER), node=name, effect=effect)
+        key = "unfit:no_lan"
+    return problem(key, there=PEER if name == PEER else "", node=name, effect=effect)
 
 
 def _needs_administrator(node: NodeFacts, vm: VmFacts, frozen: bool, reason: str = "") -> Problem:
@@ -90,8 +99,11 @@ def vm_problems(node: NodeFacts, vm: VmFacts, pending: str) -> list[Problem]:
     """A guest that is stopped, or away from its home node, is no problem."""
     out, place = _copies(node, vm), running_where(node, vm)
     # Just after a migration the peer's facts may be old. A guest that really runs twice has two primary copies
-    if place == "both" and not vm.moving and (not vm.connected or vm.primary and vm.peer_primary):
-        out.append(problem("both:running", vm.name, PEER * vm.at_home, home=ME if vm.at_home else PEER))
+    both_primary = vm.primary and vm.peer_primary
+    both_may_write = not vm.connected or both_primary
+    if place == "both" and not vm.moving and both_may_write:
+        home, there = (ME, PEER) if vm.at_home else (PEER, "")
+        out.append(problem("both:running", vm.name, there, home=home))
     for runs, missed, there in (("here", vm.me.missed, ""), ("peer", from_peer(vm.peer.missed), PEER)):
         if place == runs and missed not in ("", TOO_BUSY):  # that guest's row explains it
             out.append(problem("unmoved:failed", vm.name, there, reason=missed))
@@ -107,7 +119,7 @@ def _unfinished(node: NodeFacts, vm: VmFacts) -> list[Problem]:
         return []
     if vm.rewriting is None and not vm.begun_there:
         return [problem("unseen:restore", vm.name, command=vm.unfinished)]
-    return [problem("unfinished:interrupted", vm.name, PEER * vm.begun_there, command=vm.unfinished)]
+    return [problem("unfinished:interrupted", vm.name, PEER if vm.begun_there else "", command=vm.unfinished)]
 
 
 def _down(node: NodeFacts, vm: VmFacts, pending: str) -> Problem:
@@ -115,9 +127,11 @@ def _down(node: NodeFacts, vm: VmFacts, pending: str) -> Problem:
     for copy, name, there in ((vm.me, ME, ""), (vm.peer, PEER, PEER)):
         if (copy.failed or copy.off) and (node.alive or not there):
             return problem("down:crashing" if copy.failed else "down:off", vm.name, there, node=name)
-    if drbd is not None and not drbd.connected and not vm.primary and _silent(node) and not may_promote(node, vm):
+    is_lone_secondary = drbd is not None and not drbd.connected and not vm.primary
+    if is_lone_secondary and _silent(node) and not may_promote(node, vm):
         return _needs_administrator(node, vm, False, pending)
-    if drbd is not None and drbd.peer_disk in FAILED_DISK and vm.peer.ahead and only_by_failure(vm):
+    peers_disk_failed = drbd is not None and drbd.peer_disk in FAILED_DISK
+    if peers_disk_failed and vm.peer.ahead and only_by_failure(vm):
         return problem("down:newest_failed", vm.name)
     if node.me.unable and (vm.at_home or not node.alive):
         pending = "this node can start nothing now"
@@ -151,7 +165,7 @@ def _copies(node: NodeFacts, vm: VmFacts) -> list[Problem]:
         if disk in FAILED_DISK
     ]
     if not drbd.frozen:
-        return failed or [_not_mirrored(node, vm, drbd)] * (not node.missing)
+        return failed if failed or node.missing else [_not_mirrored(node, vm, drbd)]
     if drbd.connected or not _silent(node) or may_go_alone(node, vm):
         return [*failed, problem("frozen:waiting", vm.name)]
     return [_needs_administrator(node, vm, True)]
@@ -159,13 +173,14 @@ def _copies(node: NodeFacts, vm: VmFacts) -> list[Problem]:
 
 def _not_mirrored(node: NodeFacts, vm: VmFacts, drbd: Drbd) -> Problem:
     if not drbd.connected:
-        there = PEER * (drbd.connection != STANDALONE)
         if node.me.leaving or node.peer.leaving:  # it has disconnected, and reconnects after its boot
             return problem("apart:leaving", vm.name)
-        if there and node.alive and vm.peer.drbd is None:
+        if drbd.connection == STANDALONE:
+            return problem("apart:standalone", vm.name)
+        if node.alive and vm.peer.drbd is None:
             return problem("resource:down", vm.name, PEER, node=PEER)
-        if not there or vm.peer.drbd is not None and vm.peer.drbd.connection == STANDALONE:
-            return problem("apart:standalone", vm.name, there)
+        if vm.peer.drbd is not None and vm.peer.drbd.connection == STANDALONE:
+            return problem("apart:standalone", vm.name, PEER)
         return problem("apart:unreachable", vm.name)
     if drbd.disk == drbd.peer_disk == "UpToDate":
         return problem("resync:verify", vm.name)
@@ -177,6 +192,9 @@ def _not_mirrored(node: NodeFacts, vm: VmFacts, drbd: Drbd) -> Problem:
 
 def void_snapshot(name: str, snapshot: SnapshotState | None, created: str, unfinished: str) -> list[Problem]:
     """`unfinished` is the command that has begun to overwrite the disks: a rollback still needs its snapshot."""
-    if snapshot is None or snapshot.phase == ACTIVE or snapshot.phase == SEALED and ROLLBACK in unfinished:
+    if snapshot is None:
+        return []
+    is_in_rollback = snapshot.phase == SEALED and ROLLBACK in unfinished
+    if snapshot.phase == ACTIVE or is_in_rollback:
         return []
     return [problem("snapshot:void", name, reason=snapshot.lost(created))]

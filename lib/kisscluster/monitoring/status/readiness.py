@@ -17,17 +17,21 @@ def describe_unready(
     """`nodes` names this node and the peer. `undelete` is the command that restores a deleted definition."""
 
     def describe(found: Finding, node: str, source: str) -> Problem:
-        key = "drbdadm:fails" if vm == OTHER_FILES else "unready:untried" if found.remedy == LATE else "unready:failed"
-        out = problem(key, "pair" if vm == OTHER_FILES else vm, node=node, reason=found.text)
+        if vm == OTHER_FILES:
+            out = problem("drbdadm:fails", node=node, reason=found.text)
+        else:
+            key = "unready:untried" if found.remedy == LATE else "unready:failed"
+            out = problem(key, vm, node=node, reason=found.text)
         command = undelete if undelete and found.remedy == "volume" else found.command(file, source, vm)
-        there = PEER * (node == PEER and not command.endswith("kc-configure"))  # kc-configure works on either node
+        works_anywhere = command.endswith("kc-configure")
+        there = PEER if node == PEER and not works_anywhere else ""
         topic = "disk" if found.remedy in DISK_REMEDIES else out.topic
         return out._replace(topic=topic, command=command, there=there, advice=found.advice)
 
     if mine and mine == theirs:
         both = describe(mine, "either node", "")  # what both lack cannot be copied from the peer
         twice = bool(both.command) and "kc-configure" not in both.command
-        return [both._replace(advice="type this on both nodes" * twice)]
+        return [both._replace(advice="type this on both nodes" if twice else "")]
     sides = (mine, ME, nodes[1]), (theirs._replace(text=from_peer(theirs.text)), PEER, nodes[0])
     return [describe(*side) for side in sides if side[0]]
 

@@ -43,13 +43,13 @@ def parse(text: str) -> dict[int, Volume]:
     out = {}
     for minor, connection, left, lines in DEVICE.findall(text):
         if connection in CONNECTIONS:
-            total, speed = TOTAL.search(lines), SPEED.search(lines)
-            out[int(minor)] = Volume(
-                STALLED if "(stalled)" in lines else CONNECTIONS[connection],
-                int(left) << 10,
-                int(total[1]) << (20 if total[2] == "M" else 10) if total else 0,
-                int(speed[1].replace(",", "")) << 10 if speed else 0,
-            )
+            state = STALLED if "(stalled)" in lines else CONNECTIONS[connection]
+            total = speed = 0
+            if found := TOTAL.search(lines):
+                total = int(found[1]) << (20 if found[2] == "M" else 10)
+            if found := SPEED.search(lines):
+                speed = int(found[1].replace(",", "")) << 10
+            out[int(minor)] = Volume(state, int(left) << 10, total, speed)
     return out
 
 

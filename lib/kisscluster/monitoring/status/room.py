@@ -82,20 +82,20 @@ def loads(local: LocalNode, node: NodeFacts, vms: list[Vm]) -> dict[str, Load]:
     if not node.missing:
         sizes[PEER] = Size.parse(run.read("peer/local/memory") or run.read("memory"))
     running = {ME: run.names("local/running"), PEER: run.names("peer/local/running") if node.alive else []}
-    return {who: load_of(size, local.config.reserve, vms, running[who]) for who, size in sizes.items() if size.total}
+    return {side: load_of(size, local.config.reserve, vms, running[side]) for side, size in sizes.items() if size.total}
 
 
-def _describe(who: str, load: Load) -> Problem:
+def _describe(side: str, load: Load) -> Problem:
     if load.down:
-        return problem("room:too_small", node=who, need=load.need, has=load.has, guests=names(load.down))
-    return problem("room:tight", node=who, need=load.need, has=load.has)
+        return problem("room:too_small", node=side, need=load.need, has=load.has, guests=names(load.down))
+    return problem("room:tight", node=side, need=load.need, has=load.has)
 
 
 def find_shortage(local: LocalNode, node: NodeFacts, vms: list[Vm]) -> tuple[list[Problem], list[Problem]]:
     """The problems, and the remarks."""
     vms = wanted(local, vms)
     known = loads(local, node, vms)
-    short = [_describe(who, load) for who, load in known.items() if load.need > load.has]
+    short = [_describe(side, load) for side, load in known.items() if load.need > load.has]
     guests = [Guest(vm.name, vm.order, vm.memory) for vm in vms]
     remarks = [problem("room:too_many", reason=reason) for reason in too_small(guests, Capacity())]
     if local.config.accept_overcommit == "yes":
@@ -107,4 +107,4 @@ def find_shortage(local: LocalNode, node: NodeFacts, vms: list[Vm]) -> tuple[lis
 def spare_memory(local: LocalNode, node: NodeFacts, vms: list[Vm]) -> dict[str, int]:
     """MiB that remain beside all guests, by the node's name. Negative if they do not fit."""
     known = loads(local, node, wanted(local, vms))
-    return {local.config.names.put(who): load.has - load.need for who, load in known.items()}
+    return {local.config.names.put(side): load.has - load.need for side, load in known.items()}

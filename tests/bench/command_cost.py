@@ -51,7 +51,7 @@ def doctor() -> float:
     """Seconds of one processor for kc-doctor, with all that it starts."""
     with TemporaryDirectory() as base:
         node = FakeNode(Path(base))
-        node.crowd(GUESTS)
+        node.add_guests(GUESTS)
         node.settle()
         before = os.times()
         done = _run(node, node.argv("kc-doctor"))

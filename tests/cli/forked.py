@@ -1,4 +1,4 @@
-"""Commands without the start of an interpreter, which takes most of a short one's time."""
+"""Runs a command in a fork of pytest. Starting a new interpreter would take most of a short command's time."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ from typing import IO, NoReturn
 
 from kisscluster.hypervisor import qemu
 
-LONGEST = 300  # seconds, for a command that takes a dozen of them on a quiet machine
+LONGEST = 300  # seconds; the longest command takes a dozen on a quiet machine
 
 
 def _become(argv: list[str], environment: dict[str, str], stdout: IO[bytes], stderr: IO[bytes]) -> NoReturn:
-    """This process is a copy of the tests' own, and is the command from here on."""
+    """Turn this fork into the command."""
     status: object = 1
     try:
         null = os.open(os.devnull, os.O_RDONLY)
@@ -26,7 +26,7 @@ def _become(argv: list[str], environment: dict[str, str], stdout: IO[bytes], std
         sys.stdin, sys.stdout, sys.stderr = (os.fdopen(fd, mode) for fd, mode in enumerate("rww"))
         os.environ.clear()
         os.environ.update({"SYSTEMD_EXEC_PID": str(os.getpid()), **environment})  # as a unit does
-        os.nice = lambda _: 0  # beside other tests whoever gives way may wait for minutes
+        os.nice = lambda _: 0  # beside other tests, a nice process may wait for minutes
         qemu.USER = environment.get("KC_VM_USER", qemu.USER)  # read once, when it is imported
         sys.argv = argv
         runpy.run_path(argv[0], run_name="__main__")
@@ -42,7 +42,7 @@ def _become(argv: list[str], environment: dict[str, str], stdout: IO[bytes], std
 
 def run(argv: list[str], environment: dict[str, str], stdout: IO[bytes], stderr: IO[bytes],
         meanwhile: Callable[[], object]) -> int:
-    """Its exit status, or less than 0 for the signal that ended it; `meanwhile` is called twice a second."""
+    """Return the exit status, or minus the signal that ended the command. `meanwhile` is called twice a second."""
     pid, due, end = os.fork(), 0.0, time.monotonic() + LONGEST
     if not pid:
         _become(argv, environment, stdout, stderr)

@@ -1,4 +1,4 @@
-"""The smallest CD that boots (El Torito, no emulation): it says one letter on the serial port, for ever."""
+"""The smallest CD that boots (El Torito, no emulation). It prints one letter on the serial port, forever."""
 
 from __future__ import annotations
 

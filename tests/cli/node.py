@@ -1,4 +1,4 @@
-"""A node made of files: configuration, facts, and programs that only write down how they were called."""
+"""A node made of files: its configuration, its state files, and stub programs that record their calls."""
 
 from __future__ import annotations
 
@@ -9,13 +9,18 @@ import socket
 import subprocess
 import threading
 import time
+from argparse import Namespace
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from tempfile import TemporaryFile
 
+from kisscluster.base.cli import Call
+from kisscluster.base.config import load
 from kisscluster.cluster.decide.facts import Links
+from kisscluster.cluster.observe.state_files import LocalNode
 from tests.cli import forked
+from tests.cli.drbd_states import BOTH_SECONDARY, PRIMARY, PRIMARY_ALONE, SECONDARY
 from tests.lab.pair import slowness
 
 BIN = Path(__file__).resolve().parents[2] / "bin"
@@ -43,7 +48,7 @@ exit 0
 
 
 class FakeNode:
-    """node1, healthy, with the VM web1 (home node1) and web2 (home node2), both disks Secondary and even."""
+    """A healthy node1 with the guests web1 (home node1) and web2 (home node2). Both disks are secondary and equal."""
 
     def __init__(self, base: Path) -> None:
         self.base = base
@@ -56,14 +61,14 @@ class FakeNode:
             stub = base / "bin" / program
             stub.write_text(STUB.format(log=self.log, answers=base / "answers"))
             stub.chmod(0o755)
-        ssh = base / "bin/ssh"  # nobody is there
+        ssh = base / "bin/ssh"  # the peer is unreachable
         ssh.write_text("#!/bin/sh\nexit 255\n")
         ssh.chmod(0o755)
         self.beat()
         self.links(HEALTHY)
         self.facts({"peer/local/lan": "steady", "peer/boot": "ab" * 16})
         for vm in ("web1", "web2"):
-            self.drbd(vm, "Connected Secondary/Secondary UpToDate/UpToDate r")
+            self.drbd(vm, BOTH_SECONDARY)
 
     def configure(self, fence: str = "") -> None:
         (self.etc / "kisscluster.conf").write_text(CONF.format(fence=fence))
@@ -71,12 +76,12 @@ class FakeNode:
             (self.etc / f"vm/{vm}.conf").write_text(f"node = {home}\nmemory = 64\ncpus = 1\nbridge = br0\n")
 
     def beat(self, ago: float = -0.9) -> None:
-        """The heartbeat's last sign, so many seconds ago: a busy machine is slow to start a command."""
+        """Write the heartbeat's time. The default lies ahead, because a busy machine is slow to start a command."""
         put(self.run / "alive", f"{time.clock_gettime(time.CLOCK_BOOTTIME) - ago:.3f}")
 
     @contextmanager
     def beating(self) -> Iterator[None]:
-        """The heartbeat lives on beside whatever is started otherwise than by call()."""
+        """Keep the heartbeat fresh for a command that is not started by call()."""
         over = threading.Event()
 
         def beat() -> None:
@@ -93,7 +98,7 @@ class FakeNode:
 
     @contextmanager
     def started(self, command: str, *arguments: str) -> Iterator[subprocess.Popen[bytes]]:
-        """A command at work, which does not outlive the test."""
+        """Start a command in the background. It is killed at the end of the block."""
         with self.beating(), subprocess.Popen(self.unit(command, *arguments), env=self.environment(),
                                               stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL,
                                               stderr=subprocess.DEVNULL) as process:
@@ -106,7 +111,7 @@ class FakeNode:
         put(self.run / "links", line)
 
     def drbd(self, vm: str, line: str, oos: int = 0) -> None:
-        """What the heartbeat says and what the kernel says."""
+        """Set a disk's state, both in the heartbeat's file and in /proc/drbd."""
         self._disk(vm, line, oos)
         self._kernel()
 
@@ -135,8 +140,8 @@ class FakeNode:
         for name, value in facts.items():
             (self.run / name).unlink(missing_ok=True) if value is None else put(self.run / name, value)
 
-    def crowd(self, guests: int) -> None:
-        """web1 to webN, all of them here, and to be mirrored."""
+    def add_guests(self, guests: int) -> None:
+        """Define web1 to webN. All run here, and their disks are in a resync."""
         definition = (self.etc / "vm/web1.conf").read_text()
         for number in range(1, guests + 1):
             put(self.etc / f"vm/web{number}.conf", definition.rstrip("\n"))
@@ -147,7 +152,7 @@ class FakeNode:
         self.answer("drbdadm", "dump", f'for i in $(seq {guests}); do echo "{resource}"; done')
 
     def volumes(self, vm: str, sizes: dict[int, int], first: int) -> dict[int, Path]:
-        """Its devices, by their numbers: files full of old data; `first`: of their minors."""
+        """Create the guest's devices as files full of old data. `first` is the minor of the first."""
         out = {}
         for minor, (number, size) in enumerate(sizes.items(), first):
             device = out[number] = self.base / f"drbd{minor}"
@@ -159,12 +164,12 @@ class FakeNode:
         lines = [f"{minor}: cs:Connected ro:Secondary/Secondary ds:UpToDate/UpToDate C r-----\n    ns:0 oos:0"
                  for minor in range(first, first + len(sizes))]
         put(self.base / f"proc.{vm}", "\n".join(lines))
-        self.facts({f"drbd/{vm}": "Connected Secondary/Secondary UpToDate/UpToDate r"})
+        self.facts({f"drbd/{vm}": BOTH_SECONDARY})
         self._kernel()
         return out
 
-    def is_heard(self) -> None:
-        """node2 keeps the marks that it hears of."""
+    def echo_flags(self) -> None:
+        """Make node2 confirm each flag `unfinished` with the next beat."""
         beat = self.beat
 
         def echo() -> None:
@@ -178,12 +183,12 @@ class FakeNode:
         return self.lib / "ahead" / vm
 
     def answer(self, program: str, verb: str, script: str) -> None:
-        """What a program does when called with this first argument."""
+        """Set the script that a stub runs when `verb` is its first argument."""
         (self.base / "answers" / f"{program}.{verb}").write_text(script)
 
     @contextmanager
     def qemu(self, name: str = "qmp", vm: str = "web1", status: str = "running", **answers: object) -> Iterator[None]:
-        """A QEMU that does what it is asked on one of its sockets; answers: to x_query_virtio and the like."""
+        """A QEMU socket that accepts every command. `answers` has the results of commands such as x_query_virtio."""
         folder = self.run / "vm" / vm
         folder.mkdir(parents=True, exist_ok=True)
 
@@ -193,7 +198,7 @@ class FakeNode:
                     connection, _ = listener.accept()
                 except OSError:
                     return
-                with suppress(OSError), connection, connection.makefile("rw") as stream:  # who asks may give up
+                with suppress(OSError), connection, connection.makefile("rw") as stream:  # a client may hang up
                     print('{"QMP": {}}', file=stream, flush=True)
                     for line in stream:
                         command = json.loads(line)["execute"].replace("-", "_")
@@ -209,7 +214,7 @@ class FakeNode:
         (folder / name).unlink()
 
     def environment(self) -> dict[str, str]:
-        return {**{key: value for key, value in os.environ.items() if key == "TZ"},  # hours are the tests' own
+        return {**{key: value for key, value in os.environ.items() if key == "TZ"},  # the tests' time zone
                 "PATH": f"{self.base / 'bin'}:/usr/bin:/bin", "KC_NODE": "node1", "KC_STATE_DIR": str(self.lib),
                 "KC_PROC_DRBD": str(self.base / "proc"), "KC_BY_RES": str(self.base / "by-res"),
                 "KC_SYSRQ": str(self.base / "sysrq"), "HOME": "/",
@@ -220,13 +225,13 @@ class FakeNode:
         return [str(BIN / command), *places, *arguments]
 
     def unit(self, command: str, *arguments: str) -> list[str]:
-        """The same as systemd starts it."""
+        """The command line as systemd would start it."""
         return ["/bin/sh", "-c", 'SYSTEMD_EXEC_PID=$$ exec "$0" "$@"', *self.argv(command, *arguments)]
 
     def call(self, command: str, *arguments: str, **environment: str) -> subprocess.CompletedProcess[str]:
-        """As systemd starts it; SYSTEMD_EXEC_PID="" for a person.
+        """Run a command as systemd does, or with SYSTEMD_EXEC_PID="" as if typed.
 
-        The heartbeat beats meanwhile: a busy machine takes seconds for what is quick elsewhere.
+        The heartbeat beats meanwhile, because a busy machine may take seconds for a short command.
         """
         argv = self.argv(command, *arguments)
         with TemporaryFile() as out, TemporaryFile() as err:
@@ -236,26 +241,26 @@ class FakeNode:
             return subprocess.CompletedProcess(argv, status, out.read().decode(), err.read().decode())
 
     def settle(self) -> None:
-        """Some ticks with nothing to do: then what was read of the files is kept."""
+        """Run the tick until it has nothing left to do, and has cached the configuration."""
         for _ in range(3):
-            self.facts({"wake/failover": None})  # kc-failover has come
+            self.facts({"wake/failover": None})  # as kc-failover does
             done = self.call("kc-quorum")
             assert done.returncode == 0, done.stderr
 
     def called(self) -> list[str]:
-        """How other programs were called since the last look."""
+        """The calls of stub programs since this was last asked."""
         lines = self.log.read_text().splitlines() if self.log.exists() else []
         self.log.unlink(missing_ok=True)
         return lines
 
     def snapshot(self) -> dict[str, str]:
-        """Every fact and mark, to see that a dry run changes nothing."""
+        """The text of every state and configuration file, to check that a dry run changes nothing."""
         found = [path for root in (self.run, self.lib, self.etc) for path in root.rglob("*") if path.is_file()]
         return {str(path): path.read_text() for path in found if path.name != "alive"}
 
 
 def within(seconds: float) -> tuple[str, str]:
-    """The option for a command that has to do something in this time; a busy or slow machine gets more."""
+    """The option --timeout for work that must fit into this time. A busy or slow machine gets more."""
     return "--timeout", f"{seconds * slowness():.1f}"
 
 
@@ -267,7 +272,7 @@ def until(holds: Callable[[], object], seconds: float = 60) -> None:
 
 
 def status(pid: int) -> dict[str, str]:
-    """What the kernel tells of a process; nothing once it has ended."""
+    """The fields of /proc/PID/status, or nothing once the process has ended."""
     try:
         lines = Path(f"/proc/{pid}/status").read_text().splitlines()
     except (FileNotFoundError, ProcessLookupError):
@@ -276,25 +281,25 @@ def status(pid: int) -> dict[str, str]:
     return {} if found["State"][0] in "ZX" else found
 
 
-def looks_again(pid: int, times: int = 4) -> None:
-    """Wait until a process has looked so often again at what it waits for, between which it sleeps, or has ended."""
+def wait_for_polls(pid: int, times: int = 4) -> None:
+    """Wait until a polling process has slept so many more times, or has ended."""
     slept = "voluntary_ctxt_switches"
     enough = int(status(pid).get(slept, 0)) + times
     until(lambda: not (now := status(pid)) or int(now[slept]) >= enough)
 
 
 def has_open(pid: int, path: Path) -> bool:
-    """Such as the file of a lock that another has: then it waits for that."""
+    """Does the process have the file open? For a lock that another process holds, it then waits."""
     return any(os.path.realpath(fd) == str(path) for fd in Path(f"/proc/{pid}/fd").glob("*"))
 
 
 def is_waited_for(path: Path) -> bool:
-    """A lock, by flock(1): the kernel marks whoever waits in it with an arrow."""
+    """Does a flock(1) wait for this lock? /proc/locks marks each waiter with an arrow."""
     return bool(re.search(rf"-> FLOCK .*:{path.stat().st_ino} ", Path("/proc/locks").read_text()))
 
 
 def put(path: Path, line: str) -> None:
-    """As the heartbeat does: whoever reads meanwhile finds a whole line."""
+    """Replace a file atomically, as the heartbeat does."""
     path.parent.mkdir(parents=True, exist_ok=True)
     fresh = path.with_name(f".{path.name}.{threading.get_ident()}")
     fresh.write_text(line + "\n")
@@ -302,8 +307,53 @@ def put(path: Path, line: str) -> None:
 
 
 def may_be_realtime() -> bool:
-    return subprocess.run(["chrt", "--rr", "1", "true"], capture_output=True).returncode == 0
+    """Even root may not, if its control group has no share of real-time scheduling."""
+    return subprocess.run(["chrt", "--rr", "2", "true"], capture_output=True).returncode == 0
 
 
 def is_root() -> bool:
     return os.geteuid() == 0
+
+
+DRBDADM_WRAPPER = Path(__file__).resolve().parents[2] / "drbd/drbdadm"
+
+
+def prepare_start(node: FakeNode) -> None:
+    """Make web1's disk a file that is primary here."""
+    node.links(DEAD)
+    node.drbd("web1", PRIMARY_ALONE)
+    folder = node.base / "by-res/web1"
+    folder.rename(folder.with_name("kept"))
+    folder.mkdir()
+    (node.base / "drbd11").touch()
+    (folder / "0").symlink_to("../../drbd11")
+
+
+def make_old(fact: Path) -> None:
+    """Make a state file a minute old."""
+    then = time.time() - 60
+    os.utime(fact, (then, then))
+
+
+def rehearsal_calls(node: FakeNode) -> list[str]:
+    node.call("kc-quorum")
+    return [line for line in node.called() if "kc-rehearse" in line]
+
+
+def call_and_node(node: FakeNode) -> tuple[Call, LocalNode]:
+    options = Namespace(run_dir=str(node.run), config="", dry_run=False, verbose=False, timeout=60.0, quiet=False)
+    call = Call("kc-night", options)
+    call.state.root = str(node.lib)
+    return call, LocalNode(call.run, call.state, load(str(node.etc / "kisscluster.conf"), mine="node1"))
+
+
+def make_healthy(node: FakeNode) -> None:
+    node.drbd("web1", PRIMARY)
+    node.drbd("web2", SECONDARY)
+    node.facts({"local/running/web1": "", "peer/local/running/web2": "", "peer/drbd/web2": PRIMARY})
+
+
+def change_in_kernel(node: FakeNode, line: str, heartbeat: str) -> None:
+    """Change web1's state in the kernel, while the heartbeat still reports the old one."""
+    node.drbd("web1", line)
+    node.facts({"drbd/web1": heartbeat})

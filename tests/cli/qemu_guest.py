@@ -13,8 +13,8 @@ from kisscluster.hypervisor.qmp import Qmp
 from tests.cli.node import FakeNode, until
 
 MIB = 1 << 20
-SIZES = (64 * MIB - 36864, 8 * MIB + 512)  # DRBD takes some of a disk: no whole clusters are left
-# A guest that reads its disk all the time, by its BIOS
+SIZES = (64 * MIB - 36864, 8 * MIB + 512)  # DRBD's metadata leaves sizes that are no whole clusters
+# A guest that reads its disk all the time, through the BIOS
 BOOT = bytes.fromhex("31c08ed88ec0b84002bb0080b90200ba8000cd13ebf0").ljust(510, b"\0") + b"\x55\xaa"
 HALT = bytes.fromhex("faf4").ljust(510, b"\0") + b"\x55\xaa"  # a guest that takes no processor
 
@@ -28,7 +28,7 @@ class Guest:
     def __init__(self, node: FakeNode) -> None:
         self.node, self.where = node, Path(qemu.folder(str(node.run), "web1"))
         self.where.mkdir(parents=True)
-        (node.base / "bin/setpriv").unlink()  # here it is to do what it does
+        (node.base / "bin/setpriv").unlink()  # use the real one
         file = node.etc / "vm/web1.conf"
         file.write_text(file.read_text() + "accel = tcg\nhardware = 3\nmac = 52:54:00:12:34:56\n")
         self.disks = [node.base / f"disk{number}" for number in range(len(self.sizes))]
@@ -38,20 +38,20 @@ class Guest:
         os.environ["KC_NODE"] = "node1"
         vm = load_vm(load(str(node.etc / "kisscluster.conf"), mine="node1"), "web1")._replace(bridge=(), mac=())
         self.vm = vm._replace(hardware=2)  # for the QEMU of Debian 12, too
-        self.begin()
+        self.start()
         node.facts({"local/running/web1": ""})
 
     def fill(self, disk: IO[bytes], size: int) -> None:
         disk.write(BOOT)
         disk.truncate(size)
 
-    def begin(self, keeper: str = "") -> None:
+    def start(self, keeper: str = "") -> None:
         words = arguments(self.vm, str(self.where), [], Volumes([str(disk) for disk in self.disks], snap_to=keeper))
-        self.process = subprocess.Popen(["qemu-system-x86_64", *map(self.changed, words), *self.more])
+        self.process = subprocess.Popen(["qemu-system-x86_64", *map(self.adapt_argument, words), *self.more])
         until(lambda: self.process.poll() is not None or listens(self.where / "qmp"))
 
-    def changed(self, word: str) -> str:
-        """One of QEMU's arguments, as a test wants it."""
+    def adapt_argument(self, word: str) -> str:
+        """Subclasses can change each of QEMU's arguments."""
         return word
 
     def ask(self, command: str, **arguments: object) -> Any:
@@ -67,8 +67,8 @@ class Guest:
     def running(self) -> bool:
         return bool(self.ask("query-status")["status"] == "running")
 
-    def untouched(self) -> bool:
-        """It runs, writes to its own disks, and nothing of a backup is left in it, nor beside it."""
+    def is_unharmed(self) -> bool:
+        """The guest runs and writes to its own disks, and its QEMU holds nothing of a backup."""
         self.io(0, "write -P 77 62M 64k")
         with open(self.disks[0], "rb") as stream:
             stream.seek(62 * MIB)
@@ -79,7 +79,7 @@ class Guest:
         return written and not left and self.running()
 
 
-def start(node: FakeNode, *arguments: str, out: int | IO[bytes] = subprocess.PIPE) -> subprocess.Popen[str]:
+def start_backup(node: FakeNode, *arguments: str, out: int | IO[bytes] = subprocess.PIPE) -> subprocess.Popen[str]:
     return subprocess.Popen(node.argv("kc-backup", "web1", *arguments), env=node.environment(), text=True,
                             stdout=out, stderr=subprocess.PIPE)
 
@@ -92,6 +92,18 @@ def listens(path: Path) -> bool:
         return False
 
 
-def under_way(guest: Guest) -> bool:
+def is_copying(guest: Guest) -> bool:
     jobs = guest.ask("query-jobs")
     return any(job["status"] == "running" and job["current-progress"] for job in jobs)
+
+
+def bytes_in_image(image: Path, offset: int, size: int) -> set[int]:
+    raw = image.with_suffix(".content")
+    subprocess.run(["qemu-img", "convert", "-O", "raw", image, raw], check=True)
+    with open(raw, "rb") as stream:
+        stream.seek(offset)
+        return set(stream.read(size))
+
+
+def children(pid: int) -> list[int]:
+    return [int(child) for child in Path(f"/proc/{pid}/task/{pid}/children").read_text().split()]

@@ -43,7 +43,7 @@ class SmallGuest(Guest):
 
 
 class Site:
-    """`kind`: of its store. `folder`: where the store's files are."""
+    """A guest and its store. `kind` is the kind of store, and `folder` holds the store's files."""
 
     def __init__(self, node: FakeNode, kind: str, guest: type[Guest] = SmallGuest) -> None:
         self.node, self.kind, self.folder = node, kind, node.base / "store"
@@ -66,7 +66,7 @@ class Site:
             (self.node.base / "bin/restic").symlink_to(container_root.layers(None, RESTIC)[0] / "usr/bin/restic")
 
     def restic(self, *arguments: str, given: bytes = b"") -> str:
-        """As a person runs it."""
+        """Run restic as an administrator would."""
         variables = {"PATH": f"{self.node.base}/bin:{os.defpath}", "RESTIC_PASSWORD": PASSWORD}
         command = ["restic", "--no-cache", "-r", str(self.folder), *arguments]
         return subprocess.run(command, env=variables, input=given, stdout=subprocess.PIPE, check=True).stdout.decode()
@@ -77,7 +77,7 @@ class Site:
         return [row["backup"] for row in json.loads(done.stdout)["backups"]]
 
     def add(self, name: str, archive: bytes = b"nothing") -> None:
-        """A backup of another time."""
+        """Add a backup with another date."""
         vm = name.partition("_")[0]
         if self.kind.startswith("restic"):
             tags = ["--host", "kisscluster", "--tag", f"{name},bytes=1"]
@@ -94,7 +94,7 @@ class Site:
         conf.write_text("\n".join([line, *others, ""]))
 
     def back_up(self) -> str:
-        """Return the argument for kc-restore."""
+        """Make a backup, and return the argument for kc-restore."""
         if self.kind == "pipe":
             with (self.folder / "web1.tar").open("wb") as archive, self.node.beating():
                 subprocess.run(self.node.argv("kc-backup", "web1", "-"), env=self.node.environment(), stdout=archive,
@@ -105,13 +105,13 @@ class Site:
         return "web1"
 
     def stop(self) -> None:
-        """From now on the guest is stopped, and its devices are full of other data."""
+        """Stop the guest, and give it devices full of other data."""
         self.close()
         self.node.facts({"local/running/web1": None, "local/stopped/web1": "yes 1"})
-        self.node.is_heard()
-        self.spoil()
+        self.node.echo_flags()
+        self.reset_devices()
 
-    def spoil(self) -> None:
+    def reset_devices(self) -> None:
         self.devices = self.node.volumes("web1", dict(enumerate(self.guest.sizes)), 21)
 
     def restore(self, *arguments: str) -> subprocess.CompletedProcess[str]:

@@ -6,7 +6,7 @@ import shutil
 import time
 from pathlib import Path
 
-from tests.cli import test_import_page
+from tests.cli.pages import import_page
 from tests.container.definitions import create_folder
 from tests.lab import container_root, debian_guest
 from tests.lab.ansible_by_nsenter import Ansible
@@ -41,9 +41,9 @@ DEFAULTS = f"node: node1\npool: {container_root.DISKS}\naccel: tcg\nstop_timeout
 
 def type_import_page(pair: ContainerPair, node: str, section: str, more: str = "") -> str:
     """Type a section of docs/import.md on the node, and return the definition. A folder plays the old host."""
-    for name, program in test_import_page.ELSEWHERE.items():
+    for name, program in import_page.OLD_HOST_STUBS.items():
         pair.write(node, f"/root/bin/{name}", f"#!/bin/sh\n{program.replace('THERE', OLD_HOST)}\n", 0o755)
-    lines = test_import_page.lines(section).replace("oldhost:/var/lib/libvirt", f"oldhost:{OLD_HOST}")
+    lines = import_page.page_commands(section).replace("oldhost:/var/lib/libvirt", f"oldhost:{OLD_HOST}")
     pair.write(node, "/root/typed", f"PATH=/root/bin:$PATH\nmkdir -p vm\n{lines}{more}")
     pair.run(node, "cd /root && bash -e typed", timeout=120)
     return pair.run(node, "cat /root/vm/shop.yml").stdout

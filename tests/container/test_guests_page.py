@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.cli.test_export_page import ROWS, changed, lines
+from tests.cli.pages.export_page import ROWS, apply_change, page_commands
 from tests.container.conftest import make_healthy
 from tests.container.definitions import DEFINITIONS
 from tests.container.preparation import set_up_ssh
@@ -69,9 +69,10 @@ def test_guest_exported_to_libvirt_runs_there_and_can_be_imported_again(pair: Co
     """node2 also plays the libvirt host."""
     pair.run("node1", f"mkdir -p {IMAGES}; echo {PRODUCTION['node2']} newhost >> /etc/hosts")
     last = pair.acknowledged("web1")
-    output = pair.run("node1", f"set -e\n{lines('Its disks').replace('shop', 'web1')}", timeout=60).stdout
+    output = pair.run("node1", f"set -e\n{page_commands('Its disks').replace('shop', 'web1')}", timeout=60).stdout
     uuid, mac = re.findall(r"^(?:uuid |mac=)(\S+)$", output, re.M)
-    typed = lines("To libvirt").replace("--cpu host-passthrough", "--virt-type qemu").replace("2048", "64")
+    typed = page_commands("To libvirt")
+    typed = typed.replace("--cpu host-passthrough", "--virt-type qemu").replace("2048", "64")
     here = typed.replace("shop", "web1").replace("73686f70-0000-8000-8000-000000000000", uuid)
     pair.run("node1", f"set -e\n{here.replace('52:54:00:12:34:56', mac)}", timeout=60)
     file = "/var/lib/libvirt/images/web1.qcow2"
@@ -81,7 +82,8 @@ def test_guest_exported_to_libvirt_runs_there_and_can_be_imported_again(pair: Co
     assert f'identity: "{uuid}"' in found and f'mac: ["{mac}"]' in found and "disk: scsi" in found
     pair.run("node2", f"virsh destroy web1; virsh undefine web1; mv {file} {file.replace('web1', 'shop')}")
     for row, change, _ in ROWS:
-        shown = changed(typed.partition("\n")[2], change).replace("--noautoconsole --autostart", "--print-xml")
+        shown = apply_change(typed.partition("\n")[2], change)
+        shown = shown.replace("--noautoconsole --autostart", "--print-xml")
         found = pair.run("node1", f"{shown} | kc-import -", timeout=60).stdout
         assert row.replace("yes", '"yes"') in found.splitlines(), found
     pair.run("node1", "kc-vm-start web1")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.cli.test_vmware_page import lines
+from tests.cli.pages.vmware_page import page_commands
 from tests.container.conftest import make_healthy
 from tests.container.definitions import DEFINITIONS
 from tests.container.preparation import set_up_ssh
@@ -19,7 +19,7 @@ BOOT = 400  # seconds under tcg, on a busy machine
 
 def test_guest_converted_by_virt_v2v_boots_and_answers_on_its_address() -> None:
     """virt-v2v runs in a root of its own, because the nodes have another Debian."""
-    convert, _, rest = lines("Converted by virt-v2v").partition(" &&\n")
+    convert, _, rest = page_commands("Converted by virt-v2v").partition(" &&\n")
     folder = converted_guest.converted(convert)
     pair = ContainerPair(package.deb())
     try:

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.cli.test_prove import CONF, sector
+from tests.cli.printing_guest import DEFINITION, printing_disk
 from tests.container.checks import wrote_since
 from tests.lab.container import ContainerPair
 
@@ -20,10 +20,10 @@ FAILOVER_TIME = 12.0  # seconds, as on an idle pair
 
 def write_backup(pair: ContainerPair, node: str, tmp_path: Path, text: str) -> None:
     """Write a backup whose guest prints that text on its console."""
-    (tmp_path / "disk.raw").write_bytes(sector(text))
+    (tmp_path / "disk.raw").write_bytes(printing_disk(text))
     subprocess.run(["qemu-img", "convert", "-O", "qcow2", tmp_path / "disk.raw", tmp_path / "disk0.qcow2"], check=True)
     pair.run(node, f"mkdir -p {FOLDER}")
-    pair.write(node, f"{FOLDER}/mail.yml", CONF)
+    pair.write(node, f"{FOLDER}/mail.yml", DEFINITION)
     there = pair.nodes[node].root / FOLDER.lstrip("/") / "disk0.qcow2"
     there.write_bytes((tmp_path / "disk0.qcow2").read_bytes())
 

@@ -19,7 +19,7 @@ from tests.lab.container_node import Node
 from tests.lab.control_machine import ControlMachine
 from tests.lab.pair import NODES, PRODUCTION, STORAGE, wait
 
-pytestmark = pytest.mark.hours  # CI has cli/test_restic
+pytestmark = pytest.mark.hours  # CI has cli/kc_backup/test_restic
 PAGE = (CHECKOUT / "docs/restic.md").read_text()
 PASSWORD, SERVER = "correct horse battery staple\n", "192.0.2.20"
 GUESTS = {"mail": "node1", "shop": "node2"}

@@ -9,14 +9,14 @@ import signal
 import subprocess
 from pathlib import Path
 
+from tests.cli.node import may_be_realtime
 from tests.lab import isolate
 from tests.lab.net import Net
 from tests.lab.pair import NODES, wait
 from tests.lab.setup import kisscluster_conf
 
 BIN = Path(__file__).resolve().parents[2] / "bin"
-RR = ["chrt", "--rr", "2"]  # as in the unit; a cgroup may forbid it
-REAL_TIME = RR if subprocess.run([*RR, "true"], capture_output=True).returncode == 0 else []
+REAL_TIME = ["chrt", "--rr", "2"] if may_be_realtime() else []  # as in the unit
 EVEN = " 10: cs:Connected ro:Secondary/Secondary ds:UpToDate/UpToDate C r-----\n"
 DISCONNECTED = " 10: cs:WFConnection ro:Secondary/Unknown ds:UpToDate/DUnknown C r-----\n"
 DEAD = "storage=down production=down ping=up trace=down unbroken=yes steady=yes starting=no "

@@ -9,8 +9,9 @@ from pathlib import Path
 
 import pytest
 
+from tests.cli.drbd_states import PRIMARY
+from tests.cli.fake_qemu import FakeQemu, fake_qemu
 from tests.cli.node import FakeNode
-from tests.cli.test_migrate import HERE, FakeQemu, qemu
 from tests.lab.net import Net, ip
 from tests.lab.pair import NODES, wait
 
@@ -76,12 +77,12 @@ def test_switch_learns_the_multicast_groups_of_a_migrated_guest_at_once(net: Net
     plug("node2")
     node = FakeNode(tmp_path)
     (tmp_path / "root/sys/class/net/web1.0/tun_flags").mkdir(parents=True)
-    node.drbd("web1", HERE)
+    node.drbd("web1", PRIMARY)
     node.facts({"peer/local/outgoing/web1": "gone", "local/incoming/web1": "16010 ready"})
 
     def paused(asked: str, _: FakeQemu) -> dict[str, str]:
         return {"status": "paused"} if asked == "query-status" else {}
-    with qemu(node, paused) as fake, node.beating():
+    with fake_qemu(node, paused) as fake, node.beating():
         argv = node.unit("kc-migrate", "--direct", "web1")
         subprocess.run(["nsenter", "--net=/run/netns/node2", *argv], env=node.environment(), check=True)
         assert fake.was_asked("cont")

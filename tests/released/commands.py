@@ -17,9 +17,10 @@ from pathlib import Path
 from typing import Any, NoReturn
 from unittest import mock
 
+from tests.cli.configure_pair import ConfigurePair as Pair
+from tests.cli.doctor_node import SYSTEMCTL_SHOW as CASE
+from tests.cli.doctor_node import DoctorNode as Patient
 from tests.cli.node import DEAD, FakeNode
-from tests.cli.test_configure import Pair
-from tests.cli.test_doctor import CASE, Patient
 from tests.lint.project import ROOT, section
 
 PRIMARY = "Connected Primary/Secondary UpToDate/UpToDate r"

@@ -30,8 +30,8 @@ from kisscluster.configure.decide.facts import Request
 from kisscluster.configure.decide.plan import plan
 from kisscluster.hypervisor.hardware import Volumes, identity
 from kisscluster.hypervisor.qemu import command
+from tests.cli.doctor_node import DoctorNode as Patient
 from tests.cli.node import FakeNode
-from tests.cli.test_doctor import Patient
 from tests.lint.project import COMMANDS, ROOT, UNITS, text
 from tests.released.commands import as_a_line, offered
 from tests.unit.configure.planned import confs, empty_nodes

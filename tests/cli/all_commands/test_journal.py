@@ -1,0 +1,117 @@
+"""How commands write to the journal, and that a full journal blocks none of them."""
+
+import socket
+import subprocess
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.cli.drbd_states import BOTH_SECONDARY
+from tests.cli.node import FakeNode
+from tests.lab.pair import slowness
+
+
+@pytest.fixture
+def journal(node: FakeNode) -> socket.socket:
+    """The socket on which the journal accepts streams. Nothing reads /dev/log."""
+    path = Path("root/run/systemd/journal/stdout")
+    (node.base / path).parent.mkdir(parents=True)
+    out = socket.socket(socket.AF_UNIX)
+    out.bind(str(node.base / path))
+    out.listen(1)
+    out.settimeout(60)
+    return out
+
+
+def read_stream(journal: socket.socket) -> str:
+    with journal.accept()[0] as connection, connection.makefile() as stream:
+        return stream.read()
+
+
+def stop_as_unit(node: FakeNode, *arguments: str) -> int:
+    """Run kc-vm-stop as a unit with StandardError=null does."""
+    environment = node.environment() | {"JOURNAL_AS": f"kc-vm kc-vm@{arguments[-1]}.service"}
+    return subprocess.run(node.argv("kc-vm-stop", *arguments), env=environment, stderr=subprocess.DEVNULL,
+                          check=False).returncode
+
+
+def test_command_in_a_unit_without_stderr_connects_to_the_journal_itself(
+        node: FakeNode, journal: socket.socket) -> None:
+    stop_as_unit(node, "--ended", "gone")
+    head, _, line = read_stream(journal).partition("\n5\n1\n0\n0\n0\n")
+    assert head == "kc-vm\nkc-vm@gone.service" and line.startswith("kc-vm-stop: ") and "gone" in line
+
+
+def test_command_in_a_unit_uses_the_stderr_that_the_administrator_has_set(
+        node: FakeNode, journal: socket.socket) -> None:
+    """For example with StandardError=append:/var/log/guests."""
+    done = node.call("kc-vm-stop", "--ended", "gone", JOURNAL_AS="kc-vm kc-vm@gone.service")
+    assert "gone" in done.stderr
+    journal.settimeout(0)
+    with pytest.raises(BlockingIOError):
+        journal.accept()
+
+
+def test_fence_handler_logs_through_a_journal_stream(node: FakeNode, journal: socket.socket) -> None:
+    node.drbd("web1", BOTH_SECONDARY)
+    assert node.call("kc-fence-peer", "web1").returncode == 1
+    assert read_stream(journal).startswith("kc-fence-peer\n\n5\n1\n0\n0\n0\n<7>web1: DRBD asks for its promotion")
+
+
+def test_full_journal_socket_blocks_no_command(node: FakeNode, journal: socket.socket) -> None:
+    waiting = []
+    with pytest.raises(BlockingIOError):
+        while True:
+            waiting.append(socket.socket(socket.AF_UNIX))
+            waiting[-1].setblocking(False)
+            waiting[-1].connect(journal.getsockname())
+    assert stop_as_unit(node, "--ended", "web1") == 0
+    assert node.call("kc-fence-peer", "web1").returncode == 1
+    for one in waiting:
+        one.close()
+
+
+@pytest.fixture
+def dev_log(node: FakeNode) -> Iterator[socket.socket]:
+    """The journal's end of /dev/log."""
+    (node.base / "root/dev").mkdir(parents=True)
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as out:
+        out.bind(str(node.base / "root/dev/log"))
+        out.setblocking(False)
+        yield out
+
+
+@pytest.mark.parametrize(("command", "words"), [
+    ("kc-vm-stop", ["web1"]), ("kc-vm-start", ["web1"]), ("kc-standby", ["on"]), ("kc-maintenance", ["on"])])
+def test_typed_command_is_logged_with_its_user(
+        node: FakeNode, dev_log: socket.socket, command: str, words: list[str]) -> None:
+    node.call(command, "--dry-run", *words)
+    with pytest.raises(BlockingIOError):
+        dev_log.recv(4096)
+    node.call(command, "--timeout", "1", *words, SUDO_USER="eva")
+    line = dev_log.recv(4096).decode()
+    about = "web1: " if words == ["web1"] else ""
+    assert line.startswith(f"<29>kc-typed: {about}typed by ") and f": {command} --config " in line
+    with pytest.raises(BlockingIOError):
+        dev_log.recv(4096)
+
+
+def test_command_that_changes_nothing_is_not_logged(node: FakeNode, dev_log: socket.socket) -> None:
+    node.call("kc-standby", "status")
+    node.call("kc-standby", "off")
+    with pytest.raises(BlockingIOError):
+        dev_log.recv(4096)
+
+
+def test_full_dev_log_blocks_no_command(node: FakeNode, dev_log: socket.socket) -> None:
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as other:
+        other.setblocking(False)
+        other.connect(dev_log.getsockname())
+        with pytest.raises(BlockingIOError):
+            while True:
+                other.send(b"x")
+    begun = time.monotonic()
+    assert node.call("kc-standby", "on").returncode == 0
+    assert time.monotonic() - begun < 20 * slowness()

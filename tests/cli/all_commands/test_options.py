@@ -1,0 +1,92 @@
+"""The options and input checks that all commands share."""
+
+import json
+import subprocess
+
+import pytest
+
+from kisscluster import VERSION
+from tests.cli.all_commands.commands import ARGUMENTS, COMMANDS, TAKE_A_GUEST
+from tests.cli.drbd_states import DISCONNECTED
+from tests.cli.node import BIN, FakeNode
+
+READS_CONFIG = [name for name in COMMANDS if name not in ("kc-keygen", "kc-demote", "kc-import", "kc-check")]
+
+
+def run(command: str, *arguments: str) -> subprocess.CompletedProcess[str]:
+    return subprocess.run([str(BIN / command), *arguments], stdin=subprocess.DEVNULL, text=True, capture_output=True,
+                          timeout=300)
+
+
+def test_list_of_commands_is_not_empty() -> None:
+    assert len(COMMANDS) >= 15
+
+
+@pytest.mark.parametrize("command", COMMANDS)
+def test_every_command_prints_help_and_version_and_rejects_wrong_options(command: str) -> None:
+    success = 3 if command == "kc-check" else 0  # monitoring would take 0 for OK
+    done = run(command, "--help")
+    assert done.returncode == success
+    for option in ("-h", "-V", "--dry-run", "-q", "-v", "--json", "--timeout", "--config", "--run-dir"):
+        assert option in done.stdout
+    done = run(command, "-V")
+    assert (done.returncode, done.stdout) == (success, f"{command} (KISScluster) {VERSION}\n")
+    for wrong in (["--no-such-option"], ["--timeout", "0"], ["--timeout", "soon"], ["--verb"]):
+        done = run(command, *wrong)
+        expected = (3, "UNKNOWN - wrong usage\n") if command == "kc-check" else (2, "")
+        assert (done.returncode, done.stdout) == expected
+        assert "usage:" in done.stderr
+
+
+@pytest.mark.parametrize("command", READS_CONFIG)
+def test_broken_or_missing_configuration_gives_exit_78_and_names_the_file(command: str, node: FakeNode) -> None:
+    file = node.etc / "kisscluster.conf"
+    file.write_text(file.read_text().replace("ping = 192.0.2.1", "ping = the switch\nsettel = 3"))
+    done = node.call(command, *ARGUMENTS.get(command, []))
+    assert done.returncode == 78, done
+    assert done.stdout == ""
+    assert f"{file}: section top, key ping, value 'the switch': expected" in done.stderr
+    assert "key settel" in done.stderr
+    file.unlink()
+    done = node.call(command, *ARGUMENTS.get(command, []))
+    assert done.returncode == 78
+    assert str(file) in done.stderr
+    assert node.called() == []
+
+
+@pytest.mark.parametrize("command", TAKE_A_GUEST)
+@pytest.mark.parametrize("name", ["../web1", ".web1", "all", "a b", ""])
+def test_invalid_guest_name_is_a_usage_error(command: str, name: str, node: FakeNode) -> None:
+    done = node.call(command, name)
+    assert done.returncode == 2
+    assert "expected a guest's name" in done.stderr
+    assert node.called() == []
+
+
+@pytest.mark.parametrize("command", [name for name in TAKE_A_GUEST if name != "kc-demote"])
+def test_unknown_guest_gives_exit_78_and_names_its_file(command: str, node: FakeNode) -> None:
+    done = node.call(command, "nosuch")
+    assert done.returncode == 78
+    assert "nosuch.conf" in done.stderr
+    assert node.called() == []
+
+
+@pytest.mark.parametrize("command", [name for name in COMMANDS if name != "kc-heartbeat"])
+def test_dry_run_changes_nothing(command: str, node: FakeNode) -> None:
+    node.drbd("web1", DISCONNECTED)
+    node.facts({"wake/failover": "", "wake/quorum": "", "local/running/web1": "", "local/off/web2": "",
+                "peer/local/running/web2": "", "claim/web1": "home", "pending/web2": "why", "local/proven": "old"})
+    file = node.etc / "kisscluster.conf"
+    file.write_text(f"backup = {node.base}/store\n{file.read_text()}")
+    before = node.snapshot()
+    done = node.call(command, "--dry-run", *ARGUMENTS.get(command, []))
+    assert done.returncode in (0, 1, 69, 75, 107, 112) or command == "kc-check", done
+    assert node.snapshot() == before
+    assert command in ("kc-doctor", "kc-notify", "kc-rehearse") or node.called() == []  # they run only queries
+
+
+@pytest.mark.parametrize("command", [name for name in COMMANDS if name not in ("kc-heartbeat", "kc-vm-start")])
+def test_json_option_prints_one_object(command: str, node: FakeNode) -> None:
+    done = node.call(command, "--json", "--timeout", "1", *ARGUMENTS.get(command, []))
+    if done.stdout:
+        assert isinstance(json.loads(done.stdout), dict)

@@ -1,0 +1,78 @@
+"""A process that looks like a guest's QEMU, and answers QMP commands as a test defines."""
+
+from __future__ import annotations
+
+import json
+import os
+import socket
+import subprocess
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from typing import Any
+
+from tests.cli.node import FakeNode
+
+
+class FakeQemu:
+    """Answers QMP for web1, and runs a process with the name of its QEMU."""
+
+    def __init__(self, node: FakeNode, answers: Callable[[str, FakeQemu], Any]) -> None:
+        self.node, self.answers, self.asked = node, answers, list[str]()
+        self.quits = True
+        folder = node.run / "vm/web1"
+        folder.mkdir(parents=True)
+        program = node.base / "kc-web1"
+        program.symlink_to("/bin/sleep")
+        self.process = subprocess.Popen([str(program), "60"])
+        (folder / "pid").write_text(f"{self.process.pid}\n")
+        self.socket = socket.socket(socket.AF_UNIX)
+        self.socket.bind(str(folder / "qmp"))
+        self.socket.listen(5)
+        threading.Thread(target=self._serve, daemon=True).start()
+
+    def _serve(self) -> None:
+        while True:
+            try:
+                connection, _ = self.socket.accept()
+            except OSError:
+                return
+            with connection, connection.makefile("rw") as stream:
+                stream.write('{"QMP": {}}\n')
+                stream.flush()
+                for line in stream:
+                    command = json.loads(line)["execute"]
+                    self.asked.append(line.strip())
+                    if command == "quit" and self.quits:
+                        self.process.kill()
+                        self.process.wait()
+                    answer = {} if command == "qmp_capabilities" else self.answers(command, self)
+                    reply = {"error": {"desc": str(answer)}} if isinstance(answer, Exception) else {"return": answer}
+                    stream.write(json.dumps(reply) + "\n")
+                    stream.flush()
+
+    def was_asked(self, command: str, times: int = 1) -> bool:
+        return [json.loads(line)["execute"] for line in self.asked].count(command) >= times
+
+    def arguments(self, command: str) -> list[Any]:
+        return [one.get("arguments") for one in map(json.loads, self.asked) if one["execute"] == command]
+
+    def multifd(self) -> list[bool]:
+        """Each value to which the capability `multifd` was set."""
+        capabilities = [one for given in self.arguments("migrate-set-capabilities") for one in given["capabilities"]]
+        return [one["state"] for one in capabilities if one["capability"] == "multifd"]
+
+    def close(self) -> None:
+        self.socket.close()
+        self.process.kill()
+        self.process.wait()
+
+
+@contextmanager
+def fake_qemu(node: FakeNode, answers: Callable[[str, FakeQemu], Any]) -> Iterator[FakeQemu]:
+    os.chdir(node.base)
+    found = FakeQemu(node, answers)
+    try:
+        yield found
+    finally:
+        found.close()

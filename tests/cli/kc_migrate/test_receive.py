@@ -1,0 +1,154 @@
+"""kc-migrate on the node that receives the guest, with a fake QEMU."""
+
+import subprocess
+from typing import Any
+
+import pytest
+
+from tests.cli.drbd_states import BOTH_PRIMARY, FROZEN, PRIMARY, SECONDARY
+from tests.cli.fake_qemu import FakeQemu, fake_qemu
+from tests.cli.migration import RUNS_HERE, allow_demotion, receiver, report
+from tests.cli.node import DEAD, HEALTHY, FakeNode, until
+
+
+def test_receiver_resumes_the_guest_only_after_the_sender_confirms_and_demotes(node: FakeNode) -> None:
+    node.drbd("web1", BOTH_PRIMARY)
+    node.facts({"peer/local/outgoing/web1": "go", "local/incoming/web1": "16010"})
+    with fake_qemu(node, receiver) as fake, node.started("kc-migrate", "--direct", "web1") as process:
+        until(lambda: (node.run / "local/incoming/web1").read_text() == "16010 ready\n")
+        node.facts({"peer/local/outgoing/web1": "gone"})
+        fake.asked.clear()
+        until(lambda: fake.was_asked("query-status", 4))
+        assert not fake.was_asked("cont") and not (node.run / "local/running/web1").exists()
+        node.drbd("web1", PRIMARY)
+        assert process.wait(30) == 0
+        assert fake.was_asked("cont")
+    assert node.called() == ["drbdadm net-options --allow-two-primaries=no web1"]
+    assert (node.run / "local/running/web1").exists() and not (node.run / "local/incoming/web1").exists()
+
+
+def test_receiver_reports_a_port_in_use_to_the_sender(node: FakeNode) -> None:
+    def answer(command: str, fake: FakeQemu) -> Any:
+        return ValueError("Address already in use") if command == "migrate-incoming" else receiver(command, fake)
+    node.drbd("web1", BOTH_PRIMARY)
+    node.facts({"peer/local/outgoing/web1": "go", "local/incoming/web1": "16010"})
+    allow_demotion(node)
+    with fake_qemu(node, answer), node.started("kc-migrate", "--direct", "web1"):
+        until(lambda: report(node))
+        assert report(node)[0] == "no:" and "Address already in use" in " ".join(report(node))
+
+
+@pytest.mark.parametrize("marked", [False, True])
+def test_receiver_takes_over_the_duty_to_thaw_a_guest_frozen_by_a_backup(node: FakeNode, marked: bool) -> None:
+    """Its agent is still in a hook. Without the state file, a freeze counts as the administrator's."""
+    node.drbd("web1", PRIMARY)
+    node.facts({"peer/local/outgoing/web1": "gone", "local/incoming/web1": "16010 ready",
+                "peer/local/freezing/web1": "" if marked else None})
+    with fake_qemu(node, receiver) as fake:
+        assert node.call("kc-migrate", "--direct", "web1").returncode == 0 and fake.was_asked("cont")
+    assert (node.run / "local/freezing/web1").exists() == marked
+
+
+def test_receiver_resets_the_guests_old_units_before_it_starts_qemu(node: FakeNode) -> None:
+    """The disk's unit may still be active, and three arrivals in ten minutes must not hit the start limit."""
+    node.drbd("web1", SECONDARY)
+    node.facts({"peer/local/outgoing/web1": "go", "local/incoming/web1": "16010 ready"})
+    node.answer("systemctl", "start", f"cat {node.run}/local/incoming/web1 >> {node.log}; exit 1")
+    with node.beating():
+        assert node.call("kc-migrate", "--direct", "web1").returncode == 0
+    assert node.called()[:5] == ["systemctl stop kc-promote@web1.service",
+                                 "systemctl --no-block reset-failed kc-vm@web1.service",
+                                 "drbdadm net-options --allow-two-primaries=yes web1",
+                                 "systemctl start kc-vm@web1.service", "16010"]
+
+
+def test_receiver_starts_no_qemu_for_a_migration_that_is_over(node: FakeNode) -> None:
+    """This is a second run, because the first could not demote the disk."""
+    node.drbd("web1", BOTH_PRIMARY)
+    node.facts({"peer/local/outgoing/web1": "over", "local/incoming/web1": "16010 ready"})
+    allow_demotion(node)
+    with node.beating():
+        assert node.call("kc-migrate", "--direct", "web1").returncode == 0
+    assert node.called() == ["systemctl stop kc-promote@web1.service",
+                             "systemctl --no-block reset-failed kc-vm@web1.service", "drbdadm secondary web1",
+                             "drbdadm net-options --allow-two-primaries=no web1"]
+
+
+@pytest.mark.parametrize(("why", "outcome"), [("standby", "gone"), ("leaving", "over")])
+def test_receiver_that_becomes_unfit_asks_the_sender_before_it_drops_the_guest(
+        node: FakeNode, why: str, outcome: str) -> None:
+    """The last of the guest's memory may just have arrived, and then it exists nowhere else."""
+    node.drbd("web1", BOTH_PRIMARY)
+    node.facts({"peer/local/outgoing/web1": "go", "local/incoming/web1": "16010"})
+    allow_demotion(node)
+    with fake_qemu(node, receiver) as fake, node.started("kc-migrate", "--direct", "web1") as process:
+        until(lambda: (node.run / "local/incoming/web1").read_text() == "16010 ready\n")
+        node.facts({f"local/{why}": ""})
+        until(lambda: (node.run / "local/incoming/web1").read_text().startswith("16010 no: "))
+        assert node.called() == []
+        node.drbd("web1", PRIMARY)
+        node.facts({"peer/local/outgoing/web1": outcome})
+        assert process.wait(30) == 0
+        assert fake.was_asked("cont") is (outcome == "gone")
+    # during a shutdown, systemd stops the disk's unit only after this command
+    demotion = ["systemctl --no-block stop kc-promote@web1.service", "drbdadm secondary web1"]
+    cleanup = demotion if outcome == "over" else []
+    assert node.called() == [*cleanup, "drbdadm net-options --allow-two-primaries=no web1"]
+
+
+@pytest.mark.parametrize("why", ["over", "silent", "cable"])
+def test_receiver_drops_the_guest_when_the_sender_gives_up_or_is_lost(node: FakeNode, why: str) -> None:
+    node.drbd("web1", BOTH_PRIMARY)
+    node.facts({"peer/local/outgoing/web1": "over" if why == "over" else "go", "local/incoming/web1": "16010"})
+    with fake_qemu(node, receiver) as fake, node.beating():
+        if why == "silent":
+            node.links(DEAD)
+        if why == "cable":
+            node.drbd("web1", FROZEN)
+        allow_demotion(node)
+        assert node.call("kc-migrate", "--direct", "web1").returncode == 0
+        assert not fake.was_asked("cont")
+    waited = ["systemctl stop kc-promote@web1.service", "systemctl --no-block reset-failed kc-vm@web1.service"]
+    assert node.called() == ["systemctl --no-block stop kc-promote@web1.service", *waited, "drbdadm secondary web1",
+                             "drbdadm net-options --allow-two-primaries=no web1"]
+    assert not (node.run / "local/incoming/web1").exists()
+
+
+def test_received_guest_survives_a_restart_of_the_heartbeat(node: FakeNode) -> None:
+    """Its memory exists nowhere else, and for a moment the new heartbeat knows nothing of the peer."""
+    node.drbd("web1", PRIMARY)
+    node.facts({"peer/local/outgoing/web1": None, "local/incoming/web1": "16010 ready"})
+    node.links(f"{DEAD} starting=yes")
+    def paused(asked: str, _: FakeQemu) -> Any:
+        return {"status": "paused"} if asked == "query-status" else {}
+    with fake_qemu(node, paused) as fake, node.started("kc-migrate", "--direct", "web1") as process:
+        until(lambda: len(fake.asked) > 6)
+        assert process.poll() is None and not fake.was_asked("cont")
+        node.facts({"peer/local/outgoing/web1": "gone"})
+        node.links(HEALTHY)
+        assert process.wait(30) == 0
+        assert fake.was_asked("cont")
+
+
+def test_receiver_cleans_up_if_qemu_ends_before_the_guest_is_resumed(node: FakeNode) -> None:
+    """QEMU exits with 0, so systemd does not restart it, and waiting for it would be useless."""
+    node.drbd("web1", BOTH_PRIMARY)
+    node.facts({"peer/local/outgoing/web1": "go", "local/incoming/web1": "16010"})
+    allow_demotion(node)
+    with node.beating():
+        with fake_qemu(node, receiver) as fake:
+            process = subprocess.Popen(node.unit("kc-migrate", "--direct", "web1"), env=node.environment())
+            until(lambda: (node.run / "local/incoming/web1").read_text() == "16010 ready\n")
+            node.facts({"peer/local/outgoing/web1": "gone"})
+            asked = len(fake.asked)
+            until(lambda: len(fake.asked) > asked + 2)
+        assert process.wait(60) == 0
+    assert not (node.run / "local/running/web1").exists() and not (node.run / "local/incoming/web1").exists()
+
+
+def test_migration_unit_does_not_touch_a_running_guest_without_a_request(node: FakeNode) -> None:
+    node.drbd("web1", PRIMARY)
+    node.facts(dict(RUNS_HERE))
+    assert node.call("kc-migrate", "--direct", "web1").returncode == 0
+    assert node.call("kc-migrate", "--direct", "web2").returncode == 1
+    assert node.called() == []

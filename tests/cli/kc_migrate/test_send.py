@@ -1,0 +1,177 @@
+"""kc-migrate on the node that sends the guest, with a fake QEMU."""
+
+import json
+import os
+import threading
+from typing import Any
+
+import pytest
+
+from kisscluster.hypervisor.qmp import Qmp
+from tests.cli.drbd_states import FROZEN, PRIMARY, SECONDARY
+from tests.cli.fake_qemu import FakeQemu, fake_qemu
+from tests.cli.marks import needs_realtime
+from tests.cli.migration import RUNS_HERE, begin_migration, peer_finishes, sender
+from tests.cli.node import FakeNode, until
+
+
+def test_migrate_starts_its_unit_and_refuses_a_second_request(node: FakeNode) -> None:
+    node.drbd("web1", PRIMARY)
+    node.facts(dict(RUNS_HERE))
+    with node.beating():
+        assert node.call("kc-migrate", "--no-wait", "web1").returncode == 0
+        assert node.called() == ["systemctl --no-block start kc-migrate@web1.service"]
+        assert (node.run / "local/outgoing/web1").read_text() == "go\n"
+        again = node.call("kc-migrate", "web1")
+    assert again.returncode == 75 and "already" in again.stderr
+
+
+@pytest.mark.parametrize(("facts", "line", "status"), [
+    ({}, PRIMARY, 1), ({"peer/local/running/web1": ""}, SECONDARY, 1),
+    (RUNS_HERE, "SyncSource Primary/Secondary UpToDate/Inconsistent r", 75),
+    ({**RUNS_HERE, "peer/local/lan": "lost"}, PRIMARY, 75),
+    (RUNS_HERE, "WFConnection Primary/Unknown UpToDate/DUnknown r", 75)])
+def test_migrate_refuses_unless_the_guest_runs_here_and_the_peer_is_ready(
+        node: FakeNode, facts: dict[str, str | None], line: str, status: int) -> None:
+    node.drbd("web1", line)
+    node.facts(dict(facts))
+    assert node.call("kc-migrate", "web1").returncode == status
+    assert not (node.run / "local/outgoing/web1").exists() and node.called() == []
+
+
+def test_sender_migrates_quits_qemu_and_demotes_the_disk(node: FakeNode) -> None:
+    begin_migration(node)
+    peer_finishes(node, SECONDARY)
+    with fake_qemu(node, sender("completed")) as fake, node.beating():
+        done = node.call("kc-migrate", "--direct", "web1")
+        assert done.returncode == 0, done
+        assert json.loads(next(line for line in fake.asked if '"migrate"' in line))["arguments"] == {
+            "uri": "tcp:10.0.0.2:16010"}
+        assert fake.was_asked("quit") and not fake.was_asked("cont")
+        assert "pause-before-switchover" not in "".join(fake.asked)
+    assert node.called() == ["drbdadm secondary web1", "drbdadm net-options --allow-two-primaries=no web1"]
+    assert (node.run / "local/stopping/web1").exists() and not (node.run / "local/outgoing/web1").exists()
+
+
+@needs_realtime
+def test_io_threads_are_real_time_only_while_the_guest_is_sent(node: FakeNode) -> None:
+    """The thread that answers plays an I/O thread. A process outside this QEMU must be left alone."""
+    policies = []
+
+    def answer(command: str, fake: FakeQemu) -> Any:
+        if command == "query-iothreads":
+            return [{"thread-id": number} for number in ("1", fake.process.pid, threading.get_native_id())]
+        if command in ("migrate", "query-version"):
+            policies.append((os.sched_getscheduler(0), os.sched_getscheduler(fake.process.pid)))
+        return sender("failed")(command, fake)
+
+    begin_migration(node)
+    peer_finishes(node, PRIMARY)
+    usual = os.sched_getscheduler(0)
+    with fake_qemu(node, answer), node.beating():
+        node.call("kc-migrate", "--direct", "web1")
+        with Qmp(str(node.run / "vm/web1/qmp"), 30) as qmp:
+            qmp.execute("query-version")
+    assert policies == [(os.SCHED_RR | os.SCHED_RESET_ON_FORK, usual), (os.SCHED_OTHER, usual)]
+
+
+def test_guest_with_pvscsi_is_paused_before_the_switchover(node: FakeNode) -> None:
+    def answer(command: str, fake: FakeQemu) -> Any:
+        waits = fake.was_asked("migrate") and not fake.was_asked("migrate-continue")
+        return sender("pre-switchover" if waits else "completed")(command, fake)
+    with (node.etc / "vm/web1.conf").open("a") as conf:
+        conf.write("disk = pvscsi\n")
+    begin_migration(node)
+    peer_finishes(node, SECONDARY)
+    with fake_qemu(node, answer) as fake, node.beating():
+        done = node.call("kc-migrate", "--direct", "web1")
+        assert done.returncode == 0 and fake.was_asked("quit"), done
+        assert "pause-before-switchover" in "".join(fake.asked)
+
+
+def test_malformed_migration_status_from_qemu_does_not_crash_the_sender(node: FakeNode) -> None:
+    """After a crash the migration would be retried forever, and the node would never be empty."""
+    odd = (None, 5, {"remaining": "x", "mbps": []}, {"remaining": 1e999})
+    replies: list[Any] = [{"status": "active", "ram": ram} for ram in odd]
+    replies.append({"status": "failed", "error-desc": {"\x1b[2J": "\n"}})
+
+    def answer(command: str, fake: FakeQemu) -> Any:
+        if command == "query-migrate" and fake.was_asked("migrate"):
+            return replies.pop(0) if len(replies) > 1 else replies[0]
+        return sender("failed")(command, fake)
+    begin_migration(node)
+    peer_finishes(node, PRIMARY)
+    with fake_qemu(node, answer), node.beating():
+        done = node.call("kc-migrate", "--direct", "web1")
+    assert done.returncode == 0 and 'stays web1: QEMU reports "{' in done.stderr
+    assert "\x1b" not in done.stderr + (node.run / "migration/web1").read_text()
+
+
+def test_sender_demotes_the_disk_while_qemu_frees_its_memory(node: FakeNode) -> None:
+    """This QEMU ends only after the demotion, which DRBD refuses at first. It must not need a kill."""
+    begin_migration(node)
+    peer_finishes(node, SECONDARY)
+    refuse = f"test -e {node.base}/closed || {{ touch {node.base}/closed; exit 11; }}"
+    node.answer("drbdadm", "secondary", f"{refuse}; kill $(cat {node.run}/vm/web1/pid)")
+    with fake_qemu(node, sender("completed")) as fake, node.beating():
+        fake.quits = False
+        assert node.call("kc-migrate", "--direct", "web1").returncode == 0
+        assert fake.process.wait(60) == -15
+    assert node.called()[:-1] == ["drbdadm secondary web1", "drbdadm secondary web1"]
+
+
+def test_sender_stops_the_unit_before_it_kills_a_qemu_that_does_not_quit(node: FakeNode) -> None:
+    """If QEMU were killed while its unit is active, systemd would restart it."""
+    begin_migration(node)
+    peer_finishes(node, SECONDARY)
+    node.answer("systemctl", "--no-block", f"kill -0 $(cat {node.run}/vm/web1/pid) && echo it lives >> {node.log}")
+    with fake_qemu(node, sender("completed")) as fake, node.beating():
+        fake.quits = False
+        assert node.call("kc-migrate", "--direct", "web1").returncode == 0
+        assert fake.was_asked("quit") and fake.process.wait(60) == -9
+    assert node.called() == ["drbdadm secondary web1", "systemctl --no-block stop kc-promote@web1.service", "it lives",
+                             "drbdadm net-options --allow-two-primaries=no web1"]
+
+
+@pytest.mark.parametrize("why", ["failed", "the cable", "a signal", "no port", "shut down"])
+def test_guest_stays_on_the_sender_when_the_migration_fails_or_is_cancelled(node: FakeNode, why: str) -> None:
+    begin_migration(node, "22 ready" if why == "no port" else "16010 ready")
+    peer_finishes(node, PRIMARY)
+    answers = sender("failed" if why == "failed" else "active")
+    with fake_qemu(node, answers) as fake, node.started("kc-migrate", "--direct", "web1") as process:
+        if why == "no port":
+            until(lambda: fake.was_asked("query-migrate", 4))
+            assert not fake.was_asked("migrate")
+        elif why != "failed":
+            until(lambda: fake.was_asked("migrate"))
+        if why == "the cable":
+            node.drbd("web1", FROZEN)
+        elif why == "shut down":
+            node.facts({"local/stopping/web1": ""})  # as the unit's kc-vm-stop does
+        elif why != "failed":
+            process.terminate()
+        assert process.wait(30) == 0
+        assert not fake.was_asked("quit")
+    assert node.called() == ["drbdadm net-options --allow-two-primaries=no web1"]
+    assert not (node.run / "local/outgoing/web1").exists()
+    assert (node.run / "migration/web1").read_text().startswith("failed: ")
+
+
+def test_sender_keeps_its_state_file_until_two_primaries_are_forbidden_again(node: FakeNode) -> None:
+    """This is a second run, after the first was killed."""
+    node.drbd("web1", SECONDARY)
+    node.facts({"local/outgoing/web1": "gone"})
+    node.answer("drbdadm", "net-options", "exit 10")
+    with node.beating():
+        assert node.call("kc-migrate", "--direct", "web1").returncode == 75
+    assert (node.run / "local/outgoing/web1").exists()
+    node.drbd("web1", "StandAlone Secondary/Unknown UpToDate/DUnknown r")
+    with node.beating():
+        assert node.call("kc-migrate", "--direct", "web1").returncode == 0
+    assert not (node.run / "local/outgoing/web1").exists()
+
+
+def test_migration_unit_is_silent_if_the_guest_has_already_left(node: FakeNode) -> None:
+    """The tick may start the unit once more at the end of a migration."""
+    done = node.call("kc-migrate", "--direct", "web1")
+    assert (done.returncode, done.stdout, done.stderr, node.called()) == (1, "", "", [])

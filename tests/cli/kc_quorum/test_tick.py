@@ -1,0 +1,193 @@
+"""What kc-quorum's tick checks, records and repairs."""
+
+import fcntl
+import os
+import socket
+import subprocess
+from pathlib import Path
+from unittest import mock
+
+from kisscluster.base.config import load, load_vm
+from kisscluster.base.secret import heartbeat_digest
+from kisscluster.base.state import State
+from kisscluster.cluster.observe.cpu_compatibility import cpu_mismatch
+from kisscluster.cluster.observe.state_files import LocalNode
+from tests.cli.node import FakeNode, make_old, put
+
+
+def test_tick_reports_a_heartbeat_with_an_outdated_configuration_or_a_readable_secret(node: FakeNode) -> None:
+    file, secret = node.etc / "kisscluster.conf", node.etc / "secret"
+    secret.write_text("a" * 40)
+    secret.chmod(0o600)
+    with mock.patch.dict(os.environ, node.environment()):
+        node.facts({"works_with": heartbeat_digest(load(str(file)), b"a" * 40)})
+    node.call("kc-quorum")
+    assert not list((node.run / "local").glob("wrong/*"))
+    file.write_text(file.read_text().replace("ping = 192.0.2.1", "ping = 192.0.2.99"))
+    node.call("kc-quorum")
+    output = node.call("kc-status").stdout
+    assert "! pair: kc-heartbeat works with an older configuration or secret [heartbeat]\n    ssh node2 cat " in output
+    secret.chmod(0o644)
+    node.call("kc-quorum")
+    output = node.call("kc-status").stdout
+    assert f"mode 0644: expected 0600, nobody but root may read it [secret]\n    chmod 0600 {secret}" in output
+
+
+def test_tick_reports_a_halted_guest_and_reattaches_its_interface(node: FakeNode) -> None:
+    """A backup script left it paused, and `systemctl restart networking` recreated its bridge."""
+    interfaces = node.base / "root/sys/class/net"
+    for folder in ("br0/bridge", "web1.0/tun_flags", "other/tun_flags"):
+        (interfaces / folder).mkdir(parents=True)
+    node.facts({"local/running/web1": ""})
+    node.call("kc-quorum")
+    node.called()
+    put_back = "ip link set dev web1.0 master br0 up"
+    with node.qemu(status="prelaunch"):
+        node.call("kc-quorum")
+    assert "QEMU reports prelaunch [halted]" in node.call("kc-status").stdout, "it was reset while it was paused"
+    node.called()
+    with node.qemu(status="paused"):
+        node.call("kc-quorum")
+    assert [line for line in node.called() if line.startswith("ip ")] == [put_back]
+    output = node.call("kc-status").stdout
+    assert "! web1: the guest is halted, QEMU reports paused [halted]\n    kc-monitor web1 qmp cont\n" in output
+    (interfaces / "web1.0/master").mkdir()
+    node.facts({"peer/local/halted/web2": "io-error"})
+    with node.qemu():
+        node.call("kc-quorum")
+    assert put_back not in node.called()
+    output = node.call("kc-status").stdout
+    assert "web1: the guest is halted" not in output
+    first = "a disk gave an error, or is full: fix that first"
+    assert f"QEMU reports io-error; {first}; type on node2 [halted]\n    kc-monitor web2 " in output
+
+
+def test_tick_brings_a_guests_interface_up_again_except_in_maintenance(node: FakeNode) -> None:
+    """The guest does not notice `ip link set web1.0 down`."""
+    interfaces = node.base / "root/sys/class/net"
+    for folder in ("br0/bridge", "web1.0/tun_flags", "web1.0/master", "other/tun_flags"):
+        (interfaces / folder).mkdir(parents=True)
+    (interfaces / "other/flags").write_text("0x1002\n")
+    node.facts({"local/running/web1": "", "local/maintenance": "yes 1"})
+
+    def called(flags: str) -> list[str]:
+        (interfaces / "web1.0/flags").write_text(f"{flags}\n")
+        with node.qemu():
+            node.call("kc-quorum")
+        return [line for line in node.called() if line.startswith("ip ")]
+    called("0x1002")
+    assert called("0x1002") == []
+    node.facts({"local/maintenance": "no 2"})
+    called("0x1002")
+    assert called("0x1002") == ["ip link set dev web1.0 up"]
+    assert called("0x1003") == []
+
+
+def test_tick_reports_a_qemu_that_has_not_answered_for_a_minute(node: FakeNode) -> None:
+    """It may hang on a dead device."""
+    (node.run / "vm/web1").mkdir(parents=True)
+    (node.base / "kc-web1").symlink_to("/bin/sleep")
+    node.facts({"local/running/web1": ""})
+    with socket.socket(socket.AF_UNIX) as listener, subprocess.Popen([node.base / "kc-web1", "300"]) as process:
+        put(node.run / "vm/web1/pid", str(process.pid))
+        listener.bind(str(node.run / "vm/web1/qmp"))
+        listener.listen()
+        node.call("kc-quorum")
+        node.call("kc-quorum")
+        assert "hangs" not in node.call("kc-status").stdout, "it may be busy"
+        make_old(node.run / "silent/web1")
+        node.call("kc-quorum")
+        process.kill()
+    output = node.call("kc-status").stdout
+    again = "kc-vm-stop --now web1 && kc-vm-start web1"
+    assert f"! web1: its QEMU hangs; the command cuts its power [halted]\n    {again}" in output
+    (node.run / "vm/web1/qmp").unlink()
+    with node.qemu():
+        node.call("kc-quorum")
+    assert "hangs" not in node.call("kc-status").stdout
+
+
+def test_tick_reports_a_guest_whose_queue_size_the_peers_qemu_would_refuse(node: FakeNode) -> None:
+    """QEMU 10.0.13 creates queues that QEMU 11 refuses. The running QEMU counts, not the installed one."""
+    node.facts({"local/running/web1": "", "peer/local/qemu": "11.1.2"})
+
+    def is_reported(size: int) -> bool:
+        with node.qemu(x_query_virtio=[{"path": "/machine/a"}, {"path": "/machine/b"}],
+                       qom_get="virtio-blk-device", x_query_virtio_queue_status={"vring-num": size}):
+            node.call("kc-quorum")
+        line = "! web1: cannot migrate live, so a planned move restarts it: QEMU 11.1.2 on node2 "
+        return f"{line}refuses" in node.call("kc-status").stdout
+
+    node.call("kc-quorum")
+    assert is_reported(1024) and not is_reported(256)
+    node.facts({"peer/local/qemu": "7.2.22"})
+    assert not is_reported(1024)
+    node.facts({"peer/local/qemu": "11.1.2"})
+    assert is_reported(1024)
+    assert "web1 cannot be live-migrated" in node.call("kc-standby", "on").stderr
+
+
+def test_guest_with_the_host_processor_cannot_migrate_between_different_processors(node: FakeNode) -> None:
+    """The peer's processor is remembered while the peer reboots."""
+    cpuinfo = node.base / "root/proc/cpuinfo"
+    cpuinfo.parent.mkdir(parents=True)
+    cpuinfo.write_text("vendor_id : GenuineIntel\nmodel name : New\nflags : fpu vme\n\n")
+    node.facts({"peer/local/processor": "Old, x86-64-v3, GenuineIntel 12345678"})
+    for _ in "12":
+        node.call("kc-quorum")
+    node.facts({"peer/local/processor": None})
+
+    def why(line: str = "") -> str:
+        file = node.etc / "vm/web1.conf"
+        file.write_text(f"node = node1\nmemory = 64\ncpus = 1\nbridge = br0\n{line}\n")
+        with mock.patch.dict(os.environ, node.environment()):
+            here = LocalNode(State(str(node.run)), State(str(node.lib)), load(str(node.etc / "kisscluster.conf")))
+            return cpu_mismatch(here, load_vm(here.config, "web1"))
+
+    assert why() == "the nodes' processors differ (New, plain; Old, x86-64-v3)"
+    assert not why("accel = tcg") and not why("cpu = x86-64-v2") and not why("extra = -cpu EPYC-v2")
+    node.facts({"processor": "New, plain, GenuineIntel 00000000"})
+    assert not why()
+    node.facts({"local/processor": "New, x86-64-v4, GenuineIntel 1", "processor": "Old, x86-64-v2, GenuineIntel 2"})
+    assert why("hardware = 3").endswith("x86-64-v2): cpu = x86-64-v2 suits both"), "the peer may be older"
+    node.facts({"kvm": "6.85.7.1"})
+    assert why("hardware = 3").endswith(": cpu = x86-64-v2 and hardware = 5 suit both")
+    assert why("hardware = 1").endswith(": cpu = x86-64-v2 suits both"), "its devices would move"
+
+
+def test_tick_removes_the_state_file_of_a_killed_comparison(node: FakeNode) -> None:
+    """It would block the peer's comparisons. `systemctl kill` leaves no process that could remove it."""
+    node.facts({"local/comparing": "web1"})
+    lock = node.run / "lock/compare"
+    lock.parent.mkdir(exist_ok=True)
+    with lock.open("w") as held:
+        fcntl.flock(held, fcntl.LOCK_EX)
+        node.settle()
+        assert (node.run / "local/comparing").exists()
+    node.settle()
+    assert not (node.run / "local/comparing").exists()
+
+
+def test_tick_records_that_the_peer_has_been_seen(tmp_path: Path) -> None:
+    node = FakeNode(tmp_path)
+    node.facts({"peer/local/version": "0.3"})
+    node.settle()
+    assert (node.lib / "met").exists()
+
+
+def test_tick_stores_what_is_known_about_the_peers_network_card(node: FakeNode) -> None:
+    node.facts({"peer/card/production": "52:54:00:00:00:01 always"})
+    for _ in range(2):  # the first run only records the decision
+        node.call("kc-quorum")
+    assert (node.lib / "card/production").read_text() == "52:54:00:00:00:01 always\n"
+
+
+def test_tick_gives_a_tap_the_mtu_of_its_recreated_bridge(node: FakeNode) -> None:
+    interfaces = node.base / "root/sys/class/net"
+    for folder in ("br0/bridge", "web1.0/tun_flags"):
+        (interfaces / folder).mkdir(parents=True)
+    put(interfaces / "br0/mtu", "9000")
+    node.facts({"local/running/web1": ""})
+    with node.qemu():
+        node.settle()
+    assert "ip link set dev web1.0 mtu 9000 master br0 up" in node.called()

@@ -1,0 +1,205 @@
+"""kc-restore finds a backup in the store, on the peer, or on another machine."""
+
+import json
+import os
+import shutil
+import subprocess
+import time
+from pathlib import Path
+
+import pytest
+
+from kisscluster.backup.store import reader
+from tests.cli.kc_restore.sample_backup import SIZES, is_restored
+from tests.cli.node import DEAD, FakeNode
+from tests.cli.qemu_guest import MIB
+
+# On node2 the store is another folder. {silent} matches the addresses at which ssh fails.
+PEER_SSH = """\
+#!/bin/sh
+for line; do :; done
+case " $* " in {silent}) echo "Connection timed out" >&2; exit 255 ;; esac
+echo Welcome; echo Welcome >&2; printf 'to node2: '
+eval "$(echo "$line" | sed "s,{here},{there},g; s,/etc/fstab,{there}/fstab,")"
+"""
+
+
+def test_guest_name_selects_the_newest_backup_in_the_store(
+        node: FakeNode, disks: dict[int, Path], backup: Path) -> None:
+    for command in ("kc-restore", "kc-backup"):
+        assert "no line `backup`" in node.call(command, "web1").stderr
+    own = node.etc / "vm/web1.conf"
+    before = own.read_text()
+    own.write_text(f"{before}backup = no\n")
+    assert "web1's configuration has `backup = no`" in node.call("kc-restore", "web1").stderr
+    own.write_text(before)
+    conf = node.etc / "kisscluster.conf"
+    conf.write_text(f"backup = {backup.parent}\n" + conf.read_text())
+    older = backup.with_name("web1_2026-12-20_020000")
+    older.mkdir()
+    (older / "web1.yml").write_text("# web1, as it was at 2026-12-20 02:00:00 +0000.\ndisks: [3M, 2M]\n")
+    assert "as it was at 2026-12-21" in node.call("kc-restore", "web1").stderr
+    assert "as it was at 2026-12-20" in node.call("kc-restore", older.name).stderr
+    gone = node.call("kc-restore", "web1_2026-12-19_020000")
+    assert gone.returncode == 69 and "on node1 or node2, found none; node2: " in gone.stderr, "node2 may have it"
+
+
+class TwoStores:
+    """Each node has its own folder for backups. node1's holds a backup of the 21st."""
+
+    def __init__(self, node: FakeNode, backup: Path) -> None:
+        self.node, self.here, self.there = node, backup.parent, node.base / "node2"
+        conf = node.etc / "kisscluster.conf"
+        conf.write_text(f"backup = {self.here}\n" + conf.read_text())
+        self.there.mkdir()
+        (self.there / "fstab").write_text("# backups\nUUID=1 / ext4 defaults 0 1\nUUID=2 none swap sw 0 0\n")
+        self.block_ssh("none")
+
+    def block_ssh(self, which: str) -> None:
+        (self.node.base / "bin/ssh").write_text(PEER_SSH.format(silent=which, here=self.here, there=self.there))
+
+    def add(self, folder: Path, day: int, vm: str = "web1") -> str:
+        """Add a backup of another day."""
+        new = folder / f"{vm}_2026-12-{day}_020000"
+        new.mkdir()
+        (new / f"{vm}.yml").write_text(f"# {vm}, as it was at 2026-12-{day} 02:00:00 +0000.\ndisks: [3M, 2M]\n")
+        return new.name
+
+    def record_last(self, name: str) -> None:
+        """Record this backup as the last one that was made."""
+        self.node.facts({f"../lib/past/backup/{name.partition('_')[0]}": f"1797000000 {self.here}/{name}"})
+
+    def question(self, name: str) -> str:
+        return self.node.call("kc-restore", name).stderr
+
+
+@pytest.fixture
+def stores(node: FakeNode, disks: dict[int, Path], backup: Path) -> TwoStores:
+    return TwoStores(node, backup)
+
+
+def test_restore_finds_backups_in_the_peers_folder(stores: TwoStores, backup: Path) -> None:
+    newest, older = stores.add(stores.there, 22), stores.add(stores.there, 18)
+    (stores.there / "web1_my own copy").mkdir()
+    (stores.there / "web1_my own copy/web1.yml").touch()
+    assert f"from 10.0.0.2:{stores.here}/{newest}\n" in stores.question("web1"), "even without a record"
+    assert f"from {backup}\n" in stores.question(backup.name)
+    for typed in (older, f"{stores.here}/{older}"):  # as kc-backup printed it there
+        assert f"from 10.0.0.2:{stores.here}/{older}\n" in stores.question(typed)
+    assert "expected web7 in" not in stores.question("web7")
+    assert f"expected a backup of web7 in {stores.here} on node1 or node2, found none\n" in stores.question("web7")
+    stores.block_ssh("*10.0.0.2*")
+    assert f"from 192.0.2.12:{stores.here}/{newest}\n" in stores.question("web1"), "over the LAN"
+
+
+def test_restore_uses_no_older_backup_if_the_newest_is_on_an_unreachable_peer(stores: TwoStores, backup: Path) -> None:
+    stores.block_ssh("*")
+    assert f"from {backup}\n" in stores.question("web1")
+    stores.record_last("web1_2026-12-22_020000")
+    err = stores.question("web1")
+    assert f"expected web1_2026-12-22_020000 in {stores.here} on node1 or node2, found {backup.name}; node2: " in err
+    stores.record_last("web1_2099-12-22_020000")
+    assert f"from {backup}\n" in stores.question("web1"), "that clock was wrong"
+    assert "found none; node2: Connection timed out\n" in stores.question("web1_2026-12-22_020000")
+
+
+def test_restore_names_the_last_backup_of_a_deleted_guest_that_had_its_own_store(stores: TwoStores) -> None:
+    """Its line `backup` was deleted with its configuration."""
+    stores.node.facts({"../lib/past/backup/web7": "1797000000 nas:/srv/web7/web7_2026-12-21_020000.tar.zst"})
+    err = stores.question("web7")
+    assert "found none; the last one was made elsewhere: nas:/srv/web7/web7_2026-12-21_020000.tar.zst\n" in err
+
+
+def test_restore_does_not_ask_a_dead_peer(stores: TwoStores, backup: Path) -> None:
+    stores.record_last(backup.name)
+    stores.node.links(DEAD)
+    (stores.node.base / "bin/ssh").write_text(f"#!/bin/sh\ntouch {stores.node.base}/asked\nexit 255\n")
+    assert f"from {backup}\n" in stores.question("web1") and not (stores.node.base / "asked").exists()
+
+
+def test_restore_searches_the_peer_if_the_local_folder_is_missing(stores: TwoStores, backup: Path) -> None:
+    """This node's backup disk may be missing."""
+    shutil.rmtree(stores.here)
+    assert "No such file or directory: expected an existing folder" in stores.question("web1")
+    older = stores.add(stores.there, 18)
+    assert f"from 10.0.0.2:{stores.here}/{older}\n" in stores.question("web1")
+    stores.record_last(backup.name)
+    assert f"expected {backup.name} in {stores.here} on node1 or node2, found {older}; " in stores.question("web1")
+
+
+def test_restore_reports_that_the_peers_backup_disk_is_not_mounted(stores: TwoStores, backup: Path) -> None:
+    """The files below the bare mount point are not the backups."""
+    stores.record_last("web1_2026-12-22_020000")
+    assert f"from {backup}\n" in stores.question("web1"), "the administrator has removed the newest"
+    with (stores.there / "fstab").open("a") as stream:
+        stream.write(f"UUID=3 {stores.there} ext4 nofail 0 2\n")
+    assert f"found {backup.name}; 10.0.0.2:{stores.here}: {stores.there} is not mounted\n" in stores.question("web1")
+
+
+def test_restore_searches_the_peer_if_the_local_folder_denies_access(
+        stores: TwoStores, backup: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A file server may squash root."""
+    older, look = stores.add(stores.there, 18), os.listdir
+
+    def listdir(path: str) -> list[str]:
+        if path == str(stores.here):
+            raise PermissionError(13, "Permission denied", path)
+        return look(path)
+
+    monkeypatch.setattr(os, "listdir", listdir)  # the command is a copy of this process
+    assert f"from 10.0.0.2:{stores.here}/{older}\n" in stores.question("web1")
+    assert f"found none; {stores.here}: Permission denied\n" in stores.question(backup.name)
+
+
+def test_folder_that_both_nodes_share_is_read_locally(stores: TwoStores, backup: Path) -> None:
+    shutil.rmtree(stores.there)
+    stores.there.symlink_to(stores.here)
+    assert f"from {backup}\n" in stores.question("web1")
+
+
+def test_guest_whose_name_looks_like_a_backups_name_is_found(stores: TwoStores) -> None:
+    name = "web1_2026-12-21_020000"
+    stores.node.volumes(name, SIZES, 31)
+    (stores.node.etc / f"vm/{name}.conf").write_text((stores.node.etc / "vm/web1.conf").read_text())
+    own = stores.add(stores.here, 22, name)
+    assert f"from {stores.here}/{own}\n" in stores.question(name)
+
+
+def test_restore_reads_a_backup_from_another_machine_over_ssh(
+        node: FakeNode, disks: dict[int, Path], backup: Path) -> None:
+    log = node.base / "ssh.log"
+    (node.base / "bin/ssh").write_text(f'#!/bin/sh\necho "$@" >> {log}\nfor line; do :; done\n'
+                                       f'case $* in *root@*) exit 255 ;; esac\neval "$line"\n')
+    node.facts({"local/stopped/web1": "yes 1"})
+    done = node.call("kc-restore", "--yes", f"backup@nas:{backup}")
+    assert done.returncode == 0 and is_restored(disks), done.stderr
+    assert " backup@nas " in log.read_text()
+    assert node.call("kc-restore", "--yes", f"backup@nas:{backup}x").returncode == 69
+
+
+def test_remote_folder_is_sent_with_its_definition_first(node: FakeNode, backup: Path) -> None:
+    """kc-restore reads the definition three times, and a disk before it could take an hour each time."""
+    there = backup.rename(backup.with_name("the site's backup"))
+    ssh = '#!/bin/sh\nfor line; do :; done\necho Welcome; printf to:\nexec sh -c "$line"\n'
+    (node.base / "bin/ssh").write_text(ssh)
+    archive = reader.opened(f"nas:{there}", "")
+    assert isinstance(archive, reader.Archive)
+    packed = subprocess.run(archive.command, env=node.environment(), capture_output=True, check=True).stdout
+    seen = subprocess.run(["tar", "-t"], input=packed, capture_output=True, check=True).stdout.decode().split()
+    assert seen[0] == "./web1.yml" and sorted(seen) == sorted(f"./{path.name}" for path in there.iterdir())
+
+
+def test_restore_without_arguments_lists_the_backups_of_both_nodes(stores: TwoStores, backup: Path) -> None:
+    newer = stores.add(stores.there, 22, "web2")
+    (stores.here / "web1_2026-13-45_020000").mkdir()
+    done = stores.node.call("kc-restore", "--json")
+    first, second = json.loads(done.stdout)["backups"]
+    assert (first["vm"], first["backup"], first["where"]) == ("web1", backup.name, str(stores.here))
+    assert abs(time.time() - 1797818400 - first["age"]) < 600 and 2 * MIB < first["size"] < 4 * MIB
+    assert (done.returncode, second["backup"], second["where"]) == (0, newer, f"node2:{stores.here}")
+    stores.block_ssh("*")
+    done = stores.node.call("kc-restore")
+    assert done.returncode == 69 and "node2: Connection timed out" in done.stderr and backup.name in done.stdout
+    stores.node.links(DEAD)
+    done = stores.node.call("kc-restore")
+    assert done.returncode == 69 and "node2 is silent" in done.stderr and backup.name in done.stdout

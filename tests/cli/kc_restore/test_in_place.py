@@ -1,0 +1,262 @@
+"""kc-restore overwrites the disks of an existing guest. The disks are files here."""
+
+import os
+import pty
+import re
+import shutil
+import subprocess
+import threading
+import time
+from pathlib import Path
+
+import pytest
+
+from kisscluster.backup.store import reader
+from kisscluster.backup.store.disk_image import Progress
+from kisscluster.base import clock
+from kisscluster.base.state import State
+from kisscluster.toolkit import peer_ssh
+from tests.cli.kc_restore.sample_backup import SIZES, is_restored
+from tests.cli.node import FakeNode, is_waited_for, until
+
+
+def test_restore_asks_first_then_overwrites_the_disks_and_starts_the_guest(
+        node: FakeNode, disks: dict[int, Path], backup: Path) -> None:
+    before = node.snapshot()
+    asked = node.call("kc-restore", str(backup))
+    assert asked.returncode == 107 and node.snapshot() == before and disks[0].read_bytes()[:4] == b"old "
+    assert "web1 will be as it was at 2026-12-21 02:00:00 +0000" in asked.stderr
+    assert "disk 0, 4M: will be overwritten; its image has 3M, and the rest will be empty" in asked.stderr
+    assert "disk 1, 2M: will be overwritten\n" in asked.stderr
+    assert "firmware variables: will be overwritten" in asked.stderr
+    node.called()
+    with node.qemu():
+        done = node.call("kc-restore", "--yes", str(backup))
+    assert (done.returncode, done.stdout) == (0, "vm=web1 running=node1\n"), done.stderr
+    assert is_restored(disks)
+    calls = [line for line in node.called() if "web1" in line and "show" not in line]
+    assert calls[:4] == ["systemctl stop kc-vm@web1.service", "systemctl stop kc-promote@web1.service",
+                         "drbdadm primary web1", "drbdadm secondary web1"]
+    assert calls[-1] == "systemctl start kc-vm@web1.service"
+
+
+@pytest.mark.parametrize("pack", ["tar -cf {0}.tar", "tar -czf {0}.tgz", "tar -I zstd -cf {0}.tar.zst"])
+def test_restore_reads_plain_gzip_and_zstd_archives(
+        node: FakeNode, disks: dict[int, Path], backup: Path, pack: str) -> None:
+    """The raw image can be streamed, and the qcow2 image needs a scratch file."""
+    subprocess.run(["qemu-img", "convert", "-O", "raw", backup / "disk0.qcow2", backup / "disk0.raw"], check=True)
+    (backup / "disk0.qcow2").unlink()
+    definition = backup / "web1.yml"
+    definition.write_text(definition.read_text().replace("disk0.qcow2", "disk0.raw"))
+    line = pack.format("backup").split()
+    subprocess.run([*line, backup.name], cwd=backup.parent, check=True)
+    shutil.rmtree(backup)
+    node.facts({"local/stopped/web1": "yes 1"})
+    scratch = node.base / "scratch"
+    (scratch / "kc-restore.999999999").mkdir(parents=True)  # left by a killed restore
+    done = node.call("kc-restore", "--yes", "--scratch", str(scratch), str(backup.parent / line[-1]))
+    assert (done.returncode, done.stdout) == (0, "vm=web1 running=no\n"), done.stderr
+    assert "stays stopped until: kc-vm-start web1" in done.stderr
+    assert is_restored(disks) and not list(scratch.iterdir())
+
+
+@pytest.mark.parametrize(("spoil", "why"), [
+    ("rm disk1.qcow2", "incomplete backup: disk 1"),
+    ("truncate -s 300k disk1.qcow2", "disk1.qcow2: it is damaged or truncated"),
+    ("truncate -s -1000 disk1.qcow2", "disk1.qcow2: it is damaged or truncated: copy it again"),
+    ("rm web1.yml", "expected a backup"),
+    ("qemu-img resize -q -f qcow2 disk1.qcow2 3M", "disk1.qcow2: it has 3 MiB: expected at most 2"),
+    ("qemu-img resize -q -f qcow2 disk1.qcow2 3M; sed -i s/2M]/3M]/ web1.yml", "disk 1 has 2M, but its image has 3M"),
+])
+def test_incomplete_or_oversized_backup_is_refused_before_the_guest_is_stopped(
+        node: FakeNode, disks: dict[int, Path], backup: Path, spoil: str, why: str) -> None:
+    subprocess.run(spoil, shell=True, cwd=backup, check=True)
+    (node.run / "lock").mkdir(exist_ok=True)
+    (node.run / "lock/web1:restore").touch()  # left by an earlier restore
+    before = node.snapshot()
+    done = node.call("kc-restore", "--yes", str(backup))
+    assert done.returncode in (69, 78) and why in done.stderr, done.stderr
+    assert node.snapshot() == before and disks[1].read_bytes()[:4] == b"old "
+    assert not [line for line in node.called() if "drbdadm" in line or "stop" in line]
+
+
+def test_backup_deleted_while_it_is_checked_leaves_the_guest_untouched(
+        node: FakeNode, disks: dict[int, Path], backup: Path) -> None:
+    """The peer's nightly job may delete it."""
+    subprocess.run("rm firmware.fd; sed -i /^nvram/d web1.yml", shell=True, cwd=backup, check=True)
+    qemu_img = node.base / "bin/qemu-img"
+    qemu_img.write_text(f"""#!/bin/sh
+PATH={os.environ["PATH"]} qemu-img "$@" || exit
+case $* in *convert*size=2097152) rm -r {backup} ;; esac
+""")
+    qemu_img.chmod(0o755)
+    done = node.call("kc-restore", "--yes", str(backup))
+    assert done.returncode == 69 and "No such file" in done.stderr, done.stderr
+    assert disks[0].read_bytes()[:4] == b"old " and not (node.run / "local/unfinished/web1").exists()
+
+
+def test_restore_asks_before_it_overwrites_an_interrupted_rollback(
+        node: FakeNode, disks: dict[int, Path], backup: Path) -> None:
+    """The rollback could still be finished."""
+    node.facts({"local/unfinished/web1": "yes 3 node1 kc-rollback --yes web1"})
+    asked = node.call("kc-restore", str(backup))
+    assert asked.returncode == 107 and "add --yes to confirm" in asked.stderr and disks[0].read_bytes()[:4] == b"old "
+
+
+def test_restore_has_no_time_limit_while_it_makes_progress(
+        node: FakeNode, disks: dict[int, Path], backup: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    write = reader.Folder.write
+
+    def slowly(source: reader.Folder, found: reader.Found, devices: dict[int, str], progress: Progress) -> None:
+        for day in range(3):
+            with monkeypatch.context() as patch:
+                patch.setattr(clock, "monotonic", lambda day=day: time.monotonic() + day * 90000)
+                progress(day * step)
+        write(source, found, devices, progress)
+
+    monkeypatch.setattr(reader.Folder, "write", slowly)
+    node.facts({"local/stopped/web1": "yes 1"})
+    step = 0
+    done = node.call("kc-restore", "--yes", str(backup))
+    assert done.returncode == 124 and "writing: no progress for 86400 s" in done.stderr
+    step = 1
+    assert node.call("kc-restore", "--yes", str(backup)).returncode == 0 and is_restored(disks)
+
+
+def test_restore_writes_exactly_the_disks_that_it_announced(
+        node: FakeNode, disks: dict[int, Path], backup: Path) -> None:
+    """The definition lists its disks one per line, and has only one of the two."""
+    own = backup / "web1.yml"
+    own.write_text(own.read_text().replace("disks: [3M, 2M]", "disks:\n  - 3M"))
+    node.facts({"local/stopped/web1": "yes 1"})
+    done = node.call("kc-restore", "--yes", str(backup))
+    assert done.returncode == 0 and "disk 0, 4M: will be overwritten" in done.stderr
+    assert disks[0].read_bytes()[:4] != b"old "
+    assert "disk 1, 2M: unchanged" in done.stderr and disks[1].read_bytes()[:4] == b"old "
+
+
+@pytest.mark.parametrize("identity", ["", "identity: first\n"])
+def test_backup_of_a_renamed_guest_is_restored_under_the_new_name(
+        node: FakeNode, disks: dict[int, Path], backup: Path, identity: str) -> None:
+    """No second guest is created under the old name."""
+    with (backup / "web1.yml").open("a") as stream:
+        stream.write(identity)
+    volumes = node.volumes("shop", SIZES, 31)
+    old = node.etc / "vm/web1.conf"
+    (node.etc / "vm/shop.conf").write_text(f"{old.read_text()}identity = {'first' if identity else 'web1'}\n")
+    old.unlink()
+    if identity:  # the backup alone does not decide whose disks are overwritten
+        claimed = node.call("kc-restore", "--yes", str(backup))
+        assert claimed.returncode == 107 and f"kc-restore {backup} --as shop\n" in claimed.stderr
+        assert "shop will be as it was at" in node.call("kc-restore", str(backup), "--as", "shop").stderr
+        (node.etc / "definitions/vm").mkdir(parents=True)
+        (node.etc / "definitions/vm/shop.yml").write_text("was: web1\n")
+    conf = node.etc / "kisscluster.conf"
+    conf.write_text(f"backup = {backup.parent}\n{conf.read_text()}")
+    for typed in (str(backup), "shop"):
+        assert "shop will be as it was at 2026-12-21 02:00:00 +0000" in node.call("kc-restore", typed).stderr
+    assert re.search(rf"^  shop +{backup.name} ", node.call("kc-restore").stdout, re.M)
+    node.facts({"local/stopped/shop": "yes 1"})
+    done = node.call("kc-restore", "--yes", str(backup))
+    assert (done.returncode, done.stdout) == (0, "vm=shop running=no\n") and is_restored(volumes), done.stderr
+    assert disks[0].read_bytes()[:4] == b"old " and "host name and IP address" not in done.stderr
+    taken = "first" if identity else "web1"
+    done = node.call("kc-restore", str(backup), "--as", taken)
+    assert done.returncode == 2 and f"--as {taken}: shop had that name" in done.stderr, "kc-configure would refuse it"
+    done = node.call("kc-restore", str(backup), "--as", "SHOP")
+    assert done.returncode == 2 and "--as SHOP: shop differs from it only in case" in done.stderr, "and this name too"
+    assert len(list(node.etc.glob("definitions/vm/*"))) == bool(identity)
+
+
+def test_only_one_of_two_simultaneous_restores_runs(
+        node: FakeNode, disks: dict[int, Path], backup: Path, peer: Path) -> None:
+    """The other reports at once on which node the restore runs."""
+    node.facts({"local/stopped/web1": "yes 1"})
+    there, here = (folder / "lock/web1:restore" for folder in (peer, node.run))
+    for lock in (there, here):
+        lock.parent.mkdir(exist_ok=True)
+    words = ["flock", str(here), "bash", "-c", "echo; read line", "/kc-restore on node2"]  # as node2 does by ssh
+    with subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
+        assert holder.stdout and holder.stdout.readline()
+        done = node.call("kc-restore", "--yes", str(backup))
+        assert done.returncode == 75 and "held by `kc-restore on node2`, try again" in done.stderr, done.stderr
+        assert holder.stdin
+        holder.stdin.close()
+    conf = node.etc / "kisscluster.conf"
+    first = conf.read_text()
+    for late in (False, True):  # both begin at the same moment; node1 is the pair's first node, or its second
+        if late:
+            nodes = first.partition("[nodes]\n")
+            node1, node2 = nodes[2].split("  [[node2]]\n")
+            conf.write_text(f"{nodes[0]}[nodes]\n  [[node2]]\n{node2}{node1}")
+        with subprocess.Popen(["flock", "--no-fork", there, "sleep", "300"]) as holder:
+            until(lambda: State(str(peer)).locked("lock/web1:restore"))
+
+            def give_up() -> None:
+                until(lambda: is_waited_for(there))
+                holder.kill()
+
+            if not late:
+                threading.Thread(target=give_up).start()
+            done = node.call("kc-restore", "--yes", str(backup))
+            holder.kill()
+        assert done.returncode == (75 if late else 0), done.stderr
+        assert ("web1 is being restored on node2" in done.stderr) == late, done.stderr
+
+
+def test_restore_succeeds_if_ssh_to_the_peer_connects_and_hangs(
+        node: FakeNode, disks: dict[int, Path], backup: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """That happens when the peer's system disk hangs."""
+    monkeypatch.setattr(peer_ssh, "PEER_TIMEOUT", 0.5)
+    (node.base / "bin/ssh").write_text(f"#!/bin/sh\necho $$ >> {node.base}/hangs\nexec sleep 1000\n")
+    node.facts({"local/stopped/web1": "yes 1"})
+    done = node.call("kc-restore", "--yes", str(backup))
+    assert done.returncode == 0 and is_restored(disks), done.stderr
+    [pid] = (node.base / "hangs").read_text().split()
+    assert not Path(f"/proc/{pid}").exists()
+
+
+@pytest.mark.parametrize("point", ["primary", "secondary"])
+def test_killed_restore_can_be_repeated(node: FakeNode, disks: dict[int, Path], backup: Path, point: str) -> None:
+    """If it was killed before the first write, the guest starts again. After the last write, it stays down."""
+    there, held = node.base / "there", node.base / "held"
+    held.touch()
+    node.answer("drbdadm", point, f"touch {there}; while test -e {held}; do sleep 0.05; done")
+    with node.started("kc-restore", "--yes", str(backup)) as process:
+        until(there.exists)
+        process.kill()
+        process.wait()
+    held.unlink()
+    assert is_restored(disks) == (point == "secondary")
+    assert node.call("kc-quorum").returncode == 0
+    assert ("start:web1" in node.call("kc-failover").stdout) == (point == "primary")
+    assert point == "primary" or node.call("kc-vm-start", "web1").returncode == 107
+    node.facts({"local/stopped/web1": "yes 1"})
+    assert node.call("kc-restore", "--yes", str(backup)).returncode == 0 and is_restored(disks)
+    node.facts({"local/stopped/web1": "no 2"})
+    assert "start:web1" in node.call("kc-failover").stdout
+
+
+@pytest.mark.parametrize(("reply", "status"), [("yes", 0), ("no", 1)])
+def test_restore_on_a_terminal_asks_once_for_confirmation(
+        node: FakeNode, disks: dict[int, Path], backup: Path, reply: str, status: int) -> None:
+    node.facts({"local/stopped/web1": "yes 1"})
+    assert "Windows" not in node.call("kc-restore", str(backup)).stderr
+    with (node.etc / "vm/web1.conf").open("a") as conf:
+        conf.write("clock = localtime\n")
+    pid, terminal = pty.fork()
+    if not pid:
+        os.execve(node.argv("kc-restore")[0], node.argv("kc-restore", str(backup)), node.environment())
+    with node.beating():
+        shown = b""
+        while b"Type yes to continue: " not in shown:
+            shown += os.read(terminal, 1000)
+        assert b"warning: web1 has no VM generation ID" in shown
+        os.write(terminal, f"{reply}\n".encode())
+        try:
+            while more := os.read(terminal, 1000):
+                shown += more
+        except OSError:
+            pass  # it has ended
+        assert os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]) == status, shown
+    assert is_restored(disks) == (reply == "yes")

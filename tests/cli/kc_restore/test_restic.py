@@ -1,0 +1,59 @@
+"""kc-restore from a repository of the real restic. `make worlds` repeats the tests with Debian 13's restic."""
+
+import shutil
+
+import pytest
+
+from tests.cli.stores import Site
+
+pytestmark = pytest.mark.parametrize("kind", ["restic", pytest.param("restic13", marks=pytest.mark.hours)])
+OLD = "web1_2020-01-01_020000"
+
+
+def test_forged_restic_snapshot_with_the_same_name_replaces_no_backup(site: Site) -> None:
+    site.back_up()
+    [name] = site.listed()
+    site.add(name.partition(".")[0])
+    site.stop()
+    done = site.restore(name.partition(".")[0])
+    assert done.returncode == 107 and name in done.stderr and site.is_untouched()
+    assert site.restore("web1").returncode == 0 and site.is_restored(), "the nodes have a record of the real backup"
+    [forged] = set(site.listed()) - {name}
+    assert "expected a complete tar archive" in site.restore(forged).stderr
+
+
+def test_restore_does_not_silently_use_an_older_backup_if_the_newest_is_lost(site: Site) -> None:
+    site.back_up()
+    [snapshot] = site.folder.glob("snapshots/*")
+    site.add(OLD)
+    snapshot.unlink()
+    done = site.restore("web1")
+    assert done.returncode == 69 and f"found {OLD}" in done.stderr and "name the backup" in done.stderr
+
+
+def test_new_pair_without_records_restores_a_restic_backup_as_a_new_guest(site: Site) -> None:
+    site.back_up()
+    site.stop()
+    node = site.node
+    shutil.rmtree(node.lib / "past")
+    devices = node.volumes("mail", dict(enumerate(site.guest.sizes)), 31)
+    for program, script in (("kc-configure", f"cp {node.etc}/vm/web2.conf {node.etc}/vm/mail.conf"), ("ssh", "")):
+        (node.base / "bin" / program).write_text(f"#!/bin/sh\n{script}\n")
+        (node.base / "bin" / program).chmod(0o755)
+    done = site.restore("web1", "--as", "mail")
+    assert (done.returncode, done.stdout) == (0, "vm=mail running=no\n") and site.is_untouched(), done.stderr
+    assert [device.read_bytes() for device in devices.values()] == [disk.read_bytes() for disk in site.guest.disks]
+
+
+def test_restic_backup_is_still_found_after_it_was_tagged(site: Site) -> None:
+    site.back_up()
+    [first] = site.listed()
+    site.restic("tag", "--add", "keep", first[-8:])
+    site.add(OLD)
+    site.configure("backups = 1")
+    assert site.node.call("kc-backup", "--prune", "web1").returncode == 0
+    [tagged] = site.listed()
+    site.stop()
+    assert tagged != first and site.restore("-n", first).returncode == 0
+    assert "kc-restore without an argument lists the names" in site.restore(tagged[-8:]).stderr
+    assert site.restore("web1").returncode == 0 and site.is_restored()

@@ -1,0 +1,88 @@
+"""kc-status during and after a drill."""
+
+import json
+import time
+
+import pytest
+
+from tests.cli.drbd_states import PRIMARY, PRIMARY_ALONE, SECONDARY
+from tests.cli.node import DEAD, SILENCE, FakeNode, put
+
+FAILED = "yes 4 0 0.0 node2 fencing: the fence command on node1 ended with 1"
+
+
+@pytest.fixture
+def pair(node: FakeNode) -> FakeNode:
+    """web1 runs here, web2 on the peer, and the peer's release has kc-drill."""
+    node.drbd("web1", PRIMARY)
+    node.drbd("web2", SECONDARY)
+    node.facts({"peer/local/drills": "", "local/running/web1": "", "peer/local/running/web2": ""})
+    return node
+
+
+def test_status_and_metrics_show_the_last_successful_drill(pair: FakeNode) -> None:
+    assert "drill" not in pair.call("kc-status").stdout + pair.call("kc-metrics").stdout
+    passed = int(time.time()) - 12 * 86400 - 5
+    pair.facts({"peer/local/drilled": f"no 2 {passed} 4.1"})
+    pair.call("kc-quorum")
+    pair.facts({"peer/local/drilled": None, "local/drilled": None})  # this node has stored it
+    assert "  drill     last failover: 12 days ago, 4.1 s\n" in pair.call("kc-status").stdout
+    shown = json.loads(pair.call("kc-status", "--json").stdout)["drill"]
+    assert shown == {"passed": passed, "seconds": 4.1, "node": "", "reason": ""}
+    metrics = pair.call("kc-metrics").stdout
+    for line in ("drill_failover_seconds 4.1\n", "drill_failed 0\n", "drill_age_seconds 10368"):
+        assert f"\nkisscluster_{line}" in metrics
+
+
+def test_failed_drill_is_an_alarm_until_it_is_dismissed(pair: FakeNode) -> None:
+    pair.facts({"peer/local/drilled": FAILED})
+    done = pair.call("kc-status")
+    assert done.returncode == 1 and "the drill of node2 failed: fencing: the fence command on node1" in done.stdout
+    assert "type on node2 [drill]\n    kc-drill\n" in done.stdout
+    assert pair.call("kc-drill", "--dismiss").stdout == "dismissed=yes\n"
+    assert pair.call("kc-status").returncode == 0
+
+
+def test_drill_guest_is_hidden_and_the_reset_peer_is_not_critical(pair: FakeNode) -> None:
+    put(pair.etc / "vm/kc-drill.conf", (pair.etc / "vm/web2.conf").read_text())
+    put(pair.lib / "drill", "armed")
+    pair.links(DEAD)
+    pair.drbd("web2", PRIMARY_ALONE)
+    pair.facts({"peer/local/standby": "yes 1", "local/running/web2": ""})
+    assert json.loads(pair.call("kc-metrics", "--json").stdout)["problems"]["critical"] == 1
+    pair.facts({"local/drill": "0a0b armed"})
+    assert json.loads(pair.call("kc-metrics", "--json").stdout)["problems"]["critical"] == 0
+    assert "kc-drill" not in pair.call("kc-list").stdout
+
+
+@pytest.mark.parametrize("links", [DEAD, str(SILENCE._replace(trace=True))], ids=["dead", "booting"])
+def test_status_asks_for_no_action_while_a_drill_resets_the_peer(pair: FakeNode, links: str) -> None:
+    pair.links(links)
+    pair.drbd("web1", PRIMARY_ALONE)
+    pair.drbd("web2", PRIMARY_ALONE)
+    pair.facts({"peer/local/standby": "yes 1 drill", "local/running/web2": "", "local/drill": "0a0b armed"})
+    done = pair.call("kc-status")
+    assert not any(text in done.stdout + pair.call("kc-check").stdout for text in ("dead", "switch it on", "fence"))
+    first, *others = done.stdout[done.stdout.index("\n! ") + 1:].splitlines()
+    assert done.returncode == 1 and first.startswith("! pair: a drill is running")
+    assert others == ["    kc-drill --wait", "! pair: the drill has reset node2: it comes back by itself [peer]"]
+
+
+def test_peer_that_dies_before_the_drills_reset_is_reported_as_dead(pair: FakeNode) -> None:
+    pair.links(DEAD)
+    for phase in ("ready", "emptying", "resets"):
+        pair.facts({"local/drill": f"0a0b {phase}"})
+        assert "switch it on" in pair.call("kc-status").stdout
+
+
+def test_status_offers_no_command_that_would_disturb_a_drill(pair: FakeNode) -> None:
+    pair.drbd("web2", "StandAlone Secondary/Unknown Outdated/DUnknown r")
+    put(pair.lib / "words/standby", "yes 1 drill")
+    pair.facts({"local/standby": "yes 1 drill"})
+
+    def commands() -> set[str]:
+        return {item["command"] for item in json.loads(pair.call("kc-status", "--json").stdout)["problems"]} - {""}
+
+    assert commands() == {"kc-standby off", "kc-adjust -v web2"}
+    pair.facts({"local/drill": "0a0b resets"})
+    assert commands() == {"kc-drill --wait"}

@@ -1,0 +1,113 @@
+"""kc-status on a pair in which one node could not hold all guests."""
+
+import json
+import subprocess
+
+import pytest
+
+from tests.cli.drbd_states import DISCONNECTED, PRIMARY, PRIMARY_ALONE, SECONDARY
+from tests.cli.node import DEAD, FakeNode
+
+GIB = 1024
+
+
+def set_up_site(node: FakeNode, here: int, there: int | None, *guests: tuple[str, int, int]) -> None:
+    """`here` and `there` are the nodes' MiB. Each guest is a home node, MiB and an order, and runs at home."""
+    (node.base / "meminfo").write_text(f"MemTotal: {here << 10} kB\n")
+    node.facts({"peer/local/memory": None if there is None else f"{there} 0"})
+    for number, (home, memory, order) in enumerate(guests, 1):
+        name, mine = f"web{number}", home == "node1"
+        definition = f"node = {home}\nmemory = {memory}\ncpus = 1\nbridge = br0\norder = {order}\n"
+        (node.etc / f"vm/{name}.conf").write_text(definition)
+        node.drbd(name, PRIMARY if mine else SECONDARY)
+        node.facts({f"local/running/{name}": ""} if mine else {f"peer/local/running/{name}": ""})
+        node.facts({f"peer/drbd/{name}": SECONDARY if mine else PRIMARY})
+
+
+def call(node: FakeNode, *words: str) -> subprocess.CompletedProcess[str]:
+    return node.call(*words, KC_MEMINFO=str(node.base / "meminfo"))
+
+
+def memory_problems(node: FakeNode) -> list[str]:
+    problems = json.loads(call(node, "kc-status", "--json").stdout)["problems"]
+    return [item["text"] for item in problems if item["topic"] == "room"]
+
+
+def configure(node: FakeNode, line: str) -> None:
+    file = node.etc / "kisscluster.conf"
+    file.write_text(f"{line}\n{file.read_text()}")
+
+
+def test_overcommitted_memory_is_a_warning_until_accept_overcommit_is_set(node: FakeNode) -> None:
+    set_up_site(node, 64 * GIB, 64 * GIB, ("node1", 40 * GIB, 50), ("node2", 40 * GIB, 50))
+    done = call(node, "kc-check")
+    assert done.returncode == 1 and done.stdout.startswith("WARNING - node1 cannot hold all guests"), done.stdout
+    first, second = memory_problems(node)
+    assert "web2 would stay down" in first and second.startswith("node2 ") and "web1 would stay down" in second
+    assert first.endswith("set accept_overcommit = yes in kisscluster.conf on both nodes")
+    configure(node, "accept_overcommit = yes")
+    assert (call(node, "kc-check").returncode, call(node, "kc-status").returncode) == (0, 0)
+    accepted = "would stay down; accepted by accept_overcommit"
+    assert [text.endswith(accepted) for text in memory_problems(node)] == [True, True]
+
+
+def test_status_names_the_smaller_node_and_the_guests_that_would_stay_down(node: FakeNode) -> None:
+    guests = ("node1", 16 * GIB, 90), ("node2", 16 * GIB, 99), ("node1", 16 * GIB, 10), ("node1", 2 * GIB, 95)
+    set_up_site(node, 128 * GIB, 40 * GIB, *guests)
+    (line,) = memory_problems(node)
+    assert line.startswith("node2 cannot hold all guests") and "after a failover web1 would stay down" in line
+    node.facts({"peer/local/memory": None, "memory": f"{40 * GIB} 0"})
+    assert memory_problems(node) == [line], "also while the peer reboots"
+    node.facts({"local/stopped/web1": "yes 1"})
+    assert memory_problems(node) == []
+
+
+@pytest.mark.parametrize("line", [None, "", "many", "-5 0", "0 0"])
+def test_accept_overcommit_is_offered_with_a_version_hint_if_the_peer_may_be_older(
+        node: FakeNode, line: str | None) -> None:
+    set_up_site(node, 64 * GIB, None, ("node1", 40 * GIB, 50), ("node2", 40 * GIB, 50))
+    node.facts({"peer/local/memory": line})
+    (text,) = memory_problems(node)
+    assert text.startswith("node1 ") and text.endswith("once both have version 0.4 or later")
+
+
+def test_page_tables_count_for_the_memory_warning_but_keep_no_guest_down(node: FakeNode) -> None:
+    """A node of 256 GiB shows 251.5. These guests leave it 2.5 GiB."""
+    set_up_site(node, 257536, 512 * GIB, ("node1", 128 * GIB, 50), ("node2", 121 * GIB, 50))
+    assert call(node, "kc-check").returncode == 1
+    (line,) = memory_problems(node)
+    assert "a failover starts them all" in line
+    node.links(DEAD)
+    node.drbd("web1", PRIMARY_ALONE)
+    node.drbd("web2", DISCONNECTED)
+    node.facts({"even/web2": ""})
+    call(node, "kc-failover")
+    assert "start:web2" in (node.run / "plan").read_text()
+
+
+def test_drbd_bitmap_counts_against_the_memory_for_guests(node: FakeNode) -> None:
+    set_up_site(node, 16 * GIB, 16 * GIB, ("node1", 7700, 50), ("node2", 7700, 50))
+    assert memory_problems(node) == []
+    node.facts({"peer/local/memory": f"{16 * GIB} {20 << 20}"})
+    (line,) = memory_problems(node)
+    assert line.startswith(f"node2 cannot hold all guests: they need 15630 MiB, it has {16000 - 20 * 32} for them")
+
+
+def test_rehearsal_reports_memory_and_disk_sizes_to_the_peer(node: FakeNode) -> None:
+    set_up_site(node, 16 * GIB, None)
+    node.volumes("web1", {0: 3 << 20, 1: 1 << 20}, 900)
+    node.facts({"plan": "start:web1"})  # it then tries no QEMU
+    call(node, "kc-rehearse")
+    assert (node.run / "local/memory").read_text() == "16384 4\n"
+
+
+def test_status_warns_of_too_little_memory_while_all_guests_still_run(small_node: FakeNode) -> None:
+    conf = small_node.etc / "kisscluster.conf"
+    conf.write_text("reserve = 800\n" + conf.read_text())
+    for vm, where in (("web1", ""), ("web2", "peer/")):
+        small_node.facts({f"{where}local/running/{vm}": ""})
+        small_node.drbd(vm, PRIMARY)
+    done = small_node.call("kc-status")
+    assert (done.returncode, "it has 224 for them" in done.stdout) == (1, True), done.stdout
+    small_node.facts({"local/stopped/web2": "yes 1", "peer/local/running/web2": None})
+    assert "cannot hold" not in small_node.call("kc-status").stdout

@@ -1,0 +1,60 @@
+"""kc-vm-start as the administrator types it: it asks systemd, and waits for the guest."""
+
+import pytest
+
+from tests.cli.node import FakeNode
+
+
+def test_start_clears_the_stopped_flag_and_starts_the_unit(node: FakeNode) -> None:
+    with node.qemu():
+        done = node.call("kc-vm-start", "web1")
+    assert (done.returncode, node.called()) == (0, ["systemctl --no-block reset-failed kc-vm@web1.service",
+                                                   "systemctl start kc-vm@web1.service"])
+    node.facts({"local/stopped/web1": "yes 3", "local/failed/web1": ""})
+    with node.qemu():
+        done = node.call("kc-vm-start", "web1")
+    assert done.returncode == 0
+    assert node.called() == ["systemctl --no-block reset-failed kc-vm@web1.service",
+                             "systemctl start kc-vm@web1.service"]
+    assert (node.run / "local/stopped/web1").read_text() == "no 4\n"
+    assert not (node.run / "local/failed/web1").exists()
+
+
+def test_successful_start_removes_a_failure_of_an_earlier_start_recorded_late(node: FakeNode) -> None:
+    marks = [node.run / f"local/{name}/web1" for name in ("failed", "unready")]
+    node.answer("systemctl", "start", "; ".join(f"mkdir -p {mark.parent}; touch {mark}" for mark in marks))
+    with node.qemu():
+        assert node.call("kc-vm-start", "web1").returncode == 0
+    assert not [mark for mark in marks if mark.exists()]
+
+
+def test_start_fails_with_qemus_error_message(node: FakeNode) -> None:
+    """systemd keeps restarting the guest, which is no success."""
+    node.answer("systemctl", "is-active", "echo failed; exit 3")
+    error = "qemu-system-x86_64: -device nosuch: 'nosuch' is not a valid device model name"
+    node.answer("journalctl", "-q", f"""echo started; echo "{error}"; echo 'kc-vm-stop: tidied up'""")
+    done = node.call("kc-vm-start", "web1")
+    assert (done.returncode, done.stdout) == (69, "vm=web1 running=no\n")
+    assert done.stderr == "kc-vm-start: web1: -device nosuch: 'nosuch' is not a valid device model name\n"
+
+
+def test_start_of_a_guest_whose_home_is_the_peer_waits_for_the_peer(node: FakeNode) -> None:
+    done = node.call("kc-vm-start", "--timeout", "0.3", "web2")
+    assert (done.returncode, node.called()) == (124, ["systemctl --no-block reset-failed kc-vm@web2.service"])
+    node.facts({"peer/local/running/web2": ""})
+    assert node.call("kc-vm-start", "web2").stdout == "vm=web2 running=node2\n"
+
+
+@pytest.mark.parametrize("mark", ["failed", "off"])
+def test_start_does_not_wait_for_a_peer_on_which_the_guest_failed_or_powered_off(node: FakeNode, mark: str) -> None:
+    node.facts({f"peer/local/{mark}/web2": ""})
+    done = node.call("kc-vm-start", "web2")
+    assert (done.returncode, node.called()) == (1, ["systemctl --no-block reset-failed kc-vm@web2.service"])
+    assert "ssh -t node2 kc-vm-start " in done.stderr
+
+
+def test_guest_starts_away_from_home_if_only_this_node_has_a_good_copy(node: FakeNode) -> None:
+    node.drbd("web2", "SyncSource Secondary/Secondary UpToDate/Inconsistent r")
+    with node.qemu(vm="web2"):
+        assert node.call("kc-vm-start", "web2").returncode == 0
+    assert node.called()[-1] == "systemctl start kc-vm@web2.service"

@@ -1,0 +1,80 @@
+"""A guest with a CPU level gets further processor features, and keeps them on either node while it runs."""
+
+import os
+import pwd
+
+import pytest
+
+from kisscluster.base.cpu_model import CpuFeatures
+from kisscluster.hypervisor import kvm_cpu
+from tests.cli.node import FakeNode
+
+MINE, THEIRS, UNKNOWN = CpuFeatures(25, 1, 1, 0b1110), CpuFeatures(23, 49, 0, 0b0111), 1 << 60
+SAFE = "node = node1\nmemory = 64\ncpus = 2\nbridge = br0\nhardware = 4\ncpu = x86-64-v3\n"
+
+
+@pytest.fixture(autouse=True)
+def local_kvm(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(kvm_cpu, "supported_features", lambda: MINE)
+
+
+def start(node: FakeNode, definition: str = SAFE) -> str:
+    """Start web1. Return its added processor options, or the error message."""
+    (node.etc / "vm/web1.conf").write_text(definition)
+    disk = node.base / "by-res/web1/0"
+    disk.unlink()
+    disk.touch()
+    node.called()
+    done = node.call("kc-vm-start", "--direct", "web1", KC_VM_USER=pwd.getpwuid(os.geteuid()).pw_name)
+    if done.returncode:
+        return done.stderr
+    return node.called()[-1].split("-cpu ")[1].split()[0].partition("xsaveopt=on,")[2]
+
+
+def published_features(node: FakeNode) -> str | None:
+    file = node.run / "local/shown/web1"
+    return file.read_text().strip() if file.exists() else None
+
+
+def test_booting_guest_gets_the_processor_features_that_both_nodes_have(node: FakeNode) -> None:
+    """This also holds after a power cut, before the peer has reported its features."""
+    assert start(node) == "family=25,model=1,stepping=1,stibp=on,ssbd=on,md-clear=on"
+    assert published_features(node) == str(MINE)
+    node.facts({"peer/local/kvm": str(THEIRS)})
+    assert start(node) == "family=25,model=1,stepping=1,stibp=on,ssbd=on"
+    for _ in "12":
+        node.call("kc-quorum")
+    assert (node.run / "local/kvm").read_text() == f"{MINE}\n"
+    node.facts({"peer/local/kvm": None, "kvm": None})
+    assert start(node) == "family=25,model=1,stepping=1,stibp=on,ssbd=on"
+    node.call("kc-vm-stop", "--ended", "web1")
+    assert published_features(node) is None
+
+
+@pytest.mark.parametrize("line", ["hardware = 3", "hardware = 4\naccel = tcg"])
+def test_guest_with_old_hardware_or_emulation_gets_no_extra_processor_features(node: FakeNode, line: str) -> None:
+    assert start(node, SAFE.replace("hardware = 4", line)) == "" and published_features(node) is None
+
+
+def test_migrated_guest_keeps_its_processor_features_or_is_refused(node: FakeNode) -> None:
+    seen = MINE.common(THEIRS)._replace(family=23)
+    node.facts({"local/incoming/web1": "16010", "peer/local/kvm": str(THEIRS), "peer/local/shown/web1": str(seen)})
+    assert start(node) == "family=23,model=1,stepping=1,stibp=on,ssbd=on" and published_features(node) == str(seen)
+    for other, why in ((str(THEIRS), "node1's processor lacks spec-ctrl, which the guest uses"),
+                       (str(seen._replace(protections=UNKNOWN)), "lacks features from a later release"),
+                       (None, "node2 does not report the guest's processor features"),
+                       ("-cpu", "node2 does not report")):
+        node.facts({"peer/local/shown/web1": other})
+        assert why in start(node) and not node.called()
+
+
+def test_guest_is_reported_as_unmovable_if_the_peer_lacks_one_of_its_features(node: FakeNode) -> None:
+    """The peer was replaced, or has lost its microcode update."""
+    start(node)
+    node.facts({"local/running/web1": "", "kvm": str(THEIRS)})
+    node.call("kc-rehearse", "web1")
+    unmovable = node.run / "local/unmovable/web1"
+    assert unmovable.read_text() == "node2's processor lacks md-clear, which it uses until it is restarted\n"
+    node.facts({"kvm": str(MINE)})
+    node.call("kc-rehearse", "web1")
+    assert not unmovable.exists()

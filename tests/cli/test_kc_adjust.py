@@ -1,0 +1,115 @@
+"""kc-adjust reconnects a disk, makes a first copy, or resets a node whose peer has taken over."""
+
+import pytest
+
+from tests.cli.drbd_states import BOTH_SECONDARY, DISCONNECTED, FAILED_FROZEN, FROZEN, PEER_TOOK_OVER
+from tests.cli.missing_peer import BLANK
+from tests.cli.node import DEAD, FakeNode, change_in_kernel, put
+
+
+def test_adjust_follows_the_kernels_state_and_not_the_heartbeats(node: FakeNode) -> None:
+    (node.lib / "split-brain").mkdir()
+    (node.lib / "split-brain/web1").touch()
+    change_in_kernel(node, "StandAlone Secondary/Unknown UpToDate/DUnknown r", DISCONNECTED)
+    assert node.call("kc-adjust", "web1").returncode == 107
+    assert node.called() == []
+    change_in_kernel(node, BOTH_SECONDARY, FROZEN)
+    assert node.call("kc-adjust", "web1").returncode == 0
+    assert node.called() == ["drbdadm adjust web1"]
+
+
+@pytest.mark.parametrize("line", [FROZEN, FAILED_FROZEN])
+def test_adjust_resets_a_frozen_node_whose_peer_has_taken_over(node: FakeNode, line: str) -> None:
+    node.drbd("web1", line)
+    (node.base / "sysrq").touch()
+    node.facts(dict(PEER_TOOK_OVER))
+    assert node.call("kc-adjust", "--dry-run", "web1").stdout.splitlines()[:2] == [
+        "journalctl --sync", f"printf b > {node.base}/sysrq"]
+    assert (node.base / "sysrq").read_text() == ""
+    node.call("kc-adjust", "web1")
+    assert (node.base / "sysrq").read_text() == "b"
+
+
+@pytest.mark.parametrize(("line", "answer", "reset"), [
+    ("StandAlone Primary/Unknown Diskless/DUnknown s", "", True),  # both connections are refused
+    ("StandAlone Primary/Unknown Diskless/DUnknown s", "exit 10", False),  # the address was lost with the link
+    ("StandAlone Primary/Unknown UpToDate/DUnknown s", "", False),  # for a good disk the kernel asks the handler
+    (FAILED_FROZEN, "", False),  # it still waits for the peer
+])
+def test_adjust_resets_a_frozen_diskless_node_that_is_refused_twice_by_the_newer_peer(
+        node: FakeNode, line: str, answer: str, reset: bool) -> None:
+    node.drbd("web1", line)
+    node.answer("drbdadm", "connect", answer)
+    (node.base / "sysrq").touch()
+    node.facts({**PEER_TOOK_OVER, "peer/drbd/web1": DISCONNECTED})
+    assert "sysrq" not in node.call("kc-adjust", "--dry-run", "web1").stdout
+    node.call("kc-adjust", "web1")
+    assert (node.base / "sysrq").read_text() == ("b" if reset else "")
+
+
+@pytest.mark.parametrize("why", ["ahead too", "peer silent", "peer secondary", "peer not ahead", "connected"])
+def test_adjust_does_not_reset_the_node_unless_the_peer_has_clearly_taken_over(node: FakeNode, why: str) -> None:
+    node.drbd("web1", FAILED_FROZEN)
+    (node.base / "sysrq").touch()
+    facts: dict[str, str | None] = dict(PEER_TOOK_OVER)
+    if why == "ahead too":
+        node.ahead("web1").touch()
+    elif why == "peer silent":
+        node.links(DEAD)
+    elif why == "peer secondary":
+        facts["peer/drbd/web1"] = DISCONNECTED
+    elif why == "peer not ahead":
+        facts["peer/ahead/web1"] = None
+    else:
+        change_in_kernel(node, "Connected Primary/Secondary Diskless/UpToDate r", FAILED_FROZEN)
+    node.facts(facts)
+    node.call("kc-adjust", "web1")
+    assert (node.base / "sysrq").read_text() == ""
+
+
+def new_disk(node: FakeNode, identifiers: str = "0000000000000004:0000000000000000") -> None:
+    """web3 has no configuration yet."""
+    node.drbd("web3", BLANK)
+    node.answer("drbdadm", "get-gi", f"echo {identifiers}:0:0:0:0:0:0:0:0")
+    node.answer("drbdadm", "primary", f"test -e {node.ahead('web3')} || exit 99")
+
+
+def test_first_copy_sets_the_ahead_marker_first_and_leaves_the_disk_secondary(alone: FakeNode) -> None:
+    new_disk(alone)
+    before = alone.snapshot()
+    assert alone.call("kc-adjust", "-n", "--first-copy", "web3").returncode == 0 and alone.snapshot() == before
+    alone.called()
+    done = alone.call("kc-adjust", "--first-copy", "web3")
+    assert (done.returncode, done.stdout) == (0, "vm=web3 adjusted=yes\n"), done.stderr
+    assert alone.called() == ["drbdadm get-gi web3", "drbdadm primary --force web3", "drbdadm secondary web3"]
+    new_disk(alone, "5A1C7F0000000003:0000000000000004")
+    assert alone.call("kc-adjust", "--first-copy", "web3").stdout == "vm=web3 adjusted=no\n"
+    assert alone.called() == ["drbdadm get-gi web3"]
+
+
+@pytest.mark.parametrize("identifiers", ["5A1C7F0000000002:0000000000000000", "no:identifier", "met"])
+def test_first_copy_refuses_a_used_disk_or_a_known_peer(alone: FakeNode, identifiers: str) -> None:
+    if identifiers == "met":
+        new_disk(alone)
+        put(alone.lib / "met", "0.3")
+    else:
+        new_disk(alone, identifiers)
+    assert alone.call("kc-adjust", "--first-copy", "web3").returncode == 107
+    assert alone.called() == ["drbdadm get-gi web3"] and not alone.ahead("web3").exists()
+
+
+def test_adjust_runs_drbdadm_disconnects_a_frozen_disk_first_and_refuses_a_split_brain(node: FakeNode) -> None:
+    assert node.call("kc-adjust", "web1").returncode == 0
+    assert node.called() == ["drbdadm adjust web1"]
+    node.drbd("web1", FROZEN)
+    node.call("kc-adjust", "web1")
+    assert node.called() == ["drbdadm disconnect --force web1", "drbdadm adjust web1"]
+    node.answer("drbdadm", "adjust", "exit 1")  # a disk that failed cannot be attached, and nothing after that is tried
+    assert node.call("kc-adjust", "web1").returncode == 69
+    assert node.called() == [
+        "drbdadm disconnect --force web1", "drbdadm adjust web1", "drbdadm sh-dev web1", "drbdadm connect web1"]
+    node.drbd("web1", "StandAlone Secondary/Unknown UpToDate/DUnknown r")
+    (node.lib / "split-brain").mkdir()
+    (node.lib / "split-brain/web1").touch()
+    assert node.call("kc-adjust", "web1").returncode == 107
+    assert node.called() == []

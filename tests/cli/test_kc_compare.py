@@ -1,0 +1,300 @@
+"""kc-compare, with a fake DRBD and kernel log."""
+
+import time
+from pathlib import Path
+
+import pytest
+
+from tests.cli.drbd_states import PRIMARY
+from tests.cli.node import SILENCE, FakeNode
+from tests.lab.pair import slowness
+
+SECTORS = (96 << 20) // 512
+DONE = "drbd web1/0 drbd11: Online verify done (total 1 sec; paused 0 sec; 4 K/sec)"
+BAD = "drbd web1/0 drbd11: Out of sync: start=800, size=24 (sectors)"
+
+
+class Comparison:
+    """node1, which runs web1, with a kernel log and an ssh to node2."""
+
+    def __init__(self, node: FakeNode) -> None:
+        self.node, self.log = node, node.base / "kmsg"
+        self.log.write_text(f"3,1,1,-;{BAD}\n")  # of an earlier comparison
+        node.drbd("web1", PRIMARY)
+        node.facts({"local/running/web1": "", "peer/local/version": "0.2"})
+        disk, link = node.base / "drbd11", node.base / "by-res/web1/0"
+        with disk.open("wb") as stream:
+            stream.truncate(SECTORS * 512)
+        link.unlink()
+        link.symlink_to(disk)
+        self.set_compared(f"0:{SECTORS}")
+        self.ssh("exit 0")
+        self.kernel_logs(f"echo '6,1,1,-;{DONE}'")
+
+    def ssh(self, script: str) -> None:
+        logged = f'for line; do :; done; echo "there: ${{line##*>&2?; }}" >> {self.node.log}'
+        (self.node.base / "bin/ssh").write_text(f"#!/bin/sh\n{logged}\n{script}\n")
+
+    def kernel_logs(self, script: str) -> None:
+        """Set the script that writes the kernel's log for each portion."""
+        self.node.answer("drbdadm", "--", f"{{ {script}; }} >> {self.log}")
+
+    def compare(self, *options: str) -> tuple[int, str, str]:
+        done = self.node.call("kc-compare", "--share", "100", *options, "web1", KC_KMSG=str(self.log))
+        return done.returncode, done.stdout, done.stderr
+
+    def set_compared(self, compared: str) -> None:
+        """Record how much of the disk has ever been compared."""
+        self.node.facts({"../lib/past/compare.once/web1": f"1797000000 {compared}"})
+
+    def record(self, kind: str = "compare") -> str:
+        file = self.node.lib / f"past/{kind}/web1"
+        return file.read_text().partition(" ")[2].strip() if file.exists() else ""
+
+
+@pytest.fixture
+def pair(node: FakeNode) -> Comparison:
+    return Comparison(node)
+
+
+def test_compare_verifies_the_whole_disk_in_portions_and_records_the_result(pair: Comparison) -> None:
+    assert pair.compare() == (0, "vm=web1 same=yes differing=0\n", "")
+    assert pair.record() == "the same"
+    setting = ["drbdadm net-options --verify-alg=crc32c web1"]
+    back = ["there: /usr/libexec/kisscluster/drbdadm net-options --verify-alg= web1",
+            "drbdadm net-options --verify-alg= web1"]
+    called = [line for line in pair.node.called() if "kc-night" not in line]
+    assert called == [
+        back[0],
+        *setting, f"drbdadm -- --start=0s --stop={1 << 17}s verify web1/0", *back,
+        *setting, f"drbdadm -- --start={1 << 17}s --stop={SECTORS}s verify web1/0", *back]
+    assert not (pair.node.run / "local/comparing").exists()
+
+
+def test_compare_keeps_a_verify_alg_that_the_administrator_has_set(pair: Comparison) -> None:
+    """A node that boots has that setting too."""
+    show = pair.node.base / "bin/drbdsetup"
+    show.write_text("#!/bin/sh\necho 'net { verify-alg \"sha1\"; }'\n")
+    show.chmod(0o755)
+    assert pair.compare()[0] == 0
+    assert not [line for line in pair.node.called() if "verify-alg" in line]
+
+
+def test_blocks_that_differ_twice_are_reported_and_shown_by_kc_status(pair: Comparison) -> None:
+    pair.kernel_logs(f"case $2 in --start=0s|--start=800s) echo '3,1,1,-;{BAD}';; esac; echo '6,1,1,-;{DONE}'")
+    assert pair.compare()[:2] == (1, "vm=web1 same=no differing=3\n")
+    assert pair.record() == "3 blocks of 4 KiB differ"
+    assert "drbdadm -- --start=800s --stop=824s verify web1/0" in pair.node.called()
+    status = pair.node.call("kc-status").stdout
+    assert "unequal" not in status, "DRBD has no marked blocks: the copies were resynced since"
+    assert "\n  compared  the copies of 1 of 2 guests; oldest: web1, 2" in status
+    assert 'kisscluster_guest_compared_age_seconds{guest="web1"}' in pair.node.call("kc-metrics").stdout
+    pair.node.drbd("web1", PRIMARY, oos=12)
+    status = pair.node.call("kc-status").stdout
+    assert "3 blocks of 4 KiB differ" in status and "\n    kc-compare --mend web1\n" in status
+
+
+def test_difference_is_found_even_if_the_kernel_log_wraps_around(pair: Comparison) -> None:
+    """The kernel's first line is overwritten before the portion ends."""
+    proc, idle, verifying = (pair.node.base / name for name in ("proc", "idle", "verify"))
+    idle.write_text(proc.read_text())
+    verifying.write_text(idle.read_text().replace("cs:Connected ro:Primary", "cs:VerifyS ro:Primary"))
+    line = f"3,1,1,-;{BAD}"
+    pair.log.write_text("")
+    pair.kernel_logs(f"""case $2 in --start=0s|--start=800s) cp {verifying} {proc}.1; mv {proc}.1 {proc}
+        ( printf '%s\\n' '{line}'; sleep {1.5 * slowness():.1f}  # a portion takes its time
+        printf '%{len(line)}s\\n' '' 1<> {pair.log}; echo '6,1,1,-;{DONE}'
+        cp {idle} {proc}.1; mv {proc}.1 {proc} ) 2>&- & ;; *) echo '6,1,1,-;{DONE}' ;; esac""")
+    assert pair.compare()[:2] == (1, "vm=web1 same=no differing=3\n")
+
+
+def add_difference(pair: Comparison, first: int = 0) -> None:
+    """Make DRBD find a difference in the portion that begins at `first`, and copy it at the next connection."""
+    for name, blocks in (("marked", 12), ("same", 0)):
+        pair.node.drbd("web1", PRIMARY, oos=blocks)
+        (pair.node.base / name).write_text((pair.node.base / "proc").read_text())
+    proc = pair.node.base / "proc"
+    marks = f"echo '3,1,1,-;{BAD}'; cat {proc.parent}/marked > {proc}"
+    pair.kernel_logs(f"case $2 in --start={first}s|--start=800s) {marks};; esac; echo '6,1,1,-;{DONE}'")
+    pair.node.answer("drbdadm", "connect", f"cat {proc.parent}/same > {proc}")
+
+
+def test_first_comparison_of_a_new_disk_copies_differences_silently(pair: Comparison) -> None:
+    """Unused blocks hold different old data on each node. They are copied right after their portion."""
+    pair.set_compared("")
+    add_difference(pair)
+    assert pair.compare() == (0, "vm=web1 same=yes differing=0\n", "")
+    assert (pair.record(), pair.record("compare.once")) == ("the same", f"0:{SECTORS}")
+    called = [line for line in pair.node.called() if line.startswith("drbdadm") and "net-options" not in line]
+    assert called == [f"drbdadm -- --start=0s --stop={1 << 17}s verify web1/0", "drbdadm disconnect web1",
+                      "drbdadm connect web1", f"drbdadm -- --start={1 << 17}s --stop={SECTORS}s verify web1/0"]
+    assert pair.compare()[:2] == (1, "vm=web1 same=no differing=3\n"), "from now on a difference is reported"
+    assert "drbdadm disconnect web1" not in pair.node.called()
+
+
+def test_grown_disk_has_differences_copied_silently_only_in_its_new_part(pair: Comparison) -> None:
+    pair.set_compared("0:400")
+    add_difference(pair, 400)
+    assert pair.compare()[0] == 0
+    assert "drbdadm -- --start=400s --stop=131472s verify web1/0" in pair.node.called()
+    pair.set_compared("0:1600")
+    add_difference(pair)
+    assert pair.compare()[:2] == (1, "vm=web1 same=no differing=3\n")
+    assert "drbdadm disconnect web1" not in pair.node.called()
+
+
+def test_known_difference_is_not_copied_along_with_a_new_part_of_the_disk(pair: Comparison) -> None:
+    pair.set_compared("0:1600")
+    add_difference(pair)
+    pair.node.drbd("web1", PRIMARY, oos=12)
+    pair.node.facts({"../lib/past/compare/web1": "1797000000 3 blocks of 4 KiB differ"})
+    assert pair.compare()[:2] == (1, "vm=web1 same=no differing=3\n")
+    assert pair.record("compare.once") == "0:1600"
+    assert "drbdadm disconnect web1" not in pair.node.called()
+
+
+def test_result_of_an_earlier_release_does_not_count_as_a_first_comparison(pair: Comparison) -> None:
+    """It does not record the disks: one may have been added or enlarged since."""
+    (pair.node.lib / "past/compare.once/web1").unlink()
+    pair.node.facts({"../lib/past/compare/web1": "1797000000 the same"})
+    add_difference(pair)
+    assert pair.compare()[:2] == (0, "vm=web1 same=yes differing=0\n")
+    assert pair.record("compare.once") == f"0:{SECTORS}"
+
+
+def test_difference_found_by_an_earlier_release_is_still_reported(pair: Comparison) -> None:
+    (pair.node.lib / "past/compare.once/web1").unlink()
+    add_difference(pair)
+    pair.node.drbd("web1", PRIMARY, oos=12)
+    pair.node.facts({"../lib/past/compare/web1": "1797000000 3 blocks of 4 KiB differ"})
+    assert pair.compare()[:2] == (1, "vm=web1 same=no differing=3\n")
+    assert "drbdadm disconnect web1" not in pair.node.called()
+
+
+def test_block_that_differs_only_once_is_not_reported(pair: Comparison) -> None:
+    """The guest was writing it at that moment."""
+    pair.kernel_logs(f"test $2 != --start=0s || echo '3,1,1,-;{BAD}'; echo '6,1,1,-;{DONE}'")
+    assert pair.compare()[0] == 0
+    assert pair.record() == "the same"
+
+
+@pytest.mark.parametrize(("facts", "status", "why"), [
+    ({"links": str(SILENCE)}, 75, "node2 is not heard"),
+    ({"peer/local/comparing": "web2"}, 75, "node2 is comparing another guest"),
+    ({"plan": "start:web2"}, 75, "guests start or move"),
+    ({"local/maintenance": "yes 1"}, 75, "maintenance is on"),
+    ({"peer/local/version": None}, 69, "upgrade node2 first"),
+    ({"local/running/web1": None}, 1, "web1 does not run"),
+])
+def test_compare_refuses_with_a_reason_while_the_pair_is_busy_or_not_ready(
+        pair: Comparison, facts: dict[str, str | None], status: int, why: str) -> None:
+    pair.node.facts(facts)
+    code, answer, err = pair.compare()
+    assert (code, answer, why in err) == (status, "", True), err
+    assert not [line for line in pair.node.called() if "verify" in line]
+    assert not pair.record()
+
+
+def test_compare_does_not_start_without_ssh_to_the_peer(pair: Comparison) -> None:
+    pair.ssh("echo 'Permission denied' >&2; exit 255")
+    code, _, err = pair.compare()
+    assert code == 69 and "ssh node2: " in err
+    assert not [line for line in pair.node.called() if "crc32c" in line]
+
+
+def test_compare_succeeds_although_ssh_to_the_peer_fails_once(pair: Comparison) -> None:
+    again = pair.node.base / "again"
+    pair.ssh(f"echo >> {again}; test $(wc -l < {again}) != 2 || exit 255")
+    assert pair.compare()[0] == 0 and pair.record() == "the same"
+
+
+def peer_dies(pair: Comparison) -> str:
+    """A shell command after which the heartbeat and DRBD have lost the peer."""
+    proc, links = pair.node.base / "proc", pair.node.run / "links"
+    lost, silent = (pair.node.base / name for name in ("lost", "silent"))
+    lost.write_text(proc.read_text().replace("cs:Connected", "cs:WFConnection").replace("/UpToDate", "/DUnknown"))
+    silent.write_text(f"{SILENCE}\n")
+    return f"{{ mv {silent} {links}; mv {lost} {proc}; }}"
+
+
+def assert_ends_without_peer(pair: Comparison, *options: str) -> None:
+    begun = time.monotonic()
+    code, answer, err = pair.compare("--timeout", f"{60 * slowness():.0f}", *options)
+    assert time.monotonic() - begun < 60 * slowness()
+    assert (code, answer, "node2 is not heard" in err) == (75, "", True), err
+    assert not pair.record() and not (pair.node.run / "local/comparing").exists()
+    settings = [line for line in pair.node.called() if line.startswith("drbdadm net-options")]
+    assert settings[-1:] in ([], ["drbdadm net-options --verify-alg= web1"])
+
+
+def test_compare_ends_when_the_peer_dies_during_a_portion(pair: Comparison) -> None:
+    pair.kernel_logs(peer_dies(pair))
+    pair.ssh(f"test -e {pair.node.base}/lost || exit 255")
+    assert_ends_without_peer(pair)
+
+
+def test_compare_ends_when_the_peer_dies_between_two_portions(pair: Comparison) -> None:
+    """The portion takes a second, so the pause would take 99."""
+    pair.kernel_logs(f"sleep 1; echo '6,1,1,-;{DONE}'; ( sleep 1; {peer_dies(pair)} ) >&- 2>&- & :")
+    assert_ends_without_peer(pair, "--share", "1")
+
+
+@pytest.mark.parametrize("options", [(), ("--mend",)])
+def test_compare_ends_when_the_peer_dies_while_blocks_are_copied(pair: Comparison, options: tuple[str, ...]) -> None:
+    pair.set_compared("")
+    add_difference(pair)
+    pair.node.drbd("web1", PRIMARY, oos=12)
+    pair.node.answer("drbdadm", "connect", peer_dies(pair))
+    assert_ends_without_peer(pair, *options)
+
+
+def test_compare_prints_the_error_when_drbd_refuses_to_verify(pair: Comparison) -> None:
+    pair.node.answer("drbdadm", "--", "echo 'State change failed: (-15)' >&2; exit 11")
+    code, _, err = pair.compare()
+    assert code == 69 and "State change failed: (-15)" in err
+    assert pair.node.called()[-1] == "drbdadm net-options --verify-alg= web1"
+
+
+def test_compare_fails_if_the_kernel_never_logs_the_end_of_a_portion(pair: Comparison) -> None:
+    pair.kernel_logs("true")
+    code, _, err = pair.compare()
+    assert code == 69 and "DRBD does not finish" in err and not pair.record()
+
+
+def test_dry_run_of_compare_prints_the_commands_and_changes_nothing(pair: Comparison) -> None:
+    before = pair.node.snapshot()
+    assert pair.compare("-n")[:2] == (0, "drbdadm net-options --verify-alg=crc32c web1\n"
+                                         f"drbdadm -- --start=0s --stop={SECTORS}s verify web1/0\n")
+    assert (pair.node.called(), pair.node.snapshot()) == ([], before)
+
+
+def test_mend_sets_the_ahead_marker_and_reconnects_to_copy_differences(pair: Comparison) -> None:
+    ahead: Path = pair.node.ahead("web1")
+    assert pair.compare("--mend")[0] == 107 and not pair.record(), "no comparison has found a difference"
+    pair.node.drbd("web1", PRIMARY, oos=12)
+    mended = pair.node.base / "mended"
+    mended.write_text((pair.node.base / "proc").read_text().replace("oos:12", "oos:0"))
+    pair.node.answer("drbdadm", "connect", f"cat {mended} > {pair.node.base}/proc")
+    pair.node.answer("drbdadm", "disconnect", f"test -e {ahead} && echo marked >> {pair.node.log}")
+    assert pair.compare("--mend") == (0, "vm=web1 same=yes differing=0\n", "")
+    called = [line for line in pair.node.called() if "kc-night" not in line]
+    assert called == ["drbdadm disconnect web1", "marked", "drbdadm connect web1"]
+    assert pair.record() == "the same"
+
+
+def test_mend_fails_without_a_marker_if_drbd_cannot_disconnect_or_is_resyncing(pair: Comparison) -> None:
+    pair.node.drbd("web1", PRIMARY, oos=12)
+    pair.node.answer("drbdadm", "disconnect", "exit 11")
+    assert pair.compare("--mend")[0] == 69
+    assert not pair.node.ahead("web1").exists()
+    pair.node.drbd("web1", "SyncSource Primary/Secondary UpToDate/Inconsistent r")
+    assert pair.compare("--mend")[0] == 107
+
+
+@pytest.mark.parametrize(("options", "code", "outcome"), [([], 69, "not compared"), (["--mend"], 107, "not repaired")])
+def test_compare_refuses_while_the_peer_is_not_installed(
+        alone: FakeNode, options: list[str], code: int, outcome: str) -> None:
+    alone.facts({"peer/local/version": None})
+    done = alone.call("kc-compare", "web1", *options)
+    assert (done.returncode, done.stderr) == (code, f"kc-compare: web1: {outcome}: node2 is not installed yet\n")
+    assert not alone.called()

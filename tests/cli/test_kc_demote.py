@@ -1,0 +1,27 @@
+"""kc-demote makes a guest's disk secondary."""
+
+from tests.cli.drbd_states import PRIMARY
+from tests.cli.node import FakeNode
+
+
+def test_demote_with_orphan_option_refuses_while_the_guest_runs(node: FakeNode) -> None:
+    node.drbd("web1", PRIMARY)
+    node.facts({"local/running/web1": ""})
+    assert node.call("kc-demote", "--orphan", "web1").returncode == 1
+    assert node.called() == []
+    node.facts({"local/running/web1": None, "local/stopped/web1": "yes 1"})
+    assert node.call("kc-demote", "--orphan", "web1").returncode == 0
+    assert node.called() == ["drbdadm secondary web1"]
+
+
+def test_demote_retries_a_busy_disk_and_reports_other_errors(node: FakeNode) -> None:
+    assert node.call("kc-demote", "web1").returncode == 0
+    assert node.called() == ["drbdadm secondary web1"]
+    node.answer("drbdadm", "secondary", f"test -e {node.base}/closed && exit 0; touch {node.base}/closed; exit 11")
+    assert node.call("kc-demote", "web1").returncode == 0
+    node.answer("drbdadm", "secondary", "exit 11")
+    assert node.call("kc-demote", "--timeout", "0.5", "web1").returncode == 124
+    node.answer("drbdadm", "secondary", "exit 10")
+    assert node.call("kc-demote", "web1").returncode == 69
+    (node.base / "proc").write_text("version: 8.4.11\n")
+    assert node.call("kc-demote", "web1").returncode == 0

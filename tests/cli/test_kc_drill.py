@@ -1,0 +1,193 @@
+"""kc-drill: what it prints and refuses, and how it cleans up."""
+
+import fcntl
+import os
+import time
+from pathlib import Path
+from unittest.mock import MagicMock
+
+import pytest
+
+from kisscluster.base.exits import Failure
+from kisscluster.base.state import State
+from kisscluster.drill import guest, lead
+from kisscluster.drill.guest import HEADER
+from kisscluster.drill.session import failed
+from tests.cli.drbd_states import PRIMARY, SECONDARY
+from tests.cli.node import DEAD, FakeNode, put
+
+MDSTAT = Path(__file__).parents[1] / "samples/mdstat"
+
+
+@pytest.fixture
+def pair(node: FakeNode) -> FakeNode:
+    """web1 runs here, web2 on the peer, and the peer's release has kc-drill."""
+    node.drbd("web1", PRIMARY)
+    node.drbd("web2", SECONDARY)
+    node.facts({"peer/local/drills": "", "local/running/web1": "", "peer/local/running/web2": ""})
+    return node
+
+
+@pytest.mark.parametrize(("options", "status"), [(["-n"], 0), ([], 107)])
+def test_drill_prints_its_steps_and_does_nothing_without_yes(pair: FakeNode, options: list[str], status: int) -> None:
+    before = pair.snapshot()
+    done = pair.call("kc-drill", *options)
+    assert done.returncode == status and ("add --yes" in done.stderr) == bool(status)
+    for step in ("2. migrate web1 live to node2", "network on br0", "reset node1 without", "end the standby"):
+        assert step in done.stdout + done.stderr
+    assert pair.snapshot() == before and pair.called() == []
+
+
+@pytest.mark.parametrize(("facts", "status", "reason"), [
+    ({"peer/local/drills": None}, 69, "node2 runs a release without kc-drill"),
+    ({"peer/local/drill": "0a0b emptying"}, 107, "another drill"),
+    ({"local/ups": "battery primary 12.0"}, 107, "battery"),
+    ({"peer/local/ups": "low secondary 12.0"}, 107, "battery"),
+    ({"peer/local/maintenance": "yes 1"}, 107, "maintenance"),
+    ({"peer/local/wrong/raid": "a software RAID is degraded: md0 [raid md0]"}, 107, "on node2, a software RAID is"),
+])
+def test_drill_refuses_with_a_reason_if_the_pair_is_not_ready(
+        pair: FakeNode, facts: dict[str, str | None], status: int, reason: str) -> None:
+    pair.facts(facts)
+    done = pair.call("kc-drill", "--yes")
+    assert done.returncode == status and reason in done.stderr and pair.called() == []
+
+
+@pytest.mark.parametrize(("sample", "status"), [("failed", 107), ("rebuild", 107), ("check", 0), ("container", 0)])
+def test_drill_refuses_while_a_software_raid_is_degraded(pair: FakeNode, sample: str, status: int) -> None:
+    put(pair.base / "root/proc/mdstat", (MDSTAT / sample).read_text())
+    done = pair.call("kc-drill", "-n")
+    assert done.returncode == status and ("on node1, a software RAID is degraded" in done.stderr) == bool(status)
+
+
+@pytest.mark.parametrize("state", ["0", "1"])
+def test_drill_warns_of_spanning_tree_before_it_asks_for_confirmation(pair: FakeNode, state: str) -> None:
+    put(pair.base / "root/sys/class/net/br0/bridge/stp_state", state)
+    put(pair.base / "root/sys/class/net/br0/bridge/forward_delay", "1500")
+    done = pair.call("kc-drill", "-n")
+    assert done.returncode == 0
+    assert ("spanning tree on br0 cuts a guest off for up to 30 s" in done.stdout) == (state == "1")
+
+
+def test_drill_refuses_during_a_backup(pair: FakeNode) -> None:
+    pair.facts({"lock/web1:backup": ""})
+    with (pair.run / "lock/web1:backup").open() as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        assert "busy with a job for web1" in pair.call("kc-drill", "--yes").stderr
+
+
+@pytest.mark.parametrize(("file", "text"), [("etc/vm/kc-drill.conf", "node = node1"),
+                                            ("root/etc/drbd.d/nfs.res", "on node1 { address 10.0.0.1:31999; }")])
+def test_drill_refuses_and_keeps_foreign_files_that_use_its_name_or_port(pair: FakeNode, file: str, text: str) -> None:
+    put(pair.base / file, text)
+    done = pair.call("kc-drill", "--yes")
+    assert done.returncode == 69 and file in done.stderr
+    assert pair.call("kc-drill", "--ended").returncode == 0 and (pair.base / file).exists()
+
+
+def test_drill_reports_that_its_unit_is_masked(pair: FakeNode) -> None:
+    pair.answer("systemctl", "--no-block", "echo Unit is masked. >&2; exit 1")
+    done = pair.call("kc-drill", "--yes")
+    assert done.returncode == 69 and "did not start: Unit is masked" in done.stderr
+    assert not (pair.run / "drill.asked").exists()
+
+
+@pytest.mark.parametrize(("standby", "after"), [("yes 3 drill", "no 4"), ("yes 5", "yes 5")])
+def test_tick_cleans_up_an_interrupted_drill_after_a_boot(node: FakeNode, standby: str, after: str) -> None:
+    """Only the standby that the drill has set ends."""
+    left = [node.etc / "vm/kc-drill.conf", node.base / "root/etc/drbd.d/kc-drill.res", node.ahead("kc-drill"),
+            node.lib / "good/vm/kc-drill.conf"]
+    for file in left:
+        put(file, HEADER)
+    put(node.lib / "drill", "begins")
+    put(node.lib / "words/standby", standby)
+    node.call("kc-quorum")
+    assert "systemctl --no-block start kc-drill.service" in node.called()
+    assert [node.call("kc-drill", option).returncode for option in ("--direct", "--ended")] == [0, 0]
+    assert not any(file.exists() for file in [*left, node.lib / "drill"])
+    assert (node.lib / "words/standby").read_text() == f"{after}\n"
+    node.call("kc-quorum")
+    assert "systemctl --no-block start kc-drill.service" not in node.called()
+
+
+def test_cleanup_of_a_killed_drill_switches_the_peer_on(node: FakeNode) -> None:
+    with (node.etc / "kisscluster.conf").open("a") as file:
+        file.write(f"    power_on = touch {node.base}/on\n")
+    node.links(DEAD)
+    node.facts({"local/drill": "0a0b armed"})
+    put(node.lib / "drill", "armed")
+    assert node.call("kc-drill", "--ended", SYSTEMD_EXEC_PID="").returncode == 2
+    assert node.call("kc-drill", "--ended").returncode == 0 and (node.base / "on").exists()
+    done = node.call("kc-drill", "--wait")
+    assert done.returncode == 112 and "interrupted" in done.stderr
+
+
+def test_no_guest_fails_back_while_the_drill_migrates_the_others(
+        pair: FakeNode, monkeypatch: pytest.MonkeyPatch) -> None:
+    def migrate(_: str, name: str, timeout: float) -> MagicMock:
+        pair.facts({f"local/kept/{name}": ""})
+        return MagicMock(status=0)
+
+    pair.facts({"local/running/web2": "", "local/running/kc-drill": ""})
+    drill = MagicMock()
+    drill.local.run, drill.local.state, drill.call.runner.do = State(str(pair.run)), State(str(pair.lib)), migrate
+    monkeypatch.setattr(lead, "check", MagicMock())
+    lead.empty_node(drill)
+    assert drill.local.run.names("local/kept") == ["web1", "web2"]
+    drill.call.write.assert_any_call(drill.call.state, "words/standby", "yes 1 drill", durable=True)
+
+
+def test_no_guest_migrates_if_the_drills_network_test_fails(monkeypatch: pytest.MonkeyPatch) -> None:
+    steps = MagicMock()
+    for name in ("check", "mirror_disk", "start_guest", "test_network", "empty_node"):
+        monkeypatch.setattr(lead, name, getattr(steps, name))
+    steps.test_network.side_effect = failed("network", "br1")
+    with pytest.raises(Failure, match="br1"):
+        lead.lead(MagicMock(), 900)
+    steps.empty_node.assert_not_called()
+
+
+@pytest.mark.parametrize("drill", [False, True])
+def test_guest_named_kc_drill_is_an_ordinary_guest_outside_a_drill(node: FakeNode, drill: bool) -> None:
+    put(node.etc / "vm/kc-drill.conf", (node.etc / "vm/web1.conf").read_text())
+    if drill:
+        put(node.lib / "drill", "begins")
+    assert ("adjust:kc-drill" in node.call("kc-failover").stdout) != drill
+    assert ("kc-drill" in node.call("kc-list").stdout) != drill
+
+
+@pytest.mark.parametrize(("boot", "age", "status"), [("", 0, 107), ("", 200, 0), ("/dev/sda1 /boot ext4 rw", 0, 0)])
+def test_drill_refuses_while_a_new_kernel_may_be_only_in_the_xfs_log(
+        pair: FakeNode, boot: str, age: int, status: int) -> None:
+    put(pair.base / "root/proc/mounts", f"/dev/sda2 / xfs rw\n{boot}")
+    put(pair.base / "root/boot/initrd.img", "")
+    os.utime(pair.base / "root/boot", (time.time() - age,) * 2)
+    assert pair.call("kc-drill", "-n").returncode == status
+
+
+def test_failing_cleanup_of_a_drill_switches_the_peer_on_only_once(node: FakeNode) -> None:
+    with (node.etc / "kisscluster.conf").open("a") as file:
+        file.write(f"    power_on = echo >> {node.base}/on\n")
+    node.links(DEAD)
+    (node.etc / "vm/kc-drill.conf").mkdir()
+    put(node.lib / "drill", "armed")
+    assert all(node.call("kc-drill", "--ended").returncode for _ in range(2))
+    assert (node.base / "on").read_text() == "\n" and node.called().count("systemctl stop kc-fence.service") == 1
+
+
+@pytest.mark.parametrize("age", [0, 100])
+def test_tick_repeats_a_drill_cleanup_that_was_killed(node: FakeNode, age: int) -> None:
+    node.facts({"local/drill": "0a0b armed"})
+    os.utime(node.run / "local/drill", (time.time() - age,) * 2)
+    node.call("kc-quorum")
+    assert ("systemctl --no-block start kc-drill.service" in node.called()) == bool(age)
+
+
+def test_drill_clears_the_stopped_flag_that_an_earlier_drill_left(
+        node: FakeNode, monkeypatch: pytest.MonkeyPatch) -> None:
+    put(node.lib / "words/stopped/kc-drill", "yes 1")
+    call, local = MagicMock(), MagicMock(run=State(str(node.run)), state=State(str(node.lib)))
+    local.config.vm_folder = str(node.etc / "vm")
+    monkeypatch.setattr(guest, "configuration", lambda *_: HEADER)
+    guest.define(call, local, "node1")
+    call.write.assert_any_call(call.state, "words/stopped/kc-drill", "no 2", durable=True)

@@ -1,0 +1,365 @@
+"""kc-failover: which guests it starts and when, the markers that it keeps, fencing, and --leave."""
+
+import fcntl
+import os
+import subprocess
+
+import pytest
+
+from kisscluster.base.config import load_vm
+from kisscluster.base.state import State
+from kisscluster.cluster.commands.kc_failover import drop_obsolete_ahead
+from tests.cli.drbd_states import BOTH_SECONDARY, DISCONNECTED, FROZEN, PRIMARY, PRIMARY_ALONE, SECONDARY
+from tests.cli.marks import needs_root
+from tests.cli.migration import RUNS_HERE
+from tests.cli.node import DEAD, DRBDADM_WRAPPER, FakeNode, call_and_node, change_in_kernel, put, until, wait_for_polls
+
+PEER_INCONSISTENT = "WFConnection Primary/Unknown UpToDate/Inconsistent r"
+SLOTS = 2 * len(os.sched_getaffinity(0))
+
+
+def test_failover_starts_the_guests_whose_home_is_this_node(node: FakeNode) -> None:
+    done = node.call("kc-failover")
+    assert done.returncode == 0
+    assert node.called() == ["systemctl --no-block start kc-vm@web1.service"]
+    assert done.stdout == "decision=home actions=start:web1\n"
+
+
+def test_failover_starts_all_guests_after_the_peer_has_died(node: FakeNode) -> None:
+    node.links(DEAD)
+    for vm in ("web1", "web2"):
+        node.drbd(vm, DISCONNECTED)
+    node.facts({"even/web1": "", "even/web2": ""})
+    assert node.call("kc-failover").returncode == 0
+    assert node.called() == ["systemctl --no-block start kc-vm@web1.service kc-vm@web2.service"]
+
+
+def test_dry_run_of_failover_prints_the_start_command(node: FakeNode) -> None:
+    done = node.call("kc-failover", "--dry-run")
+    assert (done.returncode, done.stdout) == (0, "systemctl --no-block start kc-vm@web1.service\n")
+
+
+def test_one_broken_guest_configuration_does_not_stop_the_other_guests(node: FakeNode) -> None:
+    (node.etc / "vm/bad.conf").write_text("nonsense")
+    done = node.call("kc-failover")
+    assert done.returncode == 78
+    assert "bad.conf" in done.stderr
+    assert node.called() == ["systemctl --no-block start kc-vm@web1.service"]
+
+
+@pytest.mark.parametrize("waits", [True, False])
+def test_failover_starts_the_fence_command_only_if_a_guest_waits_for_it(node: FakeNode, waits: bool) -> None:
+    """After a planned shutdown of the peer, all guests already run here."""
+    node.configure(fence="true")
+    node.links(DEAD)
+    for name in ("web1", "web2"):
+        node.drbd(name, PRIMARY_ALONE)
+        node.facts({f"local/running/{name}": ""})
+        node.ahead(name).touch()
+    if waits:
+        (node.run / "local/running/web2").unlink()
+    done = node.call("kc-failover")
+    assert done.stdout.startswith("decision=hold")
+    assert any("kc-fence.service" in line for line in node.called()) is waits
+
+
+@pytest.mark.parametrize("file", [None, "node = node1\nmemory = lots\n"])
+def test_failover_starts_the_fence_command_for_a_frozen_guest_without_a_configuration(
+        node: FakeNode, file: str | None) -> None:
+    """Its fence handler waits for the proof too."""
+    node.configure(fence="true")
+    node.links(DEAD)
+    node.drbd("web1", FROZEN)
+    node.drbd("web2", PRIMARY_ALONE)
+    node.facts({"local/running/web1": "", "local/running/web2": ""})
+    (node.etc / "vm/web1.conf").write_text(file) if file else (node.etc / "vm/web1.conf").unlink()
+    node.call("kc-failover")
+    assert any("kc-fence.service" in line for line in node.called())
+
+
+@pytest.mark.parametrize("name", ["failover", "quorum"])
+def test_wake_up_file_is_removed_despite_a_broken_configuration_except_in_a_dry_run(node: FakeNode, name: str) -> None:
+    """Otherwise it would start the command again at once, forever."""
+    (node.etc / "kisscluster.conf").write_text("nonsense")
+    node.facts({f"wake/{name}": ""})
+    assert node.call(f"kc-{name}", "--dry-run").returncode == 78
+    assert (node.run / f"wake/{name}").exists()
+    assert node.call(f"kc-{name}").returncode == 78
+    assert not (node.run / f"wake/{name}").exists()
+
+
+@pytest.mark.parametrize(("now", "ahead"), [
+    (PEER_INCONSISTENT, True), (FROZEN, False), (DISCONNECTED, False), (PRIMARY, False),
+    ("SyncSource Primary/Secondary UpToDate/Inconsistent r", False),
+])
+def test_ahead_marker_is_set_only_if_the_kernel_still_shows_a_lone_primary(
+        node: FakeNode, now: str, ahead: bool) -> None:
+    change_in_kernel(node, now, PEER_INCONSISTENT)
+    node.call("kc-failover")
+    assert node.ahead("web1").exists() is ahead
+
+
+@pytest.mark.parametrize(("fresh", "left"), [(True, False), (False, True)])
+def test_ahead_marker_written_just_after_the_resync_ended_is_removed(
+        node: FakeNode, monkeypatch: pytest.MonkeyPatch, fresh: bool, left: bool) -> None:
+    """The copies became equal before the marker was written, and the peer has not reported that yet."""
+    for key, value in node.environment().items():
+        monkeypatch.setenv(key, value)
+    node.drbd("web1", PRIMARY)
+    node.facts({"peer/drbd/web1": "SyncTarget Secondary/Primary Inconsistent/UpToDate r"})
+    node.ahead("web1").touch()
+    call, local = call_and_node(node)
+    drop_obsolete_ahead(call, local, load_vm(local.config, "web1"), fresh)
+    assert node.ahead("web1").exists() is left
+
+
+def test_ahead_marker_is_set_when_the_peers_disk_has_failed(node: FakeNode) -> None:
+    node.drbd("web1", "Connected Secondary/Primary UpToDate/Diskless r")
+    node.call("kc-failover")
+    assert node.ahead("web1").exists()
+
+
+@pytest.mark.parametrize(("now", "left"), [(BOTH_SECONDARY, False), (PRIMARY, True)])
+def test_guest_counts_as_running_until_the_kernel_shows_its_disk_as_secondary(
+        node: FakeNode, now: str, left: bool) -> None:
+    node.facts({"local/running/web1": ""})
+    change_in_kernel(node, now, BOTH_SECONDARY)
+    node.call("kc-failover")
+    assert (node.run / "local/running/web1").exists() is left
+
+
+def test_off_and_failed_files_are_removed_once_the_guest_runs_on_the_peer(node: FakeNode) -> None:
+    """Otherwise the guest would stay down here when the peer dies."""
+    node.drbd("web1", SECONDARY)
+    node.facts({"local/off/web1": "", "local/failed/web1": "", "peer/local/running/web1": ""})
+    node.call("kc-failover")
+    assert not (node.run / "local/off/web1").exists() and not (node.run / "local/failed/web1").exists()
+    assert node.called() == ["systemctl --no-block reset-failed kc-vm@web1.service"]
+
+
+def started_guests(node: FakeNode) -> list[str]:
+    """Run kc-failover, and return the guests that it starts."""
+    assert node.call("kc-failover").returncode == 0
+    lines = [line for line in node.called() if line.startswith("systemctl --no-block start")]
+    return [word[6:-8] for line in lines for word in line.split() if word.startswith("kc-vm@")]
+
+
+def add_guests(node: FakeNode, count: int, settings: str = "") -> list[str]:
+    """Replace web1 with `count` guests whose home is here. They start in the order of their names."""
+    names = [f"vm{index:02d}" for index in range(count)]
+    for index, name in enumerate(names):
+        (node.etc / f"vm/{name}.conf").write_text(
+            f"node = node1\nmemory = 64\ncpus = 1\nbridge = br0\norder = {index}\n{settings}")
+        node.drbd(name, BOTH_SECONDARY)
+        node.facts({f"peer/drbd/{name}": BOTH_SECONDARY})
+    (node.etc / "vm/web1.conf").unlink()
+    return names
+
+
+def test_only_a_few_guests_start_at_once_and_in_their_order(node: FakeNode) -> None:
+    names = add_guests(node, SLOTS + 2)
+    assert started_guests(node) == names[:SLOTS]
+    assert (node.run / "turn").exists()
+    assert "turn" in (node.run / f"pending/{names[-1]}").read_text()
+    assert started_guests(node) == names[:SLOTS]  # queued again, and nothing else
+    node.facts({f"local/running/{names[0]}": ""})
+    node.drbd(names[0], PRIMARY)
+    assert started_guests(node) == names[1:SLOTS + 1]
+    node.facts({f"begun/{name}": "1" for name in names[1:SLOTS]})
+    assert started_guests(node) == names[1:]  # a guest that does not start loses its turn
+    assert not (node.run / "turn").exists()
+
+
+def test_single_guest_starts_without_waiting_for_a_turn(node: FakeNode) -> None:
+    assert started_guests(node) == ["web1"]
+    assert not (node.run / "turn").exists() and not (node.run / "pending/web1").exists()
+
+
+def test_start_times_of_guests_that_are_no_longer_starting_are_removed(node: FakeNode) -> None:
+    node.facts({"begun/web1": "5", "begun/web2": "5", "begun/gone": "5"})
+    assert started_guests(node) == ["web1"]
+    assert sorted(path.name for path in (node.run / "begun").iterdir()) == ["web1"]
+    node.facts({"local/off/web1": ""})
+    assert started_guests(node) == []
+    assert not list((node.run / "begun").iterdir())
+
+
+def test_guest_is_not_started_if_the_node_has_no_memory_left(small_node: FakeNode) -> None:
+    conf = small_node.etc / "kisscluster.conf"
+    conf.write_text("reserve = 800\n" + conf.read_text())  # 224 MiB: room for one of 128 and none for a second
+    names = add_guests(small_node, 2)
+    small_node.facts({"local/running/web2": ""})
+    (small_node.etc / "vm/web2.conf").unlink()
+    (small_node.etc / f"vm/{names[1]}.conf").write_text(
+        "node = node1\nmemory = 100\ncpus = 1\nbridge = br0\norder = 5\n")
+    assert started_guests(small_node) == names[:1]
+    done = small_node.call("kc-status")
+    assert f"{names[1]}: not running: node1 has no memory for it: it needs 164 MiB, 96 of 224 are left" in done.stdout
+    assert "pair: node1 cannot hold all guests: they need 292 MiB, it has 224 for them" in done.stdout
+    small_node.called()
+    (small_node.base / "meminfo").write_text("nonsense\n")  # unknown memory delays no guest
+    assert started_guests(small_node) == names
+
+
+def test_configured_pause_delays_the_next_group_of_guests(node: FakeNode) -> None:
+    conf = node.etc / "kisscluster.conf"
+    conf.write_text("pause = 3600\n" + conf.read_text())
+    names = add_guests(node, 2)
+    assert started_guests(node) == names[:1]
+    node.facts({f"local/running/{names[0]}": ""})
+    node.drbd(names[0], PRIMARY)
+    assert started_guests(node) == []
+    node.facts({f"begun/{names[0]}": "-3600"})
+    assert started_guests(node) == names[1:]
+
+
+def test_failover_stops_a_running_rehearsal_before_it_starts_a_guest(node: FakeNode) -> None:
+    """A rehearsal runs after each start of the cluster, and takes the processor that a failover needs."""
+    def queued() -> list[str]:
+        node.call("kc-failover")
+        return [line for line in node.called() if line.startswith("systemctl --no-block")]
+    start = "systemctl --no-block start kc-vm@web1.service"
+    assert queued() == [start]
+    with State(str(node.run)).lock("rehearsing"):
+        assert queued() == ["systemctl --no-block stop kc-rehearse.service", start]
+        node.drbd("web1", PRIMARY)
+        node.facts({"local/running/web1": ""})
+        assert not [line for line in queued() if " stop " in line]
+
+
+def test_failover_succeeds_if_the_boot_test_that_it_stops_has_just_ended(node: FakeNode) -> None:
+    """The lock is still held, but systemd no longer knows the scope. A failure would delay the next run."""
+    node.answer("systemctl", "--no-block", "case $* in *' stop '*kc-prove.scope) exit 5 ;; esac")
+    with State(str(node.run)).lock("proving"):
+        done = node.call("kc-failover")
+    assert done.returncode == 0, done.stderr
+    assert "systemctl --no-block stop kc-prove.scope" in node.called()
+
+
+def test_frozen_disk_is_not_adjusted_while_its_fence_handler_is_starting(node: FakeNode) -> None:
+    """The handler counts as running from the kernel's call on, before kc-fence-peer has started."""
+    node.drbd("web1", FROZEN)
+    os.utime(node.run / "drbd/web1", (1, 1))
+    (node.base / "root/sbin").mkdir(parents=True)
+    (node.base / "root/sbin/drbdadm").write_text("#!/bin/sh\ntest $1 = sh-dev || { echo; read x; }\n")
+    (node.base / "root/sbin/drbdadm").chmod(0o755)
+    (node.base / "root/run").mkdir()
+    (node.base / "root/run/kisscluster").symlink_to(node.run)
+    (node.run / "lock").mkdir(exist_ok=True)
+    adjust = "systemctl --no-block start kc-adjust@web1.service"
+    with subprocess.Popen([DRBDADM_WRAPPER, "fence-peer", "web1"], env=node.environment(), stdin=subprocess.PIPE,
+                          stdout=subprocess.PIPE) as handler:
+        assert handler.stdout and handler.stdout.readline()
+        node.call("kc-failover")
+        assert adjust not in node.called()
+    node.call("kc-failover")
+    assert adjust in node.called()
+
+
+def test_disk_that_has_just_frozen_is_not_adjusted(node: FakeNode) -> None:
+    """kc-heartbeat's file has the age of the last change that it saw."""
+    node.drbd("web1", FROZEN)
+    put(node.run / "drbd/web1", PRIMARY)
+    os.utime(node.run / "drbd/web1", (1, 1))
+    node.call("kc-failover")
+    assert not [line for line in node.called() if "kc-adjust@web1" in line]
+
+
+def test_failover_starts_the_receiver_when_a_living_peer_requests_a_migration(node: FakeNode) -> None:
+    node.drbd("web1", SECONDARY)
+    node.facts({"peer/local/running/web1": "", "peer/local/outgoing/web1": "go"})
+    with node.beating():
+        node.call("kc-failover")
+    assert "kc-migrate@web1.service" in " ".join(node.called())
+    node.links(DEAD)
+    node.call("kc-failover")
+    assert "kc-migrate" not in " ".join(node.called())
+
+
+def test_leave_waits_until_the_peer_has_finished_its_part_of_a_migration(node: FakeNode) -> None:
+    """Only then can the guest be sent back. With a stale heartbeat, there is no wait."""
+    node.drbd("web1", PRIMARY)
+    node.facts({**RUNS_HERE, "local/leaving": "", "peer/local/outgoing/web1": "gone"})
+    argv, moves = node.argv("kc-failover", "--leave"), node.run / "local/outgoing/web1"
+    with node.started("kc-failover", "--leave") as process:
+        until((node.run / "plan").exists)
+        wait_for_polls(process.pid, 5)
+        assert process.poll() is None and not moves.exists()
+        node.facts({"peer/local/outgoing/web1": None})
+        until(moves.exists)
+    node.facts({"peer/local/outgoing/web1": "gone", "local/outgoing/web1": None})
+    node.beat()  # the last beat
+    assert subprocess.run(argv, env=node.environment(), stdout=subprocess.DEVNULL).returncode == 0
+
+
+def test_dry_run_of_failover_reports_a_stale_heartbeat(node: FakeNode) -> None:
+    (node.run / "alive").unlink()
+    argv = node.argv("kc-failover", "-n")
+    done = subprocess.run(argv, env=node.environment(), capture_output=True, text=True, check=False)
+    assert (done.returncode, done.stdout) == (75, "") and "kc-heartbeat" in done.stderr
+
+
+def test_dry_run_of_leave_prints_each_command_once(node: FakeNode) -> None:
+    node.drbd("web1", PRIMARY)
+    shown = node.call("kc-failover", "-n").stdout
+    assert "web1" in shown
+    assert node.call("kc-failover", "-n", "--leave").stdout == shown
+
+
+def test_ahead_marker_is_removed_only_if_the_kernel_confirms_equal_copies(node: FakeNode) -> None:
+    node.drbd("web1", BOTH_SECONDARY)
+    node.facts({"peer/drbd/web1": BOTH_SECONDARY})
+    node.ahead("web1").touch()
+    text = (node.base / "proc").read_text()
+    (node.base / "proc").write_text(text.replace("Connected ro:Secondary/Secondary", "WFConnection ro:Primary/Unknown"))
+    node.call("kc-failover")
+    assert node.ahead("web1").exists()
+    (node.base / "proc").write_text(text)
+    node.call("kc-failover")
+    assert not node.ahead("web1").exists()
+
+
+def test_marker_that_cannot_be_written_delays_no_guests_start(node: FakeNode) -> None:
+    node.drbd("web2", "WFConnection Primary/Unknown UpToDate/Inconsistent r")
+    (node.lib / "ahead").rmdir()
+    (node.lib / "ahead").write_text("")  # nothing can be written below it
+    done = node.call("kc-failover")
+    assert done.returncode == 0
+    assert node.called() == ["systemctl --no-block start kc-vm@web1.service kc-vm@web2.service"]
+    assert "ahead web2" in done.stderr
+
+
+@pytest.mark.parametrize(
+    ("command", "flag"), [("kc-failover", "failover"), ("kc-failover", "quorum"), ("kc-quorum", "quorum")])
+def test_wake_up_file_is_removed_under_the_lock_before_anything_is_read(
+        command: str, flag: str, node: FakeNode) -> None:
+    """A change during the run creates it again. A command that does not get the lock leaves it."""
+    node.facts({f"wake/{flag}": ""})
+    (node.run / "lock").mkdir()
+    with (node.run / f"lock/{command.removeprefix('kc-')}").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        done = node.call(command, "--timeout", "0.3")
+        assert (done.returncode, node.called()) == (75, [])
+        assert (node.run / f"wake/{flag}").exists()
+    (node.etc / "kisscluster.conf").write_text("nonsense")
+    assert node.call(command).returncode == 78
+    assert not (node.run / f"wake/{flag}").exists()  # otherwise the path unit would restart it in a loop
+
+
+def test_leave_option_is_refused_when_typed_by_hand(node: FakeNode) -> None:
+    """The peer's guests would lose their second copy."""
+    node.drbd("web2", SECONDARY)
+    node.facts({"peer/local/running/web2": ""})
+    done = node.call("kc-failover", "--leave", SYSTEMD_EXEC_PID="")
+    assert done.returncode == 2 and "type kc-standby on" in done.stderr
+    assert "drbdadm disconnect web2" not in node.called()
+
+
+@needs_root
+def test_home_node_does_not_start_a_guest_that_has_a_snapshot_on_the_peer(node: FakeNode) -> None:
+    """That happens after kc-vm-stop and kc-vm-start, or after a crash."""
+    assert "start kc-vm@web1" in node.call("kc-failover", "-n").stdout
+    node.facts({"peer/local/snapshot/web1": ""})
+    assert "start kc-vm@web1" not in node.call("kc-failover", "-n").stdout
+    node.facts({"peer/local/running/web1": ""})
+    assert "away from home: stays until its snapshot ends" in node.call("kc-status").stdout

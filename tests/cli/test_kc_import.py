@@ -1,0 +1,243 @@
+"""kc-import turns a guest of libvirt, Proxmox or VMware into a definition that kc-configure accepts."""
+
+import json
+import os
+import subprocess
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from tests.cli.node import BIN, FakeNode
+from tests.unit.configure.planned import confs, planned
+
+yaml: Any = pytest.importorskip("yaml")  # Ansible reads definitions with it
+SAMPLES = BIN.parent / "tests/samples"
+XML = (SAMPLES / "libvirt.xml").read_text()
+CONF = (SAMPLES / "proxmox.conf").read_text()
+
+
+def imported(node: FakeNode, file: Path) -> tuple[dict[str, Any], str]:
+    done = node.call("kc-import", str(file))
+    assert (done.returncode, done.stderr) == (0, ""), done
+    return yaml.safe_load(done.stdout), done.stdout
+
+
+@pytest.fixture
+def bridged_node(node: FakeNode) -> FakeNode:
+    for bridge in ("br0", "vmbr0"):
+        (node.base / f"root/sys/class/net/{bridge}/bridge").mkdir(parents=True)
+    return node
+
+
+def test_libvirt_guest_becomes_a_definition_that_starts_with_its_uuid_and_mac(bridged_node: FakeNode) -> None:
+    """Its image is on this machine, and gives the disk's size."""
+    image = bridged_node.base / "web 01.qcow2"
+    image.touch()
+    (bridged_node.base / "bin/qemu-img").write_text("#!/bin/sh\necho '{\"virtual-size\": 21474836480}'\n")
+    (bridged_node.base / "bin/qemu-img").chmod(0o755)
+    file = bridged_node.base / "web.xml"
+    file.write_text(XML.replace("/var/lib/libvirt/images/web 01.qcow2", str(image)))
+    found, text = imported(bridged_node, file)
+    assert found == {"node": "node1", "memory": 4096, "cpus": 2, "bridge": "network=default",
+                     "mac": ["52:54:00:6b:3c:58"],
+                     "disk": "virtio", "disks": ["20G"], "import": [str(image)], "vnc": "socket",
+                     "identity": "4dea22b3-1d52-d8f3-2516-782e98ab3fa0"}
+    for expected in ("# The shop", "`network=default` with a bridge of both nodes (this machine has br0, vmbr0)",
+                 "model=ich9"):
+        assert expected in text
+    assert "guest_agent" not in text and "rng" not in text, "the guest gets these here too"
+    (bridged_node.etc / "vm/web-01.conf").write_text(confs(planned({"web-01": {**found, "bridge": "br0"}}))["web-01"])
+    command = bridged_node.call("kc-vm-start", "-n", "--direct", "web-01").stdout
+    assert "-uuid 4dea22b3-1d52-d8f3-2516-782e98ab3fa0" in command and "mac=52:54:00:6b:3c:58" in command
+
+
+def test_proxmox_guest_becomes_a_definition_with_comments_on_lost_settings(bridged_node: FakeNode) -> None:
+    found, text = imported(bridged_node, SAMPLES / "proxmox.conf")
+    assert found == {"node": "node1", "memory": 4096, "cpus": 2, "bridge": "vmbr0", "mac": ["bc:24:11:2c:3b:11"],
+                     "disk": "scsi", "disks": ["32G"], "vnc": "socket", "clock": "localtime",
+                     "identity": "9f6ea5b0-4dd5-4f33-a1f5-3c1a0a52a1fa", "firmware": "secureboot", "tpm": "yes",
+                     "import": ["local-lvm:vm-100-disk-1"], "nvram": "local-lvm:vm-100-disk-0",
+                     "tpm_state": "local-lvm:vm-100-disk-2"}
+    for expected in ("# Shop: the old one", "Proxmox firewall", "the snapshots: before"):
+        assert expected in text
+
+
+@pytest.mark.parametrize(("sample", "devices"), [
+    ("many-cards.vmx", ["-device pvscsi", "slot=192", "slot=161", "vmxnet3,netdev=net9,mac=00:50:56:81:00:09"]),
+    ("esxi8-uefi.vmx", ["ide-hd", "secboot", "slot=33", "-uuid 03020142-0504-0706-0809-0a0b0c0d0e02"]),
+])
+def test_vmware_guest_keeps_its_virtual_hardware(bridged_node: FakeNode, sample: str, devices: list[str]) -> None:
+    """Once its networks and disks are entered, QEMU gets the guest's hardware."""
+    found = imported(bridged_node, SAMPLES / "vmware" / sample)[0]
+    entered = {"bridge": ["br0"] * len(found["mac"]), "disks": ["1G"], "import": ["/i/a.vmdk"], "hardware": 6}
+    (bridged_node.etc / "vm/erp.conf").write_text(confs(planned({"erp": found | entered}))["erp"])
+    done = bridged_node.call("kc-vm-start", "-n", "--direct", "erp")
+    assert [device for device in devices if device not in done.stdout] == [], done
+
+
+def test_disk_without_a_known_size_is_marked_unknown(bridged_node: FakeNode) -> None:
+    found, text = imported(bridged_node, SAMPLES / "libvirt.xml")
+    assert found["disks"] == ["unknown"] and "enter the size of" in text
+
+
+@pytest.mark.parametrize(("text", "wanted"), [
+    ("""<domain type='kvm'><memory unit='GiB'>64</memory><currentMemory unit='GiB'>16</currentMemory>
+        <os><type machine='q35'>hvm</type><loader readonly='yes' type='rom'>/usr/share/ovmf/OVMF.fd</loader></os>
+        <devices><disk type='file'><source file='/i/a.qcow2'/><target dev='sda'/></disk></devices></domain>""",
+     {"memory": 16384, "firmware": "uefi"}),
+    ("memory: 512\nnet0: virtio,bridge=vmbr1\nnet1: virtio,bridge=vmbr0,tag=7\nnet2: virtio,bridge=vmbr0\n",
+     {"bridge": ["vmbr1", "vmbr0,tag=7", "vmbr0"]}),
+    ("memory: 512\nsata0: /dev/null\n", {"import": ["there:/dev/null"], "disks": ["unknown"]}),
+])
+def test_import_does_not_guess_firmware_memory_networks_or_devices(
+        bridged_node: FakeNode, text: str, wanted: dict[str, Any]) -> None:
+    """The cases: UEFI as a ROM, ballooned memory, several networks, and a device of the old host."""
+    file = bridged_node.base / "guest"
+    file.write_text(text)
+    found = imported(bridged_node, file)[0]
+    assert {key: found[key] for key in wanted} == wanted
+
+
+def test_proxmox_file_with_a_hundred_snapshots_is_imported(bridged_node: FakeNode) -> None:
+    snapshot = "memory: 2048\n" + "#" + "What was done that day. " * 40 + "\n"
+    file = bridged_node.base / "guest"
+    file.write_text(CONF + "".join(f"\n[day{day}]\n{snapshot}" for day in range(100)))
+    assert file.stat().st_size > 1 << 16 and imported(bridged_node, file)[0]["memory"] == 4096
+
+
+@pytest.mark.parametrize(("text", "why"), [
+    ("", "the file is empty: expected libvirt XML"), ("a: b", "unknown format"),
+    ("<domain", "invalid XML"),
+    ("<network/>", "<network> is not a <domain>"),
+    (XML.replace("4194304", "much"), "<memory> much, unit KiB: expected a number"),
+    (XML.replace("x86_64", "aarch64"), "a guest for aarch64"),
+    (CONF.replace("cores: 2", "cores: two"), "cores: two: expected a number"), ("x" * 1100000, "more than 1 MiB"),
+    ("memory: 512\nrootfs: local:100/vm-100-disk-0.raw,size=8G", "a container"),
+    (XML.replace("hvm", "exe"), "a container"),
+    ("<!DOCTYPE a [<!ENTITY b 'c'>]><domain/>", "entities"),
+])
+def test_import_refuses_an_invalid_file_with_the_reason(node: FakeNode, text: str, why: str) -> None:
+    file = node.base / "guest"
+    file.write_text(text)
+    done = node.call("kc-import", str(file))
+    assert (done.returncode, done.stdout) == (78, "") and done.stderr.startswith(f"kc-import: {file}: "), done
+    assert why in done.stderr
+
+
+@pytest.mark.parametrize("text", [
+    '# Disk DescriptorFile\nversion=1\nencoding="UTF-8"\nRW 2048 VMFS "mail-flat.vmdk"\n',
+    "node: node1\nmemory: 4096\nbridge: br0\ndisks: [20G]\n",
+    '{"memory": 4096, "name": "web"}',
+    '<VirtualBox xmlns="http://www.virtualbox.org/"/>',
+], ids=["vmdk", "definition", "json", "vbox"])
+def test_import_refuses_another_format_and_names_the_known_ones(node: FakeNode, text: str) -> None:
+    file = node.base / "guest"
+    file.write_text(text)
+    done = node.call("kc-import", str(file))
+    assert (done.returncode, done.stdout) == (78, "") and "libvirt" in done.stderr and "Proxmox" in done.stderr
+
+
+def test_import_accepts_any_common_encoding_and_line_ending(bridged_node: FakeNode) -> None:
+    """The same guest, whatever an editor made of its file."""
+    wanted, file = imported(bridged_node, SAMPLES / "proxmox.conf")[0], bridged_node.base / "guest"
+    for text in (CONF.encode("utf-16"), CONF.encode("utf-8-sig"), CONF.replace("\n", "\r\n").encode(),
+                 CONF.replace("\n", "\r").encode()):
+        file.write_bytes(text)
+        assert imported(bridged_node, file)[0] == wanted
+    file.write_bytes(CONF.replace("disk-1", "Gr\u00f6\u00dfe").encode("latin-1"))
+    assert imported(bridged_node, file)[0]["import"] == ["local-lvm:vm-100-Gr\ufffd\ufffde"], "refused later"
+    wanted = imported(bridged_node, SAMPLES / "libvirt.xml")[0]
+    for text in (XML.encode("utf-16"), XML.encode("utf-8-sig"), b"\n" + XML.replace("\n", "\r\n").encode()):
+        file.write_bytes(text)
+        assert imported(bridged_node, file)[0] == wanted
+
+
+def test_import_with_json_prints_the_name_and_the_definition(bridged_node: FakeNode) -> None:
+    result = json.loads(bridged_node.call("kc-import", "--json", str(SAMPLES / "proxmox.conf")).stdout)
+    assert result["name"] == "web01" and yaml.safe_load(result["definition"])["cpus"] == 2
+    assert os.access(BIN / "kc-import", os.X_OK)
+
+
+def test_import_reports_boot_disk_controller_and_firmware_details(bridged_node: FakeNode) -> None:
+    """The first file also has a control character that YAML would refuse."""
+    file = bridged_node.base / "guest"
+    file.write_text("# a%1Bb\nmemory: 512\nboot: order=scsi1\nscsi0: a:1,size=1G\nscsi1: a:2,size=1G\n"
+                    "net0: model=e1000,macaddr=BC:24:11:2C:3B:11,bridge=br0\nvirtio0: none\n")
+    found, text = imported(bridged_node, file)
+    assert (found["mac"], found["nic"], found["disks"]) == (["bc:24:11:2c:3b:11"], "e1000e", ["1G", "1G"])
+    assert "a:2 comes first because it is the boot disk" in text and "controller lsi" in text
+    file.write_text(XML.replace("<sound model='ich9'/>", "<controller type='scsi' model='lsilogic'/>")
+                    .replace("dev='vda' bus='virtio'", "dev='sdb' bus='scsi'")
+                    .replace("<boot dev='hd'/>", "<loader type='pflash'>/usr/share/edk2.fd</loader>"))
+    found, text = imported(bridged_node, file)
+    assert "controller lsilogic" in text and found["firmware"] == "uefi" and "without the old UEFI variables" in text
+    tpm = "<tpm model='tpm-crb'><backend type='emulator' version='2.0'/></tpm>"
+    file.write_text(XML.replace("<sound model='ich9'/>", tpm).replace("<boot dev='hd'/>", """
+        <loader readonly='yes' secure='yes' type='pflash'>/usr/share/OVMF/OVMF_CODE_4M.ms.fd</loader>
+        <nvram template='/usr/share/OVMF/OVMF_VARS_4M.ms.fd'>/var/lib/libvirt/qemu/nvram/web-01_VARS.fd</nvram>"""))
+    found, text = imported(bridged_node, file)
+    assert (found["firmware"], found["tpm"]) == ("secureboot", "yes")
+    assert found["nvram"] == "/var/lib/libvirt/qemu/nvram/web-01_VARS.fd" and "pflash" not in text
+
+
+def descriptor(folder: Path, name: str, parent: str = "", kind: str = "vmfs") -> None:
+    """NAME.vmdk and its data file, as on ESXi."""
+    hint = f'parentFileNameHint="{parent}"\n' if parent else ""
+    (folder / f"{name}.vmdk").write_text(f'# Disk DescriptorFile\nversion=1\nCID=1\nparentCID=1\ncreateType="{kind}"\n'
+                                         f'{hint}RW 2048 VMFS "{name}-data.vmdk"\n')
+    (folder / f"{name}-data.vmdk").write_bytes(bytes(1 << 20))
+
+
+def warnings(node: FakeNode, text: str) -> list[str]:
+    """What kc-import prints on stderr for that guest. The definition has the same as comments."""
+    file = node.base / "guest"
+    file.write_text(text)
+    done = node.call("kc-import", str(file))
+    found = [line.removeprefix(f"kc-import: {file}: ") for line in done.stderr.splitlines()]
+    assert done.returncode == 0 and all(f"# {line}\n" in done.stdout for line in found), done
+    return [line.replace(f"{node.base}/", "") for line in found]
+
+
+def vmx(*names: str) -> str:
+    return "memSize = 512\n" + "".join(f'sata0:{at}.fileName = "{name}.vmdk"\n' for at, name in enumerate(names))
+
+
+def test_import_names_the_missing_files_of_vmware_disks(node: FakeNode) -> None:
+    for name, parent in {"whole-2": "whole-1.vmdk", "whole-1": f"{node.base}/whole.vmdk", "whole": "",
+                         "a-3": "a-2.vmdk", "a-2": "a  1.vmdk", "a": "", "b-1": "b.vmdk", "b": "",
+                         "clone": "/vmfs/volumes/1/base.vmdk", "loop": "loop.vmdk"}.items():
+        descriptor(node.base, name, parent)
+    descriptor(node.base, "lun", kind="vmfsPassthroughRawDeviceMap")
+    (node.base / "b-data.vmdk").unlink()
+    assert warnings(node, vmx("whole-2", "a-3", "b-1", "clone", "loop", "lun")) == [
+        "a-2.vmdk holds only the changes since a snapshot: copy a  1.vmdk into its folder, and run kc-import again",
+        "b.vmdk lacks data: copy b-data.vmdk into its folder, and run kc-import again",
+        "clone.vmdk needs /vmfs/volumes/1/base.vmdk from another folder: make one image of them on the old host with "
+        "`vmkfstools -i`, and import that",
+        "lun.vmdk maps a device of the old host (RDM), and holds no data: on ESXi, run `vmkfstools -i lun.vmdk -d thin "
+        "copy-of-lun.vmdk`; copy the two new files, and enter the copy's path and size",
+    ]
+
+
+def test_import_names_a_vmware_disk_that_needs_a_file_in_another_folder(node: FakeNode) -> None:
+    (node.base / "below").mkdir()
+    for name, parent in {"a": "below/base.vmdk", "below/base": "", "b": r"C:\VMs\base.vmdk", "c": ""}.items():
+        descriptor(node.base, name, parent)
+    (node.base / "c-data.vmdk").unlink()
+    (node.base / "c-data.vmdk").symlink_to("below/base-data.vmdk")
+    assert [line.partition(" from another folder")[0] for line in warnings(node, vmx("a", "b", "c"))] == [
+        "a.vmdk needs below/base.vmdk", r"b.vmdk needs C:\VMs\base.vmdk", "c.vmdk needs below/base-data.vmdk"]
+
+
+@pytest.mark.parametrize("form", ["vmdk", "qcow2"])
+def test_import_names_the_missing_image_in_a_snapshot_chain(node: FakeNode, form: str) -> None:
+    for name, parent in (("base", ""), ("middle", "base"), ("later", "middle"), ("top", "later")):
+        backing = ["-F", form, "-b", f"{parent}.{form}"] if parent else []
+        subprocess.run(["qemu-img", "create", "-qf", form, *backing, f"{name}.{form}", "1M"], cwd=node.base, check=True)
+    guest = XML.replace("/var/lib/libvirt/images/web 01.qcow2", f"{node.base}/top.{form}").replace("qcow2", form)
+    assert warnings(node, guest) == []
+    (node.base / f"middle.{form}").unlink()
+    (warning,) = warnings(node, guest)
+    assert warning.startswith(f"later.{form} holds only the changes since a snapshot: copy middle.{form} into")
+    assert warnings(node, guest.replace(f"type='{form}'", "type='raw'")) == [], "a guest writes a raw disk's header"

@@ -1,0 +1,146 @@
+"""kc-list asks the agents of the local guests, and the peer's kc-list for the others."""
+
+import json
+import os
+import pty
+import subprocess
+import time
+from pathlib import Path
+
+import pytest
+
+from tests.cli.busy_process import busy_guest
+from tests.cli.drbd_states import PRIMARY, SECONDARY
+from tests.cli.node import DEAD, FakeNode
+from tests.unit.hypervisor.fake_agent import card, reply, serving, with_sync
+
+PEER_LIST = {"vms": [{"name": "web2", "addresses": ["192.0.2.32"]}]}
+
+
+@pytest.fixture
+def pair(node: FakeNode) -> FakeNode:
+    node.drbd("web1", PRIMARY)
+    node.drbd("web2", SECONDARY)
+    node.facts({"local/running/web1": "", "peer/local/running/web2": ""})
+    web1 = "node = node1\nmemory = 2048\ncpus = 4\nmac = 02:00:c0:ff:ee:04\nbridge = br0\n"
+    (node.etc / "vm/web1.conf").write_text(web1)
+    (node.etc / "vm/old.conf").write_text("node = node2\nmemory = 512\ncpus = 1\nbridge = br0\n")
+    node.facts({"local/stopped/old": "yes 1"})
+    peer_answers(node, f"echo '{json.dumps(PEER_LIST)}'")
+    vgs(node, f"echo '  vg0|{500 << 30}'; echo '  node1-vg|0'")
+    return node
+
+
+def vgs(node: FakeNode, script: str) -> None:
+    (node.base / "bin/vgs").write_text(f"#!/bin/sh\necho vgs >> {node.log}\n{script}\n")
+    (node.base / "bin/vgs").chmod(0o755)
+
+
+def peer_answers(node: FakeNode, script: str) -> None:
+    """Set the script that answers an ssh to the peer."""
+    (node.base / "bin/ssh").write_text(f"#!/bin/sh\necho \"$*\" >> {node.base}/asked\n{script}\n")
+
+
+def test_list_shows_the_guests_of_both_nodes_with_their_addresses(pair: FakeNode) -> None:
+    where = pair.run / "vm/web1"
+    where.mkdir(parents=True)
+    ports = {"query-chardev": [{"label": "agent", "frontend-open": True}]}
+    with serving(where / "qmp", lambda command, _: reply(ports.get(command, {})), b'{"QMP": {}}\n'), \
+            serving(where / "agent",
+                    with_sync(lambda *_: reply([card("02:00:c0:ff:ee:04", "192.0.2.31", "2001:db8::31")]))):
+        done = pair.call("kc-list")
+        here = json.loads(pair.call("kc-list", "--here", "--json").stdout)["vms"]
+    assert (done.returncode, done.stderr) == (0, "")
+    assert [line.split() for line in done.stdout.splitlines()] == [
+        ["VM", "RUNS", "ON", "STATE", "MEMORY", "CPUS", "ADDRESSES"], ["old", "-", "stopped", "512M", "1"],
+        ["web1", "node1", "running", "2G", "4", "192.0.2.31", "2001:db8::31"],
+        ["web2", "node2", "running", "64M", "1", "192.0.2.32"]]
+    assert here == [{"name": "web1", "home": "node1", "runs_on": "node1", "state": "running", "memory": 2048, "cpus": 4,
+                     "addresses": ["192.0.2.31", "2001:db8::31"], "disks": [], "cpu_percent": None, "disk_rate": None,
+                     "network_rate": None}]
+    asked = Path(pair.base / "asked").read_text()
+    assert " root@10.0.0.2 " in asked and asked.endswith(" kc-list --here --json\n")
+
+
+@pytest.mark.parametrize("script", ["echo kc-list: not found >&2; exit 127", "echo '[]'", "echo '{\"vms\": [7]}'"])
+def test_list_warns_if_the_peer_does_not_report_its_guests_addresses(pair: FakeNode, script: str) -> None:
+    peer_answers(pair, script)
+    done = pair.call("kc-list")
+    assert done.returncode == 0 and "web2  node2    running  64M     1\n" in done.stdout
+    assert "node2 did not report the addresses of its guests" in done.stderr
+
+
+def test_list_does_not_ask_a_dead_peer(pair: FakeNode) -> None:
+    pair.links(DEAD)
+    assert pair.call("kc-list").returncode == 0
+    assert not (pair.base / "asked").exists()
+
+
+def long_lines(node: FakeNode, gib: int = 8) -> tuple[list[str], str]:
+    """The lines of kc-list on a terminal, with single blanks, and its messages."""
+    (node.base / "meminfo").write_text(f"MemTotal: {gib << 20} kB\n")
+    ours, theirs = pty.openpty()
+    with open(ours, "rb", buffering=0), open(theirs, "wb") as terminal, node.beating():
+        done = subprocess.run(node.argv("kc-list"), stdout=terminal, stderr=subprocess.PIPE, text=True, check=True,
+                              env=node.environment() | {"KC_MEMINFO": str(node.base / "meminfo")})
+        terminal.write(b"END")
+        terminal.flush()
+        text = b""
+        while not text.endswith(b"END"):
+            text += os.read(ours, 4096)
+    return [" ".join(line.split()) for line in text.decode().splitlines()[:-1]], done.stderr
+
+
+def test_list_on_a_terminal_shows_disks_load_and_free_resources(pair: FakeNode) -> None:
+    for device, size in zip(pair.volumes("web2", {0: 4, 1: 4, 100: 4}, 900).values(), (20 << 30, 3 << 39, 1 << 20),
+                            strict=True):
+        os.truncate(device, size)
+    (pair.base / "proc").write_text((pair.base / "proc").read_text().replace("ry/Secondary", "ry/Primary")
+                                    .replace("Primary/Primary", "Primary/Secondary"))
+    pair.facts({"peer/local/memory": "4096 0"})
+    web2 = {"name": "web2", "addresses": ["192.0.2.32"], "cpu_percent": 93, "disk_rate": 5 << 20, "network_rate": 0}
+    peer_answers(pair, f"echo '{json.dumps({'vms': [web2], 'disk_left': {'vg0': {'node2': 300 << 10}}})}'")
+    lines, messages = long_lines(pair)
+    assert (lines, messages) == ([
+        "VM RUNS ON STATE MEMORY CPUS DISKS LOAD DISK/s NET/s ADDRESSES", "old - stopped 512M 1 ? - - -",
+        "web1 node1 running 2G 4 ? ? ? ?", "web2 node2 running 64M 1 20G+1.5T 93% 5M 0 192.0.2.32", "",
+        "LEFT FOR A NEW GUEST ON node1 ON node2", "memory 1.4G 5.3G 1.4G", "disk in vg0 300G 499G 300G",
+        "The memory of stopped guests is not counted."], "")
+    assert "memory 0 lacks 480M 1.4G" in long_lines(pair, gib=2)[0]
+
+
+def test_new_guest_with_exactly_the_listed_free_memory_fits(pair: FakeNode) -> None:
+    (pair.base / "meminfo").write_text(f"MemTotal: {256 << 20} kB\n")
+    meminfo = str(pair.base / "meminfo")
+    left = json.loads(pair.call("kc-list", "--json", KC_MEMINFO=meminfo).stdout)["memory_left"]
+    assert left["node2"] is None
+    for more, warns in ((0, False), (1, True)):
+        (pair.etc / "vm/new.conf").write_text(f"node = node1\nmemory = {left['node1'] + more}\ncpus = 1\nbridge = br0")
+        assert ("[room]" in pair.call("kc-status", KC_MEMINFO=meminfo).stdout) is warns
+
+
+def test_list_shows_the_load_of_a_busy_guest(pair: FakeNode) -> None:
+    with busy_guest(pair, "web1"):
+        (row,) = json.loads(pair.call("kc-list", "--here", "--json").stdout)["vms"]
+    assert 0 < row["cpu_percent"] <= 110 and row["network_rate"] == 0
+
+
+def test_load_of_guests_on_an_older_peer_is_shown_as_unknown(pair: FakeNode) -> None:
+    lines, messages = long_lines(pair)
+    assert "web2 node2 running 64M 1 ? ? ? ? 192.0.2.32" in lines and "systemd-cgtop" in messages
+    assert "disk in vg0 at most 499G 499G ?" in lines and "memory at most 5.3G 5.3G ?" in lines
+
+
+def test_list_does_not_wait_for_a_hanging_lvm(pair: FakeNode) -> None:
+    vgs(pair, "exec sleep 100")
+    begun = time.monotonic()
+    done = pair.call("kc-list", "--long", "--here", "--timeout", "0.3")
+    assert time.monotonic() - begun < 50 and done.returncode == 0 and "web1" in done.stdout
+    assert "volume groups is not known" in done.stderr and "vg0" not in done.stdout
+
+
+def test_list_does_not_run_lvm_for_a_pipe_or_while_a_disk_hangs(pair: FakeNode) -> None:
+    pair.call("kc-list")
+    pair.facts({"hung/web1": "sda"})
+    assert "not known: a disk hangs" in pair.call("kc-list", "--long").stderr
+    assert "vgs" not in pair.called()

@@ -1,0 +1,10 @@
+"""kc-maintenance sets and clears the flag that suspends automatic actions."""
+
+from tests.cli.node import FakeNode
+
+
+def test_maintenance_flag_with_the_highest_serial_number_can_be_switched_off(node: FakeNode) -> None:
+    node.facts({"local/maintenance": f"yes {10 ** 15 - 1}"})
+    assert "maintenance=on" in node.call("kc-maintenance", "status").stdout
+    assert node.call("kc-maintenance", "off").returncode == 0
+    assert "maintenance=off" in node.call("kc-maintenance", "status").stdout

@@ -1,0 +1,341 @@
+"""kc-night schedules backups, comparisons, boot tests and pruning, and shares their history with the peer."""
+
+import subprocess
+import time
+from pathlib import Path
+
+import pytest
+
+from kisscluster.backup.nightly import job_history, kc_night
+from kisscluster.backup.nightly.job_history import CLOCKS, Record, newest
+from kisscluster.backup.store import untrusted
+from kisscluster.base.state import State
+from tests.cli.night import DAY, FULL, HOUR, Night
+from tests.cli.node import DEAD, FakeNode, call_and_node, until
+
+LONG_AGO = 1_700_000_000
+
+
+@pytest.fixture
+def night(node: FakeNode) -> Night:
+    return Night(node)
+
+
+def test_night_backs_up_each_running_local_guest_once(night: Night) -> None:
+    assert night.run() == ["web1", "web3"]
+    assert night.run() == [] and not night.alarms()
+
+
+def test_night_makes_no_backup_without_a_configured_store(night: Night) -> None:
+    night.node.configure()
+    before = night.node.snapshot()
+    assert night.run() == [] and not (night.node.lib / "past").exists()
+    names = ("lock/night", "exchanged", "tried/compare/web1", "tried/compare/web3")
+    assert {*night.node.snapshot()} - {*before} <= {str(night.node.run / name) for name in names}
+
+
+def test_copies_are_compared_once_a_month(night: Night) -> None:
+    """The comparison follows the backups, and waits while the peer runs one."""
+    night.record("compare", "web1", 29 * DAY, "the same")
+    night.record("compare", "web3", 31 * DAY, "the same")
+    night.node.facts({"peer/local/comparing": "web2"})
+    assert night.run() == ["web1", "web3"]
+    assert night.proven.read_text() == "prove web1\nprove web3\n"
+    night.node.facts({"peer/local/comparing": None})
+    assert night.run() == [] and night.proven.read_text() == "prove web1\nprove web3\ncompare web3\n"
+
+
+def test_failed_comparison_is_retried_only_the_next_night(night: Night) -> None:
+    night.record("compare", "web3", DAY, "the same")
+    night.record("compare.failed", "web1", HOUR / 2, "ssh node2: refused")
+    night.run()
+    assert "compare" not in night.proven.read_text()
+    night.record("compare.failed", "web1", 2 * HOUR, "ssh node2: refused")
+    night.run()
+    assert "compare web1\n" in night.proven.read_text()
+
+
+def test_guest_whose_comparison_ran_out_of_time_is_compared_last(night: Night) -> None:
+    """A large disk could otherwise take every night, and never finish."""
+    night.record("compare.failed", "web1", 20 * HOUR, "a backup is due")
+    night.record("compare", "web3", 31 * DAY, "the same")
+    night.run()
+    assert night.proven.read_text().endswith("compare web3\ncompare web1\n")
+
+
+def test_running_comparison_is_aborted_when_a_backup_is_due(night: Night) -> None:
+    """A large disk could take days. The backup failed at first, and its retry becomes due meanwhile."""
+    night.store(time.time() - 3 * HOUR)
+    night.record("compare", "web3", DAY, "the same")
+    night.record("backup", "web3", 60)
+    night.record("backup.failed", "web1", HOUR / 2, FULL)
+    failed, earlier = night.node.lib / "past/backup.failed/web1", f"{time.time() - 1.5 * HOUR:.0f} {FULL}"
+    (night.node.base / "bin/kc-compare").write_text(
+        f"#!/bin/sh\necho compare >> {night.log}\necho '{earlier}' > {failed}\nexec sleep 300\n")
+    assert night.run() == ["compare", "web1"]
+    assert (night.node.lib / "past/compare.failed/web1").read_text().endswith(" a backup is due\n")
+
+
+def test_hanging_mounted_store_does_not_block_the_night(night: Night, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(kc_night, "POLL_INTERVAL", 0.1)
+    monkeypatch.setattr(untrusted, "STALL_TIMEOUT", 0.2)
+    for program, script in (("kc-backup", f'for vm; do :; done; echo "$vm" >> {night.log}'), ("stat", "")):
+        (night.node.base / "bin" / program).write_text(f"#!/bin/sh\n{script}\nexec sleep 300\n")
+        (night.node.base / "bin" / program).chmod(0o755)
+    night.run()
+    for vm in ("web1", "web3"):
+        assert "the store does not answer" in (night.node.lib / "past/backup.failed" / vm).read_text()
+
+
+def test_backup_is_boot_tested_once_a_week(night: Night) -> None:
+    night.record("compare", "web1", DAY, "the same")
+    night.record("compare", "web3", DAY, "the same")
+    night.record("prove", "web1", 6 * DAY)
+    night.record("prove", "web3", 8 * DAY)
+    night.run()
+    assert night.proven.read_text() == "prove web3\n"
+
+
+def test_failed_boot_test_is_retried_the_next_night_only_if_the_guest_once_booted(night: Night) -> None:
+    """Each failure takes a quarter of an hour, so the others are retried after a week."""
+    for vm in ("web1", "web3"):
+        night.record("compare", vm, DAY, "the same")
+        night.record("backup", vm, 60)
+        night.record("prove.bad", vm, DAY, "no login")
+    night.record("prove", "web1", 8 * DAY)
+    night.run()
+    assert night.proven.read_text() == "prove web1\n"
+    night.store(time.time() - 3 * HOUR)
+    night.node.facts({"tried/prove/web1": None})
+    night.record("prove.bad", "web1", 2 * HOUR, "no login")
+    night.run()
+    assert night.proven.read_text() == "prove web1\n"
+
+
+def test_guests_own_backup_settings_override_the_pairs(night: Night) -> None:
+    later = time.strftime("%H:%M", time.localtime(time.time() + HOUR))
+    for vm, line in (("web1", "backup = no"), ("web3", f"backup_at = {later}")):
+        file = night.node.etc / f"vm/{vm}.conf"
+        file.write_text(f"{file.read_text()}{line}\n")
+    assert night.run() == []
+
+
+def test_failed_backup_is_retried_after_an_hour_and_is_no_alarm_yet(night: Night) -> None:
+    night.full("web1")
+    assert night.run() == ["web1", "web3"] and night.run() == []
+    failed = (night.node.lib / "past/backup.failed/web1").read_text()
+    assert failed.partition(" ")[2] == f"no backup: {FULL}\n"
+    assert not night.alarms()
+    night.record("backup.failed", "web1", 1.1 * HOUR, "no backup: no")
+    assert night.run() == []  # it was tried a moment ago
+    night.node.facts({"tried/backup/web1": f"{time.time() - 2 * HOUR:.0f}"})
+    night.full("web1", False)
+    assert night.run() == ["web1"]
+
+
+def test_backup_of_a_long_stopped_guest_is_not_overdue_right_after_its_start(night: Night) -> None:
+    night.record("backup.since", "web4", 30 * DAY)
+    night.record("backup", "web4", 20 * DAY)
+    assert not night.alarms()
+    night.run()
+    assert (night.node.lib / "past/backup.since/web4").read_text().endswith(" no\n")
+    night.node.facts({"local/stopped/web4": "no 2", "peer/local/running/web4": ""})
+    night.run()
+    assert not (night.node.lib / "past/backup.since/web4").read_text().endswith(" no\n") and not night.alarms()
+
+
+def test_backup_of_a_guest_that_is_stopped_every_night_becomes_overdue(night: Night) -> None:
+    night.store(time.time() - 6 * HOUR)
+    night.record("backup", "web4", 4 * DAY)
+    night.record("backup.since", "web4", 3 * DAY)  # the first morning after that backup
+    night.run()
+    assert not night.alarms()
+    night.node.facts({"local/stopped/web4": "no 2", "peer/local/running/web4": ""})
+    night.run()
+    assert {*night.alarms()} == {"web4"}
+
+
+def test_backup_becomes_overdue_if_the_pair_is_off_every_night(night: Night) -> None:
+    night.store(time.time() - 6 * HOUR)
+    night.record("backup.since", "web2", 9 * DAY)
+    night.record("backup", "web2", 4 * DAY)
+    night.node.facts({"local/tells": f"{time.time() - HOUR:.0f}"})
+    night.run()
+    assert not night.alarms()
+    assert int((night.node.lib / "past/backup.since/web2").read_text()) > time.time() - HOUR
+    night.record("backup.since", "web2", 3 * DAY)  # that morning was three days ago
+    night.run()
+    assert {*night.alarms()} == {"web2"}
+
+
+def test_first_backup_becomes_overdue_if_the_pair_was_never_on_at_night(night: Night) -> None:
+    night.store(time.time() - 6 * HOUR)
+    night.record("backup.since", "web2", 4 * DAY)
+    night.node.facts({"local/tells": f"{time.time() - HOUR / 2:.0f}"})
+    night.run()
+    assert {*night.alarms()} == {"web2"}
+
+
+def test_night_waits_while_guests_boot_after_a_failover(night: Night) -> None:
+    since = time.clock_gettime(time.CLOCK_BOOTTIME)
+    night.node.links(DEAD.replace("silence=0.000", f"silence={since - 60:.3f}"))
+    assert night.run() == []
+    night.node.links(DEAD.replace("silence=0.000", f"silence={since - 1000:.3f}"))
+    assert night.run() == ["web1", "web3"]
+
+
+def test_night_refuses_while_another_run_holds_the_lock(night: Night) -> None:
+    (night.node.run / "lock").mkdir(exist_ok=True)
+    (night.node.run / "lock/night").touch()
+    with subprocess.Popen(["flock", night.node.run / "lock/night", "sleep", "60"]) as other:
+        until(lambda: night.node.call("kc-night").returncode == 75)
+        other.terminate()
+    assert not night.log.exists()
+
+
+def test_backups_run_only_once_even_if_their_results_cannot_be_recorded(night: Night) -> None:
+    (night.node.lib / "past").write_text("")
+    assert "could not record the result: " in night.node.call("kc-night").stderr
+    assert night.run() == ["web1", "web3"] and night.run() == []
+
+
+def test_dry_run_of_night_prints_the_backups_and_changes_nothing(night: Night) -> None:
+    before = night.node.snapshot()
+    done = night.node.call("kc-night", "--dry-run")
+    assert done.returncode == 0 and "kc-backup" in done.stdout and night.node.snapshot() == before
+
+
+def test_exchange_option_prints_the_records_for_the_peer(night: Night) -> None:
+    night.record("backup", "web2", DAY, "theirs")
+    done = night.node.call("kc-night", "--exchange")
+    assert done.returncode == 0 and done.stdout.startswith("backup/web2 ") and done.stdout.endswith(" theirs\n")
+
+
+def test_store_is_pruned_once_after_both_nodes_have_made_their_backups(night: Night) -> None:
+    (night.node.base / "bin/kc-backup").write_text(f'#!/bin/sh\necho "$1" >> {night.log}\nexit 75\n')
+    for vm in ("web1", "web3"):
+        night.record("backup", vm, 60)
+        night.record("prune.wanted", vm, 60)
+    assert night.run() == [], "node2 has yet to back up web2"
+    night.record("backup", "web2", 30)
+    with State(str(night.node.run)).lock("lock/web2:restore"):
+        assert night.run() == []
+    assert night.run() == ["--prune"] and night.run() == [] and not night.alarms()
+
+
+def test_unreadable_backup_is_tested_again_every_night(night: Night) -> None:
+    for vm in ("web1", "web3"):
+        night.record("compare", vm, DAY, "the same")
+        night.record("prove", vm, 2 * DAY)
+    night.record("prove.read", "web3", DAY, "it is damaged")
+    night.run()
+    assert night.proven.read_text() == "prove web3\n"
+
+
+def pruning_is_wanted(night: Night) -> None:
+    (night.node.base / "bin/kc-backup").write_text(f'#!/bin/sh\necho "$1" >> {night.log}\nexit 75\n')
+    for vm in ("web1", "web2", "web3"):
+        night.record("backup", vm, 60)
+    night.record("prune.wanted", "web1", 60)
+
+
+def test_store_is_not_pruned_during_a_backup_on_either_node(night: Night) -> None:
+    pruning_is_wanted(night)
+    with State(str(night.node.run)).lock("lock/web3:backup"):
+        assert night.run() == []
+    ssh, theirs = night.node.base / "bin/ssh", night.node.base / "theirs"
+    ssh.write_text(f'#!/bin/sh\nfor line; do :; done\neval "$(echo "$line" | sed s,{night.node.run},{theirs},)"\n')
+    (theirs / "backup").mkdir(parents=True)
+    (theirs / "backup/web2").write_text("copying\n")
+    assert night.run() == []
+    (theirs / "backup/web2").unlink()
+    assert night.run() == ["--prune"]
+
+
+@pytest.mark.parametrize(("days", "why", "prunes"), [(3, "too slow", False), (15, "gone", True), (3, FULL, True)])
+def test_pruning_spares_the_data_of_a_failed_backup_unless_old_or_the_store_is_full(
+        night: Night, days: int, why: str, prunes: bool) -> None:
+    pruning_is_wanted(night)
+    (night.node.lib / "past/backup/web2").unlink()
+    night.record("backup.since", "web2", days * DAY)
+    night.record("backup.failed", "web2", 60, why)
+    assert night.run() == (["--prune"] if prunes else [])
+
+
+def test_pruning_that_keeps_failing_is_reported(night: Night) -> None:
+    pruning_is_wanted(night)
+    night.record("prune.failed", "web1", 30, "pack is damaged")
+    assert not night.alarms()
+    night.record("prune.wanted", "web1", 4 * DAY)
+    assert "has not been freed" in night.alarms()["web1"] and "pack is damaged" in night.alarms()["web1"]
+    night.record("prune", "web1", 10)
+    assert not night.alarms()
+
+
+def test_boot_test_that_reads_too_long_is_aborted_and_reported(night: Night, monkeypatch: pytest.MonkeyPatch) -> None:
+    for name, seconds in (("POLL_INTERVAL", 0.1), ("JOB_TIMEOUT", 0), ("LONG_READ", 0)):
+        monkeypatch.setattr(kc_night, name, seconds)
+    (night.node.base / "bin/kc-prove").write_text(f"#!/bin/sh\necho prove >> {night.log}\nexec sleep 300\n")
+    for vm in ("web1", "web3"):
+        night.record("backup", vm, 60)
+        night.record("backup.since", vm, 8 * DAY)
+    night.record("prove", "web3", DAY)
+    night.run()
+    assert "web1: its backup takes too long to read" in night.node.call("kc-status").stdout
+    (night.node.run / "tried/prove/web1").unlink()
+    for kind in ("prove.long", "prove.failed"):
+        night.record(kind, "web1", DAY)
+    assert night.run() == [], "the next try is in a week"
+    night.record("prove.read", "web1", 60 * DAY)
+    assert "too long to read" not in night.node.call("kc-status").stdout
+
+
+def test_newest_record_wins_unless_it_is_dated_in_the_future() -> None:
+    old, new, future = Record(100, "old"), Record(200, "new"), Record(300 + CLOCKS, "by a wrong clock")
+    assert newest(200, old, new) == newest(200, new, old) == newest(200, future, new, None) == new
+    assert newest(200, future, None) == future and newest(200, None) is None
+    assert newest(200, Record(200, "a"), Record(200, "b")) == newest(200, Record(200, "b"), Record(200, "a"))
+
+
+@pytest.mark.parametrize("line", ["", "now", "-5 x", "99999999999999999999 x", None])
+def test_malformed_line_is_not_parsed_as_a_record(line: str | None) -> None:
+    assert Record.parse(line) is None
+
+
+def test_written_record_is_read_back(node: FakeNode) -> None:
+    call, local = call_and_node(node)
+    job_history.write(call, local, "backup", "web1", "/srv/backup/web1_2026")
+    record = job_history.read(local, "backup", "web1")
+    assert record is not None and record.text == "/srv/backup/web1_2026" and record.when > LONG_AGO
+    assert job_history.read(local, "backup", "web2") is None and job_history.read(local, "booted", "web1") is None
+
+
+def test_records_from_the_peer_are_accepted_only_for_known_guests_and_jobs(node: FakeNode) -> None:
+    call, local = call_and_node(node)
+    text = (f"backup/web1 {LONG_AGO} good\nbackup/gone {LONG_AGO}\n../../etc/web1 {LONG_AGO}\nbackup/../web1 5\n"
+            f"backup/web2 then\nbackup {LONG_AGO}\n\nbackup/web1\n")
+    assert job_history.parse(local, text) == {"backup/web1": Record(LONG_AGO, "good")}
+    assert job_history.answer_sync(call, local, text) == ""
+    assert job_history.answer_sync(call, local, "") == f"backup/web1 {LONG_AGO} good\n"
+    assert [path.name for path in (node.lib / "past").rglob("*") if path.is_file()] == ["web1"]
+
+
+def test_records_are_sent_to_the_peer_only_after_a_change_or_its_reboot(
+        node: FakeNode, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    call, local = call_and_node(node)
+    log, ssh = tmp_path / "asked", node.base / "bin/ssh"
+    monkeypatch.setenv("PATH", f"{node.base}/bin:/usr/bin:/bin")
+    monkeypatch.setenv("KC_NODE", "node1")
+    with node.beating():
+        job_history.write(call, local, "backup", "web1", "first")
+        assert not job_history.sync(call, local)  # the peer is unreachable
+        ssh.write_text(f"#!/bin/sh\ncat >> {log}\necho 'backup/web2 {LONG_AGO} theirs'\n")
+        assert job_history.sync(call, local) and "backup/web1" in log.read_text()
+        assert job_history.read(local, "backup", "web2") == Record(LONG_AGO, "theirs")
+        log.unlink()
+        assert job_history.sync(call, local) and not log.exists()
+        job_history.write(call, local, "booted", "web1")
+        assert "booted/web1" in log.read_text()
+        log.unlink()
+        node.facts({"peer/boot": "cd" * 16})  # it may be another machine
+        assert job_history.sync(call, local) and "booted/web1" in log.read_text()

@@ -1,0 +1,405 @@
+"""kc-notify reports each problem once, and again when it has ended."""
+
+import email
+import fcntl
+import os
+import re
+import signal
+import subprocess
+import time
+from pathlib import Path
+
+import pytest
+
+from tests.cli.drbd_states import BOTH_SECONDARY, PRIMARY, PRIMARY_ALONE
+from tests.cli.node import DEAD, HEALTHY, FakeNode, make_healthy, status, until, within
+
+HOOK = """\
+#!/bin/sh
+{{ echo "$KC_EVENT|$KC_LEVEL|$KC_ABOUT|$(echo "$KC_COMMAND" | paste -sd '#')"; echo "$2"; cat; echo ----; }} >> {out}
+{rest}
+"""
+MAIL = Path(__file__).resolve().parents[2] / "etc/kisscluster/notify.d/mail"
+
+
+class Notifier:
+    """A healthy node with hooks that record their notifications."""
+
+    def __init__(self, node: FakeNode) -> None:
+        self.node, self.folder = node, node.etc / "notify.d"
+        self.folder.mkdir()
+        make_healthy(node)
+        self.program("pager")
+
+    def program(self, name: str, rest: str = "") -> Path:
+        file = self.folder / name
+        file.write_text(HOOK.format(out=self.node.base / f"{name}.out", rest=rest))
+        file.chmod(0o755)
+        return file
+
+    def received(self, name: str = "pager") -> list[str]:
+        """The notifications since this was last asked."""
+        file = self.node.base / f"{name}.out"
+        text = file.read_text() if file.exists() else ""
+        file.unlink(missing_ok=True)
+        return text.split("----\n")[:-1]
+
+    def run(self, *arguments: str) -> subprocess.CompletedProcess[str]:
+        return self.node.call("kc-notify", *arguments)
+
+    def pass_time(self, seconds: float = 130) -> None:
+        """Make every pending change so many seconds old."""
+        for mark in (self.node.run / "news").glob("*"):
+            then = time.time() - seconds
+            os.utime(mark, (then, then))
+
+    def edit_record(self, key: str, value: int) -> None:
+        """Change a time in the record of web1's alarm."""
+        for root in (self.node.run, self.node.lib):
+            file = root / "told/down.web1"
+            file.write_text(re.sub(rf"\b{key}=\d+", f"{key}={value}", file.read_text()))
+
+    def enable_on_both(self) -> None:
+        """Both nodes have been able to notify for an hour."""
+        self.node.facts({"local/tells": "yes", "peer/local/tells": "yes", "peer/local/lan": "steady"})
+        for fact in ("local/tells", "peer/local/tells"):
+            os.utime(self.node.run / fact, (time.time() - 3600,) * 2)
+
+    def after_a_while(self, *arguments: str) -> list[str]:
+        """Run kc-notify twice with time between, and return what the pager received."""
+        self.run()
+        self.pass_time()
+        self.run(*arguments)
+        return self.received()
+
+    def stop(self, *vms: str) -> None:
+        """Make the guests fail."""
+        for vm in vms:
+            self.node.drbd(vm, BOTH_SECONDARY)
+            self.node.facts({f"local/running/{vm}": None, f"peer/local/running/{vm}": None, f"peer/drbd/{vm}": None})
+            self.node.facts({f"local/failed/{vm}": ""})
+
+    def start(self) -> None:
+        self.node.facts({f"local/failed/{vm}": None for vm in ("web1", "web2")})
+        make_healthy(self.node)
+
+
+@pytest.fixture
+def notifier(node: FakeNode) -> Notifier:
+    return Notifier(node)
+
+
+def test_healthy_pair_sends_no_notification(notifier: Notifier) -> None:
+    assert notifier.after_a_while() == []
+
+
+def test_problem_and_its_recovery_are_each_notified_once(notifier: Notifier) -> None:
+    notifier.stop("web1", "web2")
+    assert notifier.run().returncode == 0 and notifier.received() == [], "it may be a passing fault"
+    notifier.pass_time(25)
+    assert notifier.run().returncode == 0 and notifier.received() == []
+    notifier.pass_time(7500)
+    assert notifier.run().returncode == 0
+    (message,) = notifier.received()
+    head, subject, text, *more = message.splitlines()
+    commands = [f"journalctl -u kc-vm@{vm} -n 20; kc-vm-start {vm}" for vm in ("web1", "web2")]
+    assert head == f"wrong|critical|web1 web2|{'#'.join(commands)}"
+    assert subject == "demo: critical: web1, web2: not running"
+    assert text == "web1, web2: not running: its QEMU failed again and again on node1"
+    assert {f"    {command}" for command in commands} <= set(more) and "Sent by: node1, of the pair demo" in more
+    assert notifier.after_a_while() == [], "already notified"
+    notifier.start()
+    (message,) = notifier.after_a_while()
+    assert message.startswith("well|notice|web1 web2|\ndemo: web1, web2 recovered after 2 hours; it was: not running")
+    assert notifier.after_a_while() == [] and not list((notifier.node.lib / "told").iterdir())
+
+
+def test_recovery_is_notified_only_after_a_delay_and_with_the_right_duration(notifier: Notifier) -> None:
+    notifier.stop("web1")
+    notifier.run()
+    notifier.pass_time(600)
+    notifier.run()
+    assert len(notifier.received()) == 1
+    notifier.start()
+    assert notifier.run().returncode == 0 and notifier.received() == [], "it has only just recovered"
+    notifier.pass_time(130)
+    notifier.run()
+    (message,) = notifier.received()
+    assert "web1 recovered after 7 minutes" in message
+
+
+def test_different_configurations_are_not_notified_while_kc_configure_runs(notifier: Notifier) -> None:
+    notifier.node.facts({"peer/local/config": "12345678"})
+    (notifier.node.run / "lock").mkdir(exist_ok=True)
+    with (notifier.node.run / "lock/configure").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        assert notifier.after_a_while() == []
+    assert ["the nodes' configuration differs" in one for one in notifier.after_a_while()] == [True]
+
+
+def test_reboot_neither_repeats_a_notification_nor_loses_the_recovery(notifier: Notifier) -> None:
+    notifier.stop("web1")
+    assert len(notifier.after_a_while()) == 1
+    for folder in ("told", "news"):  # /run is empty after it
+        for file in (notifier.node.run / folder).glob("*"):
+            file.unlink()
+    assert notifier.after_a_while() == []
+    notifier.start()
+    assert len(notifier.after_a_while()) == 1
+
+
+@pytest.mark.parametrize("broken", ["", "since=1 until=0", "since=x until=0 at=1 tried=1 by=me owed= level=3 text=a"])
+def test_notification_is_repeated_if_its_record_is_corrupt(notifier: Notifier, broken: str) -> None:
+    notifier.stop("web1")
+    assert len(notifier.after_a_while()) == 1
+    for root in (notifier.node.run, notifier.node.lib):
+        (root / "told/down.web1").write_text(broken)
+    assert len(notifier.after_a_while()) == 1
+
+
+def test_dead_peer_is_one_notification_that_lists_the_guests_taken_over(notifier: Notifier) -> None:
+    node = notifier.node
+    node.links(DEAD)
+    node.drbd("web1", PRIMARY_ALONE)
+    node.drbd("web2", PRIMARY_ALONE)
+    node.facts({"local/running/web2": "", "peer/drbd/web2": PRIMARY})
+    node.facts({"peer/local/leaving": ""})
+    (message,) = notifier.after_a_while()
+    assert "\nnode2 had announced a shutdown or reboot.\n" in message
+    assert message.startswith("wrong|critical|node2|kc-status\ndemo: critical: node2 is dead; all guests run\nnode2 is")
+    assert "\nNow running on node1: web2\n" in message
+    node.links(HEALTHY)
+    node.facts({"peer/local/running/web2": None, "peer/local/leaving": None})
+    for vm in ("web1", "web2"):
+        node.drbd(vm, "SyncSource Primary/Secondary UpToDate/Inconsistent r")
+    assert notifier.after_a_while() == [], "the next failover would still fail"
+    node.facts({"local/running/web2": None})
+    make_healthy(node)
+    (message,) = notifier.after_a_while()
+    _, subject, text, *_ = message.splitlines()
+    assert text.startswith("node2 recovered after ")
+    assert subject.startswith("demo: node2 recovered after ") and subject.endswith("; it was: node2 is dead")
+
+
+def test_progress_of_a_resync_repeats_no_notification(notifier: Notifier) -> None:
+    notifier.stop("web1")
+    assert len(notifier.after_a_while()) == 1
+    for percent in (10, 60):
+        notifier.node.drbd("web2", "SyncTarget Secondary/Primary Inconsistent/UpToDate r", 100_000 - 1000 * percent)
+        notifier.node.progress("web2", f"{percent}.0% ({100 - percent}000/100000)K", "0:01:00 speed: 900 (900) K/sec")
+        assert f"resync at {percent} %" in notifier.node.call("kc-status").stdout and notifier.after_a_while() == []
+
+
+def test_second_node_notifies_only_if_the_first_cannot(notifier: Notifier) -> None:
+    """The first node in kisscluster.conf notifies as long as it reports that it can, and has a LAN."""
+    notifier.stop("web1")
+    conf = notifier.node.etc / "kisscluster.conf"
+    conf.write_text(conf.read_text().replace("node1", "first").replace("node2", "node1").replace("first", "node2"))
+    notifier.enable_on_both()
+    assert notifier.after_a_while() == []
+    notifier.node.facts({"peer/local/wrong/notify": "its mail fails"})
+    assert len([one for one in notifier.after_a_while() if "|web1|" in one]) == 1, "the peer may not have notified"
+
+
+def test_problem_that_the_peer_has_notified_is_not_notified_again(notifier: Notifier) -> None:
+    """It does not matter which node is on duty at that moment."""
+    notifier.stop("web1")
+    notifier.enable_on_both()
+    notifier.node.facts({"peer/local/told/list": "yes", "peer/local/told/down.web1": f"{time.time() - 60:.0f}"})
+    assert not [one for one in notifier.after_a_while() if "|web1|" in one]
+    notifier.stop("web2")
+    assert len([one for one in notifier.after_a_while() if "|web2|" in one]) == 1
+    names = {file.name for file in (notifier.node.run / "local/told").iterdir()}
+    assert "down.web2" in names and "down.web1" not in names
+    notifier.start()
+    notifier.after_a_while()
+    assert not (notifier.node.run / "local/told/down.web2").exists()
+
+
+def test_old_problem_left_to_the_peer_is_not_notified_when_the_peer_stops_notifying(notifier: Notifier) -> None:
+    notifier.stop("web1")
+    notifier.enable_on_both()
+    notifier.node.links(HEALTHY.replace("lan=steady", "lan=gone"))
+    assert notifier.after_a_while() == []
+    notifier.edit_record("at", int(time.time()) - 3600)
+    notifier.node.facts({"peer/local/tells": None})
+    assert not [one for one in notifier.after_a_while() if "|web1|" in one]
+
+
+def test_failing_or_hanging_hook_blocks_no_other_and_is_retried(notifier: Notifier) -> None:
+    notifier.program("broken", "echo no route >&2; exit 7")
+    notifier.program("hangs", "sleep 1000 & echo $! > $0.child; wait")
+    notifier.stop("web1")
+    notifier.run()
+    notifier.pass_time()
+    done = notifier.run(*within(1))
+    assert done.returncode == 69
+    assert 'broken failed: exit status 7: "no route"' in done.stderr and "hangs failed: exit status 124" in done.stderr
+    assert len(notifier.received()) == len(notifier.received("broken")) == len(notifier.received("hangs")) == 1
+    assert not status(int((notifier.folder / "hangs.child").read_text()))
+    assert "kc-notify --test" in notifier.node.call("kc-status").stdout
+    notifier.program("broken")
+    notifier.program("hangs")
+    notifier.edit_record("tried", 1)
+    assert notifier.run().returncode == 0
+    assert notifier.received() == [] and len(notifier.received("broken")) == len(notifier.received("hangs")) == 1
+    assert "kc-notify --test" not in notifier.node.call("kc-status").stdout
+
+
+def test_repaired_hook_gets_no_notification_of_its_own_failure(notifier: Notifier) -> None:
+    notifier.program("broken", "exit 7")
+    notifier.stop("web1")
+    notifier.after_a_while()
+    assert len([one for one in notifier.after_a_while() if "broken failed" in one]) == 1
+    notifier.program("broken")
+    notifier.received("broken")
+    for root in (notifier.node.run, notifier.node.lib):
+        for file in (root / "told").iterdir():
+            file.write_text(re.sub(r"\btried=\d+", "tried=1", file.read_text()))
+    notifier.run()
+    (message,) = notifier.received("broken")
+    assert "|web1|" in message
+
+
+def test_only_executable_hooks_with_valid_names_are_run(notifier: Notifier) -> None:
+    for name in ("pager~", "pager.dpkg-old", ".pager"):
+        notifier.program(name)
+    notifier.program("later").chmod(0o644)
+    done = notifier.run("--test")
+    assert done.returncode == 0 and done.stdout == "done=pager failed=''\n"
+    assert "later is not run" in done.stderr and "pager.dpkg-old is not run" in done.stderr
+    (message,) = notifier.received()
+    assert message.startswith("test|notice|node1|\ndemo: node1: this is only a test\n")
+    assert not [name for name in ("pager~", "pager.dpkg-old", ".pager", "later") if notifier.received(name)]
+
+
+def test_test_option_fails_if_a_hook_fails_or_none_exists(notifier: Notifier) -> None:
+    notifier.program("pager", "exit 3")
+    done = notifier.run("--test")
+    assert done.returncode == 69 and "pager: exit status 3" in done.stderr
+    (notifier.folder / "pager").unlink()
+    done = notifier.run("--test")
+    assert done.returncode == 69 and "no notification is sent" in done.stderr
+
+
+def test_dry_run_of_notify_prints_the_hook_calls_and_changes_nothing(notifier: Notifier) -> None:
+    notifier.stop("web1")
+    notifier.run()
+    notifier.pass_time()
+    before = notifier.node.snapshot()
+    done = notifier.run("-n")
+    assert f"| {notifier.folder}/pager wrong 'demo: critical: web1: not running" in done.stdout
+    assert notifier.node.snapshot() == before and notifier.received() == []
+
+
+def test_problem_is_notified_only_once_even_if_the_state_disk_is_unwritable(notifier: Notifier) -> None:
+    """The record in /run still lasts until the next boot."""
+    notifier.stop("web1")
+    (notifier.node.lib / "told/down.web1").mkdir(parents=True)  # nothing can be written there, nor removed
+    assert len(notifier.after_a_while()) == 1
+    assert notifier.after_a_while() == []
+    notifier.start()
+    assert len(notifier.after_a_while()) == 1
+    assert notifier.after_a_while() == []
+
+
+def test_notification_is_repeated_if_kc_notify_was_killed_while_sending(notifier: Notifier) -> None:
+    here = notifier.node.base / "here"
+    notifier.program("pager", f"echo $$ > {here}.new; mv {here}.new {here}; exec sleep 60")
+    notifier.stop("web1")
+    notifier.run()
+    notifier.pass_time()
+    with notifier.node.started("kc-notify"):
+        until(here.exists)
+    os.kill(int(here.read_text()), signal.SIGKILL)
+    notifier.received()
+    notifier.program("pager")
+    assert notifier.run().returncode == 0
+    assert len(notifier.received()) == 1
+
+
+def test_notification_is_logged_with_its_journal_priority(notifier: Notifier) -> None:
+    """systemd sets JOURNAL_STREAM if the journal reads a service's stderr."""
+    notifier.stop("web1")
+    notifier.run()
+    notifier.pass_time()
+    with open(notifier.node.base / "journal", "w+") as stream:
+        stat = os.fstat(stream.fileno())
+        environment = {**notifier.node.environment(), "JOURNAL_STREAM": f"{stat.st_dev}:{stat.st_ino}"}
+        with notifier.node.beating():
+            subprocess.run(notifier.node.argv("kc-notify"), env=environment, stderr=stream, check=True)
+        stream.seek(0)
+        assert stream.read().startswith("<3>kc-notify: web1: not running")
+
+
+def test_control_characters_from_the_peer_do_not_prevent_a_notification(notifier: Notifier) -> None:
+    """A compromised kc-heartbeat may have written anything there."""
+    (notifier.node.run / "peer/local/wrong").mkdir(parents=True)
+    (notifier.node.run / "peer/local/wrong/state").write_bytes(b"full\0 of\x1b[2J\xff")
+    (notifier.node.run / f"peer/local/wrong/{'x' * 250}").write_bytes(b"a name that no node tells")
+    messages = notifier.after_a_while()
+    assert len(messages) == 1 and "node2: full? of?[2J" in messages[0]
+    assert notifier.after_a_while() == []
+
+
+def test_mail_hook_sends_to_root_if_sendmail_exists(notifier: Notifier) -> None:
+    (notifier.folder / "mail").symlink_to(MAIL)
+    done = notifier.run("--test")
+    assert done.stdout == "done=pager failed=mail\n" and "no mail: there is no sendmail" in done.stderr
+    notifier.received()
+    notifier.stop("web1")
+    assert len(notifier.after_a_while()) == 1 and not (notifier.node.run / "local/wrong/notify").exists(), "no alarm"
+    sendmail = notifier.node.base / "bin/sendmail"
+    sendmail.write_text(f'#!/bin/sh\necho "$*" > {notifier.node.base}/mail; cat >> {notifier.node.base}/mail\n')
+    sendmail.chmod(0o755)
+    notifier.run("--test")
+    head, _, body = (notifier.node.base / "mail").read_text().partition("\n\n")
+    assert head.splitlines()[1:3] == ["To: root", "Subject: demo: node1: this is only a test"]
+    assert body.startswith("node1: this is only a test\n")
+    sendmail.write_text("#!/bin/sh\nexit 75\n")
+    assert "mail: exit status 75" in notifier.run("--test").stderr
+
+
+def test_picture_hook_mails_the_screen_of_a_guest_that_does_not_boot(tmp_path: Path) -> None:
+    """It is a separate hook: a change to `mail` would make dpkg ask each user who has edited that file."""
+    for folder in ("bin", "screen"):
+        (tmp_path / folder).mkdir()
+    picture, sendmail = tmp_path / "screen/web1.bad.png", tmp_path / "bin/sendmail"
+    picture.write_bytes(bytes(range(256)) * 9)
+    picture.with_suffix(".txt").write_text("Kernel panic")
+    sendmail.write_text(f"#!/bin/sh\nexec cat > {tmp_path}/mail\n")
+    sendmail.chmod(0o755)
+    text = f"web1: does not boot; its screen: {picture} on node1; others: {tmp_path}/screen/gone.png"
+    there = {"PATH": f"{sendmail.parent}:/usr/bin:/bin", "KC_SUBJECT": "it", "KC_STATE_DIR": str(tmp_path)}
+    program = MAIL.with_name("picture")
+    subprocess.run([program], input="web1: not running", env=there, text=True, check=True)
+    assert not (tmp_path / "mail").exists()
+    subprocess.run([program], input=text, env=there, text=True, check=True)
+    sent = email.message_from_string((tmp_path / "mail").read_text())
+    assert (sent["To"], sent["Subject"], sent.get_content_type()) == ("root", "it", "multipart/mixed")
+    parts = {part.get_content_type(): part.get_payload(decode=True) for part in list(sent.walk())[1:]}
+    assert parts == {"text/plain": b"Kernel panic", "image/png": picture.read_bytes()}
+
+
+def test_notify_checks_the_firewall_and_shares_the_result_with_the_peer(notifier: Notifier) -> None:
+    """kc-status runs no program itself. Unreadable rules end the alarm."""
+    result, bridged = notifier.node.run / "local/wrong/bridged", notifier.node.base / "root/proc/sys/net/bridge"
+    bridged.mkdir(parents=True)
+    (bridged / "bridge-nf-call-iptables").write_text("1\n")
+    notifier.node.answer("nft", "--stateless", f"cat {MAIL.parents[3]}/tests/samples/firewall/docker.nft")
+    (message,) = notifier.after_a_while()
+    assert "node1's firewall cuts the guests on br0 off from the LAN" in message
+    assert result.read_text().endswith(" [bridged]\n")
+    notifier.node.answer("nft", "--stateless", "exit 1")
+    notifier.run()
+    assert not result.exists()
+
+
+def test_missing_backups_are_notified_again_each_week(notifier: Notifier) -> None:
+    (notifier.node.lib / "past/backup").mkdir(parents=True)
+    (notifier.node.lib / "past/backup/web1").write_text(f"{time.time() - 86400:.0f} /srv/backup/last\n")
+    for days, messages in ((0, 1), (6.9, 0), (7.1, 1), (0, 0), (7.1, 1)):
+        records = [root / "told/backup.web1" for root in (notifier.node.run, notifier.node.lib)] if days else []
+        for file in records:
+            file.write_text(re.sub(r"\bat=\d+", f"at={time.time() - days * 86400:.0f}", file.read_text()))
+        assert [text.split("|")[:3] for text in notifier.after_a_while()] == [["wrong", "warning", "web1"]] * messages

@@ -1,0 +1,87 @@
+"""kc-resolve chooses a copy after a split brain, or accepts an outdated one."""
+
+import json
+
+from tests.cli.node import DEAD, HEALTHY, FakeNode
+
+STANDALONE = "StandAlone Secondary/Unknown UpToDate/DUnknown r"
+
+
+def split_brain(node: FakeNode) -> None:
+    node.links(HEALTHY)
+    for vm in ("web1", "web2"):
+        node.drbd(vm, STANDALONE, oos=2048)
+        node.ahead(vm).write_text("")
+        (node.lib / "split-brain").mkdir(exist_ok=True)
+        (node.lib / "split-brain" / vm).write_text("")
+
+
+def test_resolve_without_options_lists_split_brains_and_changes_nothing(node: FakeNode) -> None:
+    assert node.call("kc-resolve").stdout.startswith("Nothing waits")
+    split_brain(node)
+    before = node.snapshot()
+    done = node.call("kc-resolve")
+    assert done.returncode == 1 and node.snapshot() == before
+    assert "node1: has 2 MiB" in done.stdout and "node2: not reached" in done.stdout
+    assert done.stdout.count("kc-resolve web1 --keep") == 2 and "kc-resolve web2 --keep node2" in done.stdout
+    found = json.loads(node.call("kc-resolve", "--json", "--here", "web1").stdout)
+    assert found["web1"]["mib"] == 2 and found["web1"]["running"] is False
+
+
+def test_resolve_refuses_without_yes_or_with_an_unknown_node_or_guest(node: FakeNode) -> None:
+    split_brain(node)
+    before = node.snapshot()
+    done = node.call("kc-resolve", "--keep", "node1", "web1")
+    assert done.returncode == 107 and "--yes" in done.stderr and node.snapshot() == before
+    assert node.call("kc-resolve", "--keep", "node3", "web1").returncode == 2
+    assert node.call("kc-resolve", "web3").returncode == 2
+
+
+def test_keeping_the_peers_copy_stops_the_guest_and_discards_the_local_copy(node: FakeNode) -> None:
+    split_brain(node)
+    done = node.call("kc-resolve", "--keep", "node2", "--yes", "web1")
+    assert done.returncode == 75 and "type on node2: kc-resolve --here --yes --keep node2 web1" in done.stderr
+    found = [line for line in node.called() if "web1" in line]
+    assert [line for line in found if line.startswith(("systemctl stop", "drbdadm"))] == [
+        "systemctl stop kc-vm@web1.service", "systemctl stop kc-promote@web1.service",
+        "drbdadm disconnect web1", "drbdadm connect --discard-my-data web1"]
+    assert not node.ahead("web1").exists() and not (node.lib / "split-brain/web1").exists()
+    assert node.ahead("web2").exists() and (node.lib / "split-brain/web2").exists()
+    assert node.call("kc-resolve", "--keep", "node2", "--yes", "--here", "web1").returncode == 0  # a second run
+
+
+def test_keeping_the_local_copy_reconnects_without_stopping_the_guest(node: FakeNode) -> None:
+    split_brain(node)
+    assert node.call("kc-resolve", "--keep", "node1", "--yes", "--here", "web1", "web2").returncode == 0
+    assert node.ahead("web1").exists() and not (node.lib / "split-brain/web1").exists()
+    calls = node.called()
+    assert "drbdadm connect web1" in calls and "drbdadm connect web2" in calls
+    assert not [line for line in calls if "discard" in line or "stop" in line]
+
+
+def test_resolve_does_not_discard_a_disk_that_is_still_primary(node: FakeNode) -> None:
+    split_brain(node)
+    node.drbd("web1", STANDALONE.replace("Secondary", "Primary"))
+    done = node.call("kc-resolve", "--keep", "node2", "--yes", "--here", "web1")
+    assert done.returncode == 75 and "still in use" in done.stderr
+    assert node.ahead("web1").exists() and "discard" not in "".join(node.called())
+
+
+def test_resolve_starts_the_guest_on_an_outdated_copy_after_confirmation(node: FakeNode) -> None:
+    node.links(DEAD)
+    node.drbd("web1", "WFConnection Secondary/Unknown Outdated/DUnknown r")
+    shown = node.call("kc-resolve", "web1")
+    assert shown.returncode == 1 and "Switch on node2, and nothing is lost" in shown.stdout
+    assert node.call("kc-resolve", "web1", "--keep", "node2", "--yes").returncode == 107
+    assert node.call("kc-resolve", "web1", "--keep", "node1", "--yes").returncode == 0
+    assert node.ahead("web1").exists()
+    calls = node.called()
+    assert calls.index("drbdadm primary --force web1") < calls.index("systemctl start kc-vm@web1.service")
+
+
+def test_resolve_removes_the_ahead_marker_if_drbd_refuses_the_promotion(node: FakeNode) -> None:
+    node.links(DEAD)
+    node.drbd("web1", "WFConnection Secondary/Unknown Outdated/DUnknown r")
+    node.answer("drbdadm", "primary", "echo no >&2; exit 17")
+    assert node.call("kc-resolve", "web1", "--keep", "node1", "--yes").returncode == 69
+    assert not node.ahead("web1").exists()

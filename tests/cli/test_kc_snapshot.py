@@ -1,0 +1,305 @@
+"""kc-snapshot and its keeper, with a real QEMU. The test writes through the guest's devices."""
+
+import os
+import shutil
+import signal
+import socket
+import struct
+import subprocess
+import threading
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from kisscluster.backup.snapshot.old_blocks import BLOCK_SIZE, MAX_REQUEST, BlockServer, Disk
+from kisscluster.backup.store import nbd
+from kisscluster.cluster.for_tools import snapshots
+from kisscluster.hypervisor.block_filters import detach_snapshot
+from kisscluster.hypervisor.qmp import Qmp
+from tests.cli.drbd_guest import DrbdGuest, drbd_guest, take_snapshot
+from tests.cli.drbd_states import PRIMARY, SECONDARY
+from tests.cli.marks import needs_root
+from tests.cli.node import FakeNode, put, until, wait_for_polls
+from tests.cli.qemu_guest import MIB, bytes_in_image, is_copying, start_backup
+
+# On node2 the state files are in another folder
+PEER_SSH = """#!/bin/sh
+for line; do :; done
+echo "$line" | sed 's,{lib},{there},; s,kc-snapshot.*,echo & >> {there}/log; rm {there}/snapshot/web1,' | sh
+"""
+
+
+@pytest.fixture
+def guest(node: FakeNode) -> Iterator[DrbdGuest]:
+    with drbd_guest(node) as found:
+        yield found
+
+
+def has_unread_data(path: Path) -> bool:
+    """Does this socket hold data that has not been read yet?"""
+    shown = subprocess.run(["ss", "-xnH"], capture_output=True, text=True, check=True).stdout
+    return any(int(row[2]) for row in map(str.split, shown.splitlines()) if str(path) in row and row[1] == "ESTAB")
+
+
+def wait_until_void(node: FakeNode) -> str:
+    """Return the snapshot's state file, which gives the reason."""
+    until(lambda: " void " in (node.lib / "snapshot/web1").read_text())
+    return (node.lib / "snapshot/web1").read_text()
+
+
+@needs_root
+def test_snapshot_keeps_the_original_blocks_across_restarts_of_the_guest(node: FakeNode, guest: DrbdGuest) -> None:
+    guest.io(0, "write -P 1 1M 4M")
+    guest.io(1, "write -P 1 8388608 512")  # the last block, which is incomplete
+    before = [disk.read_bytes() for disk in guest.disks]
+    take_snapshot(node)
+    guest.io(0, "write -P 2 1M 1M")
+    guest.io(1, "write -P 2 8388608 512")
+    for number, end in enumerate((signal.SIGKILL, signal.SIGTERM, signal.SIGKILL)):
+        guest.set_written(1000 + number)  # the guest's own writes
+        assert guest.restart(end)
+        guest.io(0, f"write -P {3 + number} 1M {2 + number}M")
+    guest.roll_back()
+    assert [disk.read_bytes() for disk in guest.disks] == before
+
+
+@needs_root
+def test_full_file_system_voids_the_snapshot_and_the_guest_keeps_writing(
+        node: FakeNode, guest: DrbdGuest, tmp_path: Path) -> None:
+    """Some space always stays free for others, and the void snapshot frees the rest."""
+    small_fs, data = tmp_path / "small", tmp_path / "data"
+    small_fs.mkdir()
+    data.write_bytes(os.urandom(48 * MIB))
+    guest.io(0, f"write -s {data} 1M 48M")
+    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=20M", "none", small_fs], check=True)
+    try:
+        take_snapshot(node, "--scratch", str(small_fs))
+        guest.io(0, "write -P 5 1M 16M")
+        until(lambda: int((node.run / "snapshot/web1").read_text()) >= 16 * MIB)
+        guest.io(0, "write -P 5 17M 16M")
+        assert "No space left" in wait_until_void(node) and guest.running()
+        until(lambda: shutil.disk_usage(small_fs).used == 0)
+        with open(guest.disks[0], "rb") as stream:
+            stream.seek(MIB)
+            assert stream.read(32 * MIB) == bytes([5]) * (32 * MIB)
+        assert not guest.restart() and guest.running()
+    finally:
+        subprocess.run(["umount", "--lazy", small_fs], check=True)
+
+
+@needs_root
+def test_guests_write_succeeds_when_a_hanging_keeper_is_killed(node: FakeNode, guest: DrbdGuest) -> None:
+    """Its watchdog kills it. The guest's next start has no snapshot."""
+    take_snapshot(node)
+    pid = int((node.base / "keeper").read_text())
+    os.kill(pid, signal.SIGSTOP)
+    writer = threading.Thread(target=guest.io, args=(0, "write -P 7 1M 1M"))
+    writer.start()
+    until(lambda: has_unread_data(guest.where / "saved"))
+    assert writer.is_alive()
+    os.kill(pid, signal.SIGKILL)
+    writer.join(20)
+    assert not writer.is_alive() and guest.running()
+    assert guest.disks[0].read_bytes()[MIB : 2 * MIB] == bytes([7]) * MIB
+    assert not guest.restart() and guest.running()
+    take_snapshot(node)
+
+
+@needs_root
+def test_snapshot_is_void_if_the_disks_are_written_while_the_guest_is_off(node: FakeNode, guest: DrbdGuest) -> None:
+    """The peer may have written them."""
+    take_snapshot(node)
+    guest.process.kill()
+    guest.process.wait()
+    wait_for_polls(int((node.base / "keeper").read_text()))
+    guest.set_written(8)
+    assert "written while the guest was not running" in wait_until_void(node)
+
+
+@needs_root
+@pytest.mark.parametrize(("disks", "more", "why"), [(3, 0, "it had 2 disks, and now 3"), (2, 512, "changed size")])
+def test_snapshot_is_void_if_the_number_or_size_of_the_disks_changes(
+        node: FakeNode, guest: DrbdGuest, disks: int, more: int, why: str) -> None:
+    """A QEMU with the filter would not start, or would crash at a write to the new part."""
+    take_snapshot(node)
+    os.truncate(guest.disks[0], guest.disks[0].stat().st_size + more)
+    assert not guest.restart(disks=disks) and guest.running()
+    assert why in wait_until_void(node)
+
+
+@needs_root
+def test_guest_starts_with_the_snapshot_filter_unless_the_last_such_start_failed(
+        node: FakeNode, guest: DrbdGuest) -> None:
+    take_snapshot(node)
+    guest.process.kill()
+    guest.process.wait()
+    setpriv = node.base / "bin/setpriv"
+    setpriv.write_text(f"#!/bin/sh\necho \"$@\" > {node.base}/qemu\n")
+    setpriv.chmod(0o755)
+    for good in (True, False):  # the second start finds that the first started no QEMU
+        done = node.call("kc-vm-start", "--direct", "web1")
+        assert done.returncode == 0, done.stderr
+        assert ("drive=kc-kept0" in (node.base / "qemu").read_text()) == good
+        assert ("starts without its snapshot: a QEMU did not start with it" in done.stderr) != good
+
+
+@needs_root
+def test_snapshot_is_void_if_its_filter_is_removed_from_qemu(node: FakeNode, guest: DrbdGuest) -> None:
+    take_snapshot(node)
+    detach_snapshot(lambda: Qmp(f"{guest.where}/qmp", 30))
+    assert "stopped saving" in wait_until_void(node) and guest.is_unharmed()
+
+
+@needs_root
+def test_snapshot_and_backup_work_at_the_same_time(node: FakeNode, guest: DrbdGuest, tmp_path: Path) -> None:
+    for number in (1, 2):
+        guest.io(0, f"write -P {number} {number}M 1M")
+    before = [disk.read_bytes() for disk in guest.disks]
+    take_snapshot(node)
+    guest.io(0, "write -P 3 1M 1M")
+    target = tmp_path / "to"
+    target.mkdir()
+    with start_backup(node, str(target), "--speed", "8") as process:
+        until(lambda: is_copying(guest))
+        guest.io(0, "write -P 4 1M 2M")
+        assert node.call("kc-snapshot", "web1", "--delete").returncode == 75
+        assert process.wait(60) == 0
+    [made] = target.iterdir()
+    assert bytes_in_image(made / "disk0.qcow2", MIB, MIB) == {3}
+    assert bytes_in_image(made / "disk0.qcow2", 2 * MIB, MIB) == {2}
+    guest.io(0, "write -P 5 1M 4M")
+    guest.roll_back()
+    assert [disk.read_bytes() for disk in guest.disks] == before
+
+
+@needs_root
+def test_delete_refers_to_the_peer_if_the_guest_runs_there(node: FakeNode, guest: DrbdGuest) -> None:
+    node.facts({"peer/local/running/web2": ""})
+    done = node.call("kc-snapshot", "--delete", "web2")
+    assert (done.returncode, done.stdout) == (1, "") and "ssh -t node2 kc-snapshot " in done.stderr
+
+
+@needs_root
+def test_delete_also_removes_a_void_snapshot_on_the_peer(node: FakeNode, guest: DrbdGuest) -> None:
+    """It became void when the guest moved here. The guest may also be off."""
+    there = node.base / "there"
+    left = there / "snapshot/web1"
+    assert "could not check node2 for a void snapshot" in node.call("kc-snapshot", "--delete", "web1").stderr
+    (node.base / "bin/ssh").write_text(PEER_SSH.format(lib=node.lib, there=there))
+    for running in ("", None):
+        node.facts({"local/running/web1": running})
+        put(left, f"{int(time.time())} void the guest was elsewhere")
+        done = node.call("kc-snapshot", "--delete", "web1")
+        assert (done.returncode, done.stdout, done.stderr) == (0, "vm=web1 snapshot=no\n", "") and not left.exists()
+    assert (there / "log").read_text() == "kc-snapshot --delete web1\n" * 2
+    put(node.lib / "snapshot/web1", f"{int(time.time())} void its guest has moved")
+    put(left, f"{int(time.time())} kept {there}")
+    assert node.call("kc-snapshot", "--delete", "web1").returncode == 0 and left.exists(), "that one may be good"
+
+
+@needs_root
+def test_snapshot_refuses_a_scratch_path_that_is_too_long_or_not_ascii(node: FakeNode, tmp_path: Path) -> None:
+    """A state file carries the path to the keeper, and would change it."""
+    for name in ("G\u00e4ste", "x" * 240):
+        (tmp_path / name).mkdir()
+        done = node.call("kc-snapshot", "web1", "--scratch", str(tmp_path / name))
+        assert done.returncode == 2 and "ASCII path" in done.stderr, done
+
+
+@needs_root
+def test_second_snapshot_is_refused_until_the_first_is_deleted(node: FakeNode, guest: DrbdGuest) -> None:
+    assert node.call("kc-snapshot", "web2").returncode == 1
+    assert node.call("kc-snapshot", "web1", "--scratch", str(node.base / "none")).returncode == 2
+    take_snapshot(node)
+    second = node.call("kc-snapshot", "web1")
+    assert second.returncode == 1 and "kc-snapshot --delete web1" in second.stderr
+    node.facts({"local/stopped/web1": "yes 1"})
+    assert "stopped by the administrator, snapshot of " in node.call("kc-status").stdout
+    node.facts({"local/stopped/web1": None})
+    assert node.call("kc-snapshot", "web1", "--delete").returncode == 0
+    assert guest.is_unharmed() and not (node.lib / "snapshot/web1").exists()
+    take_snapshot(node)
+
+
+@needs_root
+@pytest.mark.parametrize(("failback", "move"), [("migrate", "outgoing/web1"), ("restart", "stop kc-vm@web1")])
+def test_guest_fails_back_only_after_its_snapshot_is_deleted(
+        node: FakeNode, guest: DrbdGuest, failback: str, move: str) -> None:
+    """A standby moves it anyway."""
+    conf, file = node.etc / "kisscluster.conf", node.etc / "vm/web1.conf"
+    conf.write_text(f"failback = {failback}\nfailback_after = 0\n{conf.read_text()}")
+    file.write_text(file.read_text().replace("node1", "node2"))
+    node.facts({"drbd/web1": PRIMARY,
+                "peer/drbd/web1": SECONDARY})
+
+    def planned() -> str:
+        return node.call("kc-failover", "-n").stdout
+
+    assert move in planned()
+    take_snapshot(node)
+    assert move not in planned()
+    assert "away from home: stays until its snapshot ends" in node.call("kc-status").stdout
+    assert "the migration ends its snapshot" in node.call("kc-migrate", "-n", "web1").stderr
+    node.facts({"local/standby": "yes 1"})
+    assert "outgoing/web1" in planned()
+    node.facts({"local/standby": "no 2"})
+    assert node.call("kc-snapshot", "web1", "--delete").returncode == 0
+    assert move in planned()
+
+
+@needs_root
+def test_killed_kc_snapshot_leaves_no_snapshot_behind(node: FakeNode, guest: DrbdGuest) -> None:
+    node.answer("systemctl", "start", "sleep 60")
+    with subprocess.Popen(node.argv("kc-snapshot", "web1"), env=node.environment()) as process:
+        until(lambda: (node.lib / "snapshot/web1").exists())
+        process.kill()
+    until(lambda: not (node.lib / "snapshot/web1").exists())
+    assert guest.is_unharmed()
+
+
+def send(path: str, length: int) -> socket.socket:
+    """Send a block of the first disk, as QEMU's filter does."""
+    client = socket.socket(socket.AF_UNIX)
+    client.connect(path)
+    name = struct.pack(">I", 1) + b"0" + struct.pack(">H", 0)
+    client.sendall(struct.pack(">I", 3) + nbd.OPTION.pack(nbd.OPTION_MAGIC, nbd.GO, len(name)) + name)
+    client.sendall(nbd.REQUEST.pack(nbd.REQUEST_MAGIC, 0, nbd.WRITE, 1, 0, length) + bytes(min(length, BLOCK_SIZE)))
+    return client
+
+
+@pytest.mark.parametrize(("length", "why"), [(BLOCK_SIZE, "MemoryError"), (MAX_REQUEST + 1, "bytes in one request")])
+def test_keeper_records_an_error_at_once_if_it_cannot_save_a_block(
+        tmp_path: Path, monkeypatch: pytest.MonkeyPatch, length: int, why: str) -> None:
+    """QEMU continues without that block, and the same lack of memory may kill QEMU before it reports this."""
+    (tmp_path / "0").write_bytes(bytes(4 * BLOCK_SIZE))
+    disk = Disk(str(tmp_path / "0"), str(tmp_path))
+
+    def put(*_: object) -> None:
+        raise MemoryError
+
+    monkeypatch.setattr(disk, "put", put)
+    keeper = BlockServer(str(tmp_path / "saved"), [disk], lambda: [0])
+    unused = socket.socket(socket.AF_UNIX)
+    with unused, send(str(tmp_path / "saved"), length):
+        keeper.poll(5, keeper.listener)
+        until(lambda: not keeper.clients)
+        error = keeper.error
+    keeper.close()
+    os.close(disk.fd)
+    os.close(keeper.qemu)
+    assert why in error
+
+
+def test_writes_are_counted_for_a_disk_added_after_the_firmware_volume(
+        tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Its minor is higher than that of the firmware's volume."""
+    (tmp_path / "web1").mkdir()
+    for volume, minor in {0: 10, 100: 11, 1: 12}.items():
+        (tmp_path / f"web1/{volume}").symlink_to(f"../../../drbd{minor}")
+    line = "{}: cs:Connected ro:Secondary/Secondary ds:UpToDate/UpToDate C r-----\n    ns:0 nr:0 dw:{} dr:0 oos:0\n"
+    (tmp_path / "proc").write_text("".join(line.format(minor, minor) for minor in (10, 11, 12)))
+    monkeypatch.setenv("KC_BY_RES", str(tmp_path))
+    monkeypatch.setenv("KC_PROC_DRBD", str(tmp_path / "proc"))
+    assert snapshots.written("web1", 2) == [10, 12]

@@ -1,0 +1,103 @@
+"""kc-standby: its flag, its warnings, and its forecast, which kc-doctor prints too."""
+
+import fcntl
+import json
+import re
+
+import pytest
+
+from tests.cli.drbd_states import PRIMARY, PRIMARY_ALONE, SECONDARY
+from tests.cli.node import FakeNode, has_open, until, wait_for_polls
+
+
+def run_guests(node: FakeNode, **memory: int) -> None:
+    for name, mib in memory.items():
+        file = node.etc / f"vm/{name}.conf"
+        file.write_text(re.sub(r"memory = \d+", f"memory = {mib}", file.read_text()))
+        node.drbd(name, PRIMARY)
+        node.facts({f"local/running/{name}": ""})
+
+
+@pytest.mark.parametrize("command", [("kc-standby", "-n", "on"), ("kc-doctor",)], ids=" ".join)
+def test_standby_and_doctor_forecast_the_time_to_empty_the_node(node: FakeNode, command) -> None:
+    run_guests(node, web1=48 << 10, web2=48 << 10)
+    with node.beating():
+        done = node.call(*command)
+    assert "emptying node1 takes about 15 min" in done.stderr and "a reboot restarts no guest" in done.stderr
+    assert not (node.run / "local/standby").exists()
+
+
+@pytest.mark.parametrize("command", [("kc-standby", "-n", "on"), ("kc-doctor",)], ids=" ".join)
+def test_forecast_names_the_guests_that_a_reboot_would_restart(node: FakeNode, command) -> None:
+    run_guests(node, web1=128 << 10, web2=64 << 10)
+    with node.beating():
+        done = node.call(*command)
+        emptying = json.loads(node.call("kc-doctor", "--json").stdout)["emptying"]
+    assert "about 29 min" in done.stderr and "a reboot leaves only 25 min, and would restart web1;" in done.stderr
+    assert emptying == {"seconds": 1761, "restarted": ["web1"]}
+
+
+def test_standby_keeps_a_guest_here_if_the_peer_has_no_memory_for_it(node: FakeNode) -> None:
+    run_guests(node, web1=8192, web2=1024)
+    node.facts({"peer/local/memory": "4096 0"})
+    with node.beating():
+        done = node.call("kc-standby", "on")
+        plan = node.call("kc-failover").stdout
+        node.facts({"local/unmovable/web1": "it has a USB device"})
+        restart = node.call("kc-failover").stdout
+    assert "web1 stays here for now: node2 has no memory for it; a reboot would shut it down" in done.stderr
+    assert "send:web2" in plan and "web1" not in plan + restart
+
+
+def test_forecast_counts_no_time_for_a_guest_without_a_good_copy_on_the_peer(node: FakeNode) -> None:
+    run_guests(node, web1=48 << 10, web2=10 << 10)
+    node.drbd("web1", "SyncSource Primary/Secondary UpToDate/Inconsistent r")
+    with node.beating():
+        assert json.loads(node.call("kc-doctor", "--json").stdout)["emptying"] == {"seconds": 94, "restarted": ["web1"]}
+
+
+def test_standby_and_status_warn_of_a_guest_that_cannot_migrate_live(node: FakeNode) -> None:
+    """That is no fault, but the guest will be shut down."""
+    node.drbd("web1", PRIMARY)
+    node.drbd("web2", SECONDARY)
+    node.facts({"local/running/web1": "", "peer/local/running/web2": "",
+                "local/unmovable/web1": "the device cannot move"})
+    (node.etc / "secret").write_text("a" * 40)
+    (node.etc / "secret").chmod(0o600)
+    for _ in "12":
+        node.call("kc-quorum")
+    done = node.call("kc-status")
+    assert done.returncode == 0, done.stdout
+    assert "! web1: cannot migrate live, so a planned move restarts it: the dev" in done.stdout
+    node.facts({"local/missed/web1": "none: QEMU says failed"})
+    assert "web1 cannot be live-migrated" in node.call("kc-standby", "on").stderr
+    assert not (node.run / "local/missed/web1").exists(), "a failed migration is tried again"
+
+
+def test_standby_names_the_guests_that_cannot_leave_yet(node: FakeNode) -> None:
+    """For example while the storage link is down."""
+    node.facts({"local/running/web1": ""})
+    node.drbd("web1", PRIMARY_ALONE)
+    output = node.call("kc-standby", "on").stderr
+    assert "web1 stays here for now: its disks are not the same on both nodes" in output and "web2" not in output
+
+
+def test_standby_can_be_ended_while_the_peer_is_not_installed(alone: FakeNode) -> None:
+    alone.facts({"local/standby": "yes 1"})
+    assert alone.call("kc-standby", "status").stdout == "standby=on\n"
+    assert alone.call("kc-standby", "off", "--wait").returncode == 0
+    assert alone.call("kc-standby", "status").stdout == "standby=off\n"
+
+
+def test_flag_write_waits_for_the_lock(node: FakeNode) -> None:
+    """Otherwise kc-quorum could read the old flag, and write it back after the administrator's change."""
+    (node.run / "lock").mkdir()
+    with (node.run / "lock/quorum").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        with node.started("kc-standby", "on") as process:
+            until(lambda: has_open(process.pid, node.run / "lock/quorum"))
+            wait_for_polls(process.pid)
+            assert process.poll() is None and not (node.run / "local/standby").exists()
+            fcntl.flock(lock, fcntl.LOCK_UN)
+            assert process.wait(60) == 0
+    assert (node.run / "local/standby").read_text() == (node.lib / "words/standby").read_text() == "yes 1\n"

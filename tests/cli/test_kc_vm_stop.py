@@ -1,0 +1,198 @@
+"""kc-vm-stop, as the administrator types it and as the guest's unit runs it."""
+
+import re
+import signal
+import socket
+import subprocess
+import threading
+from pathlib import Path
+
+import pytest
+
+from kisscluster.hypervisor.qemu import is_qemu
+from tests.cli.drbd_states import DISCONNECTED, SECONDARY
+from tests.cli.fake_qemu import fake_qemu
+from tests.cli.migration import receiver
+from tests.cli.node import DEAD, HEALTHY, FakeNode, put, until, wait_for_polls
+
+SILENT = DEAD.replace("trace=down", "trace=up")
+
+
+def test_stop_does_not_wait_for_a_dead_peer(node: FakeNode) -> None:
+    node.links(DEAD)
+    node.facts({"peer/local/running/web1": ""})
+    done = node.call("kc-vm-stop", "web1")
+    assert (done.returncode, done.stdout) == (0, "vm=web1 running=no\n")
+
+
+def test_stop_waits_for_a_silent_peer_that_may_still_run_the_guest(node: FakeNode) -> None:
+    node.links(SILENT)
+    node.drbd("web1", DISCONNECTED)
+    node.facts({"peer/local/running/web1": ""})
+    with node.started("kc-vm-stop", "web1") as process:
+        until((node.run / "local/stopped/web1").exists)
+        wait_for_polls(process.pid)
+        assert process.poll() is None
+        node.links(HEALTHY)
+        node.facts({"peer/local/running/web1": None})
+        assert process.wait(60) == 0
+
+
+def test_stop_now_kills_a_guest_whose_normal_shutdown_is_still_waiting(node: FakeNode) -> None:
+    (node.run / "vm/web1").mkdir(parents=True)
+    (node.base / "kc-web1").symlink_to("/bin/sleep")
+    with subprocess.Popen([str(node.base / "kc-web1"), "300"]) as process:
+        put(node.run / "vm/web1/pid", str(process.pid))
+        node.facts({"local/running/web1": ""})
+        node.answer("systemctl", "stop", f"rm -f {node.run}/local/running/web1")
+        with node.started("kc-vm-stop", "--direct", "web1") as unit:
+            until((node.run / "local/stopping/web1").exists)
+            assert node.call("kc-vm-stop", "--now", "web1").returncode == 0
+            assert process.wait(0) == -signal.SIGKILL
+            assert unit.wait(60) == 0
+    assert (node.lib / "words/stopped/web1").read_text() == "yes 1\n"
+    assert node.called()[-2] == "systemctl stop kc-vm@web1.service"
+
+
+def test_stop_now_leaves_no_stopping_file_for_a_guest_that_does_not_run(node: FakeNode) -> None:
+    """With that file, the guest could not migrate later, and would restart after it powers itself off."""
+    assert node.call("kc-vm-stop", "--now", "web1").returncode == 0
+    assert not (node.run / "local/stopping/web1").exists()
+
+
+def test_stop_now_is_refused_if_the_guest_runs_on_the_peer(node: FakeNode) -> None:
+    node.drbd("web1", SECONDARY)
+    node.facts({"peer/local/running/web1": ""})
+    done = node.call("kc-vm-stop", "--now", "web1")
+    assert (done.returncode, node.called()) == (1, [])
+    assert re.search(r"web1 runs on node2: ssh -t node2 kc-vm-stop .*--now web1$", done.stderr)
+    assert not (node.run / "local/stopped").exists()
+
+
+def test_stop_does_not_wait_if_drbd_shows_that_the_peer_does_not_use_the_disk(node: FakeNode) -> None:
+    """The peer's last report, that the guest runs, is then out of date."""
+    node.links(SILENT)
+    node.facts({"peer/local/running/web1": ""})
+    assert node.call("kc-vm-stop", "web1").returncode == 0
+
+
+def test_stop_works_for_a_guest_with_a_broken_configuration(node: FakeNode) -> None:
+    (node.etc / "vm/web1.conf").write_text("nonsense")
+    node.facts({"local/running/web1": ""})
+    assert node.call("kc-vm-stop", "--direct", "web1").returncode == 0
+    assert node.call("kc-vm-stop", "--ended", "web1", SERVICE_RESULT="success").returncode == 0
+    assert not (node.run / "local/running/web1").exists()
+
+
+def test_stopped_guest_is_not_started_by_kc_failover(node: FakeNode) -> None:
+    node.facts({"local/running/web1": ""})
+    node.answer("systemctl", "stop", f"rm {node.run}/local/running/web1")
+    done = node.call("kc-vm-stop", "web1")
+    assert (done.returncode, node.called()) == (0, ["systemctl stop kc-vm@web1.service",
+                                                   "systemctl --no-block reset-failed kc-vm@web1.service"])
+    assert "kc-vm-start web1" in done.stderr
+    assert (node.lib / "words/stopped/web1").read_text() == "yes 1\n"
+    assert node.call("kc-failover").returncode == 0
+    assert "kc-vm@web1" not in " ".join(node.called())
+
+
+def test_guest_that_powered_itself_off_stays_off_until_it_is_started(node: FakeNode) -> None:
+    node.facts({"local/running/web1": ""})
+    ended = {"SERVICE_RESULT": "success", "EXIT_CODE": "exited", "EXIT_STATUS": "0"}
+    assert node.call("kc-vm-stop", "--direct", "web1", **ended).returncode == 0  # systemd's ExecStop=
+    assert node.call("kc-vm-stop", "--ended", "web1", **ended).returncode == 0
+    assert not (node.run / "local/running/web1").exists()
+    node.call("kc-failover")
+    assert "kc-vm@web1" not in " ".join(node.called())
+    with node.qemu():
+        node.call("kc-vm-start", "web1")
+    assert node.called()[-1] == "systemctl start kc-vm@web1.service"
+
+
+def test_crashed_guest_is_left_for_systemd_to_restart(node: FakeNode) -> None:
+    node.facts({"local/running/web1": ""})
+    assert node.call("kc-vm-stop", "--ended", "web1", SERVICE_RESULT="signal").returncode == 0
+    assert (node.run / "local/running/web1").exists()
+
+
+def test_stop_kills_a_qemu_that_sends_malformed_answers_only_after_the_timeout(node: FakeNode) -> None:
+    """If the command crashed instead, systemd would kill QEMU at once."""
+    (node.run / "vm/web1").mkdir(parents=True)
+    (node.etc / "vm/web1.conf").write_text((node.etc / "vm/web1.conf").read_text() + "stop_timeout = 1\n")
+    (node.base / "kc-web1").symlink_to("/bin/sleep")
+    process = subprocess.Popen([str(node.base / "kc-web1"), "60"])
+    (node.run / "vm/web1/pid").write_text(f"{process.pid}\n")
+    with socket.create_server(str(node.run / "vm/web1/qmp"), family=socket.AF_UNIX) as listener:
+        def serve() -> None:
+            for _ in range(3):  # for its agent, for the power button, and to quit
+                with listener.accept()[0] as client:
+                    client.sendall(b'{"QMP": {}}\n{')
+        threading.Thread(target=serve, daemon=True).start()
+        done = node.call("kc-vm-stop", "--direct", "web1")
+    assert process.wait(0) == -signal.SIGKILL
+    assert done.returncode == 0
+    assert done.stderr.count("does not answer") == 2 and "ending it" in done.stderr
+
+
+@pytest.mark.parametrize(("status", "text", "temporary"), [
+    ("1", "qemu-system-x86_64: cannot set up guest memory 'ram': Cannot allocate memory", True),
+    ("1", "qemu-system-x86_64: cannot create PID file: No space left on device", True),
+    ("127", "setpriv: failed to execute qemu-system-x86_64: No such file or directory", True),
+    ("69", "kc-vm-start: ip: web1's interfaces: 1: Cannot find device br0", True), ("226", "", True),
+    ("1", "qemu-system-x86_64: -device nosuch: 'nosuch' is not a valid device model name", False), ("9", "", False),
+])
+def test_qemu_failure_caused_by_the_node_is_recorded_as_temporary(
+        node: FakeNode, status: str, text: str, temporary: bool) -> None:
+    """kc-rehearse removes `failed` if `unready` gives a reason and the rehearsal succeeds."""
+    node.answer("journalctl", "-q", f"echo \"{text}\"")
+    put(node.run / "local/running/web1", "")
+    done = node.call("kc-vm-stop", "--failed", "web1", MONITOR_EXIT_STATUS=status)
+    assert done.returncode == 0
+    assert (node.run / "local/failed/web1").exists() and not (node.run / "local/running/web1").exists()
+    assert (node.run / "local/unready/web1").exists() == temporary
+    assert ("kc-vm-start web1" in done.stderr) != temporary
+
+
+def call_on_full_disk(node: FakeNode, command: str, *arguments: str, **environment: str) -> int:
+    """Run a command that cannot write a byte to any file, as on a full disk."""
+    argv = ["/bin/sh", "-c", 'ulimit -f 0; exec "$@"', "sh", *node.argv(command, *arguments)]
+    with node.beating():
+        return subprocess.run(argv, env=node.environment() | environment, capture_output=True, check=False).returncode
+
+
+@pytest.mark.parametrize(("status", "stays_down"), [("9", True), ("69", False)])
+def test_failed_guest_stops_counting_as_running_even_if_run_is_full(
+        node: FakeNode, status: str, stays_down: bool) -> None:
+    """A guest that failed by itself stays down. One that this node could not start does not."""
+    put(node.run / "local/running/web1", "")
+    (node.run / "local/failed").mkdir()
+    call_on_full_disk(node, "kc-vm-stop", "--failed", "web1", MONITOR_EXIT_STATUS=status)
+    assert not (node.run / "local/running/web1").exists()
+    assert (node.run / "local/failed/web1").exists() == stays_down
+
+
+def test_stop_succeeds_even_if_run_is_full(node: FakeNode) -> None:
+    """If ExecStop= fails, systemd kills QEMU at once."""
+    assert call_on_full_disk(node, "kc-vm-stop", "--direct", "web1") == 0
+    assert (node.run / "local/stopping/web1").exists()
+
+
+def test_qemu_process_is_identified_by_the_full_guest_name(tmp_path: Path) -> None:
+    """A stale pid file may name another guest's QEMU, and the kernel keeps only 15 characters of a name."""
+    long = "customer-web-"
+    for name, others in (("web1", ["web", "web11", "eb1"]), (f"{long}1", [long, f"{long}2", "customer-web"])):
+        program = tmp_path / f"kc-{name}"
+        program.symlink_to("/bin/sh")
+        command = [str(program), "-c", "echo; read x", f"{name},process=kc-{name}"]
+        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+            assert process.stdout and process.stdout.readline()
+            assert is_qemu(process.pid, name)
+            assert not [other for other in others if is_qemu(process.pid, other)]
+
+
+def test_stop_kills_a_qemu_that_waits_for_a_migration(node: FakeNode) -> None:
+    """Its disk may be frozen, so QEMU must get no command."""
+    node.facts({"local/incoming/web1": "16010 ready"})
+    with fake_qemu(node, receiver) as fake:
+        assert node.call("kc-vm-stop", "--direct", "web1").returncode == 0
+        assert fake.process.wait(60) == -9 and fake.asked == []

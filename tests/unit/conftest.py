@@ -1,4 +1,4 @@
-"""Hypothesis takes a busy machine for a slow test."""
+"""Hypothesis gets no time limits, because it would take a busy machine for a slow test."""
 
 from hypothesis import HealthCheck, settings
 

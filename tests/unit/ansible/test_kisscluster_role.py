@@ -198,7 +198,7 @@ LVM_PLAY = """\
 """
 
 
-@pytest.mark.parametrize(("size", "status"), [(512, 0), (4096, 2)])
+@pytest.mark.parametrize(("size", "status"), [pytest.param(512, 0, marks=pytest.mark.long(minutes=1)), (4096, 2)])
 def test_different_sector_sizes_are_refused(tmp_path: Path, size: int, status: int) -> None:
     """The role checks the disks of both nodes before it changes anything. LVM and lsblk are stubs."""
     for program, script in (("vgs", "echo '  vg0 /dev/sdb'"), ("lsblk", "echo $SIZE")):

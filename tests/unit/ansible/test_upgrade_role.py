@@ -81,6 +81,7 @@ def test_warning_that_only_the_new_release_knows_does_not_stop_the_upgrade(
     assert derived("upgrade_is_well", {}, upgrade_well=result, upgrade_harmless=harmless) is continues
 
 
+@pytest.mark.long(minutes=1)
 def test_the_check_refuses_a_snapshot_in_short_lines(tmp_path: Path) -> None:
     """Ansible runs the role's checks on this machine, with a kc-status that reports a healthy pair."""
     status = json.dumps({"vms": [{"name": "web1", "runs_on": "node1", "snapshot": snapshots.summary(KEPT)}]})

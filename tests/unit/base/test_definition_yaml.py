@@ -92,7 +92,15 @@ def test_untrusted_text_may_have_no_alias() -> None:
 
 
 @pytest.mark.parametrize(
-    ("head", "filler"), [("\n- a", " \n"), ("[", "a,"), ("[", " "), ("['", "''"), ("", "["), ("", "? ")]
+    ("head", "filler"),
+    [
+        ("\n- a", " \n"),
+        pytest.param("[", "a,", marks=pytest.mark.long(minutes=1)),
+        ("[", " "),
+        ("['", "''"),
+        ("", "["),
+        ("", "? "),
+    ],
 )
 def test_untrusted_text_takes_linear_time(head: str, filler: str) -> None:
     def seconds(size: int) -> float:

@@ -78,9 +78,9 @@ def test_lost_exit_status_is_no_success() -> None:
 
 
 def test_output_that_is_sent_to_a_file_is_not_captured(tmp_path: Path) -> None:
-    with open(tmp_path / "said", "w") as out:
+    with open(tmp_path / "output", "w") as out:
         assert run(["sh", "-c", "echo yes; echo no >&2; exit 3"], 10, out=out.fileno()) == Completed(3, "", "")
-    assert (tmp_path / "said").read_text() == "yes\nno\n"
+    assert (tmp_path / "output").read_text() == "yes\nno\n"
 
 
 def test_signals_that_python_ignores_are_not_inherited() -> None:

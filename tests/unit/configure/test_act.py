@@ -1,10 +1,9 @@
-"""A run is stopped before each change of each node. No guest is defined too early, and the next run ends the work."""
+"""The steps on a node. If a run is interrupted, no guest is defined too early, and the next run completes the work."""
 
 from __future__ import annotations
 
 import errno
 from collections.abc import Callable
-from itertools import count
 from pathlib import Path
 
 import pytest
@@ -111,17 +110,22 @@ def stop_at(pair: Pair, images: Images, victim: str, number: int, error: BaseExc
     return changes
 
 
+# A run is interrupted before each of its changes. `make test` takes every fourth change, `make test-long` the others.
+LONG = pytest.mark.long(minutes=2)
+
+
 @pytest.mark.parametrize(
-    "error",
+    ("error", "quarters"),
     [
-        pytest.param(Died(), id="killed"),
-        pytest.param(OSError(errno.EROFS, "Read-only file system"), id="fails", marks=pytest.mark.long(minutes=1)),
+        pytest.param(Died(), {1}, id="killed-sample"),
+        pytest.param(Died(), {2, 3, 0}, id="killed-rest", marks=LONG),
+        pytest.param(OSError(errno.EROFS, "Read-only file system"), {0, 1, 2, 3}, id="fails", marks=LONG),
     ],
 )
 @pytest.mark.parametrize("victim", ["node1", "node2"])
 @pytest.mark.parametrize("work", [create, import_images, grow_running, grow_and_add, rename, remove, replace_a_disk])
 def test_next_run_completes_an_interrupted_one(
-    tmp_path: Path, work: Callable[[Pair], Images], victim: str, error: BaseException
+    tmp_path: Path, work: Callable[[Pair], Images], victim: str, error: BaseException, quarters: set[int]
 ) -> None:
     whole = Pair(tmp_path / "whole")
     whole.race = True
@@ -129,7 +133,9 @@ def test_next_run_completes_an_interrupted_one(
     whole.apply()
     assert not whole.run().rounds
     assert changes or (work, victim) == (replace_a_disk, "node1")
-    for number, what in zip(count(1), changes):
+    for number, what in enumerate(changes, 1):
+        if number % 4 not in quarters:
+            continue
         pair = Pair(tmp_path / str(number))
         pair.race = True
         images = work(pair)

@@ -6,6 +6,7 @@ import json
 import time
 from collections.abc import Callable, Iterator
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -70,6 +71,7 @@ def test_refused_freeze_is_followed_by_a_thaw(folder: str, thaws: bool) -> None:
 
 def test_silent_agent_fails_after_the_timeout(folder: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(agent, "FREEZE_TIMEOUT", 0.3)
+    monkeypatch.setattr(agent, "Agent", partial(agent.Agent, timeout=0.3))
     with serving(Path(folder, "agent"), lambda *_: b""), pytest.raises(Failure, match="does not answer") as caught:
         agent.freeze(folder)
     assert caught.value.status == Exit.UNAVAILABLE

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from kisscluster.images.archives import no_image
-from tests.unit.images.asked import refusal
 from tests.unit.images.folders import RAW_DISK, shell
+from tests.unit.images.refusals import refusal
 
 
 @pytest.mark.parametrize(("name", "pack", "result"), [

@@ -11,8 +11,8 @@ import pytest
 
 from kisscluster.images import rules
 from kisscluster.images.api import Request, examine, pieces
-from tests.unit.images.asked import refusal
 from tests.unit.images.folders import ESXI, RAW_DISK, SECOND_SNAPSHOT, SNAPSHOT, shell
+from tests.unit.images.refusals import refusal
 from tests.unit.images.samples import DISK, MIB, SIZE, made, patch
 
 

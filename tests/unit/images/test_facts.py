@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.images.asked import refusal
+from tests.unit.images.refusals import refusal
 from tests.unit.images.samples import made, sh
 
 

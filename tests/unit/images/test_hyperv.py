@@ -10,7 +10,7 @@ import pytest
 
 from kisscluster.configure.decide.definitions import Copy
 from kisscluster.configure.observe import examine
-from tests.unit.images.asked import refusal
+from tests.unit.images.refusals import refusal
 from tests.unit.images.samples import KIB, MIB, SECTOR, converted, made, sh
 
 GUID = "11111111-2222-4333-8444-555555555555"

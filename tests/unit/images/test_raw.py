@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.images.asked import refusal, refusals
 from tests.unit.images.folders import shell
+from tests.unit.images.refusals import refusal, refusals
 from tests.unit.images.samples import MIB, SECTOR, mbr, sh
 
 

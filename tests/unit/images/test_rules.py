@@ -10,7 +10,7 @@ import pytest
 
 from kisscluster.configure.decide.definitions import Copy
 from kisscluster.configure.observe import examine
-from tests.unit.images.asked import refusal
+from tests.unit.images.refusals import refusal
 from tests.unit.images.samples import converted, descriptor, made, sh
 
 

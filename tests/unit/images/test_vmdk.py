@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.images.asked import refusal
 from tests.unit.images.folders import ESXI, FLAT, RAW_DISK, SECOND_SNAPSHOT, SNAPSHOT, shell
+from tests.unit.images.refusals import refusal
 from tests.unit.images.samples import KIB, MIB, SECTOR, descriptor, made, mbr, patch
 
 

@@ -1,8 +1,7 @@
-"""Every combination of NUT's status words, with lost contact before or after it, through the rules of kc-power."""
+"""Every combination of NUT's status flags, with lost contact before or after it, through the rules of kc-power."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from itertools import combinations
 
 import pytest
@@ -15,10 +14,13 @@ from kisscluster.power.ups_status import Ups, Upsmon, faults, obeys, own_state
 FLAGS = "OL OB LB HB RB CHRG DISCHRG BYPASS CAL OFF OVER TRIM BOOST FSD ALARM".split()
 LOST = frozenset[str]()
 
+Statuses = list[frozenset[str]]
 
-def statuses() -> Iterator[frozenset[str]]:
-    for length in range(1, len(FLAGS) + 1):
-        yield from map(frozenset, combinations(FLAGS, length))
+
+@pytest.fixture(params=[range(1, 5), pytest.param(range(5, len(FLAGS) + 1), marks=pytest.mark.long(minutes=1))],
+                ids=["up to four flags", "more flags"])
+def statuses(request: pytest.FixtureRequest) -> Statuses:
+    return [frozenset(flags) for length in request.param for flags in combinations(FLAGS, length)]
 
 
 def on_battery(flags: frozenset[str]) -> bool:
@@ -35,8 +37,8 @@ def outcome(role: str, readings: list[frozenset[str]], upsmon: Upsmon, peer: Rep
 
 
 @pytest.mark.parametrize("role", [PRIMARY, SECONDARY])
-def test_guests_are_shut_down_only_on_battery_or_if_forced(role: str) -> None:
-    for flags in statuses():
+def test_guests_are_shut_down_only_on_battery_or_if_forced(statuses: Statuses, role: str) -> None:
+    for flags in statuses:
         cut, forced = on_battery(flags), "FSD" in flags
         low = forced or (cut and "LB" in flags)
         assert outcome(role, [LOST, flags], Upsmon(), Report()) == (cut or forced, low), flags
@@ -44,14 +46,14 @@ def test_guests_are_shut_down_only_on_battery_or_if_forced(role: str) -> None:
 
 
 @pytest.mark.parametrize(("role", "peer"), [(PRIMARY, Report()), (SECONDARY, Report(MAINS, PRIMARY))])
-def test_fsd_from_an_upsmon_that_gave_up_counts_only_on_battery(role: str, peer: Report) -> None:
-    for flags in statuses():
+def test_fsd_from_an_upsmon_that_gave_up_counts_only_on_battery(statuses: Statuses, role: str, peer: Report) -> None:
+    for flags in statuses:
         assert outcome(role, [LOST, flags], Upsmon(gave_up=True), peer)[0] == on_battery(flags), flags
         assert outcome(role, [flags, LOST], Upsmon(gave_up=True), peer) == (on_battery(flags),) * 2, flags
 
 
-def test_shutdown_by_the_administrator_or_the_nut_primary_is_always_obeyed() -> None:
-    for flags in [LOST, *statuses()]:
+def test_shutdown_by_the_administrator_or_the_nut_primary_is_always_obeyed(statuses: Statuses) -> None:
+    for flags in [LOST, *statuses]:
         assert own_state(Ups(PRIMARY, flags), Upsmon(requested=True, gave_up=True), Report(), Report()) == LOW
         assert own_state(Ups(SECONDARY, flags), Upsmon(gave_up=True), Report(), Report(LOW, PRIMARY)) == LOW
 

@@ -21,7 +21,7 @@ SOURCE_NOT = "SyncSource Primary/Secondary UpToDate/Inconsistent r"
     (False, copy(f.EVEN), copy(), False),                      # the peer's report is stale
     (True, copy(f.APART), copy(), True),                       # the peer died
     (True, copy(f.APART), copy(f.FROZEN), True),               # it is frozen, so it cannot have continued
-    (True, copy(f.APART), copy(RUNNING_APART), False),         # somebody let it write
+    (True, copy(f.APART), copy(RUNNING_APART), False),         # it was unfrozen by hand
     (True, copy(f.APART), copy(f.ALONE), False),
     (True, copy(f.APART, ahead=True), copy(), True),           # about to continue alone: the last check needs `even`
     (True, copy(f.ALONE, ahead=True), copy(), False),          # it continued alone

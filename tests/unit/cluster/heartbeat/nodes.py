@@ -70,9 +70,9 @@ class TwoNodes:
                         liveness.answered("switch", self.now + 0.001)
             for name in self.nodes:
                 if name != stalled:
-                    self.speak(name)
+                    self.send(name)
 
-    def speak(self, name: str) -> None:
+    def send(self, name: str) -> None:
         other = "node2" if name == "node1" else "node1"
         for payload in self.nodes[name].speak(self.now, self.local[name]):
             self.wire.append(payload)

@@ -14,7 +14,7 @@ from kisscluster.base.config import Config, Node
 from kisscluster.base.state import State
 from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.heartbeat import ethernet
-from kisscluster.cluster.heartbeat.daemon import LULL, OFTEN, RECENT, Daemon
+from kisscluster.cluster.heartbeat.daemon import LULL, MAX_UPTIME, OFTEN, RECENT, Daemon
 from kisscluster.cluster.heartbeat.protocol import Payload, seal
 from kisscluster.cluster.heartbeat.sockets import System
 from kisscluster.cluster.observe import kernel
@@ -277,5 +277,6 @@ def test_kernel_age_is_sent_only_around_a_loss_of_contact(
     pair.step(1)
     assert "local/age" not in pair.daemon._facts_to_send(pair.now)
     pair.peer_sends = False
-    pair.step(1000)
+    monkeypatch.setattr(pair.daemon, "system", pair.daemon.system._replace(began=pair.now - MAX_UPTIME))
+    pair.step(4)
     assert "local/age" not in pair.daemon._facts_to_send(pair.now)

@@ -32,6 +32,7 @@ class Machine:
 
     def __init__(self, root: Path, config: Config = CONFIG) -> None:
         self.root, self.now, self.resets, self.theirs = root, 0.0, list[object](), dict(THEIRS)
+        self.written: dict[Path, str] = {}
         self.watch = DiskWatch(config, lambda: self.resets.append(self.now), lambda line: None)
         (root / "by-res/web1").mkdir(parents=True)
         (root / "by-res/web1/0").symlink_to("../../../drbd10")
@@ -42,12 +43,19 @@ class Machine:
 
     def put(self, name: str, text: str) -> None:
         file = self.root / "sys/class/block" / name
-        file.parent.mkdir(parents=True, exist_ok=True)
-        file.write_text(text)
+        self.write(file, text)
+
+    def write(self, file: Path, text: str) -> None:
+        """A test runs up to a thousand seconds, and truncating a file is slow."""
+        if self.written.get(file) != text:
+            file.parent.mkdir(parents=True, exist_ok=True)
+            file.unlink(missing_ok=True)
+            file.write_text(text)
+            self.written[file] = text
 
     def kernel(self, open: int = 1, written: int = 0, flushed: int = 0, connection: str = "Connected", below: int = 1):
         text = PROC.format(open=open, written=written, sent=int(self.now), connection=connection)
-        (self.root / "proc").write_text(text)
+        self.write(self.root / "proc", text)
         self.put("dm-0/stat", f"9 0 72 4 {flushed} 0 8 0 {below} {int(self.now)} {int(self.now)} 0 0 0 0 0 0\n")
         for device in ("dm-0", "sdb3"):
             self.put(f"{device}/inflight", f"       0        {below}\n")

@@ -122,7 +122,7 @@ def test_replayed_heartbeats_are_no_sign_of_life(pair: TwoNodes) -> None:
 
 
 def test_withheld_heartbeat_is_no_sign_of_life(pair: TwoNodes) -> None:
-    """An attacker who holds a good datagram back cannot use it after the peer's death."""
+    """A valid heartbeat that was held back on the network is useless after the peer's death."""
     pair.cut = {("node1", network) for network in NETWORKS}
     pair.step(0.5)
     held = pair.wire[-8:]

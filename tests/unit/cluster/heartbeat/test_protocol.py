@@ -11,7 +11,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from kisscluster.base.state import is_vm_name
-from kisscluster.cluster.heartbeat.protocol import END, FRAME, MAX_FACTS, about, seal, slices, unseal
+from kisscluster.cluster.heartbeat.protocol import END, FRAME, MAX_FACTS, MAX_UNCOMPRESSED, about, seal, slices, unseal
 from tests.unit.cluster.heartbeat.payloads import KEY, PAYLOAD
 
 RELEASES = (b"KCH1", b"KCH2")
@@ -75,7 +75,13 @@ def test_deeply_nested_json_is_refused() -> None:
 
 
 def test_facts_that_decompress_beyond_the_limit_are_refused() -> None:
-    assert unseal(KEY, signed(b"{}\n" + zlib.compress(b" " * 10**8), b"KCH2")) is None
+    def padded(blanks: int) -> bytes:
+        header = {name: value for name, value in PAYLOAD.__dict__.items() if name not in ("facts", "release")}
+        facts = b" " * blanks + json.dumps(PAYLOAD.facts).encode()
+        return signed(json.dumps(header).encode() + b"\n" + zlib.compress(facts), b"KCH2")
+
+    assert unseal(KEY, padded(MAX_UNCOMPRESSED // 2)) == PAYLOAD
+    assert unseal(KEY, padded(MAX_UNCOMPRESSED)) is None
 
 
 @settings(max_examples=50)

@@ -38,13 +38,18 @@ def test_the_planner_changes_none_of_its_arguments() -> None:
     assert plan(request, nodes) == plan(request, nodes) and (request, nodes) == before
 
 
-@pytest.mark.parametrize("more", [{}, {"import": "/a"}, {"pool": "none"}, {"mac": "02:00:00:00:00:01"}], ids=str)
+@pytest.mark.parametrize("more", [
+    {"import": "/a"},
+    *(pytest.param(more, marks=pytest.mark.long(minutes=1))
+      for more in ({}, {"pool": "none"}, {"mac": "02:00:00:00:00:01"})),
+], ids=str)
 def test_planning_time_grows_linearly_with_the_number_of_guests(more: dict[str, object]) -> None:
     """Sixteen times as many guests. Work on all guests for each guest would take 256 times as long."""
 
     def seconds(guests: int) -> float:
         request = request_for({f"web{number}": WEB | more for number in range(guests)})
         nodes = empty_nodes(request)
-        return min(timeit.repeat(lambda: plan(request, nodes), timer=time.process_time, number=1, repeat=2))
+        return timeit.timeit(lambda: plan(request, nodes), timer=time.process_time, number=1)
 
-    assert seconds(480) < 48 * seconds(30)
+    limit = 48 * min(seconds(30), seconds(30))
+    assert seconds(480) < limit or seconds(480) < limit, "twice, so it was not the machine's load"

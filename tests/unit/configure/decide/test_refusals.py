@@ -108,17 +108,19 @@ def test_new_disk_is_refused_if_the_nodes_have_different_sector_sizes(web: Pair)
 
 
 def test_the_room_of_a_removed_guest_is_free_for_a_new_one(web: Pair) -> None:
-    web.define("shop", disks=["98M"])
+    web.node1.free = web.node2.free = 10 * MIB
+    web.define("shop", disks=["8M"])
     web.define("web1", state="absent")
-    assert "97 MiB left" in web.run().errors[0]
+    assert "7 MiB left" in web.run().errors[0]
     web.define("web1", state="absent", remove_disks=True)
     assert web.apply() == ["shop: created", "web1: disks deleted"]
 
 
 def test_a_refused_guest_takes_no_room(pair: Pair) -> None:
-    pair.define("a", disks=["60M"], iso="/none")
-    pair.define("b", disks=["60M", "60M"])
-    pair.define("c", disks=["60M"])
+    pair.node1.free = pair.node2.free = 10 * MIB
+    pair.define("a", disks=["6M"], iso="/none")
+    pair.define("b", disks=["6M", "6M"])
+    pair.define("c", disks=["6M"])
     assert pair.run().refused == ["vm/a.yml", "vm/b.yml"]
 
 
@@ -182,7 +184,10 @@ def test_a_renamed_file_makes_no_new_guest(web: Pair) -> None:
     ],
 )
 def test_only_a_whole_and_stopped_guest_is_renamed(web: Pair, mark: str, why: str) -> None:
-    web.node2.mark(mark, "yes 7") if mark else web.node2.start("web1")
+    if mark:
+        web.node2.mark(mark, "yes 7")
+    else:
+        web.node2.start("web1")
     web.undefine("web1")
     web.define("shop", was="web1", disks=["2M"])
     assert why in web.refusal()

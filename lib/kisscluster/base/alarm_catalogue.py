@@ -7,6 +7,8 @@ Other modules only report a key with its parameters: by `problem()`, or by `find
 from enum import IntEnum
 from typing import NamedTuple
 
+from kisscluster.base import decision_reasons as reasons
+
 
 class Level(IntEnum):
     """Journal priorities (sd-daemon(3)): lower is worse."""
@@ -57,28 +59,28 @@ REMOVE_KERNEL = "apt remove linux-image-{what} && apt-mark hold linux-image-amd6
 UNITS = "kisscluster.target kc-{{quorum,failover}}.{{path,timer,service}}"
 
 ALARMS = {
-    # The pair. The sentences of the decision are also in cluster/decide/quorum.py: a failover does not load this table
+    # The pair
     "facts:stale": Row(CRITICAL, "{reason}", "systemctl unmask kisscluster.target kc-heartbeat.service; "
         f"systemctl start kisscluster.target; {RESTART}", BLIND),
-    "facts:starting": Row(CRITICAL, "the heartbeat is starting, or this node stood still a moment ago", "", BLIND),
+    "facts:starting": Row(CRITICAL, reasons.STARTING, "", BLIND),
     "peer:dead": Row(CRITICAL, "{reason}", "", "switch it on: it comes back by itself"),  # "the peer is dead: ..."
-    "peer:unconfirmed": Row(CRITICAL, "the peer seems dead: its fence command has not proven it off", *CONFIRM),
-    "peer:silent": Row(CRITICAL, "the peer is on, but its heartbeat is not heard", "kc-status"),
+    "peer:unconfirmed": Row(CRITICAL, reasons.UNCONFIRMED, *CONFIRM),
+    "peer:silent": Row(CRITICAL, reasons.PEER_UNHEARD, "kc-status"),
     "peer:card": Row(CRITICAL, "or the peer is off, and its network card answers (Intel AMT, a management board)",
         *CONFIRM),
-    "peer:alone": Row(CRITICAL, "the peer is silent, and this node is alone: the ping address does not answer either",
+    "peer:alone": Row(CRITICAL, reasons.ALONE,
         "", "repair the network, or switch the peer on"),
     "peer:drilled": Row(CRITICAL, "the drill has reset the peer: it comes back by itself"),
     "peer:timeout": Row(CRITICAL, "if fencing fails, the votes decide {seconds:g} seconds after the last heartbeat"),
-    "storage:down": Row(CRITICAL, "the storage link is down", "",
+    "storage:down": Row(CRITICAL, reasons.STORAGE_DOWN, "",
         "check the cable and the card at each end: until it is back, guests write to one node only"),
-    "production:down": Row(WARNING, "the production link is down", "",
+    "production:down": Row(WARNING, reasons.LAN_DOWN, "",
         "check the switch and its cables: if the storage link also fails, both nodes may run all guests"),
-    "ping:down": Row(CRITICAL, "the ping address does not answer: until it does, no node takes over", "",
+    "ping:down": Row(CRITICAL, reasons.PING_DOWN, "",
         "repair that device, or set `ping` to one that always answers, in kisscluster.conf on both nodes"),
     "vote:inside": Row(CRITICAL, "the ping address {address} is {owner}: when its node dies, no node takes over",
         EDITOR, "name another one on both nodes{examples}"),
-    "ip:blocked": Row(WARNING, "no IP on the {network} network: a firewall, or a wrong address, netmask or route", "",
+    "ip:blocked": Row(WARNING, reasons.NO_IP, "",
         "compare `ip -brief address` on both nodes, then check their firewalls"),
     "unfit:no_lan": Row(CRITICAL, "{node} has no LAN{effect}", "ip -brief address",
         "check its cable and its switch port"),
@@ -98,7 +100,7 @@ ALARMS = {
     "fences:no_timeout": Row(WARNING, "kisscluster.conf has no line fence_timeout: add it above [nodes], on both "
         "nodes. With 0 a dead node's guests wait until its fence command or you confirm that it is off, as now; "
         "with 30 they wait for 30 seconds at most", EDITOR),
-    "duplicate:replaced": Row(WARNING, "another machine holds this node's place: this one is a copy, or was replaced",
+    "duplicate:replaced": Row(WARNING, reasons.DUPLICATE,
         RESTART, "switch this machine off; if it is the right one, switch the others off and then type the command"),
     # The peer gets the new secret first, so a failed ssh changes nothing. Only its storage address is surely its own
     "duplicate:rekey": Row(WARNING, "another machine has the names and the secret of this pair: {machines}",
@@ -118,7 +120,7 @@ ALARMS = {
     "room:too_many": Row(WARNING, "{reason}"),
     "config:installed": Row(WARNING, "kisscluster.conf marks {node} as missing, but it is installed: the line is "
         "ignored", "sed -i '/^ *missing *=/d' {file}", "type this on both nodes"),
-    "config:differs": Row(WARNING, "the nodes' configuration differs{files}", "{commands}", "{advice}"),
+    "config:differs": Row(WARNING, reasons.CONFIG_DIFFERS + "{files}", "{commands}", "{advice}"),
     "resources:differ": Row(WARNING, "the nodes' files in /etc/drbd.d differ: a guest may stay down after the next "
         "boot{files}", "{commands}", "{advice}"),
     "sectors:differ": Row(CRITICAL, "the disks of {guests} have sectors of {mine} bytes on this node, and of {theirs} "
@@ -192,7 +194,7 @@ ALARMS = {
     "notify:stalled": Row(WARNING, "kc-notify {reason}: this node sends no notifications",
         "systemctl unmask kc-notify.{{timer,service}}; systemctl start kc-notify.timer", "", "mute"),
     "notify:failed": Row(WARNING, "{error}", "kc-notify --test", "", "notify"),  # "PROGRAM failed: ..."
-    # Only what would be critical if it lasted is counted. A node without its LAN cable cannot take over
+    # Only what would be critical if it lasted is counted. A node without its LAN cannot run the guests in a failover
     "restless:flapping": Row(CRITICAL, "{counts}", "kc-log --since '2 hours ago'",
         "for a cable, check its plugs, then replace it; for a guest, read the output of the command", "log"),
     "fence:syntax": Row(CRITICAL, NO_FENCE + "the shell does not understand it", *EDIT),

@@ -55,7 +55,9 @@ class Undo:
             os.dup2(nothing, stream)
         while step := os.read(reader, 1):
             self.last = step.decode()
-        for _ in range(0 if self.last == "." else MAX_TRIES):
+        if self.last == ".":  # the parent has cleaned up
+            return
+        for _ in range(MAX_TRIES):
             with suppress(Failure, OSError):
                 self.undo(self.last)
                 return

@@ -85,7 +85,9 @@ class Call:
         typed = [self.program, *self.words]
         line = shlex.join(typed)
         # Quote again for the remote shell. No -t if an archive goes through a pipe: a terminal would corrupt it.
-        return f"ssh {'' if '-' in typed else '-t '}{node} {line if line == ' '.join(typed) else shlex.quote(line)}"
+        remote = line if line == " ".join(typed) else shlex.quote(line)
+        ssh = "ssh" if "-" in typed else "ssh -t"
+        return f"{ssh} {node} {remote}"
 
     def named(self, text: str) -> str:
         return self.names.put(text) if self.names else text
@@ -138,7 +140,9 @@ def _print_stderr(program: str, line: str, prefix: str = "") -> None:
 
 
 def _format_value(value: object) -> str:
-    return "yes" if value is True else "no" if value is False else printable(str(value))
+    if isinstance(value, bool):
+        return "yes" if value else "no"
+    return printable(str(value))
 
 
 def _seconds(text: str) -> float:

@@ -152,7 +152,8 @@ class Vm(NamedTuple):
         network, devices = (self.bridge, self.mac), [self.disk, self.vnc, self.extra, self.watchdog]
         # Newer keys count only if they are set, so that an upgrade does not change the digest of a running guest.
         later = {key: getattr(self, key) for key in ("nic", "hardware", "cpu", "firmware", "tpm", "slot")}
-        devices += [self.identity] * bool(self.identity)
+        if self.identity:
+            devices.append(self.identity)
         devices += [f"{key} {value}" for key, value in later.items() if value != self._field_defaults[key]]
         values = (self.memory, self.cpus, self.accel, self.clock, *network, *devices)
         return f"{zlib.crc32(repr(values).encode()):08x}"
@@ -339,8 +340,10 @@ def _duplicate_macs(config: Config, vms: list[Vm]) -> dict[str, str]:
 
 def digest(config: Config, whole: bool = True) -> str:
     """Return a digest of all configuration files or, without `whole`, of the guest configurations only."""
+    files = [config.file] if whole else []
+    files += [f"{config.vm_folder}/{name}.conf" for name in vm_names(config)]
     total = 0
-    for file in [config.file] * whole + [f"{config.vm_folder}/{name}.conf" for name in vm_names(config)]:
+    for file in files:
         try:
             text = contents(file)
         except OSError as error:  # load_vms() reports it

@@ -21,7 +21,7 @@ Values = dict[str, Any]
 FILE = "understood"
 MAX_SIZE = 16 << 20  # bytes
 # A change to one of these files invalidates the cache.
-PARSER_FILES = ("config.py", "config_checks.py", "config_parser.py", "cpu_levels.py", "state.py")
+PARSER_FILES = ("config.py", "config_checks.py", "config_parser.py", "config_text.py", "cpu_levels.py", "state.py")
 TEXTS: dict[str, Values] = {}
 
 

@@ -57,7 +57,9 @@ def _is_slots(value: str | list[str]) -> list[int]:
 def _is_memory(value: object, minimum: str, maximum: str) -> int:
     """Return MiB. Suffixes such as 4G are accepted, as for disks."""
     found = re.fullmatch(r"([0-9]{1,12})(?: ?([MGT])(?:i?B)?)?", str(value), re.I)
-    size = int(found[1]) << {"": 0, "M": 0, "G": 10, "T": 20}[(found[2] or "").upper()] if found else 0
+    if not found:
+        raise VdtValueError(value)
+    size = int(found[1]) << {"M": 0, "G": 10, "T": 20}[(found[2] or "M").upper()]
     if not int(minimum) <= size <= int(maximum):
         raise VdtValueError(value)
     return size

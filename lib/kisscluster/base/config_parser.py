@@ -12,7 +12,7 @@ from configobj.validate import Validator
 
 from kisscluster.base.config_cache import Keys, Values
 from kisscluster.base.config_checks import CHECKS
-from kisscluster.base.config_text import LARGEST, SECRET, UNREAD, as_text, mistake, short
+from kisscluster.base.config_text import COMMAND_KEYS, LARGEST, SECRET, SHELL_KEYS, UNREAD, as_text, mistake, short
 from kisscluster.base.exits import Exit, Failure
 
 PARSE_TIMEOUT = 1.0  # CPU seconds per file; a normal file takes milliseconds
@@ -39,7 +39,7 @@ def _time_limit(file: str) -> Iterator[None]:
 # Matches comments, multi-line values and shell commands. configobj would cut `-P secret#1` off at the #.
 SHELL = re.compile(
     r"""(?m)^[ \t]*\#.*|=[ \t]*(?s:'''.*?'''|\"\"\".*?\"\"\")"""
-    r"""|^([ \t]*["']?(?:fence|power_on|extra)["']?[ \t]*=[ \t]*)(?!'''|\"\"\")([^\s#][^\r\n]*)"""
+    rf"""|^([ \t]*["']?(?:{"|".join(SHELL_KEYS)})["']?[ \t]*=[ \t]*)(?!'''|\"\"\")([^\s#][^\r\n]*)"""
 )
 WORDS = re.compile(r"""(?:'[^']*'|"(?:[^"\\]|\\.)*"|\\.|[^\s'"\\]|\s+(?!\#|\s|$))*""")
 
@@ -113,14 +113,15 @@ def parse(file: str, text: bytes, spec: list[str], keys: Keys) -> tuple[Values, 
         value = _lookup(raw, path)
         if isinstance(value, list) and value[1:]:
             value = Items(value)
-        hidden = value is not None and (path[-1] in ("fence", "power_on") or path[-1] not in keys)
+        hidden = value is not None and (path[-1] in COMMAND_KEYS or path[-1] not in keys)
         return mistake(file, "/".join(path[:-1]), path[-1], SECRET if hidden else value, expected)
 
     result = found.validate(VALIDATOR, preserve_errors=True)
     undecodable = list(_undecodable(raw))
     errors = [describe(path, "text in UTF-8") for path in undecodable]
     # unknown keys first: a misspelt key also makes the right one missing
-    no_such_key, unknown = "no such key; known are " + ", ".join(sorted(keys)), get_extra_values(found)
+    no_such_key = "no such key; known are " + ", ".join(sorted(keys))
+    unknown = get_extra_values(found)
     errors += [
         describe([*sections, key], MISPLACED if key in keys else no_such_key) for sections, key in unknown[:MAX_ERRORS]
     ]
@@ -129,7 +130,9 @@ def parse(file: str, text: bytes, spec: list[str], keys: Keys) -> tuple[Values, 
         for sections, key, _ in flatten_errors(found, result)
         if [*sections, key] not in undecodable
     ]
-    return found.dict(), errors + [f"{file}: {len(unknown)} unknown keys in all"] * (len(unknown) > MAX_ERRORS)
+    if len(unknown) > MAX_ERRORS:
+        errors.append(f"{file}: {len(unknown)} unknown keys in all")
+    return found.dict(), errors
 
 
 def _undecodable(raw: Values) -> Iterator[list[str]]:

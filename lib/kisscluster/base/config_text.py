@@ -6,7 +6,9 @@ import re
 LARGEST = 64 << 10  # bytes; more than any real configuration needs
 MAX_VALUE_LENGTH = 100  # characters of a value in an error message
 UNREAD = "\ufffd"  # replaces bytes that are not valid UTF-8
-SECRET = object()  # hides `fence` and `power_on`, also under a misspelt key: they may contain a password
+COMMAND_KEYS = ("fence", "power_on")  # their values may contain a password
+SHELL_KEYS = (*COMMAND_KEYS, "extra")  # their quotes and comments follow a shell's rules
+SECRET = object()  # hides the value of a command, also under a misspelt key
 
 
 def short(text: str) -> str:
@@ -15,7 +17,12 @@ def short(text: str) -> str:
 
 def mistake(file: str, section: str, key: str, value: object, expected: str) -> str:
     """Format one error. The Ansible collection parses this format."""
-    shown = "missing" if value is None else "value not shown" if value is SECRET else f"value {short(repr(value))}"
+    if value is None:
+        shown = "missing"
+    elif value is SECRET:
+        shown = "value not shown"
+    else:
+        shown = f"value {short(repr(value))}"
     return f"{file}: section {short(section or 'top')}, key {short(key)}, {shown}: expected {expected}"
 
 
@@ -27,8 +34,7 @@ def as_text(found: bytes) -> str:
 def cut_off(text: str) -> list[tuple[str, str, str]]:
     """Find (key, value, comment) where `#` follows the value without a blank, and may be meant as part of it."""
     found = re.findall(r"""(?m)^[ \t]*(\w+)[ \t]*=[ \t]*([^\s'"#](?:[^'"#\r\n]*[^\s'"#])?)(#[^\r\n]*)""", text)
-    # these follow shell rules
-    return [(key, value, rest) for key, value, rest in found if key not in ("fence", "power_on", "extra")]
+    return [(key, value, rest) for key, value, rest in found if key not in SHELL_KEYS]
 
 
 def contents(file: str) -> bytes:

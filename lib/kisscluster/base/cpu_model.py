@@ -66,7 +66,9 @@ class CpuFeatures(NamedTuple):
         """List the protections that `other` lacks, or return ""."""
         missing, names = self.protections & ~other.protections, list(PROTECTIONS)
         words = [name for place, name in enumerate(names) if missing >> place & 1]
-        return ", ".join(words + ["features from a later release"] * bool(missing >> len(names)))
+        if missing >> len(names):
+            words.append("features from a later release")
+        return ", ".join(words)
 
     @property
     def words(self) -> list[str]:

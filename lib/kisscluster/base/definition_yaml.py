@@ -81,7 +81,10 @@ def parse_untrusted(text: str) -> dict[str, str | list[str]]:
     depth = 0
     with _plain_errors(text):
         for event in yaml.parse(StringIO(text), yaml.SafeLoader):
-            depth += isinstance(event, yaml.CollectionStartEvent) - isinstance(event, yaml.CollectionEndEvent)
+            if isinstance(event, yaml.CollectionStartEvent):
+                depth += 1
+            elif isinstance(event, yaml.CollectionEndEvent):
+                depth -= 1
             if isinstance(event, yaml.AliasEvent) or depth > MAX_DEPTH:
                 raise ValueError(f"line {event.start_mark.line + 1}: expected plain values, without aliases or nesting")
         for key, value in _compose(text).value:

@@ -46,7 +46,9 @@ class Finding(NamedTuple):
         if self.remedy == "volume" and file.endswith(".yml"):
             return "kc-configure"
         command = _row(self.remedy).command
-        if "{what}" in command and not re.fullmatch(WHAT, self.what) or "{peer}" in command and not peer:
+        lacks_what = "{what}" in command and not re.fullmatch(WHAT, self.what)
+        lacks_peer = "{peer}" in command and not peer
+        if lacks_what or lacks_peer:
             return ""
         if self.remedy == "edit" and file.endswith(".yml"):
             command += " && kc-configure {vm}"

@@ -22,7 +22,9 @@ class Problem(NamedTuple):
 
     def shown(self) -> dict[str, str]:
         """The object in --json."""
-        parts = [self.text, self.advice, f"type on {self.there}" * bool(self.there and self.command)]
+        parts = [self.text, self.advice]
+        if self.there and self.command:
+            parts.append(f"type on {self.there}")
         text = "; ".join(filter(None, parts))
         return {"topic": self.topic, "about": self.about, "text": text, "command": self.command}
 

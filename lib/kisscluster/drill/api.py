@@ -38,5 +38,5 @@ def phase_of(line: str | None) -> tuple[str, str, str]:
 def ago(seconds: float) -> str:
     for unit, length in UNITS:
         if (count := int(seconds // length)) > 0:
-            return f"{count} {unit}{'s' * (count > 1)} ago"
+            return f"{count} {unit}s ago" if count > 1 else f"1 {unit} ago"
     return "just now"

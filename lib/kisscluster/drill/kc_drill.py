@@ -43,12 +43,18 @@ def steps(local: LocalNode, now: rules.Situation) -> list[str]:
     """What the drill will do, for the administrator."""
     here, standby = ", ".join(vm.name for vm in now.vms if vm.me.running), now.node.me.standby
     out = [f"start a tiny guest on this node, and test its network on {', '.join(guest.cards(local))}"]
-    out += [f"migrate {here} live to the peer"] * bool(here) + ["put this node in standby"] * (not standby)
-    out += ["disconnect the real guests' disks: they have no second copy until this node is back"]
-    out += ["reset this node without a shutdown: every program and login on it ends"]
-    out += ["let the peer run the fence command of this node, and later power_on"] * now.node.me_fence
-    out += ["measure how long the peer needs to bring the tiny guest back, and remove that guest"]
-    return out + ["end the standby when this node is back; guests then return as set by failback"] * (not standby)
+    if here:
+        out.append(f"migrate {here} live to the peer")
+    if not standby:
+        out.append("put this node in standby")
+    out.append("disconnect the real guests' disks: they have no second copy until this node is back")
+    out.append("reset this node without a shutdown: every program and login on it ends")
+    if now.node.me_fence:
+        out.append("let the peer run the fence command of this node, and later power_on")
+    out.append("measure how long the peer needs to bring the tiny guest back, and remove that guest")
+    if not standby:
+        out.append("end the standby when this node is back; guests then return as set by failback")
+    return out
 
 
 def report(call: Call, local: LocalNode) -> int:
@@ -86,7 +92,8 @@ def begin(call: Call, local: LocalNode) -> int:
         call.note_typed()
         local.run.remove(OUTCOME)
         local.run.write(ASKED, f"{clock.boottime():.0f} {call.timeout:.0f}")
-        done, end = enqueue(call.runner, "start", [UNIT]), clock.monotonic() + START_TIME
+        done = enqueue(call.runner, "start", [UNIT])
+        end = clock.monotonic() + START_TIME
         while local.run.has(ASKED) and not done.status and clock.monotonic() < end:
             clock.sleep(POLL)
         if local.run.remove(ASKED):
@@ -109,7 +116,8 @@ def dismiss(call: Call, local: LocalNode) -> int:
 
 
 def take_part(drill: Session, boot_time: str, leads: bool) -> None:
-    call, local, seconds = drill.call, drill.local, float(boot_time) if boot_time.isdecimal() else BOOT_TIME
+    call, local = drill.call, drill.local
+    seconds = float(boot_time) if boot_time.isdecimal() else BOOT_TIME
     local.run.remove(OUTCOME)
     try:
         drill.publish(BEGUN)
@@ -120,15 +128,15 @@ def take_part(drill: Session, boot_time: str, leads: bool) -> None:
         if leads:
             lead.lead(drill, seconds)
         else:
-            drill.finish(*watch.watch(drill, seconds), tell_peer=False)
+            drill.finish(*watch.watch(drill, seconds), notify_peer=False)
     except Relayed as failure:
-        drill.finish(failure.status, str(failure), tell_peer=False)
+        drill.finish(failure.status, str(failure), notify_peer=False)
     except Failure as failure:
         if failure.status == Exit.NO:
             drill.record_failure(failure)
-        drill.finish(failure.status, str(failure), tell_peer=True)
+        drill.finish(failure.status, str(failure), notify_peer=True)
     except OSError as error:
-        drill.finish(Exit.UNAVAILABLE, f"no drill is possible: {error_text(error)}", tell_peer=True)
+        drill.finish(Exit.UNAVAILABLE, f"no drill is possible: {error_text(error)}", notify_peer=True)
 
 
 def direct(call: Call, local: LocalNode) -> int:
@@ -178,7 +186,9 @@ def work(call: Call) -> int:
             raise Failure(Exit.USAGE, f"only {UNIT} may use this option; to call a drill off: systemctl stop {UNIT}")
         call.timeout = PROGRAM_TIME
         return direct(call, local) if options.direct else clean_up(call, local)
-    return dismiss(call, local) if options.dismiss else wait(call, local) if options.wait else begin(call, local)
+    if options.dismiss:
+        return dismiss(call, local)
+    return wait(call, local) if options.wait else begin(call, local)
 
 
 main = Command("kc-drill", "Reset this node, and test the failover with a tiny guest.", work, arguments, BOOT_TIME)

@@ -52,6 +52,7 @@ def situation(local: LocalNode, ident: str = "") -> rules.Situation:
     jobs = [job for lock, job in JOBS.items() if not ident and run.locked(lock)]
     jobs += [f"a job for {vm.name}" for vm in vms if any(run.locked(f"lock/{vm.name}:{job}") for job in GUEST_JOBS)]
     drills = {(run.read(f"{whose}{PROGRESS}") or ident).partition(" ")[0] for whose in ("", "peer/")}
+    has_leftover = not ident and local.state.has(NOTE)
     return rules.Situation(
         state_files.node_facts(local),
         [facts for _, _, facts in facts_of_all(local, vms)],
@@ -60,7 +61,7 @@ def situation(local: LocalNode, ident: str = "") -> rules.Situation:
         foreign=tuple(name for name in used if name not in names),
         jobs=tuple(jobs),
         battery=any(read_report(run, whose).cut for whose in ("", "peer/")),
-        other_drill=drills != {ident} or not ident and local.state.has(NOTE),
+        other_drill=drills != {ident} or has_leftover,
         boot_in_log=is_boot_in_log(),
         raid=software_raid.find_fault().text,
         peer_raid=Finding.parse(run.read("peer/local/wrong/raid")).text,
@@ -119,7 +120,9 @@ def start_guest(drill: Session) -> None:
     done = call.runner.do("systemctl", "start", unit("vm", DRILL_GUEST))
     # wait even after an error: its cause may be that the peer is calling the drill off
     if not drill.reached(lambda: guest.counters(local)[0] > 1):
-        error = guest.start_error(call, since) or f": {quoted(done.message)}" * bool(done.status)
+        error = guest.start_error(call, since)
+        if not error and done.status:
+            error = f": {quoted(done.message)}"
         raise failed(rules.QEMU, f"the guest did not run on this node before the reset{error}")
 
 
@@ -128,9 +131,9 @@ def test_network(drill: Session) -> bool:
     with network.Probe(drill.local) as probe:
         wanted = set(filter(network.has_uplink, probe.cards))
 
-        def answered(who: str) -> set[str]:
+        def answered(target: str) -> set[str]:
             probe.poll()
-            return probe.answers[who]
+            return probe.answers[target]
 
         seconds = rules.STEP_TIME + network.spanning_tree(drill.local).seconds
         if not drill.reached(lambda: wanted <= answered(network.PEER), seconds):
@@ -189,7 +192,7 @@ def lead(drill: Session, boot_time: float) -> None:
         with call.locked("lock/failover"):  # kc-failover would reconnect the disks
             disconnect(drill)
             check(drill, empty=True, detached=True, patience=rules.STEP_TIME)
-            drill.publish(RESETS, network.PING * pinged)
+            drill.publish(RESETS, network.PING if pinged else "")
             drill.need(lambda: drill.heard()[0] == ARMED, "the peer is not ready for the reset", rules.STEP_TIME)
             drill.log("resetting this node")
             sync(drill)

@@ -129,8 +129,10 @@ class Probe(ExitStack):
 
     def poll(self) -> None:
         due = clock.monotonic() - self.asked >= REPEAT
-        self.asked = clock.monotonic() if due else self.asked
-        turn = next(self.turns, "") if due else ""
+        turn = ""
+        if due:
+            self.asked = clock.monotonic()
+            turn = next(self.turns, "")
         for index, (bridge, text) in enumerate(self.cards.items()):
             if due and bridge not in self.links and self.local.run.has(f"vm/{DRILL_GUEST}/card{index}"):
                 self._connect(index, bridge)

@@ -107,7 +107,8 @@ class Stuck(NamedTuple):
 
 def _before_promotion(seen: Sight) -> Stuck:
     node, decision = seen.node, decide(seen.node)
-    if node.alive or node.links.trace and not node.dead:
+    seems_on = node.links.trace and not node.dead
+    if node.alive or seems_on:
         return Stuck(DETECTION, "the peer still showed signs of life after its reset; its network card may answer ARP")
     if decision.fence and seen.fence_status:
         return Stuck(FENCING, f"the fence command on this node ended with {seen.fence_status}", error=True)
@@ -123,9 +124,10 @@ def _before_promotion(seen: Sight) -> Stuck:
 def stuck_at(seen: Sight) -> Stuck | None:
     """The first step of the failover that is not done. None once all are."""
     if seen.node.unreachable and not seen.node.proven:
-        return Stuck(FENCING, f"the fence command on this node ended with {seen.fence_status}", True, True)
+        reason = f"the fence command on this node ended with {seen.fence_status}"
+        return Stuck(FENCING, reason, error=True, final=True)
     if seen.guest.me.failed:
-        return Stuck(QEMU, "the guest did not start on this node", True, True)
+        return Stuck(QEMU, "the guest did not start on this node", error=True, final=True)
     if not (seen.guest.primary or seen.qemu):
         return _before_promotion(seen)
     if not seen.qemu:

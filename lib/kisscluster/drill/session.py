@@ -98,12 +98,12 @@ class Session:
             record = record._replace(node=old.node, reason=old.reason)
         set_flag(self.call, self.local, RESULT, bool(record.reason), str(record))
 
-    def finish(self, status: Exit, text: str, tell_peer: bool) -> None:
+    def finish(self, status: Exit, text: str, notify_peer: bool) -> None:
         """Leave the outcome for kc-drill --wait, and give the peer time to hear it."""
         line = as_value(f"{status:d} {self.local.config.names.put(text)}")
         self.local.run.write(OUTCOME, line)
         self.log(text)
-        if tell_peer:
+        if notify_peer:
             self.publish(OVER, line)
             end = clock.monotonic() + LOCK_TIMEOUT
             while self.heard()[0] not in ("", OVER) and clock.monotonic() < end:

@@ -75,7 +75,7 @@ class Stopwatch:
         return rules.Sight(
             node,
             vm_facts(local, DRILL_GUEST, local.config.peer.name),
-            fence_status=status * (silence == str(node.links.silence)),
+            fence_status=status if silence == str(node.links.silence) else "",
             pending=local.run.read(f"pending/{DRILL_GUEST}") or "",
             qemu=local.run.has(f"vm/{DRILL_GUEST}/qmp"),
             wrote=boots != self.boots and writes > self.writes + 2,  # a write proves that the last was acknowledged
@@ -92,11 +92,18 @@ def is_back(local: LocalNode, before: str) -> bool:
     return node.alive and not node.stale and peer_start(local) != before
 
 
+def has_called_off(drill: Session, before: str) -> bool:
+    """The peer has ended the drill, or has left it without a reset."""
+    phase, _ = drill.heard()
+    return phase == OVER or (not phase and peer_start(drill.local) == before)
+
+
 def failover(drill: Session, before: str) -> float:
     """Return the seconds that the failover took, or raise Failure. `before`: the peer's boot before its reset."""
     local, deadtime = drill.local, drill.local.config.deadtime
     watch, since = Stopwatch(local, drill.heard()[1] == network.PING), clock.wall()
-    last, begun, due = rules.Stuck(rules.DETECTION, ""), 0.0, 0.0
+    last = rules.Stuck(rules.DETECTION, "")
+    begun, due = 0.0, 0.0  # when the step `last` began, and when the facts are read next
     extra = dict.fromkeys((rules.DETECTION, rules.FENCING), 3 * deadtime)  # seconds that a step may wait on purpose
     with network.Probe(local) as probe:
         extra[rules.NETWORK] = network.spanning_tree(local).seconds + probe.round_time
@@ -108,7 +115,7 @@ def failover(drill: Session, before: str) -> float:
                 continue
             seen = watch.sight()
             due = now + min(deadtime, max(LOOK, (clock.monotonic() - now) / MAX_LOAD))
-            if seen.node.alive and (drill.heard()[0] == OVER or peer_start(local) == before and not drill.heard()[0]):
+            if seen.node.alive and has_called_off(drill, before):
                 drill.check_peer()
             if (stuck := rules.stuck_at(seen)) is None:
                 watch.sample(probe)
@@ -117,9 +124,11 @@ def failover(drill: Session, before: str) -> float:
             if returned and rules.is_too_early(last, now - watch.reset, deadtime):
                 raise Failure(Exit.CANNOT_TELL, "the drill has no result: the peer was back before a failover was due")
             if not returned:
-                begun, last = begun if stuck.step == last.step else now, stuck
-            limit = rules.STEP_TIME + extra.get(last.step, 0.0)
-            if returned or last.final or now - max(begun, watch.reset) > limit:
+                if stuck.step != last.step:
+                    begun = now
+                last = stuck
+            is_overdue = now - max(begun, watch.reset) > rules.STEP_TIME + extra.get(last.step, 0.0)
+            if returned or last.final or is_overdue:
                 error = guest.start_error(drill.call, since) if last.step == rules.QEMU else ""
                 raise failed(last.step, last.reason + error)
 
@@ -136,13 +145,15 @@ def switch_peer_on(call: Call, local: LocalNode) -> str:
 
 def await_return(drill: Session, before: str, boot_time: float) -> None:
     """Raises Failure unless the peer comes back. A fence device that is still busy may miss one power_on."""
-    end, tried, failure = clock.monotonic() + boot_time, -POWER_ON_INTERVAL, ""
+    end = clock.monotonic() + boot_time
+    tried, failure = -POWER_ON_INTERVAL, ""
     while not is_back(drill.local, before):
         if clock.monotonic() > end:
             why = failure or "look at its console"
             raise failed("return", f"the peer was not back {boot_time:g} s after the failover; {why}")
         if clock.monotonic() - tried >= POWER_ON_INTERVAL:
-            failure, tried = switch_peer_on(drill.call, drill.local), clock.monotonic()
+            failure = switch_peer_on(drill.call, drill.local)
+            tried = clock.monotonic()
         clock.sleep(POLL)
 
 
@@ -169,6 +180,7 @@ def watch(drill: Session, boot_time: float) -> tuple[Exit, str]:
     try:
         await_return(drill, before, boot_time)
     except Failure as failure:
-        outcome = Exit.NO, f"{outcome[1]}; {failure}" if outcome[0] == Exit.NO else str(failure)
+        reason = f"{outcome[1]}; {failure}" if outcome[0] == Exit.NO else str(failure)
+        outcome = Exit.NO, reason
         drill.record_failure(Failure(*outcome))
     return outcome

@@ -109,7 +109,7 @@ def cannot_freeze(where: str) -> str:
     if not listens(where):
         return "no agent runs in it"
     with Agent(where) as agent:
-        return "it is frozen already, and not by this command" * agent.is_frozen()
+        return "it is frozen already, and not by this command" if agent.is_frozen() else ""
 
 
 def freeze(where: str) -> None:

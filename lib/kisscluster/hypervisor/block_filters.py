@@ -59,7 +59,8 @@ class PausedGuest(NamedTuple):
         nodes = self.qmp.items("query-named-block-nodes", flat=True)
         sizes = {one.get("node-name"): one.get("image", {}).get("virtual-size") for one in nodes}
         targets = [sizes.get(f"{kind}{disk.number}") for kind in (SAVED, SNAP_TARGET)]
-        if node != f"disk{disk.number}" and not {*targets, None} <= {sizes[f"disk{disk.number}"], None}:
+        own = f"disk{disk.number}"
+        if node != own and any(size not in (sizes[own], None) for size in targets):
             raise Failure(Exit.AGAIN, "one of the guest's disks has just grown")
         self.qmp.request("qom-set", {"path": disk.device, "property": "drive", "value": node})
 
@@ -171,7 +172,8 @@ def io_wait(qmp: Qmp) -> float:
 
 def pause(qmp: Qmp, disk: Disk, paused: bool) -> None:
     name = f"{JOB}{disk.number}"
-    if _jobs(qmp).get(name, {}).get("status") != ("running" if paused else "paused"):
+    before = "running" if paused else "paused"
+    if _jobs(qmp).get(name, {}).get("status") != before:
         return
     with suppress(Refused):  # it has just ended, or is already pausing
         qmp.request("job-pause" if paused else "job-resume", {"id": name})

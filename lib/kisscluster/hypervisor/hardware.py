@@ -142,8 +142,10 @@ def _at(vm: Vm, slot: int) -> str:
 def _machine(vm: Vm) -> list[str]:
     machine = f"{MACHINES[vm.hardware]},accel={vm.accel}"
     flags = windows_flags.of_guest(vm)
-    machine += ",hpet=off" if flags else ""
-    machine += ",smm=on" if vm.firmware == SECURE else ""
+    if flags:
+        machine += ",hpet=off"
+    if vm.firmware == SECURE:
+        machine += ",smm=on"
     name = f"-name {vm.name},process=kc-{vm.name} -nodefaults -no-user-config -sandbox {SANDBOX}"
     rest = (
         f"-smp {vm.cpus} -m {vm.memory} -uuid {identity(vm.identity or vm.name)} "
@@ -230,7 +232,7 @@ def _generation(vm: Vm) -> list[str]:
     The ID may come from the peer, so only a UUID passes.
     """
     guid = vm.generation if is_uuid(vm.generation) else identity(vm.identity or vm.name)
-    return ["-device", f"vmgenid,guid={guid}"] * vm.has_generation
+    return ["-device", f"vmgenid,guid={guid}"] if vm.has_generation else []
 
 
 def _disks(vm: Vm, devices: list[str], snap_to: str, untrimmed: tuple[str, ...]) -> list[str]:
@@ -273,7 +275,7 @@ def _controller(vm: Vm, index: int, node: str) -> list[str]:
         return ["-device", f"ide-hd,bus=ide.{index},{disk}"]
     if vm.disk == "pvscsi":  # it cannot use an I/O thread
         number, target = divmod(index, PVSCSI_TARGETS)
-        adapter = ["-device", f"pvscsi,id=scsi{number}{_at(vm, DISKS[number])}"] * (target == 0)
+        adapter = ["-device", f"pvscsi,id=scsi{number}{_at(vm, DISKS[number])}"] if target == 0 else []
         return [*adapter, "-device", f"scsi-hd,bus=scsi{number}.0,scsi-id={target},{disk}"]
     if vm.hardware == 1:
         return ["-device", f"{'scsi-hd,bus=scsi.0' if vm.disk == 'scsi' else 'virtio-blk-pci'},{disk}"]
@@ -299,20 +301,27 @@ def _driver(device: str) -> str:
 
 def _interfaces(vm: Vm, taps: list[str]) -> list[str]:
     """Use vhost-net if available. Otherwise QEMU moves the packets itself."""
-    out, many = ["-global", NATIVE_HOTPLUG] if vm.slot else [], queues(vm)
-    host = f",queues={many}" * (many > 1)
-    host += ",vhost=on" * (vm.hardware > 1 and vm.nic == "virtio" and os.path.exists(VHOST))
-    card = CARDS[vm.nic] + f",rx_queue_size={RX_QUEUE_SIZE}" * (vm.hardware > 3 and vm.nic == "virtio")
-    card += ",mq=on" * (many > 1)
+    host, card = "", CARDS[vm.nic]
+    is_virtio = vm.nic == "virtio"
+    if is_virtio and vm.hardware > 3:
+        card += f",rx_queue_size={RX_QUEUE_SIZE}"
+    if queues(vm) > 1:
+        host += f",queues={queues(vm)}"
+        card += ",mq=on"
+    if is_virtio and vm.hardware > 1 and os.path.exists(VHOST):
+        host += ",vhost=on"
+    out = ["-global", NATIVE_HOTPLUG] if vm.slot else []
     for index, (mac, name) in enumerate(zip(vm.mac, taps, strict=True)):
         place = _at(vm, NETWORK[index]) if vm.hardware > 1 else ""
         if vm.slot:  # the port takes the card's place, and the card sits behind it
             out += ["-device", f"pcie-root-port,id=port{index},chassis={index + 1},slot={vm.slot[index]}{place}"]
             place = f",bus=port{index}"
-        way = f"tap,id=net{index},ifname={name},script=no,downscript=no{host}"
-        out += ["-netdev", way if name else f"hubport,id=net{index},hubid={index}"]
-        # Add a dummy port: a hub with one port accepts no packets, and the guest would wait.
-        out += [] if name else ["-netdev", f"hubport,id=nobody{index},hubid={index}"]
+        if name:
+            out += ["-netdev", f"tap,id=net{index},ifname={name},script=no,downscript=no{host}"]
+        else:
+            out += ["-netdev", f"hubport,id=net{index},hubid={index}"]
+            # Add a dummy port: a hub with one port accepts no packets, and the guest would wait.
+            out += ["-netdev", f"hubport,id=nobody{index},hubid={index}"]
         out += ["-device", f"{card},netdev=net{index},mac={mac},romfile={place}"]
     return out
 
@@ -324,4 +333,6 @@ def _panic_and_watchdog(vm: Vm) -> list[str]:
     because QEMU has no watchdog action that exits with a failure.
     """
     out = ["-device", "pvpanic", "-action", "panic=exit-failure"]
-    return out + ["-device", f"i6300esb{_at(vm, WATCHDOG)}", "-action", "watchdog=reset"] * (vm.watchdog == "yes")
+    if vm.watchdog == "yes":
+        out += ["-device", f"i6300esb{_at(vm, WATCHDOG)}", "-action", "watchdog=reset"]
+    return out

@@ -5,7 +5,7 @@ from contextlib import suppress
 from kisscluster.hypervisor.json_lines import Refused
 from kisscluster.hypervisor.qmp import Qmp
 
-CHANNELS = 1  # with more, a migration that fails or is cancelled can hang in the sending QEMU for good
+CHANNELS = 1  # with more, a migration that fails or is cancelled can hang in the sending QEMU forever
 
 
 def prepare(qmp: Qmp) -> bool:

@@ -48,7 +48,8 @@ def user(vm: Vm) -> str:
     systemd leaves this UID range unassigned (UIDs-GIDs). Guests with hardware 1 share one user. Boot tests use the
     first UID after the range.
     """
-    if vm.hardware == 1 and not vm.boxed or "KC_VM_USER" in os.environ:
+    shares_user = vm.hardware == 1 and not vm.boxed
+    if shares_user or "KC_VM_USER" in os.environ:
         return USER
     if vm.boxed:
         return str(FIRST_USER + USERS)

@@ -59,7 +59,10 @@ def attached(path: str) -> str:
     ends = {row.inode: row for row in rows}
     # A connection that waits in the backlog has no inode on QEMU's side.
     taken = [row for row in rows if row.path == path and row.inode and row.peer]
-    return _describe_process(ends[taken[0].peer].users if taken[0].peer in ends else "") if taken else ""
+    if not taken:
+        return ""
+    client = ends.get(taken[0].peer)
+    return _describe_process(client.users if client else "")
 
 
 def accepted(connection: socket.socket, path: str, timeout: float) -> None:

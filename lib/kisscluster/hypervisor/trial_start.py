@@ -90,7 +90,8 @@ def attempt(runner: Runner, vm: Vm, run_dir: str, addresses: list[str], hidden: 
     """Start QEMU, query it and kill it. Raises Failure if the trial itself is not possible."""
     run_dir += "/rehearsal"  # must not be mistaken for the real guest's sockets
     tried, end = spare_memory(vm), clock.monotonic() + runner.timeout
-    whole, script = bool(tried.extra) or not vm.extra, _setup_script(tried, run_dir, addresses, hidden, disks)
+    whole = bool(tried.extra) or not vm.extra
+    script = _setup_script(tried, run_dir, addresses, hidden, disks)
     if not runner.announce(f"{shlex.join(UNSHARE[:-1])} {shlex.quote(script)}"):
         return Trial()
     qemu.room_for_queues()
@@ -110,9 +111,12 @@ def attempt(runner: Runner, vm: Vm, run_dir: str, addresses: list[str], hidden: 
                 return Trial("", stays, tuple(listening(program.pid)), whole, version)
         stderr = " ".join(" ".join(qemu.complaints(program.result().stderr)).split())
     if SETUP_ERROR.match(stderr):
-        denied = "not permitted" in stderr
-        raise Failure(Exit.PERMISSION if denied else Exit.UNAVAILABLE, stderr + ": are you root?" * denied)
-    return Trial("" if LOCKED.search(stderr) else stderr or "QEMU exited without a message", whole=whole)
+        if "not permitted" in stderr:
+            raise Failure(Exit.PERMISSION, f"{stderr}: are you root?")
+        raise Failure(Exit.UNAVAILABLE, stderr)
+    if LOCKED.search(stderr):
+        return Trial(whole=whole)
+    return Trial(stderr or "QEMU exited without a message", whole=whole)
 
 
 def listening(process: int | str = "self") -> Iterator[str]:

@@ -5,7 +5,7 @@ from kisscluster.hypervisor.qmp import Qmp
 
 MAX_QUEUE_SIZE = 1024  # entries; the limit for any virtio queue
 FIRST_STRICT_RELEASE = 11  # the first QEMU release that refuses them
-# For any other device QEMU queries the backend, and a vhost-user backend then stops that queue for good.
+# For any other device QEMU queries the backend, and a vhost-user backend then stops that queue permanently.
 SAFE_DEVICES = frozenset(f"virtio-{kind}-device" for kind in ("blk", "scsi", "serial", "rng"))
 
 

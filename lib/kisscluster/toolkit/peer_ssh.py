@@ -28,7 +28,12 @@ def addresses(local: LocalNode) -> list[str]:
     A peer that is not installed yet has no address: another system may still answer there.
     """
     other, node = local.config.peer, state_files.node_facts(local)
-    return [] if node.missing else [other.storage, other.production, *[other.name] * node.alive]
+    if node.missing:
+        return []
+    found = [other.storage, other.production]
+    if node.alive:
+        found.append(other.name)
+    return found
 
 
 def ask_peer(local: LocalNode, line: str, end: float, given: str = "") -> Completed:

@@ -25,7 +25,8 @@ def _do(runner: Runner, *args: str) -> Completed:
 
 def primary(runner: Runner, name: str, force: bool = False) -> Completed:
     """`force`: the administrator has accepted that this copy lacks data."""
-    return _do(runner, "primary", *["--force"] * force, name)
+    options = ["--force"] if force else []
+    return _do(runner, "primary", *options, name)
 
 
 def secondary(runner: Runner, name: str) -> Completed:
@@ -48,7 +49,8 @@ def adjust(runner: Runner, name: str, fire_again: bool) -> Completed:
 
 def connect(runner: Runner, name: str, discard: bool = False) -> Completed:
     """`discard` replaces our copy with the peer's. DRBD honours it only in a split brain."""
-    return _do(runner, "connect", *["--discard-my-data"] * discard, name)
+    options = ["--discard-my-data"] if discard else []
+    return _do(runner, "connect", *options, name)
 
 
 def two_primaries(runner: Runner, name: str, allowed: bool) -> bool:
@@ -83,9 +85,12 @@ def outdate(runner: Runner, name: str) -> bool:
     _do(runner, "disconnect", "--force", name)
     _do(runner, "outdate", name)
     disks = _do(runner, "dstate", name)
-    done = disks.status == 0 and all(line.startswith("Outdated") for line in disks.stdout.split()) or runner.dry
     connect(runner, name)
-    return done and (runner.dry or bool(disks.stdout.split()))
+    if runner.dry:
+        return True
+    states = disks.stdout.split()
+    all_outdated = bool(states) and all(state.startswith("Outdated") for state in states)
+    return disks.status == 0 and all_outdated
 
 
 def disconnect_from_primary(runner: Runner, name: str) -> Completed:

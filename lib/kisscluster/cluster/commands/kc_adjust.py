@@ -28,26 +28,26 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 
 def kernel_refuses(call: Call, name: str) -> bool:
     """True if the kernel drops a new connection at once. It does if this disk failed and the peer continued alone."""
-    begun, end = drbd.connect(call.runner, name).status == 0 and not call.dry, clock.monotonic() + REFUSAL_TIMEOUT
-    while (
-        (state := kernel.read().get(name))
-        and state.disk in FAILED_DISK
-        and not state.connected
-        and clock.monotonic() < end
-    ):
+    begun = drbd.connect(call.runner, name).status == 0 and not call.dry
+    end = clock.monotonic() + REFUSAL_TIMEOUT
+    while True:
+        state = kernel.read().get(name)
+        if state is None or state.disk not in FAILED_DISK or state.connected or clock.monotonic() >= end:
+            return False
         if state.connection == "StandAlone":
             return begun
         begun = True
         clock.sleep(POLL_INTERVAL)
-    return False
 
 
 def wait_for_peer_report(local: LocalNode, vm: Vm) -> tuple[NodeFacts, VmFacts]:
     """Wait for a report of the peer that is newer than our last attempt to connect, and return the facts."""
     end = clock.monotonic() + REFUSAL_TIMEOUT
-    while (found := facts_of(local, vm))[1].peer.drbd is None and clock.monotonic() < end:
+    while True:
+        node, facts = facts_of(local, vm)
+        if facts.peer.drbd is not None or clock.monotonic() >= end:
+            return node, facts
         clock.sleep(POLL_INTERVAL)
-    return found
 
 
 def reset_node(call: Call, name: str) -> None:
@@ -80,10 +80,12 @@ def work(call: Call) -> int:
         ended = drbd.adjust(call.runner, vm.name, fire_again=facts.deaf)
         if ended.status:
             call.log(f"{vm.name}: drbdadm adjust: {ended.status}: {ended.message}")
-        # twice: a single refusal may come from a cable fault that removes the address
+        # twice: a single refusal may come from a fault of the storage link that removes the address
         if behind and all(kernel_refuses(call, vm.name) for _ in range(2)):
             node, facts = wait_for_peer_report(local, vm)
-            if facts.deaf and overtaken(node, facts) and node.links.storage_ip and not node.conflict:
+            still_behind = facts.deaf and overtaken(node, facts)
+            could_connect = node.links.storage_ip and not node.conflict
+            if still_behind and could_connect:
                 reset_node(call, vm.name)
         call.answer(vm=vm.name, adjusted=ended.status == 0)
         return Exit.UNAVAILABLE if ended.status else Exit.OK

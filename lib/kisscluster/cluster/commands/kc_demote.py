@@ -29,11 +29,11 @@ def is_orphan(call: Call) -> bool:
 
 def demote(call: Call, name: str, end: float) -> Completed:
     """Retry `drbdadm secondary` while the disk is open. The kernel has no event for a close."""
-    while (
-        ended := drbd.secondary(call.runner, name)
-    ).status == drbd.REFUSED and clock.monotonic() + POLL_INTERVAL <= end:
+    while True:
+        ended = drbd.secondary(call.runner, name)
+        if ended.status != drbd.REFUSED or clock.monotonic() + POLL_INTERVAL > end:
+            return ended
         clock.sleep(POLL_INTERVAL)
-    return ended
 
 
 def work(call: Call) -> int:
@@ -48,7 +48,7 @@ def work(call: Call) -> int:
         if ended.status and not is_down:
             call.log(f"{name}: drbdadm secondary: {ended.status}: {ended.message}")
             call.answer(vm=name, demoted=False)
-            return Exit.TIMEOUT if ended.status in (drbd.REFUSED, 124) else Exit.UNAVAILABLE
+            return Exit.TIMEOUT if ended.status in (drbd.REFUSED, Exit.TIMEOUT) else Exit.UNAVAILABLE
         call.answer(vm=name, demoted=True)
         call.wake("failover")
     if call.run.has("local/leaving") and not call.dry:

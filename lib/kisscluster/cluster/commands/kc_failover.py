@@ -79,7 +79,10 @@ def drop_obsolete_ahead(call: Call, local: LocalNode, vm: Vm, fresh: bool = Fals
     with call.locked(f"lock/{vm.name}", 0), call.locked(f"lock/fence-{vm.name}", 0):
         node, facts = facts_of(local, vm)
         void = fresh and facts.me.same and not node.peer.leaving  # a leaving peer disconnects without asking
-        if void or is_mirrored(node, facts) or both_ahead(facts) and not drbd.has_diverged(call.runner, vm.name):
+        obsolete = void or is_mirrored(node, facts)
+        if not obsolete and both_ahead(facts):
+            obsolete = not drbd.has_diverged(call.runner, vm.name)
+        if obsolete:
             call.remove(local.state, f"ahead/{vm.name}", durable=True)
 
 
@@ -146,7 +149,8 @@ def is_calm(call: Call) -> bool:
     """Consume the wake-up files. True if there is time for work that is not urgent."""
     urgent, asked = consume_wakeup(call, "failover"), consume_wakeup(call, "quorum")
     age = call.run.age("last/kc-quorum")
-    return asked or not urgent or age is None or age > MAX_DECISION_AGE
+    is_overdue = age is None or age > MAX_DECISION_AGE
+    return asked or not urgent or is_overdue
 
 
 def record_decision(call: Call, local: LocalNode) -> None:
@@ -195,11 +199,14 @@ def run_once(call: Call) -> int:
         decision = decide(node)
         disks = kernel.read()
         facts = [vm_facts(local, vm.name, vm.node, disks) for vm in vms]
-        actions, guests = plan_with_migrations(local, decision, node, vms, facts), list[Guest]()
+
+        actions = plan_with_migrations(local, decision, node, vms, facts)
+        guests: list[Guest] = []
         if any(action.verb in (plans.START, plans.TAKE) for action in actions):
             here = [fact.me.running or bool(fact.me.incoming) for fact in facts]
             guests = [guest(local, vm, is_here) for vm, is_here in zip(vms, here, strict=True)]
             actions = in_turn(actions, guests, node_capacity(local))
+
         queue = jobs(actions)
         summary = ",".join(f"{action.verb}:{action.vm}" for action in actions) or "none"
         if plans.busy(summary) or any(fact.frozen for fact in facts):
@@ -208,6 +215,7 @@ def run_once(call: Call) -> int:
         if decision.fence and (any(waits_for_proof(node, fact) for fact in facts) or kernel.any_frozen()):
             queue["start"].append("kc-fence.service")
         ended = [enqueue(call.runner, verb, units) for verb, units in queue.items()]
+
         log_plan(call, local, summary, actions)
         update_all_marks(call, local, actions, vms)
         record_starts(call, local, actions, guests, {fact.name for fact in facts if fact.me.running})
@@ -231,10 +239,11 @@ def leave(call: Call) -> int:
     """Loop until the guests have left. During a shutdown nothing wakes us, and only kc-migrate@VM can be started."""
     from kisscluster.cluster.commands.leaving import DEADLINE, disconnect_disks, set_deadline  # not for a failover
 
-    end, idle = clock.monotonic() + set_deadline(call) + CANCEL_TIME, 0
+    end = clock.monotonic() + set_deadline(call) + CANCEL_TIME
     call.timeout = call.runner.timeout = LEAVE_PASS_TIMEOUT
     # two idle passes: a migration that ends during a pass frees a slot for the next guest
-    while idle < (1 if call.dry else 2) and clock.monotonic() < end:
+    idle = 0
+    while idle < 2 and clock.monotonic() < end:
         arrived = set[str]()
         with suppress(Failure):  # one unreadable configuration must not keep other guests here
             node = state_files.node_facts(load_node(call))
@@ -242,9 +251,12 @@ def leave(call: Call) -> int:
             if node.alive and not node.stale:
                 arrived = set(call.run.names("local/running")) & set(call.run.names("peer/local/outgoing"))
             run_once(call)
-        busy = not call.dry and (arrived or any(call.run.names(f"local/{way}") for way in ("outgoing", "incoming")))
+        if call.dry:
+            idle = 1
+            break
+        busy = arrived or call.run.names("local/outgoing") or call.run.names("local/incoming")
         idle = 0 if busy else idle + 1
-        clock.sleep(0 if call.dry else LEAVE_LONG_INTERVAL if call.run.names("local/progress") else LEAVE_INTERVAL)
+        clock.sleep(LEAVE_LONG_INTERVAL if call.run.names("local/progress") else LEAVE_INTERVAL)
     call.remove(call.run, DEADLINE)
     local = load_node(call)
     disconnect_disks(call, local, known_vms(local)[0])

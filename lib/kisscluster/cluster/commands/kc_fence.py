@@ -29,7 +29,7 @@ def earliest_fence_time(local: LocalNode, facts: NodeFacts, since: float) -> flo
 
     After a planned shutdown the peer gets time to boot, counted from its last heartbeat, unless a guest here is frozen.
     """
-    until = since + 2 * local.config.deadtime * local.config.second
+    until = since + 2 * local.config.deadtime if local.config.second else since
     if facts.peer.leaving and not kernel.any_frozen():
         return max(until, (facts.links.silence or since) + REBOOT_GRACE)
     return until
@@ -63,10 +63,12 @@ def run_fence_command(call: Call, local: LocalNode, begun: NodeFacts) -> bool:
     if not command:
         raise Failure(Exit.UNAVAILABLE, f"{peer} has no fence command in {local.config.file}")
     wait_before_fencing(call, local, begun)
-    first, tried = clock.boottime(), False
+    first = clock.boottime()
+    tried = False
     while not (facts := check_facts(local, begun)).proven:  # kc-fence --confirm may run meanwhile
-        # a late start, as after waiting for a reboot, still gets half of fence_timeout
-        left = max(facts.links.silence + limit, first + limit / 2) - clock.boottime() if limit else float("inf")
+        left = float("inf")
+        if limit:  # a late start, as after waiting for a reboot, still gets half of fence_timeout
+            left = max(facts.links.silence + limit, first + limit / 2) - clock.boottime()
         if tried and left <= 0:
             leave_to_votes(call, local, facts)
             return False
@@ -123,12 +125,13 @@ def work(call: Call) -> int:
             raise Failure(Exit.UNSAFE, f"{peer} sends heartbeats: it is not off")
         if facts.missing:
             raise Failure(Exit.NO, f"{peer} is not installed yet: not fencing it")
-        if not facts.proven and (call.options.confirm or run_fence_command(call, local, facts)):
+        if not facts.proven:
             if call.options.confirm:
                 call.note_typed()
-            record_proof(call, local, before)
-            if call.options.confirm:
+                record_proof(call, local, before)
                 call.write(local.run, "local/confirmed", f"{clock.boottime():.3f}")
+            elif run_fence_command(call, local, facts):
+                record_proof(call, local, before)
         proven = call.dry or is_proven(local)
     call.answer(peer=peer, proven=proven)
     return Exit.OK if proven else Exit.NO

@@ -17,10 +17,10 @@ from kisscluster.cluster.observe.state_files import LocalNode, facts_of
 
 LOCK_TIMEOUT = 5.0  # seconds for an earlier handler of the same resource to exit
 REASONS = {
-    4: "the peer's copy is behind ours",
-    5: "the peer is dead and both copies were the same",
-    7: "the peer was proven off",
-    1: "not permitted",
+    fence_peer.OUTDATED: "the peer's copy is behind ours",
+    fence_peer.UNREACHABLE: "the peer is dead and both copies were the same",
+    fence_peer.STONITHED: "the peer was proven off",
+    fence_peer.REFUSED: "not permitted",
 }
 
 
@@ -76,9 +76,10 @@ def work(call: Call) -> int:
         mine = facts_of(local, vm)[1].me.drbd
         promoting = mine is None or not mine.primary
         with call.locked(f"lock/fence-{name}", LOCK_TIMEOUT):
-            passes = promoting or mine is not None and mine.connected
+            is_connected = mine is not None and mine.connected
+            level = journal.DEBUG if promoting or is_connected else journal.WARNING
             text = "DRBD asks for its promotion" if promoting else "its writes are frozen until DRBD has an answer"
-            call.syslog(f"{name}: {text}: {mine}", journal.DEBUG if passes else journal.WARNING)
+            call.syslog(f"{name}: {text}: {mine}", level)
             code = until_answered(call, local, vm, promoting)
         if not promoting:
             call.remove(local.run, f"claim/{name}")
@@ -91,7 +92,8 @@ def work(call: Call) -> int:
 
 def for_drbd(code: int) -> int:
     """DRBD gives exit codes 3 to 7 a meaning, so our own codes must not use them by accident."""
-    return code if code in (Exit.OK, Exit.USAGE) or code in REASONS or code > 7 else Exit.NO
+    is_harmless = code in (Exit.OK, Exit.USAGE) or code > 7
+    return code if is_harmless or code in REASONS else Exit.NO
 
 
 PURPOSE = "Decide for DRBD whether a guest's disk may continue without the peer."

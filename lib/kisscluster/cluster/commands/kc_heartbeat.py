@@ -32,7 +32,8 @@ def keep_only_net_raw() -> None:
     sets = (ctypes.c_uint32 * 6)()  # effective, permitted and inheritable; then their upper halves
     failed = libc.capget(header, sets)
     for index in range(len(sets)):
-        sets[index] &= 1 << CAP_NET_RAW if index < 3 else 0
+        kept = 1 << CAP_NET_RAW if index < 3 else 0
+        sets[index] &= kept
     if failed or libc.capset(header, sets):
         raise Failure(Exit.PERMISSION, f"cannot drop its capabilities: {os.strerror(ctypes.get_errno())}")
 

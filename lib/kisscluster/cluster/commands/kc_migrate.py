@@ -43,10 +43,11 @@ def request_and_follow(move: Move) -> int:
     if move.facts.at_home and decide(move.node).kind == HOME:
         move.note("local/kept", "")
     enqueue(call.runner, "start", [unit("migrate", move.name)])
-    if not (call.dry or call.options.no_wait):
-        follow(move)
-        call.answer(vm=move.name, running=there if move.facts.peer.running else move.local.config.me.name)
-    return Exit.OK if call.dry or call.options.no_wait or move.facts.peer.running else Exit.NO
+    if call.dry or call.options.no_wait:
+        return Exit.OK
+    follow(move)
+    call.answer(vm=move.name, running=there if move.facts.peer.running else move.local.config.me.name)
+    return Exit.OK if move.facts.peer.running else Exit.NO
 
 
 def follow(move: Move) -> None:

@@ -15,7 +15,7 @@ RETRY_DELAY = 0.3  # seconds for the kernel to notice that the peer is gone (doc
 PROMOTE_TIMEOUT = 40.0  # seconds for drbdadm and its handler; if interrupted, both would start over
 RETRY_DELAY_AWAY = 0.7  # longer away from home, or two nodes could refuse each other forever ("Not in step")
 VERDICT_EXITS = {promote.REFUSE: Exit.NO, promote.STALE_COPY: Exit.UNSAFE}
-DRBD_EXITS = {drbd.NO_GOOD_COPY: Exit.UNSAFE, drbd.REFUSED: Exit.NO, Exit.AGAIN: Exit.AGAIN, 124: Exit.TIMEOUT}
+DRBD_EXITS = {drbd.NO_GOOD_COPY: Exit.UNSAFE, drbd.REFUSED: Exit.NO, Exit.AGAIN: Exit.AGAIN, Exit.TIMEOUT: Exit.TIMEOUT}
 
 
 def promote_once(call: Call, local: LocalNode, vm: Vm, alone: bool) -> int:
@@ -25,7 +25,7 @@ def promote_once(call: Call, local: LocalNode, vm: Vm, alone: bool) -> int:
         return Exit.AGAIN
     ended = drbd.primary(call.runner, vm.name)
     if ended.status:
-        why = "no good copy of its disk is reachable: " * (ended.status == drbd.NO_GOOD_COPY)
+        why = "no good copy of its disk is reachable: " if ended.status == drbd.NO_GOOD_COPY else ""
         call.log(f"{vm.name}: {why}drbdadm primary: {ended.status}: {ended.message}")
     if fresh and ended.status in (drbd.REFUSED, drbd.NO_GOOD_COPY, drbd.NOT_UP):
         # a definite refusal: nothing was written, so this copy is not ahead
@@ -41,8 +41,8 @@ def refuse(call: Call, local: LocalNode, vm: Vm, found: Verdict) -> int:
     call.answer(vm=vm.name, promoted=False, reason=found.reason)
     if found.kind in VERDICT_EXITS:
         return VERDICT_EXITS[found.kind]
-    silent = not node.stale and not node.alive and not node.links.ping
-    return Exit.NO_QUORUM if silent else Exit.AGAIN
+    is_alone = not node.stale and not node.alive and not node.links.ping
+    return Exit.NO_QUORUM if is_alone else Exit.AGAIN
 
 
 def work(call: Call) -> int:
@@ -55,13 +55,16 @@ def work(call: Call) -> int:
             found = verdict(*facts_of(local, vm))
             if found.kind not in (promote.DONE, promote.GO, promote.GO_ALONE):
                 return refuse(call, local, vm, found)
-            status = 0 if found.kind == promote.DONE else promote_once(call, local, vm, found.kind == promote.GO_ALONE)
+            status = 0
+            if found.kind != promote.DONE:
+                status = promote_once(call, local, vm, found.kind == promote.GO_ALONE)
             if status == 0:
                 for mark in ("claim", "pending"):
                     call.remove(local.run, f"{mark}/{vm.name}")
                 call.answer(vm=vm.name, promoted=True, reason=found.reason)
                 return Exit.OK
-            pause = RETRY_DELAY_AWAY if found.kind == promote.GO and vm.node != local.config.me.name else RETRY_DELAY
+            is_away = vm.node != local.config.me.name
+            pause = RETRY_DELAY_AWAY if found.kind == promote.GO and is_away else RETRY_DELAY
             if status not in (drbd.REFUSED, Exit.AGAIN) or clock.monotonic() + pause > end:
                 call.write(local.run, f"pending/{vm.name}", f"DRBD refuses its disk: drbdadm answered {status}")
                 return DRBD_EXITS.get(status, Exit.UNAVAILABLE)

@@ -62,7 +62,8 @@ def publish_state(call: Call, local: LocalNode, facts: NodeFacts) -> bool:
         return False
     changed = call.write(local.run, "local/fit", "yes" if facts.me.fit else "no")
     changed |= call.write(local.run, "local/steady", "yes" if facts.links.steady else "no")
-    return call.write(local.run, "local/config", facts.me.config) or changed
+    changed |= call.write(local.run, "local/config", facts.me.config)
+    return changed
 
 
 def record(call: Call, local: LocalNode) -> Decision:

@@ -40,24 +40,27 @@ def wait(call: Call, local: LocalNode, name: str, on: bool) -> None:
 def work(call: Call, name: str) -> int:
     """Exit 0: done, or status is on. 1: status is off. 124: --wait timed out."""
     local = load_node(call)
-    asked = call.options.state
-    if name == "standby" and asked == "on" and (node := state_files.node_facts(local)).missing:
+    on = call.options.state == "on"
+    empties_node = name == "standby" and on
+    if empties_node and (node := state_files.node_facts(local)).missing:
         raise Failure(Exit.UNAVAILABLE, f"{node.why_unheard}: no guest can leave this node")
     flag = read_own_flag(local, name) if name == "standby" else read_flag(local, name)
-    if name == "standby" and asked == "on":
+    if call.options.state == "status":
+        call.answer(**{name: "on" if flag.yes else "off"})
+        return Exit.OK if flag.yes else Exit.NO
+    if empties_node:
         for sentence in forecast(local, known_vms(local)[0]).sentences:
             call.log(local.config.names.put(sentence))
-    if asked != "status" and (flag.yes != (asked == "on") or flag.text):  # kc-power would end a flag with its text
+    if flag.yes != on or flag.text:  # kc-power would end a flag with its text
         call.note_typed()
-        set_flag(call, local, name, asked == "on")
+        set_flag(call, local, name, on)
         retry_migrations(call, local)
-        if asked == "on" and not call.dry:
+        if on and not call.dry:
             call.log(f"undo it with: {call.program} off")
-    on = flag.yes if asked == "status" else asked == "on"
-    if call.options.wait and asked != "status" and not call.dry:
+    if call.options.wait and not call.dry:
         wait(call, local, name, on)
     call.answer(**{name: "on" if on else "off"})
-    return Exit.OK if on or asked != "status" else Exit.NO
+    return Exit.OK
 
 
 STANDBY = "Move all guests off this node and keep them away."

@@ -105,10 +105,10 @@ def exec_qemu(call: Call, local: LocalNode, vm: Vm) -> int:
             if vm.shown:
                 call.run.write(f"local/shown/{vm.name}", vm.shown)
         firmware.place_files(call.runner, vm, call.run.root, volumes, incoming is not None)
-    go = call.runner.announce(shlex.join(command))
+    is_real = call.runner.announce(shlex.join(command))
     if not devices:
         raise Failure(Exit.UNAVAILABLE, f"{kernel.by_res()}/{vm.name}: its DRBD disk is not up on this node")
-    if go:
+    if is_real:
         note_old_keys(call, vm, volumes.variables)
         if incoming is None:
             call.run.write(f"local/running/{vm.name}", "")
@@ -126,7 +126,9 @@ def still_awaits_guest(local: LocalNode, vm: Vm) -> bool:
     from kisscluster.cluster.decide.plan import awaits_guest
 
     node, facts = facts_of(local, vm)
-    return facts.primary and not facts.down and (facts.me.running or awaits_guest(decide(node), node, facts))
+    if not facts.primary or facts.down:
+        return False
+    return facts.me.running or awaits_guest(decide(node), node, facts)
 
 
 def accept_unfinished(call: Call, local: LocalNode, node: NodeFacts, facts: VmFacts) -> None:
@@ -134,7 +136,9 @@ def accept_unfinished(call: Call, local: LocalNode, node: NodeFacts, facts: VmFa
     if is_overwritten(node, facts) or facts.untouched:
         raise Failure(Exit.UNSAFE, f"{facts.name}: its disks are being overwritten: it starts after that")
     if not getattr(call.options, "unfinished", False):
-        line = facts.unfinished + f" (on {local.config.peer.name})" * facts.begun_there
+        line = facts.unfinished
+        if facts.begun_there:
+            line += f" (on {local.config.peer.name})"
         raise Failure(Exit.UNSAFE, f"{facts.name}: its disks are partly overwritten; run this again: {line}")
     set_flag(call, local, f"unfinished/{facts.name}", False)
 
@@ -198,7 +202,8 @@ def start_guest(call: Call, local: LocalNode, vm: Vm) -> int:
     clear_failure(call, local, vm.name)
     decision = decide(node).kind
     here = preferred_here(node, facts) if decision == HOLD else belongs_here(decision, node, facts)
-    if node.alive and not facts.me.running and (facts.peer.running or facts.moving or not here):
+    is_for_peer = facts.peer.running or facts.moving or not here
+    if node.alive and is_for_peer and not facts.me.running:
         return wait_for_peer_start(call, local, vm)
     begun, name = clock.wall(), unit("vm", vm.name)
     ended = wait_for(call.runner, "start", name)

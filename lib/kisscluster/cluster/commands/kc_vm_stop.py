@@ -146,7 +146,8 @@ def leave_down(call: Call, name: str) -> int:
     why = qemu.last_error(call.runner, unit("vm", name), clock.wall() - JOURNAL_WINDOW)
     status = call.environment.get("MONITOR_EXIT_STATUS", "")  # of the last start; see systemd.exec(5)
     call.remove(call.run, f"local/running/{name}")
-    if status in NEVER_RAN or status.isdecimal() and int(status) >= FIRST_SYSTEMD_STATUS or is_out_of_resources(why):
+    systemd_failed = status.isdecimal() and int(status) >= FIRST_SYSTEMD_STATUS
+    if status in NEVER_RAN or systemd_failed or is_out_of_resources(why):
         # first: if /run is still full this raises, and the guest starts again once systemd's start limit has expired
         reason = quoted(why) if why else f"it could not be started: {status}"
         call.write(call.run, f"local/unready/{name}", as_value(reason))
@@ -163,6 +164,14 @@ def stop_duration(vm: Vm) -> float:
     return vm.stop_timeout + STOP_MARGIN
 
 
+def may_still_run(node: NodeFacts, facts: VmFacts, report_is_outdated: bool) -> bool:
+    """A dead peer runs nothing, but a silent one may."""
+    if facts.me.running:
+        return True
+    reported_there = facts.may_run_there and not report_is_outdated
+    return not node.dead and (reported_there or facts.moving)
+
+
 def wait_until_stopped(call: Call, local: LocalNode, vm: Vm, node: NodeFacts, facts: VmFacts, timeout: float) -> bool:
     """Stop the guest here and wait until it runs nowhere. Read `node` and `facts` before setting the flag."""
     silent = facts.me.running and not node.alive  # then the peer's last report is outdated: the disk was in use here
@@ -171,8 +180,7 @@ def wait_until_stopped(call: Call, local: LocalNode, vm: Vm, node: NodeFacts, fa
         if done.status:
             call.log(f"{vm.name}: {done.message}")
     end = clock.monotonic() + timeout
-    # a dead peer runs nothing, but a silent one may
-    while not call.dry and (facts.me.running or (facts.may_run_there and not silent or facts.moving) and not node.dead):
+    while not call.dry and may_still_run(node, facts, silent):
         if clock.monotonic() > end:
             return False
         clock.sleep(CHECK_INTERVAL)

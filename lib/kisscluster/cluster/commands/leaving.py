@@ -34,7 +34,8 @@ def set_deadline(call: Call) -> float:
 
 def disconnect_disks(call: Call, local: LocalNode, guests: list[Vm]) -> None:
     """Disconnect each disk that the peer's guests use, once the peer has set `ahead` (release 1 sets it later)."""
-    every, end = facts_of_all(local, guests), clock.monotonic() + (0 if call.dry else AHEAD_TIMEOUT)
+    every = facts_of_all(local, guests)
+    end = clock.monotonic() + (0 if call.dry else AHEAD_TIMEOUT)
     vms = [vm for vm, node, facts in every if leaves_behind(node, facts)]
     while vms:
         left = []

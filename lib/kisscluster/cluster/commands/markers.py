@@ -17,13 +17,15 @@ def clear_ahead(call: Call, local: LocalNode, name: str) -> None:
 
 def mark_ahead(call: Call, local: LocalNode, vm: Resource) -> bool:
     """Write `ahead`, then check again ("Mark first, look second"): a slow disk can take a minute for it."""
-    fresh, going = call.write(local.state, f"ahead/{vm.name}", "", durable=True), False
+    fresh = call.write(local.state, f"ahead/{vm.name}", "", durable=True)
+    permitted = False
     try:
-        going = may_keep_ahead(*facts_of(local, vm), fresh)
+        node, facts = facts_of(local, vm)
+        permitted = may_keep_ahead(node, facts, fresh)
     finally:
-        if fresh and not going:
+        if fresh and not permitted:
             clear_ahead(call, local, vm.name)
-    return going
+    return permitted
 
 
 def claim(call: Call, local: LocalNode, vm: Resource) -> None:

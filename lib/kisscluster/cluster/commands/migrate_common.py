@@ -50,7 +50,9 @@ class Move:
     def abort_reason(self, arrived: bool = False) -> str:
         if self.facts.me.outgoing and self.call.run.has(f"local/stopping/{self.name}"):
             return "it is being shut down here"  # otherwise it would power off on the peer and stay off
-        return "it was cancelled" if self.interrupted and not arrived else abort_reason(self.node, self.facts, arrived)
+        if self.interrupted and not arrived:
+            return "it was cancelled"
+        return abort_reason(self.node, self.facts, arrived)
 
     def note(self, folder: str, value: str) -> None:
         self.call.write(self.local.run, f"{folder}/{self.name}", value)

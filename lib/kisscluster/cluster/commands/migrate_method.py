@@ -23,7 +23,8 @@ def offering(move: Move) -> Iterator[None]:
     if move.vm.memory < TINY:
         yield
         return
-    config, able = move.local.config, False
+    config = move.local.config
+    able = False
     if migration_sizes.compression_speed(move.local) and not move.local.run.has(f"{PLAIN}/{move.name}"):
         with suppress(Failure), move.connect() as qmp:
             able = multifd.prepare(qmp)
@@ -45,7 +46,7 @@ def obey(move: Move, method: Method) -> None:
 
 
 def fall_back(move: Move, broke: bool) -> bool:
-    """True if a compressed attempt `broke`. The next attempt is then plain, whoever requests it."""
+    """True if a compressed attempt `broke`. The next attempt is then plain, even if kc-failover requests it."""
     method = move.method()
     again = broke and method is not None and method.compressed
     move.call.write_or_remove(move.local.run, f"{PLAIN}/{move.name}", "yes" if again else "")

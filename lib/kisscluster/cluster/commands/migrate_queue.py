@@ -28,8 +28,8 @@ def schedule(
     A guest that is shutting down does not migrate, and a failback waits for the guest's backup.
     """
     sends = [action for action in actions if action.verb == SEND]
-    wanted = {one.vm for one in sends if not (one.reason == FAILBACK and local.run.has(f"backup/{one.vm}"))}
-    wanted -= set(local.run.names("local/stopping"))
+    in_backup = {one.vm for one in sends if one.reason == FAILBACK and local.run.has(f"backup/{one.vm}")}
+    wanted = {one.vm for one in sends} - in_backup - set(local.run.names("local/stopping"))
     sending = {vm.name for vm in facts if uses_link(local, vm)}
     running = migrants(local, [vm for vm in vms if vm.name in sending])
     waiting = migrants(local, [vm for vm in vms if vm.name in wanted])
@@ -113,7 +113,8 @@ def held_guests(local: LocalNode, vms: list[Vm]) -> dict[str, str]:
 
 
 def forecast(local: LocalNode, vms: list[Vm]) -> Forecast:
-    held, vms = held_guests(local, vms), running_here(local, vms)
+    held = held_guests(local, vms)
+    vms = running_here(local, vms)
     allowed, link = shutdown_allows(vms), migration_sizes.link(local)
     unmovable = {}
     for name in [vm.name for vm in vms if vm.name not in held]:

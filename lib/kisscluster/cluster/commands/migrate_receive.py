@@ -54,8 +54,25 @@ def decline(move: Move, why: str) -> None:
     port, _ = port_of(move.local.run.read(f"local/incoming/{move.name}") or "")
     move.note("local/incoming", as_value(f"{port} {NO} {why}"))
     end = clock.monotonic() + CANCEL_TIMEOUT
-    while move.facts.peer.outgoing == SENDING and not move.node.stale and move.node.alive and clock.monotonic() < end:
+    while is_still_sending(move) and clock.monotonic() < end:
         move.refresh()
+
+
+def is_still_sending(move: Move) -> bool:
+    report_is_current = move.node.alive and not move.node.stale
+    return report_is_current and move.facts.peer.outgoing == SENDING
+
+
+def start_qemu(move: Move, port: int, begun: float) -> str:
+    """Start the QEMU that waits for the memory. Return why it did not start, or "". `begun`: for the journal."""
+    move.note("local/incoming", str(port))
+    started = wait_for(move.call.runner, "start", unit("vm", move.name))
+    if not started.status:
+        return ""
+    # after three attempts, or without a disk
+    move.start_error = qemu.last_error(move.call.runner, unit("vm", move.name), begun)
+    error = move.start_error or started.message
+    return f"its QEMU did not start: {quoted(error)}" if error else "its QEMU did not start"
 
 
 def await_handover(move: Move) -> str:
@@ -75,24 +92,21 @@ def await_handover(move: Move) -> str:
         if handed_over(move.facts) and state in ("paused", "running"):
             adopt(move)
             return ""
-        deaf = state == "paused" and (move.node.stale or move.node.links.starting)  # we may have missed `gone`
-        if move.facts.peer.outgoing != LEFT and not deaf:
-            end, why = 0.0, move.abort_reason(state == "paused")
-            if why and state == "inmigrate" and not move.abort_reason(True):
+        may_have_missed_gone = state == "paused" and (move.node.stale or move.node.links.starting)
+        if move.facts.peer.outgoing != LEFT and not may_have_missed_gone:
+            end = 0.0
+            why = move.abort_reason(arrived=state == "paused")
+            if why and state == "inmigrate" and not move.abort_reason(arrived=True):
                 decline(move, why)  # the last of the memory may have arrived since: only the peer knows
                 if move.facts.peer.outgoing == LEFT:
                     continue
             if not why and move.ended():  # or not started yet; nothing else restarts a QEMU that exited with 0
-                move.note("local/incoming", str(port))
-                started = wait_for(move.call.runner, "start", unit("vm", move.name))
-                if started.status:  # after three attempts, or without a disk
-                    move.start_error = qemu.last_error(move.call.runner, unit("vm", move.name), begun)
-                    error = move.start_error or started.message
-                    why = f"its QEMU did not start: {quoted(error)}" if error else "its QEMU did not start"
+                why = start_qemu(move, port, begun)
         else:  # waiting for the peer's last step, a frozen disk, or our own heartbeat
             end = end or clock.monotonic() + DONE_TIMEOUT
-            late = "it was not handed over in time" if clock.monotonic() > end else ""
-            why = "its QEMU ended" if state == "inmigrate" or move.ended() else late
+            why = "it was not handed over in time" if clock.monotonic() > end else ""
+            if state == "inmigrate" or move.ended():
+                why = "its QEMU ended"
         if not why and state == "inmigrate":
             why = migrate_method.listen(move, port)
         if why:

@@ -47,7 +47,8 @@ def send(move: Move) -> int:
             if why:
                 attempt(move, io_threads.reset_priority)
                 steering.restore()
-            if again := migrate_method.fall_back(move, why.startswith(BROKE)):
+            again = migrate_method.fall_back(move, why.startswith(BROKE))
+            if again:
                 why += "; it is tried again without compression"
             move.note("migration", f"failed: {why}" if why else "handed over")
             is_final = not (again or steering.is_outdated(why))
@@ -77,7 +78,9 @@ def send_memory(move: Move, steering: Steering) -> str:
 
     Raises Failure AGAIN if QEMU does not answer, so that the outcome is unknown.
     """
-    begun, why, end = False, steering.refusal(), clock.monotonic() + READY_TIMEOUT
+    begun = False
+    why = steering.refusal()
+    end = clock.monotonic() + READY_TIMEOUT
     while True:
         move.refresh()
         info = move.qmp("query-migrate")
@@ -86,32 +89,47 @@ def send_memory(move: Move, steering: Steering) -> str:
         if status == "completed":
             if (state := move.state()) in SENT:
                 return ""
-            info = info if state else None  # `completed` refers to its earlier arrival here
+            if not state:  # otherwise `completed` refers to its earlier arrival here
+                info = None
         if move.ended():
             return why or "its QEMU ended"
-        if info is not None and not under_way and (begun or why):
-            return why or qemu_reports(info)
+        is_idle = info is not None and not under_way
+        if is_idle and (begun or why):
+            return why or qemu_reports(info or {})
         if clock.monotonic() > end and why:
-            move.missed(why := f"{why}; its QEMU does not answer")
+            why += "; its QEMU does not answer"
+            move.missed(why)
             raise Failure(Exit.AGAIN, f"{move.name}: {why}")
-        if not why and (why := move.abort_reason() or ("it took too long" if clock.monotonic() > end else "")):
-            end = clock.monotonic() + CANCEL_TIMEOUT
+        if not why:
+            why = move.abort_reason()
+            if not why and clock.monotonic() > end:
+                why = "it took too long"
+            if why:
+                end = clock.monotonic() + CANCEL_TIMEOUT
         if why:
             cancel(move, status)
         elif under_way:
             if not begun:  # this process was restarted
-                begun, end = True, clock.monotonic() + steering.time_limit()
+                begun = True
+                end = clock.monotonic() + steering.time_limit()
             if status == PAUSED:
                 move.qmp("migrate-continue", state=PAUSED)
             elif why := steering.follow(info or {}):
                 end = clock.monotonic() + CANCEL_TIMEOUT
-        elif info is not None and (why := cpu_mismatch(move.local, move.vm)):
-            return why
-        elif info is not None and port_of(move.facts.peer.incoming)[0] and method_of(move.facts.peer.incoming):
-            steering.apply()
-            if why := hooks.end_backup_and_snapshot(move.call, move.name, move.connect) or begin(move):
+        elif is_idle:
+            if why := cpu_mismatch(move.local, move.vm):
                 return why
-            begun, end = True, clock.monotonic() + steering.time_limit()
+            if peer_listens(move):
+                steering.apply()
+                if why := hooks.end_backup_and_snapshot(move.call, move.name, move.connect) or begin(move):
+                    return why
+                begun = True
+                end = clock.monotonic() + steering.time_limit()
+
+
+def peer_listens(move: Move) -> bool:
+    port, _ = port_of(move.facts.peer.incoming)
+    return port != 0 and method_of(move.facts.peer.incoming) is not None
 
 
 def qemu_reports(info: dict[str, Any]) -> str:
@@ -131,8 +149,10 @@ def begin(move: Move) -> str:
     With return-path, QEMU reports `completed` only when the peer has everything; otherwise the guest continues.
     """
     running = as_running(move.local, move.vm, move.call.run.read(f"local/definition/{move.name}")) or move.vm
+    names = ["return-path", "auto-converge"]
     # Without a pause, pvscsi may still hold a finished request, and QEMU aborts (docs/platform.md, "Migration").
-    names = ["return-path", "auto-converge", *(["pause-before-switchover"] if running.disk == "pvscsi" else [])]
+    if running.disk == "pvscsi":
+        names.append("pause-before-switchover")
     try:
         migrate_method.obey(move, method_of(move.facts.peer.incoming) or Method())
         with move.connect() as qmp:

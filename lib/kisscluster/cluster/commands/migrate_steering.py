@@ -68,7 +68,8 @@ class Steering:
         move = self.move
         pace, time = self.pace.after(Report.parse(info)), time_budget(move.local, move.node)
         left = time_left(pace, self.weight, self.link.timer)
-        self.pace = pace = pace.judged(left, time)
+        pace = pace.judged(left, time)
+        self.pace = pace
         self.apply()
         shown = left if pace.now.seconds >= SMOOTHING else 0.0
         self.show(Progress(pace.now.left, pace.speed, shown, pace.now.throttle, pace.slowed))

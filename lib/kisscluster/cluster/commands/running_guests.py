@@ -24,8 +24,8 @@ def check_guests(call: Call, local: LocalNode) -> None:
     end, names = clock.monotonic() + TOTAL_TIMEOUT, local.run.names("local/running")
     taps, bridged = kernel.interfaces_with("tun_flags"), set(kernel.interfaces_with("master"))
     # during maintenance the administrator may have set interfaces down on purpose
-    off = set(kernel.switched_off(taps)) if not read_flag(local, "maintenance").yes else set[str]()
-    loose = off | set(taps) - bridged
+    off = set[str]() if read_flag(local, "maintenance").yes else set(kernel.switched_off(taps))
+    loose = off | (set(taps) - bridged)
     for name in names:
         if local.run.has(f"local/outgoing/{name}") or local.run.has(f"local/incoming/{name}"):
             continue
@@ -61,7 +61,7 @@ def ask_qemu(call: Call, local: LocalNode, name: str, timeout: float) -> None:
     if call.write_or_remove(local.run, f"local/halted/{name}", halted) and halted:
         call.log(f"{name}: the guest is halted: {halted}")
     reason = f"QEMU {there} on {local.config.peer.name} refuses the virtio queues that its own QEMU gave it"
-    call.write_or_remove(local.run, f"local/queues/{name}", as_value(reason) * refused)
+    call.write_or_remove(local.run, f"local/queues/{name}", as_value(reason) if refused else "")
 
 
 def repair_interfaces(call: Call, local: LocalNode, name: str, loose: set[str], bridged: set[str]) -> None:
@@ -75,7 +75,9 @@ def repair_interfaces(call: Call, local: LocalNode, name: str, loose: set[str], 
         return
     for index, bridge in enumerate(vm.bridge if vm else ()):
         interface = qemu.tap(name, index)
-        if interface not in loose or interface not in bridged and bridge not in kernel.bridges():
+        if interface not in loose:
+            continue
+        if interface not in bridged and bridge not in kernel.bridges():
             continue
         if interface in bridged:
             call.log(f"{name}: {interface} was down: bringing it up")

@@ -8,7 +8,9 @@ from kisscluster.base.cli import Call
 
 def consume_wakeup(call: Call, name: str) -> bool:
     """Remove the wake-up file; True if it existed. Call this before reading facts, so that no change is missed."""
-    return call.remove(call.run, f"wake/{name}") | call.remove(call.run, f"heartbeat/{name}")
+    by_command = call.remove(call.run, f"wake/{name}")
+    by_heartbeat = call.remove(call.run, f"heartbeat/{name}")
+    return by_command or by_heartbeat
 
 
 def failover_pending(call: Call) -> bool:

@@ -73,7 +73,8 @@ def take_samples(call: Call, local: LocalNode) -> int:
     guests, rates = {}, {}
     for name in heavy_guests(local):
         with skipping(call, name):
-            guests[name] = *read_pages(call, local, name), clock.monotonic()
+            pages, sample = read_pages(call, local, name)
+            guests[name] = pages, sample, clock.monotonic()
     for name, (pages, _, begun) in guests.items():
         clock.sleep(max(0.0, begun + SOON - clock.monotonic()))
         with skipping(call, name):

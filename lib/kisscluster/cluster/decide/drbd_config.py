@@ -29,7 +29,10 @@ def options(text: str) -> dict[str, str]:
             continue
         if token == ";":
             out[" ".join([*path, *words[:1]])] = " ".join(words[1:])
-        path = path[:-1] if token == "}" else [*path, " ".join(words)] if token == "{" else path
+        elif token == "{":
+            path = [*path, " ".join(words)]
+        elif token == "}":
+            path = path[:-1]
         words = []
     return out
 

@@ -87,5 +87,6 @@ class Drbd(NamedTuple):
     @property
     def only_copy(self) -> bool:
         """The guest's writes reach only this disk: the peer is disconnected, or its disk has failed."""
-        failed = self.connected and self.disk == "UpToDate" and self.peer_disk in FAILED_DISK
-        return self.running_alone or failed and "Primary" in (self.role, self.peer_role)
+        peer_disk_failed = self.connected and self.disk == "UpToDate" and self.peer_disk in FAILED_DISK
+        in_use = "Primary" in (self.role, self.peer_role)
+        return self.running_alone or (peer_disk_failed and in_use)

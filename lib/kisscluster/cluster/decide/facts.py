@@ -4,7 +4,7 @@ from typing import NamedTuple
 
 from kisscluster.cluster.decide.drbd_state import Drbd
 
-# A node's LAN: up for `settle` seconds, up for less, down for a moment, down for good
+# A node's LAN: up for `settle` seconds, up for less, down for a moment, down for longer
 STEADY, NEW, LOST, GONE = LANS = ("steady", "new", "lost", "gone")
 ALWAYS = " always"  # suffix for a network card that answers ARP while its machine is off
 # a node with one of these problems cannot start any guest
@@ -54,7 +54,8 @@ class Links(NamedTuple):
 
     def __str__(self) -> str:
         seen = {name: getattr(self, name) for name in FLAGS}
-        flags = [f"{name}={words[seen[name]]}" for name, words in FLAGS.items() if name not in RARE or not seen[name]]
+        written = [name for name in FLAGS if name not in RARE or not seen[name]]
+        flags = [f"{name}={FLAGS[name][seen[name]]}" for name in written]
         return " ".join([*flags, f"lan={self.lan}", f"silence={self.silence:.3f}"])
 
 
@@ -96,7 +97,7 @@ class NodeFacts(NamedTuple):
     proven: bool = False  # the peer was proven off after its last heartbeat
     unreachable: bool = False  # the peer's fence command has failed for all of fence_timeout
     failback: str = ""  # the failback mode once the peer has been steady for failback_after, otherwise ""
-    missing: bool = False  # kisscluster.conf says that the peer is not installed yet, and it has never been heard
+    missing: bool = False  # kisscluster.conf marks the peer as not installed yet, and it has never been heard
     lost_alone: bool = False  # our LAN is `lost`, not yet `gone`, and the peer confirms that the switch works
 
     @property
@@ -106,19 +107,23 @@ class NodeFacts(NamedTuple):
 
     @property
     def why_unheard(self) -> str:
-        """The words for a peer that is not alive."""
+        """The message for a peer that is not alive."""
         return "the peer is not installed yet" if self.missing else "the peer is silent"
 
     @property
     def silent_machine(self) -> bool:
         """The peer shows no sign of life on any path, and the ping address answers."""
-        return not (self.alive or self.links.trace or self.missing) and self.links.ping and self.links.member
+        shows_life = self.alive or self.links.trace
+        can_judge = self.links.ping and self.links.member and not self.missing
+        return can_judge and not shows_life
 
     @property
     def dead(self) -> bool:
         """The peer counts as off. If it has a fence command, that must have succeeded or been given up."""
-        may_tell = not (self.alive or self.missing) and self.links.member
-        return may_tell and (self.proven or self.silent_machine and (not self.fence or self.unreachable))
+        if self.alive or self.missing or not self.links.member:
+            return False
+        needs_proof = self.fence and not self.unreachable
+        return self.proven or (self.silent_machine and not needs_proof)
 
     @property
     def conflict(self) -> bool:
@@ -189,7 +194,8 @@ class VmFacts(NamedTuple):
     @property
     def split_brain(self) -> bool:
         """Both copies were written to: DRBD has detected it, or both nodes are ahead."""
-        return self.split or self.me.ahead and self.peer.ahead
+        both_ahead = self.me.ahead and self.peer.ahead
+        return self.split or both_ahead
 
     @property
     def moving(self) -> bool:

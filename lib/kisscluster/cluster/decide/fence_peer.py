@@ -25,6 +25,7 @@ def permission(node: NodeFacts, vm: VmFacts) -> int:
     copy gets 4 only if it is `ahead` or the peer has yielded.
     """
     consistent = vm.me.disk == "Consistent"
-    if peer_yielded(node, vm) or consistent and vm.me.ahead:
+    ahead_after_reboot = consistent and vm.me.ahead
+    if peer_yielded(node, vm) or ahead_after_reboot:
         return OUTDATED
     return STONITHED if node.proven and not consistent else UNREACHABLE

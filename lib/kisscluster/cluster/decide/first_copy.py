@@ -19,7 +19,8 @@ def refusal(node: NodeFacts, drbd: Drbd | None, volumes: list[Volume]) -> str:
         return "the peer is installed, or kisscluster.conf has no line `missing` that names it"
     if drbd is None or not volumes or drbd.disk in FAILED_DISK:
         return "its DRBD disk is not up on this node, or has failed"
-    if drbd.connected or not all(is_new(volume) or volume[1] for volume in volumes):
+    was_mirrored = not all(is_new(volume) or volume[1] for volume in volumes)
+    if drbd.connected or was_mirrored:
         return "its disk has been mirrored, so the peer may have newer data: remove `missing` from kisscluster.conf"
     if drbd.primary and any(map(is_new, volumes)):
         return "its disk is primary: kc-demote it first"

@@ -57,7 +57,9 @@ def _holds_data(copy: Copy) -> bool:
 
 def _peer_has_good_copy(vm: VmFacts) -> bool:
     """The peer has every confirmed write, and a marker that lets it continue once this node is dead."""
-    return vm.peer.disk == "UpToDate" and (vm.peer.even or vm.peer.ahead) and not vm.me.ahead
+    has_all_writes = vm.peer.disk == "UpToDate" and not vm.me.ahead
+    has_marker = vm.peer.even or vm.peer.ahead
+    return has_all_writes and has_marker
 
 
 def awaits_migration(node: NodeFacts, vms: list[VmFacts], seconds: float, timeout: float) -> bool:

@@ -1,6 +1,6 @@
 """The protocol of a live migration.
 
-The sender reports `go`. It then reports `gone` once its guest has stopped for good and the peer has the memory, or
+The sender reports `go`. It then reports `gone` once its guest has stopped permanently and the peer has the memory, or
 `over` if the guest stays. The receiver starts a waiting QEMU, and resumes the guest only with two proofs: it has read
 `gone`, and the peer is not primary.
 """
@@ -18,8 +18,9 @@ NO = "no:"  # follows the port if the receiver refuses, and precedes the reason
 def should_move(decision: Decision, node: NodeFacts, vm: VmFacts) -> bool:
     """True if the cluster itself has a reason to move this guest to the peer."""
     stays = vm.at_home or vm.peer.moved_away or vm.me.snapshot
-    home = decision.kind == HOME and not decision.alarm and not stays
-    return decision.kind == NONE or home and node.failback not in ("", "manual")
+    pair_is_healthy = decision.kind == HOME and not decision.alarm
+    failback_is_due = pair_is_healthy and not stays and node.failback not in ("", "manual")
+    return decision.kind == NONE or failback_is_due
 
 
 def refusal(node: NodeFacts, vm: VmFacts) -> str:
@@ -48,12 +49,14 @@ def abort_reason(node: NodeFacts, vm: VmFacts, arrived: bool = False) -> str:
         return node.stale or "the peer is silent"
     if not vm.me.same or vm.frozen:
         return "the disks are not connected any more"
-    if (vm.stopped or vm.unfinished) and not arrived:
-        return "an administrator stopped it"
-    if vm.me.outgoing and not arrived and (why := declined(vm.peer.incoming)):
-        return why
-    if not arrived and not (node.peer.fit if vm.me.outgoing else node.me.fit):
-        return "the target node cannot run it now"
+    if not arrived:
+        if vm.stopped or vm.unfinished:
+            return "an administrator stopped it"
+        if vm.me.outgoing and (why := declined(vm.peer.incoming)):
+            return why
+        target = node.peer if vm.me.outgoing else node.me
+        if not target.fit:
+            return "the target node cannot run it now"
     if not vm.me.outgoing and vm.peer.outgoing != SENDING:
         return "the peer cancelled the migration"
     return ""
@@ -62,7 +65,8 @@ def abort_reason(node: NodeFacts, vm: VmFacts, arrived: bool = False) -> str:
 def port_of(incoming: str) -> tuple[int, bool]:
     """Return the port of a waiting QEMU (0 if invalid) and whether it listens yet."""
     port, _, state = incoming.partition(" ")
-    return (int(port) if port.isdecimal() and 1024 <= int(port) <= 65535 else 0), state == "ready"
+    is_valid = port.isdecimal() and 1024 <= int(port) <= 65535
+    return int(port) if is_valid else 0, state == "ready"
 
 
 def declined(incoming: str) -> str:
@@ -71,15 +75,17 @@ def declined(incoming: str) -> str:
 
 
 def handed_over(vm: VmFacts) -> bool:
-    """True if the received guest may run here: the peer's QEMU has stopped for good and cannot write."""
+    """True if the received guest may run here: the peer's QEMU has stopped permanently and cannot write."""
     drbd = vm.me.drbd
-    return vm.peer.outgoing == LEFT and drbd is not None and drbd.writable and drbd.peer_role != "Primary"
+    only_writer = drbd is not None and drbd.writable and drbd.peer_role != "Primary"
+    return vm.peer.outgoing == LEFT and only_writer
 
 
 def settled(node: NodeFacts, vm: VmFacts) -> bool:
     """True once the other side is done, so that two primaries can be forbidden again."""
-    both = vm.primary and vm.me.drbd is not None and vm.me.drbd.peer_role == "Primary"
-    return not node.stale and not both and not (node.alive and vm.peer.incoming)
+    both_primary = vm.primary and vm.me.drbd is not None and vm.me.drbd.peer_role == "Primary"
+    peer_receives = node.alive and vm.peer.incoming
+    return not (node.stale or both_primary or peer_receives)
 
 
 def in_progress(node: NodeFacts, vm: VmFacts) -> str:
@@ -94,4 +100,5 @@ def in_progress(node: NodeFacts, vm: VmFacts) -> str:
 def offered(node: NodeFacts, vm: VmFacts) -> bool:
     """True if the peer waits for this node to receive the guest."""
     idle = not (vm.me.running or vm.me.outgoing or vm.me.incoming)
-    return idle and node.alive and vm.peer.outgoing == SENDING and not abort_reason(node, vm)
+    peer_sends = node.alive and vm.peer.outgoing == SENDING
+    return idle and peer_sends and not abort_reason(node, vm)

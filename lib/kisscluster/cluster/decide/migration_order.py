@@ -92,14 +92,16 @@ def in_time(
     wanted = {action.vm: action for action in actions if action.verb == SEND}
     out = [action for action in actions if action.verb != SEND]
     queue = turns(guests, running, time)
-    if not (time.hurry or running or any(fits for _, _, fits in queue)):
+    link_stays_idle = not running and not any(fits for _, _, fits in queue)
+    if link_stays_idle and not time.hurry:
         queue = turns(guests, running, time._replace(seconds=TOLERANCE * time.seconds))
     for guest, begin, fits in queue:
         action = wanted[guest.name]
+        may_share_link = max(begin, guest.seconds) <= BRIEF
         if not fits:
             why = f"{action.reason}; it would arrive only in {about(begin + guest.seconds)}"
             out.append(Action(STOP if time.restart else LATE, guest.name, why))
-        elif slots > 0 and (not begin or max(begin, guest.seconds) <= BRIEF):
+        elif slots > 0 and (not begin or may_share_link):
             out.append(action)
             slots -= 1
     return out

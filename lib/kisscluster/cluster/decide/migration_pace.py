@@ -21,7 +21,7 @@ from kisscluster.cluster.decide.migration_time import (
 
 PAGES = 256  # in a MiB
 SMOOTHING = 2.0  # the speed is an average over about this time
-MAX_OVERDUE = 20.0  # for so long the forecast may be too long: DRBD takes the link in bursts
+MAX_OVERDUE = 20.0  # seconds for which the forecast may be too long: DRBD takes the link in bursts
 MIN_SPEED = 0.01
 HEAVY = 50  # percent of throttle
 MAX_SLOWED = 55.0  # for a migration that nobody needs now; giving up takes a moment more
@@ -73,14 +73,15 @@ class Pace(NamedTuple):
         speed = max(0.0, new.sent + new.zeroes - self.now.sent - self.now.zeroes) / passed
         share = min(1.0, passed / min(SMOOTHING, new.seconds))
         is_new_round = new.left > self.now.left or new.dirtied != self.now.dirtied
+        is_crawling = self.now.throttle == MAX_THROTTLE and self.stalled
         return Pace(
-            new,
-            self.speed + (speed - self.speed) * share,
-            self.rounds + is_new_round,
-            new.left if is_new_round else self.round_size,
-            self.slowed + (passed if self.now.throttle >= HEAVY else 0.0),
-            self.crawled + passed if self.now.throttle == MAX_THROTTLE and self.stalled else 0.0,
-            self.fitted if self.now.seconds else new.seconds,
+            now=new,
+            speed=self.speed + (speed - self.speed) * share,
+            rounds=self.rounds + 1 if is_new_round else self.rounds,
+            round_size=new.left if is_new_round else self.round_size,
+            slowed=self.slowed + passed if self.now.throttle >= HEAVY else self.slowed,
+            crawled=self.crawled + passed if is_crawling else 0.0,
+            fitted=self.fitted if self.now.seconds else new.seconds,
         )
 
     def judged(self, left: float, time: Budget) -> "Pace":
@@ -129,7 +130,8 @@ def time_left(pace: Pace, weight: Weight, timer: float = inf) -> float:
 
 def give_up(pace: Pace, left: float, time: Budget, needed: bool) -> str:
     """Why the migration must end, or "". `left`: the forecast. `needed`: it is not only a failback."""
-    if not needed and pace.now.throttle >= HEAVY and pace.slowed + left > MAX_SLOWED:
+    slowed_too_long = pace.now.throttle >= HEAVY and pace.slowed + left > MAX_SLOWED
+    if slowed_too_long and not needed:
         return TOO_BUSY
     if pace.crawled > MAX_CRAWL:
         return f"it changes its memory too fast, even when it is slowed down by {MAX_THROTTLE} %"
@@ -142,7 +144,8 @@ def give_up(pace: Pace, left: float, time: Budget, needed: bool) -> str:
 
 def is_quieter(before: float, rate: float, waited: float) -> bool:
     """True if a failback that was TOO_BUSY gets another try. `before`: the guest's rate of change at that time."""
-    return waited >= MAX_RETRY or (waited >= MIN_RETRY and rate < before / 2)
+    has_calmed_down = waited >= MIN_RETRY and rate < before / 2
+    return has_calmed_down or waited >= MAX_RETRY
 
 
 class Progress(NamedTuple):

@@ -55,7 +55,8 @@ def rounds(left: float, link: Link, weight: Weight, throttle: int, stalled: int)
     """
     for _ in range(MAX_ROUNDS):
         seconds = left / link.speed
-        if seconds <= (LONG_PAUSE if throttle or stalled else SHORT_PAUSE):
+        allowed_pause = LONG_PAUSE if throttle or stalled else SHORT_PAUSE
+        if seconds <= allowed_pause:
             yield seconds, throttle
             return
         sent, left = left, min(weight.hot, weight.rate * (100 - throttle) / 100 * seconds)

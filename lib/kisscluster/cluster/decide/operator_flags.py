@@ -23,7 +23,9 @@ class Flag(NamedTuple):
             return cls()
         word, _, rest = line.partition(" ")
         number, _, text = rest.partition(" ")
-        if word not in VALUES or line != word and not (word and number.isdecimal()):
+        is_bare = line == word
+        has_counter = bool(word) and number.isdecimal()
+        if word not in VALUES or not (is_bare or has_counter):
             return cls()
         # the counter has no upper limit: otherwise a flag at the limit could never be changed
         return cls(int(number or 0), VALUES[word], text)

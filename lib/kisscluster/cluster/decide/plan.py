@@ -73,14 +73,18 @@ def _bookkeeping(decision: Decision, node: NodeFacts, vm: VmFacts) -> list[Actio
     still_applies = vm.me.running and vm.me.tried == decision.kind and should_move(decision, node, vm)
     if vm.me.tried and not (waits or vm.moving or still_applies):
         out.append(Action(DROP, vm.name, "the reason for its migration is gone", mark="local/missed"))
-    if vm.me.moved_away and vm.me.running and vm.primary and not vm.moving:
+    runs_here = vm.me.running and vm.primary and not vm.moving
+    if vm.me.moved_away and runs_here:
         out.append(Action(DROP, vm.name, "it is at home", mark="local/kept"))
-    if (vm.me.failed or vm.me.off) and node.alive and vm.peer.running:
+    ended_here = vm.me.failed or vm.me.off
+    runs_on_peer = node.alive and vm.peer.running
+    if ended_here and runs_on_peer:
         out.append(Action(STARTED, vm.name, "it was started on the peer"))
     if vm.me.running and mine is not None and not mine.primary:
         out.append(Action(IDLE, vm.name, "nothing runs on a secondary disk"))
-    asks = vm.frozen or vm.rewriting or wanted(decision, node, vm) and verdict(node, vm).kind == CLAIM
-    if vm.me.claim and not asks and not vm.handler:
+    start_needs_claim = wanted(decision, node, vm) and verdict(node, vm).kind == CLAIM
+    needs_claim = vm.frozen or vm.rewriting or vm.handler or start_needs_claim
+    if vm.me.claim and not needs_claim:
         out.append(Action(DROP, vm.name, "the claim is no longer needed", mark="claim"))
     if vm.pending and (vm.primary or not wanted(decision, node, vm)):
         out.append(Action(DROP, vm.name, "it is no longer waiting", mark="pending"))
@@ -104,7 +108,9 @@ def _storage(decision: Decision, node: NodeFacts, vm: VmFacts, max_freeze: float
         return [Action(ADJUST, vm.name, "its DRBD resource is not up here")]
     if mine.connection == "StandAlone" and may_reconnect(node, vm):
         return [Action(ADJUST, vm.name, "StandAlone, and the peer is alive")]
-    if mine.disk in ("UpToDate", "Consistent") and vm.peer.drbd is not None and not outdate_refusal(node, vm):
+    looks_good = mine.disk in ("UpToDate", "Consistent")
+    peer_has_reported = vm.peer.drbd is not None
+    if looks_good and peer_has_reported and not outdate_refusal(node, vm):
         return [Action(OUTDATE, vm.name, "this node has yielded, and the peer continues without this copy")]
     if orphan(decision, node, vm):
         return [Action(DEMOTE, vm.name, "primary here, and nothing runs on it")]
@@ -119,13 +125,15 @@ def orphan(decision: Decision, node: NodeFacts, vm: VmFacts) -> bool:
 
 def awaits_guest(decision: Decision, node: NodeFacts, vm: VmFacts) -> bool:
     """True if a guest is about to start on this primary disk. During hold, a start that has begun is completed."""
-    leaves = decision.kind == NONE or node.alive and vm.peer.running or how_to_move(decision, node, vm) == STOP
+    runs_on_peer = node.alive and vm.peer.running
+    leaves = decision.kind == NONE or runs_on_peer or how_to_move(decision, node, vm) == STOP
     return not vm.down and (decision.kind == HOLD or not leaves)
 
 
 def may_reconnect(node: NodeFacts, vm: VmFacts) -> bool:
     """A StandAlone resource is reconnected unless it would certainly meet a split brain."""
-    return node.alive and not (vm.primary and vm.peer.primary) and not vm.split_brain
+    both_primary = vm.primary and vm.peer.primary
+    return node.alive and not both_primary and not vm.split_brain
 
 
 def _guest(decision: Decision, node: NodeFacts, vm: VmFacts) -> list[Action]:
@@ -133,11 +141,14 @@ def _guest(decision: Decision, node: NodeFacts, vm: VmFacts) -> list[Action]:
         return _running(decision, node, vm) if vm.primary else []  # local/running may be a leftover
     if offered(node, vm):
         return [Action(TAKE, vm.name, "live migration from the peer")]
-    if vm.me.incoming or vm.me.outgoing or vm.down or vm.frozen or vm.me.drbd is None:
+    migrates = vm.me.incoming or vm.me.outgoing
+    disk_unusable = vm.frozen or vm.me.drbd is None
+    if migrates or vm.down or disk_unusable:
         return []
     if vm.primary:
         return [Action(START, vm.name, "its disk is primary here")] if awaits_guest(decision, node, vm) else []
-    if not wanted(decision, node, vm) or node.stale or node.alive and (vm.peer_primary or vm.peer.off):
+    peer_has_it = node.alive and (vm.peer_primary or vm.peer.off)
+    if not wanted(decision, node, vm) or node.stale or peer_has_it:
         return []
     if may_promote(node, vm):
         return [Action(START, vm.name, f"it belongs here: {decision.reason}")]
@@ -151,20 +162,21 @@ def how_to_move(decision: Decision, node: NodeFacts, vm: VmFacts) -> str:
     A restart is used only if the guest must leave this node, or with `failback = restart`. Another guest's disk that
     hangs may yet recover, so it costs this guest neither a restart nor its snapshot.
     """
-    if not should_move(decision, node, vm) or not may_give_up(node, vm) or vm.moving and vm.me.outgoing != SENDING:
+    other_migration_step = vm.moving and vm.me.outgoing != SENDING
+    if not should_move(decision, node, vm) or not may_give_up(node, vm) or other_migration_step:
         return ""
-    must = decision.kind == NONE
-    gently = must and bool(node.me.hung) and not node.me.asked and node.me.lan != GONE
-    if gently and vm.me.snapshot:
+    must_leave = decision.kind == NONE
+    only_a_disk_hangs = bool(node.me.hung) and not node.me.asked and node.me.lan != GONE
+    if must_leave and only_a_disk_hangs and vm.me.snapshot:
         return ""
-    if not must and not vm.peer.same:
+    if not must_leave and not vm.peer.same:
         return ""
-    if not must and node.failback == "restart":
+    if not must_leave and node.failback == "restart":
         return STOP
-    failed = vm.me.missed and (vm.me.tried == decision.kind or vm.moving)
-    if not (vm.me.stays or failed):
+    migration_failed = vm.me.missed and (vm.me.tried == decision.kind or vm.moving)
+    if not (vm.me.stays or migration_failed):
         return "" if refusal(node, vm) else SEND
-    return STOP if must and not gently else ""
+    return STOP if must_leave and not only_a_disk_hangs else ""
 
 
 def _running(decision: Decision, node: NodeFacts, vm: VmFacts) -> list[Action]:
@@ -172,11 +184,13 @@ def _running(decision: Decision, node: NodeFacts, vm: VmFacts) -> list[Action]:
         return [Action(STOP, vm.name, "an administrator stopped it")]
     if vm.unfinished:
         return [Action(STOP, vm.name, "its disks are to be overwritten")]
-    if vm.me.outgoing == LEFT or vm.peer.outgoing or vm.me.outgoing == SENDING and not vm.me.missed:
+    being_sent = vm.me.outgoing == SENDING and not vm.me.missed
+    if being_sent or vm.me.outgoing == LEFT or vm.peer.outgoing:
         return []  # kc-migrate makes sure that it ends on one of the nodes
     if must_end(node, vm):
         return [Action(STOP, vm.name, "it runs on both nodes, and the peer is its home")]
     how = how_to_move(decision, node, vm)
     why = decision.reason if decision.kind == NONE else FAILBACK
-    why += f"; live migration failed: {vm.me.missed}" if how == STOP and vm.me.missed else ""
+    if how == STOP and vm.me.missed:
+        why += f"; live migration failed: {vm.me.missed}"
     return [Action(how, vm.name, why)] if how else []

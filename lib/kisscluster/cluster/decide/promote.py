@@ -2,6 +2,7 @@
 
 from typing import NamedTuple
 
+from kisscluster.base import decision_reasons as reasons
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.migrate import SENDING
@@ -26,7 +27,7 @@ def verdict(node: NodeFacts, vm: VmFacts) -> Verdict:
     if vm.primary:
         return Verdict(DONE, "already primary here")
     if node.stale or node.links.starting:
-        return Verdict(WAIT, node.stale or "the heartbeat is starting, or this node stood still a moment ago")
+        return Verdict(WAIT, node.stale or reasons.STARTING)
     if not node.links.member:
         return Verdict(WAIT, DUPLICATE)
     if drbd is None:

@@ -2,11 +2,12 @@
 
 from typing import NamedTuple
 
+from kisscluster.base import decision_reasons as reasons
 from kisscluster.base.exits import Exit
 from kisscluster.cluster.decide.facts import GONE, NEW, STEADY, Links, NodeFacts, Side
 
 ALL, HOME, NONE, HOLD = "all", "home", "none", "hold"
-DUPLICATE = "another machine holds this node's place: this one is a copy, or was replaced"
+DUPLICATE = reasons.DUPLICATE
 MISSING = "the peer is not installed yet: nothing is mirrored"
 # The facts that --what-if and the scenarios can set
 UP_DOWN = ("storage", "production", "ping", "trace")
@@ -41,8 +42,7 @@ def decide(facts: NodeFacts) -> Decision:
     """Count the votes of this node, the peer and the ping address."""
     links = facts.links
     if facts.stale or links.starting:
-        why = facts.stale or "the heartbeat is starting, or this node stood still a moment ago"
-        return Decision(HOLD, why, "facts:starting", quorum=False)
+        return Decision(HOLD, facts.stale or reasons.STARTING, "facts:starting", quorum=False)
     if facts.maintenance:
         return Decision(HOLD, "maintenance is on")
     if not links.member:
@@ -50,8 +50,7 @@ def decide(facts: NodeFacts) -> Decision:
     if facts.missing:
         return Decision(ALL, MISSING)
     if not facts.alive and not links.ping:
-        why = "the peer is silent, and this node is alone: the ping address does not answer either"
-        return Decision(HOLD, why, "peer:alone", quorum=False)
+        return Decision(HOLD, reasons.ALONE, "peer:alone", quorum=False)
     if not facts.alive:
         return _peer_silent(facts)
     return _peer_alive(facts)
@@ -60,19 +59,23 @@ def decide(facts: NodeFacts) -> Decision:
 def _peer_silent(facts: NodeFacts) -> Decision:
     if facts.dead:
         how = "it was proven off" if facts.proven else "no sign of life on any path, and the ping address answers"
-        how += ", and its fence command keeps failing" if facts.fence and not facts.proven else ""
+        if facts.fence and not facts.proven:
+            how += ", and its fence command keeps failing"
         return Decision(ALL, f"the peer is dead: {how}", "peer:dead")
     if facts.silent_machine:
-        return Decision(HOLD, "the peer seems dead: its fence command has not proven it off", "peer:unconfirmed", True)
-    return Decision(HOME, "the peer is on, but its heartbeat is not heard", "peer:silent")
+        return Decision(HOLD, reasons.UNCONFIRMED, "peer:unconfirmed", fence=True)
+    return Decision(HOME, reasons.PEER_UNHEARD, "peer:silent")
 
 
 def _peer_alive(facts: NodeFacts) -> Decision:
     """Guests move only to a node with a steady LAN, and only from a node that certainly cannot serve them."""
     me, peer = facts.me, facts.peer
-    if me.fit and me.lan == STEADY and peer.unfit:
+    can_take_all = me.fit and me.lan == STEADY
+    if can_take_all and peer.unfit:
         return Decision(ALL, f"the peer {unfit(peer)}", "unfit")
-    if (me.unfit or facts.lost_alone) and peer.fit and (peer.lan == STEADY or me.asked):
+    cannot_serve = me.unfit or facts.lost_alone
+    peer_can_take_all = peer.fit and (peer.lan == STEADY or me.asked)
+    if cannot_serve and peer_can_take_all:
         return Decision(NONE, f"this node {unfit(me)}", "" if me.asked else "unfit")
     if not me.fit and not peer.unfit:
         why = f"this node {unfit(me)}: the peer has not reported yet whether it could run the guests"
@@ -94,17 +97,17 @@ def unfit(side: Side) -> str:
 
 def link_faults(facts: NodeFacts) -> list[tuple[str, str, str]]:
     """Problems that move no guest: the key, the network and the reason of each."""
-    links, no_ip = facts.links, "no IP on the {} network: a firewall, or a wrong address, netmask or route"
+    links = facts.links
     checks = (
-        ("storage:down", "", "the storage link is down", links.storage),
-        ("production:down", "", "the production link is down", links.production),
-        ("ping:down", "", "the ping address does not answer: until it does, no node takes over", links.ping),
-        ("ip:blocked", "storage", no_ip, links.storage_ip or not links.storage),
-        ("ip:blocked", "production", no_ip, links.production_ip or not links.production),
-        ("config:differs", "", "the nodes' configuration differs", not facts.conflict),
+        ("storage:down", "", reasons.STORAGE_DOWN, links.storage),
+        ("production:down", "", reasons.LAN_DOWN, links.production),
+        ("ping:down", "", reasons.PING_DOWN, links.ping),
+        ("ip:blocked", "storage", reasons.NO_IP, links.storage_ip or not links.storage),
+        ("ip:blocked", "production", reasons.NO_IP, links.production_ip or not links.production),
+        ("config:differs", "", reasons.CONFIG_DIFFERS, not facts.conflict),
         ("unfit:unable", "", "one of the nodes cannot start any guest", not (facts.me.unable or facts.peer.unable)),
     )
-    return [(key, network, reason.format(network)) for key, network, reason, ok in checks if not ok]
+    return [(key, network, reason.format(network=network)) for key, network, reason, ok in checks if not ok]
 
 
 def what_if(words: dict[str, str]) -> NodeFacts:
@@ -115,7 +118,9 @@ def what_if(words: dict[str, str]) -> NodeFacts:
         if value not in FACTS[name]:
             raise ValueError(f"{name}={value}: expected {' or '.join(f'{name}={word}' for word in FACTS[name])}")
     is_so = {name: words.get(name, HEALTHY.get(name, good)) == good for name, (good, _) in FACTS.items()}
-    lan = GONE if not (is_so["ping"] or is_so["production"]) else STEADY if is_so["steady"] else NEW
+    lan = GONE
+    if is_so["ping"] or is_so["production"]:
+        lan = STEADY if is_so["steady"] else NEW
     seen = {name: is_so[name] for name in (*UP_DOWN, "unbroken", "starting")}
     return NodeFacts(
         links=Links(**seen, lan=lan),

@@ -14,16 +14,21 @@ def may_give_up(node: NodeFacts, vm: VmFacts) -> bool:
     """
     if vm.name in node.me.hung:
         return False
-    if node.lost_alone and not node.me.asked and (vm.me.stays or vm.me.missed or vm.me.snapshot):
+    lan_may_return = node.lost_alone and not node.me.asked
+    move_costs_something = vm.me.stays or vm.me.missed or vm.me.snapshot
+    if lan_may_return and move_costs_something:
         return False
-    return vm.me.same and node.alive and node.peer.fit and not (node.conflict or vm.peer.unready)
+    peer_can_run_it = node.alive and node.peer.fit and not node.conflict and not vm.peer.unready
+    return vm.me.same and peer_can_run_it
 
 
 def must_end(node: NodeFacts, vm: VmFacts) -> bool:
     """True if the guest runs on both nodes and must end here. The home node keeps it, unless it was overtaken."""
-    twice = node.alive and vm.me.running and vm.primary and vm.peer.running and vm.peer_primary
-    newest = vm.me.ahead and not vm.peer.ahead  # the peer was overtaken and resets itself
-    return twice and not vm.moving and not vm.at_home and not newest
+    runs_here = vm.me.running and vm.primary
+    runs_on_peer = node.alive and vm.peer.running and vm.peer_primary
+    peer_was_overtaken = vm.me.ahead and not vm.peer.ahead  # it resets itself
+    keeps_it = vm.at_home or peer_was_overtaken
+    return runs_here and runs_on_peer and not vm.moving and not keeps_it
 
 
 def leaves_behind(node: NodeFacts, vm: VmFacts) -> bool:
@@ -34,7 +39,8 @@ def leaves_behind(node: NodeFacts, vm: VmFacts) -> bool:
     drbd = vm.me.drbd
     if drbd is None or node.stale or not node.alive or node.peer.leaving:
         return False
-    return drbd.even and not drbd.primary and drbd.peer_role == "Primary" and not vm.me.ahead
+    only_peer_is_primary = not drbd.primary and drbd.peer_role == "Primary"
+    return drbd.even and only_peer_is_primary and not vm.me.ahead
 
 
 def awaits_takeover(node: NodeFacts, vm: VmFacts) -> bool:
@@ -43,8 +49,11 @@ def awaits_takeover(node: NodeFacts, vm: VmFacts) -> bool:
     Without our heartbeat, the peer would leave that guest to us until our machine is off. A marker `ahead` would
     outlive this shutdown, and reset a peer that has booted the guest.
     """
-    down = vm.down or vm.peer.failed or vm.peer.off or node.maintenance
-    return node.me.leaving and not (node.stale or down or vm.me.ahead or vm.peer_primary) and may_give_up(node, vm)
+    if not node.me.leaving or node.stale:
+        return False
+    stays_down = vm.down or vm.peer.failed or vm.peer.off or node.maintenance
+    disk_is_free = not vm.me.ahead and not vm.peer_primary
+    return disk_is_free and not stays_down and may_give_up(node, vm)
 
 
 def only_copy(node: NodeFacts, vm: VmFacts) -> bool:
@@ -58,12 +67,14 @@ def is_mirrored(node: NodeFacts, vm: VmFacts) -> bool:
 def both_ahead(vm: VmFacts) -> bool:
     """Both nodes are ahead. A command here may have been killed between writing the marker and its second check."""
     drbd = vm.me.drbd
-    return vm.me.ahead and vm.peer.ahead and drbd is not None and not drbd.primary and not drbd.connected
+    disconnected_secondary = drbd is not None and not drbd.primary and not drbd.connected
+    return vm.me.ahead and vm.peer.ahead and disconnected_secondary
 
 
 def is_overwritten(node: NodeFacts, vm: VmFacts) -> bool:
     """True while a command on either node is overwriting the guest's disks."""
-    return vm.rewriting or node.alive and vm.begun_there and vm.peer_primary
+    on_peer = node.alive and vm.begun_there and vm.peer_primary
+    return vm.rewriting or on_peer
 
 
 def outdate_refusal(node: NodeFacts, vm: VmFacts) -> str:
@@ -75,8 +86,10 @@ def outdate_refusal(node: NodeFacts, vm: VmFacts) -> str:
     if not vm.me.yields:
         return "this node did not yield it"
     peer = vm.peer.drbd
-    continued = node.alive and (peer is None or peer.primary and not peer.connected)
-    return "" if continued else "the peer does not report that it is primary and disconnected"
+    runs_alone = peer is not None and peer.primary and not peer.connected
+    if node.alive and (peer is None or runs_alone):
+        return ""
+    return "the peer does not report that it is primary and disconnected"
 
 
 def peer_yielded(node: NodeFacts, vm: VmFacts) -> bool:
@@ -106,7 +119,8 @@ def may_go_alone(node: NodeFacts, vm: VmFacts) -> bool:
 
 def overtaken(node: NodeFacts, vm: VmFacts) -> bool:
     """A current report shows that the peer has continued without us. Our frozen writes must never reach the disk."""
-    return not node.stale and node.alive and vm.peer.ahead and not vm.me.ahead
+    report_is_current = node.alive and not node.stale
+    return report_is_current and vm.peer.ahead and not vm.me.ahead
 
 
 def may_keep_ahead(node: NodeFacts, vm: VmFacts, fresh: bool) -> bool:
@@ -115,7 +129,8 @@ def may_keep_ahead(node: NodeFacts, vm: VmFacts, fresh: bool) -> bool:
     If the copies have reconnected meanwhile, the peer may be `even` again while its old `yields` is still visible here.
     """
     vm = vm._replace(me=vm.me._replace(ahead=not fresh))
-    obsolete = fresh and (overtaken(node, vm) or vm.me.same and not vm.frozen)
+    reconnected = vm.me.same and not vm.frozen
+    obsolete = fresh and (overtaken(node, vm) or reconnected)
     return may_go_alone(node, vm) and not vm.me.yields and not obsolete
 
 
@@ -127,7 +142,8 @@ def only_by_failure(vm: VmFacts) -> bool:
     unknown = vm.peer.drbd is None
     if drbd.peer_disk in FAILED_DISK:
         return not vm.me.ahead and (unknown or vm.peer.ahead)
-    return drbd.disk in FAILED_DISK and (unknown or vm.me.ahead and not vm.peer.ahead)
+    newest_was_here = vm.me.ahead and not vm.peer.ahead
+    return drbd.disk in FAILED_DISK and (unknown or newest_was_here)
 
 
 def waits_for_proof(node: NodeFacts, vm: VmFacts) -> bool:
@@ -137,7 +153,9 @@ def waits_for_proof(node: NodeFacts, vm: VmFacts) -> bool:
     guest whose copy here is too old to start.
     """
     runs = vm.me.running and vm.primary
-    return vm.frozen or not (runs or vm.down) and (vm.me.ahead or _nobody_else(node, vm))
+    has_newest_copy = vm.me.ahead or _nobody_else(node, vm)
+    could_start = has_newest_copy and not runs and not vm.down
+    return vm.frozen or could_start
 
 
 def preferred_here(node: NodeFacts, vm: VmFacts) -> bool:
@@ -154,7 +172,8 @@ def belongs_here(decision: str, node: NodeFacts, vm: VmFacts) -> bool:
     """
     if decision in (NONE, HOLD):
         return False
-    if decision == ALL or node.alive and node.me.fit and node.peer.unfit:
+    only_fit_node = node.alive and node.me.fit and node.peer.unfit
+    if decision == ALL or only_fit_node:
         return True
     drbd = vm.me.drbd
     if drbd is not None and drbd.connected:
@@ -167,4 +186,6 @@ def belongs_here(decision: str, node: NodeFacts, vm: VmFacts) -> bool:
 def running_where(node: NodeFacts, vm: VmFacts) -> str:
     """Return here, peer, both or nowhere. For a silent peer, only DRBD's state counts."""
     there = vm.peer.running if node.alive else vm.connected and vm.peer_primary
-    return "both" if vm.me.running and there else "here" if vm.me.running else "peer" if there else "nowhere"
+    if vm.me.running:
+        return "both" if there else "here"
+    return "peer" if there else "nowhere"

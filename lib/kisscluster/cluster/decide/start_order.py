@@ -50,7 +50,8 @@ def _waiting(wanted: list[Guest], guests: list[Guest], room: Capacity, verbs: di
 
     An incoming migration needs memory, but does not wait for other starts.
     """
-    used = sum(guest.need for guest in guests if guest.running or guest in wanted and guest.begun is not None)
+    queued = [guest for guest in wanted if guest.begun is not None]
+    used = sum(guest.need for guest in guests if guest.running or guest in queued)
     busy = sum(guest.starts for guest in wanted)
     out: dict[str, str] = {}
     before = [guest for guest in guests if guest.running or guest.starts]
@@ -75,12 +76,14 @@ def _holds(other: Guest, guest: Guest, room: Capacity) -> bool:
     """True if `other` has a lower order and delays this guest. Without a pause, the slots keep the order."""
     if not room.pause or other.order >= guest.order:
         return False
-    return not other.running or other.begun is not None and other.begun < room.pause
+    in_its_pause = other.begun is not None and other.begun < room.pause
+    return not other.running or in_its_pause
 
 
 def too_small(guests: list[Guest], room: Capacity) -> list[str]:
     """The reasons why this node cannot run all these guests at once."""
-    need, out = sum(guest.need for guest in guests), []
+    need = sum(guest.need for guest in guests)
+    out = []
     if room.memory is not None and need > room.memory:
         out.append(f"this node cannot hold all guests: they need {need} MiB, it has {room.memory} for them")
     if len(guests) > MAX_GUESTS:

@@ -18,9 +18,12 @@ def next_even(before: bool, me: Copy, peer: Copy, last: Copy) -> bool:
     None until a report is newer than our last change; `me.drbd` is None if the resource is down. Our own `ahead` does
     not clear `even`: it is written before the second check, which needs `even`, and is removed if that check fails.
     """
-    if last.ahead or me.yields or me.drbd is None or may_differ(me.drbd) or may_differ(last.drbd):
+    peer_may_be_ahead = last.ahead or me.yields
+    copies_may_differ = me.drbd is None or may_differ(me.drbd) or may_differ(last.drbd)
+    if peer_may_be_ahead or copies_may_differ:
         return False
-    return before or not me.ahead and me.same and peer.same
+    both_report_it = me.same and peer.same
+    return before or (both_report_it and not me.ahead)
 
 
 def next_yields(before: bool, me: Copy, peer: Copy, known: bool, gives_way: bool) -> bool:
@@ -35,7 +38,8 @@ def next_yields(before: bool, me: Copy, peer: Copy, known: bool, gives_way: bool
     if not known:
         return before
     good = peer.disk in ("", "UpToDate", "Consistent")
-    asks = good and (peer.claim or peer.drbd is not None and peer.drbd.waiting)
+    is_frozen = peer.drbd is not None and peer.drbd.waiting
+    asks = good and (peer.claim or is_frozen)
     if before:
         return asks or peer.ahead
     return asks and (not me.claim or gives_way)
@@ -47,16 +51,21 @@ def is_only_copy(me: Copy, peer: Copy, leaving: bool) -> bool:
     `leaving`: the peer is shutting down. It has cleared its own `even` first, so it will not use its copy.
     """
     drbd = me.drbd
-    taken = leaving and peer.drbd is not None and not peer.even
-    return drbd is not None and (drbd.only_copy or taken and drbd.primary and drbd.even or peer_lost_disk(me, peer))
+    if drbd is None:
+        return False
+    peer_gave_up_its_copy = leaving and peer.drbd is not None and not peer.even
+    soon_alone = peer_gave_up_its_copy and drbd.primary and drbd.even
+    return drbd.only_copy or soon_alone or peer_lost_disk(me, peer)
 
 
 def peer_lost_disk(me: Copy, peer: Copy) -> bool:
     """True if the peer lost its disk, and then the connection before we set `ahead`. Its guest is still frozen."""
     mine, its = me.drbd, peer.drbd
-    if mine is None or its is None or mine.connected or mine.primary or mine.disk != "UpToDate" or me.yields:
+    if mine is None or its is None:
         return False
-    return its.waiting and its.disk in FAILED_DISK and not peer.ahead
+    good_secondary = not mine.connected and not mine.primary and mine.disk == "UpToDate"
+    frozen_without_disk = its.waiting and its.disk in FAILED_DISK
+    return good_secondary and frozen_without_disk and not me.yields and not peer.ahead
 
 
 def is_mirrored(me: Copy, peer: Copy, leaving: bool) -> bool:

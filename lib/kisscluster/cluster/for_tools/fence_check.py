@@ -43,4 +43,6 @@ def faults(config: Config) -> Iterator[Finding]:
 
 def _runs(program: str) -> bool:
     """The shell finds this program. `command -v` accepts any path, so a path is checked directly."""
-    return os.access(program, os.X_OK) if "/" in program else not run(["sh", "-c", f"command -v {program}"], 5).status
+    if "/" in program:
+        return os.access(program, os.X_OK)
+    return run(["sh", "-c", f"command -v {program}"], 5).status == 0

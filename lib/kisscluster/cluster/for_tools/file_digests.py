@@ -30,7 +30,10 @@ def path_of(local: LocalNode, topic: str, name: str) -> str:
 def own_files(local: LocalNode, topic: str) -> dict[str, str]:
     """Return "DIGEST MTIME" for each existing file."""
     out = {}
-    for name in [PAIR] * (topic == CONFIG) + vm_names(local.config):
+    names = vm_names(local.config)
+    if topic == CONFIG:
+        names = [PAIR, *names]
+    for name in names:
         path = path_of(local, topic, name)
         with suppress(OSError):
             out[name] = f"{zlib.crc32(contents(path)):08x} {int(os.stat(path).st_mtime)}"

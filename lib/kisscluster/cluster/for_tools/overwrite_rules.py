@@ -24,7 +24,8 @@ def objection(node: NodeFacts, vm: VmFacts) -> str:
         return "" if "UpToDate" in (drbd.disk, drbd.peer_disk) else "neither copy of its disks is good: see kc-status"
     if drbd.disk not in ("UpToDate", "Consistent"):
         return f"its copy on this node is {drbd.disk}, and not connected to the other: see kc-status"
-    if node.alive and not vm.primary and (vm.peer_primary or vm.peer.ahead):
+    peer_is_newer = node.alive and (vm.peer_primary or vm.peer.ahead)
+    if peer_is_newer and not vm.primary:
         return "the newer copy of its disks is on the peer, and the two are not connected: type this there"
     return ""
 
@@ -38,5 +39,8 @@ def abandoned(node: NodeFacts, vm: VmFacts, snapshot: SnapshotState | None) -> b
     if vm.rewriting is not False:
         return False
     if vm.begun_there:
-        return vm.untouched and not (node.alive or node.stale or node.links.starting)
-    return vm.untouched or vm.unfinished.startswith(f"{ROLLBACK} ") and snapshot is not None and snapshot.phase == VOID
+        peer_is_silent = not (node.alive or node.stale or node.links.starting)
+        return vm.untouched and peer_is_silent
+    is_rollback = vm.unfinished.startswith(f"{ROLLBACK} ")
+    is_void = snapshot is not None and snapshot.phase == VOID
+    return vm.untouched or (is_rollback and is_void)

@@ -44,6 +44,7 @@ class SnapshotState(NamedTuple):
         """
         if alive and self.phase == ACTIVE:
             return self._replace(room=room)
-        if self.phase == BEGUN or self.phase != SEALED and now - self.since > 2 * MAX_AGE:
+        has_expired = self.phase != SEALED and now - self.since > 2 * MAX_AGE
+        if self.phase == BEGUN or has_expired:
             return None
         return self.void(GONE) if self.phase == ACTIVE else self

@@ -33,13 +33,14 @@ def summary(snapshot: SnapshotState | None) -> dict[str, object]:
         "since": since,
         "until": until,
         "mib": -(-snapshot.room >> 20),
-        "void": snapshot.text * (snapshot.phase != ACTIVE),
+        "void": "" if snapshot.phase == ACTIVE else snapshot.text,
     }
 
 
 def written(name: str, disks: int) -> list[int]:
     """Return DRBD's write counter for each disk. Raises Failure if writes could have bypassed this node."""
-    word, counters = kernel.read().get(name), kernel.written(name)
-    if word is None or word.disk != "UpToDate" or word.peer_role == "Primary" or len(counters) < disks:
+    drbd, counters = kernel.read().get(name), kernel.written(name)
+    gets_all_writes = drbd is not None and drbd.disk == "UpToDate" and drbd.peer_role != "Primary"
+    if not gets_all_writes or len(counters) < disks:
         raise Failure(Exit.NO, "the guest was elsewhere, or its disk here was not up to date")
     return [size for _, size in sorted(counters.items())][:disks]

@@ -150,11 +150,12 @@ class Daemon:
         if now >= self.look:
             self._wake("failover", "quorum")
             # A guest that waits for its turn also waits for a timer: kisscluster.conf(5), `pause`
-            self.look = now + OFTEN if now - self.news < RECENT or self.run_dir.has("turn") else inf
+            waits_for_time = now - self.news < RECENT or self.run_dir.has("turn")
+            self.look = now + OFTEN if waits_for_time else inf
         self._complain(now)
 
     def _marks_lag(self, now: float, changed: set[str]) -> bool:
-        """Our marker `ahead` must be set or removed. A cable cut before that would stop or reset the wrong node."""
+        """Our marker `ahead` must be set or removed. A link failure before that would stop or reset the wrong node."""
         vms = {about(name.removeprefix("peer/")) for name in changed if "drbd/" in name or "even/" in name}
         theirs = self.liveness.peer_facts() if vms else {}
         leaving = "local/leaving" in theirs and self.liveness.alive(now)
@@ -178,7 +179,9 @@ class Daemon:
             if (asked := self.arp_probes[source].answered(MAX_DATAGRAMS)) is not None:
                 self.liveness.answered(source.removeprefix("arp/"), asked)
             return False
-        return self._listen(self._frame if source == "frames" else lambda: self._datagram(source))
+        if source == "frames":
+            return self._listen(self._frame)
+        return self._listen(lambda: self._datagram(source))
 
     def _switch_works(self) -> bool:
         return self.liveness.witness.confirms(self.liveness.peer_deadtime)
@@ -245,7 +248,9 @@ class Daemon:
         if not self.liveness.alive(now):
             self.peer_absent_at = now
         age = self.peer_absent_at - self.system.began
-        fresh = {"local/age": f"{age:.1f}"} if now - self.peer_absent_at < UPTIME_WINDOW and age < MAX_UPTIME else {}
+        fresh = {}
+        if now - self.peer_absent_at < UPTIME_WINDOW and age < MAX_UPTIME:
+            fresh["local/age"] = f"{age:.1f}"
         lasting = {"local/lan": lan, "local/deadtime": f"{self.config.deadtime:g}", "local/version": VERSION}
         lasting[drill_hooks.SUPPORTED] = ""
         if NO_RESET in self.liveness.reported:

@@ -40,7 +40,8 @@ class DiskWatch:
         if now - self.looked < LOOK_INTERVAL:
             return
         # While the whole machine stands still, its disks cannot report anything
-        step, self.looked = min(now - self.looked, LOOK_INTERVAL + self.config.deadtime), now
+        step = min(now - self.looked, LOOK_INTERVAL + self.config.deadtime)
+        self.looked = now
         waiting = disk_requests.outstanding()
         progress: dict[int | str, str] = {minor: one.progress for minor, one in waiting.items()}
         progress |= {disk: text for one in waiting.values() for disk, text in one.busy.items()}
@@ -78,13 +79,16 @@ class DiskWatch:
         node, vms = _node(links, {**mine, **self.facts}, theirs), _guests(mine, theirs)
         in_use = {vm.name for vm in vms if vm.primary}
         minors = [minor for minor in self.hung if self.guests.get(minor) in in_use] or list(self.hung)
-        timeout, seconds = self.config.hang_timeout, max(self.waits[one][1] - self.excused[one] for one in minors)
+        timeout = self.config.hang_timeout
+        seconds = max(self.waits[one][1] - self.excused[one] for one in minors)
         fenceable = bool(self.config.fence_timeout) or "local/wrong/fence" not in theirs
         peer = hung_disk.Successor(theirs.get("decision", "").partition(" ")[0], TAKES_OVER in theirs, fenceable)
-        self.facts[NO_RESET] = refusal = hung_disk.reset_refusal(node, vms, peer) or self._own_refusal()
+        refusal = hung_disk.reset_refusal(node, vms, peer) or self._own_refusal()
+        self.facts[NO_RESET] = refusal
+        is_due = seconds >= timeout and now - self.objected >= self.config.deadtime
         if refusal or links.starting or hung_disk.awaits_migration(node, vms, seconds, timeout):
             self.objected = now
-        elif self.reset and seconds >= timeout and now - self.objected >= self.config.deadtime:
+        elif self.reset and is_due:
             self.log("a disk hangs, and the peer can take over: resetting this node")
             self.reset()
 

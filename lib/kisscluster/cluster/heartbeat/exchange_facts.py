@@ -102,7 +102,8 @@ class FactExchange:
         `local` holds this node's facts, freshly read. Returns them as they are after the update.
         """
         liveness.notice(local)
-        before, new = dict(self.marks), self._next(liveness, local)
+        before = dict(self.marks)
+        new = self._next(liveness, local)
         for name in sorted(set(self.marks) - set(new)):
             self._remove(name)
         marks = set(self.marks)
@@ -126,13 +127,12 @@ class FactExchange:
         for vm in self._vms(local, liveness):
             me, peer = copy_of(local, vm), copy_of(peer_facts, vm)
             gives_way = self._gives_way(local.get(f"claim/{vm}"), peer_facts.get(f"claim/{vm}"))
-            yields = next_yields(me.yields, me, peer, liveness.knows(vm) and liveness.peer_boot != "", gives_way)
+            known = liveness.knows(vm) and liveness.peer_boot != ""
             leaving = "local/leaving" in local and me.drbd is not None and not me.drbd.primary
-            if yields:
+            mine = Copy(drbd=me.drbd, ahead=me.ahead)
+            if next_yields(me.yields, me, peer, known, gives_way):
                 out[f"yields/{vm}"] = ""
-            elif not leaving and next_even(
-                me.even, Copy(drbd=me.drbd, ahead=me.ahead), peer, copy_of(liveness.reported, vm)
-            ):
+            elif not leaving and next_even(me.even, mine, peer, copy_of(liveness.reported, vm)):
                 out[f"even/{vm}"] = ""
         self.decided = (local, liveness.reported, out) if liveness.knows_all else ({}, {}, {})
         return out
@@ -158,10 +158,12 @@ class FactExchange:
         # Order matters: a concurrent reader must never see the peer's disk state without the markers that came with it.
         gone = [name for name in self.written if name not in wanted and name not in ("links", "alive")]
         for name in sorted(gone, key=lambda name: not name.startswith("peer/drbd/")):
-            changed |= {name} if self._remove(name) else set()
+            if self._remove(name):
+                changed.add(name)
         new = [fact for fact in wanted.items() if self.written.get(fact[0]) != fact[1]]
         for name, value in sorted(new, key=lambda fact: fact[0].startswith("peer/drbd/")):
-            changed |= {name} if self._write(name, value) else set()
+            if self._write(name, value):
+                changed.add(name)
         # Partial facts are worse than none. Without a fresh `alive`, readers trust none of them.
         self.published = self.failed == failed and self._write("alive", f"{now:.3f}")
         return {name for name in changed if not name.startswith(UNIMPORTANT)}

@@ -165,7 +165,9 @@ class Liveness:
             self.identity.retire(self.peer_boot, payload.boot, self.seq)
             self.left = "local/leaving" in self.reported
             self.peer_boot, self.peer_release, self.reports = payload.boot, 0, [Report("", -1, -1)]
-        self.peer_release = max(self.peer_release, payload.release, 2 * (protocol_v1.ABSENT_FACT in payload.facts))
+        self.peer_release = max(self.peer_release, payload.release)
+        if protocol_v1.ABSENT_FACT in payload.facts:  # a later release, which only uses protocol 1 for now
+            self.peer_release = max(self.peer_release, 2)
         replaced = [
             self._report_for(payload.first),
             *(report for report in self.reports if payload.first < report.first < payload.end),
@@ -178,7 +180,9 @@ class Liveness:
         self.reports = sorted([*others, Report(payload.first, payload.seq, echo, payload.end, payload.facts)])
         oldest, before = min(report.echo for report in replaced), self.reported
         # Usually the slice repeats what arrived on another path or one interval ago.
-        if len(replaced) > 1 or replaced[0][3:] != (payload.end, payload.facts) or replaced[0].first != payload.first:
+        old = replaced[0]
+        is_same_slice = (old.first, old.end, old.facts) == (payload.first, payload.end, payload.facts)
+        if len(replaced) > 1 or not is_same_slice:
             retained = {fact: value for fact, value in before.items() if not payload.first <= about(fact) < payload.end}
             self.reported = dict([*retained.items(), *payload.facts.items()][:MAX_PEER_FACTS])
         fresh = oldest < self.changed and any(oldest < since <= echo for since in self.since.values())
@@ -209,10 +213,12 @@ class Liveness:
             return
         for name, _ in set(local.items()) ^ set(self.local.items()):
             kind, _, vm = name.partition("/")
-            if kind in ("drbd", "claim", "even", "yields") or kind == "ahead" and name not in local:
+            ahead_was_removed = kind == "ahead" and name not in local
+            if kind in ("drbd", "claim", "even", "yields") or ahead_was_removed:
                 self.since[vm] = self.seq + 1
             elif name == "local/leaving":  # leaving depends on the peer's markers, so require fresh reports
-                self.since |= dict.fromkeys([fact[5:] for fact in local if fact.startswith("drbd/")], self.seq + 1)
+                guests = [about(fact) for fact in local if fact.startswith("drbd/")]
+                self.since |= dict.fromkeys(guests, self.seq + 1)
         reports = [Drbd.parse(value) for name, value in local.items() if name.startswith("drbd/")]
         self.drbd_connected = any(report is not None and report.connected for report in reports)
         self.local = dict(local)
@@ -237,19 +243,23 @@ class Liveness:
         self.lan_since = None
 
     def _update_silence(self, now: float) -> None:
+        traced = self.trace(now)
+        trace_has_ended = self.traced and not traced
         if self.alive(now):
             self.silent_since = None
             self.confirmed = set()
-        elif self.silent_since is None or self.traced and not self.trace(now):
+        elif self.silent_since is None or trace_has_ended:
             self.silent_since = now
             self.confirmed = set()
-        self.traced = self.trace(now)
+        self.traced = traced
         if now - max(self.spoken, self.switch) > self.lapse:
             self._record_gap()
 
     def _update_lan(self, now: float) -> None:
-        if not (now - self.switch < self.times.deadtime or self.up(now, "production")):
-            self.lan_lost = now if self.lan_since is not None else self.lan_lost
+        has_lan = now - self.switch < self.times.deadtime or self.up(now, "production")
+        if not has_lan:
+            if self.lan_since is not None:
+                self.lan_lost = now
             self.lan_since = None
         elif self.lan_since is None:
             self.lan_since = now
@@ -383,7 +393,9 @@ class Liveness:
         if self.identity.others or not self.member(now):  # machines with the same name must detect each other
             lan = {name: value for name, value in facts.items() if name == "local/lan"}
             out += [self._payload(now, path, ("", "", lan)) for path in FRAMES.values()]
-        return out + [self._payload(now, network, ("", END, facts), 1) for network in NETWORKS if release < 2]
+        if release < 2:
+            out += [self._payload(now, network, ("", END, facts), 1) for network in NETWORKS]
+        return out
 
     def _payload(self, now: float, network: str, part: tuple[str, str, Facts], release: int = 2) -> Payload:
         self.seq += 1

@@ -69,7 +69,8 @@ class Identity:
         if payload.boot == self.recognised:
             return True
         network = payload.network.partition("/")[0]
-        first = self.starts[payload.boot] = self.starts.pop(payload.boot, now)
+        first = self.starts.pop(payload.boot, now)
+        self.starts[payload.boot] = first  # at the end, so that it is trimmed last
         _trim(self.starts, MAX_ECHOES)
         concurrent = arrived.anywhere - first >= self.deadtime  # both run at once, so they are two machines
         if network == "storage":
@@ -78,7 +79,9 @@ class Identity:
             silent = now - max(arrived.anywhere, arrived.listening) >= 2 * self.interval
             accepted = silent and not concurrent and self._may_be_peer(payload.node, sender)
         if accepted:
-            self.replaced, self.recognised, self.cabled = sender not in self.known, payload.boot, False
+            self.replaced = sender not in self.known
+            self.recognised = payload.boot
+            self.cabled = False
             del self.starts[payload.boot]
         elif concurrent or self.is_stranger(sender):
             self.overhear(now, payload.node, network, sender)
@@ -121,7 +124,8 @@ class Identity:
 
     def doubt(self, now: float) -> None:
         """Record evidence that another machine has this node's place."""
-        self.doubts = self.doubts[0] if self.is_doubtful(now) else now, now
+        first = self.doubts[0] if self.is_doubtful(now) else now
+        self.doubts = first, now
 
     def is_doubtful(self, now: float) -> bool:
         """Is this machine a clone, or was it replaced? Lasting evidence holds until the peer hears this node."""

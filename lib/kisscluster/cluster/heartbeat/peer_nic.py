@@ -32,12 +32,15 @@ class Card:
         return cls(bytes.fromhex(found[1].replace(":", "")), bool(found[2])) if found else cls()
 
     def __str__(self) -> str:
-        return self.address.hex(":") + ALWAYS * self.always if self.address else ""
+        if not self.address:
+            return ""
+        return self.address.hex(":") + (ALWAYS if self.always else "")
 
     def answered(self, asked: float) -> None:
         """Record the reply to a request sent at `asked`."""
         continues = self.runs and asked - self.runs[-1][1] <= MAX_GAP
-        self.runs = [*self.runs[-MAX_RUNS:], (self.runs.pop()[0] if continues else asked, asked)]
+        first = self.runs[-1][0] if continues else asked
+        self.runs = [*self.runs[-MAX_RUNS:], (first, asked)]
 
     @property
     def last(self) -> float:

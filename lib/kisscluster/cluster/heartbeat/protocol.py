@@ -117,13 +117,15 @@ def _decompress(packed: bytes) -> Facts:
 
 def _validate(fields: dict[str, Any]) -> Payload | None:
     """Check every name, type, length and count: even an authentic peer may run other software."""
-    if set(fields) != set(Payload.__dataclass_fields__):
+    if set(fields) != Payload.__annotations__.keys():
         return None
     strings = [fields[name] for name in ("cluster", "node", "network", "boot", "first", "end")]
     if not all(isinstance(text, str) and len(text) <= 64 for text in strings) or not _BOOT.fullmatch(fields["boot"]):
         return None
     heard = fields["heard"]
-    if not isinstance(heard, dict) or len(heard) > 8 or not all(map(_is_count, [fields["seq"], *heard.values()])):
+    if not isinstance(heard, dict) or len(heard) > 8:
+        return None
+    if not all(map(_is_count, [fields["seq"], *heard.values()])):
         return None
     return Payload(**fields)
 

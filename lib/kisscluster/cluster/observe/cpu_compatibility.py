@@ -60,11 +60,13 @@ def cpu_mismatch(local: LocalNode, vm: Vm) -> str:
     both = f"the nodes' processors differ ({mine.name}, {mine.level}; {theirs.name}, {theirs.level})"
     if level and vm.hardware in PROTECTED and local.run.has("kvm"):
         return f"{both}: cpu = {level} and hardware = {PROTECTED[vm.hardware]} suit both"
-    return both + f": cpu = {level} suits both" * bool(level)
+    return f"{both}: cpu = {level} suits both" if level else both
 
 
 def _lost_features(local: LocalNode, name: str) -> str:
     """Detect a peer that was replaced, or has lost a microcode update, since the guest started."""
     seen, theirs = CpuFeatures.parse(local.run.read(f"local/shown/{name}")), _peer_features(local)
     missing = seen.beyond(theirs) if seen and theirs else ""
-    return f"{local.config.peer.name}'s processor lacks {missing}, which it uses until it is restarted" * bool(missing)
+    if not missing:
+        return ""
+    return f"{local.config.peer.name}'s processor lacks {missing}, which it uses until it is restarted"

@@ -195,9 +195,11 @@ def why_unwritable(folder: str, nearly: bool = False) -> Finding:
         return finding("state:unusable", folder=folder, error=error.strerror)
     if stat.f_flag & os.ST_RDONLY:
         return finding("state:readonly", folder)
-    if not stat.f_bfree or stat.f_files and not stat.f_ffree:
+    free_bytes = stat.f_bfree * stat.f_frsize
+    free_files = stat.f_ffree if stat.f_files else MIN_FILES  # some file systems do not count their files
+    if not stat.f_bfree or not free_files:
         return finding("state:full", folder)
-    low = stat.f_bfree * stat.f_frsize < MIN_BYTES or stat.f_files and stat.f_ffree < MIN_FILES
+    low = free_bytes < MIN_BYTES or free_files < MIN_FILES
     return finding("space:low", folder) if nearly and low else Finding()
 
 

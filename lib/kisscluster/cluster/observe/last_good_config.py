@@ -28,7 +28,8 @@ def load_config(file: str, state: State) -> Config:
     except Failure as failure:
         with suppress(OSError):
             mine = state.read(NODE) or ""
-            for copy in (file, state.path(f"{GOOD}/{CONF}")) if mine else ():
+            copies = [file, state.path(f"{GOOD}/{CONF}")] if mine else []
+            for copy in copies:
                 with suppress(Failure):
                     return load(file, copy, mine)._replace(mistake=str(failure).split("\n")[0])
         raise

@@ -45,7 +45,8 @@ def without_room(local: LocalNode, vms: list[Vm], facts: list[VmFacts], leaving:
     if not total:
         return set()
     here = {vm.name for vm in facts if vm.me.running and not vm.me.outgoing}
-    there = {vm.name for vm in facts if vm.name not in here and not (vm.down or vm.peer.off or vm.peer.failed)}
+    down = {vm.name for vm in facts if vm.down or vm.peer.off or vm.peer.failed}
+    there = {vm.name for vm in facts} - here - down
     left = memory.for_starts(int(total), local.config.reserve)
     left -= sum(memory.least(vm.memory) for vm in vms if vm.name in there)
     out = set()

@@ -52,9 +52,10 @@ def notify_stalled(run: State, now: float) -> Finding:
 
 def _overdue(run: State, now: float, command: str, limit: int) -> str:
     try:
-        return f"has not run for {limit} s" * (now - float(run.read(f"last/{command}") or now) > limit)
+        last_run = float(run.read(f"last/{command}") or now)
     except ValueError:
         return f"may not be running ({run.path(f'last/{command}')} holds no time)"
+    return f"has not run for {limit} s" if now - last_run > limit else ""
 
 
 def changed_at(state: State, name: str) -> str:
@@ -193,13 +194,14 @@ def vm_facts(local: LocalNode, name: str, home: str, disks: dict[str, Drbd] | No
         peer = peer._replace(drbd=None, even=False, yields=False, claim=False, ahead=False)
     begun = read_flag(local, f"unfinished/{name}")
     by, _, command = begun.text.partition(" ")
+    unfinished = command.removesuffix(NOT_BEGUN) or UNKNOWN
     return VmFacts(
         name,
         home == local.config.me.name,
         me._replace(drbd=mine),
         peer,
         stopped=read_flag(local, f"stopped/{name}").yes,
-        unfinished=(command.removesuffix(NOT_BEGUN) or UNKNOWN) * begun.yes,
+        unfinished=unfinished if begun.yes else "",
         untouched=begun.yes and command.endswith(NOT_BEGUN),
         begun_there=begun.yes and by == local.config.peer.name,
         rewriting=begun.yes and run.locked(f"lock/{name}:rewrite"),
@@ -207,7 +209,7 @@ def vm_facts(local: LocalNode, name: str, home: str, disks: dict[str, Drbd] | No
         split=state.has(f"split-brain/{name}"),
         # A user who cannot check the locks leaves a frozen disk to the handler
         handler=run.locked(f"lock/fence-{name}") is not False or run.locked(f"lock/asked:{name}") is not False,
-        drbd_age=me.drbd == mine and run.age(f"drbd/{name}") or 0.0,
+        drbd_age=(run.age(f"drbd/{name}") or 0.0) if me.drbd == mine else 0.0,
     )
 
 

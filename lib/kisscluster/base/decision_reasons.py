@@ -1,0 +1,12 @@
+"""The sentences that the decision and the alarm catalogue share. A failover does not load the catalogue."""
+
+STARTING = "the heartbeat is starting, or this node stood still a moment ago"
+UNCONFIRMED = "the peer seems dead: its fence command has not proven it off"
+PEER_UNHEARD = "the peer is on, but its heartbeat is not heard"
+ALONE = "the peer is silent, and this node is alone: the ping address does not answer either"
+STORAGE_DOWN = "the storage link is down"
+LAN_DOWN = "the production link is down"
+PING_DOWN = "the ping address does not answer: until it does, no node takes over"
+DUPLICATE = "another machine holds this node's place: this one is a copy, or was replaced"
+NO_IP = "no IP on the {network} network: a firewall, or a wrong address, netmask or route"
+CONFIG_DIFFERS = "the nodes' configuration differs"

@@ -1,27 +1,26 @@
 """The entry point of every script in bin/."""
 
-# Built in, whereas importing `signal` takes as long as the work of a short command.
-import _signal  # type: ignore[import-not-found]
 import gc
 import os
+import signal
 import sys
 
 
 def _interrupted(*_: object) -> None:
     """Print one line and end by SIGINT. After an exit status, a shell would continue its loop."""
-    _signal.signal(_signal.SIGINT, _signal.SIG_DFL)
+    signal.signal(signal.SIGINT, signal.SIG_DFL)
     try:
         os.write(2, os.fsencode(f"{os.path.basename(sys.argv[0])}: interrupted\n"))
         sys.stdout.flush()
     finally:
-        os.kill(os.getpid(), _signal.SIGINT)
-        os._exit(128 + _signal.SIGINT)  # the first process of a container ignores its own signal
+        os.kill(os.getpid(), signal.SIGINT)
+        os._exit(128 + signal.SIGINT)  # the first process of a container ignores its own signal
 
 
 def run(module: str, main: str = "main") -> None:
     # An import may swallow or wrap a KeyboardInterrupt, and leaves nothing to clean up.
-    if (on_ctrl_c := _signal.getsignal(_signal.SIGINT)) != _signal.SIG_IGN:
-        _signal.signal(_signal.SIGINT, _interrupted)
+    if (on_ctrl_c := signal.getsignal(signal.SIGINT)) != signal.SIG_IGN:
+        signal.signal(signal.SIGINT, _interrupted)
     if not module.endswith("kc_heartbeat"):
         gc.disable()  # collecting takes a tenth of a short command's time and frees little
     from kisscluster.base.journal import redirect_stderr
@@ -30,10 +29,10 @@ def run(module: str, main: str = "main") -> None:
     # For configobj and icmplib. bin/ runs Python with -S, which saves a third of its startup but omits this folder.
     sys.path.append("/usr/lib/python3/dist-packages")
     # Many daemons start their children with SIGCHLD ignored. We would then get no exit status from ours.
-    _signal.signal(_signal.SIGCHLD, _signal.SIG_DFL)
+    signal.signal(signal.SIGCHLD, signal.SIG_DFL)
     command = getattr(__import__(f"kisscluster.{module}", fromlist=[main]), main)
     try:
-        _signal.signal(_signal.SIGINT, on_ctrl_c)
+        signal.signal(signal.SIGINT, on_ctrl_c)
         # Interpreter shutdown takes a tenth of a command's time, and a failover waits for four commands.
         os._exit(command())
     except KeyboardInterrupt:

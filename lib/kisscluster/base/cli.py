@@ -4,6 +4,7 @@ Rarely needed modules are imported where they are used, because a failover waits
 """
 
 import argparse
+import json
 import os
 import shlex
 import sys
@@ -18,8 +19,6 @@ from kisscluster.base.node_names import Names
 from kisscluster.base.run import Runner
 from kisscluster.base.state import State, printable
 
-# Our help is in English only, and argparse would import locale to look for a translation.
-argparse._ = str  # type: ignore[attr-defined]
 Work = Callable[["Call"], int]
 MAX_LINE_LENGTH = 4000  # characters; another program's error output can be megabytes long
 
@@ -46,8 +45,6 @@ class Call:
         if self.options.quiet or self.dry:
             return
         if self.options.json:
-            import json
-
             print(json.dumps(facts))
         else:
             print(" ".join(f"{key}={shlex.quote(_format_value(value))}" for key, value in facts.items()))
@@ -164,10 +161,19 @@ def open_streams() -> None:
 class Parser(argparse.ArgumentParser):
     """Allows options anywhere. Python 3.11 otherwise stops collecting optional positionals at the first option."""
 
+    has_optional_positional = False
+
+    def add_argument(self, *names: str, **settings: Any) -> argparse.Action:
+        action = super().add_argument(*names, **settings)
+        if not action.option_strings and action.nargs in ("*", "?"):
+            self.has_optional_positional = True
+        return action
+
     def parse_known_args(self, args: Sequence[str] | None = None, namespace: Any = None) -> tuple[Any, list[str]]:
-        mixed = self.usage is None and any(action.nargs in ("*", "?") for action in self._get_positional_actions())
-        parse = self.parse_known_intermixed_args if mixed else super().parse_known_args
-        return parse(args, namespace)
+        # parse_known_intermixed_args() sets `usage`, and then calls this method again
+        if self.has_optional_positional and self.usage is None:
+            return self.parse_known_intermixed_args(args, namespace)
+        return super().parse_known_args(args, namespace)
 
 
 class Command(NamedTuple):

@@ -3,12 +3,11 @@
 The key is the whole text of a file, so an edited file is parsed again. An unreadable cache is ignored.
 """
 
+import json
 import os
 import zlib
-from _json import make_scanner
 from contextlib import suppress
 from functools import cache
-from types import SimpleNamespace
 from typing import Any
 
 from kisscluster.base.atomic_write import replace
@@ -42,23 +41,16 @@ def parser_digest() -> str:
 
 @cache
 def load_cache(run_dir: str) -> None:
-    """Load the cache once per command.
-
-    This calls the C scanner behind json.loads(), because importing json would take 5 % of a failover's commands.
-    """
-    numbers = {"parse_float": float, "parse_int": int, "parse_constant": float}
-    settings: Any = SimpleNamespace(strict=True, object_hook=None, object_pairs_hook=None, **numbers)
-    with suppress(Exception):  # without the cache the files are parsed again
+    """Load the cache once per command. If it is missing or damaged, the files are parsed again."""
+    with suppress(OSError, ValueError, KeyError, TypeError, RecursionError):
         with open(f"{run_dir}/{FILE}", "rb") as stream:
-            cached, _ = make_scanner(settings)(stream.read(MAX_SIZE).decode(), 0)
+            cached = json.loads(stream.read(MAX_SIZE).decode())
         if cached["by"] == parser_digest():
             TEXTS.update(cached["texts"])
 
 
 def save_cache(run: State, files: list[str]) -> None:
     """Write the cache. Only root may read it, because a fence command may contain a password."""
-    import json
-
     found = set()
     for file in files:
         with suppress(OSError):  # reported elsewhere; the other files are still cached

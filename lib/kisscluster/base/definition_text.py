@@ -1,5 +1,6 @@
 """Sizes and other values, as guest definitions have them."""
 
+import json
 import re
 from collections.abc import Collection
 
@@ -30,8 +31,6 @@ def amount(size: int) -> str:
 
 
 def yaml_value(value: object) -> str:
-    import json  # slow to import, and kc-status rarely gets here
-
     if isinstance(value, list):
         return f"[{', '.join(map(yaml_value, value))}]"
     if isinstance(value, dict):

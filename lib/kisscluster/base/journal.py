@@ -1,22 +1,28 @@
 """Non-blocking logging. The journal can hang, for example on a dead disk, while a guest's writes wait for us."""
 
 import os
-from _socket import AF_UNIX, SOCK_CLOEXEC, SOCK_DGRAM, SOCK_NONBLOCK, SOCK_STREAM, socket  # `socket` takes 5 ms
 from contextlib import suppress
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from socket import socket as Socket
 
 WARNING, NOTICE, DEBUG = 4, 5, 7
 DAEMON = 3 << 3  # syslog(3)
 
 
-def _connect(kind: int, path: str) -> socket:
-    out = socket(AF_UNIX, kind | SOCK_NONBLOCK | SOCK_CLOEXEC)
+def _connect(path: str, is_stream: bool) -> "Socket":
+    import socket  # slow to import, and most typed commands do not log here
+
+    kind = socket.SOCK_STREAM if is_stream else socket.SOCK_DGRAM
+    out = socket.socket(socket.AF_UNIX, kind | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC)
     out.connect(f"{os.environ.get('KC_ROOT', '')}{path}")
     return out
 
 
-def _stream(identifier: str, unit: str = "") -> socket:
+def _stream(identifier: str, unit: str = "") -> "Socket":
     """Like sd_journal_stream_fd(3). The kernel buffers the data until the journal reads it."""
-    out = _connect(SOCK_STREAM, "/run/systemd/journal/stdout")
+    out = _connect("/run/systemd/journal/stdout", is_stream=True)
     out.send(f"{identifier}\n{unit}\n{NOTICE}\n1\n0\n0\n0\n".encode())
     return out
 
@@ -30,8 +36,7 @@ def redirect_stderr() -> None:
     identifier, _, unit = os.environ.pop("JOURNAL_AS", "").partition(" ")
     if not identifier or os.fstat(2).st_rdev != os.stat(os.devnull).st_rdev:
         return
-    with suppress(OSError):
-        stream = _stream(identifier, unit)
+    with suppress(OSError), _stream(identifier, unit) as stream:
         os.dup2(stream.fileno(), 2)
     stderr = os.fstat(2)
     os.environ["JOURNAL_STREAM"] = f"{stderr.st_dev}:{stderr.st_ino}"
@@ -40,7 +45,8 @@ def redirect_stderr() -> None:
 def log(identifier: str, line: str, level: int) -> None:
     """Log one line from a process that has no unit of its own."""
     try:
-        _connect(SOCK_DGRAM, "/dev/log").send(f"<{DAEMON | level}>{identifier}: {line}".encode(errors="replace"))
+        with _connect("/dev/log", is_stream=False) as out:
+            out.send(f"<{DAEMON | level}>{identifier}: {line}".encode(errors="replace"))
     except OSError:  # the datagram queue is short
-        with suppress(OSError):
-            _stream(identifier).send(f"<{level}>{line}\n".encode(errors="replace"))
+        with suppress(OSError), _stream(identifier) as out:
+            out.send(f"<{level}>{line}\n".encode(errors="replace"))

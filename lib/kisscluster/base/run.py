@@ -1,7 +1,9 @@
 """All other programs are run through this module."""
 
+import errno
 import os
 import shlex
+import signal
 import sys
 import time
 from collections.abc import Mapping, Sequence
@@ -15,8 +17,6 @@ SYSTEM_PATH = "/usr/sbin:/usr/bin:/sbin:/bin"
 # Reads its script from stdin: command lines are public, and a configured command may contain a password.
 SHELL = ("/bin/sh", "-c", 'eval "$(cat)"')
 WITH_US = ("setpriv", "--pdeathsig", "KILL")  # command prefix: the child is killed when we exit for any reason
-# Signal numbers, because `signal` is slow to import. Python ignores two signals that child programs need.
-KILL, TERM, IGNORED = 9, 15, (13, 25)  # SIGPIPE, SIGXFSZ
 FIRST_POLL, MAX_POLL = 0.0005, 0.01  # seconds between checks for the child's exit
 MAX_OUTPUT = 16 << 20  # bytes; output is held in memory
 
@@ -47,16 +47,8 @@ def environment() -> dict[str, str]:
     return {**inherited, "PATH": f"{path}:{SYSTEM_PATH}" if path else SYSTEM_PATH, "LC_ALL": "C.UTF-8"}
 
 
-def _which(program: str, folders: str) -> str:
-    places = [program] if "/" in program else [f"{folder}/{program}" for folder in folders.split(":")]
-    return next((place for place in places if os.access(place, os.X_OK)), places[-1])
-
-
 class Running:
-    """A child process, which is killed when the `with` block ends.
-
-    `subprocess` is avoided: its import takes a tenth of a command's time, and it notices an exit up to 50 ms late.
-    """
+    """A child process, which is killed when the `with` block ends."""
 
     def __init__(
         self,
@@ -72,33 +64,37 @@ class Running:
         `group`: use a new process group, so that its children are killed too and terminal signals do not reach it.
         `out` and `source`: file descriptors to use instead of capturing the output and instead of `given`.
         """
-        env, self.group = environment() | dict(facts or {}), group
+        import subprocess  # slow to import, and the fence handler and kc-status rarely run a program
+
+        if signal.getsignal(signal.SIGCHLD) == signal.SIG_IGN:  # Popen would report every exit status as 0
+            raise ChildProcessError(errno.ECHILD, os.strerror(errno.ECHILD))
+        self.group = group
         self.files = [_memory_file(name) for name in ("stdin", "stdout", "stderr")]
         self.files[0].write(given)
         self.files[0].seek(0)
-        stdin, stdout, stderr = (stream.fileno() for stream in self.files)
-        streams = [stdin if source is None else source, *([stdout, stderr] if out is None else [out, out])]
-        self.pid = os.posix_spawn(
-            _which(argv[0], env["PATH"]),
-            list(argv),
-            env,
-            file_actions=[(os.POSIX_SPAWN_DUP2, fd, number) for number, fd in enumerate(streams)],
-            setpgroup=0 if group else os.getpgrp(),
-            setsigdef=IGNORED,
+        stdin, stdout, stderr = self.files
+        self.process = subprocess.Popen(
+            argv,
+            stdin=stdin if source is None else source,
+            stdout=stdout if out is None else out,
+            stderr=stderr if out is None else out,
+            env=environment() | dict(facts or {}),
+            close_fds=False,  # ours are closed on exec; a lock that our caller has passed down stays held
+            process_group=0 if group else None,
         )
+        self.pid = self.process.pid
         self.status: int | None = None
 
     def end(self) -> None:
         if not self.ended(0):
-            os.kill(self.pid, TERM)
+            os.kill(self.pid, signal.SIGTERM)
 
     def ended(self, seconds: float) -> bool:
-        """Wait up to `seconds` for the exit. This polls, because a pidfd is not always available."""
+        """Wait up to `seconds` for the exit. Popen.wait() would notice it up to 50 ms late."""
         end, pause = time.monotonic() + seconds, FIRST_POLL
         while self.status is None:
-            pid, status = os.waitpid(self.pid, os.WNOHANG)
-            if pid:
-                code = os.waitstatus_to_exitcode(status)
+            code = self.process.poll()
+            if code is not None:
                 self.status = code if code >= 0 else 128 - code
             elif time.monotonic() >= end:
                 return False
@@ -119,7 +115,8 @@ class Running:
 
     def __exit__(self, *_: object) -> None:  # Ctrl-C may have reached only us
         if not self.ended(0):
-            (os.killpg if self.group else os.kill)(self.pid, KILL)
+            kill = os.killpg if self.group else os.kill
+            kill(self.pid, signal.SIGKILL)
             self.ended(1)  # a dead file server can block it forever
         for stream in self.files:
             stream.close()

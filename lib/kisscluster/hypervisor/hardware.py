@@ -4,6 +4,7 @@ A guest keeps its configured hardware version: Windows licences are bound to the
 slots. The default version is 1.
 """
 
+import json
 import os
 import re
 import shlex
@@ -258,8 +259,6 @@ def _disks(vm: Vm, devices: list[str], snap_to: str, untrimmed: tuple[str, ...])
 
 
 def _snapshot_nodes(index: int, snap_to: str) -> list[str]:
-    import json
-
     from kisscluster.hypervisor import block_filters
 
     out = []

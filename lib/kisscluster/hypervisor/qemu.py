@@ -5,6 +5,7 @@ import pwd
 import resource
 import select
 import shlex
+import signal
 import zlib
 from contextlib import suppress
 from typing import TYPE_CHECKING
@@ -95,8 +96,6 @@ class Process:
         return bool(poll.poll(max(0.0, seconds) * 1000))
 
     def kill(self) -> None:
-        import signal
-
         with suppress(ProcessLookupError):
             signal.pidfd_send_signal(self.fd, signal.SIGKILL)
 

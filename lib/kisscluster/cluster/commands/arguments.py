@@ -2,6 +2,7 @@
 
 import argparse
 import os
+from typing import Any, Protocol
 
 from kisscluster.base.cli import Call, read_by_journal
 from kisscluster.base.config import Resource, UnreadableVm, Vm, load_vm
@@ -14,11 +15,17 @@ from kisscluster.cluster.observe.last_good_config import good_vm, load_config
 from kisscluster.cluster.observe.state_files import LocalNode
 
 
+class OptionGroup(Protocol):
+    """A parser, or one of its groups."""
+
+    def add_argument(self, *names: str, **settings: Any) -> object: ...
+
+
 def vm_argument(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("vm", metavar="VM", help="the name of the guest")
 
 
-def unit_option(parser: argparse._ActionsContainer, name: str) -> None:
+def unit_option(parser: OptionGroup, name: str) -> None:
     """Add an option that only our units and the peer use. --help does not show it."""
     parser.add_argument(name, action="store_true", help=argparse.SUPPRESS)
 

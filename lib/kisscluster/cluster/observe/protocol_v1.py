@@ -3,6 +3,7 @@
 Protocol 1 reports `fit` and `steady` instead of a LAN state. It has no frames or slices: one datagram has all facts.
 """
 
+import json
 import re
 from typing import Any
 
@@ -21,8 +22,6 @@ NAME = r"[a-z][a-z0-9_]{0,14}"  # protocol 1 rejects a datagram that contains an
 
 def packed(fields: dict[str, Any], facts: dict[str, str]) -> bytes:
     """Return the body of a datagram. Raises ValueError if it is too large."""
-    import json  # slow to import, and only kc-heartbeat gets here
-
     values = {
         fact: value
         for fact, value in facts.items()

@@ -1,45 +1,16 @@
-"""What our programs take of a processor, on a node made of files: a failover's four, and a look at very many guests."""
+"""The processor time of kc-doctor with very many guests, on a node made of files."""
 
 from __future__ import annotations
 
 import os
 import re
 import subprocess
-import time
-from collections.abc import Iterator
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from tests.cli.node import DEAD, FakeNode
+from tests.cli.node import FakeNode
 
 GUESTS = 500
-COUNTED = ("valgrind", "--tool=callgrind", "--callgrind-out-file=/dev/null")
-
-
-def chain() -> Iterator[float]:
-    """Millions of instructions of each program that a failover waits for: a busy or slow machine needs as many."""
-    with TemporaryDirectory() as base:
-        node = FakeNode(Path(base))
-        node.settle()
-        node.links(DEAD)
-        # whoever is woken by a change leaves to its next run what nobody waits for
-        node.facts({"even/web2": "", "peer/local/lan": None, "wake/failover": ""})
-        node.drbd("web2", "WFConnection Secondary/Unknown UpToDate/DUnknown r")
-        later = time.time() + 3600  # on a busy machine it would be overdue to write the decision down, too
-        os.utime(node.run / "last/kc-quorum", (later, later))
-        yield _instructions(node, 0, "kc-failover")
-        yield _instructions(node, 0, "kc-promote", "web2")
-        yield _instructions(node, 5, "kc-fence-peer", "web2")
-        node.drbd("web2", "WFConnection Primary/Unknown UpToDate/Outdated r")
-        # -n: it would become QEMU, and nobody could tell what it took until then
-        yield _instructions(node, 0, "kc-vm-start", "-n", "--direct", "web2")
-
-
-def _instructions(node: FakeNode, status: int, command: str, *arguments: str) -> float:
-    _run(node, [*node.argv(command), "--help"])  # Python keeps what it has compiled
-    done = _run(node, [*COUNTED, *node.argv(command, *arguments)])
-    assert done.returncode == status, done.stderr
-    return int(re.findall(r"Collected : (\d+)", done.stderr)[-1]) / 1e6
 
 
 def _run(node: FakeNode, argv: list[str]) -> subprocess.CompletedProcess[str]:

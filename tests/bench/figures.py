@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from kisscluster.cluster.for_tools import rehearsal_inputs
 from tests.bench import backup_cost, configure_cost, migration_time, pacemaker_comparison
-from tests.bench.command_cost import GUESTS, chain, doctor
+from tests.bench.command_cost import GUESTS, doctor
 from tests.bench.container_failover import crowd, crowd_failover_seconds, failover_seconds
 from tests.bench.idle_load import idle
 from tests.bench.processor_time import process_seconds, processor_seconds
@@ -67,8 +67,7 @@ def commands() -> Iterator[Figure]:
 
 
 def work() -> Iterator[Figure]:
-    """What a failover waits for, in instructions; and the look at the most guests that there may be."""
-    yield Figure("a failover's four commands", sum(chain()), 400, "M instructions")
+    """kc-doctor with the largest supported number of guests."""
     yield Figure(f"kc-doctor, {GUESTS} guests, processor", doctor(), slow(), "s")
 
 

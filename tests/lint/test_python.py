@@ -6,6 +6,7 @@ import ast
 import os
 import re
 import subprocess
+import sys
 from pathlib import Path
 from pkgutil import resolve_name
 
@@ -19,6 +20,8 @@ LAYERS = ["base", "hypervisor", "cluster", "toolkit"]  # each may import those b
 FOR_ANSIBLE = ["act", "see"]
 TOOLS = sorted({path.parent.name for path in LIB.glob("*/__init__.py")} - {*LAYERS, *FOR_ANSIBLE})
 PURE_RULES = [LIB / f"cluster/for_tools/{name}.py" for name in ("overwrite_rules", "snapshot_state")]
+PLUGINS = sorted(ROOT.glob("ansible/plugins/**/*.py"))
+PREDICATES = {"bool", "any", "all", "isinstance", "exists", "has", "startswith", "endswith", "isdecimal"}
 IMPURE = {"os", "subprocess", "time", "pathlib", "datetime", "socket", "random", "shutil", "threading"}
 
 
@@ -46,6 +49,46 @@ def from_the_core(path: Path) -> set[str]:
     return {name.removeprefix(prefix) for name in imported(path) if name.startswith(prefix)}
 
 
+def is_truth_value(node: ast.expr) -> bool:
+    """As far as the syntax shows it. `a or b` may also choose between two numbers."""
+    match node:
+        case ast.Compare() | ast.UnaryOp(op=ast.Not()) | ast.BoolOp(op=ast.And()):
+            return True
+        case ast.BoolOp(values=values):
+            return any(map(is_truth_value, values))
+        case ast.Call(func=function):
+            return is_truth_value(function)
+        case ast.Name(id=name) | ast.Attribute(attr=name):
+            return name in PREDICATES or name.lstrip("_").startswith(("is_", "has_", "may_"))
+    return False
+
+
+def products_with_truth_values(source: str) -> list[int]:
+    """Their line numbers."""
+    lines = []
+    for node in ast.walk(ast.parse(source)):
+        match node:
+            case ast.BinOp(left, ast.Mult(), right) | ast.AugAssign(left, ast.Mult(), right):
+                if is_truth_value(left) or is_truth_value(right):
+                    lines.append(node.lineno)
+    return lines
+
+
+def private_uses(source: str) -> list[str]:
+    """Imports of the standard library's private modules and names, and uses of its modules' private attributes."""
+    names = []
+    for node in ast.walk(ast.parse(source)):
+        match node:
+            case ast.Import(aliases):
+                names += [alias.name for alias in aliases]
+            case ast.ImportFrom(module, aliases):
+                names += [f"{module}.{alias.name}" for alias in aliases]
+            case ast.Attribute(ast.Name(module), attribute) if re.search(rf"(?m)^\s*import {module}$", source):
+                names.append(f"{module}.{attribute}")
+    of_python = [name for name in names if name.partition(".")[0] in sys.stdlib_module_names]
+    return [name for name in of_python if re.search(r"(^|\.)_(?!_)", name) and name != "os._exit"]  # that is public
+
+
 def test_ruff_finds_nothing() -> None:
     assert lint(tool("ruff"), "check", "--quiet", "--output-format=concise") == ""
 
@@ -62,6 +105,38 @@ def test_mypy_finds_nothing_in_the_ansible_plugins() -> None:
                           cwd=ROOT / "ansible/plugins", env=os.environ | {"MYPYPATH": str(LIB.parent)},
                           capture_output=True)
     assert done.stdout.startswith("Success"), done.stdout + done.stderr
+
+
+@pytest.mark.parametrize(("source", "is_refused"), [
+    ('"s" * (count > 1)', True), ("(not done) * [name]", True), ("NAME * bool(name)", True),
+    ("text * vm.has_disk", True), ("text * (a and b)", True), ("text * (a or b == c)", True),
+    ("words *= any(flags)", True), ("text * os.path.exists(file)", True),
+    ('"-" * width', False), ("[0] * len(names)", False), ("2 * (size or 1)", False),
+])
+def test_a_product_with_a_truth_value_is_recognised(source: str, is_refused: bool) -> None:
+    assert bool(products_with_truth_values(source)) == is_refused
+
+
+def test_nothing_is_multiplied_by_a_truth_value() -> None:
+    """Write `text if condition else ""`. tests/released stays as it was released."""
+    tests = [path for path in ROOT.glob("tests/**/*.py") if not path.is_relative_to(ROOT / "tests/released")]
+    assert not [f"{path.relative_to(ROOT)}:{line}" for path in [*MODULES, *PLUGINS, *tests]
+                for line in products_with_truth_values(text(path))]
+
+
+@pytest.mark.parametrize(("source", "expected"), [
+    ("import _signal", ["_signal"]), ("from _json import make_scanner", ["_json.make_scanner"]),
+    ("from re import _parser", ["re._parser"]), ("import argparse\nargparse._ = str", ["argparse._"]),
+    ("from __future__ import annotations\nimport os\nos._exit(os.__name__)", []),
+])
+def test_a_private_part_of_python_is_recognised(source: str, expected: list[str]) -> None:
+    assert private_uses(source) == expected
+
+
+def test_no_private_part_of_python_is_used() -> None:
+    """A new Python may change any of them, and break the fence handler."""
+    assert not [f"{path.relative_to(ROOT)}: {name}" for path in [*MODULES, *PLUGINS]
+                for name in private_uses(text(path))]
 
 
 @pytest.mark.parametrize("path", MODULES, ids=lambda path: str(path.relative_to(LIB)))

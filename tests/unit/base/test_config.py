@@ -24,7 +24,7 @@ def test_slow_modules_are_imported_only_where_they_are_used(line: str) -> None:
     done = subprocess.run([sys.executable, "-S", "-c", code], env={"PYTHONPATH": str(LIB)}, capture_output=True,
                           text=True, check=True)
     assert "kisscluster.base.config" in done.stdout.split()
-    assert not {"configobj", "inspect", "json", "hashlib", "glob"} & set(done.stdout.split())
+    assert not {"configobj", "inspect", "subprocess", "hashlib", "glob"} & set(done.stdout.split())
 
 
 def test_defaults_are_applied_and_this_node_is_identified(tmp_path: Path) -> None:

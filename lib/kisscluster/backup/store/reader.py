@@ -7,6 +7,7 @@ import os
 import re
 import shlex
 import shutil
+import signal
 import subprocess
 import tarfile
 import tempfile
@@ -22,7 +23,7 @@ from kisscluster.backup.store.write_image import copy_to_disk, zero_range
 from kisscluster.backup.store.writer import DEFAULTS, SMALL
 from kisscluster.base.config_text import LARGEST, as_text
 from kisscluster.base.exits import Exit, Failure
-from kisscluster.base.run import KILL, WITH_US, environment
+from kisscluster.base.run import WITH_US, environment
 from kisscluster.base.scratch import leaves_room, own_folder
 from kisscluster.base.ssh import SSH, STREAM
 from kisscluster.images.api import RAW, max_file_size
@@ -221,7 +222,7 @@ class Archive(Source):
                 why = f"expected a complete tar archive: {error}"
             finally:
                 if process.returncode is None:
-                    os.killpg(process.pid, KILL)
+                    os.killpg(process.pid, signal.SIGKILL)
             status = process.wait()
             output.seek(0)
             if status or why:

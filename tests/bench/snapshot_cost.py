@@ -37,11 +37,11 @@ def seconds(node: dict[str, object], case: tuple[int, int, int, int]) -> float:
 def with_snapshot(disk: dict[str, object], folder: str, case: tuple[int, int, int, int]) -> float:
     path, over = f"{folder}/socket", threading.Event()
     keeper = BlockServer(path, [Disk(f"{folder}/0", folder)], lambda: [0])
-    nobody, _other = socket.socketpair()
+    idle, _other = socket.socketpair()
 
     def serve() -> None:
         while not over.is_set():
-            keeper.poll(POLL_INTERVAL, nobody)
+            keeper.poll(POLL_INTERVAL, idle)
     thread = threading.Thread(target=serve)
     thread.start()
     (client, _, server), (driver, _, options) = snapshot_nodes(0, path)

@@ -26,7 +26,7 @@ class Problem(NamedTuple):
 
 
 def read_status(pair: ContainerPair) -> tuple[bool, list[Problem]]:
-    """Is kc-status content on all nodes that are on, and which problems does it report?"""
+    """Does kc-status exit with 0 on all nodes that are on, and which problems does it report?"""
     is_healthy, problems = True, []
     for node in filter(pair.is_on, NODES):
         done = pair.run(node, "kc-status --json", check=False)

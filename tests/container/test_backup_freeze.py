@@ -160,4 +160,4 @@ def test_frozen_guest_writes_again_within_a_minute_when_its_backup_fails(
         gap = shop.night(fault)
         print(f"{fault.__name__}: no commit for {gap:.1f} s at most", flush=True)
         assert gap < 60
-    pair.wait(lambda: not shop.succeeds("kc-status | grep -q 'may be frozen'"), 60, "kc-status is content again")
+    pair.wait(lambda: not shop.succeeds("kc-status | grep -q 'may be frozen'"), 60, "the alarm has ended")

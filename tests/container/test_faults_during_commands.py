@@ -75,7 +75,7 @@ def test_interrupted_command_leaves_no_process_or_lock_waiting(
     pair.net.narrow("node2", "storage", command == "move")
     pair.run("node1", BEFORE.get(command, "true"), timeout=120)
     line, node, probe = LINES[command]
-    pid = pair.run("node1", f"setsid {line} > /root/said 2>&1 & echo $!").stdout.strip()
+    pid = pair.run("node1", f"setsid {line} > /root/output 2>&1 & echo $!").stdout.strip()
     wait(lambda: not pair.run(node, probe, check=False).returncode, LONGEST, f"{line} is in the middle", 0.01)
     pair.run("node1", f"kill -STOP {pid}")  # so that a slow machine strikes in time
     struck = time.monotonic()

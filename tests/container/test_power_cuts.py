@@ -82,8 +82,11 @@ def power(pair: ContainerPair, node: str) -> dict[str, str]:
 def wait_for_recovery(mains: Mains) -> None:
     """Both nodes are on, each guest runs at home, and both copies hold every write that it saw confirmed."""
     pair = mains.pair
-    until(lambda: mains.faults or healthy(pair) and power(pair, "node1") == dict.fromkeys(NODES, "mains"), RECOVERY,
-          "the pair is healthy")
+
+    def has_recovered() -> bool:
+        return healthy(pair) and power(pair, "node1") == dict.fromkeys(NODES, "mains")
+
+    until(lambda: mains.faults or has_recovered(), RECOVERY, "the pair is healthy")
     assert not mains.faults
     for vm in VMS:
         confirmed = pair.acknowledged(vm)

@@ -200,6 +200,6 @@ def test_disk_replacement_sends_only_two_notifications(pair: ContainerPair, cont
         for line in step.lines:
             type_line(pair, node, line)
     pair.wait(lambda: has_no_problem(pair), REPORT_TIME, "the pair is healthy")
-    ten_minutes_later("well")
+    ten_minutes_later("repaired")
     ten_minutes_later("later")
     assert len(notifications) == 2 and notifications[1].startswith("well lab: web1, web2 recovered "), notifications

@@ -26,7 +26,7 @@ GUESTS = {"mail": "node1", "shop": "node2"}
 ID = "6c986bae"  # the page's example
 RESTRICTED = "restic -o rclone.program='ssh restic@vault' -r rclone: -p /etc/kisscluster/backup.password"
 SECRET = b"a guest's own words "
-# as a person answers the questions for a host key and an account's password
+# answers ssh's questions for a host key and an account's password
 ANSWERS = "SSH_ASKPASS=/root/answer SSH_ASKPASS_REQUIRE=force"
 ANSWER = '#!/bin/sh\ncase $1 in *yes/no*) echo yes ;; *) echo laboratory ;; esac\n'
 

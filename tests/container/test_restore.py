@@ -120,7 +120,10 @@ def test_killed_restore_never_lets_a_half_written_guest_start(pair: ContainerPai
             wait(lambda: running_on(pair, "shop") == ["node1"], 30, "it keeps running")
     half, problem = 0, re.compile(rf"! shop: .*was interrupted.*type on node1.*\n +{line}\n")
     for sixth in range(6):
-        assert_stays_down(pair) if sixth else pair.run("node1", "kc-vm-stop shop", timeout=60)
+        if sixth:
+            assert_stays_down(pair)
+        else:
+            pair.run("node1", "kc-vm-stop shop", timeout=60)
         overwrite_disks(pair)
         assert kill_restore_when(pair, line, written_up_to(pair, 1 + (MIB - 9) * sixth // 6))
         half += all(OVERWRITTEN in disk and SAVED in disk for disk in disks(pair, "shop"))

@@ -188,9 +188,9 @@ def test_root_gets_a_mail_about_a_dead_node(containers: ContainerPair) -> None:
     for node in NODES:
         pair.write(node, "/usr/sbin/sendmail", MAILER, 0o755)
     pair.power_off("node1")
-    problems = "^Subject: lab: critical: node1 is dead; all guests run$", "^Now running on node2: "
-    told = " && ".join(f"grep '{line}' /root/mail" for line in problems)
-    pair.wait(lambda: not pair.run("node2", told, check=False).returncode, 3 * REPORT_TIME, "root is told")
+    lines = "^Subject: lab: critical: node1 is dead; all guests run$", "^Now running on node2: "
+    has_mail = " && ".join(f"grep '{line}' /root/mail" for line in lines)
+    pair.wait(lambda: not pair.run("node2", has_mail, check=False).returncode, 3 * REPORT_TIME, "root has mail")
     pair.power_on("node1")
     Operator(pair).until_healthy()
 
@@ -222,7 +222,7 @@ def test_kc_compare_finds_a_corrupted_copy_and_the_suggested_command_repairs_it(
     """The guest writes meanwhile. The first comparison makes the new copies equal."""
     node = runs_on(pair, "web1")  # an earlier test may have moved it
     pair.run(node, "kc-compare --share 100 web1", timeout=REPAIR_TIME)
-    pair.run(other(node), f"printf spoilt | dd of={DISKS['web1']} bs=4k seek=300 conv=notrunc")
+    pair.run(other(node), f"printf broken | dd of={DISKS['web1']} bs=4k seek=300 conv=notrunc")
     done = pair.run(node, "kc-compare --share 100 web1", timeout=REPAIR_TIME, check=False)
     assert (done.returncode, done.stdout) == (1, "vm=web1 same=no differing=1\n"), done.stderr
     assert "kc-compare --mend web1" in pair.run(node, "kc-status", check=False).stdout

@@ -213,6 +213,7 @@ def test_kc_status_predicts_whether_a_failover_will_succeed(cluster: ContainerPa
             cluster.wait(lambda: not cluster.run(survivor, failed, check=False).returncode,
                          SOON, f"{vm} fails: {reported}")
     finally:
-        cluster.power_on(victim) if not cluster.is_on(victim) else None
+        if not cluster.is_on(victim):
+            cluster.power_on(victim)
         for node in where:
             cluster.run(node, mistake.undo, check=False)

@@ -98,7 +98,7 @@ def assert_one_failover_timer(pair: ContainerPair, node: str) -> None:
 
 
 def wait_until_ready(pair: ContainerPair) -> None:
-    pair.wait(lambda: ready(pair), SOON, "both nodes are healthy, and each may take over")
+    pair.wait(lambda: ready(pair), SOON, "both nodes are ready for a failover")
 
 
 def reports_stopped_guest(pair: ContainerPair, node: str) -> bool:
@@ -124,7 +124,7 @@ def test_upgrade_of_one_node_after_the_other_keeps_guests_and_files(released: Co
     pair.run("node2", "kc-standby off")
     for node in NODES:
         assert files[node].items() <= stored_files(pair, node).items()
-        pair.wait(lambda node=node: not pair.run(node, "kc-status -q", check=False).returncode, SOON, f"{node} is fine")  # type: ignore[misc]
+        pair.wait(lambda node=node: not pair.run(node, "kc-status -q", check=False).returncode, SOON, f"status of {node}")  # type: ignore[misc]
         assert reports_stopped_guest(pair, node)
     pair.wait(lambda: not pair.run("node1", "kc-migrate web2", 60, check=False).returncode, SOON, "web2 goes home")
     for vm in GUESTS:

@@ -83,7 +83,7 @@ def run_command(nodes: VirtualPair, narrator: Narrator, words: list[str]) -> Non
         case ["unplug" | "plug" as verb, node, "lan"] if node in NODES:
             _cable(nodes, narrator, f"{node}'s LAN cable", [node], "production", verb == "plug")
         case ["unplug" | "plug" as verb, "storage"]:
-            _cable(nodes, narrator, "The storage cable", list(NODES), "storage", verb == "plug")
+            _cable(nodes, narrator, "The storage link's cable", list(NODES), "storage", verb == "plug")
         case _:
             print(f"Expected one of these:\n{HELP}")
 

@@ -165,7 +165,8 @@ class Node:
 
     def obey_sysrq(self) -> None:
         """Do what was written to its sysrq-trigger: b resets, c is a panic, o is power off."""
-        if not self.process and not self.reboots_at or not self.lock.acquire(blocking=False):
+        stays_off = not self.process and not self.reboots_at
+        if stays_off or not self.lock.acquire(blocking=False):
             return
         try:
             if not self.process:

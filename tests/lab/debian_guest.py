@@ -74,7 +74,10 @@ def _build(work: Path) -> None:
     run("chroot", root, "env", "DEBIAN_FRONTEND=noninteractive", "apt-get", "purge", "-qy", "--autoremove", *TOOLS)
     for path in ("boot", "usr/lib/modules", "var/lib/apt", "var/cache", "usr/share/i18n", "usr/lib/udev/hwdb.bin"):
         found = root / path
-        found.unlink() if found.is_file() else shutil.rmtree(found, ignore_errors=True)
+        if found.is_file():
+            found.unlink()
+        else:
+            shutil.rmtree(found, ignore_errors=True)
     units = root / "etc/systemd/system"
     for name in MASKED:
         (units / name).symlink_to("/dev/null")

@@ -107,7 +107,8 @@ def _join(work: Path, boot: bytes, core: bytes) -> None:
     place, table, out = START, b"", work / "disk.raw"
     for part, kind in ((work / "root.raw", 0x83), (work / "efi.raw", 0xEF)):
         size = part.stat().st_size
-        table += struct.pack("<8B2I", 0x80 * (kind == 0x83), 0, 0, 0, kind, 0, 0, 0, place // 512, size // 512)
+        boot_flag = 0x80 if kind == 0x83 else 0
+        table += struct.pack("<8B2I", boot_flag, 0, 0, 0, kind, 0, 0, 0, place // 512, size // 512)
         run("dd", f"if={part}", f"of={out}", "bs=1M", f"seek={place >> 20}", "conv=sparse,notrunc")
         place += size
         part.unlink()

@@ -38,10 +38,8 @@ busybox cat $disk > /dev/null"""
 def running(guests: Mapping[str, Mapping[str, object]], debian: str = "") -> Iterator[ContainerPair]:
     """A healthy pair with these guests. `debian` names the one that is a Debian system instead of a boot sector."""
     with closing(ContainerPair(package.deb())) as pair:
-        setup.write_config(pair, {vm: DISKS[vm] for vm in guests}, settle=2)
+        setup.write_config(pair, {vm: DISKS[vm] for vm in guests}, setup.GUESTS, guests, settle=2)
         for node in NODES:
-            for vm, keys in guests.items():
-                pair.write(node, f"/etc/kisscluster/vm/{vm}.conf", setup.vm_conf(vm, **setup.GUESTS, **keys))
             if debian:
                 start, root = debian_guest.disks()
                 shutil.copyfile(start, pair.nodes[node].root / "srv/start.raw")

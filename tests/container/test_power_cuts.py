@@ -43,10 +43,8 @@ def site(pair: ContainerPair) -> Iterator[MakeSite]:
 
     def make(*upses: Ups, power_on: str = POWER_ON) -> Mains:
         pair.renew()
-        setup.write_config(pair, DISKS, {"stop_timeout": 4}, settle=3, failback_after=5, battery_delay=DELAY,
-                           power_on=power_on)
-        for node in NODES:
-            pair.write(node, "/etc/kisscluster/vm/web2.conf", setup.vm_conf("web2", stop_timeout=20))
+        setup.write_config(pair, DISKS, {"stop_timeout": 4}, {"web2": {"stop_timeout": 20}},
+                           settle=3, failback_after=5, battery_delay=DELAY, power_on=power_on)
         setup.start(pair)
         made.append(Mains(pair, list(upses)))
         for ups in upses:

@@ -4,19 +4,21 @@ from __future__ import annotations
 
 import math
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 from kisscluster.base.config import HARDWARE
 from tests.demo import events
 from tests.demo.events import Files
 from tests.demo.story import Write
 from tests.lab import setup, speed, virtual, virtual_image
-from tests.lab.pair import NODES, VMS, other
+from tests.lab.pair import NODES, VMS, command_seconds, other
 from tests.lab.virtual import VirtualPair
 
 RUN = "/run/kisscluster/"
 PATIENCE = 120.0  # seconds without an event, and for one command, on a quick and idle machine
 DEADTIME, LONGEST_DEADTIME = 3, 60  # the default and the limit in kisscluster.conf(5)
 COMMANDS_PER_DEADTIME = 5
+PROBE = "kc-status --help"  # its duration is that of a command's start
 # At speed.REFERENCE. With a true clock, an idle node with two guests is busy three quarters of the time.
 CLOCK_FACTOR = 2
 # web1 has its node's processor, and web2 a level and Windows' clock
@@ -27,14 +29,6 @@ def clock_factor() -> int:
     """How many times slower the nodes' clocks must run, so that periodic work leaves them most of their time."""
     virtual_image.base()  # its build takes minutes, in which the load may change
     return max(1, round(CLOCK_FACTOR * speed.slowdown()))
-
-
-def command_seconds(nodes: VirtualPair) -> float:
-    """How long the start of a command takes while both nodes work. The first start also reads the disk."""
-    nodes.both("kc-status --help", PATIENCE)
-    started = time.monotonic()
-    nodes.both("kc-status --help", PATIENCE)
-    return time.monotonic() - started
 
 
 def deadtime_for(command: float) -> int:
@@ -50,18 +44,17 @@ def settings(deadtime: int) -> dict[str, object]:
 
 def prepare(nodes: VirtualPair, **changes: object) -> RealStage:
     """Set the pair up for this machine's speed, with the default disk controller and the newest hardware."""
-    command = command_seconds(nodes) / nodes.slower
+    nodes.both(PROBE, PATIENCE)  # the first start also reads the disk
+    with ThreadPoolExecutor(len(NODES)) as pool:  # both nodes work, as they will later
+        command = max(pool.map(lambda node: command_seconds(nodes, node, PROBE, PATIENCE), NODES)) / nodes.slower
     deadtime = deadtime_for(command)
     print(f"Speed:     A command takes {command:.1f} s on the nodes' clocks.")
     print(f"           So a silent node counts as dead after {deadtime} s (deadtime; default: {DEADTIME}).")
     if nodes.slower > 1:
         print(f"           One second on the nodes lasts {nodes.slower} of yours. The times of events are yours.")
     print("Configuring both nodes, and mirroring the guests' disks", flush=True)
-    setup.write_config(nodes, virtual.DISKS, **settings(deadtime), **changes)
-    for node in NODES:
-        for vm, keys in GUESTS.items():
-            text = setup.vm_conf(vm, **setup.KVM_GUESTS, **keys, disk="scsi")
-            nodes.write(node, f"/etc/kisscluster/vm/{vm}.conf", text)
+    common = {**setup.KVM_GUESTS, "disk": "scsi"}
+    setup.write_config(nodes, virtual.DISKS, common, GUESTS, **settings(deadtime), **changes)
     virtual.mirror(nodes)
     return RealStage(nodes)
 

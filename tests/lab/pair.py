@@ -150,11 +150,11 @@ def longest_pause(dots: list[Dot], since: float) -> float:
     return max(later - earlier for earlier, later in zip(times, times[1:], strict=False))
 
 
-def command_seconds(pair: Pair, node: str) -> float:
+def command_seconds(pair: Pair, node: str, command: str = "kc-status", timeout: float = 30) -> float:
     """How long one command takes on that node, as busy and as slow as it is: a twentieth of a second, or some."""
     started = time.monotonic()
     for _ in range(3):
-        pair.run(node, "kc-status", check=False)
+        pair.run(node, command, timeout, check=False)
     return (time.monotonic() - started) / 3
 
 
@@ -170,10 +170,11 @@ def slowness() -> float:
     return max(1.0, start_seconds() / 0.1)
 
 
-def wait(predicate: Callable[[], object], timeout: float, what: str, every: float = 0.05) -> float:
+def wait(predicate: Callable[[], object], timeout: float, what: str, every: float = 0.05,
+         factor: Callable[[], float] = slowness) -> float:
     """Wait until a predicate holds, and return the seconds. The AssertionError names `what`.
 
-    A busy or slow machine gets more time.
+    A busy or slow machine gets more time: when the timeout has passed, it is multiplied by `factor()`.
     """
     started = asked = time.monotonic()
     late, end = False, started + timeout
@@ -181,7 +182,7 @@ def wait(predicate: Callable[[], object], timeout: float, what: str, every: floa
         if time.monotonic() > end:
             if late:
                 raise AssertionError(f"not within {end - started:.1f} s: {what}")
-            late, end = True, started + timeout * slowness()
+            late, end = True, started + timeout * factor()
         time.sleep(max(every, time.monotonic() - asked))  # polling takes at most half of the time
         asked = time.monotonic()
     return time.monotonic() - started

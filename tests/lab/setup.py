@@ -101,11 +101,11 @@ def count_on(sectors: bytes) -> int:
     return int.from_bytes(sectors[SECTOR:SECTOR + 4], "little")
 
 
-def write_config(pair: Pair, disks: Mapping[str, str], guest: Mapping[str, object] = GUESTS, /,
-                 **changes: object) -> None:
-    """Write /etc/kisscluster and /etc/drbd.d into both nodes.
+def write_config(pair: Pair, disks: Mapping[str, str], guest: Mapping[str, object] = GUESTS,
+                 own: Mapping[str, Mapping[str, object]] = {}, /, **changes: object) -> None:
+    """Write /etc/kisscluster and /etc/drbd.d on both nodes.
 
-    disks: what is under DRBD, for each VM; guest: the keys of every definition.
+    `disks`: each guest's backing device. `guest`: the keys of every guest. `own`: further keys, by guest.
     """
     secret = _secret(pair)
     write_resources(pair, disks)
@@ -115,7 +115,7 @@ def write_config(pair: Pair, disks: Mapping[str, str], guest: Mapping[str, objec
         pair.write(node, CONFIG, kisscluster_conf(**changes))
         pair.write(node, SECRET, secret, mode=0o600)
         for vm in disks:
-            pair.write(node, f"/etc/kisscluster/vm/{vm}.conf", vm_conf(vm, **guest))
+            pair.write(node, f"/etc/kisscluster/vm/{vm}.conf", vm_conf(vm, **{**guest, **own.get(vm, {})}))
 
 
 def start(pair: Pair) -> None:

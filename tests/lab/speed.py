@@ -1,4 +1,7 @@
-"""How slow this machine is at the moment. Time limits for emulated nodes grow with that."""
+"""How slowly this machine computes at the moment. Time limits for emulated nodes grow with that.
+
+Containers use pair.slowness() instead, because they spend their time on starting programs.
+"""
 
 from __future__ import annotations
 

@@ -249,8 +249,8 @@ class VirtualPair:
             return setup.count_on(disk.read(1024))
 
     def wait(self, predicate: Callable[[], object], timeout: float, what: str) -> float:
-        """Wait until a predicate holds."""
-        return pair.wait(predicate, timeout * self.slowdown, what)
+        """Wait until a predicate holds. The timeout grows if the machine has become slower since the pair's start."""
+        return pair.wait(predicate, timeout * self.slowdown, what, factor=lambda: speed.slowdown() / self.slowdown)
 
     def freeze(self, target: Path) -> None:
         """Save both nodes as they are at one moment, connections between them included; ends this pair."""

@@ -49,17 +49,17 @@ def accelerator(base: Base) -> str:
     boot = Path("/proc/sys/kernel/random/boot_id").read_text()
 
     def probe(work: Path) -> None:
-        (work / "accel").write_text("kvm" if offers_kvm(base, "kvm", PROBE_SECONDS) else "tcg")
+        (work / "accel").write_text("kvm" if offers_kvm(base) else "tcg")
 
     return (build.cached("virtual-accel", build.digest(boot, base.path.name), probe) / "accel").read_text()
 
 
-def offers_kvm(base: Base, accel: str, timeout: float) -> bool:
-    """Does the nodes' kernel boot with this accelerator, and get a /dev/kvm?"""
-    command = [*machine(accel), "-kernel", str(base.kernel), "-initrd", str(base.initrd), "-no-reboot",
+def offers_kvm(base: Base) -> bool:
+    """Does the nodes' kernel boot under this machine's KVM, and get a /dev/kvm?"""
+    command = [*machine("kvm"), "-kernel", str(base.kernel), "-initrd", str(base.initrd), "-no-reboot",
                "-append", "console=ttyS0 quiet panic=-1 rdinit=/probe", "-serial", "stdio"]
     try:
-        output = subprocess.run(command, timeout=timeout, capture_output=True, stdin=subprocess.DEVNULL).stdout
+        output = subprocess.run(command, timeout=PROBE_SECONDS, capture_output=True, stdin=subprocess.DEVNULL).stdout
     except subprocess.TimeoutExpired:
         return False
     return PROBED.encode() in output

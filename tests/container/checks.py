@@ -54,15 +54,6 @@ def run_failover_once(pair: ContainerPair, node: str) -> None:
     pair.wait(has_run, 15, f"kc-failover runs once more on {node}")
 
 
-def wait_until_config_is_read(pair: ContainerPair) -> None:
-    """Wait until each node has read the new configuration, and knows that its peer has."""
-    for node in NODES:
-        pair.run(node, "kc-quorum")
-    facts = [(node, name) for node in NODES for name in ("local/config", "peer/local/config")]
-    digest = pair.run("node1", "kc-quorum -q; cat /run/kisscluster/local/config").stdout.strip()
-    pair.wait(lambda: all(state_file(pair, *each) == digest for each in facts), 15, "both read the configuration")
-
-
 def stored_files(pair: ContainerPair, node: str) -> dict[str, str]:
     """Checksums of the configuration and of the persistent flags, by path."""
     listing = "cd / && find etc/kisscluster etc/drbd.d var/lib/kisscluster/words -type f -exec cksum {} +"

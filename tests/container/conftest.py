@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from tests.container.definitions import DEFAULTS, create_folder
-from tests.lab import container_root, package, setup
+from tests.lab import container_root, isolate, package, setup
 from tests.lab.console import Serial
 from tests.lab.container import DISKS, OPEN, ContainerPair
 from tests.lab.pair import NODES, VMS, Vm, wait
@@ -30,6 +30,8 @@ def sample(cases: Iterable[str], *in_ci: str) -> list[Any]:
 @pytest.fixture(scope="session")
 def containers() -> Iterator[ContainerPair]:
     """The pair that most tests share."""
+    isolate.enter()
+    container_root.layers(None)  # this build takes longest, and another pytest may build the package meanwhile
     pair = ContainerPair(package.deb())
     yield pair
     pair.close()

@@ -15,13 +15,11 @@ from tests.container.checks import (
     assert_ran_at_home,
     state_file,
     wait_for_decision,
-    wait_until_config_is_read,
     wrote_since,
 )
 from tests.lab.container import ContainerPair
 from tests.lab.net import ip, mac
 from tests.lab.pair import INTERFACES, NETWORKS, NODES, PRODUCTION, VMS, other
-from tests.lab.setup import vm_conf
 
 DEADTIME = 3.0
 
@@ -102,9 +100,6 @@ def test_guest_keeps_running_on_the_peers_copy_when_its_disk_fails(cluster: Cont
 
 def test_guest_moves_to_the_peer_when_its_node_loses_the_lan(cluster: ContainerPair) -> None:
     """The peer's own guest is not disturbed."""
-    for node in NODES:
-        cluster.write(node, "/etc/kisscluster/vm/web1.conf", vm_conf("web1", stop_timeout=1))
-    wait_until_config_is_read(cluster)
     start = time.monotonic()
     cluster.cable("node1", "production", False)
     took = cluster.wait(wrote_since(cluster, "web1", start, "node2"), 40, "web1 runs on node2")

@@ -124,7 +124,7 @@ def test_upgrade_of_one_node_after_the_other_keeps_guests_and_files(released: Co
     pair.run("node2", "kc-standby off")
     for node in NODES:
         assert files[node].items() <= stored_files(pair, node).items()
-        pair.wait(lambda node=node: not pair.run(node, "kc-status -q", check=False).returncode, SOON, f"status of {node}")  # type: ignore[misc]
+        pair.wait(lambda node=node: not pair.run(node, "kc-status -q", check=False).returncode, SOON, node)  # type: ignore[misc]
         assert reports_stopped_guest(pair, node)
     pair.wait(lambda: not pair.run("node1", "kc-migrate web2", 60, check=False).returncode, SOON, "web2 goes home")
     for vm in GUESTS:

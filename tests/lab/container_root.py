@@ -83,7 +83,8 @@ def _base(suite: str) -> Path:
 
 
 def _bootstrap(work: Path, suite: str) -> None:
-    command = ["mmdebstrap", "--variant=minbase", f"--include={','.join(PACKAGES)}"]
+    # dpkg need not sync each file, because an interrupted build is thrown away
+    command = ["mmdebstrap", "--variant=minbase", "--dpkgopt=force-unsafe-io", f"--include={','.join(PACKAGES)}"]
     if suite == "testing":  # a mirror may be older than its Release file lasts; signatures are checked all the same
         command += ["--aptopt=Acquire::Check-Valid-Until false"]
     suite, dash, _ = suite.partition("-backports")
@@ -93,6 +94,7 @@ def _bootstrap(work: Path, suite: str) -> None:
                     f'--setup-hook=cd "$1/etc/apt" && sed -n "{beside}" sources.list > sources.list.d/backports.list']
     command += [suite, str(work / "root")]
     run_logged(command, work / "log", "root of the container nodes")
+    (work / "root/etc/dpkg/dpkg.cfg.d/99mmdebstrap").unlink()  # the nodes' dpkg keeps its defaults
 
 
 def _equip(work: Path, system: Path, sources: list[Path]) -> None:

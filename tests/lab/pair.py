@@ -182,7 +182,7 @@ def wait(predicate: Callable[[], object], timeout: float, what: str, every: floa
         if time.monotonic() > end:
             if late:
                 raise AssertionError(f"not within {end - started:.1f} s: {what}")
-            late, end = True, started + timeout * factor()
+            late, end = True, started + timeout * max(1.0, factor())
         time.sleep(max(every, time.monotonic() - asked))  # polling takes at most half of the time
         asked = time.monotonic()
     return time.monotonic() - started

@@ -43,6 +43,8 @@ WRONG: dict[str, list[tuple[str, str]]] = {
     "backup": [("srv/backup", "a folder such as /srv/backup")],
     "backup_at": [("'25:00'", "times of day")],
     "backups": [("0", "a number from 1")],
+    "backup_keep": [("[8 fortnights]", "numbers of days, weeks, months or years")],
+    "backup_skip": [("[3]", "it has no disk 3"), ("[0]", "leaves out every disk")],
     "freeze": [("never", "yes or no")],
     "state": [("gone", "present or absent")],
     "disks": [("20G", "a list of sizes"), ("[20]", "a list of sizes"), ("[900T]", "MiB in total")],

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-import shutil
+import subprocess
 from collections.abc import Iterator
 
 import pytest
@@ -110,7 +110,8 @@ def test_cloud_image_guest_and_its_clone_get_different_identities(pair: Containe
     images = pair.nodes["node1"].root / IMAGES.lstrip("/")
     images.mkdir(parents=True, exist_ok=True)
     image = cloud_guest.disk()
-    shutil.copy(image, images / re.findall(r"/srv/images/([\w.-]*qcow2)", definition)[0])
+    qcow2 = images / re.findall(r"/srv/images/([\w.-]*qcow2)", definition)[0]
+    subprocess.run(["qemu-img", "convert", "-O", "qcow2", image, qcow2], check=True)
     key = pair.read("node1", "/root/.ssh/id_ed25519.pub").strip()
     (images / "shop.user").write_text(re.sub(r"ssh-ed25519 .*", key, user))
     (images / "shop.net").write_text(net)

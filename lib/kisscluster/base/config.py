@@ -40,7 +40,7 @@ NO_UEFI = "scsi or ide, because Debian's UEFI firmware cannot boot from pvscsi"
 
 class Node(NamedTuple):
     name: str
-    production: Annotated[str, "address", "an IPv4 address on the production LAN"]
+    production: Annotated[str, "address", "an IPv4 address on the LAN"]
     storage: Annotated[str, "address", "an IPv4 address on the storage link"]
     fence: Annotated[str, "string(default='')", COMMAND]
     power_on: Annotated[str, "string(default='')", COMMAND] = ""

@@ -179,7 +179,9 @@ class Runner:
     def do(self, *argv: str, timeout: float | None = None, given: str = "") -> Completed:
         """Run a program that changes something, with `given` on its stdin. A dry run reports success."""
         line = shlex.join(argv)
-        if not self.announce(f"printf %s {shlex.quote(given)} | {line}" if given else line):
+        if given:
+            line = f"printf %s {shlex.quote(given)} | {line}"
+        if not self.announce(line):
             return Completed(0, "", "")
         return run(argv, timeout or self.timeout, given)
 

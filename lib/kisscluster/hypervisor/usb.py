@@ -76,6 +76,7 @@ def _may_open(vm: Vm, file: str) -> bool:
         if found.st_gid == grp.getgrnam("kvm").gr_gid:
             bits = stat.S_IRGRP | stat.S_IWGRP
     with suppress(KeyError):
-        if found.st_uid == (int(owner) if owner.isdecimal() else pwd.getpwnam(owner).pw_uid):
+        uid = int(owner) if owner.isdecimal() else pwd.getpwnam(owner).pw_uid
+        if found.st_uid == uid:
             bits = stat.S_IRUSR | stat.S_IWUSR
     return found.st_mode & bits == bits

@@ -258,5 +258,5 @@ MUTANTS = [
     Mutant("54-a-failback-crawls", "a failback slows a guest down for as long as it takes", {
         "cluster.decide.migration_pace.give_up": hears(lambda pace, left, time, needed: (pace, left, time, True))}),
     Mutant("55-the-heartbeat-ends-before-the-takeover", "a node shuts down before its peer has booted a stopped guest", {
-        "cluster.decide.safety_rules.awaits_takeover": NO}),
+        "cluster.decide.safety_rules.awaits_failover": NO}),
 ]

@@ -10,7 +10,7 @@ from kisscluster.base.exits import Failure
 from kisscluster.cluster.act import drbd
 from kisscluster.cluster.commands.arguments import load_node, named_vm
 from kisscluster.cluster.commands.migrate_queue import running_here, shutdown_allows
-from kisscluster.cluster.decide.safety_rules import awaits_takeover, leaves_behind
+from kisscluster.cluster.decide.safety_rules import awaits_failover, leaves_behind
 from kisscluster.cluster.observe import protocol_v1
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.migration_queue import DEADLINES
@@ -18,7 +18,7 @@ from kisscluster.cluster.observe.state_files import LocalNode, facts_of, facts_o
 
 DEADLINE = f"{DEADLINES}/leave"  # exists while guests migrate
 AHEAD_TIMEOUT, AHEAD_INTERVAL = 5.0, 0.2  # seconds for the peer to set `ahead` on the disks that it will have alone
-TAKEOVER_TIMEOUT = 30.0  # seconds; the peer starts a few guests at a time, and may have no memory for this one
+FAILOVER_TIMEOUT = 30.0  # seconds; the peer starts a few guests at a time, and may have no memory for this one
 
 
 def set_deadline(call: Call) -> float:
@@ -54,12 +54,12 @@ def disconnect_disks(call: Call, local: LocalNode, guests: list[Vm]) -> None:
 
 def hand_over(call: Call, seconds: float) -> None:
     """Wait until the peer has taken the disk of a guest that was shut down here. kc-heartbeat runs for that long."""
-    end = clock.monotonic() + min(seconds, TAKEOVER_TIMEOUT)
+    end = clock.monotonic() + min(seconds, FAILOVER_TIMEOUT)
     with suppress(OSError, Failure):  # the disk is secondary, which is all that was asked
         if call.run.has(DEADLINE):  # this guest has migrated, and stays mirrored until the others have left too
             return
         local = load_node(call)
         vm = named_vm(call, local)
-        while awaits_takeover(*facts_of(local, vm)) and clock.monotonic() < end:
+        while awaits_failover(*facts_of(local, vm)) and clock.monotonic() < end:
             clock.sleep(POLL_INTERVAL)
         disconnect_disks(call, local, [vm])

@@ -43,7 +43,7 @@ def leaves_behind(node: NodeFacts, vm: VmFacts) -> bool:
     return drbd.even and only_peer_is_primary and not vm.me.ahead
 
 
-def awaits_takeover(node: NodeFacts, vm: VmFacts) -> bool:
+def awaits_failover(node: NodeFacts, vm: VmFacts) -> bool:
     """True if this node shuts down, and the peer is about to boot a guest that was stopped here for that.
 
     Without our heartbeat, the peer would leave that guest to us until our machine is off. A marker `ahead` would

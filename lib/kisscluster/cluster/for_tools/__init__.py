@@ -1,4 +1,4 @@
-"""All that the core does only for the tools. A failover would work without this folder.
+"""What the core does only for the tools.
 
 hooks.py and drill_hooks.py have the calls from the core's commands. The other modules hold what the core and one tool
 must agree on.

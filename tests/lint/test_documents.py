@@ -12,16 +12,13 @@ import pytest
 from kisscluster.base.config import CLUSTER
 from kisscluster.cluster.decide.migrate import FIRST_PORT, PORTS
 from kisscluster.cluster.decide.start_order import MAX_GUESTS
-from tests.lint.project import COMMANDS, LIB, PAGES, ROOT, section, text
+from tests.lint.documents import DOCUMENTS, PROSE, typed
+from tests.lint.project import COMMANDS, LIB, ROOT, section, text
 from tests.released.commands import parser
 from tests.unit.configure.planned import confs, planned
 
 yaml: Any = pytest.importorskip("yaml")  # what Ansible reads definitions with
-PAGES_TO_TYPE = "backup export guests import install install-by-hand monitoring replace trouble upgrade vmware".split()
-PAGES_TO_TYPE += ["drill", "power", "weekend", "restic", "one-file", "fencing", "networks"]
-PROSE = ["README.md", *(f"docs/{page}.md" for page in PAGES_TO_TYPE), "ansible/README.md"]
 LINKING = ["README.md", *(f"docs/{page.name}" for page in (ROOT / "docs").glob("*.md"))]
-DOCUMENTS = [*PROSE, *(f"man/{page.name}" for page in PAGES)]
 PLAYBOOKS = {f"kisscluster.pair.{path.stem}" for path in (ROOT / "ansible/playbooks").glob("*.yml")}
 OF_ANSIBLE = {"-i", "-e", "--check", "--diff", "--limit"}
 SOURCES = ("lib", "ansible", "tests")
@@ -35,18 +32,6 @@ def variables() -> set[str]:
 
 
 of_command = cache(parser)
-
-
-def typed(document: str) -> list[list[str]]:
-    """The words of each of our commands, and of each ansible-playbook, that the document shows to be typed."""
-    if document.startswith("man/"):
-        shown = re.sub(r"^\.Dl ", "", section(ROOT / document, "EXAMPLES"), flags=re.M).replace(r"\(aq", "'")
-        lines = shown.replace(r"\(dq", '"').splitlines()
-    else:
-        source = text(document)
-        lines = re.findall(r"^ {4,}(.*)", source, re.M) + re.findall(r"`([^`\n]+)`", source)
-    parts = [part for line in lines if not line.startswith((".", "#")) for part in re.split(r"&&|\|\||[|;&]", line)]
-    return [shlex.split(part, comments=True) for part in parts if re.match(r" *(kc-[a-z]|ansible-playbook )", part)]
 
 
 @pytest.mark.parametrize("document", DOCUMENTS)

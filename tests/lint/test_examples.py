@@ -15,8 +15,8 @@ from kisscluster.base.config import load, load_vm
 from kisscluster.base.exits import Failure
 from kisscluster.cluster.decide.drbd_config import OPTIONS
 from tests.lab import container_root
+from tests.lint.documents import DOCUMENTS, block, typed
 from tests.lint.project import ROOT, text, tool
-from tests.lint.test_documents import DOCUMENTS, typed
 
 
 @pytest.fixture(autouse=True)
@@ -28,13 +28,6 @@ def uncommented() -> str:
     """The shipped example with its comment signs taken away, as its text says."""
     plain = re.sub(r"^# ?", "", text("etc/kisscluster/kisscluster.conf"), flags=re.M)
     return plain[plain.index("\ncluster") :]
-
-
-def block(document: str, first: str) -> str:
-    """The indented block of a document that begins with a line like this."""
-    found = re.search(rf"^( *){first}.*\n((?:\1.*\n| *\n)*)", text(document), re.M)
-    assert found, f"{document}: no line {first!r}"
-    return found[0]
 
 
 BY_HAND = "docs/install-by-hand.md"

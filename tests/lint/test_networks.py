@@ -13,8 +13,8 @@ import pytest
 
 from tests.lab import build
 from tests.lab.progress import run_logged
+from tests.lint.documents import block
 from tests.lint.project import ROOT, tool
-from tests.lint.test_examples import block
 
 ROLE = ROOT / "ansible/roles/kisscluster"
 # every case is a host; it says what it is refused for, and what would be written

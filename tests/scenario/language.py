@@ -12,8 +12,8 @@ from kisscluster.cluster.decide.quorum import FACTS
 FOLDER = Path(__file__).parent.parent / "scenarios"
 WORLDS = ("simulator", "container", "virtual")
 NODES, NETWORKS, VMS = ("node1", "node2"), ("production", "storage"), ("web1", "web2")
-HEADER = ("title", "group", "happens", "admin", "survived", "config", "vm web1", "vm web2", "fence", "daily",
-          "begins", "hardware")
+SETUP = ("config", "vm web1", "vm web2", "fence", "begins", "hardware")
+HEADER = ("title", "group", "happens", "admin", "survived", "daily", *SETUP)
 SURVIVED = ("yes", "no", "a human decides")
 FENCES = ("works", "broken", "board")  # board: on the node's own power, so it answers nothing once that is gone
 TIMELINE = "timeline:"
@@ -161,8 +161,13 @@ class Scenario:
         """Where it runs."""
         return [world for world in WORLDS if world not in self.left_out]
 
+    @property
+    def setup(self) -> tuple[str, ...]:
+        """The header's values that describe the pair."""
+        return tuple(self.header.get(key, "") for key in SETUP)
+
     def daily(self, world: str) -> bool:
-        """Is it played there by `make test`, too, and not by `make worlds` alone?"""
+        """Does `pytest -m daily` play it there?"""
         return self.header.get("daily") in ("yes", world)
 
     def settings(self, key: str) -> dict[str, str]:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import traceback
+
 import pytest
 
 from kisscluster.cluster.decide.facts import NodeFacts
@@ -9,17 +11,45 @@ from kisscluster.cluster.decide.quorum import FACTS, what_if
 from tests.scenario.language import FOLDER, Mistake, Scenario, load, load_all, parse, parse_step
 from tests.scenario.search import Searcher, Steps
 from tests.scenario.sim import world as simulated
-from tests.scenario.sim.play import Play, seen
+from tests.scenario.sim.forks import apart
+from tests.scenario.sim.play import Failed, Play, healthy_pair, seen
 from tests.scenario.sim.trial import Found
 from tests.scenario.timeline import timeline
 
+QUICK = 150.0  # simulated seconds; longer scenarios wait for make test-long
+PAIRS: dict[tuple[str, ...], simulated.World] = {}
 
-@pytest.mark.parametrize("scenario", load_all("simulator"), ids=lambda scenario: scenario.name)
+
+def duration(scenario: Scenario) -> float:
+    return float(scenario.timeline.splitlines()[-1].split()[0]) if scenario.timeline else 0.0
+
+
+def case(scenario: Scenario):
+    marks = [pytest.mark.long(minutes=1)] if duration(scenario) > QUICK else []
+    return pytest.param(scenario, id=scenario.name, marks=marks)
+
+
+def played(scenario: Scenario) -> str:
+    """The timeline, from a copy of a healthy pair. Booting a new pair takes longer than most scenarios."""
+    def play() -> tuple[str, str]:
+        try:
+            world = Play(scenario, PAIRS[scenario.setup]).run()
+        except Failed:
+            return "", traceback.format_exc()
+        return timeline(world, scenario.timeline), world.story()
+
+    if scenario.setup not in PAIRS:
+        PAIRS[scenario.setup] = healthy_pair(scenario)
+    lines, story = apart(play)
+    assert lines, story
+    print(story)  # pytest shows it if the timelines differ
+    return str(lines)
+
+
+@pytest.mark.parametrize("scenario", map(case, load_all("simulator")))
 def test_scenario_keeps_its_promises_and_its_timeline(scenario: Scenario) -> None:
-    """What changes the timeline on purpose runs `make golden`."""
-    world = Play(scenario).run()
-    print(world.story())  # pytest shows it where the timelines differ
-    assert timeline(world, scenario.timeline) == scenario.timeline.rstrip("\n")
+    """After an intended change of the timeline, run `make golden`."""
+    assert played(scenario) == scenario.timeline.rstrip("\n")
 
 
 def test_a_failover_of_many_guests_waits_for_no_periodic_run() -> None:

@@ -25,25 +25,34 @@ class Failed(AssertionError):
     """A promise of the scenario does not hold. The text has the whole run."""
 
 
-class Play:
-    """One run of one scenario."""
+def healthy_pair(scenario: Scenario) -> World:
+    """The pair with which the scenario begins. It depends only on `scenario.setup`."""
+    vms = {vm: scenario.settings(f"vm {vm}") for vm in ("web1", "web2")}
+    obey = [settings.pop("obeys", None) for settings in vms.values()]  # of the guest itself, and no key of its file
+    loads = {vm: replace(SIZES[settings.pop("size")]) for vm, settings in vms.items() if "size" in settings}
+    hardware = Hardware(**{key: int(value) for key, value in scenario.settings("hardware").items()})
+    world = World(scenario.settings("config"), vm_settings=vms, fences=scenario.fences(), loads=loads,
+                  hardware=hardware)
+    world.short_of_time = hardware.mbit < Hardware.mbit
+    world.obedient = any(obey)
+    if "begins" in scenario.header:
+        begin_alone(world)
+    else:
+        world.begin()
+    return world
 
-    def __init__(self, scenario: Scenario) -> None:
+
+class Play:
+    """One run of one scenario. It uses the pair up."""
+
+    def __init__(self, scenario: Scenario, world: World | None = None) -> None:
         self.scenario = scenario
-        vms = {vm: scenario.settings(f"vm {vm}") for vm in ("web1", "web2")}
-        obey = [settings.pop("obeys", None) for settings in vms.values()]  # of the guest itself, and no key of its file
-        loads = {vm: replace(SIZES[settings.pop("size")]) for vm, settings in vms.items() if "size" in settings}
-        hardware = Hardware(**{key: int(value) for key, value in scenario.settings("hardware").items()})
-        self.world = World(scenario.settings("config"), vm_settings=vms, fences=scenario.fences(), loads=loads,
-                           hardware=hardware)
-        self.world.short_of_time = hardware.mbit < Hardware.mbit
-        self.world.obedient = any(obey)
+        self.world = world or healthy_pair(scenario)
         self.watched: list[Step] = []
 
     def run(self) -> World:
         """Raises Failed where a step or an invariant does not hold."""
         world = self.world
-        begin_alone(world) if "begins" in self.scenario.header else world.begin()
         for step in self.scenario.steps:
             self._step(step)
             if world.judge.found:

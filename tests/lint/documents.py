@@ -1,13 +1,16 @@
-"""The documents that show commands and files, and readers for what they show."""
+"""The manual's pages, and the command lines and examples in them."""
+
+from __future__ import annotations
 
 import re
 import shlex
 
 from tests.lint.project import PAGES, ROOT, section, text
 
-PAGES_TO_TYPE = "backup export guests import install install-by-hand monitoring replace trouble upgrade vmware".split()
-PAGES_TO_TYPE += ["drill", "power", "weekend", "restic", "one-file", "fencing", "networks"]
-PROSE = ["README.md", *(f"docs/{page}.md" for page in PAGES_TO_TYPE), "ansible/README.md"]
+# These pages describe the inside, and name commands with parts of their arguments
+INSIDE = "code data-safety demo drbd failures how-it-works performance platform testing".split()
+PROSE = ["README.md", "ansible/README.md"]
+PROSE += sorted(f"docs/{page.name}" for page in (ROOT / "docs").glob("*.md") if page.stem not in INSIDE)
 DOCUMENTS = [*PROSE, *(f"man/{page.name}" for page in PAGES)]
 
 

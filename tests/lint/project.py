@@ -38,7 +38,7 @@ def tool(name: str) -> str:
 
 
 def lint(*command: str | Path, **environment: str) -> str:
-    """What a linter has to say; its exit status counts as a complaint when it says nothing."""
+    """A linter's output. A failure without output gives its exit status."""
     done = subprocess.run(
         command,
         cwd=ROOT,

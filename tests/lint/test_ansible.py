@@ -70,8 +70,8 @@ def test_each_playbook_passes_the_syntax_check(collection: Path, playbook: str, 
     if not Path(command).exists():
         pytest.skip("ansible-core is not installed: make deps")
     example = collection / "inventory.example.yml"
-    said = lint(command, "--syntax-check", "-i", example, f"kisscluster.pair.{playbook}", **surroundings(collection))
-    assert said.splitlines()[-1] == f"playbook: {collection}/playbooks/{playbook}.yml"
+    output = lint(command, "--syntax-check", "-i", example, f"kisscluster.pair.{playbook}", **surroundings(collection))
+    assert output.splitlines()[-1] == f"playbook: {collection}/playbooks/{playbook}.yml"
 
 
 @pytest.mark.long(minutes=1)

@@ -1,4 +1,4 @@
-"""What a reader is told to type is understood: commands, playbooks, variables, definitions."""
+"""The manual's commands, playbooks, variables, definitions and links are valid."""
 
 from __future__ import annotations
 
@@ -103,8 +103,8 @@ def test_documented_ports_and_limits_match_the_code() -> None:
 
 
 def test_the_readmes_figures_match_the_performance_page() -> None:
-    (told,) = re.findall(r"^Its programs take (?:.+\n)+", text("README.md"), re.M)
-    figures = re.findall(r"\b\d+(?:\.\d+)? (?:s|MiB)\b", told)
+    (paragraph,) = re.findall(r"^Its programs take (?:.+\n)+", text("README.md"), re.M)
+    figures = re.findall(r"\b\d+(?:\.\d+)? (?:s|MiB)\b", paragraph)
     assert len(figures) > 1 and all(figure in text("docs/performance.md") for figure in figures)
 
 

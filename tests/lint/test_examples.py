@@ -25,7 +25,7 @@ def on_node1(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def uncommented() -> str:
-    """The shipped example with its comment signs taken away, as its text says."""
+    """The shipped example without its comment signs."""
     plain = re.sub(r"^# ?", "", text("etc/kisscluster/kisscluster.conf"), flags=re.M)
     return plain[plain.index("\ncluster") :]
 

@@ -65,9 +65,9 @@ def test_examples_fit_on_one_terminal_line(page: Path) -> None:
 
 @each_page
 def test_mandoc_lint_passes(page: Path) -> None:
-    talk = lint(tool("mandoc"), "-T", "lint", "-W", "warning", page).splitlines()
+    output = lint(tool("mandoc"), "-T", "lint", "-W", "warning", page).splitlines()
     own = re.compile(r"referenced manual not found: Xr (kc-\S+|kisscluster\S*)")
-    assert not [line for line in talk if not own.search(line)]
+    assert not [line for line in output if not own.search(line)]
 
 
 @each_page
@@ -113,7 +113,7 @@ def test_each_exit_status_is_a_known_one(command: str) -> None:
     numbers = {int(number) for number in re.findall(r"^\.It (\d+)", section(man(command), "EXIT STATUS"), re.M)}
     assert numbers
     overview = section(ROOT / "man/kisscluster.7", "EXIT STATUS")
-    if f".Xr {command} 8\n" not in overview:  # there stands who answers in the codes of others
+    if f".Xr {command} 8\n" not in overview:  # it lists the commands that use DRBD's or Nagios' codes
         assert numbers <= set(Exit)
         assert {Exit.OK, Exit.USAGE, Exit.BUG} <= numbers
 

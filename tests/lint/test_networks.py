@@ -1,4 +1,4 @@
-"""What the installation makes of a node's networks, from what ip(8) says: refused, or kept in files; by Ansible."""
+"""The installation reads a node's networks from ip(8), and refuses them or writes their files."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from tests.lint.documents import block
 from tests.lint.project import ROOT, tool
 
 ROLE = ROOT / "ansible/roles/kisscluster"
-# every case is a host; it says what it is refused for, and what would be written
+# every case is a host; it prints why it is refused, and what would be written
 PLAYBOOK = f"""\
 - hosts: all
   gather_facts: false
@@ -28,7 +28,7 @@ PLAYBOOK = f"""\
       rescue:
         - ansible.builtin.set_fact:
             refused: "{{{{ [ansible_failed_result] + ansible_failed_result.results | default([]) }}}}"
-    - name: Say it
+    - name: Print it
       ansible.builtin.debug:
         msg:
           refused: "{{{{ refused | default([]) | map(attribute='msg') | join(' ') }}}}"
@@ -51,7 +51,7 @@ GATEWAY = {"dst": "default", "gateway": "2001:db8::1", "dev": "eno1", "metric": 
 
 
 def link(name: str, *addresses: dict[str, Any], kind: str = "", port_of: str = "", **more: Any) -> dict[str, Any]:
-    """As `ip -json -details address` of Debian 12 and 13 tells it; an Ethernet card has no linkinfo."""
+    """As `ip -json -details address` of Debian 12 and 13 prints it; an Ethernet card has no linkinfo."""
     info: dict[str, Any] = {key: value for key, value in (("info_kind", kind), ("info_slave_kind", port_of)) if value}
     if kind == "vlan":
         info["info_data"] = {"protocol": "802.1Q", "id": more.pop("tag"), "flags": ["REORDER_HDR"]}
@@ -96,7 +96,7 @@ CASES = {
     "advertised": case(on_card(DYNAMIC), ADVERTISED),
     "both": case(on_card(STATIC, DYNAMIC), ADVERTISED),
     "only_the_gateway_advertised": case(on_card(STATIC), ADVERTISED),
-    "vlan_as_told": case(VLAN, kisscluster_production_vlan=10),
+    "vlan_as_set": case(VLAN, kisscluster_production_vlan=10),
     "vlan_that_ifupdown_makes": case(VLAN, kisscluster_production_interface="eno1.10", kisscluster_network="ifupdown"),
     "bond_and_team": case(OTHERS, kisscluster_production_interface="bond0", kisscluster_storage_interface="team0"),
     "vlans": case([*VLAN, *OTHERS],
@@ -133,9 +133,11 @@ REFUSED = {
 Answers = dict[str, dict[str, Any]]
 
 
-@pytest.fixture(scope="module", params=["/usr/bin/ansible-playbook", "ansible-playbook"], ids=["debian", "venv"])
-def told(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Answers:
-    """What each case says."""
+@pytest.fixture(scope="module", params=[
+    pytest.param("/usr/bin/ansible-playbook", id="debian", marks=pytest.mark.long(minutes=1)),
+    pytest.param("ansible-playbook", id="venv")])
+def results(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Answers:
+    """The output of each case."""
     top = tmp_path_factory.mktemp("networks")
     (top / "templates").symlink_to(ROLE / "templates")
     (top / "group_vars").mkdir()
@@ -150,20 +152,20 @@ def told(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactor
     done = subprocess.run([tool(request.param), "-i", top / "hosts.json", top / "play.yml"], env=environment,
                           capture_output=True, text=True, timeout=300)
     assert done.returncode == 0, done.stdout[-3000:] + done.stderr
-    said = re.findall(r"^ok: \[(\w+)\] => ({.*?^})", done.stdout.partition("TASK [Say it]")[2], re.M | re.S)
-    return {name: json.loads(text)["msg"] for name, text in said}
+    out = re.findall(r"^ok: \[(\w+)\] => ({.*?^})", done.stdout.partition("TASK [Print it]")[2], re.M | re.S)
+    return {name: json.loads(text)["msg"] for name, text in out}
 
 
-def test_the_installation_refuses_networks_that_it_cannot_keep(told: Answers) -> None:
-    refusals = {name: " ".join(said["refused"].split()) for name, said in told.items() if said["refused"]}
-    assert set(told) == set(CASES) and set(refusals) == set(REFUSED)
+def test_the_installation_refuses_networks_that_it_cannot_keep(results: Answers) -> None:
+    refusals = {name: " ".join(out["refused"].split()) for name, out in results.items() if out["refused"]}
+    assert set(results) == set(CASES) and set(refusals) == set(REFUSED)
     for name, parts in REFUSED.items():
         assert re.search(".*".join(map(re.escape, parts)), refusals[name]), refusals[name]
 
 
-def test_the_installation_detects_a_nodes_ipv6_settings(told: Answers) -> None:
+def test_the_installation_detects_a_nodes_ipv6_settings(results: Answers) -> None:
     def kept(name: str) -> list[object]:
-        return [told[name]["lan"][key] for key in ("addresses", "gateway", "autoconf", "accept")]
+        return [results[name]["lan"][key] for key in ("addresses", "gateway", "autoconf", "accept")]
 
     assert kept("plain") == kept("no_ipv6_in_the_kernel") == [[], "", False, False]
     assert kept("installed") == [["2001:db8::11/64"], "2001:db8::1", False, False]
@@ -173,13 +175,13 @@ def test_the_installation_detects_a_nodes_ipv6_settings(told: Answers) -> None:
     assert kept("only_the_gateway_advertised") == [["2001:db8::11/64"], "", False, True]
 
 
-def test_an_old_vlan_interface_with_the_same_tag_is_removed(told: Answers) -> None:
+def test_an_old_vlan_interface_with_the_same_tag_is_removed(results: Answers) -> None:
     """The kernel has each tag once on an interface, and the old name held the address."""
-    release = " ".join(told["vlan_as_told"]["release"].split())
+    release = " ".join(results["vlan_as_set"]["release"].split())
     assert release.startswith("systemctl try-restart NetworkManager; for link in eno1 enp3s0 eno1.10; do")
     assert release.endswith("for link in eno1.10; do ip link delete $link; done")
     for name in ("plain", "installed"):
-        release = " ".join(told[name]["release"].split())
+        release = " ".join(results[name]["release"].split())
         assert "for link in eno1 enp3s0; do" in release and "for link in ; do ip link delete" in release
 
 
@@ -204,33 +206,33 @@ def commands(case: dict[str, Any], ifup: Path, top: Path, interface: str = "br0"
     return [" ".join(line.split()) for line in done.stderr.splitlines()]
 
 
-def test_ifup_gives_the_bridge_its_ipv6(told: Answers, ifup: Path, tmp_path: Path) -> None:
-    said = commands(told["static"], ifup, tmp_path)
+def test_ifup_gives_the_bridge_its_ipv6(results: Answers, ifup: Path, tmp_path: Path) -> None:
+    out = commands(results["static"], ifup, tmp_path)
     for line in ("ip -6 addr add 2001:db8::11/64 dev br0 nodad", "ip -6 addr add 2001:db8::12/64 dev br0 nodad",
                  "ip -6 route replace default via 2001:db8::1 dev br0 onlink"):
-        assert said.count(line) == 1, said
+        assert out.count(line) == 1, out
     for name, autoconf in (("advertised", 1), ("both", 1), ("only_the_gateway_advertised", 0)):
-        said = commands(told[name], ifup, tmp_path)
-        assert "sysctl -q -e -w net.ipv6.conf.br0.accept_ra=2" in said
-        assert f"sysctl -q -e -w net.ipv6.conf.br0.autoconf={autoconf}" in said
+        out = commands(results[name], ifup, tmp_path)
+        assert "sysctl -q -e -w net.ipv6.conf.br0.accept_ra=2" in out
+        assert f"sysctl -q -e -w net.ipv6.conf.br0.autoconf={autoconf}" in out
 
 
-def test_a_node_keeps_its_other_ipv4_addresses_and_its_mtu(told: Answers, ifup: Path, tmp_path: Path) -> None:
+def test_a_node_keeps_its_other_ipv4_addresses_and_its_mtu(results: Answers, ifup: Path, tmp_path: Path) -> None:
     """Alone in its network, so that the production address stays the one by which the node speaks."""
-    case = told["more_of_ipv4"]
-    assert case["lan"]["more"] == ["192.0.2.12/32", "198.51.100.2/29"] and told["plain"]["lan"]["more"] == []
+    case = results["more_of_ipv4"]
+    assert case["lan"]["more"] == ["192.0.2.12/32", "198.51.100.2/29"] and results["plain"]["lan"]["more"] == []
     assert "Address=192.0.2.12/32\nAddress=198.51.100.2/29\nAddress=2001:db8::11/64\n" in case["networkd"]
-    said = " ".join(commands(case, ifup, tmp_path))
+    out = " ".join(commands(case, ifup, tmp_path))
     for address in ("192.0.2.12/255.255.255.255", "198.51.100.2/255.255.255.248", "192.0.2.11/255.255.255.0"):
-        assert f"ip addr add {address} " in said, said
-    assert said.count("default via 2001:db8::1") == 1
+        assert f"ip addr add {address} " in out, out
+    assert out.count("default via 2001:db8::1") == 1
     for card, mtu in (("eno1", 9000), ("enp3s0", 9216)):
         assert f"mtu {mtu}" in " ".join(commands(case, ifup, tmp_path, card))
 
 
-def test_ifup_makes_a_vlan_by_its_name(told: Answers, ifup: Path, tmp_path: Path) -> None:
-    said = " ".join(commands(told["vlan_that_ifupdown_makes"], ifup, tmp_path, "eno1.10"))
-    assert "ip link add link eno1 name eno1.10 type vlan id 10" in said and "eno1.10 up master br0" in said
+def test_ifup_makes_a_vlan_by_its_name(results: Answers, ifup: Path, tmp_path: Path) -> None:
+    out = " ".join(commands(results["vlan_that_ifupdown_makes"], ifup, tmp_path, "eno1.10"))
+    assert "ip link add link eno1 name eno1.10 type vlan id 10" in out and "eno1.10 up master br0" in out
 
 
 def test_ifup_accepts_the_manuals_example(ifup: Path, tmp_path: Path) -> None:
@@ -240,9 +242,9 @@ def test_ifup_accepts_the_manuals_example(ifup: Path, tmp_path: Path) -> None:
     assert done.returncode == 0 and "ip link set bond0 up master br0" in done.stderr, done.stderr
 
 
-def test_networkd_gives_the_bridge_its_ipv6(told: Answers) -> None:
+def test_networkd_gives_the_bridge_its_ipv6(results: Answers) -> None:
     def lines(name: str) -> list[str]:
-        return str(told[name]["networkd"]).split("\n")[1:-1]
+        return str(results[name]["networkd"]).split("\n")[1:-1]
 
     common = ["[Network]", "LinkLocalAddressing=ipv6"]
     assert lines("static") == [*common, "IPv6AcceptRA=no", "Address=2001:db8::11/64", "Address=2001:db8::12/64", "",

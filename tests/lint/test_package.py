@@ -1,4 +1,4 @@
-"""The Debian package: its version, what lintian says, what it holds, and that it is built the same twice."""
+"""The Debian package: its version, lintian, its content, and a reproducible build."""
 
 from __future__ import annotations
 

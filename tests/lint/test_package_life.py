@@ -114,7 +114,7 @@ def machine(request: pytest.FixtureRequest, deb: Path) -> Iterator[Machine]:
 
 
 def on_a_node_that_runs(machine: Machine, command: str) -> list[str]:
-    """What the package's scripts tell systemctl there, which is one that only writes that down."""
+    """The calls of the package's scripts to a systemctl that only records them."""
     machine.run("mkdir -p /run/systemd/system /tmp/bin && cd /tmp/bin && : > /tmp/called && "
                 "printf '#!/bin/sh\\necho \"$*\" >> /tmp/called\\n' > systemctl && chmod +x systemctl")
     machine.run(f"PATH=/tmp/bin:$PATH {command}")
@@ -180,7 +180,7 @@ CONF = "/etc/kisscluster/kisscluster.conf"
 
 @pytest.mark.parametrize("commit", [package.RELEASED[0], pytest.param(package.RELEASED[-1], marks=pytest.mark.hours)])
 def test_an_upgrade_keeps_an_edited_configuration_without_asking(commit: str, deb: Path) -> None:
-    """Whoever has written his own keeps it, to the byte, at every upgrade, by apt without a terminal."""
+    """An edited file stays the same to the byte, also when apt has no terminal."""
     machine = Machine(root("trixie", deb), deb, package.released(commit))
     see = f"test -e {CONF} && find /etc/kisscluster /etc/needrestart -type f -exec cksum {{}} + | sort; true"
     edit = "for file in $(find /etc/kisscluster /etc/needrestart -type f); do echo '# mine' >> $file; done"
@@ -190,7 +190,8 @@ def test_an_upgrade_keeps_an_edited_configuration_without_asking(commit: str, de
             machine.run(f"dpkg -i /tmp/old.deb && {done}")
             mine = set(machine.run(see).splitlines())
             again = "dpkg -i /tmp/new.deb && dpkg -r kisscluster && dpkg -i /tmp/new.deb"
-            for step in (upgrade, again, *["dpkg -i /tmp/old.deb", upgrade] * bool(mine)):
+            back_and_forth = ["dpkg -i /tmp/old.deb", upgrade] if mine else []
+            for step in (upgrade, again, *back_and_forth):
                 machine.run(step)
                 now = set(machine.run(see).splitlines())
                 assert now >= mine and bool(now) is bool(mine), step
@@ -249,8 +250,8 @@ REMOVE = f"{SEE}; dpkg -r kisscluster 2>&1"
 def test_removal_is_refused_while_a_disk_is_primary(machine: Machine) -> None:
     machine.run("dpkg -i /tmp/new.deb && touch /etc/kisscluster/vm/web1.conf")
     disk(machine, "web1")
-    said = machine.run(REMOVE, expect=1)
-    assert "primary on this node: web1" in said and "kc-standby on" in said
+    output = machine.run(REMOVE, expect=1)
+    assert "primary on this node: web1" in output and "kc-standby on" in output
     assert "installed" in machine.run("dpkg-query -W -f '${Status}' kisscluster")
     machine.run(f"{SEE}; dpkg -i /tmp/new.deb && kc-status --version")
     machine.run(f"sed -i s,Primary/Secondary,Secondary/Primary, /tmp/drbd; {REMOVE}")

@@ -13,7 +13,7 @@ SHEBANG = re.compile(rb"#!\s*/\S*(?:/|/env )(?:ba|da)?sh\b")
 
 
 def is_shell(path: Path) -> bool:
-    """Does it say so on its first line, or is it a completion?"""
+    """A script with a shell on its first line, or a completion."""
     return path.parent.name == "completions" or bool(SHEBANG.match(path.read_bytes()[:64]))
 
 

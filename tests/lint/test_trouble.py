@@ -64,7 +64,8 @@ def test_each_alarm_text_gets_its_parameters() -> None:
         computed |= set() if literals(call.args[0]) else given
         for key in literals(call.args[0]):
             row = ALARMS[key]
-            assert fields(row.text, *(row.command, row.advice) * (name == "problem")) <= given, key
+            texts = (row.text, row.command, row.advice) if name == "problem" else (row.text,)
+            assert fields(*texts) <= given, key
             assert name == "problem" or row.remedy or not row.command, f"{key}: a state file would lose its command"
             assert name == "problem" or fields(row.command) & {"what"} <= given, key
             checked.add(key)

@@ -1,4 +1,4 @@
-"""The systemd units: what systemd itself says about them, and that both sides of every name agree."""
+"""The systemd units: systemd accepts them, and their names agree with the code and the manual."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ NAMES = {unit.name for unit in UNITS}
 OWN = [unit for unit in UNITS if not unit.is_symlink()]  # the others are names that units had before
 # kc-vm@web1.service, kc-vm@VM.service and "kc-vm@{vm}.service" are all instances of kc-vm@.service
 UNIT = re.compile(r"\b(kc-[a-z-]+@?|kisscluster)(?:\{[^}]*\}|[A-Za-z0-9_%$]*)\.(service|path|timer|target)\b")
-SAID_BY = re.compile(r'^Environment="JOURNAL_AS=(kc-[a-z-]+) %n"$', re.M)
+LOGS_AS = re.compile(r'^Environment="JOURNAL_AS=(kc-[a-z-]+) %n"$', re.M)
 MENTIONS = [
     *LIB.rglob("*.py"),
     *UNITS,
@@ -49,8 +49,8 @@ def test_systemd_analyze_verify_passes(tmp_path: Path) -> None:
         source = text(unit).replace("/usr/bin/kc-", f"{ROOT}/bin/kc-")
         (tmp_path / unit.name).write_text(source, encoding="utf-8")
     copies = sorted(tmp_path.iterdir())
-    talk = lint(tool("systemd-analyze"), "verify", "--man=no", *copies).splitlines()
-    assert not [line for line in talk if str(tmp_path) in line or "kc-" in line or "kisscluster" in line]
+    output = lint(tool("systemd-analyze"), "verify", "--man=no", *copies).splitlines()
+    assert not [line for line in output if str(tmp_path) in line or "kc-" in line or "kisscluster" in line]
 
 
 @pytest.mark.parametrize("path", MENTIONS, ids=lambda path: path.name)
@@ -75,11 +75,11 @@ def test_unit_calls_commands_that_exist(unit: Path) -> None:
 def test_options_for_units_are_documented_but_hidden_from_help(command: str) -> None:
     """--help, completion and the pages' options are the same: test_completion.py, test_manual.py."""
     lines = re.findall(rf"^(?:Exec.*/usr/bin/)?{command} (--[a-z].*)", "\n".join([*map(text, UNITS), EXCHANGE]), re.M)
-    said = {word for line in lines for word in re.findall(r"--[a-z-]+", line)} - {"--timeout"}
+    options = {word for line in lines for word in re.findall(r"--[a-z-]+", line)} - {"--timeout"}
     page = text(f"man/{command}.8")
-    assert said.isdisjoint(re.findall(r"--[a-z-]+", lint(ROOT / "bin" / command, "--help")))
-    assert not [word for word in said if word[1:] in section(ROOT / f"man/{command}.8", "SYNOPSIS")]
-    assert not [word for word in said if f".It Fl {word[1:]}" not in page], "what it does is said all the same"
+    assert options.isdisjoint(re.findall(r"--[a-z-]+", lint(ROOT / "bin" / command, "--help")))
+    assert not [word for word in options if word[1:] in section(ROOT / f"man/{command}.8", "SYNOPSIS")]
+    assert not [word for word in options if f".It Fl {word[1:]}" not in page], "the page must describe it"
 
 
 def test_only_the_target_has_an_install_section() -> None:
@@ -133,18 +133,18 @@ def test_only_guests_have_a_start_limit(unit: Path) -> None:
 def test_services_log_without_systemds_blocking_journal_stream(unit: Path) -> None:
     """systemd waits for a journal that hangs, so commands find it by themselves (base/journal.py)."""
     assert [*values(unit, "StandardOutput"), *values(unit, "StandardError")] in (["null"], ["null", "null"])
-    assert ("/usr/bin/kc-" in text(unit)) == bool(SAID_BY.search(text(unit)))
+    assert ("/usr/bin/kc-" in text(unit)) == bool(LOGS_AS.search(text(unit)))
 
 
 def test_kc_log_reads_the_journal_of_every_unit() -> None:
-    assert {name for unit in UNITS for name in SAID_BY.findall(text(unit))} <= set(IDENTIFIERS)
+    assert {name for unit in UNITS for name in LOGS_AS.findall(text(unit))} <= set(IDENTIFIERS)
 
 
 def test_the_heartbeat_runs_in_a_sandbox(tmp_path: Path) -> None:
     """By `systemd-analyze security`; what a failover waits for has no sandbox (docs/platform.md, "Sandbox")."""
     copy = shutil.copy(ROOT / "systemd/kc-heartbeat.service", tmp_path)
-    told = lint(tool("systemd-analyze"), "security", "--offline=yes", "--no-pager", copy)
-    (level,) = re.findall(r"level for kc-heartbeat\S*: ([0-9.]+)", told)
+    report = lint(tool("systemd-analyze"), "security", "--offline=yes", "--no-pager", copy)
+    (level,) = re.findall(r"level for kc-heartbeat\S*: ([0-9.]+)", report)
     assert float(level) < 3.5
 
 

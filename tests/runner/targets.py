@@ -25,11 +25,11 @@ def short() -> list[Part]:
     """
     return [Part("faults", ["tests/container"], SHORT),
             Part("laboratory", ["tests/lab", "tests/net"], SHORT),
-            *(Part(name_of(file), [file], SHORT, NICE) for file in files("scenario")),
             Part("lint", ["tests/lint", "tests/released"], SHORT, NICE),
+            *shares("scenarios", files("scenario"), 2),
             *shares("commands", files("cli"), 6),
             *shares("unit", files("unit"), 3),
-            Part("demo", ["tests/demo"], SHORT, NICE)]
+            Part("tools", ["tests/bench", "tests/demo", "tests/runner"], SHORT, NICE)]
 
 
 def long() -> list[Part]:

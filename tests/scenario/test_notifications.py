@@ -106,6 +106,7 @@ class NotifyingPair:
 def quiet_pair() -> NotifyingPair:
     """Each node knows what the other one has sent."""
     world = World(SETTINGS)
+    world.fast()
     world.begin()
     pair = NotifyingPair(world)
     with pair.listening():
@@ -160,6 +161,7 @@ def test_a_fault_and_its_repair_send_one_notification_each(begin: str, end: str,
     assert all(len(line) < WIDTH + 2 for one in wrong + well for line in [one.subject, *one.text.splitlines()])
 
 
+@pytest.mark.long(minutes=1)
 @pytest.mark.parametrize(("begin", "end", "times", "on", "off", "subject"), [
     ("unplug node1 storage", "plug node1 storage", 12, 3.0, 12.0, "node1: the storage cable lost its signal"),
     ("unplug node2 production", "plug node2 production", 12, 3.0, 12.0, "node2: the LAN's cable lost its signal"),

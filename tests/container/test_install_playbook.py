@@ -101,7 +101,7 @@ def test_replacement_machine_gets_the_secret_and_settings_of_its_peer(control: C
     pair.run("node1", f"sed -i '1i backup = nas:/srv/backup\\nbackup_at = 03:00, 14:00' {CONFIG}")
     pair.nodes["node2"].renew()
     pair.power_on("node2")
-    control.enter("node2")
+    control.authorise_key("node2")
     control.play(program=DEBIAN_13)
     assert pair.read("node2", "/etc/kisscluster/secret") == secret
     for node in NODES:

@@ -205,7 +205,7 @@ def test_suggested_commands_bring_a_replacement_machine_into_the_pair(pair: Cont
     wait_for_mirrored_writes(pair)
 
 
-@pytest.mark.parametrize("below", [pytest.param(True, marks=pytest.mark.hours), False])
+@pytest.mark.parametrize("on_its_node", [pytest.param(True, marks=pytest.mark.hours), False])
 def test_suggested_commands_resync_a_replaced_disk(pair: ContainerPair, on_its_node: bool) -> None:
     """The disk fails on the guest's node or on the peer, and an empty one replaces it."""
     node = runs_on(pair, "web1") if on_its_node else other(runs_on(pair, "web1"))

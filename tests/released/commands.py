@@ -54,7 +54,7 @@ def parser(command: str) -> argparse.ArgumentParser:
 def takes(action: argparse.Action) -> list[str]:
     """The words that may stand at a place, and whether more than one may."""
     words = [str(word) for word in action.choices or ["any"]]
-    return [*words, "more"] if action.nargs in ("*", "+") else words
+    return words + ["more"] * (action.nargs in ("*", "+"))
 
 
 def line(command: str) -> dict[str, Any]:

@@ -119,7 +119,7 @@ def handlers() -> dict[str, Any]:
     known = {"is a command": commands, "a unit waits for it": waited}
     return {
         path: [what for what, names in known.items() if path in names]
-        + (["its folder is made at boot"] if str(Path(path).parent) in made else [])
+        + ["its folder is made at boot"] * (str(Path(path).parent) in made)
         for path in paths
     }
 
@@ -134,7 +134,7 @@ def doctor() -> dict[str, list[str]]:
 
 
 def units() -> dict[str, list[str]]:
-    return {unit.name: ["can be enabled"] if "[Install]" in text(unit) else [] for unit in UNITS}
+    return {unit.name: ["can be enabled"] * ("[Install]" in text(unit)) for unit in UNITS}
 
 
 def guests() -> dict[str, Any]:

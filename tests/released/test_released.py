@@ -33,7 +33,7 @@ def lost(old: Any, new: Any, where: str) -> Iterator[str]:
         yield f"{where}: was {old!r}, is {new!r}"
 
 
-def test_the_version_is_higher_than_the_released_one() -> None:
+def test_the_version_is_higher() -> None:
     """An upgrade installs only what is newer, and an administrator asks each node what it has."""
     now = PARTS["version"]()
     higher = subprocess.run(["dpkg", "--compare-versions", now, "gt", VERSION]).returncode == 0
@@ -41,7 +41,7 @@ def test_the_version_is_higher_than_the_released_one() -> None:
 
 
 @pytest.mark.parametrize("part", RELEASED)
-def test_the_released_interface_is_still_there(part: str) -> None:
+def test_it_is_still_there(part: str) -> None:
     assert part in PARTS, f"{part} is gone"
     missed = list(lost(RELEASED[part], PARTS[part](), part))
     assert not missed, "\n".join(missed)
@@ -55,5 +55,5 @@ def test_the_released_interface_is_still_there(part: str) -> None:
     ({"needs": ["a", "b"]}, {"needs": ["b", "c"]}, ["x: needs: c is new"]),
     ({"a": ["b"]}, {"a": "b"}, ["x: a: was ['b'], is 'b'"]),
 ])
-def test_the_comparison_reports_only_what_breaks_a_user(old: Any, new: Any, missed: list[str]) -> None:
+def test_what_is_missed(old: Any, new: Any, missed: list[str]) -> None:
     assert list(lost(old, new, "x")) == missed

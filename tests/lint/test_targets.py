@@ -14,7 +14,7 @@ FILES = sorted((ROOT / "tests").glob("*/**/test_*.py"))
 def test_every_test_file_belongs_to_a_make_target() -> None:
     places = {place for part in short() for place in part.tests} | {"tests/virtual"}
     files = [file.relative_to(ROOT) for file in FILES]
-    assert not [file for file in files if not {str(file), str(file.parent)} & places]
+    assert not [file for file in files if not {str(file), *map(str, file.parents)} & places]
 
 
 def test_each_long_mark_gives_its_minutes() -> None:

@@ -15,7 +15,7 @@ from tests.runner.result import Outcome
 
 TARGETS = {"short": targets.short, "long": targets.long, "worlds": worlds.remaining}
 # For two processors. Most parts wait for their nodes, but the limits of the laboratories allow only so much load.
-AT_ONCE = {"short": 6, "long": 4, "worlds": 2}
+AT_ONCE = {"short": 7, "long": 4, "worlds": 2}
 MINUTE, LOOK = 60.0, 0.2
 UNSTEADY = 3  # more of them fail the run
 SLOWEST = 10

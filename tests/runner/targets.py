@@ -23,7 +23,9 @@ def short() -> list[Part]:
 
     A part for each file would cost more than it saves, because every pytest needs a second to start.
     """
-    return [Part("faults", ["tests/container"], SHORT),
+    faults = [f"tests/container/test_{name}_faults.py" for name in ("pair", "host")]
+    return [Part("faults", faults, SHORT),
+            Part("containers", [file for file in files("container") if file not in faults], SHORT),
             Part("laboratory", ["tests/lab", "tests/net"], SHORT),
             Part("lint", ["tests/lint", "tests/released"], SHORT, NICE),
             *shares("scenarios", files("scenario"), 2),

@@ -51,7 +51,7 @@ def test_dead_switch_moves_no_guest(cluster: ContainerPair) -> None:
     """Neither node has a LAN, so a migration would gain nothing."""
     start = time.monotonic()
     cluster.switch(False)
-    wait_for_decision(cluster, "home the production link is down")
+    wait_for_decision(cluster, "home the LAN between the nodes is down")
     cluster.switch(True)
     wait_for_decision(cluster, "home both nodes are healthy")
     for vm in VMS:

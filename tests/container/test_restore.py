@@ -97,7 +97,7 @@ def test_one_command_restores_in_place_as_a_copy_or_on_new_nodes(pair: Container
     shutil.copytree(kept, pair.nodes["node1"].root / STORE.lstrip("/") / name)
     done = pair.run("node1", f"kc-restore {STORE}/{name}", timeout=600, check=False)
     assert done.returncode == 69 and "vg0" in done.stderr and len(done.stderr) < 1000, done.stderr
-    assert "not taken over from the backup: pool" in done.stderr
+    assert "not accepted from the backup: pool" in done.stderr
     pair.run("node1", f"sed -i 's/^#   pool/pool/' {DEFINITIONS}/defaults.yml")
     done = pair.run("node1", f"kc-restore {STORE}/{name}", timeout=600)
     assert "vm=shop running=node1" in done.stdout and running_on(pair, "shop") == ["node1"]

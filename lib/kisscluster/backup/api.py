@@ -6,6 +6,7 @@ from kisscluster.backup.nightly.jobs import (
     COMPARISON_RECORDS,
     DISK_RECORDS,
     PROVE,
+    UNTESTED,
     find_overdue,
     find_unproven,
     forget_compared,
@@ -15,7 +16,7 @@ from kisscluster.backup.nightly.jobs import (
 from kisscluster.backup.retention import policy_of
 from kisscluster.cluster.api import LocalNode
 
-__all__ = ["BACKUP", "COMPARE", "COMPARISON_RECORDS", "DISK_RECORDS", "PROVE"]
+__all__ = ["BACKUP", "COMPARE", "COMPARISON_RECORDS", "DISK_RECORDS", "PROVE", "UNTESTED"]
 __all__ += ["find_overdue", "find_unproven", "forget_compared", "last_success", "never_booted"]
 __all__ += ["exposed_files", "policy_of", "store_problem", "store_problems"]
 

@@ -179,7 +179,7 @@ class Restore:
         for file, saved, text in files:
             replace(file, text.encode(), synced=True)
             if saved.refused:
-                self.call.log(f"not taken over from the backup: {', '.join(saved.refused)}; see the comment in {file}")
+                self.call.log(f"not accepted from the backup: {', '.join(saved.refused)}; see the comment in {file}")
 
     def write(self, vm: Vm, found: Found) -> None:
         check_fit(vm, found.sizes, kernel.sizes(vm.name))

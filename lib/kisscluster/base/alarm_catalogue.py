@@ -66,8 +66,8 @@ ALARMS = {
     "peer:dead": Row(CRITICAL, "{reason}", "", "switch it on: it comes back by itself"),  # "the peer is dead: ..."
     "peer:unconfirmed": Row(CRITICAL, reasons.UNCONFIRMED, *CONFIRM),
     "peer:silent": Row(CRITICAL, reasons.PEER_UNHEARD, "kc-status"),
-    "peer:card": Row(CRITICAL, "or the peer is off, and its network card answers (Intel AMT, a management board)",
-        *CONFIRM),
+    "peer:card": Row(CRITICAL, "the peer may be off: a network card with Intel AMT or a management board answers "
+        "even then", *CONFIRM),
     "peer:alone": Row(CRITICAL, reasons.ALONE,
         "", "repair the network, or switch the peer on"),
     "peer:drilled": Row(CRITICAL, "the drill has reset the peer: it comes back by itself"),
@@ -112,7 +112,7 @@ ALARMS = {
     # The upgrade role looks for a phrase of each of the next two rows, and of fences:no_timeout
     "version:differs": Row(WARNING, "the nodes run different versions of KISScluster: {mine} on this node, "
         "{theirs} on the peer", "apt install ./kisscluster_{newer}_all.deb", "copy that package to the node first"),
-    "card:answers": Row(WARNING, "the peer's network card on the {network} network answers while the peer is off: "
+    "card:answers": Row(WARNING, "the peer's network card on the {network} answers while the peer is off: "
         "that is no sign of life any more"),
     "room:too_small": Row(WARNING, TOO_SMALL + "; after a failover {guests} would stay down"),
     # The upgrade role looks for a phrase of the next row
@@ -179,6 +179,9 @@ ALARMS = {
     "config:invalid": Row(WARNING, "the configuration is wrong: {error}", *EDIT),
     "config:missing": Row(WARNING, "the configuration is wrong: {error}", *FETCH),
     "config:hostname": Row(WARNING, "the configuration is wrong: {error}", *HOSTNAME),
+    # kc-status prints these two after the word "configuration"
+    "config:guest_invalid": Row(WARNING, "a guest's file has an error: {error}", EDITOR),
+    "config:guest_missing": Row(WARNING, "a guest's file is missing: {error}", FETCH[0]),
     "heartbeat:outdated": Row(WARNING, "kc-heartbeat works with an older configuration or secret",
         "ssh {peer} cat {secret} | cmp - {secret} && " + RESTART, "", "heartbeat"),
     "secret:unreadable": Row(CRITICAL, "the secret cannot be used: {error}"),
@@ -187,7 +190,7 @@ ALARMS = {
         "ssh {peer} 'test -e {secret} || kc-keygen -q' && scp -p {peer}:{secret} {secret}", "", "secret"),
     "secret:differs": Row(CRITICAL, "the peer uses another secret", "scp -p {peer}:{secret} {secret} && " + RESTART,
         "", "theirs"),
-    "secret:renewed": Row(CRITICAL, "the peer uses another secret: that is the older one",
+    "secret:renewed": Row(CRITICAL, "the peer uses another secret, which is older than this node's",
         "scp -p {secret} {peer}:{secret} && ssh {peer} " + RESTART, "", "ours"),
     "idle:stalled": Row(CRITICAL, "kc-failover {reason} on this node",  # "has not run for 25 s"
         f"systemctl unmask {UNITS}; systemctl start {UNITS}", "no guest is started or moved there", "idle"),

@@ -4,6 +4,7 @@ import re
 from typing import NamedTuple
 
 ME, PEER, PING = "this node", "the peer", "the ping address does not"
+NETWORK_NAMES = {"storage": "storage link", "production": "LAN"}  # for messages, by the key in kisscluster.conf
 MAX_QUOTE_LENGTH = 180  # characters
 
 

@@ -36,7 +36,7 @@ def test_restore_recreates_a_deleted_guest_from_its_saved_definition(
     assert "node: node1\n" in made and "disks: [3M, 2M]\n" in made and "import" not in made and "nvram" not in made
     defaults = (node.etc / "definitions/defaults.yml").read_text().splitlines()
     assert [line for line in defaults if not line.startswith("#")] == ["stop_timeout: 300"]
-    assert "#   pool: vg1" in defaults and "not taken over from the backup: pool; see the comment" in done.stderr
+    assert "#   pool: vg1" in defaults and "not accepted from the backup: pool; see the comment" in done.stderr
     assert is_restored({number: node.base / f"drbd3{number}" for number in SIZES})
 
 

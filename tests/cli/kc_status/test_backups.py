@@ -102,9 +102,9 @@ def test_backup_that_never_booted_is_shown_but_is_no_alarm(night: Night) -> None
     night.record("prove.bad", "web1", HOUR, "web1_2026-12-21_020000: no login")
     night.record("prove.failed", "web2", HOUR, "not proven: it needs 4608 MiB of memory")
     assert [line for line in screen() if "unproven" in line] == [
-        "  unproven  no backup of web1 has booted yet: web1_2026-12-21_020000: no login",
-        "  unproven  no backup of web2 has booted yet: it needs 4608 MiB of memory",
-        "  unproven  no backup of web3 has booted yet: not tested yet"]
+        "  unproven  web1: no backup has passed a boot test; the last try: web1_2026-12-21_020000: no login",
+        "  unproven  web2: no backup has passed a boot test; the last try: it needs 4608 MiB of memory",
+        "  unproven  web3: no backup has had a boot test yet"]
     assert [line for line in screen() if line.startswith("!")] == before
     night.record("prove", "web1", 60, "in 30 s")
     rows = json.loads(night.node.call("kc-status", "--json").stdout)["vms"]

@@ -16,21 +16,21 @@ def test_status_offers_fence_confirm_if_only_the_peers_network_card_may_be_answe
     for vm in ("web1", "web2"):
         node.drbd(vm, DISCONNECTED)
     done = node.call("kc-status")
-    assert "or node2 is off, and its network card answers" in done.stdout and "kc-fence --confirm" in done.stdout
+    assert "! pair: node2 may be off: a network card" in done.stdout and "kc-fence --confirm" in done.stdout
 
 
 def test_network_card_known_to_answer_while_off_is_shown_but_is_no_problem(node: FakeNode) -> None:
     make_healthy(node)
     node.facts({"peer/card/production": "52:54:00:00:00:01 always"})
     done = node.call("kc-status")
-    assert done.returncode == 0 and "node2's network card on the production network answers" in done.stdout
+    assert done.returncode == 0 and "node2's network card on the LAN answers" in done.stdout
 
 
 def test_third_machine_with_the_secret_is_reported_with_a_command_to_change_the_secret(node: FakeNode) -> None:
     """Either node may have heard it."""
     make_healthy(node)
     for file in ("peer/duplicates", "peer/local/duplicates"):
-        node.facts({file: "02:0b:00:00:00:01 as node2 on the production network"})
+        node.facts({file: "02:0b:00:00:00:01 as node2 on the LAN"})
         done = node.call("kc-status")
         assert done.returncode == 1 and "02:0b:00:00:00:01 as node2" in done.stdout and "secret.new" in done.stdout
         (node.run / file).unlink()

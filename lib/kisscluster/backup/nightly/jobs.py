@@ -28,6 +28,7 @@ DISK_RECORDS = (*COMPARISON_RECORDS, *(f"{job_history.FOLDER}/{kind}/" for kind 
 MONTH, WEEK = 30 * 86400.0, 7 * 86400.0
 MAX_UPLOAD = 2 * WEEK  # for which a failing backup delays pruning; 2 TB take four days at 50 Mbit/s
 MAX_UNPRUNED, MAX_UNREAD = 3 * 86400.0, 3 * MONTH  # until an alarm
+UNTESTED = "not tested yet"  # a value of `unproven` in kc-status --json
 DAYS = 4  # how far a job looks back
 
 
@@ -181,7 +182,7 @@ def never_booted(local: LocalNode, vm: Vm) -> str:
     # kc-night also records a failure after each test that ran to its end, with less detail
     found = job_history.read(local, PROVE_BAD, vm.name) or job_history.read(local, f"{PROVE}.failed", vm.name)
     why = found.text.removeprefix("not proven: ") if found else ""
-    return why or "not tested yet"
+    return why or UNTESTED
 
 
 def on_since(local: LocalNode, node: NodeFacts) -> float:

@@ -42,7 +42,7 @@ class Store(ABC):
         return []
 
     def current(self, name: str) -> str:
-        """Return the name that a backup has now. Some stores rename a backup when a person marks it."""
+        """Return the name that a backup has now. Some stores rename a backup when an administrator marks it."""
         return name
 
     @abstractmethod
@@ -86,5 +86,5 @@ class Store(ABC):
         return False
 
     def damage(self, name: str) -> str:
-        """Return why a backup that was made is not listed, or "" if a person has deleted or renamed it."""
+        """Return why a backup that was made is not listed, or "" if an administrator has deleted or renamed it."""
         return ""

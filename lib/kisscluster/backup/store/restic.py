@@ -150,7 +150,7 @@ class Restic:
         return out
 
     def typed(self, *arguments: str) -> str:
-        """The same command for a person to type."""
+        """The same command for an administrator to type."""
         repository = without_password(self.repository)
         line = shlex.join(["restic", *self.options, "-r", repository, "-p", self.password, *arguments])
         if os.path.exists(self.settings):

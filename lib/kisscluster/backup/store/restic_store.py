@@ -49,7 +49,7 @@ NOT_REMOVED = "unable to remove"  # restic can exit with 0 after this
 class Snapshot(NamedTuple):
     id: str
     size: int
-    kept: bool  # a person has given it a further tag
+    kept: bool  # an administrator has given it a further tag
     original: str  # the ID that it claims to have had before `restic tag` or `restic copy`
     empty: bool  # an interrupted backup has left it
 

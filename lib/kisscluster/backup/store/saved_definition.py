@@ -187,7 +187,7 @@ def _render(saved: Saved, origin: str, values: dict[str, Any]) -> str:
     lines = [f"# Made by kc-restore of {_comment(origin)}"]
     lines += [f"{key}: {yaml_value(_number(value))}" for key, value in (values | disks).items()]
     if saved.refused:
-        lines.append("# These keys of the backup were not taken over, because the store is not trusted:")
+        lines.append("# These keys of the backup were not accepted, because the store is not trusted:")
         lines += [f"#   {_comment(key)}: {_comment(yaml_value(value))}" for key, value in saved.refused.items()]
     return "".join(f"{line}\n" for line in lines)
 

@@ -4,6 +4,7 @@ from typing import NamedTuple
 
 from kisscluster.base import decision_reasons as reasons
 from kisscluster.base.exits import Exit
+from kisscluster.base.node_names import NETWORK_NAMES
 from kisscluster.cluster.decide.facts import GONE, NEW, STEADY, Links, NodeFacts, Side
 
 ALL, HOME, NONE, HOLD = "all", "home", "none", "hold"
@@ -96,14 +97,14 @@ def unfit(side: Side) -> str:
 
 
 def link_faults(facts: NodeFacts) -> list[tuple[str, str, str]]:
-    """Problems that move no guest: the key, the network and the reason of each."""
+    """Problems that move no guest: the key, the network's name and the reason of each."""
     links = facts.links
     checks = (
         ("storage:down", "", reasons.STORAGE_DOWN, links.storage),
         ("production:down", "", reasons.LAN_DOWN, links.production),
         ("ping:down", "", reasons.PING_DOWN, links.ping),
-        ("ip:blocked", "storage", reasons.NO_IP, links.storage_ip or not links.storage),
-        ("ip:blocked", "production", reasons.NO_IP, links.production_ip or not links.production),
+        ("ip:blocked", NETWORK_NAMES["storage"], reasons.NO_IP, links.storage_ip or not links.storage),
+        ("ip:blocked", NETWORK_NAMES["production"], reasons.NO_IP, links.production_ip or not links.production),
         ("config:differs", "", reasons.CONFIG_DIFFERS, not facts.conflict),
         ("unfit:unable", "", "one of the nodes cannot start any guest", not (facts.me.unable or facts.peer.unable)),
     )

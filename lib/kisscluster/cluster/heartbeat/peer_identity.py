@@ -3,6 +3,7 @@
 from math import inf
 from typing import Any, NamedTuple
 
+from kisscluster.base.node_names import NETWORK_NAMES
 from kisscluster.cluster.heartbeat.peer_nic import Card
 from kisscluster.cluster.heartbeat.protocol import MAX_FACT_LENGTH, Payload
 
@@ -157,7 +158,7 @@ class Identity:
         self.others = {name: heard for name, heard in self.others.items() if now - heard[1] < DUPLICATE_EXPIRY}
         framed = {node for node, sender in self.others if sender}  # only protocol 1 sends no frames
         named = ", ".join(
-            f"{sender.hex(':') or 'one with version 0.1'} as {node} on the {network} network"
+            f"{sender.hex(':') or 'one with version 0.1'} as {node} on the {NETWORK_NAMES[network]}"
             for (node, sender), (first, last, network) in sorted(self.others.items())
             if last - first >= self.deadtime and (sender or node not in framed)
         )

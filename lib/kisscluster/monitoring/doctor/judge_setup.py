@@ -40,7 +40,7 @@ GOOD = {
     "clock": ("yes", "the clock is not synchronised", "timedatectl set-ntp true"),
     # Any reject filter, or a devices file, counts as the administrator's choice
     "lvm": ('(?s).*("r|devicesfile=1).*', "no filter keeps this node's LVM out of the guests' disks", FILTER),
-    "told": ("yes", "notifications cannot be sent: there is no mail server", "apt install postfix"),
+    "notify": ("yes", "notifications cannot be sent: there is no mail server", "apt install postfix"),
     "drbd": ("8[.]4[.].+", "the kernel's own DRBD 8.4 is not loaded", "modprobe drbd && head -n1 /proc/drbd"),
 }
 # Numbers are maxima for a deadtime of 3 s: DRBD must not notice a dead peer later. A handler may do more

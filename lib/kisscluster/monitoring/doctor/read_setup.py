@@ -58,7 +58,7 @@ def _settings(config: Config, runner: Runner, drbd_version: str) -> dict[str, st
         **{name: None if ended.status else ended.stdout.strip() for name, ended in results.items()},
         "panic": root.read("proc/sys/kernel/panic"),
         "drbd": drbd_version,
-        "told": _can_notify(config, root, runner),
+        "notify": _can_notify(config, root, runner),
     }
 
 

@@ -38,14 +38,14 @@ ACTIONS = {
     plans.STOP: "is shut down: ",
     plans.SEND: "is to move to the peer: ",
     plans.LATE: "stays for now: ",
-    plans.TAKE: "is taken over: ",
+    plans.TAKE: "is to move here: ",
     plans.ASK: "waits: ",
     plans.AHEAD: "",
     plans.MIRRORED: "",
     plans.RESOLVED: "",
     MOVED: "has moved ",
     STAYS: "stays here: ",
-    DECLINED: "is not taken over: ",
+    DECLINED: "does not move here: ",
 }
 ACTION = re.compile(r"([a-z]+) ([^ :]+): (.*)")  # how kc-failover and kc-migrate log an action
 DEBUG_PRIORITY = "7"

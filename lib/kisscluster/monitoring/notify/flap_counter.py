@@ -37,7 +37,7 @@ class Series(NamedTuple):
             return self._replace(seen=number, times=more, first=now, last=now)
         return self._replace(seen=number, times=self.times + more, last=now)
 
-    def goes_on(self, now: int) -> bool:
+    def is_flapping(self, now: int) -> bool:
         return self.times >= THRESHOLD and 0 <= now - self.last < QUIET  # a clock may be set back
 
     def over(self, now: int) -> bool:
@@ -47,7 +47,7 @@ class Series(NamedTuple):
 
 def describe(found: Iterable[Series], now: int, since: Callable[[int], str]) -> str:
     """The series that are flapping, most frequent first. `since` formats a time."""
-    worst = sorted((one for one in found if one.goes_on(now)), key=lambda one: -one.times)
+    worst = sorted((one for one in found if one.is_flapping(now)), key=lambda one: -one.times)
     lines = [f"{one.text}: {one.times} times since {since(one.first)}" for one in worst[:MAX_SHOWN]]
     if len(worst) > MAX_SHOWN:
         lines.append(f"and {len(worst) - MAX_SHOWN} more")

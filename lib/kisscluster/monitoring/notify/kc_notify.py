@@ -175,7 +175,7 @@ def work(call: Call) -> int:
         now = alarms_of(seen.problems, seen.node, config.me.name, config.peer.name)
         sent = read_sent(local)
         series = flapping.count(call, local, seen, now)
-        flapping_keys = {key for key, one in series.items() if one.goes_on(moment)}
+        flapping_keys = {key for key, one in series.items() if one.is_flapping(moment)}
         changing = changed(now, sent, seen.node, flapping_keys) + repeated(now, sent, moment)
         if local.run.locked("lock/configure"):
             changing = [key for key in changing if not key.startswith(CONFIGURED)]

@@ -73,9 +73,9 @@ def config_problems(local: LocalNode, errors: list[str]) -> Iterator[Problem]:
         if len(lines) > 1:
             error += f" (and {len(lines) - 1} more: kc-doctor)"
         if not os.path.exists(file):
-            yield problem("config:missing", "configuration", error=error, what=path, peer=local.config.peer.name)
+            yield problem("config:guest_missing", "configuration", error=error, what=path, peer=local.config.peer.name)
         elif os.access(file, os.R_OK):
-            yield problem("config:invalid", "configuration", error=error, file=path)
+            yield problem("config:guest_invalid", "configuration", error=error, file=path)
         else:
             yield problem("unseen:file", "configuration", file=file)
 

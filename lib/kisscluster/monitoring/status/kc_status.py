@@ -1,5 +1,6 @@
 """kc-status: show the pair, its guests and its problems."""
 
+from kisscluster.backup.api import UNTESTED
 from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.exits import Exit
@@ -45,7 +46,8 @@ def print_screen(facts: Facts) -> None:
         print(f"  booted    the backups of {line}")
     for why in dict.fromkeys(row["unproven"] for row in facts["vms"] if row["unproven"]):
         vms = tuple(row["name"] for row in facts["vms"] if row["unproven"] == why)
-        print(f"  unproven  no backup of {names(vms)} has booted yet: {why}")
+        result = "has had a boot test yet" if why == UNTESTED else f"has passed a boot test; the last try: {why}"
+        print(f"  unproven  {names(vms)}: no backup {result}")
     columns = ("name", "home", "runs_on", "connection", "role", "disks")
     table = [("VM", "HOME", "RUNS ON", "DRBD", "ROLE", "DISKS", "")]
     table += [tuple(row[key] for key in columns) + (_remark(row),) for row in facts["vms"]]

@@ -4,7 +4,7 @@ import re
 import shlex
 
 from kisscluster.base.alarm_catalogue import RESTART
-from kisscluster.base.node_names import PEER
+from kisscluster.base.node_names import NETWORK_NAMES, PEER
 from kisscluster.base.problem import Problem, problem
 from kisscluster.cluster.api import ALWAYS
 
@@ -27,4 +27,5 @@ def duplicates(machines: str, secret: str, peer: str, address: str, reachable: b
 
 def cards(lines: dict[str, str]) -> list[Problem]:
     """`lines` holds peer/card/NETWORK by network."""
-    return [problem("card:answers", network=network) for network, line in lines.items() if line.endswith(ALWAYS)]
+    networks = [NETWORK_NAMES[network] for network, line in lines.items() if line.endswith(ALWAYS)]
+    return [problem("card:answers", network=network) for network in networks]

@@ -1,4 +1,4 @@
-"""Check who owns the ping address: the third vote must not die together with a node."""
+"""Check which machine has the ping address: the third vote must not die together with a node."""
 
 from collections.abc import Collection
 

@@ -83,7 +83,8 @@ def test_standby_and_shutdown_take_effect_without_delay(asked: dict[str, bool]) 
 def test_link_without_ip_raises_an_alarm_about_a_firewall(network: str) -> None:
     no_ip: dict[str, Any] = {f"{network}_ip": False}
     found = decide(node(Links(**no_ip)))
-    assert found.kind == "home" and found.alarm and network in found.reason and "firewall" in found.reason
+    name = {"storage": "storage link", "production": "LAN"}[network]
+    assert found.kind == "home" and found.alarm and f"no IP on the {name}: a firewall" in found.reason
     assert "firewall" not in decide(node(Links(**{**no_ip, network: False}))).reason
 
 

@@ -312,4 +312,4 @@ def test_duplicate_with_version_0_1_is_reported(lan: Lan) -> None:
     lan.add(Machine("node2", 3)).frames = False
     lan.step(10, check=lan.is_pair)
     found = lan.pair[0].liveness.identity.duplicates(lan.now)
-    assert found == "one with version 0.1 as node2 on the production network"
+    assert found == "one with version 0.1 as node2 on the LAN"

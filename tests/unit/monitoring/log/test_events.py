@@ -130,13 +130,13 @@ def test_migration_is_not_shown_as_a_start_or_a_stop() -> None:
     moved = logged("kc-migrate", "kc-migrate: moved web1: to the peer while running")
     assert shown(moved, ended) == ["web1: has moved to node2 while running"]
     take = logged("kc-failover", "kc-failover: take web1: live migration from the peer")
-    taken = "web1: is taken over: live migration from node2"
+    taken = "web1: is to move here: live migration from node2"
     assert shown(take, runs, ended) == [taken, "web1: its QEMU has ended"]
     start = logged("kc-failover", "kc-failover: start web1: it belongs here: x")
     assert shown(moved, start, runs)[1:] == ["web1: is started: it belongs here: x", "web1: its QEMU runs"]
     declined = logged("kc-migrate", "kc-migrate: declined web1: the disks are not connected")
     killed = by_systemd(FAILED, "kc-vm@web1.service", UNIT_RESULT="signal")
-    assert shown(take, runs, declined, killed) == [taken, "web1: is not taken over: the disks are not connected"]
+    assert shown(take, runs, declined, killed) == [taken, "web1: does not move here: the disks are not connected"]
 
 
 def test_journal_of_an_older_version_is_shown_unchanged() -> None:

@@ -25,12 +25,12 @@ def test_node_with_the_older_version_is_to_be_upgraded(
 def test_only_a_card_that_answers_while_its_machine_is_off_is_reported() -> None:
     assert cards({"production": "52:54:00:00:00:01", "storage": ""}) == []
     [found] = cards({"production": "52:54:00:00:00:01 always", "storage": "52:54:00:00:00:02"})
-    assert "on the production network" in found.text
+    assert "on the LAN" in found.text
 
 
 def test_new_secret_is_sent_over_the_storage_link() -> None:
     """The peer's name may resolve to the duplicate machine."""
-    found = duplicates("02:00:00:00:00:01 as node2 on the production network", "/etc/a", "node2", "10.0.0.2", True)
+    found = duplicates("02:00:00:00:00:01 as node2 on the LAN", "/etc/a", "node2", "10.0.0.2", True)
     assert "02:00:00:00:00:01 as node2" in found.text
     assert "ssh -o HostKeyAlias=node2 10.0.0.2 " in found.command
     assert " node2" not in found.command

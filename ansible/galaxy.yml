@@ -5,7 +5,7 @@ version: 0.4.0
 readme: README.md
 authors:
   - KISScluster maintainers
-description: Install and upgrade a KISScluster pair of two Debian machines, and configure its guests to a pair that runs each other's virtual machines
+description: Install and upgrade KISScluster on two Debian machines, and configure their highly available KVM guests
 license:
   - GPL-2.0-or-later
 tags:
@@ -13,7 +13,9 @@ tags:
   - virtualization
   - cluster
   - drbd
+  - kvm
 dependencies: {}
-repository: https://kisscluster.example
+# ansible-lint demands this key, but the project has no public address
+repository: ""
 build_ignore:
   - .ansible-lint

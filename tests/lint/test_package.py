@@ -23,6 +23,7 @@ def deb() -> Path:
 def test_version_is_the_same_everywhere() -> None:
     version = re.match(r"kisscluster \((\S+)\)", text("debian/changelog"))
     assert version and f'VERSION = "{version[1]}"' in text("lib/kisscluster/__init__.py")
+    assert re.findall(r"^## (.*)", text("CHANGELOG.md"), re.M)[0] == version[1]
     pages = [ROOT / "README.md", ROOT / "ansible/inventory.example.yml", *ROOT.glob("docs/*.md")]
     named = {name for page in pages for name in re.findall(r"kisscluster_([\d.]+)_all\.deb", page.read_text())}
     assert named == {version[1]}, "the commands in the documents name a package that is not built"
@@ -72,6 +73,7 @@ def test_the_package_has_all_modules_units_commands_and_pages(deb: Path) -> None
         assert f"usr/lib/systemd/system/{unit.name}" in paths
     for command in COMMANDS:
         assert {f"usr/bin/{command}", f"usr/share/man/man8/{command}.8.gz"} <= paths
+    assert "usr/share/doc/kisscluster/CHANGELOG.md" in paths
     assert not [path for path in paths if path.endswith("/COPYING")], "debian/copyright names Debian's own copy"
     assert not [path for path in paths if path.startswith(("lib/", "bin/", "sbin/", "run/", "var/"))]
     pages = [text(path) for path in (*(ROOT / "man").iterdir(), *(ROOT / "docs").iterdir(), ROOT / "debian/NEWS")]

@@ -13,10 +13,9 @@ PITFALLS = {
     "change-to-virtio": ("docs/guests.md", ["Windows", r"extra: .?-device virtio-scsi-pci,id=\w+"]),
     "cd-after-migration": ("docs/guests.md", [r"\bCD\b[^.]*(migrat|\bmove)|migrat[^.]*\bCD\b"]),
     "long-stop-timeout": ("man/kisscluster-vm.5", ["stop_timeout", "JobTimeoutSec", r"reboot\.target"]),
-    "old-fence-timeout": ("docs/upgrade.md", [r"\b0\.1\b", "fence_timeout = 30"]),
+    "old-fence-timeout": ("debian/NEWS", [r"\b0\.1\b", "fence_timeout = 30"]),
     "new-fence-timeout": ("docs/fencing.md", ["fence_timeout = 30", "split brain"]),
-    "old-nightly-script": ("docs/upgrade.md", [r"/etc/cron\.daily/backup"]),
-    "old-nightly-script-news": ("debian/NEWS", [r"/etc/cron\.daily/backup"]),
+    "old-nightly-script": ("debian/NEWS", [r"/etc/cron\.daily/backup"]),
     "vss-copy-backup": ("docs/backup.md", [r"Services\\QEMU Guest Agent VSS Provider", r"VssOption\b[^.]*\b5\b"]),
     "freeze-hook": ("docs/backup.md", [r"/etc/qemu/qemu-ga\.conf", "fsfreeze-hook=/etc/qemu/fsfreeze-hook"]),
 }

@@ -13,17 +13,22 @@ SUDO    = $(if $(filter 0,$(shell id -u)),,sudo)
 DEB_DIR = build/deb
 DEPS    = build/deps.stamp
 SECONDS = 600
+# for `make repository`; exported, so that the shell gets them with blanks and quotes
+export KEY =
+export DEB =
+export REPOSITORY = build/repository
 
 packages = $(shell cat tests/packages tests/demo/packages)
 version  = $(shell sed -n '1s/.*(\(.*\)).*/\1/p' debian/changelog)
-sources  = COPYING Makefile README.md ansible bin completions debian docs drbd etc lib man setup.py systemd
+sources  = CHANGELOG.md CONTRIBUTING.md COPYING Makefile README.md SECURITY.md \
+           ansible bin completions debian docs drbd etc lib man setup.py systemd
 # runs a module of tests/ as a program
 module   = PYTHONPATH=lib:. $(PYTHON) -m
 
 export PATH := $(CURDIR)/$(VENV)/bin:$(PATH):/usr/sbin:/sbin
 export PYTHONDONTWRITEBYTECODE = 1
 
-.PHONY: help deps test test-long worlds scenarios scenarios-page mutants golden search demo bench deb clean
+.PHONY: help deps test test-long worlds scenarios scenarios-page mutants golden search demo bench deb repository clean
 
 help:        ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## /make \1\t/p' Makefile | expand -t 21
@@ -80,5 +85,12 @@ deb:         ## build the Debian package in build/deb
 	cd "$(DEB_DIR)/src" && dpkg-buildpackage --build=binary --no-sign --ignore-builtin-builddeps
 	@echo "$(DEB_DIR)/kisscluster_$(version)_all.deb"
 
-clean:       ## remove build/, including the cached laboratory systems
-	rm -rf build
+# the first line refuses a wrong key before the build
+repository:  ## add the package to the apt repository REPOSITORY=build/repository, signed with gpg's KEY=NAME
+	@debian/make-repository "$$KEY" "$$REPOSITORY"
+	$(if $(DEB),,$(MAKE) deb)
+	@debian/make-repository "$$KEY" "$$REPOSITORY" "$${DEB:-$(DEB_DIR)/kisscluster_$(version)_all.deb}"
+
+# the repository's older versions cannot be built again from this checkout
+clean:       ## remove build/, including the cached laboratory systems, but not build/repository
+	test ! -d build || find build/ -mindepth 1 -maxdepth 1 ! -name repository -exec rm -rf {} +

@@ -50,6 +50,9 @@ kisscluster:
     kisscluster_ping: 192.0.2.1
     # The package file, here next to the inventory. If empty, the nodes' package sources are used.
     kisscluster_deb: "{{ inventory_dir }}/kisscluster_0.4_all.deb"
+    # Instead of that file: an apt repository and its public key. See docs/repository.md.
+    # kisscluster_repository: http://apt.example.org/kisscluster
+    # kisscluster_repository_key: "{{ inventory_dir }}/kisscluster.asc"
 
     # More settings of kisscluster.conf(5). The defaults apply to a new pair; an existing pair keeps what is not set here.
     # kisscluster_port: 5324              # UDP port of the heartbeat

@@ -91,6 +91,7 @@ def test_the_check_refuses_a_snapshot_in_short_lines(tmp_path: Path) -> None:
     local = {"ansible_connection": "local", "ansible_python_interpreter": sys.executable, "ansible_pipelining": True}
     inventory = {"kisscluster": {"hosts": {"node1": {}, "node2": {}}, "vars": local}}
     play = {"hosts": "node1", "gather_facts": False, "environment": {"PATH": f"{tmp_path}:/usr/bin:/bin"},
+            "vars": {"upgrade_choice": {}},  # leaves this machine's apt alone
             "tasks": [{"import_role": {"name": str(ROLE), "tasks_from": "check"}}]}
     for name, content in {"pair.json": inventory, "play.json": [play]}.items():
         (tmp_path / name).write_text(json.dumps(content))

@@ -4,6 +4,8 @@ kisscluster_fence: ""
 kisscluster_power_on: ""
 kisscluster_disks: []
 kisscluster_deb: ""
+kisscluster_repository: ""
+kisscluster_repository_key: ""
 
 # A setting that is not in the inventory keeps its value from the pair's kisscluster.conf (tasks/configure.yml)
 kisscluster_port: "{{ kisscluster_current.port | default(5324) }}"

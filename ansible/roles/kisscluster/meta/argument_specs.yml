@@ -38,6 +38,14 @@ argument_specs:
         type: str
         default: ""
         description: The package file, on the machine where Ansible runs. If empty, the nodes' package sources are used.
+      kisscluster_repository:
+        type: str
+        default: ""
+        description: The URL of an apt repository that make repository has written. It is added to the nodes' package sources.
+      kisscluster_repository_key:
+        type: str
+        default: ""
+        description: That repository's public key, a file on the machine where Ansible runs.
       kisscluster_port:
         type: int
         default: 5324

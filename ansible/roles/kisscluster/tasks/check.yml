@@ -61,6 +61,12 @@
     fail_msg: Set kisscluster_fence for both nodes, or for neither.
     quiet: true
 
+- name: Check that the package has one source
+  ansible.builtin.assert:
+    that: kisscluster_deb | length == 0 or kisscluster_repository | length == 0
+    fail_msg: Both kisscluster_repository and kisscluster_deb are set. Remove one of them.
+    quiet: true
+
 - name: List the addresses
   ansible.builtin.command: ip -json -details address
   register: kisscluster_ip

@@ -46,6 +46,11 @@ kisscluster_packages:
   - qemu-utils
   - zstd
 
+# The version of the package kisscluster for a node that lacks it
+kisscluster_choice: >-
+  {{ dict(kisscluster_installed | zip(kisscluster_installed | map('extract', hostvars, 'kisscluster_versions')))
+     | kisscluster.pair.version_to_install }}
+
 # The interface with the storage address: the card itself, or a VLAN on it
 kisscluster_storage_link: >-
   {{ 'stor.' ~ kisscluster_storage_vlan if kisscluster_storage_vlan | int else kisscluster_storage_interface }}

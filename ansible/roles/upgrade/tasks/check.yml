@@ -77,6 +77,10 @@
   loop_control:
     label: "{{ item.item }}"
 
+- name: Choose the version of the package kisscluster
+  ansible.builtin.include_tasks: version.yml
+  when: upgrade_choice is not defined
+
 - name: Check that no snapshot is lost
   ansible.builtin.import_tasks: snapshots.yml
 

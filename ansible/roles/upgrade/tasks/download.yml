@@ -17,7 +17,7 @@
     - upgrade_has_work | bool
 
 - name: Download the packages
-  ansible.builtin.command: apt-get --download-only --yes dist-upgrade # noqa: command-instead-of-module
+  ansible.builtin.command: apt-get --download-only --yes dist-upgrade {{ upgrade_pinned }} # noqa: command-instead-of-module
   changed_when: true
   when:
     - upgrade_packages | length > 0

@@ -6,7 +6,7 @@
   when: not ansible_check_mode
 
 - name: Simulate the upgrade
-  ansible.builtin.command: apt-get --simulate dist-upgrade # noqa: command-instead-of-module
+  ansible.builtin.command: apt-get --simulate dist-upgrade {{ upgrade_pinned }} # noqa: command-instead-of-module
   register: upgrade_simulated
   changed_when: false
   check_mode: false

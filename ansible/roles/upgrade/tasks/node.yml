@@ -15,7 +15,9 @@
   rescue:
     - name: Record the error
       ansible.builtin.set_fact:
-        upgrade_why: "{{ ansible_failed_task.name }}: {{ ansible_failed_result.msg | default('failed', true) }}"
+        upgrade_why: >-
+          {{ ansible_failed_task.name }}:
+          {{ ansible_failed_result.stderr | default(ansible_failed_result.msg | default('failed', true), true) }}
 
     - name: Run kc-status on both nodes
       ansible.builtin.command: kc-status

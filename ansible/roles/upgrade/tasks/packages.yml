@@ -1,7 +1,13 @@
 ---
-- name: Upgrade the packages
-  ansible.builtin.apt:
-    upgrade: dist
+# The apt module cannot name a version in a dist-upgrade. These are its options.
+- name: Upgrade the packages # noqa: command-instead-of-module
+  ansible.builtin.command: >-
+    apt-get --yes -o DPkg::Lock::Timeout=60 -o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold
+    dist-upgrade {{ upgrade_pinned }}
+  environment:
+    DEBIAN_FRONTEND: noninteractive
+    DEBIAN_PRIORITY: critical
+  changed_when: true
   when: upgrade_packages | length > 0
 
 - name: Install the package kisscluster
@@ -16,4 +22,4 @@
     name: python3-virt-firmware
     install_recommends: false
   failed_when: false
-  when: upgrade_has_deb | bool
+  when: upgrade_has_deb | bool or 'kisscluster' in upgrade_packages

@@ -17,7 +17,13 @@ upgrade_harmless_lines:
   - (UPS reports|UPS is overloaded|low battery on mains power|would not be shut down by NUT).* \[power\]$
 upgrade_harmless: "{{ upgrade_harmless_lines | join('|') }}"
 
-upgrade_packages: "{{ upgrade_simulated.stdout | default('') | regex_findall('^Inst ([^ ]+)', multiline=True) }}"
+upgrade_repository: "{{ kisscluster_repository | default('') }}"
+upgrade_repository_key: "{{ kisscluster_repository_key | default('') }}"
+# A dry run has not updated apt's lists, so apt may not know the chosen version
+upgrade_pinned: kisscluster={{ upgrade_versions.installed if ansible_check_mode else upgrade_choice.version }}
+upgrade_packages: >-
+  {{ (upgrade_simulated.stdout | default('') | regex_findall('^Inst ([^ ]+)', multiline=True)
+      + ([] if upgrade_choice.version == upgrade_versions.installed else ['kisscluster'])) | unique | list }}
 upgrade_kernels: "{{ upgrade_packages | select('match', 'linux-(image|modules)-[0-9]') | list }}"
 upgrade_has_deb: "{{ (ansible_check_mode and upgrade_copied | default({}) is changed) or upgrade_newer.rc | default(1) == 0 }}"
 upgrade_has_work: >-

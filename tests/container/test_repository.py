@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from kisscluster import VERSION
-from tests.container.checks import nothing_lost, steady
+from tests.container.checks import assert_no_write_lost, assert_ran_at_home
 from tests.container.conftest import make_healthy, ready
 from tests.lab import build, manual_steps, migration, package
 from tests.lab.container import ContainerPair
@@ -88,7 +88,7 @@ def pair(publisher: Publisher, request: pytest.FixtureRequest) -> Iterator[Conta
 def assert_undisturbed(pair: ContainerPair, start: float) -> None:
     pair.wait(lambda: ready(pair), PATIENCE, "kc-status lists no problem")
     for vm, settings in VMS.items():
-        steady(pair, vm, start, LONGEST_PAUSE)
+        assert_ran_at_home(pair, vm, start, LONGEST_PAUSE)
         assert marked(pair, settings.home, vm)
 
 
@@ -97,7 +97,7 @@ def assert_fails_over(pair: ContainerPair, vm: str) -> None:
     pair.power_off(VMS[vm].home)
     moment = time.monotonic()
     pair.wait(lambda: pair.dots(vm).after(moment, survivor), PATIENCE, f"{vm} runs on {survivor}")
-    nothing_lost(pair, vm, survivor)
+    assert_no_write_lost(pair, vm, survivor)
 
 
 @pytest.mark.long(minutes=1)

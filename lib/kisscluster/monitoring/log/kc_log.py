@@ -5,6 +5,7 @@ import json
 import os
 import re
 import shlex
+import sys
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
@@ -23,10 +24,20 @@ LOOKBACK = 900.0
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
-    parser._negative_number_matcher = re.compile(r"-\d")  # -10min is a time, too
     parser.add_argument("vm", metavar="VM", nargs="*", help="show only events of these guests and of the nodes")
     parser.add_argument("--since", default="yesterday", metavar="TIME", help="as for journalctl (default yesterday)")
     parser.add_argument("--until", default="tomorrow", metavar="TIME", help="as for journalctl (default the end)")
+
+
+def attach_times(args: list[str]) -> list[str]:
+    """Turn `--since -10min` into `--since=-10min`: argparse would take that time for an option."""
+    out: list[str] = []
+    for arg in args:
+        if out[-1:] in (["--since"], ["--until"]) and re.match(r"-\d", arg):
+            out[-1] += f"={arg}"
+        else:
+            out.append(arg)
+    return out
 
 
 def parse_time(call: Call, option: str) -> float:
@@ -117,4 +128,6 @@ def work(call: Call) -> int:
     return Exit.OK
 
 
-main = Command("kc-log", "Show what happened on both nodes, when and why.", work, arguments)
+def main() -> int:
+    sys.argv[1:] = attach_times(sys.argv[1:])
+    return Command("kc-log", "Show what happened on both nodes, when and why.", work, arguments)()

@@ -168,3 +168,11 @@ def test_status_reports_an_invalid_guest_configuration(node: FakeNode) -> None:
     done = node.call("kc-status")
     assert done.returncode == 1
     assert "bad.conf" in done.stdout
+
+
+def test_error_in_a_guests_file_is_one_sentence_with_the_file_and_its_editor(tmp_path: Path) -> None:
+    node = EditedPair(tmp_path)
+    node.edit(node.etc, "vm/web1.conf", "memory", "memroy", 0)
+    file, shown = node.etc / "vm/web1.conf", node.call("kc-status").stdout
+    assert f"! configuration: a guest's file has an error: {file}: " in shown
+    assert f"[config]\n    editor {file}\n" in shown

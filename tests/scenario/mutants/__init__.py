@@ -142,7 +142,7 @@ MUTANTS = [
     Mutant("03-no-quorum-stops-guests", "without quorum guests are stopped", {
         "cluster.decide.quorum.decide": answers(lambda found, _: (
             found if found.quorum or found.stale else found._replace(kind=NONE))),
-        "cluster.decide.safety_rules.may_give_up": becomes(lambda node, vm: not node.alive or vm.me.same and node.peer.fit)}),
+        "cluster.decide.safety_rules.may_give_up": becomes(lambda node, vm: not node.alive or (vm.me.same and node.peer.fit))}),
     Mutant("04-lost-is-gone", "a LAN that is lost for a moment counts as gone", {
         "cluster.heartbeat.liveness.Liveness.lan": answers(lambda lan, *_: GONE if lan == LOST else lan)}),
     Mutant("05-always-at-home", "a guest belongs home, whoever has the newest data", {

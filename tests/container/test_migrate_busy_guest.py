@@ -87,7 +87,7 @@ def wait_for_arrival(pair, node):
 
 @pytest.mark.parametrize(("rate", "hot"), [(50, 8), pytest.param(1.5, 16, marks=pytest.mark.hours)])
 def test_busy_guest_migrates_unthrottled_in_the_time_that_the_model_predicts(pair, rate, hot):
-    """In the first case the rewritten memory never fits into a pause of 0.3 s."""
+    """In the first case the rewritten memory never fits into a pause of 0.1 s."""
     start_busy_guest(pair, rate, hot)
     for node in NODES:
         took, throttles = timed_migration(pair, node)

@@ -4,6 +4,7 @@ import argparse
 
 from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command
+from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.systemd import enqueue, unit
 from kisscluster.cluster.commands.arguments import for_unit, load_node, named_vm, not_here, unit_option, vm_argument
@@ -68,7 +69,8 @@ def follow(move: Move) -> None:
             move.interrupted = False
     move.call.draw("")
     last_step = LONG_PAUSE if move.local.run.has(f"busy/{move.name}") else SHORT_PAUSE
-    pause = (resumed or clock.monotonic()) - handed + last_step
+    unnoticed = 2 * POLL_INTERVAL  # the sender asks QEMU, and this command reads the sender's file
+    pause = (resumed or clock.monotonic()) - handed + last_step + unnoticed
     outcome = f"was paused for at most {pause:.1f} s" if handed else progress
     move.call.log(f"{move.name}: {outcome}")
 

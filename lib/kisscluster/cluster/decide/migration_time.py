@@ -7,7 +7,7 @@ from typing import NamedTuple
 GIGABIT = 112.0  # what TCP carries over a link of 1 Gbit/s
 SCAN_SPEED = 2000.0  # at which QEMU skips pages of zeroes
 HANDOVER = 3.0  # to start the peer's QEMU, and to change the roles of the disks
-SHORT_PAUSE, LONG_PAUSE = 0.3, 3.0  # for the last step; a busy guest gets the long one
+SHORT_PAUSE, LONG_PAUSE = 0.1, 3.0  # for the last step; a busy guest gets the long one
 STALLED = 0.75  # a guest that changes more than this share of what is sent is slowed down
 MAX_THROTTLE = 99  # percent
 NO_REPEAT = 0.9  # a guest that changes new pages at this share of its rate does not repeat itself

@@ -38,7 +38,7 @@ def first_reason(load, hardware, weight, needed=True, seconds=None, link=lambda 
 @pytest.mark.parametrize("load", [LARGE, Load(64 * GIB, GIB, rate=5, hot=200)], ids=str)
 def test_a_quiet_guest_keeps_its_short_pause_and_its_speed(load, hardware):
     for pace in steered(load, hardware):
-        assert parameters(pace)["downtime-limit"] == 300 and not pace.now.throttle
+        assert parameters(pace)["downtime-limit"] == 100 and not pace.now.throttle
 
 
 @pytest.mark.parametrize("hardware", PLAIN, ids=str)

@@ -11,6 +11,7 @@ from tests.lint.project import PAGES, ROOT, section, text
 INSIDE = "code data-safety demo drbd failures how-it-works performance platform testing".split()
 PROSE = ["README.md", "ansible/README.md"]
 PROSE += sorted(f"docs/{page.name}" for page in (ROOT / "docs").glob("*.md") if page.stem not in INSIDE)
+MESSAGE = re.compile(r" *kc-[a-z-]+: ")
 DOCUMENTS = [*PROSE, *(f"man/{page.name}" for page in PAGES)]
 
 
@@ -23,7 +24,8 @@ def typed(document: str) -> list[list[str]]:
         source = text(document)
         lines = re.findall(r"^ {4,}(.*)", source, re.M) + re.findall(r"`([^`\n]+)`", source)
     parts = [part for line in lines if not line.startswith((".", "#")) for part in re.split(r"&&|\|\||[|;&]", line)]
-    return [shlex.split(part, comments=True) for part in parts if re.match(r" *(kc-[a-z]|ansible-playbook )", part)]
+    commands = [part for part in parts if re.match(r" *(kc-[a-z]|ansible-playbook )", part)]
+    return [shlex.split(part, comments=True) for part in commands if not MESSAGE.match(part)]
 
 
 def block(document: str, first: str) -> str:

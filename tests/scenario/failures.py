@@ -11,7 +11,7 @@ from tests.scenario.language import PAUSE, WORLDS, Mistake, Scenario, load_all
 
 FAILURES_PAGE = Path(__file__).parents[2] / "docs/failures.md"
 SCENARIOS_PAGE = Path(__file__).parents[2] / "build/scenarios.md"
-MAX_ROWS = 5  # per section of failures.md: the simplest scenarios that run in every world
+MAX_ROWS = 8  # per section of failures.md: the simplest scenarios that run in every world
 UNNOTICED = 0.5  # seconds; shorter pauses count as none, because a guest writes only four times a second
 SECTIONS = {  # heading: introduction, if the heading needs one
     "Power": "",
@@ -107,7 +107,7 @@ def whole(scenarios: list[Scenario]) -> str:
 
 def short(scenarios: list[Scenario]) -> str:
     """The page for administrators."""
-    plain = [scenario for scenario in scenarios if scenario.worlds == list(WORLDS)]
+    plain = [one for one in scenarios if one.worlds == list(WORLDS) and one.header.get("listed") != "no"]
     groups = {group: of_group(group, plain)[:MAX_ROWS] for group in SECTIONS}
     lines = (f"| {fault} | {end} |" for fault, end in SUMMARY.items())
     head = SHORT.format(count=len(scenarios), table="\n".join(["| fault | what happens |", "|---|---|", *lines]))

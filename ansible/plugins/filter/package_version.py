@@ -11,7 +11,7 @@ Nodes = Mapping[str, Mapping[str, Any]]
 
 
 class Choice(TypedDict):
-    version: str  # empty after a refusal, and if no node needs the package
+    version: str  # empty after a refusal, and if each node keeps what it has
     refusal: str
     note: str
 
@@ -65,12 +65,14 @@ def version_to_install(nodes: Nodes) -> Choice:
 
 
 def version_to_upgrade_to(nodes: Nodes) -> Choice:
-    """What apt would choose, if that is the same on all nodes. A hold is respected."""
+    """What apt would choose, if that is the same on all nodes or changes none. A hold is respected."""
     held = [node for node, facts in nodes.items() if facts["held"]]
     before = {node: facts["installed"] for node, facts in nodes.items()}
     after = before | {node: facts["candidate"] for node, facts in nodes.items()
                       if facts["candidate"] and not facts["held"]}
     if len(set(after.values())) > 1:
+        if before == after:
+            return Choice(version="", refusal="", note=f"kisscluster stays at different versions: {listed(before)}.")
         if held:
             return refuse(f"kisscluster is on hold on {' and '.join(held)}, so the nodes would get different versions:"
                           f" {listed(after)}. Run there: apt-mark unhold kisscluster")

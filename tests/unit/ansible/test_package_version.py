@@ -47,6 +47,8 @@ def test_an_installation_that_cannot_give_one_version_is_refused(first: Facts, s
     (node("0.3"), node("0.3"), "0.3", "nothing newer"),
     (node("0.3", ""), node("0.3", "0.2"), "0.3", "nothing newer"),
     (node("0.2", held=True), node("0.2", held=True), "0.2", "on hold on node1 and node2"),
+    (node("0.3", ""), node("0.2", ""), "", "stays at different versions: 0.3 on node1, 0.2 on node2"),
+    (node("0.3"), node("0.2", held=True), "", "stays at different versions"),
 ])
 def test_an_upgrade_takes_the_newest_version_unless_it_is_held(first: Facts, second: Facts, version: str, note: str
                                                                ) -> None:

@@ -102,6 +102,13 @@ def test_the_check_refuses_a_snapshot_in_short_lines(tmp_path: Path) -> None:
     assert not [line for line in done.stdout.splitlines() if len(line) >= 200 and not line.startswith("[ERROR]")]
 
 
+@pytest.mark.parametrize(("chosen", "version"), [("0.10", "0.10"), ("", "0.3+site1")])
+def test_node_keeps_its_version_if_none_was_chosen(chosen: str, version: str) -> None:
+    template = yaml.safe_load((ROLE / "vars/main.yml").read_text())["upgrade_version"]
+    facts = {"upgrade_choice": {"version": chosen}, "upgrade_versions": {"installed": "0.3+site1"}}
+    assert JINJA.from_string(f"kisscluster={template}").render(facts) == f"kisscluster={version}"
+
+
 def test_only_usable_snapshots_are_listed() -> None:
     rows = [
         {"name": "running", "runs_on": "node1", "snapshot": snapshots.summary(KEPT)},

@@ -19,10 +19,9 @@
   when: upgrade_deb | length > 0
   register: upgrade_copied
 
-- name: Compare the copied package with the installed version
+- name: Compare the copied package with the version that apt leaves
   ansible.builtin.shell: >-
-    dpkg --compare-versions "$(dpkg-deb --field /var/cache/kisscluster.deb Version)" gt
-    "$(dpkg-query --show --showformat '${Version}' kisscluster)"
+    dpkg --compare-versions "$(dpkg-deb --field /var/cache/kisscluster.deb Version)" gt {{ upgrade_version | quote }}
   register: upgrade_newer
   changed_when: false
   failed_when: upgrade_newer.rc > 1

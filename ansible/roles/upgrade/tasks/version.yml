@@ -19,7 +19,6 @@
   changed_when: false
   when:
     - upgrade_source is skipped
-    - upgrade_deb | length == 0
     - not ansible_check_mode
 
 - name: List the versions of the package kisscluster
@@ -32,13 +31,14 @@
   ansible.builtin.set_fact:
     upgrade_versions: "{{ upgrade_listed if upgrade_source is skipped else upgrade_source }}"
 
-# A package file is installed by a task of its own, so apt keeps the installed version
+# A package file may still make the nodes alike, so each then takes what its own package sources offer
 - name: Choose the version
   ansible.builtin.set_fact:
     upgrade_choice: >-
-      {{ {'version': upgrade_versions.installed, 'refusal': '', 'note': ''} if upgrade_deb | length > 0
-         else dict(ansible_play_batch | zip(ansible_play_batch | map('extract', hostvars, 'upgrade_versions')))
-              | kisscluster.pair.version_to_upgrade_to }}
+      {{ dict(upgrade_alike | zip(upgrade_alike | map('extract', hostvars, 'upgrade_versions')))
+         | kisscluster.pair.version_to_upgrade_to }}
+  vars:
+    upgrade_alike: "{{ [inventory_hostname] if upgrade_deb | length > 0 else ansible_play_batch }}"
 
 - name: Check that both nodes get the same version
   ansible.builtin.assert:
@@ -49,4 +49,4 @@
 - name: Report the version
   ansible.builtin.debug:
     msg: "{{ upgrade_choice.note }}"
-  when: upgrade_choice.note | length > 0
+  when: upgrade_deb | length == 0 or upgrade_version != upgrade_versions.installed

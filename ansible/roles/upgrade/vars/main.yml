@@ -19,11 +19,13 @@ upgrade_harmless: "{{ upgrade_harmless_lines | join('|') }}"
 
 upgrade_repository: "{{ kisscluster_repository | default('') }}"
 upgrade_repository_key: "{{ kisscluster_repository_key | default('') }}"
+# The version of kisscluster that the node has after apt's upgrade, before a package file is installed
+upgrade_version: "{{ upgrade_choice.version | default(upgrade_versions.installed, true) }}"
 # A dry run has not updated apt's lists, so apt may not know the chosen version
-upgrade_pinned: kisscluster={{ upgrade_versions.installed if ansible_check_mode else upgrade_choice.version }}
+upgrade_pinned: kisscluster={{ upgrade_versions.installed if ansible_check_mode else upgrade_version }}
 upgrade_packages: >-
   {{ (upgrade_simulated.stdout | default('') | regex_findall('^Inst ([^ ]+)', multiline=True)
-      + ([] if upgrade_choice.version == upgrade_versions.installed else ['kisscluster'])) | unique | list }}
+      + ([] if upgrade_version == upgrade_versions.installed else ['kisscluster'])) | unique | list }}
 upgrade_kernels: "{{ upgrade_packages | select('match', 'linux-(image|modules)-[0-9]') | list }}"
 upgrade_has_deb: "{{ (ansible_check_mode and upgrade_copied | default({}) is changed) or upgrade_newer.rc | default(1) == 0 }}"
 upgrade_has_work: >-

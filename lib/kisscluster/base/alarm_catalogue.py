@@ -111,7 +111,8 @@ ALARMS = {
         "switch it off"),
     # The upgrade role looks for a phrase of each of the next two rows, and of fences:no_timeout
     "version:differs": Row(WARNING, "the nodes run different versions of KISScluster: {mine} on this node, "
-        "{theirs} on the peer", "apt install ./kisscluster_{newer}_all.deb", "copy that package to the node first"),
+        "{theirs} on the peer", "apt install ./kisscluster_{newer}_all.deb",
+        "copy that package to the node first, or take it from your repository: apt update && apt install kisscluster"),
     "card:answers": Row(WARNING, "the peer's network card on the {network} answers while the peer is off: "
         "that is no sign of life any more"),
     "room:too_small": Row(WARNING, TOO_SMALL + "; after a failover {guests} would stay down"),

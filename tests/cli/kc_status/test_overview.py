@@ -93,6 +93,7 @@ def test_different_versions_on_the_nodes_are_reported_after_an_hour(
     done = node.call("kc-status")
     assert done.returncode == bool(text) and text in done.stdout
     assert ("apt install ./kisscluster_" in done.stdout) is bool(text)
+    assert ("from your repository" in done.stdout) is bool(text)
     assert node.call("kc-check").returncode == bool(text)
 
 

@@ -84,6 +84,18 @@ def test_the_same_version_with_other_content_is_refused(publisher: Publisher, tm
     assert "version 1.0 is already published with other content" in refusal(publisher, line)
 
 
+def test_the_folder_of_another_repository_is_refused(publisher: Publisher, tmp_path: Path) -> None:
+    (publisher.folder / "InRelease").unlink()
+    (publisher.folder / "Packages").write_text("Package: other\nFilename: ./other.deb\nSHA256: 0\n\n")
+    assert "is another repository" in refusal(publisher, publisher.make_line(tiny_deb(tmp_path, "1.1")))
+
+
+def test_a_tilde_that_the_shell_has_left_means_the_home_folder(publisher: Publisher, tmp_path: Path) -> None:
+    line = publisher.make_line(tiny_deb(tmp_path, "1.1"), REPOSITORY="~/apt")
+    publisher.check(f"HOME={tmp_path} {line}")
+    assert (tmp_path / "apt/InRelease").exists()
+
+
 @pytest.mark.parametrize(("key", "message"), [("", "no key: expected KEY=NAME"), ("nobody", "no such secret key")])
 def test_a_missing_key_is_refused_before_the_build(publisher: Publisher, key: str, message: str) -> None:
     assert message in refusal(publisher, publisher.make_line(Path(), KEY=key, DEB="", MAKE="false"))

@@ -38,9 +38,11 @@ class Card:
 
     def answered(self, asked: float) -> None:
         """Record the reply to a request sent at `asked`."""
-        continues = self.runs and asked - self.runs[-1][1] <= MAX_GAP
-        first = self.runs[-1][0] if continues else asked
-        self.runs = [*self.runs[-MAX_RUNS:], (first, asked)]
+        if asked - self.last <= MAX_GAP:
+            first, _ = self.runs[-1]
+            self.runs[-1] = first, asked
+        else:
+            self.runs = [*self.runs, (asked, asked)][-MAX_RUNS:]
 
     @property
     def last(self) -> float:

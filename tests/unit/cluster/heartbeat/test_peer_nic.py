@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kisscluster.cluster.heartbeat.peer_nic import Card
+from kisscluster.cluster.heartbeat.peer_nic import MAX_GAP, MAX_RUNS, Card
 from tests.unit.cluster.heartbeat.nodes import TIMES, TwoNodes
 
 MAC = bytes.fromhex("525400000001")
@@ -19,6 +19,23 @@ def test_card_survives_formatting_and_parsing(line: str) -> None:
 @pytest.mark.parametrize("line", [None, "always", "52:54:00:00:00", "52:54:00:00:00:01 never", "x" * 4096])
 def test_invalid_line_gives_an_unknown_card(line: str | None) -> None:
     assert Card.parse(line) == Card()
+
+
+@pytest.mark.parametrize("always", [False, True])
+def test_replies_during_a_boot_are_remembered_after_many_later_ones(always: bool) -> None:
+    """The kernel starts at 40. Its driver resets the link at 45, and the first heartbeat comes minutes later."""
+    card = Card(MAC, always)
+    for second in [*range(45), *range(50, 300)]:
+        card.answered(second)
+    card.judge(40, watched=True)
+    assert card.always
+
+
+def test_only_the_last_series_of_replies_are_kept() -> None:
+    card = Card(MAC)
+    for series in range(3 * MAX_RUNS):
+        card.answered(2 * MAX_GAP * series)
+    assert len(card.runs) == MAX_RUNS and card.last == 2 * MAX_GAP * series
 
 
 class Reboot(TwoNodes):

@@ -43,8 +43,8 @@ class Completed(NamedTuple):
 def environment() -> dict[str, str]:
     """Return a minimal environment: PATH plus the system folders, the C locale, and the caller's KC_* variables."""
     inherited = {key: value for key, value in os.environ.items() if key.startswith("KC_")}
-    path = os.environ.get("PATH", "")
-    return {**inherited, "PATH": f"{path}:{SYSTEM_PATH}" if path else SYSTEM_PATH, "LC_ALL": "C.UTF-8"}
+    folders = filter(None, os.environ.get("PATH", "").split(":"))  # an empty entry would mean the current folder
+    return {**inherited, "PATH": ":".join([*folders, SYSTEM_PATH]), "LC_ALL": "C.UTF-8"}
 
 
 class Running:
@@ -64,8 +64,10 @@ class Running:
         `group`: use a new process group, so that its children are killed too and terminal signals do not reach it.
         `out` and `source`: file descriptors to use instead of capturing the output and instead of `given`.
         """
-        import subprocess  # slow to import, and the fence handler and kc-status rarely run a program
-
+        try:
+            import subprocess  # slow to import, and the fence handler and kc-status rarely run a program
+        except ImportError as error:  # the system disk has failed since our start; a reset must still follow
+            raise OSError(errno.EIO, str(error)) from None
         if signal.getsignal(signal.SIGCHLD) == signal.SIG_IGN:  # Popen would report every exit status as 0
             raise ChildProcessError(errno.ECHILD, os.strerror(errno.ECHILD))
         self.group = group

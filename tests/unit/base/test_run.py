@@ -55,6 +55,16 @@ def test_program_is_found_in_the_system_path_or_gives_status_127(monkeypatch: py
     assert run(["/etc/passwd"], 1).status == 127
 
 
+@pytest.mark.parametrize("path", [":/usr/bin", "/usr/bin:", "/usr/bin::/bin"])
+def test_stray_colon_in_the_path_runs_nothing_from_the_current_folder(
+        monkeypatch: pytest.MonkeyPatch, tmp_path: Path, path: str) -> None:
+    """Root may type kc-restore in the folder of a backup, which is not trusted."""
+    (tmp_path / "planted").symlink_to("/bin/true")
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("PATH", path)
+    assert run(["planted"], 10).status == 127
+
+
 def test_unkillable_program_does_not_delay_the_result(monkeypatch: pytest.MonkeyPatch) -> None:
     """A dead disk or file server can hold a process in state D."""
     kill, sent = os.kill, []

@@ -3,7 +3,6 @@
 import re
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from datetime import date
 from typing import NamedTuple
 
 from kisscluster.base.config import Config, Vm
@@ -46,6 +45,8 @@ def surplus(names: Sequence[str], count: int, periods: Sequence[str] = ()) -> Se
 
 def _last_of_each(names: Sequence[str], period: str) -> Iterator[str]:
     """Only periods that have a backup count, so that a guest that was off for a year loses nothing."""
+    from datetime import date  # slow to import, and kc-status does not need it
+
     count, unit = period.split()
     seen = set[str]()
     for name in reversed(names):

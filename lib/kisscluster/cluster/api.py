@@ -32,8 +32,8 @@ HOMES = {
     "decide.facts": "ALWAYS NEW SILENT STEADY UNTHAWED NodeFacts Side VmFacts",
     "decide.first_copy": "JUST_CREATED",
     "decide.memory": "largest_guest most",
-    "decide.migrate": "DECLINED FIRST_PORT MOVED PORTS STAYS refusal",
-    "decide.migration_pace": "MAX_SLOWED TOO_BUSY Progress",
+    "decide.migrate": "DECLINED FIRST_PORT MOVED PORTS STAYS TOO_BUSY refusal",
+    "decide.migration_pace": "MAX_SLOWED Progress",
     "decide.operator_flags": "NOT_BEGUN Flag",
     "decide.plan": "TAKE WAIT Action busy",
     "decide.promote": "CLAIM DONE GO GO_ALONE STALE_COPY may_promote verdict",
@@ -56,10 +56,10 @@ HOMES = {
     "observe.cpu_compatibility": "cpu_mismatch with_processor",
     "observe.kernel": "text_of",
     "observe.last_good_config": "GOOD RUNNING good_vm known_vms load_config",
-    "observe.migration_queue": "DEADLINES DEADLINE_AGE migrants",
+    "observe.migration_queue": "migrants",
     "observe.node_faults": "config_error secret",
-    "observe.state_files": "RESET UNKNOWN LocalNode changed_at facts_of facts_of_all failover_stalled hung_disks "
-        "notify_stalled peer_start peer_steady_for read_flag read_own_flag vm_facts",
+    "observe.state_files": "DEADLINES DEADLINE_AGE RESET UNKNOWN LocalNode changed_at facts_of facts_of_all "
+        "failover_stalled hung_disks notify_stalled peer_start peer_steady_for read_flag read_own_flag vm_facts",
 }
 
 if TYPE_CHECKING:
@@ -93,8 +93,8 @@ if TYPE_CHECKING:
     from kisscluster.cluster.decide.facts import ALWAYS, NEW, SILENT, STEADY, UNTHAWED, NodeFacts, Side, VmFacts
     from kisscluster.cluster.decide.first_copy import JUST_CREATED
     from kisscluster.cluster.decide.memory import largest_guest, most
-    from kisscluster.cluster.decide.migrate import DECLINED, FIRST_PORT, MOVED, PORTS, STAYS, refusal
-    from kisscluster.cluster.decide.migration_pace import MAX_SLOWED, TOO_BUSY, Progress
+    from kisscluster.cluster.decide.migrate import DECLINED, FIRST_PORT, MOVED, PORTS, STAYS, TOO_BUSY, refusal
+    from kisscluster.cluster.decide.migration_pace import MAX_SLOWED, Progress
     from kisscluster.cluster.decide.operator_flags import NOT_BEGUN, Flag
     from kisscluster.cluster.decide.plan import TAKE, WAIT, Action, busy
     from kisscluster.cluster.decide.promote import CLAIM, DONE, GO, GO_ALONE, STALE_COPY, may_promote, verdict
@@ -154,9 +154,11 @@ if TYPE_CHECKING:
     from kisscluster.cluster.observe.cpu_compatibility import cpu_mismatch, with_processor
     from kisscluster.cluster.observe.kernel import text_of
     from kisscluster.cluster.observe.last_good_config import GOOD, RUNNING, good_vm, known_vms, load_config
-    from kisscluster.cluster.observe.migration_queue import DEADLINE_AGE, DEADLINES, migrants
+    from kisscluster.cluster.observe.migration_queue import migrants
     from kisscluster.cluster.observe.node_faults import config_error, secret
     from kisscluster.cluster.observe.state_files import (
+        DEADLINE_AGE,
+        DEADLINES,
         RESET,
         UNKNOWN,
         LocalNode,

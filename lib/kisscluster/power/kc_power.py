@@ -14,19 +14,13 @@ from kisscluster.cluster.api import (
     LocalNode,
     NodeFacts,
     VmFacts,
-    all_guests,
     facts_of_all,
     known_vms,
     load_node,
-    migrants,
-    node_capacity,
     read_own_flag,
     retry_migrations,
-    running_here,
     set_flag,
     state_files,
-    stop_duration,
-    too_small,
     unit_option,
 )
 from kisscluster.power import nut, rules, ups_status
@@ -118,6 +112,9 @@ def observe(call: Call, local: LocalNode, ups: Ups) -> Facts:
     vms: list[VmFacts] = []
     obstacle, too_slow = "", False
     if me.cut or peer.cut:
+        # imported late: this command runs every ten seconds, and cuts are rare
+        from kisscluster.cluster.api import all_guests, migrants, node_capacity, running_here, too_small
+
         guests, errors = known_vms(local)
         me = me._replace(room=not too_small(all_guests(local, guests), node_capacity(local)))
         vms = [facts for _, _, facts in facts_of_all(local, guests)]
@@ -176,6 +173,8 @@ def logging_errors(call: Call) -> Iterator[None]:
 
 
 def time_for_migrations(local: LocalNode, runtime: float) -> float:
+    from kisscluster.cluster.api import running_here, stop_duration  # only a cut needs them
+
     stop = max(map(stop_duration, running_here(local, known_vms(local)[0])), default=0.0)
     return rules.migration_time(runtime, stop)
 

@@ -13,8 +13,7 @@ from kisscluster.cluster.commands.migrate_queue import running_here, shutdown_al
 from kisscluster.cluster.decide.safety_rules import awaits_failover, leaves_behind
 from kisscluster.cluster.observe import protocol_v1
 from kisscluster.cluster.observe.last_good_config import known_vms
-from kisscluster.cluster.observe.migration_queue import DEADLINES
-from kisscluster.cluster.observe.state_files import LocalNode, facts_of, facts_of_all
+from kisscluster.cluster.observe.state_files import DEADLINES, LocalNode, facts_of, facts_of_all
 
 DEADLINE = f"{DEADLINES}/leave"  # exists while guests migrate
 AHEAD_TIMEOUT, AHEAD_INTERVAL = 5.0, 0.2  # seconds for the peer to set `ahead` on the disks that it will have alone

@@ -8,9 +8,9 @@ from kisscluster.base.config import Vm
 from kisscluster.base.durations import about
 from kisscluster.cluster.commands.kc_vm_stop import stop_duration
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
-from kisscluster.cluster.decide.migrate import refusal
+from kisscluster.cluster.decide.migrate import TOO_BUSY, refusal
 from kisscluster.cluster.decide.migration_order import BRIEF, arrivals, free_slots, in_time, is_sending, leave_time
-from kisscluster.cluster.decide.migration_pace import MAX_SLOWED, TOO_BUSY, is_quieter
+from kisscluster.cluster.decide.migration_pace import MAX_SLOWED, is_quieter
 from kisscluster.cluster.decide.migration_time import slowed_time
 from kisscluster.cluster.decide.plan import DROP, FAILBACK, SEND, Action
 from kisscluster.cluster.observe import migration_sizes, state_files

@@ -4,10 +4,10 @@ from contextlib import suppress
 from typing import Any
 
 from kisscluster.cluster.commands.migrate_common import DONE_TIMEOUT, Move
+from kisscluster.cluster.decide.migrate import TOO_BUSY
 from kisscluster.cluster.decide.migration_pace import (
     MAX_SLOWED,
     SMOOTHING,
-    TOO_BUSY,
     Pace,
     Progress,
     Report,

@@ -11,7 +11,7 @@ from kisscluster.cluster.for_tools import hooks
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.last_good_config import as_running, good_vm
 from kisscluster.cluster.observe.state_files import LocalNode, read_flag
-from kisscluster.hypervisor import multicast, qemu, sockets, virtio_queues
+from kisscluster.hypervisor import qemu, sockets, virtio_queues
 
 TOTAL_TIMEOUT, QMP_TIMEOUT = 0.5, 0.2  # seconds for all guests, and for one; the next tick asks again
 MAX_SILENCE = 30.0  # seconds without an answer until this is reported
@@ -69,6 +69,8 @@ def repair_interfaces(call: Call, local: LocalNode, name: str, loose: set[str], 
 
     A bridge that is recreated, as by `systemctl restart networking`, loses its ports.
     """
+    from kisscluster.hypervisor import multicast  # an idle node does not need it
+
     try:
         vm = as_running(local, good_vm(local, name), local.run.read(f"local/definition/{name}"))
     except Failure:

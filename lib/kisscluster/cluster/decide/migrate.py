@@ -13,6 +13,7 @@ SENDING, LEFT, OVER = "go", "gone", "over"
 MOVED, STAYS, DECLINED = "moved", "stays", "declined"  # kc-log matches these keywords in the journal
 FIRST_PORT, PORTS = 16000, 16000  # below the kernel's ephemeral ports
 NO = "no:"  # follows the port if the receiver refuses, and precedes the reason
+TOO_BUSY = "it is too busy to migrate without being slowed down"
 
 
 def should_move(decision: Decision, node: NodeFacts, vm: VmFacts) -> bool:

@@ -7,6 +7,7 @@ from math import inf
 from typing import Any, NamedTuple
 
 from kisscluster.base.durations import about
+from kisscluster.cluster.decide.migrate import TOO_BUSY
 from kisscluster.cluster.decide.migration_order import TOLERANCE, Budget
 from kisscluster.cluster.decide.migration_time import (
     LONG_PAUSE,
@@ -27,7 +28,6 @@ HEAVY = 50  # percent of throttle
 MAX_SLOWED = 55.0  # for a migration that nobody needs now; giving up takes a moment more
 MAX_CRAWL = 60.0  # at the highest throttle without progress
 MIN_RETRY, MAX_RETRY = 3600.0, 12 * 3600.0
-TOO_BUSY = "it is too busy to migrate without being slowed down"
 
 
 class Report(NamedTuple):

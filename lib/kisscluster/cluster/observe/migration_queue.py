@@ -11,10 +11,7 @@ from kisscluster.cluster.decide.migration_order import Budget, Migrant, budget
 from kisscluster.cluster.decide.migration_pace import Progress
 from kisscluster.cluster.decide.migration_time import duration
 from kisscluster.cluster.observe import migration_sizes
-from kisscluster.cluster.observe.state_files import LocalNode
-
-DEADLINES = "deadline"  # each file holds the CLOCK_BOOTTIME by which migrations must have ended
-DEADLINE_AGE = 60.0  # seconds after which a deadline that is not renewed counts only during a shutdown
+from kisscluster.cluster.observe.state_files import DEADLINE_AGE, DEADLINES, LocalNode
 
 
 def time_budget(local: LocalNode, node: NodeFacts) -> Budget:

@@ -1,11 +1,18 @@
 """What kc-status shows of running migrations, on both nodes."""
 
+from typing import TYPE_CHECKING
+
 from kisscluster.base.node_names import PEER
 from kisscluster.base.problem import Problem, problem
-from kisscluster.cluster.api import MAX_SLOWED, LocalNode, NodeFacts, Progress, VmFacts
+from kisscluster.cluster.api import LocalNode, NodeFacts, VmFacts
+
+if TYPE_CHECKING:
+    from kisscluster.cluster.api import Progress
 
 
-def _progress(local: LocalNode, node: NodeFacts, vm: VmFacts) -> Progress | None:
+def _progress(local: LocalNode, node: NodeFacts, vm: VmFacts) -> "Progress | None":
+    from kisscluster.cluster.api import Progress  # an idle node does not need it
+
     if vm.me.outgoing:
         return Progress.parse(local.run.read(f"local/progress/{vm.name}"))
     return Progress.parse(local.run.read(f"peer/local/progress/{vm.name}")) if node.alive else None
@@ -21,7 +28,11 @@ def remark(local: LocalNode, node: NodeFacts, vm: VmFacts) -> str:
 
 
 def find_slowed(local: LocalNode, node: NodeFacts, vm: VmFacts) -> list[Problem]:
-    progress = _progress(local, node, vm) if vm.moving else None
+    if not vm.moving:
+        return []
+    from kisscluster.cluster.api import MAX_SLOWED
+
+    progress = _progress(local, node, vm)
     if progress is None or progress.slowed <= MAX_SLOWED:
         return []
     return [problem("slowed:migration", vm.name, "" if vm.me.outgoing else PEER)]

@@ -4,9 +4,9 @@ from itertools import islice
 
 import pytest
 
+from kisscluster.cluster.decide.migrate import TOO_BUSY
 from kisscluster.cluster.decide.migration_order import Budget
 from kisscluster.cluster.decide.migration_pace import (
-    TOO_BUSY,
     Pace,
     Progress,
     Report,

@@ -1,0 +1,27 @@
+"""Commands that run every few seconds load nothing that an idle node does not need."""
+
+import re
+import subprocess
+import sys
+
+import pytest
+
+from tests.cli.node import FakeNode
+
+FOR_MIGRATIONS = {"kisscluster.cluster.decide.migration_pace", "kisscluster.cluster.decide.migration_order"}
+
+
+@pytest.mark.parametrize(("command", "needless"), [
+    ("kc-power", {"kisscluster.hypervisor", "kisscluster.cluster.decide.plan"}),
+    ("kc-status", {"datetime", "subprocess"}),
+    ("kc-check", {"datetime", "subprocess"}),
+    ("kc-quorum", {"kisscluster.hypervisor.multicast"}),
+])
+def test_idle_run_does_not_load_the_code_for_rare_work(node: FakeNode, command: str, needless: set[str]) -> None:
+    node.settle()
+    with node.beating():
+        done = subprocess.run([sys.executable, "-IS", "-X", "importtime", *node.argv(command)], env=node.environment(),
+                              stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
+    loaded = set(re.findall(r"(?m)^import time:.*\| +(\S+)$", done.stderr))
+    assert ": bug: " not in done.stderr and "kisscluster.cluster.observe.state_files" in loaded, done.stderr
+    assert not loaded & (needless | FOR_MIGRATIONS)

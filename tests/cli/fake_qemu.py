@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 import socket
 import subprocess
 import threading
@@ -70,7 +69,6 @@ class FakeQemu:
 
 @contextmanager
 def fake_qemu(node: FakeNode, answers: Callable[[str, FakeQemu], Any]) -> Iterator[FakeQemu]:
-    os.chdir(node.base)
     found = FakeQemu(node, answers)
     try:
         yield found

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import functools
+import importlib
 import os
+import pkgutil
 import runpy
 import sys
 import time
@@ -10,9 +13,21 @@ import traceback
 from collections.abc import Callable
 from typing import IO, NoReturn
 
+import kisscluster
 from kisscluster.hypervisor import qemu
 
 LONGEST = 300  # seconds; the longest command takes a dozen on a quiet machine
+
+
+@functools.cache
+def _import_all() -> None:
+    """Otherwise each fork would import its modules again, and compile them where Python may write no cache.
+
+    The tests of --help and Ctrl-C start each command in an interpreter of its own.
+    """
+    for module in pkgutil.walk_packages(kisscluster.__path__, "kisscluster."):
+        importlib.import_module(module.name)
+    importlib.import_module("configobj")
 
 
 def _become(argv: list[str], environment: dict[str, str], stdout: IO[bytes], stderr: IO[bytes]) -> NoReturn:
@@ -23,7 +38,7 @@ def _become(argv: list[str], environment: dict[str, str], stdout: IO[bytes], std
         for number, fd in enumerate((null, stdout.fileno(), stderr.fileno())):
             os.dup2(fd, number)
         os.closerange(3, 1024)
-        sys.stdin, sys.stdout, sys.stderr = (os.fdopen(fd, mode) for fd, mode in enumerate("rww"))
+        sys.stdin, sys.stdout, sys.stderr = os.fdopen(0), os.fdopen(1, "w"), os.fdopen(2, "w", buffering=1)
         os.environ.clear()
         os.environ.update({"SYSTEMD_EXEC_PID": str(os.getpid()), **environment})  # as a unit does
         os.nice = lambda _: 0  # beside other tests, a nice process may wait for minutes
@@ -43,6 +58,7 @@ def _become(argv: list[str], environment: dict[str, str], stdout: IO[bytes], std
 def run(argv: list[str], environment: dict[str, str], stdout: IO[bytes], stderr: IO[bytes],
         meanwhile: Callable[[], object]) -> int:
     """Return the exit status, or minus the signal that ended the command. `meanwhile` is called twice a second."""
+    _import_all()
     pid, due, end = os.fork(), 0.0, time.monotonic() + LONGEST
     if not pid:
         _become(argv, environment, stdout, stderr)

@@ -12,7 +12,7 @@ BACKUP_STUB = """\
 #!/bin/sh
 for vm; do :; done
 echo "$vm" >> {log}
-test ! -e {base}/full.$vm || {{ echo "talk" >&2; echo "kc-backup: $vm: no backup: {words}" >&2; exit 69; }}
+test ! -e {base}/full.$vm || {{ echo "a warning" >&2; echo "kc-backup: $vm: no backup: {reason}" >&2; exit 69; }}
 mkdir -p {lib}/past/backup
 echo "$(date +%s) /srv/backup/$vm" > {lib}/past/backup/$vm
 """
@@ -32,7 +32,7 @@ class Night:
         node.facts({"local/running/web1": "", "local/running/web3": "", "peer/local/running/web2": "",
                     "local/stopped/web4": "yes 1"})
         stub = node.base / "bin/kc-backup"
-        stub.write_text(BACKUP_STUB.format(log=self.log, base=node.base, lib=node.lib, words=FULL))
+        stub.write_text(BACKUP_STUB.format(log=self.log, base=node.base, lib=node.lib, reason=FULL))
         stub.chmod(0o755)
         self.store(time.time() - HOUR)
         self.proven = node.base / "proven"

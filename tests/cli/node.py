@@ -9,21 +9,18 @@ import socket
 import subprocess
 import threading
 import time
-from argparse import Namespace
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from tempfile import TemporaryFile
 
-from kisscluster.base.cli import Call
-from kisscluster.base.config import load
 from kisscluster.cluster.decide.facts import Links
-from kisscluster.cluster.observe.state_files import LocalNode
 from tests.cli import forked
-from tests.cli.drbd_states import BOTH_SECONDARY, PRIMARY, PRIMARY_ALONE, SECONDARY
+from tests.cli.drbd_states import BOTH_SECONDARY
 from tests.lab.pair import slowness
 
 BIN = Path(__file__).resolve().parents[2] / "bin"
+DRBDADM_WRAPPER = BIN.parent / "drbd/drbdadm"
 CONF = """\
 cluster = demo
 ping = 192.0.2.1
@@ -41,8 +38,8 @@ HEALTHY, DEAD = str(Links()), str(SILENCE)
 ISOLATED = str(SILENCE._replace(ping=False, unbroken=False, lan="lost"))
 STUB = """\
 #!/bin/sh
-printf '%s\\n' "$(basename "$0") $*" >> "{log}"
-test -f "{answers}/$(basename "$0").$1" && . "{answers}/$(basename "$0").$1"
+printf '%s\\n' "${{0##*/}} $*" >> "{log}"
+test -f "{answers}/${{0##*/}}.$1" && . "{answers}/${{0##*/}}.$1"
 exit 0
 """
 
@@ -313,47 +310,3 @@ def may_be_realtime() -> bool:
 
 def is_root() -> bool:
     return os.geteuid() == 0
-
-
-DRBDADM_WRAPPER = Path(__file__).resolve().parents[2] / "drbd/drbdadm"
-
-
-def prepare_start(node: FakeNode) -> None:
-    """Make web1's disk a file that is primary here."""
-    node.links(DEAD)
-    node.drbd("web1", PRIMARY_ALONE)
-    folder = node.base / "by-res/web1"
-    folder.rename(folder.with_name("kept"))
-    folder.mkdir()
-    (node.base / "drbd11").touch()
-    (folder / "0").symlink_to("../../drbd11")
-
-
-def make_old(fact: Path) -> None:
-    """Make a state file a minute old."""
-    then = time.time() - 60
-    os.utime(fact, (then, then))
-
-
-def rehearsal_calls(node: FakeNode) -> list[str]:
-    node.call("kc-quorum")
-    return [line for line in node.called() if "kc-rehearse" in line]
-
-
-def call_and_node(node: FakeNode) -> tuple[Call, LocalNode]:
-    options = Namespace(run_dir=str(node.run), config="", dry_run=False, verbose=False, timeout=60.0, quiet=False)
-    call = Call("kc-night", options)
-    call.state.root = str(node.lib)
-    return call, LocalNode(call.run, call.state, load(str(node.etc / "kisscluster.conf"), mine="node1"))
-
-
-def make_healthy(node: FakeNode) -> None:
-    node.drbd("web1", PRIMARY)
-    node.drbd("web2", SECONDARY)
-    node.facts({"local/running/web1": "", "peer/local/running/web2": "", "peer/drbd/web2": PRIMARY})
-
-
-def change_in_kernel(node: FakeNode, line: str, heartbeat: str) -> None:
-    """Change web1's state in the kernel, while the heartbeat still reports the old one."""
-    node.drbd("web1", line)
-    node.facts({"drbd/web1": heartbeat})

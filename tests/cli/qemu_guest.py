@@ -14,8 +14,9 @@ from tests.cli.node import FakeNode, until
 
 MIB = 1 << 20
 SIZES = (64 * MIB - 36864, 8 * MIB + 512)  # DRBD's metadata leaves sizes that are no whole clusters
-# A guest that reads its disk all the time, through the BIOS
-BOOT = bytes.fromhex("31c08ed88ec0b84002bb0080b90200ba8000cd13ebf0").ljust(510, b"\0") + b"\x55\xaa"
+# Boot sectors that read the disk through the BIOS: all the time, or at each of the timer's 18 ticks a second
+READ_NONSTOP = bytes.fromhex("31c08ed88ec0b84002bb0080b90200ba8000cd13ebf0").ljust(510, b"\0") + b"\x55\xaa"
+READ_SLOWLY = bytes.fromhex("31c08ed88ec0b84002bb0080b90200ba8000cd13fbf4ebee").ljust(510, b"\0") + b"\x55\xaa"
 HALT = bytes.fromhex("faf4").ljust(510, b"\0") + b"\x55\xaa"  # a guest that takes no processor
 
 
@@ -23,6 +24,7 @@ class Guest:
     """web1 with two disks."""
 
     sizes: tuple[int, ...] = SIZES
+    boot_sector = READ_SLOWLY
     more: tuple[str, ...] = ()  # arguments of its QEMU
 
     def __init__(self, node: FakeNode) -> None:
@@ -42,26 +44,26 @@ class Guest:
         node.facts({"local/running/web1": ""})
 
     def fill(self, disk: IO[bytes], size: int) -> None:
-        disk.write(BOOT)
+        disk.write(self.boot_sector)
         disk.truncate(size)
 
     def start(self, keeper: str = "") -> None:
-        words = arguments(self.vm, str(self.where), [], Volumes([str(disk) for disk in self.disks], snap_to=keeper))
-        self.process = subprocess.Popen(["qemu-system-x86_64", *map(self.adapt_argument, words), *self.more])
+        argv = arguments(self.vm, str(self.where), [], Volumes([str(disk) for disk in self.disks], snap_to=keeper))
+        self.process = subprocess.Popen(["qemu-system-x86_64", *map(self.adapt_argument, argv), *self.more])
         until(lambda: self.process.poll() is not None or listens(self.where / "qmp"))
 
-    def adapt_argument(self, word: str) -> str:
+    def adapt_argument(self, argument: str) -> str:
         """Subclasses can change each of QEMU's arguments."""
-        return word
+        return argument
 
     def ask(self, command: str, **arguments: object) -> Any:
         with Qmp(f"{self.where}/qmp", 30) as qmp:
             return qmp.request(command, arguments)
 
-    def io(self, number: int, words: str) -> str:
+    def io(self, number: int, request: str) -> str:
         device = next(block["qdev"] for block in self.ask("query-block")
                       if block.get("inserted", {}).get("node-name", "").endswith(str(number)))
-        line = f'qemu-io -d {device} "{words}"'
+        line = f'qemu-io -d {device} "{request}"'
         return str(self.ask("human-monitor-command", **{"command-line": line}))
 
     def running(self) -> bool:
@@ -77,6 +79,12 @@ class Guest:
         ours = [name for name in nodes if name.startswith("kc-")]
         left = ours or self.ask("query-fdsets") or self.ask("query-jobs")
         return written and not left and self.running()
+
+
+class BusyGuest(Guest):
+    """It almost always has a request in flight, and takes a whole processor."""
+
+    boot_sector = READ_NONSTOP
 
 
 def start_backup(node: FakeNode, *arguments: str, out: int | IO[bytes] = subprocess.PIPE) -> subprocess.Popen[str]:

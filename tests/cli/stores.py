@@ -36,6 +36,13 @@ class SmallGuest(Guest):
 
     sizes: tuple[int, ...] = (3 * MIB - 36864, MIB)
 
+    def start(self, keeper: str = "") -> None:
+        """Its BIOS halts at once. Emulating the real one would take more processor time than the backup."""
+        bios = self.node.base / "bios"
+        bios.write_bytes(b"\xf4" * (64 << 10))
+        self.more = ("-bios", str(bios))
+        super().start(keeper)
+
     def fill(self, disk: IO[bytes], size: int) -> None:
         text = b"".join(b"%d " % number for number in range(50_000))
         disk.write(HALT + text + random.Random(size).randbytes(size // 3))

@@ -4,7 +4,8 @@ import pytest
 
 from tests.cli.drbd_states import BOTH_SECONDARY, DISCONNECTED, FAILED_FROZEN, FROZEN, PEER_TOOK_OVER
 from tests.cli.missing_peer import BLANK
-from tests.cli.node import DEAD, FakeNode, change_in_kernel, put
+from tests.cli.node import DEAD, FakeNode, put
+from tests.cli.situations import change_in_kernel
 
 
 def test_adjust_follows_the_kernels_state_and_not_the_heartbeats(node: FakeNode) -> None:

@@ -4,7 +4,8 @@ import json
 import subprocess
 
 from tests.cli.drbd_states import BOTH_SECONDARY
-from tests.cli.node import DEAD, FakeNode, make_healthy
+from tests.cli.node import DEAD, FakeNode
+from tests.cli.situations import make_healthy
 
 
 def check(node: FakeNode, *arguments: str) -> tuple[int, str, str]:

@@ -12,7 +12,8 @@ from kisscluster.cluster.commands.kc_failover import drop_obsolete_ahead
 from tests.cli.drbd_states import BOTH_SECONDARY, DISCONNECTED, FROZEN, PRIMARY, PRIMARY_ALONE, SECONDARY
 from tests.cli.marks import needs_root
 from tests.cli.migration import RUNS_HERE
-from tests.cli.node import DEAD, DRBDADM_WRAPPER, FakeNode, call_and_node, change_in_kernel, put, until, wait_for_polls
+from tests.cli.node import DEAD, DRBDADM_WRAPPER, FakeNode, put, until, wait_for_polls
+from tests.cli.situations import call_and_node, change_in_kernel
 
 PEER_INCONSISTENT = "WFConnection Primary/Unknown UpToDate/Inconsistent r"
 SLOTS = 2 * len(os.sched_getaffinity(0))

@@ -94,7 +94,7 @@ def test_fence_command_is_killed_with_its_children_at_the_timeout(node: FakeNode
     until(lambda: not [pid for pid in pids if status(int(pid))])
 
 
-@pytest.mark.parametrize(("meanwhile", "status"), [("peer", 1), ("maintenance", 1), ("person", 0)])
+@pytest.mark.parametrize(("meanwhile", "status"), [("peer", 1), ("maintenance", 1), ("confirmed", 0)])
 def test_fence_retries_stop_when_the_peer_returns_or_the_administrator_steps_in(
         node: FakeNode, meanwhile: str, status: int) -> None:
     configure(node, f"echo >> {node.base}/tries; exit 1", fence_timeout=30)

@@ -131,7 +131,7 @@ def test_slow_journal_is_shown_as_far_as_it_was_read(pair: FakeNode) -> None:
     assert done.stdout
 
 
-@pytest.mark.parametrize("words", [["--since", "nonsense"], ["--until", ""], ["../web1"]])
-def test_log_rejects_an_invalid_time_or_guest_name(pair: FakeNode, words: list[str]) -> None:
-    done = pair.call("kc-log", *words)
+@pytest.mark.parametrize("args", [["--since", "nonsense"], ["--until", ""], ["../web1"]])
+def test_log_rejects_an_invalid_time_or_guest_name(pair: FakeNode, args: list[str]) -> None:
+    done = pair.call("kc-log", *args)
     assert (done.returncode, done.stdout) == (2, "") and "expected" in done.stderr

@@ -9,7 +9,8 @@ import pytest
 
 from tests.cli.busy_process import busy_guest
 from tests.cli.drbd_states import DISCONNECTED, PRIMARY_ALONE
-from tests.cli.node import DEAD, FakeNode, make_healthy
+from tests.cli.node import DEAD, FakeNode
+from tests.cli.situations import make_healthy
 
 PREFIX = "kisscluster_"
 

@@ -60,8 +60,8 @@ def last_serial_letter(node: FakeNode) -> str:
         return serial.recv(65536).decode("ascii", "replace")[-1:]
 
 
-def ask(node: FakeNode, *words: str) -> object:
-    done = node.call("kc-monitor", "web1", "qmp", *words)
+def ask(node: FakeNode, *args: str) -> object:
+    done = node.call("kc-monitor", "web1", "qmp", *args)
     assert done.returncode == 0, done.stderr
     return json.loads(done.stdout)
 
@@ -176,10 +176,10 @@ def test_dry_run_of_monitor_and_console_only_prints_a_command(node: FakeNode) ->
     assert (done.returncode, done.stdout.split()[0]) == (0, "socat")
 
 
-@pytest.mark.parametrize("words", [["insert"], ["reset", "now"], ["qmp"], ["qmp", "stop", "[]"], ["qmp", "stop", "{"],
+@pytest.mark.parametrize("args", [["insert"], ["reset", "now"], ["qmp"], ["qmp", "stop", "[]"], ["qmp", "stop", "{"],
                                    ["reset", "--second"], ["boot", "/dev/null"]])
-def test_monitor_rejects_wrong_arguments(node: FakeNode, words: list[str]) -> None:
-    assert node.call("kc-monitor", "web1", *words).returncode == 2
+def test_monitor_rejects_wrong_arguments(node: FakeNode, args: list[str]) -> None:
+    assert node.call("kc-monitor", "web1", *args).returncode == 2
 
 
 def test_monitor_names_a_missing_cd_image(node: FakeNode) -> None:
@@ -188,48 +188,48 @@ def test_monitor_names_a_missing_cd_image(node: FakeNode) -> None:
     assert "/nowhere.iso" in done.stderr
 
 
-@pytest.mark.parametrize("words", [["kc-monitor", "web1", "reset"], ["kc-console", "web1"]])
-def test_monitor_and_console_name_the_node_where_the_guest_runs(node: FakeNode, words: list[str]) -> None:
-    done = node.call(*words)
+@pytest.mark.parametrize("args", [["kc-monitor", "web1", "reset"], ["kc-console", "web1"]])
+def test_monitor_and_console_name_the_node_where_the_guest_runs(node: FakeNode, args: list[str]) -> None:
+    done = node.call(*args)
     assert (done.returncode, "does not run" in done.stderr) == (1, True)
     node.facts({"peer/local/running/web1": ""})
-    done = node.call(*words)
+    done = node.call(*args)
     assert done.returncode == 1
-    assert done.stderr == f"{words[0]}: web1 runs on node2: ssh -t node2 {shlex.join(full_command(node, *words))}\n"
+    assert done.stderr == f"{args[0]}: web1 runs on node2: ssh -t node2 {shlex.join(full_command(node, *args))}\n"
     node.links(DEAD)
-    assert node.call(*words).stderr == f"{words[0]}: web1 ran on node2, which is silent\n"
+    assert node.call(*args).stderr == f"{args[0]}: web1 ran on node2, which is silent\n"
 
 
-def full_command(node: FakeNode, command: str, *words: str) -> list[str]:
+def full_command(node: FakeNode, command: str, *args: str) -> list[str]:
     """The command line with the options that every test adds."""
-    return [command, *node.argv(command, *words)[1:]]
+    return [command, *node.argv(command, *args)[1:]]
 
 
 def test_printed_ssh_command_is_quoted_for_both_shells(node: FakeNode) -> None:
     """ssh joins its arguments with blanks, and gives them to another shell."""
     node.facts({"peer/local/running/web1": ""})
-    words = ["web1", "qmp", "human-monitor-command", '{"command-line": "info $HOME \'a\'"}']
-    line = node.call("kc-monitor", *words).stderr.partition("runs on node2: ")[2]
+    args = ["web1", "qmp", "human-monitor-command", '{"command-line": "info $HOME \'a\'"}']
+    line = node.call("kc-monitor", *args).stderr.partition("runs on node2: ")[2]
     ssh, terminal, there, *sent = shlex.split(line)
     assert (ssh, terminal, there) == ("ssh", "-t", "node2")
-    assert shlex.split(" ".join(sent)) == full_command(node, "kc-monitor", *words)
+    assert shlex.split(" ".join(sent)) == full_command(node, "kc-monitor", *args)
 
 
-@pytest.mark.parametrize(("command", "words", "name"),
+@pytest.mark.parametrize(("command", "args", "name"),
                          [("kc-monitor", ["reset"], "monitor"), ("kc-console", [], "serial")])
 def test_monitor_and_console_name_the_process_that_occupies_the_socket(
-        guest: FakeNode, command: str, words: list[str], name: str) -> None:
+        guest: FakeNode, command: str, args: list[str], name: str) -> None:
     with socket.socket(socket.AF_UNIX) as other:
         other.connect(str(vm_folder(guest) / name))
         other.settimeout(TIMEOUT)
         assert other.recv(1)  # QEMU serves it
-        done = guest.call(command, "--timeout", "1", "web1", *words)
+        done = guest.call(command, "--timeout", "1", "web1", *args)
     assert done.returncode == 75
     assert f"process {os.getpid()}" in done.stderr
 
 
-@pytest.mark.parametrize("words", [["kc-monitor", "web1", "reset"], ["kc-console", "web1"]])
-def test_hung_qemu_is_not_reported_as_occupied_by_another_client(hung_qemu: FakeNode, words: list[str]) -> None:
-    done = hung_qemu.call(words[0], "--timeout", "0.5", *words[1:])
+@pytest.mark.parametrize("args", [["kc-monitor", "web1", "reset"], ["kc-console", "web1"]])
+def test_hung_qemu_is_not_reported_as_occupied_by_another_client(hung_qemu: FakeNode, args: list[str]) -> None:
+    done = hung_qemu.call(args[0], "--timeout", "0.5", *args[1:])
     assert done.returncode == 69
     assert "attached" not in done.stderr

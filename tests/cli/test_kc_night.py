@@ -11,7 +11,8 @@ from kisscluster.backup.nightly.job_history import CLOCKS, Record, newest
 from kisscluster.backup.store import untrusted
 from kisscluster.base.state import State
 from tests.cli.night import DAY, FULL, HOUR, Night
-from tests.cli.node import DEAD, FakeNode, call_and_node, until
+from tests.cli.node import DEAD, FakeNode, until
+from tests.cli.situations import call_and_node
 
 LONG_AGO = 1_700_000_000
 

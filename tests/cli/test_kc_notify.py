@@ -12,7 +12,8 @@ from pathlib import Path
 import pytest
 
 from tests.cli.drbd_states import BOTH_SECONDARY, PRIMARY, PRIMARY_ALONE
-from tests.cli.node import DEAD, HEALTHY, FakeNode, make_healthy, status, until, within
+from tests.cli.node import DEAD, HEALTHY, FakeNode, status, until, within
+from tests.cli.situations import make_healthy
 
 HOOK = """\
 #!/bin/sh
@@ -336,7 +337,7 @@ def test_control_characters_from_the_peer_do_not_prevent_a_notification(notifier
     """A compromised kc-heartbeat may have written anything there."""
     (notifier.node.run / "peer/local/wrong").mkdir(parents=True)
     (notifier.node.run / "peer/local/wrong/state").write_bytes(b"full\0 of\x1b[2J\xff")
-    (notifier.node.run / f"peer/local/wrong/{'x' * 250}").write_bytes(b"a name that no node tells")
+    (notifier.node.run / f"peer/local/wrong/{'x' * 250}").write_bytes(b"no node sends such a name")
     messages = notifier.after_a_while()
     assert len(messages) == 1 and "node2: full? of?[2J" in messages[0]
     assert notifier.after_a_while() == []

@@ -13,7 +13,8 @@ from tests.cli.drbd_states import (
     PRIMARY,
     PRIMARY_ALONE,
 )
-from tests.cli.node import DEAD, FakeNode, change_in_kernel
+from tests.cli.node import DEAD, FakeNode
+from tests.cli.situations import change_in_kernel
 
 YIELDED = {"yields/web1": "", "peer/ahead/web1": "",
            "peer/drbd/web1": PRIMARY_ALONE}
@@ -32,14 +33,14 @@ def test_outdate_disconnects_first_and_verifies_the_result(node: FakeNode) -> No
     assert node.call("kc-outdate", "web1").returncode == 69
 
 
-@pytest.mark.parametrize("change", ["ahead", "primary", "no word", "peer connected", "peer silent"])
+@pytest.mark.parametrize("change", ["ahead", "primary", "not yielded", "peer connected", "peer silent"])
 def test_outdate_refuses_a_copy_that_may_be_the_newest(node: FakeNode, change: str) -> None:
     facts: dict[str, str | None] = dict(YIELDED)
     if change == "ahead":
         node.ahead("web1").touch()
     elif change == "primary":
         node.drbd("web1", FROZEN)
-    elif change == "no word":
+    elif change == "not yielded":
         facts["yields/web1"] = None
     elif change == "peer connected":
         facts["peer/drbd/web1"] = PRIMARY

@@ -11,7 +11,8 @@ from typing import Any
 import pytest
 
 from tests.cli.drbd_states import BOTH_SECONDARY, SECONDARY
-from tests.cli.node import DEAD, HEALTHY, FakeNode, make_healthy, put, until, within
+from tests.cli.node import DEAD, HEALTHY, FakeNode, put, until, within
+from tests.cli.situations import make_healthy
 from tests.lab.pair import slowness
 
 OUR_COMMAND = 'SHUTDOWNCMD "/usr/bin/kc-power --low"'

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from kisscluster.backup.verify import boot_verdict
+from kisscluster.backup.verify import boot_verdict, kc_prove
 from kisscluster.hypervisor import qemu
 from tests.cli.bad_images import files, flip
 from tests.cli.marks import needs_root
@@ -75,6 +75,7 @@ class Backup:
 def backup(node: FakeNode, monkeypatch: pytest.MonkeyPatch) -> Backup:
     """Beside other tests, the guest may wait for a processor most of the time."""
     monkeypatch.setattr(boot_verdict, "is_starved", lambda *_: False)
+    monkeypatch.setattr(kc_prove, "SCREEN_INTERVAL", 1.0)  # each boot ends with a wait for two equal screenshots
     return Backup(node)
 
 
@@ -195,8 +196,8 @@ def test_boot_test_fails_at_once_if_the_backup_lacks_a_disk(backup: Backup) -> N
 @needs_root
 def test_dry_run_of_prove_prints_one_shell_command(backup: Backup) -> None:
     status, line, err = backup.prove("-n")
-    words = shlex.split(line)
-    assert (status, err, words[0], words[-3:-1]) == (0, "", "systemd-run", ["sh", "-c"]) and "disk0" in words[-1]
+    args = shlex.split(line)
+    assert (status, err, args[0], args[-3:-1]) == (0, "", "systemd-run", ["sh", "-c"]) and "disk0" in args[-1]
 
 
 @needs_root

@@ -10,7 +10,8 @@ from kisscluster.base.finding import Finding
 from kisscluster.base.state import State
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.monitoring.rehearsal.kc_rehearse import note
-from tests.cli.node import FakeNode, put, rehearsal_calls
+from tests.cli.node import FakeNode, put
+from tests.cli.situations import rehearsal_calls
 
 
 def test_guest_created_during_a_rehearsal_is_not_reported_as_unready(node: FakeNode) -> None:

@@ -83,16 +83,16 @@ def dev_log(node: FakeNode) -> Iterator[socket.socket]:
         yield out
 
 
-@pytest.mark.parametrize(("command", "words"), [
+@pytest.mark.parametrize(("command", "args"), [
     ("kc-vm-stop", ["web1"]), ("kc-vm-start", ["web1"]), ("kc-standby", ["on"]), ("kc-maintenance", ["on"])])
 def test_typed_command_is_logged_with_its_user(
-        node: FakeNode, dev_log: socket.socket, command: str, words: list[str]) -> None:
-    node.call(command, "--dry-run", *words)
+        node: FakeNode, dev_log: socket.socket, command: str, args: list[str]) -> None:
+    node.call(command, "--dry-run", *args)
     with pytest.raises(BlockingIOError):
         dev_log.recv(4096)
-    node.call(command, "--timeout", "1", *words, SUDO_USER="eva")
+    node.call(command, "--timeout", "1", *args, SUDO_USER="eva")
     line = dev_log.recv(4096).decode()
-    about = "web1: " if words == ["web1"] else ""
+    about = "web1: " if args == ["web1"] else ""
     assert line.startswith(f"<29>kc-typed: {about}typed by ") and f": {command} --config " in line
     with pytest.raises(BlockingIOError):
         dev_log.recv(4096)

@@ -34,8 +34,8 @@ def count_opens(base: Path, guests: int, command: str) -> Counter[str]:
     node.add_guests(guests)
     node.settle()
     with node.beating():
-        words = command.replace("*", " ".join(f"web{number}" for number in range(1, guests + 1))).split()
-        argv = ["/usr/bin/python3", "-IS", "-c", LOG_OPENS, str(base / "opened"), *node.argv(*words)]
+        args = command.replace("*", " ".join(f"web{number}" for number in range(1, guests + 1))).split()
+        argv = ["/usr/bin/python3", "-IS", "-c", LOG_OPENS, str(base / "opened"), *node.argv(*args)]
         done = subprocess.run(argv, env=node.environment(), capture_output=True, text=True)
     assert "bug" not in done.stderr and "Traceback" not in done.stderr, done.stderr
     paths = (path.removeprefix(f"{base}/") for path in (base / "opened").read_text().splitlines())

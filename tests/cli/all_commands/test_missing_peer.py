@@ -12,8 +12,8 @@ def test_no_command_contacts_or_fences_a_peer_that_is_not_installed(alone: FakeN
     for command in ("kc-configure", "kc-log", "kc-failover", "kc-maintenance on --wait"):
         done = alone.call(*command.split())
         assert done.returncode == 0 and "unreachable" not in done.stderr, done.stderr
-    for words in ([], ["--confirm"]):
-        done = alone.call("kc-fence", *words)
+    for args in ([], ["--confirm"]):
+        done = alone.call("kc-fence", *args)
         assert (done.returncode, done.stderr) == (1, "kc-fence: node2 is not installed yet: not fencing it\n")
     assert not [line for line in alone.called() if line.startswith("ssh") or "kc-fence.service" in line.split()]
 
@@ -26,7 +26,7 @@ def test_no_command_contacts_or_fences_a_peer_that_is_not_installed(alone: FakeN
 ])
 def test_standby_and_migrate_refuse_while_the_peer_is_not_installed(
         alone: FakeNode, command: str, code: int, line: str) -> None:
-    before, words = alone.snapshot(), command.split()
-    done = alone.call(*words, "--timeout", "2")
-    assert (done.returncode, done.stdout, done.stderr) == (code, "", f"{words[0]}: {line}\n")
+    before, args = alone.snapshot(), command.split()
+    done = alone.call(*args, "--timeout", "2")
+    assert (done.returncode, done.stdout, done.stderr) == (code, "", f"{args[0]}: {line}\n")
     assert alone.snapshot() == before and not alone.called()

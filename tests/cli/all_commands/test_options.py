@@ -13,26 +13,23 @@ from tests.cli.node import BIN, FakeNode
 READS_CONFIG = [name for name in COMMANDS if name not in ("kc-keygen", "kc-demote", "kc-import", "kc-check")]
 
 
-def run(command: str, *arguments: str) -> subprocess.CompletedProcess[str]:
-    return subprocess.run([str(BIN / command), *arguments], stdin=subprocess.DEVNULL, text=True, capture_output=True,
-                          timeout=300)
-
-
 def test_list_of_commands_is_not_empty() -> None:
     assert len(COMMANDS) >= 15
 
 
 @pytest.mark.parametrize("command", COMMANDS)
-def test_every_command_prints_help_and_version_and_rejects_wrong_options(command: str) -> None:
+def test_every_command_prints_help_and_version_and_rejects_wrong_options(command: str, node: FakeNode) -> None:
+    """The first call has an interpreter of its own, so it also shows that the script finds all its modules."""
     success = 3 if command == "kc-check" else 0  # monitoring would take 0 for OK
-    done = run(command, "--help")
+    done = subprocess.run([BIN / command, "--help"], stdin=subprocess.DEVNULL, text=True, capture_output=True,
+                          timeout=300)
     assert done.returncode == success
     for option in ("-h", "-V", "--dry-run", "-q", "-v", "--json", "--timeout", "--config", "--run-dir"):
         assert option in done.stdout
-    done = run(command, "-V")
+    done = node.call(command, "-V")
     assert (done.returncode, done.stdout) == (success, f"{command} (KISScluster) {VERSION}\n")
     for wrong in (["--no-such-option"], ["--timeout", "0"], ["--timeout", "soon"], ["--verb"]):
-        done = run(command, *wrong)
+        done = node.call(command, *wrong)
         expected = (3, "UNKNOWN - wrong usage\n") if command == "kc-check" else (2, "")
         assert (done.returncode, done.stdout) == expected
         assert "usage:" in done.stderr

@@ -15,7 +15,8 @@ import pytest
 
 from kisscluster.monitoring.status.kc_check import STATUS_NAMES
 from tests.cli.drbd_states import BOTH_SECONDARY, FROZEN
-from tests.cli.node import BIN, HEALTHY, FakeNode, is_root, make_healthy
+from tests.cli.node import BIN, HEALTHY, FakeNode, is_root
+from tests.cli.situations import make_healthy
 
 pytestmark = pytest.mark.skipif(not is_root() or not shutil.which("systemd-tmpfiles"), reason="needs root and systemd")
 ROOT = BIN.parent
@@ -242,8 +243,8 @@ def test_root_follows_no_symlink_that_the_heartbeat_puts_in_place_of_a_folder(no
     secrets.mkdir(mode=0o700)
     (secrets / "key").write_text("home of a secret\n")
     wrong = node.run / "peer/local/wrong"
-    node.heartbeat("run.write('peer/local/wrong/key', 'a word of the peer')")
-    assert "a word of node1" in node.call("kc-status").stdout
+    node.heartbeat("run.write('peer/local/wrong/key', 'a report of the peer')")
+    assert "a report of node1" in node.call("kc-status").stdout
     node.heartbeat("import os", f"os.rename({str(wrong)!r}, {str(wrong)!r} + '.old')",
                    f"os.symlink({str(secrets)!r}, {str(wrong)!r})")
     shown = node.call("kc-status")

@@ -13,9 +13,15 @@ from kisscluster.hypervisor import block_filters
 from kisscluster.hypervisor.qmp import Qmp
 from tests.cli.marks import needs_realtime, needs_root
 from tests.cli.node import FakeNode
-from tests.cli.qemu_guest import MIB, SIZES, Guest
+from tests.cli.qemu_guest import MIB, SIZES, BusyGuest, Guest
 
 pytestmark = needs_root
+
+
+@pytest.fixture
+def guest_type() -> type[Guest]:
+    """Most of these crashes need a request in flight."""
+    return BusyGuest
 
 
 def test_qemu_survives_repeated_attach_and_detach_while_the_guest_writes(

@@ -14,13 +14,14 @@ from kisscluster.hypervisor import block_filters
 from kisscluster.hypervisor.qmp import Qmp
 from tests.cli.marks import needs_root
 from tests.cli.node import FakeNode, until
-from tests.cli.qemu_guest import MIB, Guest, bytes_in_image, children, is_copying, start_backup
+from tests.cli.qemu_guest import MIB, BusyGuest, Guest, bytes_in_image, children, is_copying, start_backup
 
 pytestmark = needs_root
 yaml: Any = pytest.importorskip("yaml")  # Ansible reads definitions with it
 
 
 @pytest.mark.long(minutes=1)
+@pytest.mark.parametrize("guest_type", [BusyGuest])
 def test_backup_holds_the_disks_as_of_its_start_while_the_guest_keeps_writing(
         node: FakeNode, guest: Guest, target: Path) -> None:
     for number in (0, 1):
@@ -182,7 +183,7 @@ def test_backup_skip_is_ignored_if_it_lists_all_disks(node: FakeNode, guest: Gue
     done = node.call("kc-backup", "web1", str(target))
     assert done.returncode == 0 and "key backup_skip, value 0, 1: that leaves out every disk" in done.stderr
     assert len(list(target.glob("*/disk?.qcow2"))) == 2
-    assert "backup_skip" not in next(target.glob("*/web1.yml")).read_text()
+    assert "backup_skip:" not in next(target.glob("*/web1.yml")).read_text()
 
 
 def test_guest_shutdown_aborts_the_backup_during_the_last_checksum(

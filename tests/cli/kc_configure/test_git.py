@@ -56,7 +56,7 @@ def test_file_changed_on_both_nodes_is_refused_with_a_command_that_resolves_it(p
     assert (pair.work / "vm/web1.yml").read_text() == "memory: 128\n"
 
 
-def test_diverged_history_is_refused_and_the_printed_merge_resolves_it(pair: ConfigurePair) -> None:
+def test_configure_refuses_a_diverged_history_and_the_printed_merge_resolves_it(pair: ConfigurePair) -> None:
     pair.call("kc-configure")
     pair.commit_on_peer("web2")
     pair.down("10.0.0.2", "192.0.2.12")

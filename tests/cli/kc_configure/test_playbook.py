@@ -36,12 +36,12 @@ def test_refused_definitions_are_reported_last_and_not_committed(pair: Configure
     for vm in ("größe", "web2"):
         pair.define(vm, "memory: 64\n")
     pair.git(pair.work, "add", "-A")
-    told = ["vm/shop.yml: key was, value 'web1': web1 runs on node1", "vm/größe.yml: expected another name"]
+    errors = ["vm/shop.yml: key was, value 'web1': web1 runs on node1", "vm/größe.yml: expected another name"]
     refused = {"refused": ["vm/shop.yml", "vm/größe.yml"], "renamed": {"vm/shop.yml": "vm/web1.yml"}}
-    set_outcome(pair, 2, told=told, notes=["a note"], **refused)
+    set_outcome(pair, 2, told=errors, notes=["a note"], **refused)
     done = pair.call("kc-configure")
     assert (done.returncode, done.stdout[:19]) == (1, "nodes='node1 node2'")
-    assert done.stderr.splitlines()[-3:] == [f"kc-configure: {line}" for line in ["a note", *told]]
+    assert done.stderr.splitlines()[-3:] == [f"kc-configure: {line}" for line in ["a note", *errors]]
     assert len(pair.heads()) == 1
     assert sorted(path.name for path in (pair.peer_work / "vm").iterdir()) == ["web1.yml", "web2.yml"]
     set_outcome(pair, 0)

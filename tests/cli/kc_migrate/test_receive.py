@@ -96,14 +96,14 @@ def test_receiver_that_becomes_unfit_asks_the_sender_before_it_drops_the_guest(
     assert node.called() == [*cleanup, "drbdadm net-options --allow-two-primaries=no web1"]
 
 
-@pytest.mark.parametrize("why", ["over", "silent", "cable"])
+@pytest.mark.parametrize("why", ["over", "silent", "link down"])
 def test_receiver_drops_the_guest_when_the_sender_gives_up_or_is_lost(node: FakeNode, why: str) -> None:
     node.drbd("web1", BOTH_PRIMARY)
     node.facts({"peer/local/outgoing/web1": "over" if why == "over" else "go", "local/incoming/web1": "16010"})
     with fake_qemu(node, receiver) as fake, node.beating():
         if why == "silent":
             node.links(DEAD)
-        if why == "cable":
+        if why == "link down":
             node.drbd("web1", FROZEN)
         allow_demotion(node)
         assert node.call("kc-migrate", "--direct", "web1").returncode == 0

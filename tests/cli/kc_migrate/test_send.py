@@ -133,7 +133,7 @@ def test_sender_stops_the_unit_before_it_kills_a_qemu_that_does_not_quit(node: F
                              "drbdadm net-options --allow-two-primaries=no web1"]
 
 
-@pytest.mark.parametrize("why", ["failed", "the cable", "a signal", "no port", "shut down"])
+@pytest.mark.parametrize("why", ["failed", "link down", "a signal", "no port", "shut down"])
 def test_guest_stays_on_the_sender_when_the_migration_fails_or_is_cancelled(node: FakeNode, why: str) -> None:
     begin_migration(node, "22 ready" if why == "no port" else "16010 ready")
     peer_finishes(node, PRIMARY)
@@ -144,7 +144,7 @@ def test_guest_stays_on_the_sender_when_the_migration_fails_or_is_cancelled(node
             assert not fake.was_asked("migrate")
         elif why != "failed":
             until(lambda: fake.was_asked("migrate"))
-        if why == "the cable":
+        if why == "link down":
             node.drbd("web1", FROZEN)
         elif why == "shut down":
             node.facts({"local/stopping/web1": ""})  # as the unit's kc-vm-stop does

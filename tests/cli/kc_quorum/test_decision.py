@@ -7,7 +7,8 @@ from pathlib import Path
 import pytest
 
 from kisscluster.cluster.decide.facts import Links
-from tests.cli.node import DEAD, ISOLATED, FakeNode, make_old
+from tests.cli.node import DEAD, ISOLATED, FakeNode
+from tests.cli.situations import make_old
 
 
 def test_healthy_pair_decides_home_and_wakes_kc_failover_only_on_a_change(node: FakeNode) -> None:

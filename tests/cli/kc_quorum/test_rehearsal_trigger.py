@@ -8,7 +8,8 @@ from kisscluster.base.config import load
 from kisscluster.base.state import State
 from kisscluster.cluster.for_tools.rehearsal_inputs import fingerprint
 from tests.cli.drbd_states import BOTH_SECONDARY
-from tests.cli.node import FakeNode, put, rehearsal_calls, until
+from tests.cli.node import FakeNode, put, until
+from tests.cli.situations import rehearsal_calls
 
 
 def test_tick_starts_a_rehearsal_after_each_change_that_affects_a_guests_start(node: FakeNode) -> None:

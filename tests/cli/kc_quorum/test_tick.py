@@ -12,7 +12,8 @@ from kisscluster.base.secret import heartbeat_digest
 from kisscluster.base.state import State
 from kisscluster.cluster.observe.cpu_compatibility import cpu_mismatch
 from kisscluster.cluster.observe.state_files import LocalNode
-from tests.cli.node import FakeNode, make_old, put
+from tests.cli.node import FakeNode, put
+from tests.cli.situations import make_old
 
 
 def test_tick_reports_a_heartbeat_with_an_outdated_configuration_or_a_readable_secret(node: FakeNode) -> None:

@@ -32,9 +32,9 @@ def backup(node: FakeNode, disks: dict[int, Path]) -> Path:
     folder = node.base / "backup/web1_2026-12-21_020000"
     folder.mkdir(parents=True)
     volumes = {"disk0.qcow2": (3 * MIB, "write -P 7 1M 64k"), "disk1.qcow2": (2 * MIB, "write -P 8 0 2M")}
-    for name, (size, words) in volumes.items():
+    for name, (size, args) in volumes.items():
         subprocess.run(["qemu-img", "create", "-qf", "qcow2", folder / name, str(size)], check=True)
-        subprocess.run(["qemu-io", "-f", "qcow2", "-c", words, folder / name], check=True, stdout=subprocess.DEVNULL)
+        subprocess.run(["qemu-io", "-f", "qcow2", "-c", args, folder / name], check=True, stdout=subprocess.DEVNULL)
     (folder / "firmware.fd").write_bytes(b"vars" * 1024)
     os.environ["KC_NODE"] = "node1"
     vm = load_vm(load(str(node.etc / "kisscluster.conf"), mine="node1"), "web1")

@@ -175,8 +175,8 @@ def test_only_one_of_two_simultaneous_restores_runs(
     there, here = (folder / "lock/web1:restore" for folder in (peer, node.run))
     for lock in (there, here):
         lock.parent.mkdir(exist_ok=True)
-    words = ["flock", str(here), "bash", "-c", "echo; read line", "/kc-restore on node2"]  # as node2 does by ssh
-    with subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
+    args = ["flock", str(here), "bash", "-c", "echo; read line", "/kc-restore on node2"]  # as node2 does by ssh
+    with subprocess.Popen(args, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
         assert holder.stdout and holder.stdout.readline()
         done = node.call("kc-restore", "--yes", str(backup))
         assert done.returncode == 75 and "held by `kc-restore on node2`, try again" in done.stderr, done.stderr

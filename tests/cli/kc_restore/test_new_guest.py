@@ -92,10 +92,10 @@ def test_restore_asks_before_it_overwrites_the_kept_disks_of_a_retired_guest(
     assert own.read_text().startswith("state: absent") == bool(status)
 
 
-@pytest.mark.parametrize("words", [[], ["--as", "mail"]])
-def test_dry_run_of_a_restore_creates_no_new_guest(node: FakeNode, backup: Path, peer: Path, words: list[str]) -> None:
+@pytest.mark.parametrize("args", [[], ["--as", "mail"]])
+def test_dry_run_of_a_restore_creates_no_new_guest(node: FakeNode, backup: Path, peer: Path, args: list[str]) -> None:
     (node.etc / "vm/web1.conf").unlink()
-    done = node.call("kc-restore", "-n", str(backup), *words)
+    done = node.call("kc-restore", "-n", str(backup), *args)
     assert done.returncode == 0 and "kc-configure" in done.stdout + done.stderr, done.stderr
     assert "is restored" not in done.stderr and not (node.base / "configured").exists()
 

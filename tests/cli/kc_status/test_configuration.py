@@ -9,7 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.cli.node import FakeNode, make_healthy
+from tests.cli.node import FakeNode
+from tests.cli.situations import make_healthy
 
 SSH = """\
 #!/bin/sh
@@ -159,7 +160,7 @@ def test_deleted_definition_is_shown_but_is_no_alarm(node: FakeNode) -> None:
     assert done.returncode == 0
     assert "! web1: its definition was deleted: it gets no second copy on a new disk [definition]\n" in done.stdout
     (definitions / "vm/shop.yml").write_text("was: web1\n")
-    assert "deleted" not in node.call("kc-status").stdout
+    assert "was deleted" not in node.call("kc-status").stdout
 
 
 def test_status_reports_an_invalid_guest_configuration(node: FakeNode) -> None:

@@ -8,7 +8,8 @@ from pathlib import Path
 import pytest
 
 from tests.cli.drbd_states import DISCONNECTED, PRIMARY
-from tests.cli.node import FakeNode, make_healthy, put
+from tests.cli.node import FakeNode, put
+from tests.cli.situations import make_healthy
 
 
 def test_status_names_a_failed_disk_and_the_page_on_replacing_it(node: FakeNode) -> None:

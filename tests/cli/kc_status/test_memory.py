@@ -24,8 +24,8 @@ def set_up_site(node: FakeNode, here: int, there: int | None, *guests: tuple[str
         node.facts({f"peer/drbd/{name}": SECONDARY if mine else PRIMARY})
 
 
-def call(node: FakeNode, *words: str) -> subprocess.CompletedProcess[str]:
-    return node.call(*words, KC_MEMINFO=str(node.base / "meminfo"))
+def call(node: FakeNode, *args: str) -> subprocess.CompletedProcess[str]:
+    return node.call(*args, KC_MEMINFO=str(node.base / "meminfo"))
 
 
 def memory_problems(node: FakeNode) -> list[str]:

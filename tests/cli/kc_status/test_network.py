@@ -5,7 +5,8 @@ import json
 import pytest
 
 from tests.cli.drbd_states import DISCONNECTED
-from tests.cli.node import DEAD, FakeNode, make_healthy, put
+from tests.cli.node import DEAD, FakeNode, put
+from tests.cli.situations import make_healthy
 
 HEAD = "IP address       HW type     Flags       HW address            Mask     Device\n"
 ROW = "{}        0x1         {}         {}     *        br0\n"

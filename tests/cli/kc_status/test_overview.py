@@ -10,7 +10,8 @@ import pytest
 
 from kisscluster import VERSION
 from tests.cli.drbd_states import BOTH_SECONDARY, DISCONNECTED, PRIMARY, PRIMARY_ALONE, SECONDARY
-from tests.cli.node import DEAD, ISOLATED, FakeNode, make_healthy
+from tests.cli.node import DEAD, ISOLATED, FakeNode
+from tests.cli.situations import make_healthy
 
 READY_PEER = "battery primary 1.0 wakes room"
 

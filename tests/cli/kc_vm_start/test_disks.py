@@ -8,7 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.cli.node import FakeNode, prepare_start
+from tests.cli.node import FakeNode
+from tests.cli.situations import prepare_start
 
 NO, YES = (f"disk {{ discard-zeroes-if-aligned {value}; }}" for value in ("no", "yes"))
 DATA = b"D" * (1 << 20)

@@ -11,7 +11,8 @@ from kisscluster.base.state import State
 from tests.cli.drbd_states import BOTH_PRIMARY
 from tests.cli.kc_vm_start.direct_start import direct_start
 from tests.cli.migration import RUNS_HERE
-from tests.cli.node import FakeNode, prepare_start, put
+from tests.cli.node import FakeNode, put
+from tests.cli.situations import prepare_start
 
 USER = pwd.getpwuid(os.geteuid()).pw_name
 FULL = "No space left on device"

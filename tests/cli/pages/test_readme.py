@@ -4,7 +4,8 @@ import re
 import textwrap
 
 from tests.cli.drbd_states import PRIMARY_ALONE
-from tests.cli.node import DEAD, FakeNode, make_healthy
+from tests.cli.node import DEAD, FakeNode
+from tests.cli.situations import make_healthy
 from tests.lint.project import text
 
 
@@ -20,5 +21,5 @@ def screens(node: FakeNode) -> list[str]:
 
 
 def test_readme_shows_kc_status_exactly_as_it_is_printed(node: FakeNode) -> None:
-    shown = re.findall(r"^  # kc-status\n((?:    .*\n)+)", text("README.md"), re.M)
+    shown = re.findall(r"^    # kc-status\n((?:    .*\n)+)", text("README.md"), re.M)
     assert [textwrap.dedent(screen) for screen in shown] == screens(node)

@@ -22,6 +22,7 @@ from tests.lab.repository import INSTALL, Publisher, add_source, installed, page
 OLDER = "0.3"
 RECOMMENDED = ["python3-virt-firmware"]  # apt would fetch it from Debian 13, which the nodes cannot reach
 UPGRADE, CHECK = page_lines("upgrade", "With apt alone")
+SETTLED = "cd /run/kisscluster && grep -q unbroken=yes links && test -e even/web1"
 LONGEST_PAUSE, PATIENCE = 3.0, 60  # seconds
 
 
@@ -122,6 +123,7 @@ def test_apt_upgrade_on_one_node_and_the_way_back_disturb_no_guest(pair: Contain
     assert installed(pair) == [OLDER, OLDER]
     assert_undisturbed(pair, start)
     type_line(pair, "node2", UPGRADE)
+    pair.wait(lambda: pair.run("node2", SETTLED, check=False).returncode == 0, PATIENCE, "node2 may take over")
     assert_fails_over(pair, "web1")
 
 
@@ -145,16 +147,19 @@ def test_a_node_takes_over_while_its_new_package_is_only_unpacked(pair: Containe
 
 @pytest.mark.hours
 def test_apt_upgrade_during_a_migration_restarts_no_guest(pair: ContainerPair) -> None:
+    """The restart of a heartbeat may cancel the migration. The next one must work."""
     migration.fill(pair, "node1", "web1", 32, migration.RANDOM)
     pair.net.narrow("node2", "storage", True)
     with ThreadPoolExecutor() as pool:
-        migrate = pool.submit(pair.run, "node1", "kc-migrate web1", 180)
+        migrate = pool.submit(pair.run, "node1", "kc-migrate web1", 180, check=False)
         receives = "pgrep -x kc-web1"
         pair.wait(lambda: not pair.run("node2", receives, check=False).returncode, PATIENCE, "the migration begins")
         list(pool.map(lambda node: type_line(pair, node, UPGRADE), NODES))
         assert not migrate.done(), "the migration outlasts the upgrade"
         pair.net.narrow("node2", "storage", False)
-        migrate.result()
+        if migrate.result().returncode:
+            pair.wait(lambda: ready(pair), PATIENCE, "kc-status lists no problem")
+            pair.run("node1", "kc-migrate web1", 180)
     moment = time.monotonic()
     pair.wait(lambda: pair.dots("web1").after(moment, "node2"), PATIENCE, "web1 writes on node2")
     assert installed(pair) == [VERSION, VERSION] and marked(pair, "node2", "web1")

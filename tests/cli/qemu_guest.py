@@ -87,6 +87,16 @@ class BusyGuest(Guest):
     boot_sector = READ_NONSTOP
 
 
+class HaltedGuest(Guest):
+    """For tests of the store. Its BIOS halts at once: emulating the real one costs as much as a backup."""
+
+    def start(self, keeper: str = "") -> None:
+        bios = self.node.base / "bios"
+        bios.write_bytes(b"\xf4" * (64 << 10))
+        self.more = ("-bios", str(bios))
+        super().start(keeper)
+
+
 def start_backup(node: FakeNode, *arguments: str, out: int | IO[bytes] = subprocess.PIPE) -> subprocess.Popen[str]:
     return subprocess.Popen(node.argv("kc-backup", "web1", *arguments), env=node.environment(), text=True,
                             stdout=out, stderr=subprocess.PIPE)

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import IO
 
 from tests.cli.node import FakeNode
-from tests.cli.qemu_guest import HALT, MIB, Guest
+from tests.cli.qemu_guest import HALT, MIB, Guest, HaltedGuest
 from tests.lab import container_root
 
 # The server is this machine, and the peer does not answer
@@ -31,17 +31,10 @@ def new_repository(folder: Path) -> None:
         (folder / name).mkdir()
 
 
-class SmallGuest(Guest):
+class SmallGuest(HaltedGuest):
     """Its disks hold text, noise and zeroes."""
 
     sizes: tuple[int, ...] = (3 * MIB - 36864, MIB)
-
-    def start(self, keeper: str = "") -> None:
-        """Its BIOS halts at once. Emulating the real one would take more processor time than the backup."""
-        bios = self.node.base / "bios"
-        bios.write_bytes(b"\xf4" * (64 << 10))
-        self.more = ("-bios", str(bios))
-        super().start(keeper)
 
     def fill(self, disk: IO[bytes], size: int) -> None:
         text = b"".join(b"%d " % number for number in range(50_000))

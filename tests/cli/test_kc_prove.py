@@ -285,8 +285,10 @@ def damage_largest(site: Site) -> None:
     flip(file, file.stat().st_size * 2 // 3)
 
 
-@pytest.mark.parametrize("memory", [100, 8000])
-@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize(("kind", "memory"), [
+    ("folder", 8000), ("ssh", 100), ("restic", 8000),
+    *(pytest.param(*case, marks=pytest.mark.long(minutes=1))
+      for case in (("folder", 100), ("ssh", 8000), ("restic", 100)))])
 def test_unreadable_backup_is_an_alarm_until_a_backup_can_be_read(site: Site, memory: int) -> None:
     """No backup of this guest has ever booted. With 100 MiB free, none ever will."""
     node, meminfo = site.node, site.node.base / "meminfo"

@@ -12,11 +12,16 @@ import pytest
 from kisscluster.base.state import State
 from tests.cli.marks import needs_root
 from tests.cli.node import FakeNode, until
-from tests.cli.qemu_guest import MIB, Guest, is_copying, start_backup
+from tests.cli.qemu_guest import MIB, Guest, HaltedGuest, is_copying, start_backup
 from tests.cli.stores import Site
 
 yaml: Any = pytest.importorskip("yaml")  # Ansible reads definitions with it
 SSH = '#!/bin/sh\nfor line; do :; done\ncase $line in *kc-night*) exit 255 ;; esac\nexec sh -c "$line"\n'
+
+
+@pytest.fixture
+def guest_type() -> type[Guest]:
+    return HaltedGuest
 
 
 @needs_root

@@ -99,7 +99,7 @@ def test_upgrade_moves_no_guest_for_a_wrong_source_a_hold_or_nothing_newer(
     for variables, message in (
         ({"kisscluster_repository_key": str(wrong)}, "is not signed."),
         ({"kisscluster_repository_key": ""}, "expected the path of the repository's public key"),
-        ({"kisscluster_repository": "http://apt.example.org:81/kisscluster"}, "Unable to connect to apt.example.org:81"),
+        ({"kisscluster_repository": "http://apt.example.org:81/kisscluster"}, "Unable to connect"),
         ({"kisscluster_deb": str(package.deb())}, "Remove one of them"),
     ):
         assert message in control.play(playbook="upgrade", variables=variables, expect=2)

@@ -12,6 +12,6 @@ from kisscluster.cluster.act.reset import reset
 def test_node_is_reset_even_if_its_system_disk_has_failed(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     """kc-fence-peer may wait for hours before it runs its first program. Python cannot load a module by then."""
     monkeypatch.setenv("KC_SYSRQ", str(tmp_path / "sysrq"))
-    monkeypatch.setitem(sys.modules, "subprocess", None)
+    monkeypatch.setitem(sys.modules, "subprocess", None)  # type: ignore[misc]
     reset(Runner(dry=False, verbose=False, timeout=10), is_frozen=lambda: True)
     assert (tmp_path / "sysrq").read_text() == "b"

@@ -16,6 +16,18 @@ def unit_test_of(module: Path) -> Path:
     return UNIT / module.relative_to(LIB).with_name(f"test_{module.name}")
 
 
+def modules_without_test_file() -> set[str]:
+    """A file in tests/cli counts only if its name leaves no doubt about the module."""
+    without_unit_test = [module for module in MODULES if not unit_test_of(module).exists()]
+    names = [module.name for module in without_unit_test]
+    in_cli = {file.name.removeprefix("test_") for file in TESTS.glob("cli/*/test_*.py") if file.parent.name != "pages"}
+    return {
+        str(module.relative_to(LIB))
+        for module in without_unit_test
+        if module.name not in in_cli or names.count(module.name) > 1
+    }
+
+
 def imported_names(file: Path) -> Iterator[str]:
     """The full dotted name of everything that the file imports."""
     for node in ast.walk(ast.parse(file.read_text())):
@@ -30,11 +42,11 @@ def test_each_unit_test_file_is_named_after_a_module() -> None:
     assert files and not files - set(map(unit_test_of, MODULES))
 
 
-def test_each_module_has_a_unit_test_file_or_a_row_in_the_index() -> None:
+def test_each_module_has_a_test_file_of_its_name_or_a_row_in_the_index() -> None:
     rows = dict(re.findall(r"^\| ([\w/]+\.py) \| (.*) \|$", text(INDEX), re.M))
-    without_file = {str(module.relative_to(LIB)) for module in MODULES if not unit_test_of(module).exists()}
+    without_file = modules_without_test_file()
     needs_row = {name for name in without_file if not re.fullmatch(r"__init__|api|kc_\w+", Path(name).stem)}
-    assert not needs_row - rows.keys(), f"add a unit test file, or a row in {INDEX}"
+    assert not needs_row - rows.keys(), f"add a test_MODULE.py, or a row in {INDEX}"
     assert not rows.keys() - without_file, f"remove the row from {INDEX}"
     assert not [place for places in rows.values() for place in places.split(", ") if not (TESTS / place).exists()]
 

@@ -23,12 +23,14 @@ def short() -> list[Part]:
 
     A part for each file would cost more than it saves, because every pytest needs a second to start.
     """
+    simulator = "tests/scenario/test_simulator.py"
     faults = [f"tests/container/test_{name}_faults.py" for name in ("pair", "host")]
     return [Part("faults", faults, SHORT),
             Part("containers", [file for file in files("container") if file not in faults], SHORT),
             Part("laboratory", ["tests/lab", "tests/net"], SHORT),
             Part("lint", ["tests/lint", "tests/released"], SHORT, NICE),
-            *shares("scenarios", files("scenario"), 2),
+            Part("simulator", [simulator], SHORT, NICE),
+            Part("scenarios", [file for file in files("scenario") if file != simulator], SHORT, NICE),
             *shares("commands", files("cli"), 6),
             *shares("unit", files("unit"), 3),
             Part("tools", ["tests/bench", "tests/demo", "tests/runner"], SHORT, NICE)]

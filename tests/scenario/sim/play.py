@@ -18,6 +18,8 @@ from tests.scenario.sim.transfer import Hardware
 from tests.scenario.sim.world import World
 
 GRID = 0.05  # seconds between two looks at what must always or never be true
+# These conditions run a command's code. A lasting one is checked after each change, and otherwise every SLOW_GRID
+COSTLY, SLOW_GRID = ("healthy", "decides", "sees", "says"), 0.25
 MARK_FOLDERS = {"ahead": "ahead", "even": "even", "yielded": "yields", "claimed": "claim", "pending": "pending"}
 
 
@@ -49,6 +51,7 @@ class Play:
         self.scenario = scenario
         self.world = world or healthy_pair(scenario)
         self.watched: list[Step] = []
+        self.checked: dict[Step, tuple[int, float]] = {}  # the world's count of changes then, and the time
 
     def run(self) -> World:
         """Raises Failed where a step or an invariant does not hold."""
@@ -74,7 +77,7 @@ class Play:
             end = world.now + step.seconds
             while world.now < end - 1e-9:
                 self._pass(GRID)
-                if not self.holds(step.condition):
+                if self._is_due(step) and not self.holds(step.condition):
                     raise Failed(self._story(step, f"does not hold at {world.now:.2f}"))
         else:
             self.watched.append(step)
@@ -95,10 +98,18 @@ class Play:
             self.world.reboots.look()
             self.world.hangs.look()
             for step in self.watched:
-                if step.condition and self.holds(step.condition) == (step.verb == "never"):
+                if step.condition and self._is_due(step) and self.holds(step.condition) == (step.verb == "never"):
                     raise Failed(self._story(step, f"broken at {self.world.now:.2f}"))
             if self.world.now >= end - 1e-9:
                 return
+
+    def _is_due(self, step: Step) -> bool:
+        changes, time = self.checked.get(step, (-1, 0.0))
+        is_costly = step.condition is not None and step.condition.kind in COSTLY
+        if is_costly and changes == self.world.changes and self.world.now < time + SLOW_GRID:
+            return False
+        self.checked[step] = self.world.changes, self.world.now
+        return True
 
     def _story(self, step: Step, why: str) -> str:
         return f"{self.scenario.name}.scenario:{step.line}: {step}: {why}\n{self.world.story()}"

@@ -9,6 +9,7 @@ import pytest
 from kisscluster.backup.store.saved_definition import for_backup
 from kisscluster.base.config import load, load_vm
 from tests.cli.kc_restore.sample_backup import CONFIGURE_STUB, SIZES
+from tests.cli.kc_restore.two_stores import TwoStores
 from tests.cli.node import FakeNode
 from tests.cli.qemu_guest import MIB
 
@@ -53,3 +54,8 @@ def peer(node: FakeNode) -> Path:
     script = f'#!/bin/sh\nfor line; do :; done\neval "$(echo "$line" | sed "{places}")"\n'
     (node.base / "bin/ssh").write_text(script)
     return etc
+
+
+@pytest.fixture
+def stores(node: FakeNode, disks: dict[int, Path], backup: Path) -> TwoStores:
+    return TwoStores(node, backup)

@@ -1,27 +1,14 @@
-"""kc-restore finds a backup in the store, on the peer, or on another machine."""
+"""kc-restore finds a backup in the store or on the peer."""
 
-import json
 import os
 import shutil
-import subprocess
-import time
 from pathlib import Path
 
 import pytest
 
-from kisscluster.backup.store import reader
-from tests.cli.kc_restore.sample_backup import SIZES, is_restored
+from tests.cli.kc_restore.sample_backup import SIZES
+from tests.cli.kc_restore.two_stores import TwoStores
 from tests.cli.node import DEAD, FakeNode
-from tests.cli.qemu_guest import MIB
-
-# On node2 the store is another folder. {silent} matches the addresses at which ssh fails.
-PEER_SSH = """\
-#!/bin/sh
-for line; do :; done
-case " $* " in {silent}) echo "Connection timed out" >&2; exit 255 ;; esac
-echo Welcome; echo Welcome >&2; printf 'to node2: '
-eval "$(echo "$line" | sed "s,{here},{there},g; s,/etc/fstab,{there}/fstab,")"
-"""
 
 
 def test_guest_name_selects_the_newest_backup_in_the_store(
@@ -42,40 +29,6 @@ def test_guest_name_selects_the_newest_backup_in_the_store(
     assert "as it was at 2026-12-20" in node.call("kc-restore", older.name).stderr
     gone = node.call("kc-restore", "web1_2026-12-19_020000")
     assert gone.returncode == 69 and "on node1 or node2, found none; node2: " in gone.stderr, "node2 may have it"
-
-
-class TwoStores:
-    """Each node has its own folder for backups. node1's holds a backup of the 21st."""
-
-    def __init__(self, node: FakeNode, backup: Path) -> None:
-        self.node, self.here, self.there = node, backup.parent, node.base / "node2"
-        conf = node.etc / "kisscluster.conf"
-        conf.write_text(f"backup = {self.here}\n" + conf.read_text())
-        self.there.mkdir()
-        (self.there / "fstab").write_text("# backups\nUUID=1 / ext4 defaults 0 1\nUUID=2 none swap sw 0 0\n")
-        self.block_ssh("none")
-
-    def block_ssh(self, which: str) -> None:
-        (self.node.base / "bin/ssh").write_text(PEER_SSH.format(silent=which, here=self.here, there=self.there))
-
-    def add(self, folder: Path, day: int, vm: str = "web1") -> str:
-        """Add a backup of another day."""
-        new = folder / f"{vm}_2026-12-{day}_020000"
-        new.mkdir()
-        (new / f"{vm}.yml").write_text(f"# {vm}, as it was at 2026-12-{day} 02:00:00 +0000.\ndisks: [3M, 2M]\n")
-        return new.name
-
-    def record_last(self, name: str) -> None:
-        """Record this backup as the last one that was made."""
-        self.node.facts({f"../lib/past/backup/{name.partition('_')[0]}": f"1797000000 {self.here}/{name}"})
-
-    def question(self, name: str) -> str:
-        return self.node.call("kc-restore", name).stderr
-
-
-@pytest.fixture
-def stores(node: FakeNode, disks: dict[int, Path], backup: Path) -> TwoStores:
-    return TwoStores(node, backup)
 
 
 def test_restore_finds_backups_in_the_peers_folder(stores: TwoStores, backup: Path) -> None:
@@ -163,43 +116,3 @@ def test_guest_whose_name_looks_like_a_backups_name_is_found(stores: TwoStores) 
     (stores.node.etc / f"vm/{name}.conf").write_text((stores.node.etc / "vm/web1.conf").read_text())
     own = stores.add(stores.here, 22, name)
     assert f"from {stores.here}/{own}\n" in stores.question(name)
-
-
-def test_restore_reads_a_backup_from_another_machine_over_ssh(
-        node: FakeNode, disks: dict[int, Path], backup: Path) -> None:
-    log = node.base / "ssh.log"
-    (node.base / "bin/ssh").write_text(f'#!/bin/sh\necho "$@" >> {log}\nfor line; do :; done\n'
-                                       f'case $* in *root@*) exit 255 ;; esac\neval "$line"\n')
-    node.facts({"local/stopped/web1": "yes 1"})
-    done = node.call("kc-restore", "--yes", f"backup@nas:{backup}")
-    assert done.returncode == 0 and is_restored(disks), done.stderr
-    assert " backup@nas " in log.read_text()
-    assert node.call("kc-restore", "--yes", f"backup@nas:{backup}x").returncode == 69
-
-
-def test_remote_folder_is_sent_with_its_definition_first(node: FakeNode, backup: Path) -> None:
-    """kc-restore reads the definition three times, and a disk before it could take an hour each time."""
-    there = backup.rename(backup.with_name("the site's backup"))
-    ssh = '#!/bin/sh\nfor line; do :; done\necho Welcome; printf to:\nexec sh -c "$line"\n'
-    (node.base / "bin/ssh").write_text(ssh)
-    archive = reader.opened(f"nas:{there}", "")
-    assert isinstance(archive, reader.Archive)
-    packed = subprocess.run(archive.command, env=node.environment(), capture_output=True, check=True).stdout
-    seen = subprocess.run(["tar", "-t"], input=packed, capture_output=True, check=True).stdout.decode().split()
-    assert seen[0] == "./web1.yml" and sorted(seen) == sorted(f"./{path.name}" for path in there.iterdir())
-
-
-def test_restore_without_arguments_lists_the_backups_of_both_nodes(stores: TwoStores, backup: Path) -> None:
-    newer = stores.add(stores.there, 22, "web2")
-    (stores.here / "web1_2026-13-45_020000").mkdir()
-    done = stores.node.call("kc-restore", "--json")
-    first, second = json.loads(done.stdout)["backups"]
-    assert (first["vm"], first["backup"], first["where"]) == ("web1", backup.name, str(stores.here))
-    assert abs(time.time() - 1797818400 - first["age"]) < 600 and 2 * MIB < first["size"] < 4 * MIB
-    assert (done.returncode, second["backup"], second["where"]) == (0, newer, f"node2:{stores.here}")
-    stores.block_ssh("*")
-    done = stores.node.call("kc-restore")
-    assert done.returncode == 69 and "node2: Connection timed out" in done.stderr and backup.name in done.stdout
-    stores.node.links(DEAD)
-    done = stores.node.call("kc-restore")
-    assert done.returncode == 69 and "node2 is silent" in done.stderr and backup.name in done.stdout

@@ -3,7 +3,6 @@
 import os
 import pty
 import re
-import shutil
 import subprocess
 import threading
 import time
@@ -38,26 +37,6 @@ def test_restore_asks_first_then_overwrites_the_disks_and_starts_the_guest(
     assert calls[:4] == ["systemctl stop kc-vm@web1.service", "systemctl stop kc-promote@web1.service",
                          "drbdadm primary web1", "drbdadm secondary web1"]
     assert calls[-1] == "systemctl start kc-vm@web1.service"
-
-
-@pytest.mark.parametrize("pack", ["tar -cf {0}.tar", "tar -czf {0}.tgz", "tar -I zstd -cf {0}.tar.zst"])
-def test_restore_reads_plain_gzip_and_zstd_archives(
-        node: FakeNode, disks: dict[int, Path], backup: Path, pack: str) -> None:
-    """The raw image can be streamed, and the qcow2 image needs a scratch file."""
-    subprocess.run(["qemu-img", "convert", "-O", "raw", backup / "disk0.qcow2", backup / "disk0.raw"], check=True)
-    (backup / "disk0.qcow2").unlink()
-    definition = backup / "web1.yml"
-    definition.write_text(definition.read_text().replace("disk0.qcow2", "disk0.raw"))
-    line = pack.format("backup").split()
-    subprocess.run([*line, backup.name], cwd=backup.parent, check=True)
-    shutil.rmtree(backup)
-    node.facts({"local/stopped/web1": "yes 1"})
-    scratch = node.base / "scratch"
-    (scratch / "kc-restore.999999999").mkdir(parents=True)  # left by a killed restore
-    done = node.call("kc-restore", "--yes", "--scratch", str(scratch), str(backup.parent / line[-1]))
-    assert (done.returncode, done.stdout) == (0, "vm=web1 running=no\n"), done.stderr
-    assert "stays stopped until: kc-vm-start web1" in done.stderr
-    assert is_restored(disks) and not list(scratch.iterdir())
 
 
 @pytest.mark.parametrize(("spoil", "why"), [

@@ -1,4 +1,4 @@
-"""The value of the key `backup` chooses the kind of store. No store is contacted."""
+"""The value of the key `backup` chooses the kind of store."""
 
 from pathlib import Path
 from unittest import mock
@@ -6,10 +6,14 @@ from unittest import mock
 import pytest
 
 from kisscluster.backup.store.folder_store import FolderStore
+from kisscluster.backup.store.names import ARCHIVE
 from kisscluster.backup.store.restic import PASSWORD
 from kisscluster.backup.store.restic_store import ResticStore
 from kisscluster.backup.store.ssh_store import SshStore
-from kisscluster.backup.store.stores import open_store
+from kisscluster.backup.store.stores import open_store, unusable
+from kisscluster.base.config import load
+from tests.cli.node import FakeNode
+from tests.unit.backup.store.backup_names import MAIL
 
 
 @pytest.mark.parametrize(("text", "kind"), [
@@ -24,3 +28,23 @@ def test_host_named_restic_stays_an_ssh_store_until_there_is_a_password(tmp_path
     assert isinstance(open_store(config, text), SshStore)
     (tmp_path / PASSWORD).touch()
     assert isinstance(open_store(config, text), ResticStore)
+
+
+@pytest.mark.parametrize("text", ["/srv/backup", "/srv/a:b", "backup@nas:/srv/backup", "nas:/srv"])
+def test_store_setting_selects_a_local_folder_or_a_shared_ssh_store(node: FakeNode, text: str) -> None:
+    store = open_store(load(str(node.etc / "kisscluster.conf"), mine="node1"), text)
+    assert str(store) == text and store.is_shared == text.startswith(("backup@", "nas"))
+
+
+def test_host_named_restic_stays_an_ssh_store_without_a_password_file(node: FakeNode, folder: Path) -> None:
+    config, text = load(str(node.etc / "kisscluster.conf"), mine="node1"), f"restic:{folder}"
+    (folder / f"{MAIL[0]}{ARCHIVE}").touch()
+    assert open_store(config, text).names("mail") == [f"{MAIL[0]}{ARCHIVE}"]
+    assert "if you mean a restic repository, put its password into" in unusable(config, "restic:/gone")
+    (node.etc / "backup.password").touch()
+    assert open_store(config, text).needs_pruning
+
+
+def test_store_written_as_restic_with_a_capital_gets_a_hint(node: FakeNode, folder: Path) -> None:
+    config = load(str(node.etc / "kisscluster.conf"), mine="node1")
+    assert "if you mean a restic repository, write restic:/gone" in unusable(config, "Restic:/gone")

@@ -1,4 +1,4 @@
-"""Others can write to the store, but cannot make a backup overwrite a file of the node."""
+"""Writing a backup into a folder. Others can write there too, but cannot make it overwrite a file of the node."""
 
 import errno
 import os
@@ -11,8 +11,15 @@ from kisscluster.backup.store import write_image
 from kisscluster.backup.store.writer import Folder
 from kisscluster.base.exits import Failure
 from kisscluster.hypervisor.block_filters import Disk
-from tests.cli.bad_images import name_data_file
+from tests.cli.bad_images import SECRET, name_data_file
 from tests.cli.qemu_guest import MIB
+
+
+@pytest.fixture
+def secret(tmp_path: Path) -> Path:
+    """A file of the node that no backup may change. It is as large as a disk."""
+    (tmp_path / "secret").write_bytes(SECRET.ljust(2 * MIB, b"\0"))
+    return tmp_path / "secret"
 
 
 def test_backup_fails_if_a_symlink_replaces_its_unfinished_folder(secret: Path, tmp_path: Path) -> None:

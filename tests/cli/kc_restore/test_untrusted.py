@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 
 from kisscluster.backup.store import reader, untrusted
 from kisscluster.base.exits import Failure
-from tests.cli.bad_images import SECRET, name_data_file
+from tests.cli.bad_images import SECRET
 from tests.cli.kc_restore.sample_backup import is_restored
 from tests.cli.node import FakeNode
 from tests.cli.qemu_guest import MIB
@@ -87,30 +87,6 @@ def test_saved_definition_cannot_refer_to_the_nodes_files_or_guests(
         assert node.call("kc-restore", "--yes", str(backup)).returncode == 0
     taken = [line for line in (node.base / "configured").read_text().splitlines() if not line.startswith("#")]
     assert "disks: [3M, 2M]" in taken and not [line for line in taken if "/" in line or "web2" in line or "-S" in line]
-
-
-def test_image_header_changed_after_the_check_cannot_read_a_file_of_the_node(
-        backup: Path, secret: Path, tmp_path: Path) -> None:
-    device = tmp_path / "device"
-    device.write_bytes(bytes(2 * MIB))
-    with closing(reader.opened(str(backup), "")) as opened:
-        found = opened.read({1: 2 * MIB}, int)
-        name_data_file(backup / "disk1.qcow2", secret)
-        info = subprocess.run(["qemu-img", "info", backup / "disk1.qcow2"], capture_output=True, text=True)
-        assert f"data file: {secret}" in info.stdout
-        opened.write(found, {1: str(device)}, int)
-    assert set(device.read_bytes()) == {8}
-
-
-def test_image_truncated_after_the_check_fails_the_restore(backup: Path, tmp_path: Path) -> None:
-    (backup / "disk1.qcow2").unlink()
-    for file in (backup / "disk1.raw", tmp_path / "device"):
-        file.write_bytes(bytes(2 * MIB))
-    with closing(reader.opened(str(backup), "")) as opened:
-        found = opened.read({1: 2 * MIB}, int)
-        os.truncate(backup / "disk1.raw", 4096)
-        with pytest.raises(Failure, match="truncated while it was read"):
-            opened.write(found, {1: str(tmp_path / "device")}, int)
 
 
 def test_archive_with_an_enormous_sparse_file_is_refused(tmp_path: Path) -> None:

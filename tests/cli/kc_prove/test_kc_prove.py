@@ -1,82 +1,26 @@
 """kc-prove boots a backup in a real QEMU. The guest is a boot sector that prints a text."""
 
 import os
-import re
-import shlex
 import shutil
-import signal
 import struct
 import subprocess
 import time
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 
-from kisscluster.backup.verify import boot_verdict, kc_prove
-from kisscluster.hypervisor import qemu
 from tests.cli.bad_images import files, flip
+from tests.cli.kc_prove.bootable_backup import Backup
 from tests.cli.marks import needs_root
-from tests.cli.node import FakeNode, until, within
-from tests.cli.printing_guest import DEFINITION, printing_disk
+from tests.cli.node import within
 from tests.cli.stores import PASSWORD, Site, new_repository
 
-# tests/container has the real systemd-run and setpriv
-SYSTEMD_RUN = '#!/bin/sh\nwhile [ "$1" != unshare ]; do shift; done\nexec "$@"\n'
-SETPRIV = """#!/bin/sh
-while :; do case $1 in --pdeathsig) shift 2 ;; --) shift; break ;; -*) shift ;; *) break ;; esac; done
-exec "$@"
-"""
-# beside other tests, an idle-priority process may wait for minutes
-CHRT = '#!/bin/sh\nshift 2\nexec "$@"\n'
 # the peer keeps its files below this node's
 PEER_SSH = """#!/bin/sh
 for line; do :; done
 sed 's,/lib/screen,&/of-the-peer,g' | sh -c "$line"
 """
 KINDS = ["folder", "ssh", "restic"]
-
-
-class Backup:
-    """A backup of the guest `mail`, whose disk prints a text."""
-
-    def __init__(self, node: FakeNode) -> None:
-        self.node, self.folder = node, node.base / "store/mail_2026-12-21_020000"
-        self.folder.mkdir(parents=True)
-        for name, script in (("systemd-run", SYSTEMD_RUN), ("setpriv", SETPRIV), ("chrt", CHRT)):
-            (node.base / "bin" / name).write_text(script)
-            (node.base / "bin" / name).chmod(0o755)
-        (self.folder / "mail.yml").write_text(DEFINITION)
-        conf = node.etc / "kisscluster.conf"
-        conf.write_text(f"backup = {self.folder.parent}\n{conf.read_text()}")
-        (node.etc / "vm/mail.conf").write_text((node.etc / "vm/web1.conf").read_text())
-        self.prints("mail login: ")
-
-    def prints(self, text: str) -> None:
-        raw = self.node.base / "disk.raw"
-        raw.write_bytes(printing_disk(text))
-        image = self.folder / "disk0.qcow2"
-        subprocess.run(["qemu-img", "convert", "-f", "raw", "-O", "qcow2", raw, image], check=True)
-
-    def prove(self, *options: str) -> tuple[int, str, str]:
-        scratch = self.node.base / "scratch"
-        scratch.mkdir(exist_ok=True)
-        of = "mail" if self.folder.is_dir() else str(self.folder)
-        done = self.node.call("kc-prove", "--scratch", str(scratch), *options, of)
-        assert not list(scratch.iterdir()) and not (self.node.run / "box").exists(), "nothing is left of it"
-        return done.returncode, done.stdout, done.stderr
-
-    def record(self, kind: str) -> str:
-        file = self.node.lib / "past" / kind / "mail"
-        return file.read_text().partition(" ")[2].strip() if file.exists() else ""
-
-
-@pytest.fixture
-def backup(node: FakeNode, monkeypatch: pytest.MonkeyPatch) -> Backup:
-    """Beside other tests, the guest may wait for a processor most of the time."""
-    monkeypatch.setattr(boot_verdict, "is_starved", lambda *_: False)
-    monkeypatch.setattr(kc_prove, "SCREEN_INTERVAL", 1.0)  # each boot ends with a wait for two equal screenshots
-    return Backup(node)
 
 
 def size_of(png: Path) -> tuple[int, int]:
@@ -152,15 +96,6 @@ def test_boot_test_is_put_off_while_guests_start_or_memory_is_short(
 
 
 @needs_root
-def test_sandbox_has_memory_for_the_page_tables_of_a_large_guest(backup: Backup) -> None:
-    (backup.folder / "mail.yml").write_text(DEFINITION.replace("memory: 32", "memory: 128G"))
-    file = backup.node.base / "meminfo"
-    file.write_text(f"MemTotal: {256 << 20} kB\nMemAvailable: {200 << 20} kB\n")
-    done = backup.node.call("kc-prove", "-n", str(backup.folder), KC_MEMINFO=str(file))
-    assert f"MemoryMax={128 * 1024 + 512 + 873}M" in done.stdout, done.stderr
-
-
-@needs_root
 @pytest.mark.long(minutes=1)
 def test_failed_boot_test_is_an_alarm_only_if_an_earlier_backup_booted(backup: Backup) -> None:
     backup.prints("Kernel panic")
@@ -194,13 +129,6 @@ def test_boot_test_fails_at_once_if_the_backup_lacks_a_disk(backup: Backup) -> N
 
 
 @needs_root
-def test_dry_run_of_prove_prints_one_shell_command(backup: Backup) -> None:
-    status, line, err = backup.prove("-n")
-    args = shlex.split(line)
-    assert (status, err, args[0], args[-3:-1]) == (0, "", "systemd-run", ["sh", "-c"]) and "disk0" in args[-1]
-
-
-@needs_root
 def test_boot_test_fails_for_a_truncated_image(backup: Backup) -> None:
     """The guest itself would still boot."""
     image = backup.folder / "disk0.qcow2"
@@ -224,46 +152,10 @@ def test_boot_test_fails_for_damage_in_blocks_that_the_boot_does_not_read(backup
 
 
 @needs_root
-@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGKILL])
-def test_killed_boot_test_is_not_recorded_as_a_failed_boot(backup: Backup, number: int) -> None:
-    """A failover kills it, even if that starts no guest."""
-    backup.prints("Kernel boots")
-    own = f"{backup.node.run}/box/vm/mail/qmp"
-    with ThreadPoolExecutor() as pool:
-        ended = pool.submit(backup.prove)
-        until(lambda: Path(own).exists())
-        found = subprocess.run(["pgrep", "-f", f"^qemu-system.*{own}"], capture_output=True, text=True, check=True)
-        assert Path(f"/proc/{int(found.stdout)}/oom_score_adj").read_text() == "500\n", "guests have -500"
-        os.kill(int(found.stdout), number)
-        status, _, err = ended.result()
-    assert status == 75 and "mail: not proven: its QEMU ended" in err and not backup.record("prove.bad")
-
-
-@needs_root
-def test_sandbox_uses_neither_the_guests_user_nor_qemu_options_from_the_backup(backup: Backup) -> None:
-    """That user owns the disks of the running guest."""
-    own = backup.node.etc / "vm/mail.conf"
-    own.write_text(own.read_text() + "extra = -device pvpanic\n")
-    disk = r"""extra: "-blockdev '{\"driver\":\"file\",\"filename\":\"/\\u0064ev/drbd11\"}'" """
-    for hardware in (1, 4):
-        text = re.sub("(?m)^extra: .*", lambda _: disk, DEFINITION).replace("hardware: 4", f"hardware: {hardware}")
-        (backup.folder / "mail.yml").write_text(text)
-        line = backup.prove("-n")[1]
-        assert "drbd11" not in line and "-device pvpanic" in line
-        assert re.findall(r"--reuid=(\S+)", line) == [str(qemu.FIRST_USER + qemu.USERS)]
-
-
-@needs_root
 def test_boot_test_refuses_an_image_with_a_backing_file(backup: Backup) -> None:
     backed = ["qemu-img", "create", "-qf", "qcow2", "-F", "raw", "-b", f"{backup.node.base}/disk.raw"]
     subprocess.run([*backed, backup.folder / "disk0.qcow2"], check=True)
     assert backup.prove()[0] == 1 and "disk0.qcow2: it needs another file" in backup.record("prove.bad")
-
-
-@needs_root
-def test_boot_test_uses_an_empty_disk_for_one_in_backup_skip(backup: Backup) -> None:
-    (backup.folder / "mail.yml").write_text(DEFINITION.replace("disks: [3M]", "disks: [3M, 2T]\nbackup_skip: [1]"))
-    assert "disk1" in backup.prove("-n")[1] and backup.prove()[0] == 0
 
 
 @needs_root

@@ -80,7 +80,7 @@ def test_compare_keeps_a_verify_alg_that_the_administrator_has_set(pair: Compari
     assert not [line for line in pair.node.called() if "verify-alg" in line]
 
 
-def test_blocks_that_differ_twice_are_reported_and_shown_by_kc_status(pair: Comparison) -> None:
+def test_blocks_that_still_differ_when_compared_again_are_reported_and_shown_by_kc_status(pair: Comparison) -> None:
     pair.kernel_logs(f"case $2 in --start=0s|--start=800s) echo '3,1,1,-;{BAD}';; esac; echo '6,1,1,-;{DONE}'")
     assert pair.compare()[:2] == (1, "vm=web1 same=no differing=3\n")
     assert pair.record() == "3 blocks of 4 KiB differ"
@@ -94,7 +94,7 @@ def test_blocks_that_differ_twice_are_reported_and_shown_by_kc_status(pair: Comp
     assert "3 blocks of 4 KiB differ" in status and "\n    kc-compare --mend web1\n" in status
 
 
-def test_difference_is_found_even_if_the_kernel_log_wraps_around(pair: Comparison) -> None:
+def test_compare_finds_differing_blocks_even_if_the_kernel_log_wraps_around(pair: Comparison) -> None:
     """The kernel's first line is overwritten before the portion ends."""
     proc, idle, verifying = (pair.node.base / name for name in ("proc", "idle", "verify"))
     idle.write_text(proc.read_text())
@@ -119,7 +119,7 @@ def add_difference(pair: Comparison, first: int = 0) -> None:
     pair.node.answer("drbdadm", "connect", f"cat {proc.parent}/same > {proc}")
 
 
-def test_first_comparison_of_a_new_disk_copies_differences_silently(pair: Comparison) -> None:
+def test_first_comparison_of_a_new_disk_repairs_differences_without_reporting_them(pair: Comparison) -> None:
     """Unused blocks hold different old data on each node. They are copied right after their portion."""
     pair.set_compared("")
     add_difference(pair)
@@ -132,7 +132,7 @@ def test_first_comparison_of_a_new_disk_copies_differences_silently(pair: Compar
     assert "drbdadm disconnect web1" not in pair.node.called()
 
 
-def test_grown_disk_has_differences_copied_silently_only_in_its_new_part(pair: Comparison) -> None:
+def test_compare_repairs_differences_in_the_new_part_of_a_grown_disk_and_reports_the_others(pair: Comparison) -> None:
     pair.set_compared("0:400")
     add_difference(pair, 400)
     assert pair.compare()[0] == 0
@@ -143,7 +143,7 @@ def test_grown_disk_has_differences_copied_silently_only_in_its_new_part(pair: C
     assert "drbdadm disconnect web1" not in pair.node.called()
 
 
-def test_known_difference_is_not_copied_along_with_a_new_part_of_the_disk(pair: Comparison) -> None:
+def test_compare_of_a_grown_disk_does_not_repair_a_difference_that_it_reported_earlier(pair: Comparison) -> None:
     pair.set_compared("0:1600")
     add_difference(pair)
     pair.node.drbd("web1", PRIMARY, oos=12)
@@ -153,7 +153,7 @@ def test_known_difference_is_not_copied_along_with_a_new_part_of_the_disk(pair: 
     assert "drbdadm disconnect web1" not in pair.node.called()
 
 
-def test_result_of_an_earlier_release_does_not_count_as_a_first_comparison(pair: Comparison) -> None:
+def test_compare_treats_a_disk_as_new_if_only_an_earlier_release_has_compared_it(pair: Comparison) -> None:
     """It does not record the disks: one may have been added or enlarged since."""
     (pair.node.lib / "past/compare.once/web1").unlink()
     pair.node.facts({"../lib/past/compare/web1": "1797000000 the same"})
@@ -162,7 +162,7 @@ def test_result_of_an_earlier_release_does_not_count_as_a_first_comparison(pair:
     assert pair.record("compare.once") == f"0:{SECTORS}"
 
 
-def test_difference_found_by_an_earlier_release_is_still_reported(pair: Comparison) -> None:
+def test_compare_still_reports_differing_blocks_that_an_earlier_release_found(pair: Comparison) -> None:
     (pair.node.lib / "past/compare.once/web1").unlink()
     add_difference(pair)
     pair.node.drbd("web1", PRIMARY, oos=12)
@@ -171,7 +171,7 @@ def test_difference_found_by_an_earlier_release_is_still_reported(pair: Comparis
     assert "drbdadm disconnect web1" not in pair.node.called()
 
 
-def test_block_that_differs_only_once_is_not_reported(pair: Comparison) -> None:
+def test_block_that_is_equal_when_compared_again_is_not_reported(pair: Comparison) -> None:
     """The guest was writing it at that moment."""
     pair.kernel_logs(f"test $2 != --start=0s || echo '3,1,1,-;{BAD}'; echo '6,1,1,-;{DONE}'")
     assert pair.compare()[0] == 0
@@ -186,7 +186,7 @@ def test_block_that_differs_only_once_is_not_reported(pair: Comparison) -> None:
     ({"peer/local/version": None}, 69, "upgrade node2 first"),
     ({"local/running/web1": None}, 1, "web1 does not run"),
 ])
-def test_compare_refuses_with_a_reason_while_the_pair_is_busy_or_not_ready(
+def test_compare_refuses_with_a_reason_while_the_cluster_is_busy_or_not_ready(
         pair: Comparison, facts: dict[str, str | None], status: int, why: str) -> None:
     pair.node.facts(facts)
     code, answer, err = pair.compare()
@@ -227,13 +227,13 @@ def assert_ends_without_peer(pair: Comparison, *options: str) -> None:
     assert settings[-1:] in ([], ["drbdadm net-options --verify-alg= web1"])
 
 
-def test_compare_ends_when_the_peer_dies_during_a_portion(pair: Comparison) -> None:
+def test_compare_ends_when_the_peer_dies_during_a_drbd_verify(pair: Comparison) -> None:
     pair.kernel_logs(peer_dies(pair))
     pair.ssh(f"test -e {pair.node.base}/lost || exit 255")
     assert_ends_without_peer(pair)
 
 
-def test_compare_ends_when_the_peer_dies_between_two_portions(pair: Comparison) -> None:
+def test_compare_ends_when_the_peer_dies_in_the_pause_between_two_drbd_verify_runs(pair: Comparison) -> None:
     """The portion takes a second, so the pause would take 99."""
     pair.kernel_logs(f"sleep 1; echo '6,1,1,-;{DONE}'; ( sleep 1; {peer_dies(pair)} ) >&- 2>&- & :")
     assert_ends_without_peer(pair, "--share", "1")
@@ -255,7 +255,7 @@ def test_compare_prints_the_error_when_drbd_refuses_to_verify(pair: Comparison) 
     assert pair.node.called()[-1] == "drbdadm net-options --verify-alg= web1"
 
 
-def test_compare_fails_if_the_kernel_never_logs_the_end_of_a_portion(pair: Comparison) -> None:
+def test_compare_fails_if_the_kernel_never_logs_the_end_of_a_drbd_verify(pair: Comparison) -> None:
     pair.kernel_logs("true")
     code, _, err = pair.compare()
     assert code == 69 and "DRBD does not finish" in err and not pair.record()
@@ -268,7 +268,7 @@ def test_dry_run_of_compare_prints_the_commands_and_changes_nothing(pair: Compar
     assert (pair.node.called(), pair.node.snapshot()) == ([], before)
 
 
-def test_mend_sets_the_ahead_marker_and_reconnects_to_copy_differences(pair: Comparison) -> None:
+def test_compare_mend_marks_the_local_disk_as_newer_and_reconnects_drbd_to_copy_differences(pair: Comparison) -> None:
     ahead: Path = pair.node.ahead("web1")
     assert pair.compare("--mend")[0] == 107 and not pair.record(), "no comparison has found a difference"
     pair.node.drbd("web1", PRIMARY, oos=12)
@@ -282,7 +282,7 @@ def test_mend_sets_the_ahead_marker_and_reconnects_to_copy_differences(pair: Com
     assert pair.record() == "the same"
 
 
-def test_mend_fails_without_a_marker_if_drbd_cannot_disconnect_or_is_resyncing(pair: Comparison) -> None:
+def test_compare_mend_fails_and_marks_no_disk_as_newer_if_drbd_cannot_disconnect_or_resyncs(pair: Comparison) -> None:
     pair.node.drbd("web1", PRIMARY, oos=12)
     pair.node.answer("drbdadm", "disconnect", "exit 11")
     assert pair.compare("--mend")[0] == 69

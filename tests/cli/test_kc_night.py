@@ -17,12 +17,12 @@ def night(node: FakeNode) -> Night:
     return Night(node)
 
 
-def test_night_backs_up_each_running_local_guest_once(night: Night) -> None:
+def test_kc_night_backs_up_each_running_local_guest_once(night: Night) -> None:
     assert night.run() == ["web1", "web3"]
     assert night.run() == [] and not night.alarms()
 
 
-def test_night_makes_no_backup_without_a_configured_store(night: Night) -> None:
+def test_kc_night_makes_no_backup_without_a_configured_store(night: Night) -> None:
     night.node.configure()
     before = night.node.snapshot()
     assert night.run() == [] and not (night.node.lib / "past").exists()
@@ -30,7 +30,7 @@ def test_night_makes_no_backup_without_a_configured_store(night: Night) -> None:
     assert {*night.node.snapshot()} - {*before} <= {str(night.node.run / name) for name in names}
 
 
-def test_copies_are_compared_once_a_month(night: Night) -> None:
+def test_kc_night_compares_the_two_copies_of_a_guests_disks_once_a_month(night: Night) -> None:
     """The comparison follows the backups, and waits while the peer runs one."""
     night.record("compare", "web1", 29 * DAY, "the same")
     night.record("compare", "web3", 31 * DAY, "the same")
@@ -41,7 +41,7 @@ def test_copies_are_compared_once_a_month(night: Night) -> None:
     assert night.run() == [] and night.proven.read_text() == "prove web1\nprove web3\ncompare web3\n"
 
 
-def test_failed_comparison_is_retried_only_the_next_night(night: Night) -> None:
+def test_failed_disk_comparison_is_retried_only_the_next_night(night: Night) -> None:
     night.record("compare", "web3", DAY, "the same")
     night.record("compare.failed", "web1", HOUR / 2, "ssh node2: refused")
     night.run()
@@ -51,7 +51,7 @@ def test_failed_comparison_is_retried_only_the_next_night(night: Night) -> None:
     assert "compare web1\n" in night.proven.read_text()
 
 
-def test_guest_whose_comparison_ran_out_of_time_is_compared_last(night: Night) -> None:
+def test_guest_whose_disk_comparison_ran_out_of_time_is_compared_last_the_next_night(night: Night) -> None:
     """A large disk could otherwise take every night, and never finish."""
     night.record("compare.failed", "web1", 20 * HOUR, "a backup is due")
     night.record("compare", "web3", 31 * DAY, "the same")
@@ -59,7 +59,7 @@ def test_guest_whose_comparison_ran_out_of_time_is_compared_last(night: Night) -
     assert night.proven.read_text().endswith("compare web3\ncompare web1\n")
 
 
-def test_running_comparison_is_aborted_when_a_backup_is_due(night: Night) -> None:
+def test_kc_night_aborts_a_running_disk_comparison_when_a_backup_is_due(night: Night) -> None:
     """A large disk could take days. The backup failed at first, and its retry becomes due meanwhile."""
     night.store(time.time() - 3 * HOUR)
     night.record("compare", "web3", DAY, "the same")
@@ -72,7 +72,8 @@ def test_running_comparison_is_aborted_when_a_backup_is_due(night: Night) -> Non
     assert (night.node.lib / "past/compare.failed/web1").read_text().endswith(" a backup is due\n")
 
 
-def test_hanging_mounted_store_does_not_block_the_night(night: Night, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_kc_night_records_failed_backups_and_ends_if_the_mounted_store_hangs(
+        night: Night, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(kc_night, "POLL_INTERVAL", 0.1)
     monkeypatch.setattr(untrusted, "STALL_TIMEOUT", 0.2)
     for program, script in (("kc-backup", f'for vm; do :; done; echo "$vm" >> {night.log}'), ("stat", "")):
@@ -108,7 +109,7 @@ def test_failed_boot_test_is_retried_the_next_night_only_if_the_guest_once_boote
     assert night.proven.read_text() == "prove web1\n"
 
 
-def test_guests_own_backup_settings_override_the_pairs(night: Night) -> None:
+def test_guests_own_backup_settings_override_those_of_the_cluster(night: Night) -> None:
     later = time.strftime("%H:%M", time.localtime(time.time() + HOUR))
     for vm, line in (("web1", "backup = no"), ("web3", f"backup_at = {later}")):
         file = night.node.etc / f"vm/{vm}.conf"
@@ -151,7 +152,7 @@ def test_backup_of_a_guest_that_is_stopped_every_night_becomes_overdue(night: Ni
     assert {*night.alarms()} == {"web4"}
 
 
-def test_backup_becomes_overdue_if_the_pair_is_off_every_night(night: Night) -> None:
+def test_backup_becomes_overdue_if_both_nodes_are_off_every_night(night: Night) -> None:
     night.store(time.time() - 6 * HOUR)
     night.record("backup.since", "web2", 9 * DAY)
     night.record("backup", "web2", 4 * DAY)
@@ -164,7 +165,7 @@ def test_backup_becomes_overdue_if_the_pair_is_off_every_night(night: Night) -> 
     assert {*night.alarms()} == {"web2"}
 
 
-def test_first_backup_becomes_overdue_if_the_pair_was_never_on_at_night(night: Night) -> None:
+def test_first_backup_becomes_overdue_if_the_nodes_were_never_on_at_night(night: Night) -> None:
     night.store(time.time() - 6 * HOUR)
     night.record("backup.since", "web2", 4 * DAY)
     night.node.facts({"local/tells": f"{time.time() - HOUR / 2:.0f}"})
@@ -172,7 +173,7 @@ def test_first_backup_becomes_overdue_if_the_pair_was_never_on_at_night(night: N
     assert {*night.alarms()} == {"web2"}
 
 
-def test_night_waits_while_guests_boot_after_a_failover(night: Night) -> None:
+def test_nightly_backups_wait_while_guests_boot_after_a_failover(night: Night) -> None:
     since = time.clock_gettime(time.CLOCK_BOOTTIME)
     night.node.links(DEAD.replace("silence=0.000", f"silence={since - 60:.3f}"))
     assert night.run() == []
@@ -180,7 +181,7 @@ def test_night_waits_while_guests_boot_after_a_failover(night: Night) -> None:
     assert night.run() == ["web1", "web3"]
 
 
-def test_night_refuses_while_another_run_holds_the_lock(night: Night) -> None:
+def test_kc_night_refuses_to_run_while_another_kc_night_holds_the_lock(night: Night) -> None:
     (night.node.run / "lock").mkdir(exist_ok=True)
     (night.node.run / "lock/night").touch()
     with subprocess.Popen(["flock", night.node.run / "lock/night", "sleep", "60"]) as other:
@@ -195,13 +196,13 @@ def test_backups_run_only_once_even_if_their_results_cannot_be_recorded(night: N
     assert night.run() == ["web1", "web3"] and night.run() == []
 
 
-def test_dry_run_of_night_prints_the_backups_and_changes_nothing(night: Night) -> None:
+def test_dry_run_of_kc_night_prints_the_backup_commands_and_changes_nothing(night: Night) -> None:
     before = night.node.snapshot()
     done = night.node.call("kc-night", "--dry-run")
     assert done.returncode == 0 and "kc-backup" in done.stdout and night.node.snapshot() == before
 
 
-def test_exchange_option_prints_the_records_for_the_peer(night: Night) -> None:
+def test_kc_night_with_the_option_exchange_prints_the_job_history_for_the_peer(night: Night) -> None:
     night.record("backup", "web2", DAY, "theirs")
     done = night.node.call("kc-night", "--exchange")
     assert done.returncode == 0 and done.stdout.startswith("backup/web2 ") and done.stdout.endswith(" theirs\n")
@@ -249,7 +250,7 @@ def test_store_is_not_pruned_during_a_backup_on_either_node(night: Night) -> Non
 
 
 @pytest.mark.parametrize(("days", "why", "prunes"), [(3, "too slow", False), (15, "gone", True), (3, FULL, True)])
-def test_pruning_spares_the_data_of_a_failed_backup_unless_old_or_the_store_is_full(
+def test_pruning_waits_for_a_failing_backup_unless_that_is_weeks_old_or_the_store_is_full(
         night: Night, days: int, why: str, prunes: bool) -> None:
     pruning_is_wanted(night)
     (night.node.lib / "past/backup/web2").unlink()
@@ -258,7 +259,7 @@ def test_pruning_spares_the_data_of_a_failed_backup_unless_old_or_the_store_is_f
     assert night.run() == (["--prune"] if prunes else [])
 
 
-def test_pruning_that_keeps_failing_is_reported(night: Night) -> None:
+def test_kc_status_reports_pruning_of_backups_that_has_failed_for_days(night: Night) -> None:
     pruning_is_wanted(night)
     night.record("prune.failed", "web1", 30, "pack is damaged")
     assert not night.alarms()
@@ -268,7 +269,8 @@ def test_pruning_that_keeps_failing_is_reported(night: Night) -> None:
     assert not night.alarms()
 
 
-def test_boot_test_that_reads_too_long_is_aborted_and_reported(night: Night, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_boot_test_that_takes_too_long_to_read_the_backup_is_aborted_and_reported(
+        night: Night, monkeypatch: pytest.MonkeyPatch) -> None:
     for name, seconds in (("POLL_INTERVAL", 0.1), ("JOB_TIMEOUT", 0), ("LONG_READ", 0)):
         monkeypatch.setattr(kc_night, name, seconds)
     (night.node.base / "bin/kc-prove").write_text(f"#!/bin/sh\necho prove >> {night.log}\nexec sleep 300\n")

@@ -88,14 +88,15 @@ def test_guest_starts_after_a_power_loss_in_a_rollback_only_if_nothing_was_writt
     assert ("start kc-vm@web1" in node.call("kc-failover", "-n").stdout) == starts
 
 
-def test_void_snapshot_does_not_release_a_half_restored_guest(node: FakeNode) -> None:
+def test_half_restored_guest_stays_down_even_if_it_has_a_leftover_snapshot(node: FakeNode) -> None:
     put(node.lib / "words/unfinished/web1", "yes 2 node1 kc-restore /srv/kc-rollback/web1")
     put(node.lib / "snapshot/web1", f"{int(time.time())} kept {node.lib}")
     assert node.call("kc-quorum").returncode == 0
     assert "kc-vm@web1" not in node.call("kc-failover", "-n").stdout
 
 
-def test_rollback_to_a_void_snapshot_is_refused(node: FakeNode, guest: DrbdGuest) -> None:
+def test_rollback_is_refused_if_the_snapshot_became_unusable_when_its_service_was_killed(
+        node: FakeNode, guest: DrbdGuest) -> None:
     node.echo_flags()
     take_snapshot(node)
     guest.io(0, "write -P 2 1M 4M")

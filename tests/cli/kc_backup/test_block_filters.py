@@ -24,7 +24,7 @@ def guest_type() -> type[Guest]:
     return BusyGuest
 
 
-def test_qemu_survives_repeated_attach_and_detach_while_the_guest_writes(
+def test_qemu_survives_repeated_attach_and_detach_of_the_backup_filter_while_the_guest_writes(
         node: FakeNode, guest: Guest, target: Path) -> None:
     over = threading.Event()
 
@@ -44,14 +44,16 @@ def test_qemu_survives_repeated_attach_and_detach_while_the_guest_writes(
     assert guest.is_unharmed()
 
 
-def test_qemu_survives_switching_a_device_to_its_current_block_node(node: FakeNode, guest: Guest) -> None:
+def test_qemu_survives_if_a_disk_is_switched_to_the_block_node_that_it_already_uses(
+        node: FakeNode, guest: Guest) -> None:
     with Qmp(f"{guest.where}/qmp", 30) as qmp, block_filters.at_rest(qmp) as still:
         for disk in block_filters.disks(qmp):
             still.write_to(disk, disk.node)
     assert guest.is_unharmed()
 
 
-def test_disk_that_grows_just_before_the_attach_fails_the_backup(node: FakeNode, guest: Guest, target: Path) -> None:
+def test_backup_fails_if_a_disk_grows_just_before_its_filter_is_attached(
+        node: FakeNode, guest: Guest, target: Path) -> None:
     """The file for its old blocks would be too small for a write at the new end."""
     with Qmp(f"{guest.where}/qmp", 30) as qmp:
         found = block_filters.disks(qmp)
@@ -80,7 +82,7 @@ def test_io_threads_are_real_time_only_while_the_guest_is_being_paused(guest: Gu
     assert policies["cont"] == [os.SCHED_OTHER] * 2
 
 
-def test_signal_before_the_pause_is_raised_and_the_guest_keeps_running(guest: Guest) -> None:
+def test_backup_interrupted_before_it_pauses_the_guest_leaves_the_guest_running(guest: Guest) -> None:
     class Interrupted(Qmp):
         def items(self, command: str, **arguments: object) -> list[dict[str, Any]]:
             raise Signalled(Exit.AGAIN, "interrupted")

@@ -30,7 +30,7 @@ def test_backup_fails_clearly_if_the_store_is_unset_or_unreachable(node: FakeNod
 
 
 @needs_root
-def test_error_in_kisscluster_conf_is_reported_instead_of_a_missing_store(
+def test_backup_and_restore_report_an_error_in_kisscluster_conf_and_not_a_missing_store(
         node: FakeNode, guest: Guest, target: Path) -> None:
     """The last good copy of the file has no line `backup`, but that is not the cause."""
     assert node.call("kc-quorum").returncode == 0  # it saves a good copy of the file

@@ -121,7 +121,7 @@ def test_full_file_system_fails_the_backup_but_no_write_of_the_guest(
 
 
 @pytest.mark.parametrize("scratch", [False, True])
-def test_backup_stops_before_it_fills_the_nodes_state_file_system(
+def test_backup_stops_before_it_fills_the_file_system_that_holds_the_nodes_state_files(
         node: FakeNode, guest: Guest, target: Path, scratch: bool) -> None:
     """On a full disk, a failover could not write its marker."""
     subprocess.run(["mount", "-t", "tmpfs", "-o", "size=40M", "none", node.lib], check=True)
@@ -177,7 +177,8 @@ def test_backup_fails_and_the_guest_survives_when_qemu_nbd_is_killed(
     assert guest.is_unharmed()
 
 
-def test_backup_skip_is_ignored_if_it_lists_all_disks(node: FakeNode, guest: Guest, target: Path) -> None:
+def test_backup_warns_and_copies_all_disks_if_the_setting_backup_skip_lists_them_all(
+        node: FakeNode, guest: Guest, target: Path) -> None:
     with (node.etc / "vm/web1.conf").open("a") as conf:
         conf.write("backup_skip = 0, 1\n")
     done = node.call("kc-backup", "web1", str(target))

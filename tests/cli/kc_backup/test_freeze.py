@@ -142,7 +142,7 @@ def test_backup_freezes_and_thaws_the_guests_file_systems_once(node: FakeNode, g
     assert UNIT not in node.called() and tick(node) == "no unit" and not guest.agent.frozen
 
 
-def test_backup_gives_up_on_a_slow_freeze_and_the_tick_thaws_the_guest(
+def test_backup_gives_up_on_a_slow_freeze_and_the_periodic_check_thaws_the_guest(
         node: FakeNode, guest: AgentGuest, target: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(agent, "FREEZE_TIMEOUT", 0.5)
     guest.agent.hooks[FREEZE].clear()
@@ -153,7 +153,7 @@ def test_backup_gives_up_on_a_slow_freeze_and_the_tick_thaws_the_guest(
 
 
 @pytest.mark.parametrize("command", ["kc-backup", "kc-snapshot"])
-def test_tick_thaws_the_guest_after_the_command_was_killed_with_its_children(
+def test_periodic_check_thaws_the_guest_after_a_backup_or_snapshot_was_killed_with_its_children(
         node: FakeNode, guest: AgentGuest, target: Path, command: str) -> None:
     guest.agent.hooks[FREEZE].clear()
     folder = [str(target)] if command == "kc-backup" else []
@@ -167,7 +167,7 @@ def test_tick_thaws_the_guest_after_the_command_was_killed_with_its_children(
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGKILL])
-def test_backup_killed_during_the_freeze_leaves_no_process_and_the_tick_thaws(
+def test_backup_killed_during_the_freeze_leaves_no_process_and_the_guest_is_thawed_later(
         node: FakeNode, guest: AgentGuest, target: Path, number: int) -> None:
     """Neither the command nor a child waits for the guest's hook."""
     guest.agent.hooks[FREEZE].clear()
@@ -179,7 +179,8 @@ def test_backup_killed_during_the_freeze_leaves_no_process_and_the_tick_thaws(
     assert not list(target.iterdir()) and is_thawed_by_the_tick(node, guest)
 
 
-def test_tick_thaws_a_guest_that_a_hanging_backup_has_frozen_for_too_long(node: FakeNode, guest: AgentGuest) -> None:
+def test_periodic_check_thaws_a_guest_that_a_hanging_backup_has_frozen_for_too_long(
+        node: FakeNode, guest: AgentGuest) -> None:
     guest.agent.frozen = True
     node.facts({"local/freezing/web1": ""})
     with State(str(node.run)).lock("lock/web1:freeze"):
@@ -188,13 +189,14 @@ def test_tick_thaws_a_guest_that_a_hanging_backup_has_frozen_for_too_long(node: 
         assert is_thawed_by_the_tick(node, guest)
 
 
-def test_tick_thaws_a_guest_even_while_other_guests_start(node: FakeNode, guest: AgentGuest) -> None:
+def test_periodic_check_thaws_a_guest_left_frozen_by_a_backup_even_while_other_guests_start(
+        node: FakeNode, guest: AgentGuest) -> None:
     guest.agent.frozen = True
     node.facts({"local/freezing/web1": "", "plan": "start:web2"})
     assert is_thawed_by_the_tick(node, guest)
 
 
-def test_tick_resumes_and_thaws_a_guest_that_a_killed_backup_left_paused(
+def test_periodic_check_resumes_and_thaws_a_guest_that_a_killed_backup_left_paused(
         node: FakeNode, guest: AgentGuest, target: Path) -> None:
     guest.agent.frozen = True
     node.facts({"local/freezing/web1": "", "backup/web1": "paused"})
@@ -205,7 +207,7 @@ def test_tick_resumes_and_thaws_a_guest_that_a_killed_backup_left_paused(
 
 
 @pytest.mark.parametrize("paused", [False, True])
-def test_tick_removes_the_filter_of_a_backup_killed_while_copying(
+def test_periodic_check_removes_the_qemu_filter_of_a_backup_killed_while_copying(
         node: FakeNode, guest: AgentGuest, target: Path, paused: bool) -> None:
     """The filter would fill the scratch folder until the next backup. A guest that the user has paused stays so."""
     guest.io(0, "write -P 1 1M 60M")
@@ -219,7 +221,8 @@ def test_tick_removes_the_filter_of_a_backup_killed_while_copying(
     assert guest.is_unharmed() and tick(node) == "no unit"
 
 
-def test_guest_frozen_by_its_administrator_is_never_thawed(node: FakeNode, guest: AgentGuest, target: Path) -> None:
+def test_backup_does_not_thaw_file_systems_that_the_guests_administrator_has_frozen(
+        node: FakeNode, guest: AgentGuest, target: Path) -> None:
     guest.agent.frozen = True
     assert tick(node) == "no unit" and not guest.agent.asked
     assert node.call("kc-backup", "--thaw", "web1").returncode == 0
@@ -228,7 +231,8 @@ def test_guest_frozen_by_its_administrator_is_never_thawed(node: FakeNode, guest
     assert guest.agent.frozen and THAW not in guest.agent.asked
 
 
-def test_guest_that_cannot_be_thawed_is_reported(node: FakeNode, guest: AgentGuest, target: Path) -> None:
+def test_backup_fails_if_the_guest_cannot_be_thawed_and_kc_status_later_reports_it(
+        node: FakeNode, guest: AgentGuest, target: Path) -> None:
     guest.agent.thaws, guest.agent.errors = False, {THAW: "no way"}
     done = node.call("kc-backup", "web1", str(target))
     assert done.returncode == 1 and "no backup" in done.stderr and "no way" in done.stderr
@@ -259,7 +263,7 @@ def test_agent_error_during_the_thaw_keeps_the_backup_with_a_warning(
     assert list(target.glob("web1_*/disk1.qcow2")) and tick(node) == "no unit"
 
 
-def test_slow_hook_after_the_thaw_does_not_discard_the_backup(
+def test_backup_is_kept_if_the_guests_thaw_hook_is_too_slow(
         node: FakeNode, guest: AgentGuest, target: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(agent, "FREEZE_TIMEOUT", agent.TIMEOUT)
     guest.agent.hooks[THAW].clear()
@@ -278,7 +282,7 @@ def test_backup_continues_unfrozen_if_the_guest_refuses_to_freeze(
 
 
 @pytest.mark.parametrize("command", ["kc-backup", "kc-snapshot"])
-def test_agent_is_not_contacted_if_freeze_is_set_to_no(
+def test_backup_and_snapshot_do_not_contact_the_guest_agent_if_freeze_is_set_to_no(
         node: FakeNode, guest: AgentGuest, target: Path, command: str) -> None:
     file = node.etc / "vm/web1.conf"
     file.write_text(f"{file.read_text()}freeze = no\n")

@@ -51,7 +51,8 @@ def test_backup_into_the_store_deletes_only_the_oldest_backups_of_that_guest(
 
 
 @needs_root
-def test_second_backup_of_a_day_replaces_the_first(node: FakeNode, guest: Guest, target: Path) -> None:
+def test_second_backup_of_a_day_replaces_the_first_and_not_an_older_days_backup(
+        node: FakeNode, guest: Guest, target: Path) -> None:
     conf = node.etc / "kisscluster.conf"
     conf.write_text(f'backup = "{target}"\nbackups = 2\n{conf.read_text()}')
     old, early = "web1_2020-11-19_020000", time.strftime("web1_%Y-%m-%d_000000", time.localtime(time.time() - 1))

@@ -75,7 +75,7 @@ def test_second_restic_backup_stores_only_changes_and_both_can_be_restored(site:
     assert "warning" not in done.stderr
 
 
-def test_old_restic_backups_are_forgotten_and_pruned_unless_tagged(site: Site) -> None:
+def test_old_restic_backups_are_deleted_and_their_space_freed_unless_tagged_keep(site: Site) -> None:
     site.configure("backups = 1")
     site.add(OLD, os.urandom(4 << 20))
     site.add("web1_2020-01-02_020000")
@@ -89,7 +89,7 @@ def test_old_restic_backups_are_forgotten_and_pruned_unless_tagged(site: Site) -
     assert (site.node.lib / "past/prune.wanted/web1").exists() and (site.node.lib / "past/prune/web2").exists()
 
 
-def test_append_only_repository_causes_no_error(site: Site) -> None:
+def test_backup_and_pruning_succeed_and_delete_nothing_in_an_append_only_restic_repository(site: Site) -> None:
     serve(site, f"exec rclone serve restic --stdio --append-only {site.folder}")
     site.configure("backup = restic:ssh:nas")
     site.configure("backups = 1")
@@ -127,7 +127,7 @@ def test_exclusive_restic_lock_delays_a_backup_but_not_a_restore(site: Site, mon
             assert backup.wait(120) == 0
 
 
-def test_restic_lock_is_kept_if_its_pid_now_belongs_to_another_program(
+def test_backup_does_not_remove_a_recent_restic_lock_whose_pid_now_belongs_to_another_program(
         site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     """restic unlock would send that program a SIGHUP."""
     with other_restic(site, *exclusive_command(site)):
@@ -152,7 +152,8 @@ def test_backup_is_retried_if_the_repository_is_locked_at_the_last_moment(site: 
     assert len(site.listed()) == 1 and (site.node.base / "once").exists()
 
 
-def test_truncated_upload_is_not_listed_even_if_restic_survives(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_restic_saves_no_backup_if_kc_backup_dies_during_the_upload(
+        site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", site.node.environment()["PATH"])
     monkeypatch.setenv("KC_ROOT", str(site.node.base))
     upload = restic_store.Upload(restic_store.ResticStore(site.store, str(site.node.etc)), "web1")
@@ -209,7 +210,7 @@ def is_backup_locked(site: Site) -> bool:
     ("echo AWS KEY secret > etc/restic.env", 78, "restic.env: line 1, not shown: expected NAME=VALUE"),
     ("rm -r store", 69, "check the path.* is new, create it: restic -r .*/store -p .*backup.password init"),
 ])
-def test_wrong_password_or_missing_repository_is_reported_with_the_fix(
+def test_backup_and_doctor_report_a_wrong_restic_password_or_missing_repository_with_the_fix(
         site: Site, fault: str, status: int, why: str) -> None:
     assert "store for backups" not in site.node.call("kc-doctor").stdout
     subprocess.run(fault, shell=True, cwd=site.node.base, check=True)
@@ -228,7 +229,7 @@ def test_backup_gives_up_on_a_hanging_restic_server(site: Site, monkeypatch: pyt
     assert done.returncode == 69 and "restic:sftp:nas:/srv: no answer for 1 s" in done.stderr, done.stderr
 
 
-def test_full_repository_is_reported_and_can_still_be_restored_from(
+def test_full_restic_repository_fails_the_backup_but_still_allows_a_restore(
         site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(untrusted, "STALL_TIMEOUT", 5)
     monkeypatch.setattr(restic, "STOP_TIMEOUT", 1)
@@ -260,7 +261,8 @@ def test_restic_secrets_appear_on_no_command_line_and_in_no_message(site: Site) 
     assert "hidden" not in log.read_text()
 
 
-def test_empty_restic_snapshot_is_forgotten(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_backup_deletes_an_empty_snapshot_from_the_restic_repository(
+        site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     site.add(OLD)
     [snapshot] = json.loads(site.restic("snapshots", "--json"))
     monkeypatch.setattr(restic_store, "EMPTY", snapshot["tree"])  # restic 0.14 saves none
@@ -268,7 +270,8 @@ def test_empty_restic_snapshot_is_forgotten(site: Site, monkeypatch: pytest.Monk
     assert not (site.folder / "snapshots" / snapshot["id"]).exists() and len(site.listed()) == 1
 
 
-def test_guest_is_not_paused_while_the_repository_is_locked(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_backup_into_a_locked_restic_repository_gives_up_before_it_freezes_the_guest(
+        site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(restic_store, "LOCK_TIMEOUT", 0)
     with other_restic(site, *exclusive_command(site)):
         done = site.node.call("kc-backup", "web1")

@@ -97,11 +97,11 @@ def test_guest_that_writes_to_a_slow_disk_is_backed_up(node: FakeNode, target: P
         until(lambda: guest.done()[0] > before)
 
 
-def test_timeout_for_a_guests_write_fits_into_32_bits_of_nanoseconds() -> None:
+def test_timeout_of_qemus_backup_filter_fits_into_32_bits_of_nanoseconds() -> None:
     assert block_filters.COPY_TIMEOUT * 10**9 < 1 << 32
 
 
-def test_lost_block_in_a_folder_with_free_space_is_blamed_on_slowness(tmp_path: Path) -> None:
+def test_backup_error_blames_a_slow_disk_and_not_a_full_one_if_the_scratch_folder_has_space(tmp_path: Path) -> None:
     assert "too slow" in explain_lost(str(tmp_path)) and "is full" not in explain_lost(str(tmp_path))
 
 

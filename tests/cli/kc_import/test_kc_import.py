@@ -66,7 +66,8 @@ def test_proxmox_guest_becomes_a_definition_with_comments_on_lost_settings(bridg
     ("many-cards.vmx", ["-device pvscsi", "slot=192", "slot=161", "vmxnet3,netdev=net9,mac=00:50:56:81:00:09"]),
     ("esxi8-uefi.vmx", ["ide-hd", "secboot", "slot=33", "-uuid 03020142-0504-0706-0809-0a0b0c0d0e02"]),
 ])
-def test_vmware_guest_keeps_its_virtual_hardware(bridged_node: FakeNode, sample: str, devices: list[str]) -> None:
+def test_imported_vmware_guest_starts_with_its_old_virtual_hardware(
+        bridged_node: FakeNode, sample: str, devices: list[str]) -> None:
     """Once its networks and disks are entered, QEMU gets the guest's hardware."""
     found = imported(bridged_node, SAMPLES / "vmware" / sample)[0]
     entered = {"bridge": ["br0"] * len(found["mac"]), "disks": ["1G"], "import": ["/i/a.vmdk"], "hardware": 6}
@@ -75,7 +76,7 @@ def test_vmware_guest_keeps_its_virtual_hardware(bridged_node: FakeNode, sample:
     assert [device for device in devices if device not in done.stdout] == [], done
 
 
-def test_disk_without_a_known_size_is_marked_unknown(bridged_node: FakeNode) -> None:
+def test_import_writes_unknown_and_a_comment_for_a_disk_whose_size_it_cannot_find(bridged_node: FakeNode) -> None:
     found, text = imported(bridged_node, SAMPLES / "libvirt.xml")
     assert found["disks"] == ["unknown"] and "enter the size of" in text
 

@@ -48,7 +48,7 @@ def test_boot_test_passes_when_the_console_shows_a_login_prompt(backup: Backup) 
 
 
 @needs_root
-def test_backup_in_a_tar_archive_boots(backup: Backup) -> None:
+def test_boot_test_passes_for_a_backup_in_a_tar_archive(backup: Backup) -> None:
     raw = backup.folder / "disk0.raw"
     (backup.node.base / "disk.raw").rename(raw)
     (backup.folder / "disk0.qcow2").unlink()
@@ -114,7 +114,7 @@ def test_failed_boot_test_is_an_alarm_only_if_an_earlier_backup_booted(backup: B
 
 @needs_root
 @pytest.mark.long(minutes=1)
-def test_boot_test_fails_if_the_login_prompt_of_the_last_test_is_missing(backup: Backup) -> None:
+def test_boot_test_fails_without_a_login_prompt_if_the_previous_test_saw_one(backup: Backup) -> None:
     """The message names the missing prompt, and not the screen."""
     assert backup.prove()[0] == 0
     backup.prints("Welcome")
@@ -159,7 +159,7 @@ def test_boot_test_refuses_an_image_with_a_backing_file(backup: Backup) -> None:
 
 
 @needs_root
-def test_backup_in_restic_boots(backup: Backup) -> None:
+def test_boot_test_passes_for_a_backup_in_a_restic_repository(backup: Backup) -> None:
     node, repository = backup.node, backup.node.base / "restic"
     new_repository(repository)
     (node.etc / "backup.password").write_text(PASSWORD)
@@ -202,7 +202,7 @@ def test_unreadable_backup_is_an_alarm_until_a_backup_can_be_read(site: Site, me
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_lost_store_is_reported_as_an_unreadable_backup(site: Site) -> None:
+def test_boot_test_with_a_deleted_store_fails_and_kc_status_reports_it(site: Site) -> None:
     site.back_up()
     shutil.rmtree(site.folder)
     assert site.node.call("kc-prove", "web1").returncode == 69

@@ -18,7 +18,7 @@ from tests.cli.printing_guest import DEFINITION
 
 
 @needs_root
-def test_sandbox_has_memory_for_the_page_tables_of_a_large_guest(backup: Backup) -> None:
+def test_memory_limit_of_a_boot_test_includes_the_page_tables_of_a_large_guest(backup: Backup) -> None:
     (backup.folder / "mail.yml").write_text(DEFINITION.replace("memory: 32", "memory: 128G"))
     file = backup.node.base / "meminfo"
     file.write_text(f"MemTotal: {256 << 20} kB\nMemAvailable: {200 << 20} kB\n")
@@ -27,7 +27,7 @@ def test_sandbox_has_memory_for_the_page_tables_of_a_large_guest(backup: Backup)
 
 
 @needs_root
-def test_sandbox_uses_neither_the_guests_user_nor_qemu_options_from_the_backup(backup: Backup) -> None:
+def test_boot_test_runs_qemu_as_another_user_and_without_extra_options_from_the_backup(backup: Backup) -> None:
     """That user owns the disks of the running guest."""
     own = backup.node.etc / "vm/mail.conf"
     own.write_text(own.read_text() + "extra = -device pvpanic\n")
@@ -41,7 +41,7 @@ def test_sandbox_uses_neither_the_guests_user_nor_qemu_options_from_the_backup(b
 
 
 @needs_root
-def test_dry_run_of_prove_prints_one_shell_command(backup: Backup) -> None:
+def test_dry_run_of_a_boot_test_prints_one_shell_command(backup: Backup) -> None:
     status, line, err = backup.prove("-n")
     args = shlex.split(line)
     assert (status, err, args[0], args[-3:-1]) == (0, "", "systemd-run", ["sh", "-c"]) and "disk0" in args[-1]
@@ -64,6 +64,6 @@ def test_killed_boot_test_is_not_recorded_as_a_failed_boot(backup: Backup, numbe
 
 
 @needs_root
-def test_boot_test_uses_an_empty_disk_for_one_in_backup_skip(backup: Backup) -> None:
+def test_boot_test_gives_the_guest_an_empty_disk_for_one_that_the_backup_skipped(backup: Backup) -> None:
     (backup.folder / "mail.yml").write_text(DEFINITION.replace("disks: [3M]", "disks: [3M, 2T]\nbackup_skip: [1]"))
     assert "disk1" in backup.prove("-n")[1] and backup.prove()[0] == 0

@@ -106,7 +106,7 @@ def test_restore_refuses_a_damaged_image_that_qemu_would_read(site: Site, harm: 
 
 
 @FOLDER
-def test_sha256sum_accepts_the_checksums_and_restore_notices_their_loss(site: Site) -> None:
+def test_sha256sum_verifies_a_backup_and_restore_refuses_it_without_its_checksum_file(site: Site) -> None:
     folder = make_backup(site)
     checked = subprocess.run(["sha256sum", "--strict", "-c", "SHA256SUMS"], cwd=folder, capture_output=True, text=True)
     assert checked.stdout.splitlines() == ["web1.yml: OK", "disk0.qcow2: OK", "disk1.qcow2: OK"]
@@ -115,7 +115,8 @@ def test_sha256sum_accepts_the_checksums_and_restore_notices_their_loss(site: Si
 
 
 @FOLDER
-def test_edited_image_is_accepted_only_for_a_clone(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_restore_accepts_an_image_edited_after_the_backup_only_for_a_clone_from_the_current_folder(
+        site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     """The recipe for a clone runs virt-sysprep in the backup's folder."""
     folder = make_backup(site)
     subprocess.run(["qemu-io", "-c", "write -P 7 2M 64k", folder / "disk0.qcow2"], check=True, capture_output=True)
@@ -128,7 +129,7 @@ def test_edited_image_is_accepted_only_for_a_clone(site: Site, monkeypatch: pyte
 
 
 @pytest.mark.parametrize("kind", ["folder", "ssh"])
-def test_refusal_of_a_damaged_backup_names_an_older_one(site: Site) -> None:
+def test_restore_of_a_damaged_backup_is_refused_and_suggests_an_older_backup(site: Site) -> None:
     newest = make_backup(site)
     older = newest.with_name("web1_2020-01-01_020000" + "".join(newest.suffixes))
     subprocess.run(["cp", "-r", newest, older], check=True)

@@ -13,7 +13,7 @@ from tests.cli.bad_images import name_data_file
 from tests.cli.qemu_guest import MIB
 
 
-def test_image_header_changed_after_the_check_cannot_read_a_file_of_the_node(
+def test_restore_reads_no_host_file_if_the_qcow2_header_is_changed_after_its_check(
         backup: Path, secret: Path, tmp_path: Path) -> None:
     device = tmp_path / "device"
     device.write_bytes(bytes(2 * MIB))

@@ -11,7 +11,7 @@ from tests.cli.kc_restore.two_stores import TwoStores
 from tests.cli.node import DEAD, FakeNode
 
 
-def test_guest_name_selects_the_newest_backup_in_the_store(
+def test_restore_by_guest_name_selects_the_newest_backup_in_the_store(
         node: FakeNode, disks: dict[int, Path], backup: Path) -> None:
     for command in ("kc-restore", "kc-backup"):
         assert "no line `backup`" in node.call(command, "web1").stderr
@@ -63,7 +63,7 @@ def test_restore_names_the_last_backup_of_a_deleted_guest_that_had_its_own_store
     assert "found none; the last one was made elsewhere: nas:/srv/web7/web7_2026-12-21_020000.tar.zst\n" in err
 
 
-def test_restore_does_not_ask_a_dead_peer(stores: TwoStores, backup: Path) -> None:
+def test_restore_does_not_search_for_backups_on_a_dead_peer(stores: TwoStores, backup: Path) -> None:
     stores.record_last(backup.name)
     stores.node.links(DEAD)
     (stores.node.base / "bin/ssh").write_text(f"#!/bin/sh\ntouch {stores.node.base}/asked\nexit 255\n")
@@ -104,13 +104,13 @@ def test_restore_searches_the_peer_if_the_local_folder_denies_access(
     assert f"found none; {stores.here}: Permission denied\n" in stores.question(backup.name)
 
 
-def test_folder_that_both_nodes_share_is_read_locally(stores: TwoStores, backup: Path) -> None:
+def test_restore_reads_a_backup_locally_if_both_nodes_share_the_folder(stores: TwoStores, backup: Path) -> None:
     shutil.rmtree(stores.there)
     stores.there.symlink_to(stores.here)
     assert f"from {backup}\n" in stores.question("web1")
 
 
-def test_guest_whose_name_looks_like_a_backups_name_is_found(stores: TwoStores) -> None:
+def test_restore_finds_the_backup_of_a_guest_whose_own_name_looks_like_a_backups_name(stores: TwoStores) -> None:
     name = "web1_2026-12-21_020000"
     stores.node.volumes(name, SIZES, 31)
     (stores.node.etc / f"vm/{name}.conf").write_text((stores.node.etc / "vm/web1.conf").read_text())

@@ -74,7 +74,7 @@ case $* in *convert*size=2097152) rm -r {backup} ;; esac
     assert disks[0].read_bytes()[:4] == b"old " and not (node.run / "local/unfinished/web1").exists()
 
 
-def test_restore_asks_before_it_overwrites_an_interrupted_rollback(
+def test_restore_asks_before_it_overwrites_the_disks_of_an_interrupted_rollback(
         node: FakeNode, disks: dict[int, Path], backup: Path) -> None:
     """The rollback could still be finished."""
     node.facts({"local/unfinished/web1": "yes 3 node1 kc-rollback --yes web1"})
@@ -102,7 +102,7 @@ def test_restore_has_no_time_limit_while_it_makes_progress(
     assert node.call("kc-restore", "--yes", str(backup)).returncode == 0 and is_restored(disks)
 
 
-def test_restore_writes_exactly_the_disks_that_it_announced(
+def test_restore_leaves_a_disk_unchanged_that_the_backups_definition_does_not_list(
         node: FakeNode, disks: dict[int, Path], backup: Path) -> None:
     """The definition lists its disks one per line, and has only one of the two."""
     own = backup / "web1.yml"

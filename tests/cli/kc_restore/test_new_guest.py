@@ -9,7 +9,7 @@ from tests.cli.kc_restore.sample_backup import SIZES, is_restored
 from tests.cli.node import DEAD, FakeNode, put
 
 
-def test_guest_that_only_the_peer_knows_is_not_restored_as_a_new_one(
+def test_restore_refuses_to_create_a_guest_that_is_configured_only_on_the_peer(
         node: FakeNode, disks: dict[int, Path], backup: Path, peer: Path) -> None:
     """A new guest's disks would be overwritten without a question."""
     file = node.etc / "vm/web1.conf"
@@ -41,7 +41,7 @@ def test_restore_recreates_a_deleted_guest_from_its_saved_definition(
 
 
 @pytest.mark.parametrize(("nights", "warns"), [(14, False), (20, True)])
-def test_restore_warns_if_the_next_night_would_delete_older_backups(
+def test_restore_of_a_deleted_guest_warns_if_the_next_nightly_backup_would_delete_older_backups(
         node: FakeNode, disks: dict[int, Path], backup: Path, peer: Path, nights: int, warns: bool) -> None:
     conf, store = node.etc / "kisscluster.conf", node.base / "history"
     conf.write_text(f"backup = {store}\n{conf.read_text()}")
@@ -54,7 +54,7 @@ def test_restore_warns_if_the_next_night_would_delete_older_backups(
     assert not warns or "up to 7 of its 20 backups" in done.stderr
 
 
-def test_guest_whose_creation_failed_never_starts_with_empty_disks(
+def test_guest_that_a_restore_failed_to_create_does_not_start_with_empty_disks(
         node: FakeNode, disks: dict[int, Path], backup: Path, peer: Path) -> None:
     """The user corrects its definition, and runs kc-configure."""
     conf, program = node.etc / "vm/web1.conf", node.base / "bin/kc-configure"

@@ -94,7 +94,7 @@ def test_no_command_starts_a_guest_with_half_overwritten_disks(
 
 
 @pytest.mark.parametrize("half_written", [False, True])
-def test_guest_starts_again_if_the_overwrite_is_killed_before_its_first_write(
+def test_guest_starts_again_if_a_restore_is_killed_before_its_first_write(
         node: FakeNode, overwrite: str, half_written: bool) -> None:
     """It stays down if an earlier run has left its disks half written."""
     if half_written:
@@ -106,7 +106,8 @@ def test_guest_starts_again_if_the_overwrite_is_killed_before_its_first_write(
     assert ("start kc-vm@web1" in node.call("kc-failover", "-n").stdout) != half_written
 
 
-def test_nothing_is_overwritten_if_the_peer_falls_silent_before_the_first_write(node: FakeNode, overwrite: str) -> None:
+def test_restore_overwrites_nothing_if_the_peer_stops_responding_before_the_first_write(
+        node: FakeNode, overwrite: str) -> None:
     """Its disk stays connected, and it knows only "not begun": it would start the guest after this node dies."""
     node.answer("drbdadm", "primary", f"echo '{DEAD}' > {node.run}/links")
     done = node.call(overwrite, "web1")
@@ -114,7 +115,7 @@ def test_nothing_is_overwritten_if_the_peer_falls_silent_before_the_first_write(
     assert flag(node).startswith("no")
 
 
-def test_guest_stays_down_while_the_overwrite_waits_for_the_promotion(node: FakeNode, overwrite: str) -> None:
+def test_guest_stays_blocked_while_a_restore_waits_for_drbd_to_become_primary(node: FakeNode, overwrite: str) -> None:
     node.answer("drbdadm", "primary", f"touch {node.base}/waits; until test -e {node.base}/go; do sleep 0.05; done")
     with node.beating(), subprocess.Popen(["/usr/bin/python3", *node.argv(overwrite, "web1")],
                                           env={**node.environment(), "PYTHONPATH": str(BIN.parent / "lib")}) as process:
@@ -129,7 +130,7 @@ def test_guest_stays_down_while_the_overwrite_waits_for_the_promotion(node: Fake
 
 @pytest.mark.parametrize(("links", "end", "released"), [
     (DEAD, " # not begun", True), (DEAD, "", False), (HEALTHY, " # not begun", False)])
-def test_guest_is_released_if_the_peer_dies_before_its_overwrite_has_begun(
+def test_guest_may_start_again_if_the_peer_dies_before_it_begins_to_overwrite_the_disks(
         node: FakeNode, links: str, end: str, released: bool) -> None:
     node.facts({"peer/local/unfinished/web1": f"yes 1 node2 kc-rollback --yes web1{end}"})
     node.links(links)
@@ -137,14 +138,16 @@ def test_guest_is_released_if_the_peer_dies_before_its_overwrite_has_begun(
     assert flag(node) == ("no 2" if released else f"yes 1 node2 kc-rollback --yes web1{end}")
 
 
-def test_nothing_is_overwritten_after_the_peer_has_released_the_guest(node: FakeNode, overwrite: str) -> None:
+def test_restore_overwrites_nothing_if_the_peer_has_meanwhile_allowed_the_guest_to_start(
+        node: FakeNode, overwrite: str) -> None:
     """The peer took this node for dead, and may have started the guest."""
     node.answer("drbdadm", "primary", f"echo no 2 > {node.run}/local/unfinished/web1")
     done = node.call(overwrite, "web1")
     assert done.returncode == 75 and "nothing was changed" in done.stderr and disk(node) == "old old "
 
 
-def test_unfinished_option_starts_a_guest_with_half_overwritten_disks(node: FakeNode, overwrite: str) -> None:
+def test_vm_start_with_the_option_unfinished_starts_a_guest_with_half_overwritten_disks(
+        node: FakeNode, overwrite: str) -> None:
     assert node.call(overwrite, "web1", **KILLED).returncode == -9
     with node.qemu():
         assert node.call("kc-vm-start", "--unfinished", "web1").returncode == 0
@@ -165,7 +168,7 @@ def test_half_overwritten_guest_stays_down_on_the_peer_and_after_a_power_loss(no
     assert "kc-restore /srv/backup/web1 (on node2)" in refused
 
 
-def test_nothing_is_overwritten_if_the_peer_does_not_confirm_the_flag(
+def test_restore_overwrites_nothing_unless_the_peer_confirms_that_the_guest_must_stay_down(
         node: FakeNode, overwrite: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(overwrite_disks, "FLAG_TIMEOUT", 0.2)
     node.beat = lambda: FakeNode.beat(node)  # type: ignore[method-assign, assignment, misc]
@@ -175,7 +178,7 @@ def test_nothing_is_overwritten_if_the_peer_does_not_confirm_the_flag(
     assert node.called() == []
 
 
-def test_overwrite_exits_only_after_the_peer_knows_that_it_has_finished(node: FakeNode, overwrite: str) -> None:
+def test_restore_exits_only_after_the_peer_knows_that_the_disks_are_complete(node: FakeNode, overwrite: str) -> None:
     echo, beats = node.beat, []
 
     def late() -> None:
@@ -187,7 +190,8 @@ def test_overwrite_exits_only_after_the_peer_knows_that_it_has_finished(node: Fa
     assert (node.run / "peer/local/unfinished/web1").read_text().startswith("no")
 
 
-def test_overwrite_gives_way_if_the_peer_begins_one_at_the_same_time(node: FakeNode, overwrite: str) -> None:
+def test_restore_overwrites_nothing_if_the_peer_begins_to_restore_the_same_guest(
+        node: FakeNode, overwrite: str) -> None:
     """The flag stays set, because the peer's run needs it."""
     def claim() -> None:
         FakeNode.beat(node)
@@ -206,7 +210,7 @@ def test_overwrite_gives_way_if_the_peer_begins_one_at_the_same_time(node: FakeN
     (PRIMARY, {"local/outgoing/web1": "go"}, "is migrating"),
     (FROZEN, {}, "frozen"),
 ])
-def test_overwrite_refuses_an_outdated_migrating_or_frozen_disk(
+def test_restore_refuses_to_overwrite_an_outdated_migrating_or_frozen_disk(
         node: FakeNode, overwrite: str, line: str, facts: dict[str, str | None], why: str) -> None:
     (node.base / "by-res/web1/100").unlink()
     node.facts(facts)
@@ -217,7 +221,7 @@ def test_overwrite_refuses_an_outdated_migrating_or_frozen_disk(
     assert node.snapshot() == before and node.called() == []
 
 
-def test_overwrite_first_demotes_a_disk_that_was_left_primary(node: FakeNode, overwrite: str) -> None:
+def test_restore_first_demotes_a_drbd_disk_that_was_left_primary(node: FakeNode, overwrite: str) -> None:
     (node.base / "by-res/web1/100").unlink()
     node.drbd("web1", PRIMARY)
     proc = node.base / "proc"
@@ -227,7 +231,7 @@ def test_overwrite_first_demotes_a_disk_that_was_left_primary(node: FakeNode, ov
         "drbdadm secondary web1", "drbdadm primary web1", "drbdadm secondary web1"]
 
 
-def test_dry_run_of_an_overwrite_changes_nothing(node: FakeNode, overwrite: str) -> None:
+def test_dry_run_of_overwriting_a_guests_disks_changes_nothing(node: FakeNode, overwrite: str) -> None:
     before = node.snapshot()
     done = node.call(overwrite, "-n", "web1")
     assert done.returncode == 0 and "drbdadm primary web1" in done.stdout
@@ -248,7 +252,7 @@ def with_generation(node: FakeNode) -> None:
         stream.write("hardware = 6\n")
 
 
-def test_generation_id_changes_only_when_the_disks_are_overwritten(node: FakeNode, overwrite: str) -> None:
+def test_vm_generation_id_changes_only_when_a_restore_overwrites_the_disks(node: FakeNode, overwrite: str) -> None:
     with_generation(node)
     first = generation(node)
     node.answer("systemctl", "stop", "kill -9 $PPID")
@@ -264,7 +268,7 @@ def test_generation_id_changes_only_when_the_disks_are_overwritten(node: FakeNod
     assert len(seen) == 3
 
 
-def test_generation_id_from_the_peer_is_kept_for_a_failover(node: FakeNode, overwrite: str) -> None:
+def test_vm_generation_id_received_from_the_peer_is_stored_for_a_failover(node: FakeNode, overwrite: str) -> None:
     with_generation(node)
     first, new = generation(node), "324e6eaf-d1d1-4bf6-bf41-b9bb6c91fb87"
     node.facts({"peer/local/generation/web1": f"yes 1 {new},id=other"})
@@ -275,7 +279,7 @@ def test_generation_id_from_the_peer_is_kept_for_a_failover(node: FakeNode, over
     assert generation(node) == new
 
 
-def test_guest_started_on_an_outdated_copy_gets_a_new_generation_id(node: FakeNode, overwrite: str) -> None:
+def test_guest_started_on_an_outdated_disk_gets_a_new_vm_generation_id(node: FakeNode, overwrite: str) -> None:
     """Accepting the loss of the newest writes is a step back in time, too."""
     with_generation(node)
     first = generation(node)

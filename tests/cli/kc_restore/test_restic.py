@@ -10,7 +10,7 @@ pytestmark = pytest.mark.parametrize("kind", ["restic", pytest.param("restic13",
 OLD = "web1_2020-01-01_020000"
 
 
-def test_forged_restic_snapshot_with_the_same_name_replaces_no_backup(site: Site) -> None:
+def test_restore_does_not_take_a_forged_restic_snapshot_for_the_backup_of_the_same_name(site: Site) -> None:
     site.back_up()
     [name] = site.listed()
     site.add(name.partition(".")[0])
@@ -31,7 +31,7 @@ def test_restore_does_not_silently_use_an_older_backup_if_the_newest_is_lost(sit
     assert done.returncode == 69 and f"found {OLD}" in done.stderr and "name the backup" in done.stderr
 
 
-def test_new_pair_without_records_restores_a_restic_backup_as_a_new_guest(site: Site) -> None:
+def test_new_cluster_without_backup_history_restores_a_restic_backup_as_a_new_guest(site: Site) -> None:
     site.back_up()
     site.stop()
     node = site.node

@@ -9,7 +9,7 @@ from tests.lab.build import CHECKOUT
 
 
 @pytest.mark.parametrize("kind", ["folder", "ssh", "restic"])
-def test_restore_names_a_disk_in_backup_skip_and_leaves_it_unchanged(site: Site) -> None:
+def test_restore_reports_a_disk_that_the_backup_skipped_and_leaves_it_unchanged(site: Site) -> None:
     skipped = int(site.kind != "ssh")
     site.configure(f"backup_skip = {skipped}", "vm/web1.conf")
     site.back_up()

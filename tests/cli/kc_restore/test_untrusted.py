@@ -72,7 +72,7 @@ def test_restore_refuses_a_symlink_that_is_named_like_a_backup(
         assert done.returncode == status and ("it is a link" in done.stderr) == (status == 69), done.stderr
 
 
-def test_saved_definition_cannot_refer_to_the_nodes_files_or_guests(
+def test_restore_takes_no_host_path_or_other_guests_identity_from_a_backups_definition(
         node: FakeNode, disks: dict[int, Path], backup: Path, peer: Path) -> None:
     own = backup / "web1.yml"
     text = own.read_text().replace("import: [", '"import": [/dev/sda, ')
@@ -118,7 +118,7 @@ def test_restore_gives_up_on_a_server_that_sends_nothing(monkeypatch: pytest.Mon
         reader.Archive("nas:it", "", ["sleep", "1000"], "").head()
 
 
-def test_only_the_module_untrusted_opens_files_in_the_store(
+def test_restore_and_boot_test_open_a_backups_files_only_through_untrusted_py(
         node: FakeNode, disks: dict[int, Path], backup: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """No other program gets the name of a file in the store either."""
     log, run_path = node.base / "opened", runpy.run_path
@@ -157,7 +157,8 @@ def restore(path: Path, secret: Path) -> None:
 
 @SEEDED
 @given(members=st.lists(MEMBERS, min_size=1, max_size=3))
-def test_generated_archives_never_reach_a_file_of_the_node(secret: Path, members: list[tuple[str, bytes, int]]) -> None:
+def test_restore_of_random_tar_archives_never_reads_or_changes_a_file_of_the_host(
+        secret: Path, members: list[tuple[str, bytes, int]]) -> None:
     stream = io.BytesIO()
     for name, kind, size in [("web1.yml", tarfile.REGTYPE, 1), *members]:
         header = tarfile.TarInfo(name)
@@ -170,7 +171,7 @@ def test_generated_archives_never_reach_a_file_of_the_node(secret: Path, members
 
 @SEEDED
 @given(patches=PATCHES, backed=st.booleans())
-def test_generated_image_headers_never_reach_a_file_of_the_node(
+def test_restore_of_random_qcow2_headers_never_reads_or_changes_a_file_of_the_host(
         backup: Path, secret: Path, patches: list[tuple[int, int]], backed: bool) -> None:
     image = backup / "disk0.qcow2"
     backing = ["-F", "raw", "-b", str(secret)] if backed else []

@@ -59,14 +59,15 @@ def test_snapshot_and_backup_work_at_the_same_time(node: FakeNode, guest: DrbdGu
 
 
 @needs_root
-def test_delete_refers_to_the_peer_if_the_guest_runs_there(node: FakeNode, guest: DrbdGuest) -> None:
+def test_deleting_the_snapshot_of_a_guest_on_the_peer_fails_and_prints_the_ssh_command(
+        node: FakeNode, guest: DrbdGuest) -> None:
     node.facts({"peer/local/running/web2": ""})
     done = node.call("kc-snapshot", "--delete", "web2")
     assert (done.returncode, done.stdout) == (1, "") and "ssh -t node2 kc-snapshot " in done.stderr
 
 
 @needs_root
-def test_delete_also_removes_a_void_snapshot_on_the_peer(node: FakeNode, guest: DrbdGuest) -> None:
+def test_deleting_a_snapshot_also_removes_an_invalid_one_on_the_peer(node: FakeNode, guest: DrbdGuest) -> None:
     """It became void when the guest moved here. The guest may also be off."""
     there = node.base / "there"
     left = there / "snapshot/web1"
@@ -109,7 +110,7 @@ def test_second_snapshot_is_refused_until_the_first_is_deleted(node: FakeNode, g
 
 @needs_root
 @pytest.mark.parametrize(("failback", "move"), [("migrate", "outgoing/web1"), ("restart", "stop kc-vm@web1")])
-def test_guest_fails_back_only_after_its_snapshot_is_deleted(
+def test_guest_returns_to_its_home_node_only_after_its_snapshot_is_deleted(
         node: FakeNode, guest: DrbdGuest, failback: str, move: str) -> None:
     """A standby moves it anyway."""
     conf, file = node.etc / "kisscluster.conf", node.etc / "vm/web1.conf"
@@ -143,7 +144,7 @@ def test_killed_kc_snapshot_leaves_no_snapshot_behind(node: FakeNode, guest: Drb
     assert guest.is_unharmed()
 
 
-def test_writes_are_counted_for_a_disk_added_after_the_firmware_volume(
+def test_snapshot_reads_the_right_drbd_write_counter_of_a_disk_added_after_the_firmware_volume(
         tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Its minor is higher than that of the firmware's volume."""
     (tmp_path / "web1").mkdir()

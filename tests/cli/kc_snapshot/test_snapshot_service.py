@@ -46,7 +46,7 @@ def test_snapshot_keeps_the_original_blocks_across_restarts_of_the_guest(node: F
 
 
 @needs_root
-def test_full_file_system_voids_the_snapshot_and_the_guest_keeps_writing(
+def test_full_file_system_invalidates_the_snapshot_and_the_guest_keeps_writing(
         node: FakeNode, guest: DrbdGuest, tmp_path: Path) -> None:
     """Some space always stays free for others, and the void snapshot frees the rest."""
     small_fs, data = tmp_path / "small", tmp_path / "data"
@@ -70,7 +70,8 @@ def test_full_file_system_voids_the_snapshot_and_the_guest_keeps_writing(
 
 
 @needs_root
-def test_guests_write_succeeds_when_a_hanging_keeper_is_killed(node: FakeNode, guest: DrbdGuest) -> None:
+def test_guests_pending_write_succeeds_when_the_hanging_snapshot_service_is_killed(
+        node: FakeNode, guest: DrbdGuest) -> None:
     """Its watchdog kills it. The guest's next start has no snapshot."""
     take_snapshot(node)
     pid = int((node.base / "keeper").read_text())
@@ -88,7 +89,8 @@ def test_guests_write_succeeds_when_a_hanging_keeper_is_killed(node: FakeNode, g
 
 
 @needs_root
-def test_snapshot_is_void_if_the_disks_are_written_while_the_guest_is_off(node: FakeNode, guest: DrbdGuest) -> None:
+def test_snapshot_becomes_invalid_if_the_disks_are_written_while_the_guest_is_off(
+        node: FakeNode, guest: DrbdGuest) -> None:
     """The peer may have written them."""
     take_snapshot(node)
     guest.process.kill()
@@ -100,7 +102,7 @@ def test_snapshot_is_void_if_the_disks_are_written_while_the_guest_is_off(node: 
 
 @needs_root
 @pytest.mark.parametrize(("disks", "more", "why"), [(3, 0, "it had 2 disks, and now 3"), (2, 512, "changed size")])
-def test_snapshot_is_void_if_the_number_or_size_of_the_disks_changes(
+def test_snapshot_becomes_invalid_if_the_number_or_size_of_the_disks_changes(
         node: FakeNode, guest: DrbdGuest, disks: int, more: int, why: str) -> None:
     """A QEMU with the filter would not start, or would crash at a write to the new part."""
     take_snapshot(node)
@@ -110,7 +112,7 @@ def test_snapshot_is_void_if_the_number_or_size_of_the_disks_changes(
 
 
 @needs_root
-def test_snapshot_is_void_if_its_filter_is_removed_from_qemu(node: FakeNode, guest: DrbdGuest) -> None:
+def test_snapshot_becomes_invalid_if_its_filter_is_removed_from_qemu(node: FakeNode, guest: DrbdGuest) -> None:
     take_snapshot(node)
     detach_snapshot(lambda: Qmp(f"{guest.where}/qmp", 30))
     assert "stopped saving" in wait_until_void(node) and guest.is_unharmed()

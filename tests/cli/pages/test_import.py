@@ -75,7 +75,7 @@ def test_documented_import_from_libvirt_gives_a_valid_definition(tmp_path: Path)
         run_section(tmp_path, "From libvirt", "-c", **places)
 
 
-def test_documented_preparation_pins_interface_names_and_disables_cloud_init(tmp_path: Path) -> None:
+def test_documented_preparation_for_an_import_pins_interface_names_and_disables_cloud_init(tmp_path: Path) -> None:
     for name in ("ens18", "eth1", "lo"):
         (tmp_path / f"net/{name}").mkdir(parents=True)
         (tmp_path / f"net/{name}/address").write_text(f"02:00:00:00:00:{len(name):02}\n")

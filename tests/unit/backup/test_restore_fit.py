@@ -9,7 +9,7 @@ from tests.unit.backup.old_backup import OLD_DEFINITION
 GIB, MIB = 1 << 30, 1 << 20
 
 
-def test_missing_and_short_images_are_named() -> None:
+def test_restore_names_the_disks_whose_images_are_missing_or_too_short_in_the_backup() -> None:
     """A DRBD device may be a few KiB smaller than the size in its definition."""
     images = {0: 20 * GIB - 700 * 1024, 1: 512 * MIB, 100: 540672}
     planned = read("mail.yml", "mail", OLD_DEFINITION).planned
@@ -17,7 +17,7 @@ def test_missing_and_short_images_are_named() -> None:
     assert missing(planned, {0: 19 * GIB, 1: 512 * MIB}) == ["disk 0", "firmware variables"]
 
 
-def test_images_are_compared_with_the_guests_disks() -> None:
+def test_restore_names_the_images_that_do_not_fit_the_guests_disks_and_describes_the_others() -> None:
     there = {0: 30 * GIB, 1: 512 * MIB, 2: GIB, 100: 4 * MIB}
     assert misfits({0: 20 * GIB, 1: 512 * MIB, 100: 540672}, there) == []
     assert misfits({0: 31 * GIB, 3: GIB, 101: MIB}, there) == [

@@ -22,19 +22,19 @@ def nights(first: date, last: date) -> list[date]:
     return [first + timedelta(number) for number in range((last - first).days + 1)]
 
 
-def test_the_last_backup_of_each_period_stays() -> None:
+def test_retention_keeps_the_last_backup_of_each_week_month_and_year() -> None:
     found = after_nights(nights(date(2024, 6, 1), date(2027, 1, 6)), 2, "3 weeks", "4 months", "3 years")
     sundays = ["2026-12-27", "2027-01-03"]
     months = ["2026-10-31", "2026-11-30", "2026-12-31"]
     assert found == sorted(["2025-12-31", *months, *sundays, "2027-01-05", "2027-01-06"])
 
 
-def test_periods_without_a_backup_do_not_count() -> None:
+def test_retention_does_not_count_months_without_a_backup() -> None:
     days = [*nights(date(2024, 1, 1), date(2024, 2, 10)), *nights(date(2026, 5, 1), date(2026, 5, 9))]
     assert after_nights(days, 1, "3 months") == ["2024-01-31", "2024-02-10", "2026-05-09"]
 
 
-def test_zero_periods_and_impossible_dates_keep_no_further_backup() -> None:
+def test_retention_keeps_no_extra_backup_for_zero_days_or_for_an_impossible_date() -> None:
     names = ["mail_2026-13-45_020000", "mail_2026-12-01_020000", "mail_2026-12-02_020000.6c986bae"]
     assert surplus(names, 1, ["0 days"]) == surplus(names, 1, ["5 years"]) == names[:2]
 
@@ -59,7 +59,7 @@ def remaining(made: list[str], most: int) -> list[str]:
 
 
 @pytest.mark.parametrize("form", ["mail_2026-12-{}", "mail_2026-12-{}.tar.zst", "old_2020-01-01_mail_2026-12-{}"])
-def test_manual_backups_do_not_displace_those_of_other_days(form: str) -> None:
+def test_many_manual_backups_on_one_day_do_not_displace_those_of_other_days(form: str) -> None:
     nights = [form.format(f"{day:02}_020000") for day in range(1, 15)]
     by_hand = [form.format(f"14_10{minute:02}00") for minute in range(20)]
     assert remaining(nights + by_hand, 14) == [*nights[:-1], by_hand[-1]]
@@ -67,13 +67,13 @@ def test_manual_backups_do_not_displace_those_of_other_days(form: str) -> None:
     assert remaining(nights + by_hand, 1) == by_hand[-1:]
 
 
-def test_later_of_two_daily_backups_is_kept() -> None:
+def test_retention_deletes_the_earlier_of_two_daily_backups_first() -> None:
     made = [f"mail_2026-12-{day:02}_{hour}0000" for day in range(1, 21) for hour in ("02", "14")]
     assert remaining(made[:14], 14) == made[:14]
     assert remaining(made, 14) == made[1::2][-14:]
 
 
-def test_clock_that_was_set_back_deletes_no_new_backup() -> None:
+def test_retention_keeps_the_latest_backup_after_the_clock_was_set_back() -> None:
     made = [*names(19, 20), "mail_2026-12-21_150000", "mail_2026-12-21_100000"]
     assert remaining(made, 3) == [*names(19, 20), made[-1]]
     wrong = [f"mail_2000-01-01_00{minute:02}00" for minute in range(9)]  # its battery is empty, and it boots often

@@ -16,7 +16,7 @@ from tests.unit.images.refusals import refusal
     ("shop.zst", "zstd < disk.raw >", "shop"), ("shop.qcow2", "gzip < disk.raw >", "shop.qcow2.unpacked"),
     ("shop.ova", "tar -c --format=ustar disk.raw >", "disk.raw"), ("shop.raw", "tar -c disk.raw >", "disk.raw"),
     ("shop.zip", "z() { python3 -m zipfile -c $1 disk.raw; }; z", "disk.raw")])
-def test_an_archive_is_refused_with_the_command_that_unpacks_it(
+def test_archive_given_as_a_disk_image_is_refused_with_the_command_that_unpacks_it(
         folder: Path, name: str, pack: str, result: str) -> None:
     shell(folder, f"{pack} {name}; rm disk.raw")
     why = refusal(folder / name)
@@ -28,10 +28,11 @@ def test_an_archive_is_refused_with_the_command_that_unpacks_it(
 
 @pytest.mark.parametrize(("name", "pack", "read"), [
     ("qemu-100.vma.zst", "zstd", "zstd -dc"), ("backup", "gzip", "gzip -dc"), ("qemu-100.vma", "cat", "cat")])
-def test_a_backup_of_proxmox_is_refused(folder: Path, name: str, pack: str, read: str) -> None:
+def test_proxmox_backup_given_as_a_disk_image_is_refused_with_the_command_that_extracts_it(
+        folder: Path, name: str, pack: str, read: str) -> None:
     shell(folder, f"printf 'VMA\\000' | cat - disk.raw | {pack} > {name}")
     assert refusal(folder / name).endswith(f"on Proxmox: {read} < {name} | vma extract - images")
 
 
-def test_a_backup_of_proxmox_is_known_by_its_name_if_zstd_is_missing() -> None:
+def test_compressed_proxmox_backup_is_recognised_by_its_file_name_if_zstd_is_missing() -> None:
     assert "vma extract" in no_image("/srv/a.vma.zst", b"\x28\xb5\x2f\xfd", b"")

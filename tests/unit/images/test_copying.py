@@ -30,14 +30,14 @@ def error(argv: list[str]) -> str:
     return done.stderr
 
 
-def test_damaged_data_fails_the_copy_with_one_line(tmp_path: Path) -> None:
+def test_copying_a_damaged_image_fails_with_a_one_line_error(tmp_path: Path) -> None:
     image = made(tmp_path, "qcow2 zlib")
     patch(image, image.stat().st_size - 70_000, b"\xff" * 50_000)
     assert error(command(image)).startswith(f"{image} could not be copied. If it is damaged, copy it again: qemu-img: ")
 
 
 @pytest.mark.parametrize("change", ["cut", "written"])
-def test_a_file_that_changes_after_its_check_fails_the_copy(tmp_path: Path, change: str) -> None:
+def test_copying_an_image_fails_if_its_data_file_changes_after_the_check(tmp_path: Path, change: str) -> None:
     image = made(tmp_path, "vmdk flat")
     data = image.with_name("shop-flat.vmdk")
     os.utime(data, ns=(5, 5))
@@ -51,7 +51,7 @@ def test_a_file_that_changes_after_its_check_fails_the_copy(tmp_path: Path, chan
     assert error(argv).startswith(f"{image} changed while it was copied: wait until it is complete")
 
 
-def test_a_vhd_is_not_cut_down_to_whole_cylinders(tmp_path: Path) -> None:
+def test_virtualbox_vhd_is_copied_whole_and_not_cut_down_to_whole_cylinders(tmp_path: Path) -> None:
     """QEMU does that to the disks of VirtualBox."""
     image = made(tmp_path, "vhd")
     footer = bytearray(image.read_bytes()[:512])
@@ -63,7 +63,7 @@ def test_a_vhd_is_not_cut_down_to_whole_cylinders(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("sample", "form"), [("raw", ""), ("raw", "raw"), ("qcow2", "qcow2")])
-def test_a_block_device_is_copied(tmp_path: Path, sample: str, form: str) -> None:
+def test_image_on_a_block_device_is_copied_to_the_guests_disk(tmp_path: Path, sample: str, form: str) -> None:
     image = made(tmp_path, sample)
     attached = subprocess.run(["/sbin/losetup", "-rf", "--show", image], capture_output=True, text=True)
     if attached.returncode:
@@ -101,7 +101,7 @@ def test_copy_equals_the_image_in_each_format(folder: Path, make: str, name: str
 
 
 @pytest.mark.parametrize("piece_size", [MIB, 2 * MIB])
-def test_image_is_copied_past_the_page_cache(tmp_path: Path, piece_size: int) -> None:
+def test_copying_an_image_bypasses_the_page_cache_of_the_target_disk(tmp_path: Path, piece_size: int) -> None:
     """Otherwise a write that fails later would go unnoticed."""
     if subprocess.run(["stat", "-fc", "%T", tmp_path], capture_output=True, text=True).stdout == "tmpfs\n":
         pytest.skip("a tmpfs is all page cache")
@@ -115,7 +115,7 @@ def test_image_is_copied_past_the_page_cache(tmp_path: Path, piece_size: int) ->
     assert disk.read_bytes() == image.read_bytes()
 
 
-def test_large_image_has_at_most_a_hundred_pieces(folder: Path) -> None:
+def test_large_image_is_copied_in_at_most_a_hundred_pieces(folder: Path) -> None:
     for size in ((100 << 30) + 512, 16 << 40):
         found = pieces(examine(Request(str(folder / "disk.raw")))._replace(size=size), "/b")
         assert len(found) == 100 and sum(piece.size for piece in found) == size

@@ -60,7 +60,8 @@ def test_truncated_image_is_refused_or_its_copy_is_exact(tmp_path: Path, sample:
 
 
 @pytest.mark.parametrize("sample", [name for name in SAMPLES if re.search(" on |flat|split|data|delta|sesp", name)])
-def test_a_link_to_a_file_outside_is_refused(tmp_path: Path, sample: str) -> None:
+def test_image_whose_data_or_backing_file_is_missing_or_links_to_another_folder_is_refused(
+        tmp_path: Path, sample: str) -> None:
     image = made(tmp_path, sample)
     others = set(image.parent.iterdir()) - {image}
     assert others
@@ -88,7 +89,7 @@ REFERRING = {
 
 
 @pytest.mark.parametrize("kind", REFERRING)
-def test_a_name_outside_the_folder_is_refused(tmp_path: Path, kind: str) -> None:
+def test_image_that_refers_to_a_file_outside_its_folder_is_refused(tmp_path: Path, kind: str) -> None:
     folder, outside, chance = tmp_path / "app", tmp_path / "app-other/disk", random.Random(kind)
     for one in (folder / "below", outside.parent):
         one.mkdir(parents=True)
@@ -107,7 +108,7 @@ def test_a_name_outside_the_folder_is_refused(tmp_path: Path, kind: str) -> None
 
 
 @pytest.mark.parametrize("sample", ["qcow2 zstd", "qcow", "qed", "vmdk stream", "vdi", "vhd", "parallels"])
-def test_corrupt_header_raises_no_exception(tmp_path: Path, sample: str) -> None:
+def test_reading_an_image_with_a_corrupt_header_raises_no_exception(tmp_path: Path, sample: str) -> None:
     image, chance = made(tmp_path, sample), random.Random(sample)
     with image.open("rb") as stream:
         head, kind = stream.read(1024), read_layout(Content(stream.fileno())).format

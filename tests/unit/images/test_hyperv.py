@@ -17,7 +17,8 @@ GUID = "11111111-2222-4333-8444-555555555555"
 
 
 @pytest.mark.parametrize(("sample", "ending"), [("vhdx", "avhdx"), ("vhd", "AVHD")])
-def test_disk_beside_its_checkpoint_is_refused(tmp_path: Path, sample: str, ending: str) -> None:
+def test_hyper_v_disk_is_refused_if_a_checkpoint_with_newer_data_lies_beside_it(
+        tmp_path: Path, sample: str, ending: str) -> None:
     image = made(tmp_path, sample)
     other = image.with_name(f"shop_2_{GUID}.{ending}")
     other.write_bytes(b"of another disk")
@@ -61,7 +62,7 @@ def test_differencing_disk_and_its_parent_are_refused(tmp_path: Path, sample: st
     assert "it holds only the changes to " in refusal(child) and "which merges them" in refusal(child)
 
 
-def test_footer_of_a_fixed_vhd_is_not_counted(tmp_path: Path) -> None:
+def test_disk_size_of_a_fixed_vhd_excludes_its_footer(tmp_path: Path) -> None:
     image = made(tmp_path, sh(f"truncate -s 4M ../disk.raw; {converted('vpc', '-o subformat=fixed,force_size=on')}"))
     found = examine("shop", Copy("import", 0, str(image), ""))
     assert (found.refusal, found.size) == ("", 4 * MIB)

@@ -19,7 +19,8 @@ def is_cut(file: Path, kind: str = "") -> bool:
         return read_layout(content, kind).needed > content.length
 
 
-def test_only_the_last_table_of_a_whole_image_is_walked(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_truncation_check_of_a_complete_qcow2_image_reads_only_its_last_table(
+        tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Walking all tables would add a minute to each backup and restore of 2 TB."""
     sh("qemu-img create -qf qcow2 -o preallocation=metadata disk 8G")(tmp_path)
     walked, length = list[int](), Blocks.length
@@ -33,7 +34,8 @@ def test_only_the_last_table_of_a_whole_image_is_walked(tmp_path: Path, monkeypa
 
 
 @pytest.mark.parametrize(("kind", "flag"), [("qcow2", ""), ("qcow2", "-c"), ("qcow", ""), ("qed", ""), ("vmdk", "")])
-def test_truncation_is_noticed_if_the_first_table_has_the_last_data(tmp_path: Path, kind: str, flag: str) -> None:
+def test_truncated_image_is_noticed_if_its_first_table_points_to_the_end_of_the_file(
+        tmp_path: Path, kind: str, flag: str) -> None:
     writes = " ".join(f"-c 'write {flag} -P 7 {at} 64k'" for at in ("0", "3G", "3073M", "3074M", "1M"))
     sh(f"qemu-img create -qf {kind} disk 4G; qemu-io {writes} disk")(tmp_path)
     disk = tmp_path / "disk"

@@ -22,7 +22,7 @@ def gpt(sector: int, last: int) -> bytes:
 
 @pytest.mark.parametrize("head", [mbr(4095), gpt(512, 4095), gpt(4096, 511), b"XFSB" + struct.pack(">IQ", 4096, 512),
                                   b""], ids=["MBR", "GPT", "GPT with 4 KiB", "XFS", "ext4"])
-def test_raw_file_must_hold_its_partitions_or_its_file_system(tmp_path: Path, head: bytes) -> None:
+def test_raw_image_shorter_than_its_partitions_or_file_system_is_refused(tmp_path: Path, head: bytes) -> None:
     """The printed command is the way out for a disk that was always too small."""
     image = tmp_path / "it's.img"
     image.write_bytes(head.ljust(2 * MIB, b"\0"))
@@ -38,7 +38,8 @@ def test_raw_file_must_hold_its_partitions_or_its_file_system(tmp_path: Path, he
 
 @pytest.mark.parametrize("head", [b"Disk error\r\n".ljust(510, b"e") + b"\x55\xaa", mbr(50000, 0xA5, 0), mbr(9999, 0)],
                          ids=["boot sector", "dummy partition", "unused entry"])
-def test_boot_code_and_dummy_partitions_do_not_count_as_partitions(tmp_path: Path, head: bytes) -> None:
+def test_raw_image_with_boot_code_or_a_dummy_partition_entry_is_not_taken_for_truncated(
+        tmp_path: Path, head: bytes) -> None:
     (tmp_path / "shop.img").write_bytes(head.ljust(MIB, b"\0"))
     assert not refusal(tmp_path / "shop.img")
 
@@ -51,12 +52,13 @@ def test_raw_file_without_known_content_needs_an_explicit_format(folder: Path, m
 
 
 @pytest.mark.parametrize(("name", "refused"), [("disk1.raw", False), ("disk1.img", True)])
-def test_second_disk_of_a_backup_may_be_empty(folder: Path, name: str, refused: bool) -> None:
+def test_blank_second_raw_image_is_accepted_only_if_it_is_named_as_in_a_backup(
+        folder: Path, name: str, refused: bool) -> None:
     shell(folder, f"truncate -s 1M {name}")
     files = [str(folder / "disk.raw"), str(folder / name)]
     assert any(refusals(*files)) == refused
 
 
-def test_file_system_needs_no_partition_table(folder: Path) -> None:
+def test_raw_image_with_a_file_system_but_no_partition_table_is_accepted(folder: Path) -> None:
     shell(folder, "/sbin/mkfs.ext4 -q shop.img 2M")
     assert not refusal(folder / "shop.img")

@@ -26,27 +26,27 @@ def test_a_truncated_image_is_refused(tmp_path: Path, sample: str, name: str) ->
     assert "copy it again" in refusal(image)
 
 
-def test_the_missing_file_of_a_chain_is_named(tmp_path: Path) -> None:
+def test_snapshot_image_with_a_missing_parent_is_refused_and_the_parent_is_named(tmp_path: Path) -> None:
     snapshots = "for n in 1 2; do qemu-img create -qf vmdk -F vmdk -b $b shop-00000$n.vmdk; b=shop-00000$n.vmdk; done"
     folder = made(tmp_path, sh(f"{converted('vmdk')}; b=shop.vmdk; {snapshots}; rm shop-000001.vmdk")).parent
     assert refusal(folder / "shop-000002.vmdk").endswith(
         f"it needs {folder}/shop-000001.vmdk, which is missing: copy that file from the old host")
 
 
-def test_a_chain_that_is_a_loop_is_refused(tmp_path: Path) -> None:
+def test_image_that_is_its_own_backing_file_is_refused(tmp_path: Path) -> None:
     image = made(tmp_path, sh("qemu-img create -qf qcow2 -u -F qcow2 -b ./shop.qcow2 shop.qcow2 1M"))
     assert "is its own parent" in refusal(image)
 
 
 @pytest.mark.parametrize("sample", ["qcow2 on qcow2", "qcow2 on raw", "qed on raw", "vmdk on vmdk"])
-def test_a_base_beside_its_overlay_is_refused(tmp_path: Path, sample: str) -> None:
+def test_base_image_is_refused_if_an_overlay_with_newer_data_lies_beside_it(tmp_path: Path, sample: str) -> None:
     image = made(tmp_path, sample)
     (tmp_path / "link").symlink_to(image.with_name("base"))
     for base in (image.with_name("base"), tmp_path / "link"):
         assert f"its snapshot {image} has newer data" in refusal(base)
 
 
-def test_an_overlay_is_recognized_by_the_path_on_its_old_host(tmp_path: Path) -> None:
+def test_base_image_is_refused_if_an_overlay_beside_it_names_it_by_its_path_on_the_old_host(tmp_path: Path) -> None:
     image = made(tmp_path, "qcow2")
     sh("qemu-img create -qf qcow2 -u -F qcow2 -b ../old/shop.qcow2 later 1M")(image.parent)
     assert "later has newer data: name that file" in refusal(image)
@@ -54,19 +54,19 @@ def test_an_overlay_is_recognized_by_the_path_on_its_old_host(tmp_path: Path) ->
     assert not refusal(image), "it is the overlay of another file"
 
 
-def test_a_parent_that_has_changed_since_its_snapshot_is_refused(tmp_path: Path) -> None:
+def test_vmdk_snapshot_is_refused_if_its_parent_has_changed_since(tmp_path: Path) -> None:
     image = made(tmp_path, "vmdk delta")
     image.write_text(image.read_text().replace("parentCID=aaaa0001", "parentCID=0000000B"))
     assert "its CID is aaaa0001: expected b: shut the guest down" in refusal(image)
 
 
-def test_an_appliance_cannot_name_a_file_of_the_node(tmp_path: Path) -> None:
+def test_vmdk_whose_extent_is_a_host_file_in_another_folder_is_refused(tmp_path: Path) -> None:
     image = made(tmp_path, "vmdk flat")
     image.write_text(descriptor("monolithicFlat", f'RW 8 FLAT "{tmp_path}/disk.raw" 0'))
     assert f"it needs {tmp_path}/disk.raw, which is in another folder: expected a regular file in" in refusal(image)
 
 
-def test_uefi_variables_cannot_name_a_file_of_the_node(tmp_path: Path) -> None:
+def test_image_of_uefi_variables_with_a_backing_file_in_another_folder_is_refused(tmp_path: Path) -> None:
     image = made(tmp_path, sh("cp ../disk.raw shop.raw; qemu-img create -qf qcow2 -F raw -b ../disk.raw vars.qcow2"))
     assert "in another folder" in examine("shop", Copy("nvram", 100, f"{image.parent}/vars.qcow2", "qcow2")).refusal
 
@@ -83,7 +83,8 @@ def test_a_link_to_an_image_and_full_paths_within_its_folder_are_accepted(tmp_pa
     (b"", "it is empty"), (b"\n<!DOCTYPE html>\n<title>403</title>", "it is a web page"),
     (b"404: Not Found", "it is a text file")])
 @pytest.mark.parametrize("form", ["", "raw", "qcow2"])
-def test_a_failed_download_is_refused(tmp_path: Path, content: bytes, cause: str, form: str) -> None:
+def test_empty_file_or_error_page_given_as_an_image_is_refused_as_a_failed_download(
+        tmp_path: Path, content: bytes, cause: str, form: str) -> None:
     (tmp_path / "shop.img").write_bytes(content)
     why = refusal(tmp_path / "shop.img", form)
     assert cause in why and why.endswith("download it again")

@@ -12,7 +12,7 @@ from tests.unit.images.refusals import refusal
 from tests.unit.images.samples import KIB, MIB, SECTOR, descriptor, made, mbr, patch
 
 
-def test_data_file_stands_for_its_vmdk_only_if_it_is_the_whole_disk(tmp_path: Path) -> None:
+def test_vmdk_data_file_is_accepted_as_an_image_only_if_it_holds_the_whole_disk(tmp_path: Path) -> None:
     image = made(tmp_path, "vmdk split flat")
     first = image.with_name("shop-f001.vmdk")
     patch(first, 0, mbr(8))
@@ -30,7 +30,7 @@ def test_split_vmdk_with_a_truncated_list_of_extents_is_refused(tmp_path: Path) 
 
 
 @pytest.mark.parametrize("line", ['RDONLY 8 FLAT "shop-f002.vmdk" 0', "RW 8 ZERO", 'RW 8 VMFSRDM "shop-rdm.vmdk"'])
-def test_extent_that_qemu_would_skip_is_refused(tmp_path: Path, line: str) -> None:
+def test_vmdk_with_an_extent_that_qemu_would_skip_is_refused(tmp_path: Path, line: str) -> None:
     image = made(tmp_path, "vmdk split flat")
     image.write_text(descriptor("twoGbMaxExtentFlat", line, 'RW 2048 FLAT "shop-f001.vmdk" 0'))
     assert refusal(image).endswith("cannot be checked: convert it to raw or qcow2")
@@ -42,13 +42,13 @@ def test_raw_device_mapping_is_refused_with_the_command_that_copies_it(tmp_path:
 
 
 @pytest.mark.parametrize("line", ["RW\n8 FLAT", "RW +8 FLAT", "RW 8FLAT"])
-def test_extent_in_unusual_spelling_is_refused(tmp_path: Path, line: str) -> None:
+def test_vmdk_with_an_oddly_spelt_extent_line_is_refused_as_damaged(tmp_path: Path, line: str) -> None:
     image = made(tmp_path, "vmdk flat")
     image.write_text(descriptor("monolithicFlat", 'RW 8 FLAT "shop-flat.vmdk" 0', f'{line} "../disk.raw" 0'))
     assert refusal(image).endswith("it is damaged or truncated: copy it again")
 
 
-def test_descriptor_inside_a_sparse_file_cannot_name_extents(tmp_path: Path) -> None:
+def test_sparse_vmdk_whose_embedded_descriptor_names_another_file_is_refused(tmp_path: Path) -> None:
     image = made(tmp_path, "vmdk sparse")
     patch(image, 12, bytes(8))
     patch(image, SECTOR, descriptor("monolithicFlat", 'RW 8 FLAT "../disk.raw" 0').encode() + b"\0")

@@ -28,17 +28,17 @@ def sections(text: str) -> list[str]:
     (XML, "</disk>", "<serial>7</serial></disk>"), (XML, "</disk>", "<wwn>5000c50015ea71ad</wwn></disk>"),
     ("scsi0: a:1,size=1G", "1G", "1G,serial=7"),
 ], ids=["vmx", "ovf", "libvirt serial", "libvirt WWN", "Proxmox"])
-def test_lost_serial_numbers_get_advice(plain: str, old: str, new: str) -> None:
+def test_import_refers_to_the_manual_if_disks_lose_their_serial_numbers(plain: str, old: str, new: str) -> None:
     assert (sections(plain), sections(plain.replace(old, new))) == ([], ["Disk serial numbers"])
 
 
-def test_more_than_six_disks_get_advice() -> None:
+def test_import_refers_to_the_manual_if_more_than_six_disks_would_become_sata() -> None:
     lsi = f'{PLAIN}scsi0.present = "TRUE"\nscsi0.virtualDev = "lsilogic"\n{LSI}'
     assert sections(lsi) == ["More than six disks"] and "set `disk: scsi`" in read(lsi)[1]
     assert sections(f'{lsi}sata0:0.present = "FALSE"\n') == sections(lsi.replace("lsilogic", "pvscsi")) == []
 
 
-def test_a_comment_keeps_the_blanks_and_quotes_of_a_name() -> None:
+def test_command_in_an_import_comment_quotes_names_and_keeps_them_on_one_line() -> None:
     volume = "<disk><source pool='a  b' volume='$(c)&#10;cpus: 9'/></disk></devices>"
     found, text = read(XML.replace("</devices>", volume))
     assert "`virsh vol-path --pool 'a  b' '$(c) cpus: 9'`" in text and found["cpus"] == 2
@@ -49,7 +49,7 @@ def test_a_comment_keeps_the_blanks_and_quotes_of_a_name() -> None:
     ("<hostdev type='usb'><source><vendor id='0x0b05'/></source></hostdev>", None),
     ("vga: none\nhostpci0: 0b:00,x-vga=1", "socket"), ("vga: none\nusb0: host=1-1", None), ("vga: serial1", None),
 ])
-def test_guest_with_a_passed_through_graphics_card_gets_vnc(guest: str, screen: str | None) -> None:
+def test_imported_guest_with_a_passed_through_graphics_card_gets_vnc(guest: str, screen: str | None) -> None:
     found, text = from_libvirt(guest) if "<" in guest else from_proxmox(f"memory: 512\n{guest}\n")
     assert found.get("vnc") == screen and ("may have been on a card" in text) == bool(screen)
 
@@ -62,7 +62,8 @@ def test_guest_with_a_passed_through_graphics_card_gets_vnc(guest: str, screen: 
     ("boot: order=hostpci0;net0\nhostpci0: 0000:01:00.0,pcie=1\nhostpci1: 0000:02:00.0\n",
      "hostpci0:0000:01:00.0,pcie=1"),
 ])
-def test_passed_through_boot_disk_must_be_replaced_by_an_image(device: str, name: str) -> None:
+def test_imported_definition_is_refused_until_a_passed_through_boot_disk_is_replaced_by_an_image(
+        device: str, name: str) -> None:
     """The guest must not get an empty disk instead."""
     found = from_libvirt(device)[0] if "<" in device else from_proxmox(f"memory: 512\n{device}")[0]
     assert (found["import"], found["disks"]) == ([name], ["unknown"])
@@ -74,7 +75,8 @@ def test_passed_through_boot_disk_must_be_replaced_by_an_image(device: str, name
     ("raw", "/i/a.qcow2", {"file": "/i/a.qcow2", "format": "raw"}),
     ("qcow2", "/i/a.img", {"file": "/i/a.img", "format": "qcow2"}),
 ])
-def test_image_format_is_taken_from_the_source_configuration(form: str, name: str, image: object) -> None:
+def test_import_takes_the_image_format_from_the_old_hypervisors_configuration(
+        form: str, name: str, image: object) -> None:
     """The format cannot be guessed, because the guest writes the first bytes of a raw disk."""
     driver = f"<driver name='qemu' type='{form}'/>" if form else "<driver name='qemu'/>"
     found = from_libvirt(DISK.replace("<source", f"{driver}<source").replace("/i/a.img", name))[0]
@@ -83,7 +85,7 @@ def test_image_format_is_taken_from_the_source_configuration(form: str, name: st
         assert from_proxmox(f"memory: 512\nscsi0: {name},format={form},size=1G\n")[0]["import"] == [image]
 
 
-def test_missing_disk_missing_card_and_duplicate_mac_get_comments() -> None:
+def test_import_comments_on_a_guest_without_disk_or_network_card_and_on_duplicate_macs() -> None:
     found, text = from_libvirt("")
     assert (found["disks"], found["bridge"], "import" in found) == (["unknown"], "none", False)
     assert "guest had no disk" in text and "guest had no virtual network card" in text
@@ -106,7 +108,7 @@ def test_missing_disk_missing_card_and_duplicate_mac_get_comments() -> None:
     ("virtio,bridge=vmbr0,link_down=1", "vmbr0,link_down=1"), ("virtio,bridge=vmbr0,link_down=0", "vmbr0"),
     ("virtio,bridge=vmbr0,trunks=2;3", "vmbr0,trunks=2;3"),
 ])
-def test_unknown_network_becomes_a_placeholder_with_a_comment(card: str, bridge: str) -> None:
+def test_import_turns_an_unknown_network_into_a_placeholder_with_a_comment(card: str, bridge: str) -> None:
     """Anything but a plain bridge gets a name that no bridge can have, so it cannot be applied by mistake."""
     if "type=" in card:
         found, text = from_libvirt(f"<interface {card}</interface>")

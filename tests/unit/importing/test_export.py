@@ -40,7 +40,7 @@ def manifest(files: dict[str, bytes], algorithm: str = "sha256", line: str = "{}
     ({"a.ovf": SIZED.replace(b'size="5"', b'size="0"'), **DISKS}, manifest(DISKS, "sha512")),
     ({"a.ovf": SPLIT, **PARTS}, manifest(PARTS)), ({"a.ovf": SPLIT, **PARTS}, manifest(DISKS)),
 ], ids=["whole", "size 0", "a checksum for each part", "one checksum for all parts"])
-def test_complete_export_gets_no_comment_about_its_files(
+def test_import_of_a_complete_ovf_or_ova_has_no_comment_on_checksums_or_missing_files(
         imported: Read, files: dict[str, bytes], listed: bytes) -> None:
     assert not re.search("checksum|missing", imported({**files, "a.mf": listed}))
 
@@ -54,23 +54,24 @@ def test_complete_export_gets_no_comment_about_its_files(
     ({"a.ovf": SPLIT, **{name: PARTS[name] for name in PARTS if name[-1] != "1"}}, f"{FIRST}.000000001 is missing"),
     ({"a.ovf": SPLIT, **{name: PARTS[name] for name in PARTS if name[-1] != "2"}}, "2 parts of .* have 4 bytes"),
 ], ids=["size", "checksum", "checksum from Windows", "part", "middle part", "last part"])
-def test_a_damaged_export_is_refused(imported: Read, files: dict[str, bytes], why: str) -> None:
+def test_import_refuses_an_ovf_or_ova_whose_disks_have_a_wrong_size_or_checksum(
+        imported: Read, files: dict[str, bytes], why: str) -> None:
     with pytest.raises(Foreign, match=why):
         imported(files)
 
 
-def test_an_edited_descriptor_and_an_unlisted_disk_get_comments(imported: Read) -> None:
+def test_import_comments_on_an_edited_ovf_and_on_a_disk_without_a_checksum(imported: Read) -> None:
     text = imported({"a.ovf": SIZED, **DISKS, "a.mf": manifest({"a.ovf": b"", FIRST: b"first"})})
     assert "a.ovf differs from its checksum" in text and f"no readable checksum for {SECOND}\n" in text
 
 
-def test_a_disk_that_is_not_beside_the_descriptor_is_named(tmp_path: Path) -> None:
+def test_import_names_a_disk_that_is_missing_beside_the_ovf(tmp_path: Path) -> None:
     (tmp_path / "a.ovf").write_bytes(SIZED)
     (tmp_path / FIRST).write_bytes(b"first")
     assert re.findall(r"# (.*) is missing", read_file(tmp_path / "a.ovf")[1]) == [f"{tmp_path}/{SECOND}"]
 
 
-def test_a_half_unpacked_disk_does_not_prevent_unpacking_it_again(tmp_path: Path) -> None:
+def test_import_of_an_ova_only_comments_on_a_half_unpacked_disk_beside_it(tmp_path: Path) -> None:
     (tmp_path / "a.ova").write_bytes(archive({"a.ovf": SIZED, **DISKS}))
     (tmp_path / FIRST).write_bytes(b"fir")
     assert f"{tmp_path}/{FIRST} differs from the file in the archive" in read_file(tmp_path / "a.ova")[1]

@@ -57,7 +57,7 @@ REFUSED: list[tuple[str | bytes, str]] = [
 
 
 @pytest.mark.parametrize("case", range(len(REFUSED)))
-def test_invalid_or_oversized_file_is_refused_quickly(tmp_path: Path, case: int) -> None:
+def test_import_refuses_an_invalid_or_oversized_file_quickly(tmp_path: Path, case: int) -> None:
     content, why = REFUSED[case]
     (tmp_path / "a").write_bytes(content.encode() if isinstance(content, str) else content)
     started = time.process_time()

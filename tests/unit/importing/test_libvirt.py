@@ -43,7 +43,7 @@ CONVERTED = (SAMPLES.parent / "virt-v2v.xml").read_text()
     ("<disk type='volume'><source pool='p' volume='v'/></disk>", "`virsh vol-path --pool p v`"),
     (DISK.replace("/></disk>", "/><encryption format='luks'/></disk>"), "encrypted:/i/a.img: libvirt has its key"),
 ])
-def test_unsupported_device_becomes_a_comment(devices: str, comment: str) -> None:
+def test_import_turns_an_unsupported_libvirt_device_into_a_comment(devices: str, comment: str) -> None:
     """Settings at any depth are shown, but not libvirt's own addresses, and no password."""
     text = from_libvirt(devices)[1]
     assert comment in text and "0x33" not in text and "hidden" not in text
@@ -67,7 +67,7 @@ def test_unsupported_device_becomes_a_comment(devices: str, comment: str) -> Non
     ("<vcpu current='2' cpuset='4-7'>4</vcpu>", "vcpu cpuset=4-7"),
     ("<uuid>abc</uuid>", "the invalid UUID abc"),
 ])
-def test_unsupported_machine_setting_becomes_a_comment(more: str, comment: str) -> None:
+def test_import_turns_an_unsupported_libvirt_machine_setting_into_a_comment(more: str, comment: str) -> None:
     assert comment in from_libvirt(more=f"<memory>2097152</memory>{more}")[1]
 
 
@@ -79,18 +79,18 @@ def test_unsupported_machine_setting_becomes_a_comment(more: str, comment: str) 
     ("<os firmware='efi'><firmware><feature enabled='no' name='secure-boot'/></firmware></os>", "uefi"),
     ("<os firmware='efi'><firmware><feature enabled='yes' name='secure-boot'/></firmware></os>", "secureboot"),
 ])
-def test_firmware_type_is_recognised(system: str, firmware: str | None) -> None:
+def test_import_recognises_bios_uefi_and_secure_boot_in_libvirt_xml(system: str, firmware: str | None) -> None:
     assert from_libvirt(more=f"<memory>2097152</memory>{system}")[0].get("firmware") == firmware
 
 
-def test_uefi_variables_default_to_libvirts_path() -> None:
+def test_import_assumes_libvirts_default_path_if_the_xml_names_no_uefi_variables() -> None:
     """An older libvirt does not name the file, and the guest may need the boot entries in it."""
     more = "<name>web</name><memory>2097152</memory><os firmware='efi'><loader stateless='no'/></os>"
     assert from_libvirt(more=more)[0]["nvram"] == "/var/lib/libvirt/qemu/nvram/web_VARS.fd"
     assert "nvram" not in from_libvirt(more=more.replace("'no'", "'yes'"))[0]
 
 
-def test_hyper_v_flags_that_a_guest_gets_anyway_need_no_comment() -> None:
+def test_import_comments_only_on_hyper_v_flags_that_the_guest_does_not_get_here() -> None:
     flags = "".join(f"<{name} state='on'/>" for name in (*libvirt.HYPERV, "vendor_id")) + "<avic state='off'/>"
     more = f"<memory>2097152</memory><features><hyperv mode='custom'>{flags}</hyperv></features>"
     assert "hyperv mode=custom vendor_id state=on\n" in from_libvirt(more=f"{more}<clock offset='localtime'/>")[1]
@@ -99,7 +99,7 @@ def test_hyper_v_flags_that_a_guest_gets_anyway_need_no_comment() -> None:
     assert {f"hv-{name}" for name in libvirt.HYPERV} <= {flag.partition("=")[0] for flag in (*FROM_8, ON_INTEL)}
 
 
-def test_libvirts_defaults_are_applied_to_omitted_settings() -> None:
+def test_import_applies_libvirts_defaults_to_omitted_settings() -> None:
     """The bus follows from the disk's name, and a card without a model is an rtl8139."""
     devices = "<disk><source file='/i/a'/><target dev='sda'/></disk>"
     card = f"<interface><mac address='{MAC}'/><source bridge='br0'/></interface>"
@@ -128,21 +128,21 @@ def test_all_disks_are_imported_and_the_boot_disk_comes_first() -> None:
     ("<memory unit='pages'>9</memory>", "<memory> 9, unit pages: expected"),
     ("<memory>99999</memory><vcpu>two</vcpu>", "<vcpu> two: expected a number"),
 ])
-def test_invalid_memory_and_processor_counts_are_refused(more: str, why: str) -> None:
+def test_import_refuses_libvirt_xml_with_invalid_memory_or_processor_counts(more: str, why: str) -> None:
     with pytest.raises(Foreign, match=why):
         from_libvirt(more=more)
 
 
-def test_uefi_guest_of_virt_v2v_has_no_variables_to_copy() -> None:
+def test_import_of_a_uefi_guest_from_virt_v2v_names_no_variables_file() -> None:
     found, text = read((SAMPLES.parent / "virt-v2v.xml").read_text().replace("<os>", "<os firmware='efi'>"))
     assert found["firmware"] == "uefi" and "nvram" not in found and "libvirt's default" not in text
 
 
-def test_lost_mac_of_a_converted_guest_gets_advice() -> None:
+def test_import_explains_a_missing_mac_address_in_the_xml_of_virt_v2v() -> None:
     assert "virt-v2v drops a static MAC" in read(re.sub("<mac .*", "", CONVERTED))[1]
     assert "virt-v2v drops" not in read(CONVERTED)[1]
 
 
-def test_unneeded_xml_does_not_change_the_definition() -> None:
+def test_xml_comment_or_empty_video_element_does_not_change_a_libvirt_import() -> None:
     for more in ("<!-- <!ENTITY -->", "<devices><video/></devices>"):
         assert read(XML.replace("</domain>", f"{more}</domain>"))[0] == read(XML)[0]

@@ -14,7 +14,7 @@ from tests.unit.importing.samples import OVF, archive, header, read_file
 
 
 @pytest.mark.parametrize(("packed", "split"), [(False, False), (True, False), (False, True), (True, True)])
-def test_commands_in_the_comments_unpack_the_images(tmp_path: Path, packed: bool, split: bool) -> None:
+def test_commands_that_the_import_of_an_ova_prints_unpack_its_disks(tmp_path: Path, packed: bool, split: bool) -> None:
     """The descriptor comes last here, in a folder of the archive."""
     name, content, how = "it's $1.vmdk", b"first", ""
     if packed:
@@ -33,7 +33,7 @@ def test_commands_in_the_comments_unpack_the_images(tmp_path: Path, packed: bool
     assert [Path(image).read_bytes() for image in found["import"]] == [b"first", b"second"]
 
 
-def test_large_disk_in_an_archive_is_skipped_without_reading_it(tmp_path: Path) -> None:
+def test_import_of_an_ova_skips_a_large_disk_without_reading_it(tmp_path: Path) -> None:
     size = 100 << 30
     with (tmp_path / "a.ova").open("wb") as file:
         file.write(header("books-disk1.vmdk", tarfile.REGTYPE, size).tobuf(tarfile.PAX_FORMAT))

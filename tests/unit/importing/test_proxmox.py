@@ -46,12 +46,12 @@ def test_imported_windows_gets_its_hyper_v_flags_with_either_clock(localtime: in
     ("boot: nc\nbootdisk: scsi0\nnet0: virtio", "network boot: "),
     ("boot: cdn\nbootdisk: scsi1\nscsi1: s:2,size=1G", "s:2 comes first because it is the boot disk"),
 ])
-def test_unsupported_setting_becomes_a_comment(line: str, comment: str) -> None:
+def test_import_turns_an_unsupported_proxmox_setting_into_a_comment(line: str, comment: str) -> None:
     text = from_proxmox(f"memory: 512\nscsi0: s:1,size=1G\n{line}\n")[1]
     assert comment in text and "Tr0ub4dor" not in text
 
 
-def test_options_are_read_in_any_order() -> None:
+def test_import_reads_the_options_of_a_proxmox_line_in_any_order() -> None:
     found, text = from_proxmox(f"ostype: win11\nlocaltime: 0\ncores: 4\nvcpus: 3\nscsi0: size=1.5G,file=/i/a.raw\n"
                              "onboot: 1\n"
                              f"net0: bridge=br0,e1000={MAC.upper()}\nstartup: 3,up=9,down=60\nwatchdog: action=reset\n"
@@ -62,7 +62,7 @@ def test_options_are_read_in_any_order() -> None:
 
 
 @pytest.mark.parametrize(("value", "freeze"), [("0", "no"), ("off", "no"), ("1", None)])
-def test_disabled_freeze_on_backup_is_kept(value: str, freeze: str | None) -> None:
+def test_import_keeps_proxmoxs_setting_not_to_freeze_the_guest_for_backups(value: str, freeze: str | None) -> None:
     found, text = from_proxmox(f"memory: 512\nscsi0: s:1,size=1G\nagent: 1,freeze-fs-on-backup={value}\n")
     assert found.get("freeze") == freeze and "freeze-fs-on-backup" not in text
 
@@ -77,28 +77,29 @@ def test_settings_that_matter_only_to_proxmox_get_no_comment() -> None:
     ("", False), ("onboot: 0", False), ("onboot: 1", True), ("[PENDING]\nonboot: 1", True),
     ("onboot: 1\n[PENDING]\ndelete: onboot", False),
 ])
-def test_missing_onboot_means_no_automatic_start(lines: str, autostart: bool) -> None:
+def test_import_warns_that_a_proxmox_guest_without_onboot_starts_automatically_here(
+        lines: str, autostart: bool) -> None:
     text = from_proxmox(f"memory: 512\nscsi0: s:1,size=1G\n{lines}\n")[1]
     assert ("onboot: 0: here the guest starts automatically" in text) != autostart
 
 
-def test_hibernated_guest_is_refused() -> None:
+def test_import_refuses_a_hibernated_proxmox_guest() -> None:
     with pytest.raises(Foreign, match="its disks are incomplete: start it and shut it down"):
         proxmox.read_proxmox("memory: 512\nscsi0: s:1,size=1G\nlock: suspended\nvmstate: s:vm-1-state\n", [])
 
 
-def test_guest_for_another_architecture_is_refused() -> None:
+def test_import_refuses_a_proxmox_guest_for_another_architecture() -> None:
     with pytest.raises(Foreign, match="a guest for aarch64"):
         proxmox.read_proxmox("arch: aarch64\nmemory: 512\n", [])
 
 
-def test_cpu_level_is_kept() -> None:
+def test_import_keeps_the_x86_64_level_of_a_proxmox_cpu_type() -> None:
     found, text = from_proxmox("memory: 512\nscsi0: s:1,size=1G\ncpu: x86-64-v2-AES,flags=+pcid\n")
     assert found["cpu"] == "x86-64-v2" and "x86-64-v2-AES" not in text
     assert "cpu: Haswell" in from_proxmox("memory: 512\nscsi0: s:1,size=1G\ncpu: Haswell\n")[1]
 
 
-def test_definition_is_refused_until_volumes_are_replaced_by_local_files() -> None:
+def test_imported_definition_is_refused_until_proxmox_volumes_are_replaced_by_local_files() -> None:
     """The guest must not become a new, empty machine. Its UEFI variables and TPM state are imported too."""
     found = from_proxmox("memory: 512\nbios: ovmf\nscsi0: s:1,size=1G\nscsi1: /dev/sdb,size=1G\n"
                        "efidisk0: s:8,efitype=4m,pre-enrolled-keys=1,size=4M\ntpmstate0: s:9,size=4M,version=v2.0\n")[0]
@@ -109,7 +110,7 @@ def test_definition_is_refused_until_volumes_are_replaced_by_local_files() -> No
         assert expected in configure_errors(found)
 
 
-def test_pending_changes_are_applied_and_snapshots_are_only_named() -> None:
+def test_import_applies_pending_proxmox_changes_and_only_lists_the_snapshots() -> None:
     """Proxmox would apply them at the guest's next start, which is the one here."""
     found, text = from_proxmox("memory: 512\nscsi0: s:1,size=1G\nscsi1: s:2,size=1G\nnet0: virtio,bridge=br0\n\n"
                              "[PENDING]\ndelete: scsi1\nmemory: 1024\n\n[special:cloudinit]\nname: a\n\n"
@@ -123,11 +124,11 @@ def test_pending_changes_are_applied_and_snapshots_are_only_named() -> None:
     "root@pve:~# cat 100.conf", "memory was raised in May", "[to do] more disks", "hostpci*: none", "balloon: some",
     "Memory: too little", "  # cores: 7", "#a\u2028cores: 7", "keyboard = de",
 ])
-def test_unneeded_proxmox_line_does_not_change_the_definition(line: str) -> None:
+def test_stray_or_irrelevant_line_in_a_proxmox_file_does_not_change_the_import(line: str) -> None:
     assert read(CONF.replace("\nname:", f"\n{line}\nname:", 1))[0] == read(CONF)[0]
 
 
-def test_unreadable_proxmox_line_with_a_needed_key_is_refused() -> None:
+def test_import_refuses_a_malformed_proxmox_line_for_a_setting_that_it_needs() -> None:
     assert read(CONF.replace("cores: 2", "Cores : 6", 1))[0]["cpus"] == 6
     for line in ("cores = 2", "cores 2", "- scsi5: a:1,size=1G"):
         with pytest.raises(Foreign, match=r"line \d+: expected `(cores|scsi5): VALUE`"):

@@ -21,7 +21,7 @@ def with_devices(devices: str) -> str:
     with_devices("<a/><input/>" * 30000), "".join(f"scsi{disk}: a:{disk}\n" for disk in range(40000)),
     "".join(f"net{card}: virtio\n" for card in range(501)),
 ], ids=["libvirt", "Proxmox disks", "Proxmox cards"])
-def test_too_many_devices_are_refused_quickly(text: str) -> None:
+def test_import_quickly_refuses_a_guest_with_more_than_500_devices(text: str) -> None:
     started = time.process_time()
     with pytest.raises(Foreign, match=r"the guest has \d+ devices: expected at most 500"):
         read(text)
@@ -36,7 +36,7 @@ def test_too_many_devices_are_refused_quickly(text: str) -> None:
     f"scsi{'0' * MANY}: a:1," + ",".join(f"a{option}=1" for option in range(1000)),
     with_devices(f"<disk><source file='{'a' * MANY}'/>{''.join(f'<a{child}/>' for child in range(1000))}</disk>"),
 ], ids=["junk", "colons", "boot order", "digits", "options", "children"])
-def test_time_and_output_grow_only_with_the_file(text: str) -> None:
+def test_import_of_a_huge_odd_file_is_quick_and_its_output_stays_in_proportion(text: str) -> None:
     started = time.process_time()
     printed = read(text)[1]
     assert time.process_time() - started < 3 and len(printed) < 20 * len(text)

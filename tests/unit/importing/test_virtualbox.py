@@ -51,6 +51,7 @@ def test_virtualbox_setting_gives_the_expected_keys_and_comment(
     ('"Debian_64"', '"Debian_arm64"', "for ARM"), ('"EFI"', '"coreboot"', "expected bios or efi"),
     ("<Network>", "<Network>" + '<Adapter enabled="true"/>' * 501, "at most 500"),
 ], ids=["ARM", "firmware", "cards"])
-def test_guest_that_cannot_run_here_is_refused(old: str, new: str, why: str) -> None:
+def test_import_refuses_a_virtualbox_guest_for_arm_with_unknown_firmware_or_too_many_cards(
+        old: str, new: str, why: str) -> None:
     with pytest.raises(Foreign, match=why):
         read(OVF.replace(old, new))

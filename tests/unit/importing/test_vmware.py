@@ -61,7 +61,7 @@ WANTED: dict[str, tuple[str, list[str]]] = {
 
 
 @pytest.mark.parametrize("name", sorted(file.name for file in SAMPLES.glob("*.*")))
-def test_each_sample_gives_the_expected_definition_and_comments(name: str) -> None:
+def test_import_of_each_vmx_and_ovf_sample_gives_the_expected_definition_and_comments(name: str) -> None:
     values, comments = WANTED[name]
     found, text = read((SAMPLES / name).read_text())
     assert found == {**yaml.safe_load(f"{{{values}}}"), "vnc": "socket"}

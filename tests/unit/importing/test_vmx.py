@@ -52,13 +52,13 @@ def test_vmx_setting_gives_the_expected_keys_and_comment(lines: str, wanted: dic
     ('RemoteDisplay.vnc.password = "Tr0ub4dor', True), ('isolation tools = "TRUE"', True), ("[hardening]", True),
     ('sata0:1.fileName = "a.iso', True), ('ethernet5.address = "00:\nethernet5.present = "FALSE"', True),
 ])
-def test_unneeded_vmx_line_does_not_change_the_definition(line: str, skipped: bool) -> None:
+def test_stray_or_irrelevant_line_in_a_vmx_does_not_change_the_import(line: str, skipped: bool) -> None:
     found, text = read(f"{VMX}{line}\n")
     assert found == read(VMX)[0] and "Tr0ub4dor" not in text
     assert (f"cannot be read in the file: line {len(VMX.splitlines()) + 1}\n" in text) == skipped
 
 
-def test_hardening_line_removes_no_device_from_an_excerpt() -> None:
+def test_usb_present_false_does_not_change_the_import_of_a_partial_vmx() -> None:
     excerpt = (SAMPLES / "excerpt.vmx").read_text()
     assert read(f'{excerpt}usb.present = "FALSE"\n')[0] == read(excerpt)[0]
 
@@ -67,7 +67,7 @@ def test_hardening_line_removes_no_device_from_an_excerpt() -> None:
     "numvcpus = \u201c6\u201d", "NUMVCPUS='6'", "\ufeffnumvcpus\u00a0=\u00a06", 'numvcpus = "6" // more',
     'numvcpus = "6\u201d',
 ])
-def test_line_is_read_with_any_quotes_case_and_blanks(line: str) -> None:
+def test_vmx_line_is_read_with_any_quotes_case_and_blanks(line: str) -> None:
     assert read(VMX + line)[0]["cpus"] == 6
 
 
@@ -76,6 +76,6 @@ def test_line_is_read_with_any_quotes_case_and_blanks(line: str) -> None:
     ('"memSize" = "8192"', "memsize"), ('scsi0:1.present = TRUE"', "scsi0:1.present"),
     ('ethernet0.address = "00:50" "56"', "ethernet0.address"), ('a = "1"firmware = "efi"', "firmware"),
 ])
-def test_unreadable_vmx_line_with_a_needed_key_is_refused(line: str, key: str) -> None:
+def test_import_refuses_a_malformed_vmx_line_for_a_setting_that_it_needs(line: str, key: str) -> None:
     with pytest.raises(Foreign, match=f"line {len(VMX.splitlines()) + 1}: {key} cannot be read"):
         read(f"{VMX}{line}\n")

@@ -12,7 +12,7 @@ from tests.cli.situations import call_and_node
 LONG_AGO = 1_700_000_000
 
 
-def test_newest_record_wins_unless_it_is_dated_in_the_future() -> None:
+def test_newest_job_record_wins_unless_it_is_dated_in_the_future() -> None:
     old, new, future = Record(100, "old"), Record(200, "new"), Record(300 + CLOCKS, "by a wrong clock")
     assert newest(200, old, new) == newest(200, new, old) == newest(200, future, new, None) == new
     assert newest(200, future, None) == future and newest(200, None) is None
@@ -20,11 +20,11 @@ def test_newest_record_wins_unless_it_is_dated_in_the_future() -> None:
 
 
 @pytest.mark.parametrize("line", ["", "now", "-5 x", "99999999999999999999 x", None])
-def test_malformed_line_is_not_parsed_as_a_record(line: str | None) -> None:
+def test_line_without_a_valid_time_is_not_parsed_as_a_job_record(line: str | None) -> None:
     assert Record.parse(line) is None
 
 
-def test_written_record_is_read_back(node: FakeNode) -> None:
+def test_result_of_a_nightly_job_is_read_back_with_its_time_and_text(node: FakeNode) -> None:
     call, local = call_and_node(node)
     job_history.write(call, local, "backup", "web1", "/srv/backup/web1_2026")
     record = job_history.read(local, "backup", "web1")
@@ -32,7 +32,7 @@ def test_written_record_is_read_back(node: FakeNode) -> None:
     assert job_history.read(local, "backup", "web2") is None and job_history.read(local, "booted", "web1") is None
 
 
-def test_records_from_the_peer_are_accepted_only_for_known_guests_and_jobs(node: FakeNode) -> None:
+def test_job_records_from_the_peer_are_accepted_only_if_well_formed_and_for_known_guests(node: FakeNode) -> None:
     call, local = call_and_node(node)
     text = (f"backup/web1 {LONG_AGO} good\nbackup/gone {LONG_AGO}\n../../etc/web1 {LONG_AGO}\nbackup/../web1 5\n"
             f"backup/web2 then\nbackup {LONG_AGO}\n\nbackup/web1\n")
@@ -42,7 +42,7 @@ def test_records_from_the_peer_are_accepted_only_for_known_guests_and_jobs(node:
     assert [path.name for path in (node.lib / "past").rglob("*") if path.is_file()] == ["web1"]
 
 
-def test_records_are_sent_to_the_peer_only_after_a_change_or_its_reboot(
+def test_job_records_are_sent_to_the_peer_only_after_a_change_or_its_reboot(
         node: FakeNode, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     call, local = call_and_node(node)
     log, ssh = tmp_path / "asked", node.base / "bin/ssh"

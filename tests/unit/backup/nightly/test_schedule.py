@@ -35,11 +35,11 @@ DONE = Task("backup", "mail", TIMES, good=TIMES[2] + 60, since=1)
     (DONE._replace(tried=NIGHT + DAY), NIGHT + 120, True),  # the clock was set back
     (DONE._replace(times=()), NIGHT, False),
 ])
-def test_job_is_due_once_within_its_start_window(task: Task, now: float, wanted: bool) -> None:
+def test_nightly_job_is_due_once_within_its_start_window(task: Task, now: float, wanted: bool) -> None:
     assert task.is_due(now) == wanted
 
 
-def test_guest_that_has_waited_longest_comes_first() -> None:
+def test_guest_with_the_oldest_backup_is_backed_up_first() -> None:
     tasks = [DONE, DONE._replace(vm="new", good=0), DONE._replace(vm="late", good=TIMES[0]),
              DONE._replace(vm="done", good=NIGHT + 60)]
     assert [task.vm for task in due(tasks, NIGHT + HOUR)] == ["new", "late", "mail"]
@@ -54,11 +54,11 @@ def test_guest_that_has_waited_longest_comes_first() -> None:
     (DONE._replace(good=0, since=TIMES[2] + HOUR), NIGHT + DAY, False),  # new, or started again
     (DONE._replace(good=0, since=TIMES[1] + HOUR), NIGHT + DAY, True),
 ])
-def test_job_is_overdue_after_two_missed_times(task: Task, now: float, wanted: bool) -> None:
+def test_nightly_job_is_overdue_after_two_missed_runs(task: Task, now: float, wanted: bool) -> None:
     assert task.is_overdue(now) == wanted
 
 
-def test_overdue_time_follows_the_guests_own_schedule() -> None:
+def test_guest_with_four_backups_a_day_is_overdue_after_half_a_day() -> None:
     """With four backups a day, half a day without one is a problem."""
     times = tuple(NIGHT - 6 * HOUR * ago for ago in reversed(range(8)))
     often = Task("backup", "shop", times, good=NIGHT - 12 * HOUR + 60, since=1, failed=NIGHT + 60)
@@ -67,11 +67,11 @@ def test_overdue_time_follows_the_guests_own_schedule() -> None:
 
 @pytest.mark.parametrize(("facts", "wanted"), [
     (vm(), True), (vm(stopped=True), False), (vm(failed=True), False), (vm(peer=copy(off=True)), False)])
-def test_stopped_failed_and_switched_off_guests_need_no_job(facts: VmFacts, wanted: bool) -> None:
+def test_stopped_failed_and_switched_off_guests_need_no_nightly_job(facts: VmFacts, wanted: bool) -> None:
     assert is_expected(facts) == wanted
 
 
-def test_job_runs_only_where_the_guest_runs_and_nothing_is_more_urgent() -> None:
+def test_nightly_job_runs_only_on_the_guests_node_and_not_during_a_migration_or_failover() -> None:
     here = vm(PRIMARY, running=True)
     assert may_work(node(), here, 0)
     for busy in (vm(), vm(PRIMARY, running=True, outgoing="go"), vm(FROZEN, running=True)):
@@ -81,6 +81,6 @@ def test_job_runs_only_where_the_guest_runs_and_nothing_is_more_urgent() -> None
     assert not may_work(node(DEAD), here, SETTLE_TIME / 2) and may_work(node(DEAD), here, SETTLE_TIME)
 
 
-def test_job_does_not_wait_for_the_guests_of_a_missing_peer() -> None:
+def test_nightly_job_waits_after_the_peers_death_but_not_if_the_peer_is_not_installed_yet() -> None:
     assert may_work(node(DEAD, missing=True), vm(ALONE, running=True), 1.0)
     assert not may_work(node(DEAD), vm(ALONE, running=True), 1.0)

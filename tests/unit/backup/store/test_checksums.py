@@ -12,7 +12,7 @@ SUMS = {"disk0.qcow2": checksums.of_bytes(b"disk"), "mail.yml": checksums.of_byt
 LISTING = checksums.render(SUMS).decode()
 
 
-def test_checksums_are_exchangeable_with_those_of_sha256sum(tmp_path: Path) -> None:
+def test_backup_checksums_are_written_and_read_in_the_format_of_sha256sum(tmp_path: Path) -> None:
     (tmp_path / "disk0").write_bytes(b"x" * (checksums.BLOCK + 1))
     with (tmp_path / "disk0").open("rb") as file:
         sums = {"disk0": checksums.of_file(file)}
@@ -26,6 +26,7 @@ def test_checksums_are_exchangeable_with_those_of_sha256sum(tmp_path: Path) -> N
     (LISTING, SUMS | {"mail.yml": checksums.of_bytes(b"edited")}, "mail.yml: it is damaged or was changed"),
     (LISTING, {"mail.yml": SUMS["mail.yml"]}, "disk0.qcow2: it is missing"),
 ], ids=["truncated listing", "changed file", "missing file"])
-def test_damaged_or_missing_file_is_named(listing: str, found: dict[str, str], why: str) -> None:
+def test_checksum_verification_names_the_damaged_or_missing_file_of_a_backup(
+        listing: str, found: dict[str, str], why: str) -> None:
     with pytest.raises(BadFile, match=why):
         checksums.verify("backup", listing, found, found)

@@ -23,7 +23,7 @@ def test_backups_dated_in_the_future_count_as_the_oldest(folder: Path, monkeypat
         assert FolderStore(str(folder)).names("mail") == order
 
 
-def test_symlink_in_the_store_is_removed_and_not_followed(folder: Path, tmp_path: Path) -> None:
+def test_symlink_in_the_backup_folder_is_removed_without_deleting_its_target(folder: Path, tmp_path: Path) -> None:
     """Otherwise it would remain under a hidden name, and block all further backups of that guest."""
     (tmp_path / "mail.yml").touch()
     for name in (MAIL[0], f".{MAIL[1]}.part"):
@@ -42,7 +42,7 @@ def test_folder_without_a_definition_is_not_listed_as_a_backup(folder: Path) -> 
     assert not FolderStore(str(folder)).names("mail")
 
 
-def test_store_on_an_unmounted_file_system_is_refused(folder: Path) -> None:
+def test_backup_folder_whose_file_system_in_fstab_is_not_mounted_is_refused(folder: Path) -> None:
     table, point = folder.parent / "etc/fstab", str(folder.parent).replace(" ", "\\040")
     table.write_text(f"# nas:/x {point} nfs soft 0 0\nUUID=1 / ext4 defaults 0 1\nUUID=2 none swap sw 0 0\n\n"
                      "proc /proc proc defaults 0 0\n")
@@ -55,7 +55,8 @@ def test_store_on_an_unmounted_file_system_is_refused(folder: Path) -> None:
     assert not mounts.unmounted(f"{folder}2")
 
 
-def test_hanging_mounted_store_fails_after_a_timeout(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_listing_backups_on_a_hanging_network_mount_fails_after_a_timeout(
+        folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (folder.parent / "bin/stat").write_text("#!/bin/sh\nexec sleep 60\n")
     (folder.parent / "bin/stat").chmod(0o755)
     monkeypatch.setattr(folder_store, "COMMAND_TIMEOUT", 0.5)

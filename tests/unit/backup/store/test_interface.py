@@ -14,7 +14,7 @@ from tests.unit.backup.store.backup_names import MAIL, OTHERS, names
 
 
 @pytest.mark.parametrize("host", ["", "backup@nas"])
-def test_store_lists_and_removes_only_complete_backups_of_the_given_guest(folder: Path, host: str) -> None:
+def test_backup_store_lists_and_removes_only_complete_backups_of_the_given_guest(folder: Path, host: str) -> None:
     ending = ARCHIVE if host else ""
     for name in reversed([*MAIL, *OTHERS]):
         if host:
@@ -30,7 +30,8 @@ def test_store_lists_and_removes_only_complete_backups_of_the_given_guest(folder
 
 
 @pytest.mark.parametrize("host", ["", "nas:"])
-def test_probing_a_store_leaves_no_file_in_it(node: FakeNode, folder: Path, host: str) -> None:
+def test_checking_whether_a_backup_store_is_usable_leaves_no_file_in_it(
+        node: FakeNode, folder: Path, host: str) -> None:
     config = load(str(node.etc / "kisscluster.conf"), mine="node1")
     assert not unusable(config, f"{host}{folder}") and not names(folder)
     assert "gone" in unusable(config, f"{host}{folder}/gone")

@@ -7,7 +7,7 @@ import pytest
 from kisscluster.backup.store.mounts import unmounted
 
 
-def test_only_an_unmounted_point_at_or_above_the_store_is_reported(
+def test_only_an_unmounted_fstab_entry_at_or_above_the_backup_folder_is_reported(
         tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("KC_ROOT", str(tmp_path))
     assert unmounted(f"{tmp_path}/my nas") == "", "there is no fstab"

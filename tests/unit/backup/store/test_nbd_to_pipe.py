@@ -50,7 +50,7 @@ def client(request, tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_blocks_in_any_order_give_the_disk(client, seed):
+def test_disk_blocks_sent_in_any_order_reach_the_pipe_in_order(client, seed):
     for number in random.Random(seed).sample(range(BLOCKS), BLOCKS):
         client.send(number, nbd.ZEROES if number == 3 else nbd.WRITE)
     assert sorted(client.answered() for _ in range(BLOCKS)) == list(range(BLOCKS))
@@ -58,7 +58,7 @@ def test_blocks_in_any_order_give_the_disk(client, seed):
     assert client.server.complete.wait(30)
 
 
-def test_early_block_is_acknowledged_but_not_written_before_its_turn(client, monkeypatch):
+def test_block_sent_out_of_order_is_acknowledged_but_not_yet_written_to_the_pipe(client, monkeypatch):
     monkeypatch.setattr(nbd_to_pipe, "PATIENCE", 0.01)
     client.send(1)
     assert client.answered() == 1
@@ -66,7 +66,7 @@ def test_early_block_is_acknowledged_but_not_written_before_its_turn(client, mon
 
 
 @pytest.mark.parametrize("numbers", [(0, 0), (2, 2), (BLOCKS,), (1, 2, 3, 4)], ids=str)
-def test_a_repeated_block_or_too_many_early_ones_fail_the_backup(client, monkeypatch, numbers):
+def test_backup_to_a_pipe_fails_if_a_block_repeats_or_too_many_arrive_out_of_order(client, monkeypatch, numbers):
     monkeypatch.setattr(nbd_to_pipe, "MAX_EARLY", 3)
     for number in numbers:
         client.send(number, nbd.ZEROES)

@@ -21,7 +21,7 @@ def store_with(*snapshots: dict[str, object]) -> ResticStore:
     return store
 
 
-def test_snapshot_replaces_its_original_only_if_it_is_the_only_candidate() -> None:
+def test_retagged_restic_snapshot_stands_for_its_original_only_if_it_is_the_only_candidate() -> None:
     first, claim = f"{NAME}.aaaaaaaa", snapshot("b", original="a" * 64)
     assert store_with(claim).current(first) == f"{NAME}.bbbbbbbb"
     assert store_with(claim, snapshot("a")).current(first) == first
@@ -33,7 +33,7 @@ def test_snapshot_replaces_its_original_only_if_it_is_the_only_candidate() -> No
     ("blob not removed, server response: 403 Forbidden (403)", True), ("client.RemoveObject: Access Denied.", True),
     ("connection lost", False), ("server response: 500 Internal Server Error (500)", False),
 ])
-def test_refused_deletion_is_tolerated_and_other_errors_are_not(
+def test_deleting_a_restic_backup_tolerates_access_denied_but_no_other_error(
         monkeypatch: pytest.MonkeyPatch, error: str, refused: bool) -> None:
     store = store_with(snapshot("a"))
     stderr = f"Remove(<snapshot/aaaa>) returned error, retrying after 1s: {error}\nunable to remove <snapshot/aaaa>\n"

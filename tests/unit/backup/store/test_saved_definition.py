@@ -44,7 +44,7 @@ PIECES = ["extra", "was", "pool", "iso", "import", "vnc", "node", "identity", "b
           "{{ x }}", "/etc", "<<: *", "&a ", "!!python/object ", "=", ":1", "\x00"]
 
 
-def test_keys_that_kc_backup_writes_are_restored() -> None:
+def test_restored_definition_has_the_settings_that_kc_backup_saved() -> None:
     saved = read("mail.yml", "mail", TEXT)
     assert saved.when == "2026-11-30 02:00:00 +0100" and saved.identity == "4dea22b3-1d52-48f3-a516-782e98ab3fa0"
     assert saved.sizes == (20 * GIB, GIB // 2) and saved.planned.keys() == {0, 1, 100} and not saved.refused
@@ -57,14 +57,14 @@ def test_keys_that_kc_backup_writes_are_restored() -> None:
 
 
 @pytest.mark.parametrize("slots", ["[192]", "[192, 224]"])
-def test_a_guest_from_vmware_keeps_its_hardware(slots: str) -> None:
+def test_restored_definition_keeps_the_vmware_disk_controller_nic_and_pci_slots(slots: str) -> None:
     lines = ["disk: pvscsi", "nic: vmxnet3", f"slot: {slots}"]
     saved = read("mail.yml", "mail", TEXT + "\n".join(lines))
     assert set(lines) < set(definition(saved, "it", "node1", ["node1", "node2"], True).splitlines())
     assert re.sub("[][]", "", lines[2]).replace(":", " =") in as_conf(saved, "node1").replace('"', "")
 
 
-def test_keys_that_name_files_or_guests_of_this_node_become_comments() -> None:
+def test_restore_turns_saved_settings_that_name_host_files_or_other_guests_into_comments() -> None:
     saved = read("mail.yml", "mail", TEXT + OTHERS)
     assert saved.refused.keys() == {"extra", "was", "pool", "iso", "backup"}
     assert saved.values() == read("mail.yml", "mail", TEXT).values()
@@ -79,7 +79,7 @@ def test_keys_that_name_files_or_guests_of_this_node_become_comments() -> None:
     ("vnc: ':1'", False), ("vnc: 0.0.0.0:7", False), ("vnc: '[::]:7'", False), ("vnc: 192.0.2.1:7", False),
     ("vnc: 127.0.0.1:1,websocket=on", False), ("vnc: unix:/etc/x", False), ("vnc: unix:5", False),
 ])
-def test_vnc_is_kept_only_for_a_local_display_without_options(line: str, taken: bool) -> None:
+def test_restore_keeps_a_saved_vnc_setting_only_for_a_local_display_without_options(line: str, taken: bool) -> None:
     saved = read("mail.yml", "mail", f"{line}\ndisks: [1M]")
     assert ("vnc" not in saved.refused) == taken
     assert saved.values()["vnc"] == (line[5:].strip("'") if taken else "socket")
@@ -89,7 +89,7 @@ def test_vnc_is_kept_only_for_a_local_display_without_options(line: str, taken: 
     "disks: [20G, 512M]", "disks: [ 20 GB,512MiB ]", 'disks: ["20G", \'512M\']', "disks:\n- 20G  # the system\n- 512M",
     "disks:\n  - 20G\n\n  - 512M\n", "disks: [20G,\n  512M]\r\n", "disks: [20G,\n512M\n]",
 ])
-def test_disk_sizes_are_read_in_any_yaml_layout(written: str) -> None:
+def test_disk_sizes_in_a_backups_definition_are_read_in_any_yaml_layout(written: str) -> None:
     assert read("mail.yml", "mail", f"memory: 16\n{written}\ncpus: 1").sizes == (20 * GIB, GIB // 2)
 
 
@@ -102,7 +102,7 @@ def test_disk_sizes_are_read_in_any_yaml_layout(written: str) -> None:
     ('memory: "16\\nextra = -S"', "key memory, value '16 extra = -S': expected MiB"),
     ("mac: ['a, b']", "key mac"), ("memory: 16\nmemory: 17", "key memory: expected it once"),
 ])
-def test_invalid_value_is_refused_with_its_key(line: str, why: str) -> None:
+def test_invalid_value_in_a_backups_definition_is_refused_and_its_key_is_named(line: str, why: str) -> None:
     text = line if "disks" in line else f"{line}\ndisks: [1M]"
     with pytest.raises(Failure) as found:
         read("mail.yml", "mail", text).values()
@@ -111,7 +111,8 @@ def test_invalid_value_is_refused_with_its_key(line: str, why: str) -> None:
 
 @settings(derandomize=True, max_examples=300)
 @given(st.lists(st.tuples(st.sampled_from(PIECES[:9]), st.lists(st.sampled_from(PIECES), max_size=6)), max_size=3))
-def test_no_text_can_inject_another_key(lines: list[tuple[str, list[str]]]) -> None:
+def test_no_text_in_a_backups_definition_can_inject_a_forbidden_key_into_the_restored_one(
+        lines: list[tuple[str, list[str]]]) -> None:
     """Whatever the backup holds, Ansible finds only known keys in the result, and none names a path."""
     text = "disks: [1M]\nmemory: 16\n" + "".join(f"{key}: {''.join(value)}\n" for key, value in lines)
     try:
@@ -123,7 +124,7 @@ def test_no_text_can_inject_another_key(lines: list[tuple[str, list[str]]]) -> N
     assert found.keys() <= {*TAKEN, "disks"} and not {"/", "{{"} & {*str(found), *str(found).split()}
 
 
-def test_definition_from_an_old_release_is_read() -> None:
+def test_definition_in_a_backup_of_an_old_release_is_restored() -> None:
     old = read("mail.yml", "mail", OLD_DEFINITION)
     assert old.when == "2026-11-30 02:00:00 +0100"
     assert definition(old, "/srv/backup/mail", "node2", ["node1", "node2"], False).splitlines() == [

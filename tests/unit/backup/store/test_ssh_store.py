@@ -19,7 +19,7 @@ def test_named_pipe_in_an_ssh_store_is_refused_without_waiting(folder: Path) -> 
         reader.opened(f"nas:{folder}/{MAIL[0]}.tar.zst", "", "mail").head()
 
 
-def test_archive_gets_its_final_name_only_when_it_is_complete(folder: Path) -> None:
+def test_backup_sent_over_ssh_gets_its_final_name_only_when_it_is_complete(folder: Path) -> None:
     there = SshStore("nas", str(folder))
     (folder / f".{MAIL[0]}.tar.zst.part").touch()
     (folder / f".{OTHERS[0]}.tar.zst.part").touch()
@@ -36,7 +36,7 @@ def test_archive_gets_its_final_name_only_when_it_is_complete(folder: Path) -> N
     assert seen.stdout == b"node: node1\n" and (folder / name).stat().st_mode & 0o777 == 0o600
 
 
-def test_archive_is_not_written_through_a_symlink(folder: Path, tmp_path: Path) -> None:
+def test_backup_sent_over_ssh_is_not_written_through_a_symlink_on_the_server(folder: Path, tmp_path: Path) -> None:
     (tmp_path / "other").mkdir()
     (tmp_path / "secret").write_text("mine")
     first, second = (Archive(SshStore("nas", str(folder)), vm) for vm in ("mail", "shop"))
@@ -53,7 +53,7 @@ def test_archive_is_not_written_through_a_symlink(folder: Path, tmp_path: Path) 
     assert (tmp_path / "secret").read_text() == "mine"
 
 
-def test_name_with_a_newline_is_not_listed_as_a_backup(folder: Path) -> None:
+def test_file_with_a_newline_in_its_name_is_not_listed_as_a_backup(folder: Path) -> None:
     for name in (MAIL[0], f"{MAIL[1]}\n"):
         (folder / name).mkdir()
         (folder / name / "mail.yml").touch()
@@ -63,7 +63,7 @@ def test_name_with_a_newline_is_not_listed_as_a_backup(folder: Path) -> None:
     assert not there.names("mail")
 
 
-def test_aborted_archive_leaves_no_file(folder: Path) -> None:
+def test_aborted_backup_over_ssh_leaves_no_file_on_the_server(folder: Path) -> None:
     archive = Archive(SshStore("nas", str(folder)), "mail")
     archive.make()
     archive.put("mail.yml", b"node: node1\n")
@@ -75,7 +75,8 @@ def test_aborted_archive_leaves_no_file(folder: Path) -> None:
     ('read -r eaten; exec sh -c "$line"', r"bytes were sent, but \d+ arrived"),
     ('sh -c "$line"; case $line in *tail*) echo Goodbye ;; esac', "the backup cannot be read back"),
 ])
-def test_archive_is_rejected_if_it_cannot_be_read_back_whole(folder: Path, script: str, why: str) -> None:
+def test_backup_over_ssh_fails_if_a_login_script_on_the_server_disturbs_the_data(
+        folder: Path, script: str, why: str) -> None:
     (folder.parent / "bin/ssh").write_text(f"#!/bin/sh\nfor line; do :; done\n{script}\n")
     archive = Archive(SshStore("nas", str(folder)), "mail")
     archive.put("disk0.raw", os.urandom(1 << 16))

@@ -19,11 +19,12 @@ from tests.unit.backup.store.backup_names import MAIL
 @pytest.mark.parametrize(("text", "kind"), [
     ("/srv/backup", FolderStore), ("/srv/a:b", FolderStore), ("nas:/srv", SshStore),
     ("restic:sftp:nas:pair", ResticStore)])
-def test_kind_of_store_follows_from_its_text(tmp_path: Path, text: str, kind: type) -> None:
+def test_backup_setting_selects_a_folder_an_ssh_store_or_a_restic_repository(
+        tmp_path: Path, text: str, kind: type) -> None:
     assert type(open_store(mock.Mock(file=f"{tmp_path}/kisscluster.conf"), text)) is kind
 
 
-def test_host_named_restic_stays_an_ssh_store_until_there_is_a_password(tmp_path: Path) -> None:
+def test_store_setting_restic_colon_path_means_an_ssh_host_until_a_restic_password_exists(tmp_path: Path) -> None:
     config, text = mock.Mock(file=f"{tmp_path}/kisscluster.conf"), f"restic:{tmp_path}/pair"
     assert isinstance(open_store(config, text), SshStore)
     (tmp_path / PASSWORD).touch()
@@ -31,12 +32,13 @@ def test_host_named_restic_stays_an_ssh_store_until_there_is_a_password(tmp_path
 
 
 @pytest.mark.parametrize("text", ["/srv/backup", "/srv/a:b", "backup@nas:/srv/backup", "nas:/srv"])
-def test_store_setting_selects_a_local_folder_or_a_shared_ssh_store(node: FakeNode, text: str) -> None:
+def test_ssh_store_counts_as_shared_by_both_nodes_and_a_local_folder_does_not(node: FakeNode, text: str) -> None:
     store = open_store(load(str(node.etc / "kisscluster.conf"), mine="node1"), text)
     assert str(store) == text and store.is_shared == text.startswith(("backup@", "nas"))
 
 
-def test_host_named_restic_stays_an_ssh_store_without_a_password_file(node: FakeNode, folder: Path) -> None:
+def test_backups_on_an_ssh_host_named_restic_are_listed_while_there_is_no_restic_password(
+        node: FakeNode, folder: Path) -> None:
     config, text = load(str(node.etc / "kisscluster.conf"), mine="node1"), f"restic:{folder}"
     (folder / f"{MAIL[0]}{ARCHIVE}").touch()
     assert open_store(config, text).names("mail") == [f"{MAIL[0]}{ARCHIVE}"]
@@ -45,6 +47,7 @@ def test_host_named_restic_stays_an_ssh_store_without_a_password_file(node: Fake
     assert open_store(config, text).needs_pruning
 
 
-def test_store_written_as_restic_with_a_capital_gets_a_hint(node: FakeNode, folder: Path) -> None:
+def test_error_for_a_store_setting_with_a_capitalised_restic_suggests_the_right_spelling(
+        node: FakeNode, folder: Path) -> None:
     config = load(str(node.etc / "kisscluster.conf"), mine="node1")
     assert "if you mean a restic repository, write restic:/gone" in unusable(config, "Restic:/gone")

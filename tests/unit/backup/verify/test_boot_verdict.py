@@ -19,7 +19,7 @@ def test_login_prompt_is_recognised_on_the_console(text: str, is_prompt: bool) -
     assert boot_verdict.asks_for_login(text) == is_prompt
 
 
-def test_screen_is_not_enough_if_agent_or_console_answered_last_time() -> None:
+def test_still_screen_does_not_pass_a_boot_test_if_agent_or_login_prompt_passed_the_last_one() -> None:
     """Either of the two counts, because the agent may have been removed."""
     assert boot_verdict.is_enough(SCREEN, "") and boot_verdict.is_enough(AGENT, boot_verdict.result(30, SCREEN, "b"))
     assert not boot_verdict.is_enough(SCREEN, boot_verdict.result(30, CONSOLE, "b"))
@@ -29,6 +29,7 @@ def test_screen_is_not_enough_if_agent_or_console_answered_last_time() -> None:
 
 @pytest.mark.parametrize(("ran", "waited", "starved"), [
     (0.5, 600, True), (600, 601, True), (700, 650, False), (1, 2, False), (900, 0, False)])
-def test_guest_that_mostly_waited_for_a_processor_counts_as_starved(ran: float, waited: float, starved: bool) -> None:
+def test_guest_that_mostly_waited_for_a_processor_in_a_boot_test_counts_as_starved(
+        ran: float, waited: float, starved: bool) -> None:
     """It might boot on an idle node, so that is no alarm. A guest that slept or worked has had its chance."""
     assert boot_verdict.is_starved(ran, waited, 900) == starved

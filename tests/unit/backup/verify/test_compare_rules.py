@@ -34,23 +34,23 @@ def test_differing_blocks_are_read_from_the_kernel_log() -> None:
     (NodeFacts(), HERE, {"web1": IN_SYNC, "web2": TARGET}, "", "the copy of web2 is being brought up to date"),
     (NodeFacts(), HERE, {"web1": IN_SYNC}, "start:web2", "guests start or move"),
 ])
-def test_comparison_waits_for_migrations_resyncs_and_starts(
+def test_disk_comparison_waits_for_migrations_resyncs_and_guest_starts(
         node: NodeFacts, vm: VmFacts, disks: dict[str, Drbd], plan: str, why: str) -> None:
     assert compare_rules.hindrance(node, vm, disks, plan) == why
 
 
-def test_comparison_ends_when_the_guest_stops() -> None:
+def test_disk_comparison_ends_when_the_guest_stops() -> None:
     assert not compare_rules.over(NodeFacts(), HERE)
     assert compare_rules.over(NodeFacts(), HERE._replace(me=HERE.me._replace(running=False)))
 
 
-def test_comparison_ends_when_the_peer_is_lost() -> None:
+def test_disk_comparison_ends_when_the_peer_is_lost() -> None:
     assert compare_rules.over(NodeFacts(stale="silent"), HERE) == "this node knows nothing of the peer: silent"
     assert compare_rules.over(NodeFacts(links=Links(storage=False, production=False)), HERE) == "the peer is not heard"
     assert not compare_rules.over(NodeFacts(links=Links(storage=False)), HERE)
 
 
-def test_repair_copies_only_from_the_disk_that_is_in_use() -> None:
+def test_repair_of_differing_blocks_is_allowed_only_on_the_connected_drbd_primary() -> None:
     both = IN_SYNC._replace(peer_role="Primary")
     assert not compare_rules.repair_refusal(NodeFacts(), HERE, 1)
     assert "kc-compare web1" in compare_rules.repair_refusal(NodeFacts(), HERE, 0)
@@ -59,19 +59,19 @@ def test_repair_copies_only_from_the_disk_that_is_in_use() -> None:
     assert compare_rules.repair_refusal(NodeFacts(stale="silent"), HERE, 1)
 
 
-def test_portion_size_follows_the_time_of_the_last_portion() -> None:
+def test_disk_comparison_takes_a_larger_range_after_a_fast_one_and_a_smaller_after_a_slow_one() -> None:
     assert compare_rules.next_size(1 << 17, 1.0) == 1 << 18, "at most twice as much"
     assert compare_rules.next_size(1 << 17, 60.0) == 1 << 16
     assert compare_rules.next_size(1 << 13, 1000.0) == compare_rules.SMALLEST
     assert compare_rules.next_size(1 << 25, 0.0) == compare_rules.LARGEST
 
 
-def test_nearby_differences_are_compared_again_in_one_portion() -> None:
+def test_differing_blocks_that_lie_close_together_are_compared_again_as_one_range() -> None:
     found = [Portion(0, 5000, 5008), Portion(0, 16, 24), Portion(1, 24, 32), Portion(0, 2000, 2008)]
     assert compare_rules.again(found) == [Portion(0, 16, 2008), Portion(0, 5000, 5008), Portion(1, 24, 32)]
 
 
-def test_new_disks_and_grown_parts_are_separated_from_compared_ones() -> None:
+def test_disk_comparison_separates_new_disks_and_grown_parts_from_ranges_compared_before() -> None:
     disks = [Portion(0, 0, 800), Portion(1, 0, 80), Portion(100, 0, 16)]
     assert compare_rules.new_and_old(disks, {}) == (disks, [])
     compared = compare_rules.parse_compared("0:404 100:16")

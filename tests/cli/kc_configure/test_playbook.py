@@ -1,7 +1,6 @@
 """kc-configure runs the playbook, reports its errors, and commits only what it has accepted."""
 
 import json
-import subprocess
 from types import SimpleNamespace
 from typing import Any
 
@@ -10,7 +9,7 @@ import pytest
 from kisscluster.base.config import load
 from kisscluster.guests.playbook import time_limit
 from tests.cli.configure_pair import WRITE_NUMBERS, ConfigurePair, set_outcome
-from tests.cli.node import within
+from tests.cli.node import put, within
 
 
 def test_first_run_commits_and_runs_the_playbook_and_the_second_commits_nothing(pair: ConfigurePair) -> None:
@@ -58,31 +57,6 @@ def test_deletion_of_a_definition_is_not_committed_while_another_is_refused(pair
         set_outcome(pair, 2 if refused else 0, refused=refused)
         pair.call("kc-configure")
         assert (pair.peer_work / "vm/web2.yml").exists() == bool(refused)
-
-
-def test_deleted_definition_is_reported_with_the_command_that_restores_it(pair: ConfigurePair) -> None:
-    """The guest would get no second copy on a new disk. web2 never had a definition."""
-    pair.call("kc-configure")
-    for text in ("memory: 65\n", "memory: 66\n"):
-        pair.define("web1", text)
-        assert "web1" not in pair.call("kc-configure").stderr
-    (pair.work / "vm/web1.yml").unlink()
-    for option in (["--check"], [], []):
-        done = pair.call("kc-configure", *option)
-        (line,) = done.stderr.splitlines()
-        assert done.returncode == 0 and line.startswith("kc-configure: web1: its definition was deleted: "), line
-    back = line.partition("to restore the file: ")[2].removesuffix(" && kc-configure")
-    subprocess.run(back, shell=True, check=True, capture_output=True)
-    assert (pair.work / "vm/web1.yml").read_text() == "memory: 66\n"
-    assert not pair.call("kc-configure").stderr
-
-
-def test_definition_renamed_without_the_key_was_is_not_reported_as_deleted(pair: ConfigurePair) -> None:
-    pair.call("kc-configure")
-    pair.git(pair.work, "mv", "vm/web1.yml", "vm/shop.yml")
-    for old_names in (["web1"], []):
-        set_outcome(pair, 2, refused=["vm/shop.yml"], told=["vm/shop.yml: key was, missing"], old_names=old_names)
-        assert ("web1: its definition was deleted" in pair.call("kc-configure").stderr) == (not old_names)
 
 
 def test_nothing_is_committed_if_the_playbook_refuses_everything(pair: ConfigurePair) -> None:
@@ -161,3 +135,15 @@ def test_time_limit_is_a_week_if_a_new_guest_imports_an_image(
     (pair.etc / "vm/old.conf").touch()
     call: Any = SimpleNamespace(timeout=timeout)
     assert time_limit(call, load(str(pair.etc / "kisscluster.conf"), mine="node1")) == limit
+
+
+@pytest.mark.parametrize(("version", "brief"), [("0.2", ""), ("0.3", "kisscluster.pair.brief")])
+def test_configure_uses_the_playbook_of_an_older_peer(pair: ConfigurePair, version: str, brief: str) -> None:
+    collection = pair.base / "peer/root/usr/share/ansible/collections/ansible_collections/kisscluster/pair"
+    put(collection / ("plugins/callback/brief.py" if brief else "README.md"), "")
+    put(collection / "galaxy.yml", version)
+    pair.facts({"peer/local/version": version})
+    pair.set_playbook("cat $ANSIBLE_COLLECTIONS_PATH/*/*/pair/galaxy.yml; echo $ANSIBLE_STDOUT_CALLBACK")
+    done = pair.call("kc-configure")
+    assert done.returncode == 0
+    assert done.stderr.endswith(f"node2 has KISScluster {version}, so its playbook is used\n{version}\n{brief}\n")

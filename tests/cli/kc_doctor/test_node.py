@@ -1,8 +1,7 @@
-"""kc-doctor's output, and its checks of the node's system, configuration and backup store."""
+"""kc-doctor's output, and its checks of the node's system and configuration."""
 
 import json
 import os
-import re
 import subprocess
 from unittest.mock import ANY
 
@@ -11,7 +10,6 @@ import pytest
 from kisscluster.monitoring.doctor.read_libvirt import others
 from tests.cli.doctor_node import BY_HAND, SYSTEMCTL_SHOW, DoctorNode
 from tests.cli.node import DEAD
-from tests.cli.stores import Site
 
 
 def test_doctor_reports_nothing_on_a_correct_node(doctor: DoctorNode) -> None:
@@ -51,25 +49,6 @@ def test_doctor_reports_each_wrong_setting_with_the_command_that_fixes_it(
     assert lines[index].startswith("! ") and command in lines[index + 1]
 
 
-@pytest.mark.parametrize(("program", "verb", "unknown"), [
-    ("systemctl", "show", ["target", "drbd_service", "watchdog"]),
-    ("timedatectl", "show", ["clock"]),
-    ("ping", "-q", ["mtu_lost"]),
-    ("ip", "-json", ["addresses", "mtu_lost"]),
-    ("drbdadm", "dump", ["dump"]),
-    ("drbdadm", "-d", ["web1", "web2"]),
-])
-def test_check_whose_program_fails_is_reported_as_unknown(
-        program: str, verb: str, unknown: list[str], doctor: DoctorNode) -> None:
-    doctor.answer(program, verb, "echo not found >&2; exit 127")
-    done = doctor.call("kc-doctor", "--json")
-    assert (done.returncode, json.loads(done.stdout)["findings"]) == (112, [])
-    assert sorted(json.loads(done.stdout)["unknown"]) == sorted(unknown)
-    for name in unknown:
-        assert f"? node1: not known: {name}\n" in doctor.expect(112)
-    assert doctor.call("kc-doctor", "-q").stdout == ""
-
-
 def test_finding_takes_precedence_over_an_unknown_check_in_the_exit_status(doctor: DoctorNode) -> None:
     (doctor.base / "root/proc/sys/kernel/panic").unlink()
     doctor.expect(112, "not known: panic")
@@ -93,34 +72,6 @@ def test_doctor_reports_lvm_without_a_filter_for_the_guests_disks(doctor: Doctor
     assert next(line for line in output.splitlines() if "global_filter" in line) in BY_HAND
     program.write_text("#!/bin/sh\nexit 4\n")
     doctor.expect(112, "? node1: not known: lvm")
-
-
-def test_doctor_reports_a_node_without_a_program_for_notifications(doctor: DoctorNode) -> None:
-    """run-parts(8) skips names such as webhook.sh and mail.dpkg-old."""
-    (doctor.base / "root/usr/sbin/sendmail").unlink()
-    doctor.expect(1, "notifications cannot be sent")
-    folder = doctor.etc / "notify.d"
-    folder.mkdir()
-    for name in ("mail", "mail.dpkg-old", "webhook.sh", "webhook"):
-        (folder / name).write_text("#!/bin/sh\n")
-        (folder / name).chmod(0o644 if name == "webhook" else 0o755)
-    doctor.expect(1, "notifications cannot be sent")
-    (folder / "webhook").chmod(0o755)
-    doctor.expect(0)
-
-
-def test_doctor_accepts_a_node_without_a_watchdog_device(doctor: DoctorNode) -> None:
-    (doctor.base / "root/dev/watchdog0").unlink()
-    doctor.answer("systemctl", "show", SYSTEMCTL_SHOW.replace("echo 30s", "echo 0"))
-    doctor.expect(0)
-
-
-def test_doctor_accepts_a_watchdog_that_the_inventory_has_switched_off(doctor: DoctorNode) -> None:
-    """The playbook writes 0 for `kisscluster_watchdog: 0`."""
-    doctor.answer("systemctl", "show", SYSTEMCTL_SHOW.replace("echo 30s", "echo 0"))
-    for line, status in (("off", 1), ("0", 0), ("30", 1)):
-        doctor.put("etc/systemd/system.conf.d/kisscluster.conf", f"# Written\n[Manager]\nRuntimeWatchdogSec={line}\n")
-        doctor.expect(status, "systemd does not use the watchdog" if status else "")
 
 
 def test_doctor_reports_a_missing_short_or_world_readable_secret(doctor: DoctorNode) -> None:
@@ -213,15 +164,3 @@ def test_doctor_does_not_touch_libvirt_image_files_because_nfs_may_hang(
     monkeypatch.setattr(os.path, "realpath", looked.append)
     others()
     assert looked == ["/dev/vg0/shop"]
-
-
-@pytest.mark.parametrize("kind", ["restic", pytest.param("restic13", marks=pytest.mark.hours)])
-def test_doctor_reports_a_readable_restic_password_and_a_read_only_repository(site: Site) -> None:
-    (site.node.etc / "backup.password").chmod(0o644)
-    found = site.node.call("kc-doctor").stdout
-    assert "chmod 600" in found and "cannot use the store" not in found and not list(site.folder.glob("locks/*"))
-    subprocess.run(["mount", "--bind", "-o", "ro", site.folder, site.folder], check=True)
-    try:
-        assert re.search("cannot use the store.*read-only file system", site.node.call("kc-doctor").stdout)
-    finally:
-        subprocess.run(["umount", "--lazy", site.folder], check=True)

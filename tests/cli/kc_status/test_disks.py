@@ -1,13 +1,12 @@
 """kc-status on disks that have failed, are new, or are not mirrored."""
 
-import json
 import os
 import re
 from pathlib import Path
 
 import pytest
 
-from tests.cli.drbd_states import DISCONNECTED, PRIMARY
+from tests.cli.drbd_states import PRIMARY
 from tests.cli.node import FakeNode, put
 from tests.cli.situations import make_healthy
 
@@ -71,17 +70,6 @@ def test_status_offers_no_lvcreate_for_a_device_that_is_no_logical_volume(node: 
     node.call("kc-rehearse", "web1")
     shown = node.call("kc-status").stdout
     assert f"there is no {disk}; " in shown and "lvcreate" not in shown
-
-
-@pytest.mark.parametrize(("alone", "shown"), [(True, "5 MiB"), (False, "")])
-def test_amount_of_unmirrored_data_is_shown_only_on_the_node_that_is_ahead(
-        node: FakeNode, alone: bool, shown: str) -> None:
-    """The other node has not counted these writes."""
-    make_healthy(node)
-    node.drbd("web1", DISCONNECTED, oos=5000)
-    if alone:
-        node.ahead("web1").write_text("")
-    assert json.loads(node.call("kc-status", "--json").stdout)["vms"][0]["differs"] == shown
 
 
 def test_degraded_software_raid_is_a_warning_on_both_nodes(node: FakeNode) -> None:

@@ -147,15 +147,6 @@ def test_next_run_completes_an_interrupted_one(
         assert all(pair.holds(path, image) for disks in images.values() for path, image in disks.items())
 
 
-def test_failed_step_stops_only_its_own_guest(pair: Pair) -> None:
-    pair.define("a")
-    pair.define("b")
-    pair.broken["drbdadm adjust a"] = Completed(1, "", "no\x1b[2J way")
-    done = pair.run()
-    assert done.errors == [f"vm/a.yml: {node}: drbdadm adjust a: no?[2J way" for node in ("node1", "node2")]
-    assert [bool(pair.node2.conf(vm)) for vm in "ab"] == [False, True] and not done.refused
-
-
 def test_an_image_that_changes_after_its_check_fails_the_copy(pair: Pair) -> None:
     pair.define("shop", **{"import": pair.image("shop")})
 

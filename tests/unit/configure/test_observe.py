@@ -57,8 +57,3 @@ def test_meta_data_at_the_old_end_of_an_enlarged_disk_count_as_data(pair: Pair, 
     pair.node2.detach("a")
     pair.broken = {"drbdadm get-gi": Completed(1, "", ""), "drbdadm dump-md": dump}
     assert pair.apply() == ["a: DRBD resource brought up on node2"] and "create-md" not in "".join(pair.node2.calls)
-
-
-def test_a_node_without_a_configuration_is_named(pair: Pair) -> None:
-    (pair.node2.etc / "kisscluster.conf").unlink()
-    assert pair.refusal().startswith(f"node2: {pair.node2.etc}/kisscluster.conf: No such file")

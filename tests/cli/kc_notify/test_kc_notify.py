@@ -9,85 +9,12 @@ import subprocess
 import time
 from pathlib import Path
 
-import pytest
-
-from tests.cli.drbd_states import BOTH_SECONDARY, PRIMARY, PRIMARY_ALONE
-from tests.cli.node import DEAD, HEALTHY, FakeNode, status, until, within
+from tests.cli.drbd_states import PRIMARY, PRIMARY_ALONE
+from tests.cli.node import DEAD, HEALTHY, status, until, within
+from tests.cli.notifier import Notifier
 from tests.cli.situations import make_healthy
 
-HOOK = """\
-#!/bin/sh
-{{ echo "$KC_EVENT|$KC_LEVEL|$KC_ABOUT|$(echo "$KC_COMMAND" | paste -sd '#')"; echo "$2"; cat; echo ----; }} >> {out}
-{rest}
-"""
-MAIL = Path(__file__).resolve().parents[2] / "etc/kisscluster/notify.d/mail"
-
-
-class Notifier:
-    """A healthy node with hooks that record their notifications."""
-
-    def __init__(self, node: FakeNode) -> None:
-        self.node, self.folder = node, node.etc / "notify.d"
-        self.folder.mkdir()
-        make_healthy(node)
-        self.program("pager")
-
-    def program(self, name: str, rest: str = "") -> Path:
-        file = self.folder / name
-        file.write_text(HOOK.format(out=self.node.base / f"{name}.out", rest=rest))
-        file.chmod(0o755)
-        return file
-
-    def received(self, name: str = "pager") -> list[str]:
-        """The notifications since this was last asked."""
-        file = self.node.base / f"{name}.out"
-        text = file.read_text() if file.exists() else ""
-        file.unlink(missing_ok=True)
-        return text.split("----\n")[:-1]
-
-    def run(self, *arguments: str) -> subprocess.CompletedProcess[str]:
-        return self.node.call("kc-notify", *arguments)
-
-    def pass_time(self, seconds: float = 130) -> None:
-        """Make every pending change so many seconds old."""
-        for mark in (self.node.run / "news").glob("*"):
-            then = time.time() - seconds
-            os.utime(mark, (then, then))
-
-    def edit_record(self, key: str, value: int) -> None:
-        """Change a time in the record of web1's alarm."""
-        for root in (self.node.run, self.node.lib):
-            file = root / "told/down.web1"
-            file.write_text(re.sub(rf"\b{key}=\d+", f"{key}={value}", file.read_text()))
-
-    def enable_on_both(self) -> None:
-        """Both nodes have been able to notify for an hour."""
-        self.node.facts({"local/tells": "yes", "peer/local/tells": "yes", "peer/local/lan": "steady"})
-        for fact in ("local/tells", "peer/local/tells"):
-            os.utime(self.node.run / fact, (time.time() - 3600,) * 2)
-
-    def after_a_while(self, *arguments: str) -> list[str]:
-        """Run kc-notify twice with time between, and return what the pager received."""
-        self.run()
-        self.pass_time()
-        self.run(*arguments)
-        return self.received()
-
-    def stop(self, *vms: str) -> None:
-        """Make the guests fail."""
-        for vm in vms:
-            self.node.drbd(vm, BOTH_SECONDARY)
-            self.node.facts({f"local/running/{vm}": None, f"peer/local/running/{vm}": None, f"peer/drbd/{vm}": None})
-            self.node.facts({f"local/failed/{vm}": ""})
-
-    def start(self) -> None:
-        self.node.facts({f"local/failed/{vm}": None for vm in ("web1", "web2")})
-        make_healthy(self.node)
-
-
-@pytest.fixture
-def notifier(node: FakeNode) -> Notifier:
-    return Notifier(node)
+MAIL = Path(__file__).resolve().parents[3] / "etc/kisscluster/notify.d/mail"
 
 
 def test_healthy_pair_sends_no_notification(notifier: Notifier) -> None:
@@ -115,20 +42,6 @@ def test_problem_and_its_recovery_are_each_notified_once(notifier: Notifier) -> 
     assert notifier.after_a_while() == [] and not list((notifier.node.lib / "told").iterdir())
 
 
-def test_recovery_is_notified_only_after_a_delay_and_with_the_right_duration(notifier: Notifier) -> None:
-    notifier.stop("web1")
-    notifier.run()
-    notifier.pass_time(600)
-    notifier.run()
-    assert len(notifier.received()) == 1
-    notifier.start()
-    assert notifier.run().returncode == 0 and notifier.received() == [], "it has only just recovered"
-    notifier.pass_time(130)
-    notifier.run()
-    (message,) = notifier.received()
-    assert "web1 recovered after 7 minutes" in message
-
-
 def test_different_configurations_are_not_notified_while_kc_configure_runs(notifier: Notifier) -> None:
     notifier.node.facts({"peer/local/config": "12345678"})
     (notifier.node.run / "lock").mkdir(exist_ok=True)
@@ -136,26 +49,6 @@ def test_different_configurations_are_not_notified_while_kc_configure_runs(notif
         fcntl.flock(lock, fcntl.LOCK_EX)
         assert notifier.after_a_while() == []
     assert ["the nodes' configuration differs" in one for one in notifier.after_a_while()] == [True]
-
-
-def test_reboot_neither_repeats_a_notification_nor_loses_the_recovery(notifier: Notifier) -> None:
-    notifier.stop("web1")
-    assert len(notifier.after_a_while()) == 1
-    for folder in ("told", "news"):  # /run is empty after it
-        for file in (notifier.node.run / folder).glob("*"):
-            file.unlink()
-    assert notifier.after_a_while() == []
-    notifier.start()
-    assert len(notifier.after_a_while()) == 1
-
-
-@pytest.mark.parametrize("broken", ["", "since=1 until=0", "since=x until=0 at=1 tried=1 by=me owed= level=3 text=a"])
-def test_notification_is_repeated_if_its_record_is_corrupt(notifier: Notifier, broken: str) -> None:
-    notifier.stop("web1")
-    assert len(notifier.after_a_while()) == 1
-    for root in (notifier.node.run, notifier.node.lib):
-        (root / "told/down.web1").write_text(broken)
-    assert len(notifier.after_a_while()) == 1
 
 
 def test_dead_peer_is_one_notification_that_lists_the_guests_taken_over(notifier: Notifier) -> None:
@@ -291,17 +184,6 @@ def test_dry_run_of_notify_prints_the_hook_calls_and_changes_nothing(notifier: N
     done = notifier.run("-n")
     assert f"| {notifier.folder}/pager wrong 'demo: critical: web1: not running" in done.stdout
     assert notifier.node.snapshot() == before and notifier.received() == []
-
-
-def test_problem_is_notified_only_once_even_if_the_state_disk_is_unwritable(notifier: Notifier) -> None:
-    """The record in /run still lasts until the next boot."""
-    notifier.stop("web1")
-    (notifier.node.lib / "told/down.web1").mkdir(parents=True)  # nothing can be written there, nor removed
-    assert len(notifier.after_a_while()) == 1
-    assert notifier.after_a_while() == []
-    notifier.start()
-    assert len(notifier.after_a_while()) == 1
-    assert notifier.after_a_while() == []
 
 
 def test_notification_is_repeated_if_kc_notify_was_killed_while_sending(notifier: Notifier) -> None:

@@ -1,0 +1,103 @@
+"""kc-status reports what must be alike on both nodes, and is not."""
+
+import os
+import time
+from pathlib import Path
+
+import pytest
+
+from kisscluster import VERSION
+from tests.cli.machine_pair import MachinePair
+from tests.cli.node import FakeNode, put
+from tests.cli.situations import make_healthy
+
+
+@pytest.fixture
+def pair(tmp_path: Path) -> MachinePair:
+    return MachinePair(tmp_path)
+
+
+def test_identical_nodes_have_no_reported_difference(pair: MachinePair) -> None:
+    pair.two.zone("Europe/Vienna")  # the same clock
+    assert pair.problems("unlike") == [] == pair.problems("sectors")
+
+
+@pytest.mark.parametrize("machine", ["one", "two"])
+def test_node_in_utc_is_offered_the_time_zone_of_its_peer(pair: MachinePair, machine: str) -> None:
+    getattr(pair, machine).zone("Etc/UTC")
+    [(text, typed)] = pair.problems("unlike")
+    assert typed == "timedatectl set-timezone Europe/Berlin" and text.endswith("type on node2") == (machine == "two")
+
+
+def test_guest_with_local_time_on_nodes_in_utc_is_reported(pair: MachinePair) -> None:
+    pair.one.add("vm/web1.conf", "clock = localtime")
+    assert pair.problems("clock") == []
+    for machine in (pair.one, pair.two):
+        machine.zone("Etc/UTC")
+    [(text, _)] = pair.problems("clock")
+    assert "gives it UTC at every boot" in text
+
+
+def test_different_mtus_are_reported(pair: MachinePair) -> None:
+    put(pair.one.root / "sys/class/net/br0/mtu", "9000")
+    [(text, _)] = pair.problems("unlike")
+    assert text.startswith("the MTU of br0 is 9000 on node1, and 1500 on node2")
+
+
+def test_backup_store_that_only_one_node_reaches_is_reported(pair: MachinePair) -> None:
+    for machine in (pair.one, pair.two):
+        machine.add("kisscluster.conf", f"backup = {machine.base}/store")
+    assert pair.problems("unlike") == []  # the overdue backup is the alarm for a store that neither node reaches
+    (pair.one.base / "store").mkdir()
+    [(text, typed)] = pair.problems("unlike")
+    assert text.startswith("node2 cannot reach the backup store of web1, web2: ") and typed == "kc-rehearse"
+    (pair.two.base / "store").mkdir()
+    assert pair.problems("unlike") == []
+
+
+@pytest.mark.parametrize(("has", "lacks"), [("one", "node2"), ("two", "node1")])
+def test_ups_on_only_one_node_is_reported_a_minute_after_a_boot(pair: MachinePair, has: str, lacks: str) -> None:
+    getattr(pair, has).facts({"local/ups": "mains"})
+    pair.two.facts({"local/version": "0.3"})
+    assert pair.problems("unlike") == []
+    os.utime(pair.one.run / "peer/boot", (0, 0))
+    [(text, _)] = pair.problems("unlike")
+    assert text.startswith(f"{lacks} has no UPS")
+
+
+def test_peer_with_an_older_release_causes_no_reported_difference(pair: MachinePair) -> None:
+    pair.one.facts({"local/ups": "mains", "peer/local/version": "0.2"})
+    os.utime(pair.one.run / "peer/boot", (0, 0))
+    assert pair.one.call("kc-rehearse").returncode in (0, 1)
+    assert "[unlike]" not in pair.one.call("kc-status").stdout
+
+
+@pytest.mark.parametrize("change", ["zone", "mtu"])
+def test_changed_time_zone_or_mtu_starts_a_rehearsal(pair: MachinePair, change: str) -> None:
+    node = pair.one
+    put(node.root / "sys/class/net/br0/bridge/stp_state", "0")
+    node.answer("drbdadm", "sh-nop", "exit 1")
+    node.settle()
+    node.call("kc-rehearse")
+    node.called()
+    node.call("kc-quorum")
+    assert not [line for line in node.called() if "kc-rehearse" in line]
+    node.zone("Asia/Tokyo") if change == "zone" else put(node.root / "sys/class/net/br0/mtu", "9000")
+    node.call("kc-quorum")
+    assert [line for line in node.called() if "kc-rehearse" in line]
+
+
+@pytest.mark.parametrize(("peers", "text"), [(VERSION, ""), ("0.1", "0.1 on node2; copy that package"),
+                                              (None, "older than 0.2 on node2; copy that package")])
+def test_different_versions_on_the_nodes_are_reported_after_an_hour(
+        node: FakeNode, peers: str | None, text: str) -> None:
+    make_healthy(node)
+    node.facts({"peer/local/version": peers} if peers else {})
+    assert node.call("kc-status").returncode == 0
+    assert node.call("kc-check").returncode == 0
+    os.utime(node.run / "peer/boot", (0, time.time() - 3601))
+    done = node.call("kc-status")
+    assert done.returncode == bool(text) and text in done.stdout
+    assert ("apt install ./kisscluster_" in done.stdout) is bool(text)
+    assert ("from your repository" in done.stdout) is bool(text)
+    assert node.call("kc-check").returncode == bool(text)

@@ -1,0 +1,49 @@
+"""What kc-rehearse measures of a node, seen in kc-status' comparison of the two."""
+
+import shutil
+from pathlib import Path
+
+import pytest
+
+from tests.cli.machine_pair import MachinePair
+
+
+@pytest.fixture
+def pair(tmp_path: Path) -> MachinePair:
+    return MachinePair(tmp_path)
+
+
+@pytest.mark.parametrize("guests", [["web1", "web2"], ["web1"], ["web2"]])
+def test_different_sector_sizes_are_reported(pair: MachinePair, guests: list[str]) -> None:
+    for vm in guests:
+        pair.two.sectors(vm, 4096)
+    [(text, _)] = pair.problems("sectors")
+    assert text.startswith(f"the disks of {', '.join(guests)} have sectors of 512 bytes on node1, and of 4096 on node2")
+
+
+def test_missing_volume_is_not_reported_as_a_different_sector_size(pair: MachinePair) -> None:
+    for machine in (pair.one, pair.two):
+        machine.sectors("web1", 4096)
+    (pair.two.root / "dev/node2-vg/web1").unlink()
+    assert pair.problems("sectors") == []
+
+
+@pytest.mark.parametrize("zone", ["Europe/London", "Africa/Algiers"])
+def test_different_time_zones_are_reported_in_any_season(pair: MachinePair, zone: str) -> None:
+    pair.two.zone(zone)
+    [(text, typed)] = pair.problems("unlike")
+    assert text.startswith(f"the time zone is Europe/Berlin on node1, and {zone} on node2")
+    assert typed == "timedatectl set-timezone ZONE" and "type on" not in text
+
+
+def test_backup_server_is_probed_again_only_while_the_nodes_disagree(pair: MachinePair) -> None:
+    logins = pair.one.base / "logins"
+    for machine in (pair.one, pair.two):
+        machine.add("kisscluster.conf", "backup = backup@nas:/srv/backup")
+    (pair.one.base / "bin/ssh").write_text(f"#!/bin/sh\necho >> {logins}\n")
+    assert "node2 cannot reach" in pair.problems("unlike")[0][0]
+    shutil.copy(pair.one.base / "bin/ssh", pair.two.base / "bin/ssh")
+    pair.two.facts({"peer/local/store/all": "yes"})
+    assert pair.problems("unlike") == []
+    before = logins.read_text()
+    assert pair.problems("unlike") == [] and logins.read_text() == before

@@ -1,0 +1,33 @@
+"""What the Ansible collection calls on a node, and the JSON between them."""
+
+import json
+
+from kisscluster.base.run import Completed
+from kisscluster.configure import api
+from kisscluster.configure.decide.facts import Node, Resource, Volume
+from tests.unit.configure.model import Pair
+
+
+def test_failed_step_stops_only_its_own_guest(pair: Pair) -> None:
+    pair.define("a")
+    pair.define("b")
+    pair.broken["drbdadm adjust a"] = Completed(1, "", "no\x1b[2J way")
+    done = pair.run()
+    assert done.errors == [f"vm/a.yml: {node}: drbdadm adjust a: no?[2J way" for node in ("node1", "node2")]
+    assert [bool(pair.node2.conf(vm)) for vm in "ab"] == [False, True] and not done.refused
+
+
+def test_a_node_without_a_configuration_is_named(pair: Pair) -> None:
+    (pair.node2.etc / "kisscluster.conf").unlink()
+    assert pair.refusal().startswith(f"node2: {pair.node2.etc}/kisscluster.conf: No such file")
+
+
+def test_facts_of_a_node_are_unchanged_after_their_way_through_json() -> None:
+    resource = Resource(7790, [Volume(0, 10, "/dev/vg0/web1")], "/etc/drbd.d/web1.res", "resource web1 {}")
+    node = Node("node1", {"node1": "10.0.0.1"}, resources={"web1": resource}, running={"web1", "db"})
+    assert api.decode(api.encode(node)) == node
+
+
+def test_unknown_fact_from_a_newer_node_is_dropped() -> None:
+    sent = json.loads(api.encode(Node("node2", {}))) | {"added_next_year": 1}
+    assert api.decode(json.dumps(sent)) == Node("node2", {})

@@ -1,0 +1,81 @@
+"""Short faults that recur become one problem. tests/scenario/test_notifications.py has the notifications."""
+
+from argparse import Namespace
+from pathlib import Path
+from unittest import mock
+
+import pytest
+
+from kisscluster.base.alarm_catalogue import Level
+from kisscluster.base.cli import Call
+from kisscluster.base.run import Completed
+from kisscluster.cluster.decide.facts import NodeFacts
+from kisscluster.monitoring.notify import flapping, link_counters
+from kisscluster.monitoring.notify.alarms import Alarm
+from kisscluster.monitoring.notify.flap_counter import THRESHOLD
+from tests.unit.facts import DEAD, node
+from tests.unit.monitoring.local_node import local_node
+
+HEALTHY = node()
+
+
+class Watcher:
+    """A node with the counters of systemd and the kernel, which a test raises. A counter at 0 is not recorded."""
+
+    def __init__(self, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+        self.local, self.restarts, self.losses = local_node(folder), 1, 1
+        self.call = Call("kc-notify", Namespace(run_dir="", config="", dry_run=False, verbose=False, timeout=1.0))
+        monkeypatch.setattr(self.call.runner, "query", self.systemctl)
+        monkeypatch.setattr(link_counters, "losses", lambda _: {"storage": self.losses})
+
+    def systemctl(self, *_: str) -> Completed:
+        units = f"Id=kc-vm@db.service\nNRestarts=0\n\nNRestarts={self.restarts}\nId=kc-vm@web1.service\n"
+        return Completed(0, units, "")
+
+    def run(self, *alarms: Alarm, facts: NodeFacts = HEALTHY, reported: str = "") -> str:
+        """One run of kc-notify. Returns the problem that it publishes."""
+        series = flapping.count(self.call, self.local, mock.Mock(node=facts), {one.key: one for one in alarms})
+        flapping.publish(self.call, self.local, series, {reported})
+        return self.local.run.read("local/wrong/restless") or ""
+
+
+@pytest.fixture
+def watcher(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Watcher:
+    return Watcher(tmp_path, monkeypatch)
+
+
+def test_guest_that_crashes_five_times_is_reported_as_flapping(watcher: Watcher) -> None:
+    for _ in range(THRESHOLD):
+        assert watcher.run() == ""
+        watcher.restarts += 1
+    found = watcher.run()
+    assert "web1 failed and was started again: 5 times since " in found and "db" not in found
+
+
+def test_cable_losses_from_before_the_first_check_are_not_counted_as_flapping(watcher: Watcher) -> None:
+    watcher.losses = 100
+    assert watcher.run() == ""
+    watcher.losses += THRESHOLD
+    assert "the storage cable lost its signal: 5 times" in watcher.run()
+
+
+@pytest.mark.parametrize("facts", [node(DEAD), node(peer={"leaving": True})])
+def test_cable_losses_while_the_peer_reboots_are_not_counted_as_flapping(watcher: Watcher, facts: NodeFacts) -> None:
+    watcher.run()
+    watcher.losses += THRESHOLD
+    assert watcher.run(facts=facts) == "" == watcher.run()
+
+
+@pytest.mark.parametrize(("level", "flaps"), [(Level.CRITICAL, True), (Level.WARNING, False)])
+def test_alarm_that_comes_and_goes_counts_as_flapping_only_if_it_is_critical(
+        watcher: Watcher, level: Level, flaps: bool) -> None:
+    for _ in range(THRESHOLD):
+        watcher.run(Alarm("peer", "node2", level, "node2 is dead"))
+        watcher.run()
+    assert ("node2 is dead: 5 times" in watcher.run()) is flaps
+
+
+def test_fault_with_an_open_alarm_is_not_also_reported_as_flapping(watcher: Watcher) -> None:
+    watcher.run()
+    watcher.restarts += THRESHOLD
+    assert watcher.run() and not watcher.run(reported="down.web1")

@@ -1,0 +1,61 @@
+"""What kc-status shows of a disk that hangs. tests/net/test_hung_disk.py has real heartbeats."""
+
+from pathlib import Path
+
+import pytest
+
+from kisscluster.base.node_names import PEER
+from kisscluster.cluster.observe.state_files import RESET, LocalNode
+from kisscluster.monitoring.status.hung_disks import find_hung, find_resets, waiting_guests
+from tests.unit.facts import DEAD, node
+from tests.unit.monitoring.local_node import local_node
+
+HUNG = {"hung": ("web1", "web2")}
+
+
+@pytest.fixture
+def local(tmp_path: Path) -> LocalNode:
+    """web1 runs here, and web2 on the peer."""
+    found = local_node(tmp_path)
+    for name in ("local/running/web1", "peer/local/running/web2"):
+        found.run.write(name, "")
+    return found
+
+
+def test_only_guests_on_the_node_with_the_hung_disk_are_shown_as_waiting(local: LocalNode) -> None:
+    assert waiting_guests(local, node(me=HUNG)) == {"web1"}
+    assert waiting_guests(local, node(peer=HUNG)) == {"web2"}
+
+
+def test_hung_disk_is_reported_with_its_guests_and_the_time_until_the_node_resets_itself(local: LocalNode) -> None:
+    local.run.write("hung/web1", "sda")
+    [found] = find_hung(local, node(me=HUNG))
+    assert (found.about, found.there) == ("node1", "")
+    assert "disk sda hangs; waiting guests: web1; this node resets itself when that has lasted 120 s" in found.text
+
+
+def test_peers_reason_for_not_resetting_itself_is_reworded_for_this_node(local: LocalNode) -> None:
+    local.run.write("peer/local/hung/web2", "sdb")
+    local.run.write("peer/local/noreset", "the peer could not take over")
+    [found] = find_hung(local, node(peer=HUNG))
+    assert (found.about, found.there) == ("node2", PEER)
+    assert found.text.endswith("the peer does not reset itself as long as this node could not take over")
+
+
+def test_hung_disk_of_a_peer_that_has_died_is_no_longer_reported(local: LocalNode) -> None:
+    facts = node(DEAD, peer=HUNG)
+    assert not find_hung(local, facts) and not waiting_guests(local, facts)
+
+
+@pytest.mark.parametrize(("file", "about"), [(RESET, "node2"), (f"peer/{RESET}", "node1")])
+def test_reset_after_a_hung_disk_is_reported_from_the_other_nodes_record(
+        local: LocalNode, file: str, about: str) -> None:
+    local.run.write(file, "1700000000 sda")
+    [found] = find_resets(local)
+    assert found.about == about and found.text.endswith("when its disk sda hung")
+
+
+@pytest.mark.parametrize("line", ["", "yesterday sda", f"{10**20} sda"])
+def test_record_of_a_reset_without_a_valid_time_is_ignored(local: LocalNode, line: str) -> None:
+    local.run.write(f"peer/{RESET}", line)
+    assert find_resets(local) == []

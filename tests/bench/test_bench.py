@@ -12,7 +12,7 @@ from tests.bench.figures import Figure
 from tests.lab.pair import Dot
 
 
-def test_figures_above_their_limit_are_repeated_at_the_end(
+def test_benchmark_prints_results_above_their_limit_again_at_the_end(
         monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
     """After an hour and a half, the earlier lines have scrolled away."""
     slow, quick = Figure("30 guests", 38, 22, "s"), Figure("1 guest", 4, 5, "s")
@@ -26,7 +26,8 @@ def test_figures_above_their_limit_are_repeated_at_the_end(
     assert not capsys.readouterr().err
 
 
-def test_fault_is_timed_until_the_failover_and_a_migration_by_its_pause(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_benchmark_times_a_fault_until_the_failover_and_a_migration_by_the_guests_pause(
+        monkeypatch: pytest.MonkeyPatch) -> None:
     """The guest keeps writing at home for nine seconds, pauses for half a second, and continues on node2."""
     began = 100.0
     dots = [Dot(began + tenth / 10, "node1", tenth) for tenth in range(1, 91)]
@@ -40,7 +41,7 @@ def test_fault_is_timed_until_the_failover_and_a_migration_by_its_pause(monkeypa
 
 
 @pytest.mark.parametrize(("name", "ours", "status"), [("LAN lost", 6.8, 0), ("LAN lost", 6.9, 1), ("hang", 9.5, 1)])
-def test_pacemakers_time_is_shown_and_is_the_limit(
+def test_benchmark_shows_pacemakers_time_and_fails_if_ours_is_longer(
         monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], name: str, ours: float, status: int
 ) -> None:
     monkeypatch.setattr(pacemaker_comparison, "beside", lambda on_virtual_machines: [(name, ours, 6.8, "s")])

@@ -25,7 +25,7 @@ def test_check_is_ok_for_a_healthy_pair(node: FakeNode) -> None:
     assert node.call("kc-check", "-q").stdout == ""
 
 
-def test_check_is_critical_for_a_guest_that_is_down_but_not_stopped(node: FakeNode) -> None:
+def test_check_is_critical_for_a_guest_that_is_down_unless_the_administrator_stopped_it(node: FakeNode) -> None:
     make_healthy(node)
     node.drbd("web1", BOTH_SECONDARY)
     node.facts({"local/running/web1": None, "pending/web1": "it waits | for memory"})

@@ -100,7 +100,7 @@ def test_log_prints_the_warnings_of_journalctl(pair: FakeNode) -> None:
     assert "node1: No journal files were opened" in done.stderr and "nothing happened" in done.stderr
 
 
-def test_hanging_journalctl_is_a_warning_on_the_peer_and_an_error_here(pair: FakeNode) -> None:
+def test_log_only_warns_if_journalctl_hangs_on_the_peer_but_fails_if_it_hangs_locally(pair: FakeNode) -> None:
     pair.answer("journalctl", "-q", 'test -z "$THERE" || exec sleep 60')
     done = pair.call("kc-log", *within(1), *WHEN)
     assert done.returncode == 0 and "node2 is unreachable (ssh: did not end within " in done.stderr

@@ -87,7 +87,7 @@ def test_monitor_inserts_and_ejects_a_cd_image_that_only_root_may_read(guest: Fa
     assert (inserted(guest), ask(guest, "query-fdsets")) == ([], [])
 
 
-def test_guest_boots_from_the_cd_only_once(guest: FakeNode) -> None:
+def test_guest_boots_from_the_cd_once_and_from_its_disk_after_the_next_reset(guest: FakeNode) -> None:
     wait(lambda: last_serial_letter(guest) == "D", TIMEOUT, "the disk boots")
     cd = guest.base / "a.iso"
     cd.write_bytes(iso.image("C"))
@@ -98,7 +98,7 @@ def test_guest_boots_from_the_cd_only_once(guest: FakeNode) -> None:
     wait(lambda: last_serial_letter(guest) == "D", TIMEOUT, "the disk boots")
 
 
-def test_boot_from_cd_repairs_the_boot_order_that_a_killed_call_left(guest: FakeNode) -> None:
+def test_boot_from_cd_repairs_a_boot_order_left_by_a_killed_kc_monitor(guest: FakeNode) -> None:
     """That call left the CD before all disks."""
     first = {"path": "/machine/peripheral/cd0", "property": "bootindex", "value": 0}
     ask(guest, "qom-set", json.dumps(first))

@@ -14,13 +14,13 @@ from tests.cli.node import FakeNode, put
 from tests.cli.situations import rehearsal_calls
 
 
-def test_guest_created_during_a_rehearsal_is_not_reported_as_unready(node: FakeNode) -> None:
+def test_guest_created_while_kc_rehearse_runs_is_not_reported_as_unable_to_start(node: FakeNode) -> None:
     node.answer("systemctl", "show", f"cp {node.etc}/vm/web1.conf {node.etc}/vm/shop.conf")  # the files have been read
     node.call("kc-rehearse")
     assert (node.etc / "vm/shop.conf").exists() and not (node.run / "local/unready/shop").exists()
 
 
-def test_rehearsal_reports_a_fence_command_that_lacks_a_file(node: FakeNode) -> None:
+def test_kc_rehearse_reports_a_fence_command_that_needs_a_missing_file(node: FakeNode) -> None:
     """The problem is shown before the command is needed, and ends when the file appears."""
     node.configure(fence="ipmitool -f /etc/kisscluster/board power off")
     (node.base / "bin/ipmitool").symlink_to("/bin/true")
@@ -40,7 +40,7 @@ def test_rehearsal_reports_a_fence_command_that_lacks_a_file(node: FakeNode) -> 
     assert not (node.run / "local/wrong/fence").exists()
 
 
-def test_rehearsal_reports_an_installed_kernel_with_another_drbd_before_it_boots(node: FakeNode) -> None:
+def test_kc_rehearse_reports_a_new_kernel_with_the_wrong_drbd_version_before_it_boots(node: FakeNode) -> None:
     """Both nodes may get it by unattended upgrades, and no guest would start on either."""
     kernel, root = "98.12.107+deb13-amd64", node.base / "root"
     for file in (f"boot/vmlinuz-{kernel}", f"lib/modules/{kernel}/modules.dep"):
@@ -74,7 +74,7 @@ def test_drbd_9_in_the_kernel_is_reported_instead_of_errors_in_resource_files(no
         assert "/etc/drbd.d" not in output and "kc-adjust" not in output, output
 
 
-def test_rehearsal_reports_a_deleted_resource_file_while_the_disk_is_still_up(node: FakeNode) -> None:
+def test_kc_rehearse_reports_a_deleted_drbd_resource_file_while_the_disk_is_still_up(node: FakeNode) -> None:
     """The disk would be missing after the next boot. With an error in another file, drbdadm knows no resource."""
     node.answer("drbdadm", "sh-dev", "test $2 != web1 || { echo web1 not defined in your config >&2; exit 1; }")
     assert "web1: there is no DRBD resource" in node.call("kc-rehearse").stderr
@@ -98,7 +98,7 @@ def test_missing_usb_device_is_a_warning_for_each_node(node: FakeNode) -> None:
     assert "on node1 it would lack" not in node.call("kc-status").stdout
 
 
-def test_guest_that_fails_despite_a_good_rehearsal_is_retried_only_after_a_delay(
+def test_guest_that_passes_its_start_check_but_keeps_failing_is_retried_only_after_a_delay(
         node: FakeNode, monkeypatch: pytest.MonkeyPatch) -> None:
     """Memory may run out only when it is used. Each retry ends in three failures and a notification."""
     monkeypatch.setenv("KC_NODE", "node1")

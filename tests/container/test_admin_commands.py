@@ -33,7 +33,7 @@ def test_guest_stopped_by_kc_vm_stop_stays_off_on_both_nodes(cluster: ContainerP
     cluster.wait(wrote_since(cluster, "web1", start, "node1"), 10, "web1 runs at home again")
 
 
-def test_standby_moves_the_guest_to_the_peer_and_its_end_does_not_move_it_back(cluster: ContainerPair) -> None:
+def test_standby_moves_the_guest_to_the_peer_and_it_stays_there_when_standby_ends(cluster: ContainerPair) -> None:
     start = time.monotonic()
     done = cluster.run("node1", "kc-standby on")
     assert "kc-standby off" in done.stderr
@@ -114,7 +114,7 @@ def test_failover_does_not_demote_a_disk_while_an_administrator_holds_its_lock(c
     assert cluster.run("node1", "systemctl --failed --plain --no-legend").stdout == ""
 
 
-def test_burst_of_wake_up_files_leaves_no_unit_failed(cluster: ContainerPair) -> None:
+def test_hundreds_of_triggers_for_the_failover_service_leave_no_systemd_unit_failed(cluster: ContainerPair) -> None:
     start = time.monotonic()
     files = "/run/kisscluster/wake/failover /run/kisscluster/wake/quorum"
     cluster.run("node1", f"for i in $(seq 300); do touch {files}; done", timeout=60)

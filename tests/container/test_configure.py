@@ -82,7 +82,7 @@ def written_state(pair: ContainerPair) -> list[str]:
     return [pair.run(node, command).stdout for node in NODES]
 
 
-def test_output_has_one_line_for_each_changed_guest(pair: ContainerPair) -> None:
+def test_configure_prints_one_line_for_each_changed_guest(pair: ContainerPair) -> None:
     """Ansible must not take a user's text for a template."""
     define(pair, "web1", "node: node1\nmemory: 64\n")
     define(pair, "erp", "node: node1\nextra: -smbios 'type=1,serial={{ 1/0 }}{% x'\n")
@@ -167,7 +167,7 @@ def test_wrong_value_of_any_key_is_refused_before_anything_is_written(pair: Cont
 
 
 @pytest.mark.hours
-def test_renamed_definition_is_refused_without_was_or_while_the_guest_runs(pair: ContainerPair) -> None:
+def test_rename_is_refused_if_the_old_name_is_not_given_or_the_guest_runs(pair: ContainerPair) -> None:
     """Otherwise it would become a new guest with empty disks."""
     before = written_state(pair)
     pair.run("node1", f"cd {DEFINITIONS} && mv vm/web1.yml vm/shop.yml")
@@ -230,7 +230,7 @@ def test_failed_import_does_not_block_other_guests(pair: ContainerPair) -> None:
 
 
 @pytest.mark.hours
-def test_existing_guests_change_and_new_ones_wait_while_the_peer_is_off(pair: ContainerPair) -> None:
+def test_configure_changes_existing_guests_but_postpones_new_ones_while_the_peer_is_off(pair: ContainerPair) -> None:
     """A wrong definition is still reported."""
     pair.power_off("node2")
     pair.wait(lambda: "alive" not in pair.run("node1", "kc-status", check=False).stdout.splitlines()[0], 10, "dead")

@@ -168,7 +168,7 @@ def test_drill_waits_for_a_bridge_with_spanning_tree(pair: ContainerPair) -> Non
 
 
 @pytest.mark.hours
-def test_drill_gives_no_result_if_the_node_reboots_before_the_failover(pair: ContainerPair) -> None:
+def test_drill_is_inconclusive_if_the_reset_node_is_back_before_a_failover_is_due(pair: ContainerPair) -> None:
     pair.nodes["node1"].firmware = 0.0
     done = drill(pair)
     assert done.returncode == 112 and "was back before a failover was due" in done.stderr

@@ -49,7 +49,7 @@ def faulty(cluster: ContainerPair, request: pytest.FixtureRequest) -> Iterator[C
     cluster.run("node2", end)
 
 
-def test_hung_journal_or_full_run_freezes_no_guest_when_the_storage_link_fails(faulty: ContainerPair) -> None:
+def test_hung_journal_or_full_run_directory_freezes_no_guest_when_the_storage_link_fails(faulty: ContainerPair) -> None:
     start = time.monotonic()
     faulty.cable("node1", "storage", False)
     faulty.wait(lambda: "WFConnection" in faulty.run("node2", "cat $KC_PROC_DRBD").stdout, 8, "DRBD notices")
@@ -59,7 +59,7 @@ def test_hung_journal_or_full_run_freezes_no_guest_when_the_storage_link_fails(f
     faulty.cable("node1", "storage", True)
 
 
-def test_hung_journal_or_full_run_does_not_block_a_failover(faulty: ContainerPair) -> None:
+def test_hung_journal_or_full_run_directory_does_not_block_a_failover(faulty: ContainerPair) -> None:
     start = time.monotonic()
     faulty.power_off("node1")
     for vm in VMS:

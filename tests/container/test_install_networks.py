@@ -47,7 +47,7 @@ def machines() -> Iterator[ContainerPair]:
 
 
 @pytest.mark.parametrize("kind", sample(["networkd", "ifupdown"], "ifupdown"))
-def test_playbook_keeps_the_machines_addresses_route_and_mtu(
+def test_install_playbook_keeps_the_machines_addresses_route_and_mtu(
         machines: ContainerPair, tmp_path: Path, kind: str) -> None:
     machines.renew()
     for node in NODES:

@@ -57,7 +57,7 @@ def control(machines: ControlMachine, request: pytest.FixtureRequest) -> Control
 
 
 @pytest.mark.hours  # the next test runs the same tasks
-def test_dry_run_on_bare_machines_changes_nothing(bare: ControlMachine) -> None:
+def test_dry_run_of_the_install_playbook_on_bare_machines_changes_nothing(bare: ControlMachine) -> None:
     listing = "find /etc /root /usr -type f ! -path '*/.ansible/*' -exec ls -ld {} + | cksum"
     before = [bare.pair.run(node, listing).stdout for node in NODES]
     assert min(changed(bare.play("--check", "--diff"))) > 5
@@ -110,7 +110,7 @@ def test_replacement_machine_gets_the_secret_and_settings_of_its_peer(control: C
 
 
 @pytest.mark.hours
-def test_second_run_from_a_node_changes_nothing(control: ControlMachine) -> None:
+def test_install_playbook_run_again_from_one_of_the_nodes_changes_nothing(control: ControlMachine) -> None:
     """It uses the node's own ansible-core, and the collection from the package."""
     inventory = control.inventory("/var/cache/kisscluster.deb", node1="local")
     control.pair.write("node1", "/root/pair.json", json.dumps(inventory))
@@ -332,7 +332,7 @@ def test_unsuitable_machine_is_refused_before_anything_is_changed(control: Contr
 
 
 @pytest.mark.hours
-def test_run_limited_to_one_node_is_refused(control: ControlMachine) -> None:
+def test_install_playbook_refuses_to_run_on_only_one_node(control: ControlMachine) -> None:
     assert_refused(control.play("--limit", "node1", expect=2), "exactly two hosts")
 
 

@@ -86,7 +86,7 @@ def wait_for_arrival(pair, node):
 
 
 @pytest.mark.parametrize(("rate", "hot"), [(50, 8), pytest.param(1.5, 16, marks=pytest.mark.hours)])
-def test_busy_guest_migrates_unthrottled_in_the_time_that_the_model_predicts(pair, rate, hot):
+def test_busy_guest_migrates_unthrottled_in_the_time_that_the_simulator_predicts(pair, rate, hot):
     """In the first case the rewritten memory never fits into a pause of 0.1 s."""
     start_busy_guest(pair, rate, hot)
     for node in NODES:
@@ -100,7 +100,7 @@ def test_busy_guest_migrates_unthrottled_in_the_time_that_the_model_predicts(pai
 
 @pytest.mark.hours
 @pytest.mark.parametrize("node", NODES)
-def test_throttle_rises_at_the_times_that_the_model_predicts(pair, node):
+def test_migration_throttles_a_busy_guest_at_the_times_that_the_simulator_predicts(pair, node):
     start_busy_guest(pair, 50, USED)
     if node == "node2":
         pair.run("node1", f"kc-migrate {VM}", PATIENCE)

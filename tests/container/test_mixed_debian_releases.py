@@ -64,7 +64,8 @@ def refused(pair: ContainerPair, vm: str, there: str) -> bool:
 
 
 @pytest.mark.parametrize("vm", VMS)
-def test_guest_migrates_between_qemu_versions_or_is_refused_without_a_reboot(mixed: ContainerPair, vm: str) -> None:
+def test_migration_between_qemu_versions_succeeds_or_is_refused_but_never_reboots_the_guest(
+        mixed: ContainerPair, vm: str) -> None:
     home, began = VMS[vm].home, time.monotonic()
     mark(mixed, home, vm)
     if not refused(mixed, vm, other(home)):

@@ -47,7 +47,7 @@ def test_killing_the_heartbeat_ten_times_disturbs_no_guest(cluster: ContainerPai
     wait_for_decision(cluster, "home ")
 
 
-def test_dead_switch_moves_no_guest(cluster: ContainerPair) -> None:
+def test_failure_of_the_lan_switch_moves_no_guest(cluster: ContainerPair) -> None:
     """Neither node has a LAN, so a migration would gain nothing."""
     start = time.monotonic()
     cluster.switch(False)
@@ -58,7 +58,7 @@ def test_dead_switch_moves_no_guest(cluster: ContainerPair) -> None:
         assert_ran_at_home(cluster, vm, start, MAX_PAUSE)
 
 
-def test_silent_ping_address_moves_no_guest(cluster: ContainerPair) -> None:
+def test_ping_address_that_stops_answering_moves_no_guest(cluster: ContainerPair) -> None:
     start = time.monotonic()
     cluster.net.ping_address(False)
     wait_for_decision(cluster, "home the ping address does not answer")

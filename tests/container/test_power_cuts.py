@@ -118,7 +118,8 @@ def test_ten_second_power_cut_changes_nothing(site: MakeSite, pair: ContainerPai
 
 
 @pytest.mark.hours
-def test_long_power_cut_moves_guests_to_node1_and_switches_node2_off(site: MakeSite, pair: ContainerPair) -> None:
+def test_long_power_cut_on_ups_moves_all_guests_to_one_node_and_switches_the_other_off(
+        site: MakeSite, pair: ContainerPair) -> None:
     mains = site(ups := Ups(NODES))
     ups.mains, began = False, time.monotonic()
     until(lambda: power(pair, "node2") == dict.fromkeys(NODES, "battery"), 30, "kc-status shows the battery")
@@ -162,7 +163,7 @@ MOMENTS: dict[str, Callable[[Mains], object]] = {
 
 @pytest.mark.long(minutes=5)
 @pytest.mark.parametrize("moment", sample(MOMENTS, "outlets_are_cut"))
-def test_pair_recovers_whenever_the_power_returns(site: MakeSite, moment: str) -> None:
+def test_pair_recovers_if_the_power_returns_at_any_stage_of_the_ups_shutdown(site: MakeSite, moment: str) -> None:
     """At guests_stop the UPS does not cut its outlets afterwards.
 
     At ups_gets_command it does, and node1 is up by then.
@@ -183,7 +184,7 @@ def test_pair_recovers_whenever_the_power_returns(site: MakeSite, moment: str) -
 
 @pytest.mark.hours
 @pytest.mark.parametrize("pair", [container_root.SUITE, "bookworm"], indirect=True)
-def test_without_power_on_both_nodes_stay_on_and_the_ups_waits_for_both_shutdowns(
+def test_without_a_power_on_command_both_nodes_run_until_the_ups_battery_is_low(
         site: MakeSite, pair: ContainerPair) -> None:
     mains = site(ups := Ups(NODES), power_on="")
     ups.mains = False

@@ -35,7 +35,7 @@ def test_kc_prove_boots_a_backup_and_leaves_nothing_behind(cluster: ContainerPai
     assert left.stdout.startswith("inactive\n") and "kc-prove." not in left.stdout
 
 
-def test_failover_ends_a_running_boot_test(cluster: ContainerPair, tmp_path: Path) -> None:
+def test_failover_cancels_a_running_boot_test_of_a_backup(cluster: ContainerPair, tmp_path: Path) -> None:
     write_backup(cluster, "node2", tmp_path, "It boots")
     cluster.wait(lambda: cluster.read("node2", "/run/kisscluster/plan").strip() == "none", 30, "nothing starts there")
     cluster.run("node2", f"(kc-prove {FOLDER}; echo $? > /root/proven) > /root/output 2>&1 < /dev/null &")

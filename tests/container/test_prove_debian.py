@@ -125,7 +125,8 @@ def read_evidence(pair: ContainerPair, node: str, name: str) -> bytes:
     return (pair.nodes[node].root / "var/lib/kisscluster/screen" / name).read_bytes()
 
 
-def test_debian_backup_boots_without_reaching_any_network(pair: ContainerPair, tmp_path: Path) -> None:
+def test_boot_test_of_a_debian_backup_succeeds_without_reaching_any_network(
+        pair: ContainerPair, tmp_path: Path) -> None:
     units = "/etc/systemd/system"
     commands = [*write_commands(tmp_path, "/etc/send", SEND), *write_commands(tmp_path, f"{units}/send.service", UNIT)]
     for sign in SIGNS_OF_A_BOOT:

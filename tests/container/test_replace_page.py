@@ -89,7 +89,7 @@ def control(containers: ContainerPair, tmp_path_factory: pytest.TempPathFactory)
 
 @pytest.mark.hours
 @pytest.mark.parametrize("name", WITH_ANSIBLE)
-def test_replacement_with_ansible_leaves_a_healthy_pair(
+def test_manuals_procedures_for_replacing_hardware_with_ansible_leave_a_healthy_pair(
         pair: ContainerPair, control: ControlMachine, name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """pair.yml is changed as the page prescribes."""
     for node in NODES:
@@ -107,7 +107,7 @@ def define(pair: ContainerPair) -> None:
 
 
 @pytest.mark.parametrize("name", sample(BY_HAND, "A machine"))
-def test_replacement_by_hand_leaves_a_healthy_pair(
+def test_manuals_procedures_for_replacing_hardware_by_hand_leave_a_healthy_pair(
         pair: ContainerPair, name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     play(pair, name, BY_HAND[name], monkeypatch)
 

@@ -47,7 +47,7 @@ def refused_after_a_change(pair: ContainerPair, files: list[Path], old: bytes, n
 
 @pytest.mark.long(minutes=1)
 @pytest.mark.parametrize("suite", ["bookworm", pytest.param("testing", marks=pytest.mark.hours)])
-def test_new_machines_refuse_changed_files_and_install_the_signed_package(publisher: Publisher, suite: str) -> None:
+def test_apt_refuses_a_tampered_repository_and_installs_the_signed_package(publisher: Publisher, suite: str) -> None:
     """node2 has Debian 13."""
     publisher.publish(package.deb())
     folder = publisher.folder
@@ -113,7 +113,7 @@ def test_apt_upgrade_on_both_nodes_at_once_disturbs_no_guest(pair: ContainerPair
 
 
 @pytest.mark.hours
-def test_apt_upgrade_on_one_node_and_the_way_back_disturb_no_guest(pair: ContainerPair) -> None:
+def test_apt_upgrade_and_downgrade_on_one_node_disturb_no_guest(pair: ContainerPair) -> None:
     start = time.monotonic()
     type_line(pair, "node1", UPGRADE)
     assert installed(pair) == [VERSION, OLDER]
@@ -166,7 +166,7 @@ def test_apt_upgrade_during_a_migration_restarts_no_guest(pair: ContainerPair) -
 
 
 @pytest.mark.hours
-def test_the_lines_of_the_page_on_removal_keep_the_guests(pair: ContainerPair) -> None:
+def test_manuals_commands_for_removing_the_package_from_a_node_keep_the_guests_running(pair: ContainerPair) -> None:
     type_line(pair, "node1", UPGRADE)
     type_line(pair, "node2", UPGRADE)
     pair.wait(lambda: ready(pair), PATIENCE, "kc-status lists no problem")

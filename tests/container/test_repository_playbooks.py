@@ -86,7 +86,7 @@ def test_upgrade_installs_a_newer_version_on_both_nodes_and_restarts_no_guest(
     assert installed(pair) == [NEWER, NEWER] and all(marked(pair, "node1", vm) for vm in VMS)
 
 
-def test_upgrade_moves_no_guest_for_a_wrong_source_a_hold_or_nothing_newer(
+def test_upgrade_playbook_moves_no_guest_if_the_repository_is_wrong_or_nothing_can_be_upgraded(
     control: ControlMachine, publisher: Publisher
 ) -> None:
     pair = control.pair

@@ -152,7 +152,7 @@ def test_backups_reach_a_nas_and_a_second_site_and_are_restored_from_there(place
     assert (server.root / "root/back.raw").read_bytes()[4096 : 4 << 20] == disk_of("mail")[4096:]
 
 
-def test_append_only_server_keeps_backups_from_root_and_restores_two_new_nodes(place: Place) -> None:
+def test_append_only_backup_server_resists_deletion_by_root_and_restores_onto_new_nodes(place: Place) -> None:
     pair, server, heading = place.pair, place.server, "A server that only adds"
     place.new_server()
     place.copy_public_keys()

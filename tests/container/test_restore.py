@@ -80,7 +80,7 @@ def overwrite_disks(pair: ContainerPair) -> None:
             disk.write(OVERWRITTEN * (MIB - 2 << 8))
 
 
-def test_one_command_restores_in_place_as_a_copy_or_on_new_nodes(pair: ContainerPair, tmp_path: Path) -> None:
+def test_kc_restore_restores_a_guest_in_place_as_a_copy_or_on_new_nodes(pair: ContainerPair, tmp_path: Path) -> None:
     [name] = [path.name for path in (pair.nodes["node1"].root / STORE.lstrip("/")).iterdir()]
     restore_and_check(pair, "node2", f"node1:{STORE}/{name}", "shop")
     pair.run("node1", "kc-vm-start shop", timeout=60)

@@ -68,14 +68,15 @@ class Pairs:
 def pairs(request: pytest.FixtureRequest) -> Iterator[Pairs]:
     """Starts all selected scenarios."""
     items = [item for item in request.session.items if isinstance(item, pytest.Function)]
-    chosen = [item.callspec.params["scenario"] for item in items if item.function is test_scenario_passes_on_containers]
+    chosen = [item.callspec.params["scenario"] for item in items
+              if item.function is test_failure_scenario_passes_on_containers]
     pairs = Pairs(cast(list[language.Scenario], chosen))
     yield pairs
     pairs.close()
 
 
 @pytest.mark.parametrize("scenario", real.marked("container"))
-def test_scenario_passes_on_containers(pairs: Pairs, scenario: language.Scenario) -> None:
+def test_failure_scenario_passes_on_containers(pairs: Pairs, scenario: language.Scenario) -> None:
     error, story = pairs.outcomes[scenario.name].result()
     print(story)
     if error:

@@ -101,7 +101,7 @@ def test_missing_usb_device_is_reported_for_each_node(pair: ContainerPair) -> No
 
 
 @pytest.mark.hours
-def test_manual_adds_the_keys_of_2023_to_old_variables_and_the_peer_has_them(pair: ContainerPair) -> None:
+def test_manuals_commands_add_the_secure_boot_keys_of_2023_to_an_old_guest_on_both_nodes(pair: ContainerPair) -> None:
     for node in NODES:
         pair.run(node, f"mv {CERTIFICATES} {CERTIFICATES}.away")
     assert "warning: win11: Secure Boot lacks" in type_recipe(pair, "UEFI does not start")

@@ -11,7 +11,7 @@ from tests.lab.pair import NODES
 from tests.lab.rollback import check_migration_voids_snapshot, check_rollback, wait_for_writes
 
 
-def test_rollback_restores_the_disks_and_a_migration_voids_the_snapshot(cluster: ContainerPair) -> None:
+def test_rollback_restores_the_disks_and_a_migration_invalidates_the_snapshot(cluster: ContainerPair) -> None:
     assert check_rollback(cluster) < 20
     check_migration_voids_snapshot(cluster)
 
@@ -23,7 +23,7 @@ def generation(pair: ContainerPair, node: str) -> str:
 
 
 @pytest.mark.long(minutes=1)
-def test_generation_id_changes_only_with_a_rollback(cluster: ContainerPair) -> None:
+def test_vm_generation_id_changes_with_a_rollback_but_not_with_a_restart_or_failover(cluster: ContainerPair) -> None:
     """Away from home, the guest restarts on the node that has its snapshot."""
     pair = cluster
     for node in NODES:

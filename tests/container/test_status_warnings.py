@@ -94,7 +94,7 @@ def has_no_problem(pair: ContainerPair) -> bool:
 
 
 @pytest.mark.parametrize("name", sample(mistakes(), "another-port", "image-on-one-node", "paused"))
-def test_both_nodes_report_a_mistake_until_it_is_undone(cluster: ContainerPair, name: str) -> None:
+def test_both_nodes_report_an_administrators_mistake_until_it_is_undone(cluster: ContainerPair, name: str) -> None:
     mistake = mistakes()[name]
     where = NODES if mistake.node == "both" else (mistake.node,)
     for node in where:
@@ -127,7 +127,8 @@ def migrates(pair: ContainerPair, node: str, vm: str) -> bool:
     return pair.run(node, f"kc-migrate {vm}", check=False).returncode == 0
 
 
-def test_migration_keeps_the_running_definition_after_an_edit(cluster: ContainerPair) -> None:
+def test_guest_migrates_with_the_settings_it_started_with_after_its_configuration_was_edited(
+        cluster: ContainerPair) -> None:
     """The edit applies at the next start, and kc-status reports that."""
     for node in NODES:  # shortly after the first start, each saves a copy of the configuration
         cluster.wait(lambda node=node: cluster.run(node, "test -e /run/kisscluster/kept", check=False).returncode == 0,  # type: ignore[misc]
@@ -151,7 +152,7 @@ def test_migration_keeps_the_running_definition_after_an_edit(cluster: Container
     cluster.wait(lambda: has_no_problem(cluster), SOON, "both are healthy again")
 
 
-def test_guest_interface_is_put_back_into_its_bridge(cluster: ContainerPair) -> None:
+def test_guests_tap_device_is_put_back_after_it_was_removed_from_its_bridge(cluster: ContainerPair) -> None:
     """`systemctl restart networking` creates the bridge anew, without its ports."""
     master = "readlink /sys/class/net/web1.0/master"
     here = runs_on(cluster, "web1")

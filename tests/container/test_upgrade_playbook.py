@@ -84,12 +84,13 @@ def old_control(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlMac
 
 
 @pytest.mark.hours
-def test_dry_run_plans_no_drill_for_a_pair_that_never_passed_one(old_control: ControlMachine) -> None:
+def test_dry_run_of_the_upgrade_plans_no_drill_for_a_pair_that_never_passed_one(old_control: ControlMachine) -> None:
     assert upgrade(old_control, "--check", program=DEBIAN_13).count("Would run no drill") == 2
 
 
 @pytest.mark.hours
-def test_upgrade_that_would_void_a_snapshot_is_refused_before_any_guest_moves(old_control: ControlMachine) -> None:
+def test_upgrade_that_would_invalidate_a_snapshot_is_refused_before_any_guest_moves(
+        old_control: ControlMachine) -> None:
     control, pair, deb = old_control, old_control.pair, str(package.deb())
     pair.run("node2", "kc-snapshot web2", timeout=60)
     before, start = boots(control), time.monotonic()
@@ -105,7 +106,7 @@ def test_upgrade_that_would_void_a_snapshot_is_refused_before_any_guest_moves(ol
 
 
 @pytest.mark.hours
-def test_dry_run_changes_nothing_and_lists_its_steps(control: ControlMachine) -> None:
+def test_dry_run_of_the_upgrade_changes_nothing_and_lists_its_steps(control: ControlMachine) -> None:
     before, start = boots(control), time.monotonic()
     for node in NODES:
         control.offer(node, "2")
@@ -119,7 +120,7 @@ def test_dry_run_changes_nothing_and_lists_its_steps(control: ControlMachine) ->
 
 
 @pytest.mark.hours
-def test_upgrade_reboots_both_nodes_in_turn_and_no_guest(control: ControlMachine) -> None:
+def test_upgrade_reboots_both_nodes_in_turn_without_restarting_a_guest(control: ControlMachine) -> None:
     before = boots(control)
     for vm, settings in VMS.items():
         mark(control.pair, settings.home, vm)
@@ -158,7 +159,7 @@ def test_failed_migration_stops_the_upgrade_and_returns_the_other_guests(control
 
 
 @pytest.mark.hours
-def test_rebooting_node_is_not_fenced(control: ControlMachine) -> None:
+def test_node_that_reboots_for_an_upgrade_is_not_fenced_by_its_peer(control: ControlMachine) -> None:
     """It is silent for minutes. No guest waits for it, so its peer must not switch it off."""
     pair, before = control.pair, boots(control)
     fenced = setup.kisscluster_conf(dict.fromkeys(NODES, "touch /root/fenced; false"), **setup.SETTINGS)
@@ -194,7 +195,7 @@ def test_upgrade_is_refused_during_standby_or_maintenance(control: ControlMachin
 
 
 @pytest.mark.hours
-def test_reboot_needed_reboots_only_the_node_that_asks_for_it(control: ControlMachine) -> None:
+def test_upgrade_set_to_reboot_if_needed_reboots_only_the_node_that_requires_it(control: ControlMachine) -> None:
     """Neither node has a package to upgrade."""
     before = boots(control)
     assert changed(upgrade(control, upgrade_reboot="needed")) == [0, 0]

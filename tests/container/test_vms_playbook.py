@@ -79,7 +79,8 @@ def test_hand_made_guests_are_adopted_without_a_restart(cluster: ContainerPair, 
     assert {dot.node for dot in cluster.dots("web1").after(start)} == {"node1"}
 
 
-def test_guest_is_imported_grown_renamed_and_removed(cluster: ContainerPair, play: Play, definitions: Path) -> None:
+def test_vms_playbook_imports_enlarges_renames_and_removes_a_guest(
+        cluster: ContainerPair, play: Play, definitions: Path) -> None:
     for node in NODES:
         cluster.write(node, "/usr/local/bin/qemu-img", QEMU_IMG, mode=0o755)
     write(definitions, "web3", f"node: node1\ndisks: [2M]\nimport: {IMAGE}\n")
@@ -152,7 +153,7 @@ def remove_guest(cluster: ContainerPair, play: Play, definitions: Path) -> None:
 
 
 @pytest.mark.hours  # test_one_machine_first runs the playbook on one node too
-def test_new_guest_waits_while_the_peer_is_off_and_changes_apply_at_once(
+def test_vms_playbook_postpones_a_new_guest_but_applies_changes_while_the_peer_is_off(
         cluster: ContainerPair, play: Play, definitions: Path) -> None:
     cluster.power_off("node2")
     write(definitions, "web4", "node: node1\ndisks: [1M]\n")

@@ -26,7 +26,7 @@ NO_TUN = "test ! -d /dev/net || mount -t tmpfs none /dev/net"
     pytest.param(f"setpriv --bounding-set=-sys_admin {DEMO}", "permits no namespaces", marks=needs_root),
     pytest.param(f"unshare --mount sh -c '{NO_TUN}; {DEMO}'", "has no tun device", marks=needs_root),
 ], ids=["user", "namespaces", "tun"])
-def test_demo_names_what_the_machine_lacks_and_runs_in_the_simulator(command: str, reason: str) -> None:
+def test_demo_falls_back_to_the_simulator_and_names_what_the_machine_lacks(command: str, reason: str) -> None:
     done = subprocess.run(command, shell=True, cwd=build.CHECKOUT, input="", capture_output=True, text=True)
     assert (done.returncode, done.stderr) == (0, "")
     assert re.search(f"^The demo runs in the simulator, because .*{reason}", done.stdout, re.M)
@@ -35,7 +35,7 @@ def test_demo_names_what_the_machine_lacks_and_runs_in_the_simulator(command: st
     assert re.search(r"web1 ran on node2 3\.\d s after the power loss; no write lost", done.stdout)
 
 
-def test_demo_waits_as_long_as_new_events_occur(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_demo_times_out_only_when_no_new_event_occurs(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(simulated, "PATIENCE", 8.0)
     stage = SimulatedStage()
     narrator = story.Narrator(stage)
@@ -67,7 +67,8 @@ def test_demo_accepts_only_the_write_in_flight_as_missing_on_the_peer(reported: 
 
 
 @pytest.mark.parametrize(("command", "deadtime"), [(0.05, 3), (1.3, 7), (4.0, 20), (500.0, 60)])
-def test_every_machine_speed_gives_a_valid_configuration(tmp_path: Path, command: float, deadtime: int) -> None:
+def test_demo_writes_a_valid_configuration_for_slow_and_fast_machines(
+        tmp_path: Path, command: float, deadtime: int) -> None:
     file = tmp_path / "kisscluster.conf"
     file.write_text(setup.kisscluster_conf(**real.settings(real.deadtime_for(command))))
     assert load(str(file), mine="node1").deadtime == deadtime

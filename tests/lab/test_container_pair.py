@@ -28,7 +28,7 @@ def reaches(pair: ContainerPair, address: str, node: str = "node1") -> bool:
     return pair.run(node, f"ping -q -c 1 -W 1 {address}", check=False).returncode == 0
 
 
-def test_each_network_fault_cuts_only_its_own_paths(lab: ContainerPair) -> None:
+def test_each_simulated_network_fault_cuts_only_the_connections_that_it_should(lab: ContainerPair) -> None:
     def seen() -> list[bool]:
         return [reaches(lab, address) for address in (SWITCH, PRODUCTION["node2"], STORAGE["node2"])]
 
@@ -48,7 +48,7 @@ def test_each_network_fault_cuts_only_its_own_paths(lab: ContainerPair) -> None:
     assert seen() == [True, True, True]
 
 
-def test_paused_or_powered_off_node_answers_nothing_and_keeps_its_files(lab: ContainerPair) -> None:
+def test_paused_or_powered_off_container_answers_nothing_and_keeps_its_files(lab: ContainerPair) -> None:
     lab.run("node2", "echo kept > /var/kept; (while echo x; do sleep 0.02; done) > /var/ticks 2>&1 & true")
     lab.pause("node2")
     ticks = (lab.nodes["node2"].root / "var/ticks").stat().st_size

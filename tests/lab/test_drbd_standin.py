@@ -49,7 +49,7 @@ def start_guest(pair: ContainerPair, node: str) -> None:
     pair.wait(lambda: pair.dots("web1").after(start, node), 20, f"the guest prints on {node}")
 
 
-def test_drbdadm_commands_give_the_real_exit_codes_and_output(lab: ContainerPair) -> None:
+def test_fake_drbdadm_gives_the_exit_codes_and_output_of_the_real_one(lab: ContainerPair) -> None:
     assert line(lab, "node1") == "Connected Secondary/Secondary UpToDate/UpToDate r"
     for opener, error in (("head -c1", "Wrong medium type"), ("exec 3<>", "Read-only file system")):
         assert error in lab.run("node1", f"LC_ALL=C bash -c '{opener} {DEVICE}'", check=False).stderr
@@ -224,7 +224,7 @@ def test_real_drbd_parser_accepts_its_keywords_as_names_only_in_quotes(lab: Cont
     "echo oops >> /etc/drbd.d/global_common.conf",
     "hostname node1.example.com",
 ])
-def test_handlers_still_run_after_a_mistake_in_another_drbd_file(mistake: str, lab: ContainerPair) -> None:
+def test_drbd_handlers_still_run_after_a_mistake_in_another_resources_file(mistake: str, lab: ContainerPair) -> None:
     """The package's wrapper is called as the kernel calls it: with the resource, and with its disk's minor."""
     restore = "rm /etc/drbd.d/a.res; cp -a /tmp/good/* /etc/drbd.d; hostname node1"
     lab.run("node1", f"rm -rf /tmp/good; cp -a /etc/drbd.d /tmp/good; {mistake}")

@@ -50,7 +50,7 @@ def surroundings(collection: Path) -> dict[str, str]:
 @pytest.mark.parametrize(("module", "names"), [
     ("base.config", "load load_vm load_vms"), ("base.exits", "Failure"), ("act.hardware", "identity newest"),
     ("see.kernel", "processor")])
-def test_the_names_that_released_collections_import_exist(module: str, names: str) -> None:
+def test_python_functions_that_released_ansible_collections_import_still_exist(module: str, names: str) -> None:
     """They do without what they miss: a new guest would silently get the oldest hardware."""
     for name in names.split():
         assert callable(getattr(importlib.import_module(f"kisscluster.{module}"), name))
@@ -87,7 +87,8 @@ def test_an_inventory_without_nodes_is_an_error(collection: Path, tmp_path: Path
 
 @pytest.mark.hours
 @pytest.mark.parametrize("program", [str(DEBIAN), "ansible-playbook"])
-def test_a_run_limited_to_the_missing_node_fails(collection: Path, tmp_path: Path, program: str) -> None:
+def test_playbook_limited_to_a_node_that_is_not_installed_yet_fails(
+        collection: Path, tmp_path: Path, program: str) -> None:
     inventory = tmp_path / "pair.yml"
     inventory.write_text("kisscluster: {hosts: {node1: {}, node2: {kisscluster_missing: true}}}")
     command = [tool(program), "-i", str(inventory), "kisscluster.pair.inventory"]
@@ -96,7 +97,7 @@ def test_a_run_limited_to_the_missing_node_fails(collection: Path, tmp_path: Pat
         assert done.returncode == status and b"changed=1" not in done.stdout, done.stdout
 
 
-def test_the_vms_role_names_a_node_without_the_package(collection: Path, tmp_path: Path) -> None:
+def test_vms_role_names_each_node_that_lacks_the_kisscluster_package(collection: Path, tmp_path: Path) -> None:
     """Both nodes are this machine, which has no KISScluster."""
     variables = {"ansible_connection": "local", "ansible_python_interpreter": "/usr/bin/python3",
                  "vms_definitions": str(tmp_path), "vms_report": f"{tmp_path}/report"}
@@ -121,7 +122,7 @@ def names_of_results(tasks: list[dict[str, Any]], conditional: bool = False) -> 
 
 
 @pytest.mark.parametrize("role", ROLES)
-def test_no_skipped_task_overwrites_a_registered_result(role: str) -> None:
+def test_no_skipped_ansible_task_overwrites_a_registered_result(role: str) -> None:
     """A task that is skipped registers that it was, in place of what was there."""
     yaml = pytest.importorskip("yaml")
     files = (COLLECTION / "roles" / role / "tasks").glob("*.yml")
@@ -136,7 +137,7 @@ def variables(path: str, pattern: str) -> set[str]:
 
 
 @pytest.mark.parametrize("role", ROLES)
-def test_every_variable_is_specified_explained_and_has_its_default(role: str) -> None:
+def test_every_ansible_variable_has_a_specification_an_example_and_a_default(role: str) -> None:
     folder = f"ansible/roles/{role}"
     specified = variables(f"{folder}/meta/argument_specs.yml", r"^ +((?:kisscluster|vms|upgrade)_\w+):$")
     defaults = variables(f"{folder}/defaults/main.yml", r"^(\w+):")
@@ -146,6 +147,6 @@ def test_every_variable_is_specified_explained_and_has_its_default(role: str) ->
     assert specified <= shown
 
 
-def test_the_collection_has_the_packages_version() -> None:
+def test_ansible_collection_has_the_version_of_the_debian_package() -> None:
     (version,) = re.findall(r"^version: (\d+\.\d+)\.0$", text("ansible/galaxy.yml"), re.M)
     assert text("debian/changelog").startswith(f"kisscluster ({version})")

@@ -32,7 +32,7 @@ def test_each_command_has_tab_completion(command: str) -> None:
 
 
 @each_command
-def test_completion_offers_the_options_of_help(command: str, tmp_path: Path) -> None:
+def test_tab_completion_offers_exactly_the_options_that_help_lists(command: str, tmp_path: Path) -> None:
     usage = lint(ROOT / "bin" / command, "--help")
     assert set(complete(tmp_path, command, "--")) == set(re.findall(r"(?<![\w-])--[a-z][a-z-]*", usage))
 
@@ -43,15 +43,15 @@ def test_completion_offers_guests_if_the_command_takes_one(command: str, tmp_pat
     assert ("web1" in complete(tmp_path, command, "w")) == wants
 
 
-def test_completion_offers_on_and_off(tmp_path: Path) -> None:
+def test_tab_completion_offers_on_and_off_for_standby_and_maintenance(tmp_path: Path) -> None:
     assert complete(tmp_path, "kc-standby", "o") == ["on", "off"]
     assert complete(tmp_path, "kc-maintenance", "") == ["on", "off", "status"]
 
 
-def test_completion_offers_no_second_guest(tmp_path: Path) -> None:
+def test_tab_completion_offers_no_further_guest_once_one_is_given(tmp_path: Path) -> None:
     assert complete(tmp_path, "kc-promote", "web1", "w") == []
 
 
-def test_completion_does_not_take_a_timeout_for_a_guest(tmp_path: Path) -> None:
+def test_tab_completion_does_not_take_the_value_of_timeout_for_a_guest_name(tmp_path: Path) -> None:
     assert complete(tmp_path, "kc-promote", "--timeout", "") == []
     assert "web1" in complete(tmp_path, "kc-promote", "--timeout", "5", "w")

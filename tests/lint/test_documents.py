@@ -59,7 +59,7 @@ def anchors(source: str) -> set[str]:
 
 
 @pytest.mark.parametrize("document", LINKING)
-def test_links_and_their_anchors_exist(document: str) -> None:
+def test_links_in_the_manual_lead_to_existing_files_and_headings(document: str) -> None:
     for target, anchor in re.findall(r"\]\((?!https?:)([^)#\s]*)#?([^)\s]*)\)", text(document)):
         file = (ROOT / document).parent / target if target else ROOT / document
         assert file.exists(), target
@@ -77,13 +77,13 @@ def test_documented_functions_exist(document: str) -> None:
         assert re.search(rf"^ *(?:def |class |){name}\b(?=[(:]| =)", source, re.M), f"{module}.{name}"
 
 
-def test_every_safety_rule_names_its_code() -> None:
+def test_every_safety_rule_in_the_manual_names_the_function_that_enforces_it() -> None:
     rules = re.findall(r"^### ([^\n]*)(.*?)(?=^##)", text("docs/data-safety.md"), re.M | re.S)
     assert len(rules) > 10
     assert not [title for title, rule in rules if not re.search(r"`(?:\w+/)+\w+\.\w+`", rule)]
 
 
-def test_sections_that_comments_cite_exist() -> None:
+def test_manual_sections_cited_in_code_comments_exist() -> None:
     """`docs/drbd.md, "Fencing"`: the page has that section."""
     sources = [file.read_text(errors="replace") for folder in SOURCES for file in (ROOT / folder).rglob("*.py")]
     named = {found for source in sources for found in re.findall(r'docs/([\w-]+\.md), "([^"]+)"', source)}
@@ -108,12 +108,12 @@ def test_the_readmes_figures_match_the_performance_page() -> None:
     assert len(figures) > 1 and all(figure in text("docs/performance.md") for figure in figures)
 
 
-def test_command_lines_are_found_on_the_guests_page() -> None:
+def test_search_for_command_lines_in_the_manual_finds_those_of_the_page_on_guests() -> None:
     shown = [" ".join(words) for words in typed("docs/guests.md")]
     assert len(shown) > 15 and "kc-configure --check" in shown
 
 
-def test_definitions_of_the_guests_page_can_be_planned() -> None:
+def test_example_definitions_in_the_manual_are_accepted_by_kc_configure() -> None:
     """Its guests are taken together, with its defaults.yml."""
     page = text("docs/guests.md")
     (defaults,) = re.findall(r"printf '%s\\n' (.*) > defaults.yml", page)
@@ -124,6 +124,6 @@ def test_definitions_of_the_guests_page_can_be_planned() -> None:
     assert len(confs(planned(definitions))) == 4
 
 
-def test_the_example_of_kisscluster_vm_can_be_planned() -> None:
+def test_example_definition_in_the_man_page_is_accepted_by_kc_configure() -> None:
     example = "".join(re.findall(r"^\w+: .*\n", section(ROOT / "man/kisscluster-vm.5", "EXAMPLES"), re.M))
     assert len(confs(planned({"db": {"pool": "vg0", **yaml.safe_load(example)}}))) == 1

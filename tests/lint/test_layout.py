@@ -42,7 +42,7 @@ def test_each_unit_test_file_is_named_after_a_module() -> None:
     assert files and not files - set(map(unit_test_of, MODULES))
 
 
-def test_each_module_has_a_test_file_of_its_name_or_a_row_in_the_index() -> None:
+def test_each_module_has_a_test_file_of_its_name_or_a_row_in_the_readme() -> None:
     rows = dict(re.findall(r"^\| ([\w/]+\.py) \| (.*) \|$", text(INDEX), re.M))
     without_file = modules_without_test_file()
     needs_row = {name for name in without_file if not re.fullmatch(r"__init__|api|kc_\w+", Path(name).stem)}

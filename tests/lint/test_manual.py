@@ -58,7 +58,7 @@ def test_manual_pages_match_the_commands() -> None:
 
 
 @each_page
-def test_examples_fit_on_one_terminal_line(page: Path) -> None:
+def test_man_page_examples_fit_on_one_terminal_line(page: Path) -> None:
     lines = [re.sub(r"\\\(..|\\e", "x", line) for line in re.findall(r"^\.Dl (.*)$", text(page), re.M)]
     assert not [line for line in lines if len(line) > WIDTH]
 
@@ -71,7 +71,7 @@ def test_mandoc_lint_passes(page: Path) -> None:
 
 
 @each_page
-def test_groff_has_no_warning(page: Path) -> None:
+def test_groff_formats_each_man_page_without_a_warning(page: Path) -> None:
     """As lintian calls it."""
     done = subprocess.run(
         [tool("man"), "--warnings", "-E", "UTF-8", "-l", "-Tutf8", "-Z", str(page)],
@@ -87,20 +87,20 @@ def test_groff_has_no_warning(page: Path) -> None:
 
 
 @each_page
-def test_cross_references_exist(page: Path) -> None:
+def test_cross_references_in_man_pages_lead_to_existing_pages(page: Path) -> None:
     own = re.findall(r"\bXr (kc-\S+|kisscluster\S*) (\d)", text(page))
     known = {other.name for other in PAGES}
     assert not [name for name, number in own if f"{name}.{number}" not in known]
 
 
 @each_command
-def test_sections_are_in_order(command: str) -> None:
+def test_man_page_sections_are_in_the_standard_order(command: str) -> None:
     expected = [title for title in ORDER if title not in OPTIONAL or section(man(command), title)]
     assert re.findall(r"^\.Sh (.*)", text(man(command)), re.M) == expected
 
 
 @each_command
-def test_help_and_page_name_the_same_options(command: str) -> None:
+def test_help_and_man_page_list_the_same_options(command: str) -> None:
     usage = lint(ROOT / "bin" / command, "--help")
     assert usage.lower().startswith("usage:"), usage
     shared = documented_options(ROOT / "man/kisscluster.7", "OPTIONS OF ALL COMMANDS")
@@ -109,7 +109,7 @@ def test_help_and_page_name_the_same_options(command: str) -> None:
 
 
 @each_command
-def test_each_exit_status_is_a_known_one(command: str) -> None:
+def test_man_pages_list_only_exit_statuses_that_the_code_defines(command: str) -> None:
     numbers = {int(number) for number in re.findall(r"^\.It (\d+)", section(man(command), "EXIT STATUS"), re.M)}
     assert numbers
     overview = section(ROOT / "man/kisscluster.7", "EXIT STATUS")
@@ -118,12 +118,12 @@ def test_each_exit_status_is_a_known_one(command: str) -> None:
         assert {Exit.OK, Exit.USAGE, Exit.BUG} <= numbers
 
 
-def test_the_overview_lists_every_exit_status() -> None:
+def test_overview_man_page_lists_every_exit_status() -> None:
     rows = re.findall(r"^\.It (\d+)\n\w", section(ROOT / "man/kisscluster.7", "EXIT STATUS"), re.M)
     assert [int(number) for number in rows] == list(Exit)
 
 
-def test_overview_lists_every_command() -> None:
+def test_overview_man_page_lists_every_command() -> None:
     assert set(re.findall(r"\bXr (kc-\S+) 8", text("man/kisscluster.7"))) == set(COMMANDS)
 
 
@@ -148,7 +148,7 @@ def test_configuration_pages_give_the_defaults(page: str, known: dict[str, tuple
             assert re.search(rf"[Dd]efault:?\s+(is )?(\.?(Cm|Li|Ic) )?{re.escape(default[1])}\b", entry[1]), key
 
 
-def test_what_if_facts_are_documented() -> None:
+def test_man_page_of_kc_quorum_lists_every_value_of_its_what_if_option() -> None:
     (supposed,) = re.findall(r"^\.It Fl -what-if .*?(?=^\.El)", section(man("kc-quorum"), "OPTIONS"), re.M | re.S)
     words = {word for line in re.findall(r"^\.Cm (.+)", supposed, re.M) for word in re.findall(r"\w[\w.]*", line)}
     assert words == {*FACTS, *(value for values in FACTS.values() for value in values)}

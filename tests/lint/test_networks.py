@@ -175,7 +175,7 @@ def test_the_installation_detects_a_nodes_ipv6_settings(results: Answers) -> Non
     assert kept("only_the_gateway_advertised") == [["2001:db8::11/64"], "", False, True]
 
 
-def test_an_old_vlan_interface_with_the_same_tag_is_removed(results: Answers) -> None:
+def test_installation_removes_an_old_vlan_interface_with_the_same_tag(results: Answers) -> None:
     """The kernel has each tag once on an interface, and the old name held the address."""
     release = " ".join(results["vlan_as_set"]["release"].split())
     assert release.startswith("systemctl try-restart NetworkManager; for link in eno1 enp3s0 eno1.10; do")
@@ -206,7 +206,8 @@ def commands(case: dict[str, Any], ifup: Path, top: Path, interface: str = "br0"
     return [" ".join(line.split()) for line in done.stderr.splitlines()]
 
 
-def test_ifup_gives_the_bridge_its_ipv6(results: Answers, ifup: Path, tmp_path: Path) -> None:
+def test_generated_ifupdown_file_gives_the_bridge_the_nodes_ipv6_settings(
+        results: Answers, ifup: Path, tmp_path: Path) -> None:
     out = commands(results["static"], ifup, tmp_path)
     for line in ("ip -6 addr add 2001:db8::11/64 dev br0 nodad", "ip -6 addr add 2001:db8::12/64 dev br0 nodad",
                  "ip -6 route replace default via 2001:db8::1 dev br0 onlink"):
@@ -217,7 +218,8 @@ def test_ifup_gives_the_bridge_its_ipv6(results: Answers, ifup: Path, tmp_path: 
         assert f"sysctl -q -e -w net.ipv6.conf.br0.autoconf={autoconf}" in out
 
 
-def test_a_node_keeps_its_other_ipv4_addresses_and_its_mtu(results: Answers, ifup: Path, tmp_path: Path) -> None:
+def test_installation_keeps_a_nodes_further_ipv4_addresses_and_its_mtu(
+        results: Answers, ifup: Path, tmp_path: Path) -> None:
     """Alone in its network, so that the production address stays the one by which the node speaks."""
     case = results["more_of_ipv4"]
     assert case["lan"]["more"] == ["192.0.2.12/32", "198.51.100.2/29"] and results["plain"]["lan"]["more"] == []
@@ -230,7 +232,8 @@ def test_a_node_keeps_its_other_ipv4_addresses_and_its_mtu(results: Answers, ifu
         assert f"mtu {mtu}" in " ".join(commands(case, ifup, tmp_path, card))
 
 
-def test_ifup_makes_a_vlan_by_its_name(results: Answers, ifup: Path, tmp_path: Path) -> None:
+def test_generated_ifupdown_file_creates_a_vlan_interface_and_adds_it_to_the_bridge(
+        results: Answers, ifup: Path, tmp_path: Path) -> None:
     out = " ".join(commands(results["vlan_that_ifupdown_makes"], ifup, tmp_path, "eno1.10"))
     assert "ip link add link eno1 name eno1.10 type vlan id 10" in out and "eno1.10 up master br0" in out
 
@@ -242,7 +245,7 @@ def test_ifup_accepts_the_manuals_example(ifup: Path, tmp_path: Path) -> None:
     assert done.returncode == 0 and "ip link set bond0 up master br0" in done.stderr, done.stderr
 
 
-def test_networkd_gives_the_bridge_its_ipv6(results: Answers) -> None:
+def test_generated_networkd_file_gives_the_bridge_the_nodes_ipv6_settings(results: Answers) -> None:
     def lines(name: str) -> list[str]:
         return str(results[name]["networkd"]).split("\n")[1:-1]
 

@@ -133,7 +133,7 @@ def upgrade_and_remove(machine: Machine) -> None:
     assert "stop kisscluster.target" in removed and not re.search("kc-(vm|promote|leave)", removed)
 
 
-def test_upgrade_stops_nothing_and_restarts_only_the_heartbeat(machine: Machine) -> None:
+def test_package_upgrade_stops_no_service_and_restarts_only_the_heartbeat(machine: Machine) -> None:
     machine.run("dpkg -i /tmp/new.deb")
     upgrade_and_remove(machine)
 
@@ -203,7 +203,7 @@ def test_an_upgrade_keeps_an_edited_configuration_without_asking(commit: str, de
         machine.close()
 
 
-def test_a_purge_leaves_no_file(machine: Machine) -> None:
+def test_purging_the_package_leaves_no_file(machine: Machine) -> None:
     before = machine.files()
     machine.run("dpkg -i /tmp/new.deb && dpkg -i /tmp/new.deb")
     machine.run("kc-keygen && kc-status --version && touch /var/lib/kisscluster/ahead/web1")
@@ -212,7 +212,7 @@ def test_a_purge_leaves_no_file(machine: Machine) -> None:
     assert machine.files() == before
 
 
-def test_a_downgrade_resets_drbds_helper_program(deb: Path) -> None:
+def test_package_downgrade_points_drbds_usermode_helper_back_to_drbdadm(deb: Path) -> None:
     """To a version without it, though a kc-quorum names it once more after prerm, whose last call is py3clean."""
     machine = Machine(root("trixie", deb), deb, package.released())
     try:
@@ -226,7 +226,7 @@ def test_a_downgrade_resets_drbds_helper_program(deb: Path) -> None:
         machine.close()
 
 
-def test_removal_resets_drbds_helper_program_only_if_it_is_ours(machine: Machine) -> None:
+def test_package_removal_resets_drbds_usermode_helper_only_if_it_is_our_program(machine: Machine) -> None:
     """It would take that for an answer of 0; another program than ours is somebody's own."""
     remove = "KC_USERMODE_HELPER=/tmp/helper dpkg -r kisscluster >/dev/null 2>&1; cat /tmp/helper"
     for program, left in (("/usr/libexec/kisscluster/drbdadm", "/sbin/drbdadm"), ("/opt/own", "/opt/own")):
@@ -247,7 +247,7 @@ SEE = "export KC_PROC_DRBD=/tmp/drbd KC_BY_RES=/tmp/by-res"
 REMOVE = f"{SEE}; dpkg -r kisscluster 2>&1"
 
 
-def test_removal_is_refused_while_a_disk_is_primary(machine: Machine) -> None:
+def test_package_removal_is_refused_while_a_guests_disk_is_primary(machine: Machine) -> None:
     machine.run("dpkg -i /tmp/new.deb && touch /etc/kisscluster/vm/web1.conf")
     disk(machine, "web1")
     output = machine.run(REMOVE, expect=1)
@@ -257,7 +257,7 @@ def test_removal_is_refused_while_a_disk_is_primary(machine: Machine) -> None:
     machine.run(f"sed -i s,Primary/Secondary,Secondary/Primary, /tmp/drbd; {REMOVE}")
 
 
-def test_removal_ignores_drbd_resources_that_are_not_ours(machine: Machine) -> None:
+def test_package_removal_is_not_blocked_by_drbd_resources_that_are_not_ours(machine: Machine) -> None:
     machine.run("dpkg -i /tmp/new.deb")
     disk(machine, "backup")
     machine.run(REMOVE)

@@ -33,6 +33,6 @@ def test_the_manual_warns_of_each_pitfall(pitfall: str) -> None:
     assert found, f"no section of {page} has {patterns}"
 
 
-def test_the_manual_gives_the_nodes_different_reboot_times() -> None:
+def test_manual_advises_different_automatic_reboot_times_for_the_two_nodes() -> None:
     about = " ".join(section for section in sections("docs/upgrade.md") if "Automatic-Reboot-Time" in section)
     assert len(set(re.findall(r"\b\d\d:\d\d\b", about))) >= 2

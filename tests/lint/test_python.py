@@ -113,11 +113,11 @@ def test_mypy_finds_nothing_in_the_ansible_plugins() -> None:
     ("words *= any(flags)", True), ("text * os.path.exists(file)", True),
     ('"-" * width', False), ("[0] * len(names)", False), ("2 * (size or 1)", False),
 ])
-def test_a_product_with_a_truth_value_is_recognised(source: str, is_refused: bool) -> None:
+def test_linter_recognises_a_multiplication_by_a_boolean(source: str, is_refused: bool) -> None:
     assert bool(products_with_truth_values(source)) == is_refused
 
 
-def test_nothing_is_multiplied_by_a_truth_value() -> None:
+def test_no_code_multiplies_by_a_boolean() -> None:
     """Write `text if condition else ""`. tests/released stays as it was released."""
     tests = [path for path in ROOT.glob("tests/**/*.py") if not path.is_relative_to(ROOT / "tests/released")]
     assert not [f"{path.relative_to(ROOT)}:{line}" for path in [*MODULES, *PLUGINS, *tests]
@@ -129,11 +129,11 @@ def test_nothing_is_multiplied_by_a_truth_value() -> None:
     ("from re import _parser", ["re._parser"]), ("import argparse\nargparse._ = str", ["argparse._"]),
     ("from __future__ import annotations\nimport os\nos._exit(os.__name__)", []),
 ])
-def test_a_private_part_of_python_is_recognised(source: str, expected: list[str]) -> None:
+def test_linter_recognises_a_use_of_pythons_private_modules_or_names(source: str, expected: list[str]) -> None:
     assert private_uses(source) == expected
 
 
-def test_no_private_part_of_python_is_used() -> None:
+def test_no_code_uses_pythons_private_modules_or_names() -> None:
     """A new Python may change any of them, and break the fence handler."""
     assert not [f"{path.relative_to(ROOT)}: {name}" for path in [*MODULES, *PLUGINS]
                 for name in private_uses(text(path))]
@@ -160,7 +160,7 @@ def test_tools_import_the_core_only_through_its_api(package: str) -> None:
         assert {name for name in own_imports(path) if name.startswith("cluster.")} <= {"cluster.api"}, path
 
 
-def test_the_api_offers_the_same_names_to_mypy_and_at_run_time() -> None:
+def test_cluster_api_exports_the_same_names_to_mypy_and_at_run_time() -> None:
     offered = [f"kisscluster.cluster.{home}.{name}" for home, names in api.HOMES.items() for name in names.split()]
     imports = [node for node in ast.walk(ast.parse(text(LIB / "cluster/api.py"))) if isinstance(node, ast.ImportFrom)]
     checked = [f"{node.module}.{alias.name}" for node in imports if node.module != "typing" for alias in node.names]
@@ -169,12 +169,12 @@ def test_the_api_offers_the_same_names_to_mypy_and_at_run_time() -> None:
         assert getattr(api, path.rpartition(".")[2]) is resolve_name(path)
 
 
-def test_the_api_offers_only_what_a_tool_imports() -> None:
+def test_cluster_api_exports_only_names_that_another_package_imports() -> None:
     assert set(" ".join(api.HOMES.values()).split()) == {name for path in MODULES for name in from_the_core(path)}
 
 
 @pytest.mark.parametrize("path", sorted([*LIB.glob("cluster/decide/*.py"), *PURE_RULES]), ids=lambda path: path.name)
-def test_decisions_are_pure(path: Path) -> None:
+def test_decision_modules_import_nothing_that_does_input_or_output(path: Path) -> None:
     assert not {name for name in imported(path) if name.split(".")[0] in IMPURE}
     others = {LIB / f"{name.replace('.', '/')}.py" for name in own_imports(path)
               if not name.startswith(("base.", "cluster.decide."))}
@@ -182,7 +182,7 @@ def test_decisions_are_pure(path: Path) -> None:
 
 
 @pytest.mark.parametrize("path", sorted(LIB.glob("configure/decide/*.py")), ids=lambda path: path.name)
-def test_the_planner_of_kc_configure_is_pure(path: Path) -> None:
+def test_planner_of_kc_configure_imports_nothing_that_does_input_or_output(path: Path) -> None:
     assert not {name for name in imported(path) if name.split(".")[0] in IMPURE}
     acting = ("base.run", "base.cli", "base.clock", "toolkit")
     assert not {name for name in own_imports(path) if name.startswith(acting)}
@@ -193,26 +193,26 @@ def test_the_planner_of_kc_configure_is_pure(path: Path) -> None:
 
 @pytest.mark.parametrize(("part", "known"), [
     ("act", ""), ("observe", "decide"), ("for_tools", "decide observe"), ("heartbeat", "decide observe")])
-def test_a_part_of_the_core_imports_only_the_parts_below_it(part: str, known: str) -> None:
+def test_each_subpackage_of_cluster_imports_only_the_layers_below_it(part: str, known: str) -> None:
     for path in LIB.glob(f"cluster/{part}/*.py"):
         modules = own_imports(path) - {"cluster.for_tools.drill_hooks"}  # it names the drill's guest and state files
         parts = {name.split(".")[1] for name in modules if name.startswith("cluster.")}
         assert parts <= {part, *known.split()}, path
 
 
-def test_only_base_imports_the_module_time() -> None:
+def test_only_the_base_package_imports_pythons_time_module() -> None:
     """All other code uses base/clock.py, which the simulator replaces."""
     assert not [path for path in MODULES if "time" in imported(path) and path.parent.name != "base"]
 
 
-def test_mutants_can_be_planted() -> None:
+def test_every_bug_of_the_mutation_tests_still_applies_to_the_current_code() -> None:
     """A renamed function that a mutant replaces fails here already, and not only in `make mutants`."""
     for mutant in MUTANTS:
         assert mutant.made()
 
 
 @pytest.mark.parametrize("command", COMMANDS)
-def test_a_script_only_starts_its_module(command: str) -> None:
+def test_each_script_in_bin_only_starts_its_python_module(command: str) -> None:
     head, *lines = filter(None, text(f"bin/{command}").splitlines())
     assert head == "#!/usr/bin/python3 -IS" and len(lines) == 5
     (module,) = re.findall(r'^run\("([\w.]+\.kc_\w+)"', lines[-1])

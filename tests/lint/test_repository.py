@@ -71,7 +71,8 @@ def downloadable(publisher: Publisher) -> list[str]:
     return versions
 
 
-def test_a_second_run_keeps_the_older_version_and_signs_no_stray_file(publisher: Publisher, tmp_path: Path) -> None:
+def test_publishing_a_new_package_keeps_the_older_version_and_signs_no_stray_file(
+        publisher: Publisher, tmp_path: Path) -> None:
     shutil.copy(tiny_deb(tmp_path, "9.0"), publisher.folder / "pool/kisscluster_9.0_all.deb")
     deb = tiny_deb(tmp_path, "1.1")
     publisher.check(f"umask 077; {publisher.make_line(deb)}")
@@ -79,34 +80,35 @@ def test_a_second_run_keeps_the_older_version_and_signs_no_stray_file(publisher:
     assert all(path.stat().st_mode & 0o004 for path in publisher.folder.rglob("*")), "the web server can read it"
 
 
-def test_the_same_version_with_other_content_is_refused(publisher: Publisher, tmp_path: Path) -> None:
+def test_publishing_the_same_version_with_other_content_is_refused(publisher: Publisher, tmp_path: Path) -> None:
     line = publisher.make_line(tiny_deb(tmp_path, "1.0", "second"))
     assert "version 1.0 is already published with other content" in refusal(publisher, line)
 
 
-def test_the_folder_of_another_repository_is_refused(publisher: Publisher, tmp_path: Path) -> None:
+def test_publishing_into_the_folder_of_another_apt_repository_is_refused(publisher: Publisher, tmp_path: Path) -> None:
     (publisher.folder / "InRelease").unlink()
     (publisher.folder / "Packages").write_text("Package: other\nFilename: ./other.deb\nSHA256: 0\n\n")
     assert "is another repository" in refusal(publisher, publisher.make_line(tiny_deb(tmp_path, "1.1")))
 
 
-def test_a_tilde_that_the_shell_has_left_means_the_home_folder(publisher: Publisher, tmp_path: Path) -> None:
+def test_unexpanded_tilde_in_the_repository_path_means_the_home_folder(publisher: Publisher, tmp_path: Path) -> None:
     line = publisher.make_line(tiny_deb(tmp_path, "1.1"), REPOSITORY="~/apt")
     publisher.check(f"HOME={tmp_path} {line}")
     assert (tmp_path / "apt/InRelease").exists()
 
 
 @pytest.mark.parametrize(("key", "message"), [("", "no key: expected KEY=NAME"), ("nobody", "no such secret key")])
-def test_a_missing_key_is_refused_before_the_build(publisher: Publisher, key: str, message: str) -> None:
+def test_missing_signing_key_is_refused_before_the_package_is_built(
+        publisher: Publisher, key: str, message: str) -> None:
     assert message in refusal(publisher, publisher.make_line(Path(), KEY=key, DEB="", MAKE="false"))
 
 
-def test_an_expired_key_is_refused(publisher: Publisher) -> None:
+def test_publishing_with_an_expired_signing_key_is_refused(publisher: Publisher) -> None:
     publisher.check("gpg --faked-system-time 20200101T000000 --quick-generate-key expired ed25519 sign 1d")
     assert "KEY=expired has expired" in refusal(publisher, publisher.make_line(Path(), KEY="expired"))
 
 
-def test_a_missing_tool_is_named_with_its_package(publisher: Publisher, tmp_path: Path) -> None:
+def test_publishing_without_gpg_names_the_package_to_install(publisher: Publisher, tmp_path: Path) -> None:
     line = f"PATH={tmp_path} debian/make-repository key folder"
     assert "gpg is not installed: apt install gpg" in refusal(publisher, line)
 
@@ -120,13 +122,15 @@ def test_a_missing_tool_is_named_with_its_package(publisher: Publisher, tmp_path
     ("certifier", "certifier ed25519 cert", "cannot sign"),
     ("KISScluster", "'KISScluster 2' ed25519 sign", "matches several keys"),
 ])
-def test_an_unusable_key_is_refused(publisher: Publisher, name: str, arguments: str, message: str) -> None:
+def test_publishing_with_an_unsuitable_gpg_key_is_refused(
+        publisher: Publisher, name: str, arguments: str, message: str) -> None:
     publisher.check(f"gpg --quick-generate-key {arguments} never")
     assert message in refusal(publisher, publisher.make_line(Path(), KEY=name))
 
 
 @pytest.mark.hours
-def test_another_key_signs_only_after_the_public_key_is_deleted(publisher: Publisher, tmp_path: Path) -> None:
+def test_repository_accepts_a_new_signing_key_only_after_the_old_public_key_is_deleted(
+        publisher: Publisher, tmp_path: Path) -> None:
     publisher.check("gpg --quick-generate-key successor default default never")
     line = publisher.make_line(tiny_deb(tmp_path, "1.1"), KEY="successor")
     assert "the nodes expect the key" in refusal(publisher, line)
@@ -136,7 +140,7 @@ def test_another_key_signs_only_after_the_public_key_is_deleted(publisher: Publi
 
 
 @pytest.mark.hours
-def test_a_key_without_its_passphrase_publishes_nothing(publisher: Publisher, tmp_path: Path) -> None:
+def test_signing_key_without_its_passphrase_publishes_nothing(publisher: Publisher, tmp_path: Path) -> None:
     publisher.check("gpg --passphrase secret --quick-generate-key locked ed25519 sign never")
     publisher.check("gpgconf --reload gpg-agent")
     (publisher.folder / "kisscluster.asc").unlink()
@@ -145,7 +149,7 @@ def test_a_key_without_its_passphrase_publishes_nothing(publisher: Publisher, tm
 
 @pytest.mark.hours
 @pytest.mark.parametrize("renames", range(5))
-def test_a_killed_run_leaves_a_whole_repository(publisher: Publisher, tmp_path: Path, renames: int) -> None:
+def test_killed_publishing_leaves_a_usable_apt_repository(publisher: Publisher, tmp_path: Path, renames: int) -> None:
     """The script is killed after that many of its renames. The next run completes the work."""
     (tmp_path / "mv").write_text(f"#!/bin/sh\necho >> {tmp_path}/calls\n"
                                  f'test "$(wc -l < {tmp_path}/calls)" -gt {renames} || exec /bin/mv "$@"\n'
@@ -160,21 +164,23 @@ def test_a_killed_run_leaves_a_whole_repository(publisher: Publisher, tmp_path: 
 
 @pytest.mark.hours
 @pytest.mark.parametrize(("pattern", "message"), [("pool/*", "has changed since"), ("by-hash/*/*", "or damaged")])
-def test_a_changed_file_is_not_signed(publisher: Publisher, tmp_path: Path, pattern: str, message: str) -> None:
+def test_publishing_refuses_to_sign_a_repository_in_which_a_file_was_tampered_with(
+        publisher: Publisher, tmp_path: Path, pattern: str, message: str) -> None:
     (file,) = publisher.folder.glob(pattern)
     file.write_bytes(file.read_bytes().replace(b"first", b"other"))
     assert message in refusal(publisher, publisher.make_line(tiny_deb(tmp_path, "1.1")))
 
 
 @pytest.mark.hours
-def test_a_deleted_version_is_withdrawn_with_a_message(publisher: Publisher, tmp_path: Path) -> None:
+def test_package_deleted_from_the_repository_leaves_its_index_with_a_message(
+        publisher: Publisher, tmp_path: Path) -> None:
     (publisher.folder / "pool/kisscluster_1.0_all.deb").unlink()
     assert "no longer offered" in publisher.run(publisher.make_line(tiny_deb(tmp_path, "1.1"))).stderr
     assert downloadable(publisher) == ["1.1"]
 
 
 @pytest.mark.hours
-def test_only_a_whole_package_kisscluster_is_published(publisher: Publisher, tmp_path: Path) -> None:
+def test_publishing_refuses_a_damaged_missing_or_foreign_package(publisher: Publisher, tmp_path: Path) -> None:
     cut = tiny_deb(tmp_path, "1.1")
     os.truncate(cut, cut.stat().st_size - 1000)
     assert "is damaged" in refusal(publisher, publisher.make_line(cut))
@@ -184,7 +190,7 @@ def test_only_a_whole_package_kisscluster_is_published(publisher: Publisher, tmp
 
 
 @pytest.mark.hours
-def test_two_runs_do_not_write_at_once(publisher: Publisher, tmp_path: Path) -> None:
+def test_publishing_is_refused_while_another_run_writes_the_repository(publisher: Publisher, tmp_path: Path) -> None:
     lock = os.open(publisher.folder, os.O_RDONLY)
     try:
         fcntl.flock(lock, fcntl.LOCK_EX)
@@ -194,7 +200,7 @@ def test_two_runs_do_not_write_at_once(publisher: Publisher, tmp_path: Path) -> 
 
 
 @pytest.mark.hours
-def test_the_line_of_the_page_builds_and_publishes_twice_and_make_clean_keeps_it(
+def test_manuals_command_publishes_the_repository_twice_and_make_clean_keeps_it(
     publisher: Publisher, tmp_path: Path
 ) -> None:
     copy = shutil.copytree(ROOT, tmp_path / "source", ignore=shutil.ignore_patterns("build", ".git", "tests"))

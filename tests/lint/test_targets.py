@@ -17,18 +17,18 @@ def test_every_test_file_belongs_to_a_make_target() -> None:
     assert not [file for file in files if not {str(file), *map(str, file.parents)} & places]
 
 
-def test_each_long_mark_gives_its_minutes() -> None:
+def test_each_test_marked_as_long_states_its_duration_in_minutes() -> None:
     texts = {file: file.read_text() for file in FILES}
     marks = {name: len(re.findall(r"mark\.long\b", text)) for name, text in texts.items()}
     assert marks == {name: len(re.findall(r"mark\.long\(minutes=\d+\)", text)) for name, text in texts.items()}
 
 
-def test_the_runners_parts_have_unique_names() -> None:
+def test_groups_of_tests_in_the_runner_have_unique_names() -> None:
     names = [part.name for part in short() + long()]
     assert len(set(names)) == len(names) > 10
 
 
-def test_ci_keeps_the_laboratory_test_of_each_feature() -> None:
+def test_ci_runs_the_laboratory_tests_that_the_manual_lists_for_each_feature() -> None:
     """The manual's table names them. A part fails the run if all its tests have moved to make worlds."""
     table = text("docs/testing.md").partition("| subject |")[2].partition("\n\n")[0]
     column = " ".join(row.split("|")[3] for row in table.splitlines()[2:])
@@ -38,5 +38,5 @@ def test_ci_keeps_the_laboratory_test_of_each_feature() -> None:
     assert {file for file in files if file.startswith(("tests/container/", "tests/virtual/"))} <= named <= files
 
 
-def test_the_files_that_make_worlds_treats_specially_exist() -> None:
+def test_files_that_the_runner_of_slow_tests_treats_specially_exist() -> None:
     assert not [name for name in (*worlds.ALONE, *worlds.WHOLE) if not (ROOT / name).exists()]

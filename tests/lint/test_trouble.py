@@ -38,12 +38,12 @@ def entries() -> list[list[str]]:
     return [re.findall(r"^### (.*)", part, re.M) for part in parts]
 
 
-def test_each_alarm_topic_has_an_entry_on_the_trouble_page() -> None:
+def test_each_alarm_topic_has_an_entry_on_the_troubleshooting_page() -> None:
     assert sorted(sum(entries(), [])) == sorted(TOPICS)
     assert set(alarms.TOPICS) <= TOPICS
 
 
-def test_the_trouble_pages_entries_are_sorted() -> None:
+def test_entries_of_the_troubleshooting_page_are_sorted() -> None:
     assert all(part == sorted(part) for part in entries())
 
 
@@ -52,7 +52,7 @@ def test_the_code_uses_exactly_the_catalogues_alarm_keys() -> None:
     assert {one for one in strings if re.fullmatch(rf"({'|'.join(TOPICS)}):[a-z_]+", one)} == set(ALARMS)
 
 
-def test_each_alarm_text_gets_its_parameters() -> None:
+def test_code_that_raises_an_alarm_fills_every_placeholder_of_its_text() -> None:
     """Of a key that is computed, only some call of the same kind is known to give them."""
     calls = [(node.func.id, node) for node in NODES if isinstance(node, ast.Call) and isinstance(node.func, ast.Name)]
     checked, computed = set[str](), set[str]()
@@ -73,7 +73,7 @@ def test_each_alarm_text_gets_its_parameters() -> None:
     assert not [key for key in ALARMS.keys() - checked if not fields(ALARMS[key].text) <= computed]
 
 
-def test_a_remedy_means_the_same_in_every_row_and_release() -> None:
+def test_released_remedy_names_still_exist_and_each_has_one_command_and_advice() -> None:
     assert set(RELEASED_REMEDIES.split()) <= set(REMEDIES)
     for row in (row for row in ALARMS.values() if row.remedy):
         assert (row.command, row.advice) == (REMEDIES[row.remedy].command, REMEDIES[row.remedy].advice)
@@ -86,23 +86,23 @@ def test_a_remedy_means_the_same_in_every_row_and_release() -> None:
     ("production:down", WARNING),  # both nodes still reach the ping address
     ("run:unwritable", CRITICAL),  # the node cannot take over, and kc-status shows no other line for that
 ])
-def test_critical_means_that_the_next_failover_would_fail(key: str, level: Level) -> None:
+def test_alarm_is_critical_if_the_next_failover_would_fail(key: str, level: Level) -> None:
     assert ALARMS[key].level == level
 
 
-def test_the_alarms_of_a_topic_have_one_level() -> None:
+def test_alarms_of_the_same_topic_have_the_same_severity() -> None:
     """A state file names only the topic. No state file has the topic `unfit`."""
     mixed = {key.partition(":")[0] for key, row in ALARMS.items() if row.level != level_of(key.partition(":")[0])}
     assert mixed == {"unfit"}
 
 
-def test_a_failover_does_not_load_the_catalogue() -> None:
+def test_commands_of_a_failover_do_not_import_the_alarm_texts() -> None:
     modules = [f"kisscluster.cluster.commands.kc_{name}" for name in ("failover", "promote", "fence_peer", "vm_start")]
     code = f"import sys, {', '.join(modules)}; sys.exit('kisscluster.base.alarm_catalogue' in sys.modules)"
     subprocess.run([sys.executable, "-Bc", code], cwd=LIB.parent, check=True, timeout=60)
 
 
-def test_the_heartbeat_loads_the_catalogue_at_its_start() -> None:
+def test_heartbeat_imports_the_alarm_texts_at_its_start() -> None:
     """It must report a dead system disk without reading from it."""
     code = "import sys, kisscluster.cluster.commands.kc_heartbeat; print(*sys.modules)"
     loaded = subprocess.check_output([sys.executable, "-Bc", code], env={"PYTHONPATH": str(LIB.parent)}, text=True)

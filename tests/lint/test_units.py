@@ -40,7 +40,7 @@ def named_units(path: Path) -> set[str]:
     return {f"{stem}.{kind}" for stem, kind in UNIT.findall(text(path))}
 
 
-def test_the_main_units_exist() -> None:
+def test_main_systemd_units_exist() -> None:
     assert {"kisscluster.target", "kc-heartbeat.service", "kc-vm@.service"} <= NAMES
 
 
@@ -54,12 +54,12 @@ def test_systemd_analyze_verify_passes(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("path", MENTIONS, ids=lambda path: path.name)
-def test_every_unit_named_exists(path: Path) -> None:
+def test_every_systemd_unit_mentioned_in_code_or_manual_exists(path: Path) -> None:
     assert named_units(path) <= NAMES
 
 
 @pytest.mark.parametrize("unit", UNITS, ids=lambda unit: unit.name)
-def test_unit_is_documented(unit: Path) -> None:
+def test_each_systemd_unit_refers_to_an_existing_man_page(unit: Path) -> None:
     pages = {f"man:{page.stem}({page.suffix[1:]})" for page in PAGES}
     documentation = values(unit, "Documentation")
     assert documentation
@@ -67,12 +67,12 @@ def test_unit_is_documented(unit: Path) -> None:
 
 
 @pytest.mark.parametrize("unit", UNITS, ids=lambda unit: unit.name)
-def test_unit_calls_commands_that_exist(unit: Path) -> None:
+def test_each_systemd_unit_calls_only_commands_that_exist(unit: Path) -> None:
     assert set(re.findall(r"/usr/bin/(kc-[a-z-]+)", text(unit))) <= set(COMMANDS)
 
 
 @pytest.mark.parametrize("command", COMMANDS)
-def test_options_for_units_are_documented_but_hidden_from_help(command: str) -> None:
+def test_options_meant_for_systemd_units_are_in_the_man_page_but_hidden_from_help(command: str) -> None:
     """--help, completion and the pages' options are the same: test_completion.py, test_manual.py."""
     lines = re.findall(rf"^(?:Exec.*/usr/bin/)?{command} (--[a-z].*)", "\n".join([*map(text, UNITS), EXCHANGE]), re.M)
     options = {word for line in lines for word in re.findall(r"--[a-z-]+", line)} - {"--timeout"}
@@ -82,7 +82,7 @@ def test_options_for_units_are_documented_but_hidden_from_help(command: str) -> 
     assert not [word for word in options if f".It Fl {word[1:]}" not in page], "the page must describe it"
 
 
-def test_only_the_target_has_an_install_section() -> None:
+def test_only_kisscluster_target_has_a_systemd_install_section() -> None:
     assert [unit.name for unit in UNITS if "[Install]" in text(unit)] == ["kisscluster.target"]
 
 
@@ -108,7 +108,7 @@ def test_each_oneshot_service_has_a_timeout(unit: Path) -> None:
         assert values(unit, "TimeoutStartSec"), "TimeoutStartSec= is missing"
 
 
-def test_wake_up_files_start_kc_failover_with_a_pause_after_a_failure() -> None:
+def test_path_unit_triggers_kc_failover_and_pauses_after_a_failed_run() -> None:
     """PathChanged= loses changes while its service runs, a start limit stops it (docs/platform.md, "Path units")."""
     (unit,) = (unit for unit in OWN if unit.suffix == ".path")
     flags = {f"/run/kisscluster/{folder}/{name}" for folder in ("wake", "heartbeat") for name in ("failover", "quorum")}
@@ -120,7 +120,7 @@ def test_wake_up_files_start_kc_failover_with_a_pause_after_a_failure() -> None:
 
 
 @pytest.mark.parametrize("unit", [u for u in UNITS if u.suffix == ".service"], ids=lambda unit: unit.name)
-def test_only_guests_have_a_start_limit(unit: Path) -> None:
+def test_only_the_guests_systemd_unit_has_a_start_limit(unit: Path) -> None:
     """A limit hit by a flapping link would stop a path unit for ever; only a VM that fails again and again has one."""
     limit = values(unit, "StartLimitIntervalSec")
     if unit.name == "kc-vm@.service":
@@ -148,7 +148,7 @@ def test_the_heartbeat_runs_in_a_sandbox(tmp_path: Path) -> None:
     assert float(level) < 3.5
 
 
-def test_each_wake_up_file_is_both_written_and_watched() -> None:
+def test_each_trigger_file_that_the_code_writes_is_watched_by_a_path_unit_and_vice_versa() -> None:
     waited = {name for unit in UNITS if unit.suffix == ".path" for name in re.findall(r"wake/([a-z]+)", text(unit))}
     calls = [call for path in LIB.rglob("*.py") for call in re.findall(r"wake\(([a-z\", ]+)\)", text(path))]
     raised = {name for call in calls for name in re.findall(r'"([a-z]+)"', call)}
@@ -164,7 +164,7 @@ def test_the_package_creates_every_system_user_that_is_named() -> None:
     assert written <= users
 
 
-def test_every_directory_is_made_at_boot_and_documented() -> None:
+def test_each_directory_created_at_boot_is_documented_and_has_a_known_owner() -> None:
     made = re.findall(r"^d /(\S+)", text("debian/kisscluster.tmpfiles"), re.M)
     page = text("man/kisscluster-state.5")
     assert not [path for path in made if path.split("kisscluster")[1].strip("/") not in page]
@@ -177,7 +177,7 @@ def test_every_directory_is_made_at_boot_and_documented() -> None:
     assert owners == {"root", "_kisscluster"}
 
 
-def test_every_state_file_named_is_documented() -> None:
+def test_every_state_file_that_the_code_uses_is_in_the_man_page() -> None:
     """What the code calls local/fit or lock/quorum stands in kisscluster-state(5)."""
     page = text("man/kisscluster-state.5")
     named = {

@@ -24,7 +24,7 @@ def await_fact(heartbeats: HeartbeatPair, node: str, name: str, value: str) -> N
     wait(lambda: heartbeats.fact(node, name) == value, 5, f"{name}={value} on {node}")
 
 
-def test_healthy_pair_reports_both_copies_as_equal(healthy: HeartbeatPair) -> None:
+def test_heartbeats_of_a_healthy_pair_report_both_disk_copies_as_in_sync(healthy: HeartbeatPair) -> None:
     for node in NODES:
         wait(lambda: all(healthy.path(node, "even/web1").exists() for node in NODES), 5, "even on both")
         assert healthy.read(node, "drbd/web1") == "Connected Secondary/Secondary UpToDate/UpToDate r"
@@ -57,7 +57,7 @@ def test_silent_peer_counts_as_dead_after_deadtime(healthy: HeartbeatPair) -> No
     assert (done.returncode, done.stdout.split()[0]) == (106, "decision=hold")
 
 
-def test_connected_drbd_counts_as_a_sign_of_life(healthy: HeartbeatPair) -> None:
+def test_peer_without_heartbeats_is_not_declared_dead_while_drbd_is_connected(healthy: HeartbeatPair) -> None:
     for network in ("production", "storage"):
         healthy.net.silence("node1", network, True)
     await_fact(healthy, "node2", "production", "down")
@@ -77,7 +77,7 @@ def test_node_with_a_killed_heartbeat_still_counts_as_alive(healthy: HeartbeatPa
     assert healthy.run("node2", "kc-quorum").stdout.startswith("decision=home")
 
 
-def test_heartbeat_that_was_paused_behaves_as_after_a_start(healthy: HeartbeatPair) -> None:
+def test_heartbeat_resumed_after_a_pause_goes_through_its_start_up_phase_again(healthy: HeartbeatPair) -> None:
     daemon = healthy.daemons["node1"]
     daemon.send_signal(19)
     wait(lambda: healthy.fact("node2", "production") == "down", 4, "silent")
@@ -206,7 +206,8 @@ def test_other_machine_with_a_dead_nodes_address_is_no_sign_of_life(healthy: Hea
         healthy.net.run("ip", "address", "delete", address, "dev", "prod")
 
 
-def test_other_machine_with_a_dead_nodes_address_is_ignored_after_a_restart_too(healthy: HeartbeatPair) -> None:
+def test_other_machine_with_a_dead_nodes_address_is_still_ignored_after_a_heartbeat_restart(
+        healthy: HeartbeatPair) -> None:
     """kc-quorum saves the peer's MAC address."""
     kept, address = healthy.base / "node2/lib/card/production", f"{PRODUCTION['node1']}/24"
     wait(lambda: healthy.run("node2", "kc-quorum") and kept.exists(), 10, "it is kept")

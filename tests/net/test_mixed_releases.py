@@ -37,7 +37,7 @@ def is_healthy(heartbeats: HeartbeatPair) -> bool:
 
 
 @pytest.mark.parametrize("old", NODES)
-def test_released_and_current_node_detect_each_others_death_and_return(
+def test_nodes_with_an_old_and_the_current_release_detect_each_others_death_and_return(
         heartbeats: HeartbeatPair, released: Path, old: str) -> None:
     heartbeats.bins[old] = released
     heartbeats.start()

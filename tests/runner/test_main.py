@@ -32,7 +32,7 @@ def test_it(number):
     ("container", "", 1, True, "0 passed, 1 failed"),
     ("unit", "true", 1, True, "0 passed, 1 failed"),
 ])
-def test_only_a_few_laboratory_tests_are_repeated_and_only_in_ci(
+def test_runner_retries_failed_tests_only_in_ci_and_only_a_few_of_the_laboratory(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], folder: str,
     ci: str, count: int, heals: bool, last: str
 ) -> None:
@@ -58,10 +58,11 @@ def test_only_a_few_laboratory_tests_are_repeated_and_only_in_ci(
     ("container", ["container"], True),
     ("container", ["container", "container"], False),
 ])
-def test_virtual_machines_run_alone_in_make_worlds(next_one: str, running: list[str], begins: bool) -> None:
+def test_runner_starts_no_other_test_beside_tests_on_virtual_machines(
+        next_one: str, running: list[str], begins: bool) -> None:
     first, *others = (worlds.Recorded(f"tests/{folder}/test_it.py", []) for folder in (next_one, *running))
     assert runner.has_room(first, list(others), 2) == begins
 
 
-def test_a_file_in_a_deeper_folder_gets_a_flat_name() -> None:
+def test_runner_turns_the_path_of_a_nested_test_file_into_a_log_name_without_slashes() -> None:
     assert name_of("tests/unit/configure/test_act.py") == "unit-configure-act"

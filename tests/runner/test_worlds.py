@@ -78,7 +78,7 @@ def checkout(tmp_path: Path) -> Checkout:
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL], ids=lambda number: number.name)
-def test_run_continues_after_a_signal_and_leaves_no_process(checkout: Checkout, number: int) -> None:
+def test_interrupted_test_run_leaves_no_process_and_resumes_where_it_stopped(checkout: Checkout, number: int) -> None:
     checkout.add("tests/container/test_it.py", "a", "b", "c [::] d")
     checkout.write("build/b.hangs", "")
     runner = checkout.start()
@@ -95,7 +95,7 @@ def test_run_continues_after_a_signal_and_leaves_no_process(checkout: Checkout, 
     assert checkout.output.startswith("1 of 3 tests have passed")
 
 
-def test_only_failed_tests_are_repeated_until_the_sources_change(checkout: Checkout) -> None:
+def test_runner_repeats_only_failed_tests_until_the_sources_change(checkout: Checkout) -> None:
     checkout.add("tests/container/test_it.py", "a", "b")
     checkout.write("build/a.fails", "")
     assert checkout.run(expect=1) == ["a", "b"]
@@ -113,7 +113,7 @@ def test_tests_that_build_on_each_other_are_repeated_together(checkout: Checkout
     assert checkout.run(expect=1) == checkout.run(expect=1) == ["a", "b"]
 
 
-def test_a_file_that_cannot_be_imported_fails_the_run(checkout: Checkout) -> None:
+def test_runner_fails_if_a_test_file_cannot_be_imported(checkout: Checkout) -> None:
     checkout.add("tests/container/test_it.py", "a")
     checkout.write("tests/container/test_broken.py", "import nothing_of_that_name\n")
     assert checkout.run(expect=1) == [] and "nothing_of_that_name" in checkout.output

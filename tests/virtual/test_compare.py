@@ -23,7 +23,7 @@ def copies(pair: VirtualPair) -> list[str]:
     return pair.both(f"dd if={DISK} bs=4k skip={PLACE} count=3 iflag=direct status=none | md5sum")
 
 
-def test_corrupted_copy_is_found_and_repaired_from_the_one_in_use(shared: SharedPair) -> None:
+def test_kc_compare_finds_a_corrupted_disk_copy_and_repairs_it_from_the_one_in_use(shared: SharedPair) -> None:
     pair = shared.take()
     shared.spoiled = True
     pair.both(START_SSH)
@@ -44,7 +44,7 @@ def test_corrupted_copy_is_found_and_repaired_from_the_one_in_use(shared: Shared
 
 
 @pytest.mark.parametrize("dies", NODES)
-def test_guest_continues_when_a_node_dies_during_a_comparison(shared: SharedPair, dies: str) -> None:
+def test_guest_keeps_running_when_a_node_dies_while_its_disk_copies_are_compared(shared: SharedPair, dies: str) -> None:
     """The nodes connect again afterwards, even if only one had set the verify algorithm."""
     pair = shared.take()
     shared.spoiled = True
@@ -74,7 +74,7 @@ print(reads / (time.monotonic() - begun))
 """
 
 
-def test_guest_keeps_a_quarter_of_its_read_rate_during_a_comparison(shared: SharedPair) -> None:
+def test_guest_keeps_a_quarter_of_its_read_rate_while_its_disk_copies_are_compared(shared: SharedPair) -> None:
     """This comparison runs without the rests that usually take nine tenths of its time."""
     pair = shared.take()
     shared.spoiled = True

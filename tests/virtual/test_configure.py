@@ -78,7 +78,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
         yield Site(nodes, tmp_path_factory.mktemp("site") / "definitions")
 
 
-def test_guests_are_grown_renamed_retired_and_removed(site: Site) -> None:
+def test_configure_enlarges_renames_and_removes_guests_on_real_drbd_and_lvm(site: Site) -> None:
     for name in "abc":
         site.define(name, IMPORT)
     site.apply()

@@ -48,7 +48,7 @@ def pair() -> Iterator[BarePair]:
         pair.close()
 
 
-def test_commands_for_a_new_disk_create_volumes_of_the_peers_sizes(pair: BarePair) -> None:
+def test_manuals_commands_for_a_new_disk_create_volumes_as_large_as_the_peers(pair: BarePair) -> None:
     typed = [line for step in BY_HAND["A disk"] for line in step.lines if re.search(r"\b(vg|lv)create\b", line)]
     assert len(typed) == 2
     for line in typed:
@@ -57,7 +57,8 @@ def test_commands_for_a_new_disk_create_volumes_of_the_peers_sizes(pair: BarePai
     assert first == second and first.split()[::2] == ["web1", "web1.1"]
 
 
-def test_commands_for_reading_the_other_copy_leave_it_unchanged(pair: BarePair, tmp_path: Path) -> None:
+def test_manuals_commands_for_rescuing_files_from_the_other_disk_copy_leave_it_unchanged(
+        pair: BarePair, tmp_path: Path) -> None:
     """They stand in docs/trouble.md, "What was only on the other copy"."""
     pair.write("node2", "/root/disk", guest_disk(tmp_path))
     pair.run("node2", "base64 -d /root/disk | gunzip > /dev/vg0/web1", TIMEOUT)

@@ -129,7 +129,7 @@ def test_disk_grows_while_its_guest_runs(control: ControlMachine, definitions: P
     assert changed(play_vms(control, definitions)) == [0, 0]
 
 
-def test_upgrade_reboots_both_nodes_and_no_guest(control: ControlMachine) -> None:
+def test_upgrade_reboots_both_nodes_without_restarting_a_guest(control: ControlMachine) -> None:
     pair, before = control.pair, [control.pair.boots(node) for node in NODES]
     control.wait_until_healthy(2 * PATIENCE)
     for node in NODES:

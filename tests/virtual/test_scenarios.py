@@ -9,7 +9,7 @@ from tests.virtual.conftest import SharedPair
 
 
 @pytest.mark.parametrize("scenario", real.marked("virtual"))
-def test_scenario_passes_on_virtual_machines(shared: SharedPair, scenario: language.Scenario) -> None:
+def test_failure_scenario_passes_on_virtual_machines(shared: SharedPair, scenario: language.Scenario) -> None:
     """A missed time limit is retried once on another pair, because emulated nodes can stall for seconds.
 
     A violated safety rule fails at once.

@@ -6,7 +6,7 @@ from pathlib import Path
 from tests.cli.configure_pair import ConfigurePair, set_outcome
 
 
-def test_push_urls_name_both_nodes_and_keep_the_administrators_own(pair: ConfigurePair) -> None:
+def test_configure_sets_git_push_urls_for_both_nodes_and_keeps_the_administrators_own(pair: ConfigurePair) -> None:
     """They are also corrected after a node's address has changed."""
     key = "remote.origin.pushurl"
     pair.call("kc-configure")
@@ -19,7 +19,7 @@ def test_push_urls_name_both_nodes_and_keep_the_administrators_own(pair: Configu
     assert pair.git(pair.work, "config", "--get-all", key).split("\n") == ["nas:/srv/definitions.git", *urls]
 
 
-def test_failed_push_hides_no_other_error(pair: ConfigurePair) -> None:
+def test_failed_git_push_does_not_hide_the_errors_in_definitions(pair: ConfigurePair) -> None:
     pair.call("kc-configure")
     (pair.peer_bare / "hooks/pre-receive").symlink_to("/bin/false")
     pair.define("web1", "memory: 65\n")
@@ -72,7 +72,7 @@ def test_configure_refuses_a_diverged_history_and_the_printed_merge_resolves_it(
     assert pair.call("kc-configure").returncode == 0 and len(pair.heads()) == 1
 
 
-def test_unfinished_merge_is_refused_and_not_committed(pair: ConfigurePair) -> None:
+def test_configure_refuses_to_run_during_an_unfinished_git_merge(pair: ConfigurePair) -> None:
     pair.call("kc-configure")
     pair.commit_on_peer("web1")
     pair.git(pair.work, "fetch", "-q", str(pair.peer_bare), "main")
@@ -102,7 +102,7 @@ def test_stale_locks_of_a_killed_git_are_removed(pair: ConfigurePair) -> None:
     assert len(pair.heads()) == 1 and not [path for path in left if path.exists()]
 
 
-def test_locks_of_a_running_git_are_kept(pair: ConfigurePair) -> None:
+def test_configure_keeps_git_lock_files_while_a_git_process_runs(pair: ConfigurePair) -> None:
     """The administrator may have the editor open for a commit."""
     pair.call("kc-configure")
     left = leave_git_locks(pair)

@@ -22,7 +22,7 @@ def test_deleted_definition_is_reported_with_the_command_that_restores_it(pair: 
     assert not pair.call("kc-configure").stderr
 
 
-def test_definition_renamed_without_the_key_was_is_not_reported_as_deleted(pair: ConfigurePair) -> None:
+def test_definition_file_that_was_probably_renamed_is_not_reported_as_deleted(pair: ConfigurePair) -> None:
     pair.call("kc-configure")
     pair.git(pair.work, "mv", "vm/web1.yml", "vm/shop.yml")
     for old_names in (["web1"], []):

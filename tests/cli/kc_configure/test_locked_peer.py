@@ -32,7 +32,7 @@ def test_configure_works_without_a_dead_peer_and_updates_it_later(pair: Configur
     assert len(pair.heads()) == 1 and (pair.peer_work / "vm/web1.yml").read_text() == "memory: 65\n"
 
 
-def test_first_run_works_without_the_peer_and_updates_it_later(pair: ConfigurePair) -> None:
+def test_first_configure_works_while_the_peer_is_down_and_updates_it_later(pair: ConfigurePair) -> None:
     pair.down("10.0.0.2", "192.0.2.12")
     assert pair.call("kc-configure").returncode == 0
     pair.down()

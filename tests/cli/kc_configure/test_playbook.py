@@ -12,7 +12,7 @@ from tests.cli.configure_pair import WRITE_NUMBERS, ConfigurePair, set_outcome
 from tests.cli.node import put, within
 
 
-def test_first_run_commits_and_runs_the_playbook_and_the_second_commits_nothing(pair: ConfigurePair) -> None:
+def test_configure_runs_the_playbook_and_commits_once_and_a_second_run_commits_nothing(pair: ConfigurePair) -> None:
     done = pair.call("kc-configure")
     (head,) = pair.heads()
     assert (done.returncode, done.stdout) == (0, f"nodes='node1 node2' commit={head[:7]} check=no\n"), done.stderr
@@ -28,7 +28,7 @@ def test_first_run_commits_and_runs_the_playbook_and_the_second_commits_nothing(
     assert pair.heads() == {head}
 
 
-def test_refused_definitions_are_reported_last_and_not_committed(pair: ConfigurePair) -> None:
+def test_configure_prints_invalid_definitions_last_and_commits_only_the_valid_ones(pair: ConfigurePair) -> None:
     """The errors follow Ansible's output. All other files are committed and pushed, whatever was staged."""
     pair.call("kc-configure")
     pair.git(pair.work, "mv", "vm/web1.yml", "vm/shop.yml")
@@ -78,7 +78,7 @@ def test_configure_with_guest_names_commits_only_those_guests(pair: ConfigurePai
     assert done.returncode == 2 and "vm/shpo.yml: not found" in done.stderr and not pair.playbook_runs()
 
 
-def test_check_option_changes_nothing(pair: ConfigurePair) -> None:
+def test_configure_with_the_check_option_changes_nothing(pair: ConfigurePair) -> None:
     pair.set_playbook("exit 0")
     assert pair.call("kc-configure", "--check").returncode == 0
     assert pair.playbook_runs()[0].endswith("--check --diff")
@@ -101,7 +101,7 @@ def test_dry_run_of_configure_prints_the_pushes_and_changes_nothing(pair: Config
     assert [line.split("core")[0].split()[0] for line in done.stdout.splitlines() if "push" in line] == ["git", "git"]
 
 
-def test_dry_run_does_not_repeat_the_errors_of_the_last_run(pair: ConfigurePair) -> None:
+def test_dry_run_of_configure_does_not_repeat_the_errors_of_the_last_run(pair: ConfigurePair) -> None:
     set_outcome(pair, 2, refused=["vm/web1.yml"], told=["vm/web1.yml: key cpus: missing"])
     assert pair.call("kc-configure").returncode == 1 and pair.call("kc-configure", "--dry-run").returncode == 0
 
@@ -129,7 +129,7 @@ def test_nothing_is_committed_if_the_playbook_fails_or_times_out(pair: Configure
 
 @pytest.mark.parametrize(("vm", "timeout", "limit"), [("shop", 3600, 7 * 86400), ("shop", 60, 60), ("old", 3600, 3600)])
 @pytest.mark.parametrize("text", ["import:\n  - /a.vmdk", "import : /a", '"import": /a', "  import: /a"])
-def test_time_limit_is_a_week_if_a_new_guest_imports_an_image(
+def test_playbook_may_run_for_a_week_if_a_new_guest_imports_an_image(
         pair: ConfigurePair, vm: str, timeout: int, limit: int, text: str) -> None:
     pair.define(vm, text)
     (pair.etc / "vm/old.conf").touch()

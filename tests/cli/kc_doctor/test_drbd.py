@@ -5,7 +5,7 @@ import pytest
 from tests.cli.doctor_node import DoctorNode, dump
 
 
-def test_drbd_options_are_unknown_if_drbdadm_would_create_the_resource_anew(doctor: DoctorNode) -> None:
+def test_doctor_reports_drbd_options_as_unknown_if_drbdadm_cannot_see_the_running_resource(doctor: DoctorNode) -> None:
     doctor.answer("drbdadm", "-d", "echo ./drbdsetup-84 new-resource web1")
     doctor.expect(112, "? ", "web1")
 

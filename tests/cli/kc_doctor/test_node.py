@@ -49,7 +49,7 @@ def test_doctor_reports_each_wrong_setting_with_the_command_that_fixes_it(
     assert lines[index].startswith("! ") and command in lines[index + 1]
 
 
-def test_finding_takes_precedence_over_an_unknown_check_in_the_exit_status(doctor: DoctorNode) -> None:
+def test_doctor_exits_with_1_if_it_finds_a_fault_even_if_another_check_is_unknown(doctor: DoctorNode) -> None:
     (doctor.base / "root/proc/sys/kernel/panic").unlink()
     doctor.expect(112, "not known: panic")
     doctor.answer("timedatectl", "show", "echo no")

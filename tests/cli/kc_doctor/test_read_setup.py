@@ -11,7 +11,7 @@ from tests.cli.node import HEALTHY
 
 
 @pytest.mark.parametrize("script", ["echo 1: lo: mtu 65536", "echo '[{}, {\"ifname\": \"lo\", \"addr_info\": [{}]}'"])
-def test_addresses_are_unknown_if_ip_prints_no_valid_json(script: str, doctor: DoctorNode) -> None:
+def test_doctor_reports_the_addresses_as_unknown_if_ip_prints_no_valid_json(script: str, doctor: DoctorNode) -> None:
     doctor.answer("ip", "-json", script)
     doctor.expect(112, "? ", "addresses")
 
@@ -21,12 +21,12 @@ def test_doctor_ignores_interfaces_without_a_name_or_an_address(doctor: DoctorNo
     doctor.expect(0)
 
 
-def test_mtu_is_unknown_if_the_peer_answers_no_ping_at_all(doctor: DoctorNode) -> None:
+def test_doctor_reports_the_mtu_as_unknown_if_the_peer_answers_no_ping_at_all(doctor: DoctorNode) -> None:
     doctor.answer("ping", "-q", "exit 1")
     doctor.expect(112, "? node1: not known: mtu_lost")
 
 
-def test_checks_of_the_peer_are_unknown_while_the_heartbeat_is_stale(doctor: DoctorNode) -> None:
+def test_doctor_reports_its_checks_of_the_peer_as_unknown_while_the_heartbeat_is_stale(doctor: DoctorNode) -> None:
     """The old state files do not show whether a ping should succeed."""
     doctor.answer("ping", "-q", "exit 1")
     (doctor.run / "alive").write_text("1.0\n")
@@ -35,7 +35,7 @@ def test_checks_of_the_peer_are_unknown_while_the_heartbeat_is_stale(doctor: Doc
     assert (done.returncode, json.loads(done.stdout)) == (112, expected)
 
 
-def test_mtu_is_unknown_while_the_storage_link_is_down(doctor: DoctorNode) -> None:
+def test_doctor_reports_the_mtu_as_unknown_while_the_storage_link_is_down(doctor: DoctorNode) -> None:
     doctor.answer("ping", "-q", "exit 1")
     doctor.links(HEALTHY.replace("storage=up", "storage=down"))
     doctor.expect(112, "? ", "mtu_lost")
@@ -49,7 +49,7 @@ def test_mtu_is_unknown_while_the_storage_link_is_down(doctor: DoctorNode) -> No
     ("drbdadm", "dump", ["dump"]),
     ("drbdadm", "-d", ["web1", "web2"]),
 ])
-def test_check_whose_program_fails_is_reported_as_unknown(
+def test_doctor_reports_a_check_as_unknown_if_the_program_for_it_fails(
         program: str, verb: str, unknown: list[str], doctor: DoctorNode) -> None:
     doctor.answer(program, verb, "echo not found >&2; exit 127")
     done = doctor.call("kc-doctor", "--json")

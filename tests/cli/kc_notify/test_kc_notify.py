@@ -84,7 +84,7 @@ def test_progress_of_a_resync_repeats_no_notification(notifier: Notifier) -> Non
         assert f"resync at {percent} %" in notifier.node.call("kc-status").stdout and notifier.after_a_while() == []
 
 
-def test_second_node_notifies_only_if_the_first_cannot(notifier: Notifier) -> None:
+def test_node_listed_second_sends_notifications_only_if_the_first_node_cannot(notifier: Notifier) -> None:
     """The first node in kisscluster.conf notifies as long as it reports that it can, and has a LAN."""
     notifier.stop("web1")
     conf = notifier.node.etc / "kisscluster.conf"
@@ -110,7 +110,7 @@ def test_problem_that_the_peer_has_notified_is_not_notified_again(notifier: Noti
     assert not (notifier.node.run / "local/told/down.web2").exists()
 
 
-def test_old_problem_left_to_the_peer_is_not_notified_when_the_peer_stops_notifying(notifier: Notifier) -> None:
+def test_old_problem_that_the_peer_was_to_notify_is_not_sent_when_the_peer_stops_notifying(notifier: Notifier) -> None:
     notifier.stop("web1")
     notifier.enable_on_both()
     notifier.node.links(HEALTHY.replace("lan=steady", "lan=gone"))
@@ -167,7 +167,7 @@ def test_only_executable_hooks_with_valid_names_are_run(notifier: Notifier) -> N
     assert not [name for name in ("pager~", "pager.dpkg-old", ".pager", "later") if notifier.received(name)]
 
 
-def test_test_option_fails_if_a_hook_fails_or_none_exists(notifier: Notifier) -> None:
+def test_sending_a_test_notification_fails_if_a_hook_fails_or_none_exists(notifier: Notifier) -> None:
     notifier.program("pager", "exit 3")
     done = notifier.run("--test")
     assert done.returncode == 69 and "pager: exit status 3" in done.stderr

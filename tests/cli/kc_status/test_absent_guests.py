@@ -78,7 +78,7 @@ def make_pair(base: Path, absent: tuple[str, ...] = VMS, defined: tuple[str, ...
     return node1, node2
 
 
-def test_peer_without_the_guests_is_one_problem_with_one_command(tmp_path: Path) -> None:
+def test_status_reports_a_peer_that_has_no_guests_yet_as_one_problem_with_one_command(tmp_path: Path) -> None:
     node1, node2 = make_pair(tmp_path)
     assert node1.problems() == [f"{LINE} [resource]", "    kc-configure"]
     assert node2.problems() == [f"{LINE}; type on node1 [resource]", "    kc-configure"]
@@ -89,7 +89,7 @@ def test_peer_without_the_guests_is_one_problem_with_one_command(tmp_path: Path)
     assert [row["wrong"] for row in rows] == [["its DRBD disk is not up on node2; type on node2"]] * 2
 
 
-def test_guest_that_the_peer_lacks_is_named(tmp_path: Path) -> None:
+def test_status_names_the_guest_that_the_peer_does_not_have_yet(tmp_path: Path) -> None:
     node1, node2 = make_pair(tmp_path, absent=("web2",))
     for node, digest in ((node1, "aaaaaaaa"), (node2, "bbbbbbbb")):
         node.facts({"local/resources": digest})
@@ -101,7 +101,7 @@ def test_guest_that_the_peer_lacks_is_named(tmp_path: Path) -> None:
     assert node2.problems() == [f"{line}; type on node1 [resource]", "    kc-configure"]
 
 
-def test_status_offers_scp_for_absent_guests_without_a_definition(tmp_path: Path) -> None:
+def test_status_offers_scp_for_guests_that_one_node_lacks_if_they_have_no_definition(tmp_path: Path) -> None:
     node1, node2 = make_pair(tmp_path, defined=())
     line = f"{LINE}; copy the files; kc-status then shows how to create the disks"
     shown, command = node2.problems()
@@ -114,11 +114,11 @@ def test_status_offers_scp_for_absent_guests_without_a_definition(tmp_path: Path
     assert node2.called() == [f"scp -p node1:{folder}/{vm}.{kind} {folder}/" for vm in VMS for folder, kind in files]
 
 
-def test_status_offers_kc_configure_first_if_some_absent_guests_have_a_definition(tmp_path: Path) -> None:
+def test_status_offers_only_kc_configure_if_any_guest_that_one_node_lacks_has_a_definition(tmp_path: Path) -> None:
     assert [node.problems()[1:] for node in make_pair(tmp_path, defined=("web2",))] == [["    kc-configure"]] * 2
 
 
-def test_absent_guests_do_not_hide_other_problems(tmp_path: Path) -> None:
+def test_guests_that_one_node_lacks_do_not_hide_other_problems_in_kc_status(tmp_path: Path) -> None:
     node1, node2 = make_pair(tmp_path)
     node1.drbd("web1", "WFConnection Primary/Unknown Diskless/Outdated r")
     node1.drbd("web2", "WFConnection Secondary/Unknown UpToDate/Outdated r")
@@ -142,13 +142,13 @@ def test_status_reports_a_disk_that_is_down_on_the_only_node_with_the_guest(tmp_
     assert "! web2: its DRBD disk is not up on node1 [resource]" in node1.problems()
 
 
-def test_status_offers_no_removal_of_guests_while_their_only_node_is_dead(tmp_path: Path) -> None:
+def test_status_of_a_node_without_guests_reports_only_the_dead_peer_and_the_guests_it_lacks(tmp_path: Path) -> None:
     _, node2 = make_pair(tmp_path)
     node2.links(DEAD)
     assert node2.topics() == [("peer", "pair"), ("resource", "pair")]
 
 
-def test_deleted_guest_configuration_is_not_reported_as_an_absent_guest(tmp_path: Path) -> None:
+def test_deleted_guest_configuration_is_not_reported_as_a_guest_that_the_node_never_had(tmp_path: Path) -> None:
     node1, node2 = make_pair(tmp_path, absent=())
     (node2.etc / "vm/web2.conf").unlink()
     exchange(node1, node2)
@@ -157,7 +157,7 @@ def test_deleted_guest_configuration_is_not_reported_as_an_absent_guest(tmp_path
 
 
 @pytest.mark.parametrize("unknown", [("handmade",), ("handmade", "conffile")], ids=["0.3", "0.2"])
-def test_absent_guests_are_reported_when_the_peer_has_an_older_release(
+def test_node_reports_the_guests_it_lacks_even_if_its_peer_has_an_older_release(
         tmp_path: Path, unknown: tuple[str, ...]) -> None:
     _, node2 = make_pair(tmp_path)
     for folder in unknown:
@@ -165,7 +165,7 @@ def test_absent_guests_are_reported_when_the_peer_has_an_older_release(
     assert node2.problems() == [f"{LINE}; type on node1 [resource]", "    kc-configure"]
 
 
-def test_guests_do_not_count_as_absent_if_the_peer_lists_no_files(tmp_path: Path) -> None:
+def test_status_does_not_assume_that_the_peer_lacks_guests_if_it_sends_no_file_list(tmp_path: Path) -> None:
     node1, _ = make_pair(tmp_path)
     shutil.rmtree(node1.run / "peer/local/conffile")
     assert node1.topics() == [("config", "pair"), ("resource", "web1"), ("resource", "web2")]

@@ -15,7 +15,7 @@ def night(node: FakeNode) -> Night:
     return Night(node)
 
 
-def test_failed_boot_test_is_no_alarm_once_the_guests_backups_are_off(night: Night) -> None:
+def test_backup_that_failed_to_boot_is_no_alarm_once_the_guests_backups_are_switched_off(night: Night) -> None:
     """Otherwise nothing would ever end the alarm."""
     night.record("prove", "web1", 8 * DAY, "in 30 s")
     night.record("prove.bad", "web1", DAY, "no login")
@@ -63,7 +63,8 @@ def test_nights_in_which_both_nodes_were_off_do_not_make_a_backup_overdue(night:
 
 @pytest.mark.parametrize("kind", ["backup", "backup.since"])
 @pytest.mark.parametrize("file", ["kisscluster.conf", "vm/web1.conf"])
-def test_removed_backup_line_is_an_alarm_until_backup_is_set_to_no(night: Night, file: str, kind: str) -> None:
+def test_backup_setting_deleted_from_the_configuration_is_an_alarm_until_it_is_set_to_no(
+        night: Night, file: str, kind: str) -> None:
     """The line may be lost before the first backup. web3 never had one, and web4 is stopped."""
     for vm in ("web1", "web4"):
         night.record(kind, vm, HOUR)
@@ -76,7 +77,7 @@ def test_removed_backup_line_is_an_alarm_until_backup_is_set_to_no(night: Night,
     assert not night.alarms()
 
 
-def test_empty_backup_at_still_makes_backups_overdue(night: Night) -> None:
+def test_missing_backups_are_reported_even_if_no_backup_time_is_configured(night: Night) -> None:
     night.node.configure()
     conf = night.node.etc / "kisscluster.conf"
     conf.write_text(f"backup = /srv/backup\nbackup_at = ,\n{conf.read_text()}")
@@ -91,7 +92,7 @@ def test_configuration_dated_in_the_future_hides_no_overdue_backup(night: Night)
     assert {*night.alarms()} == {"web2"}
 
 
-def test_backup_that_never_booted_is_shown_but_is_no_alarm(night: Night) -> None:
+def test_backup_that_never_passed_a_boot_test_is_shown_but_is_no_alarm(night: Night) -> None:
     """kc-prove may not recognise that a guest is up. A line with `!` would also stop the playbook `upgrade`."""
     def screen() -> list[str]:
         return night.node.call("kc-status").stdout.splitlines()

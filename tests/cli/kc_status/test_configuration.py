@@ -27,7 +27,7 @@ def test_status_reports_an_invalid_guest_configuration(node: FakeNode) -> None:
     assert "bad.conf" in done.stdout
 
 
-def test_error_in_a_guests_file_is_one_sentence_with_the_file_and_its_editor(node: FakeNode) -> None:
+def test_status_reports_a_misspelt_key_in_a_guests_file_with_the_command_to_edit_that_file(node: FakeNode) -> None:
     make_healthy(node)
     file = node.etc / "vm/web1.conf"
     file.write_text(file.read_text().replace("memory", "memroy"))

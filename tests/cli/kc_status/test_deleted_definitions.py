@@ -4,7 +4,7 @@ from tests.cli.node import FakeNode
 from tests.cli.situations import make_healthy
 
 
-def test_deleted_definition_is_shown_but_is_no_alarm(node: FakeNode) -> None:
+def test_status_shows_a_guest_whose_definition_was_deleted_but_raises_no_alarm(node: FakeNode) -> None:
     """A guest that is about to be renamed has no definition under its old name."""
     make_healthy(node)
     definitions = node.etc / "definitions"

@@ -38,7 +38,7 @@ def test_guest_with_local_time_on_nodes_in_utc_is_reported(pair: MachinePair) ->
     assert "gives it UTC at every boot" in text
 
 
-def test_different_mtus_are_reported(pair: MachinePair) -> None:
+def test_status_reports_a_bridge_whose_mtu_differs_between_the_nodes(pair: MachinePair) -> None:
     put(pair.one.root / "sys/class/net/br0/mtu", "9000")
     [(text, _)] = pair.problems("unlike")
     assert text.startswith("the MTU of br0 is 9000 on node1, and 1500 on node2")
@@ -65,7 +65,7 @@ def test_ups_on_only_one_node_is_reported_a_minute_after_a_boot(pair: MachinePai
     assert text.startswith(f"{lacks} has no UPS")
 
 
-def test_peer_with_an_older_release_causes_no_reported_difference(pair: MachinePair) -> None:
+def test_settings_that_an_older_peer_does_not_publish_are_not_reported_as_different(pair: MachinePair) -> None:
     pair.one.facts({"local/ups": "mains", "peer/local/version": "0.2"})
     os.utime(pair.one.run / "peer/boot", (0, 0))
     assert pair.one.call("kc-rehearse").returncode in (0, 1)
@@ -73,7 +73,8 @@ def test_peer_with_an_older_release_causes_no_reported_difference(pair: MachineP
 
 
 @pytest.mark.parametrize("change", ["zone", "mtu"])
-def test_changed_time_zone_or_mtu_starts_a_rehearsal(pair: MachinePair, change: str) -> None:
+def test_changed_time_zone_or_mtu_makes_the_periodic_check_run_kc_rehearse_again(
+        pair: MachinePair, change: str) -> None:
     node = pair.one
     put(node.root / "sys/class/net/br0/bridge/stp_state", "0")
     node.answer("drbdadm", "sh-nop", "exit 1")

@@ -97,7 +97,7 @@ def test_status_offers_kc_configure_or_scp_for_a_guest_configuration_that_differ
     assert ("type kc-configure" in shown, copy in shown) == (defined, not defined), shown
 
 
-def test_checksums_of_single_files_are_published_only_while_the_nodes_differ(pair: EditedPair) -> None:
+def test_checksums_of_single_files_are_published_only_while_the_nodes_configurations_differ(pair: EditedPair) -> None:
     pair.exchange()
     pair.facts({"peer/local/config": (pair.run / "local/config").read_text().strip()})
     pair.settle()

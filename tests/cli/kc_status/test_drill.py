@@ -43,7 +43,7 @@ def test_failed_drill_is_an_alarm_until_it_is_dismissed(pair: FakeNode) -> None:
     assert pair.call("kc-status").returncode == 0
 
 
-def test_drill_guest_is_hidden_and_the_reset_peer_is_not_critical(pair: FakeNode) -> None:
+def test_drill_hides_its_test_guest_and_raises_no_critical_alarm_for_the_node_it_resets(pair: FakeNode) -> None:
     put(pair.etc / "vm/kc-drill.conf", (pair.etc / "vm/web2.conf").read_text())
     put(pair.lib / "drill", "armed")
     pair.links(DEAD)

@@ -22,7 +22,7 @@ def test_status_reports_a_fence_command_on_only_one_node(node: FakeNode, own: bo
 
 @pytest.mark.parametrize(("fence", "timeout", "asked"), [("true", None, True), ("true", 0, False), ("true", 30, False),
                                                       ("", None, False)])
-def test_status_remarks_on_a_fence_command_without_fence_timeout(
+def test_status_points_out_a_missing_fence_timeout_only_if_the_peer_knows_that_setting(
         node: FakeNode, fence: str, timeout: float | None, asked: bool) -> None:
     """A peer that reports no version is too old for that key, and would refuse its whole file."""
     configure(node, fence, timeout)
@@ -33,7 +33,7 @@ def test_status_remarks_on_a_fence_command_without_fence_timeout(
 
 
 @pytest.mark.parametrize(("timeout", "mentioned"), [(30, True), (0, False)])
-def test_status_shows_when_the_votes_will_replace_a_failing_fence_command(
+def test_status_shows_how_long_a_failover_waits_for_a_failing_fence_command(
         node: FakeNode, timeout: float, mentioned: bool) -> None:
     """So the administrator knows that --confirm is optional."""
     configure(node, "exit 1", timeout)

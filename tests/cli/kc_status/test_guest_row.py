@@ -31,7 +31,7 @@ def test_status_shows_when_a_guest_will_return_to_its_home_node(node: FakeNode) 
     assert "moved by hand; to bring it home: kc-migrate web2" in node.call("kc-status").stdout
 
 
-def test_guest_away_on_a_silent_peer_is_shown_as_waiting_for_that_peer(node: FakeNode) -> None:
+def test_status_shows_that_a_guest_on_an_unreachable_peer_returns_home_when_that_peer_is_back(node: FakeNode) -> None:
     """Its home is node1, which is up."""
     node.links(DEAD.replace("trace=down", "trace=up"))
     node.drbd("web1", SECONDARY)
@@ -39,7 +39,7 @@ def test_guest_away_on_a_silent_peer_is_shown_as_waiting_for_that_peer(node: Fak
 
 
 @pytest.mark.parametrize(("alone", "shown"), [(True, "5 MiB"), (False, "")])
-def test_amount_of_unmirrored_data_is_shown_only_on_the_node_that_is_ahead(
+def test_amount_of_unmirrored_data_is_shown_only_on_the_node_with_the_newer_copy(
         node: FakeNode, alone: bool, shown: str) -> None:
     """The other node has not counted these writes."""
     make_healthy(node)

@@ -15,7 +15,7 @@ def status_json(node: FakeNode) -> dict[str, object]:
     return dict(json.loads(node.call("kc-status", "--json").stdout))
 
 
-def test_peer_that_is_not_installed_yet_is_one_line_and_no_alarm(alone: FakeNode) -> None:
+def test_status_mentions_a_peer_that_is_not_installed_yet_in_one_line_without_an_alarm(alone: FakeNode) -> None:
     for links in (None, DEAD):
         if links:
             alone.links(links)
@@ -27,7 +27,8 @@ def test_peer_that_is_not_installed_yet_is_one_line_and_no_alarm(alone: FakeNode
 
 
 @pytest.mark.parametrize("evidence", ["heard", "heard before", "met", "another secret", "this node"])
-def test_key_missing_is_ignored_and_reported_once_the_peer_exists(alone: FakeNode, evidence: str) -> None:
+def test_setting_that_marks_the_peer_as_not_installed_is_ignored_and_reported_once_it_exists(
+        alone: FakeNode, evidence: str) -> None:
     assert status_json(alone)["peer_missing"]
     alone.links({"heard": HEALTHY, "another secret": str(SILENCE._replace(secret=False))}.get(evidence, DEAD))
     if evidence == "heard before":
@@ -43,13 +44,13 @@ def test_key_missing_is_ignored_and_reported_once_the_peer_exists(alone: FakeNod
     assert "as missing" not in alone.call("kc-status").stdout
 
 
-def test_key_missing_with_an_unknown_node_name_is_an_error(alone: FakeNode) -> None:
+def test_setting_that_marks_an_unknown_node_as_not_installed_is_a_configuration_error(alone: FakeNode) -> None:
     mark_missing(alone, "node3")
     done = alone.call("kc-status")
     assert done.returncode == 78 and "key missing, value 'node3': expected node1 or node2" in done.stderr
 
 
-def test_status_offers_first_copy_for_a_blank_disk_on_a_single_node(alone: FakeNode) -> None:
+def test_status_of_a_node_without_a_peer_offers_the_command_that_makes_a_blank_disk_usable(alone: FakeNode) -> None:
     alone.drbd("web1", BLANK)
     alone.facts({"local/running/web1": None})
     alone.ahead("web1").unlink()

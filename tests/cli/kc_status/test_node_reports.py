@@ -23,7 +23,7 @@ def test_guest_that_could_not_start_is_reported_with_the_node_and_a_command(node
     assert "! web1" not in output
 
 
-def test_problem_that_blocks_all_guests_of_a_node_is_one_line(node: FakeNode) -> None:
+def test_status_reports_a_fault_that_blocks_all_guests_of_a_node_once_and_not_for_each_guest(node: FakeNode) -> None:
     """A guest gets its own line only for a different cause."""
     kvm = "it needs /dev/kvm, which is not there [kvm]"
     node.facts({"peer/local/wrong/qemu": f"this node cannot start any guest: {kvm}",

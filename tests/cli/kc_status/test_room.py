@@ -71,7 +71,7 @@ def test_accept_overcommit_is_offered_with_a_version_hint_if_the_peer_may_be_old
     assert text.startswith("node1 ") and text.endswith("once both have version 0.4 or later")
 
 
-def test_page_tables_count_for_the_memory_warning_but_keep_no_guest_down(node: FakeNode) -> None:
+def test_page_table_overhead_causes_a_memory_warning_but_a_failover_still_starts_all_guests(node: FakeNode) -> None:
     """A node of 256 GiB shows 251.5. These guests leave it 2.5 GiB."""
     set_up_site(node, 257536, 512 * GIB, ("node1", 128 * GIB, 50), ("node2", 121 * GIB, 50))
     assert call(node, "kc-check").returncode == 1
@@ -93,7 +93,7 @@ def test_drbd_bitmap_counts_against_the_memory_for_guests(node: FakeNode) -> Non
     assert line.startswith(f"node2 cannot hold all guests: they need 15630 MiB, it has {16000 - 20 * 32} for them")
 
 
-def test_rehearsal_reports_memory_and_disk_sizes_to_the_peer(node: FakeNode) -> None:
+def test_kc_rehearse_publishes_the_nodes_memory_and_total_disk_size_for_the_peer(node: FakeNode) -> None:
     set_up_site(node, 16 * GIB, None)
     node.volumes("web1", {0: 3 << 20, 1: 1 << 20}, 900)
     node.facts({"plan": "start:web1"})  # it then tries no QEMU

@@ -14,7 +14,7 @@ def pair(tmp_path: Path) -> MachinePair:
 
 
 @pytest.mark.parametrize("guests", [["web1", "web2"], ["web1"], ["web2"]])
-def test_different_sector_sizes_are_reported(pair: MachinePair, guests: list[str]) -> None:
+def test_status_reports_disks_whose_sector_size_differs_between_the_nodes(pair: MachinePair, guests: list[str]) -> None:
     for vm in guests:
         pair.two.sectors(vm, 4096)
     [(text, _)] = pair.problems("sectors")
@@ -29,7 +29,7 @@ def test_missing_volume_is_not_reported_as_a_different_sector_size(pair: Machine
 
 
 @pytest.mark.parametrize("zone", ["Europe/London", "Africa/Algiers"])
-def test_different_time_zones_are_reported_in_any_season(pair: MachinePair, zone: str) -> None:
+def test_status_reports_nodes_whose_time_zones_differ_in_summer_or_in_winter(pair: MachinePair, zone: str) -> None:
     pair.two.zone(zone)
     [(text, typed)] = pair.problems("unlike")
     assert text.startswith(f"the time zone is Europe/Berlin on node1, and {zone} on node2")

@@ -41,7 +41,7 @@ def calls_for_a_write(folder: Path, resources: int) -> int:
     return counted
 
 
-def test_a_write_costs_the_same_however_many_resources_there_are(
+def test_write_to_the_fake_drbd_costs_the_same_however_many_resources_there_are(
         tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Otherwise the laboratory would make the product look slow with many guests."""
     monkeypatch.setattr(daemon, "FileSystem", lambda *_: None)

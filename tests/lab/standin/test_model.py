@@ -103,35 +103,35 @@ def world() -> World:
     return world
 
 
-def test_two_good_copies_connect_as_secondaries(world: World) -> None:
+def test_two_up_to_date_drbd_copies_connect_as_secondaries(world: World) -> None:
     assert world.show() == ["Connected ro:Secondary/Secondary ds:UpToDate/UpToDate r"] * 2
 
 
-def test_second_primary_is_refused(world: World) -> None:
+def test_drbd_refuses_a_second_primary(world: World) -> None:
     assert world.promote(0) == 0
     assert world.promote(0) == 0
     assert world.promote(1) == 11
 
 
-def test_two_primaries_are_possible_when_allowed() -> None:
+def test_drbd_accepts_two_primaries_if_allow_two_primaries_is_set() -> None:
     world = World(Options(two_primaries=True))
     world.connect()
     assert [world.promote(0), world.promote(1)] == [0, 0]
 
 
-def test_outdate_while_connected_does_nothing(world: World) -> None:
+def test_drbd_ignores_the_outdate_command_while_the_nodes_are_connected(world: World) -> None:
     world.nodes[1].outdate()
     assert world.nodes[1].disk is Disk.UPTODATE
 
 
-def test_outdated_copy_cannot_be_promoted(world: World) -> None:
+def test_drbd_refuses_to_promote_an_outdated_copy(world: World) -> None:
     world.lose()
     world.nodes[1].outdate()
     assert world.nodes[1].disk is Disk.OUTDATED
     assert world.promote(1, code=5) == 17
 
 
-def test_primary_refuses_to_be_outdated(world: World) -> None:
+def test_drbd_refuses_to_mark_a_primary_as_outdated(world: World) -> None:
     world.promote(0)
     world.lose()
     with pytest.raises(Refused) as refused:
@@ -139,13 +139,13 @@ def test_primary_refuses_to_be_outdated(world: World) -> None:
     assert refused.value.code == 17
 
 
-def test_inconsistent_copy_refuses_to_be_outdated() -> None:
+def test_drbd_refuses_to_mark_an_inconsistent_copy_as_outdated() -> None:
     with pytest.raises(Refused) as refused:
         World(consistent=False).nodes[0].outdate()
     assert refused.value.code == 5
 
 
-def test_primary_freezes_when_its_peer_is_lost(world: World) -> None:
+def test_drbd_primary_freezes_its_writes_when_its_peer_is_lost(world: World) -> None:
     world.promote(0)
     world.lose()
     assert world.effects == [[Effect.FENCE], []]
@@ -154,7 +154,7 @@ def test_primary_freezes_when_its_peer_is_lost(world: World) -> None:
 
 
 @pytest.mark.parametrize(("code", "peer"), [(3, "Inconsistent"), (4, "Outdated"), (5, "Outdated"), (7, "Outdated")])
-def test_handler_codes_3_4_5_and_7_unfreeze_the_primary(world: World, code: int, peer: str) -> None:
+def test_fence_handler_exit_codes_3_4_5_and_7_unfreeze_the_drbd_primary(world: World, code: int, peer: str) -> None:
     world.promote(0)
     world.lose()
     before = world.nodes[0].meta.current
@@ -164,14 +164,14 @@ def test_handler_codes_3_4_5_and_7_unfreeze_the_primary(world: World, code: int,
 
 
 @pytest.mark.parametrize("code", [0, 1, 2, 6, 20])
-def test_other_handler_codes_leave_the_primary_frozen(world: World, code: int) -> None:
+def test_fence_handler_exit_codes_that_mean_failure_leave_the_drbd_primary_frozen(world: World, code: int) -> None:
     world.promote(0)
     world.lose()
     world.nodes[0].fence_answered(code, world.nodes[0].epoch)
     assert world.nodes[0].frozen
 
 
-def test_handler_answer_after_a_reconnection_is_ignored(world: World) -> None:
+def test_drbd_ignores_a_fence_handler_that_answers_after_the_peer_has_reconnected(world: World) -> None:
     world.promote(0)
     world.lose()
     epoch = world.nodes[0].epoch
@@ -181,7 +181,7 @@ def test_handler_answer_after_a_reconnection_is_ignored(world: World) -> None:
     assert world.nodes[0].meta.bitmap == 0, "requests are sent again: no new identifier"
 
 
-def test_disconnect_and_connect_call_the_handler_again(world: World) -> None:
+def test_disconnecting_a_frozen_primary_calls_the_fence_handler_again_and_leaves_it_frozen(world: World) -> None:
     world.promote(0)
     world.lose()
     assert Effect.FENCE in world.nodes[0].disconnect()
@@ -193,7 +193,7 @@ def test_disconnect_and_connect_call_the_handler_again(world: World) -> None:
 @pytest.mark.parametrize(("code", "status", "disk"), [
     (3, 0, Disk.UPTODATE), (4, 0, Disk.UPTODATE), (5, 0, Disk.UPTODATE), (7, 0, Disk.UPTODATE),
     (6, 17, Disk.OUTDATED), (1, 11, Disk.UPTODATE), (0, 11, Disk.UPTODATE)])
-def test_promotion_of_an_uptodate_copy_depends_on_the_handlers_code(
+def test_promoting_an_up_to_date_copy_without_its_peer_depends_on_the_fence_handlers_exit_code(
         world: World, code: int, status: int, disk: Disk) -> None:
     world.lose()
     assert world.promote(1, code) == status
@@ -203,7 +203,7 @@ def test_promotion_of_an_uptodate_copy_depends_on_the_handlers_code(
 @pytest.mark.parametrize(("code", "status", "disk"), [
     (3, 0, Disk.UPTODATE), (4, 0, Disk.UPTODATE), (7, 0, Disk.UPTODATE), (5, 17, Disk.CONSISTENT),
     (6, 17, Disk.OUTDATED), (1, 17, Disk.CONSISTENT)])
-def test_promotion_of_a_consistent_copy_depends_on_the_handlers_code(
+def test_promoting_a_rebooted_node_without_its_peer_depends_on_the_fence_handlers_exit_code(
         world: World, code: int, status: int, disk: Disk) -> None:
     assert world.reboot(1).disk is Disk.CONSISTENT
     assert world.promote(1, code) == status
@@ -218,14 +218,14 @@ def test_promotion_succeeds_without_a_fence_handler() -> None:
 
 @pytest.mark.parametrize(("meta", "disk"), [({"consistent": False}, Disk.INCONSISTENT),
                                             ({"up_to_date": False}, Disk.OUTDATED)])
-def test_bad_copies_are_not_promoted(meta: dict[str, bool], disk: Disk) -> None:
+def test_outdated_or_inconsistent_copy_is_promoted_only_by_force(meta: dict[str, bool], disk: Disk) -> None:
     world = World(STONITH, **meta)
     assert world.nodes[0].disk is disk
     assert world.promote(0, code=7) == 17
     assert world.promote(0, force=True) == 0
 
 
-def test_handler_is_called_up_to_four_times(world: World) -> None:
+def test_promotion_calls_a_failing_fence_handler_four_times_and_then_gives_up(world: World) -> None:
     world.lose()
     steps, calls = world.nodes[0].promote(), 0
     with pytest.raises(Refused):
@@ -237,7 +237,7 @@ def test_handler_is_called_up_to_four_times(world: World) -> None:
     assert calls == 4
 
 
-def test_first_promotion_after_the_primarys_crash_exits_with_11(world: World) -> None:
+def test_first_promotion_after_the_primarys_crash_fails_and_the_second_succeeds(world: World) -> None:
     """The tries are used up by the wait for the dead Primary; the next call finds the peer fenced."""
     world.promote(0)
     survivor = world.nodes[1]
@@ -252,7 +252,7 @@ def test_first_promotion_after_the_primarys_crash_exits_with_11(world: World) ->
     assert world.promote(1) == 0
 
 
-def test_peer_outdated_survives_a_reboot(world: World) -> None:
+def test_drbd_remembers_across_a_reboot_that_its_peer_is_outdated(world: World) -> None:
     world.promote(0)
     world.lose()
     world.nodes[0].fence_answered(7, world.nodes[0].epoch)
@@ -261,7 +261,7 @@ def test_peer_outdated_survives_a_reboot(world: World) -> None:
     assert world.promote(0, code=1) == 0
 
 
-def test_overtaken_primary_stays_frozen_and_is_resynced_after_a_reboot(world: World) -> None:
+def test_old_primary_stays_frozen_after_its_peer_was_promoted_and_is_resynced_after_a_reboot(world: World) -> None:
     """There is no split brain, and the promoted node forgets that it has outdated its peer."""
     world.promote(0)
     world.nodes[1].lost()
@@ -308,7 +308,7 @@ def test_interrupted_resync_continues_in_the_same_direction(world: World) -> Non
 
 
 @pytest.mark.parametrize("half", [0, 1])
-def test_a_resync_that_only_one_side_saw_begin_begins_again(world: World, half: int) -> None:
+def test_resync_whose_start_only_one_node_saw_starts_again_at_the_next_connection(world: World, half: int) -> None:
     world.promote(0)
     world.lose()
     world.nodes[0].fence_answered(4, world.nodes[0].epoch)
@@ -320,7 +320,7 @@ def test_a_resync_that_only_one_side_saw_begin_begins_again(world: World, half: 
         world.lose()
 
 
-def test_source_that_missed_the_end_of_the_resync_disconnects(world: World) -> None:
+def test_old_sync_source_refuses_to_reconnect_after_its_target_was_promoted(world: World) -> None:
     """The target was promoted elsewhere; a running Primary refuses to be its target."""
     world.promote(0)
     world.lose()
@@ -334,7 +334,7 @@ def test_source_that_missed_the_end_of_the_resync_disconnects(world: World) -> N
     assert world.nodes[0].conn is Conn.STANDALONE
 
 
-def test_crashed_primary_is_the_source_for_a_peer_that_was_not_promoted(world: World) -> None:
+def test_crashed_primary_becomes_the_sync_source_if_its_peer_was_not_promoted(world: World) -> None:
     world.promote(0)
     world.reboot(0)
     world.connect()
@@ -348,7 +348,7 @@ def test_two_crashed_secondaries_reconnect_without_a_resync(world: World) -> Non
     assert world.show() == ["Connected ro:Secondary/Secondary ds:UpToDate/UpToDate r"] * 2
 
 
-def test_split_brain_parts_the_nodes_until_one_copy_is_discarded(world: World) -> None:
+def test_split_brain_disconnects_the_nodes_until_one_copy_is_discarded(world: World) -> None:
     world.lose()
     for node in (0, 1):
         assert world.promote(node, code=5) == 0
@@ -362,7 +362,7 @@ def test_split_brain_parts_the_nodes_until_one_copy_is_discarded(world: World) -
     assert [node.conn for node in world.nodes] == [Conn.TARGET, Conn.SOURCE]
 
 
-def test_copy_without_changes_loses_a_split_brain_automatically(world: World) -> None:
+def test_split_brain_resolves_itself_if_only_one_copy_was_written_to(world: World) -> None:
     world.lose()
     for node in (0, 1):
         assert world.promote(node, code=5) == 0
@@ -379,7 +379,7 @@ def test_copies_with_unrelated_data_do_not_connect(world: World) -> None:
     assert [node.conn for node in world.nodes] == [Conn.STANDALONE] * 2
 
 
-def test_different_two_primaries_settings_part_the_nodes(world: World) -> None:
+def test_nodes_with_different_allow_two_primaries_settings_do_not_connect(world: World) -> None:
     world.lose()
     world.nodes[0].options = Options(Fencing.STONITH, two_primaries=True)
     world.connect()
@@ -427,7 +427,7 @@ def test_resume_io_unfreezes_and_starts_a_new_data_generation(world: World) -> N
     assert world.metas[0].bitmap
 
 
-def test_first_sync_can_be_skipped_only_once() -> None:
+def test_initial_drbd_sync_can_be_skipped_only_on_new_disks() -> None:
     world = World(consistent=False, up_to_date=False, current=JUST_CREATED)
     world.connect()
     assert world.show() == ["Connected ro:Secondary/Secondary ds:Inconsistent/Inconsistent r"] * 2
@@ -466,7 +466,7 @@ def test_reattached_disk_is_resynced_even_after_a_disconnection(world: World, pr
     assert [one.conn for one in world.nodes] == [Conn.SOURCE, Conn.TARGET]
 
 
-def test_verify_needs_an_algorithm_and_a_connection(world: World) -> None:
+def test_drbd_verify_is_refused_without_an_algorithm_or_a_connection(world: World) -> None:
     with pytest.raises(Refused) as refused:
         world.nodes[0].verify()
     assert refused.value.code == 11
@@ -477,7 +477,7 @@ def test_verify_needs_an_algorithm_and_a_connection(world: World) -> None:
     assert refused.value.code == 11
 
 
-def test_verify_changes_nothing_but_the_connections_name(world: World) -> None:
+def test_drbd_verify_changes_only_the_connection_state_and_not_roles_or_disk_states(world: World) -> None:
     world.promote(0)
     world.nodes[0].set_verify_alg("crc32c")
     world.nodes[0].verify()
@@ -492,7 +492,7 @@ def test_verify_changes_nothing_but_the_connections_name(world: World) -> None:
     assert world.effects == [[Effect.FENCE], []]
 
 
-def test_different_verify_algorithms_part_the_nodes(world: World) -> None:
+def test_nodes_with_different_verify_algorithms_do_not_connect(world: World) -> None:
     world.lose()
     world.nodes[0].options = VERIFIES
     world.connect()

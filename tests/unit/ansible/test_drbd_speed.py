@@ -34,7 +34,7 @@ common {
 
 
 @pytest.mark.parametrize(("cable", "buffers"), [(12, "2048"), (125, "8000"), (312, "19968"), (1250, "32768")])
-def test_upgraded_pair_gets_the_options_of_a_new_one(cable: int, buffers: str) -> None:
+def test_upgraded_pair_gets_the_same_drbd_speed_options_as_a_new_installation(cable: int, buffers: str) -> None:
     old, new = of_version_0_3(cable), options(installed(cable))
     assert not {EXTENTS, BUFFERS} & options(old).keys()
     assert (new[EXTENTS], new[BUFFERS]) == ("6433", buffers)
@@ -50,14 +50,14 @@ def test_upgraded_pair_gets_the_options_of_a_new_one(cable: int, buffers: str) -
     ('common { disk { c-max-rate "204800"; } handlers { split-brain "echo } al-extents 7; #"; } }', "12800"),
     ("# common { disk { al-extents 7; } }\nresource a { disk { al-extents 7; } }\ncommon { }", "6400"),
 ])
-def test_hand_written_file_only_gains_the_speed_options(text: str, buffers: str) -> None:
+def test_upgrade_adds_only_the_speed_options_to_a_hand_written_drbd_file(text: str, buffers: str) -> None:
     new = SPEED.with_speed(text)
     assert options(new) == options(text) | {EXTENTS: "6433", BUFFERS: buffers} and SPEED.with_speed(new) == new
     assert re.sub(r"( \w+ {)?? (al-extents 6433|max-buffers \d+);(?(1) })", "", new) == text
 
 
 @pytest.mark.parametrize("section", ["disk", "syncer"])
-def test_administrators_own_values_are_kept(section: str) -> None:
+def test_upgrade_keeps_drbd_speed_options_that_the_administrator_has_set(section: str) -> None:
     own = f"common {{ {section} {{ al-extents 1237; }} net {{ max-buffers 2048; }} }}"
     assert SPEED.with_speed(own) == own
     assert options(installed(kisscluster_common={"al_extents": "1237"}))[EXTENTS] == "1237"
@@ -74,7 +74,7 @@ def run(file: Path, check_mode: bool = False, refusal: str = "") -> dict[str, An
     return dict((module.fail_json.call_args or module.exit_json.call_args).kwargs)
 
 
-def test_the_file_changes_once_and_only_if_drbdadm_accepts_it(tmp_path: Path) -> None:
+def test_drbds_common_file_is_rewritten_only_once_and_only_if_drbdadm_accepts_the_result(tmp_path: Path) -> None:
     file, link, text = tmp_path / "file", tmp_path / "link", b"# K\xf6ln\n" + DEBIAN.encode()
     file.write_bytes(text)
     link.symlink_to(file)
@@ -84,7 +84,7 @@ def test_the_file_changes_once_and_only_if_drbdadm_accepts_it(tmp_path: Path) ->
     assert run(link) == {"changed": False, "al_extents": "6433", "skipped_because": ""}
 
 
-def test_missing_section_common_is_not_created(tmp_path: Path) -> None:
+def test_speed_options_are_not_added_if_drbds_file_has_no_common_section(tmp_path: Path) -> None:
     """It may be in /etc/drbd.conf."""
     file = tmp_path / "global_common.conf"
     assert not run(file)["changed"] and not file.exists()

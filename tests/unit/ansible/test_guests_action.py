@@ -21,12 +21,12 @@ def pair(tmp_path: Path) -> Pair:
     return made
 
 
-def test_missing_definitions_folder_is_named(pair: Pair) -> None:
+def test_playbook_names_the_folder_of_definitions_if_it_is_missing(pair: Pair) -> None:
     shutil.rmtree(pair.folder / "vm")
     assert pair.refusal().startswith(f"{pair.folder}/vm: not found") and not pair.run().done
 
 
-def test_only_a_small_regular_file_is_a_definition(pair: Pair) -> None:
+def test_definition_that_is_a_pipe_a_broken_link_or_too_large_is_refused(pair: Pair) -> None:
     os.mkfifo(pair.folder / "vm/pipe.yml")
     (pair.folder / "vm/link.yml").symlink_to("none")
     (pair.folder / "vm/large.yml").write_text("#" * (2 << 20))
@@ -35,12 +35,12 @@ def test_only_a_small_regular_file_is_a_definition(pair: Pair) -> None:
     assert pair.node1.conf("a")
 
 
-def test_no_step_is_taken_unless_the_numbers_are_saved(pair: Pair) -> None:
+def test_playbook_changes_no_node_if_it_cannot_save_the_allocated_ports_and_minors(pair: Pair) -> None:
     (pair.folder / "numbers.yml.new").mkdir()
     assert pair.refusal() == f"{pair.folder}/numbers.yml.new: Is a directory"
 
 
-def test_the_other_node_does_not_continue_when_one_is_lost(pair: Pair) -> None:
+def test_playbook_stops_on_both_nodes_when_one_becomes_unreachable(pair: Pair) -> None:
     def ask(node: str, verb: str, request: object) -> dict[str, Any]:
         if (node, verb) == ("node2", "take"):
             raise AnsibleConnectionFailure("no route")

@@ -118,7 +118,7 @@ def test_inventory_overrides_settings_that_were_edited_by_hand(tmp_path: Path) -
 
 
 @pytest.mark.parametrize("before", ["", (ROOT / "etc/kisscluster/kisscluster.conf").read_text()], ids=["no", "deb"])
-def test_a_new_pair_gets_the_defaults(tmp_path: Path, before: str) -> None:
+def test_installation_of_a_new_pair_writes_the_default_settings(tmp_path: Path, before: str) -> None:
     found = written(tmp_path, before=before)
     (tmp_path / "kisscluster.conf").write_text(FILE.format(lines="hardware = 5\nfence_timeout = 30", fence=""))
     assert found == load(found.file, mine="node1")
@@ -129,17 +129,18 @@ def test_a_pair_without_fence_commands_gets_a_fence_timeout(tmp_path: Path, fenc
     assert written(tmp_path, before=FILE.format(lines="", fence=fence)).fence_timeout == 30
 
 
-def test_a_misspelt_key_is_refused_and_not_dropped(tmp_path: Path) -> None:
+def test_installation_refuses_a_misspelt_key_in_the_existing_configuration_instead_of_dropping_it(
+        tmp_path: Path) -> None:
     with pytest.raises(Failure, match="key bakup"):
         written(tmp_path, before=FILE.format(lines="bakup = /srv/backup", fence=""))
 
 
-def test_battery_delay_is_written_and_kept(tmp_path: Path) -> None:
+def test_installation_writes_battery_delay_and_keeps_an_existing_value(tmp_path: Path) -> None:
     assert written(tmp_path, kisscluster_battery_delay=0).battery_delay == 0
     assert written(tmp_path, before=FILE.format(lines="battery_delay = 30", fence="")).battery_delay == 30
 
 
-def test_hang_timeout_is_written_and_kept(tmp_path: Path) -> None:
+def test_installation_writes_hang_timeout_and_keeps_an_existing_value(tmp_path: Path) -> None:
     """The default gets no line, because an older version would refuse it."""
     assert written(tmp_path).hang_timeout == 120
     assert "hang_timeout" not in (tmp_path / "kisscluster.conf").read_text()
@@ -149,7 +150,7 @@ def test_hang_timeout_is_written_and_kept(tmp_path: Path) -> None:
         written(tmp_path, kisscluster_hang_timeout=10)
 
 
-def test_accept_overcommit_is_written_kept_and_removed(tmp_path: Path) -> None:
+def test_installation_writes_keeps_or_removes_the_setting_accept_overcommit(tmp_path: Path) -> None:
     """The default gets no line, because an older version would refuse it."""
     before = FILE.format(lines="accept_overcommit = yes", fence="")
     assert written(tmp_path, kisscluster_accept_overcommit=True).accept_overcommit == "yes"
@@ -160,7 +161,7 @@ def test_accept_overcommit_is_written_kept_and_removed(tmp_path: Path) -> None:
     assert "overcommit" not in (tmp_path / "kisscluster.conf").read_text()
 
 
-def test_power_on_is_written_kept_and_removed(tmp_path: Path) -> None:
+def test_installation_writes_keeps_or_removes_the_power_on_command(tmp_path: Path) -> None:
     """Without a command there is no line, because an older version would refuse it."""
     command = """ipmi -P 'secret#1' "on", now"""
     assert written(tmp_path, kisscluster_power_on=command).peer.power_on == command
@@ -170,7 +171,7 @@ def test_power_on_is_written_kept_and_removed(tmp_path: Path) -> None:
     assert "power_on" not in (tmp_path / "kisscluster.conf").read_text()
 
 
-def test_secret_gets_a_mode_that_kc_heartbeat_accepts(tmp_path: Path) -> None:
+def test_installed_secret_has_file_permissions_that_kc_heartbeat_accepts(tmp_path: Path) -> None:
     tasks = yaml.safe_load((ROOT / "ansible/roles/kisscluster/tasks/configure.yml").read_text())
     [copy] = [task["ansible.builtin.copy"] for task in tasks if task["name"] == "Install the secret on both nodes"]
     (tmp_path / "secret").write_text("0" * 64)
@@ -199,7 +200,8 @@ LVM_PLAY = """\
 
 
 @pytest.mark.parametrize(("size", "status"), [pytest.param(512, 0, marks=pytest.mark.long(minutes=1)), (4096, 2)])
-def test_different_sector_sizes_are_refused(tmp_path: Path, size: int, status: int) -> None:
+def test_installation_refuses_nodes_whose_disks_have_different_sector_sizes(
+        tmp_path: Path, size: int, status: int) -> None:
     """The role checks the disks of both nodes before it changes anything. LVM and lsblk are stubs."""
     for program, script in (("vgs", "echo '  vg0 /dev/sdb'"), ("lsblk", "echo $SIZE")):
         (tmp_path / program).write_text(f"#!/bin/sh\n{script}\n")

@@ -17,7 +17,7 @@ def node(installed: str = "", offered: str = "0.2 0.3", held: bool = False) -> F
     return {"installed": installed, "candidate": candidate, "offered": offered.split(), "held": held}
 
 
-def test_the_collection_knows_its_release() -> None:
+def test_ansible_collection_has_the_same_release_number_as_the_program() -> None:
     assert PLUGIN["RELEASE"] == VERSION
 
 
@@ -25,7 +25,8 @@ def test_the_collection_knows_its_release() -> None:
     (node(), node(), "0.3"), (node("0.2"), node(), "0.2"), (node(), node("0.2", held=True), "0.2"),
     (node("0.2"), node("0.2"), ""), (node("0.2", ""), node("0.3", ""), ""),
 ])
-def test_a_new_node_gets_the_version_of_its_peer_or_the_newest(first: Facts, second: Facts, version: str) -> None:
+def test_new_node_gets_the_package_version_of_its_peer_or_else_the_newest(
+        first: Facts, second: Facts, version: str) -> None:
     choice = INSTALL({"node1": first, "node2": second})
     assert (choice["version"], choice["refusal"]) == (version, "")
 
@@ -36,7 +37,8 @@ def test_a_new_node_gets_the_version_of_its_peer_or_the_newest(first: Facts, sec
     (node("0.1"), node(), "node2 needs its peer's kisscluster 0.1, but its package sources have only 0.2, 0.3"),
     (node(held=True), node(), "on hold on node1"),
 ])
-def test_an_installation_that_cannot_give_one_version_is_refused(first: Facts, second: Facts, reason: str) -> None:
+def test_installation_is_refused_if_both_nodes_cannot_get_the_same_package_version(
+        first: Facts, second: Facts, reason: str) -> None:
     assert reason in INSTALL({"node1": first, "node2": second})["refusal"]
 
 
@@ -50,8 +52,8 @@ def test_an_installation_that_cannot_give_one_version_is_refused(first: Facts, s
     (node("0.3", ""), node("0.2", ""), "", "stays at different versions: 0.3 on node1, 0.2 on node2"),
     (node("0.3"), node("0.2", held=True), "", "stays at different versions"),
 ])
-def test_an_upgrade_takes_the_newest_version_unless_it_is_held(first: Facts, second: Facts, version: str, note: str
-                                                               ) -> None:
+def test_upgrade_takes_the_newest_package_version_unless_apt_holds_the_package(
+        first: Facts, second: Facts, version: str, note: str) -> None:
     choice = UPGRADE({"node1": first, "node2": second})
     assert (choice["version"], choice["refusal"]) == (version, "") and note in choice["note"]
 
@@ -61,11 +63,12 @@ def test_an_upgrade_takes_the_newest_version_unless_it_is_held(first: Facts, sec
     (node("0.2"), node("0.2", ""), "0.3 on node1, 0.2 on node2"),
     (node("0.4"), node("0.2"), "0.4 on node1, 0.3 on node2"),
 ])
-def test_an_upgrade_that_would_leave_two_versions_is_refused(first: Facts, second: Facts, reason: str) -> None:
+def test_upgrade_is_refused_if_the_nodes_would_end_with_different_package_versions(
+        first: Facts, second: Facts, reason: str) -> None:
     assert reason in UPGRADE({"node1": first, "node2": second})["refusal"]
 
 
 @pytest.mark.parametrize(("offered", "newer"), [(VERSION, False), (f"{VERSION}+site1", False), ("0.100", True)])
-def test_a_release_newer_than_the_collection_gets_a_notice(offered: str, newer: bool) -> None:
+def test_installing_a_package_newer_than_the_ansible_collection_prints_a_notice(offered: str, newer: bool) -> None:
     choice = INSTALL({"node1": node(offered=offered)})
     assert choice["version"] == offered and ("Upgrade the collection" in choice["note"]) is newer

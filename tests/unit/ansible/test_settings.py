@@ -11,6 +11,7 @@ from tests.unit.ansible.conf_file import FILE, settings
     ("backups = 30\nbackups = 3", "", "line 4: key backups: expected it only once"),
     ("", "backup = /srv/backup", r"line 8: key backup: .* above \[nodes\]"),
 ])
-def test_line_that_a_rewrite_would_lose_is_refused(lines: str, fence: str, why: str) -> None:
+def test_installation_refuses_a_configuration_with_a_line_that_rewriting_it_would_lose(
+        lines: str, fence: str, why: str) -> None:
     with pytest.raises(ValueError, match=why):
         settings(FILE.format(lines=lines, fence=fence))

@@ -59,7 +59,8 @@ def derived(name: str, status: dict[str, object], **given: object) -> Any:
     ([problem("room:tight", node="node1", need=2, has=1)], 1, True),
     ([problem("room:too_small", node="node1", need=2, has=1, guests="web1")], 0, False),  # web1 could not move
 ])
-def test_upgrade_begins_only_with_harmless_problems(found: list[Problem], status: int, begins: bool) -> None:
+def test_upgrade_begins_only_if_all_problems_in_kc_status_are_harmless(
+        found: list[Problem], status: int, begins: bool) -> None:
     """An upgrade that stopped half-way continues the next day."""
     lines = [f"! {item.about}: {item.text}" for item in found]
     assert refuses("Refuse if kc-status lists a problem", rc=status, stdout_lines=lines) is not begins
@@ -82,7 +83,7 @@ def test_warning_that_only_the_new_release_knows_does_not_stop_the_upgrade(
 
 
 @pytest.mark.long(minutes=1)
-def test_the_check_refuses_a_snapshot_in_short_lines(tmp_path: Path) -> None:
+def test_upgrade_refuses_a_guest_with_a_snapshot_and_prints_no_overlong_line(tmp_path: Path) -> None:
     """Ansible runs the role's checks on this machine, with a kc-status that reports a healthy pair."""
     status = json.dumps({"vms": [{"name": "web1", "runs_on": "node1", "snapshot": snapshots.summary(KEPT)}]})
     for name, script in {"kc-status": f"test -z $1 || echo '{status}'", "cat": "", "ls": ""}.items():
@@ -103,13 +104,13 @@ def test_the_check_refuses_a_snapshot_in_short_lines(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("chosen", "version"), [("0.10", "0.10"), ("", "0.3+site1")])
-def test_node_keeps_its_version_if_none_was_chosen(chosen: str, version: str) -> None:
+def test_upgrade_keeps_the_installed_package_version_if_no_newer_one_was_chosen(chosen: str, version: str) -> None:
     template = yaml.safe_load((ROLE / "vars/main.yml").read_text())["upgrade_version"]
     facts = {"upgrade_choice": {"version": chosen}, "upgrade_versions": {"installed": "0.3+site1"}}
     assert JINJA.from_string(f"kisscluster={template}").render(facts) == f"kisscluster={version}"
 
 
-def test_only_usable_snapshots_are_listed() -> None:
+def test_upgrade_considers_only_snapshots_that_can_still_be_rolled_back() -> None:
     rows = [
         {"name": "running", "runs_on": "node1", "snapshot": snapshots.summary(KEPT)},
         {"name": "stopped", "runs_on": "-", "snapshot": snapshots.summary(KEPT)},
@@ -133,7 +134,7 @@ def test_upgrade_runs_a_drill_if_one_has_passed_before_or_on_request(
 
 
 @pytest.mark.parametrize("sample", sorted((ROOT / "tests/samples/mdstat").iterdir()), ids=lambda path: path.name)
-def test_upgrade_refuses_the_raid_arrays_that_kc_status_reports(sample: Path) -> None:
+def test_upgrade_and_kc_status_agree_on_which_raid_arrays_are_degraded(sample: Path) -> None:
     text = sample.read_text()
     assert refuses("Refuse if an array is degraded", stdout=text.rstrip("\n")) == any(software_raid.parse(text))
 

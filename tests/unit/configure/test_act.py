@@ -124,7 +124,7 @@ LONG = pytest.mark.long(minutes=2)
 )
 @pytest.mark.parametrize("victim", ["node1", "node2"])
 @pytest.mark.parametrize("work", [create, import_images, grow_running, grow_and_add, rename, remove, replace_a_disk])
-def test_next_run_completes_an_interrupted_one(
+def test_configure_interrupted_at_any_step_is_completed_by_the_next_run(
     tmp_path: Path, work: Callable[[Pair], Images], victim: str, error: BaseException, quarters: set[int]
 ) -> None:
     whole = Pair(tmp_path / "whole")
@@ -160,7 +160,8 @@ def test_an_image_that_changes_after_its_check_fails_the_copy(pair: Pair) -> Non
 
 
 @pytest.mark.parametrize(("first", "why"), [("CopyPiece", "the guest was filled"), ("Attach", "has got meta-data")])
-def test_an_outdated_plan_overwrites_nothing(pair: Pair, first: str, why: str) -> None:
+def test_outdated_plan_does_not_overwrite_disks_that_another_run_has_filled_meanwhile(
+        pair: Pair, first: str, why: str) -> None:
     """A playbook on another machine has finished the guest meanwhile."""
     for node in pair.nodes:
         node.volume("/dev/vg0/shop", 2 * MIB, "kisscluster")
@@ -172,7 +173,7 @@ def test_an_outdated_plan_overwrites_nothing(pair: Pair, first: str, why: str) -
     assert not [call for call in pair.node1.calls if "create-md" in call or "qemu-img" in call]
 
 
-def test_a_disk_whose_resource_does_not_come_up_is_not_skipped_silently(pair: Pair) -> None:
+def test_enlarging_a_disk_fails_with_an_error_if_its_drbd_resource_does_not_come_up(pair: Pair) -> None:
     existing(pair)
     pair.define("old", disks=["3M"])
     for node in pair.nodes:
@@ -181,13 +182,13 @@ def test_a_disk_whose_resource_does_not_come_up_is_not_skipped_silently(pair: Pa
     assert pair.run().errors[0] == "vm/old.yml: node1: disk 0 cannot grow: its DRBD resource is not up"
 
 
-def test_guest_is_not_defined_if_its_disks_do_not_connect(pair: Pair) -> None:
+def test_new_guest_gets_no_configuration_file_if_its_drbd_disks_do_not_connect(pair: Pair) -> None:
     pair.define("new")
     pair.cable = False
     assert "its disks do not connect" in pair.run().errors[0] and not pair.node1.conf("new")
 
 
-def test_progress_is_shown_between_the_pieces(pair: Pair) -> None:
+def test_image_import_prints_an_estimate_then_its_progress_then_the_result(pair: Pair) -> None:
     import_images(pair)
     announcement, progress, line = pair.apply()
     assert announcement == "shop: 2 MiB to copy: about 1 s at 110 MiB/s (1 Gbit/s)"
@@ -195,7 +196,7 @@ def test_progress_is_shown_between_the_pieces(pair: Pair) -> None:
     assert line == f"shop: created from {pair.base}/first.raw"
 
 
-def test_a_guest_in_a_backup_sees_its_larger_disk_after_the_next_run(pair: Pair) -> None:
+def test_disk_enlarged_during_a_backup_reaches_the_guest_only_with_the_next_run(pair: Pair) -> None:
     grow_running(pair)
     seen = pair.node2.guests["old"]
     seen["kc-guard0"] = 1
@@ -213,14 +214,14 @@ def test_a_disk_grows_only_when_it_is_in_sync(pair: Pair) -> None:
     assert pair.apply() == ["old: disk 0 grown to 3M"]
 
 
-def test_a_snapshot_ends_before_qemu_resizes_its_disk(pair: Pair) -> None:
+def test_guests_snapshot_is_deleted_before_qemu_resizes_its_disk(pair: Pair) -> None:
     grow_running(pair)
     pair.node2.guests["old"]["kc-kept0"] = 1
     pair.apply()
     assert pair.node2.calls[-2] == "kc-snapshot --delete old"
 
 
-def test_the_flags_of_an_earlier_guest_do_not_keep_a_new_one_down(pair: Pair) -> None:
+def test_new_guest_does_not_inherit_the_stopped_state_of_a_deleted_guest_of_the_same_name(pair: Pair) -> None:
     existing(pair)
     for flag in ("stopped", "unfinished"):
         pair.node1.mark(f"words/{flag}/old", "yes 7")
@@ -233,7 +234,7 @@ def test_the_flags_of_an_earlier_guest_do_not_keep_a_new_one_down(pair: Pair) ->
     ] * 2
 
 
-def test_a_guest_that_is_being_restored_stays_stopped(pair: Pair) -> None:
+def test_guest_created_for_a_restore_stays_stopped(pair: Pair) -> None:
     for flag in ("stopped", "unfinished"):
         pair.node1.mark(f"words/{flag}/clone", "yes 7")
     pair.define("clone")
@@ -241,7 +242,7 @@ def test_a_guest_that_is_being_restored_stays_stopped(pair: Pair) -> None:
     assert (pair.node1.state / "words/stopped/clone").read_text() == "yes 7"
 
 
-def test_new_disk_counts_as_not_compared(pair: Pair) -> None:
+def test_added_disk_is_recorded_as_never_compared_between_the_nodes(pair: Pair) -> None:
     grow_and_add(pair)
     pair.node1.mark("past/compare.once/old", "1700000000 0:2048 1:2048 10:8")
     pair.apply()

@@ -8,7 +8,7 @@ from kisscluster.configure.decide.facts import Node, Resource, Volume
 from tests.unit.configure.model import Pair
 
 
-def test_failed_step_stops_only_its_own_guest(pair: Pair) -> None:
+def test_failed_configuration_step_stops_only_the_guest_that_it_belongs_to(pair: Pair) -> None:
     pair.define("a")
     pair.define("b")
     pair.broken["drbdadm adjust a"] = Completed(1, "", "no\x1b[2J way")
@@ -17,7 +17,7 @@ def test_failed_step_stops_only_its_own_guest(pair: Pair) -> None:
     assert [bool(pair.node2.conf(vm)) for vm in "ab"] == [False, True] and not done.refused
 
 
-def test_a_node_without_a_configuration_is_named(pair: Pair) -> None:
+def test_configure_names_the_node_that_has_no_kisscluster_conf(pair: Pair) -> None:
     (pair.node2.etc / "kisscluster.conf").unlink()
     assert pair.refusal().startswith(f"node2: {pair.node2.etc}/kisscluster.conf: No such file")
 

@@ -3,7 +3,7 @@
 from tests.unit.configure.model import MIB, OLD, Pair
 
 
-def test_only_the_end_of_new_space_is_zeroed(pair: Pair) -> None:
+def test_new_or_enlarged_volume_is_zeroed_only_at_its_end_where_drbd_keeps_metadata(pair: Pair) -> None:
     pair.define("a", disks=["17M"])
     pair.apply()
     disk = pair.node1.file("/dev/vg0/a")

@@ -24,7 +24,8 @@ def variables(length: int, whole: int) -> bytes:
     ],
     ids=range(6),
 )
-def test_files_for_uefi_variables_and_tpm_state_are_checked(pair: Pair, key: str, content: bytes, why: str) -> None:
+def test_imported_uefi_variables_and_tpm_state_are_refused_if_their_format_is_wrong(
+        pair: Pair, key: str, content: bytes, why: str) -> None:
     (file := pair.base / "state").write_bytes(content)
     pair.define("win", "firmware: uefi\ntpm: yes\n", **{"import": pair.image("win"), key: str(file)})
     if why:
@@ -34,7 +35,7 @@ def test_files_for_uefi_variables_and_tpm_state_are_checked(pair: Pair, key: str
         assert pair.holds(f"/dev/vg0/win.{'firmware' if key == 'nvram' else 'tpm'}", str(file))
 
 
-def test_a_node_that_cannot_list_its_resources_stops_everything(pair: Pair) -> None:
+def test_configure_changes_nothing_if_a_node_cannot_list_its_drbd_resources(pair: Pair) -> None:
     pair.define("a")
     pair.apply()
     pair.broken["drbdadm dump-xml"] = Completed(10, "", "/etc/drbd.d/a.res:9: Parse error")
@@ -51,7 +52,7 @@ def test_wrong_drbd_version_is_reported_instead_of_a_parse_error(pair: Pair, mon
 
 
 @pytest.mark.parametrize("dump", [Completed(0, "", ""), Completed(1, "", 'Found meta data is "unclean"')])
-def test_meta_data_at_the_old_end_of_an_enlarged_disk_count_as_data(pair: Pair, dump: Completed) -> None:
+def test_enlarged_disk_with_drbd_metadata_at_its_old_end_is_not_initialised_again(pair: Pair, dump: Completed) -> None:
     pair.define("a")
     pair.apply()
     pair.node2.detach("a")

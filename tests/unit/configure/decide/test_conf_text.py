@@ -15,7 +15,8 @@ from tests.unit.configure.planned import WEB
     extra=st.text() | st.text("ab'\"\n\t #\\,="),
     bridges=st.lists(st.sampled_from(["br0", "br1", "a.b-c"]), min_size=1, max_size=3),
 )
-def test_written_configuration_is_read_back_unchanged_or_refused(extra: str, bridges: list[str]) -> None:
+def test_guest_configuration_is_either_refused_or_written_so_that_it_reads_back_unchanged(
+        extra: str, bridges: list[str]) -> None:
     text = ""
     with suppress(ValueError):
         text = conf_text.text({**WEB, "bridge": bridges, "extra": extra})

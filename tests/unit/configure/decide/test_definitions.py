@@ -49,12 +49,13 @@ from tests.unit.configure.planned import WEB, planned, refusal
         ({"pool": "vg1"}, "key pool, value 'vg1': node1: no volume group vg1"),
     ],
 )
-def test_a_wrong_value_gives_one_error(change: dict[str, Any], why: str) -> None:
+def test_wrong_value_in_a_definition_gives_exactly_one_error_that_names_its_key(
+        change: dict[str, Any], why: str) -> None:
     errors = [line for line in planned({"web1": WEB | change}).errors if "node2:" not in line]
     assert len(errors) == bool(why) and all(line.startswith("vm/web1.yml: key ") and why in line for line in errors)
 
 
-def test_one_run_reports_all_errors_of_a_file(pair: Pair) -> None:
+def test_configure_reports_all_errors_of_a_definition_in_one_run(pair: Pair) -> None:
     pair.define("a", disks="20G", clock="local", bridge=["br0", "br7"])
     assert [line.split(": ")[1] for line in pair.refusal().splitlines()] == [
         "key disks, value '20G'",
@@ -93,7 +94,7 @@ def test_more_than_500_guests_are_refused_without_reading_them_all() -> None:
     assert errors(100_000, 0) and time.process_time() - begun < 5
 
 
-def test_an_error_in_an_inherited_key_names_the_defaults(pair: Pair) -> None:
+def test_wrong_value_inherited_from_the_defaults_file_is_reported_once_for_that_file(pair: Pair) -> None:
     (pair.folder / "defaults.yml").write_text("node: node1\nmemory: 64\ncpus: 0\nbridge: br0\ndisks: [1M]\n")
     for name in "ab":
         pair.define(name)
@@ -104,7 +105,7 @@ def test_an_error_in_an_inherited_key_names_the_defaults(pair: Pair) -> None:
 
 
 @pytest.mark.parametrize("file", ["defaults.yml", "numbers.yml"])
-def test_an_unreadable_common_file_stops_everything(pair: Pair, file: str) -> None:
+def test_syntax_error_in_a_file_shared_by_all_guests_stops_the_whole_run(pair: Pair, file: str) -> None:
     pair.define("a")
     (pair.folder / file).write_text("node:node1\n")
     assert pair.refusal() == f"{file}: expected lines `key: value`" and not pair.run().done
@@ -116,25 +117,25 @@ def test_definition_is_read_in_utf_8_and_utf_16(pair: Pair, encoding: str) -> No
     assert pair.apply() == ["a: created"] and "cpus = 4\n" in pair.node2.conf("a")
 
 
-def test_a_legacy_encoding_is_refused_with_its_line(pair: Pair) -> None:
+def test_definition_in_a_legacy_encoding_is_refused_with_the_line_number(pair: Pair) -> None:
     (pair.folder / "vm/a.yml").write_bytes("cpus: 4\n# größer\n".encode("cp1252"))
     assert pair.refusal().startswith("vm/a.yml: line 2: expected UTF-8")
 
 
 @pytest.mark.parametrize("name", ["web2.yaml", "web2.YAML", "web2.Yml", "web2.yml.txt"])
-def test_file_that_does_not_end_with_yml_is_an_error(pair: Pair, name: str) -> None:
+def test_definition_file_whose_name_does_not_end_with_yml_is_refused(pair: Pair, name: str) -> None:
     (pair.folder / f"vm/{name}").touch()
     assert pair.refusal() == f"vm/{name}: expected a name that ends with .yml"
 
 
-def test_a_file_in_the_wrong_folder_gets_a_warning(pair: Pair) -> None:
+def test_yaml_file_outside_the_vm_folder_is_ignored_with_a_warning(pair: Pair) -> None:
     for name in ("defaults.yaml", "mail.yml", "README.md", "vm/.a.yml", "vm/a.yml~"):
         (pair.folder / name).touch()
     why = "is ignored: a guest belongs in vm/NAME.yml, and common settings in defaults.yml"
     assert pair.run()[2:4] == ([], [f"defaults.yaml {why}", f"mail.yml {why}"])
 
 
-def test_only_the_named_guests_are_applied_and_checked(pair: Pair) -> None:
+def test_configure_with_guest_names_checks_and_applies_only_those_guests(pair: Pair) -> None:
     for name, text in (("a", ""), ("b", ""), ("c", "[")):
         pair.define(name, text)
     assert pair.apply("a") == ["a: created"] and pair.refusal("d") == "vm/d.yml: not found"
@@ -150,7 +151,8 @@ def test_only_the_named_guests_are_applied_and_checked(pair: Pair) -> None:
         ),
     ],
 )
-def test_a_probable_mistake_is_refused_only_if_it_changes_something(pair: Pair, text: str, why: str) -> None:
+def test_suspicious_value_is_refused_as_a_change_but_only_warned_of_if_the_guest_already_has_it(
+        pair: Pair, text: str, why: str) -> None:
     pair.define("a", text)
     assert pair.refusal().startswith(f"vm/a.yml: {why}")
     pair.define("a")

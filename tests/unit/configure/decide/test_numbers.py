@@ -18,7 +18,7 @@ def numbers_of(definitions: dict[str, Any], numbers: dict[str, Any] | None = Non
     return yaml.safe_load(planned(definitions, numbers).numbers) or numbers
 
 
-def test_first_guest_gets_the_first_port_and_minor() -> None:
+def test_first_guest_gets_the_first_drbd_port_and_minor() -> None:
     assert numbers_of({"web1": WEB}) == {
         "web1": {"port": 7790, "hardware": 8, "disks": [{"minor": 10, "path": "/dev/vg0/web1"}]}
     }
@@ -29,7 +29,8 @@ def test_first_guest_gets_the_first_port_and_minor() -> None:
     st.lists(st.tuples(st.sampled_from("abcde"), st.integers(0, 4)), max_size=8),
     st.lists(st.integers(0, 8), max_size=3, unique=True),
 )
-def test_ports_and_minors_never_change_and_never_collide(changes: list[tuple[str, int]], foreign: list[int]) -> None:
+def test_drbd_ports_and_minors_never_change_or_collide_as_guests_come_and_go(
+        changes: list[tuple[str, int]], foreign: list[int]) -> None:
     """Guests come, get disks, go (0) and come again, beside foreign resources."""
     files: dict[str, Any] = {}
     numbers: dict[str, Any] = {}
@@ -60,11 +61,11 @@ def test_firmware_and_tpm_have_volumes_of_their_own() -> None:
     }
 
 
-def test_refused_guest_gets_no_port_or_minor() -> None:
+def test_guest_with_an_invalid_definition_gets_no_drbd_port_or_minor() -> None:
     assert list(numbers_of({"a": {**WEB, "pool": "vg9"}, "b": WEB})) == ["b"]
 
 
-def test_lost_numbers_file_is_rebuilt_from_the_nodes(pair: Pair) -> None:
+def test_lost_file_of_allocated_ports_and_minors_is_rebuilt_from_the_nodes(pair: Pair) -> None:
     pair.define("a", tpm=True)
     pair.node2.qemu = "7.2.0"
     pair.apply()
@@ -74,7 +75,8 @@ def test_lost_numbers_file_is_rebuilt_from_the_nodes(pair: Pair) -> None:
 
 
 @pytest.mark.parametrize("lines", ["", "no setting\n", 'extra = """\nhardware = 1\n"""\n'])
-def test_lost_hardware_is_taken_from_an_edited_configuration(pair: Pair, lines: str) -> None:
+def test_lost_record_of_a_guests_hardware_version_is_rebuilt_from_its_hand_edited_configuration(
+        pair: Pair, lines: str) -> None:
     pair.define("a")
     pair.apply()
     for node in (pair.node1, pair.node2):
@@ -84,7 +86,7 @@ def test_lost_hardware_is_taken_from_an_edited_configuration(pair: Pair, lines: 
     assert pair.numbers()["a"]["hardware"] == 5
 
 
-def test_port_that_differs_between_the_nodes_is_refused(pair: Pair) -> None:
+def test_guest_whose_drbd_port_differs_between_the_nodes_is_refused(pair: Pair) -> None:
     pair.define("a")
     pair.apply()
     file = pair.node2.file("/etc/drbd.d/a.res")
@@ -107,7 +109,8 @@ def test_port_that_differs_between_the_nodes_is_refused(pair: Pair) -> None:
         ({"port": 7790, "disks": [], "was": []}, "key was"),
     ],
 )
-def test_a_damaged_entry_stops_everything(pair: Pair, entry: object, why: str) -> None:
+def test_damaged_entry_in_the_file_of_allocated_ports_and_minors_stops_the_whole_run(
+        pair: Pair, entry: object, why: str) -> None:
     pair.define("web1")
     for name in ("web1", "gone"):
         (pair.folder / "numbers.yml").write_text(yaml.safe_dump({name: entry}))
@@ -135,7 +138,7 @@ def test_port_that_a_git_merge_gave_to_two_guests_is_refused() -> None:
     assert made.refused == ["vm/shop.yml"] and {step.guest for step in made.rounds[0]} == {"mail"}
 
 
-def test_a_new_name_must_differ_in_more_than_case() -> None:
+def test_new_guest_is_refused_if_its_name_differs_from_another_only_in_case() -> None:
     numbers = numbers_of({"web1": WEB})
     assert refusal({"web1": WEB, "WEB1": WEB}, numbers).startswith("vm/WEB1.yml: there is vm/web1.yml, too")
     both = {**numbers, "WEB1": {"port": 7791, "disks": [{"minor": 11, "path": "/dev/vg0/WEB1"}]}}
@@ -148,7 +151,7 @@ def move(pair: Pair, old: str, new: str) -> None:
 
 
 @pytest.mark.parametrize("numbers_lost", [False, True])
-def test_a_renamed_guest_keeps_its_disks_its_identity_and_its_records(pair: Pair, numbers_lost: bool) -> None:
+def test_renamed_guest_keeps_its_disks_its_identity_and_its_history(pair: Pair, numbers_lost: bool) -> None:
     pair.define("web1")
     pair.apply()
     before = pair.numbers()["web1"]
@@ -164,7 +167,7 @@ def test_a_renamed_guest_keeps_its_disks_its_identity_and_its_records(pair: Pair
     assert (pair.node1.state / "past/compare.once/Shop-2").read_text().strip() == "1 0:8"
 
 
-def test_a_rename_that_has_not_begun_is_undone_with_the_old_file(pair: Pair) -> None:
+def test_restoring_the_old_definition_cancels_a_rename_that_has_not_reached_the_nodes(pair: Pair) -> None:
     pair.define("web1")
     pair.apply()
     before = pair.numbers()
@@ -174,7 +177,7 @@ def test_a_rename_that_has_not_begun_is_undone_with_the_old_file(pair: Pair) -> 
     assert not pair.run().rounds and pair.numbers() == before
 
 
-def test_a_finished_rename_is_never_undone(pair: Pair) -> None:
+def test_reusing_a_guests_old_name_after_a_rename_never_touches_the_renamed_guests_disks(pair: Pair) -> None:
     pair.define("a")
     pair.apply()
     move(pair, "a", "b")
@@ -188,7 +191,7 @@ def test_a_finished_rename_is_never_undone(pair: Pair) -> None:
     assert pair.apply() == ["a: created"] and set(pair.node1.tags) == {"/dev/vg0/a", "/dev/vg0/a_2"}
 
 
-def test_numbers_file_has_no_yaml_anchors(pair: Pair) -> None:
+def test_file_of_allocated_ports_and_minors_is_written_without_yaml_anchors(pair: Pair) -> None:
     """So each entry can be deleted alone."""
     with (pair.folder / "defaults.yml").open("a") as defaults:
         defaults.write(f"import: [{pair.image('image')}]\n")
@@ -198,7 +201,7 @@ def test_numbers_file_has_no_yaml_anchors(pair: Pair) -> None:
     assert "&" not in (pair.folder / "numbers.yml").read_text()
 
 
-def test_no_guest_gets_the_disk_of_another(pair: Pair) -> None:
+def test_new_guest_gets_another_volume_name_if_a_renamed_guest_still_uses_its_own(pair: Pair) -> None:
     pair.define("web1", disks=["1M", "1M"])
     pair.apply()
     pair.undefine("web1")
@@ -224,12 +227,12 @@ def test_no_guest_gets_the_disk_of_another(pair: Pair) -> None:
         ({"shop": "web1", "shop2": "web1"}, "shop2.yml: key was, value 'web1': no guest of that name"),
     ],
 )
-def test_an_impossible_rename_is_refused(files: dict[str, str], why: str) -> None:
+def test_rename_with_an_unknown_or_conflicting_old_name_is_refused(files: dict[str, str], why: str) -> None:
     wanted = {name: {**WEB, "was": was} if was else WEB for name, was in files.items()}
     assert why in refusal(wanted, numbers_of({"web1": WEB, "db": WEB}))
 
 
-def test_the_old_name_is_free_only_after_the_rename(pair: Pair) -> None:
+def test_new_guest_cannot_take_the_name_of_a_guest_that_is_being_renamed_in_the_same_run(pair: Pair) -> None:
     """A new guest would be taken for the old one."""
     pair.define("web1")
     pair.apply()

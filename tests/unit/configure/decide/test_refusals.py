@@ -50,13 +50,14 @@ def web(pair: Pair) -> Pair:
         ),
     ],
 )
-def test_new_guest_that_the_nodes_cannot_take_is_refused(web: Pair, keys: dict[str, Any], why: str) -> None:
+def test_new_guest_with_a_duplicate_mac_or_uuid_or_a_missing_file_or_disk_space_is_refused(
+        web: Pair, keys: dict[str, Any], why: str) -> None:
     web.node2.qemu = "7.2.0"
     web.define("shop", **keys)
     assert web.refusal().startswith(f"vm/shop.yml: {why}") and "shop" not in web.numbers()
 
 
-def test_an_image_must_fit_its_disk(pair: Pair) -> None:
+def test_import_of_an_image_larger_than_its_disk_is_refused(pair: Pair) -> None:
     pair.define("shop", **{"import": pair.image("large", 2 * MIB)})
     assert (
         pair.refusal()
@@ -64,7 +65,7 @@ def test_an_image_must_fit_its_disk(pair: Pair) -> None:
     )
 
 
-def test_two_guests_cannot_share_a_display(pair: Pair) -> None:
+def test_second_guest_with_the_same_vnc_display_is_refused(pair: Pair) -> None:
     for name, vnc in (("a", "127.0.0.1:1"), ("b", "0.0.0.0:1,password=on"), ("c", "socket"), ("d", "socket")):
         pair.define(name, vnc=vnc)
     assert pair.run().errors == [
@@ -72,7 +73,7 @@ def test_two_guests_cannot_share_a_display(pair: Pair) -> None:
     ]
 
 
-def test_refused_guest_keeps_its_mac_address(web: Pair) -> None:
+def test_mac_address_stays_reserved_for_a_guest_whose_change_was_refused(web: Pair) -> None:
     web.define("web1", disks=["1M"], mac="02:00:00:00:00:01")
     web.define("shop", mac=MAC)
     assert web.refusal().splitlines()[1:] == [
@@ -82,7 +83,7 @@ def test_refused_guest_keeps_its_mac_address(web: Pair) -> None:
     ]
 
 
-def test_guests_that_share_a_uuid_already_may_change(web: Pair) -> None:
+def test_guest_that_already_shares_a_uuid_with_another_can_still_be_reconfigured(web: Pair) -> None:
     """A licence may need it."""
     web.define("twin", mac="02:00:00:00:00:01")
     web.apply()
@@ -107,7 +108,7 @@ def test_new_disk_is_refused_if_the_nodes_have_different_sector_sizes(web: Pair)
     assert done.lines == ["web1: order 50 -> 7"]
 
 
-def test_the_room_of_a_removed_guest_is_free_for_a_new_one(web: Pair) -> None:
+def test_disk_space_of_a_guest_deleted_in_the_same_run_is_available_to_a_new_one(web: Pair) -> None:
     web.node1.free = web.node2.free = 10 * MIB
     web.define("shop", disks=["8M"])
     web.define("web1", state="absent")
@@ -116,7 +117,7 @@ def test_the_room_of_a_removed_guest_is_free_for_a_new_one(web: Pair) -> None:
     assert web.apply() == ["shop: created", "web1: disks deleted"]
 
 
-def test_a_refused_guest_takes_no_room(pair: Pair) -> None:
+def test_refused_guest_does_not_count_against_the_free_disk_space_for_others(pair: Pair) -> None:
     pair.node1.free = pair.node2.free = 10 * MIB
     pair.define("a", disks=["6M"], iso="/none")
     pair.define("b", disks=["6M", "6M"])
@@ -124,7 +125,7 @@ def test_a_refused_guest_takes_no_room(pair: Pair) -> None:
     assert pair.run().refused == ["vm/a.yml", "vm/b.yml"]
 
 
-def test_a_thin_volume_needs_no_room_in_its_group(web: Pair) -> None:
+def test_thin_volume_can_grow_although_its_volume_group_is_full(web: Pair) -> None:
     for node in web.nodes:
         node.thin.add("/dev/vg0/web1")
         node.free = 0
@@ -132,7 +133,7 @@ def test_a_thin_volume_needs_no_room_in_its_group(web: Pair) -> None:
     assert "disk 0 grown to 9M" in web.apply()[0]
 
 
-def test_a_foreign_volume_is_used_only_with_the_tag(pair: Pair) -> None:
+def test_existing_logical_volume_is_used_for_a_new_guest_only_if_it_has_our_lvm_tag(pair: Pair) -> None:
     pair.node2.volume("/dev/vg0/shop", 2 * MIB)
     pair.define("shop", **{"import": (image := pair.image("shop"))})
     assert pair.refusal().endswith("To use it regardless of its content: lvchange --addtag kisscluster /dev/vg0/shop")
@@ -141,7 +142,7 @@ def test_a_foreign_volume_is_used_only_with_the_tag(pair: Pair) -> None:
     assert pair.holds("/dev/vg0/shop", image)
 
 
-def test_a_disk_in_an_unknown_state_is_not_taken_for_an_empty_one(web: Pair) -> None:
+def test_disk_whose_drbd_metadata_cannot_be_read_is_not_taken_for_an_empty_one(web: Pair) -> None:
     web.node2.detach("web1")
     web.broken["drbdadm get-gi"] = web.broken["drbdadm dump-md"] = Completed(20, "", "Input/output error")
     assert web.refusal().endswith("node2: /dev/vg0/web1: drbdadm: Input/output error")
@@ -163,7 +164,7 @@ def test_adding_a_disk_and_removing_a_guest_need_a_stopped_guest(web: Pair, keys
     assert web.refusal().endswith(why)
 
 
-def test_a_renamed_file_makes_no_new_guest(web: Pair) -> None:
+def test_renaming_only_a_definition_file_does_not_create_a_second_guest(web: Pair) -> None:
     web.undefine("web1")
     web.define("shop", disks=["2M"])
     assert web.refusal().endswith("add was: web1 to rename it, or restore vm/web1.yml to have both guests")
@@ -183,7 +184,7 @@ def test_a_renamed_file_makes_no_new_guest(web: Pair) -> None:
         ("", "web1 runs on node2, and must be stopped"),
     ],
 )
-def test_only_a_whole_and_stopped_guest_is_renamed(web: Pair, mark: str, why: str) -> None:
+def test_rename_is_refused_while_the_guest_runs_or_its_disks_are_half_written(web: Pair, mark: str, why: str) -> None:
     if mark:
         web.node2.mark(mark, "yes 7")
     else:
@@ -216,12 +217,12 @@ def test_no_guest_starts_from_a_half_copied_image(interrupted: Pair, retired: bo
     assert "shop cannot be renamed while its disks are half written" in interrupted.refusal()
 
 
-def test_import_marker_does_not_permit_overwriting_a_hand_made_disk(interrupted: Pair) -> None:
+def test_interrupted_import_is_not_repeated_onto_a_hand_made_disk(interrupted: Pair) -> None:
     interrupted.node2.tags["/dev/vg0/shop"] = ""
     assert "its disks may hold only part of an image" in interrupted.refusal()
 
 
-def test_import_marker_of_an_earlier_guest_does_not_overwrite_a_renamed_one(web: Pair) -> None:
+def test_guest_renamed_to_the_name_of_an_interrupted_import_is_not_overwritten(web: Pair) -> None:
     web.define("web1", state="absent")
     web.apply()
     web.undefine("web1")
@@ -230,7 +231,7 @@ def test_import_marker_of_an_earlier_guest_does_not_overwrite_a_renamed_one(web:
     assert web.refusal().endswith("If they are whole, remove /var/lib/kisscluster/import.shop on both nodes")
 
 
-def test_import_marker_stays_if_the_disks_are_not_found(interrupted: Pair) -> None:
+def test_interrupted_import_stays_on_record_if_removing_the_guest_does_not_find_its_disks(interrupted: Pair) -> None:
     interrupted.define("shop", state="absent")
     interrupted.apply()
     (interrupted.folder / "numbers.yml").unlink()
@@ -240,7 +241,7 @@ def test_import_marker_stays_if_the_disks_are_not_found(interrupted: Pair) -> No
     assert "only part of an image" in interrupted.refusal()
 
 
-def test_an_old_definition_removes_no_foreign_volume(web: Pair) -> None:
+def test_definition_of_a_deleted_guest_does_not_delete_a_later_volume_of_the_same_name(web: Pair) -> None:
     web.define("web1", state="absent", remove_disks=True)
     web.apply()
     web.node2.volume("/dev/vg0/web1", MIB)
@@ -248,13 +249,13 @@ def test_an_old_definition_removes_no_foreign_volume(web: Pair) -> None:
 
 
 @pytest.mark.parametrize("lost", [0, 1])
-def test_import_marker_on_one_node_is_enough_to_repeat_the_copy(interrupted: Pair, lost: int) -> None:
+def test_interrupted_import_is_repeated_even_if_only_one_node_has_recorded_it(interrupted: Pair, lost: int) -> None:
     (interrupted.nodes[lost].state / "import.shop").unlink()
     interrupted.apply()
     assert interrupted.holds("/dev/vg0/shop", interrupted.image("shop"))
 
 
-def test_kept_disks_are_used_again_and_never_overwritten(pair: Pair) -> None:
+def test_guest_defined_again_reuses_its_old_disks_and_refuses_to_import_over_them(pair: Pair) -> None:
     pair.define("shop", **{"import": (first := pair.image("first"))})
     pair.apply()
     pair.define("shop", state="absent")
@@ -266,7 +267,7 @@ def test_kept_disks_are_used_again_and_never_overwritten(pair: Pair) -> None:
     assert pair.holds("/dev/vg0/shop", first) and pair.node1.ids["/dev/vg0/shop"] == WRITTEN
 
 
-def test_an_image_is_not_ignored_for_disks_that_an_interrupted_run_has_made(pair: Pair) -> None:
+def test_import_is_refused_and_not_ignored_if_an_interrupted_run_already_made_the_disks(pair: Pair) -> None:
     pair.define("shop")
     pair.apply()
     for node in pair.nodes:
@@ -275,7 +276,7 @@ def test_an_image_is_not_ignored_for_disks_that_an_interrupted_run_has_made(pair
     assert "its disks exist, and are never overwritten" in pair.refusal()
 
 
-def test_an_image_for_an_existing_guest_gets_a_warning_in_every_run(web: Pair) -> None:
+def test_import_setting_of_an_existing_guest_is_ignored_with_a_warning_in_every_run(web: Pair) -> None:
     web.define("web1", disks=["2M"], **{"import": "/srv/a.img"})
     for _ in range(2):
         (note,) = web.run().notes

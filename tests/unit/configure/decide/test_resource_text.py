@@ -46,12 +46,12 @@ def test_resource_file_of_an_earlier_release_is_recognised_as_generated() -> Non
         ('resource web1 { handlers { fence-peer "/bin/mine; #1"; } }', ["handlers fence-peer /bin/mine; #1"]),
     ],
 )
-def test_settings_that_a_rewrite_would_lose_are_listed(text: str, lost: list[str]) -> None:
+def test_settings_that_rewriting_a_hand_written_drbd_resource_would_lose_are_listed(text: str, lost: list[str]) -> None:
     found = Resource(0, [], FILE, text)
     assert not resource_text.is_ours("web1", found) and resource_text.beyond("web1", found, STORAGE) == lost
 
 
-def test_both_nodes_get_one_file_with_the_thin_volumes_of_each(pair: Pair) -> None:
+def test_both_nodes_get_the_same_drbd_file_which_allows_trim_only_on_thin_volumes(pair: Pair) -> None:
     pair.define("web1", disks=["1M", "1M"])
     pair.apply()
     pair.node2.thin.add(f"{DISK}.1")
@@ -74,13 +74,13 @@ def by_hand(pair: Pair, text: str, identifier: int = WRITTEN) -> None:
 
 
 @pytest.mark.parametrize("identifier", [WRITTEN, FRESH])
-def test_a_hand_written_resource_is_adopted_as_it_is(pair: Pair, identifier: int) -> None:
+def test_hand_written_drbd_resource_is_adopted_unchanged(pair: Pair, identifier: int) -> None:
     by_hand(pair, TUNED, identifier)
     assert pair.apply() == ["web1: created on its existing disks"] and pair.numbers()["web1"]["port"] == 7830
     assert all(node.file(FILE).read_text() == TUNED and node.ids[DISK] == identifier for node in pair.nodes)
 
 
-def test_a_hand_written_resource_is_rewritten_only_without_loss(pair: Pair) -> None:
+def test_hand_written_drbd_resource_is_rewritten_only_if_no_setting_is_lost(pair: Pair) -> None:
     by_hand(pair, TUNED)
     pair.apply()
     pair.define("web1", disks=["2M"], firmware="uefi")
@@ -96,7 +96,7 @@ def test_a_hand_written_resource_is_rewritten_only_without_loss(pair: Pair) -> N
     assert pair.apply() == ["shop: renamed from web1"]
 
 
-def test_an_interrupted_rewrite_is_finished(pair: Pair) -> None:
+def test_interrupted_rewrite_of_a_drbd_resource_is_finished_by_the_next_run(pair: Pair) -> None:
     by_hand(pair, PLAIN)
     pair.apply()
     pair.define("web1", disks=["2M", "1M"])
@@ -112,7 +112,7 @@ def die_on_node2(node: Node, what: str) -> None:
 
 
 @pytest.mark.parametrize("number", [2, 102])
-def test_a_volume_out_of_order_refuses_only_its_guest(pair: Pair, number: int) -> None:
+def test_drbd_resource_with_a_gap_in_its_volume_numbers_blocks_only_its_own_guest(pair: Pair, number: int) -> None:
     by_hand(pair, PLAIN)
     more = f"volume {number} {{ device minor 31; disk /dev/vg0/more; meta-disk internal; }} on node1"
     pair.node1.file(FILE).write_text(PLAIN.replace("on node1", more))
@@ -122,7 +122,7 @@ def test_a_volume_out_of_order_refuses_only_its_guest(pair: Pair, number: int) -
     assert pair.node1.conf("other")
 
 
-def test_a_hand_written_resource_must_be_copied_to_a_new_node(pair: Pair) -> None:
+def test_configure_asks_to_copy_a_hand_written_drbd_resource_that_a_new_node_lacks(pair: Pair) -> None:
     by_hand(pair, TUNED)
     pair.node2.detach("web1")
     pair.node2.lose(DISK)
@@ -151,7 +151,7 @@ def test_partition_and_disk_with_external_metadata_cannot_be_enlarged(pair: Pair
     assert text != PLAIN or pair.refusal().endswith("is not a logical volume: remove it by hand")
 
 
-def test_a_hand_written_resource_is_saved_when_its_guest_is_removed(pair: Pair) -> None:
+def test_hand_written_drbd_resource_file_is_saved_when_its_guest_is_removed(pair: Pair) -> None:
     by_hand(pair, TUNED)
     pair.define("web1", state="absent")
     pair.apply()

@@ -21,7 +21,7 @@ def web(pair: Pair) -> Pair:
     return pair
 
 
-def test_an_unchanged_guest_costs_no_step_and_no_program(web: Pair) -> None:
+def test_unchanged_guests_cause_no_step_and_no_further_program_call(web: Pair) -> None:
     assert web.run()[:4] == ([], [], [], [])
     few = list(web.node1.calls)
     for number in range(10):
@@ -44,18 +44,19 @@ def test_an_unchanged_guest_costs_no_step_and_no_program(web: Pair) -> None:
         ("web1", {"memory": 2048}, "web1: configuration rewritten"),
     ],
 )
-def test_a_changed_key_takes_one_round_and_one_line(web: Pair, name: str, keys: dict[str, object], line: str) -> None:
+def test_changed_setting_only_rewrites_the_guest_configuration_and_is_reported_in_one_line(
+        web: Pair, name: str, keys: dict[str, object], line: str) -> None:
     web.define(name, "", **{"memory": "2G", **keys})
     done = web.run()
     assert done.lines == [line] and [list(map(kind, steps)) for steps in done.rounds] == [["Define", "Define"]]
 
 
-def test_a_new_disk_is_reported(web: Pair) -> None:
+def test_configure_reports_added_and_enlarged_disks_in_the_guests_line(web: Pair) -> None:
     web.define("web2", memory="2G", disks=["2M", "1M"], tpm=True)
     assert web.apply() == ["web2: new empty disk 1, new empty TPM state, disk 0 grown to 2M, tpm no -> yes"]
 
 
-def test_a_larger_disk_is_reported_even_if_drbd_has_the_room_already(web: Pair) -> None:
+def test_enlarged_disk_is_reported_even_if_its_drbd_device_was_already_large_enough(web: Pair) -> None:
     for node in web.nodes:
         os.truncate(node.device("web2", 0), 2 << 20)
     web.define("web2", memory="2G", disks=["2M"])
@@ -110,13 +111,13 @@ def test_a_new_node_gets_the_guests_by_resync_and_needs_no_image(pair: Pair) -> 
     assert pair.holds("/dev/vg0/shop", pair.image("shop")) and image not in "".join(pair.node2.calls)
 
 
-def test_a_disk_is_replaced_below_a_running_guest(web: Pair) -> None:
+def test_lost_disk_is_created_again_and_resynced_while_its_guest_runs(web: Pair) -> None:
     web.node1.lose("/dev/vg0/web1")
     web.node1.diskless.add("web1")
     assert web.apply() == ["web1: new copy on node1, DRBD fills it"] and web.node1.ids["/dev/vg0/web1"] != FRESH
 
 
-def test_a_node_that_is_alone_does_not_take_a_lost_disk_for_a_new_one(web: Pair) -> None:
+def test_lost_disk_is_recreated_for_a_resync_and_not_as_blank_while_the_peer_is_unreachable(web: Pair) -> None:
     web.cable = False
     web.node1.detach("web2")
     web.node1.lose("/dev/vg0/web2")
@@ -125,7 +126,7 @@ def test_a_node_that_is_alone_does_not_take_a_lost_disk_for_a_new_one(web: Pair)
     assert (web.node1.state / "past/compare.once/web2").read_text() == "1 0:8"
 
 
-def test_reachable_peer_is_configured_despite_the_key_missing(pair: Pair) -> None:
+def test_reachable_peer_is_configured_even_if_it_is_marked_as_not_installed(pair: Pair) -> None:
     edit(pair.node1, "/etc/kisscluster/kisscluster.conf", "[nodes]", "missing = node2\n[nodes]")
     pair.define("a")
     pair.apply()
@@ -151,7 +152,7 @@ def test_already_allocated_volumes_are_not_created_while_a_node_is_away(web: Pai
     assert not web.run(nodes=["node1"]).rounds
 
 
-def test_a_node_without_its_peer_installed_does_the_work_of_both(pair: Pair) -> None:
+def test_node_whose_peer_is_not_installed_yet_creates_and_imports_a_guest_alone(pair: Pair) -> None:
     edit(pair.node1, "/etc/kisscluster/kisscluster.conf", "[nodes]", "missing = node2\n[nodes]")
     pair.define("shop", node="node2", **{"import": pair.image("shop")})
     done = pair.run(nodes=["node1"])
@@ -160,14 +161,14 @@ def test_a_node_without_its_peer_installed_does_the_work_of_both(pair: Pair) -> 
     assert not pair.run(nodes=["node1"]).rounds
 
 
-def test_guest_with_an_image_delays_no_other_guest(pair: Pair) -> None:
+def test_other_new_guests_start_before_an_image_is_imported(pair: Pair) -> None:
     pair.define("a", **{"import": pair.image("a")})
     pair.define("b")
     order = [(step["guest"], kind(step)) for steps in pair.run().rounds for step in steps]
     assert order.index(("b", "AwaitStart")) < order.index(("a", "CopyPiece"))
 
 
-def test_cd_is_booted_only_for_a_guest_with_an_empty_disk(pair: Pair) -> None:
+def test_installation_cd_is_booted_only_for_a_guest_with_an_empty_disk(pair: Pair) -> None:
     iso = pair.image("cd")
     pair.define("new", iso=iso)
     assert pair.run().lines == [
@@ -179,7 +180,7 @@ def test_cd_is_booted_only_for_a_guest_with_an_empty_disk(pair: Pair) -> None:
     assert pair.apply() == ["new: created on its existing disks"] and FRESH not in pair.node1.ids.values()
 
 
-def test_a_guest_that_one_node_still_has_is_removed_there(web: Pair) -> None:
+def test_removal_of_a_guest_is_completed_on_the_node_that_still_has_it(web: Pair) -> None:
     web.node1.file(CONF).unlink()
     web.define("web2", state="absent")
     assert web.apply() == ["web2: removed, its disks are kept"] and not web.node2.conf("web2")

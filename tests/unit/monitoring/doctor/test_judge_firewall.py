@@ -56,7 +56,7 @@ def inbound(rule: str, rules: str) -> str:
     ("", set()), (None, set()), (DOCKER, {"bridged"}), (FIREWALLD, {*TOPICS}), (UFW, {*TOPICS}),
     (DOCKER + FIREWALLD, {*TOPICS}), (DOCKER.replace("policy drop", "policy accept"), set()),
 ], ids=["none", "unknown", "docker", "firewalld", "ufw", "two", "open"])
-def test_default_rules_of_common_firewalls_are_judged(rules: str | None, topics: set[str]) -> None:
+def test_doctor_finds_what_the_default_rules_of_common_firewalls_block(rules: str | None, topics: set[str]) -> None:
     assert blocked(rules) == topics
     assert blocked(rules, bridged=False) == topics - {"bridged"}
     assert blocked(rules, vms=()) == topics - {"bridged"}
@@ -82,11 +82,11 @@ def test_default_rules_of_common_firewalls_are_judged(rules: str | None, topics:
     ("ip protocol icmp accept", False),
     ('log prefix "accept " level info', False),
 ])
-def test_added_forward_rule_is_judged_for_bridged_traffic(rule: str, passes: bool) -> None:
+def test_doctor_recognises_whether_a_forward_rule_lets_the_guests_traffic_pass(rule: str, passes: bool) -> None:
     assert blocked(forward(rule)) == (set() if passes else {"bridged"})
 
 
-def test_each_bridge_needs_an_accepting_rule() -> None:
+def test_firewall_is_reported_unless_every_bridge_of_a_guest_has_an_accepting_rule() -> None:
     two = (guest()._replace(bridge=("br0", "br20")),)
     rules = forward('iifname "br0" oifname "br0" accept')
     assert blocked(rules, vms=two) == {"bridged"}
@@ -104,11 +104,11 @@ def test_each_bridge_needs_an_accepting_rule() -> None:
     ("ip saddr 10.0.0.3 accept", False),
     ('iifname "enp3s0" udp dport 5324 accept', False),
 ])
-def test_added_input_rule_is_judged_for_the_peers_traffic(rule: str, passes: bool, rules: str) -> None:
+def test_doctor_recognises_whether_an_input_rule_lets_the_peers_traffic_in(rule: str, passes: bool, rules: str) -> None:
     assert ("firewall" not in blocked(inbound(rule, rules))) == passes
 
 
-def test_set_with_unknown_members_may_contain_the_peer() -> None:
+def test_firewall_rule_with_an_unlisted_address_set_is_assumed_to_admit_the_peer() -> None:
     assert not blocked(BY_HAND)
     assert blocked(STRICT) == {"firewall"}
 
@@ -118,7 +118,7 @@ def test_set_with_unknown_members_may_contain_the_peer() -> None:
     (UFW, "ufw allow from 10.0.0.2"),
     (STRICT, "editor /etc/nftables.conf && systemctl reload nftables.service"),
 ], ids=["firewalld", "ufw", "by hand"])
-def test_suggested_command_fits_the_firewall_in_use(rules: str, command: str) -> None:
+def test_command_suggested_for_opening_a_port_fits_the_firewall_in_use(rules: str, command: str) -> None:
     found = findings(config(), [guest()], Firewall(rules, False, "enp3s0", (7790,)))["firewall"]
     assert "keeps the peer out: TCP port 7790 is closed" in found.text and found.command("", "node2") == command
     assert type(found).parse(str(found)) == found  # as the peer receives it

@@ -97,7 +97,7 @@ def texts(deadtime: float = 3.0, **changes: Any) -> list[str]:
     return [item.text for item in findings(config(deadtime=deadtime), [guest()], facts(**changes))]
 
 
-def test_correct_setup_has_no_findings() -> None:
+def test_doctor_finds_no_fault_in_a_correct_setup() -> None:
     assert texts() == [] and unknown(facts()) == []
 
 
@@ -113,7 +113,7 @@ def test_wrong_system_setting_is_reported_with_its_remedy(name: str) -> None:
     assert unknown(facts(words={**GOOD_VALUES, name: None})) == [name]
 
 
-def test_other_valid_system_settings_are_accepted() -> None:
+def test_doctor_accepts_system_settings_that_are_valid_but_not_the_default() -> None:
     for name, value in (("drbd_service", ""), ("watchdog", "none"), ("watchdog", "1min"), ("panic", "-1"),
                         ("lvm", UNFILTERED.replace('["a|.*|"]', '["a|^/dev/sda3$|","r|.*|"]', 1)),
                         ("lvm", UNFILTERED.replace("file=0", "file=1"))):
@@ -143,14 +143,14 @@ def test_wrong_or_missing_drbd_option_is_reported(option: str) -> None:
     assert texts(dump=without) == ([] if has_default else [text.replace("nonsense", "not set")])
 
 
-def test_drbd_timeout_may_be_shorter_or_grow_with_the_deadtime() -> None:
+def test_doctor_accepts_a_longer_drbd_timeout_only_with_a_longer_heartbeat_deadtime() -> None:
     slow, fast = DUMP.replace("timeout           30", "timeout 60"), DUMP.replace("timeout           30", "timeout 10")
     assert texts(dump=fast) == [] and texts(6.0, dump=slow) == []
     assert texts(dump=slow) == ["DRBD's net timeout is 60: expected 30"] == texts(5.9, dump=slow)
     assert texts(1.0) == []
 
 
-def test_handler_may_run_further_commands() -> None:
+def test_doctor_accepts_a_drbd_handler_that_also_runs_further_commands() -> None:
     more = DUMP.replace('"touch /run', '"logger \\"{}; fence\\"; touch /run')
     assert more != DUMP and texts(dump=more) == []
 
@@ -160,13 +160,13 @@ def test_handler_may_run_further_commands() -> None:
     ("logger x; /usr/bin/kc-fence-peer", True), ("'/usr/bin/kc-fence-peer'&& :", True),
     ("/usr/bin/kc-fence-peer\t-v", True),
 ])
-def test_handler_must_name_the_exact_program(value: str, fits: bool) -> None:
+def test_doctor_reports_a_drbd_fence_handler_that_is_not_exactly_our_program(value: str, fits: bool) -> None:
     found = texts(dump=DUMP + f'resource web1 {{ handlers {{ fence-peer "{value}"; }} }}\n')
     assert bool(found) != fits
 
 
 @pytest.mark.parametrize("node", ["node1", "node2"])
-def test_drbd_must_use_the_storage_addresses(node: str) -> None:
+def test_doctor_reports_a_drbd_resource_that_does_not_use_the_storage_addresses(node: str) -> None:
     number = node[-1]
     production = DUMP.replace(f"10.0.0.{number}:", f"192.0.2.1{number}:")
     (text,) = texts(dump=production)
@@ -175,12 +175,12 @@ def test_drbd_must_use_the_storage_addresses(node: str) -> None:
     assert text == f"DRBD's on {node} address is not set: expected 10.0.0.{number}"
 
 
-def test_resource_with_a_longer_name_does_not_count() -> None:
+def test_doctor_does_not_take_the_drbd_resource_web11_for_that_of_the_guest_web1() -> None:
     assert texts(dump=DUMP.replace("resource web1 {", "resource web11 {")) == ["there is no DRBD resource of that name"]
 
 
 @pytest.mark.parametrize("name", ["same", "secret", "addresses", "mtu_lost", "dump"])
-def test_fact_that_could_not_be_read_is_listed_as_unknown(name: str) -> None:
+def test_doctor_lists_a_setting_that_it_could_not_read_as_unknown(name: str) -> None:
     assert not list(findings(config(), [guest()], facts(**{name: None})))
     assert unknown(facts(**{name: None})) == [name]
     assert unknown(facts(changes={"web1": None})) == ["web1"]

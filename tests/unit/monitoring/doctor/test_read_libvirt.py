@@ -10,7 +10,7 @@ from kisscluster.monitoring.doctor.read_libvirt import others
 XML = "<domain><memory unit='GiB'>2</memory><source dev='/dev/vg9/a'/><source file='/mnt/nas/b'/></domain>"
 
 
-def test_only_running_guests_take_memory_and_a_broken_file_is_skipped(
+def test_only_running_libvirt_guests_count_as_using_memory_and_broken_xml_is_skipped(
         tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("KC_ROOT", str(tmp_path))
     for top, name, text in (("etc", "broken", "<"), ("etc", "off", XML), ("etc", "on", XML), ("run", "on", XML)):

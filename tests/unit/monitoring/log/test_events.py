@@ -59,7 +59,7 @@ def test_real_journal_gives_the_expected_events() -> None:
     assert read_journal.boots(REAL) == [Boot(BOOT, 1797855145.0, 1797855778.0, True)]
 
 
-def test_hold_is_shown_after_a_stall_but_not_after_a_start() -> None:
+def test_log_shows_that_failovers_are_on_hold_after_a_stall_but_not_after_a_heartbeat_start() -> None:
     why = "the heartbeat is starting, or this node stood still a moment ago"
     hold = logged("kc-quorum", f"kc-quorum: decision: hold: {why}")
     started = by_systemd(STARTED, "kc-heartbeat.service")
@@ -110,7 +110,7 @@ def test_irrelevant_journal_entry_is_left_out(entry: Entry) -> None:
     assert shown(entry) == []
 
 
-def test_forged_entry_is_not_attributed_to_a_command() -> None:
+def test_forged_journal_entry_is_not_shown_as_coming_from_one_of_our_commands() -> None:
     """A guest that broke out of its QEMU, or any user of this node, can write anything into the journal."""
     forged = "kc-quorum: decision: all: the peer is dead"
     as_quorum = by_guest(forged, SYSLOG_IDENTIFIER="kc-quorum", _TRANSPORT="syslog")
@@ -120,7 +120,7 @@ def test_forged_entry_is_not_attributed_to_a_command() -> None:
     assert shown(logged("kc-quorum", forged, _UID="1000", _SYSTEMD_UNIT="session-1.scope")) == []
 
 
-def test_event_text_is_printable_and_bounded() -> None:
+def test_log_replaces_control_characters_in_an_event_and_limits_its_length() -> None:
     (line,) = shown(by_guest("a\x1b[2Jb\u202ec\nd" + "e" * 1000))
     assert line.startswith("web1: its QEMU reports: a?[2Jb?c de") and len(line) < 320
 
@@ -148,7 +148,7 @@ def test_journal_of_an_older_version_is_shown_unchanged() -> None:
     assert shown(frozen) == ["web1: DRBD asks, writes are frozen: WFConnection"]
 
 
-def test_repeated_event_is_counted_only_if_nothing_came_between() -> None:
+def test_log_merges_repeated_events_only_if_no_related_event_came_between() -> None:
     """Otherwise a flapping link would seem healthy at the end."""
     down = logged("kc-quorum", "kc-quorum: decision: home: the storage link is down")
     healthy = logged("kc-quorum", "kc-quorum: decision: home: both nodes are well")
@@ -181,7 +181,7 @@ def test_differing_configuration_is_not_shown_during_a_drill() -> None:
     assert len(shown(begins, ends, differs)) == 1
 
 
-def test_drill_events_are_kept_apart_from_those_of_its_guest() -> None:
+def test_log_keeps_the_drills_own_messages_apart_from_those_about_its_test_guest() -> None:
     assert shown(
         logged("kc-drill", "kc-drill: web1 migrates to node2"),
         logged("kc-typed", "web1: typed by root: kc-migrate web1", _SYSTEMD_UNIT="kc-drill.service"),

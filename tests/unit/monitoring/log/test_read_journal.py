@@ -14,17 +14,18 @@ def test_boot_list_of_an_older_systemd_is_parsed() -> None:
     assert [(boot.last - boot.first, boot.runs) for boot in boots] == [(9, False), (60, True)]
 
 
-def test_truncation_is_detected_by_bytes_and_not_by_characters(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_size_limit_of_the_journal_output_is_measured_in_bytes_and_not_in_characters(
+        monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(read_journal, "MAX_BYTES", 100)
     assert read_journal.is_cut("\u00fc" * 50) and not read_journal.is_cut("u" * 99)
 
 
 @pytest.mark.parametrize("line", ['{"MESSAGE":"x"}', '{"MESSAGE":', '[1]', '{"__REALTIME_TIMESTAMP":"soon"}', "-- --"])
-def test_invalid_json_line_is_skipped(line: str) -> None:
+def test_journal_line_with_invalid_json_is_skipped(line: str) -> None:
     assert read_journal.entries(line) == []
 
 
-def test_binary_repeated_and_oversized_fields_become_text() -> None:
+def test_binary_repeated_and_oversized_journal_fields_are_read_as_text() -> None:
     """systemd.journal-export-formats(7): bytes as numbers, a field that is there twice, one that is too long."""
     line = '{"__REALTIME_TIMESTAMP":"1","A":[104,195,182],"B":["x","y"],"C":null,"D":[]}'
     (entry,) = read_journal.entries(line)

@@ -30,7 +30,7 @@ def test_each_link_fault_is_an_alarm_of_its_own() -> None:
 @pytest.mark.parametrize("asked", [{"maintenance": True}, {"me": {"standby": True}}, {"peer": {"standby": True}}])
 @pytest.mark.parametrize(
     "links", [Links(storage=False), Links(ping=False), Links(storage_ip=False), f.DEAD, f.ISOLATED])
-def test_maintenance_and_standby_end_no_alarm(links: Links, asked: dict[str, Any]) -> None:
+def test_switching_on_maintenance_or_standby_does_not_clear_an_open_alarm(links: Links, asked: dict[str, Any]) -> None:
     """During work on the network, no recovery may be reported while the cable is still out."""
     assert alarms_for(node(links)).keys() <= alarms_for(node(links, **asked)).keys()
 
@@ -62,12 +62,12 @@ def test_consequences_of_a_dead_peer_get_no_alarm_of_their_own() -> None:
     assert list(alarms_for(node(), *apart)) == ["apart.web1"]
 
 
-def test_alarm_about_a_node_is_keyed_by_that_node() -> None:
+def test_same_problem_on_both_nodes_gives_a_separate_alarm_for_each_node() -> None:
     mine, theirs = Problem("state", "pair", "node1 is full"), Problem("state", "node2", "node2 is full")
     assert list(alarms_for(node(), mine, theirs)) == ["state.node1", "state.node2"]
 
 
-def test_alarms_with_the_same_text_are_one_cause() -> None:
+def test_alarms_of_several_guests_with_the_same_text_are_merged_into_one_message() -> None:
     items = [Problem("down", f"web{number}", "not running: no bridge", f"ip {number}") for number in range(12)]
     (cause,) = causes(alarms_for(node(), *items).values())
     assert str(cause).startswith("web0, web1, ") and str(cause).endswith("web9 and 2 more: not running: no bridge")

@@ -47,7 +47,7 @@ def sent(**changes: Any) -> Sent:
     return Sent(NOW - 900, 0, NOW - 800, NOW - 800, ME, (), Level.CRITICAL, "not running")._replace(**changes)
 
 
-def test_exactly_one_node_is_on_duty_and_in_doubt_both_are() -> None:
+def test_exactly_one_node_sends_notifications_unless_in_doubt_when_both_do() -> None:
     """Each node decides from its own facts, which mirror those of the other."""
     lans = ("steady", "new", "lost", "gone")
     for mine, theirs in itertools.product(lans, lans):
@@ -88,7 +88,7 @@ def test_real_fault_during_a_standby_is_notified_at_once(facts: NodeFacts) -> No
     assert due(now, {}, dict.fromkeys(now, MIN_DURATION), NOW, True)
 
 
-def test_failed_disk_recovers_once_for_all_its_guests() -> None:
+def test_recovery_of_a_failed_disk_is_notified_only_when_all_its_guests_are_mirrored_again() -> None:
     """Their volumes are made, and filled, one after the other."""
     disks = [Problem("disk", f"web{number}", "its disk has failed") for number in (1, 2)]
     old = {key: sent() for key in alarms_for(node(), *disks)}
@@ -104,12 +104,13 @@ def test_node_that_sent_an_alarm_sends_its_recovery() -> None:
 
 
 @pytest.mark.parametrize(("ago", "duty", "again"), [(GRACE - 1, True, True), (GRACE, True, False), (1, False, False)])
-def test_recent_alarm_of_a_dead_peer_is_sent_again(ago: int, duty: bool, again: bool) -> None:
+def test_alarm_that_the_peer_should_have_sent_just_before_it_died_is_sent_by_the_survivor(
+        ago: int, duty: bool, again: bool) -> None:
     left = {DOWN.key: sent(by=PEER, at=NOW - ago)}
     assert bool(due({DOWN.key: DOWN}, left, {}, NOW, duty)) == again
 
 
-def test_grace_period_outlasts_the_detection_of_a_peer_that_does_not_notify() -> None:
+def test_time_for_resending_the_peers_alarms_is_longer_than_it_takes_to_notice_its_failure() -> None:
     assert GRACE > NOTIFY_OVERDUE + 3 * 40
 
 
@@ -120,14 +121,14 @@ def test_alarm_does_not_end_while_this_node_cannot_check_it() -> None:
     assert "production.pair" not in changed({}, known, node(f.DEAD))
 
 
-def test_dead_peer_recovers_only_after_the_resync() -> None:
+def test_return_of_a_dead_peer_is_notified_only_after_the_resync() -> None:
     resync = Alarm("resync", "web1", Level.WARNING, "disks are SyncSource")
     known = {"peer.node2": sent()}
     assert changed({resync.key: resync}, known, node()) == []
     assert changed({}, known, node()) == ["peer.node2"]
 
 
-def test_sent_record_survives_formatting_and_parsing() -> None:
+def test_record_of_a_sent_notification_is_read_back_unchanged() -> None:
     for one in (sent(), sent(owed=("mail", "pager"), until=NOW, text="a=b text=c  d")):
         assert Sent.parse(str(one)) == one
     assert not [line for line in (None, "", "since=1", str(sent())[:40]) if Sent.parse(line)]
@@ -135,7 +136,7 @@ def test_sent_record_survives_formatting_and_parsing() -> None:
 
 @pytest.mark.parametrize(("ago", "again"), [
     (due_messages.RETRY_INTERVAL, True), (due_messages.RETRY_INTERVAL - 1, False), (-3600, True)])
-def test_failed_hook_is_retried_after_the_interval(ago: int, again: bool) -> None:
+def test_notification_hook_that_failed_is_called_again_after_the_retry_interval(ago: int, again: bool) -> None:
     """Also where the clock was an hour ahead at that time."""
     owed = {DOWN.key: sent(owed=("mail",), tried=NOW - ago)}
     assert bool(due({DOWN.key: DOWN}, owed, {}, NOW, True)) == again
@@ -163,7 +164,7 @@ def test_missing_backups_are_reported_again_each_week(age: int, again: bool) -> 
     (False, MIN_DURATION, NOW - 10, PEER, NOW - 10),
     (True, MIN_DURATION, NOW - WEEK // 2, PEER, NOW - WEEK // 2),  # the nodes' weeks began on different days
 ])
-def test_only_one_node_repeats_an_alarm(
+def test_only_one_node_sends_the_weekly_reminder_of_an_alarm(
         duty: bool, lasted: int, peer_sent: int, by: str | None, at: int | None) -> None:
     old = sent(since=NOW - 2 * WEEK, at=NOW - WEEK)
     theirs = {due_messages.LISTS: "yes", "backup.web1": str(peer_sent)}
@@ -230,13 +231,13 @@ def is_alarm_last(notifications: list[tuple[int, str, bool]], key: str) -> bool:
 
 @settings(max_examples=100)
 @given(st.lists(STEP, max_size=8))
-def test_lasting_fault_ends_with_an_alarm_however_the_nodes_fail(before: Steps) -> None:
+def test_last_notification_about_a_lasting_fault_is_an_alarm_however_the_nodes_fail(before: Steps) -> None:
     assert is_alarm_last(play([*before, (True, True, False)]), DOWN.key)
 
 
 @settings(max_examples=100)
 @given(st.lists(STEP, max_size=8), st.booleans(), st.booleans())
-def test_lasting_death_of_a_node_ends_with_an_alarm(before: Steps, first: bool, healthy: bool) -> None:
+def test_last_notification_about_a_node_that_stays_dead_is_an_alarm(before: Steps, first: bool, healthy: bool) -> None:
     assert is_alarm_last(play([*before, (first, not first, healthy)]), "peer.node2" if first else "peer.node1")
 
 

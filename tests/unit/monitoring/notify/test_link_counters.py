@@ -7,7 +7,7 @@ import pytest
 from kisscluster.monitoring.notify import link_counters
 
 
-def test_bridge_counts_the_losses_of_its_ports_but_not_of_its_guests(
+def test_carrier_losses_of_a_bridge_include_its_physical_ports_but_not_its_guests_taps(
         tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     files = {"br0/brif/eno1": "", "br0/brif/eno2": "", "br0/brif/web1.0": "", "web1.0/tun_flags": "0x1002"}
     counts = {"br0": 1000, "eno1": 1, "eno2": 2, "web1.0": 40, "enp3s0": 7}

@@ -42,7 +42,8 @@ def notification(config: Config, *found: Problem) -> Notification:
 
 @pytest.mark.parametrize("here", [True, False])
 @pytest.mark.parametrize("remedy", sorted(REMEDIES.keys() - {LATE}))
-def test_command_and_its_node_are_in_the_first_ten_lines(config: Config, remedy: str, here: bool) -> None:
+def test_notification_shows_the_command_and_where_to_type_it_in_its_first_ten_lines(
+        config: Config, remedy: str, here: bool) -> None:
     found = Finding("this node lacks something", remedy, "/var/lib/kisscluster")
     [item] = node({"state": found}, config.file, *(NODES if here else NODES[::-1]), here)
     lines = notification(config, item).text.splitlines()
@@ -50,7 +51,7 @@ def test_command_and_its_node_are_in_the_first_ten_lines(config: Config, remedy:
     assert max(map(len, lines)) <= WIDTH + 2
 
 
-def test_command_that_compares_differing_files_has_short_lines(config: Config) -> None:
+def test_notification_wraps_the_long_command_that_compares_the_nodes_files(config: Config) -> None:
     lines = notification(config, describe(config, CONFIG, [Difference(config.file, newer=True)])).text.splitlines()
     assert any("scp -p /etc/kisscluster/kisscluster.conf" in line for line in lines), lines
     assert any("diff <(cd /etc/kisscluster" in line for line in lines[:VISIBLE_LINES])
@@ -64,7 +65,8 @@ def test_command_that_compares_differing_files_has_short_lines(config: Config) -
     *problems.pair_problems(f.node(f.DEAD, fence=True, me_fence=True),
                             decide(f.node(f.DEAD, fence=True, me_fence=True))),
 ])
-def test_warning_comes_before_the_command_that_confirms_a_power_off(config: Config, item: Problem) -> None:
+def test_notification_warns_before_it_shows_the_command_that_confirms_a_power_off(
+        config: Config, item: Problem) -> None:
     text = notification(config, item).text
     assert text.index("only once node2 is off for sure") < text.index("    kc-fence --confirm")
     assert "only once the peer is off for sure" in item.shown()["text"]

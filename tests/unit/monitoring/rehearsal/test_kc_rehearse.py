@@ -26,7 +26,7 @@ GUEST = Vm("swtpm", "node1", 64, 1, ("br0",), (), 50, 120, "scsi", "tcg", "", "u
       for file in ("/srv/swtpm/drivers.iso", "/srv/ovmf/x.iso", "/srv/dev/kvm", "/srv/usr/share/OVMF/a", "/srv/br0")
       for extra in ("-cdrom {}", "-drive media=cdrom,file={} -cdrom /srv/there.iso")),
 ])
-def test_missing_file_is_reported_with_the_command_that_provides_it(
+def test_file_that_a_guest_needs_to_start_is_reported_missing_with_a_command_that_provides_it(
         gone: str, vm: Vm, command: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """The remedy does not depend on the name of the file or of the guest."""
     missing = {gone}
@@ -37,7 +37,7 @@ def test_missing_file_is_reported_with_the_command_that_provides_it(
     assert not lacking(vm, vm.extra)
 
 
-def test_node_is_not_tested_while_all_its_guests_only_lack_volumes(
+def test_kc_rehearse_skips_its_qemu_test_while_all_guests_wait_for_a_replaced_disk(
         tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """After a disk was replaced, a QEMU that answers slowly on the busy machine would be one more alarm."""
     run, vms, checks = State(str(tmp_path)), [GUEST, GUEST._replace(name="web1")], mock.Mock()

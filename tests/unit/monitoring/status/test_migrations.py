@@ -22,7 +22,7 @@ def with_progress(folder: Path, prefix: str, progress: Progress) -> mock.Mock:
     return local
 
 
-def test_both_nodes_show_the_senders_progress_only_while_it_is_current(tmp_path: Path) -> None:
+def test_both_nodes_show_a_migrations_progress_only_while_it_runs_and_its_sender_is_alive(tmp_path: Path) -> None:
     sender, receiver = with_progress(tmp_path / "a", "", PROGRESS), with_progress(tmp_path / "b", "peer/", PROGRESS)
     assert remark(sender, node(), SENDER) == remark(receiver, node(), RECEIVER) == PROGRESS.sentence
     assert "MiB" not in remark(receiver, node(f.DEAD), RECEIVER)
@@ -30,7 +30,7 @@ def test_both_nodes_show_the_senders_progress_only_while_it_is_current(tmp_path:
 
 
 @pytest.mark.parametrize(("slowed", "places"), [(MAX_SLOWED, []), (MAX_SLOWED + 1, [PEER])])
-def test_guest_that_is_slowed_for_too_long_is_a_problem_on_the_sender(
+def test_guest_throttled_too_long_by_a_migration_is_reported_for_the_sending_node(
         tmp_path: Path, slowed: float, places: list[str]) -> None:
     receiver = with_progress(tmp_path, "peer/", PROGRESS._replace(slowed=slowed))
     assert [one.there for one in find_slowed(receiver, node(), RECEIVER)] == places

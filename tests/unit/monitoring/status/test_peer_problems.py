@@ -15,20 +15,20 @@ from kisscluster.monitoring.status.peer_problems import OLD, cards, duplicates, 
     ("0.2", "0.10", "0.2 on this node, 0.10 on the peer", "0.10", False),
     ("0.2", "0.2.1", "0.2 on this node, 0.2.1 on the peer", "0.2.1", False),
 ])
-def test_node_with_the_older_version_is_to_be_upgraded(
+def test_status_advises_upgrading_the_node_with_the_older_version(
         mine: str, peers: str, text: str, command: str, there: bool) -> None:
     found = version(mine, peers)
     assert found.text == f"the nodes run different versions of KISScluster: {text}"
     assert found.command == f"apt install ./kisscluster_{command}_all.deb" and bool(found.there) == there
 
 
-def test_only_a_card_that_answers_while_its_machine_is_off_is_reported() -> None:
+def test_peers_network_card_is_reported_only_if_it_answers_while_the_peer_is_off() -> None:
     assert cards({"production": "52:54:00:00:00:01", "storage": ""}) == []
     [found] = cards({"production": "52:54:00:00:00:01 always", "storage": "52:54:00:00:00:02"})
     assert "on the LAN" in found.text
 
 
-def test_new_secret_is_sent_over_the_storage_link() -> None:
+def test_command_against_a_duplicate_node_sends_the_new_secret_over_the_storage_link() -> None:
     """The peer's name may resolve to the duplicate machine."""
     found = duplicates("02:00:00:00:00:01 as node2 on the LAN", "/etc/a", "node2", "10.0.0.2", True)
     assert "02:00:00:00:00:01 as node2" in found.text

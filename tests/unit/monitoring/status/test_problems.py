@@ -38,7 +38,7 @@ def test_interrupted_restore_is_reported_with_its_command() -> None:
     assert [item.there for item in problems.vm_problems(node(), killed, "")] == [PEER]
 
 
-def test_no_command_is_suggested_without_current_facts() -> None:
+def test_status_suggests_no_command_while_the_heartbeat_is_starting_or_stale() -> None:
     """After a boot the peer only seems silent, because kc-heartbeat has just started."""
     for facts in (node(STARTING), node(f.DEAD, stale="no heartbeat")):
         for line in (f.CONSISTENT, f.FROZEN):
@@ -54,7 +54,7 @@ def test_no_command_is_suggested_without_current_facts() -> None:
     (node(f.SILENT), vm(f.CONSISTENT), "kc-fence --confirm"),
     (node(f.DEAD), vm(f.OUTDATED), CHOOSE),
 ])
-def test_guest_that_needs_an_administrator_is_reported_with_the_command(
+def test_guest_that_cannot_recover_by_itself_is_reported_with_the_command_that_helps(
         facts: NodeFacts, guest: VmFacts, command: str) -> None:
     assert reported(facts, guest)[-1][1] == command
 
@@ -67,7 +67,7 @@ def test_kc_resolve_is_never_suggested_for_a_failed_disk(facts: NodeFacts, line:
 
 
 @pytest.mark.parametrize("guest", [vm(f.OUTDATED, ahead=True), vm(f.APART, copy(f.OUTDATED, ahead=True))])
-def test_refused_resync_is_reported_with_kc_resolve(guest: VmFacts) -> None:
+def test_status_suggests_kc_resolve_if_drbd_and_the_cluster_disagree_on_the_newer_copy(guest: VmFacts) -> None:
     text, command = reported(node(), guest)[0]
     assert "disagree about which copy is newer" in text and command == CHOOSE
     assert text not in [other for other, _ in reported(node(f.DEAD), guest)], "a silent peer's report does not count"
@@ -82,7 +82,7 @@ def test_guest_that_has_just_migrated_is_not_reported_as_running_twice() -> None
         assert any(text.startswith("runs on both nodes") for text in texts) is expected
 
 
-def test_old_copy_beside_a_failed_disk_is_reported_with_kc_resolve() -> None:
+def test_status_suggests_kc_resolve_if_the_disk_with_the_newer_data_has_failed() -> None:
     old = vm("Connected Secondary/Secondary UpToDate/Diskless r", copy(f.EVEN, ahead=True))
     text, command = reported(node(), old)[-1]
     assert "the peer's disk failed with data that this node lacks" in text
@@ -105,13 +105,13 @@ def test_replacing_a_failed_disk_is_advised_only_if_the_other_copy_is_complete(
     assert found and all(("replace it" in one.advice) is whole and not one.command for one in found)
 
 
-def test_disk_that_is_down_on_the_peer_is_reported_with_kc_adjust() -> None:
+def test_status_suggests_kc_adjust_on_the_peer_if_its_drbd_resource_is_down() -> None:
     [found] = problems.vm_problems(node(), vm(f.ALONE, running=True), "")
     assert (found.topic, found.command, found.there) == ("resource", "kc-adjust -v web1", PEER)
     assert not any(one.topic == "resource" for one in problems.vm_problems(node(f.DEAD), vm(f.ALONE, running=True), ""))
 
 
-def test_stopped_heartbeat_is_the_only_problem_reported() -> None:
+def test_stopped_heartbeat_is_reported_alone_without_the_problems_that_follow_from_it() -> None:
     """Its command also helps if a unit is masked."""
     facts = node(stale="kc-heartbeat is not running")
     [found] = problems.pair_problems(facts, decide(facts))
@@ -128,7 +128,7 @@ def test_failed_and_switched_off_guests_are_reported_on_both_nodes(mine: Copy, p
     assert not any(one.there for one in problems.vm_problems(node(f.DEAD), vm(f.APART, peers), "")), "it cannot"
 
 
-def test_split_brain_is_one_line_with_one_command() -> None:
+def test_status_reports_a_split_brain_in_one_line_with_one_command() -> None:
     split = vm("StandAlone Primary/Unknown UpToDate/DUnknown r", running=True, split=True)
     ((text, command),) = reported(node(), split)
     assert text.startswith("split brain: both copies were written to") and command == CHOOSE
@@ -143,7 +143,7 @@ def test_fence_command_on_only_one_node_is_reported(mine: bool, peers: bool, exp
                for item in problems.pair_problems(facts, decide(facts))) is expected
 
 
-def test_guest_is_about_to_start_only_if_the_node_can_start_it() -> None:
+def test_status_calls_a_guest_about_to_start_only_if_the_node_can_start_guests() -> None:
     """A node cannot if /var/lib/kisscluster has become read-only, for example."""
     unable = node(me={"unable": True})
     for facts, expected in ((node(), "it is about to start"), (unable, "this node can start nothing now")):
@@ -151,7 +151,7 @@ def test_guest_is_about_to_start_only_if_the_node_can_start_it() -> None:
         assert found.text == f"not running: {expected}"
 
 
-def test_node_that_shuts_down_causes_no_advice_or_command() -> None:
+def test_status_suggests_no_repair_for_disks_disconnected_by_a_node_that_shuts_down() -> None:
     """It has disconnected its disks on purpose, and returns in standby if it left in standby."""
     going = {"leaving": True, "standby": True}
     for facts in (node(me=going), node(peer=going)):

@@ -11,13 +11,13 @@ NODES = "node1", "node2"
 
 
 @pytest.mark.parametrize(("remedy", "command"), [("file", ""), ("resource", ""), ("masked", "systemctl unmask /srv/a")])
-def test_file_that_both_nodes_lack_gets_no_copy_command(remedy: str, command: str) -> None:
+def test_status_does_not_suggest_copying_a_file_that_both_nodes_lack(remedy: str, command: str) -> None:
     found = Finding("it needs /srv/a", remedy, "/srv/a")
     [item] = describe_unready("web1", "web1.conf", NODES, found, found)
     assert item.command == command and ("on both nodes" in item.advice) is bool(command)
 
 
-def test_remedy_for_a_bad_definition_edits_the_file_that_kc_configure_reads() -> None:
+def test_status_suggests_editing_a_bad_definition_and_then_running_kc_configure() -> None:
     found = Finding("its definition cannot be read", "edit")
     [item] = describe_unready("web1", "/etc/a/web1.yml", NODES, found, found)
     assert item.command == "editor /etc/a/web1.yml && kc-configure web1" and not item.advice

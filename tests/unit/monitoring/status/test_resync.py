@@ -19,7 +19,7 @@ def shown(text: str) -> tuple[str, str]:
 
 
 @pytest.mark.parametrize("sample", ["source", "target"])
-def test_source_and_target_show_the_same_progress(sample: str) -> None:
+def test_source_and_target_of_a_resync_show_the_same_progress(sample: str) -> None:
     assert resync.parse((SAMPLES / sample).read_text()) == {
         50: Volume("running", 17783460 << 10, 17404 * MIB, 2456 << 10),
         51: Volume("running", 2055424 << 10, 2097052 << 10, 2448 << 10),
@@ -50,11 +50,11 @@ def test_paused_or_starting_resync_has_no_time_estimate(sample: str) -> None:
 
 
 @pytest.mark.parametrize("state", ["VerifyS", "Connected", "WFConnection", "Unconfigured"])
-def test_other_states_are_no_resync(state: str) -> None:
+def test_drbd_connection_states_without_a_resync_show_no_progress(state: str) -> None:
     assert resync.parse(SOURCE.replace("SyncSource", state)) == {}
 
 
-def test_estimate_gives_a_large_disk_the_whole_link_once_the_others_are_done() -> None:
+def test_resync_estimate_assumes_that_a_large_disk_speeds_up_once_the_others_are_done() -> None:
     volumes = {minor: Volume("running", 10 * GIB, 20 * GIB, 10 * MIB) for minor in range(9)}
     volumes[9] = Volume("running", 1000 * GIB, 1000 * GIB, 10 * MIB)
     found = resync.summarise(volumes, {f"web{minor}": [minor] for minor in volumes})
@@ -62,7 +62,7 @@ def test_estimate_gives_a_large_disk_the_whole_link_once_the_others_are_done() -
     assert found.of("web9")["seconds_left"] == found.of_all()["seconds_left"] == round(1090 * 1024 / 100)
 
 
-def test_paused_guest_removes_only_its_own_estimate_and_the_total() -> None:
+def test_paused_resync_of_one_guest_hides_its_estimate_and_the_total_but_not_the_others() -> None:
     volumes = {1: Volume("running", GIB, GIB, MIB), 2: Volume("paused", GIB, 0, 0)}
     found = resync.summarise(volumes, {"a": [1], "b": [2]})
     assert [one["seconds_left"] for one in (found.of("a"), found.of("b"), found.of_all())] == [1024, None, None]

@@ -8,7 +8,6 @@ import pytest
 
 from kisscluster.cluster.decide.facts import Links
 from tests.cli.node import DEAD, ISOLATED, FakeNode
-from tests.cli.situations import make_old
 
 
 def test_healthy_pair_decides_home_and_wakes_kc_failover_only_on_a_change(node: FakeNode) -> None:
@@ -97,19 +96,3 @@ def test_proof_that_the_peer_is_off_expires_when_the_peer_boots_again(node: Fake
 def test_quorum_leaves_no_temporary_files(node: FakeNode) -> None:
     node.call("kc-quorum")
     assert not [path for path in Path(node.run).rglob(".*") if path.is_file()]
-
-
-def test_node_that_cannot_write_markers_gives_up_its_guests(node: FakeNode) -> None:
-    """They go to the peer, unless the peer has the same problem."""
-    assert node.call("kc-quorum").stdout.startswith("decision=home")
-    node.lib.rename(node.base / "gone")
-    assert node.call("kc-quorum").stdout.startswith("decision=home"), "it may be a passing fault"
-    make_old(node.run / "local/wrong/state")
-    done = node.call("kc-quorum")
-    assert done.stdout.startswith("decision=none reason='node1 cannot start any guest"), done
-    assert f"! pair: {node.lib} cannot be used: No such file or directory [state]\n" in node.call("kc-status").stdout
-    node.facts({"peer/local/wrong/state": "/var/lib/kisscluster is read-only [readonly /var/lib/kisscluster]"})
-    make_old(node.run / "peer/local/wrong/state")
-    assert node.call("kc-quorum").stdout.startswith("decision=home reason='one of the nodes cannot start any guest'")
-    output = node.call("kc-status").stdout
-    assert "! node2: /var/lib/kisscluster is read-only; its disk is probably failing: " in output

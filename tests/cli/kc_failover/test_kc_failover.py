@@ -1,6 +1,5 @@
-"""kc-failover: which guests it starts and when, the markers that it keeps, fencing, and --leave."""
+"""kc-failover: which guests it starts, the markers that it keeps, fencing, and --leave."""
 
-import fcntl
 import os
 import subprocess
 
@@ -16,7 +15,6 @@ from tests.cli.node import DEAD, DRBDADM_WRAPPER, FakeNode, put, until, wait_for
 from tests.cli.situations import call_and_node, change_in_kernel
 
 PEER_INCONSISTENT = "WFConnection Primary/Unknown UpToDate/Inconsistent r"
-SLOTS = 2 * len(os.sched_getaffinity(0))
 
 
 def test_failover_starts_the_guests_whose_home_is_this_node(node: FakeNode) -> None:
@@ -78,17 +76,6 @@ def test_failover_starts_the_fence_command_for_a_frozen_guest_without_a_configur
     assert any("kc-fence.service" in line for line in node.called())
 
 
-@pytest.mark.parametrize("name", ["failover", "quorum"])
-def test_wake_up_file_is_removed_despite_a_broken_configuration_except_in_a_dry_run(node: FakeNode, name: str) -> None:
-    """Otherwise it would start the command again at once, forever."""
-    (node.etc / "kisscluster.conf").write_text("nonsense")
-    node.facts({f"wake/{name}": ""})
-    assert node.call(f"kc-{name}", "--dry-run").returncode == 78
-    assert (node.run / f"wake/{name}").exists()
-    assert node.call(f"kc-{name}").returncode == 78
-    assert not (node.run / f"wake/{name}").exists()
-
-
 @pytest.mark.parametrize(("now", "ahead"), [
     (PEER_INCONSISTENT, True), (FROZEN, False), (DISCONNECTED, False), (PRIMARY, False),
     ("SyncSource Primary/Secondary UpToDate/Inconsistent r", False),
@@ -136,82 +123,6 @@ def test_off_and_failed_files_are_removed_once_the_guest_runs_on_the_peer(node: 
     node.call("kc-failover")
     assert not (node.run / "local/off/web1").exists() and not (node.run / "local/failed/web1").exists()
     assert node.called() == ["systemctl --no-block reset-failed kc-vm@web1.service"]
-
-
-def started_guests(node: FakeNode) -> list[str]:
-    """Run kc-failover, and return the guests that it starts."""
-    assert node.call("kc-failover").returncode == 0
-    lines = [line for line in node.called() if line.startswith("systemctl --no-block start")]
-    return [word[6:-8] for line in lines for word in line.split() if word.startswith("kc-vm@")]
-
-
-def add_guests(node: FakeNode, count: int, settings: str = "") -> list[str]:
-    """Replace web1 with `count` guests whose home is here. They start in the order of their names."""
-    names = [f"vm{index:02d}" for index in range(count)]
-    for index, name in enumerate(names):
-        (node.etc / f"vm/{name}.conf").write_text(
-            f"node = node1\nmemory = 64\ncpus = 1\nbridge = br0\norder = {index}\n{settings}")
-        node.drbd(name, BOTH_SECONDARY)
-        node.facts({f"peer/drbd/{name}": BOTH_SECONDARY})
-    (node.etc / "vm/web1.conf").unlink()
-    return names
-
-
-def test_only_a_few_guests_start_at_once_and_in_their_order(node: FakeNode) -> None:
-    names = add_guests(node, SLOTS + 2)
-    assert started_guests(node) == names[:SLOTS]
-    assert (node.run / "turn").exists()
-    assert "turn" in (node.run / f"pending/{names[-1]}").read_text()
-    assert started_guests(node) == names[:SLOTS]  # queued again, and nothing else
-    node.facts({f"local/running/{names[0]}": ""})
-    node.drbd(names[0], PRIMARY)
-    assert started_guests(node) == names[1:SLOTS + 1]
-    node.facts({f"begun/{name}": "1" for name in names[1:SLOTS]})
-    assert started_guests(node) == names[1:]  # a guest that does not start loses its turn
-    assert not (node.run / "turn").exists()
-
-
-def test_single_guest_starts_without_waiting_for_a_turn(node: FakeNode) -> None:
-    assert started_guests(node) == ["web1"]
-    assert not (node.run / "turn").exists() and not (node.run / "pending/web1").exists()
-
-
-def test_start_times_of_guests_that_are_no_longer_starting_are_removed(node: FakeNode) -> None:
-    node.facts({"begun/web1": "5", "begun/web2": "5", "begun/gone": "5"})
-    assert started_guests(node) == ["web1"]
-    assert sorted(path.name for path in (node.run / "begun").iterdir()) == ["web1"]
-    node.facts({"local/off/web1": ""})
-    assert started_guests(node) == []
-    assert not list((node.run / "begun").iterdir())
-
-
-def test_guest_is_not_started_if_the_node_has_no_memory_left(small_node: FakeNode) -> None:
-    conf = small_node.etc / "kisscluster.conf"
-    conf.write_text("reserve = 800\n" + conf.read_text())  # 224 MiB: room for one of 128 and none for a second
-    names = add_guests(small_node, 2)
-    small_node.facts({"local/running/web2": ""})
-    (small_node.etc / "vm/web2.conf").unlink()
-    (small_node.etc / f"vm/{names[1]}.conf").write_text(
-        "node = node1\nmemory = 100\ncpus = 1\nbridge = br0\norder = 5\n")
-    assert started_guests(small_node) == names[:1]
-    done = small_node.call("kc-status")
-    assert f"{names[1]}: not running: node1 has no memory for it: it needs 164 MiB, 96 of 224 are left" in done.stdout
-    assert "pair: node1 cannot hold all guests: they need 292 MiB, it has 224 for them" in done.stdout
-    small_node.called()
-    (small_node.base / "meminfo").write_text("nonsense\n")  # unknown memory delays no guest
-    assert started_guests(small_node) == names
-
-
-def test_configured_pause_delays_the_next_group_of_guests(node: FakeNode) -> None:
-    conf = node.etc / "kisscluster.conf"
-    conf.write_text("pause = 3600\n" + conf.read_text())
-    names = add_guests(node, 2)
-    assert started_guests(node) == names[:1]
-    node.facts({f"local/running/{names[0]}": ""})
-    node.drbd(names[0], PRIMARY)
-    assert started_guests(node) == []
-    node.facts({f"begun/{names[0]}": "-3600"})
-    assert started_guests(node) == names[1:]
 
 
 def test_failover_stops_a_running_rehearsal_before_it_starts_a_guest(node: FakeNode) -> None:
@@ -328,23 +239,6 @@ def test_marker_that_cannot_be_written_delays_no_guests_start(node: FakeNode) ->
     assert done.returncode == 0
     assert node.called() == ["systemctl --no-block start kc-vm@web1.service kc-vm@web2.service"]
     assert "ahead web2" in done.stderr
-
-
-@pytest.mark.parametrize(
-    ("command", "flag"), [("kc-failover", "failover"), ("kc-failover", "quorum"), ("kc-quorum", "quorum")])
-def test_wake_up_file_is_removed_under_the_lock_before_anything_is_read(
-        command: str, flag: str, node: FakeNode) -> None:
-    """A change during the run creates it again. A command that does not get the lock leaves it."""
-    node.facts({f"wake/{flag}": ""})
-    (node.run / "lock").mkdir()
-    with (node.run / f"lock/{command.removeprefix('kc-')}").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        done = node.call(command, "--timeout", "0.3")
-        assert (done.returncode, node.called()) == (75, [])
-        assert (node.run / f"wake/{flag}").exists()
-    (node.etc / "kisscluster.conf").write_text("nonsense")
-    assert node.call(command).returncode == 78
-    assert not (node.run / f"wake/{flag}").exists()  # otherwise the path unit would restart it in a loop
 
 
 def test_leave_option_is_refused_when_typed_by_hand(node: FakeNode) -> None:

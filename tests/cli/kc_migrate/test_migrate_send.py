@@ -1,16 +1,12 @@
 """kc-migrate on the node that sends the guest, with a fake QEMU."""
 
 import json
-import os
-import threading
 from typing import Any
 
 import pytest
 
-from kisscluster.hypervisor.qmp import Qmp
 from tests.cli.drbd_states import FROZEN, PRIMARY, SECONDARY
 from tests.cli.fake_qemu import FakeQemu, fake_qemu
-from tests.cli.marks import needs_realtime
 from tests.cli.migration import RUNS_HERE, begin_migration, peer_finishes, sender
 from tests.cli.node import FakeNode, until
 
@@ -51,28 +47,6 @@ def test_sender_migrates_quits_qemu_and_demotes_the_disk(node: FakeNode) -> None
         assert "pause-before-switchover" not in "".join(fake.asked)
     assert node.called() == ["drbdadm secondary web1", "drbdadm net-options --allow-two-primaries=no web1"]
     assert (node.run / "local/stopping/web1").exists() and not (node.run / "local/outgoing/web1").exists()
-
-
-@needs_realtime
-def test_io_threads_are_real_time_only_while_the_guest_is_sent(node: FakeNode) -> None:
-    """The thread that answers plays an I/O thread. A process outside this QEMU must be left alone."""
-    policies = []
-
-    def answer(command: str, fake: FakeQemu) -> Any:
-        if command == "query-iothreads":
-            return [{"thread-id": number} for number in ("1", fake.process.pid, threading.get_native_id())]
-        if command in ("migrate", "query-version"):
-            policies.append((os.sched_getscheduler(0), os.sched_getscheduler(fake.process.pid)))
-        return sender("failed")(command, fake)
-
-    begin_migration(node)
-    peer_finishes(node, PRIMARY)
-    usual = os.sched_getscheduler(0)
-    with fake_qemu(node, answer), node.beating():
-        node.call("kc-migrate", "--direct", "web1")
-        with Qmp(str(node.run / "vm/web1/qmp"), 30) as qmp:
-            qmp.execute("query-version")
-    assert policies == [(os.SCHED_RR | os.SCHED_RESET_ON_FORK, usual), (os.SCHED_OTHER, usual)]
 
 
 def test_guest_with_pvscsi_is_paused_before_the_switchover(node: FakeNode) -> None:
@@ -120,19 +94,6 @@ def test_sender_demotes_the_disk_while_qemu_frees_its_memory(node: FakeNode) -> 
     assert node.called()[:-1] == ["drbdadm secondary web1", "drbdadm secondary web1"]
 
 
-def test_sender_stops_the_unit_before_it_kills_a_qemu_that_does_not_quit(node: FakeNode) -> None:
-    """If QEMU were killed while its unit is active, systemd would restart it."""
-    begin_migration(node)
-    peer_finishes(node, SECONDARY)
-    node.answer("systemctl", "--no-block", f"kill -0 $(cat {node.run}/vm/web1/pid) && echo it lives >> {node.log}")
-    with fake_qemu(node, sender("completed")) as fake, node.beating():
-        fake.quits = False
-        assert node.call("kc-migrate", "--direct", "web1").returncode == 0
-        assert fake.was_asked("quit") and fake.process.wait(60) == -9
-    assert node.called() == ["drbdadm secondary web1", "systemctl --no-block stop kc-promote@web1.service", "it lives",
-                             "drbdadm net-options --allow-two-primaries=no web1"]
-
-
 @pytest.mark.parametrize("why", ["failed", "link down", "a signal", "no port", "shut down"])
 def test_guest_stays_on_the_sender_when_the_migration_fails_or_is_cancelled(node: FakeNode, why: str) -> None:
     begin_migration(node, "22 ready" if why == "no port" else "16010 ready")
@@ -155,20 +116,6 @@ def test_guest_stays_on_the_sender_when_the_migration_fails_or_is_cancelled(node
     assert node.called() == ["drbdadm net-options --allow-two-primaries=no web1"]
     assert not (node.run / "local/outgoing/web1").exists()
     assert (node.run / "migration/web1").read_text().startswith("failed: ")
-
-
-def test_sender_keeps_its_state_file_until_two_primaries_are_forbidden_again(node: FakeNode) -> None:
-    """This is a second run, after the first was killed."""
-    node.drbd("web1", SECONDARY)
-    node.facts({"local/outgoing/web1": "gone"})
-    node.answer("drbdadm", "net-options", "exit 10")
-    with node.beating():
-        assert node.call("kc-migrate", "--direct", "web1").returncode == 75
-    assert (node.run / "local/outgoing/web1").exists()
-    node.drbd("web1", "StandAlone Secondary/Unknown UpToDate/DUnknown r")
-    with node.beating():
-        assert node.call("kc-migrate", "--direct", "web1").returncode == 0
-    assert not (node.run / "local/outgoing/web1").exists()
 
 
 def test_migration_unit_is_silent_if_the_guest_has_already_left(node: FakeNode) -> None:

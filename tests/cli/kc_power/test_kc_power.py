@@ -1,76 +1,31 @@
 """kc-power, with a stub for NUT's upsc."""
 
 import json
-import os
-import shlex
 import shutil
 import time
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any
 
 import pytest
 
 from tests.cli.drbd_states import BOTH_SECONDARY, SECONDARY
+from tests.cli.kc_power.ups import (
+    BYPASSED,
+    GAVE_UP,
+    ON_BATTERY,
+    ON_LINE,
+    POWEROFF,
+    REBOOT,
+    REQUESTED,
+    STARTED,
+    reboots,
+    step,
+    ups_reports,
+    upsmon_logs,
+    warnings,
+    with_ups,
+)
 from tests.cli.node import DEAD, HEALTHY, FakeNode, put, until, within
-from tests.cli.situations import make_healthy
 from tests.lab.pair import slowness
-
-OUR_COMMAND = 'SHUTDOWNCMD "/usr/bin/kc-power --low"'
-DEBIAN_COMMAND = 'SHUTDOWNCMD "/sbin/shutdown -h +0"'
-READY_PEER = "battery primary 1.0 wakes room"
-REBOOT, POWEROFF = (f"systemctl --no-block --check-inhibitors=no {verb}" for verb in ("reboot", "poweroff"))
-# upsmon 2.8.1 logs these
-GAVE_UP = "UPS [ups@there] was last known to be {} and currently is not communicating, assuming dead"
-BYPASSED, REQUESTED = GAVE_UP.format("on BYPASS"), "Signal 10: User requested FSD"
-ON_BATTERY, ON_LINE = "UPS ups@there on battery", "UPS ups@there on line power"
-STARTED = "Started nut-monitor.service - Network UPS Tools - power device monitor and shutdown controller."
-
-
-def with_ups(node: FakeNode, status: str, role: str = "secondary", peer: str | None = READY_PEER) -> None:
-    """A healthy node1 whose UPS has had this status since the machine booted."""
-    make_healthy(node)
-    file = node.etc / "kisscluster.conf"
-    file.write_text(f"battery_delay = 5\n{file.read_text()}    power_on = touch {node.base}/woken\n")
-    put(node.base / "root/etc/nut/upsmon.conf", f'MONITOR ups@there 1 user "pass word" {role}\n{OUR_COMMAND}')
-    shutil.copy(node.base / "bin/systemctl", node.base / "bin/upsc")
-    node.answer("upsc", "-c", "echo 10.0.0.1")
-    ups_reports(node, status)
-    state = {"OB": "battery", "OB LB": "low", "": "unknown"}.get(status, "mains")
-    node.facts({"local/ups": f"{state} {role} -999.0", "peer/local/ups": peer})
-
-
-def ups_reports(node: FakeNode, status: str | None, *values: str) -> None:
-    """Set the UPS's status. None means that contact is lost."""
-    lines = shlex.join([*values, f"ups.status: {status}"])
-    stale = "echo Error: Data stale >&2; exit 1"
-    node.answer("upsc", "ups@there", stale if status is None else f"printf '%s\\n' {lines}")
-
-
-def upsmon_logs(node: FakeNode, *lines: str, old: str = "") -> None:
-    """The journal of nut-monitor.service. `old` was logged long ago."""
-    earlier = f'case "$*" in *--since=*) ;; *) echo {shlex.quote(old)} ;; esac'
-    node.answer("journalctl", "--boot", f"{earlier}; printf '%s\\n' {shlex.join(lines)}")
-
-
-def reboots(node: FakeNode) -> bool:
-    assert node.call("kc-power", "--low").returncode == 0
-    called = node.called()
-    assert (REBOOT in called) == (node.lib / "power/hold").exists() != any("try-restart" in line for line in called)
-    return REBOOT in called
-
-
-def warnings(node: FakeNode) -> str:
-    done = node.call("kc-status", "--json")
-    found = [one["text"] for one in json.loads(done.stdout)["problems"]]
-    assert done.returncode == bool(found)
-    return "\n".join(found)
-
-
-def step(node: FakeNode, status: int = 0) -> dict[str, Any]:
-    done = node.call("kc-power", "--json")
-    assert done.returncode == status, done.stderr
-    found: dict[str, Any] = json.loads(done.stdout)
-    return found
 
 
 def test_power_does_nothing_without_nut(node: FakeNode) -> None:
@@ -188,32 +143,6 @@ def test_nut_primary_waits_for_its_secondary_only_at_low_battery(node: FakeNode)
     assert node.call("kc-power", "--leave", "--timeout", "0.1").returncode == 124
 
 
-@pytest.mark.parametrize("lines", ["", "MONITOR a@b 1 u secret primary\nMONITOR c@d 1 u secret primary"])
-def test_upsmon_conf_must_name_exactly_one_ups_that_feeds_the_node(node: FakeNode, lines: str) -> None:
-    put(node.base / "root/etc/nut/upsmon.conf", f"{lines}\nMONITOR other@e 0 u secret secondary\n{OUR_COMMAND}")
-    reason = step(node, 69)["reason"]
-    assert "upsmon.conf" in reason and "expected one line" in reason and "secret" not in reason
-
-
-@pytest.mark.parametrize("monitor", [
-    "MONITOR ups@there 1 user pass\\ word primary", "MONITOR ups@there 1 \\\n  user password master # the cable",
-    '\tMONITOR "ups@there" "1" "user" "pass\\" word" "PRIMARY"\r'])
-def test_monitor_line_may_have_quotes_escapes_and_continuation_lines(node: FakeNode, monitor: str) -> None:
-    with_ups(node, "OL")
-    put(node.base / "root/etc/nut/upsmon.conf", f"{monitor}\n{OUR_COMMAND}")
-    assert step(node)["power"] == "mains" and (node.run / "local/ups").read_text().split()[1] == "primary"
-
-
-@pytest.mark.parametrize(("lines", "status", "why"), [
-    (f"{DEBIAN_COMMAND}\n{OUR_COMMAND}", 0, ""), (f"{OUR_COMMAND}\n# {DEBIAN_COMMAND}", 0, ""),
-    (f"{OUR_COMMAND}\n{DEBIAN_COMMAND}", 1, "last SHUTDOWNCMD"),
-    ("SHUTDOWNCMD /usr/bin/kc-power --low", 69, OUR_COMMAND), ('SHUTDOWNCMD "/usr/bin/kc-power"', 69, OUR_COMMAND)])
-def test_shutdown_command_is_read_as_upsmon_reads_it(node: FakeNode, lines: str, status: int, why: str) -> None:
-    with_ups(node, "OL")
-    put(node.base / "root/etc/nut/upsmon.conf", f"MONITOR ups@there 1 user password primary\n{lines}")
-    assert why in step(node, status)["reason"]
-
-
 def test_boot_option_does_not_wait_for_mains_once_the_heartbeat_has_run(node: FakeNode) -> None:
     """A failed reboot has left the file behind, and guests are running."""
     with_ups(node, "OB")
@@ -321,37 +250,6 @@ def test_fault_of_a_shared_ups_is_reported_once(node: FakeNode) -> None:
     assert warnings(node).count("worn battery") == 1 and "node2's UPS" in warnings(node)
 
 
-@pytest.mark.parametrize(("server", "clients", "warns"), [
-    ("there", "127.0.0.1", True), ("there", "", True), ("there", "10.0.0.2 10.0.0.11", True),
-    ("localhost", "10.0.0.2", True), ("localhost:3493", "::1", False), ("there", "::ffff:192.0.2.11", False),
-    ("there", "127.0.0.1 172.16.0.5", False)])
-def test_upsmon_that_has_not_logged_in_is_a_warning(node: FakeNode, server: str, clients: str, warns: bool) -> None:
-    with_ups(node, "OL", peer="mains primary 1.0")
-    put(node.base / "root/etc/nut/upsmon.conf", f"MONITOR ups@{server} 1 user password secondary\n{OUR_COMMAND}")
-    node.answer("upsc", f"ups@{server}", "echo 'ups.status: OL'")
-    node.answer("upsc", "-c", f"printf '%s\\n' {clients}")
-    node.answer("ip", "-o", "echo '4: eth2    inet 172.16.0.5/24 scope global eth2'")
-    step(node)
-    assert not warnings(node), "upsmon needs a moment"
-    for file in (node.run / "local").glob("ups*"):
-        os.utime(file, (time.time() - 20,) * 2)
-    assert ("node1 would not be shut down by NUT: upsmon has not logged in" in warnings(node)) == warns
-    node.called()
-    step(node)
-    assert any(line.startswith("upsc -c") for line in node.called()) == warns, "a login is checked once a minute"
-
-
-@pytest.mark.parametrize(("delay", "action"), [("65535", "wake"), ("-1", "wake"), ("600", "nothing")])
-def test_impossible_ups_shutdown_delay_does_not_postpone_waking_the_peer(
-        node: FakeNode, delay: str, action: str) -> None:
-    with_ups(node, "OL", "primary")
-    ups_reports(node, "OL", f"ups.delay.shutdown: {delay}")
-    node.links(DEAD)
-    node.facts({"local/ups": f"mains primary {time.clock_gettime(time.CLOCK_BOOTTIME) - 60:.1f}"})
-    put(node.lib / "power/wake", "")
-    assert step(node)["action"] == action
-
-
 @pytest.mark.parametrize(("fact", "value"), [
     ("peer/local/lan", "gone"), ("peer/local/standby", "yes 1"), ("peer/local/unready/web1", "why")])
 def test_second_fault_ends_the_standby_of_a_power_cut(node: FakeNode, fact: str, value: str) -> None:
@@ -359,15 +257,6 @@ def test_second_fault_ends_the_standby_of_a_power_cut(node: FakeNode, fact: str,
     assert step(node)["action"] == "standby"
     node.facts({fact: value})
     assert step(node)["action"] == "resume"
-
-
-@pytest.mark.parametrize(("status", "old", "obeyed"), [("BYPASS", ON_BATTERY, False), ("OB", ON_LINE, True)])
-def test_old_upsmon_log_line_does_not_override_a_newer_ups_reading(node: FakeNode, status, old, obeyed) -> None:
-    with_ups(node, status, peer=None)
-    ups_reports(node, None)
-    upsmon_logs(node, BYPASSED, old=old)
-    node.call("kc-power")
-    assert reboots(node) is obeyed
 
 
 @pytest.mark.parametrize(("values", "seconds"), [

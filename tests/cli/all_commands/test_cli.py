@@ -1,4 +1,4 @@
-"""The options and input checks that all commands share."""
+"""What all commands share: their options, their output streams, and their errors."""
 
 import json
 import subprocess
@@ -6,7 +6,7 @@ import subprocess
 import pytest
 
 from kisscluster import VERSION
-from tests.cli.all_commands.commands import ARGUMENTS, COMMANDS, TAKE_A_GUEST
+from tests.cli.all_commands.commands import ARGUMENTS, COMMANDS
 from tests.cli.drbd_states import DISCONNECTED
 from tests.cli.node import BIN, FakeNode
 
@@ -51,23 +51,6 @@ def test_broken_or_missing_configuration_gives_exit_78_and_names_the_file(comman
     assert node.called() == []
 
 
-@pytest.mark.parametrize("command", TAKE_A_GUEST)
-@pytest.mark.parametrize("name", ["../web1", ".web1", "all", "a b", ""])
-def test_invalid_guest_name_is_a_usage_error(command: str, name: str, node: FakeNode) -> None:
-    done = node.call(command, name)
-    assert done.returncode == 2
-    assert "expected a guest's name" in done.stderr
-    assert node.called() == []
-
-
-@pytest.mark.parametrize("command", [name for name in TAKE_A_GUEST if name != "kc-demote"])
-def test_unknown_guest_gives_exit_78_and_names_its_file(command: str, node: FakeNode) -> None:
-    done = node.call(command, "nosuch")
-    assert done.returncode == 78
-    assert "nosuch.conf" in done.stderr
-    assert node.called() == []
-
-
 @pytest.mark.parametrize("command", [name for name in COMMANDS if name != "kc-heartbeat"])
 def test_dry_run_changes_nothing(command: str, node: FakeNode) -> None:
     node.drbd("web1", DISCONNECTED)
@@ -87,3 +70,37 @@ def test_json_option_prints_one_object(command: str, node: FakeNode) -> None:
     done = node.call(command, "--json", "--timeout", "1", *ARGUMENTS.get(command, []))
     if done.stdout:
         assert isinstance(json.loads(done.stdout), dict)
+
+
+@pytest.mark.parametrize("command", ["kc-quorum", "kc-status", "kc-failover", "kc-doctor"])
+def test_command_fails_if_its_result_cannot_be_written_to_stdout(command: str, node: FakeNode) -> None:
+    with open("/dev/full", "w") as full, node.beating():
+        done = subprocess.run(node.argv(command), env=node.environment(), stdin=subprocess.DEVNULL, stdout=full,
+                              stderr=subprocess.DEVNULL)
+    assert done.returncode not in (0, 120)
+
+
+@pytest.mark.parametrize("arguments", [["--help"], ["-V"], ["--dry-run", "web1"]])
+def test_help_version_and_dry_run_fail_if_stdout_is_full(arguments: list[str], node: FakeNode) -> None:
+    with open("/dev/full", "w") as full, node.beating():
+        done = subprocess.run(node.argv("kc-promote", *arguments), env=node.environment(), stdin=subprocess.DEVNULL,
+                              stdout=full, stderr=subprocess.DEVNULL)
+    assert done.returncode != 0
+
+
+@pytest.mark.parametrize("command", ["kc-failover", "kc-quorum"])
+def test_write_error_on_stderr_does_not_stop_a_failover(command: str, node: FakeNode) -> None:
+    """The journal may restart in the middle of a failover."""
+    node.drbd("web2", "WFConnection Primary/Unknown UpToDate/Inconsistent r")
+    with open("/dev/full", "w") as full, node.beating():
+        done = subprocess.run(node.argv(command, "-v"), env=node.environment(), stdin=subprocess.DEVNULL,
+                              stdout=subprocess.PIPE, stderr=full)
+    assert done.returncode == 0 and done.stdout
+    assert node.ahead("web2").exists() is (command == "kc-failover")
+
+
+def test_state_files_are_world_readable_whatever_the_callers_umask(node: FakeNode) -> None:
+    script = " ".join(["umask", "077;", "exec", *node.argv("kc-maintenance", "on")])
+    subprocess.run(["/bin/sh", "-c", script], env=node.environment(), check=True, capture_output=True)
+    assert (node.run / "local/maintenance").stat().st_mode & 0o777 == 0o644
+    assert (node.run / "local").stat().st_mode & 0o777 == 0o755

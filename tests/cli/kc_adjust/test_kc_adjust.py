@@ -1,10 +1,9 @@
-"""kc-adjust reconnects a disk, makes a first copy, or resets a node whose peer has taken over."""
+"""kc-adjust reconnects a disk, or resets a node whose peer has taken over."""
 
 import pytest
 
 from tests.cli.drbd_states import BOTH_SECONDARY, DISCONNECTED, FAILED_FROZEN, FROZEN, PEER_TOOK_OVER
-from tests.cli.missing_peer import BLANK
-from tests.cli.node import DEAD, FakeNode, put
+from tests.cli.node import DEAD, FakeNode
 from tests.cli.situations import change_in_kernel
 
 
@@ -66,37 +65,6 @@ def test_adjust_does_not_reset_the_node_unless_the_peer_has_clearly_taken_over(n
     node.facts(facts)
     node.call("kc-adjust", "web1")
     assert (node.base / "sysrq").read_text() == ""
-
-
-def new_disk(node: FakeNode, identifiers: str = "0000000000000004:0000000000000000") -> None:
-    """web3 has no configuration yet."""
-    node.drbd("web3", BLANK)
-    node.answer("drbdadm", "get-gi", f"echo {identifiers}:0:0:0:0:0:0:0:0")
-    node.answer("drbdadm", "primary", f"test -e {node.ahead('web3')} || exit 99")
-
-
-def test_first_copy_sets_the_ahead_marker_first_and_leaves_the_disk_secondary(alone: FakeNode) -> None:
-    new_disk(alone)
-    before = alone.snapshot()
-    assert alone.call("kc-adjust", "-n", "--first-copy", "web3").returncode == 0 and alone.snapshot() == before
-    alone.called()
-    done = alone.call("kc-adjust", "--first-copy", "web3")
-    assert (done.returncode, done.stdout) == (0, "vm=web3 adjusted=yes\n"), done.stderr
-    assert alone.called() == ["drbdadm get-gi web3", "drbdadm primary --force web3", "drbdadm secondary web3"]
-    new_disk(alone, "5A1C7F0000000003:0000000000000004")
-    assert alone.call("kc-adjust", "--first-copy", "web3").stdout == "vm=web3 adjusted=no\n"
-    assert alone.called() == ["drbdadm get-gi web3"]
-
-
-@pytest.mark.parametrize("identifiers", ["5A1C7F0000000002:0000000000000000", "no:identifier", "met"])
-def test_first_copy_refuses_a_used_disk_or_a_known_peer(alone: FakeNode, identifiers: str) -> None:
-    if identifiers == "met":
-        new_disk(alone)
-        put(alone.lib / "met", "0.3")
-    else:
-        new_disk(alone, identifiers)
-    assert alone.call("kc-adjust", "--first-copy", "web3").returncode == 107
-    assert alone.called() == ["drbdadm get-gi web3"] and not alone.ahead("web3").exists()
 
 
 def test_adjust_runs_drbdadm_disconnects_a_frozen_disk_first_and_refuses_a_split_brain(node: FakeNode) -> None:

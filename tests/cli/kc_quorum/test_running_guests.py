@@ -1,37 +1,10 @@
-"""What kc-quorum's tick checks, records and repairs."""
+"""What kc-quorum's periodic run checks and repairs for each running guest."""
 
-import fcntl
-import os
 import socket
 import subprocess
-from pathlib import Path
-from unittest import mock
 
-from kisscluster.base.config import load, load_vm
-from kisscluster.base.secret import heartbeat_digest
-from kisscluster.base.state import State
-from kisscluster.cluster.observe.cpu_compatibility import cpu_mismatch
-from kisscluster.cluster.observe.state_files import LocalNode
 from tests.cli.node import FakeNode, put
 from tests.cli.situations import make_old
-
-
-def test_tick_reports_a_heartbeat_with_an_outdated_configuration_or_a_readable_secret(node: FakeNode) -> None:
-    file, secret = node.etc / "kisscluster.conf", node.etc / "secret"
-    secret.write_text("a" * 40)
-    secret.chmod(0o600)
-    with mock.patch.dict(os.environ, node.environment()):
-        node.facts({"works_with": heartbeat_digest(load(str(file)), b"a" * 40)})
-    node.call("kc-quorum")
-    assert not list((node.run / "local").glob("wrong/*"))
-    file.write_text(file.read_text().replace("ping = 192.0.2.1", "ping = 192.0.2.99"))
-    node.call("kc-quorum")
-    output = node.call("kc-status").stdout
-    assert "! pair: kc-heartbeat works with an older configuration or secret [heartbeat]\n    ssh node2 cat " in output
-    secret.chmod(0o644)
-    node.call("kc-quorum")
-    output = node.call("kc-status").stdout
-    assert f"mode 0644: expected 0600, nobody but root may read it [secret]\n    chmod 0600 {secret}" in output
 
 
 def test_tick_reports_a_halted_guest_and_reattaches_its_interface(node: FakeNode) -> None:
@@ -126,61 +99,6 @@ def test_tick_reports_a_guest_whose_queue_size_the_peers_qemu_would_refuse(node:
     node.facts({"peer/local/qemu": "11.1.2"})
     assert is_reported(1024)
     assert "web1 cannot be live-migrated" in node.call("kc-standby", "on").stderr
-
-
-def test_guest_with_the_host_processor_cannot_migrate_between_different_processors(node: FakeNode) -> None:
-    """The peer's processor is remembered while the peer reboots."""
-    cpuinfo = node.base / "root/proc/cpuinfo"
-    cpuinfo.parent.mkdir(parents=True)
-    cpuinfo.write_text("vendor_id : GenuineIntel\nmodel name : New\nflags : fpu vme\n\n")
-    node.facts({"peer/local/processor": "Old, x86-64-v3, GenuineIntel 12345678"})
-    for _ in "12":
-        node.call("kc-quorum")
-    node.facts({"peer/local/processor": None})
-
-    def why(line: str = "") -> str:
-        file = node.etc / "vm/web1.conf"
-        file.write_text(f"node = node1\nmemory = 64\ncpus = 1\nbridge = br0\n{line}\n")
-        with mock.patch.dict(os.environ, node.environment()):
-            here = LocalNode(State(str(node.run)), State(str(node.lib)), load(str(node.etc / "kisscluster.conf")))
-            return cpu_mismatch(here, load_vm(here.config, "web1"))
-
-    assert why() == "the nodes' processors differ (New, plain; Old, x86-64-v3)"
-    assert not why("accel = tcg") and not why("cpu = x86-64-v2") and not why("extra = -cpu EPYC-v2")
-    node.facts({"processor": "New, plain, GenuineIntel 00000000"})
-    assert not why()
-    node.facts({"local/processor": "New, x86-64-v4, GenuineIntel 1", "processor": "Old, x86-64-v2, GenuineIntel 2"})
-    assert why("hardware = 3").endswith("x86-64-v2): cpu = x86-64-v2 suits both"), "the peer may be older"
-    node.facts({"kvm": "6.85.7.1"})
-    assert why("hardware = 3").endswith(": cpu = x86-64-v2 and hardware = 5 suit both")
-    assert why("hardware = 1").endswith(": cpu = x86-64-v2 suits both"), "its devices would move"
-
-
-def test_tick_removes_the_state_file_of_a_killed_comparison(node: FakeNode) -> None:
-    """It would block the peer's comparisons. `systemctl kill` leaves no process that could remove it."""
-    node.facts({"local/comparing": "web1"})
-    lock = node.run / "lock/compare"
-    lock.parent.mkdir(exist_ok=True)
-    with lock.open("w") as held:
-        fcntl.flock(held, fcntl.LOCK_EX)
-        node.settle()
-        assert (node.run / "local/comparing").exists()
-    node.settle()
-    assert not (node.run / "local/comparing").exists()
-
-
-def test_tick_records_that_the_peer_has_been_seen(tmp_path: Path) -> None:
-    node = FakeNode(tmp_path)
-    node.facts({"peer/local/version": "0.3"})
-    node.settle()
-    assert (node.lib / "met").exists()
-
-
-def test_tick_stores_what_is_known_about_the_peers_network_card(node: FakeNode) -> None:
-    node.facts({"peer/card/production": "52:54:00:00:00:01 always"})
-    for _ in range(2):  # the first run only records the decision
-        node.call("kc-quorum")
-    assert (node.lib / "card/production").read_text() == "52:54:00:00:00:01 always\n"
 
 
 def test_tick_gives_a_tap_the_mtu_of_its_recreated_bridge(node: FakeNode) -> None:

@@ -1,16 +1,15 @@
-"""Ctrl-C gives one line and no traceback, in every command."""
+"""How every command starts and ends: Ctrl-C gives one line, and its caller's settings do not matter."""
 
 import os
 import signal
 import subprocess
 import sys
-from collections.abc import Iterator
-from contextlib import contextmanager
+from pathlib import Path
 
 import pytest
 
-from kisscluster.backup.verify.kc_compare import MARK
 from tests.cli.all_commands.commands import ARGUMENTS, COMMANDS
+from tests.cli.all_commands.foreground import foreground, result
 from tests.cli.drbd_states import PRIMARY
 from tests.cli.node import BIN, FakeNode, status, until, wait_for_polls
 
@@ -21,23 +20,6 @@ _, module, *sys.argv = sys.argv
 sys.addaudithook(lambda event, given: event == "import" and given[0] == module and os.kill(os.getpid(), signal.SIGINT))
 runpy.run_path(sys.argv[0], run_name="__main__")
 """
-
-
-@contextmanager
-def foreground(node: FakeNode, argv: list[str], ctrl_c: str = "default") -> Iterator[subprocess.Popen[str]]:
-    """Start a command in a process group of its own. The tests themselves may run with SIGINT ignored."""
-    line = ["env", f"--{ctrl_c}-signal=INT", *argv]
-    with node.beating(), subprocess.Popen(line, env=node.environment(), stdin=subprocess.DEVNULL, text=True,
-                                          stdout=subprocess.PIPE, stderr=subprocess.PIPE, process_group=0) as process:
-        try:
-            yield process
-        finally:
-            process.kill()
-
-
-def result(process: subprocess.Popen[str]) -> tuple[int, str, str]:
-    stdout, stderr = process.communicate(timeout=60)
-    return process.returncode, stdout, stderr
 
 
 @pytest.mark.parametrize("command", COMMANDS)
@@ -82,16 +64,36 @@ def test_ctrl_c_ends_the_child_program_that_was_running(node: FakeNode) -> None:
     assert not status(int(pid.read_text()))
 
 
-@pytest.mark.parametrize(("number", "line"), [(signal.SIGINT, "interrupted"), (signal.SIGTERM, "SIGTERM")])
-def test_command_that_handles_signals_cleans_up_and_exits_with_1(node: FakeNode, number: int, line: str) -> None:
+@pytest.mark.parametrize("flush", ["-v", "--json"])
+def test_output_is_flushed_before_the_command_exits(flush: str, node: FakeNode) -> None:
+    """The commands exit without Python's own cleanup."""
     node.drbd("web1", PRIMARY)
-    node.facts({"local/running/web1": "", "peer/local/version": "0.4"})
-    asked, mark = node.base / "asked", node.run / MARK
-    (node.base / "bin/ssh").write_text(f"#!/bin/sh\nmkdir {asked} && exec sleep 60\n")
-    with foreground(node, node.argv("kc-compare", "web1")) as process:
-        until(lambda: asked.exists() or process.poll() is not None)
-        assert mark.exists(), result(process)
-        wait_for_polls(process.pid)
-        process.send_signal(number)
-        assert result(process) == (1, "", f"kc-compare: {line}\n")
-    assert not mark.exists()
+    done = node.call("kc-demote", flush, "web1")
+    assert done.returncode == 0
+    assert done.stdout.endswith("}\n" if flush == "--json" else "demoted=yes\n")
+    assert done.stderr == ("" if flush == "--json" else "+ drbdadm secondary web1\n"
+                           f"+ touch {node.run}/wake/failover\n")
+
+
+def test_exit_status_of_a_child_is_read_when_sigchld_is_ignored(node: FakeNode) -> None:
+    """With Perl's $SIG{CHLD} = 'IGNORE', the kernel would discard the exit status of systemctl(1)."""
+    ignores = "import os, sys; from signal import *; signal(SIGCHLD, SIG_IGN); os.execv(sys.argv[1], sys.argv[1:])"
+    argv = ["/usr/bin/python3", "-c", ignores, *node.argv("kc-failover")]
+    with node.beating():
+        done = subprocess.run(argv, env=node.environment(), capture_output=True, text=True, check=False)
+    assert (done.returncode, node.called()) == (0, ["systemctl --no-block start kc-vm@web1.service"]), done.stderr
+
+
+@pytest.mark.parametrize("caller", [
+    {}, {"LC_ALL": "POSIX", "PYTHONUTF8": "0", "PYTHONCOERCECLOCALE": "0"}, {"LANG": "de_DE.ISO-8859-1"},
+    {"PYTHONPATH": "{}", "PYTHONHOME": "{}", "PYTHONSTARTUP": "{}/os.py"},
+])
+def test_command_ignores_the_callers_locale_and_python_variables(
+        caller: dict[str, str], node: FakeNode, tmp_path: Path) -> None:
+    """It must also use the system's configobj, and no module from the caller's folders."""
+    for module in ("os", "configobj", "sitecustomize"):
+        (tmp_path / f"{module}.py").write_text("raise SystemExit('not ours')\n")
+    environment = node.environment() | {key: value.format(tmp_path) for key, value in caller.items()}
+    with node.beating():
+        done = subprocess.run(node.argv("kc-quorum"), env=environment, cwd=tmp_path, capture_output=True, text=True)
+    assert done.returncode == 0 and done.stdout.startswith("decision=home "), done.stderr

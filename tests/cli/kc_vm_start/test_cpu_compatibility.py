@@ -2,10 +2,15 @@
 
 import os
 import pwd
+from unittest import mock
 
 import pytest
 
+from kisscluster.base.config import load, load_vm
 from kisscluster.base.cpu_model import CpuFeatures
+from kisscluster.base.state import State
+from kisscluster.cluster.observe.cpu_compatibility import cpu_mismatch
+from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.hypervisor import kvm_cpu
 from tests.cli.node import FakeNode
 
@@ -78,3 +83,31 @@ def test_guest_is_reported_as_unmovable_if_the_peer_lacks_one_of_its_features(no
     node.facts({"kvm": str(MINE)})
     node.call("kc-rehearse", "web1")
     assert not unmovable.exists()
+
+
+def test_guest_with_the_host_processor_cannot_migrate_between_different_processors(node: FakeNode) -> None:
+    """The peer's processor is remembered while the peer reboots."""
+    cpuinfo = node.base / "root/proc/cpuinfo"
+    cpuinfo.parent.mkdir(parents=True)
+    cpuinfo.write_text("vendor_id : GenuineIntel\nmodel name : New\nflags : fpu vme\n\n")
+    node.facts({"peer/local/processor": "Old, x86-64-v3, GenuineIntel 12345678"})
+    for _ in "12":
+        node.call("kc-quorum")
+    node.facts({"peer/local/processor": None})
+
+    def why(line: str = "") -> str:
+        file = node.etc / "vm/web1.conf"
+        file.write_text(f"node = node1\nmemory = 64\ncpus = 1\nbridge = br0\n{line}\n")
+        with mock.patch.dict(os.environ, node.environment()):
+            here = LocalNode(State(str(node.run)), State(str(node.lib)), load(str(node.etc / "kisscluster.conf")))
+            return cpu_mismatch(here, load_vm(here.config, "web1"))
+
+    assert why() == "the nodes' processors differ (New, plain; Old, x86-64-v3)"
+    assert not why("accel = tcg") and not why("cpu = x86-64-v2") and not why("extra = -cpu EPYC-v2")
+    node.facts({"processor": "New, plain, GenuineIntel 00000000"})
+    assert not why()
+    node.facts({"local/processor": "New, x86-64-v4, GenuineIntel 1", "processor": "Old, x86-64-v2, GenuineIntel 2"})
+    assert why("hardware = 3").endswith("x86-64-v2): cpu = x86-64-v2 suits both"), "the peer may be older"
+    node.facts({"kvm": "6.85.7.1"})
+    assert why("hardware = 3").endswith(": cpu = x86-64-v2 and hardware = 5 suit both")
+    assert why("hardware = 1").endswith(": cpu = x86-64-v2 suits both"), "its devices would move"

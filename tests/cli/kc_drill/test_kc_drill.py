@@ -1,31 +1,15 @@
 """kc-drill: what it prints and refuses, and how it cleans up."""
 
-import fcntl
 import os
 import time
-from pathlib import Path
 from unittest.mock import MagicMock
 
 import pytest
 
-from kisscluster.base.exits import Failure
 from kisscluster.base.state import State
-from kisscluster.drill import guest, lead
+from kisscluster.drill import guest
 from kisscluster.drill.guest import HEADER
-from kisscluster.drill.session import failed
-from tests.cli.drbd_states import PRIMARY, SECONDARY
 from tests.cli.node import DEAD, FakeNode, put
-
-MDSTAT = Path(__file__).parents[1] / "samples/mdstat"
-
-
-@pytest.fixture
-def pair(node: FakeNode) -> FakeNode:
-    """web1 runs here, web2 on the peer, and the peer's release has kc-drill."""
-    node.drbd("web1", PRIMARY)
-    node.drbd("web2", SECONDARY)
-    node.facts({"peer/local/drills": "", "local/running/web1": "", "peer/local/running/web2": ""})
-    return node
 
 
 @pytest.mark.parametrize(("options", "status"), [(["-n"], 0), ([], 107)])
@@ -53,13 +37,6 @@ def test_drill_refuses_with_a_reason_if_the_pair_is_not_ready(
     assert done.returncode == status and reason in done.stderr and pair.called() == []
 
 
-@pytest.mark.parametrize(("sample", "status"), [("failed", 107), ("rebuild", 107), ("check", 0), ("container", 0)])
-def test_drill_refuses_while_a_software_raid_is_degraded(pair: FakeNode, sample: str, status: int) -> None:
-    put(pair.base / "root/proc/mdstat", (MDSTAT / sample).read_text())
-    done = pair.call("kc-drill", "-n")
-    assert done.returncode == status and ("on node1, a software RAID is degraded" in done.stderr) == bool(status)
-
-
 @pytest.mark.parametrize("state", ["0", "1"])
 def test_drill_warns_of_spanning_tree_before_it_asks_for_confirmation(pair: FakeNode, state: str) -> None:
     put(pair.base / "root/sys/class/net/br0/bridge/stp_state", state)
@@ -67,13 +44,6 @@ def test_drill_warns_of_spanning_tree_before_it_asks_for_confirmation(pair: Fake
     done = pair.call("kc-drill", "-n")
     assert done.returncode == 0
     assert ("spanning tree on br0 cuts a guest off for up to 30 s" in done.stdout) == (state == "1")
-
-
-def test_drill_refuses_during_a_backup(pair: FakeNode) -> None:
-    pair.facts({"lock/web1:backup": ""})
-    with (pair.run / "lock/web1:backup").open() as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        assert "busy with a job for web1" in pair.call("kc-drill", "--yes").stderr
 
 
 @pytest.mark.parametrize(("file", "text"), [("etc/vm/kc-drill.conf", "node = node1"),
@@ -122,31 +92,6 @@ def test_cleanup_of_a_killed_drill_switches_the_peer_on(node: FakeNode) -> None:
     assert done.returncode == 112 and "interrupted" in done.stderr
 
 
-def test_no_guest_fails_back_while_the_drill_migrates_the_others(
-        pair: FakeNode, monkeypatch: pytest.MonkeyPatch) -> None:
-    def migrate(_: str, name: str, timeout: float) -> MagicMock:
-        pair.facts({f"local/kept/{name}": ""})
-        return MagicMock(status=0)
-
-    pair.facts({"local/running/web2": "", "local/running/kc-drill": ""})
-    drill = MagicMock()
-    drill.local.run, drill.local.state, drill.call.runner.do = State(str(pair.run)), State(str(pair.lib)), migrate
-    monkeypatch.setattr(lead, "check", MagicMock())
-    lead.empty_node(drill)
-    assert drill.local.run.names("local/kept") == ["web1", "web2"]
-    drill.call.write.assert_any_call(drill.call.state, "words/standby", "yes 1 drill", durable=True)
-
-
-def test_no_guest_migrates_if_the_drills_network_test_fails(monkeypatch: pytest.MonkeyPatch) -> None:
-    steps = MagicMock()
-    for name in ("check", "mirror_disk", "start_guest", "test_network", "empty_node"):
-        monkeypatch.setattr(lead, name, getattr(steps, name))
-    steps.test_network.side_effect = failed("network", "br1")
-    with pytest.raises(Failure, match="br1"):
-        lead.lead(MagicMock(), 900)
-    steps.empty_node.assert_not_called()
-
-
 @pytest.mark.parametrize("drill", [False, True])
 def test_guest_named_kc_drill_is_an_ordinary_guest_outside_a_drill(node: FakeNode, drill: bool) -> None:
     put(node.etc / "vm/kc-drill.conf", (node.etc / "vm/web1.conf").read_text())
@@ -154,15 +99,6 @@ def test_guest_named_kc_drill_is_an_ordinary_guest_outside_a_drill(node: FakeNod
         put(node.lib / "drill", "begins")
     assert ("adjust:kc-drill" in node.call("kc-failover").stdout) != drill
     assert ("kc-drill" in node.call("kc-list").stdout) != drill
-
-
-@pytest.mark.parametrize(("boot", "age", "status"), [("", 0, 107), ("", 200, 0), ("/dev/sda1 /boot ext4 rw", 0, 0)])
-def test_drill_refuses_while_a_new_kernel_may_be_only_in_the_xfs_log(
-        pair: FakeNode, boot: str, age: int, status: int) -> None:
-    put(pair.base / "root/proc/mounts", f"/dev/sda2 / xfs rw\n{boot}")
-    put(pair.base / "root/boot/initrd.img", "")
-    os.utime(pair.base / "root/boot", (time.time() - age,) * 2)
-    assert pair.call("kc-drill", "-n").returncode == status
 
 
 def test_failing_cleanup_of_a_drill_switches_the_peer_on_only_once(node: FakeNode) -> None:

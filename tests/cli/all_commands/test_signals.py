@@ -1,0 +1,25 @@
+"""A command that has something to clean up does so when a signal ends it."""
+
+import signal
+
+import pytest
+
+from kisscluster.backup.verify.kc_compare import MARK
+from tests.cli.all_commands.foreground import foreground, result
+from tests.cli.drbd_states import PRIMARY
+from tests.cli.node import FakeNode, until, wait_for_polls
+
+
+@pytest.mark.parametrize(("number", "line"), [(signal.SIGINT, "interrupted"), (signal.SIGTERM, "SIGTERM")])
+def test_command_that_handles_signals_cleans_up_and_exits_with_1(node: FakeNode, number: int, line: str) -> None:
+    node.drbd("web1", PRIMARY)
+    node.facts({"local/running/web1": "", "peer/local/version": "0.4"})
+    asked, mark = node.base / "asked", node.run / MARK
+    (node.base / "bin/ssh").write_text(f"#!/bin/sh\nmkdir {asked} && exec sleep 60\n")
+    with foreground(node, node.argv("kc-compare", "web1")) as process:
+        until(lambda: asked.exists() or process.poll() is not None)
+        assert mark.exists(), result(process)
+        wait_for_polls(process.pid)
+        process.send_signal(number)
+        assert result(process) == (1, "", f"kc-compare: {line}\n")
+    assert not mark.exists()

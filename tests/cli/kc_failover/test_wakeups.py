@@ -1,0 +1,35 @@
+"""The files that make systemd start kc-failover and kc-quorum."""
+
+import fcntl
+
+import pytest
+
+from tests.cli.node import FakeNode
+
+
+@pytest.mark.parametrize("name", ["failover", "quorum"])
+def test_wake_up_file_is_removed_despite_a_broken_configuration_except_in_a_dry_run(node: FakeNode, name: str) -> None:
+    """Otherwise it would start the command again at once, forever."""
+    (node.etc / "kisscluster.conf").write_text("nonsense")
+    node.facts({f"wake/{name}": ""})
+    assert node.call(f"kc-{name}", "--dry-run").returncode == 78
+    assert (node.run / f"wake/{name}").exists()
+    assert node.call(f"kc-{name}").returncode == 78
+    assert not (node.run / f"wake/{name}").exists()
+
+
+@pytest.mark.parametrize(
+    ("command", "flag"), [("kc-failover", "failover"), ("kc-failover", "quorum"), ("kc-quorum", "quorum")])
+def test_wake_up_file_is_removed_under_the_lock_before_anything_is_read(
+        command: str, flag: str, node: FakeNode) -> None:
+    """A change during the run creates it again. A command that does not get the lock leaves it."""
+    node.facts({f"wake/{flag}": ""})
+    (node.run / "lock").mkdir()
+    with (node.run / f"lock/{command.removeprefix('kc-')}").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        done = node.call(command, "--timeout", "0.3")
+        assert (done.returncode, node.called()) == (75, [])
+        assert (node.run / f"wake/{flag}").exists()
+    (node.etc / "kisscluster.conf").write_text("nonsense")
+    assert node.call(command).returncode == 78
+    assert not (node.run / f"wake/{flag}").exists()  # otherwise the path unit would restart it in a loop

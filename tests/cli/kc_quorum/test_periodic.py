@@ -1,0 +1,33 @@
+"""The housekeeping of kc-quorum's periodic run."""
+
+import fcntl
+from pathlib import Path
+
+from tests.cli.node import FakeNode
+
+
+def test_tick_removes_the_state_file_of_a_killed_comparison(node: FakeNode) -> None:
+    """It would block the peer's comparisons. `systemctl kill` leaves no process that could remove it."""
+    node.facts({"local/comparing": "web1"})
+    lock = node.run / "lock/compare"
+    lock.parent.mkdir(exist_ok=True)
+    with lock.open("w") as held:
+        fcntl.flock(held, fcntl.LOCK_EX)
+        node.settle()
+        assert (node.run / "local/comparing").exists()
+    node.settle()
+    assert not (node.run / "local/comparing").exists()
+
+
+def test_tick_records_that_the_peer_has_been_seen(tmp_path: Path) -> None:
+    node = FakeNode(tmp_path)
+    node.facts({"peer/local/version": "0.3"})
+    node.settle()
+    assert (node.lib / "met").exists()
+
+
+def test_tick_stores_what_is_known_about_the_peers_network_card(node: FakeNode) -> None:
+    node.facts({"peer/card/production": "52:54:00:00:00:01 always"})
+    for _ in range(2):  # the first run only records the decision
+        node.call("kc-quorum")
+    assert (node.lib / "card/production").read_text() == "52:54:00:00:00:01 always\n"

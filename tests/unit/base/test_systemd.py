@@ -1,0 +1,21 @@
+"""Calls of systemctl."""
+
+from unittest.mock import Mock
+
+import pytest
+
+from kisscluster.base.run import Completed, Runner
+from kisscluster.base.systemd import enqueue
+
+
+def test_several_units_are_queued_by_one_call_and_none_by_no_call(capsys: pytest.CaptureFixture[str]) -> None:
+    runner = Runner(dry=True, verbose=False, timeout=1)
+    enqueue(runner, "start", [])
+    enqueue(runner, "start", ["a.service", "b.service"])
+    assert capsys.readouterr().out == "systemctl --no-block start a.service b.service\n"
+
+
+@pytest.mark.parametrize(("verb", "status", "result"), [("stop", 5, 0), ("start", 5, 5), ("stop", 1, 1)])
+def test_unit_that_is_not_loaded_is_no_error_only_when_it_is_stopped(verb: str, status: int, result: int) -> None:
+    runner = Mock(do=lambda *_: Completed(status, "", "failed"))
+    assert enqueue(runner, verb, ["kc-prove.scope"]).status == result

@@ -1,0 +1,28 @@
+"""Which planned migrations begin now, and the forecast for emptying a node."""
+
+import pytest
+
+from kisscluster.cluster.commands.migrate_queue import forecast, schedule
+from kisscluster.cluster.decide.plan import FAILBACK, SEND, Action
+from tests.unit import facts as f
+from tests.unit.files_node import FilesNode
+
+
+@pytest.mark.parametrize(("file", "reason", "begins"), [
+    ("backup/web2", FAILBACK, True), ("backup/web1", FAILBACK, False), ("backup/web1", "standby", True),
+    ("local/stopping/web1", "standby", False)])
+def test_guest_does_not_migrate_while_it_shuts_down_nor_fail_back_during_its_backup(
+        node1: FilesNode, file: str, reason: str, begins: bool) -> None:
+    node1.facts({file: ""})
+    send = Action(SEND, "web1", reason)
+    plan = schedule(node1.local, f.node(), [node1.guest("web1")], [f.vm(f.PRIMARY, running=True)], [send])
+    assert (send in plan) is begins
+
+
+@pytest.mark.parametrize(("gib", "restarted"), [(1, []), (256, ["web1"])])
+def test_forecast_names_a_guest_that_is_too_large_to_migrate_during_a_reboot(
+        node1: FilesNode, gib: int, restarted: list[str]) -> None:
+    node1.drbd(f.PRIMARY)
+    node1.facts({"local/running/web1": ""})
+    found = forecast(node1.local, [node1.guest("web1", gib << 10)])
+    assert found.too_slow == found.restarted == restarted

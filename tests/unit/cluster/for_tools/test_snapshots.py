@@ -1,0 +1,31 @@
+"""The snapshots of this node's guests, as kc-status and kc-rollback read them."""
+
+import pytest
+
+from kisscluster.base import clock
+from kisscluster.base.exits import Failure
+from kisscluster.cluster.for_tools import snapshots
+from tests.unit import facts as f
+from tests.unit.files_node import FilesNode
+
+
+def test_snapshot_is_shown_with_its_size_and_is_unusable_once_its_service_has_ended(node1: FilesNode) -> None:
+    def shown() -> dict[str, object]:
+        return snapshots.summary(snapshots.read(node1.run, node1.local.state, "web1"))
+
+    assert shown() == {}
+    node1.local.state.write("snapshot/web1", f"{clock.wall():.0f} kept /var/tmp")
+    node1.facts({"snapshot/web1": str((1 << 20) + 1)})
+    with node1.run.lock(snapshots.lock("web1")):
+        assert (shown()["mib"], shown()["void"]) == (2, "")
+    assert shown()["void"]
+
+
+@pytest.mark.parametrize(("disk", "disks"), [(f.PEER_PRIMARY, 1), (f.OUTDATED, 1), (f.PRIMARY, 2)])
+def test_write_counters_are_refused_if_writes_could_have_bypassed_this_node(
+        node1: FilesNode, disk: str, disks: int) -> None:
+    node1.drbd(f.PRIMARY)
+    assert snapshots.written("web1", 1) == [0]
+    node1.drbd(disk)
+    with pytest.raises(Failure, match="elsewhere"):
+        snapshots.written("web1", disks)

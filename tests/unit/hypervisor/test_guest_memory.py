@@ -1,0 +1,25 @@
+"""Samples of a guest's memory. The test's own process plays QEMU."""
+
+import mmap
+import os
+
+import pytest
+
+from kisscluster.hypervisor.guest_memory import Pages
+
+MIB = 1 << 20
+
+
+def test_memory_sample_gives_the_shares_that_are_used_compressible_and_rewritten() -> None:
+    with mmap.mmap(-1, 9 * MIB) as memory:
+        memory[:6 * MIB] = os.urandom(3 * MIB) + b"x" * (3 * MIB)
+        pages = Pages(os.getpid(), 9)
+        with pages.memory:
+            assert (pages.used(), pages.ratio()) == pytest.approx((2 / 3, 1 / 2), abs=0.05)
+            memory[:MIB] = bytes(MIB)
+            assert pages.changed() == pytest.approx(1 / 9, abs=0.02)
+
+
+def test_sampling_fails_if_the_process_has_no_memory_of_the_guests_size() -> None:
+    with pytest.raises(OSError, match="no memory of 7777 MiB"):
+        Pages(os.getpid(), 7777)

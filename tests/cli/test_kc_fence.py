@@ -13,7 +13,7 @@ from tests.cli.node import DEAD, HEALTHY, ISOLATED, FakeNode, status, until, wai
 PASSWORD = "geheim"
 
 
-def test_confirm_does_not_wait_for_a_running_fence_command(node: FakeNode) -> None:
+def test_manual_fence_confirmation_does_not_wait_for_a_running_fence_command(node: FakeNode) -> None:
     node.links(DEAD)
     (node.run / "lock").mkdir()
     with (node.run / "lock/fence").open("w") as lock:
@@ -27,7 +27,7 @@ def test_confirm_does_not_wait_for_a_running_fence_command(node: FakeNode) -> No
 
 
 @pytest.mark.parametrize("why", ["speaks", "stale"])
-def test_confirm_is_refused_if_the_peer_is_alive_or_the_heartbeat_is_stale(node: FakeNode, why: str) -> None:
+def test_manual_fence_confirmation_is_refused_for_a_living_peer_or_a_stale_heartbeat(node: FakeNode, why: str) -> None:
     node.links(HEALTHY if why == "speaks" else DEAD)
     if why == "stale":
         (node.run / "links").write_text("nonsense")
@@ -126,7 +126,7 @@ def test_peer_that_sends_a_heartbeat_during_fencing_is_not_proven_off(node: Fake
     assert process.returncode == 1 and not (node.run / "local/proven").exists()
 
 
-def test_votes_decide_after_the_fence_command_has_failed_until_fence_timeout(node: FakeNode) -> None:
+def test_quorum_alone_decides_once_the_fence_command_has_failed_for_fence_timeout(node: FakeNode) -> None:
     configure(node, "exit 1", fence_timeout=4)
     since = silence_peer(node)
     done = node.call("kc-fence")
@@ -135,7 +135,7 @@ def test_votes_decide_after_the_fence_command_has_failed_until_fence_timeout(nod
 
 
 @pytest.mark.parametrize("timeout", [None, 0])
-def test_votes_never_replace_the_fence_command_without_a_fence_timeout(node: FakeNode, timeout: float | None) -> None:
+def test_failing_fence_command_is_never_given_up_without_a_fence_timeout(node: FakeNode, timeout: float | None) -> None:
     """Each tick tries again, and only a new result is logged."""
     configure(node, f"echo >> {node.base}/tries; exit $(wc -l < {node.base}/tries)", timeout)
     silence_peer(node, ago=4000)

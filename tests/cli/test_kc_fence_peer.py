@@ -27,7 +27,7 @@ esac
     (ISOLATED, DISCONNECTED, {"even/web1": ""}, 1),
     (DEAD, FROZEN, {"even/web1": ""}, 5), (HEALTHY, FROZEN, {"peer/yields/web1": ""}, 4),
 ])
-def test_fence_handler_permits_writes_only_if_the_peer_is_dead_or_has_yielded(
+def test_fence_handler_permits_writes_only_if_the_peer_is_dead_or_has_released_the_disk(
         node: FakeNode, links: str, line: str, marks: dict[str, str | None], code: int) -> None:
     node.links(links)
     node.drbd("web1", line)
@@ -38,7 +38,7 @@ def test_fence_handler_permits_writes_only_if_the_peer_is_dead_or_has_yielded(
     assert not (node.base / "sysrq").exists()
 
 
-def test_fence_handler_claims_the_disk_and_waits_for_the_peer_to_yield(node: FakeNode) -> None:
+def test_fence_handler_asks_the_peer_to_release_the_disk_and_waits_for_that(node: FakeNode) -> None:
     node.drbd("web1", FROZEN)
     with node.started("kc-fence-peer", "web1") as process:
         until((node.run / "claim/web1").exists)
@@ -58,7 +58,7 @@ def test_fence_handler_ends_when_the_disk_is_no_longer_frozen(node: FakeNode) ->
         assert not node.ahead("web1").exists()
 
 
-def test_fence_handler_resets_a_frozen_node_whose_peer_has_taken_over(node: FakeNode) -> None:
+def test_fence_handler_reboots_a_node_with_a_frozen_disk_whose_peer_has_taken_over(node: FakeNode) -> None:
     node.drbd("web1", FROZEN)
     node.facts({"peer/ahead/web1": ""})
     (node.base / "sysrq").touch()
@@ -111,7 +111,7 @@ def test_drbd_handler_that_would_reboot_or_halt_the_node_is_not_run(
     assert (done.returncode, (tmp_path / "ran").exists()) == (status, status == 5)
 
 
-def test_fence_handler_does_not_block_the_first_copy_of_a_second_volume(alone: FakeNode) -> None:
+def test_fence_handler_returns_at_once_while_a_single_node_sets_up_a_guests_new_disks(alone: FakeNode) -> None:
     """The kernel calls it during `primary --force`, once the first volume is primary."""
     alone.drbd("web3", "WFConnection Primary/Unknown Inconsistent/DUnknown r")
     alone.ahead("web3").touch()

@@ -20,7 +20,7 @@ YIELDED = {"yields/web1": "", "peer/ahead/web1": "",
            "peer/drbd/web1": PRIMARY_ALONE}
 
 
-def test_outdate_disconnects_first_and_verifies_the_result(node: FakeNode) -> None:
+def test_outdate_disconnects_the_disk_first_and_checks_that_drbd_shows_it_as_outdated(node: FakeNode) -> None:
     node.facts(dict(YIELDED))
     node.answer("drbdadm", "dstate", "echo Outdated/DUnknown")
     done = node.call("kc-outdate", "web1")
@@ -34,7 +34,7 @@ def test_outdate_disconnects_first_and_verifies_the_result(node: FakeNode) -> No
 
 
 @pytest.mark.parametrize("change", ["ahead", "primary", "not yielded", "peer connected", "peer silent"])
-def test_outdate_refuses_a_copy_that_may_be_the_newest(node: FakeNode, change: str) -> None:
+def test_outdate_refuses_a_disk_that_may_have_the_newest_data(node: FakeNode, change: str) -> None:
     facts: dict[str, str | None] = dict(YIELDED)
     if change == "ahead":
         node.ahead("web1").touch()

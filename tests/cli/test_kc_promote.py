@@ -7,7 +7,7 @@ from tests.cli.drbd_states import DISCONNECTED, PRIMARY, SECONDARY
 from tests.cli.node import DEAD, ISOLATED, FakeNode
 
 
-def test_promote_makes_a_connected_disk_primary_without_an_ahead_marker(node: FakeNode) -> None:
+def test_promote_makes_a_connected_disk_primary_without_marking_it_as_newer(node: FakeNode) -> None:
     node.facts({"claim/web1": "home", "pending/web1": "why"})
     done = node.call("kc-promote", "web1")
     assert (done.returncode, node.called()) == (0, ["drbdadm primary web1"])
@@ -27,7 +27,7 @@ def test_promote_refuses_while_the_peer_is_primary(node: FakeNode) -> None:
     assert (done.returncode, node.called()) == (1, [])
 
 
-def test_promote_of_a_disconnected_disk_waits_until_the_peer_yields_it(node: FakeNode) -> None:
+def test_promote_of_a_disconnected_disk_waits_until_the_peer_releases_it(node: FakeNode) -> None:
     node.drbd("web1", DISCONNECTED)
     done = node.call("kc-promote", "web1")
     assert (done.returncode, node.called()) == (75, [])
@@ -39,7 +39,7 @@ def test_promote_of_a_disconnected_disk_waits_until_the_peer_yields_it(node: Fak
     assert node.ahead("web1").exists()
 
 
-def test_promote_after_the_peers_death_needs_the_even_marker(node: FakeNode) -> None:
+def test_promote_after_the_peers_death_needs_a_record_that_the_disks_were_in_sync(node: FakeNode) -> None:
     node.links(DEAD)
     node.drbd("web1", DISCONNECTED)
     assert node.call("kc-promote", "web1").returncode == 75
@@ -73,7 +73,7 @@ def test_promote_retries_after_an_error_that_a_dying_peer_can_cause(node: FakeNo
     assert (done.returncode, node.called()) == (0, ["drbdadm primary web1"] * 2)
 
 
-def test_promote_removes_the_ahead_marker_if_drbd_refuses(node: FakeNode) -> None:
+def test_promote_does_not_leave_the_disk_marked_as_newer_if_drbd_refuses(node: FakeNode) -> None:
     node.links(DEAD)
     node.drbd("web1", DISCONNECTED)
     node.facts({"even/web1": ""})
@@ -83,7 +83,7 @@ def test_promote_removes_the_ahead_marker_if_drbd_refuses(node: FakeNode) -> Non
     assert not node.ahead("web1").exists()
 
 
-def test_promote_keeps_the_ahead_marker_if_drbdadm_times_out(node: FakeNode) -> None:
+def test_promote_leaves_the_disk_marked_as_newer_if_drbdadm_times_out(node: FakeNode) -> None:
     node.links(DEAD)
     node.drbd("web1", DISCONNECTED)
     node.facts({"even/web1": ""})
@@ -93,7 +93,7 @@ def test_promote_keeps_the_ahead_marker_if_drbdadm_times_out(node: FakeNode) -> 
     assert node.ahead("web1").exists()
 
 
-def test_promote_writes_the_ahead_marker_before_it_calls_drbdadm(node: FakeNode) -> None:
+def test_promote_marks_a_disconnected_disk_as_newer_before_it_calls_drbdadm(node: FakeNode) -> None:
     node.links(DEAD)
     node.drbd("web1", DISCONNECTED)
     node.facts({"even/web1": ""})
@@ -113,7 +113,7 @@ def test_home_node_retries_a_promotion_sooner_than_its_peer(
     assert node.called() == [f"drbdadm primary {vm}"] * times
 
 
-def test_promote_follows_the_kernels_role_and_not_the_heartbeats(node: FakeNode) -> None:
+def test_promote_reads_the_disks_role_from_the_kernel_and_not_from_the_heartbeat(node: FakeNode) -> None:
     """The disk was just demoted. The heartbeat still reports Primary, but QEMU would find a Secondary."""
     node.facts({"drbd/web1": PRIMARY})
     done = node.call("kc-promote", "--timeout", "0.5", "web1")

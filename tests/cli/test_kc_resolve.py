@@ -37,7 +37,7 @@ def test_resolve_refuses_without_yes_or_with_an_unknown_node_or_guest(node: Fake
     assert node.call("kc-resolve", "web3").returncode == 2
 
 
-def test_keeping_the_peers_copy_stops_the_guest_and_discards_the_local_copy(node: FakeNode) -> None:
+def test_resolving_a_split_brain_for_the_peer_stops_the_guest_and_discards_local_data(node: FakeNode) -> None:
     split_brain(node)
     done = node.call("kc-resolve", "--keep", "node2", "--yes", "web1")
     assert done.returncode == 75 and "type on node2: kc-resolve --here --yes --keep node2 web1" in done.stderr
@@ -50,7 +50,7 @@ def test_keeping_the_peers_copy_stops_the_guest_and_discards_the_local_copy(node
     assert node.call("kc-resolve", "--keep", "node2", "--yes", "--here", "web1").returncode == 0  # a second run
 
 
-def test_keeping_the_local_copy_reconnects_without_stopping_the_guest(node: FakeNode) -> None:
+def test_resolving_a_split_brain_for_this_node_reconnects_without_stopping_the_guest(node: FakeNode) -> None:
     split_brain(node)
     assert node.call("kc-resolve", "--keep", "node1", "--yes", "--here", "web1", "web2").returncode == 0
     assert node.ahead("web1").exists() and not (node.lib / "split-brain/web1").exists()
@@ -79,7 +79,7 @@ def test_resolve_starts_the_guest_on_an_outdated_copy_after_confirmation(node: F
     assert calls.index("drbdadm primary --force web1") < calls.index("systemctl start kc-vm@web1.service")
 
 
-def test_resolve_removes_the_ahead_marker_if_drbd_refuses_the_promotion(node: FakeNode) -> None:
+def test_resolve_does_not_leave_the_disk_marked_as_newer_if_drbd_refuses_to_promote_it(node: FakeNode) -> None:
     node.links(DEAD)
     node.drbd("web1", "WFConnection Secondary/Unknown Outdated/DUnknown r")
     node.answer("drbdadm", "primary", "echo no >&2; exit 17")

@@ -49,7 +49,7 @@ def test_standby_keeps_a_guest_here_if_the_peer_has_no_memory_for_it(node: FakeN
     assert "send:web2" in plan and "web1" not in plan + restart
 
 
-def test_forecast_counts_no_time_for_a_guest_without_a_good_copy_on_the_peer(node: FakeNode) -> None:
+def test_migration_forecast_counts_no_time_for_a_guest_whose_disk_is_not_in_sync(node: FakeNode) -> None:
     run_guests(node, web1=48 << 10, web2=10 << 10)
     node.drbd("web1", "SyncSource Primary/Secondary UpToDate/Inconsistent r")
     with node.beating():
@@ -89,7 +89,7 @@ def test_standby_can_be_ended_while_the_peer_is_not_installed(alone: FakeNode) -
     assert alone.call("kc-standby", "status").stdout == "standby=off\n"
 
 
-def test_flag_write_waits_for_the_lock(node: FakeNode) -> None:
+def test_standby_waits_for_kc_quorums_lock_before_it_writes_its_flag(node: FakeNode) -> None:
     """Otherwise kc-quorum could read the old flag, and write it back after the administrator's change."""
     (node.run / "lock").mkdir()
     with (node.run / "lock/quorum").open("w") as lock:

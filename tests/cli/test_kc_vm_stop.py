@@ -18,14 +18,14 @@ from tests.cli.node import DEAD, HEALTHY, FakeNode, put, until, wait_for_polls
 SILENT = DEAD.replace("trace=down", "trace=up")
 
 
-def test_stop_does_not_wait_for_a_dead_peer(node: FakeNode) -> None:
+def test_vm_stop_does_not_wait_for_a_dead_peer(node: FakeNode) -> None:
     node.links(DEAD)
     node.facts({"peer/local/running/web1": ""})
     done = node.call("kc-vm-stop", "web1")
     assert (done.returncode, done.stdout) == (0, "vm=web1 running=no\n")
 
 
-def test_stop_waits_for_a_silent_peer_that_may_still_run_the_guest(node: FakeNode) -> None:
+def test_vm_stop_waits_for_a_silent_peer_that_may_still_run_the_guest(node: FakeNode) -> None:
     node.links(SILENT)
     node.drbd("web1", DISCONNECTED)
     node.facts({"peer/local/running/web1": ""})
@@ -54,7 +54,7 @@ def test_stop_now_kills_a_guest_whose_normal_shutdown_is_still_waiting(node: Fak
     assert node.called()[-2] == "systemctl stop kc-vm@web1.service"
 
 
-def test_stop_now_leaves_no_stopping_file_for_a_guest_that_does_not_run(node: FakeNode) -> None:
+def test_vm_stop_now_does_not_mark_a_guest_that_is_off_as_shutting_down(node: FakeNode) -> None:
     """With that file, the guest could not migrate later, and would restart after it powers itself off."""
     assert node.call("kc-vm-stop", "--now", "web1").returncode == 0
     assert not (node.run / "local/stopping/web1").exists()
@@ -161,7 +161,7 @@ def call_on_full_disk(node: FakeNode, command: str, *arguments: str, **environme
 
 
 @pytest.mark.parametrize(("status", "stays_down"), [("9", True), ("69", False)])
-def test_failed_guest_stops_counting_as_running_even_if_run_is_full(
+def test_failed_guest_stops_counting_as_running_even_if_the_run_file_system_is_full(
         node: FakeNode, status: str, stays_down: bool) -> None:
     """A guest that failed by itself stays down. One that this node could not start does not."""
     put(node.run / "local/running/web1", "")
@@ -171,7 +171,7 @@ def test_failed_guest_stops_counting_as_running_even_if_run_is_full(
     assert (node.run / "local/failed/web1").exists() == stays_down
 
 
-def test_stop_succeeds_even_if_run_is_full(node: FakeNode) -> None:
+def test_vm_stop_succeeds_even_if_the_run_file_system_is_full(node: FakeNode) -> None:
     """If ExecStop= fails, systemd kills QEMU at once."""
     assert call_on_full_disk(node, "kc-vm-stop", "--direct", "web1") == 0
     assert (node.run / "local/stopping/web1").exists()
@@ -190,7 +190,7 @@ def test_qemu_process_is_identified_by_the_full_guest_name(tmp_path: Path) -> No
             assert not [other for other in others if is_qemu(process.pid, other)]
 
 
-def test_stop_kills_a_qemu_that_waits_for_a_migration(node: FakeNode) -> None:
+def test_vm_stop_kills_a_qemu_that_waits_for_an_incoming_migration(node: FakeNode) -> None:
     """Its disk may be frozen, so QEMU must get no command."""
     node.facts({"local/incoming/web1": "16010 ready"})
     with fake_qemu(node, receiver) as fake:

@@ -13,7 +13,7 @@ from tests.cli.node import BIN, FakeNode
 READS_CONFIG = [name for name in COMMANDS if name not in ("kc-keygen", "kc-demote", "kc-import", "kc-check")]
 
 
-def test_list_of_commands_is_not_empty() -> None:
+def test_tests_of_all_commands_find_at_least_15_commands() -> None:
     assert len(COMMANDS) >= 15
 
 
@@ -52,7 +52,7 @@ def test_broken_or_missing_configuration_gives_exit_78_and_names_the_file(comman
 
 
 @pytest.mark.parametrize("command", [name for name in COMMANDS if name != "kc-heartbeat"])
-def test_dry_run_changes_nothing(command: str, node: FakeNode) -> None:
+def test_dry_run_of_any_command_changes_no_file(command: str, node: FakeNode) -> None:
     node.drbd("web1", DISCONNECTED)
     node.facts({"wake/failover": "", "wake/quorum": "", "local/running/web1": "", "local/off/web2": "",
                 "peer/local/running/web2": "", "claim/web1": "home", "pending/web2": "why", "local/proven": "old"})
@@ -66,7 +66,7 @@ def test_dry_run_changes_nothing(command: str, node: FakeNode) -> None:
 
 
 @pytest.mark.parametrize("command", [name for name in COMMANDS if name not in ("kc-heartbeat", "kc-vm-start")])
-def test_json_option_prints_one_object(command: str, node: FakeNode) -> None:
+def test_json_option_of_any_command_prints_one_object(command: str, node: FakeNode) -> None:
     done = node.call(command, "--json", "--timeout", "1", *ARGUMENTS.get(command, []))
     if done.stdout:
         assert isinstance(json.loads(done.stdout), dict)

@@ -28,7 +28,7 @@ def test_parsed_configuration_is_read_from_the_cache(node: FakeNode) -> None:
     assert start_memory(node) == "96", "the file was parsed again"
 
 
-def test_edit_takes_effect_at_once_despite_the_cache(node: FakeNode) -> None:
+def test_edited_guest_configuration_takes_effect_at_once_despite_the_cache(node: FakeNode) -> None:
     fill_cache(node)
     file = node.etc / "vm/web1.conf"
     before = file.stat()
@@ -49,7 +49,7 @@ def test_corrupt_configuration_cache_is_ignored(node: FakeNode, spoil: Callable[
     assert start_memory(node) == "64"
 
 
-def test_configuration_file_of_the_wrong_kind_stops_no_guest(node: FakeNode) -> None:
+def test_cluster_configuration_copied_as_a_guest_file_stops_no_other_guest(node: FakeNode) -> None:
     fill_cache(node)
     pair, vm = node.etc / "kisscluster.conf", node.etc / "vm/web1.conf"
     (node.etc / "vm/web9.conf").write_text(pair.read_text())

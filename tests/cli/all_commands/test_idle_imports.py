@@ -17,7 +17,8 @@ FOR_MIGRATIONS = {"kisscluster.cluster.decide.migration_pace", "kisscluster.clus
     ("kc-check", {"datetime", "subprocess"}),
     ("kc-quorum", {"kisscluster.hypervisor.multicast"}),
 ])
-def test_idle_run_does_not_load_the_code_for_rare_work(node: FakeNode, command: str, needless: set[str]) -> None:
+def test_periodic_commands_on_an_idle_node_import_no_needless_modules(
+        node: FakeNode, command: str, needless: set[str]) -> None:
     node.settle()
     with node.beating():
         done = subprocess.run([sys.executable, "-IS", "-X", "importtime", *node.argv(command)], env=node.environment(),

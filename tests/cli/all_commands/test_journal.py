@@ -54,7 +54,8 @@ def test_command_in_a_unit_uses_the_stderr_that_the_administrator_has_set(
         journal.accept()
 
 
-def test_fence_handler_logs_through_a_journal_stream(node: FakeNode, journal: socket.socket) -> None:
+def test_drbd_fence_handler_logs_to_the_journals_stream_socket_without_dev_log(
+        node: FakeNode, journal: socket.socket) -> None:
     node.drbd("web1", BOTH_SECONDARY)
     assert node.call("kc-fence-peer", "web1").returncode == 1
     assert read_stream(journal).startswith("kc-fence-peer\n\n5\n1\n0\n0\n0\n<7>web1: DRBD asks for its promotion")
@@ -85,7 +86,7 @@ def dev_log(node: FakeNode) -> Iterator[socket.socket]:
 
 @pytest.mark.parametrize(("command", "args"), [
     ("kc-vm-stop", ["web1"]), ("kc-vm-start", ["web1"]), ("kc-standby", ["on"]), ("kc-maintenance", ["on"])])
-def test_typed_command_is_logged_with_its_user(
+def test_administrators_command_is_logged_with_the_user_name(
         node: FakeNode, dev_log: socket.socket, command: str, args: list[str]) -> None:
     node.call(command, "--dry-run", *args)
     with pytest.raises(BlockingIOError):
@@ -98,14 +99,14 @@ def test_typed_command_is_logged_with_its_user(
         dev_log.recv(4096)
 
 
-def test_command_that_changes_nothing_is_not_logged(node: FakeNode, dev_log: socket.socket) -> None:
+def test_administrators_command_that_changes_nothing_is_not_logged(node: FakeNode, dev_log: socket.socket) -> None:
     node.call("kc-standby", "status")
     node.call("kc-standby", "off")
     with pytest.raises(BlockingIOError):
         dev_log.recv(4096)
 
 
-def test_full_dev_log_blocks_no_command(node: FakeNode, dev_log: socket.socket) -> None:
+def test_full_syslog_socket_blocks_no_command(node: FakeNode, dev_log: socket.socket) -> None:
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as other:
         other.setblocking(False)
         other.connect(dev_log.getsockname())

@@ -35,7 +35,8 @@ def memory(node: FakeNode) -> dict[str, int]:
     lambda text: text.replace("node1", "node3"),
     lambda text: None,
 ], ids=["syntax", "value", "name", "gone"])
-def test_last_good_copy_replaces_a_broken_kisscluster_conf(node: FakeNode, edit: Callable[[str], str | None]) -> None:
+def test_commands_use_the_last_good_copy_of_a_broken_kisscluster_conf(
+        node: FakeNode, edit: Callable[[str], str | None]) -> None:
     """The guests stay protected, and the error is reported to both nodes."""
     file = node.etc / "kisscluster.conf"
     text = edit(file.read_text())
@@ -52,7 +53,7 @@ def test_last_good_copy_replaces_a_broken_kisscluster_conf(node: FakeNode, edit:
     assert node.call("kc-configure").returncode == 78, "a file with an error is not distributed"
 
 
-def test_last_good_copy_is_used_after_the_host_name_has_changed(node: FakeNode) -> None:
+def test_last_good_configuration_is_used_after_the_host_name_has_changed(node: FakeNode) -> None:
     before = local_node(node)
     save_config(before)
     with mock.patch.dict(os.environ, KC_NODE="localhost"):
@@ -67,7 +68,7 @@ def test_broken_kisscluster_conf_is_an_error_without_a_good_copy(node: FakeNode)
         local_node(node)
 
 
-def test_last_good_copy_replaces_a_broken_guest_configuration(node: FakeNode) -> None:
+def test_commands_use_the_last_good_copy_of_a_broken_guest_configuration(node: FakeNode) -> None:
     file = node.etc / "vm/web1.conf"
     good = file.read_text()
     file.chmod(0o600)
@@ -150,7 +151,8 @@ def test_running_guest_keeps_its_hardware_when_the_pairs_default_changes(node: F
     assert "runs with an older definition" in node.call("kc-status").stdout
 
 
-def test_full_disk_does_not_destroy_the_last_good_copy(node: FakeNode, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_full_disk_does_not_destroy_the_last_good_copy_of_a_configuration(
+        node: FakeNode, monkeypatch: pytest.MonkeyPatch) -> None:
     save_config(local_node(node))
     kept: Path = node.lib / "good/vm/web1.conf"
     before = kept.read_text()
@@ -163,7 +165,7 @@ def test_full_disk_does_not_destroy_the_last_good_copy(node: FakeNode, monkeypat
     assert [file.name for file in kept.parent.iterdir()] == ["web1.conf"] and kept.read_text() == before
 
 
-def test_saving_good_copies_is_put_off_while_a_failover_is_pending(node: FakeNode) -> None:
+def test_saving_copies_of_the_configuration_is_put_off_while_a_failover_is_pending(node: FakeNode) -> None:
     """Each copy waits for the disk, and together they would delay the failover."""
     node.settle()
     node.facts({"kept": None, "wake/failover": ""})

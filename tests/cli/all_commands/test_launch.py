@@ -29,7 +29,7 @@ def test_ctrl_c_during_the_imports_prints_one_line_and_no_traceback(node: FakeNo
         assert result(process) == (-signal.SIGINT, "", f"{command}: interrupted\n")
 
 
-def test_ignored_sigint_stays_ignored(node: FakeNode) -> None:
+def test_command_started_with_sigint_ignored_keeps_ignoring_it(node: FakeNode) -> None:
     """A script starts its background jobs like this."""
     argv = [sys.executable, "-BISc", DURING_IMPORT, "kisscluster.base.cli", str(BIN / "kc-status"), "--version"]
     with foreground(node, argv, "ignore") as process:
@@ -37,7 +37,7 @@ def test_ignored_sigint_stays_ignored(node: FakeNode) -> None:
 
 
 @pytest.mark.parametrize("command", ["kc-check", "kc-fence-peer", "kc-status"])
-def test_command_with_its_own_exit_codes_still_ends_by_sigint(node: FakeNode, command: str) -> None:
+def test_ctrl_c_ends_a_command_by_sigint_even_if_it_has_its_own_exit_codes(node: FakeNode, command: str) -> None:
     """The parser is imported only when the command has begun its work."""
     argv = [sys.executable, "-BISc", DURING_IMPORT, "configobj", *node.argv(command, *ARGUMENTS.get(command, []))]
     with foreground(node, argv) as process:

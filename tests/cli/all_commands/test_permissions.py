@@ -94,7 +94,7 @@ def node(old_node: SharedNode) -> SharedNode:
     return old_node
 
 
-def test_only_root_can_hold_a_lock(node: SharedNode) -> None:
+def test_only_root_can_take_the_clusters_lock_files(node: SharedNode) -> None:
     for command in (["kc-quorum"], ["kc-failover"], ["kc-promote", "web1"], ["kc-maintenance", "on"]):
         node.call(*command)
     locks = sorted((node.run / "lock").iterdir())
@@ -132,7 +132,7 @@ def check_as_both(node: SharedNode) -> tuple[int, int, str]:
     return root.returncode, user.returncode, user.stdout
 
 
-def test_check_gives_an_ordinary_user_roots_result_or_unknown(node: SharedNode) -> None:
+def test_kc_check_gives_an_ordinary_user_the_same_result_as_root_or_unknown(node: SharedNode) -> None:
     """The example is a guest with half-written disks."""
     make_healthy(node)
     assert check_as_both(node)[:2] == (0, 0)
@@ -148,7 +148,7 @@ def test_check_gives_an_ordinary_user_roots_result_or_unknown(node: SharedNode) 
 
 
 @pytest.mark.parametrize("name", ["vm/web1.conf", "kisscluster.conf"])
-def test_check_is_unknown_for_a_user_who_cannot_read_a_configuration_file(node: SharedNode, name: str) -> None:
+def test_kc_check_reports_unknown_to_a_user_who_cannot_read_a_configuration_file(node: SharedNode, name: str) -> None:
     make_healthy(node)
     (node.etc / "secret").write_text("a" * 40)
     (node.etc / "secret").chmod(0o600)
@@ -252,7 +252,8 @@ def test_root_follows_no_symlink_that_the_heartbeat_puts_in_place_of_a_folder(no
 
 
 @pytest.mark.parametrize("name", ["failover", "quorum"])
-def test_wake_up_files_of_root_and_the_heartbeat_are_both_watched_and_removed(node: SharedNode, name: str) -> None:
+def test_trigger_files_of_both_root_and_the_heartbeat_start_failover_and_are_removed(
+        node: SharedNode, name: str) -> None:
     """The path unit watches two places: the heartbeat's own, and the one that .res files name."""
     unit = (ROOT / "systemd/kc-failover.path").read_text().replace("/run/kisscluster", str(node.run))
     watched = {Path(line.removeprefix("PathExists=")) for line in unit.splitlines() if line.startswith("PathExists=")}
@@ -268,7 +269,7 @@ def test_wake_up_files_of_root_and_the_heartbeat_are_both_watched_and_removed(no
     assert not any(path.exists() for path in watched)
 
 
-def test_upgrade_to_the_heartbeats_own_folder_loses_no_state(old_node: SharedNode) -> None:
+def test_upgrade_that_moves_the_heartbeats_files_to_their_own_folder_loses_no_state(old_node: SharedNode) -> None:
     """The new commands, the new heartbeat and the new folders may arrive in any order."""
     old_node.facts({"local/running/web1": "", "claim/web1": "home", "local/maintenance": "yes 3", "decision": "home"})
     (old_node.run / "vm/web1").mkdir(parents=True)
@@ -293,7 +294,7 @@ def test_upgrade_to_the_heartbeats_own_folder_loses_no_state(old_node: SharedNod
     assert old_node.call("kc-quorum", "-n").returncode == 0
 
 
-def test_stop_does_not_wait_on_a_pipe_in_place_of_qemus_pid_file(node: SharedNode) -> None:
+def test_vm_stop_does_not_hang_on_a_pipe_in_place_of_qemus_pid_file(node: SharedNode) -> None:
     """A guest that has broken into its QEMU can create one."""
     (node.run / "vm/web1").mkdir()
     os.mkfifo(node.run / "vm/web1/pid")

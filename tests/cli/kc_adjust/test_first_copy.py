@@ -13,7 +13,7 @@ def new_disk(node: FakeNode, identifiers: str = "0000000000000004:00000000000000
     node.answer("drbdadm", "primary", f"test -e {node.ahead('web3')} || exit 99")
 
 
-def test_first_copy_sets_the_ahead_marker_first_and_leaves_the_disk_secondary(alone: FakeNode) -> None:
+def test_new_disk_on_a_single_node_is_marked_as_newer_before_its_forced_promotion(alone: FakeNode) -> None:
     new_disk(alone)
     before = alone.snapshot()
     assert alone.call("kc-adjust", "-n", "--first-copy", "web3").returncode == 0 and alone.snapshot() == before
@@ -27,7 +27,8 @@ def test_first_copy_sets_the_ahead_marker_first_and_leaves_the_disk_secondary(al
 
 
 @pytest.mark.parametrize("identifiers", ["5A1C7F0000000002:0000000000000000", "no:identifier", "met"])
-def test_first_copy_refuses_a_used_disk_or_a_known_peer(alone: FakeNode, identifiers: str) -> None:
+def test_adjust_with_first_copy_refuses_a_used_disk_or_a_node_that_has_met_its_peer(
+        alone: FakeNode, identifiers: str) -> None:
     if identifiers == "met":
         new_disk(alone)
         put(alone.lib / "met", "0.3")

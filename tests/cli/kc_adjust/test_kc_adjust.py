@@ -7,7 +7,7 @@ from tests.cli.node import DEAD, FakeNode
 from tests.cli.situations import change_in_kernel
 
 
-def test_adjust_follows_the_kernels_state_and_not_the_heartbeats(node: FakeNode) -> None:
+def test_adjust_reads_the_disk_state_from_the_kernel_and_not_from_the_heartbeat(node: FakeNode) -> None:
     (node.lib / "split-brain").mkdir()
     (node.lib / "split-brain/web1").touch()
     change_in_kernel(node, "StandAlone Secondary/Unknown UpToDate/DUnknown r", DISCONNECTED)
@@ -19,7 +19,7 @@ def test_adjust_follows_the_kernels_state_and_not_the_heartbeats(node: FakeNode)
 
 
 @pytest.mark.parametrize("line", [FROZEN, FAILED_FROZEN])
-def test_adjust_resets_a_frozen_node_whose_peer_has_taken_over(node: FakeNode, line: str) -> None:
+def test_adjust_reboots_a_node_with_a_frozen_disk_whose_peer_has_taken_over(node: FakeNode, line: str) -> None:
     node.drbd("web1", line)
     (node.base / "sysrq").touch()
     node.facts(dict(PEER_TOOK_OVER))
@@ -36,7 +36,7 @@ def test_adjust_resets_a_frozen_node_whose_peer_has_taken_over(node: FakeNode, l
     ("StandAlone Primary/Unknown UpToDate/DUnknown s", "", False),  # for a good disk the kernel asks the handler
     (FAILED_FROZEN, "", False),  # it still waits for the peer
 ])
-def test_adjust_resets_a_frozen_diskless_node_that_is_refused_twice_by_the_newer_peer(
+def test_adjust_reboots_a_node_whose_failed_frozen_disk_cannot_reconnect_to_the_peer(
         node: FakeNode, line: str, answer: str, reset: bool) -> None:
     node.drbd("web1", line)
     node.answer("drbdadm", "connect", answer)

@@ -63,7 +63,7 @@ def test_drill_reports_that_its_unit_is_masked(pair: FakeNode) -> None:
 
 
 @pytest.mark.parametrize(("standby", "after"), [("yes 3 drill", "no 4"), ("yes 5", "yes 5")])
-def test_tick_cleans_up_an_interrupted_drill_after_a_boot(node: FakeNode, standby: str, after: str) -> None:
+def test_periodic_check_cleans_up_an_interrupted_drill_after_a_boot(node: FakeNode, standby: str, after: str) -> None:
     """Only the standby that the drill has set ends."""
     left = [node.etc / "vm/kc-drill.conf", node.base / "root/etc/drbd.d/kc-drill.res", node.ahead("kc-drill"),
             node.lib / "good/vm/kc-drill.conf"]
@@ -112,7 +112,7 @@ def test_failing_cleanup_of_a_drill_switches_the_peer_on_only_once(node: FakeNod
 
 
 @pytest.mark.parametrize("age", [0, 100])
-def test_tick_repeats_a_drill_cleanup_that_was_killed(node: FakeNode, age: int) -> None:
+def test_periodic_check_repeats_a_drill_cleanup_that_was_killed(node: FakeNode, age: int) -> None:
     node.facts({"local/drill": "0a0b armed"})
     os.utime(node.run / "local/drill", (time.time() - age,) * 2)
     node.call("kc-quorum")

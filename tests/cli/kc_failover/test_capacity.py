@@ -27,7 +27,7 @@ def add_guests(node: FakeNode, count: int, settings: str = "") -> list[str]:
     return names
 
 
-def test_only_a_few_guests_start_at_once_and_in_their_order(node: FakeNode) -> None:
+def test_failover_starts_only_a_few_guests_at_once_and_in_their_configured_order(node: FakeNode) -> None:
     names = add_guests(node, SLOTS + 2)
     assert started_guests(node) == names[:SLOTS]
     assert (node.run / "turn").exists()
@@ -41,12 +41,12 @@ def test_only_a_few_guests_start_at_once_and_in_their_order(node: FakeNode) -> N
     assert not (node.run / "turn").exists()
 
 
-def test_single_guest_starts_without_waiting_for_a_turn(node: FakeNode) -> None:
+def test_failover_starts_a_single_guest_without_queueing_it(node: FakeNode) -> None:
     assert started_guests(node) == ["web1"]
     assert not (node.run / "turn").exists() and not (node.run / "pending/web1").exists()
 
 
-def test_start_times_of_guests_that_are_no_longer_starting_are_removed(node: FakeNode) -> None:
+def test_failover_forgets_the_start_times_of_guests_that_are_no_longer_starting(node: FakeNode) -> None:
     node.facts({"begun/web1": "5", "begun/web2": "5", "begun/gone": "5"})
     assert started_guests(node) == ["web1"]
     assert sorted(path.name for path in (node.run / "begun").iterdir()) == ["web1"]

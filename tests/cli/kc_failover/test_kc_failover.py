@@ -80,7 +80,7 @@ def test_failover_starts_the_fence_command_for_a_frozen_guest_without_a_configur
     (PEER_INCONSISTENT, True), (FROZEN, False), (DISCONNECTED, False), (PRIMARY, False),
     ("SyncSource Primary/Secondary UpToDate/Inconsistent r", False),
 ])
-def test_ahead_marker_is_set_only_if_the_kernel_still_shows_a_lone_primary(
+def test_failover_marks_a_disk_as_newer_only_if_it_still_writes_without_the_peer(
         node: FakeNode, now: str, ahead: bool) -> None:
     change_in_kernel(node, now, PEER_INCONSISTENT)
     node.call("kc-failover")
@@ -88,7 +88,7 @@ def test_ahead_marker_is_set_only_if_the_kernel_still_shows_a_lone_primary(
 
 
 @pytest.mark.parametrize(("fresh", "left"), [(True, False), (False, True)])
-def test_ahead_marker_written_just_after_the_resync_ended_is_removed(
+def test_disk_that_was_marked_as_newer_just_after_its_resync_ended_loses_the_mark(
         node: FakeNode, monkeypatch: pytest.MonkeyPatch, fresh: bool, left: bool) -> None:
     """The copies became equal before the marker was written, and the peer has not reported that yet."""
     for key, value in node.environment().items():
@@ -101,7 +101,7 @@ def test_ahead_marker_written_just_after_the_resync_ended_is_removed(
     assert node.ahead("web1").exists() is left
 
 
-def test_ahead_marker_is_set_when_the_peers_disk_has_failed(node: FakeNode) -> None:
+def test_failover_marks_the_local_disk_as_newer_when_the_peers_disk_has_failed(node: FakeNode) -> None:
     node.drbd("web1", "Connected Secondary/Primary UpToDate/Diskless r")
     node.call("kc-failover")
     assert node.ahead("web1").exists()
@@ -116,7 +116,7 @@ def test_guest_counts_as_running_until_the_kernel_shows_its_disk_as_secondary(
     assert (node.run / "local/running/web1").exists() is left
 
 
-def test_off_and_failed_files_are_removed_once_the_guest_runs_on_the_peer(node: FakeNode) -> None:
+def test_failover_forgets_a_guests_failure_and_power_off_once_it_runs_on_the_peer(node: FakeNode) -> None:
     """Otherwise the guest would stay down here when the peer dies."""
     node.drbd("web1", SECONDARY)
     node.facts({"local/off/web1": "", "local/failed/web1": "", "peer/local/running/web1": ""})
@@ -148,7 +148,7 @@ def test_failover_succeeds_if_the_boot_test_that_it_stops_has_just_ended(node: F
     assert "systemctl --no-block stop kc-prove.scope" in node.called()
 
 
-def test_frozen_disk_is_not_adjusted_while_its_fence_handler_is_starting(node: FakeNode) -> None:
+def test_failover_does_not_reconnect_a_frozen_disk_while_drbds_fence_handler_starts(node: FakeNode) -> None:
     """The handler counts as running from the kernel's call on, before kc-fence-peer has started."""
     node.drbd("web1", FROZEN)
     os.utime(node.run / "drbd/web1", (1, 1))
@@ -168,7 +168,7 @@ def test_frozen_disk_is_not_adjusted_while_its_fence_handler_is_starting(node: F
     assert adjust in node.called()
 
 
-def test_disk_that_has_just_frozen_is_not_adjusted(node: FakeNode) -> None:
+def test_failover_does_not_reconnect_a_disk_that_has_only_just_frozen(node: FakeNode) -> None:
     """kc-heartbeat's file has the age of the last change that it saw."""
     node.drbd("web1", FROZEN)
     put(node.run / "drbd/web1", PRIMARY)
@@ -188,7 +188,7 @@ def test_failover_starts_the_receiver_when_a_living_peer_requests_a_migration(no
     assert "kc-migrate" not in " ".join(node.called())
 
 
-def test_leave_waits_until_the_peer_has_finished_its_part_of_a_migration(node: FakeNode) -> None:
+def test_node_shutdown_sends_a_guest_back_only_after_its_last_migration_has_ended(node: FakeNode) -> None:
     """Only then can the guest be sent back. With a stale heartbeat, there is no wait."""
     node.drbd("web1", PRIMARY)
     node.facts({**RUNS_HERE, "local/leaving": "", "peer/local/outgoing/web1": "gone"})
@@ -211,14 +211,14 @@ def test_dry_run_of_failover_reports_a_stale_heartbeat(node: FakeNode) -> None:
     assert (done.returncode, done.stdout) == (75, "") and "kc-heartbeat" in done.stderr
 
 
-def test_dry_run_of_leave_prints_each_command_once(node: FakeNode) -> None:
+def test_dry_run_of_failover_with_leave_prints_each_command_once(node: FakeNode) -> None:
     node.drbd("web1", PRIMARY)
     shown = node.call("kc-failover", "-n").stdout
     assert "web1" in shown
     assert node.call("kc-failover", "-n", "--leave").stdout == shown
 
 
-def test_ahead_marker_is_removed_only_if_the_kernel_confirms_equal_copies(node: FakeNode) -> None:
+def test_failover_keeps_a_disk_marked_as_newer_until_drbd_shows_both_copies_in_sync(node: FakeNode) -> None:
     node.drbd("web1", BOTH_SECONDARY)
     node.facts({"peer/drbd/web1": BOTH_SECONDARY})
     node.ahead("web1").touch()
@@ -231,7 +231,7 @@ def test_ahead_marker_is_removed_only_if_the_kernel_confirms_equal_copies(node: 
     assert not node.ahead("web1").exists()
 
 
-def test_marker_that_cannot_be_written_delays_no_guests_start(node: FakeNode) -> None:
+def test_failover_starts_the_guests_even_if_a_state_file_cannot_be_written(node: FakeNode) -> None:
     node.drbd("web2", "WFConnection Primary/Unknown UpToDate/Inconsistent r")
     (node.lib / "ahead").rmdir()
     (node.lib / "ahead").write_text("")  # nothing can be written below it
@@ -241,7 +241,7 @@ def test_marker_that_cannot_be_written_delays_no_guests_start(node: FakeNode) ->
     assert "ahead web2" in done.stderr
 
 
-def test_leave_option_is_refused_when_typed_by_hand(node: FakeNode) -> None:
+def test_failover_refuses_the_leave_option_unless_systemd_runs_it(node: FakeNode) -> None:
     """The peer's guests would lose their second copy."""
     node.drbd("web2", SECONDARY)
     node.facts({"peer/local/running/web2": ""})

@@ -8,7 +8,8 @@ from tests.cli.node import FakeNode
 
 
 @pytest.mark.parametrize("name", ["failover", "quorum"])
-def test_wake_up_file_is_removed_despite_a_broken_configuration_except_in_a_dry_run(node: FakeNode, name: str) -> None:
+def test_failover_and_quorum_remove_their_trigger_file_despite_a_broken_configuration(
+        node: FakeNode, name: str) -> None:
     """Otherwise it would start the command again at once, forever."""
     (node.etc / "kisscluster.conf").write_text("nonsense")
     node.facts({f"wake/{name}": ""})
@@ -20,7 +21,7 @@ def test_wake_up_file_is_removed_despite_a_broken_configuration_except_in_a_dry_
 
 @pytest.mark.parametrize(
     ("command", "flag"), [("kc-failover", "failover"), ("kc-failover", "quorum"), ("kc-quorum", "quorum")])
-def test_wake_up_file_is_removed_under_the_lock_before_anything_is_read(
+def test_failover_and_quorum_remove_their_trigger_file_only_once_they_hold_the_lock(
         command: str, flag: str, node: FakeNode) -> None:
     """A change during the run creates it again. A command that does not get the lock leaves it."""
     node.facts({f"wake/{flag}": ""})

@@ -13,7 +13,7 @@ from tests.cli.node import FakeNode
 
 
 @needs_realtime
-def test_io_threads_are_real_time_only_while_the_guest_is_sent(node: FakeNode) -> None:
+def test_qemus_io_threads_have_real_time_priority_only_during_a_migration(node: FakeNode) -> None:
     """The thread that answers plays an I/O thread. A process outside this QEMU must be left alone."""
     policies = []
 

@@ -6,7 +6,7 @@ from tests.cli.migration import begin_migration, peer_finishes, sender
 from tests.cli.node import FakeNode
 
 
-def test_sender_stops_the_unit_before_it_kills_a_qemu_that_does_not_quit(node: FakeNode) -> None:
+def test_migration_sender_stops_the_unit_before_it_kills_a_qemu_that_does_not_quit(node: FakeNode) -> None:
     """If QEMU were killed while its unit is active, systemd would restart it."""
     begin_migration(node)
     peer_finishes(node, SECONDARY)
@@ -19,7 +19,7 @@ def test_sender_stops_the_unit_before_it_kills_a_qemu_that_does_not_quit(node: F
                              "drbdadm net-options --allow-two-primaries=no web1"]
 
 
-def test_sender_keeps_its_state_file_until_two_primaries_are_forbidden_again(node: FakeNode) -> None:
+def test_migration_counts_as_running_until_drbd_forbids_two_primaries_again(node: FakeNode) -> None:
     """This is a second run, after the first was killed."""
     node.drbd("web1", SECONDARY)
     node.facts({"local/outgoing/web1": "gone"})

@@ -36,7 +36,7 @@ def large_guest(node: FakeNode) -> Iterator[None]:
 
 @pytest.mark.parametrize(("report", "compressed"), [("zstd 11.00", True), ("plain 11.00", False), ("ready", False)])
 @pytest.mark.usefixtures("large_guest")
-def test_sender_offers_compression_and_follows_the_receivers_choice(
+def test_migration_sender_offers_compression_and_follows_the_receivers_choice(
         node: FakeNode, report: str, compressed: bool) -> None:
     begin_migration(node, "16010")
     peer_finishes(node, SECONDARY)
@@ -71,7 +71,7 @@ def test_failed_compressed_migration_is_repeated_without_compression(node: FakeN
 
 
 @pytest.mark.usefixtures("large_guest")
-def test_hanging_cancellation_is_forced_and_the_migration_is_not_repeated(node: FakeNode) -> None:
+def test_migration_whose_cancellation_hangs_is_cut_off_and_not_repeated(node: FakeNode) -> None:
     def answer(command: str, fake: FakeQemu) -> Any:
         hangs = command == "query-migrate" and fake.was_asked("migrate_cancel") and not fake.was_asked("yank")
         return {"status": "cancelling"} if hangs else sender("active")(command, fake)
@@ -88,7 +88,7 @@ def test_hanging_cancellation_is_forced_and_the_migration_is_not_repeated(node: 
     ("slow link", "zstd"), ("fast link", "plain"), ("QEMU lacks zstd", "plain"), ("no offer", "ready"),
     ("older peer", "ready")])
 @pytest.mark.usefixtures("large_guest")
-def test_receiver_chooses_compression_only_if_it_is_offered_supported_and_faster(
+def test_migration_is_compressed_only_if_that_is_offered_supported_and_faster(
         node: FakeNode, case: str, method: str) -> None:
     def answer(command: str, fake: FakeQemu) -> Any:
         lacks = case == "QEMU lacks zstd" and command == "migrate-set-parameters"
@@ -115,7 +115,7 @@ def listener(command: str, fake: FakeQemu) -> Any:
 
 
 @pytest.mark.parametrize("listens", [False, True])
-def test_choice_of_compression_survives_a_restart_of_the_receiver(node: FakeNode, listens: bool) -> None:
+def test_choice_of_compression_survives_a_restart_of_the_migration_receiver(node: FakeNode, listens: bool) -> None:
     """Either kc-migrate restarts alone, or QEMU too. A new choice would be plain."""
     node.drbd("web1", BOTH_PRIMARY)
     node.facts({"peer/local/outgoing/web1": "go", "local/incoming/web1": "16010", "method/web1": "zstd 11.00"})

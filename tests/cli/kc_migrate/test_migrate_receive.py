@@ -11,7 +11,7 @@ from tests.cli.migration import RUNS_HERE, allow_demotion, receiver, report
 from tests.cli.node import DEAD, HEALTHY, FakeNode, until
 
 
-def test_receiver_resumes_the_guest_only_after_the_sender_confirms_and_demotes(node: FakeNode) -> None:
+def test_migrated_guest_resumes_only_after_the_sender_confirms_and_demotes_its_disk(node: FakeNode) -> None:
     node.drbd("web1", BOTH_PRIMARY)
     node.facts({"peer/local/outgoing/web1": "go", "local/incoming/web1": "16010"})
     with fake_qemu(node, receiver) as fake, node.started("kc-migrate", "--direct", "web1") as process:
@@ -27,7 +27,7 @@ def test_receiver_resumes_the_guest_only_after_the_sender_confirms_and_demotes(n
     assert (node.run / "local/running/web1").exists() and not (node.run / "local/incoming/web1").exists()
 
 
-def test_receiver_reports_a_port_in_use_to_the_sender(node: FakeNode) -> None:
+def test_migration_receiver_reports_a_port_in_use_to_the_sender(node: FakeNode) -> None:
     def answer(command: str, fake: FakeQemu) -> Any:
         return ValueError("Address already in use") if command == "migrate-incoming" else receiver(command, fake)
     node.drbd("web1", BOTH_PRIMARY)
@@ -39,7 +39,7 @@ def test_receiver_reports_a_port_in_use_to_the_sender(node: FakeNode) -> None:
 
 
 @pytest.mark.parametrize("marked", [False, True])
-def test_receiver_takes_over_the_duty_to_thaw_a_guest_frozen_by_a_backup(node: FakeNode, marked: bool) -> None:
+def test_migration_receiver_records_that_a_backup_left_the_guest_frozen(node: FakeNode, marked: bool) -> None:
     """Its agent is still in a hook. Without the state file, a freeze counts as the administrator's."""
     node.drbd("web1", PRIMARY)
     node.facts({"peer/local/outgoing/web1": "gone", "local/incoming/web1": "16010 ready",
@@ -49,7 +49,7 @@ def test_receiver_takes_over_the_duty_to_thaw_a_guest_frozen_by_a_backup(node: F
     assert (node.run / "local/freezing/web1").exists() == marked
 
 
-def test_receiver_resets_the_guests_old_units_before_it_starts_qemu(node: FakeNode) -> None:
+def test_migration_receiver_resets_the_guests_systemd_units_before_it_starts_qemu(node: FakeNode) -> None:
     """The disk's unit may still be active, and three arrivals in ten minutes must not hit the start limit."""
     node.drbd("web1", SECONDARY)
     node.facts({"peer/local/outgoing/web1": "go", "local/incoming/web1": "16010 ready"})
@@ -75,7 +75,7 @@ def test_receiver_starts_no_qemu_for_a_migration_that_is_over(node: FakeNode) ->
 
 
 @pytest.mark.parametrize(("why", "outcome"), [("standby", "gone"), ("leaving", "over")])
-def test_receiver_that_becomes_unfit_asks_the_sender_before_it_drops_the_guest(
+def test_migration_receiver_in_standby_asks_the_sender_before_it_discards_the_guest(
         node: FakeNode, why: str, outcome: str) -> None:
     """The last of the guest's memory may just have arrived, and then it exists nowhere else."""
     node.drbd("web1", BOTH_PRIMARY)
@@ -97,7 +97,7 @@ def test_receiver_that_becomes_unfit_asks_the_sender_before_it_drops_the_guest(
 
 
 @pytest.mark.parametrize("why", ["over", "silent", "link down"])
-def test_receiver_drops_the_guest_when_the_sender_gives_up_or_is_lost(node: FakeNode, why: str) -> None:
+def test_migration_receiver_discards_the_guest_when_the_sender_gives_up_or_is_lost(node: FakeNode, why: str) -> None:
     node.drbd("web1", BOTH_PRIMARY)
     node.facts({"peer/local/outgoing/web1": "over" if why == "over" else "go", "local/incoming/web1": "16010"})
     with fake_qemu(node, receiver) as fake, node.beating():
@@ -114,7 +114,7 @@ def test_receiver_drops_the_guest_when_the_sender_gives_up_or_is_lost(node: Fake
     assert not (node.run / "local/incoming/web1").exists()
 
 
-def test_received_guest_survives_a_restart_of_the_heartbeat(node: FakeNode) -> None:
+def test_incoming_migration_survives_a_restart_of_the_heartbeat(node: FakeNode) -> None:
     """Its memory exists nowhere else, and for a moment the new heartbeat knows nothing of the peer."""
     node.drbd("web1", PRIMARY)
     node.facts({"peer/local/outgoing/web1": None, "local/incoming/web1": "16010 ready"})
@@ -130,7 +130,7 @@ def test_received_guest_survives_a_restart_of_the_heartbeat(node: FakeNode) -> N
         assert fake.was_asked("cont")
 
 
-def test_receiver_cleans_up_if_qemu_ends_before_the_guest_is_resumed(node: FakeNode) -> None:
+def test_migration_receiver_cleans_up_if_qemu_ends_before_the_guest_is_resumed(node: FakeNode) -> None:
     """QEMU exits with 0, so systemd does not restart it, and waiting for it would be useless."""
     node.drbd("web1", BOTH_PRIMARY)
     node.facts({"peer/local/outgoing/web1": "go", "local/incoming/web1": "16010"})

@@ -35,7 +35,7 @@ def test_migrate_refuses_unless_the_guest_runs_here_and_the_peer_is_ready(
     assert not (node.run / "local/outgoing/web1").exists() and node.called() == []
 
 
-def test_sender_migrates_quits_qemu_and_demotes_the_disk(node: FakeNode) -> None:
+def test_migration_sender_sends_the_guest_quits_qemu_and_demotes_the_disk(node: FakeNode) -> None:
     begin_migration(node)
     peer_finishes(node, SECONDARY)
     with fake_qemu(node, sender("completed")) as fake, node.beating():
@@ -49,7 +49,7 @@ def test_sender_migrates_quits_qemu_and_demotes_the_disk(node: FakeNode) -> None
     assert (node.run / "local/stopping/web1").exists() and not (node.run / "local/outgoing/web1").exists()
 
 
-def test_guest_with_pvscsi_is_paused_before_the_switchover(node: FakeNode) -> None:
+def test_migration_pauses_a_guest_with_pvscsi_before_the_switchover(node: FakeNode) -> None:
     def answer(command: str, fake: FakeQemu) -> Any:
         waits = fake.was_asked("migrate") and not fake.was_asked("migrate-continue")
         return sender("pre-switchover" if waits else "completed")(command, fake)
@@ -81,7 +81,7 @@ def test_malformed_migration_status_from_qemu_does_not_crash_the_sender(node: Fa
     assert "\x1b" not in done.stderr + (node.run / "migration/web1").read_text()
 
 
-def test_sender_demotes_the_disk_while_qemu_frees_its_memory(node: FakeNode) -> None:
+def test_migration_sender_demotes_the_disk_without_waiting_for_qemu_to_exit(node: FakeNode) -> None:
     """This QEMU ends only after the demotion, which DRBD refuses at first. It must not need a kill."""
     begin_migration(node)
     peer_finishes(node, SECONDARY)
@@ -118,7 +118,7 @@ def test_guest_stays_on_the_sender_when_the_migration_fails_or_is_cancelled(node
     assert (node.run / "migration/web1").read_text().startswith("failed: ")
 
 
-def test_migration_unit_is_silent_if_the_guest_has_already_left(node: FakeNode) -> None:
+def test_migration_unit_prints_nothing_if_the_guest_has_already_left(node: FakeNode) -> None:
     """The tick may start the unit once more at the end of a migration."""
     done = node.call("kc-migrate", "--direct", "web1")
     assert (done.returncode, done.stdout, done.stderr, node.called()) == (1, "", "", [])

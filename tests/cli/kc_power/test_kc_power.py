@@ -28,7 +28,7 @@ from tests.cli.node import DEAD, HEALTHY, FakeNode, put, until, within
 from tests.lab.pair import slowness
 
 
-def test_power_does_nothing_without_nut(node: FakeNode) -> None:
+def test_kc_power_does_nothing_if_nut_is_not_configured(node: FakeNode) -> None:
     assert step(node, 1)["power"] == "none" and not node.called()
     assert json.loads(node.call("kc-status", "--json").stdout)["power"] == {}
 
@@ -71,7 +71,7 @@ def test_node_on_battery_keeps_its_guests_if_they_cannot_safely_move(
     assert found["action"] == "nothing" and why in found["reason"]
 
 
-def test_power_does_not_call_an_uninstalled_peer_silent(node: FakeNode) -> None:
+def test_kc_power_reports_a_peer_that_is_not_installed_as_such_and_not_as_silent(node: FakeNode) -> None:
     with_ups(node, "OB", peer=None)
     file = node.etc / "kisscluster.conf"
     file.write_text(f"missing = node2\n{file.read_text()}")
@@ -81,7 +81,7 @@ def test_power_does_not_call_an_uninstalled_peer_silent(node: FakeNode) -> None:
     assert found["action"] == "nothing" and found["reason"].endswith(" is not installed yet")
 
 
-def test_snapshot_of_a_stopped_guest_keeps_the_node_powered_on(node: FakeNode) -> None:
+def test_node_on_battery_stays_on_while_a_stopped_guest_has_a_snapshot(node: FakeNode) -> None:
     with_ups(node, "OB")
     node.drbd("web1", BOTH_SECONDARY)
     node.facts({"local/running/web1": None, "local/stopped/web1": "yes 1", "snapshot/web1": "1",
@@ -143,7 +143,7 @@ def test_nut_primary_waits_for_its_secondary_only_at_low_battery(node: FakeNode)
     assert node.call("kc-power", "--leave", "--timeout", "0.1").returncode == 124
 
 
-def test_boot_option_does_not_wait_for_mains_once_the_heartbeat_has_run(node: FakeNode) -> None:
+def test_kc_power_at_boot_does_not_wait_for_mains_if_the_cluster_already_runs(node: FakeNode) -> None:
     """A failed reboot has left the file behind, and guests are running."""
     with_ups(node, "OB")
     put(node.lib / "power/hold", "")
@@ -173,7 +173,8 @@ def test_upsmon_shutdown_is_obeyed_only_on_battery_or_if_forced(
 
 @pytest.mark.parametrize(("role", "units"), [("primary", "nut-server.service nut-monitor.service"),
                                              ("secondary", "nut-monitor.service")])
-def test_nut_is_restarted_after_a_false_alarm(node: FakeNode, role: str, units: str) -> None:
+def test_nut_is_restarted_after_it_requested_a_shutdown_without_a_power_cut(
+        node: FakeNode, role: str, units: str) -> None:
     with_ups(node, "OL BYPASS", role, None)
     ups_reports(node, None)
     (node.etc / "kisscluster.conf").unlink()
@@ -252,7 +253,8 @@ def test_fault_of_a_shared_ups_is_reported_once(node: FakeNode) -> None:
 
 @pytest.mark.parametrize(("fact", "value"), [
     ("peer/local/lan", "gone"), ("peer/local/standby", "yes 1"), ("peer/local/unready/web1", "why")])
-def test_second_fault_ends_the_standby_of_a_power_cut(node: FakeNode, fact: str, value: str) -> None:
+def test_node_on_battery_leaves_standby_if_its_peer_can_no_longer_run_the_guests(
+        node: FakeNode, fact: str, value: str) -> None:
     with_ups(node, "OB")
     assert step(node)["action"] == "standby"
     node.facts({fact: value})

@@ -32,7 +32,8 @@ def test_upsmon_conf_must_name_exactly_one_ups_that_feeds_the_node(node: FakeNod
 @pytest.mark.parametrize("monitor", [
     "MONITOR ups@there 1 user pass\\ word primary", "MONITOR ups@there 1 \\\n  user password master # the cable",
     '\tMONITOR "ups@there" "1" "user" "pass\\" word" "PRIMARY"\r'])
-def test_monitor_line_may_have_quotes_escapes_and_continuation_lines(node: FakeNode, monitor: str) -> None:
+def test_monitor_line_of_upsmon_conf_may_have_quotes_escapes_and_continuation_lines(
+        node: FakeNode, monitor: str) -> None:
     with_ups(node, "OL")
     put(node.base / "root/etc/nut/upsmon.conf", f"{monitor}\n{OUR_COMMAND}")
     assert step(node)["power"] == "mains" and (node.run / "local/ups").read_text().split()[1] == "primary"

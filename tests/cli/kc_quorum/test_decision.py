@@ -10,7 +10,7 @@ from kisscluster.cluster.decide.facts import Links
 from tests.cli.node import DEAD, ISOLATED, FakeNode
 
 
-def test_healthy_pair_decides_home_and_wakes_kc_failover_only_on_a_change(node: FakeNode) -> None:
+def test_quorum_keeps_guests_on_their_home_nodes_and_triggers_failover_only_on_a_change(node: FakeNode) -> None:
     done = node.call("kc-quorum")
     assert (done.returncode, done.stdout) == (0, "decision=home reason='both nodes are healthy'\n")
     assert (node.run / "decision").read_text() == "home both nodes are healthy\n"
@@ -26,7 +26,7 @@ def test_healthy_pair_decides_home_and_wakes_kc_failover_only_on_a_change(node: 
     (DEAD.replace("trace=down", "trace=up"), "home", 0), ("storage=up", "hold", 75),
     (DEAD.replace("starting=no", "starting=yes"), "hold", 75),
 ])
-def test_decision_and_exit_status_follow_the_state_of_the_links(
+def test_quorum_decision_and_exit_status_follow_the_state_of_the_network_links(
         node: FakeNode, links: str, decision: str, status: int) -> None:
     node.links(links)
     done = node.call("kc-quorum", "--json")
@@ -34,7 +34,7 @@ def test_decision_and_exit_status_follow_the_state_of_the_links(
     assert done.returncode == status
 
 
-def test_decision_is_hold_while_the_heartbeat_is_stale(node: FakeNode) -> None:
+def test_quorum_starts_and_moves_no_guest_while_the_heartbeat_is_stale(node: FakeNode) -> None:
     for ago in (2.0, 1e6, -50.0):
         node.beat(ago)
         done = subprocess.run(node.argv("kc-quorum"), env=node.environment(), text=True, capture_output=True)
@@ -45,7 +45,7 @@ def test_decision_is_hold_while_the_heartbeat_is_stale(node: FakeNode) -> None:
     assert "not running" in done.stdout
 
 
-def test_what_if_option_needs_no_configuration(node: FakeNode) -> None:
+def test_quorum_with_what_if_decides_without_a_configuration(node: FakeNode) -> None:
     done = node.call("kc-quorum", "--config", "/nonexistent", "--what-if", "storage=down,production=down,trace=down")
     assert (done.returncode, done.stdout.split()[0]) == (0, "decision=all")
     done = node.call("kc-quorum", "--what-if", "storage=down,production=down,trace=down,ping=down")
@@ -61,7 +61,7 @@ def test_node_takes_all_guests_once_the_peers_lan_is_gone(node: FakeNode) -> Non
         assert node.call("kc-quorum").stdout.startswith(f"decision={decision}")
 
 
-def test_peers_report_of_the_switch_counts_only_while_this_node_has_lost_its_lan(node: FakeNode) -> None:
+def test_node_without_a_lan_gives_up_its_guests_if_the_peer_still_reaches_the_switch(node: FakeNode) -> None:
     node.facts({"peer/local/switch": ""})
     assert node.call("kc-quorum").stdout.startswith("decision=home")
     node.links(str(Links(production=False, production_ip=False, ping=False, lan="lost")))
@@ -70,7 +70,7 @@ def test_peers_report_of_the_switch_counts_only_while_this_node_has_lost_its_lan
     assert node.call("kc-quorum").stdout.startswith("decision=hold")
 
 
-def test_flag_with_the_higher_serial_number_wins_and_is_stored(node: FakeNode) -> None:
+def test_newer_of_the_two_nodes_maintenance_flags_wins_and_is_saved(node: FakeNode) -> None:
     node.facts({"peer/local/maintenance": "yes 7", "peer/local/stopped/web1": "yes 3", "local/stopped/web1": "no 4"})
     assert node.call("kc-quorum").stdout.startswith("decision=hold")
     assert (node.lib / "words/maintenance").read_text() == "yes 7\n"

@@ -9,7 +9,7 @@ from tests.cli.node import FakeNode
 from tests.cli.situations import make_old
 
 
-def test_tick_reports_a_heartbeat_with_an_outdated_configuration_or_a_readable_secret(node: FakeNode) -> None:
+def test_periodic_check_reports_a_heartbeat_with_old_settings_or_a_readable_secret(node: FakeNode) -> None:
     file, secret = node.etc / "kisscluster.conf", node.etc / "secret"
     secret.write_text("a" * 40)
     secret.chmod(0o600)
@@ -27,7 +27,7 @@ def test_tick_reports_a_heartbeat_with_an_outdated_configuration_or_a_readable_s
     assert f"mode 0644: expected 0600, nobody but root may read it [secret]\n    chmod 0600 {secret}" in output
 
 
-def test_node_that_cannot_write_markers_gives_up_its_guests(node: FakeNode) -> None:
+def test_node_that_cannot_write_its_state_folder_gives_up_its_guests(node: FakeNode) -> None:
     """They go to the peer, unless the peer has the same problem."""
     assert node.call("kc-quorum").stdout.startswith("decision=home")
     node.lib.rename(node.base / "gone")

@@ -6,7 +6,7 @@ from pathlib import Path
 from tests.cli.node import FakeNode
 
 
-def test_tick_removes_the_state_file_of_a_killed_comparison(node: FakeNode) -> None:
+def test_periodic_check_removes_the_state_file_of_a_killed_kc_compare(node: FakeNode) -> None:
     """It would block the peer's comparisons. `systemctl kill` leaves no process that could remove it."""
     node.facts({"local/comparing": "web1"})
     lock = node.run / "lock/compare"
@@ -19,14 +19,14 @@ def test_tick_removes_the_state_file_of_a_killed_comparison(node: FakeNode) -> N
     assert not (node.run / "local/comparing").exists()
 
 
-def test_tick_records_that_the_peer_has_been_seen(tmp_path: Path) -> None:
+def test_periodic_check_saves_on_disk_that_the_peer_has_been_heard(tmp_path: Path) -> None:
     node = FakeNode(tmp_path)
     node.facts({"peer/local/version": "0.3"})
     node.settle()
     assert (node.lib / "met").exists()
 
 
-def test_tick_stores_what_is_known_about_the_peers_network_card(node: FakeNode) -> None:
+def test_periodic_check_saves_the_peers_mac_address_on_disk(node: FakeNode) -> None:
     node.facts({"peer/card/production": "52:54:00:00:00:01 always"})
     for _ in range(2):  # the first run only records the decision
         node.call("kc-quorum")

@@ -12,7 +12,7 @@ from tests.cli.node import FakeNode, put, until
 from tests.cli.situations import rehearsal_calls
 
 
-def test_tick_starts_a_rehearsal_after_each_change_that_affects_a_guests_start(node: FakeNode) -> None:
+def test_quorum_runs_kc_rehearse_after_each_change_that_affects_a_guests_start(node: FakeNode) -> None:
     """It waits until no guest is starting, and rehearses each change only once."""
     root, begins = node.base / "root", ["systemctl --no-block start kc-rehearse.service"]
     for folder in ("etc/drbd.d", "var/lib/dpkg", "sys/class/net/br0/bridge", "dev"):

@@ -7,7 +7,7 @@ from tests.cli.node import FakeNode, put
 from tests.cli.situations import make_old
 
 
-def test_tick_reports_a_halted_guest_and_reattaches_its_interface(node: FakeNode) -> None:
+def test_periodic_check_reports_a_paused_guest_and_puts_its_tap_back_into_the_bridge(node: FakeNode) -> None:
     """A backup script left it paused, and `systemctl restart networking` recreated its bridge."""
     interfaces = node.base / "root/sys/class/net"
     for folder in ("br0/bridge", "web1.0/tun_flags", "other/tun_flags"):
@@ -36,7 +36,7 @@ def test_tick_reports_a_halted_guest_and_reattaches_its_interface(node: FakeNode
     assert f"QEMU reports io-error; {first}; type on node2 [halted]\n    kc-monitor web2 " in output
 
 
-def test_tick_brings_a_guests_interface_up_again_except_in_maintenance(node: FakeNode) -> None:
+def test_periodic_check_brings_a_guests_interface_up_again_except_in_maintenance(node: FakeNode) -> None:
     """The guest does not notice `ip link set web1.0 down`."""
     interfaces = node.base / "root/sys/class/net"
     for folder in ("br0/bridge", "web1.0/tun_flags", "web1.0/master", "other/tun_flags"):
@@ -57,7 +57,7 @@ def test_tick_brings_a_guests_interface_up_again_except_in_maintenance(node: Fak
     assert called("0x1003") == []
 
 
-def test_tick_reports_a_qemu_that_has_not_answered_for_a_minute(node: FakeNode) -> None:
+def test_periodic_check_reports_a_qemu_that_has_long_stopped_answering(node: FakeNode) -> None:
     """It may hang on a dead device."""
     (node.run / "vm/web1").mkdir(parents=True)
     (node.base / "kc-web1").symlink_to("/bin/sleep")
@@ -81,7 +81,7 @@ def test_tick_reports_a_qemu_that_has_not_answered_for_a_minute(node: FakeNode) 
     assert "hangs" not in node.call("kc-status").stdout
 
 
-def test_tick_reports_a_guest_whose_queue_size_the_peers_qemu_would_refuse(node: FakeNode) -> None:
+def test_periodic_check_reports_virtio_queues_that_the_peers_qemu_would_refuse(node: FakeNode) -> None:
     """QEMU 10.0.13 creates queues that QEMU 11 refuses. The running QEMU counts, not the installed one."""
     node.facts({"local/running/web1": "", "peer/local/qemu": "11.1.2"})
 
@@ -101,7 +101,7 @@ def test_tick_reports_a_guest_whose_queue_size_the_peers_qemu_would_refuse(node:
     assert "web1 cannot be live-migrated" in node.call("kc-standby", "on").stderr
 
 
-def test_tick_gives_a_tap_the_mtu_of_its_recreated_bridge(node: FakeNode) -> None:
+def test_periodic_check_gives_a_tap_the_mtu_of_its_recreated_bridge(node: FakeNode) -> None:
     interfaces = node.base / "root/sys/class/net"
     for folder in ("br0/bridge", "web1.0/tun_flags"):
         (interfaces / folder).mkdir(parents=True)

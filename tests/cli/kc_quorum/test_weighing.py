@@ -43,7 +43,8 @@ def is_queued(node: FakeNode) -> bool:
     return START in node.called()
 
 
-def test_tick_queues_a_memory_sample_only_when_one_is_due(node: FakeNode, guest: subprocess.Popen[bytes]) -> None:
+def test_periodic_check_samples_a_large_guests_memory_only_if_the_last_sample_is_old(
+        node: FakeNode, guest: subprocess.Popen[bytes]) -> None:
     assert is_queued(node) and not is_queued(node)
     node.facts({"weighing": None, "weight/web1": f"{guest.pid} 40 64 32 0.5 0 0"})
     assert not is_queued(node)
@@ -53,7 +54,7 @@ def test_tick_queues_a_memory_sample_only_when_one_is_due(node: FakeNode, guest:
     assert not is_queued(node) and sample(node) is None
 
 
-def test_changed_speed_of_the_network_card_voids_the_measured_link_speed(node: FakeNode) -> None:
+def test_measured_link_speed_is_discarded_when_the_network_cards_speed_changes(node: FakeNode) -> None:
     put(node.base / "root/proc/net/route", "Iface\nstor 0000000A 00000000 0001 0 0 0 00FFFFFF 0 0 0")
     node.facts({"link": "1000 11.00"})
     for card, record in (("1000", "1000 11.00"), ("-1", "1000 11.00"), ("10000", "10000 0.00")):
@@ -63,7 +64,7 @@ def test_changed_speed_of_the_network_card_voids_the_measured_link_speed(node: F
 
 
 @pytest.mark.usefixtures("guest")
-def test_memory_sample_gives_size_use_and_compression_ratio(node: FakeNode) -> None:
+def test_sample_of_a_guests_memory_gives_size_use_and_compression_ratio(node: FakeNode) -> None:
     with node.started("kc-quorum", "--weigh"):
         until(lambda: (found := sample(node)) and found.weight.ratio < 1)
     found = sample(node)
@@ -78,7 +79,7 @@ def test_memory_sample_gives_the_rate_at_which_the_guest_rewrites_memory(node: F
     assert found and found.weight[3:] == pytest.approx((8 / 5, 8), rel=0.2)
 
 
-def test_guest_whose_memory_mapping_is_not_found_counts_by_resident_size(
+def test_guests_memory_use_is_qemus_resident_size_if_it_cannot_be_sampled(
         node: FakeNode, guest: subprocess.Popen[bytes]) -> None:
     file = node.etc / "vm/web1.conf"
     file.write_text(file.read_text().replace("64", "777"))

@@ -5,7 +5,7 @@ import pytest
 from tests.cli.node import FakeNode
 
 
-def test_start_clears_the_stopped_flag_and_starts_the_unit(node: FakeNode) -> None:
+def test_vm_start_clears_the_stopped_flag_and_starts_the_guests_unit(node: FakeNode) -> None:
     with node.qemu():
         done = node.call("kc-vm-start", "web1")
     assert (done.returncode, node.called()) == (0, ["systemctl --no-block reset-failed kc-vm@web1.service",
@@ -20,7 +20,7 @@ def test_start_clears_the_stopped_flag_and_starts_the_unit(node: FakeNode) -> No
     assert not (node.run / "local/failed/web1").exists()
 
 
-def test_successful_start_removes_a_failure_of_an_earlier_start_recorded_late(node: FakeNode) -> None:
+def test_successful_vm_start_clears_a_failure_that_was_recorded_while_it_ran(node: FakeNode) -> None:
     marks = [node.run / f"local/{name}/web1" for name in ("failed", "unready")]
     node.answer("systemctl", "start", "; ".join(f"mkdir -p {mark.parent}; touch {mark}" for mark in marks))
     with node.qemu():
@@ -28,7 +28,7 @@ def test_successful_start_removes_a_failure_of_an_earlier_start_recorded_late(no
     assert not [mark for mark in marks if mark.exists()]
 
 
-def test_start_fails_with_qemus_error_message(node: FakeNode) -> None:
+def test_failed_vm_start_prints_qemus_error_message(node: FakeNode) -> None:
     """systemd keeps restarting the guest, which is no success."""
     node.answer("systemctl", "is-active", "echo failed; exit 3")
     error = "qemu-system-x86_64: -device nosuch: 'nosuch' is not a valid device model name"
@@ -38,7 +38,7 @@ def test_start_fails_with_qemus_error_message(node: FakeNode) -> None:
     assert done.stderr == "kc-vm-start: web1: -device nosuch: 'nosuch' is not a valid device model name\n"
 
 
-def test_start_of_a_guest_whose_home_is_the_peer_waits_for_the_peer(node: FakeNode) -> None:
+def test_vm_start_waits_for_the_peer_to_start_a_guest_that_belongs_there(node: FakeNode) -> None:
     done = node.call("kc-vm-start", "--timeout", "0.3", "web2")
     assert (done.returncode, node.called()) == (124, ["systemctl --no-block reset-failed kc-vm@web2.service"])
     node.facts({"peer/local/running/web2": ""})
@@ -53,7 +53,7 @@ def test_start_does_not_wait_for_a_peer_on_which_the_guest_failed_or_powered_off
     assert "ssh -t node2 kc-vm-start " in done.stderr
 
 
-def test_guest_starts_away_from_home_if_only_this_node_has_a_good_copy(node: FakeNode) -> None:
+def test_peers_guest_starts_here_if_only_this_node_has_an_up_to_date_disk(node: FakeNode) -> None:
     node.drbd("web2", "SyncSource Secondary/Secondary UpToDate/Inconsistent r")
     with node.qemu(vm="web2"):
         assert node.call("kc-vm-start", "web2").returncode == 0

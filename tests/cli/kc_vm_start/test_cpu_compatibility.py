@@ -73,7 +73,7 @@ def test_migrated_guest_keeps_its_processor_features_or_is_refused(node: FakeNod
         assert why in start(node) and not node.called()
 
 
-def test_guest_is_reported_as_unmovable_if_the_peer_lacks_one_of_its_features(node: FakeNode) -> None:
+def test_guest_is_reported_as_unable_to_migrate_if_the_peer_lacks_a_cpu_feature(node: FakeNode) -> None:
     """The peer was replaced, or has lost its microcode update."""
     start(node)
     node.facts({"local/running/web1": "", "kvm": str(THEIRS)})

@@ -53,7 +53,7 @@ def is_trimmed(argv: list[str], disk: Path) -> bool:
     (f"protocol C; # {NO}", True),
     (None, True),
 ])
-def test_trim_reaches_the_disk_only_if_the_resource_file_allows_it(
+def test_guests_trim_reaches_the_disk_only_if_the_drbd_resource_file_allows_it(
         node: FakeNode, resource: str | None, trimmed: bool) -> None:
     """A disk must return zeroes after a TRIM. Otherwise the two copies could differ."""
     prepare_start(node)

@@ -29,7 +29,7 @@ def cpu_option(node: FakeNode, modules: dict[str, str], keys: str) -> str:
 
 @pytest.mark.parametrize("cpu", ["host", "x86-64-v3"])
 @pytest.mark.parametrize("clock", ["utc", "localtime"])
-def test_guest_gets_the_hyper_v_flags_with_either_clock(node: FakeNode, clock: str, cpu: str) -> None:
+def test_guest_gets_the_hyper_v_flags_with_a_utc_or_a_local_clock(node: FakeNode, clock: str, cpu: str) -> None:
     flags = set(cpu_option(node, AMD, f"{NEWEST}clock = {clock}\ncpu = {cpu}\n").split(","))
     assert {"hv-relaxed", "hv-time", "hv-stimer", "hv-stimer-direct", "hv-frequencies"} <= flags
     assert "hv-tlbflush" not in flags
@@ -46,7 +46,8 @@ def test_vendor_specific_processor_flags_follow_the_nodes_kvm_module(
 
 
 @pytest.mark.parametrize("modules", [AMD, INTEL], ids=str)
-def test_older_hardware_and_emulation_get_no_new_processor_flags(node: FakeNode, modules: dict[str, str]) -> None:
+def test_older_hardware_versions_and_emulated_guests_get_no_new_processor_flags(
+        node: FakeNode, modules: dict[str, str]) -> None:
     assert cpu_option(node, modules, "hardware = 7\nclock = localtime\n") == OLD_FLAGS
     assert cpu_option(node, modules, "hardware = 7\n") == "host"
     assert cpu_option(node, modules, "hardware = 1\nclock = localtime\n") == "host"
@@ -89,7 +90,7 @@ def test_disk_type_clock_and_extra_options_reach_the_qemu_command(node: FakeNode
     assert node.called() == []
 
 
-def test_watchdog_device_comes_after_the_network_cards(node: FakeNode) -> None:
+def test_watchdog_setting_appends_its_device_to_qemus_command_and_rejects_bad_values(node: FakeNode) -> None:
     file = node.etc / "vm/web1.conf"
     file.write_text(file.read_text() + "watchdog = yes\n")
     line = node.call("kc-vm-start", "--direct", "--dry-run", "web1").stdout.splitlines()[-1]

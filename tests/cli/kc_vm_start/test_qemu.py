@@ -18,7 +18,7 @@ USER = pwd.getpwuid(os.geteuid()).pw_name
 FULL = "No space left on device"
 
 
-def test_direct_start_creates_the_tap_and_executes_qemu(node: FakeNode) -> None:
+def test_guests_unit_creates_the_tap_device_and_executes_qemu(node: FakeNode) -> None:
     disk = node.base / "by-res/web1/0"
     disk.unlink()
     disk.touch()
@@ -39,7 +39,7 @@ def test_direct_start_creates_the_tap_and_executes_qemu(node: FakeNode) -> None:
     assert (node.run / "local/running/web1").exists()
 
 
-def test_start_raises_the_kernels_aio_limit_but_never_lowers_it(node: FakeNode) -> None:
+def test_vm_start_raises_the_kernels_aio_limit_but_never_lowers_it(node: FakeNode) -> None:
     file = node.base / "root/proc/sys/fs/aio-max-nr"
     file.parent.mkdir(parents=True)
     file.write_text("65536\n")
@@ -53,7 +53,7 @@ def test_start_raises_the_kernels_aio_limit_but_never_lowers_it(node: FakeNode) 
     assert file.read_text() == "2000000\n"
 
 
-def test_direct_start_deletes_a_tap_that_an_earlier_qemu_left(node: FakeNode) -> None:
+def test_vm_start_deletes_a_tap_device_that_an_earlier_qemu_left(node: FakeNode) -> None:
     node.answer("ip", "-batch", f"test -e {node.base}/cleared || exit 1")
     node.answer("ip", "-force", f"cat > {node.base}/cleared")
     disk = node.base / "by-res/web1/0"
@@ -68,14 +68,14 @@ def test_direct_start_deletes_a_tap_that_an_earlier_qemu_left(node: FakeNode) ->
     assert node.call("kc-vm-start", "--direct", "web1", KC_VM_USER=me).returncode == 69
 
 
-def test_direct_start_fails_without_a_disk(node: FakeNode) -> None:
+def test_vm_start_runs_no_qemu_if_the_guests_disk_is_missing(node: FakeNode) -> None:
     (node.base / "by-res/web1/0").unlink()
     done = node.call("kc-vm-start", "--direct", "web1")
     assert done.returncode == 69
     assert "setpriv" not in " ".join(node.called())
 
 
-def test_start_waits_and_retries_while_the_node_lacks_a_resource(node: FakeNode) -> None:
+def test_vm_start_waits_and_retries_while_the_node_is_out_of_space(node: FakeNode) -> None:
     """Three such failures would leave the guest down."""
     prepare_start(node)
     node.answer("ip", "-batch", f"echo >> {node.base}/tries; test $(wc -l < {node.base}/tries) -gt 4 && exit; "
@@ -85,7 +85,7 @@ def test_start_waits_and_retries_while_the_node_lacks_a_resource(node: FakeNode)
     assert done.stderr.count("its start is delayed") == 1 and FULL in done.stderr
 
 
-def test_retried_start_runs_only_one_swtpm(node: FakeNode, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_retried_vm_start_runs_only_one_swtpm(node: FakeNode, monkeypatch: pytest.MonkeyPatch) -> None:
     """swtpm goes into the background, and ends only with its QEMU."""
     prepare_start(node)
     with (node.etc / "vm/web1.conf").open("a") as file:
@@ -106,7 +106,7 @@ def test_retried_start_runs_only_one_swtpm(node: FakeNode, monkeypatch: pytest.M
     assert len([line for line in node.called() if " swtpm " in line]) == 1
 
 
-def test_waiting_start_ends_when_the_administrator_stops_the_guest(node: FakeNode) -> None:
+def test_vm_start_stops_retrying_when_the_administrator_stops_the_guest(node: FakeNode) -> None:
     prepare_start(node)
     node.answer("ip", "-batch", f"mkdir -p {node.run}/local/stopped; echo yes 3 > {node.run}/local/stopped/web1; "
                                 f"echo 'RTNETLINK answers: {FULL}' >&2; exit 2")
@@ -167,7 +167,7 @@ def test_tap_gets_the_mtu_of_its_bridge(node: FakeNode, mtu: int) -> None:
     assert done.stdout.count(f" mtu {mtu} ") == 2, done
 
 
-def test_started_guest_wakes_kc_failover_only_if_others_wait_for_their_turn(node: FakeNode) -> None:
+def test_vm_start_triggers_kc_failover_only_if_other_guests_wait_to_start(node: FakeNode) -> None:
     disk = node.base / "by-res/web1/0"
     disk.unlink()
     disk.touch()

@@ -53,7 +53,7 @@ def test_new_uefi_variables_get_microsofts_keys_of_2023(node: FakeNode, variable
     assert "[keys]" not in node.call("kc-status").stdout
 
 
-def test_missing_keys_of_2023_are_a_warning_until_the_guest_ends(node: FakeNode, variables: Path) -> None:
+def test_missing_secure_boot_keys_of_2023_are_a_warning_while_the_guest_runs(node: FakeNode, variables: Path) -> None:
     assert f"warning: web1: {WARNING}" in start_secure(node)
     assert variables.read_bytes()[:SIZE] == uefi_variables(OLD_KEY)
     status = node.call("kc-status").stdout
@@ -84,7 +84,7 @@ def test_failing_virt_fw_vars_leaves_the_uefi_volume_empty(node: FakeNode, varia
 
 
 @pytest.mark.parametrize("syncs", [1, 2])
-def test_node_without_the_new_keys_finishes_an_interrupted_first_start(
+def test_interrupted_write_of_uefi_variables_is_redone_even_without_the_keys_of_2023(
         node: FakeNode, variables: Path, monkeypatch: pytest.MonkeyPatch, syncs: int) -> None:
     install_tool(node)
     left = [syncs]

@@ -10,7 +10,7 @@ from tests.unit.facts import node, vm
 CONF = "/etc/kisscluster/kisscluster.conf"
 
 
-def test_stopped_guest_and_failed_disk_are_critical_and_a_resync_is_not() -> None:
+def test_alarms_for_a_stopped_guest_and_a_failed_disk_are_critical_and_a_resync_is_not() -> None:
     (down,) = problems.vm_problems(node(), vm(), "")
     assert level_of(down.topic) == Level.CRITICAL
     syncing = vm("SyncSource Primary/Secondary UpToDate/Inconsistent r", running=True)
@@ -21,7 +21,7 @@ def test_stopped_guest_and_failed_disk_are_critical_and_a_resync_is_not() -> Non
     assert level_of("a topic that nobody has thought of") == Level.CRITICAL
 
 
-def test_every_remedy_gives_a_complete_command() -> None:
+def test_every_command_suggested_by_an_alarm_has_its_placeholders_filled_in() -> None:
     for remedy in REMEDIES.keys() - {LATE}:
         command = Finding("x", remedy, "/srv/a").command(CONF, "node2", "web1")
         assert command and "{what}" not in command and "{peer}" not in command

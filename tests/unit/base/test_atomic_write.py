@@ -9,7 +9,7 @@ import pytest
 from kisscluster.base.atomic_write import replace
 
 
-def test_full_disk_leaves_the_old_file_unchanged(tmp_path: Path) -> None:
+def test_atomic_write_on_a_full_disk_leaves_the_old_file_unchanged(tmp_path: Path) -> None:
     """write(2) first returns a short count, and fails only at the next call."""
     file = tmp_path / "web1.conf"
     file.write_text("before")
@@ -24,7 +24,7 @@ def test_full_disk_leaves_the_old_file_unchanged(tmp_path: Path) -> None:
     assert os.listdir(tmp_path) == ["web1.conf"] and file.read_text() == "before"
 
 
-def test_new_file_gets_the_mode_of_the_given_one(tmp_path: Path) -> None:
+def test_atomic_write_can_copy_the_permissions_of_another_file(tmp_path: Path) -> None:
     secret, copy = tmp_path / "secret", tmp_path / "copy"
     secret.touch(mode=0o640)
     secret.chmod(0o640)

@@ -18,7 +18,7 @@ LIB = Path(__file__).parents[3] / "lib"
 @pytest.mark.parametrize("line", [
     "from kisscluster.cluster.commands import kc_failover, kc_vm_start",
     "from kisscluster.monitoring.status import kc_status"])
-def test_slow_modules_are_imported_only_where_they_are_used(line: str) -> None:
+def test_failover_vm_start_and_status_import_no_slow_python_modules(line: str) -> None:
     """Imports take most of a short command's time, and a failover waits for four commands in a row."""
     code = f"import sys; {line}; print(*sys.modules)"
     done = subprocess.run([sys.executable, "-S", "-c", code], env={"PYTHONPATH": str(LIB)}, capture_output=True,
@@ -27,7 +27,7 @@ def test_slow_modules_are_imported_only_where_they_are_used(line: str) -> None:
     assert not {"configobj", "inspect", "subprocess", "hashlib", "glob"} & set(done.stdout.split())
 
 
-def test_defaults_are_applied_and_this_node_is_identified(tmp_path: Path) -> None:
+def test_minimal_kisscluster_conf_gets_the_defaults_and_identifies_this_node(tmp_path: Path) -> None:
     found = load_text(tmp_path)
     assert (found.port, found.interval, found.deadtime, found.settle) == (5324, 0.5, 3.0, 30)
     assert (found.failback, found.failback_after) == ("migrate", 600)
@@ -128,7 +128,7 @@ def test_backup_keys_are_read_and_need_no_restart_of_the_guest(tmp_path: Path) -
     assert vm.edition == before.edition
 
 
-def test_vmware_devices_and_slots_are_read(tmp_path: Path) -> None:
+def test_guest_configuration_accepts_vmware_devices_and_pci_slots(tmp_path: Path) -> None:
     found, text = load_text(tmp_path), VM.replace("br0", "br0, br0, br1") + "disk = pvscsi\nnic = vmxnet3\n"
     (tmp_path / "vm/web1.conf").write_text(text)
     before = load_vm(found, "web1")
@@ -175,7 +175,7 @@ def test_usual_names_are_accepted_and_a_renamed_guest_keeps_its_mac(tmp_path: Pa
         load_vm(found, "shop")
 
 
-def test_one_bad_file_does_not_hide_the_good_ones(tmp_path: Path) -> None:
+def test_one_broken_guest_file_does_not_keep_the_others_from_loading(tmp_path: Path) -> None:
     found = load_text(tmp_path)
     (tmp_path / "vm/web1.conf").write_text(VM + "order = 60\n")
     (tmp_path / "vm/db.conf").write_text(VM)
@@ -186,7 +186,8 @@ def test_one_bad_file_does_not_hide_the_good_ones(tmp_path: Path) -> None:
     assert lines and all("bad.conf" in line for line in lines)
 
 
-def test_copy_of_a_guest_file_does_not_displace_the_original(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_original_guest_file_is_loaded_and_its_copy_with_the_same_mac_is_refused(
+        tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """web1.conf was copied to bak-web1.conf. The guest that has a DRBD resource stays."""
     monkeypatch.setenv("KC_ROOT", str(tmp_path))
     (tmp_path / "etc/drbd.d").mkdir(parents=True)
@@ -220,7 +221,7 @@ def test_guest_without_a_hardware_version_gets_that_of_the_pair(tmp_path: Path) 
         load_text(tmp_path, f"hardware = 9\n{GOOD}")
 
 
-def test_derived_macs_are_stable_and_distinct(tmp_path: Path) -> None:
+def test_mac_addresses_derived_from_the_guests_name_differ_for_each_card(tmp_path: Path) -> None:
     found = load_text(tmp_path)
     (tmp_path / "vm/web1.conf").write_text(VM.replace("br0", "br0, br1"))
     vm = load_vm(found, "web1")
@@ -229,14 +230,14 @@ def test_derived_macs_are_stable_and_distinct(tmp_path: Path) -> None:
     assert len(set(vm.mac)) == 2 and all(mac.startswith("02:") for mac in vm.mac)
 
 
-def test_digest_changes_when_a_guest_file_is_added(tmp_path: Path) -> None:
+def test_checksum_of_the_configuration_changes_when_a_guest_file_is_added(tmp_path: Path) -> None:
     found = load_text(tmp_path)
     before = digest(found)
     (tmp_path / "vm/web1.conf").write_text(VM)
     assert digest(found) != before
 
 
-def test_file_name_that_is_not_utf_8_is_reported(tmp_path: Path) -> None:
+def test_guest_file_whose_name_is_not_utf_8_is_reported(tmp_path: Path) -> None:
     found = load_text(tmp_path)
     before = digest(found)
     Path(os.fsdecode(os.fsencode(tmp_path / "vm") + b"/caf\xe9.conf")).write_text(VM)

@@ -17,14 +17,15 @@ from tests.unit.base.config_files import GOOD, VM, error_text, load_text
     ("off # theirs", "off"), ("'off'# theirs", "off"), ("# none", ""), ('"off -P a#1, b" # x', "off -P a#1, b"),
     ('"sh -c "off #1""', 'sh -c "off #1"'), ("'''off\nfence = a#1 # x'''", "off\nfence = a#1 # x"),
 ])
-def test_command_is_read_as_a_shell_reads_it(tmp_path: Path, typed: str, read: str) -> None:
+def test_command_in_the_configuration_keeps_its_quotes_and_loses_only_its_comment(
+        tmp_path: Path, typed: str, read: str) -> None:
     """Only a trailing comment is removed."""
     assert load_text(tmp_path, GOOD.replace('"ipmi -o off, node1"', typed)).me.fence == read
     (tmp_path / "vm/web1.conf").write_text(f"{VM}extra = {typed.replace(chr(39) + 's', 's')}\n")
     assert load_vm(load_text(tmp_path), "web1").extra == read.replace("'s", "s")
 
 
-def test_all_wrong_values_are_reported_at_once(tmp_path: Path) -> None:
+def test_all_wrong_values_of_a_configuration_are_reported_at_once(tmp_path: Path) -> None:
     with pytest.raises(Failure) as raised:
         text = GOOD.replace("demo", "a b\ninterval = 2").replace("[[node2]]", "[[node_2]]")
         load_text(tmp_path, text.replace("10.0.0.2", "x").replace("192.0.2.12", "10.0.0.1"))
@@ -33,7 +34,7 @@ def test_all_wrong_values_are_reported_at_once(tmp_path: Path) -> None:
         "cluster", "storage", "node", "production", "deadtime"], lines
 
 
-def test_all_unreadable_lines_are_reported_at_once(tmp_path: Path) -> None:
+def test_all_syntax_errors_of_a_configuration_are_reported_at_once(tmp_path: Path) -> None:
     with pytest.raises(Failure) as raised:
         load_text(tmp_path, GOOD.replace("[nodes]", "settle 7\nport = 1\nport = 2\n[nodes]"))
     lines = error_text(raised).split("\n")
@@ -61,7 +62,7 @@ BAD_LINES = {
 
 
 @pytest.mark.parametrize("text", BAD_LINES.values(), ids=BAD_LINES)
-def test_huge_or_pathological_file_is_refused_quickly(tmp_path: Path, text: str) -> None:
+def test_huge_or_pathological_configuration_file_is_refused_quickly(tmp_path: Path, text: str) -> None:
     """The time and the length of the error are bounded, and each line names the file."""
     found = load_text(tmp_path)
     (tmp_path / "vm/web1.conf").write_text(VM)

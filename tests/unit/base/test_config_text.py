@@ -10,20 +10,20 @@ from kisscluster.base.exits import Failure
 from tests.unit.base.config_files import GOOD, VM, error_text, load_text
 
 
-def test_missing_file_is_named(tmp_path: Path) -> None:
+def test_error_for_a_missing_configuration_file_names_it(tmp_path: Path) -> None:
     with pytest.raises(Failure) as raised:
         load(str(tmp_path / "nothing.conf"))
     assert "nothing.conf" in error_text(raised)
 
 
 @pytest.mark.parametrize("encoding", ["latin-1", "utf-16", "utf-8-sig", "utf-8"])
-def test_comment_in_any_encoding_is_accepted(tmp_path: Path, encoding: str) -> None:
+def test_configuration_file_may_have_a_comment_in_any_encoding(tmp_path: Path, encoding: str) -> None:
     found = load_text(tmp_path)
     Path(found.file).write_bytes(f"# B\xfcro\n{GOOD}".encode(encoding))
     assert load(found.file).cluster == "demo"
 
 
-def test_pipe_dead_link_and_folder_do_not_stop_the_other_files(tmp_path: Path) -> None:
+def test_pipe_dead_link_or_folder_among_the_guest_files_does_not_stop_the_others(tmp_path: Path) -> None:
     found = load_text(tmp_path)
     (tmp_path / "vm/web1.conf").write_text(VM)
     os.mkfifo(tmp_path / "vm/pipe.conf")

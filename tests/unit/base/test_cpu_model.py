@@ -30,7 +30,7 @@ def test_common_cpu_model_of_two_processors_is_chosen() -> None:
     assert Processor.from_cpuinfo("") is None and Processor.parse(None) == Processor.parse("Old (1)") == Processor()
 
 
-def test_cpu_protections_are_read_from_registers_and_intersected() -> None:
+def test_cpu_security_features_are_read_from_cpuid_and_reduced_to_those_of_both_nodes() -> None:
     """The registers are those of a Cascade Lake and of an Epyc, which has no ARCH_CAPABILITIES."""
     registers = {1: (0x50657, 0, 1 << 17, 0), 7: (0, 1 << 7, 0, 1 << 10 | 1 << 26), ARCH_CAPABILITIES: (0b100011, 1)}
     found = CpuFeatures.from_registers(registers)

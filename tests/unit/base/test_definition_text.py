@@ -21,5 +21,5 @@ from kisscluster.base.definition_text import size_of
         ("2.5G", 0),
     ],
 )
-def test_size_needs_a_whole_number_and_a_unit(text: object, size: int) -> None:
+def test_disk_size_in_a_definition_needs_a_whole_number_and_a_unit(text: object, size: int) -> None:
     assert size_of(text) == size

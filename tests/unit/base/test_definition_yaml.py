@@ -26,7 +26,7 @@ from tests.lint.project import ROOT
         "{was: web1}",
     ],
 )
-def test_a_key_is_read_however_it_is_written(tmp_path: Path, text: str) -> None:
+def test_key_of_a_guest_definition_is_read_in_any_yaml_style(tmp_path: Path, text: str) -> None:
     file = tmp_path / "shop.yml"
     assert read_keys(str(file)) == {}
     file.write_text(text)
@@ -46,7 +46,7 @@ def test_a_key_is_read_however_it_is_written(tmp_path: Path, text: str) -> None:
     ],
     ids=range(7),
 )
-def test_an_error_names_its_line(text: str, why: str) -> None:
+def test_yaml_syntax_error_in_a_guest_definition_names_its_line(text: str, why: str) -> None:
     for read in (parse, parse_untrusted):
         with pytest.raises(ValueError, match=why):
             read(text)
@@ -76,7 +76,7 @@ def test_a_value_that_yaml_cannot_build_is_an_error(value: str) -> None:
         parse(f"cpus: {value}")
 
 
-def test_untrusted_values_stay_as_they_were_typed() -> None:
+def test_values_of_an_untrusted_yaml_definition_stay_strings() -> None:
     text = "mac: [12:34:56:10:11:12, 010]\ntpm: yes\nimport: [{file: /a}]\nvnc:"
     assert parse_untrusted(text) == {
         "mac": ["12:34:56:10:11:12", "010"],
@@ -86,7 +86,7 @@ def test_untrusted_values_stay_as_they_were_typed() -> None:
     }
 
 
-def test_untrusted_text_may_have_no_alias() -> None:
+def test_untrusted_yaml_with_an_alias_is_refused() -> None:
     with pytest.raises(ValueError, match="line 2: expected plain values, without aliases"):
         parse_untrusted("a: &a [x, x]\nb: [*a, *a]\n")
 
@@ -102,7 +102,7 @@ def test_untrusted_text_may_have_no_alias() -> None:
         ("", "? "),
     ],
 )
-def test_untrusted_text_takes_linear_time(head: str, filler: str) -> None:
+def test_parsing_untrusted_yaml_takes_linear_time(head: str, filler: str) -> None:
     def seconds(size: int) -> float:
         begun = time.process_time()
         with suppress(ValueError):

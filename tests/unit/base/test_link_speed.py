@@ -24,7 +24,7 @@ HERE, THERE = "127.0.0.1", "127.0.0.2"
     ({"top/lower_a": "", "top/lower_b": "", "top/bonding/active_slave": "b"}, 2500),
     ({"top/lower_br": "", "br/speed": "10000", "br/lower_b": "", "br/lower_tap": ""}, 2500),
 ], ids=["card", "no carrier", "no report", "bond", "bond with a spare", "VLAN on a bridge"])
-def test_card_speed_is_found_through_bonds_bridges_and_vlans(
+def test_network_card_speed_is_found_through_bonds_bridges_and_vlans(
         files: dict[str, str], speed: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("KC_ROOT", str(tmp_path))
     for name, text in {**{f"sys/class/net/{name}": text for name, text in (CARDS | files).items()},

@@ -15,10 +15,10 @@ def test_placeholders_are_replaced_by_node_names_and_the_ping_address() -> None:
     assert Names("the peer", "x").put("this node") == "the peer", "a name is not replaced again"
 
 
-def test_text_from_the_peer_has_both_roles_swapped() -> None:
+def test_message_from_the_peer_has_the_words_this_node_and_the_peer_swapped() -> None:
     assert from_peer("this node cannot; the peer can") == "the peer cannot; this node can"
 
 
-def test_quoted_text_is_left_unchanged() -> None:
+def test_node_names_are_not_inserted_into_quoted_text() -> None:
     text = f"the peer reports {quoted('connection reset by the peer')}"
     assert Names("node1", "node2").put(text) == 'node2 reports "connection reset by the peer"'

@@ -21,7 +21,7 @@ def test_all_data_arrives_although_the_pipe_fills_up() -> None:
         assert received.result() == DATA
 
 
-def test_pipe_that_is_not_read_is_a_timeout() -> None:
+def test_write_to_a_pipe_that_nobody_reads_times_out() -> None:
     ends = os.pipe2(os.O_NONBLOCK)
     with open(ends[0], "rb"), open(ends[1], "wb"), pytest.raises(OSError, match="no data for 0.01 s") as raised:
         pipes.write(ends[1], DATA, 0.01)

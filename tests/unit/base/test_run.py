@@ -21,13 +21,13 @@ def typed(line: str, timeout: float) -> Completed:
     return run(SHELL, timeout, line, group=True)
 
 
-def test_exit_status_and_both_outputs_are_returned() -> None:
+def test_running_a_program_returns_its_exit_status_stdout_and_stderr() -> None:
     assert shell("echo yes; echo no >&2; exit 3") == Completed(3, "yes\n", "no\n")
     assert shell("kill -TERM $$").status == 128 + 15
     assert shell("printf '\\377'").stdout == "\ufffd"
 
 
-def test_standard_input_is_the_given_text_or_empty() -> None:
+def test_child_programs_standard_input_is_the_given_text_or_empty() -> None:
     assert shell("cat", given="a\nb\n").stdout == "a\nb\n"
     assert shell("cat").stdout == ""
 
@@ -41,7 +41,7 @@ def test_program_is_killed_at_its_timeout(tmp_path: Path) -> None:
         os.kill(int((tmp_path / "pid").read_text()), 0)
 
 
-def test_surviving_grandchild_does_not_delay_the_result() -> None:
+def test_running_a_program_does_not_wait_for_its_background_processes() -> None:
     """A fence command may leave a program behind; its own status is the proof."""
     ended = shell("sleep 300 & echo $!", 60)
     assert (ended.status, ended.stderr) == (0, "")
@@ -65,7 +65,7 @@ def test_stray_colon_in_the_path_runs_nothing_from_the_current_folder(
     assert run(["planted"], 10).status == 127
 
 
-def test_unkillable_program_does_not_delay_the_result(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_timeout_returns_even_if_the_program_cannot_be_killed(monkeypatch: pytest.MonkeyPatch) -> None:
     """A dead disk or file server can hold a process in state D."""
     kill, sent = os.kill, []
     monkeypatch.setattr(os, "kill", lambda pid, signal: sent.append((pid, signal)))
@@ -78,7 +78,7 @@ def test_unkillable_program_does_not_delay_the_result(monkeypatch: pytest.Monkey
     os.waitpid(pid, 0)
 
 
-def test_lost_exit_status_is_no_success() -> None:
+def test_program_whose_exit_status_is_lost_counts_as_failed() -> None:
     """If the caller ignores SIGCHLD, the kernel discards the status of each child."""
     before = signal.signal(signal.SIGCHLD, signal.SIG_IGN)
     try:
@@ -87,18 +87,18 @@ def test_lost_exit_status_is_no_success() -> None:
         signal.signal(signal.SIGCHLD, before)
 
 
-def test_output_that_is_sent_to_a_file_is_not_captured(tmp_path: Path) -> None:
+def test_program_output_that_is_redirected_to_a_file_is_not_captured(tmp_path: Path) -> None:
     with open(tmp_path / "output", "w") as out:
         assert run(["sh", "-c", "echo yes; echo no >&2; exit 3"], 10, out=out.fileno()) == Completed(3, "", "")
     assert (tmp_path / "output").read_text() == "yes\nno\n"
 
 
-def test_signals_that_python_ignores_are_not_inherited() -> None:
+def test_child_program_does_not_inherit_the_signals_that_python_ignores() -> None:
     ignored = int(shell("grep SigIgn /proc/self/status").stdout.split()[1], 16)
     assert not [each for each in (signal.SIGPIPE, signal.SIGXFSZ) if ignored >> (each - 1) & 1]
 
 
-def test_shell_line_is_read_from_standard_input() -> None:
+def test_shell_command_passed_on_standard_input_gives_its_status_and_output() -> None:
     assert typed("cat; echo 'a b'\necho no >&2; exit 3", 10) == Completed(3, "a b\n", "no\n")
     assert typed("kill -KILL $$", 10).status == 128 + 9
     assert typed("sleep 60 & exit 0", 30).status == 0
@@ -106,7 +106,8 @@ def test_shell_line_is_read_from_standard_input() -> None:
 
 
 @pytest.mark.parametrize("start_it", [typed, shell])
-def test_endless_output_does_not_fill_the_memory(start_it: Callable[[str, float], Completed]) -> None:
+def test_program_with_endless_output_is_killed_before_it_fills_the_memory(
+        start_it: Callable[[str, float], Completed]) -> None:
     ended = start_it("exec yes", 300)
     assert ended.status == 124 and f"{MAX_OUTPUT >> 20} MiB" in ended.message
 
@@ -116,11 +117,12 @@ def test_endless_output_does_not_fill_the_memory(start_it: Callable[[str, float]
     (Completed(5, "", ""), Exit.UNAVAILABLE, "lvs: exit status 5"),
     (Completed(124, "", "too slow"), Exit.AGAIN, "lvs: too slow"),
 ])
-def test_a_checked_program_fails_with_its_message_or_its_status(done: Completed, status: Exit, text: str) -> None:
+def test_failed_program_raises_an_error_with_its_message_or_its_exit_status(
+        done: Completed, status: Exit, text: str) -> None:
     with pytest.raises(Failure) as raised:
         done.checked("lvs", on_timeout=Exit.AGAIN)
     assert (raised.value.status, str(raised.value)) == (status, text)
 
 
-def test_a_checked_program_returns_its_output() -> None:
+def test_successful_program_gives_its_stdout_despite_a_warning_on_stderr() -> None:
     assert Completed(0, "vg0\n", "a warning").checked("vgs") == "vg0\n"

@@ -8,7 +8,8 @@ import pytest
 from kisscluster.base.sd_notify import notify
 
 
-def test_message_reaches_an_abstract_socket_and_a_closed_one_is_no_error(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_systemd_notification_reaches_an_abstract_socket_and_ignores_a_closed_one(
+        monkeypatch: pytest.MonkeyPatch) -> None:
     name = f"kisscluster-test-{os.getpid()}"
     monkeypatch.setenv("NOTIFY_SOCKET", f"@{name}")
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK) as listener:

@@ -27,7 +27,7 @@ def test_secret_must_exist_and_be_private_and_long_enough(tmp_path: Path) -> Non
         read_secret(str(file))
 
 
-def test_pipe_is_refused_as_a_secret(tmp_path: Path) -> None:
+def test_named_pipe_is_refused_as_the_file_with_the_shared_secret(tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "secret", 0o600)
     with pytest.raises(Failure, match="32"):
         read_secret(str(tmp_path / "secret"))

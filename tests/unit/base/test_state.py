@@ -19,7 +19,7 @@ def state(tmp_path: Path) -> State:
     return State(str(tmp_path))
 
 
-def test_planted_symlink_is_never_written_through(state: State, tmp_path: Path) -> None:
+def test_writing_a_state_file_never_follows_a_planted_symlink(state: State, tmp_path: Path) -> None:
     victim = tmp_path / "victim"
     victim.write_text("as it was\n")
     (tmp_path / f".decision.{os.getpid()}").symlink_to(victim)
@@ -39,7 +39,7 @@ def test_temporary_file_of_a_dead_process_does_not_block_a_write(state: State, t
     assert state.names("") == ["decision"]
 
 
-def test_read_neither_waits_on_a_pipe_nor_follows_a_symlink(state: State, tmp_path: Path) -> None:
+def test_reading_a_state_file_neither_waits_on_a_pipe_nor_follows_a_symlink(state: State, tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "fifo")
     assert state.read("fifo") == ""
     writer = os.open(tmp_path / "fifo", os.O_RDWR)
@@ -52,7 +52,7 @@ def test_read_neither_waits_on_a_pipe_nor_follows_a_symlink(state: State, tmp_pa
         state.read("link")
 
 
-def test_holder_of_a_lock_is_named(state: State, tmp_path: Path) -> None:
+def test_error_for_a_busy_lock_names_the_command_that_holds_it(state: State, tmp_path: Path) -> None:
     script = "import fcntl, sys; own = open(sys.argv[3], 'w'); fcntl.flock(own, 2); print(flush=True); input()"
     line = [sys.executable, "-c", script, "/usr/bin/kc-prove", "web1", str(tmp_path / "proving")]
     with subprocess.Popen(line, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as other:
@@ -62,14 +62,14 @@ def test_holder_of_a_lock_is_named(state: State, tmp_path: Path) -> None:
         other.communicate(b"\n")
 
 
-def test_read_returns_one_line_of_bounded_length(state: State, tmp_path: Path) -> None:
+def test_reading_a_state_file_returns_one_line_of_bounded_length(state: State, tmp_path: Path) -> None:
     (tmp_path / "long").write_text("x" * 10_000_000)
     (tmp_path / "two").write_text("one\ntwo\n")
     assert len(state.read("long") or "") == 4096
     assert state.read("two") == "one"
 
 
-def test_rewriting_a_truncated_value_is_no_change(state: State) -> None:
+def test_writing_the_same_shortened_value_to_a_state_file_again_is_no_change(state: State) -> None:
     text = as_value("x" * (TEXT - 1) + " and more")
     assert state.write("local/unmovable/web1", text)
     assert not state.write("local/unmovable/web1", text)

@@ -16,7 +16,7 @@ def test_colour_is_used_only_on_a_terminal_that_wants_it(
     assert paint("down", 31) == text
 
 
-def test_control_characters_are_replaced_at_any_depth() -> None:
+def test_control_characters_in_nested_json_output_are_replaced() -> None:
     assert clean({"vms": [{"name": "a\x1b[2J", "cpus": 2}]}) == {"vms": [{"name": "a?[2J", "cpus": 2}]}
 
 

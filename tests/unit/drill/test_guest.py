@@ -8,7 +8,7 @@ from pathlib import Path
 from kisscluster.drill import guest
 
 
-def test_boot_sector_matches_its_assembler_source(tmp_path: Path) -> None:
+def test_boot_sector_of_the_drills_guest_matches_its_assembler_source(tmp_path: Path) -> None:
     source = Path(guest.__file__).with_suffix(".s")
     (line,) = [line for line in source.read_text().splitlines() if line.startswith("#   as ")]
     (tmp_path / "guest.s").write_text(source.read_text())

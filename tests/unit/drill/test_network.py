@@ -14,7 +14,8 @@ SECONDS = 20
 
 @pytest.mark.parametrize("count", [1, 4, 13])
 @pytest.mark.parametrize("production", ["br0", "eno1"])
-def test_arp_probes_stay_far_below_15_a_second(monkeypatch: pytest.MonkeyPatch, count: int, production: str) -> None:
+def test_drill_sends_at_most_four_arp_probes_a_second(
+        monkeypatch: pytest.MonkeyPatch, count: int, production: str) -> None:
     """All bridges are VLANs of one port. The heartbeat and the real guests send ARP there, too."""
     cards = {f"br{index}": f"52:54:00:00:00:{index:02x}" for index in range(count)}
     monkeypatch.setattr(guest, "cards", lambda _: cards)

@@ -45,7 +45,7 @@ def refusal(now: Situation, **when: bool) -> str:
     ({"vms": [vm(PRIMARY, running=True, stays=True)]}, 107, "cannot migrate live"),
     ({"vms": [vm(snapshot=True)]}, 107, "snapshot"),
 ])
-def test_drill_is_refused_at_its_start_and_again_before_the_reset(
+def test_drill_refuses_an_unhealthy_pair_both_at_its_start_and_before_the_reset(
         change: dict[str, Any], status: int, reason: str) -> None:
     for now, last in ((HEALTHY, False), (HEALTHY._replace(vms=[LEFT]), True)):
         assert not refusal(now, empty=last, detached=last)
@@ -59,7 +59,7 @@ def test_drill_may_begin_just_after_kc_heartbeat_has_restarted() -> None:
     assert not refusal(HEALTHY._replace(node=node(Links(lan="new"))))
 
 
-def test_reset_is_refused_while_a_real_guest_depends_on_the_node() -> None:
+def test_drill_does_not_reset_a_node_while_a_real_guest_depends_on_it() -> None:
     here = HEALTHY._replace(vms=[vm(PRIMARY, running=True)])
     assert not refusal(here) and "runs on this node" in refusal(here, empty=True)
     assert "would freeze" in refusal(HEALTHY, empty=True, detached=True)
@@ -83,7 +83,7 @@ def test_reset_is_refused_while_a_real_guest_depends_on_the_node() -> None:
     (RUNS._replace(wrote=False), "disk", False),
     (RUNS._replace(answered=False), "network", False),
 ])
-def test_stuck_step_of_the_failover_is_identified(seen: Sight, step: str, error: bool) -> None:
+def test_drill_identifies_the_step_at_which_the_failover_is_stuck(seen: Sight, step: str, error: bool) -> None:
     stuck = rules.stuck_at(seen)
     assert stuck and (stuck.step, stuck.error) == (step, error)
 
@@ -92,7 +92,7 @@ def test_drill_passes_even_if_the_reset_node_is_already_back() -> None:
     assert rules.stuck_at(RUNS) is None and rules.stuck_at(RUNS._replace(node=node())) is None
 
 
-def test_early_return_of_the_node_excuses_a_slow_step_but_no_error() -> None:
+def test_drill_has_no_result_if_the_node_returns_early_unless_a_step_had_an_error() -> None:
     slow = Stuck("fencing", "")
     assert rules.is_too_early(slow, 13, 3) and not rules.is_too_early(slow, 15, 3)
     assert not rules.is_too_early(slow._replace(error=True), 5, 3)

@@ -30,7 +30,7 @@ def folder(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[str]:
         yield str(tmp_path)
 
 
-def test_shutdown_request_needs_no_answer(folder: str) -> None:
+def test_shutdown_through_the_guest_agent_does_not_wait_for_an_answer(folder: str) -> None:
     with serving(Path(folder, "agent"), with_sync(lambda *_: b"")) as asked:
         assert agent.shut_down(folder)
         end = time.monotonic() + 60
@@ -40,7 +40,7 @@ def test_shutdown_request_needs_no_answer(folder: str) -> None:
 
 
 @pytest.mark.parametrize("folder", [False], indirect=True)
-def test_commands_do_not_wait_for_an_absent_agent(folder: str) -> None:
+def test_requests_do_not_wait_if_no_agent_runs_in_the_guest(folder: str) -> None:
     assert not agent.shut_down(folder) and not agent.set_clock(folder)
     assert agent.cannot_freeze(folder) == "no agent runs in it"
 
@@ -57,7 +57,7 @@ def test_guest_clock_is_set_only_if_it_is_late(folder: str, late: float, is_set:
 
 
 @pytest.mark.parametrize("thaws", [True, False])
-def test_refused_freeze_is_followed_by_a_thaw(folder: str, thaws: bool) -> None:
+def test_guest_is_thawed_after_its_agent_refuses_a_file_system_freeze(folder: str, thaws: bool) -> None:
     error = json.dumps({"error": {"class": "GenericError", "desc": "no \x1b[1m such thing"}}).encode() + b"\n"
 
     def answer(command: str, _: dict[str, object]) -> bytes:
@@ -69,7 +69,8 @@ def test_refused_freeze_is_followed_by_a_thaw(folder: str, thaws: bool) -> None:
     assert "guest-fsfreeze-thaw" in asked
 
 
-def test_silent_agent_fails_after_the_timeout(folder: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_request_to_a_guest_agent_that_does_not_answer_fails_after_the_timeout(
+        folder: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(agent, "FREEZE_TIMEOUT", 0.3)
     monkeypatch.setattr(agent, "Agent", partial(agent.Agent, timeout=0.3))
     with serving(Path(folder, "agent"), lambda *_: b""), pytest.raises(Failure, match="does not answer") as caught:
@@ -88,7 +89,8 @@ def test_only_valid_addresses_of_the_guests_own_cards_are_listed(folder: str, ca
         assert agent.addresses(folder, ("02:00:c0:ff:ee:04",)) == found
 
 
-def test_guest_that_freezes_slowly_is_thawed_too(folder: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_guest_is_thawed_even_if_its_agent_is_still_busy_with_a_slow_freeze(
+        folder: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """While it freezes, the agent answers nothing for longer than the usual timeout."""
     answer = 0.2 * slowness()
     monkeypatch.setattr(agent, "TIMEOUT", answer)
@@ -105,7 +107,8 @@ def test_guest_that_freezes_slowly_is_thawed_too(folder: str, monkeypatch: pytes
     assert asked[-1] == "guest-fsfreeze-thaw"
 
 
-def test_freeze_that_takes_too_long_is_a_timeout(folder: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_file_system_freeze_that_takes_too_long_fails_with_a_timeout(
+        folder: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(agent, "FREEZE_TIMEOUT", 0.3)
     with serving(Path(folder, "agent"), with_sync(lambda *_: b"")), \
             pytest.raises(Failure, match=r"within 0\.3 s") as caught:

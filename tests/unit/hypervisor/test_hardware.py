@@ -26,7 +26,7 @@ def devices(vm: Vm, disks: int = 1) -> dict[str, str]:
     return {argument.split("addr=")[1].split(",")[0]: re.sub(r",?addr=\w+", "", argument) for argument in placed}
 
 
-def test_added_devices_move_no_existing_device() -> None:
+def test_adding_devices_to_a_guest_changes_no_existing_pci_address() -> None:
     """Linux names its network cards by their slots, and Windows takes a card that moved for a new one."""
     plain = devices(VM)
     assert len(plain) == 4
@@ -37,7 +37,7 @@ def test_added_devices_move_no_existing_device() -> None:
 
 @needs_qemu
 @pytest.mark.parametrize("kind", ["scsi", "virtio", "pvscsi"])
-def test_forty_disks_and_the_most_cards_fit(kind: str, tmp_path: Path) -> None:
+def test_qemu_starts_a_guest_with_forty_disks_and_the_maximum_of_network_cards(kind: str, tmp_path: Path) -> None:
     """All other devices are present too, and an added disk moves no other."""
     macs = tuple(f"02:00:00:00:00:{index:02x}" for index in range(MAX_NICS))
     vm = VM._replace(disk=kind, vnc="socket", watchdog="yes", mac=macs, bridge=("br0",) * MAX_NICS)
@@ -50,7 +50,7 @@ def test_forty_disks_and_the_most_cards_fit(kind: str, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("nic", ["vmxnet3", "virtio"])
-def test_card_with_a_slot_number_sits_behind_a_root_port(nic: str) -> None:
+def test_network_card_with_a_slot_number_sits_behind_a_pcie_root_port(nic: str) -> None:
     vm = VM._replace(nic=nic, bridge=("br0", "br1"), mac=(*VM.mac, "02:00:00:00:00:02"), slot=(192, 160))
     argv, placed = arguments(vm, "/run", ["tap0", "tap1"], Volumes([""])), devices(vm)
     assert placed["0x8"] == "pcie-root-port,id=port0,chassis=1,slot=192" and placed["0x9"].endswith("slot=160")
@@ -68,7 +68,7 @@ def test_qemu_accepts_each_hardware_variant(changes: dict[str, Any], tmp_path: P
     assert_qemu_starts(arguments(VM._replace(mac=(), bridge=(), **changes), str(tmp_path), [], Volumes(["", ""])))
 
 
-def test_hardware_6_and_7_add_a_generation_id() -> None:
+def test_hardware_versions_6_and_7_add_only_a_vm_generation_id() -> None:
     """Otherwise they are the same as 4 and 5."""
     def argv(number: int) -> list[str]:
         return arguments(VM._replace(hardware=number), "/run", ["tap0"], Volumes([""]))
@@ -88,7 +88,7 @@ def test_vhost_is_used_if_the_node_has_it(monkeypatch: pytest.MonkeyPatch, tmp_p
     assert carried()
 
 
-def test_virtio_card_gets_several_queues_from_hardware_4_on() -> None:
+def test_virtio_network_card_gets_several_queues_from_hardware_version_4_on() -> None:
     """Older hardware and other models keep their single queue."""
     def card(**changes: Any) -> tuple[str, str, str]:
         vm = VM._replace(**changes)
@@ -109,7 +109,8 @@ def test_virtio_card_gets_several_queues_from_hardware_4_on() -> None:
 
 @needs_qemu
 @pytest.mark.parametrize(("number", "offered"), [(6, {b"_S3_", b"_S4_", b"_S5_"}), (HARDWARE, {b"_S5_"})])
-def test_the_newest_hardware_offers_no_sleep_states(number: int, offered: set[bytes], tmp_path: Path) -> None:
+def test_newest_hardware_version_offers_the_guest_no_acpi_sleep_states(
+        number: int, offered: set[bytes], tmp_path: Path) -> None:
     """As the guest finds them in its ACPI tables. S5 is power off."""
     argv = arguments(VM._replace(hardware=number, memory=16, mac=(), bridge=()), str(tmp_path), [], Volumes([]))
     memory = tmp_path / "memory"
@@ -129,7 +130,7 @@ def test_the_newest_hardware_offers_no_sleep_states(number: int, offered: set[by
     assert states() == offered
 
 
-def test_both_debian_releases_support_hardware_8() -> None:
+def test_qemu_of_both_debian_releases_supports_hardware_version_8() -> None:
     assert supported("QEMU emulator version 7.2.22") == [1, 2, 4, 6, 8]
     assert supported("QEMU emulator version 10.0.13") == [1, 2, 3, 4, 5, 6, 7, 8]
 

@@ -33,7 +33,7 @@ def assert_unavailable(path: str) -> Failure:
     b"", b"{", b"\n", b"\xff\xfe\n", b"[]\n", b"5\n", b'{"error": null}\n', b'{"error": []}\n', b'{"return": null}\n',
     b"[" * 100000 + b"\n",
 ], ids=lambda answer: repr(answer[:20]))
-def test_malformed_answer_counts_as_no_answer(answer: bytes, tmp_path: Path) -> None:
+def test_malformed_answer_from_qemu_counts_as_no_answer(answer: bytes, tmp_path: Path) -> None:
     with fake_qemu(tmp_path, lambda client: client.sendall(GREETING + answer)) as path:
         assert_unavailable(path)
 
@@ -50,7 +50,8 @@ def endless(data: bytes, pause: float = 0) -> Callable[[socket.socket], None]:
 @pytest.mark.parametrize(("data", "pause"), [
     (b"x" * 65536, 0), (b"x", 0.05), (b'{"event": "RESET"}\n' * 1000, 0), (b'{"event": "RESET"}\n', 0.05),
 ], ids=["line", "slow line", "events", "slow events"])
-def test_endless_output_is_cut_off_in_bounded_time_and_memory(data: bytes, pause: float, tmp_path: Path) -> None:
+def test_endless_output_from_qemu_is_cut_off_in_bounded_time_and_memory(
+        data: bytes, pause: float, tmp_path: Path) -> None:
     tracemalloc.start()
     try:
         with fake_qemu(tmp_path, endless(data, pause)) as path:

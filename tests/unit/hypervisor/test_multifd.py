@@ -7,7 +7,7 @@ from kisscluster.hypervisor import multifd
 from kisscluster.hypervisor.json_lines import Refused
 
 
-def test_qemu_that_lacks_the_settings_causes_no_error_and_no_compression() -> None:
+def test_qemu_without_multifd_settings_migrates_uncompressed_and_causes_no_error() -> None:
     qmp = mock.Mock()
     assert multifd.prepare(qmp)
     qmp.execute.side_effect = Refused(Exit.NO, "unknown parameter")

@@ -25,7 +25,7 @@ def is_read(client: socket.socket) -> bool:
     return not left[0]
 
 
-def test_answers_errors_and_events_are_kept_apart(tmp_path: Path) -> None:
+def test_qmp_client_keeps_qemus_answers_errors_and_events_apart(tmp_path: Path) -> None:
     def send(client: socket.socket) -> None:
         client.sendall(GREETING + DONE + b'{"event": "RESET"}\n{"return": {"status": "run')
         while not is_read(client):

@@ -18,7 +18,7 @@ def drawn(*lines: int) -> Picture:
     return Picture(WIDTH, HEIGHT, bytes(points))
 
 
-def test_only_a_complete_ppm_file_is_parsed() -> None:
+def test_screenshot_is_read_only_from_a_complete_ppm_file() -> None:
     assert picture(b"P6\n8 400\n255\n" + BLACK.points) == BLACK
     for other in (b"", b"P6\n8 400\n255\n" + BLACK.points[1:], b"P5\n8 400\n255\n", b"P6\n0 0\n255\n"):
         assert picture(other) is None

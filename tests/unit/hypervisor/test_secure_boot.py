@@ -6,5 +6,6 @@ from kisscluster.hypervisor.secure_boot import NEW_KEY, OLD_KEY, lacks_new_keys
 
 
 @pytest.mark.parametrize(("keys", "lacks"), [(OLD_KEY, True), (OLD_KEY + NEW_KEY, False), (b"our own key", False)])
-def test_only_variables_with_microsofts_old_key_alone_lack_the_new_keys(keys: bytes, lacks: bool) -> None:
+def test_uefi_variables_need_the_keys_of_2023_only_if_they_have_just_microsofts_old_key(
+        keys: bytes, lacks: bool) -> None:
     assert lacks_new_keys(bytes(64) + keys + bytes(64)) is lacks

@@ -16,7 +16,7 @@ from kisscluster.hypervisor.trial_start import missing_device, takes
     ("-serial unix:/run/x.sock", True), ("-serial file:/tmp/log", True),
     ("-device usb-host,hostbus=1,hostaddr=4", True),
 ])
-def test_extra_options_that_claim_a_file_or_device_are_recognised(extra: str, taken: bool) -> None:
+def test_extra_qemu_options_that_need_a_file_or_device_exclusively_are_recognised(extra: str, taken: bool) -> None:
     assert takes(extra) is taken
 
 

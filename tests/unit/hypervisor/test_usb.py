@@ -37,7 +37,7 @@ def obstacle(selectors: str) -> str:
 
 @pytest.mark.parametrize("selectors", ["vendorid=0x0529,productid=0x0001", "vendorid=0X529", "vendorid=1321",
                                        "hostbus=1,hostport=2.1", "hostbus=1,hostaddr=12", f"hostdevice={FILE}"])
-def test_a_device_is_found_as_qemu_finds_it(dongle: Path, selectors: str) -> None:
+def test_usb_device_is_found_by_qemus_selectors_and_checked_for_permissions(dongle: Path, selectors: str) -> None:
     assert obstacle(selectors) == ""
     dongle.chmod(0o664)  # udev's default
     assert obstacle(selectors) == f"QEMU's user may not open {FILE}"
@@ -46,12 +46,12 @@ def test_a_device_is_found_as_qemu_finds_it(dongle: Path, selectors: str) -> Non
 @pytest.mark.usefixtures("dongle")
 @pytest.mark.parametrize("selectors", ["vendorid=0x0529,productid=0x0002", "vendorid=0529", "hostbus=1,hostport=2",
                                        "hostbus=1,hostaddr=012", "hostdevice=/dev/dongle"])
-def test_a_missing_device_is_named(selectors: str) -> None:
+def test_usb_device_that_is_not_plugged_in_is_reported(selectors: str) -> None:
     assert obstacle(selectors) == f"no USB device with {selectors} is plugged in"
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="needs root, to give a file away")
-def test_device_of_the_group_kvm_can_be_opened(dongle: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_usb_device_of_the_group_kvm_counts_as_usable_by_qemu(dongle: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(grp, "getgrnam", lambda name: grp.struct_group((name, "x", 104, [])))
     os.chown(dongle, 0, 104)
     dongle.chmod(0o660)

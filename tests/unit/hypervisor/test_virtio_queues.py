@@ -26,7 +26,7 @@ class Guest:
         return {"vring-num": 1024}
 
 
-def test_queues_that_another_program_serves_are_not_queried() -> None:
+def test_virtio_queues_of_vhost_user_devices_are_not_queried() -> None:
     """virtiofsd and similar programs stop a queue when its state is queried."""
     guest: Any = Guest("disk", "net0", "share")
     assert too_long(guest)

@@ -12,7 +12,7 @@ from tests.unit.hypervisor.machine import needs_qemu
 
 
 @needs_qemu
-def test_qemu_knows_every_cpu_flag() -> None:
+def test_qemu_knows_every_cpu_flag_that_a_guest_may_get() -> None:
     """That includes the flags that only KVM can offer."""
     done = subprocess.run(["qemu-system-x86_64", "-device", "max-x86_64-cpu,help"], capture_output=True, text=True)
     known = set(re.findall(r"(?m)^ +([\w.-]+)=", done.stdout))

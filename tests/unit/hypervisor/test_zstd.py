@@ -5,6 +5,6 @@ import random
 from kisscluster.hypervisor import zstd
 
 
-def test_zeroes_shrink_and_random_data_never_counts_as_larger() -> None:
+def test_zstd_estimate_shrinks_zeroes_and_never_exceeds_the_size_of_random_data() -> None:
     assert 0 < zstd.compressed_size(bytes(zstd.PACKET)) < 100
     assert zstd.compressed_size(random.Random(1).randbytes(zstd.PACKET)) == zstd.PACKET

@@ -15,7 +15,7 @@ PEER = Report(BATTERY, PRIMARY, wakes=True, room=True)
 CUT = Facts(Report(BATTERY, SECONDARY), PEER, node(), [HERE], 120, 20, 120, second=True, our_standby=False)
 
 
-def test_node_hands_its_guests_over_after_the_delay_and_powers_off_once_they_have_left() -> None:
+def test_node_on_battery_moves_its_guests_after_the_delay_and_then_powers_off() -> None:
     assert rules.decide(CUT._replace(lasted=119)).action == rules.NOTHING
     assert rules.decide(CUT).action == rules.STANDBY
     standby = CUT._replace(node=node(me={"standby": True}), our_standby=True)
@@ -29,7 +29,7 @@ def test_node_hands_its_guests_over_after_the_delay_and_powers_off_once_they_hav
     ({"peer": Report()}, "no UPS"), ({"too_slow": True}, "outlast"), ({"node": node(maintenance=True)}, "maintenance"),
     ({"vms": [vm(snapshot=True)]}, "snapshot"), ({"vms": [vm(f.ALONE, running=True)]}, "not the same"),
     ({"vms": [vm(f.PRIMARY, running=True, stays=True)]}, "live-migrated")])
-def test_node_keeps_its_guests_if_moving_them_is_unsafe_or_useless(change: dict[str, Any], why: str) -> None:
+def test_node_on_battery_keeps_its_guests_if_moving_them_is_unsafe_or_useless(change: dict[str, Any], why: str) -> None:
     step = rules.decide(CUT._replace(**change))
     assert step.action == rules.NOTHING and why in step.reason
 

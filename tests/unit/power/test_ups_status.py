@@ -46,7 +46,8 @@ def test_guests_are_shut_down_only_on_battery_or_if_forced(statuses: Statuses, r
 
 
 @pytest.mark.parametrize(("role", "peer"), [(PRIMARY, Report()), (SECONDARY, Report(MAINS, PRIMARY))])
-def test_fsd_from_an_upsmon_that_gave_up_counts_only_on_battery(statuses: Statuses, role: str, peer: Report) -> None:
+def test_forced_shutdown_after_upsmon_lost_the_ups_is_obeyed_only_on_battery(
+        statuses: Statuses, role: str, peer: Report) -> None:
     for flags in statuses:
         assert outcome(role, [LOST, flags], Upsmon(gave_up=True), peer)[0] == on_battery(flags), flags
         assert outcome(role, [flags, LOST], Upsmon(gave_up=True), peer) == (on_battery(flags),) * 2, flags
@@ -58,7 +59,7 @@ def test_shutdown_by_the_administrator_or_the_nut_primary_is_always_obeyed(statu
         assert own_state(Ups(SECONDARY, flags), Upsmon(gave_up=True), Report(), Report(LOW, PRIMARY)) == LOW
 
 
-def test_upsmon_is_obeyed_if_nothing_is_known() -> None:
+def test_upsmons_shutdown_request_is_obeyed_if_the_ups_state_is_unknown() -> None:
     me = Report().updated(rules.UNKNOWN, PRIMARY, 0.0)
     assert obeys(me, Ups(PRIMARY), Upsmon()) and not obeys(me, Ups(PRIMARY), Upsmon(gave_up=True))
 
@@ -71,7 +72,7 @@ def test_nut_status_is_mapped_to_mains_battery_or_low(status: str, state: str) -
     assert Ups(PRIMARY, frozenset(status.split())).state == state
 
 
-def test_a_report_keeps_every_fault() -> None:
+def test_ups_report_for_the_peer_keeps_every_fault_of_the_ups() -> None:
     found = faults(Ups(PRIMARY, frozenset("OL RB LB ALARM OVER OFF DISCHRG".split())))
     report = Report(rules.UNKNOWN, PRIMARY, 1.0, True, True, BATTERY, found)
     assert found == rules.FAULTS and Report.parse(str(report)) == report

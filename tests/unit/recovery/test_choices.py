@@ -22,8 +22,7 @@ OLD_VM = vm(f.OUTDATED, ahead=True)
     (node(f.SILENT), vm(f.CONSISTENT), ""),       # it may run there: the peer must first be confirmed off
     (node(), vm(), ""),
 ])
-def test_situation_that_needs_an_administrators_choice_is_recognised(
-        facts: NodeFacts, guest: VmFacts, kind: str) -> None:
+def test_resolve_recognises_a_split_brain_and_an_outdated_disk(facts: NodeFacts, guest: VmFacts, kind: str) -> None:
     assert question(facts, guest) == kind
 
 
@@ -33,18 +32,18 @@ def test_situation_that_needs_an_administrators_choice_is_recognised(
     (OLDER, node(), OLD_VM, False, ""), (OLDER, node(), OLD_VM, True, "the newer one"),
     (STALE, node(f.DEAD), vm(f.OUTDATED), True, ""), (STALE, node(f.DEAD), vm(f.OUTDATED), False, "switch it on"),
 ])
-def test_unsafe_choice_of_a_copy_is_refused(
+def test_resolve_refuses_an_unsafe_choice_of_the_disk_to_keep(
         kind: str, facts: NodeFacts, guest: VmFacts, keep_mine: bool, why: str) -> None:
     text = objection(kind, facts, guest, keep_mine)
     assert why in text and bool(why) == bool(text)
 
 
 @pytest.mark.parametrize(("line", "forced"), [(f.OUTDATED, True), (f.CONSISTENT, False), (f.APART, False)])
-def test_promotion_is_forced_only_for_an_outdated_disk(line: str, forced: bool) -> None:
+def test_resolve_forces_the_promotion_only_of_an_outdated_disk(line: str, forced: bool) -> None:
     assert must_force(vm(line)) is forced
 
 
-def test_description_shows_both_copies_and_the_possible_choices() -> None:
+def test_resolve_describes_both_nodes_disks_and_the_possible_choices() -> None:
     sides = Side("node1", "2026-12-21 03:12", 120, running=True), Side("node2", "2026-12-21 03:13", 4)
     text = "\n".join(describe_copies("web1", SPLIT, sides, alive=True))
     assert "node1: has 120 MiB that the other copy lacks, since 2026-12-21 03:12; its guest runs" in text

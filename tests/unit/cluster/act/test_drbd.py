@@ -31,5 +31,6 @@ class FixedRunner(Runner):
     (20, NEVER, True),
     (124, "", True),
 ])
-def test_copy_counts_as_diverged_unless_its_identifiers_prove_otherwise(status: int, text: str, expected: bool) -> None:
+def test_disk_counts_as_diverged_unless_its_drbd_generation_ids_prove_otherwise(
+        status: int, text: str, expected: bool) -> None:
     assert has_diverged(FixedRunner(Completed(status, text, "")), "web1") is expected

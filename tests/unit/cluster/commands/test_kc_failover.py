@@ -12,7 +12,7 @@ from tests.unit.facts import EVEN
 
 
 @pytest.mark.parametrize("module", [kc_failover, kc_quorum])
-def test_wake_up_file_is_removed_before_anything_is_read(
+def test_failover_and_quorum_remove_their_trigger_files_before_they_read_the_state(
         local: LocalNode, monkeypatch: pytest.MonkeyPatch, module: Any) -> None:
     """A later change creates it again. If it were removed afterwards, that change would wait for the next tick."""
     assert isinstance(local.run, RecordingState)
@@ -28,7 +28,7 @@ def test_wake_up_file_is_removed_before_anything_is_read(
 
 @pytest.mark.parametrize(("verb", "mark", "line"), [(AHEAD, False, EVEN), (MIRRORED, True, CONTINUED)],
                          ids=["ahead", "mirrored"])
-def test_ahead_changes_only_if_the_kernels_current_state_agrees(
+def test_failover_sets_or_clears_the_mark_of_a_newer_disk_only_if_drbd_still_agrees(
         local: LocalNode, monkeypatch: pytest.MonkeyPatch, verb: str, mark: bool, line: str) -> None:
     """The disk's state may have changed since kc-heartbeat read it ("New facts only")."""
     if mark:

@@ -11,7 +11,8 @@ from tests.unit.cluster.local_node import CONTINUED, call_for, set_kernel_state
 from tests.unit.facts import EVEN
 
 
-def test_disk_is_not_outdated_on_stale_facts(local: LocalNode, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_outdate_refuses_a_disk_that_has_reconnected_since_the_last_heartbeat(
+        local: LocalNode, monkeypatch: pytest.MonkeyPatch) -> None:
     """The disks have reconnected, and kc-heartbeat has not reported that yet ("New facts only")."""
     local.run.write("drbd/web1", "WFConnection Secondary/Unknown UpToDate/DUnknown r")
     local.run.write("yields/web1", "")

@@ -10,7 +10,7 @@ from tests.unit.cluster.local_node import WEB1, call_for, set_kernel_state
 
 @pytest.mark.parametrize(("line", "stays"), [("WFConnection Primary/Unknown UpToDate/DUnknown s", True),
                                              ("Connected Primary/Secondary UpToDate/UpToDate r", False)])
-def test_ahead_is_removed_if_the_copies_reconnected_while_it_was_written(
+def test_disk_is_not_left_marked_as_newer_if_it_reconnected_while_the_mark_was_written(
         local: LocalNode, monkeypatch: pytest.MonkeyPatch, line: str, stays: bool) -> None:
     """The peer has withdrawn `yields` and is `even` again, but that report is still on its way."""
     monkeypatch.setattr("kisscluster.base.clock.boottime", lambda: 100.0)

@@ -11,12 +11,12 @@ def test_compression_is_chosen_only_if_it_is_faster_than_the_link(link: float, z
     assert method_of(f"16010 {choose(link, zstd)}") == Method(compressed, link)
 
 
-def test_report_without_compression_is_that_of_older_releases() -> None:
+def test_migration_receiver_without_compression_answers_as_older_releases_do() -> None:
     assert port_of(f"16010 {Method()}") == (16010, True)
     assert method_of("16010 ready") == Method()
 
 
 @pytest.mark.parametrize("incoming", ["", "16010", "16010 no: zstd 1.00", "16010 zstd", "16010 lz4 1.00",
                                       "16010 zstd nan", "16010 zstd -1.00", f"16010 zstd {'9' * 400}.0"])
-def test_invalid_report_does_not_count_as_a_listening_qemu(incoming: str) -> None:
+def test_malformed_answer_of_the_migration_receiver_does_not_count_as_ready(incoming: str) -> None:
     assert method_of(incoming) is None

@@ -8,11 +8,11 @@ from kisscluster.cluster.decide.drbd_state import Drbd
 @pytest.mark.parametrize("line", ["", None, "Connected", "Connected Primary/Secondary UpToDate/UpToDate",
                                   "Connected King/Secondary UpToDate/UpToDate r",
                                   "Connected Primary/Secondary UpToDate/UpToDate r extra"])
-def test_invalid_state_line_is_not_parsed(line: str | None) -> None:
+def test_malformed_drbd_state_line_is_rejected(line: str | None) -> None:
     assert Drbd.parse(line) is None
 
 
-def test_resource_has_the_worst_state_of_its_volumes() -> None:
+def test_drbd_resource_has_the_worst_state_of_its_volumes() -> None:
     lines = ["Connected Primary/Secondary UpToDate/UpToDate r", "SyncSource Primary/Secondary UpToDate/Inconsistent r"]
     assert str(Drbd.worst([Drbd.parse(line) for line in lines])) == lines[1]  # type: ignore[misc]
     lines[1] = "WFConnection Secondary/Unknown Consistent/DUnknown s"
@@ -34,6 +34,6 @@ def test_resource_has_the_worst_state_of_its_volumes() -> None:
     ("Connected Primary/Secondary Diskless/Diskless r", False),
     ("SyncSource Primary/Secondary UpToDate/Inconsistent r", False),          # the kernel knows that one
 ])
-def test_copy_is_the_only_one_if_writes_do_not_reach_the_peer(line: str, expected: bool) -> None:
+def test_disk_counts_as_the_only_current_copy_if_writes_do_not_reach_the_peer(line: str, expected: bool) -> None:
     drbd = Drbd.parse(line)
     assert drbd is not None and drbd.only_copy is expected

@@ -28,12 +28,12 @@ from tests.unit.facts import copy, node, vm
     (node(f.DEAD), vm(f.CONSISTENT, ahead=True), True, 4),
     (node(f.DEAD, fence=True, proven=True), vm(f.CONSISTENT, ahead=True), True, 4),   # never 7 for Consistent
 ])
-def test_exit_code_for_drbd_follows_the_state_of_both_copies(
+def test_fence_handlers_exit_code_follows_the_state_of_both_nodes_disks(
         facts: NodeFacts, guest: VmFacts, promoting: bool, code: int) -> None:
     assert answer(facts, guest, promoting) == code
 
 
-def test_exit_code_is_never_6() -> None:
+def test_fence_handler_never_exits_with_6_which_would_outdate_the_local_disk() -> None:
     """6 would outdate this copy, and the peer's may be lost next."""
     for facts in (node(), node(f.DEAD), node(f.ISOLATED), node(f.SILENT)):
         for mine in (f.FROZEN, f.APART, f.CONSISTENT, f.OUTDATED):

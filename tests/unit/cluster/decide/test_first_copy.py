@@ -13,7 +13,7 @@ NEW, CONTINUED, MIRRORED = (4, 0), (0x2000, 4), (0x2000, 0)
 
 
 @pytest.mark.parametrize("volumes", [[NEW], [NEW, NEW], [CONTINUED, NEW], [CONTINUED]])
-def test_first_copy_is_allowed_for_unmirrored_disks_while_the_peer_is_missing(volumes: list[tuple[int, int]]) -> None:
+def test_new_disks_may_be_declared_up_to_date_while_the_peer_is_not_installed(volumes: list[tuple[int, int]]) -> None:
     assert refusal(node(DEAD, missing=True), Drbd.parse(BLANK), volumes) == ""
     assert "no line `missing`" in refusal(node(DEAD), Drbd.parse(BLANK), volumes)
 
@@ -22,6 +22,6 @@ def test_first_copy_is_allowed_for_unmirrored_disks_while_the_peer_is_missing(vo
     (CONSISTENT, [MIRRORED], "has been mirrored"), (BLANK, [NEW, MIRRORED], "has been mirrored"),
     (EVEN, [NEW], "has been mirrored"), (BLANK, [], "not up"), (None, [NEW], "not up"), (ALONE, [NEW], "primary"),
     ("StandAlone Secondary/Unknown Diskless/DUnknown r", [NEW], "has failed")])
-def test_first_copy_is_refused_for_a_mirrored_busy_or_failed_disk(
+def test_single_node_may_not_declare_a_mirrored_busy_or_failed_disk_up_to_date(
         line: str | None, volumes: list[tuple[int, int]], why: str) -> None:
     assert why in refusal(node(DEAD, missing=True), Drbd.parse(line), volumes)

@@ -12,7 +12,7 @@ SOURCE = "SyncSource Secondary/Primary UpToDate/Inconsistent r"
 TARGET = "SyncTarget Secondary/Primary Inconsistent/UpToDate r"
 
 
-def test_a_node_may_reset_itself_if_its_peer_can_take_over() -> None:
+def test_node_with_a_hung_disk_may_reboot_if_its_peer_can_take_over() -> None:
     assert reset_refusal(f.node(me=HUNG), [WAITING], READY) == ""
 
 
@@ -29,7 +29,7 @@ def test_a_node_may_reset_itself_if_its_peer_can_take_over() -> None:
     ({}, Successor("home"), "the peer is not ready to take over"),  # an older release, which knows nothing of the hang
     ({"me": HUNG | {"config": "a"}, "peer": {"config": "b"}}, READY, "the nodes' configuration differs"),
 ])
-def test_reset_is_refused_unless_the_peer_would_take_over(changes, peer, why):
+def test_node_with_a_hung_disk_does_not_reboot_unless_the_peer_would_take_over(changes, peer, why):
     assert reset_refusal(f.node(**{"me": HUNG, **changes}), [WAITING], peer) == why
 
 
@@ -44,7 +44,7 @@ def test_reset_is_refused_unless_the_peer_would_take_over(changes, peer, why):
     f.vm(SOURCE, f.copy("SyncTarget Primary/Secondary Inconsistent/UpToDate r")),  # the peer's guest reads from here
     f.vm(f.OUTDATED, f.copy("WFConnection Secondary/Unknown Diskless/DUnknown r", ahead=True)),
 ])
-def test_reset_is_refused_while_the_peer_lacks_a_good_copy_of_any_guest(other) -> None:
+def test_node_with_a_hung_disk_does_not_reboot_while_the_peer_lacks_a_guests_data(other) -> None:
     vms = [WAITING, other._replace(name="db")]
     assert reset_refusal(f.node(me=HUNG), vms, READY) == "the peer has no good copy of db"
 
@@ -54,27 +54,28 @@ def test_reset_is_refused_while_the_peer_lacks_a_good_copy_of_any_guest(other) -
     f.vm(TARGET, f.copy("SyncSource Primary/Secondary UpToDate/Inconsistent r", ahead=True)),
     f.vm("Connected Secondary/Secondary Inconsistent/Inconsistent r"),  # it is being created
 ])
-def test_a_copy_that_the_peer_does_not_need_prevents_no_reset(other) -> None:
+def test_node_with_a_hung_disk_may_reboot_despite_a_copy_that_the_peer_does_not_need(other) -> None:
     assert reset_refusal(f.node(me=HUNG), [WAITING, other._replace(name="db")], READY) == ""
 
 
-def test_reset_is_refused_if_a_guest_could_not_start_on_the_peer() -> None:
+def test_node_with_a_hung_disk_does_not_reboot_if_a_guest_could_not_start_on_the_peer() -> None:
     unready = WAITING._replace(peer=WAITING.peer._replace(unready=True))
     assert reset_refusal(f.node(me=HUNG), [unready], READY) == "web1 could not start on the peer"
 
 
-def test_reset_is_refused_while_all_running_guests_have_working_disks() -> None:
+def test_node_with_a_hung_disk_does_not_reboot_while_its_running_guests_are_unaffected() -> None:
     vms = [f.vm(f.APART, f.copy(f.ALONE, ahead=True)), WAITING._replace(name="db")]
     assert reset_refusal(f.node(me=HUNG), vms, READY) == "the disks of the guests that it runs still answer"
     assert reset_refusal(f.node(me=HUNG), vms[:1], READY) == ""
 
 
 @pytest.mark.parametrize(("name", "seconds", "waits"), [("db", 239, True), ("db", 240, False), ("web1", 120, False)])
-def test_a_migration_delays_the_reset_by_at_most_the_timeout(name: str, seconds: int, waits: bool) -> None:
+def test_migration_delays_the_reboot_for_a_hung_disk_by_at_most_the_timeout(
+        name: str, seconds: int, waits: bool) -> None:
     moving = f.vm(f.PRIMARY, outgoing="go")._replace(name=name)
     assert awaits_migration(f.node(me=HUNG), [moving], seconds, 120) is waits
 
 
-def test_a_missing_copy_is_named_before_any_other_reason() -> None:
+def test_data_missing_on_the_peer_is_the_first_reason_against_a_reboot_for_a_hung_disk() -> None:
     node = f.node(me=HUNG, peer=HUNG, maintenance=True)
     assert reset_refusal(node, [f.vm(f.ALONE, ahead=True)], READY) == "the peer has no good copy of web1"

@@ -10,7 +10,7 @@ def test_memory_overhead_grows_with_a_guests_size_and_processors() -> None:
     assert memory.most(64 * GIB, 32) == memory.most(64 * GIB, 1) + 31
 
 
-def test_start_needs_no_more_memory_than_in_release_0_3() -> None:
+def test_starting_a_guest_needs_no_more_free_memory_than_in_release_0_3() -> None:
     assert (memory.least(64 * GIB), memory.for_starts(256 * GIB, 256)) == (64 * GIB + 64, 256 * GIB - 256)
 
 
@@ -20,7 +20,7 @@ def test_memory_reserved_for_the_node_grows_with_its_memory_and_disks() -> None:
     assert memory.for_certain(100, 0, 0) == 0
 
 
-def test_the_largest_guest_fits_and_a_larger_one_does_not() -> None:
+def test_computed_largest_guest_fits_into_the_spare_memory_and_one_mib_more_does_not() -> None:
     for spare in (*range(65, 1000), 200 * GIB):
         largest = memory.largest_guest(spare)
         assert memory.most(largest, 1) <= spare < memory.most(largest + 1, 1)

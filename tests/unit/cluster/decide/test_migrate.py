@@ -14,7 +14,7 @@ SENDER = vm(f.PRIMARY, running=True, outgoing=SENDING)
 @pytest.mark.parametrize(("line", "report", "resumes"), [
     (f.PRIMARY, LEFT, True), (BOTH_PRIMARY, LEFT, False), (f.PRIMARY, SENDING, False), (f.PRIMARY, OVER, False),
     (f.FROZEN, LEFT, False), (None, LEFT, False)])
-def test_guest_resumes_only_if_the_sender_reports_gone_and_is_not_primary(
+def test_migrated_guest_resumes_only_if_the_sender_has_finished_and_is_not_primary(
         line: str | None, report: str, resumes: bool) -> None:
     assert handed_over(vm(line, copy(outgoing=report))) is resumes
 
@@ -28,12 +28,12 @@ def test_guest_resumes_only_if_the_sender_reports_gone_and_is_not_primary(
     (node(peer={"standby": True}), SENDER, True, False),
     (node(), SENDER._replace(peer=copy(incoming="16010 no: it has no memory")), True, False),
 ])
-def test_only_the_disks_or_the_peer_abort_a_migration_whose_memory_has_arrived(
+def test_migration_whose_memory_has_arrived_aborts_only_for_a_disk_or_peer_failure(
         facts: NodeFacts, guest: VmFacts, aborts: bool, aborts_after_arrival: bool) -> None:
     assert bool(abort_reason(facts, guest)) is aborts
     assert bool(abort_reason(facts, guest, arrived=True)) is aborts_after_arrival
 
 
 @pytest.mark.parametrize("incoming", ["", "22 ready", "65536 ready", "-16010 ready", "x ready"])
-def test_invalid_or_privileged_port_from_the_peer_is_ignored(incoming: str) -> None:
+def test_invalid_or_privileged_migration_port_from_the_peer_is_ignored(incoming: str) -> None:
     assert port_of(incoming)[0] == 0

@@ -25,13 +25,13 @@ def test_brief_migrations_run_two_at_a_time_in_the_order_of_the_guests():
     assert chosen(guests, busy=8, slots=0) == []
 
 
-def test_a_migration_whose_qemu_does_not_answer_takes_no_slot():
+def test_migration_whose_qemu_does_not_answer_keeps_no_other_migration_waiting():
     sending, deaf = vm(PRIMARY, outgoing="go"), vm(PRIMARY, outgoing="go", missed="deaf")
     assert free_slots([sending, deaf]) == 1
     assert free_slots([sending, vm(peer=copy(outgoing="go"))]) == 0
 
 
-def test_a_long_migration_has_the_link_to_itself():
+def test_long_migration_never_runs_beside_another_one():
     assert chosen({"a": 60, "b": 60}) == ["send a"]
     assert chosen({"a": 60}, busy=2, slots=1) == []
     assert chosen({"a": 4}, busy=60, slots=1) == []
@@ -41,19 +41,19 @@ def test_only_one_guest_migrates_if_the_time_is_too_short_for_two():
     assert chosen({"a": TWENTY_GIB, "b": TWENTY_GIB}, time=Budget(300)) == ["send a", "late b"]
 
 
-def test_the_important_guest_goes_first_and_otherwise_the_quickest():
+def test_most_important_guest_migrates_first_and_among_equals_the_quickest():
     guests = {"db": 250, "web": 100}
     assert chosen(guests, time=Budget(300)) == ["send web", "late db"]
     assert chosen(guests, time=Budget(300), orders={"db": 10}) == ["send db", "late web"]
 
 
-def test_a_guest_that_cannot_fit_takes_no_time_from_the_others():
+def test_guest_that_cannot_migrate_before_the_deadline_does_not_delay_the_others():
     assert chosen({"db": 900, "web": 100}, time=Budget(300), orders={"db": 10}) == ["late db", "send web"]
 
 
 @pytest.mark.parametrize(("lanless", "expected"), [
     (0, ["send web", "late db"]), (59, ["late web", "late db"]), (60, ["stop web", "stop db"])])
-def test_without_a_lan_a_slow_guest_is_restarted_after_a_minute(lanless, expected):
+def test_guest_too_slow_to_migrate_is_restarted_on_the_peer_a_minute_after_a_lan_loss(lanless, expected):
     assert chosen({"db": 600, "web": 150}, time=budget(node(NO_LAN), inf, lanless)) == expected
 
 
@@ -63,22 +63,22 @@ def test_without_a_lan_a_quick_guest_does_not_wait_for_a_long_migration():
     assert chosen({"dc": 12}, busy=140, slots=1, time=Budget(1500)) == []
 
 
-def test_briefly_lost_lan_has_the_same_time_limit_but_restarts_no_guest():
+def test_briefly_lost_lan_limits_the_time_for_migrations_but_restarts_no_guest():
     time = budget(node(NO_LAN._replace(lan="lost"), lost_alone=True), inf, 500)
     assert chosen({"db": 600, "web": 150}, time=time) == ["send web", "late db"]
 
 
-def test_the_last_guest_tries_if_it_only_just_misses_the_deadline():
+def test_last_guest_still_migrates_if_its_forecast_only_just_misses_the_deadline():
     assert chosen({"db": 1000}, time=Budget(985)) == ["send db"]
     assert chosen({"db": 1300}, time=Budget(985)) == ["late db"]
 
 
-def test_only_a_shutdown_gives_up_a_migration_for_its_deadline():
+def test_deadline_cancels_a_running_migration_in_a_node_shutdown_but_not_in_standby():
     """A UPS on battery only keeps migrations from beginning: the power may return."""
     assert budget(node(me={"standby": True}), 100, 500) == Budget(100)
     assert budget(node(me={"leaving": True}), 100, 500) == Budget(100, binding=True)
 
 
 @pytest.mark.parametrize(("stop", "seconds"), [(21, 1500), (140, 1480), (900, 720), (3600, 300)])
-def test_a_shutdown_leaves_time_for_the_slowest_guest_to_stop(stop, seconds):
+def test_node_shutdown_ends_migrations_in_time_for_the_slowest_guest_to_stop(stop, seconds):
     assert leave_time(stop) == seconds

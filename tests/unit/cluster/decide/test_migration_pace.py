@@ -36,13 +36,13 @@ def first_reason(load, hardware, weight, needed=True, seconds=None, link=lambda 
 
 @pytest.mark.parametrize("hardware", [*PLAIN, Hardware()], ids=str)
 @pytest.mark.parametrize("load", [LARGE, Load(64 * GIB, GIB, rate=5, hot=200)], ids=str)
-def test_a_quiet_guest_keeps_its_short_pause_and_its_speed(load, hardware):
+def test_idle_guest_migrates_with_a_short_pause_and_no_throttle(load, hardware):
     for pace in steered(load, hardware):
         assert parameters(pace)["downtime-limit"] == 100 and not pace.now.throttle
 
 
 @pytest.mark.parametrize("hardware", PLAIN, ids=str)
-def test_a_longer_pause_comes_before_any_throttle(hardware):
+def test_migration_allows_a_longer_downtime_before_it_throttles_the_guest(hardware):
     seen = list(steered(Load(GIB, GIB, rate=1000, hot=200), hardware))
     assert parameters(seen[-1])["downtime-limit"] == 3000
     assert not any(pace.now.throttle for pace in seen)
@@ -81,20 +81,20 @@ def test_a_migration_that_cannot_end_in_time_is_given_up_early(seconds, given_up
 
 
 @pytest.mark.parametrize("hardware", [*PLAIN, Hardware(compression=131, qemu=7)], ids=str)
-def test_bursts_of_drbd_writes_are_no_reason_to_give_up(hardware):
+def test_migration_is_not_given_up_because_of_bursts_of_drbd_traffic(hardware):
     """They take nine tenths of the link for three seconds in each minute."""
     def link(seconds):
         return 0.1 if seconds % 60 < 3 else 1.0
     assert not first_reason(DATABASE, hardware, DATABASE.weight(), seconds=1100, link=link)[0]
 
 
-def test_unused_memory_is_no_reason_to_give_up():
+def test_migration_is_not_given_up_because_a_guest_has_much_unused_memory():
     load = Load(128 * GIB, 4 * GIB)
     assert not first_reason(load, PLAIN[1], load.weight(), seconds=100)[0]
 
 
 @pytest.mark.parametrize("ram", [None, 5, {"remaining": "x", "normal": []}, {"remaining": 1e999, "duplicate": -1}])
-def test_invalid_figures_from_qemu_count_as_zero(ram):
+def test_invalid_migration_statistics_from_qemu_count_as_zero(ram):
     assert Report.parse({"ram": ram, "total-time": float("nan"), "cpu-throttle-percentage": "a"}) == Report()
     assert time_left(Pace(), Weight()) == 0
 
@@ -105,11 +105,11 @@ def test_a_failback_is_retried_when_the_guest_is_quieter(rate, hours, retried):
     assert is_quieter(300, rate, hours * 3600) == retried
 
 
-def test_progress_is_shown_with_time_left_and_throttle():
+def test_migration_progress_is_shown_with_time_left_and_throttle():
     progress = Progress.parse(str(Progress(5120.4, 108, 170, 75, 12)))
     assert progress.sentence == "moving: 5120 MiB left, 108 MiB/s, about 3 min, slowed down by 75 %"
 
 
 @pytest.mark.parametrize("line", [None, "", "1 2 3", "1 2 3 4 x", "1 2 nan 4 5", "1 2 -3 4 5"])
-def test_invalid_progress_from_the_peer_is_ignored(line):
+def test_invalid_migration_progress_from_the_peer_is_ignored(line):
     assert Progress.parse(line) is None

@@ -20,13 +20,13 @@ FILE_SERVER = Load(32 * GIB, 32 * GIB, rate=40, hot=30 * GIB)
 MOSTLY_UNUSED = Load(64 * GIB, GIB)
 
 
-def test_an_idle_guest_needs_nine_seconds_for_each_gib_at_one_gigabit():
+def test_idle_guest_migrates_in_nine_seconds_for_each_gib_at_one_gigabit():
     assert duration(Link(), Weight(10 * GIB, 10 * GIB)) - HANDOVER == pytest.approx(91, abs=1)
 
 
 @pytest.mark.parametrize(("link", "ratio", "speed"), [
     (Link(112, 400), 0.4, 280), (Link(112, 200), 0.4, 200), (Link(1120, 400), 0.4, 1120), (Link(112, 0), 0.4, 112)])
-def test_the_link_or_the_processor_limits_the_speed(link, ratio, speed):
+def test_migration_speed_is_limited_by_the_link_or_by_the_speed_of_compression(link, ratio, speed):
     assert speed_of(link, Weight(GIB, GIB, ratio)) == pytest.approx(speed)
 
 
@@ -37,7 +37,7 @@ def test_each_throttle_step_halves_the_guests_processor_time():
 @pytest.mark.parametrize("load", [DATABASE, LARGE, SMALL_DATABASE, FILE_SERVER, MOSTLY_UNUSED], ids=str)
 @pytest.mark.parametrize("hardware", [
     Hardware(), Hardware(compression=0), Hardware(compression=0, qemu=7), Hardware(mbit=10000)], ids=str)
-def test_forecast_is_within_a_quarter_of_the_simulated_time(load, hardware):
+def test_migration_forecast_is_within_a_quarter_of_the_simulated_time(load, hardware):
     took = HANDOVER + list(steered(load, hardware))[-1].now.seconds
     link = Link(hardware.speed, hardware.compression, SYNC_TIMER if hardware.qemu >= 10 else inf)
     assert duration(link, load.weight()) == pytest.approx(took, rel=0.25)

@@ -3,7 +3,7 @@
 from kisscluster.cluster.decide.operator_flags import Flag
 
 
-def test_flag_with_the_highest_counter_wins() -> None:
+def test_of_two_values_of_an_administrators_flag_the_one_with_the_higher_counter_wins() -> None:
     assert max(Flag.parse("yes 7"), Flag.parse("no 8"), Flag.parse(None)) == Flag(8, False)
     assert max(Flag.parse("no 7"), Flag.parse("yes 7")) == Flag(7, True)
     assert Flag.parse("") == Flag.parse("on") == Flag(0, True)

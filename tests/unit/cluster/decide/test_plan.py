@@ -95,7 +95,7 @@ def verbs(facts: NodeFacts, guest: VmFacts) -> list[str]:
     (node(), vm(f.PRIMARY, unfinished="kc-restore web1", rewriting=True), []),
     (node(), vm(f.PRIMARY, unfinished="kc-restore web1"), ["demote"]),        # the restore was killed
 ])
-def test_planned_actions_follow_from_the_node_and_disk_state(
+def test_failover_plan_for_a_guest_follows_from_the_node_and_disk_state(
         facts: NodeFacts, guest: VmFacts, expected: list[str]) -> None:
     assert verbs(facts, guest) == expected
 
@@ -157,7 +157,7 @@ def test_migrations_and_failbacks_are_planned_only_when_they_are_safe(
 
 
 @pytest.mark.parametrize("obstacle", [{"stays": True}, {"missed": "it failed", "tried": "none"}, {"snapshot": True}])
-def test_briefly_lost_lan_costs_no_restart_and_no_snapshot(obstacle: dict[str, Any]) -> None:
+def test_briefly_lost_lan_moves_no_guest_that_would_restart_or_lose_its_snapshot(obstacle: dict[str, Any]) -> None:
     lost, guest = f.NO_LAN._replace(lan="lost"), vm(f.PRIMARY, running=True, **obstacle)
     assert verbs(node(lost, lost_alone=True), vm(f.PRIMARY, running=True)) == ["send"]
     assert verbs(node(lost, lost_alone=True), guest) == []
@@ -169,7 +169,7 @@ def test_briefly_lost_lan_costs_no_restart_and_no_snapshot(obstacle: dict[str, A
     ({}, False, SEND), ({"stays": True}, False, ""), ({"snapshot": True}, False, ""),
     ({"missed": "it took too long", "tried": "none"}, False, ""), ({"stays": True}, True, STOP),
 ])
-def test_hung_disk_costs_another_guest_neither_a_restart_nor_its_snapshot(guest, standby, how) -> None:
+def test_hung_disk_moves_no_other_guest_that_would_restart_or_lose_its_snapshot(guest, standby, how) -> None:
     node = f.node(me=HUNG | {"standby": standby})
     vm = f.vm(f.PRIMARY, f.copy(f.PEER_PRIMARY), running=True, **guest)._replace(name="db")
     assert how_to_move(decide(node), node, vm) == how

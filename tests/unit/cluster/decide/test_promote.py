@@ -42,11 +42,12 @@ BLANK = "WFConnection Secondary/Unknown Inconsistent/DUnknown r"
     (node(), vm(FAILED, copy(PEER_FAILED), ahead=True), promote.WAIT),
     (node(), vm(FAILED, copy(PEER_FAILED, ahead=True)), promote.GO),
 ])
-def test_promotion_verdict_follows_the_state_of_both_copies(facts: NodeFacts, guest: VmFacts, kind: str) -> None:
+def test_whether_a_disk_may_become_primary_follows_the_state_of_both_nodes_disks(
+        facts: NodeFacts, guest: VmFacts, kind: str) -> None:
     assert verdict(facts, guest).kind == kind
 
 
-def test_missing_peer_permits_only_a_complete_copy_that_is_ahead() -> None:
+def test_single_node_promotes_only_a_complete_disk_that_is_marked_as_newer() -> None:
     disks = (APART, CONSISTENT, OUTDATED, BLANK)
     for links, line, even, ahead in product((DEAD, SILENT, ISOLATED), disks, (False, True), (False, True)):
         allowed = may_promote(node(links, missing=True), vm(line, even=even, ahead=ahead))

@@ -41,7 +41,7 @@ def decision_for(text: str) -> str:
     ("storage=down,ping=down", "home"),
     ("storage=down,standby=yes", "none"),
 ])
-def test_decision_follows_the_documented_table(facts: str, kind: str) -> None:
+def test_quorum_decision_follows_the_table_in_the_manual(facts: str, kind: str) -> None:
     assert decision_for(facts) == kind
 
 
@@ -65,12 +65,13 @@ def test_guests_belong_on_the_node_with_a_steady_lan(mine: str, peers: str, kind
 
 @pytest.mark.parametrize(("peer", "kind"), [
     ({}, "none"), ({"lan": "new"}, "hold"), ({"lan": "lost"}, "hold"), ({"standby": True}, "home")])
-def test_lost_lan_is_left_at_once_if_a_steady_peer_reaches_the_switch(peer: dict[str, object], kind: str) -> None:
+def test_guests_leave_a_node_without_a_lan_at_once_if_the_peer_reaches_the_switch(
+        peer: dict[str, object], kind: str) -> None:
     assert decide(node(Links(lan="lost"), peer=peer, lost_alone=True)).kind == kind
 
 
 @pytest.mark.parametrize("asked", [{"standby": True}, {"leaving": True}])
-def test_standby_and_shutdown_take_effect_without_delay(asked: dict[str, bool]) -> None:
+def test_guests_leave_a_node_in_standby_or_shutdown_without_a_waiting_time(asked: dict[str, bool]) -> None:
     """A lost LAN may return in a moment, but an administrator's request is certain."""
     assert decide(node(peer=asked)).kind == "all"
     assert decide(node(Links(lan="new"), peer=asked)).kind == "home"
@@ -80,7 +81,7 @@ def test_standby_and_shutdown_take_effect_without_delay(asked: dict[str, bool]) 
 
 
 @pytest.mark.parametrize("network", ["storage", "production"])
-def test_link_without_ip_raises_an_alarm_about_a_firewall(network: str) -> None:
+def test_link_that_passes_ethernet_but_no_ip_raises_an_alarm_about_a_firewall(network: str) -> None:
     no_ip: dict[str, Any] = {f"{network}_ip": False}
     found = decide(node(Links(**no_ip)))
     name = {"storage": "storage link", "production": "LAN"}[network]
@@ -100,19 +101,19 @@ def test_dead_peer_is_fenced_only_by_a_node_with_quorum() -> None:
 
 @pytest.mark.parametrize(("given", "named"), [({"ping": "yes"}, "ping=up"), ({"standby": "up"}, "standby=yes"),
                                               ({"colour": "yes"}, "colour")])
-def test_what_if_names_the_invalid_fact(given: dict[str, str], named: str) -> None:
+def test_error_for_an_invalid_what_if_argument_names_what_was_expected(given: dict[str, str], named: str) -> None:
     with pytest.raises(ValueError, match=named):
         what_if(given)
 
 
 @pytest.mark.parametrize("links", [DEAD, SILENT, ISOLATED])
 @pytest.mark.parametrize("fence", [False, True])
-def test_missing_peer_puts_all_guests_here_without_alarm_or_fencing(links: Links, fence: bool) -> None:
+def test_node_whose_peer_is_not_installed_runs_all_guests_without_alarm_or_fencing(links: Links, fence: bool) -> None:
     facts = node(links, missing=True, fence=fence, proven=True)
     assert decide(facts) == Decision(ALL, MISSING)
     assert not facts.dead and not facts.silent_machine
 
 
-def test_missing_peer_does_not_override_maintenance_or_a_stale_heartbeat() -> None:
+def test_single_node_starts_no_guest_in_maintenance_or_with_a_stale_heartbeat() -> None:
     for facts in (node(DEAD, maintenance=True), node(DEAD, stale="no"), node(DEAD._replace(starting=True))):
         assert decide(facts._replace(missing=True)).kind == HOLD

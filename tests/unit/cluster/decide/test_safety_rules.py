@@ -55,7 +55,7 @@ def test_node_continues_alone_only_if_the_peer_cannot_have_newer_data(
     (node(), vm(f.ALONE), False),
     (node(), vm("SyncSource Primary/Secondary UpToDate/Inconsistent r"), False),
 ])
-def test_guest_is_given_up_only_if_the_peer_can_take_it(facts: NodeFacts, guest: VmFacts, expected: bool) -> None:
+def test_node_hands_a_guest_over_only_if_the_peer_can_run_it(facts: NodeFacts, guest: VmFacts, expected: bool) -> None:
     assert may_give_up(facts, guest) is expected
 
 
@@ -74,7 +74,8 @@ def test_guest_is_given_up_only_if_the_peer_can_take_it(facts: NodeFacts, guest:
     ("all", vm("SyncTarget Secondary/Secondary Inconsistent/UpToDate r"), True),
     ("none", vm(PEER_FAILED), False), ("hold", vm(PEER_FAILED), False),
 ])
-def test_guest_belongs_where_the_decision_and_the_good_copy_put_it(kind: str, guest: VmFacts, expected: bool) -> None:
+def test_guests_node_is_chosen_by_the_quorum_decision_and_by_the_up_to_date_disk(
+        kind: str, guest: VmFacts, expected: bool) -> None:
     assert belongs_here(kind, node(), guest) is expected
 
 
@@ -98,13 +99,13 @@ def test_guest_that_runs_nowhere_starts_here_if_its_home_node_cannot_run_it(fact
     (vm(f.APART, even=True, stopped=True), False), (vm(f.APART, even=True, off=True), False),
     (vm(f.APART, even=True, failed=True), False),
 ])
-def test_only_a_guest_that_could_continue_waits_for_fencing(guest: VmFacts, expected: bool) -> None:
+def test_peer_is_fenced_only_for_a_guest_that_could_then_run_here(guest: VmFacts, expected: bool) -> None:
     assert waits_for_proof(node(f.DEAD), guest) is expected
     needs_no_even = guest.frozen or guest.me.ahead
     assert waits_for_proof(node(f.DEAD._replace(unbroken=False)), guest) is (expected and needs_no_even)
 
 
-def test_node_counts_as_overtaken_only_by_a_living_peer() -> None:
+def test_frozen_disk_counts_as_superseded_only_if_a_living_peer_reports_newer_data() -> None:
     assert overtaken(node(), vm(f.FROZEN, copy(ahead=True)))
     assert not overtaken(node(f.DEAD), vm(f.FROZEN, copy(ahead=True)))
     assert not overtaken(node(), vm(f.FROZEN, copy(ahead=True), ahead=True))
@@ -135,7 +136,7 @@ def test_shutdown_disconnects_only_in_sync_disks_that_the_peer_uses(
     (node(f.DEAD, peer={"leaving": True}), vm(f.PRIMARY, copy(f.PEER_PRIMARY)), False),
     (node(), vm(None), False),
 ])
-def test_copy_counts_as_the_only_one_before_a_leaving_peer_disconnects(
+def test_disk_counts_as_the_only_current_copy_before_the_peer_disconnects_to_shut_down(
         facts: NodeFacts, guest: VmFacts, only: bool) -> None:
     """The marker must be written before the peer takes its copy away."""
     assert only_copy(facts, guest) is only
@@ -149,5 +150,5 @@ def test_copy_counts_as_the_only_one_before_a_leaving_peer_disconnects(
     (vm(f.ALONE, copy(ahead=True), ahead=True), False),  # it writes: both have continued
     (vm(f.EVEN, copy(ahead=True), ahead=True), False), (vm(None, copy(ahead=True), ahead=True), False),
 ])
-def test_ahead_is_doubted_if_the_peer_is_ahead_too(guest: VmFacts, expected: bool) -> None:
+def test_idle_disks_mark_as_newer_is_doubted_if_the_peers_disk_has_the_mark_too(guest: VmFacts, expected: bool) -> None:
     assert both_ahead(guest) is expected

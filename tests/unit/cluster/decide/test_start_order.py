@@ -24,12 +24,12 @@ def starts(found: list[Guest], room: Capacity, wanted: str = "abcdefghi") -> str
     return "".join(action.vm for action in in_turn(actions, found, room) if action.verb == START)
 
 
-def test_single_guest_starts_at_once() -> None:
+def test_start_queue_does_not_delay_a_single_guest() -> None:
     assert starts(guests(50), Capacity()) == "a"
     assert starts(guests(50), Capacity(memory=100, slots=1, pause=60)) == "a"
 
 
-def test_as_many_guests_start_as_there_are_slots() -> None:
+def test_number_of_guests_that_start_at_the_same_time_is_limited() -> None:
     assert starts(guests(1, 1, 2, 3), Capacity(slots=2)) == "ab"
     assert starts(guests(1, 1, 2, 3, a={"running": True, "begun": 1.0}, b={"begun": 1.0}), Capacity(slots=2)) == "bc"
     assert starts(guests(1, 1, 2, a={"begun": 1.0}, b={"begun": 1.0}), Capacity(slots=2)) == "ab"
@@ -43,7 +43,7 @@ def test_guest_that_cannot_start_does_not_block_the_others_for_ever() -> None:
     assert starts(guests(1, 2), Capacity(pause=10), "b") == "b"                   # a waits for the peer to yield
 
 
-def test_next_order_group_starts_after_the_pause() -> None:
+def test_guests_with_the_next_order_number_start_after_the_configured_pause() -> None:
     room = Capacity(slots=9, pause=10)
     assert starts(guests(1, 1, 2, 3), room) == "ab"
     assert starts(guests(1, 1, 2, 3, a={"running": True, "begun": 9.0}, b={"begun": 9.0}), room) == "b"
@@ -70,7 +70,7 @@ def test_small_guest_starts_although_an_earlier_one_does_not_fit() -> None:
     assert starts(guests(1, 2, a={"memory": 1000}), WIDE._replace(memory=250, pause=60)) == "b"
 
 
-def test_waiting_guest_gets_the_reason_for_its_wait() -> None:
+def test_delayed_start_names_lack_of_memory_or_the_queue_as_its_reason() -> None:
     found = guests(1, 2, 3, b={"memory": 136})
     actions = [Action(STOP, "z", "an administrator stopped it"), *(Action(START, name, "why") for name in "abc")]
     assert in_turn(actions, found, Capacity(memory=250, slots=1)) == [
@@ -88,7 +88,7 @@ def test_node_with_too_little_memory_or_too_many_guests_is_reported() -> None:
         f"there are {MAX_GUESTS + 1} guests: more than {MAX_GUESTS} are not supported"]
 
 
-def test_incoming_migration_needs_memory_but_no_start_slot() -> None:
+def test_incoming_migration_needs_free_memory_but_does_not_wait_for_starting_guests() -> None:
     actions = [Action(TAKE, "a", "why"), Action(START, "b", "why"), Action(TAKE, "c", "why")]
     found = in_turn(actions, guests(1, 1, 1), Capacity(memory=250, slots=0))
     assert [action.verb for action in found] == [TAKE, WAIT, WAIT]

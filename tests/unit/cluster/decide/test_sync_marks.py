@@ -33,13 +33,13 @@ SOURCE_NOT = "SyncSource Primary/Secondary UpToDate/Inconsistent r"
     (True, copy(f.OUTDATED), copy(), False),
     (False, copy(f.APART), copy(f.APART), False),
 ])
-def test_even_is_set_and_kept_only_while_the_copies_are_known_to_be_equal(
+def test_disk_is_marked_as_in_sync_only_while_both_copies_are_known_to_be_equal(
         before: bool, me: Copy, peer: Copy, after: bool) -> None:
     assert next_even(before, me, peer, peer) is after
 
 
 @pytest.mark.parametrize("last", [copy(ahead=True), copy(f.ALONE), copy(RUNNING_APART)])
-def test_stale_report_of_the_peer_can_remove_even_but_never_set_it(last: Copy) -> None:
+def test_stale_report_of_the_peer_can_clear_a_disks_in_sync_mark_but_never_set_it(last: Copy) -> None:
     """The peer reported `ahead` in the heartbeat that a local change made stale, and died before the next one."""
     assert not next_even(True, copy(f.APART), copy(), last)
     assert not next_even(False, copy(f.EVEN), copy(), copy(f.EVEN))
@@ -71,7 +71,7 @@ def test_stale_report_of_the_peer_can_remove_even_but_never_set_it(last: Copy) -
     (True, copy(f.APART), copy(FAILED), True, False, False),                # failed before it continued alone
     (True, copy(f.APART), copy(FAILED, ahead=True), True, False, True),     # and after
 ])
-def test_node_yields_only_to_a_peer_that_asks_and_has_a_usable_copy(
+def test_node_releases_a_disk_only_to_a_peer_that_asks_and_has_a_usable_copy(
         before: bool, me: Copy, peer: Copy, known: bool, gives_way: bool, after: bool) -> None:
     assert next_yields(before, me, peer, known, gives_way) is after
 

@@ -10,5 +10,5 @@ from kisscluster.cluster.for_tools.fence_check import first_program
     ("off; sleep 1", "off"), ("exec off", "exec"), ("", ""), ("$HOME/off", ""), ('"my off" 1', ""),
     ("(off)", ""), ("if off; then :; fi", "if"), ("A='b c' B=\"d e\" off", "off"),
 ])
-def test_first_program_of_a_fence_command_is_found(fence: str, program: str) -> None:
+def test_program_name_is_extracted_from_the_shell_line_of_a_fence_command(fence: str, program: str) -> None:
     assert first_program(fence) == program

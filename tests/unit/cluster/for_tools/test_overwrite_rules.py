@@ -10,7 +10,7 @@ from tests.unit.facts import copy, node, vm
 
 @pytest.mark.parametrize(("facts", "guest"), [
     (node(), vm(f.PRIMARY, running=True)), (node(), vm(f.PEER_PRIMARY)), (node(f.DEAD), vm(f.CONSISTENT))])
-def test_good_copy_may_be_overwritten_even_if_its_guest_runs(facts: NodeFacts, guest: VmFacts) -> None:
+def test_restore_may_overwrite_an_up_to_date_disk_even_if_its_guest_runs(facts: NodeFacts, guest: VmFacts) -> None:
     assert objection(facts, guest) == ""
 
 
@@ -18,5 +18,5 @@ def test_good_copy_may_be_overwritten_even_if_its_guest_runs(facts: NodeFacts, g
     (vm(None), "not up"), (vm(f.APART, split=True), "kc-resolve web1"), (vm(f.PRIMARY, outgoing="go"), "migrating"),
     (vm(f.FROZEN), "frozen"), (vm("Connected Secondary/Secondary Inconsistent/Diskless r"), "neither copy"),
     (vm(f.OUTDATED), "Outdated"), (vm(f.APART, copy(ahead=True)), "the newer copy")])
-def test_busy_stale_or_diverged_copy_may_not_be_overwritten(guest: VmFacts, why: str) -> None:
+def test_restore_may_not_overwrite_a_busy_outdated_or_diverged_disk(guest: VmFacts, why: str) -> None:
     assert why in objection(node(), guest)

@@ -79,7 +79,7 @@ def pair(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, disks: dict[str, str])
     return out
 
 
-def test_silent_peer_wakes_failover_at_once_and_quorum_later(pair: DaemonWithPeer) -> None:
+def test_heartbeat_triggers_failover_at_once_and_quorum_later_when_the_peer_is_silent(pair: DaemonWithPeer) -> None:
     pair.peer_sends = False
     assert pair.step(2.5) == set()
     assert pair.step(1) == {"failover"}
@@ -87,7 +87,7 @@ def test_silent_peer_wakes_failover_at_once_and_quorum_later(pair: DaemonWithPee
     assert pair.step(LULL) == set()
 
 
-def test_commands_are_woken_repeatedly_while_a_change_is_recent(pair: DaemonWithPeer) -> None:
+def test_heartbeat_keeps_triggering_failover_and_quorum_for_a_while_after_a_change(pair: DaemonWithPeer) -> None:
     pair.peer_facts["local/lan"] = "gone"
     pair.step(LULL + 1)
     for _ in range(round(RECENT / OFTEN)):
@@ -95,7 +95,7 @@ def test_commands_are_woken_repeatedly_while_a_change_is_recent(pair: DaemonWith
     assert pair.step(OFTEN) == set()
 
 
-def test_commands_are_woken_repeatedly_while_a_guest_waits_for_its_turn(pair: DaemonWithPeer) -> None:
+def test_heartbeat_keeps_triggering_failover_while_a_guest_waits_to_start(pair: DaemonWithPeer) -> None:
     """The guest's `pause` may be longer than a change counts as recent."""
     pair.run.write("turn", "")
     pair.peer_facts["local/lan"] = "gone"
@@ -107,20 +107,22 @@ def test_commands_are_woken_repeatedly_while_a_guest_waits_for_its_turn(pair: Da
     assert pair.step(OFTEN) == set()
 
 
-def test_changed_disk_role_wakes_the_commands_after_a_quiet_period(pair: DaemonWithPeer, disks: dict[str, str]) -> None:
+def test_heartbeat_triggers_failover_and_quorum_a_moment_after_a_disk_changes_its_role(
+        pair: DaemonWithPeer, disks: dict[str, str]) -> None:
     disks["web1"] = "Connected Primary/Secondary UpToDate/UpToDate r"
     assert pair.step(LULL) == set()  # the peer's facts about it were withdrawn and came again: the last change
     assert pair.step(1) == {"failover", "quorum"}
 
 
-def test_failed_disk_of_the_peer_wakes_failover_at_once(pair: DaemonWithPeer, disks: dict[str, str]) -> None:
+def test_heartbeat_triggers_failover_at_once_when_the_peers_disk_fails(
+        pair: DaemonWithPeer, disks: dict[str, str]) -> None:
     """The survivor's marker must be written before the peer dies."""
     disks["web1"] = "Connected Secondary/Primary UpToDate/Diskless r"
     assert pair.step() == {"failover"}
 
 
 @pytest.mark.parametrize("ahead", [True, False])
-def test_end_of_a_resync_wakes_failover_on_the_node_that_is_ahead(
+def test_end_of_a_resync_triggers_failover_on_the_node_whose_disk_is_marked_as_newer(
         pair: DaemonWithPeer, disks: dict[str, str], ahead: bool) -> None:
     """Otherwise, if the link is cut in the next seconds, the peer concludes that it was overtaken."""
     if ahead:
@@ -134,20 +136,21 @@ def test_end_of_a_resync_wakes_failover_on_the_node_that_is_ahead(
 
 
 @pytest.mark.parametrize("name", ["local/stopped/web1", "local/maintenance"])
-def test_flag_from_the_peer_wakes_quorum_at_once(pair: DaemonWithPeer, name: str) -> None:
+def test_heartbeat_triggers_quorum_at_once_for_a_stop_or_maintenance_flag_of_the_peer(
+        pair: DaemonWithPeer, name: str) -> None:
     """kc-quorum stores it. The node where it was set may die and lose it, or be unable to send it again."""
     pair.peer_facts[name] = "yes 1"
     assert pair.step() == {"failover", "quorum"}
 
 
-def test_change_of_the_peers_lan_wakes_failover_at_once(pair: DaemonWithPeer) -> None:
+def test_heartbeat_triggers_failover_at_once_when_the_peer_loses_its_lan(pair: DaemonWithPeer) -> None:
     pair.peer_facts["local/lan"] = "gone"
     assert pair.step() == {"failover"}
     assert pair.step(LULL) == {"failover", "quorum"}
     assert pair.step(LULL) == set()
 
 
-def test_lan_is_reported_as_lost_while_state_files_cannot_be_written(
+def test_heartbeat_reports_its_lan_as_lost_while_it_cannot_write_state_files(
         pair: DaemonWithPeer, monkeypatch: pytest.MonkeyPatch) -> None:
     """/run is full. The peer would hand over guests that this node cannot take."""
     assert pair.daemon._facts_to_send(pair.now)["local/lan"] == "steady"
@@ -163,7 +166,7 @@ def disk_full(*_: object) -> bool:
     raise OSError(28, "No space left on device")
 
 
-def test_own_lan_wakes_failover_when_it_is_lost_and_when_it_is_gone(pair: DaemonWithPeer) -> None:
+def test_heartbeat_triggers_failover_when_its_lan_fails_and_again_when_it_stays_down(pair: DaemonWithPeer) -> None:
     pair.switch = False
     receive = pair.liveness.receive
     pair.liveness.receive = (  # type: ignore[method-assign]
@@ -173,7 +176,7 @@ def test_own_lan_wakes_failover_when_it_is_lost_and_when_it_is_gone(pair: Daemon
     assert {"lost", "gone"} <= set(woken)
 
 
-def test_one_lost_ping_wakes_nothing_and_changes_no_heartbeat(pair: DaemonWithPeer) -> None:
+def test_one_lost_ping_triggers_no_command_and_is_not_reported_to_the_peer(pair: DaemonWithPeer) -> None:
     before = pair.daemon._facts_to_send(pair.now)
     for pair.switch in (False, True, True):
         assert pair.step() == set()
@@ -181,7 +184,7 @@ def test_one_lost_ping_wakes_nothing_and_changes_no_heartbeat(pair: DaemonWithPe
 
 
 @pytest.mark.parametrize(("deadtime", "confirmed"), [("3", True), ("10", False)])
-def test_switch_is_confirmed_if_no_ping_was_lost_in_the_peers_deadtime(
+def test_heartbeat_reports_a_working_switch_if_no_ping_was_lost_in_the_peers_deadtime(
         pair: DaemonWithPeer, deadtime: str, confirmed: bool) -> None:
     pair.switch = False
     pair.step()
@@ -195,7 +198,7 @@ def test_switch_is_confirmed_if_no_ping_was_lost_in_the_peers_deadtime(
     assert "local/switch" not in pair.daemon._facts_to_send(pair.now)
 
 
-def test_step_of_a_migration_does_not_wait_for_the_next_heartbeat(
+def test_heartbeat_sends_a_step_of_a_migration_before_its_next_interval(
         pair: DaemonWithPeer, monkeypatch: pytest.MonkeyPatch) -> None:
     def select(timeout: float) -> list[object]:
         pair.now += timeout
@@ -212,7 +215,7 @@ def test_step_of_a_migration_does_not_wait_for_the_next_heartbeat(
     assert pair.now < pair.daemon.due
 
 
-def test_leaving_peer_wakes_failover_before_it_disconnects_its_copy(
+def test_heartbeat_triggers_failover_as_soon_as_the_peer_announces_its_shutdown(
         pair: DaemonWithPeer, disks: dict[str, str]) -> None:
     disks["web1"] = "Connected Primary/Secondary UpToDate/UpToDate r"
     pair.peer_facts["drbd/web1"] = "Connected Secondary/Primary UpToDate/UpToDate r"
@@ -236,7 +239,7 @@ def deliver_frames(
     assert not frames
 
 
-def test_replayed_frame_does_not_change_the_peers_address(
+def test_replayed_heartbeat_does_not_change_the_known_mac_address_of_the_peer(
         pair: DaemonWithPeer, monkeypatch: pytest.MonkeyPatch) -> None:
     frame = seal(pair.daemon.key, PAYLOAD)
     deliver_frames(pair, monkeypatch, [(frame, "br0", sender) for sender in (b"PEER_1", b"GUEST1")])
@@ -244,14 +247,15 @@ def test_replayed_frame_does_not_change_the_peers_address(
 
 
 @pytest.mark.parametrize(("key", "cluster"), [(b"o" * 32, "demo"), (b"k" * 32, "other")])
-def test_frames_of_another_pair_are_ignored(
+def test_heartbeats_of_another_cluster_are_ignored(
         pair: DaemonWithPeer, monkeypatch: pytest.MonkeyPatch, key: bytes, cluster: str) -> None:
     """That pair broadcasts while it looks for its own peer, perhaps with the same names or the same secret."""
     deliver_frames(pair, monkeypatch, [(seal(key, replace(PAYLOAD, cluster=cluster)), "br0", b"OTHER1")])
     assert not pair.daemon.frames.peers and pair.liveness.dropped == 0
 
 
-def test_second_daemon_removes_no_state_files(pair: DaemonWithPeer, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_second_heartbeat_daemon_fails_without_removing_the_state_files_of_the_first(
+        pair: DaemonWithPeer, monkeypatch: pytest.MonkeyPatch) -> None:
     """An administrator types kc-heartbeat while the service runs."""
     def taken(*_: object) -> None:
         raise OSError(errno.EADDRINUSE, "Address already in use")
@@ -262,7 +266,7 @@ def test_second_daemon_removes_no_state_files(pair: DaemonWithPeer, monkeypatch:
     assert {name: pair.run.read(name) for name in before} == before
 
 
-def test_kernel_age_is_sent_only_around_a_loss_of_contact(
+def test_heartbeat_reports_the_uptime_only_around_a_loss_of_contact(
         pair: DaemonWithPeer, monkeypatch: pytest.MonkeyPatch) -> None:
     """It changes all the time, so each heartbeat would otherwise count as a change."""
     monkeypatch.setattr(pair.daemon, "system", pair.daemon.system._replace(began=pair.now - 100))

@@ -78,7 +78,7 @@ def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Machine:
     return Machine(tmp_path)
 
 
-def test_the_disk_with_open_requests_is_named_after_30_seconds(machine: Machine) -> None:
+def test_heartbeat_reports_a_disk_as_hung_after_30_seconds_without_a_completed_request(machine: Machine) -> None:
     assert machine.run(30) == {}
     assert machine.run(1) == {"local/hung/web1": "sdb3", "local/noreset": ""}
     assert machine.run(1, written=4) == {}
@@ -89,22 +89,22 @@ def test_node_resets_itself_after_its_disk_has_hung_for_two_minutes(machine: Mac
     assert machine.resets == [121]
 
 
-def test_an_idle_disk_does_not_hang(machine: Machine) -> None:
+def test_idle_disk_is_not_reported_as_hung(machine: Machine) -> None:
     assert machine.run(40, open=0, below=0) == {}
 
 
-def test_a_disk_that_needs_20_seconds_for_each_write_and_each_flush_does_not_hang(machine: Machine) -> None:
+def test_disk_that_needs_20_seconds_for_each_write_is_not_reported_as_hung(machine: Machine) -> None:
     for request in range(8):
         assert machine.run(20, written=request // 2, flushed=request) == {}
 
 
-def test_a_guest_that_waits_behind_others_on_a_slow_disk_does_not_hang(machine: Machine) -> None:
+def test_slow_disk_that_serves_other_guests_first_is_not_reported_as_hung(machine: Machine) -> None:
     for request in range(20):
         machine.put("sdb3/stat", f"0 0 0 0 {request} 0 0 0 20 0 0\n")
         assert machine.run(20) == {}
 
 
-def test_a_request_that_is_lost_on_a_busy_disk_hangs_after_15_minutes(machine: Machine) -> None:
+def test_request_that_never_completes_on_a_busy_disk_counts_as_a_hang_after_15_minutes(machine: Machine) -> None:
     for request in range(50):
         machine.put("sdb3/stat", f"0 0 0 0 {request} 0 0 0 20 0 0\n")
         machine.run(20)
@@ -120,16 +120,17 @@ def test_one_hung_raid_member_counts_as_a_hung_disk(machine: Machine) -> None:
 
 
 @pytest.mark.parametrize("connection", ["SyncSource", "SyncTarget", "PausedSyncT", "VerifyS", "VerifyT"])
-def test_a_request_that_waits_for_the_peer_in_a_resync_is_no_hang(machine: Machine, connection: str) -> None:
+def test_disk_is_not_reported_as_hung_while_a_request_waits_for_the_peer_in_a_resync(
+        machine: Machine, connection: str) -> None:
     assert machine.run(40, connection=connection, below=0) == {}
     assert "local/hung/web1" in machine.run(31, connection=connection)
 
 
-def test_a_suspended_volume_hangs_although_it_shows_no_request(machine: Machine) -> None:
+def test_suspended_lvm_volume_is_reported_as_hung_although_it_shows_no_request(machine: Machine) -> None:
     assert machine.run(31, below=0)["local/hung/web1"] == "sda3, sdb3"
 
 
-def test_time_in_which_the_whole_machine_stood_still_does_not_count(machine: Machine) -> None:
+def test_pause_of_the_whole_machine_is_not_taken_for_a_hung_disk(machine: Machine) -> None:
     machine.run(2)
     machine.now += 600
     assert machine.run(2) == {}
@@ -139,7 +140,8 @@ def test_time_in_which_the_whole_machine_stood_still_does_not_count(machine: Mac
     {"local/wrong/idle": "stalled"}, {"local/maintenance": "yes 3"}, {"local/hung/web1": "sda"},
     {"local/wrong/fence": "it needs ipmitool"},
 ])
-def test_the_reset_waits_a_deadtime_after_the_last_objection(machine: Machine, fact: dict[str, str]) -> None:
+def test_reboot_for_a_hung_disk_waits_until_the_peer_has_been_ready_for_a_deadtime(
+        machine: Machine, fact: dict[str, str]) -> None:
     machine.theirs |= fact
     assert machine.run(130)["local/noreset"] and not machine.resets
     machine.theirs = THEIRS
@@ -147,11 +149,11 @@ def test_the_reset_waits_a_deadtime_after_the_last_objection(machine: Machine, f
     assert machine.resets == [133]
 
 
-def test_a_daemon_that_cannot_reset_reports_that(machine: Machine) -> None:
+def test_heartbeat_reports_that_it_lacks_the_permission_to_reboot_for_a_hung_disk(machine: Machine) -> None:
     machine.watch.reset = None
     assert machine.run(130)["local/noreset"] == "kc-heartbeat may not write to /proc/sysrq-trigger"
 
 
-def test_a_resource_whose_name_no_guest_can_have_does_not_spoil_the_heartbeat(machine: Machine) -> None:
+def test_hung_drbd_resource_with_an_invalid_guest_name_is_left_out_of_the_heartbeat(machine: Machine) -> None:
     (machine.root / "by-res/web1").rename(machine.root / "by-res/0 odd")
     assert list(machine.run(31)) == ["local/noreset"]

@@ -24,7 +24,7 @@ def node(tmp_path: Path) -> NodeWithFiles:
     return out
 
 
-def test_restart_keeps_the_markers_and_removes_old_facts(node: NodeWithFiles) -> None:
+def test_heartbeat_restart_keeps_the_disks_sync_marks_and_removes_old_reports(node: NodeWithFiles) -> None:
     for name in ("peer/local/running/web1", "peer/decision", "drbd/gone", "links"):
         node.run.write(name, "old")
     node.run.write("yields/web2", "")
@@ -34,7 +34,7 @@ def test_restart_keeps_the_markers_and_removes_old_facts(node: NodeWithFiles) ->
     assert not node.run.has("peer/decision") and not node.run.has("drbd/gone") and not node.run.has("links")
 
 
-def test_only_facts_that_can_change_a_decision_count_as_changes(node: NodeWithFiles) -> None:
+def test_heartbeat_ignores_changes_in_the_peers_report_that_affect_no_decision(node: NodeWithFiles) -> None:
     for _ in range(8):                                       # no longer starting, the LAN not yet steady
         node.round(drbd_web1=EVEN)
     assert node.round(drbd_web1=EVEN) == set()
@@ -43,7 +43,7 @@ def test_only_facts_that_can_change_a_decision_count_as_changes(node: NodeWithFi
     assert node.round(drbd_web1=EVEN, local_fit="yes", claim_web1="home")
 
 
-def test_node_yields_only_after_even_is_removed(node: NodeWithFiles) -> None:
+def test_node_clears_a_disks_in_sync_mark_when_it_releases_the_disk_to_the_peer(node: NodeWithFiles) -> None:
     node.kernel["web1"] = APART
     node.round(drbd_web1=APART)
     assert node.run.has("even/web1")
@@ -59,7 +59,8 @@ def test_node_yields_only_after_even_is_removed(node: NodeWithFiles) -> None:
     assert not node.run.has("yields/web1") and node.run.has("even/web1")
 
 
-def test_node_does_not_yield_while_even_cannot_be_removed(node: NodeWithFiles, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_node_does_not_release_a_disk_whose_in_sync_mark_cannot_be_removed(
+        node: NodeWithFiles, monkeypatch: pytest.MonkeyPatch) -> None:
     node.kernel["web1"] = APART
     monkeypatch.setattr(node.run, "remove", lambda *_: (_ for _ in ()).throw(OSError(30, "read-only")))
     for _ in range(3):
@@ -68,7 +69,7 @@ def test_node_does_not_yield_while_even_cannot_be_removed(node: NodeWithFiles, m
     assert node.exchange.failed
 
 
-def test_node_that_is_ahead_does_not_yield(node: NodeWithFiles) -> None:
+def test_node_does_not_release_a_disk_with_newer_data_to_the_peer(node: NodeWithFiles) -> None:
     node.kernel["web1"] = APART
     node.state.write("ahead/web1", "")
     for _ in range(3):
@@ -76,7 +77,7 @@ def test_node_that_is_ahead_does_not_yield(node: NodeWithFiles) -> None:
     assert not node.run.has("yields/web1")
 
 
-def test_yields_is_withdrawn_if_ahead_is_written_at_the_same_moment(
+def test_release_of_a_disk_is_withdrawn_if_it_is_marked_as_newer_at_the_same_moment(
         node: NodeWithFiles, monkeypatch: pytest.MonkeyPatch) -> None:
     """kc-fence-peer writes `ahead` between the first check and the write of `yields` ("Mark first, look second")."""
     write = node.run.write
@@ -95,7 +96,8 @@ def test_yields_is_withdrawn_if_ahead_is_written_at_the_same_moment(
 
 @pytest.mark.parametrize(("mine", "peers", "yields"), [("home", "away", False), ("away", "home", True),
                                                       ("home", "home", False), ("away", "away", False)])
-def test_away_node_yields_if_both_nodes_claim_a_guest(node: NodeWithFiles, mine: str, peers: str, yields: bool) -> None:
+def test_guests_home_node_gets_the_disk_if_both_nodes_ask_for_it(
+        node: NodeWithFiles, mine: str, peers: str, yields: bool) -> None:
     node.kernel["web1"] = APART
     node.run.write("claim/web1", mine)
     for _ in range(3):
@@ -103,7 +105,7 @@ def test_away_node_yields_if_both_nodes_claim_a_guest(node: NodeWithFiles, mine:
     assert node.run.has("yields/web1") is yields
 
 
-def test_peers_disk_state_is_never_published_without_its_markers(
+def test_heartbeat_writes_the_peers_disk_state_after_its_marks_and_removes_it_before(
         node: NodeWithFiles, monkeypatch: pytest.MonkeyPatch) -> None:
     """A command that reads in between would conclude that the peer is not ahead, or has not yielded."""
     done: list[tuple[bool, str]] = []
@@ -126,7 +128,7 @@ def test_peers_disk_state_is_never_published_without_its_markers(
     assert done.index((False, "peer/drbd/web1")) < done.index((False, "peer/yields/web1"))
 
 
-def test_alive_is_not_refreshed_if_a_fact_could_not_be_written(
+def test_heartbeat_does_not_renew_its_timestamp_if_a_state_file_could_not_be_written(
         node: NodeWithFiles, monkeypatch: pytest.MonkeyPatch) -> None:
     """/run is full for a moment. The old `links` must not look current."""
     write = State.write
@@ -145,12 +147,12 @@ def test_alive_is_not_refreshed_if_a_fact_could_not_be_written(
     assert node.run.read("alive") != alive
 
 
-def test_generation_id_is_sent_to_the_peer(node: NodeWithFiles) -> None:
+def test_heartbeat_reports_a_guests_vm_generation_id(node: NodeWithFiles) -> None:
     node.run.write("local/generation/web1", "yes 1 any")
     assert node.exchange.local(node.liveness)["local/generation/web1"] == "yes 1 any"
 
 
-def test_snapshot_is_sent_to_the_peer_without_its_size(node: NodeWithFiles) -> None:
+def test_heartbeat_reports_a_snapshot_without_its_size(node: NodeWithFiles) -> None:
     """The size changes all the time, and each change would wake the peer's kc-failover."""
     node.run.write("snapshot/web1", "65536")
     assert node.exchange.local(node.liveness)["local/snapshot/web1"] == ""
@@ -158,7 +160,7 @@ def test_snapshot_is_sent_to_the_peer_without_its_size(node: NodeWithFiles) -> N
     assert "local/snapshot/web1" not in node.exchange.local(node.liveness)
 
 
-def test_peers_cards_are_remembered_over_a_restart(tmp_path: Path) -> None:
+def test_heartbeat_remembers_the_peers_mac_addresses_over_a_restart(tmp_path: Path) -> None:
     node = NodeWithFiles(tmp_path)
     node.liveness.cards["production"] = Card(MAC, True)
     node.round(drbd_web1=EVEN)

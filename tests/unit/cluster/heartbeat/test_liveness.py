@@ -21,7 +21,7 @@ def pair() -> TwoNodes:
     return out
 
 
-def test_node_counts_as_starting_for_one_deadtime() -> None:
+def test_new_heartbeat_daemon_counts_as_starting_for_one_deadtime() -> None:
     pair = TwoNodes()
     pair.step(2.5)
     assert "starting" in pair.links("node1")
@@ -29,14 +29,14 @@ def test_node_counts_as_starting_for_one_deadtime() -> None:
     assert "starting" not in pair.links("node1")
 
 
-def test_one_way_link_is_down_on_both_nodes(pair: TwoNodes) -> None:
+def test_link_that_works_in_one_direction_counts_as_down_on_both_nodes(pair: TwoNodes) -> None:
     pair.cut.add(("node1", "storage"))
     pair.step(4)
     assert "storage" not in pair.links("node1").split() and "storage" not in pair.links("node2").split()
     assert "production" in pair.links("node1")
 
 
-def test_only_pings_sent_after_the_peer_fell_silent_count(pair: TwoNodes) -> None:
+def test_only_pings_sent_after_the_peer_fell_silent_prove_that_the_switch_answers(pair: TwoNodes) -> None:
     pair.cut = {("node1", network) for network in NETWORKS}
     liveness = pair.nodes["node2"]
     while liveness.silent_since is None:
@@ -53,7 +53,7 @@ def test_only_pings_sent_after_the_peer_fell_silent_count(pair: TwoNodes) -> Non
     assert liveness.ping_up(pair.now + 0.02)
 
 
-def test_stalled_node_needs_fresh_heartbeats_to_be_unbroken_again(pair: TwoNodes) -> None:
+def test_node_that_was_paused_regains_contact_only_by_fresh_heartbeats_not_queued_ones(pair: TwoNodes) -> None:
     pair.step(2, stalled="node1")
     late = [payload for payload in pair.wire if payload.node == "node2"][-8:]
     liveness = pair.nodes["node1"]
@@ -66,7 +66,7 @@ def test_stalled_node_needs_fresh_heartbeats_to_be_unbroken_again(pair: TwoNodes
     assert liveness.unbroken
 
 
-def test_gap_of_half_a_deadtime_breaks_contact_until_the_peer_is_heard(pair: TwoNodes) -> None:
+def test_node_isolated_for_half_a_deadtime_is_out_of_contact_until_it_hears_the_peer(pair: TwoNodes) -> None:
     pair.switch = False
     pair.cut = {("node2", network) for network in NETWORKS}
     pair.step(1.5)
@@ -99,7 +99,7 @@ def test_node_that_cannot_send_loses_contact_before_the_peer_declares_it_dead(pa
     assert mute.unbroken
 
 
-def test_contact_counts_from_when_the_acknowledged_heartbeat_was_sent(pair: TwoNodes) -> None:
+def test_late_acknowledgement_of_a_heartbeat_does_not_restore_contact_with_the_peer(pair: TwoNodes) -> None:
     mute = pair.nodes["node1"]
     last = [payload for payload in pair.wire if payload.node == "node2"][-1]
     old = mute.sent[last.heard["a" * 32]]
@@ -121,7 +121,7 @@ def test_replayed_heartbeats_are_no_sign_of_life(pair: TwoNodes) -> None:
     assert liveness.dropped >= len(recorded)
 
 
-def test_withheld_heartbeat_is_no_sign_of_life(pair: TwoNodes) -> None:
+def test_heartbeat_delayed_on_the_network_does_not_make_a_dead_peer_count_as_alive(pair: TwoNodes) -> None:
     """A valid heartbeat that was held back on the network is useless after the peer's death."""
     pair.cut = {("node1", network) for network in NETWORKS}
     pair.step(0.5)
@@ -133,7 +133,7 @@ def test_withheld_heartbeat_is_no_sign_of_life(pair: TwoNodes) -> None:
     assert not liveness.alive(pair.now)
 
 
-def test_restarted_peer_is_accepted_and_its_previous_run_is_dropped(pair: TwoNodes) -> None:
+def test_heartbeats_of_a_restarted_peer_are_accepted_and_its_older_ones_are_dropped(pair: TwoNodes) -> None:
     old = replace([p for p in pair.wire if p.node == "node1"][-1], seq=10**6)
     pair.nodes["node1"] = pair.start("node1", "node2", "c" * 32)
     pair.step(1.5)
@@ -152,7 +152,7 @@ def test_heartbeat_for_another_cluster_node_or_network_is_dropped(pair: TwoNodes
     assert liveness.dropped == 3
 
 
-def test_peers_facts_about_a_guest_must_be_newer_than_the_local_change(pair: TwoNodes) -> None:
+def test_peers_report_on_a_guest_is_ignored_until_it_has_seen_the_last_local_change(pair: TwoNodes) -> None:
     pair.local = {"node1": {"drbd/web1": EVEN}, "node2": {"drbd/web1": EVEN, "local/fit": "yes"}}
     pair.step(1.5)
     liveness = pair.nodes["node1"]
@@ -168,7 +168,7 @@ def test_peers_facts_about_a_guest_must_be_newer_than_the_local_change(pair: Two
     assert liveness.peer_facts() == pair.local["node2"]
 
 
-def test_leaving_node_needs_fresh_facts_about_every_guest(pair: TwoNodes) -> None:
+def test_node_that_shuts_down_ignores_the_peers_earlier_reports_on_all_guests(pair: TwoNodes) -> None:
     """It disconnects its disks according to the peer's markers, and an old `ahead` may no longer hold."""
     pair.local = {name: {"drbd/web1": EVEN, "drbd/web2": EVEN} for name in pair.nodes}
     pair.local["node1"]["ahead/web1"] = ""
@@ -203,7 +203,7 @@ def test_peer_that_sends_but_receives_nothing_is_not_dead(pair: TwoNodes) -> Non
     assert not pair.nodes["node2"].links(pair.now).trace
 
 
-def test_peer_with_protocol_1_is_sent_protocol_1(pair: TwoNodes) -> None:
+def test_peer_with_the_old_heartbeat_protocol_is_answered_in_that_protocol(pair: TwoNodes) -> None:
     old = pair.start("node2", "node1", "d" * 32)
     pair.nodes["node2"] = old
     speak, receive = old.speak, old.receive
@@ -220,7 +220,7 @@ def test_peer_with_protocol_1_is_sent_protocol_1(pair: TwoNodes) -> None:
     assert {payload.release for payload in pair.wire[-12:] if payload.network == "storage"} == {1}
 
 
-def test_slice_replaces_only_the_facts_in_its_range(pair: TwoNodes) -> None:
+def test_part_of_a_split_heartbeat_replaces_only_the_reports_in_its_range_of_names(pair: TwoNodes) -> None:
     """The order does not matter, so a lost or late slice does no harm."""
     liveness, last = pair.nodes["node1"], [payload for payload in pair.wire if payload.node == "node2"][-1]
     echo, seq = liveness.seq, last.seq
@@ -249,7 +249,7 @@ def test_slice_replaces_only_the_facts_in_its_range(pair: TwoNodes) -> None:
     assert set(liveness.peer_facts()) == {"even/b", "even/m"}
 
 
-def test_contact_is_unbroken_only_after_all_slices_have_arrived(pair: TwoNodes) -> None:
+def test_contact_is_restored_only_after_all_parts_of_a_split_heartbeat_have_arrived(pair: TwoNodes) -> None:
     """The peer may have continued with a guest meanwhile, and the slice with that fact may be lost."""
     pair.local = {name: {"drbd/web1": EVEN} for name in pair.nodes}
     pair.cut = {(name, network) for name in pair.nodes for network in NETWORKS}
@@ -264,7 +264,7 @@ def test_contact_is_unbroken_only_after_all_slices_have_arrived(pair: TwoNodes) 
     assert cut_off.unbroken
 
 
-def test_slice_without_the_peers_lan_does_not_revive_an_isolated_peer(pair: TwoNodes) -> None:
+def test_heartbeat_part_without_the_lan_state_does_not_make_an_isolated_peer_alive(pair: TwoNodes) -> None:
     pair.cut = {("node2", network) for network in NETWORKS}
     pair.local["node1"] = {"local/lan": "gone"}
     pair.step(8)
@@ -273,7 +273,7 @@ def test_slice_without_the_peers_lan_does_not_revive_an_isolated_peer(pair: TwoN
     assert not pair.nodes["node2"].trace(pair.now)
 
 
-def test_number_of_stored_peer_facts_is_bounded(pair: TwoNodes) -> None:
+def test_heartbeat_stores_only_a_limited_number_of_values_from_the_peer(pair: TwoNodes) -> None:
     liveness, last = pair.nodes["node1"], [payload for payload in pair.wire if payload.node == "node2"][-1]
     for number in range(30):
         names = {f"claim/a{number:02d}x{index:04d}": "" for index in range(1990)}
@@ -283,7 +283,7 @@ def test_number_of_stored_peer_facts_is_bounded(pair: TwoNodes) -> None:
 
 
 @pytest.mark.parametrize(("sent", "unbroken"), [("30", True), ("3", False), ("", True), ("nonsense", True)])
-def test_contact_breaks_by_the_shorter_deadtime_of_the_two_nodes(sent: str, unbroken: bool) -> None:
+def test_loss_of_contact_is_judged_by_the_shorter_deadtime_of_the_two_nodes(sent: str, unbroken: bool) -> None:
     """The setting was changed on one node only. Half of the longer deadtime would be too late."""
     pair = TwoNodes()
     pair.nodes["node1"] = Liveness(100.0, replace(TIMES, deadtime=12.0), "demo", ("node1", "node2"), "a" * 32)

@@ -117,7 +117,7 @@ def test_old_machine_of_a_replaced_node_stays_idle_and_is_reported(lan: Lan, dea
     assert links.member and links.ping and not (links.storage or links.production or links.trace)
 
 
-def test_old_machine_stays_idle_beside_a_successor_that_is_alone(lan: Lan) -> None:
+def test_replaced_machine_stays_idle_even_if_only_its_replacement_is_running(lan: Lan) -> None:
     """No peer is there to report which machine it accepts as that node."""
     lan.pair[0].on = False
     lan.step(10)
@@ -143,7 +143,7 @@ def test_peer_can_be_replaced_again_after_a_duplicate_has_gone(lan: Lan) -> None
     assert lan.is_pair()
 
 
-def test_copies_of_both_nodes_stay_idle_and_are_reported(lan: Lan) -> None:
+def test_clones_of_both_nodes_on_the_same_lan_stay_idle_and_are_reported(lan: Lan) -> None:
     copies = [lan.add(Machine(machine.node, 3 + i, "copy", lan.pair[1 - i])) for i, machine in enumerate(lan.pair)]
     lan.step(10, check=lambda: lan.is_pair() and all(is_idle(copy, lan) for copy in copies))
     assert all(is_named(machine, copy, lan) for machine in lan.pair for copy in copies)
@@ -153,7 +153,7 @@ def test_copies_of_both_nodes_stay_idle_and_are_reported(lan: Lan) -> None:
     assert links.member and not (links.storage or links.production or links.trace)
 
 
-def test_copies_stay_idle_if_their_lan_comes_up_late(lan: Lan) -> None:
+def test_clones_of_both_nodes_stay_idle_if_their_lan_comes_up_late(lan: Lan) -> None:
     """A switch may forward nothing for half a minute after a plug is in."""
     copies = [lan.add(Machine(machine.node, 3 + i, "copy", lan.pair[1 - i])) for i, machine in enumerate(lan.pair)]
     for copy in copies:
@@ -227,7 +227,7 @@ def clone(lan: Lan) -> Machine:
 
 
 @pytest.mark.parametrize("dead", [0, 1])
-def test_copy_with_the_mac_of_its_original_stays_idle(lan: Lan, dead: int) -> None:
+def test_clone_of_a_node_with_the_same_mac_address_stays_idle(lan: Lan, dead: int) -> None:
     copy = clone(lan)
     lan.step(10, check=lambda: lan.is_pair() and is_idle(copy, lan))
     assert all(is_named(machine, copy, lan) for machine in lan.pair)
@@ -241,7 +241,8 @@ def test_copy_with_the_mac_of_its_original_stays_idle(lan: Lan, dead: int) -> No
 
 
 @pytest.mark.parametrize("keeps_cards", [True, False])
-def test_starting_node_prefers_the_machine_on_the_storage_link(lan: Lan, keeps_cards: bool) -> None:
+def test_starting_node_takes_the_machine_on_the_storage_link_as_its_peer_not_a_clone(
+        lan: Lan, keeps_cards: bool) -> None:
     copy = clone(lan)
     lan.step(10)
     if keeps_cards:
@@ -253,7 +254,8 @@ def test_starting_node_prefers_the_machine_on_the_storage_link(lan: Lan, keeps_c
 
 
 @pytest.mark.parametrize("same_address", [True, False])
-def test_storage_link_corrects_the_choice_of_a_wrong_peer(lan: Lan, same_address: bool) -> None:
+def test_node_switches_from_a_clone_to_its_real_peer_when_the_storage_link_returns(
+        lan: Lan, same_address: bool) -> None:
     """The real node had no cables when the other machine appeared, and node1 could not distinguish them."""
     first, real = lan.pair
     real.cable, real.lan = "", False
@@ -269,7 +271,7 @@ def test_storage_link_corrects_the_choice_of_a_wrong_peer(lan: Lan, same_address
     assert lan.is_pair() and first.liveness.peer_boot == real.liveness.boot and is_named(first, other, lan)
 
 
-def test_real_node_that_was_mistaken_for_the_copy_is_not_declared_dead(lan: Lan) -> None:
+def test_real_peer_that_was_mistaken_for_a_clone_is_not_declared_dead(lan: Lan) -> None:
     """The storage link is down, and the copy appeared first."""
     first, real = lan.pair
     real.on, real.cable = False, ""
@@ -287,7 +289,7 @@ def test_real_node_that_was_mistaken_for_the_copy_is_not_declared_dead(lan: Lan)
     assert first.liveness.alive(lan.now) and real.liveness.member(lan.now)
 
 
-def test_survivor_stays_a_member_when_it_restarts_beside_its_old_machine(lan: Lan) -> None:
+def test_last_running_node_stays_active_when_it_restarts_beside_the_machine_it_replaced(lan: Lan) -> None:
     old = lan.add(Machine("node2", 3, knows=lan.pair[0]))
     lan.step(20)
     lan.pair[0].on = False
@@ -297,7 +299,7 @@ def test_survivor_stays_a_member_when_it_restarts_beside_its_old_machine(lan: La
 
 
 @pytest.mark.parametrize("filters", [True, False])
-def test_restarts_without_the_storage_link_are_not_taken_for_duplicates(filters: bool) -> None:
+def test_peer_that_restarts_without_the_storage_link_is_not_taken_for_a_clone(filters: bool) -> None:
     lan = Lan(filters)
     for machine in lan.pair:
         machine.cable = ""
@@ -308,7 +310,7 @@ def test_restarts_without_the_storage_link_are_not_taken_for_duplicates(filters:
         assert not any(one.liveness.identity.others for one in lan.pair)
 
 
-def test_duplicate_with_version_0_1_is_reported(lan: Lan) -> None:
+def test_second_machine_with_the_peers_name_and_version_0_1_is_reported(lan: Lan) -> None:
     lan.add(Machine("node2", 3)).frames = False
     lan.step(10, check=lan.is_pair)
     found = lan.pair[0].liveness.identity.duplicates(lan.now)

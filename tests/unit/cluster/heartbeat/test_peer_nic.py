@@ -12,17 +12,17 @@ AGE = 20.0  # seconds from the start of a kernel to its first heartbeat
 
 
 @pytest.mark.parametrize("line", ["52:54:00:00:00:01", "52:54:00:00:00:01 always", ""])
-def test_card_survives_formatting_and_parsing(line: str) -> None:
+def test_record_of_the_peers_network_card_is_the_same_after_parsing_and_formatting(line: str) -> None:
     assert str(Card.parse(line)) == line
 
 
 @pytest.mark.parametrize("line", [None, "always", "52:54:00:00:00", "52:54:00:00:00:01 never", "x" * 4096])
-def test_invalid_line_gives_an_unknown_card(line: str | None) -> None:
+def test_invalid_record_of_the_peers_network_card_counts_as_unknown(line: str | None) -> None:
     assert Card.parse(line) == Card()
 
 
 @pytest.mark.parametrize("always", [False, True])
-def test_replies_during_a_boot_are_remembered_after_many_later_ones(always: bool) -> None:
+def test_arp_replies_during_the_peers_boot_are_remembered_after_many_later_ones(always: bool) -> None:
     """The kernel starts at 40. Its driver resets the link at 45, and the first heartbeat comes minutes later."""
     card = Card(MAC, always)
     for second in [*range(45), *range(50, 300)]:
@@ -31,7 +31,7 @@ def test_replies_during_a_boot_are_remembered_after_many_later_ones(always: bool
     assert card.always
 
 
-def test_only_the_last_series_of_replies_are_kept() -> None:
+def test_history_of_the_peers_arp_replies_has_a_limited_length() -> None:
     card = Card(MAC)
     for series in range(3 * MAX_RUNS):
         card.answered(2 * MAX_GAP * series)
@@ -61,7 +61,7 @@ class Reboot(TwoNodes):
 
 
 @pytest.mark.parametrize("leaves", [True, False])
-def test_card_that_answers_arp_throughout_a_reboot_is_no_sign_of_life(leaves: bool) -> None:
+def test_arp_is_no_sign_of_life_if_the_peers_card_answered_throughout_a_reboot(leaves: bool) -> None:
     pair = Reboot(leaves=leaves)
     assert pair.card.always
     pair.step(10, stalled="node2")
@@ -75,7 +75,7 @@ def test_card_that_answers_arp_throughout_a_reboot_is_no_sign_of_life(leaves: bo
     (41, 60),
     (0, 39),
 ])
-def test_card_that_is_silent_during_a_reboot_stays_a_sign_of_life(begins: float, ends: float) -> None:
+def test_arp_stays_a_sign_of_life_if_the_peers_card_was_silent_during_a_reboot(begins: float, ends: float) -> None:
     pair = Reboot(begins, ends)
     assert not pair.card.always
     pair.step(10, stalled="node2")
@@ -84,7 +84,8 @@ def test_card_that_is_silent_during_a_reboot_stays_a_sign_of_life(begins: float,
 
 
 @pytest.mark.parametrize(("leaves", "always"), [(True, False), (False, True)])
-def test_card_counts_again_once_it_was_silent_in_a_planned_reboot(leaves: bool, always: bool) -> None:
+def test_arp_is_a_sign_of_life_again_once_the_peers_card_was_silent_in_a_planned_reboot(
+        leaves: bool, always: bool) -> None:
     """No card answers without power, so silence after a power loss proves nothing."""
     assert Reboot(45, 60, leaves, always=True).card.always is always
 
@@ -101,7 +102,7 @@ def test_restart_of_kc_heartbeat_is_not_taken_for_a_reboot() -> None:
     assert not pair.card.always
 
 
-def test_card_that_still_answers_after_a_confirmed_power_off_is_no_sign_of_life() -> None:
+def test_arp_is_no_sign_of_life_if_the_peers_card_answers_after_a_confirmed_power_off() -> None:
     pair = TwoNodes()
     liveness, card = pair.nodes["node1"], pair.nodes["node1"].cards["production"]
     pair.step(6)

@@ -35,12 +35,12 @@ def altered(magic: bytes, **changes: Any) -> bytes:
 
 
 @pytest.mark.parametrize("release", [1, 2])
-def test_sealed_payload_is_unsealed_unchanged(release: int) -> None:
+def test_signed_heartbeat_is_decoded_unchanged(release: int) -> None:
     payload = replace(PAYLOAD, release=release)
     assert unseal(KEY, seal(KEY, payload)) == payload == unseal(KEY, altered(RELEASES[release - 1]))
 
 
-def test_wrong_key_and_any_flipped_bit_are_refused() -> None:
+def test_heartbeat_with_a_wrong_key_or_any_flipped_bit_is_refused() -> None:
     datagram = seal(KEY, PAYLOAD)
     assert unseal(b"other" * 10, datagram) is None
     for index in range(len(datagram)):
@@ -48,7 +48,7 @@ def test_wrong_key_and_any_flipped_bit_are_refused() -> None:
 
 
 @given(st.binary(max_size=200))
-def test_random_bytes_are_refused(data: bytes) -> None:
+def test_random_bytes_are_refused_as_a_heartbeat(data: bytes) -> None:
     assert unseal(KEY, data) is None
     for magic in RELEASES:
         assert unseal(KEY, magic + data) is None
@@ -65,16 +65,16 @@ def test_random_bytes_are_refused(data: bytes) -> None:
     {"extra": 1}, {"node": "n" * 65},
 ])
 @pytest.mark.parametrize("magic", RELEASES)
-def test_signed_but_malformed_payload_is_refused(changes: dict[str, Any], magic: bytes) -> None:
+def test_signed_but_malformed_heartbeat_is_refused(changes: dict[str, Any], magic: bytes) -> None:
     assert unseal(KEY, altered(magic, **changes)) is None
 
 
-def test_deeply_nested_json_is_refused() -> None:
+def test_heartbeat_with_deeply_nested_json_is_refused() -> None:
     assert unseal(KEY, signed(b"[" * 100000, b"KCH1")) is None
     assert unseal(KEY, signed(b"{}\n" + zlib.compress(b"[" * 50000), b"KCH2")) is None
 
 
-def test_facts_that_decompress_beyond_the_limit_are_refused() -> None:
+def test_heartbeat_that_decompresses_beyond_the_size_limit_is_refused() -> None:
     def padded(blanks: int) -> bytes:
         header = {name: value for name, value in PAYLOAD.__dict__.items() if name not in ("facts", "release")}
         facts = b" " * blanks + json.dumps(PAYLOAD.facts).encode()
@@ -86,7 +86,7 @@ def test_facts_that_decompress_beyond_the_limit_are_refused() -> None:
 
 @settings(max_examples=50)
 @given(FACTS)
-def test_each_slice_fits_a_frame_and_together_they_hold_all_facts(facts: dict[str, str]) -> None:
+def test_large_heartbeat_is_split_into_parts_that_fit_a_frame_and_lose_no_entry(facts: dict[str, str]) -> None:
     parts = slices(facts)
     assert [part[0] for part in parts] == ["", *(part[1] for part in parts[:-1])] and parts[-1][1] == END
     heard = {f"{number:032x}": 1 << 62 for number in range(6)}
@@ -99,7 +99,7 @@ def test_each_slice_fits_a_frame_and_together_they_hold_all_facts(facts: dict[st
     assert sent.keys() == facts.keys() and all(facts[name].startswith(value) for name, value in sent.items())
 
 
-def test_facts_of_500_guests_fit_into_a_few_frames() -> None:
+def test_heartbeat_for_500_guests_fits_into_a_few_ethernet_frames() -> None:
     """However well they compress, no slice holds more facts than the receiver accepts."""
     line = "Connected Primary/Secondary UpToDate/UpToDate r"
     facts = {f"{kind}/web{n}": value for n in range(500) for kind, value in (

@@ -29,7 +29,7 @@ def witness(answered: list[float], interval: float = 0.5) -> SwitchWitness:
     pytest.param([*pings(0, 10), 4.0, 9.5], True, id="late and repeated replies"),
     pytest.param([*pings(0, 7), *pings(9, 10), 7.5], False, id="a late reply closes no gap"),
 ])
-def test_switch_is_confirmed_only_if_no_ping_was_lost_since_the_peers_outage(
+def test_switch_counts_as_working_only_if_no_ping_was_lost_since_the_peer_lost_its_lan(
         answered: list[float], confirms: bool) -> None:
     assert witness(answered).confirms(DEADTIME) is confirms
 
@@ -38,7 +38,7 @@ def test_long_ping_interval_is_not_taken_for_a_lost_ping() -> None:
     assert witness(pings(0, 10, 2.0), 2.0).confirms(DEADTIME)
 
 
-def test_each_outage_needs_a_new_ping() -> None:
+def test_switch_must_answer_a_new_ping_each_time_the_peer_loses_its_lan() -> None:
     one = witness(pings(0, 14))
     one.hear(14.1, True)
     assert one.confirms(DEADTIME)

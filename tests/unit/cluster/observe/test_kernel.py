@@ -20,7 +20,7 @@ srcversion: 637677C4EAFCF5D1D5446B0
 IN_SYNC = Drbd("Connected", "Primary", "Secondary", "UpToDate", "UpToDate", frozen=False)
 
 
-def test_proc_drbd_is_parsed_by_minor() -> None:
+def test_proc_drbd_is_parsed_into_a_state_for_each_device_number() -> None:
     found = parse(PROC)
     assert {minor: str(drbd) for minor, drbd in found.items()} == {
         10: "Connected Primary/Secondary UpToDate/UpToDate r",
@@ -29,7 +29,7 @@ def test_proc_drbd_is_parsed_by_minor() -> None:
     assert found[12].connected and not found[11].connected and found[10].even and not found[12].even
 
 
-def test_comparison_in_progress_counts_as_connected() -> None:
+def test_disk_in_a_drbd_online_verify_counts_as_connected() -> None:
     """Failovers, migrations and the heartbeat decide as they do without it."""
     for side in ("VerifyS", "VerifyT"):
         line = f"10: cs:{side} ro:Primary/Secondary ds:UpToDate/UpToDate C r-----"

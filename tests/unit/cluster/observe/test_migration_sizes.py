@@ -45,7 +45,7 @@ def test_link_speed_is_read_from_state_files_or_defaults_to_a_gigabit(
     ({"vm/web1/pid/unreadable": "", "weight/web1": Sample(7, 1200, SAMPLED)}, SAMPLED._replace(used=1300)),
     ({"vm/web1/pid": "../self", "weight/web1": "7 1 2"}, Weight(4096, 4096)),
 ], ids=["nothing", "no sample", "grown", "swapped out", "restarted", "not root", "damaged"])
-def test_memory_in_use_is_estimated_from_the_sample_and_the_process(
+def test_guests_used_memory_is_estimated_from_the_last_sample_and_qemus_resident_size(
         files: dict[str, object], expected: Weight, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(migration_sizes, "resident", lambda pid: 1500 if pid == 7 else 0)
     assert weight(node(tmp_path, files), VM) == expected

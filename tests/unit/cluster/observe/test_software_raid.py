@@ -36,11 +36,11 @@ def test_each_mdstat_sample_gives_the_expected_fault(root: Path, name: str) -> N
     assert found(root, (SAMPLES / name).read_text()) == FAULTS.get(name, "")
 
 
-def test_kernel_without_md_has_no_fault(root: Path) -> None:
+def test_kernel_without_software_raid_reports_no_raid_fault(root: Path) -> None:
     assert not software_raid.find_fault()
 
 
-def test_the_rebuild_of_one_array_does_not_hide_another(root: Path) -> None:
+def test_rebuild_of_one_raid_array_does_not_hide_another_degraded_one(root: Path) -> None:
     rebuild = (SAMPLES / "rebuild").read_text()
     (line,) = [line for line in rebuild.splitlines(keepends=True) if "recovery =  0.0%" in line]
     assert found(root, rebuild.replace(line, "")) == f"{DEGRADED}md2 [raid md2]"

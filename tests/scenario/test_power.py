@@ -189,7 +189,7 @@ def test_the_pair_recovers_if_upsd_dies_on_battery(number: int) -> None:
     story(number, steps)
 
 
-def test_a_ups_in_bypass_does_not_end_a_failover() -> None:
+def test_survivor_stays_on_and_takes_over_while_the_ups_is_in_bypass() -> None:
     def steps(world: PoweredWorld) -> None:
         world.upses[0].more = "BYPASS"
         world.run(TIMER + 1)

@@ -136,7 +136,7 @@ def test_nut_secondary_follows_its_primary_at_low_battery_even_without_upsmon(no
     assert step(node, 69)["action"] == "shutdown" and REBOOT in node.called()
 
 
-def test_nut_primary_waits_for_its_secondary_only_at_low_battery(node: FakeNode) -> None:
+def test_nut_primary_awaits_its_secondary_only_if_kc_power_shuts_it_down(node: FakeNode) -> None:
     with_ups(node, "OB LB", "primary", "low secondary 1.0")
     assert node.call("kc-power", "--leave", *within(5)).returncode == 0
     put(node.lib / "power/hold", "")

@@ -43,7 +43,7 @@ def test_heartbeat_ignores_changes_in_the_peers_report_that_affect_no_decision(n
     assert node.round(drbd_web1=EVEN, local_fit="yes", claim_web1="home")
 
 
-def test_node_clears_a_disks_in_sync_mark_when_it_releases_the_disk_to_the_peer(node: NodeWithFiles) -> None:
+def test_granting_the_peers_claim_clears_the_in_sync_mark_until_the_next_resync(node: NodeWithFiles) -> None:
     node.kernel["web1"] = APART
     node.round(drbd_web1=APART)
     assert node.run.has("even/web1")

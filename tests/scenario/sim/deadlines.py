@@ -121,7 +121,9 @@ class Deadlines:
             asked = self._well(peer.name) and peer.var.peek(f"ahead/{vm}") is None  # a living peer must yield
             apart = machine.var.peek(f"ahead/{vm}") is not None and (not peer.on or asked)
             home = decision == "all" or node == world.home(vm)
-            mirrored_at_home = drbd.even and home
+            # A node with a full /run changes nothing, so it keeps a disk that it has promoted
+            peer_keeps_disk = peer.on and peer.run.full and drbd.peer_role == "Primary"
+            mirrored_at_home = drbd.even and home and not peer_keeps_disk
             ahead_alone = not drbd.connected and apart and drbd.disk in GOOD
             if newest and (mirrored_at_home or ahead_alone):
                 return node

@@ -108,6 +108,7 @@ class Run:
             if line.startswith("replace"):
                 pass_time(world, self.failed + CHANGED - world.now)
             if world.judge.found:
+                self.played.append((world.now - self.before + EVERY, line))  # a replay must wait as long
                 break
             if hopeless(world, line):
                 continue

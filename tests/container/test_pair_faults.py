@@ -156,7 +156,7 @@ def test_network_card_that_answers_for_a_dead_node_blocks_only_the_first_failove
         return lambda: cluster.run("node2", f"cat {kept}", check=False).stdout.strip() == line
 
     def is_named() -> bool:
-        return "its network card answers" in cluster.run("node2", "kc-status", check=False).stdout
+        return "node1 may be off: a network card" in cluster.run("node2", "kc-status", check=False).stdout
     cluster.wait(is_kept(address), 20, "node1's card is kept")
     for known in (False, True):
         start = time.monotonic()

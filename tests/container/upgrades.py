@@ -9,7 +9,7 @@ from tests.lab.container import ContainerPair
 from tests.lab.control_machine import DEBIAN_12, ControlMachine
 from tests.lab.pair import NODES
 
-TIMEOUT = 500  # seconds
+TIMEOUT = 1500  # seconds; a run takes a few minutes, and over eight on a slow and busy machine
 SHORT_WAITS: dict[str, object] = {"upgrade_return_seconds": 120, "upgrade_boot_seconds": 60}
 
 

@@ -99,6 +99,11 @@ class Side:
         return Drbd(str(state.conn), str(state.role), str(state.peer_role), str(state.disk), str(state.peer_disk),
                     state.frozen)
 
+    def was_outdated(self, within: float) -> bool:
+        """It still is, or a resync has ended that only so many seconds ago."""
+        still = self.state is not None and self.state.disk is Disk.OUTDATED
+        return still or self.mirror.clock.now - self.outdated <= within
+
     # Up and down
 
     def up(self, life: Life) -> None:

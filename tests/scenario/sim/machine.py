@@ -243,9 +243,13 @@ class Machine:
         self.world.action(self)
         if argv[0] == "drbdadm":
             self.clock.sleep(self.world.pace.tool())
-            if not self._drbd_answers(argv[1], self.world.mirrors[argv[-1]].sides[self.name], timeout):
+            side = self.world.mirrors[argv[-1]].sides[self.name]
+            # The kernel changes the role before it writes the meta-data, unless another command holds its lock
+            acts_first = argv[1] == "primary" and side.backing.hangs and self.drbd_waits_for is None
+            early = self._drbdadm(*argv[1:]) if acts_first else None
+            if not self._drbd_answers(argv[1], side, timeout):
                 return Completed(124, "", f"drbdadm: did not end within {timeout:g} s")
-            return self._drbdadm(*argv[1:])
+            return early or self._drbdadm(*argv[1:])
         if argv[0] == "systemctl":
             self.clock.sleep(self.world.pace.tool() / 2)
             return self.units.systemctl(argv[1:], timeout)

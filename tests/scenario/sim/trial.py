@@ -200,9 +200,8 @@ def heal(world: World, force: InForce, soon: bool = False) -> None:
                 if not side.broken:
                     side.reattach()  # as `drbdadm adjust` after the disk was changed
         if world.now > end:
-            reported = problems(world)
-            if not world.judge.excused and not (force.replaced and "until a human chooses" in reported):
-                world.violated(f"not healthy {HEAL:g} s after the last repair: {reported}")
+            if not world.judge.excused:
+                world.violated(f"not healthy {HEAL:g} s after the last repair: {problems(world)}")
             return
     for mirror in world.mirrors.values():
         for side in mirror.sides.values():

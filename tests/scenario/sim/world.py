@@ -273,7 +273,7 @@ class World:
             self.deadlines.permissions.marks()
         program, _, vm = key.partition(" ")
         done = program == "kc-outdate" and status == 0
-        if done and self.clock.now - self.mirrors[vm].sides[machine.name].outdated > 5:
+        if done and not self.mirrors[vm].sides[machine.name].was_outdated(within=5):
             self.violated(f"{machine.name}: kc-outdate reports that {vm} is outdated, and it is not")
         if status in (Exit.BUG, Exit.USAGE):
             self.violated(f"{machine.name}: {key} ended with {status}")

@@ -121,8 +121,9 @@ class Deadlines:
             asked = self._well(peer.name) and peer.var.peek(f"ahead/{vm}") is None  # a living peer must yield
             apart = machine.var.peek(f"ahead/{vm}") is not None and (not peer.on or asked)
             home = decision == "all" or node == world.home(vm)
-            # A node with a full /run changes nothing, so it keeps a disk that it has promoted
-            peer_keeps_disk = peer.on and peer.run.full and drbd.peer_role == "Primary"
+            # A node cannot demote a disk while /run is full, or while the disk hangs. hangs.py demands its reset.
+            peer_is_stuck = peer.on and (peer.run.full or peer.disk_troubled)
+            peer_keeps_disk = peer_is_stuck and drbd.peer_role == "Primary"
             mirrored_at_home = drbd.even and home and not peer_keeps_disk
             ahead_alone = not drbd.connected and apart and drbd.disk in GOOD
             if newest and (mirrored_at_home or ahead_alone):

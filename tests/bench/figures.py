@@ -110,8 +110,9 @@ def _resident(pid: int) -> float:
 def idle_nodes() -> Iterator[Figure]:
     """All of KISScluster's programs on an idle node, with two guests and with the most that are supported."""
     for count, limit in IDLE_LIMITS.items():
-        share = sum(idle(count).values())
-        yield Figure(f"idle node, {count} guests, processor", share * 100, limit * slow(), "%")
+        shares = idle(count)
+        remark = f"a UPS adds {shares.pop('kc-power') * 100:.2f} %"  # its timer starts only with NUT
+        yield Figure(f"idle node, {count} guests, processor", sum(shares.values()) * 100, limit * slow(), "%", remark)
 
 
 def containers() -> Iterator[Figure]:

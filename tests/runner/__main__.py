@@ -85,9 +85,10 @@ def report(parts: list[Part], unsteady: list[Outcome]) -> bool:
     for part in broken:
         end = part.log.read_text(errors="replace")[-3000:]
         print(f"\n=== {part.name}: {part.broke}; the end of {part.log}:\n{end}")
-    print(f"\n{'part':32} time   passed  failed  skipped")
+    width = max((len(part.name) for part in parts), default=0) + 2
+    print(f"\n{'part':{width}} time   passed  failed  skipped")
     for part, found in zip(parts, results, strict=True):
-        print(f"{part.name:32}{clock(part.seconds)}  {found.count('passed'):7} {len(found.failed()):7} "
+        print(f"{part.name:{width}}{clock(part.seconds)}  {found.count('passed'):7} {len(found.failed()):7} "
               f"{found.count('skipped'):8}")
     print("\nthe slowest tests")
     tests = [test for found in results for test in found.tests.values()]

@@ -1,6 +1,7 @@
 """Client for the QEMU Machine Protocol (QEMU's qmp-spec)."""
 
 import json
+import os
 from typing import Any
 
 from kisscluster.base import clock
@@ -9,8 +10,10 @@ from kisscluster.base.state import as_value
 from kisscluster.hypervisor.json_lines import Lines, Refused
 
 
-def request(command: str, arguments: dict[str, object]) -> str:
-    return json.dumps({"execute": command, "arguments": arguments} if arguments else {"execute": command})
+def request(command: str, arguments: dict[str, object], tag: str = "") -> str:
+    """QEMU repeats `tag` in its reply."""
+    fields = {"execute": command, "arguments": arguments, "id": tag}
+    return json.dumps({name: value for name, value in fields.items() if value})
 
 
 class Qmp(Lines):
@@ -44,10 +47,13 @@ class Qmp(Lines):
 
     def request(self, command: str, arguments: dict[str, object], fds: tuple[int, ...] = ()) -> Any:
         """Run a command, passing `fds` to QEMU, and return its result. Raises Refused with QEMU's error."""
+        tag = os.urandom(8).hex()
         try:
-            self.send(request(command, arguments), fds)
+            self.send(request(command, arguments, tag), fds)
             while True:
                 reply = self.object()
+                if reply.get("id", tag) != tag:
+                    continue  # QEMU sends us the reply for an earlier client that did not wait for it
                 if "error" in reply:
                     raise Refused(Exit.NO, f"{command}: {as_value(str(reply['error'].get('desc', 'refused')))}")
                 if "return" in reply:

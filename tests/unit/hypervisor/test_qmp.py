@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import array
 import fcntl
+import json
 import socket
 import termios
 import time
@@ -39,3 +40,15 @@ def test_qmp_client_keeps_qemus_answers_errors_and_events_apart(tmp_path: Path) 
             qmp.execute("nothing")
         assert raised.value.status == Exit.NO
         assert qmp.wait("RESET", 2, 0.2) and not qmp.wait("RESET", 3, 0.1)
+
+
+@pytest.mark.parametrize("late", [{"return": {}}, {"error": {"desc": "not ours"}}])
+def test_qmp_client_skips_the_reply_to_an_earlier_client(tmp_path: Path, late: dict[str, object]) -> None:
+    def send(client: socket.socket) -> None:
+        client.sendall(GREETING + json.dumps({**late, "id": "earlier"}).encode() + b"\n")
+        with client.makefile() as lines:
+            for asked in map(json.loads, lines):
+                reply = {"return": {"for": asked["execute"]}, "id": asked.get("id")}
+                client.sendall(json.dumps(reply).encode() + b"\n")
+    with fake_qemu(tmp_path, send) as path, Qmp(path, LONG) as qmp:
+        assert qmp.execute("query-status") == {"for": "query-status"}

@@ -121,8 +121,8 @@ class Deadlines:
             asked = self._well(peer.name) and peer.var.peek(f"ahead/{vm}") is None  # a living peer must yield
             apart = machine.var.peek(f"ahead/{vm}") is not None and (not peer.on or asked)
             home = decision == "all" or node == world.home(vm)
-            # A node cannot demote a disk while /run is full, or while the disk hangs. hangs.py demands its reset.
-            peer_is_stuck = peer.on and (peer.run.full or peer.disk_troubled)
+            # A node cannot demote a disk while /run is full, or while that disk hangs. hangs.py demands its reset.
+            peer_is_stuck = peer.on and (peer.run.full or side.peer.backing.hangs)
             peer_keeps_disk = peer_is_stuck and drbd.peer_role == "Primary"
             mirrored_at_home = drbd.even and home and not peer_keeps_disk
             ahead_alone = not drbd.connected and apart and drbd.disk in GOOD

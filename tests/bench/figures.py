@@ -111,7 +111,8 @@ def idle_nodes() -> Iterator[Figure]:
     """All of KISScluster's programs on an idle node, with two guests and with the most that are supported."""
     for count, limit in IDLE_LIMITS.items():
         shares = idle(count)
-        remark = f"a UPS adds {shares.pop('kc-power') * 100:.2f} %"  # its timer starts only with NUT
+        with_ups = shares.pop("kc-power")  # its timer starts only with NUT
+        remark = f"a UPS adds {with_ups * 100:.2f} %"
         yield Figure(f"idle node, {count} guests, processor", sum(shares.values()) * 100, limit * slow(), "%", remark)
 
 

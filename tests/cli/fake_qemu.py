@@ -11,6 +11,7 @@ from contextlib import contextmanager
 from typing import Any
 
 from tests.cli.node import FakeNode
+from tests.unit.hypervisor.fake_qemu import reply_to
 
 
 class FakeQemu:
@@ -47,7 +48,7 @@ class FakeQemu:
                         self.process.wait()
                     answer = {} if command == "qmp_capabilities" else self.answers(command, self)
                     reply = {"error": {"desc": str(answer)}} if isinstance(answer, Exception) else {"return": answer}
-                    stream.write(json.dumps(reply) + "\n")
+                    stream.write(reply_to(json.loads(line), reply))
                     stream.flush()
 
     def was_asked(self, command: str, times: int = 1) -> bool:

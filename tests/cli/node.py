@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-import json
 import os
 import re
-import socket
 import subprocess
 import threading
 import time
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryFile
 
@@ -18,6 +16,7 @@ from kisscluster.cluster.decide.facts import Links
 from tests.cli import forked
 from tests.cli.drbd_states import BOTH_SECONDARY
 from tests.lab.pair import slowness
+from tests.unit.hypervisor.fake_agent import serving_qmp
 
 BIN = Path(__file__).resolve().parents[2] / "bin"
 DRBDADM_WRAPPER = BIN.parent / "drbd/drbdadm"
@@ -188,26 +187,8 @@ class FakeNode:
         """A QEMU socket that accepts every command. `answers` has the results of commands such as x_query_virtio."""
         folder = self.run / "vm" / vm
         folder.mkdir(parents=True, exist_ok=True)
-
-        def serve() -> None:
-            while True:
-                try:
-                    connection, _ = listener.accept()
-                except OSError:
-                    return
-                with suppress(OSError), connection, connection.makefile("rw") as stream:  # a client may hang up
-                    print('{"QMP": {}}', file=stream, flush=True)
-                    for line in stream:
-                        command = json.loads(line)["execute"].replace("-", "_")
-                        answer = answers.get(command, {"status": status})
-                        print(json.dumps({"return": answer}), file=stream, flush=True)
-
-        with socket.socket(socket.AF_UNIX) as listener:
-            listener.bind(str(folder / name))
-            listener.listen()
-            threading.Thread(target=serve, daemon=True).start()
+        with serving_qmp(folder / name, lambda command: answers.get(command.replace("-", "_"), {"status": status})):
             yield
-            listener.shutdown(socket.SHUT_RDWR)
         (folder / name).unlink()
 
     def environment(self) -> dict[str, str]:

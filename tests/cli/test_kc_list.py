@@ -12,7 +12,7 @@ import pytest
 from tests.cli.busy_process import busy_guest
 from tests.cli.drbd_states import PRIMARY, SECONDARY
 from tests.cli.node import DEAD, FakeNode
-from tests.unit.hypervisor.fake_agent import card, reply, serving, with_sync
+from tests.unit.hypervisor.fake_agent import card, reply, serving, serving_qmp, with_sync
 
 PEER_LIST = {"vms": [{"name": "web2", "addresses": ["192.0.2.32"]}]}
 
@@ -45,7 +45,7 @@ def test_list_shows_the_guests_of_both_nodes_with_their_addresses(pair: FakeNode
     where = pair.run / "vm/web1"
     where.mkdir(parents=True)
     ports = {"query-chardev": [{"label": "agent", "frontend-open": True}]}
-    with serving(where / "qmp", lambda command, _: reply(ports.get(command, {})), b'{"QMP": {}}\n'), \
+    with serving_qmp(where / "qmp", lambda command: ports.get(command, {})), \
             serving(where / "agent",
                     with_sync(lambda *_: reply([card("02:00:c0:ff:ee:04", "192.0.2.31", "2001:db8::31")]))):
         done = pair.call("kc-list")

@@ -15,8 +15,11 @@ from tests.cli import iso
 from tests.cli.node import DEAD, FakeNode
 from tests.cli.serial_guest import TIMEOUT, VM, qemu_command, vm_folder
 from tests.lab.pair import wait
+from tests.unit.hypervisor.fake_qemu import reply_to
 
-Answer = Callable[[str, subprocess.Popen[bytes]], str]
+Answer = Callable[[str, subprocess.Popen[bytes]], list[dict[str, object]]]
+DONE: dict[str, object] = {"return": {}}
+RESET: dict[str, object] = {"event": "RESET"}
 
 
 @pytest.fixture
@@ -131,16 +134,18 @@ def boot_with(node: FakeNode, answer: Answer) -> tuple[int, list[object]]:
                         request = json.loads(line)
                         if request["execute"] == "qom-set":
                             orders.append(request["arguments"]["value"])
-                        print(answer(request["execute"], process), file=lines, flush=True)
+                        for message in answer(request["execute"], process):
+                            line = json.dumps(message) + "\n" if "event" in message else reply_to(request, message)
+                            print(line, end="", file=lines, flush=True)
             return process.wait(60), orders
 
 
 def test_boot_order_is_restored_when_kc_monitor_is_terminated(node: FakeNode) -> None:
     """QEMU never reports the reset, and the signal arrives during the wait for it."""
-    def answer(command: str, process: subprocess.Popen[bytes]) -> str:
+    def answer(command: str, process: subprocess.Popen[bytes]) -> list[dict[str, object]]:
         if command == "system_reset":
             process.terminate()
-        return '{"return": {}}'
+        return [DONE]
 
     assert boot_with(node, answer) == (-signal.SIGTERM, [-1, 0, -1])
 
@@ -149,14 +154,14 @@ def test_cd_stays_first_in_the_boot_order_until_the_firmware_reads_it(node: Fake
     """SeaBIOS resets the machine up to five more times, and reads the boot order each time."""
     reads: list[int] = []
 
-    def answer(command: str, _: subprocess.Popen[bytes]) -> str:
+    def answer(command: str, _: subprocess.Popen[bytes]) -> list[dict[str, object]]:
         if command == "system_reset":
-            return '{"return": {}}\n{"event": "RESET"}\n{"event": "RESET"}'
+            return [DONE, RESET, RESET]
         if command != "query-blockstats":
-            return '{"return": {}}'
+            return [DONE]
         reads.append(3 if len(reads) < 6 else 4)
         drives = [{"qdev": "disk0", "stats": {}}, {"qdev": "cd0", "stats": {"rd_operations": reads[-1]}}]
-        return '{"event": "RESET"}\n' + json.dumps({"return": drives})
+        return [RESET, {"return": drives}]
 
     assert boot_with(node, answer) == (0, [-1, 0, -1])
     assert reads[-1] == 4

@@ -52,13 +52,14 @@ class Qmp(Lines):
             self.send(request(command, arguments, tag), fds)
             while True:
                 reply = self.object()
-                if reply.get("id", tag) != tag:
-                    continue  # QEMU sends us the reply for an earlier client that did not wait for it
-                if "error" in reply:
+                if "event" in reply:
+                    self.events.append(str(reply["event"]))
+                elif reply.get("id") != tag:
+                    continue  # the greeting, or the reply for an earlier client that did not wait for it
+                elif "error" in reply:
                     raise Refused(Exit.NO, f"{command}: {as_value(str(reply['error'].get('desc', 'refused')))}")
-                if "return" in reply:
-                    return reply["return"]
-                self.events.append(str(reply.get("event", "")))
+                else:
+                    return reply.get("return")
         except OSError as error:
             raise self.no_answer(error) from None
 

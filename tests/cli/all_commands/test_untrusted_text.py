@@ -10,6 +10,7 @@ from contextlib import ExitStack, contextmanager, suppress
 import pytest
 
 from tests.cli.node import FakeNode, within
+from tests.unit.hypervisor.fake_qemu import reply_to
 
 # clear the screen, set a title, move back in the line; also a C1 code, and a right-to-left override
 ESCAPE_CODES = "\x1b[2J\x1b]0;x\x07\r\b\x9b2J\u202e"
@@ -34,7 +35,7 @@ def refusing_qemu(node: FakeNode) -> Iterator[None]:
                     print('{"QMP": {}}', file=stream, flush=True)
                     for line in stream:
                         answer = {"return": {}} if "qmp_capabilities" in line else {"error": {"desc": ESCAPE_CODES}}
-                        print(json.dumps(answer), file=stream, flush=True)
+                        print(reply_to(json.loads(line), answer), end="", file=stream, flush=True)
 
     with ExitStack() as stack:
         for name in ("qmp", "monitor"):

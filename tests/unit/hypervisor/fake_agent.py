@@ -6,15 +6,27 @@ import json
 import socket
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, suppress
 from pathlib import Path
+from typing import Any
+
+from tests.unit.hypervisor.fake_qemu import GREETING, reply_to
 
 Answer = Callable[[str, dict[str, object]], bytes]
 
 
+def serving(path: Path, answer: Answer) -> AbstractContextManager[list[str]]:
+    """An agent's socket. Yields the list of the commands that it has received."""
+    return _serving(path, lambda request: answer(request["execute"], request.get("arguments", {})))
+
+
+def serving_qmp(path: Path, returns: Callable[[str], object]) -> AbstractContextManager[list[str]]:
+    """A monitor's socket. `returns` gives the result of each command."""
+    return _serving(path, lambda request: reply_to(request, {"return": returns(request["execute"])}).encode(), GREETING)
+
+
 @contextmanager
-def serving(path: Path, answer: Answer, greeting: bytes = b"") -> Iterator[list[str]]:
-    """A socket whose other end answers each command. Yields the list of the commands that it has received."""
+def _serving(path: Path, answer: Callable[[dict[str, Any]], bytes], greeting: bytes = b"") -> Iterator[list[str]]:
     asked: list[str] = []
 
     def serve() -> None:
@@ -28,7 +40,7 @@ def serving(path: Path, answer: Answer, greeting: bytes = b"") -> Iterator[list[
                 for line in lines:
                     request = json.loads(line.lstrip(b"\xff"))
                     asked.append(request["execute"])
-                    connection.sendall(answer(request["execute"], request.get("arguments", {})))
+                    connection.sendall(answer(request))
 
     with socket.socket(socket.AF_UNIX) as listener:
         listener.bind(str(path))

@@ -2,14 +2,20 @@
 
 from __future__ import annotations
 
+import json
 import socket
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
 GREETING = b'{"QMP": {}}\r\n'
 LONG = 60.0  # seconds, which a busy machine needs for nothing here
+
+
+def reply_to(request: dict[str, object], fields: Mapping[str, object]) -> str:
+    """QEMU repeats the request's id in its reply."""
+    return json.dumps({**fields, "id": request.get("id")}) + "\r\n"
 
 
 @contextmanager

@@ -15,18 +15,14 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.hypervisor import agent
 from kisscluster.hypervisor.json_lines import Refused
 from tests.lab.pair import slowness
-from tests.unit.hypervisor.fake_agent import card, reply, serving, with_sync
+from tests.unit.hypervisor.fake_agent import card, reply, serving, serving_qmp, with_sync
 
 
 @pytest.fixture(params=[True])
 def folder(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[str]:
     """The socket folder of a guest whose agent port is open, or closed."""
     ports = [{"label": "qmp", "frontend-open": True}, {"label": "agent", "frontend-open": request.param}]
-
-    def monitor(command: str, _: dict[str, object]) -> bytes:
-        return reply(ports if command == "query-chardev" else {})
-
-    with serving(tmp_path / "qmp", monitor, b'{"QMP": {}}\n'):
+    with serving_qmp(tmp_path / "qmp", lambda command: ports if command == "query-chardev" else {}):
         yield str(tmp_path)
 
 

@@ -30,8 +30,7 @@ def assert_unavailable(path: str) -> Failure:
 
 
 @pytest.mark.parametrize("answer", [
-    b"", b"{", b"\n", b"\xff\xfe\n", b"[]\n", b"5\n", b'{"error": null}\n', b'{"error": []}\n', b'{"return": null}\n',
-    b"[" * 100000 + b"\n",
+    b"", b"{", b"\n", b"\xff\xfe\n", b"[]\n", b"5\n", b"[" * 100000 + b"\n",
 ], ids=lambda answer: repr(answer[:20]))
 def test_malformed_answer_from_qemu_counts_as_no_answer(answer: bytes, tmp_path: Path) -> None:
     with fake_qemu(tmp_path, lambda client: client.sendall(GREETING + answer)) as path:

@@ -161,10 +161,11 @@ class ContainerPair:
         self.net.switch(up)
 
     def fail_disk(self, node: str, vm: str, failed: bool, empty: bool = False) -> None:
-        """The stand-in treats `detach` as a disk error."""
+        """The stand-in treats `detach` as a disk error. A node that is off attaches its disks when it boots."""
         if empty:
             self._empty_disk(node, vm)
-        self.run(node, f"drbdadm {'detach' if failed else 'attach'} {vm}")
+        if failed or self.is_on(node):
+            self.run(node, f"drbdadm {'detach' if failed else 'attach'} {vm}")
 
     def _empty_disk(self, node: str, vm: str) -> None:
         disk = self.nodes[node].root / DISKS[vm].lstrip("/")

@@ -34,7 +34,7 @@ class Invariants:
         self.cursors = {node: _cursor(self.pair, node) for node in NODES}
         self.data_given_up = scenario.header["survived"] == "no"
         self.hung_disks: set[str] = set()  # nodes
-        self.failed_disks: set[tuple[str, str]] = set()
+        self.first_failed_disk: dict[str, str] = {}  # VM: the node whose copy has missed writes since then
 
     def note(self, verb: str, words: tuple[str, ...]) -> None:
         """What the scenario does that changes what may be expected."""
@@ -43,7 +43,7 @@ class Invariants:
         if verb == "hang disk":
             self.hung_disks.add(words[0])
         if verb == "fail disk":
-            self.failed_disks.add((words[0], words[1]))
+            self.first_failed_disk.setdefault(words[1], words[0])
 
     # At any time
 
@@ -68,7 +68,7 @@ class Invariants:
     def _nothing_lost(self, vm: str) -> None:
         last = self.pair.dots(vm).last()
         if last:
-            node = last.node if (last.node, vm) not in self.failed_disks else other(last.node)
+            node = other(last.node) if self.first_failed_disk.get(vm) == last.node else last.node
             self._copy_knows(node, vm)
 
     def _copy_knows(self, node: str, vm: str) -> None:

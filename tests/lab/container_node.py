@@ -77,7 +77,6 @@ class Node:
         if os.path.exists("/etc/localtime"):
             shutil.copyfile("/etc/localtime", time_zone)
         (self.base / "lab").mkdir()
-        self.sysrq.write_text("")
         (self.base / "lab/init").write_text(INIT)
         (self.base / "lab/init").chmod(0o755)
 
@@ -90,6 +89,7 @@ class Node:
                 raise LabError(f"{self.name} runs already")
             self.reboots_at = 0.0
             self.has_power = True
+            self.sysrq.write_text("")  # a node may repeat its request until it is dead
             netns = self.net.plug_veth(self.name)
             for group in self.groups:
                 for part in ("nspawn", "run"):
@@ -175,8 +175,6 @@ class Node:
                 return
             request = self.sysrq.read_text().strip()
             gone = not os.path.exists(f"/proc/{self.leader}")
-            if request or gone:
-                self.sysrq.write_text("")
             if request[:1] == "o":
                 self.kill()
             elif gone or request[:1] in ("b", "c"):

@@ -26,7 +26,7 @@ DISABLED = ["firewalld.service"]
 # What a container neither has nor needs; each costs time at boot
 MASKED = """
 apt-daily.timer apt-daily-upgrade.timer console-getty.service dev-hugepages.mount dpkg-db-backup.timer drbd.service
-drbd-lvchange@.path e2scrub_all.timer fstrim.timer getty.target ldconfig.service remote-fs.target
+drbd-lvchange@.path e2scrub_all.timer fstrim.timer getty.target ldconfig.service lvm2-monitor.service remote-fs.target
 sys-fs-fuse-connections.mount systemd-boot-random-seed.service systemd-firstboot.service
 systemd-hwdb-update.service systemd-journal-catalog-update.service systemd-logind.service
 systemd-modules-load.service systemd-network-generator.service systemd-networkd.service systemd-pcrphase.service

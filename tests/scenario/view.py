@@ -170,7 +170,8 @@ class View:
         return look is not None and f"{FOLDERS[mark]}/{vm}" in look.marks
 
     def _decides(self, words: tuple[str, ...], cheap: bool) -> bool:
-        look = self.look(words[0], status=not cheap and self.world.asks)
+        was_hung = any(node == words[0] for _, node in self.woken)  # its file is old until the next tick
+        look = self.look(words[0], status=(was_hung or not cheap) and self.world.asks)
         return look is not None and look.decision == words[1]
 
     def _sees(self, words: tuple[str, ...], _cheap: bool) -> bool:

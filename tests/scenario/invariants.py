@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import re
 import time
+from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
-from tests.lab.pair import NODES, VMS, Pair, command_seconds, longest_pause, other, wait
+from tests.lab.pair import NODES, VMS, Pair, command_seconds, longest_pause, wait
 from tests.scenario.language import Scenario
 from tests.scenario.view import Look, View
 
@@ -34,7 +35,7 @@ class Invariants:
         self.cursors = {node: _cursor(self.pair, node) for node in NODES}
         self.data_given_up = scenario.header["survived"] == "no"
         self.hung_disks: set[str] = set()  # nodes
-        self.first_failed_disk: dict[str, str] = {}  # VM: the node whose copy has missed writes since then
+        self.failed_disks: set[str] = set()  # VMs
 
     def note(self, verb: str, words: tuple[str, ...]) -> None:
         """What the scenario does that changes what may be expected."""
@@ -43,7 +44,7 @@ class Invariants:
         if verb == "hang disk":
             self.hung_disks.add(words[0])
         if verb == "fail disk":
-            self.first_failed_disk.setdefault(words[1], words[0])
+            self.failed_disks.add(words[1])
 
     # At any time
 
@@ -66,15 +67,15 @@ class Invariants:
             assert not both, f"{vm} wrote on {between.node} between two writes on {before.node}"
 
     def _nothing_lost(self, vm: str) -> None:
-        last = self.pair.dots(vm).last()
-        if last:
-            node = other(last.node) if self.first_failed_disk.get(vm) == last.node else last.node
-            self._copy_knows(node, vm)
+        """A guest whose disk has failed may write to the peer's copy only."""
+        if last := self.pair.dots(vm).last():
+            self._has_all_writes(vm, NODES if vm in self.failed_disks else [last.node])
 
-    def _copy_knows(self, node: str, vm: str) -> None:
-        logs = self.pair.acknowledged(vm)
-        found = self.pair.counter(node, vm)
-        assert found >= logs, f"{vm}: {logs} writes acknowledged, {found} on the disk of {node}"
+    def _has_all_writes(self, vm: str, nodes: Sequence[str]) -> None:
+        """The copy on one of these nodes does."""
+        acknowledged = self.pair.acknowledged(vm)
+        found = {node: self.pair.counter(node, vm) for node in nodes}
+        assert max(found.values()) >= acknowledged, f"{vm}: {acknowledged} writes acknowledged, on the disk: {found}"
 
     # At the end
 
@@ -110,7 +111,7 @@ class Invariants:
                 wait(partial(self._is_well, node), TICK, f"{node}: kc-status is content with {failed}")
             for vm in VMS:
                 if not self.data_given_up:
-                    self._copy_knows(node, vm)
+                    self._has_all_writes(vm, [node])
 
     def _no_split_brain(self, node: str, look: Look | None, journal: str) -> None:
         if self.scenario.header["survived"] != "no" and not self.data_given_up:

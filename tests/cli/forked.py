@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import gc
 import importlib
 import os
 import pkgutil
@@ -34,6 +35,7 @@ def _become(argv: list[str], environment: dict[str, str], stdout: IO[bytes], std
     """Turn this fork into the command."""
     status: object = 1
     try:
+        gc.freeze()  # a collection would copy every page of pytest
         null = os.open(os.devnull, os.O_RDONLY)
         for number, fd in enumerate((null, stdout.fileno(), stderr.fileno())):
             os.dup2(fd, number)

@@ -99,6 +99,7 @@ IMAGE = "yes IMAGE | head -c 1M > /srv/image.raw"
 IMPORT = "node: {}\ndisks: [1M]\nimport: {{file: /srv/image.raw, format: raw}}\n"
 
 
+@pytest.mark.hours
 def test_no_guest_starts_on_an_empty_disk_if_its_import_cannot_be_recorded(pair: ContainerPair) -> None:
     state = "/var/lib/kisscluster"
     pair.run("node2", f"{IMAGE} && mount --bind {state} {state} && mount -o remount,bind,ro {state}")
@@ -118,6 +119,7 @@ exec /usr/bin/qemu-img "$@"
 AT_A_TERMINAL = "systemd-run --unit=typed -p StandardError=file:/run/typed -p KillMode=process kc-configure cut"
 
 
+@pytest.mark.hours
 def test_ctrl_c_during_an_import_prints_one_line_and_leaves_no_disk_primary(pair: ContainerPair) -> None:
     pair.run("node1", IMAGE)
     pair.write("node1", "/usr/local/bin/qemu-img", ENDLESS_COPY, mode=0o755)

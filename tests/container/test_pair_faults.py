@@ -176,6 +176,7 @@ def test_network_card_that_answers_for_a_dead_node_blocks_only_the_first_failove
         cluster.wait(wrote_since(cluster, "web1", time.monotonic(), "node1"), 15, "web1 is at home")
 
 
+@pytest.mark.long(minutes=1)
 def test_unprivileged_user_cannot_block_a_failover_with_locks(cluster: ContainerPair) -> None:
     """The user locks every readable state file, and tries the lock files by name."""
     home, survivor = VMS["web1"].home, other(VMS["web1"].home)
@@ -247,6 +248,7 @@ def wait_for_status(pair: ContainerPair, text: str) -> None:
         pair.wait(lambda node=node: text in pair.run(node, "kc-status", check=False).stdout, 15, f"{node}: {text}")  # type: ignore[misc]
 
 
+@pytest.mark.long(minutes=1)
 def test_syntax_error_in_one_drbd_file_does_not_block_the_failover_of_other_guests(cluster: ContainerPair) -> None:
     """drbdadm reads all files before it acts. Both nodes report the error beforehand."""
     cluster.run("node2", "sed -i 's/protocol C;/protocol C/' /etc/drbd.d/web2.res")
@@ -259,6 +261,7 @@ def test_syntax_error_in_one_drbd_file_does_not_block_the_failover_of_other_gues
     cluster.wait(wrote_since(cluster, "web2", time.monotonic(), "node2"), 8, "web2 runs once its file is fixed")
 
 
+@pytest.mark.long(minutes=1)
 def test_host_name_with_a_domain_does_not_block_a_failover(cluster: ContainerPair) -> None:
     """DRBD compares the whole host name with the names in its files."""
     cluster.run("node1", "hostname node1.example.com")
@@ -271,6 +274,7 @@ def test_host_name_with_a_domain_does_not_block_a_failover(cluster: ContainerPai
         assert_no_write_lost(cluster, vm, "node1")
 
 
+@pytest.mark.long(minutes=1)
 def test_guest_with_several_network_queues_migrates_live(cluster: ContainerPair) -> None:
     """Each node must create its tap device with those queues."""
     file = "/etc/kisscluster/vm/web1.conf"

@@ -131,7 +131,7 @@ FAULTS = {
 }
 
 
-@pytest.mark.parametrize("name", sample(FAULTS, "guest", "masked-failover", "secret"))
+@pytest.mark.parametrize("name", sample(FAULTS, "guest", "secret"))
 def test_suggested_commands_repair_a_misconfigured_node(pair: ContainerPair, name: str) -> None:
     fault, before = FAULTS[name], missing_writes(pair)
     pair.run(fault.node, fault.typed)

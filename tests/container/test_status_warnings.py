@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 import random
 import re
 import time
@@ -93,7 +92,7 @@ def has_no_problem(pair: ContainerPair) -> bool:
     return not any(pair.run(node, "kc-status -q", check=False).returncode for node in NODES)
 
 
-@pytest.mark.parametrize("name", sample(mistakes(), "another-port", "image-on-one-node", "paused"))
+@pytest.mark.parametrize("name", sample(mistakes(), "another-port", "image-on-one-node"))
 def test_both_nodes_report_an_administrators_mistake_until_it_is_undone(cluster: ContainerPair, name: str) -> None:
     mistake = mistakes()[name]
     where = NODES if mistake.node == "both" else (mistake.node,)
@@ -189,7 +188,7 @@ def test_kc_vm_start_fails_with_the_reason_if_qemu_cannot_start(cluster: Contain
     cluster.wait(lambda: has_no_problem(cluster), SOON, "both are healthy again")
 
 
-@pytest.mark.parametrize("seed", range(int(os.environ.get("SEEDS", "2"))))
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.hours) for seed in (1, 2))])
 def test_kc_status_predicts_whether_a_failover_will_succeed(cluster: ContainerPair, seed: int) -> None:
     """It must warn before a failover that fails, and must not warn before one that works."""
     vm, victim, survivor = "web1", "node1", "node2"

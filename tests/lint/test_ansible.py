@@ -64,13 +64,12 @@ def test_ansible_lint_passes(collection: Path) -> None:
 
 
 @pytest.mark.parametrize("playbook", sorted(path.stem for path in (COLLECTION / "playbooks").glob("*.yml")))
-@pytest.mark.parametrize("program", ["debian", "venv"])
-def test_each_playbook_passes_the_syntax_check(collection: Path, playbook: str, program: str) -> None:
-    command = tool("ansible-playbook") if program == "venv" else str(DEBIAN)
-    if not Path(command).exists():
+def test_each_playbook_passes_the_syntax_check_of_debians_ansible(collection: Path, playbook: str) -> None:
+    """ansible-lint runs the same check with the newer Ansible."""
+    if not DEBIAN.exists():
         pytest.skip("ansible-core is not installed: make deps")
     example = collection / "inventory.example.yml"
-    output = lint(command, "--syntax-check", "-i", example, f"kisscluster.pair.{playbook}", **surroundings(collection))
+    output = lint(DEBIAN, "--syntax-check", "-i", example, f"kisscluster.pair.{playbook}", **surroundings(collection))
     assert output.splitlines()[-1] == f"playbook: {collection}/playbooks/{playbook}.yml"
 
 

@@ -134,8 +134,8 @@ Answers = dict[str, dict[str, Any]]
 
 
 @pytest.fixture(scope="module", params=[
-    pytest.param("/usr/bin/ansible-playbook", id="debian", marks=pytest.mark.long(minutes=1)),
-    pytest.param("ansible-playbook", id="venv")])
+    pytest.param("/usr/bin/ansible-playbook", id="debian"),
+    pytest.param("ansible-playbook", id="venv", marks=pytest.mark.long(minutes=1))])
 def results(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Answers:
     """The output of each case."""
     top = tmp_path_factory.mktemp("networks")

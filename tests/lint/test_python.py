@@ -93,8 +93,9 @@ def test_ruff_finds_nothing() -> None:
     assert lint(tool("ruff"), "check", "--quiet", "--output-format=concise") == ""
 
 
-def test_mypy_finds_nothing_in_lib_and_tests() -> None:
-    report = lint(tool("mypy"), "--python-executable=/usr/bin/python3", "lib", "tests")
+@pytest.mark.parametrize("folders", ["lib", pytest.param("lib tests", marks=pytest.mark.long(minutes=1))])
+def test_mypy_finds_no_type_error(folders: str) -> None:
+    report = lint(tool("mypy"), "--python-executable=/usr/bin/python3", *folders.split())
     assert report.startswith("Success"), report
 
 

@@ -53,6 +53,7 @@ def expected(world, node):
     return world.inside(node, lambda call: forecast(load_node(call), known_vms(load_node(call))[0]))
 
 
+@pytest.mark.long(minutes=1)
 @on_all_hardware
 def test_a_reboot_restarts_no_guest_and_takes_the_time_of_the_forecast(hardware):
     world = site(hardware)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import os
 import pickle
 import signal
@@ -20,6 +21,7 @@ def apart(function: Callable[[], Any]) -> Any:
     if child == 0:
         status = 1
         try:
+            gc.freeze()  # a collection would copy every page of the parent
             os.close(read)
             signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # nobody waits for an answer any more
             data = pickle.dumps(function())

@@ -26,7 +26,7 @@ def test_benchmark_prints_results_above_their_limit_again_at_the_end(
     assert not capsys.readouterr().err
 
 
-def test_benchmark_times_a_fault_until_the_failover_and_a_migration_by_the_guests_pause(
+def test_benchmark_measures_a_failover_from_the_fault_and_a_migration_as_the_guests_pause(
         monkeypatch: pytest.MonkeyPatch) -> None:
     """The guest keeps writing at home for nine seconds, pauses for half a second, and continues on node2."""
     began = 100.0
@@ -41,7 +41,7 @@ def test_benchmark_times_a_fault_until_the_failover_and_a_migration_by_the_guest
 
 
 @pytest.mark.parametrize(("name", "ours", "status"), [("LAN lost", 6.8, 0), ("LAN lost", 6.9, 1), ("hang", 9.5, 1)])
-def test_benchmark_shows_pacemakers_time_and_fails_if_ours_is_longer(
+def test_benchmark_prints_pacemakers_time_and_fails_if_kisscluster_is_slower(
         monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], name: str, ours: float, status: int
 ) -> None:
     monkeypatch.setattr(pacemaker_comparison, "beside", lambda on_virtual_machines: [(name, ours, 6.8, "s")])

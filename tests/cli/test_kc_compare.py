@@ -132,7 +132,8 @@ def test_first_comparison_of_a_new_disk_repairs_differences_without_reporting_th
     assert "drbdadm disconnect web1" not in pair.node.called()
 
 
-def test_compare_repairs_differences_in_the_new_part_of_a_grown_disk_and_reports_the_others(pair: Comparison) -> None:
+def test_compare_of_a_grown_disk_repairs_differences_in_the_new_part_and_reports_those_in_the_old(
+        pair: Comparison) -> None:
     pair.set_compared("0:400")
     add_difference(pair, 400)
     assert pair.compare()[0] == 0

@@ -126,7 +126,8 @@ def test_peer_that_sends_a_heartbeat_during_fencing_is_not_proven_off(node: Fake
     assert process.returncode == 1 and not (node.run / "local/proven").exists()
 
 
-def test_quorum_alone_decides_once_the_fence_command_has_failed_for_fence_timeout(node: FakeNode) -> None:
+def test_fence_leaves_the_decision_to_quorum_once_its_command_has_failed_for_fence_timeout_seconds(
+        node: FakeNode) -> None:
     configure(node, "exit 1", fence_timeout=4)
     since = silence_peer(node)
     done = node.call("kc-fence")

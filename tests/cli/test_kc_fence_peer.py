@@ -68,7 +68,7 @@ def test_fence_handler_reboots_a_node_with_a_frozen_disk_whose_peer_has_taken_ov
 
 
 @pytest.mark.parametrize(("links", "code"), [(DEAD, 5), (HEALTHY, 1)])
-def test_fence_handler_works_without_open_file_descriptors(node: FakeNode, links: str, code: int) -> None:
+def test_fence_handler_works_with_stdin_stdout_and_stderr_closed(node: FakeNode, links: str, code: int) -> None:
     """The kernel starts it like that."""
     node.links(links)
     node.drbd("web1", DISCONNECTED)

@@ -139,7 +139,7 @@ def test_list_does_not_wait_for_a_hanging_lvm(pair: FakeNode) -> None:
     assert "volume groups is not known" in done.stderr and "vg0" not in done.stdout
 
 
-def test_list_does_not_run_lvm_for_a_pipe_or_while_a_disk_hangs(pair: FakeNode) -> None:
+def test_list_does_not_run_lvm_if_its_output_is_piped_or_a_disk_hangs(pair: FakeNode) -> None:
     pair.call("kc-list")
     pair.facts({"hung/web1": "sda"})
     assert "not known: a disk hangs" in pair.call("kc-list", "--long").stderr

@@ -210,7 +210,7 @@ def full_command(node: FakeNode, command: str, *args: str) -> list[str]:
     return [command, *node.argv(command, *args)[1:]]
 
 
-def test_printed_ssh_command_is_quoted_for_both_shells(node: FakeNode) -> None:
+def test_monitor_prints_an_ssh_command_that_is_quoted_for_the_local_and_the_remote_shell(node: FakeNode) -> None:
     """ssh joins its arguments with blanks, and gives them to another shell."""
     node.facts({"peer/local/running/web1": ""})
     args = ["web1", "qmp", "human-monitor-command", '{"command-line": "info $HOME \'a\'"}']

@@ -41,7 +41,7 @@ def test_kc_night_compares_the_two_copies_of_a_guests_disks_once_a_month(night: 
     assert night.run() == [] and night.proven.read_text() == "prove web1\nprove web3\ncompare web3\n"
 
 
-def test_failed_disk_comparison_is_retried_only_the_next_night(night: Night) -> None:
+def test_failed_disk_comparison_is_not_retried_until_the_next_night(night: Night) -> None:
     night.record("compare", "web3", DAY, "the same")
     night.record("compare.failed", "web1", HOUR / 2, "ssh node2: refused")
     night.run()
@@ -93,7 +93,7 @@ def test_backup_is_boot_tested_once_a_week(night: Night) -> None:
     assert night.proven.read_text() == "prove web3\n"
 
 
-def test_failed_boot_test_is_retried_the_next_night_only_if_the_guest_once_booted(night: Night) -> None:
+def test_failed_boot_test_is_retried_the_next_night_only_if_an_earlier_boot_test_passed(night: Night) -> None:
     """Each failure takes a quarter of an hour, so the others are retried after a week."""
     for vm in ("web1", "web3"):
         night.record("compare", vm, DAY, "the same")
@@ -250,7 +250,7 @@ def test_store_is_not_pruned_during_a_backup_on_either_node(night: Night) -> Non
 
 
 @pytest.mark.parametrize(("days", "why", "prunes"), [(3, "too slow", False), (15, "gone", True), (3, FULL, True)])
-def test_pruning_waits_for_a_failing_backup_unless_that_is_weeks_old_or_the_store_is_full(
+def test_pruning_waits_for_a_guests_backup_unless_it_has_failed_for_weeks_or_the_store_is_full(
         night: Night, days: int, why: str, prunes: bool) -> None:
     pruning_is_wanted(night)
     (night.node.lib / "past/backup/web2").unlink()

@@ -79,7 +79,7 @@ def test_rollback_without_free_space_is_refused_and_the_guest_keeps_running(
 
 
 @pytest.mark.parametrize(("state", "starts"), [("kept", True), ("sealed", False)])
-def test_guest_starts_after_a_power_loss_in_a_rollback_only_if_nothing_was_written(
+def test_guest_starts_after_a_power_loss_in_a_rollback_only_if_its_disks_are_still_unchanged(
         node: FakeNode, state: str, starts: bool) -> None:
     """Nothing is written to the disks before the snapshot is sealed."""
     put(node.lib / "words/unfinished/web1", "yes 2 node1 kc-rollback --yes web1")

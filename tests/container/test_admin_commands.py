@@ -142,7 +142,7 @@ def test_stopping_the_failover_unit_does_not_count_as_a_failure(cluster: Contain
     assert {cluster.run("node1", command).stdout for _ in range(3)} == {"success\n"}
 
 
-def test_doctor_reports_exactly_the_settings_that_were_broken(cluster: ContainerPair) -> None:
+def test_kc_doctor_reports_four_deliberately_broken_settings_and_nothing_else(cluster: ContainerPair) -> None:
     set_up_ssh(cluster)
     for node in NODES:
         status, found, unknown = doctor(cluster, node)

@@ -232,7 +232,8 @@ FAULTS = {
 
 @pytest.mark.hours
 @pytest.mark.parametrize("name", FAULTS)
-def test_drill_fails_and_names_the_faulty_step(pair: ContainerPair, name: str) -> None:
+def test_drill_of_a_pair_with_a_hidden_fault_fails_and_names_the_step_that_failed(
+        pair: ContainerPair, name: str) -> None:
     fault = FAULTS[name]
     if fault.fence:
         configure(pair, {**FENCES, "node1": fault.fence}, fence_timeout=0)

@@ -63,7 +63,8 @@ def test_migration_over_a_fast_link_is_uncompressed_even_after_a_compressed_one(
 
 @pytest.mark.hours
 @pytest.mark.parametrize("victim", ["receiving QEMU", "sender", "receiver"])
-def test_guest_arrives_although_a_process_is_killed_during_its_migration(pair: ContainerPair, victim: str) -> None:
+def test_migration_completes_although_its_sender_receiver_or_receiving_qemu_is_killed(
+        pair: ContainerPair, victim: str) -> None:
     migration.narrow(pair, 80)
     for node in NODES:
         there, digest = other(node), migration.digest(pair, node, VM, MEMORY)

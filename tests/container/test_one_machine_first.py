@@ -233,7 +233,8 @@ def create_and_remove_a_third_guest(pair: ContainerPair) -> None:
 
 
 @pytest.mark.hours
-def test_interrupted_import_is_repeated_when_the_home_node_arrives(containers: ContainerPair) -> None:
+def test_kc_configure_repeats_a_failed_import_once_the_guests_home_node_joins_the_pair(
+        containers: ContainerPair) -> None:
     pair = containers
     pair.renew()
     pair.spoiled = True  # for the next test

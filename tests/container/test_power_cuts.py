@@ -107,7 +107,7 @@ def wait_for_poweroff_of_node2(mains: Mains) -> None:
 
 
 @pytest.mark.hours
-def test_ten_second_power_cut_changes_nothing(site: MakeSite, pair: ContainerPair) -> None:
+def test_ten_second_power_cut_on_ups_moves_no_guest_and_shuts_down_no_node(site: MakeSite, pair: ContainerPair) -> None:
     mains = site(ups := Ups(NODES))
     ups.mains, began = False, time.monotonic()
     time.sleep(10)

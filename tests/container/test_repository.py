@@ -178,7 +178,7 @@ def test_manuals_commands_for_removing_the_package_from_a_node_keep_the_guests_r
 
 
 @pytest.mark.hours
-def test_unattended_upgrades_leaves_the_package_alone(publisher: Publisher) -> None:
+def test_unattended_upgrades_upgrades_the_package_only_if_its_origin_is_allowed(publisher: Publisher) -> None:
     older = package.released("08077b03")
     publisher.publish(older, package.deb())
     with closing(ContainerPair(older, [*RECOMMENDED, "unattended-upgrades"])) as pair, served(publisher, pair):

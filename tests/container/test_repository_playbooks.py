@@ -41,7 +41,7 @@ def sources(pair: ContainerPair) -> list[str]:
     return [pair.run(node, "grep -r . /etc/apt/sources.list.d /etc/apt/keyrings", check=False).stdout for node in NODES]
 
 
-def test_install_takes_the_newest_version_and_gives_a_new_node_that_of_its_peer(
+def test_installation_takes_the_newest_version_but_gives_a_replaced_node_its_peers_version(
     publisher: Publisher, tmp_path: Path
 ) -> None:
     with closing(ContainerPair(None)) as pair, served(publisher, pair):

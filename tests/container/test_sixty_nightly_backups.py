@@ -95,7 +95,8 @@ def afternoon(pair: ContainerPair, calendar: Calendar, day: int, top: Path) -> N
             calendar.at(day, 16 + number / 4, "kc-backup web1", ["node1"])
 
 
-def test_sixty_nights_keep_the_newest_backups_and_report_each_gap(pair: ContainerPair, tmp_path: Path) -> None:
+def test_sixty_nights_of_backups_keep_the_newest_and_report_each_period_without_a_backup(
+        pair: ContainerPair, tmp_path: Path) -> None:
     """The last backup of each of the newest 14 days is there, and each gap was reported within two days."""
     calendar = Calendar(pair)
     alarms: dict[str, list[int]] = {vm: [] for vm in GUESTS}  # the days on which one came

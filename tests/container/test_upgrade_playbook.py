@@ -136,7 +136,7 @@ def test_upgrade_reboots_both_nodes_in_turn_without_restarting_a_guest(control: 
 
 
 @pytest.mark.hours
-def test_failed_migration_stops_the_upgrade_and_returns_the_other_guests(control: ControlMachine) -> None:
+def test_failed_migration_stops_the_upgrade_and_moves_the_already_migrated_guest_back(control: ControlMachine) -> None:
     """Both guests run on node1. The first migrates, the second cannot, and the first returns."""
     pair, before = control.pair, boots(control)
     pair.run("node2", "test ! -e /run/kisscluster/local/running/web2 || kc-migrate web2", timeout=60)

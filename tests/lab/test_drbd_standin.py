@@ -69,7 +69,7 @@ def test_fake_drbdadm_gives_the_exit_codes_and_output_of_the_real_one(lab: Conta
     assert lab.run("node1", "drbdadm dstate web1").stdout.strip() == "Consistent"
 
 
-def test_lost_link_freezes_writes_until_the_fence_handler_answers(lab: ContainerPair) -> None:
+def test_fake_drbd_freezes_writes_after_a_lost_link_until_the_fence_handler_answers(lab: ContainerPair) -> None:
     """The peer may not be promoted, and resyncs later. No write is lost."""
     start_guest(lab, "node1")
     set_fence_handler(lab, "node1", "until test -e /root/answer; do sleep 0.1; done; exit 5")
@@ -94,7 +94,7 @@ def test_lost_link_freezes_writes_until_the_fence_handler_answers(lab: Container
     assert lab.counter("node2", "web1") >= len(lab.dots("web1"))
 
 
-def test_survivor_is_promoted_after_a_power_loss_and_resyncs_its_peer(lab: ContainerPair) -> None:
+def test_fake_drbd_promotes_the_survivor_of_a_power_loss_and_later_resyncs_its_peer(lab: ContainerPair) -> None:
     """The first try finds that the peer is dead, and the second succeeds."""
     start_guest(lab, "node1")
     set_fence_handler(lab, "node2", "exit 5")
@@ -110,7 +110,7 @@ def test_survivor_is_promoted_after_a_power_loss_and_resyncs_its_peer(lab: Conta
     assert lab.counter("node1", "web1") == lab.counter("node2", "web1")
 
 
-def test_old_primary_that_wakes_after_a_failover_stays_frozen_until_a_reset(lab: ContainerPair) -> None:
+def test_fake_drbd_keeps_an_old_primary_that_wakes_after_a_failover_frozen_until_a_reset(lab: ContainerPair) -> None:
     """Its QEMU cannot be killed."""
     start_guest(lab, "node1")
     set_fence_handler(lab, "node2", "exit 7")
@@ -136,7 +136,7 @@ def test_old_primary_that_wakes_after_a_failover_stays_frozen_until_a_reset(lab:
     wait_for_state(lab, "node1", "Connected Secondary/Primary UpToDate/UpToDate")
 
 
-def test_secondary_that_disconnects_from_a_primary_becomes_outdated(lab: ContainerPair) -> None:
+def test_fake_drbd_outdates_a_secondary_that_disconnects_from_a_primary(lab: ContainerPair) -> None:
     assert drbd(lab, "node1", "primary") == 0
     assert drbd(lab, "node2", "disconnect") == 0
     wait_for_state(lab, "node2", "StandAlone Secondary/Unknown Outdated/DUnknown")
@@ -145,7 +145,7 @@ def test_secondary_that_disconnects_from_a_primary_becomes_outdated(lab: Contain
     wait_for_state(lab, "node2", "Connected Secondary/Primary UpToDate/UpToDate")
 
 
-def test_split_brain_stays_disconnected_until_one_node_discards_its_data(lab: ContainerPair) -> None:
+def test_fake_drbd_stays_disconnected_in_a_split_brain_until_one_node_discards_its_data(lab: ContainerPair) -> None:
     lab.silence("node1", "storage", True)
     for node in ("node1", "node2"):
         set_fence_handler(lab, node, "exit 5")
@@ -163,7 +163,7 @@ def test_split_brain_stays_disconnected_until_one_node_discards_its_data(lab: Co
     assert "node2" in lab.run("node1", f"dd if={DEVICE} bs=512 skip=9 count=1").stdout
 
 
-def test_allow_two_primaries_set_on_one_node_applies_to_both(lab: ContainerPair) -> None:
+def test_fake_drbd_applies_allow_two_primaries_to_both_nodes_if_it_is_set_on_one(lab: ContainerPair) -> None:
     assert drbd(lab, "node1", "primary") == 0
     assert drbd(lab, "node1", "net-options --allow-two-primaries=yes") == 0
     lab.wait(lambda: drbd(lab, "node2", "primary") == 0, 2, "node2 is primary, too")
@@ -175,7 +175,8 @@ def test_allow_two_primaries_set_on_one_node_applies_to_both(lab: ContainerPair)
     assert drbd(lab, "node1", "primary") == 11
 
 
-def test_lost_local_address_disconnects_drbd_until_it_is_back(lab: ContainerPair) -> None:
+def test_fake_drbd_disconnects_when_its_local_address_is_lost_and_reconnects_once_it_is_back(
+        lab: ContainerPair) -> None:
     lab.run("node2", "ip address del 10.0.0.2/24 dev stor")
     wait_for_state(lab, "node2", "StandAlone", 8)
     done = lab.run("node2", "drbdadm adjust web1", check=False)
@@ -185,7 +186,7 @@ def test_lost_local_address_disconnects_drbd_until_it_is_back(lab: ContainerPair
     wait_for_state(lab, "node2", "Connected")
 
 
-def test_new_current_uuid_skips_the_first_resync(lab: ContainerPair) -> None:
+def test_fake_drbd_skips_the_initial_sync_after_the_command_new_current_uuid(lab: ContainerPair) -> None:
     for node in ("node1", "node2"):
         assert [drbd(lab, node, verb) for verb in ("down", "create-md", "create-md --force")] == [0, 1, 0]
     for node in ("node1", "node2"):
@@ -195,7 +196,7 @@ def test_new_current_uuid_skips_the_first_resync(lab: ContainerPair) -> None:
     wait_for_state(lab, "node2", "Connected Secondary/Secondary UpToDate/UpToDate")
 
 
-def test_fence_handler_gets_drbds_environment_variables(lab: ContainerPair) -> None:
+def test_fake_drbd_passes_drbds_environment_variables_to_the_fence_handler(lab: ContainerPair) -> None:
     set_fence_handler(lab, "node1", "env > /tmp/handler; exit 5")
     assert drbd(lab, "node1", "primary") == 0
     lab.power_off("node2")

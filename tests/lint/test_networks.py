@@ -156,7 +156,7 @@ def results(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFac
     return {name: json.loads(text)["msg"] for name, text in out}
 
 
-def test_the_installation_refuses_networks_that_it_cannot_keep(results: Answers) -> None:
+def test_installation_refuses_unsupported_network_setups_and_names_the_remedy(results: Answers) -> None:
     refusals = {name: " ".join(out["refused"].split()) for name, out in results.items() if out["refused"]}
     assert set(results) == set(CASES) and set(refusals) == set(REFUSED)
     for name, parts in REFUSED.items():

@@ -30,7 +30,7 @@ def test_version_is_the_same_everywhere() -> None:
 
 
 @pytest.mark.parametrize("name", ["COPYING", "ansible/COPYING"])
-def test_the_licence_comes_with_the_sources_and_the_collection(name: str) -> None:
+def test_sources_and_ansible_collection_contain_the_same_complete_gpl_2_text(name: str) -> None:
     """Not compared with Debian's copy, whose postal address differs from release to release."""
     licence = text(name)
     assert licence.split()[:8] == "GNU GENERAL PUBLIC LICENSE Version 2, June 1991".split()

@@ -148,7 +148,7 @@ def test_a_module_begins_with_a_sentence_that_describes_it(path: Path) -> None:
 
 
 @pytest.mark.parametrize("package", [*LAYERS, *TOOLS])
-def test_the_core_imports_no_tool_and_a_tool_imports_only_the_api_of_another(package: str) -> None:
+def test_each_python_package_imports_only_lower_layers_and_the_api_modules_of_tools(package: str) -> None:
     below = LAYERS[: LAYERS.index(package)] if package in LAYERS else LAYERS
     apis = {f"{tool}.api" for tool in TOOLS if package in TOOLS}
     for path in (LIB / package).rglob("*.py"):
@@ -206,7 +206,7 @@ def test_only_the_base_package_imports_pythons_time_module() -> None:
     assert not [path for path in MODULES if "time" in imported(path) and path.parent.name != "base"]
 
 
-def test_every_bug_of_the_mutation_tests_still_applies_to_the_current_code() -> None:
+def test_each_deliberate_bug_of_the_mutation_tests_can_still_be_inserted_into_the_code() -> None:
     """A renamed function that a mutant replaces fails here already, and not only in `make mutants`."""
     for mutant in MUTANTS:
         assert mutant.made()

@@ -172,7 +172,7 @@ def test_publishing_refuses_to_sign_a_repository_in_which_a_file_was_tampered_wi
 
 
 @pytest.mark.hours
-def test_package_deleted_from_the_repository_leaves_its_index_with_a_message(
+def test_publishing_drops_a_deleted_package_file_from_the_apt_index_and_reports_it(
         publisher: Publisher, tmp_path: Path) -> None:
     (publisher.folder / "pool/kisscluster_1.0_all.deb").unlink()
     assert "no longer offered" in publisher.run(publisher.make_line(tiny_deb(tmp_path, "1.1"))).stderr

@@ -193,7 +193,8 @@ def test_every_state_file_that_the_code_uses_is_in_the_man_page() -> None:
     ("", "", True), ("incoming", "16010 ready", False), ("outgoing", "go", True), ("outgoing", "gone", False),
     ("outgoing", "over", True),
 ])
-def test_on_failure_ignores_only_an_incoming_or_sent_guest(mark: str, word: str, failed: bool, tmp_path: Path) -> None:
+def test_killed_qemu_counts_as_a_failure_unless_its_guest_is_migrating_in_or_has_migrated_away(
+        mark: str, word: str, failed: bool, tmp_path: Path) -> None:
     """systemd takes SIGKILL for a failure, though the unit is being stopped, and calls OnFailure=."""
     for folder in ("incoming", "outgoing"):
         (tmp_path / "local" / folder).mkdir(parents=True)

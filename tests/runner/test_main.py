@@ -32,7 +32,7 @@ def test_it(number):
     ("container", "", 1, True, "0 passed, 1 failed"),
     ("unit", "true", 1, True, "0 passed, 1 failed"),
 ])
-def test_runner_retries_failed_tests_only_in_ci_and_only_a_few_of_the_laboratory(
+def test_runner_retries_only_laboratory_tests_only_in_ci_and_only_if_few_have_failed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], folder: str,
     ci: str, count: int, heals: bool, last: str
 ) -> None:

@@ -19,19 +19,19 @@ def test_the_failures_page_stays_short() -> None:
     assert len(short(load_all()).split()) < 5000
 
 
-def test_each_scenario_has_a_row_and_no_section_is_empty() -> None:
+def test_failures_page_has_a_row_for_each_scenario_and_no_empty_section() -> None:
     names = sorted(scenario.name for scenario in load_all())
     assert sorted(re.findall(r"\.\./tests/scenarios/(\S+)\.scenario\)", whole(load_all()))) == names
     assert {scenario.header["group"] for scenario in load_all()} == set(SECTIONS)
 
 
-def test_pauses_are_read_from_the_timeline() -> None:
+def test_failures_page_generator_reads_a_well_formed_guest_pause_from_each_scenarios_timeline() -> None:
     for scenario in load_all("simulator"):
         for text in pause(scenario).split("<br>"):
             assert re.fullmatch(r"(web\d )?(none|\d+\.\d s( \(silent at the end\))?)", text), scenario.name
 
 
-def test_an_unknown_group_is_refused() -> None:
+def test_failures_page_generator_refuses_a_scenario_with_an_unknown_group() -> None:
     scenario = replace(load_all()[0])
     scenario.header = {**scenario.header, "group": "Weather"}
     with pytest.raises(Mistake, match="^a-.*: group: expected one of Power, "):

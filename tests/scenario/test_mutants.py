@@ -16,7 +16,7 @@ SAFETY = ROOT / "docs/data-safety.md"
 
 @pytest.mark.long(minutes=3)
 @pytest.mark.parametrize("mutant", MUTANTS, ids=lambda mutant: mutant.name)
-def test_the_mutant_breaks_its_test(mutant: Mutant) -> None:
+def test_each_deliberate_bug_is_detected_by_replaying_its_recorded_fault_sequence(mutant: Mutant) -> None:
     file = FOUND / f"{mutant.name}.txt"
     bad = inside(mutant, [REPLAY, str(file)], LATE)
     assert bad.returncode == 1 and "nothing is broken" not in bad.stdout, bad.stdout + bad.stderr
@@ -27,7 +27,7 @@ def test_the_mutant_breaks_its_test(mutant: Mutant) -> None:
         assert good.returncode == 0, good.stdout + good.stderr
 
 
-def test_every_safety_rule_has_a_mutant() -> None:
+def test_every_safety_rule_has_a_deliberate_bug_in_the_mutation_tests() -> None:
     rules = re.findall(r"^### (.*)$", SAFETY.read_text(), re.MULTILINE)
     numbers = {int(mutant.name[:2]) for mutant in MUTANTS}
     assert set(rules) == set(RULES.values()) and {number for number in numbers if number < 30} == set(RULES)

@@ -119,7 +119,8 @@ BROKEN = {
 
 @pytest.mark.hours
 @pytest.mark.parametrize("rule", BROKEN)
-def test_random_power_cuts_find_a_removed_rule(rule: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_random_power_cut_tests_detect_a_deliberately_disabled_power_rule(
+        rule: str, monkeypatch: pytest.MonkeyPatch) -> None:
     name, broken, number, symptom = BROKEN[rule]
     site(number)
     monkeypatch.setattr(rules, name, broken)
@@ -146,7 +147,7 @@ def test_on_battery_one_node_runs_all_guests_and_the_other_powers_off() -> None:
     story(0, steps)
 
 
-def test_a_power_cut_keeps_a_manual_standby_and_a_manual_poweroff() -> None:
+def test_power_cut_neither_ends_a_manual_standby_nor_powers_on_a_node_switched_off_by_hand() -> None:
     def steps(world: PoweredWorld) -> None:
         node2 = world.node("node2")
         assert faults.typed(world, node2, ("kc-standby", "on")) == 0
@@ -200,7 +201,7 @@ def test_survivor_stays_on_and_takes_over_while_the_ups_is_in_bypass() -> None:
     story(0, steps)
 
 
-def test_the_forced_shutdown_of_a_primary_that_lost_contact_stops_no_guest() -> None:
+def test_forced_shutdown_by_a_ups_primary_that_only_lost_contact_with_its_ups_stops_no_guest() -> None:
     def steps(world: PoweredWorld) -> None:
         world.upses[0].more = "BYPASS"
         world.run(TIMER + 1)
@@ -215,7 +216,7 @@ def test_the_forced_shutdown_of_a_primary_that_lost_contact_stops_no_guest() -> 
     story(0, steps)
 
 
-def test_a_node_in_standby_for_its_battery_takes_over_from_a_peer_without_lan() -> None:
+def test_node_in_standby_because_its_ups_is_on_battery_takes_over_when_its_peer_loses_the_lan() -> None:
     def steps(world: PoweredWorld) -> None:
         world.upses[0].fail()
         assert world.until(lambda: not world.node("node1").guests, 90)
@@ -226,7 +227,7 @@ def test_a_node_in_standby_for_its_battery_takes_over_from_a_peer_without_lan() 
     story(1, steps)
 
 
-def test_a_primary_with_a_full_var_waits_for_the_guests_of_its_peer() -> None:
+def test_ups_primary_with_a_full_var_waits_for_its_peers_guests_before_it_cuts_the_power() -> None:
     def steps(world: PoweredWorld) -> None:
         (ups,) = world.upses
         world.node("node1").var.full = True

@@ -47,7 +47,7 @@ def played(scenario: Scenario) -> str:
 
 
 @pytest.mark.parametrize("scenario", map(case, load_all("simulator")))
-def test_scenario_keeps_its_promises_and_its_timeline(scenario: Scenario) -> None:
+def test_failure_scenario_passes_in_the_simulator_and_matches_its_recorded_timeline(scenario: Scenario) -> None:
     """After an intended change of the timeline, run `make golden`."""
     assert played(scenario) == scenario.timeline.rstrip("\n")
 
@@ -74,12 +74,12 @@ def test_every_scenario_file_has_steps() -> None:
 @pytest.mark.parametrize("line", [
     "power off node3", "unplug node1 lan", "within 3", "wait 3 healthy", "within x healthy", "for 2 web1 flies",
     "kill node1 qemu", "kill node1 kc-heartbeat web1", "within 3 node1 sees storage=maybe", "drop node1 storage up"])
-def test_an_invalid_step_is_refused(line: str) -> None:
+def test_scenario_parser_refuses_an_invalid_step(line: str) -> None:
     with pytest.raises(Mistake):
         parse_step(line)
 
 
-def test_a_syntax_error_names_file_and_line() -> None:
+def test_scenario_parser_names_the_file_and_line_of_a_syntax_error() -> None:
     text = "title: x\ngroup: x\nhappens: x\nadmin: x\nsurvived: yes\n\npower off node9\n"
     with pytest.raises(Mistake, match="^x.scenario:7: "):
         parse("x", text)
@@ -93,7 +93,8 @@ def test_each_what_if_fact_can_be_a_condition_of_a_scenario(name: str, value: st
     assert parse_step(f"within 1 node1 sees {name}={value}").condition
 
 
-def test_shrinking_a_finding_ends_despite_rounding_errors(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_simulator_finishes_shortening_a_failing_fault_sequence_despite_rounding_errors(
+        monkeypatch: pytest.MonkeyPatch) -> None:
     """A run returns the times of its steps with the noise of floating point."""
     def again(_searcher: Searcher, steps: Steps, seed: int, lag: float, base: int) -> Found | None:
         played = [(gap + 2e-14, line) for gap, line in steps]

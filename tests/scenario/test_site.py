@@ -99,7 +99,7 @@ def test_a_failback_slows_no_guest_by_half_for_more_than_a_minute(hardware):
 
 
 @pytest.mark.hours
-def test_a_reboot_with_too_little_time_migrates_the_important_guest_and_what_else_fits():
+def test_reboot_with_too_little_time_migrates_guests_by_priority_and_restarts_those_left_over():
     world = site(Hardware(mbit=100, compression=0), orders={"vm10": "1"})
     world.short_of_time = world.obedient = True
     world.loads["vm10"].used, world.loads["vm10"].rate = 12 * 1024, 1

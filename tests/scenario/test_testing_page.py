@@ -23,7 +23,7 @@ def table(head: str) -> str:
     return "\n".join(row.split(" | ")[0] for row in rows)
 
 
-def test_the_pages_example_is_a_real_scenario() -> None:
+def test_example_on_the_testing_page_matches_a_real_scenario_file() -> None:
     (example,) = re.findall(r"(?:^    title: .*\n)(?:(?:    .*)?\n)+", TEXT, re.M)
     shown = parse("shown", dedent(example))
     (path,) = [path for path in FOLDER.iterdir() if f"title: {shown.header['title']}\n" in path.read_text()]
@@ -33,17 +33,17 @@ def test_the_pages_example_is_a_real_scenario() -> None:
 
 
 @pytest.mark.parametrize("verb", FAULTS)
-def test_every_verb_is_described(verb: str) -> None:
+def test_testing_page_describes_every_verb_of_the_scenario_language(verb: str) -> None:
     described = table("verb |")
     assert re.search(rf"`{verb}\b", described)
 
 
 @pytest.mark.parametrize("key", HEADER)
-def test_every_header_is_described(key: str) -> None:
+def test_testing_page_describes_every_header_of_a_scenario_file(key: str) -> None:
     assert f"`{key}`" in table("header |")
 
 
-def test_every_condition_is_described() -> None:
+def test_testing_page_describes_every_condition_of_the_scenario_language() -> None:
     assert set(ROWS) == set(CONDITIONS)
     rows = TEXT.partition("| condition,")[2].partition("\n\n")[0]
     assert not [kind for kind, words in ROWS.items() if words not in rows]

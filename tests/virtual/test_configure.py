@@ -106,7 +106,7 @@ def test_configure_enlarges_renames_and_removes_guests_on_real_drbd_and_lvm(site
     ] * 2
 
 
-def test_import_stopped_at_any_step_is_finished_by_the_next_run(site: Site) -> None:
+def test_image_import_interrupted_at_any_step_is_finished_by_the_next_run(site: Site) -> None:
     """There is one guest for each step of each node. Guests do not depend on each other, so they share the runs."""
     stops = {f"{node}-{number}": (node, number) for node in NODES for number in range(len(STEPS[node]))}
     seen: dict[tuple[str, str], list[str]] = {}

@@ -30,7 +30,7 @@ UNIT_OPTIONS = [["kc-vm-stop", "--direct"], ["kc-vm-stop", "--ended"], ["kc-vm-s
              ["kc-vm-start", "--direct"], ["kc-migrate", "--direct"], ["kc-snapshot", "--direct"]]
 
 
-def test_options_for_systemd_units_are_refused_from_a_shell_while_the_guest_runs(node: FakeNode) -> None:
+def test_options_meant_for_systemd_units_are_refused_in_a_shell_while_the_guest_runs(node: FakeNode) -> None:
     """The guest would lose its interface, count as failed, or get a second QEMU. A unit is never refused."""
     (node.run / "vm/web1").mkdir(parents=True)
     (node.base / "kc-web1").symlink_to("/bin/sleep")

@@ -13,7 +13,7 @@ from tests.cli.node import BIN, FakeNode
 READS_CONFIG = [name for name in COMMANDS if name not in ("kc-keygen", "kc-demote", "kc-import", "kc-check")]
 
 
-def test_tests_of_all_commands_find_at_least_15_commands() -> None:
+def test_test_suite_finds_at_least_15_commands_to_check() -> None:
     assert len(COMMANDS) >= 15
 
 

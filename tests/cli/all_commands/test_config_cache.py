@@ -49,7 +49,7 @@ def test_corrupt_configuration_cache_is_ignored(node: FakeNode, spoil: Callable[
     assert start_memory(node) == "64"
 
 
-def test_cluster_configuration_copied_as_a_guest_file_stops_no_other_guest(node: FakeNode) -> None:
+def test_kisscluster_conf_copied_into_the_vm_folder_is_reported_and_other_guests_still_start(node: FakeNode) -> None:
     fill_cache(node)
     pair, vm = node.etc / "kisscluster.conf", node.etc / "vm/web1.conf"
     (node.etc / "vm/web9.conf").write_text(pair.read_text())

@@ -110,7 +110,7 @@ def test_missing_configuration_of_a_guest_on_the_peer_is_reported(node: FakeNode
     assert len(mistakes) == 1 and mistakes[0].startswith(f"{node.etc}/vm/shop.conf: not found, and the guest runs: ")
 
 
-def test_running_guest_keeps_its_configuration_through_later_edits(node: FakeNode) -> None:
+def test_configuration_that_a_running_guest_started_with_is_kept_when_its_file_is_edited(node: FakeNode) -> None:
     """A migration needs it. A version that this node never had is not guessed."""
     file = node.etc / "vm/web2.conf"
     text = file.read_text()

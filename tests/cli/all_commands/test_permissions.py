@@ -132,7 +132,7 @@ def check_as_both(node: SharedNode) -> tuple[int, int, str]:
     return root.returncode, user.returncode, user.stdout
 
 
-def test_kc_check_gives_an_ordinary_user_the_same_result_as_root_or_unknown(node: SharedNode) -> None:
+def test_kc_check_run_by_an_ordinary_user_reports_unknown_if_the_result_needs_root(node: SharedNode) -> None:
     """The example is a guest with half-written disks."""
     make_healthy(node)
     assert check_as_both(node)[:2] == (0, 0)
@@ -173,7 +173,7 @@ def test_ordinary_user_sees_the_same_snapshot_state_as_root(node: SharedNode) ->
     assert known.stdout == seen.stdout and "is void" in seen.stdout
 
 
-def test_ordinary_user_is_warned_of_information_that_only_root_gets(node: SharedNode) -> None:
+def test_commands_warn_an_ordinary_user_that_their_output_is_incomplete_without_root(node: SharedNode) -> None:
     """An empty answer would look like a true one."""
     make_healthy(node)
     with node.qemu():
@@ -252,7 +252,7 @@ def test_root_follows_no_symlink_that_the_heartbeat_puts_in_place_of_a_folder(no
 
 
 @pytest.mark.parametrize("name", ["failover", "quorum"])
-def test_trigger_files_of_both_root_and_the_heartbeat_start_failover_and_are_removed(
+def test_failover_path_unit_watches_the_trigger_files_and_kc_failover_removes_them(
         node: SharedNode, name: str) -> None:
     """The path unit watches two places: the heartbeat's own, and the one that .res files name."""
     unit = (ROOT / "systemd/kc-failover.path").read_text().replace("/run/kisscluster", str(node.run))

@@ -11,7 +11,8 @@ from tests.cli.node import FakeNode, until, wait_for_polls
 
 
 @pytest.mark.parametrize(("number", "line"), [(signal.SIGINT, "interrupted"), (signal.SIGTERM, "SIGTERM")])
-def test_command_that_handles_signals_cleans_up_and_exits_with_1(node: FakeNode, number: int, line: str) -> None:
+def test_kc_compare_removes_its_state_file_and_exits_with_1_after_a_signal(
+        node: FakeNode, number: int, line: str) -> None:
     node.drbd("web1", PRIMARY)
     node.facts({"local/running/web1": "", "peer/local/version": "0.4"})
     asked, mark = node.base / "asked", node.run / MARK

@@ -27,7 +27,7 @@ def test_new_disk_on_a_single_node_is_marked_as_newer_before_its_forced_promotio
 
 
 @pytest.mark.parametrize("identifiers", ["5A1C7F0000000002:0000000000000000", "no:identifier", "met"])
-def test_adjust_with_first_copy_refuses_a_used_disk_or_a_node_that_has_met_its_peer(
+def test_adjust_first_copy_option_is_refused_for_a_used_disk_or_once_the_peer_has_been_heard(
         alone: FakeNode, identifiers: str) -> None:
     if identifiers == "met":
         new_disk(alone)

@@ -152,7 +152,7 @@ def test_backup_removes_the_filter_that_a_killed_backup_left_in_qemu(
     assert bytes_in_image(made / "disk0.qcow2", MIB, MIB) == {2} and guest.is_unharmed()
 
 
-def test_backup_refuses_a_missing_folder_a_stopped_guest_and_a_second_run(
+def test_backup_refuses_a_missing_folder_a_stopped_guest_or_a_guest_already_being_backed_up(
         node: FakeNode, guest: Guest, target: Path) -> None:
     gone = node.call("kc-backup", "web1", str(target / "gone"))
     assert gone.returncode == 2 and "expected an existing folder" in gone.stderr

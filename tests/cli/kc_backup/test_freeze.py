@@ -255,7 +255,7 @@ def test_freeze_state_files_are_removed_when_qemu_has_ended(node: FakeNode, gues
     assert tick(node) == "no unit" and not guest.mark.exists() and not (node.run / "backup/web1").exists()
 
 
-def test_agent_error_during_the_thaw_keeps_the_backup_with_a_warning(
+def test_backup_is_kept_with_a_warning_if_the_guest_agent_reports_an_error_during_the_thaw(
         node: FakeNode, guest: AgentGuest, target: Path) -> None:
     guest.agent.errors = {THAW: "couldn't hold writes: fsfreeze is limited up to 10 seconds"}
     done = node.call("kc-backup", "web1", str(target))

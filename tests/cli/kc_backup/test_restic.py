@@ -141,7 +141,7 @@ def test_backup_does_not_remove_a_recent_restic_lock_whose_pid_now_belongs_to_an
         assert own._may_unlock()
 
 
-def test_backup_is_retried_if_the_repository_is_locked_at_the_last_moment(site: Site) -> None:
+def test_backup_is_retried_if_restic_backup_fails_because_the_repository_is_locked(site: Site) -> None:
     real, wrapper = site.node.base / "real", site.node.base / "bin/restic"
     wrapper.rename(real) if wrapper.exists() else real.symlink_to("/usr/bin/restic")
     once = f"mkdir {site.node.base}/once 2> /dev/null"

@@ -115,7 +115,7 @@ def test_configure_keeps_git_lock_files_while_a_git_process_runs(pair: Configure
     assert all(path.exists() for path in left)
 
 
-def test_interrupted_git_init_is_repeated(pair: ConfigurePair) -> None:
+def test_configure_completes_a_git_repository_that_an_interrupted_git_init_left(pair: ConfigurePair) -> None:
     for folder in (pair.bare, pair.peer_bare):
         (folder / "refs").mkdir(parents=True)
     assert pair.call("kc-configure").returncode == 0 and len(pair.heads()) == 1

@@ -8,7 +8,7 @@ from kisscluster.toolkit import peer_ssh
 from tests.cli.configure_pair import ConfigurePair
 
 
-def test_configure_reaches_a_peer_that_ssh_knows_only_by_name(pair: ConfigurePair) -> None:
+def test_configure_uses_the_peers_host_name_if_ssh_does_not_know_its_addresses(pair: ConfigurePair) -> None:
     """On a pair installed by hand, the administrator has typed `ssh node2 true`, and never an address."""
     for address in ("10.0.0.2", "192.0.2.12"):
         (pair.base / f"strange.{address}").touch()

@@ -36,7 +36,8 @@ def test_playbook_ends_when_kc_configure_is_killed(pair: ConfigurePair) -> None:
 
 
 @pytest.mark.long(minutes=1)
-def test_lock_on_the_peer_lasts_as_long_as_its_owner(pair: ConfigurePair, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_configure_lock_on_the_peer_does_not_expire_while_held_and_is_released_afterwards(
+        pair: ConfigurePair, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", f"{pair.base}/bin:/usr/bin:/bin")
     monkeypatch.setattr(peer_ssh, "KEEPALIVE", 1)
     monkeypatch.setattr(peer_ssh, "LOCK_EXPIRY", round(3 * slowness()))
@@ -52,7 +53,7 @@ def test_lock_on_the_peer_lasts_as_long_as_its_owner(pair: ConfigurePair, monkey
 
 
 @pytest.mark.long(minutes=1)
-def test_lock_on_the_peer_expires_when_its_owner_falls_silent(pair: ConfigurePair) -> None:
+def test_configure_lock_on_the_peer_expires_if_kc_configure_dies_and_ssh_stays_connected(pair: ConfigurePair) -> None:
     """As after a power loss: no more data arrives, and the connection stays open."""
     begun, there = pair.base / "begun", State(str(pair.base / "peer/run"))
     pair.set_playbook(f"touch {begun}; exec sleep 600")

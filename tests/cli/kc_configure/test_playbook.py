@@ -48,7 +48,7 @@ def test_configure_prints_invalid_definitions_last_and_commits_only_the_valid_on
     assert sorted(path.name for path in (pair.peer_work / "vm").iterdir()) == ["größe.yml", "shop.yml", "web2.yml"]
 
 
-def test_deletion_of_a_definition_is_not_committed_while_another_is_refused(pair: ConfigurePair) -> None:
+def test_deleted_definition_is_not_committed_while_the_playbook_refuses_another_definition(pair: ConfigurePair) -> None:
     """The refused guest may need the file: it was renamed, and its definition lacks the key `was`."""
     pair.define("web2", "memory: 64\n")
     pair.call("kc-configure")
@@ -59,7 +59,7 @@ def test_deletion_of_a_definition_is_not_committed_while_another_is_refused(pair
         assert (pair.peer_work / "vm/web2.yml").exists() == bool(refused)
 
 
-def test_nothing_is_committed_if_the_playbook_refuses_everything(pair: ConfigurePair) -> None:
+def test_nothing_is_committed_if_the_playbook_refuses_defaults_yml(pair: ConfigurePair) -> None:
     set_outcome(pair, 2, done=False, refused=["defaults.yml"], told=["defaults.yml: expected lines `key: value`"])
     done = pair.call("kc-configure")
     assert done.returncode == 1 and done.stderr.endswith("defaults.yml: expected lines `key: value`\n")

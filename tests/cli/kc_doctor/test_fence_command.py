@@ -5,7 +5,7 @@ import pytest
 from tests.cli.doctor_node import DoctorNode
 
 
-def test_doctor_reports_a_fence_command_on_one_node_only_or_not_executable(doctor: DoctorNode) -> None:
+def test_doctor_reports_a_fence_command_that_one_node_lacks_or_that_is_not_executable(doctor: DoctorNode) -> None:
     fence = doctor.base / "fence_it"
     fence.write_text("#!/bin/sh\n")
     doctor.edit("kisscluster.conf", 'fence = ""', f'fence = "A=b {fence} -n 1"')

@@ -88,7 +88,7 @@ def test_doctor_reports_a_missing_short_or_world_readable_secret(doctor: DoctorN
     doctor.expect(112, "? ", "secret")
 
 
-def test_doctor_offers_chmod_and_no_new_copy_for_a_readable_secret(doctor: DoctorNode) -> None:
+def test_doctor_offers_chmod_and_not_scp_for_a_secret_that_other_users_can_read(doctor: DoctorNode) -> None:
     (doctor.etc / "secret").chmod(0o640)
     output = doctor.expect(1, "mode 0640")
     assert f"    chmod 0600 {doctor.etc}/secret\n" in output and "scp" not in output

@@ -48,7 +48,8 @@ def test_drill_warns_of_spanning_tree_before_it_asks_for_confirmation(pair: Fake
 
 @pytest.mark.parametrize(("file", "text"), [("etc/vm/kc-drill.conf", "node = node1"),
                                             ("root/etc/drbd.d/nfs.res", "on node1 { address 10.0.0.1:31999; }")])
-def test_drill_refuses_and_keeps_foreign_files_that_use_its_name_or_port(pair: FakeNode, file: str, text: str) -> None:
+def test_drill_refuses_if_an_existing_file_uses_its_guest_name_or_port_and_keeps_that_file(
+        pair: FakeNode, file: str, text: str) -> None:
     put(pair.base / file, text)
     done = pair.call("kc-drill", "--yes")
     assert done.returncode == 69 and file in done.stderr
@@ -101,7 +102,7 @@ def test_guest_named_kc_drill_is_an_ordinary_guest_outside_a_drill(node: FakeNod
     assert ("kc-drill" in node.call("kc-list").stdout) != drill
 
 
-def test_failing_cleanup_of_a_drill_switches_the_peer_on_only_once(node: FakeNode) -> None:
+def test_peer_is_switched_on_only_once_if_the_cleanup_of_a_drill_fails_repeatedly(node: FakeNode) -> None:
     with (node.etc / "kisscluster.conf").open("a") as file:
         file.write(f"    power_on = echo >> {node.base}/on\n")
     node.links(DEAD)

@@ -57,7 +57,7 @@ def test_no_guest_migrates_if_the_drills_network_test_fails(monkeypatch: pytest.
 
 
 @pytest.mark.parametrize(("boot", "age", "status"), [("", 0, 107), ("", 200, 0), ("/dev/sda1 /boot ext4 rw", 0, 0)])
-def test_drill_refuses_while_a_new_kernel_may_be_only_in_the_xfs_log(
+def test_drill_refuses_if_the_boot_folder_is_on_xfs_and_has_just_changed(
         pair: FakeNode, boot: str, age: int, status: int) -> None:
     put(pair.base / "root/proc/mounts", f"/dev/sda2 / xfs rw\n{boot}")
     put(pair.base / "root/boot/initrd.img", "")

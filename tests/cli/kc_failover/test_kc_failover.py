@@ -47,7 +47,7 @@ def test_one_broken_guest_configuration_does_not_stop_the_other_guests(node: Fak
 
 
 @pytest.mark.parametrize("waits", [True, False])
-def test_failover_starts_the_fence_command_only_if_a_guest_waits_for_it(node: FakeNode, waits: bool) -> None:
+def test_failover_starts_the_fence_command_only_if_a_guest_has_to_be_taken_over(node: FakeNode, waits: bool) -> None:
     """After a planned shutdown of the peer, all guests already run here."""
     node.configure(fence="true")
     node.links(DEAD)
@@ -80,7 +80,7 @@ def test_failover_starts_the_fence_command_for_a_frozen_guest_without_a_configur
     (PEER_INCONSISTENT, True), (FROZEN, False), (DISCONNECTED, False), (PRIMARY, False),
     ("SyncSource Primary/Secondary UpToDate/Inconsistent r", False),
 ])
-def test_failover_marks_a_disk_as_newer_only_if_it_still_writes_without_the_peer(
+def test_failover_marks_a_disk_as_newer_only_if_the_kernel_confirms_writes_without_the_peer(
         node: FakeNode, now: str, ahead: bool) -> None:
     change_in_kernel(node, now, PEER_INCONSISTENT)
     node.call("kc-failover")
@@ -88,7 +88,7 @@ def test_failover_marks_a_disk_as_newer_only_if_it_still_writes_without_the_peer
 
 
 @pytest.mark.parametrize(("fresh", "left"), [(True, False), (False, True)])
-def test_disk_that_was_marked_as_newer_just_after_its_resync_ended_loses_the_mark(
+def test_failover_unmarks_a_disk_that_it_has_just_marked_as_newer_if_both_copies_are_in_sync(
         node: FakeNode, monkeypatch: pytest.MonkeyPatch, fresh: bool, left: bool) -> None:
     """The copies became equal before the marker was written, and the peer has not reported that yet."""
     for key, value in node.environment().items():
@@ -116,7 +116,7 @@ def test_guest_counts_as_running_until_the_kernel_shows_its_disk_as_secondary(
     assert (node.run / "local/running/web1").exists() is left
 
 
-def test_failover_forgets_a_guests_failure_and_power_off_once_it_runs_on_the_peer(node: FakeNode) -> None:
+def test_failover_clears_a_guests_failed_and_powered_off_flags_once_it_runs_on_the_peer(node: FakeNode) -> None:
     """Otherwise the guest would stay down here when the peer dies."""
     node.drbd("web1", SECONDARY)
     node.facts({"local/off/web1": "", "local/failed/web1": "", "peer/local/running/web1": ""})
@@ -188,7 +188,7 @@ def test_failover_starts_the_receiver_when_a_living_peer_requests_a_migration(no
     assert "kc-migrate" not in " ".join(node.called())
 
 
-def test_node_shutdown_sends_a_guest_back_only_after_its_last_migration_has_ended(node: FakeNode) -> None:
+def test_node_shutdown_waits_for_a_guests_incoming_migration_to_end_before_migrating_it_back(node: FakeNode) -> None:
     """Only then can the guest be sent back. With a stale heartbeat, there is no wait."""
     node.drbd("web1", PRIMARY)
     node.facts({**RUNS_HERE, "local/leaving": "", "peer/local/outgoing/web1": "gone"})

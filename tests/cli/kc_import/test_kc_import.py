@@ -159,7 +159,8 @@ def test_import_with_json_prints_the_name_and_the_definition(bridged_node: FakeN
     assert os.access(BIN / "kc-import", os.X_OK)
 
 
-def test_import_reports_boot_disk_controller_and_firmware_details(bridged_node: FakeNode) -> None:
+def test_import_takes_over_boot_disk_firmware_and_tpm_and_comments_on_the_disk_controller(
+        bridged_node: FakeNode) -> None:
     """The first file also has a control character that YAML would refuse."""
     file = bridged_node.base / "guest"
     file.write_text("# a%1Bb\nmemory: 512\nboot: order=scsi1\nscsi0: a:1,size=1G\nscsi1: a:2,size=1G\n"

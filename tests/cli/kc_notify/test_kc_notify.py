@@ -110,7 +110,7 @@ def test_problem_that_the_peer_has_notified_is_not_notified_again(notifier: Noti
     assert not (notifier.node.run / "local/told/down.web2").exists()
 
 
-def test_old_problem_that_the_peer_was_to_notify_is_not_sent_when_the_peer_stops_notifying(notifier: Notifier) -> None:
+def test_node_that_takes_over_notifying_from_its_peer_does_not_notify_old_problems(notifier: Notifier) -> None:
     notifier.stop("web1")
     notifier.enable_on_both()
     notifier.node.links(HEALTHY.replace("lan=steady", "lan=gone"))

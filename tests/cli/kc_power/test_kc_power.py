@@ -45,7 +45,7 @@ def test_node_on_battery_goes_into_standby_powers_off_and_resumes_on_mains(node:
     assert step(node)["action"] == "resume" and node.call("kc-standby", "status").returncode == 1
 
 
-def test_standby_that_the_administrator_confirms_outlasts_the_power_cut(node: FakeNode) -> None:
+def test_standby_on_battery_continues_on_mains_if_the_administrator_has_run_kc_standby_on(node: FakeNode) -> None:
     with_ups(node, "OB")
     assert step(node)["action"] == "standby" and node.call("kc-standby", "on").returncode == 0
     node.answer("upsc", "ups@there", "echo 'ups.status: OL'")
@@ -99,7 +99,7 @@ def test_node_on_battery_gives_the_peer_time_to_notice_the_same_power_cut(node: 
     assert step(node)["action"] == "standby"
 
 
-def test_peer_is_switched_on_after_a_power_cut_until_it_is_heard(node: FakeNode) -> None:
+def test_kc_power_switches_the_peer_on_after_a_power_cut_unless_it_has_been_heard_since(node: FakeNode) -> None:
     with_ups(node, "OB", "primary", "battery secondary 1.0")
     step(node)
     assert (node.run / "local/ups").read_text().split()[3:] == ["wakes", "room"]
@@ -136,7 +136,7 @@ def test_nut_secondary_follows_its_primary_at_low_battery_even_without_upsmon(no
     assert step(node, 69)["action"] == "shutdown" and REBOOT in node.called()
 
 
-def test_nut_primary_awaits_its_secondary_only_if_kc_power_shuts_it_down(node: FakeNode) -> None:
+def test_nut_primary_waits_for_the_secondary_only_in_a_shutdown_that_kc_power_started(node: FakeNode) -> None:
     with_ups(node, "OB LB", "primary", "low secondary 1.0")
     assert node.call("kc-power", "--leave", *within(5)).returncode == 0
     put(node.lib / "power/hold", "")
@@ -189,7 +189,8 @@ def test_forced_shutdown_typed_on_a_nut_secondary_is_obeyed(node: FakeNode) -> N
 
 
 @pytest.mark.parametrize("obeyed", [True, False])
-def test_nut_secondary_waits_for_its_primary_to_judge_a_forced_shutdown(node: FakeNode, obeyed: bool) -> None:
+def test_nut_secondary_obeys_a_forced_shutdown_on_mains_if_the_primary_reports_low_battery(
+        node: FakeNode, obeyed: bool) -> None:
     with_ups(node, "FSD OL BYPASS", peer="mains primary 1.0")
     assert step(node)["power"] == "mains"
     with node.started("kc-power", "--low") as process:
@@ -203,7 +204,7 @@ def test_nut_secondary_waits_for_its_primary_to_judge_a_forced_shutdown(node: Fa
 
 
 @pytest.mark.parametrize(("log", "action"), [([], "shutdown"), ([ON_BATTERY, ON_LINE], "nothing")])
-def test_lost_ups_contact_on_battery_shuts_the_node_down_without_upsmon(
+def test_kc_power_itself_shuts_the_node_down_if_ups_contact_stays_lost_on_battery(
         node: FakeNode, log: list[str], action: str) -> None:
     with_ups(node, "OB", "primary", None)
     ups_reports(node, None)
@@ -220,7 +221,8 @@ def test_lost_ups_contact_on_battery_shuts_the_node_down_without_upsmon(
     (["battery.runtime: 0", "battery.runtime.low: 300"], "nothing"), (["battery.runtime: 120"], "nothing"),
     (["battery.charge: 039", "battery.charge.low: 40"], "force"),
     (["battery.charge: 40", "battery.charge.low: 40", "battery.runtime: n/a", "battery.runtime.low: -1"], "nothing")])
-def test_low_battery_limits_of_ups_conf_apply_without_ignorelb(node: FakeNode, values: list[str], action: str) -> None:
+def test_kc_power_forces_a_shutdown_below_the_charge_or_runtime_limit_without_a_low_battery_flag(
+        node: FakeNode, values: list[str], action: str) -> None:
     with_ups(node, "OL", "primary", None)
     shutil.copy(node.base / "bin/systemctl", node.base / "bin/upsmon")
     ups_reports(node, "OB DISCHRG", *values)

@@ -53,7 +53,8 @@ def test_shutdown_command_is_read_as_upsmon_reads_it(node: FakeNode, lines: str,
     ("there", "127.0.0.1", True), ("there", "", True), ("there", "10.0.0.2 10.0.0.11", True),
     ("localhost", "10.0.0.2", True), ("localhost:3493", "::1", False), ("there", "::ffff:192.0.2.11", False),
     ("there", "127.0.0.1 172.16.0.5", False)])
-def test_upsmon_that_has_not_logged_in_is_a_warning(node: FakeNode, server: str, clients: str, warns: bool) -> None:
+def test_status_warns_if_upsmon_has_not_logged_in_to_the_nut_server(
+        node: FakeNode, server: str, clients: str, warns: bool) -> None:
     with_ups(node, "OL", peer="mains primary 1.0")
     put(node.base / "root/etc/nut/upsmon.conf", f"MONITOR ups@{server} 1 user password secondary\n{OUR_COMMAND}")
     node.answer("upsc", f"ups@{server}", "echo 'ups.status: OL'")

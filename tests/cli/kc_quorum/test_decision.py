@@ -45,7 +45,7 @@ def test_quorum_starts_and_moves_no_guest_while_the_heartbeat_is_stale(node: Fak
     assert "not running" in done.stdout
 
 
-def test_quorum_with_what_if_decides_without_a_configuration(node: FakeNode) -> None:
+def test_quorum_what_if_option_needs_no_configuration_and_rejects_invalid_values(node: FakeNode) -> None:
     done = node.call("kc-quorum", "--config", "/nonexistent", "--what-if", "storage=down,production=down,trace=down")
     assert (done.returncode, done.stdout.split()[0]) == (0, "decision=all")
     done = node.call("kc-quorum", "--what-if", "storage=down,production=down,trace=down,ping=down")
@@ -70,7 +70,7 @@ def test_node_without_a_lan_gives_up_its_guests_if_the_peer_still_reaches_the_sw
     assert node.call("kc-quorum").stdout.startswith("decision=hold")
 
 
-def test_newer_of_the_two_nodes_maintenance_flags_wins_and_is_saved(node: FakeNode) -> None:
+def test_newer_maintenance_flag_wins_and_is_saved_if_the_two_nodes_flags_differ(node: FakeNode) -> None:
     node.facts({"peer/local/maintenance": "yes 7", "peer/local/stopped/web1": "yes 3", "local/stopped/web1": "no 4"})
     assert node.call("kc-quorum").stdout.startswith("decision=hold")
     assert (node.lib / "words/maintenance").read_text() == "yes 7\n"

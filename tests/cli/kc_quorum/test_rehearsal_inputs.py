@@ -42,7 +42,7 @@ def test_quorum_runs_kc_rehearse_after_each_change_that_affects_a_guests_start(n
         assert rehearsal_calls(node) == []
 
 
-def test_rehearsal_is_not_repeated_because_udev_touches_dev_kvm(node: FakeNode) -> None:
+def test_rehearsal_is_not_repeated_if_only_the_timestamp_of_dev_kvm_changes(node: FakeNode) -> None:
     """KVM reports each new VM to udev, including that of a rehearsal."""
     kvm = node.base / "root/dev/kvm"
     put(kvm, "")

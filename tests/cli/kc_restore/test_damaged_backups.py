@@ -115,7 +115,7 @@ def test_sha256sum_verifies_a_backup_and_restore_refuses_it_without_its_checksum
 
 
 @FOLDER
-def test_restore_accepts_an_image_edited_after_the_backup_only_for_a_clone_from_the_current_folder(
+def test_restore_accepts_an_edited_image_only_from_the_current_folder_and_under_a_new_name(
         site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     """The recipe for a clone runs virt-sysprep in the backup's folder."""
     folder = make_backup(site)

@@ -115,7 +115,8 @@ def test_restore_overwrites_nothing_if_the_peer_stops_responding_before_the_firs
     assert flag(node).startswith("no")
 
 
-def test_guest_stays_blocked_while_a_restore_waits_for_drbd_to_become_primary(node: FakeNode, overwrite: str) -> None:
+def test_periodic_check_does_not_unblock_a_guest_while_its_restore_waits_for_drbd_promotion(
+        node: FakeNode, overwrite: str) -> None:
     node.answer("drbdadm", "primary", f"touch {node.base}/waits; until test -e {node.base}/go; do sleep 0.05; done")
     with node.beating(), subprocess.Popen(["/usr/bin/python3", *node.argv(overwrite, "web1")],
                                           env={**node.environment(), "PYTHONPATH": str(BIN.parent / "lib")}) as process:
@@ -130,7 +131,7 @@ def test_guest_stays_blocked_while_a_restore_waits_for_drbd_to_become_primary(no
 
 @pytest.mark.parametrize(("links", "end", "released"), [
     (DEAD, " # not begun", True), (DEAD, "", False), (HEALTHY, " # not begun", False)])
-def test_guest_may_start_again_if_the_peer_dies_before_it_begins_to_overwrite_the_disks(
+def test_guest_is_unblocked_if_the_peer_dies_before_its_rollback_writes_to_the_disks(
         node: FakeNode, links: str, end: str, released: bool) -> None:
     node.facts({"peer/local/unfinished/web1": f"yes 1 node2 kc-rollback --yes web1{end}"})
     node.links(links)

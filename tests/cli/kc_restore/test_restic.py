@@ -10,7 +10,7 @@ pytestmark = pytest.mark.parametrize("kind", ["restic", pytest.param("restic13",
 OLD = "web1_2020-01-01_020000"
 
 
-def test_restore_does_not_take_a_forged_restic_snapshot_for_the_backup_of_the_same_name(site: Site) -> None:
+def test_restore_does_not_mistake_a_forged_restic_snapshot_for_the_backup_of_the_same_name(site: Site) -> None:
     site.back_up()
     [name] = site.listed()
     site.add(name.partition(".")[0])

@@ -21,7 +21,7 @@ echo "$line" | sed 's,{lib},{there},; s,kc-snapshot.*,echo & >> {there}/log; rm 
 
 
 @needs_root
-def test_guest_starts_with_the_snapshot_filter_unless_the_last_such_start_failed(
+def test_guest_starts_without_its_snapshot_if_qemu_failed_to_start_with_it_last_time(
         node: FakeNode, guest: DrbdGuest) -> None:
     take_snapshot(node)
     guest.process.kill()

@@ -114,7 +114,7 @@ def test_status_offers_scp_for_guests_that_one_node_lacks_if_they_have_no_defini
     assert node2.called() == [f"scp -p node1:{folder}/{vm}.{kind} {folder}/" for vm in VMS for folder, kind in files]
 
 
-def test_status_offers_only_kc_configure_if_any_guest_that_one_node_lacks_has_a_definition(tmp_path: Path) -> None:
+def test_status_offers_kc_configure_and_not_scp_if_any_guest_missing_on_a_node_has_a_definition(tmp_path: Path) -> None:
     assert [node.problems()[1:] for node in make_pair(tmp_path, defined=("web2",))] == [["    kc-configure"]] * 2
 
 
@@ -134,7 +134,7 @@ def test_guests_that_one_node_lacks_do_not_hide_other_problems_in_kc_status(tmp_
     assert "kisscluster.conf (newer on node2); " in node2.problems()[1] and "vm/web" not in node2.problems()[1]
 
 
-def test_status_reports_a_disk_that_is_down_on_the_only_node_with_the_guest(tmp_path: Path) -> None:
+def test_status_reports_a_drbd_disk_that_is_down_even_if_the_peer_lacks_that_guest(tmp_path: Path) -> None:
     node1, _ = make_pair(tmp_path)
     configuration = (node1.etc / "vm/web2.conf").read_text()
     node1.remove_guest("web2")

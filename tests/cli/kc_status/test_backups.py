@@ -63,7 +63,7 @@ def test_nights_in_which_both_nodes_were_off_do_not_make_a_backup_overdue(night:
 
 @pytest.mark.parametrize("kind", ["backup", "backup.since"])
 @pytest.mark.parametrize("file", ["kisscluster.conf", "vm/web1.conf"])
-def test_backup_setting_deleted_from_the_configuration_is_an_alarm_until_it_is_set_to_no(
+def test_deleted_backup_setting_is_an_alarm_until_backup_is_set_to_no(
         night: Night, file: str, kind: str) -> None:
     """The line may be lost before the first backup. web3 never had one, and web4 is stopped."""
     for vm in ("web1", "web4"):

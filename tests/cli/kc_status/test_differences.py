@@ -23,13 +23,13 @@ def test_identical_nodes_have_no_reported_difference(pair: MachinePair) -> None:
 
 
 @pytest.mark.parametrize("machine", ["one", "two"])
-def test_node_in_utc_is_offered_the_time_zone_of_its_peer(pair: MachinePair, machine: str) -> None:
+def test_status_offers_to_set_a_node_that_uses_utc_to_its_peers_time_zone(pair: MachinePair, machine: str) -> None:
     getattr(pair, machine).zone("Etc/UTC")
     [(text, typed)] = pair.problems("unlike")
     assert typed == "timedatectl set-timezone Europe/Berlin" and text.endswith("type on node2") == (machine == "two")
 
 
-def test_guest_with_local_time_on_nodes_in_utc_is_reported(pair: MachinePair) -> None:
+def test_status_reports_a_guest_with_clock_localtime_if_both_nodes_use_utc(pair: MachinePair) -> None:
     pair.one.add("vm/web1.conf", "clock = localtime")
     assert pair.problems("clock") == []
     for machine in (pair.one, pair.two):
@@ -56,7 +56,8 @@ def test_backup_store_that_only_one_node_reaches_is_reported(pair: MachinePair) 
 
 
 @pytest.mark.parametrize(("has", "lacks"), [("one", "node2"), ("two", "node1")])
-def test_ups_on_only_one_node_is_reported_a_minute_after_a_boot(pair: MachinePair, has: str, lacks: str) -> None:
+def test_status_reports_that_one_node_lacks_a_ups_but_not_right_after_a_boot(
+        pair: MachinePair, has: str, lacks: str) -> None:
     getattr(pair, has).facts({"local/ups": "mains"})
     pair.two.facts({"local/version": "0.3"})
     assert pair.problems("unlike") == []

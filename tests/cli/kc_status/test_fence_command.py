@@ -22,7 +22,7 @@ def test_status_reports_a_fence_command_on_only_one_node(node: FakeNode, own: bo
 
 @pytest.mark.parametrize(("fence", "timeout", "asked"), [("true", None, True), ("true", 0, False), ("true", 30, False),
                                                       ("", None, False)])
-def test_status_points_out_a_missing_fence_timeout_only_if_the_peer_knows_that_setting(
+def test_status_reports_a_missing_fence_timeout_unless_the_peer_is_too_old_for_that_setting(
         node: FakeNode, fence: str, timeout: float | None, asked: bool) -> None:
     """A peer that reports no version is too old for that key, and would refuse its whole file."""
     configure(node, fence, timeout)

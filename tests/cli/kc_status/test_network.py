@@ -6,7 +6,7 @@ from tests.cli.node import DEAD, FakeNode
 from tests.cli.situations import make_healthy
 
 
-def test_status_offers_to_confirm_a_power_off_if_only_the_peers_network_card_still_answers(node: FakeNode) -> None:
+def test_status_offers_kc_fence_confirm_if_the_peer_is_silent_but_its_network_card_answers(node: FakeNode) -> None:
     node.links(DEAD.replace("trace=down", "trace=up"))
     for vm in ("web1", "web2"):
         node.drbd(vm, DISCONNECTED)
@@ -14,7 +14,8 @@ def test_status_offers_to_confirm_a_power_off_if_only_the_peers_network_card_sti
     assert "! pair: node2 may be off: a network card" in done.stdout and "kc-fence --confirm" in done.stdout
 
 
-def test_peers_network_card_that_answers_while_it_is_switched_off_is_shown_but_is_no_problem(node: FakeNode) -> None:
+def test_status_shows_without_an_alarm_that_the_peers_network_card_answers_even_when_powered_off(
+        node: FakeNode) -> None:
     make_healthy(node)
     node.facts({"peer/card/production": "52:54:00:00:00:01 always"})
     done = node.call("kc-status")
@@ -31,7 +32,7 @@ def test_third_machine_with_the_secret_is_reported_with_a_command_to_change_the_
         (node.run / file).unlink()
 
 
-def test_old_machine_of_a_replaced_node_reports_its_successor_and_starts_no_guest(node: FakeNode) -> None:
+def test_replaced_machine_reports_that_another_machine_holds_its_place_and_promotes_no_disk(node: FakeNode) -> None:
     make_healthy(node)
     node.links(f"{DEAD} member=no")
     node.drbd("web2", DISCONNECTED)

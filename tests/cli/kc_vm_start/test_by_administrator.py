@@ -20,7 +20,7 @@ def test_vm_start_clears_the_stopped_flag_and_starts_the_guests_unit(node: FakeN
     assert not (node.run / "local/failed/web1").exists()
 
 
-def test_successful_vm_start_clears_a_failure_that_was_recorded_while_it_ran(node: FakeNode) -> None:
+def test_successful_vm_start_clears_failure_flags_that_were_set_during_the_start(node: FakeNode) -> None:
     marks = [node.run / f"local/{name}/web1" for name in ("failed", "unready")]
     node.answer("systemctl", "start", "; ".join(f"mkdir -p {mark.parent}; touch {mark}" for mark in marks))
     with node.qemu():
@@ -46,7 +46,8 @@ def test_vm_start_waits_for_the_peer_to_start_a_guest_that_belongs_there(node: F
 
 
 @pytest.mark.parametrize("mark", ["failed", "off"])
-def test_start_does_not_wait_for_a_peer_on_which_the_guest_failed_or_powered_off(node: FakeNode, mark: str) -> None:
+def test_vm_start_fails_with_an_ssh_command_if_the_guest_failed_or_powered_off_on_the_peer(
+        node: FakeNode, mark: str) -> None:
     node.facts({f"peer/local/{mark}/web2": ""})
     done = node.call("kc-vm-start", "web2")
     assert (done.returncode, node.called()) == (1, ["systemctl --no-block reset-failed kc-vm@web2.service"])

@@ -61,7 +61,7 @@ def test_guest_with_old_hardware_or_emulation_gets_no_extra_processor_features(n
     assert start(node, SAFE.replace("hardware = 4", line)) == "" and published_features(node) is None
 
 
-def test_migrated_guest_keeps_its_processor_features_or_is_refused(node: FakeNode) -> None:
+def test_migrated_guest_keeps_its_processor_features_and_is_refused_if_the_receiver_lacks_one(node: FakeNode) -> None:
     seen = MINE.common(THEIRS)._replace(family=23)
     node.facts({"local/incoming/web1": "16010", "peer/local/kvm": str(THEIRS), "peer/local/shown/web1": str(seen)})
     assert start(node) == "family=23,model=1,stepping=1,stibp=on,ssbd=on" and published_features(node) == str(seen)

@@ -116,7 +116,7 @@ def test_vm_start_stops_retrying_when_the_administrator_stops_the_guest(node: Fa
     assert not (node.run / "local/off/web1").exists() and not (node.run / "local/running/web1").exists()
 
 
-def test_start_for_an_incoming_migration_makes_qemu_wait(node: FakeNode) -> None:
+def test_vm_start_runs_qemu_paused_and_ready_to_receive_for_an_incoming_migration(node: FakeNode) -> None:
     disk = node.base / "by-res/web1/0"
     disk.unlink()
     disk.touch()

@@ -35,5 +35,5 @@ def test_guest_exported_to_proxmox_is_imported_back_with_the_same_settings(
     assert (found["memory"], found["cpus"]) == (2048, 2)
 
 
-def test_export_md_has_a_table_with_more_than_five_settings() -> None:
+def test_test_suite_finds_more_than_five_settings_in_the_table_of_export_md() -> None:
     assert len(ROWS) > 5

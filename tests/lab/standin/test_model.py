@@ -103,35 +103,35 @@ def world() -> World:
     return world
 
 
-def test_two_up_to_date_drbd_copies_connect_as_secondaries(world: World) -> None:
+def test_fake_drbd_connects_two_up_to_date_copies_as_secondaries(world: World) -> None:
     assert world.show() == ["Connected ro:Secondary/Secondary ds:UpToDate/UpToDate r"] * 2
 
 
-def test_drbd_refuses_a_second_primary(world: World) -> None:
+def test_fake_drbd_refuses_a_second_primary(world: World) -> None:
     assert world.promote(0) == 0
     assert world.promote(0) == 0
     assert world.promote(1) == 11
 
 
-def test_drbd_accepts_two_primaries_if_allow_two_primaries_is_set() -> None:
+def test_fake_drbd_accepts_two_primaries_if_allow_two_primaries_is_set() -> None:
     world = World(Options(two_primaries=True))
     world.connect()
     assert [world.promote(0), world.promote(1)] == [0, 0]
 
 
-def test_drbd_ignores_the_outdate_command_while_the_nodes_are_connected(world: World) -> None:
+def test_fake_drbd_ignores_the_outdate_command_while_the_nodes_are_connected(world: World) -> None:
     world.nodes[1].outdate()
     assert world.nodes[1].disk is Disk.UPTODATE
 
 
-def test_drbd_refuses_to_promote_an_outdated_copy(world: World) -> None:
+def test_fake_drbd_refuses_to_promote_an_outdated_copy(world: World) -> None:
     world.lose()
     world.nodes[1].outdate()
     assert world.nodes[1].disk is Disk.OUTDATED
     assert world.promote(1, code=5) == 17
 
 
-def test_drbd_refuses_to_mark_a_primary_as_outdated(world: World) -> None:
+def test_fake_drbd_refuses_to_mark_a_primary_as_outdated(world: World) -> None:
     world.promote(0)
     world.lose()
     with pytest.raises(Refused) as refused:
@@ -139,13 +139,13 @@ def test_drbd_refuses_to_mark_a_primary_as_outdated(world: World) -> None:
     assert refused.value.code == 17
 
 
-def test_drbd_refuses_to_mark_an_inconsistent_copy_as_outdated() -> None:
+def test_fake_drbd_refuses_to_mark_an_inconsistent_copy_as_outdated() -> None:
     with pytest.raises(Refused) as refused:
         World(consistent=False).nodes[0].outdate()
     assert refused.value.code == 5
 
 
-def test_drbd_primary_freezes_its_writes_when_its_peer_is_lost(world: World) -> None:
+def test_fake_drbd_freezes_the_primarys_writes_when_its_peer_is_lost(world: World) -> None:
     world.promote(0)
     world.lose()
     assert world.effects == [[Effect.FENCE], []]
@@ -154,7 +154,8 @@ def test_drbd_primary_freezes_its_writes_when_its_peer_is_lost(world: World) -> 
 
 
 @pytest.mark.parametrize(("code", "peer"), [(3, "Inconsistent"), (4, "Outdated"), (5, "Outdated"), (7, "Outdated")])
-def test_fence_handler_exit_codes_3_4_5_and_7_unfreeze_the_drbd_primary(world: World, code: int, peer: str) -> None:
+def test_fake_drbd_unfreezes_the_primary_if_the_fence_handler_exits_with_3_4_5_or_7(
+        world: World, code: int, peer: str) -> None:
     world.promote(0)
     world.lose()
     before = world.nodes[0].meta.current
@@ -164,14 +165,14 @@ def test_fence_handler_exit_codes_3_4_5_and_7_unfreeze_the_drbd_primary(world: W
 
 
 @pytest.mark.parametrize("code", [0, 1, 2, 6, 20])
-def test_fence_handler_exit_codes_that_mean_failure_leave_the_drbd_primary_frozen(world: World, code: int) -> None:
+def test_fake_drbd_leaves_the_primary_frozen_if_the_fence_handler_fails(world: World, code: int) -> None:
     world.promote(0)
     world.lose()
     world.nodes[0].fence_answered(code, world.nodes[0].epoch)
     assert world.nodes[0].frozen
 
 
-def test_drbd_ignores_a_fence_handler_that_answers_after_the_peer_has_reconnected(world: World) -> None:
+def test_fake_drbd_ignores_a_fence_handler_that_answers_after_the_peer_has_reconnected(world: World) -> None:
     world.promote(0)
     world.lose()
     epoch = world.nodes[0].epoch
@@ -181,7 +182,7 @@ def test_drbd_ignores_a_fence_handler_that_answers_after_the_peer_has_reconnecte
     assert world.nodes[0].meta.bitmap == 0, "requests are sent again: no new identifier"
 
 
-def test_disconnecting_a_frozen_primary_calls_the_fence_handler_again_and_leaves_it_frozen(world: World) -> None:
+def test_fake_drbd_calls_the_fence_handler_again_and_stays_frozen_at_the_disconnect_command(world: World) -> None:
     world.promote(0)
     world.lose()
     assert Effect.FENCE in world.nodes[0].disconnect()
@@ -193,7 +194,7 @@ def test_disconnecting_a_frozen_primary_calls_the_fence_handler_again_and_leaves
 @pytest.mark.parametrize(("code", "status", "disk"), [
     (3, 0, Disk.UPTODATE), (4, 0, Disk.UPTODATE), (5, 0, Disk.UPTODATE), (7, 0, Disk.UPTODATE),
     (6, 17, Disk.OUTDATED), (1, 11, Disk.UPTODATE), (0, 11, Disk.UPTODATE)])
-def test_promoting_an_up_to_date_copy_without_its_peer_depends_on_the_fence_handlers_exit_code(
+def test_fake_drbd_lets_the_fence_handler_decide_on_promoting_a_disconnected_up_to_date_copy(
         world: World, code: int, status: int, disk: Disk) -> None:
     world.lose()
     assert world.promote(1, code) == status
@@ -203,14 +204,14 @@ def test_promoting_an_up_to_date_copy_without_its_peer_depends_on_the_fence_hand
 @pytest.mark.parametrize(("code", "status", "disk"), [
     (3, 0, Disk.UPTODATE), (4, 0, Disk.UPTODATE), (7, 0, Disk.UPTODATE), (5, 17, Disk.CONSISTENT),
     (6, 17, Disk.OUTDATED), (1, 17, Disk.CONSISTENT)])
-def test_promoting_a_rebooted_node_without_its_peer_depends_on_the_fence_handlers_exit_code(
+def test_fake_drbd_lets_the_fence_handler_decide_on_promoting_a_rebooted_node_without_its_peer(
         world: World, code: int, status: int, disk: Disk) -> None:
     assert world.reboot(1).disk is Disk.CONSISTENT
     assert world.promote(1, code) == status
     assert world.nodes[1].disk is disk
 
 
-def test_promotion_succeeds_without_a_fence_handler() -> None:
+def test_fake_drbd_promotes_a_disconnected_copy_if_no_fencing_is_configured() -> None:
     world = World(Options())
     assert world.nodes[0].disk is Disk.UPTODATE
     assert world.promote(0) == 0
@@ -218,14 +219,14 @@ def test_promotion_succeeds_without_a_fence_handler() -> None:
 
 @pytest.mark.parametrize(("meta", "disk"), [({"consistent": False}, Disk.INCONSISTENT),
                                             ({"up_to_date": False}, Disk.OUTDATED)])
-def test_outdated_or_inconsistent_copy_is_promoted_only_by_force(meta: dict[str, bool], disk: Disk) -> None:
+def test_fake_drbd_promotes_an_outdated_or_inconsistent_copy_only_by_force(meta: dict[str, bool], disk: Disk) -> None:
     world = World(STONITH, **meta)
     assert world.nodes[0].disk is disk
     assert world.promote(0, code=7) == 17
     assert world.promote(0, force=True) == 0
 
 
-def test_promotion_calls_a_failing_fence_handler_four_times_and_then_gives_up(world: World) -> None:
+def test_fake_drbd_gives_up_a_promotion_after_four_calls_of_a_failing_fence_handler(world: World) -> None:
     world.lose()
     steps, calls = world.nodes[0].promote(), 0
     with pytest.raises(Refused):
@@ -237,7 +238,7 @@ def test_promotion_calls_a_failing_fence_handler_four_times_and_then_gives_up(wo
     assert calls == 4
 
 
-def test_first_promotion_after_the_primarys_crash_fails_and_the_second_succeeds(world: World) -> None:
+def test_fake_drbd_refuses_the_first_promotion_after_the_primarys_crash_and_allows_the_second(world: World) -> None:
     """The tries are used up by the wait for the dead Primary; the next call finds the peer fenced."""
     world.promote(0)
     survivor = world.nodes[1]
@@ -252,7 +253,7 @@ def test_first_promotion_after_the_primarys_crash_fails_and_the_second_succeeds(
     assert world.promote(1) == 0
 
 
-def test_drbd_remembers_across_a_reboot_that_its_peer_is_outdated(world: World) -> None:
+def test_fake_drbd_remembers_across_a_reboot_that_its_peer_is_outdated(world: World) -> None:
     world.promote(0)
     world.lose()
     world.nodes[0].fence_answered(7, world.nodes[0].epoch)
@@ -261,7 +262,7 @@ def test_drbd_remembers_across_a_reboot_that_its_peer_is_outdated(world: World) 
     assert world.promote(0, code=1) == 0
 
 
-def test_old_primary_stays_frozen_after_its_peer_was_promoted_and_is_resynced_after_a_reboot(world: World) -> None:
+def test_fake_drbd_keeps_the_old_primary_frozen_after_a_failover_and_resyncs_it_after_a_reboot(world: World) -> None:
     """There is no split brain, and the promoted node forgets that it has outdated its peer."""
     world.promote(0)
     world.nodes[1].lost()
@@ -281,7 +282,7 @@ def test_old_primary_stays_frozen_after_its_peer_was_promoted_and_is_resynced_af
                             "Connected ro:Primary/Secondary ds:UpToDate/UpToDate r"]
 
 
-def test_resync_runs_from_the_newer_copy_and_calls_the_handlers(world: World) -> None:
+def test_fake_drbd_resyncs_from_the_newer_copy_and_calls_the_handlers(world: World) -> None:
     world.promote(0)
     world.lose()
     world.nodes[0].fence_answered(4, world.nodes[0].epoch)
@@ -295,7 +296,7 @@ def test_resync_runs_from_the_newer_copy_and_calls_the_handlers(world: World) ->
     assert world.show()[0] == "Connected ro:Primary/Secondary ds:UpToDate/UpToDate r"
 
 
-def test_interrupted_resync_continues_in_the_same_direction(world: World) -> None:
+def test_fake_drbd_continues_an_interrupted_resync_in_the_same_direction(world: World) -> None:
     world.promote(0)
     world.lose()
     world.nodes[0].fence_answered(4, world.nodes[0].epoch)
@@ -308,7 +309,7 @@ def test_interrupted_resync_continues_in_the_same_direction(world: World) -> Non
 
 
 @pytest.mark.parametrize("half", [0, 1])
-def test_resync_whose_start_only_one_node_saw_starts_again_at_the_next_connection(world: World, half: int) -> None:
+def test_fake_drbd_restarts_a_resync_whose_start_only_one_node_saw(world: World, half: int) -> None:
     world.promote(0)
     world.lose()
     world.nodes[0].fence_answered(4, world.nodes[0].epoch)
@@ -320,7 +321,7 @@ def test_resync_whose_start_only_one_node_saw_starts_again_at_the_next_connectio
         world.lose()
 
 
-def test_old_sync_source_refuses_to_reconnect_after_its_target_was_promoted(world: World) -> None:
+def test_fake_drbd_refuses_to_reconnect_a_sync_source_after_its_target_was_promoted(world: World) -> None:
     """The target was promoted elsewhere; a running Primary refuses to be its target."""
     world.promote(0)
     world.lose()
@@ -334,21 +335,21 @@ def test_old_sync_source_refuses_to_reconnect_after_its_target_was_promoted(worl
     assert world.nodes[0].conn is Conn.STANDALONE
 
 
-def test_crashed_primary_becomes_the_sync_source_if_its_peer_was_not_promoted(world: World) -> None:
+def test_fake_drbd_resyncs_from_a_crashed_primary_if_its_peer_was_not_promoted(world: World) -> None:
     world.promote(0)
     world.reboot(0)
     world.connect()
     assert [node.conn for node in world.nodes] == [Conn.SOURCE, Conn.TARGET]
 
 
-def test_two_crashed_secondaries_reconnect_without_a_resync(world: World) -> None:
+def test_fake_drbd_reconnects_two_crashed_secondaries_without_a_resync(world: World) -> None:
     world.reboot(0)
     world.reboot(1)
     world.connect()
     assert world.show() == ["Connected ro:Secondary/Secondary ds:UpToDate/UpToDate r"] * 2
 
 
-def test_split_brain_disconnects_the_nodes_until_one_copy_is_discarded(world: World) -> None:
+def test_fake_drbd_stays_disconnected_in_a_split_brain_until_one_copy_is_discarded(world: World) -> None:
     world.lose()
     for node in (0, 1):
         assert world.promote(node, code=5) == 0
@@ -362,7 +363,7 @@ def test_split_brain_disconnects_the_nodes_until_one_copy_is_discarded(world: Wo
     assert [node.conn for node in world.nodes] == [Conn.TARGET, Conn.SOURCE]
 
 
-def test_split_brain_resolves_itself_if_only_one_copy_was_written_to(world: World) -> None:
+def test_fake_drbd_resolves_a_split_brain_if_only_one_copy_was_written_to(world: World) -> None:
     world.lose()
     for node in (0, 1):
         assert world.promote(node, code=5) == 0
@@ -372,21 +373,21 @@ def test_split_brain_resolves_itself_if_only_one_copy_was_written_to(world: Worl
     assert [node.conn for node in world.nodes] == [Conn.TARGET, Conn.SOURCE]
 
 
-def test_copies_with_unrelated_data_do_not_connect(world: World) -> None:
+def test_fake_drbd_does_not_connect_copies_with_unrelated_data(world: World) -> None:
     world.lose()
     world.metas[0].current = 0x9999
     world.connect()
     assert [node.conn for node in world.nodes] == [Conn.STANDALONE] * 2
 
 
-def test_nodes_with_different_allow_two_primaries_settings_do_not_connect(world: World) -> None:
+def test_fake_drbd_does_not_connect_nodes_with_different_allow_two_primaries_settings(world: World) -> None:
     world.lose()
     world.nodes[0].options = Options(Fencing.STONITH, two_primaries=True)
     world.connect()
     assert [node.conn for node in world.nodes] == [Conn.STANDALONE] * 2
 
 
-def test_frozen_primary_resyncs_a_rebooted_peer(world: World) -> None:
+def test_fake_drbd_unfreezes_the_primary_and_starts_a_resync_when_its_rebooted_peer_returns(world: World) -> None:
     """The open requests cannot simply be sent again, so the nodes first disconnect."""
     world.promote(0)
     world.reboot(1)
@@ -398,7 +399,7 @@ def test_frozen_primary_resyncs_a_rebooted_peer(world: World) -> None:
 
 
 @pytest.mark.parametrize("leaver", [0, 1])
-def test_graceful_disconnect_outdates_the_secondary(world: World, leaver: int) -> None:
+def test_fake_drbd_outdates_the_secondary_at_a_graceful_disconnect(world: World, leaver: int) -> None:
     world.promote(0)
     effects = [world.nodes[node].part_gracefully(leaving=node == leaver) for node in (0, 1)]
     assert effects == [[Effect.CLOSE]] * 2
@@ -407,7 +408,7 @@ def test_graceful_disconnect_outdates_the_secondary(world: World, leaver: int) -
     assert not world.nodes[0].frozen
 
 
-def test_demotion_is_refused_while_the_device_is_open(world: World) -> None:
+def test_fake_drbd_refuses_a_demotion_while_the_device_is_open(world: World) -> None:
     world.promote(0)
     world.nodes[0].opens = 1
     with pytest.raises(Refused) as refused:
@@ -419,7 +420,7 @@ def test_demotion_is_refused_while_the_device_is_open(world: World) -> None:
     assert not world.nodes[0].frozen
 
 
-def test_resume_io_unfreezes_and_starts_a_new_data_generation(world: World) -> None:
+def test_fake_drbd_unfreezes_and_starts_a_new_data_generation_at_the_command_resume_io(world: World) -> None:
     world.promote(0)
     world.lose()
     world.nodes[0].resume_io()
@@ -427,7 +428,7 @@ def test_resume_io_unfreezes_and_starts_a_new_data_generation(world: World) -> N
     assert world.metas[0].bitmap
 
 
-def test_initial_drbd_sync_can_be_skipped_only_on_new_disks() -> None:
+def test_fake_drbd_can_skip_the_initial_sync_only_on_new_disks() -> None:
     world = World(consistent=False, up_to_date=False, current=JUST_CREATED)
     world.connect()
     assert world.show() == ["Connected ro:Secondary/Secondary ds:Inconsistent/Inconsistent r"] * 2
@@ -439,7 +440,7 @@ def test_initial_drbd_sync_can_be_skipped_only_on_new_disks() -> None:
     assert refused.value.code == 10
 
 
-def test_primary_with_a_failed_disk_continues_diskless(world: World) -> None:
+def test_fake_drbd_keeps_a_primary_running_diskless_after_its_disk_fails(world: World) -> None:
     world.promote(0)
     assert world.nodes[0].disk_failed() == [Effect.IO_ERROR]
     world.nodes[1].peer_is(Role.PRIMARY, Disk.DISKLESS)
@@ -448,7 +449,7 @@ def test_primary_with_a_failed_disk_continues_diskless(world: World) -> None:
 
 
 @pytest.mark.parametrize("promoted", [True, False])
-def test_reattached_disk_is_resynced_even_after_a_disconnection(world: World, promoted: bool) -> None:
+def test_fake_drbd_resyncs_a_reattached_disk_even_after_a_disconnection(world: World, promoted: bool) -> None:
     """The source has an identifier for it, although nothing was written meanwhile."""
     if promoted:
         world.promote(0)
@@ -466,7 +467,7 @@ def test_reattached_disk_is_resynced_even_after_a_disconnection(world: World, pr
     assert [one.conn for one in world.nodes] == [Conn.SOURCE, Conn.TARGET]
 
 
-def test_drbd_verify_is_refused_without_an_algorithm_or_a_connection(world: World) -> None:
+def test_fake_drbd_refuses_to_verify_without_an_algorithm_or_a_connection(world: World) -> None:
     with pytest.raises(Refused) as refused:
         world.nodes[0].verify()
     assert refused.value.code == 11
@@ -477,7 +478,7 @@ def test_drbd_verify_is_refused_without_an_algorithm_or_a_connection(world: Worl
     assert refused.value.code == 11
 
 
-def test_drbd_verify_changes_only_the_connection_state_and_not_roles_or_disk_states(world: World) -> None:
+def test_fake_drbd_changes_the_connection_state_but_no_role_or_disk_state_during_a_verify(world: World) -> None:
     world.promote(0)
     world.nodes[0].set_verify_alg("crc32c")
     world.nodes[0].verify()
@@ -492,7 +493,7 @@ def test_drbd_verify_changes_only_the_connection_state_and_not_roles_or_disk_sta
     assert world.effects == [[Effect.FENCE], []]
 
 
-def test_nodes_with_different_verify_algorithms_do_not_connect(world: World) -> None:
+def test_fake_drbd_does_not_connect_nodes_with_different_verify_algorithms(world: World) -> None:
     world.lose()
     world.nodes[0].options = VERIFIES
     world.connect()

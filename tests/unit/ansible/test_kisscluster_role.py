@@ -125,7 +125,8 @@ def test_installation_of_a_new_pair_writes_the_default_settings(tmp_path: Path, 
 
 
 @pytest.mark.parametrize("fence", ["", "fence = ''  # none", "fence ="])
-def test_a_pair_without_fence_commands_gets_a_fence_timeout(tmp_path: Path, fence: str) -> None:
+def test_installation_adds_a_fence_timeout_to_a_configuration_without_fence_commands(
+        tmp_path: Path, fence: str) -> None:
     assert written(tmp_path, before=FILE.format(lines="", fence=fence)).fence_timeout == 30
 
 

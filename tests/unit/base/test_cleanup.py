@@ -9,7 +9,7 @@ import pytest
 from kisscluster.base.cleanup import Undo
 
 
-def test_last_noted_step_is_undone_once_when_the_command_fails(tmp_path: Path) -> None:
+def test_failed_command_undoes_only_its_last_recorded_step_and_does_so_once(tmp_path: Path) -> None:
     def undo(step: str) -> None:
         with (tmp_path / "undone").open("a") as file:
             file.write(step)

@@ -71,7 +71,7 @@ def test_value_that_yaml_changes_silently_gets_a_warning(text: str, taken: objec
 
 
 @pytest.mark.parametrize("value", ["!!bool x", "!!int ''", "!!timestamp x", "!!python/name:os.system", "2026-13-45"])
-def test_a_value_that_yaml_cannot_build_is_an_error(value: str) -> None:
+def test_yaml_value_with_an_invalid_tag_or_an_impossible_date_is_an_error(value: str) -> None:
     with pytest.raises(ValueError):
         parse(f"cpus: {value}")
 

@@ -8,7 +8,8 @@ from kisscluster.base.run import Completed, Runner
 from kisscluster.base.systemd import enqueue
 
 
-def test_several_units_are_queued_by_one_call_and_none_by_no_call(capsys: pytest.CaptureFixture[str]) -> None:
+def test_systemctl_is_called_once_for_several_units_and_not_at_all_for_an_empty_list(
+        capsys: pytest.CaptureFixture[str]) -> None:
     runner = Runner(dry=True, verbose=False, timeout=1)
     enqueue(runner, "start", [])
     enqueue(runner, "start", ["a.service", "b.service"])
@@ -16,6 +17,7 @@ def test_several_units_are_queued_by_one_call_and_none_by_no_call(capsys: pytest
 
 
 @pytest.mark.parametrize(("verb", "status", "result"), [("stop", 5, 0), ("start", 5, 5), ("stop", 1, 1)])
-def test_unit_that_is_not_loaded_is_no_error_only_when_it_is_stopped(verb: str, status: int, result: int) -> None:
+def test_stopping_a_systemd_unit_that_is_not_loaded_succeeds_but_starting_it_fails(
+        verb: str, status: int, result: int) -> None:
     runner = Mock(do=lambda *_: Completed(status, "", "failed"))
     assert enqueue(runner, verb, ["kc-prove.scope"]).status == result

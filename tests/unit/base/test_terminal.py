@@ -8,7 +8,7 @@ from kisscluster.base.terminal import clean, paint, print_table
 @pytest.mark.parametrize(("is_terminal", "variables", "text"), [
     (True, {}, "\x1b[31mdown\x1b[0m"), (False, {}, "down"), (True, {"TERM": "dumb"}, "down"),
     (True, {"NO_COLOR": "1"}, "down")])
-def test_colour_is_used_only_on_a_terminal_that_wants_it(
+def test_colour_is_used_only_on_a_terminal_and_not_with_no_color_or_term_dumb(
         monkeypatch: pytest.MonkeyPatch, is_terminal: bool, variables: dict[str, str], text: str) -> None:
     monkeypatch.setattr("sys.stdout.isatty", lambda: is_terminal)
     for name, value in ({"TERM": "xterm", "NO_COLOR": ""} | variables).items():

@@ -196,7 +196,7 @@ def test_image_import_prints_an_estimate_then_its_progress_then_the_result(pair:
     assert line == f"shop: created from {pair.base}/first.raw"
 
 
-def test_disk_enlarged_during_a_backup_reaches_the_guest_only_with_the_next_run(pair: Pair) -> None:
+def test_guest_sees_a_disk_enlarged_during_its_backup_only_after_configure_runs_again(pair: Pair) -> None:
     grow_running(pair)
     seen = pair.node2.guests["old"]
     seen["kc-guard0"] = 1

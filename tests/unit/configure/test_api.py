@@ -22,7 +22,7 @@ def test_configure_names_the_node_that_has_no_kisscluster_conf(pair: Pair) -> No
     assert pair.refusal().startswith(f"node2: {pair.node2.etc}/kisscluster.conf: No such file")
 
 
-def test_facts_of_a_node_are_unchanged_after_their_way_through_json() -> None:
+def test_facts_of_a_node_are_unchanged_after_json_encoding_and_decoding() -> None:
     resource = Resource(7790, [Volume(0, 10, "/dev/vg0/web1")], "/etc/drbd.d/web1.res", "resource web1 {}")
     node = Node("node1", {"node1": "10.0.0.1"}, resources={"web1": resource}, running={"web1", "db"})
     assert api.decode(api.encode(node)) == node

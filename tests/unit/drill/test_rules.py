@@ -92,7 +92,7 @@ def test_drill_passes_even_if_the_reset_node_is_already_back() -> None:
     assert rules.stuck_at(RUNS) is None and rules.stuck_at(RUNS._replace(node=node())) is None
 
 
-def test_drill_has_no_result_if_the_node_returns_early_unless_a_step_had_an_error() -> None:
+def test_drill_is_inconclusive_if_the_reset_node_returns_early_and_no_step_had_an_error() -> None:
     slow = Stuck("fencing", "")
     assert rules.is_too_early(slow, 13, 3) and not rules.is_too_early(slow, 15, 3)
     assert not rules.is_too_early(slow._replace(error=True), 5, 3)

@@ -14,7 +14,7 @@ from tests.unit.files_node import FilesNode
     ({"peer/local/drill": "0a0b over 69 it has no room"}, Exit.UNAVAILABLE, "it has no room"),
     ({"peer/local/drill": "ffff joined"}, Exit.UNSAFE, "called off on the peer"),
     ({"links": str(DEAD)}, Exit.UNSAFE, "the peer is silent")])
-def test_drill_ends_if_the_peer_gives_up_begins_another_or_falls_silent(
+def test_drill_ends_if_the_peer_gives_up_starts_another_drill_or_falls_silent(
         node1: FilesNode, facts: dict[str, str], status: Exit, why: str) -> None:
     drill = Session(node1.call, node1.local, "0a0b", "node1")
     node1.facts({"peer/local/drill": "0a0b joined"})
@@ -26,7 +26,7 @@ def test_drill_ends_if_the_peer_gives_up_begins_another_or_falls_silent(
 
 
 @pytest.mark.parametrize(("failed_node", "reason"), [("node2", ""), ("node1", "fencing: it ended with 1")])
-def test_passed_drill_clears_an_earlier_failure_only_of_the_same_node(
+def test_passed_drill_clears_an_earlier_failure_only_if_both_drills_tested_the_same_node(
         node1: FilesNode, failed_node: str, reason: str) -> None:
     Session(node1.call, node1.local, "0a0a", failed_node).record_failure(failed("fencing", "it ended with 1"))
     Session(node1.call, node1.local, "0a0b", "node2").record_pass(4.1)

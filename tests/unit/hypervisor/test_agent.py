@@ -42,7 +42,7 @@ def test_requests_do_not_wait_if_no_agent_runs_in_the_guest(folder: str) -> None
 
 
 @pytest.mark.parametrize(("late", "is_set"), [(60.0, True), (0.2, False), (-3600.0, False)])
-def test_guest_clock_is_set_only_if_it_is_late(folder: str, late: float, is_set: bool) -> None:
+def test_guest_clock_is_set_if_it_is_behind_but_not_if_it_is_ahead(folder: str, late: float, is_set: bool) -> None:
     """A pause cannot have put the clock ahead."""
     clock: dict[str, Callable[[], bytes]] = {
         "guest-get-time": lambda: reply(int((time.time() - late) * 1e9)), "guest-set-time": lambda: reply({}),

@@ -8,7 +8,7 @@ from kisscluster.hypervisor import block_filters
 from kisscluster.hypervisor.json_lines import Refused
 
 
-def test_backup_job_that_ends_just_before_it_is_cancelled_is_dismissed() -> None:
+def test_backup_job_is_removed_from_qemu_even_if_it_ends_just_before_it_is_cancelled() -> None:
     jobs = [{"id": "kc-backup0", "status": "running"}]
 
     def request(command: str, arguments: dict[str, Any]) -> None:

@@ -59,7 +59,7 @@ def test_qmp_client_skips_the_reply_to_an_earlier_client(tmp_path: Path, late: d
 
 
 @pytest.mark.parametrize("reply", [{}, {"return": None}, {"return": []}, {"error": None}, {"error": []}], ids=str)
-def test_reply_of_the_wrong_type_counts_as_no_answer(tmp_path: Path, reply: dict[str, object]) -> None:
+def test_qmp_reply_of_the_wrong_type_counts_as_no_answer(tmp_path: Path, reply: dict[str, object]) -> None:
     def send(client: socket.socket) -> None:
         client.sendall(GREETING + reply_to(json.loads(client.recv(65536)), reply).encode())
     with fake_qemu(tmp_path, send) as path, pytest.raises(Failure, match="is not a valid reply") as raised:

@@ -16,7 +16,7 @@ def test_connecting_to_a_missing_socket_fails_with_its_path(tmp_path: Path) -> N
     assert raised.value.status == Exit.UNAVAILABLE
 
 
-def test_client_is_named_as_attached_only_after_qemu_has_accepted_it(tmp_path: Path) -> None:
+def test_process_is_reported_as_using_a_qemu_socket_only_after_qemu_has_accepted_its_connection(tmp_path: Path) -> None:
     path = f"{tmp_path}/qmp"
     with socket.create_server(path, family=socket.AF_UNIX) as qemu, sockets.open_connection(path, 60):
         assert sockets.attached(path) == ""

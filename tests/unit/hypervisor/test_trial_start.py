@@ -24,7 +24,7 @@ def test_extra_qemu_options_that_need_a_file_or_device_exclusively_are_recognise
     ("-device vfio-pci,host=01:00.0", ""), ("-device vfio-pci,host=0000:02:00.0", "/sys/bus/pci/devices/0000:02:00.0"),
     ("-mem-path /dev/hugepages -object rng-random,filename=/dev/hwrng", "/dev/hwrng"), ("-name a:b", ""),
 ])
-def test_missing_passed_through_device_is_named(
+def test_trial_start_names_a_passed_through_device_that_the_node_lacks(
         extra: str, missing: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("KC_ROOT", str(tmp_path))
     for there in ("dev/hugepages", "sys/bus/pci/devices/0000:01:00.0"):

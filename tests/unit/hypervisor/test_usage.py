@@ -19,12 +19,13 @@ def test_guests_load_is_the_growth_of_its_counters_or_unknown_if_they_were_reset
     assert usage.rates(FIRST, last) == rates
 
 
-def test_guest_is_left_out_if_its_pid_file_is_missing_or_names_another_program(node1: FilesNode) -> None:
+def test_load_is_not_reported_for_a_guest_whose_pid_file_is_missing_or_names_another_program(node1: FilesNode) -> None:
     node1.facts({"vm/web1/pid": str(os.getpid())})
     assert usage.read(node1.run, ["web1", "web2"]) == {}
 
 
-def test_guest_receives_what_its_own_tap_devices_send(node1: FilesNode, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_guests_traffic_is_summed_over_its_own_tap_devices_with_sent_and_received_swapped(
+        node1: FilesNode, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(qemu, "is_qemu", lambda *_: True)
     node1.facts({"vm/web1/pid": str(os.getpid())})
     for tap in ("web1.0", "web1.1", "web11.0"):

@@ -11,7 +11,7 @@ from tests.unit.images.samples import DISK, sh
 
 
 @pytest.mark.parametrize("options", ["compression_type=zlib", "compression_type=zstd", "compat=0.10"])
-def test_complete_qcow2_backup_may_end_within_a_sector(tmp_path: Path, options: str) -> None:
+def test_qcow2_backup_that_ends_within_a_sector_is_not_taken_for_truncated(tmp_path: Path, options: str) -> None:
     """Only qemu-img convert pads the last compressed cluster."""
     (tmp_path / "data").write_bytes(DISK[-(64 << 10) :])
     sh(f"qemu-img create -qf qcow2 -o {options} disk0 1M; qemu-io -c 'write -c -s data 64k 64k' disk0")(tmp_path)

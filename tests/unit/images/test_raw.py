@@ -52,7 +52,7 @@ def test_raw_file_without_known_content_needs_an_explicit_format(folder: Path, m
 
 
 @pytest.mark.parametrize(("name", "refused"), [("disk1.raw", False), ("disk1.img", True)])
-def test_blank_second_raw_image_is_accepted_only_if_it_is_named_as_in_a_backup(
+def test_blank_second_raw_image_is_accepted_as_disk1_raw_but_refused_as_disk1_img(
         folder: Path, name: str, refused: bool) -> None:
     shell(folder, f"truncate -s 1M {name}")
     files = [str(folder / "disk.raw"), str(folder / name)]

@@ -71,7 +71,7 @@ def test_import_names_a_disk_that_is_missing_beside_the_ovf(tmp_path: Path) -> N
     assert re.findall(r"# (.*) is missing", read_file(tmp_path / "a.ovf")[1]) == [f"{tmp_path}/{SECOND}"]
 
 
-def test_import_of_an_ova_only_comments_on_a_half_unpacked_disk_beside_it(tmp_path: Path) -> None:
+def test_import_of_an_ova_comments_on_a_half_unpacked_disk_beside_it_instead_of_failing(tmp_path: Path) -> None:
     (tmp_path / "a.ova").write_bytes(archive({"a.ovf": SIZED, **DISKS}))
     (tmp_path / FIRST).write_bytes(b"fir")
     assert f"{tmp_path}/{FIRST} differs from the file in the archive" in read_file(tmp_path / "a.ova")[1]

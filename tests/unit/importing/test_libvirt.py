@@ -90,7 +90,7 @@ def test_import_assumes_libvirts_default_path_if_the_xml_names_no_uefi_variables
     assert "nvram" not in from_libvirt(more=more.replace("'no'", "'yes'"))[0]
 
 
-def test_import_comments_only_on_hyper_v_flags_that_the_guest_does_not_get_here() -> None:
+def test_import_comments_on_a_hyper_v_flag_only_if_the_imported_guest_loses_it() -> None:
     flags = "".join(f"<{name} state='on'/>" for name in (*libvirt.HYPERV, "vendor_id")) + "<avic state='off'/>"
     more = f"<memory>2097152</memory><features><hyperv mode='custom'>{flags}</hyperv></features>"
     assert "hyperv mode=custom vendor_id state=on\n" in from_libvirt(more=f"{more}<clock offset='localtime'/>")[1]

@@ -15,7 +15,8 @@ from tests.unit.importing.samples import CONF, read
 
 
 @pytest.mark.parametrize(("localtime", "clock"), [(0, "utc"), (1, "localtime")])
-def test_imported_windows_gets_its_hyper_v_flags_with_either_clock(localtime: int, clock: str) -> None:
+def test_imported_windows_guest_gets_hyper_v_flags_whether_its_clock_is_utc_or_local_time(
+        localtime: int, clock: str) -> None:
     draft = read_proxmox(f"ostype: win11\nlocaltime: {localtime}\nmemory: 4096\n", ["br0"])
     text = confs(planned({"win": {**WEB, **draft.values}}))["win"]
     vm = parse_vm("", "win", text.encode(), list(STORAGE), 1)

@@ -38,7 +38,8 @@ from tests.unit.importing.samples import LAN, SAMPLES, TAIL, VMX, read
     ('sata0:0.sharing = "multi-writer"', {}, "sharing=multi-writer"),
     ('bios.bootOrder = "ethernet0,hdd"', {}, "network boot"),
 ])
-def test_vmx_setting_gives_the_expected_keys_and_comment(lines: str, wanted: dict[str, Any], comment: str) -> None:
+def test_each_vmx_setting_is_imported_as_the_expected_definition_keys_and_comment(
+        lines: str, wanted: dict[str, Any], comment: str) -> None:
     found, text = read(f"{VMX}{lines}\n")
     assert {key: found.get(key) for key in wanted} == wanted and comment in text and "Tr0ub4dor" not in text
 
@@ -58,7 +59,7 @@ def test_stray_or_irrelevant_line_in_a_vmx_does_not_change_the_import(line: str,
     assert (f"cannot be read in the file: line {len(VMX.splitlines()) + 1}\n" in text) == skipped
 
 
-def test_usb_present_false_does_not_change_the_import_of_a_partial_vmx() -> None:
+def test_vmx_line_that_disables_usb_does_not_change_the_import_of_a_partial_vmx() -> None:
     excerpt = (SAMPLES / "excerpt.vmx").read_text()
     assert read(f'{excerpt}usb.present = "FALSE"\n')[0] == read(excerpt)[0]
 

@@ -37,7 +37,8 @@ def outcome(role: str, readings: list[frozenset[str]], upsmon: Upsmon, peer: Rep
 
 
 @pytest.mark.parametrize("role", [PRIMARY, SECONDARY])
-def test_guests_are_shut_down_only_on_battery_or_if_forced(statuses: Statuses, role: str) -> None:
+def test_ups_state_calls_for_a_guest_shutdown_only_on_battery_or_with_the_forced_shutdown_flag(
+        statuses: Statuses, role: str) -> None:
     for flags in statuses:
         cut, forced = on_battery(flags), "FSD" in flags
         low = forced or (cut and "LB" in flags)

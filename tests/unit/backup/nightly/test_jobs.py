@@ -31,7 +31,7 @@ def test_backup_recorded_with_a_future_date_does_not_count_as_a_success(local: L
     assert jobs.last_success(local, jobs.BACKUP, "web1") == 0
 
 
-def test_guest_gets_a_boot_test_before_its_disk_comparison_only_once_it_has_a_backup(local: LocalNode) -> None:
+def test_boot_test_is_scheduled_only_for_a_guest_with_a_backup_and_before_its_disk_comparison(local: LocalNode) -> None:
     def kinds() -> list[str]:
         tasks = [task for _, task in jobs.proofs(local, [load_vm(local.config, "web1")])]
         return [task.kind for task in sorted(tasks, key=lambda task: task.rank)]
@@ -56,7 +56,8 @@ def test_new_disk_does_not_inherit_the_comparison_of_an_old_disk_with_its_number
     assert found and found.text == "0:800 100:16"
 
 
-def test_reason_why_no_backup_has_booted_is_given_until_one_boots(local: LocalNode) -> None:
+def test_guest_whose_backups_never_booted_is_reported_with_the_reason_until_a_boot_test_passes(
+        local: LocalNode) -> None:
     vm = load_vm(local.config, "web1")
     assert jobs.never_booted(local, vm) == "", "it has no backup"
     record(local, "backup", 3)

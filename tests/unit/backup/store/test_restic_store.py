@@ -21,7 +21,7 @@ def store_with(*snapshots: dict[str, object]) -> ResticStore:
     return store
 
 
-def test_retagged_restic_snapshot_stands_for_its_original_only_if_it_is_the_only_candidate() -> None:
+def test_retagged_restic_snapshot_is_used_for_its_missing_original_unless_several_match() -> None:
     first, claim = f"{NAME}.aaaaaaaa", snapshot("b", original="a" * 64)
     assert store_with(claim).current(first) == f"{NAME}.bbbbbbbb"
     assert store_with(claim, snapshot("a")).current(first) == first

@@ -19,7 +19,7 @@ def test_login_prompt_is_recognised_on_the_console(text: str, is_prompt: bool) -
     assert boot_verdict.asks_for_login(text) == is_prompt
 
 
-def test_still_screen_does_not_pass_a_boot_test_if_agent_or_login_prompt_passed_the_last_one() -> None:
+def test_boot_test_needs_more_than_a_still_screen_if_the_last_one_saw_the_agent_or_a_login_prompt() -> None:
     """Either of the two counts, because the agent may have been removed."""
     assert boot_verdict.is_enough(SCREEN, "") and boot_verdict.is_enough(AGENT, boot_verdict.result(30, SCREEN, "b"))
     assert not boot_verdict.is_enough(SCREEN, boot_verdict.result(30, CONSOLE, "b"))

@@ -28,7 +28,7 @@ def test_failover_and_quorum_remove_their_trigger_files_before_they_read_the_sta
 
 @pytest.mark.parametrize(("verb", "mark", "line"), [(AHEAD, False, EVEN), (MIRRORED, True, CONTINUED)],
                          ids=["ahead", "mirrored"])
-def test_failover_sets_or_clears_the_mark_of_a_newer_disk_only_if_drbd_still_agrees(
+def test_failover_rereads_drbds_state_before_it_marks_or_unmarks_a_disk_as_newer(
         local: LocalNode, monkeypatch: pytest.MonkeyPatch, verb: str, mark: bool, line: str) -> None:
     """The disk's state may have changed since kc-heartbeat read it ("New facts only")."""
     if mark:

@@ -41,7 +41,7 @@ def test_migration_parameters_are_sent_to_qemu_again_only_until_it_accepts_them(
     assert move.qmp.call_count == 2
 
 
-def test_full_run_folder_does_not_stop_the_sender_from_steering_a_migration(node1: FilesNode) -> None:
+def test_migration_continues_if_the_sender_cannot_record_its_progress_in_a_full_run_directory(node1: FilesNode) -> None:
     move = migration(node1)
     move.note.side_effect = OSError(28, "No space left on device")
     assert Steering(move).follow(report(5)) == "" and move.note.called

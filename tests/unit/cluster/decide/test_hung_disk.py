@@ -54,7 +54,7 @@ def test_node_with_a_hung_disk_does_not_reboot_while_the_peer_lacks_a_guests_dat
     f.vm(TARGET, f.copy("SyncSource Primary/Secondary UpToDate/Inconsistent r", ahead=True)),
     f.vm("Connected Secondary/Secondary Inconsistent/Inconsistent r"),  # it is being created
 ])
-def test_node_with_a_hung_disk_may_reboot_despite_a_copy_that_the_peer_does_not_need(other) -> None:
+def test_hung_disk_reboot_is_allowed_if_a_guests_newer_copy_is_on_the_peer_or_it_is_being_created(other) -> None:
     assert reset_refusal(f.node(me=HUNG), [WAITING, other._replace(name="db")], READY) == ""
 
 
@@ -76,6 +76,6 @@ def test_migration_delays_the_reboot_for_a_hung_disk_by_at_most_the_timeout(
     assert awaits_migration(f.node(me=HUNG), [moving], seconds, 120) is waits
 
 
-def test_data_missing_on_the_peer_is_the_first_reason_against_a_reboot_for_a_hung_disk() -> None:
+def test_refused_reboot_for_a_hung_disk_names_data_missing_on_the_peer_before_any_other_reason() -> None:
     node = f.node(me=HUNG, peer=HUNG, maintenance=True)
     assert reset_refusal(node, [f.vm(f.ALONE, ahead=True)], READY) == "the peer has no good copy of web1"

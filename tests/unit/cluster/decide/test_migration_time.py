@@ -20,7 +20,7 @@ FILE_SERVER = Load(32 * GIB, 32 * GIB, rate=40, hot=30 * GIB)
 MOSTLY_UNUSED = Load(64 * GIB, GIB)
 
 
-def test_idle_guest_migrates_in_nine_seconds_for_each_gib_at_one_gigabit():
+def test_forecast_for_migrating_an_idle_guest_is_nine_seconds_per_gib_at_one_gigabit():
     assert duration(Link(), Weight(10 * GIB, 10 * GIB)) - HANDOVER == pytest.approx(91, abs=1)
 
 

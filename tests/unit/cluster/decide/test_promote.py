@@ -47,7 +47,7 @@ def test_whether_a_disk_may_become_primary_follows_the_state_of_both_nodes_disks
     assert verdict(facts, guest).kind == kind
 
 
-def test_single_node_promotes_only_a_complete_disk_that_is_marked_as_newer() -> None:
+def test_node_without_an_installed_peer_promotes_a_disk_only_if_it_is_complete_and_marked_as_newer() -> None:
     disks = (APART, CONSISTENT, OUTDATED, BLANK)
     for links, line, even, ahead in product((DEAD, SILENT, ISOLATED), disks, (False, True), (False, True)):
         allowed = may_promote(node(links, missing=True), vm(line, even=even, ahead=ahead))

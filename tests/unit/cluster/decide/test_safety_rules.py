@@ -150,5 +150,6 @@ def test_disk_counts_as_the_only_current_copy_before_the_peer_disconnects_to_shu
     (vm(f.ALONE, copy(ahead=True), ahead=True), False),  # it writes: both have continued
     (vm(f.EVEN, copy(ahead=True), ahead=True), False), (vm(None, copy(ahead=True), ahead=True), False),
 ])
-def test_idle_disks_mark_as_newer_is_doubted_if_the_peers_disk_has_the_mark_too(guest: VmFacts, expected: bool) -> None:
+def test_mark_as_newer_is_doubted_if_both_nodes_have_it_on_a_disconnected_unused_disk(
+        guest: VmFacts, expected: bool) -> None:
     assert both_ahead(guest) is expected

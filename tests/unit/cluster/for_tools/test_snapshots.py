@@ -22,7 +22,7 @@ def test_snapshot_is_shown_with_its_size_and_is_unusable_once_its_service_has_en
 
 
 @pytest.mark.parametrize(("disk", "disks"), [(f.PEER_PRIMARY, 1), (f.OUTDATED, 1), (f.PRIMARY, 2)])
-def test_write_counters_are_refused_if_writes_could_have_bypassed_this_node(
+def test_reading_a_disks_write_counters_fails_if_the_disk_could_have_been_written_elsewhere(
         node1: FilesNode, disk: str, disks: int) -> None:
     node1.drbd(f.PRIMARY)
     assert snapshots.written("web1", 1) == [0]

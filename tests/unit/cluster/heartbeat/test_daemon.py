@@ -198,7 +198,7 @@ def test_heartbeat_reports_a_working_switch_if_no_ping_was_lost_in_the_peers_dea
     assert "local/switch" not in pair.daemon._facts_to_send(pair.now)
 
 
-def test_heartbeat_sends_a_step_of_a_migration_before_its_next_interval(
+def test_heartbeat_announces_a_changed_migration_state_without_waiting_for_its_next_interval(
         pair: DaemonWithPeer, monkeypatch: pytest.MonkeyPatch) -> None:
     def select(timeout: float) -> list[object]:
         pair.now += timeout
@@ -266,7 +266,7 @@ def test_second_heartbeat_daemon_fails_without_removing_the_state_files_of_the_f
     assert {name: pair.run.read(name) for name in before} == before
 
 
-def test_heartbeat_reports_the_uptime_only_around_a_loss_of_contact(
+def test_heartbeat_carries_the_nodes_uptime_only_while_contact_is_lost_and_just_afterwards(
         pair: DaemonWithPeer, monkeypatch: pytest.MonkeyPatch) -> None:
     """It changes all the time, so each heartbeat would otherwise count as a change."""
     monkeypatch.setattr(pair.daemon, "system", pair.daemon.system._replace(began=pair.now - 100))

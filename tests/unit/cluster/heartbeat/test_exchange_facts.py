@@ -105,7 +105,7 @@ def test_guests_home_node_gets_the_disk_if_both_nodes_ask_for_it(
     assert node.run.has("yields/web1") is yields
 
 
-def test_heartbeat_writes_the_peers_disk_state_after_its_marks_and_removes_it_before(
+def test_state_file_of_the_peers_disk_is_written_after_the_disks_marks_and_removed_before_them(
         node: NodeWithFiles, monkeypatch: pytest.MonkeyPatch) -> None:
     """A command that reads in between would conclude that the peer is not ahead, or has not yielded."""
     done: list[tuple[bool, str]] = []

@@ -152,7 +152,7 @@ def test_heartbeat_for_another_cluster_node_or_network_is_dropped(pair: TwoNodes
     assert liveness.dropped == 3
 
 
-def test_peers_report_on_a_guest_is_ignored_until_it_has_seen_the_last_local_change(pair: TwoNodes) -> None:
+def test_peers_report_on_a_guest_is_ignored_until_the_peer_has_seen_the_last_local_change(pair: TwoNodes) -> None:
     pair.local = {"node1": {"drbd/web1": EVEN}, "node2": {"drbd/web1": EVEN, "local/fit": "yes"}}
     pair.step(1.5)
     liveness = pair.nodes["node1"]
@@ -220,7 +220,7 @@ def test_peer_with_the_old_heartbeat_protocol_is_answered_in_that_protocol(pair:
     assert {payload.release for payload in pair.wire[-12:] if payload.network == "storage"} == {1}
 
 
-def test_part_of_a_split_heartbeat_replaces_only_the_reports_in_its_range_of_names(pair: TwoNodes) -> None:
+def test_each_part_of_a_split_heartbeat_replaces_only_the_entries_that_it_covers(pair: TwoNodes) -> None:
     """The order does not matter, so a lost or late slice does no harm."""
     liveness, last = pair.nodes["node1"], [payload for payload in pair.wire if payload.node == "node2"][-1]
     echo, seq = liveness.seq, last.seq

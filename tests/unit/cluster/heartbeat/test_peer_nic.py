@@ -22,7 +22,7 @@ def test_invalid_record_of_the_peers_network_card_counts_as_unknown(line: str | 
 
 
 @pytest.mark.parametrize("always", [False, True])
-def test_arp_replies_during_the_peers_boot_are_remembered_after_many_later_ones(always: bool) -> None:
+def test_peers_card_that_answered_arp_throughout_a_boot_is_still_recognised_minutes_later(always: bool) -> None:
     """The kernel starts at 40. Its driver resets the link at 45, and the first heartbeat comes minutes later."""
     card = Card(MAC, always)
     for second in [*range(45), *range(50, 300)]:

@@ -17,7 +17,7 @@ def test_earliest_valid_deadline_limits_the_time_for_migrations(node1: FilesNode
 
 
 @pytest.mark.parametrize(("leaving", "seconds"), [(False, inf), (True, 300)])
-def test_deadline_that_is_not_renewed_counts_only_during_a_shutdown(
+def test_stale_migration_deadline_is_ignored_unless_the_node_is_shutting_down(
         node1: FilesNode, leaving: bool, seconds: float) -> None:
     node1.facts({"deadline/power": f"{clock.boottime() + 300}"})
     node1.make_old("deadline/power", 120)
@@ -31,7 +31,7 @@ def test_running_migration_counts_only_with_its_remaining_time(node1: FilesNode)
 
 
 @pytest.mark.parametrize(("reported", "staying"), [("4096", {"b"}), ("8192", set()), ("", set())])
-def test_guest_stays_if_earlier_guests_use_up_the_memory_that_the_peer_reports(
+def test_guest_does_not_migrate_if_the_guests_before_it_use_up_the_peers_free_memory(
         node1: FilesNode, reported: str, staying: set[str]) -> None:
     node1.facts({"peer/local/memory": reported})
     vms = [node1.guest("a", 2048), node1.guest("b", 2048), node1.guest("c", 512)]

@@ -51,7 +51,7 @@ def test_guests_used_memory_is_estimated_from_the_last_sample_and_qemus_resident
     assert weight(node(tmp_path, files), VM) == expected
 
 
-def test_resident_size_follows_the_memory_of_the_process() -> None:
+def test_measured_resident_size_grows_by_the_memory_that_a_process_allocates() -> None:
     before, held = migration_sizes.resident(os.getpid()), b"x" * (64 << 20)
     assert migration_sizes.resident(os.getpid()) - before == pytest.approx(len(held) >> 20, abs=8)
     assert migration_sizes.resident(0) == 0

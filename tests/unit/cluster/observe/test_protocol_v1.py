@@ -37,7 +37,7 @@ def test_translation_of_protocol_1_keeps_a_lan_state_that_the_peer_reports_itsel
     assert Peer(4).translate(10, facts) == facts
 
 
-def test_heartbeat_to_a_peer_with_protocol_1_has_only_the_entries_that_it_knows() -> None:
+def test_heartbeat_to_a_peer_with_protocol_1_omits_entries_unknown_to_that_protocol() -> None:
     """It drops a heartbeat with any other fact, and would declare this node dead."""
     facts = received(decision="home", drbd_web1="", local_running_Web1="", local_fit="yes",
                      local_unready_web1="no memory")

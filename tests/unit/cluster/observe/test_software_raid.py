@@ -32,7 +32,7 @@ def found(root: Path, mdstat: str) -> str:
 
 
 @pytest.mark.parametrize("name", sorted({*FAULTS, *(path.name for path in SAMPLES.iterdir())}))
-def test_each_mdstat_sample_gives_the_expected_fault(root: Path, name: str) -> None:
+def test_raid_faults_are_recognised_in_samples_of_proc_mdstat(root: Path, name: str) -> None:
     assert found(root, (SAMPLES / name).read_text()) == FAULTS.get(name, "")
 
 

@@ -151,7 +151,7 @@ def test_configure_with_guest_names_checks_and_applies_only_those_guests(pair: P
         ),
     ],
 )
-def test_suspicious_value_is_refused_as_a_change_but_only_warned_of_if_the_guest_already_has_it(
+def test_suspicious_value_is_refused_if_new_but_gives_a_warning_if_the_guest_already_has_it(
         pair: Pair, text: str, why: str) -> None:
     pair.define("a", text)
     assert pair.refusal().startswith(f"vm/a.yml: {why}")

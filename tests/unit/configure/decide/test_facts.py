@@ -18,7 +18,7 @@ def test_volume_for_uefi_variables_is_not_counted_among_a_guests_disks() -> None
     assert Numbers(7790, [FIRST, SECOND, firmware]).disks == [FIRST, SECOND]
 
 
-def test_drbd_resources_of_two_nodes_agree_if_one_only_has_a_further_volume() -> None:
+def test_drbd_resources_of_two_nodes_agree_if_the_sole_difference_is_an_extra_volume() -> None:
     fewer, more = Numbers(7790, [FIRST]), Numbers(7790, [FIRST, SECOND])
     assert fewer.agrees_with(more) and more.agrees_with(fewer)
 

@@ -201,7 +201,7 @@ def test_file_of_allocated_ports_and_minors_is_written_without_yaml_anchors(pair
     assert "&" not in (pair.folder / "numbers.yml").read_text()
 
 
-def test_new_guest_gets_another_volume_name_if_a_renamed_guest_still_uses_its_own(pair: Pair) -> None:
+def test_new_guest_gets_a_numbered_volume_name_if_a_renamed_guest_still_uses_the_default_name(pair: Pair) -> None:
     pair.define("web1", disks=["1M", "1M"])
     pair.apply()
     pair.undefine("web1")

@@ -144,7 +144,7 @@ def test_changes_that_need_both_nodes_wait_while_one_is_away(web: Pair) -> None:
     assert [kind(step) for (step,) in done.rounds] == ["Define"]
 
 
-def test_already_allocated_volumes_are_not_created_while_a_node_is_away(web: Pair) -> None:
+def test_volumes_allocated_by_a_failed_run_are_not_created_while_a_node_is_unreachable(web: Pair) -> None:
     """A failed run has allocated them. Created on one node, they would keep the guest from starting."""
     web.define("web2", memory="2G", disks=["1M", "1M"], tpm=True)
     web.broken["lvcreate"] = Completed(5, "", "broken")

@@ -5,7 +5,7 @@ from kisscluster.configure.decide import steps
 from tests.unit.configure.planned import WEB, planned
 
 
-def test_each_disk_and_each_guest_has_its_own_name_for_the_record_of_an_interrupted_step() -> None:
+def test_records_of_interrupted_steps_have_distinct_names_for_each_guest_and_disk() -> None:
     """Otherwise the end of one step would hide that another was interrupted. Guests may be named web1 and web10."""
     names = [steps.note(guest, volume) for guest in ("web1", "web10", "web1.0") for volume in (None, 0, 1)]
     assert len(set(names)) == len(names)

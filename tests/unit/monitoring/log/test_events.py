@@ -59,7 +59,7 @@ def test_real_journal_gives_the_expected_events() -> None:
     assert read_journal.boots(REAL) == [Boot(BOOT, 1797855145.0, 1797855778.0, True)]
 
 
-def test_log_shows_that_failovers_are_on_hold_after_a_stall_but_not_after_a_heartbeat_start() -> None:
+def test_log_shows_failovers_as_on_hold_after_a_node_stalls_but_not_after_kc_heartbeat_starts() -> None:
     why = "the heartbeat is starting, or this node stood still a moment ago"
     hold = logged("kc-quorum", f"kc-quorum: decision: hold: {why}")
     started = by_systemd(STARTED, "kc-heartbeat.service")
@@ -173,7 +173,7 @@ def test_timeline_is_sorted_and_filtered_by_guest_and_time() -> None:
     assert [event.time for event in events.timeline(found, [], 1.5, 2.5)] == [2]
 
 
-def test_differing_configuration_is_not_shown_during_a_drill() -> None:
+def test_log_omits_that_the_nodes_configurations_differ_while_a_drill_runs() -> None:
     """Each node defines the drill's guest at its own time."""
     differs = logged("kc-failover", "kc-failover: decision: home: the nodes' configuration differs")
     begins, ends = (by_systemd(number, "kc-drill.service") for number in (STARTED, ENDED))

@@ -47,7 +47,7 @@ def sent(**changes: Any) -> Sent:
     return Sent(NOW - 900, 0, NOW - 800, NOW - 800, ME, (), Level.CRITICAL, "not running")._replace(**changes)
 
 
-def test_exactly_one_node_sends_notifications_unless_in_doubt_when_both_do() -> None:
+def test_one_node_sends_notifications_but_both_do_if_neither_can_rely_on_the_other() -> None:
     """Each node decides from its own facts, which mirror those of the other."""
     lans = ("steady", "new", "lost", "gone")
     for mine, theirs in itertools.product(lans, lans):
@@ -73,7 +73,7 @@ def test_only_a_lasting_alarm_or_recovery_is_notified() -> None:
     node(maintenance=True), node(me={"standby": True}), node(peer={"standby": True}),
     node(f.DEAD, peer={"standby": True, "leaving": True}),              # and switched it off
 ])
-def test_maintenance_and_standby_are_notified_only_as_a_late_reminder(facts: NodeFacts) -> None:
+def test_maintenance_and_standby_are_not_notified_until_the_reminder_interval_has_passed(facts: NodeFacts) -> None:
     now = alarms_for(facts)
     assert due(now, {}, dict.fromkeys(now, REMINDER - 1), NOW, True) == {}
     assert due(now, {}, dict.fromkeys(now, REMINDER), NOW, True).keys() == now.keys() != set()
@@ -97,7 +97,7 @@ def test_recovery_of_a_failed_disk_is_notified_only_when_all_its_guests_are_mirr
     assert changed({}, old, node()) == ["disk.web1", "disk.web2"]
 
 
-def test_node_that_sent_an_alarm_sends_its_recovery() -> None:
+def test_recovery_is_notified_by_the_node_that_sent_the_alarm_or_that_now_sends_notifications() -> None:
     for by, duty, mine in ((ME, False, True), (PEER, False, False), (PEER, True, True)):
         (new,) = due({}, {DOWN.key: sent(by=by)}, {DOWN.key: RECOVERY_TIME}, NOW, duty).values()
         assert (new.by == ME, new.owed, new.until) == (mine, (ALL,) if mine else (), NOW - RECOVERY_TIME)
@@ -110,7 +110,7 @@ def test_alarm_that_the_peer_should_have_sent_just_before_it_died_is_sent_by_the
     assert bool(due({DOWN.key: DOWN}, left, {}, NOW, duty)) == again
 
 
-def test_time_for_resending_the_peers_alarms_is_longer_than_it_takes_to_notice_its_failure() -> None:
+def test_window_for_resending_a_dead_peers_alarms_exceeds_the_time_needed_to_notice_its_death() -> None:
     assert GRACE > NOTIFY_OVERDUE + 3 * 40
 
 
@@ -231,19 +231,19 @@ def is_alarm_last(notifications: list[tuple[int, str, bool]], key: str) -> bool:
 
 @settings(max_examples=100)
 @given(st.lists(STEP, max_size=8))
-def test_last_notification_about_a_lasting_fault_is_an_alarm_however_the_nodes_fail(before: Steps) -> None:
+def test_lasting_fault_is_never_left_notified_as_recovered_after_any_sequence_of_node_failures(before: Steps) -> None:
     assert is_alarm_last(play([*before, (True, True, False)]), DOWN.key)
 
 
 @settings(max_examples=100)
 @given(st.lists(STEP, max_size=8), st.booleans(), st.booleans())
-def test_last_notification_about_a_node_that_stays_dead_is_an_alarm(before: Steps, first: bool, healthy: bool) -> None:
+def test_node_that_stays_dead_is_never_left_notified_as_recovered(before: Steps, first: bool, healthy: bool) -> None:
     assert is_alarm_last(play([*before, (first, not first, healthy)]), "peer.node2" if first else "peer.node1")
 
 
 @settings(max_examples=100)
 @given(st.lists(STEP, max_size=8))
-def test_every_alarm_gets_its_recovery_however_the_nodes_fail(before: Steps) -> None:
+def test_every_ended_alarm_is_notified_as_recovered_after_any_sequence_of_node_failures(before: Steps) -> None:
     notifications = play([*before, (True, True, True)])
     assert not [key for _, key, _ in notifications if is_alarm_last(notifications, key)]
 

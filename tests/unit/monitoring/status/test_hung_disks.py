@@ -22,7 +22,7 @@ def local(tmp_path: Path) -> LocalNode:
     return found
 
 
-def test_only_guests_on_the_node_with_the_hung_disk_are_shown_as_waiting(local: LocalNode) -> None:
+def test_guest_is_shown_as_waiting_for_a_hung_disk_only_if_it_runs_on_that_disks_node(local: LocalNode) -> None:
     assert waiting_guests(local, node(me=HUNG)) == {"web1"}
     assert waiting_guests(local, node(peer=HUNG)) == {"web2"}
 
@@ -34,7 +34,7 @@ def test_hung_disk_is_reported_with_its_guests_and_the_time_until_the_node_reset
     assert "disk sda hangs; waiting guests: web1; this node resets itself when that has lasted 120 s" in found.text
 
 
-def test_peers_reason_for_not_resetting_itself_is_reworded_for_this_node(local: LocalNode) -> None:
+def test_peers_reason_for_not_resetting_itself_is_shown_from_this_nodes_point_of_view(local: LocalNode) -> None:
     local.run.write("peer/local/hung/web2", "sdb")
     local.run.write("peer/local/noreset", "the peer could not take over")
     [found] = find_hung(local, node(peer=HUNG))

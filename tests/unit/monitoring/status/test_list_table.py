@@ -23,7 +23,8 @@ def test_short_list_keeps_the_column_order_that_scripts_rely_on(capsys: pytest.C
     assert lines(capsys) == ["VM RUNS ON STATE MEMORY CPUS ADDRESSES", "web1 node1 running 2G 4 192.0.2.31"]
 
 
-def test_unknown_load_of_a_running_guest_looks_neither_idle_nor_stopped(capsys: pytest.CaptureFixture[str]) -> None:
+def test_kc_list_shows_an_unknown_load_as_question_marks_unlike_an_idle_or_stopped_guest(
+        capsys: pytest.CaptureFixture[str]) -> None:
     idle = WEB | {"cpu_percent": 0, "disk_rate": 0, "network_rate": 0}
     print_long([WEB, idle, WEB | {"runs_on": "-", "state": "stopped"}], {"node1": 0}, {})
     assert [line.split()[6:9] for line in lines(capsys)[1:4]] == [["?"] * 3, ["0%", "0", "0"], ["-"] * 3]

@@ -28,7 +28,7 @@ def test_peers_network_card_is_reported_only_if_it_answers_while_the_peer_is_off
     assert "on the LAN" in found.text
 
 
-def test_command_against_a_duplicate_node_sends_the_new_secret_over_the_storage_link() -> None:
+def test_command_suggested_for_a_duplicate_node_sends_the_new_secret_over_the_storage_link() -> None:
     """The peer's name may resolve to the duplicate machine."""
     found = duplicates("02:00:00:00:00:01 as node2 on the LAN", "/etc/a", "node2", "10.0.0.2", True)
     assert "02:00:00:00:00:01 as node2" in found.text

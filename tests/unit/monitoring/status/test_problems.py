@@ -27,7 +27,7 @@ def test_healthy_pair_has_no_problems() -> None:
     assert problems.pair_problems(node(), decide(node())) == []
 
 
-def test_interrupted_restore_is_reported_with_its_command() -> None:
+def test_interrupted_restore_is_reported_with_the_command_that_repeats_it() -> None:
     text = "not running: a restore or rollback was interrupted"
     begun = vm(unfinished="kc-restore web1")
     assert reported(node(), begun) == reported(node(), begun._replace(stopped=True)) == [(text, "kc-restore web1")]
@@ -143,7 +143,7 @@ def test_fence_command_on_only_one_node_is_reported(mine: bool, peers: bool, exp
                for item in problems.pair_problems(facts, decide(facts))) is expected
 
 
-def test_status_calls_a_guest_about_to_start_only_if_the_node_can_start_guests() -> None:
+def test_status_reports_a_guest_as_about_to_start_only_if_the_node_can_start_guests() -> None:
     """A node cannot if /var/lib/kisscluster has become read-only, for example."""
     unable = node(me={"unable": True})
     for facts, expected in ((node(), "it is about to start"), (unable, "this node can start nothing now")):
@@ -165,7 +165,7 @@ def test_status_suggests_no_repair_for_disks_disconnected_by_a_node_that_shuts_d
     (f.ALONE, "StandAlone Secondary/Unknown Outdated/DUnknown r", PEER),
     ("Connected Primary/Secondary UpToDate/Inconsistent r", f.EVEN, ""),
 ])
-def test_disconnected_copies_are_reported_with_kc_adjust_on_the_right_node(
+def test_status_suggests_kc_adjust_for_disconnected_copies_and_names_the_node_to_run_it_on(
         line: str, peers: str | None, there: str) -> None:
     [item] = problems.vm_problems(f.node(), f.vm(line, f.copy(peers), running=True), "")
     assert (item.topic, item.command, item.there) == ("apart", "kc-adjust -v web1", there)

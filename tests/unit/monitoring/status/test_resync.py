@@ -62,7 +62,7 @@ def test_resync_estimate_assumes_that_a_large_disk_speeds_up_once_the_others_are
     assert found.of("web9")["seconds_left"] == found.of_all()["seconds_left"] == round(1090 * 1024 / 100)
 
 
-def test_paused_resync_of_one_guest_hides_its_estimate_and_the_total_but_not_the_others() -> None:
+def test_paused_resync_has_no_time_estimate_nor_has_the_total_but_a_running_resync_keeps_its_own() -> None:
     volumes = {1: Volume("running", GIB, GIB, MIB), 2: Volume("paused", GIB, 0, 0)}
     found = resync.summarise(volumes, {"a": [1], "b": [2]})
     assert [one["seconds_left"] for one in (found.of("a"), found.of("b"), found.of_all())] == [1024, None, None]

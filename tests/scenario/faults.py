@@ -123,7 +123,9 @@ class Faults:
         self.pair.cable(node, network, False)
 
     def _plug(self, node: str, network: Network) -> None:
-        self.pair.cable(node, network, True)
+        """The storage link is one cable, whichever end a scenario names."""
+        for end in NODES if network == "storage" else [node]:
+            self.pair.cable(end, network, True)
 
     def _drop(self, node: str, network: Network, direction: str) -> None:
         self.pair.net.silence(node, network, True, cast(Direction, direction or "both"))

@@ -26,7 +26,7 @@ def test_benchmark_prints_results_above_their_limit_again_at_the_end(
     assert not capsys.readouterr().err
 
 
-def test_benchmark_measures_a_failover_from_the_fault_and_a_migration_as_the_guests_pause(
+def test_benchmark_times_a_failover_from_the_fault_but_counts_only_the_guests_pause_in_a_migration(
         monkeypatch: pytest.MonkeyPatch) -> None:
     """The guest keeps writing at home for nine seconds, pauses for half a second, and continues on node2."""
     began = 100.0

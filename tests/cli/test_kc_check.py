@@ -57,7 +57,7 @@ def test_check_is_unknown_after_a_configuration_or_usage_error(node: FakeNode) -
     assert (done.returncode, done.stdout) == (3, "UNKNOWN - wrong usage\n")
 
 
-def test_check_is_critical_without_the_heartbeat(node: FakeNode) -> None:
+def test_check_is_critical_if_kc_heartbeat_is_not_running(node: FakeNode) -> None:
     (node.run / "alive").unlink()
     done = subprocess.run(node.argv("kc-check"), env=node.environment(), text=True, capture_output=True)
     assert done.returncode == 2 and done.stdout.startswith("CRITICAL - node1: kc-heartbeat is not running | ")

@@ -132,7 +132,7 @@ def test_first_comparison_of_a_new_disk_repairs_differences_without_reporting_th
     assert "drbdadm disconnect web1" not in pair.node.called()
 
 
-def test_compare_of_a_grown_disk_repairs_differences_in_the_new_part_and_reports_those_in_the_old(
+def test_compare_of_a_grown_disk_repairs_differences_in_the_added_blocks_and_reports_those_in_the_old(
         pair: Comparison) -> None:
     pair.set_compared("0:400")
     add_difference(pair, 400)
@@ -154,7 +154,8 @@ def test_compare_of_a_grown_disk_does_not_repair_a_difference_that_it_reported_e
     assert "drbdadm disconnect web1" not in pair.node.called()
 
 
-def test_compare_treats_a_disk_as_new_if_only_an_earlier_release_has_compared_it(pair: Comparison) -> None:
+def test_compare_reports_no_difference_on_its_first_run_after_an_earlier_release_found_the_copies_equal(
+        pair: Comparison) -> None:
     """It does not record the disks: one may have been added or enlarged since."""
     (pair.node.lib / "past/compare.once/web1").unlink()
     pair.node.facts({"../lib/past/compare/web1": "1797000000 the same"})

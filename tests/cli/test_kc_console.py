@@ -69,7 +69,8 @@ def serial(node: FakeNode) -> Iterator[Serial]:
     out.listener.close()
 
 
-def test_console_passes_every_key_to_the_guest_except_the_escape_key(node: FakeNode, serial: Serial) -> None:
+def test_console_passes_control_keys_to_the_guest_and_exits_at_ctrl_right_bracket(
+        node: FakeNode, serial: Serial) -> None:
     terminal = Terminal(node)
     with serial.accept() as port:
         wait(terminal.is_raw, TIMEOUT, "the terminal is raw")
@@ -101,7 +102,7 @@ def test_console_restores_the_terminal_when_qemu_ends(node: FakeNode, serial: Se
     assert terminal.wait_for_exit() == 69
 
 
-def test_escape_key_works_even_if_the_guest_reads_no_input(node: FakeNode, serial: Serial) -> None:
+def test_console_exits_at_ctrl_right_bracket_even_if_the_guest_reads_no_input(node: FakeNode, serial: Serial) -> None:
     terminal = Terminal(node)
     with serial.accept():
         wait(terminal.is_raw, TIMEOUT, "the terminal is raw")

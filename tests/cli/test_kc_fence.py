@@ -60,7 +60,7 @@ def test_rebooting_peer_is_not_fenced_unless_a_disk_is_frozen(node: FakeNode, di
         assert (node.base / "fenced").exists() is fenced
 
 
-def test_fence_command_and_its_output_appear_in_no_process_list_or_message(node: FakeNode) -> None:
+def test_fence_command_and_its_output_appear_neither_in_the_shells_arguments_nor_in_messages(node: FakeNode) -> None:
     """Both may contain a password."""
     configure(node, f"cat /proc/$$/cmdline > {node.base}/line; echo {PASSWORD} >&2; exit 3")
     node.links(DEAD)
@@ -136,7 +136,8 @@ def test_fence_leaves_the_decision_to_quorum_once_its_command_has_failed_for_fen
 
 
 @pytest.mark.parametrize("timeout", [None, 0])
-def test_failing_fence_command_is_never_given_up_without_a_fence_timeout(node: FakeNode, timeout: float | None) -> None:
+def test_failing_fence_command_is_still_retried_after_an_hour_if_no_fence_timeout_is_set(
+        node: FakeNode, timeout: float | None) -> None:
     """Each tick tries again, and only a new result is logged."""
     configure(node, f"echo >> {node.base}/tries; exit $(wc -l < {node.base}/tries)", timeout)
     silence_peer(node, ago=4000)
@@ -170,7 +171,7 @@ def test_fence_command_is_retried_even_if_fence_timeout_passed_before_the_first_
     assert node.call("kc-fence").returncode == 0
 
 
-def test_fence_refuses_if_the_peer_is_alive_or_this_node_is_isolated(node: FakeNode) -> None:
+def test_fence_command_is_not_run_if_the_peer_is_alive_or_this_node_is_isolated(node: FakeNode) -> None:
     node.configure(fence=f"touch {node.base}/fenced")
     assert node.call("kc-fence").returncode == 107
     assert node.call("kc-fence", "--confirm").returncode == 107

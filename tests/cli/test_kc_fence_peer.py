@@ -111,7 +111,8 @@ def test_drbd_handler_that_would_reboot_or_halt_the_node_is_not_run(
     assert (done.returncode, (tmp_path / "ran").exists()) == (status, status == 5)
 
 
-def test_fence_handler_returns_at_once_while_a_single_node_sets_up_a_guests_new_disks(alone: FakeNode) -> None:
+def test_fence_handler_exits_with_1_and_keeps_a_new_disk_marked_as_newer_while_a_single_node_sets_it_up(
+        alone: FakeNode) -> None:
     """The kernel calls it during `primary --force`, once the first volume is primary."""
     alone.drbd("web3", "WFConnection Primary/Unknown Inconsistent/DUnknown r")
     alone.ahead("web3").touch()

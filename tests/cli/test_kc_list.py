@@ -109,7 +109,7 @@ def test_list_on_a_terminal_shows_disks_load_and_free_resources(pair: FakeNode) 
     assert "memory 0 lacks 480M 1.4G" in long_lines(pair, gib=2)[0]
 
 
-def test_new_guest_with_exactly_the_listed_free_memory_fits(pair: FakeNode) -> None:
+def test_status_warns_about_memory_only_if_a_new_guest_needs_more_than_kc_list_shows_as_free(pair: FakeNode) -> None:
     (pair.base / "meminfo").write_text(f"MemTotal: {256 << 20} kB\n")
     meminfo = str(pair.base / "meminfo")
     left = json.loads(pair.call("kc-list", "--json", KC_MEMINFO=meminfo).stdout)["memory_left"]
@@ -125,7 +125,7 @@ def test_list_shows_the_load_of_a_busy_guest(pair: FakeNode) -> None:
     assert 0 < row["cpu_percent"] <= 110 and row["network_rate"] == 0
 
 
-def test_load_of_guests_on_an_older_peer_is_shown_as_unknown(pair: FakeNode) -> None:
+def test_list_shows_the_load_of_guests_as_unknown_if_the_peer_runs_an_older_release(pair: FakeNode) -> None:
     lines, messages = long_lines(pair)
     assert "web2 node2 running 64M 1 ? ? ? ? 192.0.2.32" in lines and "systemd-cgtop" in messages
     assert "disk in vg0 at most 499G 499G ?" in lines and "memory at most 5.3G 5.3G ?" in lines

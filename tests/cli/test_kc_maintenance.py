@@ -3,7 +3,7 @@
 from tests.cli.node import FakeNode
 
 
-def test_maintenance_flag_with_the_highest_serial_number_can_be_switched_off(node: FakeNode) -> None:
+def test_maintenance_can_be_switched_off_when_its_flags_change_counter_is_at_the_maximum(node: FakeNode) -> None:
     node.facts({"local/maintenance": f"yes {10 ** 15 - 1}"})
     assert "maintenance=on" in node.call("kc-maintenance", "status").stdout
     assert node.call("kc-maintenance", "off").returncode == 0

@@ -70,7 +70,7 @@ def test_metrics_show_each_guests_processor_memory_disk_and_network_use(node: Fa
     assert "# TYPE kisscluster_guest_resident_memory_bytes gauge" in text
 
 
-def test_metrics_output_file_is_replaced_atomically(node: FakeNode) -> None:
+def test_metrics_output_replaces_a_symlink_but_no_folder_or_device_and_leaves_no_temporary_file(node: FakeNode) -> None:
     make_healthy(node)
     folder = node.base / "collector"
     file = folder / "kisscluster.prom"

@@ -22,7 +22,7 @@ def test_kc_night_backs_up_each_running_local_guest_once(night: Night) -> None:
     assert night.run() == [] and not night.alarms()
 
 
-def test_kc_night_makes_no_backup_without_a_configured_store(night: Night) -> None:
+def test_kc_night_makes_no_backup_if_no_backup_store_is_configured(night: Night) -> None:
     night.node.configure()
     before = night.node.snapshot()
     assert night.run() == [] and not (night.node.lib / "past").exists()
@@ -72,7 +72,7 @@ def test_kc_night_aborts_a_running_disk_comparison_when_a_backup_is_due(night: N
     assert (night.node.lib / "past/compare.failed/web1").read_text().endswith(" a backup is due\n")
 
 
-def test_kc_night_records_failed_backups_and_ends_if_the_mounted_store_hangs(
+def test_kc_night_records_failed_backups_and_ends_if_the_mounted_backup_store_hangs(
         night: Night, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(kc_night, "POLL_INTERVAL", 0.1)
     monkeypatch.setattr(untrusted, "STALL_TIMEOUT", 0.2)
@@ -208,7 +208,7 @@ def test_kc_night_with_the_option_exchange_prints_the_job_history_for_the_peer(n
     assert done.returncode == 0 and done.stdout.startswith("backup/web2 ") and done.stdout.endswith(" theirs\n")
 
 
-def test_store_is_pruned_once_after_both_nodes_have_made_their_backups(night: Night) -> None:
+def test_backup_store_is_pruned_once_after_both_nodes_have_made_their_backups(night: Night) -> None:
     (night.node.base / "bin/kc-backup").write_text(f'#!/bin/sh\necho "$1" >> {night.log}\nexit 75\n')
     for vm in ("web1", "web3"):
         night.record("backup", vm, 60)
@@ -220,7 +220,7 @@ def test_store_is_pruned_once_after_both_nodes_have_made_their_backups(night: Ni
     assert night.run() == ["--prune"] and night.run() == [] and not night.alarms()
 
 
-def test_unreadable_backup_is_tested_again_every_night(night: Night) -> None:
+def test_boot_test_that_could_not_read_the_backup_is_retried_the_next_night(night: Night) -> None:
     for vm in ("web1", "web3"):
         night.record("compare", vm, DAY, "the same")
         night.record("prove", vm, 2 * DAY)
@@ -236,7 +236,7 @@ def pruning_is_wanted(night: Night) -> None:
     night.record("prune.wanted", "web1", 60)
 
 
-def test_store_is_not_pruned_during_a_backup_on_either_node(night: Night) -> None:
+def test_backup_store_is_not_pruned_during_a_backup_on_either_node(night: Night) -> None:
     pruning_is_wanted(night)
     with State(str(night.node.run)).lock("lock/web3:backup"):
         assert night.run() == []
@@ -250,7 +250,7 @@ def test_store_is_not_pruned_during_a_backup_on_either_node(night: Night) -> Non
 
 
 @pytest.mark.parametrize(("days", "why", "prunes"), [(3, "too slow", False), (15, "gone", True), (3, FULL, True)])
-def test_pruning_waits_for_a_guests_backup_unless_it_has_failed_for_weeks_or_the_store_is_full(
+def test_pruning_waits_for_a_guests_backup_unless_it_has_failed_for_weeks_or_the_backup_store_is_full(
         night: Night, days: int, why: str, prunes: bool) -> None:
     pruning_is_wanted(night)
     (night.node.lib / "past/backup/web2").unlink()

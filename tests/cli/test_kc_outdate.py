@@ -51,7 +51,7 @@ def test_outdate_refuses_a_disk_that_may_have_the_newest_data(node: FakeNode, ch
     assert (done.returncode, node.called()) == (107, [])
 
 
-def test_outdate_is_put_off_while_the_disk_has_unfinished_requests(node: FakeNode) -> None:
+def test_outdate_refuses_while_the_disk_has_unfinished_requests(node: FakeNode) -> None:
     node.facts(dict(YIELDED))
     proc = node.base / "proc"
     proc.write_text(proc.read_text().replace("lo:0", "lo:2", 1))

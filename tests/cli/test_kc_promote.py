@@ -57,7 +57,8 @@ def test_promote_refuses_on_an_isolated_node(node: FakeNode) -> None:
 
 
 @pytest.mark.parametrize("disk", ["Outdated", "Inconsistent"])
-def test_promote_refuses_an_outdated_copy_and_names_kc_resolve(node: FakeNode, disk: str) -> None:
+def test_promote_refuses_a_disk_that_drbd_shows_as_outdated_or_inconsistent_and_names_kc_resolve(
+        node: FakeNode, disk: str) -> None:
     node.links(DEAD)
     node.drbd("web1", f"WFConnection Secondary/Unknown {disk}/DUnknown r")
     node.facts({"even/web1": ""})
@@ -67,7 +68,7 @@ def test_promote_refuses_an_outdated_copy_and_names_kc_resolve(node: FakeNode, d
     assert "kc-resolve web1" in done.stderr
 
 
-def test_promote_retries_after_an_error_that_a_dying_peer_can_cause(node: FakeNode) -> None:
+def test_promote_retries_after_drbdadm_primary_exits_with_11(node: FakeNode) -> None:
     node.answer("drbdadm", "primary", f"test -e {node.base}/second && exit 0; touch {node.base}/second; exit 11")
     done = node.call("kc-promote", "web1")
     assert (done.returncode, node.called()) == (0, ["drbdadm primary web1"] * 2)
@@ -120,7 +121,7 @@ def test_promote_reads_the_disks_role_from_the_kernel_and_not_from_the_heartbeat
     assert (done.returncode, node.called()) == (0, ["drbdadm primary web1"])
 
 
-def test_promote_waits_beyond_its_timeout_for_the_kernels_fence_handler(node: FakeNode) -> None:
+def test_promote_waits_beyond_its_timeout_for_a_slow_drbdadm_primary(node: FakeNode) -> None:
     """If it were aborted, it would continue in the kernel while a second attempt begins."""
     node.answer("drbdadm", "primary", "sleep 2")
     assert node.call("kc-promote", "--timeout", "1", "web1").returncode == 0

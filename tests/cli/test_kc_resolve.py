@@ -37,7 +37,7 @@ def test_resolve_refuses_without_yes_or_with_an_unknown_node_or_guest(node: Fake
     assert node.call("kc-resolve", "web3").returncode == 2
 
 
-def test_resolving_a_split_brain_for_the_peer_stops_the_guest_and_discards_local_data(node: FakeNode) -> None:
+def test_resolve_that_keeps_the_peers_copy_stops_the_guest_and_discards_local_data(node: FakeNode) -> None:
     split_brain(node)
     done = node.call("kc-resolve", "--keep", "node2", "--yes", "web1")
     assert done.returncode == 75 and "type on node2: kc-resolve --here --yes --keep node2 web1" in done.stderr
@@ -50,7 +50,7 @@ def test_resolving_a_split_brain_for_the_peer_stops_the_guest_and_discards_local
     assert node.call("kc-resolve", "--keep", "node2", "--yes", "--here", "web1").returncode == 0  # a second run
 
 
-def test_resolving_a_split_brain_for_this_node_reconnects_without_stopping_the_guest(node: FakeNode) -> None:
+def test_resolve_that_keeps_this_nodes_copy_reconnects_without_stopping_the_guest(node: FakeNode) -> None:
     split_brain(node)
     assert node.call("kc-resolve", "--keep", "node1", "--yes", "--here", "web1", "web2").returncode == 0
     assert node.ahead("web1").exists() and not (node.lib / "split-brain/web1").exists()
@@ -67,7 +67,7 @@ def test_resolve_does_not_discard_a_disk_that_is_still_primary(node: FakeNode) -
     assert node.ahead("web1").exists() and "discard" not in "".join(node.called())
 
 
-def test_resolve_starts_the_guest_on_an_outdated_copy_after_confirmation(node: FakeNode) -> None:
+def test_resolve_starts_the_guest_on_a_disk_that_drbd_shows_as_outdated_after_confirmation(node: FakeNode) -> None:
     node.links(DEAD)
     node.drbd("web1", "WFConnection Secondary/Unknown Outdated/DUnknown r")
     shown = node.call("kc-resolve", "web1")

@@ -41,7 +41,8 @@ def test_rollback_that_failed_on_a_full_file_system_succeeds_once_space_is_free(
     assert [disk.read_bytes() for disk in guest.disks] == before
 
 
-def test_rollback_asks_first_and_then_restores_the_disks_of_the_snapshot(node: FakeNode, guest: DrbdGuest) -> None:
+def test_rollback_requires_the_yes_option_and_restores_the_disks_as_they_were_at_kc_snapshot(
+        node: FakeNode, guest: DrbdGuest) -> None:
     node.echo_flags()
     before = [disk.read_bytes() for disk in guest.disks]
     assert node.call("kc-rollback", "web1", "--yes").returncode == 1
@@ -88,7 +89,7 @@ def test_guest_starts_after_a_power_loss_in_a_rollback_only_if_its_disks_are_sti
     assert ("start kc-vm@web1" in node.call("kc-failover", "-n").stdout) == starts
 
 
-def test_half_restored_guest_stays_down_even_if_it_has_a_leftover_snapshot(node: FakeNode) -> None:
+def test_half_restored_guest_stays_down_even_if_it_has_a_leftover_rollback_snapshot(node: FakeNode) -> None:
     put(node.lib / "words/unfinished/web1", "yes 2 node1 kc-restore /srv/kc-rollback/web1")
     put(node.lib / "snapshot/web1", f"{int(time.time())} kept {node.lib}")
     assert node.call("kc-quorum").returncode == 0

@@ -19,7 +19,7 @@ def run_guests(node: FakeNode, **memory: int) -> None:
 
 
 @pytest.mark.parametrize("command", [("kc-standby", "-n", "on"), ("kc-doctor",)], ids=" ".join)
-def test_standby_and_doctor_forecast_the_time_to_empty_the_node(node: FakeNode, command) -> None:
+def test_standby_and_doctor_forecast_the_time_to_migrate_all_guests_off_the_node(node: FakeNode, command) -> None:
     run_guests(node, web1=48 << 10, web2=48 << 10)
     with node.beating():
         done = node.call(*command)

@@ -84,7 +84,7 @@ def test_stop_works_for_a_guest_with_a_broken_configuration(node: FakeNode) -> N
     assert not (node.run / "local/running/web1").exists()
 
 
-def test_stopped_guest_is_not_started_by_kc_failover(node: FakeNode) -> None:
+def test_guest_stopped_by_kc_vm_stop_is_not_started_by_kc_failover(node: FakeNode) -> None:
     node.facts({"local/running/web1": ""})
     node.answer("systemctl", "stop", f"rm {node.run}/local/running/web1")
     done = node.call("kc-vm-stop", "web1")
@@ -109,13 +109,13 @@ def test_guest_that_powered_itself_off_stays_off_until_it_is_started(node: FakeN
     assert node.called()[-1] == "systemctl start kc-vm@web1.service"
 
 
-def test_crashed_guest_is_left_for_systemd_to_restart(node: FakeNode) -> None:
+def test_crashed_guest_still_counts_as_running_after_kc_vm_stop_ended(node: FakeNode) -> None:
     node.facts({"local/running/web1": ""})
     assert node.call("kc-vm-stop", "--ended", "web1", SERVICE_RESULT="signal").returncode == 0
     assert (node.run / "local/running/web1").exists()
 
 
-def test_stop_kills_a_qemu_that_sends_malformed_answers_only_after_the_timeout(node: FakeNode) -> None:
+def test_vm_stop_reports_a_qemu_that_sends_malformed_answers_and_kills_it_without_failing(node: FakeNode) -> None:
     """If the command crashed instead, systemd would kill QEMU at once."""
     (node.run / "vm/web1").mkdir(parents=True)
     (node.etc / "vm/web1.conf").write_text((node.etc / "vm/web1.conf").read_text() + "stop_timeout = 1\n")

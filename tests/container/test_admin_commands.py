@@ -94,7 +94,7 @@ def test_crashed_qemu_is_restarted_but_left_down_after_repeated_crashes(cluster:
     cluster.wait(wrote_since(cluster, "web1", start, "node1"), 10, "web1 runs again")
 
 
-def test_manual_restarts_do_not_count_against_the_start_limit(cluster: ContainerPair) -> None:
+def test_manual_restarts_do_not_count_against_systemds_start_limit(cluster: ContainerPair) -> None:
     for _ in range(5):
         start = time.monotonic()
         cluster.run("node1", "kc-vm-stop web1 && kc-vm-start web1", timeout=60)
@@ -135,7 +135,8 @@ def doctor(pair: ContainerPair, node: str, user: str = "") -> tuple[int, set[str
     return done.returncode, {item["text"] for item in report["findings"]} - HOST_FINDINGS, set(report["unknown"])
 
 
-def test_stopping_the_failover_unit_does_not_count_as_a_failure(cluster: ContainerPair) -> None:
+def test_systemd_records_no_failure_when_the_kc_failover_service_is_stopped_right_after_its_start(
+        cluster: ContainerPair) -> None:
     """Otherwise kc-log would report a failure at each reboot."""
     unit = "kc-failover.service"
     command = f"systemctl start --no-block {unit} && systemctl stop {unit} && systemctl show --value -P Result {unit}"

@@ -152,7 +152,7 @@ def test_guest_keeps_writing_after_being_paused_3000_times_as_for_a_backup(
         serial.wait(f"^has {serial.committed + 2}$", "node1")
 
 
-def test_frozen_guest_writes_again_within_a_minute_when_its_backup_fails(
+def test_guest_with_frozen_file_systems_writes_again_within_a_minute_when_its_backup_fails(
         pair: ContainerPair, serial: Serial, tmp_path: Path) -> None:
     shop = start_with_backups(pair, serial, tmp_path)
     shop.shell(PREPARE)

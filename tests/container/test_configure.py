@@ -82,7 +82,8 @@ def written_state(pair: ContainerPair) -> list[str]:
     return [pair.run(node, command).stdout for node in NODES]
 
 
-def test_configure_prints_one_line_for_each_changed_guest(pair: ContainerPair) -> None:
+def test_configure_prints_one_line_for_each_changed_guest_and_does_not_expand_jinja_in_values(
+        pair: ContainerPair) -> None:
     """Ansible must not take a user's text for a template."""
     define(pair, "web1", "node: node1\nmemory: 64\n")
     define(pair, "erp", "node: node1\nextra: -smbios 'type=1,serial={{ 1/0 }}{% x'\n")
@@ -136,7 +137,7 @@ def test_ctrl_c_during_an_import_prints_one_line_and_leaves_no_disk_primary(pair
 
 
 @pytest.mark.hours
-def test_empty_definition_and_too_many_guests_each_give_a_one_line_error(pair: ContainerPair) -> None:
+def test_configure_check_reports_an_empty_guest_yml_file_and_more_than_500_guests(pair: ContainerPair) -> None:
     pair.run("node1", f"cd {DEFINITIONS} && mv defaults.yml /root && touch vm/blank.yml")
     lines = pair.run("node1", "kc-configure --check blank", timeout=600, check=False).stderr.splitlines()
     pair.run("node1", f"cd {DEFINITIONS} && mv /root/defaults.yml . && rm vm/blank.yml")
@@ -184,7 +185,7 @@ def test_rename_is_refused_if_the_old_name_is_not_given_or_the_guest_runs(pair: 
 
 
 @pytest.mark.hours
-def test_wrong_definition_does_not_block_other_guests(pair: ContainerPair) -> None:
+def test_invalid_yml_file_of_one_guest_does_not_keep_others_from_being_configured(pair: ContainerPair) -> None:
     """It reaches the peer only once it is corrected. Names on the command line limit the run to those guests."""
     define(pair, "bad", "node: node1\nclock: local\n")
     assert len(configure(pair, "node1", expect=1).splitlines()) == 2, "the result, and the error"

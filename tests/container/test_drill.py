@@ -105,7 +105,7 @@ def assert_guests_undisturbed(pair: ContainerPair, start: float) -> float:
 
 
 @pytest.mark.hours
-def test_drill_passes_and_leaves_the_pair_as_it_was(pair: ContainerPair) -> None:
+def test_drill_resets_one_node_reports_the_failover_time_and_leaves_the_pair_as_it_was(pair: ContainerPair) -> None:
     configure(pair, failback_after=3)
     for vm, settings in VMS.items():
         mark(pair, settings.home, vm)

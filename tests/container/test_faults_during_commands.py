@@ -70,7 +70,7 @@ def leftovers(pair: ContainerPair) -> str:
     pytest.param("move", "off node2", "on node2", marks=pytest.mark.hours),
     pytest.param("move", "storage node1", "off node2", marks=pytest.mark.hours),
 ])
-def test_long_command_leaves_no_process_or_lock_waiting_after_two_faults_in_a_row(
+def test_long_running_command_leaves_no_process_or_lock_waiting_after_two_faults_in_a_row(
         pair: ContainerPair, command: str, first: str, second: str) -> None:
     pair.net.narrow("node2", "storage", command == "move")
     pair.run("node1", BEFORE.get(command, "true"), timeout=120)

@@ -46,7 +46,8 @@ def blocks(section: str) -> list[str]:
     return [re.sub(r"^ {4}", "", block, flags=re.M) for block in re.findall(r"(?:^ {4}.*\n|^\n(?= {4}))+", text, re.M)]
 
 
-def test_sudo_rule_lets_a_colleague_restart_one_guest_and_nothing_else(pair: ContainerPair) -> None:
+def test_documented_sudo_rule_lets_a_user_restart_one_guest_but_refuses_other_guests_and_options(
+        pair: ContainerPair) -> None:
     rule, typed = blocks("A colleague who restarts one guest")
     for node in NODES:
         pair.run(node, "useradd helpdesk")

@@ -64,7 +64,7 @@ def test_dry_run_of_the_install_playbook_on_bare_machines_changes_nothing(bare: 
     assert [bare.pair.run(node, listing).stdout for node in NODES] == before
 
 
-def test_playbook_turns_two_bare_machines_into_a_running_pair(bare: ControlMachine) -> None:
+def test_install_playbook_sets_up_two_bare_machines_with_one_secret_and_ssh_between_them(bare: ControlMachine) -> None:
     output = bare.play("--diff")
     pair = bare.pair
     for node in NODES:
@@ -136,7 +136,7 @@ def memory_settings(pair: Pair, name: str = "web3") -> list[str]:
 
 
 @pytest.mark.hours
-def test_kc_configure_keeps_the_definitions_of_both_nodes_equal(control: ControlMachine) -> None:
+def test_kc_configure_keeps_the_guest_definitions_equal_on_both_nodes(control: ControlMachine) -> None:
     create_and_change_a_guest(control)
     change_while_the_peer_is_off(control)
     merge_diverged_histories(control)
@@ -213,7 +213,8 @@ def counter(pair: Pair, node: str) -> int:
 
 
 @pytest.mark.hours
-def test_changed_setting_is_shown_by_a_dry_run_and_applied_by_a_real_run(control: ControlMachine) -> None:
+def test_install_playbook_previews_and_applies_a_changed_setting_and_refuses_an_invalid_one(
+        control: ControlMachine) -> None:
     output = control.play("--check", "--diff", variables={"kisscluster_settle": 4})
     assert "+settle   = 4" in output and "settle   = 3" in control.pair.read("node1", CONFIG)
     heartbeat_pid = control.pair.run("node1", "systemctl show -P MainPID kc-heartbeat.service").stdout
@@ -224,7 +225,7 @@ def test_changed_setting_is_shown_by_a_dry_run_and_applied_by_a_real_run(control
 
 
 @pytest.mark.hours
-def test_playbook_adds_no_fence_timeout_to_an_old_configuration_unless_asked(control: ControlMachine) -> None:
+def test_install_playbook_adds_no_fence_timeout_to_an_old_configuration_unless_asked(control: ControlMachine) -> None:
     """Without `fence_timeout` the fence command must succeed. An installation must not weaken that silently."""
     conf = "/etc/kisscluster/kisscluster.conf"
     for node in NODES:
@@ -262,7 +263,7 @@ VLAN = "ip link add link stor name probe type vlan id 9 && ip link delete probe"
 
 @pytest.mark.hours
 @pytest.mark.parametrize("manager", ["networkd", "ifupdown"])
-def test_playbook_moves_addresses_to_a_bridge_without_losing_its_connection(
+def test_install_playbook_moves_addresses_to_a_bridge_without_losing_its_connection(
         control: ControlMachine, manager: str) -> None:
     pair = control.pair
     tagged = [{"name": "br20", "vlan": 20}] if pair.run("node1", VLAN, check=False).returncode == 0 else []

@@ -13,7 +13,8 @@ pytestmark = pytest.mark.hours
 KEY = "/root/.ssh/id_ed25519"
 
 
-def test_kc_list_shows_load_and_free_memory_of_both_nodes(cluster: ContainerPair) -> None:
+def test_kc_list_shows_load_and_free_memory_of_both_nodes_and_kc_metrics_only_the_local_guest(
+        cluster: ContainerPair) -> None:
     cluster.spoiled = True
     make = f"install -d -m 0700 /root/.ssh; test -e {KEY} || ssh-keygen -q -t ed25519 -N '' -f {KEY}; cat {KEY}.pub"
     cluster.write("node2", "/root/.ssh/authorized_keys", cluster.run("node1", make).stdout, 0o600)

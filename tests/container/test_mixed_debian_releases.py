@@ -37,7 +37,8 @@ def mixed(nodes: ContainerPair) -> ContainerPair:
     return nodes
 
 
-def test_nodes_have_the_expected_debian_and_qemu_versions(mixed: ContainerPair, request: pytest.FixtureRequest) -> None:
+def test_laboratory_gives_each_node_the_expected_debian_and_qemu_version(
+        mixed: ContainerPair, request: pytest.FixtureRequest) -> None:
     other_one = OTHERS[request.node.callspec.params["nodes"]]
     for node, (debian, version) in {"node1": NEW, "node2": other_one}.items():
         mixed.run(node, f". /etc/os-release && test $VERSION_CODENAME = {debian}")

@@ -95,7 +95,8 @@ def installation(tmp_path: Path) -> Iterator[Installation]:
 
 
 @pytest.mark.long(minutes=9)
-def test_pair_grows_from_one_machine_and_survives_a_power_loss_at_each_stage(installation: Installation) -> None:
+def test_pair_grows_from_one_machine_and_survives_power_losses_before_during_and_after_the_resync(
+        installation: Installation) -> None:
     for stage in (first_machine, power_loss_alone, second_machine, power_loss_in_the_resync, failover):
         began = time.monotonic()
         stage(installation)
@@ -233,7 +234,7 @@ def create_and_remove_a_third_guest(pair: ContainerPair) -> None:
 
 
 @pytest.mark.hours
-def test_kc_configure_repeats_a_failed_import_once_the_guests_home_node_joins_the_pair(
+def test_kc_configure_repeats_a_failed_disk_import_once_the_guests_home_node_joins_the_pair(
         containers: ContainerPair) -> None:
     pair = containers
     pair.renew()

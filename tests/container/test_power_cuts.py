@@ -135,7 +135,7 @@ def test_long_power_cut_on_ups_moves_all_guests_to_one_node_and_switches_the_oth
 
 
 @pytest.mark.hours
-def test_guests_are_shut_down_before_the_battery_is_empty(site: MakeSite, pair: ContainerPair) -> None:
+def test_guests_stay_off_if_their_node_boots_again_on_a_low_ups_battery(site: MakeSite, pair: ContainerPair) -> None:
     """This UPS ignores the command to cut its outlets, so node1 boots again on the last of the battery."""
     mains = site(ups := Ups(NODES, obeys=False))
     ups.mains = False
@@ -163,7 +163,7 @@ MOMENTS: dict[str, Callable[[Mains], object]] = {
 
 @pytest.mark.long(minutes=5)
 @pytest.mark.parametrize("moment", sample(MOMENTS, "outlets_are_cut"))
-def test_pair_recovers_if_the_power_returns_at_any_stage_of_the_ups_shutdown(site: MakeSite, moment: str) -> None:
+def test_pair_recovers_if_the_power_returns_during_the_ups_shutdown(site: MakeSite, moment: str) -> None:
     """At guests_stop the UPS does not cut its outlets afterwards.
 
     At ups_gets_command it does, and node1 is up by then.

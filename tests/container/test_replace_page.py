@@ -161,7 +161,8 @@ def shut_down(pair: ContainerPair, name: str) -> None:
 
 
 @pytest.mark.hours
-def test_disk_replacement_sends_only_two_notifications(pair: ContainerPair, control: ControlMachine) -> None:
+def test_disk_failure_and_replacement_send_one_alarm_and_one_recovery_notification(
+        pair: ContainerPair, control: ControlMachine) -> None:
     """One reports the failure, and one the recovery. Each step takes the administrator ten minutes."""
     notifications: list[str] = []
 

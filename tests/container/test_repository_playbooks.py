@@ -41,7 +41,7 @@ def sources(pair: ContainerPair) -> list[str]:
     return [pair.run(node, "grep -r . /etc/apt/sources.list.d /etc/apt/keyrings", check=False).stdout for node in NODES]
 
 
-def test_installation_takes_the_newest_version_but_gives_a_replaced_node_its_peers_version(
+def test_install_playbook_installs_from_the_apt_repository_and_gives_a_replaced_node_its_peers_version(
     publisher: Publisher, tmp_path: Path
 ) -> None:
     with closing(ContainerPair(None)) as pair, served(publisher, pair):
@@ -72,7 +72,7 @@ def control(publisher: Publisher, tmp_path: Path) -> Iterator[ControlMachine]:
             yield ControlMachine(pair, tmp_path, SETTINGS)
 
 
-def test_upgrade_installs_a_newer_version_on_both_nodes_and_restarts_no_guest(
+def test_upgrade_playbook_installs_a_newer_package_from_the_apt_repository_and_restarts_no_guest(
     control: ControlMachine, publisher: Publisher
 ) -> None:
     pair = control.pair
@@ -86,7 +86,7 @@ def test_upgrade_installs_a_newer_version_on_both_nodes_and_restarts_no_guest(
     assert installed(pair) == [NEWER, NEWER] and all(marked(pair, "node1", vm) for vm in VMS)
 
 
-def test_upgrade_playbook_moves_no_guest_if_the_repository_is_wrong_or_nothing_can_be_upgraded(
+def test_upgrade_playbook_moves_no_guest_if_the_apt_repository_is_wrong_or_nothing_can_be_upgraded(
     control: ControlMachine, publisher: Publisher
 ) -> None:
     pair = control.pair

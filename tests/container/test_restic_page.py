@@ -126,7 +126,7 @@ def place() -> Iterator[Place]:
             yield place
 
 
-def test_backups_reach_a_nas_and_a_second_site_and_are_restored_from_there(place: Place) -> None:
+def test_restic_backups_reach_a_nas_and_a_second_site_and_are_restored_from_there(place: Place) -> None:
     pair, server = place.pair, place.server
     place.new_server()
     server.run("useradd -m restic && echo restic:laboratory | chpasswd && mkdir -p /etc/cron.d")
@@ -152,7 +152,7 @@ def test_backups_reach_a_nas_and_a_second_site_and_are_restored_from_there(place
     assert (server.root / "root/back.raw").read_bytes()[4096 : 4 << 20] == disk_of("mail")[4096:]
 
 
-def test_append_only_backup_server_resists_deletion_by_root_and_restores_onto_new_nodes(place: Place) -> None:
+def test_append_only_restic_backups_cannot_be_deleted_from_a_node_and_are_restored_onto_new_nodes(place: Place) -> None:
     pair, server, heading = place.pair, place.server, "A server that only adds"
     place.new_server()
     place.copy_public_keys()
@@ -197,7 +197,7 @@ def test_append_only_backup_server_resists_deletion_by_root_and_restores_onto_ne
     assert set(place.listed("node1")) == set(GUESTS)
 
 
-def test_playbook_requires_a_backup_password_and_never_replaces_it(tmp_path: Path) -> None:
+def test_install_playbook_requires_a_restic_password_and_refuses_to_replace_it(tmp_path: Path) -> None:
     settings = {f"kisscluster_manage_{part}": False for part in ("kernel", "lvm", "time")}
     with closing(ContainerPair(None, RESTIC)) as pair:
         control = ControlMachine(pair, tmp_path, {**settings, "kisscluster_backup": "restic:sftp:restic@nas:pair"})

@@ -108,7 +108,7 @@ def test_kc_restore_restores_a_guest_in_place_as_a_copy_or_on_new_nodes(pair: Co
     assert {line for line in there if line[0] != "#"} == set(DEFAULTS.replace("br0", "[br0]").splitlines())
 
 
-def test_killed_restore_never_lets_a_half_written_guest_start(pair: ContainerPair) -> None:
+def test_guest_does_not_start_after_a_killed_kc_restore_until_the_restore_is_repeated(pair: ContainerPair) -> None:
     """It is killed at ten points, and then run to its end."""
     [name] = [path.name for path in (pair.nodes["node1"].root / STORE.lstrip("/")).iterdir()]
     line = f"kc-restore {STORE}/{name} --yes"

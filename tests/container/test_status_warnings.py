@@ -160,7 +160,7 @@ def test_guests_tap_device_is_put_back_after_it_was_removed_from_its_bridge(clus
     cluster.wait(lambda: cluster.run(here, master, check=False).stdout.strip().endswith("/br0"), SOON, "it is back")
 
 
-def test_failed_guest_starts_again_once_the_cause_is_gone(cluster: ContainerPair) -> None:
+def test_guest_that_failed_for_a_missing_bridge_starts_again_once_the_bridge_is_back(cluster: ContainerPair) -> None:
     here = runs_on(cluster, "web1")
     cluster.run(here, "ip link set br0 name br7")
     try:
@@ -189,7 +189,8 @@ def test_kc_vm_start_fails_with_the_reason_if_qemu_cannot_start(cluster: Contain
 
 
 @pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.hours) for seed in (1, 2))])
-def test_kc_status_predicts_whether_a_failover_will_succeed(cluster: ContainerPair, seed: int) -> None:
+def test_kc_status_predicts_whether_a_failover_succeeds_after_a_random_misconfiguration(
+        cluster: ContainerPair, seed: int) -> None:
     """It must warn before a failover that fails, and must not warn before one that works."""
     vm, victim, survivor = "web1", "node1", "node2"
     table = {name: item for name, item in mistakes().items() if name not in NOT_FOR_POWER_LOSS}

@@ -155,7 +155,7 @@ def fail_over_and_back(pair: ContainerPair, victim: str) -> None:
 
 @pytest.mark.hours  # CI has the same faults in test_pair_faults
 @pytest.mark.parametrize("victim", NODES)
-def test_guests_fail_over_after_the_upgrade(upgraded: ContainerPair, victim: str) -> None:
+def test_guests_fail_over_after_a_package_upgrade_from_a_release(upgraded: ContainerPair, victim: str) -> None:
     fail_over_and_back(upgraded, victim)
 
 

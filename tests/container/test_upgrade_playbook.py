@@ -89,7 +89,7 @@ def test_dry_run_of_the_upgrade_plans_no_drill_for_a_pair_that_never_passed_one(
 
 
 @pytest.mark.hours
-def test_upgrade_that_would_invalidate_a_snapshot_is_refused_before_any_guest_moves(
+def test_upgrade_that_would_invalidate_a_guests_snapshot_is_refused_before_any_guest_moves(
         old_control: ControlMachine) -> None:
     control, pair, deb = old_control, old_control.pair, str(package.deb())
     pair.run("node2", "kc-snapshot web2", timeout=60)

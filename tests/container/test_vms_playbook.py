@@ -64,7 +64,8 @@ def size_seen(pair: ContainerPair, node: str, vm: str) -> int:
 
 
 @pytest.mark.hours  # the next test adopts web1 too
-def test_hand_made_guests_are_adopted_without_a_restart(cluster: ContainerPair, play: Play, definitions: Path) -> None:
+def test_vms_playbook_adopts_a_hand_configured_guest_without_moving_it(
+        cluster: ContainerPair, play: Play, definitions: Path) -> None:
     start = time.monotonic()
     write(definitions, "web5", "node: node2\ndisks: [1M]\n")
     assert_succeeded(play("--check", "--diff"))

@@ -55,7 +55,8 @@ def test_lost_write_fails_the_demo(capsys: pytest.CaptureFixture[str]) -> None:
 
 
 @pytest.mark.parametrize(("reported", "on_peer", "lost"), [(10, 10, False), (10, 9, True), (9, 9, False), (5, 8, True)])
-def test_demo_accepts_only_the_write_in_flight_as_missing_on_the_peer(reported: int, on_peer: int, lost: bool) -> None:
+def test_demo_reports_a_lost_write_unless_only_the_write_in_flight_is_missing_on_the_peer(
+        reported: int, on_peer: int, lost: bool) -> None:
     """The dead node's disk has ten writes, and the guest has reported some of them."""
     nodes, dots = mock.Mock(), Dots()
     dots.add("node1")

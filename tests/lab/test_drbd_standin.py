@@ -207,7 +207,7 @@ def test_fake_drbd_passes_drbds_environment_variables_to_the_fence_handler(lab: 
                            "HOME=/", "TERM=linux"}
 
 
-def test_real_drbd_parser_accepts_its_keywords_as_names_only_in_quotes(lab: ContainerPair) -> None:
+def test_real_drbdadm_accepts_its_keywords_as_resource_names_only_in_quotes(lab: ContainerPair) -> None:
     lab.write("node1", "/tmp/words", "".join(f"{word}\n" for word in sorted([*GRAMMAR, "web"])))
     on = "".join(f"on node{n} {{ address 10.0.0.{n}:7799; }}" for n in (1, 2))
     text = f"resource %s {{ volume 0 {{ device minor 99; disk /dev/vdx; meta-disk internal; }} {on} }}"
@@ -225,7 +225,8 @@ def test_real_drbd_parser_accepts_its_keywords_as_names_only_in_quotes(lab: Cont
     "echo oops >> /etc/drbd.d/global_common.conf",
     "hostname node1.example.com",
 ])
-def test_drbd_handlers_still_run_after_a_mistake_in_another_resources_file(mistake: str, lab: ContainerPair) -> None:
+def test_drbdadm_wrapper_runs_the_handlers_despite_a_broken_drbd_configuration_or_host_name(
+        mistake: str, lab: ContainerPair) -> None:
     """The package's wrapper is called as the kernel calls it: with the resource, and with its disk's minor."""
     restore = "rm /etc/drbd.d/a.res; cp -a /tmp/good/* /etc/drbd.d; hostname node1"
     lab.run("node1", f"rm -rf /tmp/good; cp -a /etc/drbd.d /tmp/good; {mistake}")

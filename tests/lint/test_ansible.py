@@ -76,7 +76,8 @@ def test_each_playbook_passes_the_syntax_check_of_debians_ansible(collection: Pa
 @pytest.mark.long(minutes=1)
 @pytest.mark.parametrize("playbook", ["install", "upgrade", "vms"])
 @pytest.mark.parametrize("text", ["kisscluster:\n\thosts:\n", "cluster: {hosts: {node1: {}}}"], ids=["tab", "group"])
-def test_an_inventory_without_nodes_is_an_error(collection: Path, tmp_path: Path, text: str, playbook: str) -> None:
+def test_playbooks_refuse_an_ansible_inventory_without_nodes(
+        collection: Path, tmp_path: Path, text: str, playbook: str) -> None:
     inventory = tmp_path / "pair.yml"
     inventory.write_text(text)
     command = [tool("ansible-playbook"), "-i", str(inventory), f"kisscluster.pair.{playbook}"]
@@ -86,7 +87,7 @@ def test_an_inventory_without_nodes_is_an_error(collection: Path, tmp_path: Path
 
 @pytest.mark.hours
 @pytest.mark.parametrize("program", [str(DEBIAN), "ansible-playbook"])
-def test_playbook_limited_to_a_node_that_is_not_installed_yet_fails(
+def test_playbook_fails_if_limited_to_a_node_that_the_inventory_marks_as_missing(
         collection: Path, tmp_path: Path, program: str) -> None:
     inventory = tmp_path / "pair.yml"
     inventory.write_text("kisscluster: {hosts: {node1: {}, node2: {kisscluster_missing: true}}}")
@@ -136,7 +137,7 @@ def variables(path: str, pattern: str) -> set[str]:
 
 
 @pytest.mark.parametrize("role", ROLES)
-def test_every_ansible_variable_has_a_specification_an_example_and_a_default(role: str) -> None:
+def test_every_ansible_variable_has_a_specification_an_example_and_unless_required_a_default(role: str) -> None:
     folder = f"ansible/roles/{role}"
     specified = variables(f"{folder}/meta/argument_specs.yml", r"^ +((?:kisscluster|vms|upgrade)_\w+):$")
     defaults = variables(f"{folder}/defaults/main.yml", r"^(\w+):")

@@ -77,7 +77,7 @@ def test_documented_functions_exist(document: str) -> None:
         assert re.search(rf"^ *(?:def |class |){name}\b(?=[(:]| =)", source, re.M), f"{module}.{name}"
 
 
-def test_every_safety_rule_in_the_manual_names_the_function_that_enforces_it() -> None:
+def test_every_safety_rule_in_the_manual_names_a_function() -> None:
     rules = re.findall(r"^### ([^\n]*)(.*?)(?=^##)", text("docs/data-safety.md"), re.M | re.S)
     assert len(rules) > 10
     assert not [title for title, rule in rules if not re.search(r"`(?:\w+/)+\w+\.\w+`", rule)]
@@ -92,7 +92,7 @@ def test_manual_sections_cited_in_code_comments_exist() -> None:
         assert re.search(rf"^#+ {re.escape(title)}$", text(f"docs/{page}"), re.M), f"docs/{page}: {title}"
 
 
-def test_documented_ports_and_limits_match_the_code() -> None:
+def test_documented_ports_and_maximum_number_of_guests_match_the_code() -> None:
     ports, port = (
         f"{FIRST_PORT} to {FIRST_PORT + PORTS - 1}",
         f"UDP {CLUSTER['port'][0].rpartition('=')[2].rstrip(')')}",
@@ -108,12 +108,12 @@ def test_the_readmes_figures_match_the_performance_page() -> None:
     assert len(figures) > 1 and all(figure in text("docs/performance.md") for figure in figures)
 
 
-def test_search_for_command_lines_in_the_manual_finds_those_of_the_page_on_guests() -> None:
+def test_lint_helper_finds_the_command_lines_in_the_manuals_page_on_guests() -> None:
     shown = [" ".join(words) for words in typed("docs/guests.md")]
     assert len(shown) > 15 and "kc-configure --check" in shown
 
 
-def test_example_definitions_in_the_manual_are_accepted_by_kc_configure() -> None:
+def test_example_guest_definitions_in_the_manual_are_accepted_by_kc_configure() -> None:
     """Its guests are taken together, with its defaults.yml."""
     page = text("docs/guests.md")
     (defaults,) = re.findall(r"printf '%s\\n' (.*) > defaults.yml", page)
@@ -124,6 +124,6 @@ def test_example_definitions_in_the_manual_are_accepted_by_kc_configure() -> Non
     assert len(confs(planned(definitions))) == 4
 
 
-def test_example_definition_in_the_man_page_is_accepted_by_kc_configure() -> None:
+def test_example_guest_definition_in_the_man_page_is_accepted_by_kc_configure() -> None:
     example = "".join(re.findall(r"^\w+: .*\n", section(ROOT / "man/kisscluster-vm.5", "EXAMPLES"), re.M))
     assert len(confs(planned({"db": {"pool": "vg0", **yaml.safe_load(example)}}))) == 1

@@ -56,7 +56,7 @@ def test_each_example_of_a_guest_configuration_loads(name: str, tmp_path: Path) 
     assert load_vm(load(str(tmp_path / "kisscluster.conf")), "web1").node == "node1"
 
 
-def test_the_shipped_configuration_is_incomplete_until_edited() -> None:
+def test_shipped_kisscluster_conf_is_refused_as_incomplete() -> None:
     with pytest.raises(Failure, match="missing"):
         load(str(ROOT / "etc/kisscluster/kisscluster.conf"))
 
@@ -80,7 +80,7 @@ def disk_options(document: str) -> list[str]:
 
 
 @pytest.mark.parametrize("document", ["tests/lab/setup.py", COMMON, OF_A_VM])
-def test_every_document_and_the_laboratory_have_the_same_drbd_options(document: str) -> None:
+def test_drbd_options_are_the_same_in_the_manual_the_code_the_ansible_role_and_the_laboratory(document: str) -> None:
     assert disk_options(document) == disk_options(BY_HAND)
 
 

@@ -53,7 +53,7 @@ def documented_options(page: Path, title: str = "OPTIONS") -> set[str]:
     return {f"-{name}" for head in heads for name in re.findall(r"\bFl (\S+)", head)}
 
 
-def test_manual_pages_match_the_commands() -> None:
+def test_man_pages_are_exactly_the_overviews_and_one_for_each_command() -> None:
     assert [page.name for page in PAGES] == sorted(OVERVIEWS + [f"{command}.8" for command in COMMANDS])
 
 
@@ -109,7 +109,7 @@ def test_help_and_man_page_list_the_same_options(command: str) -> None:
 
 
 @each_command
-def test_man_pages_list_only_exit_statuses_that_the_code_defines(command: str) -> None:
+def test_man_page_lists_only_defined_exit_statuses_unless_the_command_uses_drbds_or_nagios_codes(command: str) -> None:
     numbers = {int(number) for number in re.findall(r"^\.It (\d+)", section(man(command), "EXIT STATUS"), re.M)}
     assert numbers
     overview = section(ROOT / "man/kisscluster.7", "EXIT STATUS")
@@ -127,7 +127,7 @@ def test_overview_man_page_lists_every_command() -> None:
     assert set(re.findall(r"\bXr (kc-\S+) 8", text("man/kisscluster.7"))) == set(COMMANDS)
 
 
-def test_configuration_pages_document_every_key() -> None:
+def test_configuration_man_pages_list_exactly_the_keys_that_the_code_accepts() -> None:
     conf = items(text("man/kisscluster.conf.5"), "Ic")
     assert sorted(conf) == sorted([*config.CLUSTER, *config.NODE])
     heads = re.findall(r"^\.It Ic (.*)", text("man/kisscluster-vm.5"), re.M)
@@ -138,7 +138,8 @@ def test_configuration_pages_document_every_key() -> None:
     "page,known",
     [("kisscluster.conf.5", {**config.CLUSTER, **config.NODE}), ("kisscluster-vm.5", config.VM)],
 )
-def test_configuration_pages_give_the_defaults(page: str, known: dict[str, tuple[str, str]]) -> None:
+def test_configuration_man_pages_give_the_same_defaults_as_the_code(
+        page: str, known: dict[str, tuple[str, str]]) -> None:
     source = text(f"man/{page}")
     for key, (check, _) in known.items():
         default = re.search(r"default='?([^')]+)'?\)", check)
@@ -154,7 +155,7 @@ def test_man_page_of_kc_quorum_lists_every_value_of_its_what_if_option() -> None
     assert words == {*FACTS, *(value for values in FACTS.values() for value in values)}
 
 
-def test_every_environment_variable_is_documented() -> None:
+def test_documented_kc_environment_variables_match_those_in_the_code() -> None:
     used = {name for path in MODULES for name in re.findall(r"\bKC_[A-Z_]+", text(path))}
     assert used
     assert used >= {name for page in PAGES for name in re.findall(r"\bKC_[A-Z_]+", text(page))}

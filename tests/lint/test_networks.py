@@ -238,7 +238,7 @@ def test_generated_ifupdown_file_creates_a_vlan_interface_and_adds_it_to_the_bri
     assert "ip link add link eno1 name eno1.10 type vlan id 10" in out and "eno1.10 up master br0" in out
 
 
-def test_ifup_accepts_the_manuals_example(ifup: Path, tmp_path: Path) -> None:
+def test_ifup_accepts_the_manuals_example_of_a_bridge_on_a_bond(ifup: Path, tmp_path: Path) -> None:
     (tmp_path / "interfaces").write_text(block("docs/networks.md", "auto br0"))
     options = "--no-act", "--verbose", f"--state-dir={tmp_path}", "-i", tmp_path / "interfaces"
     done = subprocess.run([ifup, *options, "--all"], capture_output=True, text=True)

@@ -20,7 +20,7 @@ def deb() -> Path:
     return package.deb()
 
 
-def test_version_is_the_same_everywhere() -> None:
+def test_package_version_is_the_same_in_the_changelogs_the_code_and_the_documents() -> None:
     version = re.match(r"kisscluster \((\S+)\)", text("debian/changelog"))
     assert version and f'VERSION = "{version[1]}"' in text("lib/kisscluster/__init__.py")
     assert re.findall(r"^## (.*)", text("CHANGELOG.md"), re.M)[0] == version[1]
@@ -64,7 +64,7 @@ def test_build_is_reproducible(deb: Path, tmp_path: Path) -> None:
     assert first == second
 
 
-def test_the_package_has_all_modules_units_commands_and_pages(deb: Path) -> None:
+def test_package_has_all_python_modules_systemd_units_commands_and_their_man_pages(deb: Path) -> None:
     listed = subprocess.run(["dpkg", "-c", deb], capture_output=True, text=True, check=True).stdout
     paths = {line.split()[5].removeprefix("./") for line in listed.splitlines()}
     for path in (ROOT / "lib").rglob("*.py"):

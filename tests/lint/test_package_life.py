@@ -138,7 +138,7 @@ def test_package_upgrade_stops_no_service_and_restarts_only_the_heartbeat(machin
     upgrade_and_remove(machine)
 
 
-def test_a_fresh_installation_works_and_starts_nothing(machine: Machine) -> None:
+def test_freshly_installed_package_passes_its_autopkgtests_and_enables_no_systemd_unit(machine: Machine) -> None:
     assert "warn" not in machine.run("dpkg -i /tmp/new.deb").lower()
     names = re.findall("^Tests: (.*)", text("debian/tests/control"), re.M)
     for name in " ".join(names).split():  # as autopkgtest(1) runs them
@@ -157,7 +157,8 @@ def released() -> Path:
 
 
 @pytest.mark.parametrize("release", RELEASES)
-def test_upgrade_and_purge_keep_the_administrators_files(release: str, deb: Path, released: Path) -> None:
+def test_package_upgrade_and_removal_keep_local_files_and_a_purge_keeps_only_guest_configurations(
+        release: str, deb: Path, released: Path) -> None:
     """What people wrote and what the node knows outlives it, and no guest's unit is touched."""
     machine = Machine(root(release, deb), deb, released)
     own = "/etc/kisscluster/vm/web1.conf"

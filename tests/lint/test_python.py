@@ -156,7 +156,7 @@ def test_each_python_package_imports_only_lower_layers_and_the_api_modules_of_to
 
 
 @pytest.mark.parametrize("package", ["toolkit", *TOOLS])
-def test_tools_import_the_core_only_through_its_api(package: str) -> None:
+def test_tools_import_the_cluster_package_only_through_its_api_module(package: str) -> None:
     for path in (LIB / package).rglob("*.py"):
         assert {name for name in own_imports(path) if name.startswith("cluster.")} <= {"cluster.api"}, path
 

@@ -91,7 +91,7 @@ def test_publishing_into_the_folder_of_another_apt_repository_is_refused(publish
     assert "is another repository" in refusal(publisher, publisher.make_line(tiny_deb(tmp_path, "1.1")))
 
 
-def test_unexpanded_tilde_in_the_repository_path_means_the_home_folder(publisher: Publisher, tmp_path: Path) -> None:
+def test_make_repository_expands_a_tilde_in_the_apt_repository_path(publisher: Publisher, tmp_path: Path) -> None:
     line = publisher.make_line(tiny_deb(tmp_path, "1.1"), REPOSITORY="~/apt")
     publisher.check(f"HOME={tmp_path} {line}")
     assert (tmp_path / "apt/InRelease").exists()
@@ -129,7 +129,7 @@ def test_publishing_with_an_unsuitable_gpg_key_is_refused(
 
 
 @pytest.mark.hours
-def test_repository_accepts_a_new_signing_key_only_after_the_old_public_key_is_deleted(
+def test_apt_repository_accepts_a_new_signing_key_only_after_the_old_public_key_is_deleted(
         publisher: Publisher, tmp_path: Path) -> None:
     publisher.check("gpg --quick-generate-key successor default default never")
     line = publisher.make_line(tiny_deb(tmp_path, "1.1"), KEY="successor")
@@ -164,7 +164,7 @@ def test_killed_publishing_leaves_a_usable_apt_repository(publisher: Publisher, 
 
 @pytest.mark.hours
 @pytest.mark.parametrize(("pattern", "message"), [("pool/*", "has changed since"), ("by-hash/*/*", "or damaged")])
-def test_publishing_refuses_to_sign_a_repository_in_which_a_file_was_tampered_with(
+def test_publishing_refuses_to_sign_an_apt_repository_in_which_a_file_was_tampered_with(
         publisher: Publisher, tmp_path: Path, pattern: str, message: str) -> None:
     (file,) = publisher.folder.glob(pattern)
     file.write_bytes(file.read_bytes().replace(b"first", b"other"))
@@ -190,7 +190,8 @@ def test_publishing_refuses_a_damaged_missing_or_foreign_package(publisher: Publ
 
 
 @pytest.mark.hours
-def test_publishing_is_refused_while_another_run_writes_the_repository(publisher: Publisher, tmp_path: Path) -> None:
+def test_publishing_is_refused_while_another_run_writes_the_apt_repository(
+        publisher: Publisher, tmp_path: Path) -> None:
     lock = os.open(publisher.folder, os.O_RDONLY)
     try:
         fcntl.flock(lock, fcntl.LOCK_EX)
@@ -200,7 +201,7 @@ def test_publishing_is_refused_while_another_run_writes_the_repository(publisher
 
 
 @pytest.mark.hours
-def test_manuals_command_publishes_the_repository_twice_and_make_clean_keeps_it(
+def test_manuals_command_publishes_the_apt_repository_twice_and_make_clean_keeps_it(
     publisher: Publisher, tmp_path: Path
 ) -> None:
     copy = shutil.copytree(ROOT, tmp_path / "source", ignore=shutil.ignore_patterns("build", ".git", "tests"))

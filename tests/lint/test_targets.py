@@ -23,7 +23,7 @@ def test_each_test_marked_as_long_states_its_duration_in_minutes() -> None:
     assert marks == {name: len(re.findall(r"mark\.long\(minutes=\d+\)", text)) for name, text in texts.items()}
 
 
-def test_groups_of_tests_in_the_runner_have_unique_names() -> None:
+def test_groups_of_tests_in_the_test_runner_have_unique_names() -> None:
     names = [part.name for part in short() + long()]
     assert len(set(names)) == len(names) > 10
 
@@ -38,5 +38,5 @@ def test_ci_runs_the_laboratory_tests_that_the_manual_lists_for_each_feature() -
     assert {file for file in files if file.startswith(("tests/container/", "tests/virtual/"))} <= named <= files
 
 
-def test_files_that_the_runner_of_slow_tests_treats_specially_exist() -> None:
+def test_files_that_make_worlds_runs_alone_or_as_a_whole_exist() -> None:
     assert not [name for name in (*worlds.ALONE, *worlds.WHOLE) if not (ROOT / name).exists()]

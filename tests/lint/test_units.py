@@ -86,7 +86,7 @@ def test_only_kisscluster_target_has_a_systemd_install_section() -> None:
     assert [unit.name for unit in UNITS if "[Install]" in text(unit)] == ["kisscluster.target"]
 
 
-def test_an_upgrade_starts_the_units_that_are_new_since_the_first_release() -> None:
+def test_heartbeat_service_wants_the_systemd_units_added_to_the_target_since_the_first_release() -> None:
     """The target is active already, and only the heartbeat is restarted; that starts what it wants itself."""
     first = {"kc-heartbeat.service", "kc-failover.path", "kc-failover.timer", "kc-leave.service"}  # of 26c90a7
     new = set(values(ROOT / "systemd/kisscluster.target", "Wants")) - first
@@ -94,7 +94,7 @@ def test_an_upgrade_starts_the_units_that_are_new_since_the_first_release() -> N
 
 
 @pytest.mark.parametrize("unit", [u for u in OWN if u.suffix in (".path", ".timer")], ids=lambda unit: unit.name)
-def test_timers_and_paths_start_and_stop_with_the_target(unit: Path) -> None:
+def test_systemd_timer_and_path_units_start_and_stop_with_kisscluster_target(unit: Path) -> None:
     assert unit.name in values(ROOT / "systemd/kisscluster.target", "Wants")
     assert values(unit, "PartOf") == ["kisscluster.target"]
     (stop,) = re.findall(r"deb-systemd-invoke stop (.*)", text("debian/kisscluster.prerm"))
@@ -136,7 +136,7 @@ def test_services_log_without_systemds_blocking_journal_stream(unit: Path) -> No
     assert ("/usr/bin/kc-" in text(unit)) == bool(LOGS_AS.search(text(unit)))
 
 
-def test_kc_log_reads_the_journal_of_every_unit() -> None:
+def test_kc_log_knows_the_journal_identifier_of_every_systemd_unit() -> None:
     assert {name for unit in UNITS for name in LOGS_AS.findall(text(unit))} <= set(IDENTIFIERS)
 
 

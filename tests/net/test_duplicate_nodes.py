@@ -95,7 +95,7 @@ def test_old_machine_of_a_replaced_node_is_reported_and_does_not_block_a_failove
     assert heartbeats.run(survivor, "kc-quorum").stdout.startswith("decision=all")
 
 
-def test_clones_of_both_nodes_are_reported_and_start_nothing(heartbeats: HeartbeatPair, others: HeartbeatPair) -> None:
+def test_clones_of_both_nodes_are_reported_and_get_no_quorum(heartbeats: HeartbeatPair, others: HeartbeatPair) -> None:
     for node in NODES:
         file = others.base / node / "etc/kisscluster.conf"
         text = file.read_text()

@@ -94,7 +94,7 @@ def test_restarted_peer_is_heard_again(healthy: HeartbeatPair) -> None:
     healthy.settled()
 
 
-def test_peer_stays_alive_through_ten_heartbeat_restarts(healthy: HeartbeatPair) -> None:
+def test_peer_still_counts_as_alive_while_its_heartbeat_is_restarted_ten_times(healthy: HeartbeatPair) -> None:
     for _ in range(10):
         healthy.kill("node1")
         healthy.start("node1")
@@ -196,7 +196,7 @@ def test_heartbeats_pass_a_firewall_that_drops_all_ip_from_the_peer(healthy: Hea
             "up", "up", "up", "yes"]
 
 
-def test_other_machine_with_a_dead_nodes_address_is_no_sign_of_life(healthy: HeartbeatPair) -> None:
+def test_dead_node_counts_as_dead_although_another_machine_has_its_ip_address(healthy: HeartbeatPair) -> None:
     address = f"{PRODUCTION['node1']}/24"
     healthy.net.run("ip", "address", "add", address, "dev", "prod")
     try:

@@ -95,7 +95,7 @@ def test_interrupted_test_run_leaves_no_process_and_resumes_where_it_stopped(che
     assert checkout.output.startswith("1 of 3 tests have passed")
 
 
-def test_runner_repeats_only_failed_tests_until_the_sources_change(checkout: Checkout) -> None:
+def test_make_worlds_repeats_only_failed_tests_unless_the_sources_change_or_afresh_is_given(checkout: Checkout) -> None:
     checkout.add("tests/container/test_it.py", "a", "b")
     checkout.write("build/a.fails", "")
     assert checkout.run(expect=1) == ["a", "b"]
@@ -107,7 +107,7 @@ def test_runner_repeats_only_failed_tests_until_the_sources_change(checkout: Che
     assert checkout.run() == ["a", "b"]
 
 
-def test_tests_that_build_on_each_other_are_repeated_together(checkout: Checkout) -> None:
+def test_make_worlds_repeats_a_whole_file_of_dependent_tests_if_one_of_them_failed(checkout: Checkout) -> None:
     checkout.add(worlds.WHOLE[0], "a", "b")
     checkout.write("build/b.fails", "")
     assert checkout.run(expect=1) == checkout.run(expect=1) == ["a", "b"]

@@ -15,11 +15,11 @@ def test_the_failures_page_matches_the_scenarios() -> None:
     assert FAILURES_PAGE.read_text() == short(load_all()), "make golden"
 
 
-def test_the_failures_page_stays_short() -> None:
+def test_the_failures_page_has_fewer_than_5000_words() -> None:
     assert len(short(load_all()).split()) < 5000
 
 
-def test_failures_page_has_a_row_for_each_scenario_and_no_empty_section() -> None:
+def test_full_version_of_the_failures_page_links_each_scenario_once_and_has_no_empty_section() -> None:
     names = sorted(scenario.name for scenario in load_all())
     assert sorted(re.findall(r"\.\./tests/scenarios/(\S+)\.scenario\)", whole(load_all()))) == names
     assert {scenario.header["group"] for scenario in load_all()} == set(SECTIONS)

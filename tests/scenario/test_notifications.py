@@ -173,7 +173,7 @@ def test_a_fault_and_its_repair_send_one_notification_each(begin: str, end: str,
     ("power off node2", "power on node2", 5, 60.0, 120.0, "node2 is dead"),
     ("crash node1 web1", "crash node2 db1", 7, 10.0, 50.0, "node1: web1 failed and was started again"),
 ])
-def test_a_flapping_fault_sends_only_one_notification(
+def test_a_flapping_fault_sends_one_notification_when_it_begins_and_one_when_it_ends(
         begin: str, end: str, times: int, on: float, off: float, subject: str) -> None:
     wrong, well = heard(lambda: play(begin, end, times, on, off))
     print(wrong, well, sep="\n")
@@ -182,7 +182,7 @@ def test_a_flapping_fault_sends_only_one_notification(
     assert [one.event for one in well] == ["well"] and not well[0].subject.endswith("it was")
 
 
-def test_only_one_node_reports_a_loose_lan_plug() -> None:
+def test_lan_cable_that_loses_its_signal_ten_times_causes_one_notification_for_the_pair() -> None:
     """Its node has a LAN when it looks, and none when the other one does."""
     def loose() -> list[Received]:
         pair = quiet_pair()

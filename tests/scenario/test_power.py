@@ -163,7 +163,7 @@ def test_power_cut_neither_ends_a_manual_standby_nor_powers_on_a_node_switched_o
     story(0, steps)
 
 
-def test_an_unreliable_ups_does_not_delay_the_boot_for_ever() -> None:
+def test_upsd_that_answers_only_at_times_delays_the_boot_after_a_forced_shutdown_for_a_limited_time() -> None:
     def steps(world: PoweredWorld) -> None:
         node1 = world.node("node1")
 

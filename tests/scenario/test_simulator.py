@@ -52,7 +52,7 @@ def test_failure_scenario_passes_in_the_simulator_and_matches_its_recorded_timel
     assert played(scenario) == scenario.timeline.rstrip("\n")
 
 
-def test_a_failover_of_many_guests_waits_for_no_periodic_run() -> None:
+def test_failover_starts_twelve_guests_within_five_simulated_seconds_of_the_power_loss() -> None:
     """Two for each processor start at once; as soon as one has become QEMU the next follows."""
     names = tuple(f"vm{index:02d}" for index in range(12))
     world = simulated.World(vms=names, homes=dict.fromkeys(names, "node1"))

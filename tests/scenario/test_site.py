@@ -55,7 +55,7 @@ def expected(world, node):
 
 @pytest.mark.long(minutes=1)
 @on_all_hardware
-def test_a_reboot_restarts_no_guest_and_takes_the_time_of_the_forecast(hardware):
+def test_node_reboot_migrates_its_guests_without_a_restart_in_about_the_forecast_time(hardware):
     world = site(hardware)
     before = expected(world, "node1")
     faults.do(world, parse_step("reboot node1"))
@@ -67,7 +67,7 @@ def test_a_reboot_restarts_no_guest_and_takes_the_time_of_the_forecast(hardware)
 
 
 @on_all_hardware
-def test_after_a_lost_lan_every_guest_is_back_within_four_minutes(hardware):
+def test_guests_of_a_node_that_loses_its_lan_run_on_the_peer_within_four_minutes(hardware):
     """No guest obeys its power button, so each restart takes the whole stop_timeout."""
     world = site(hardware)
     faults.do(world, parse_step("unplug node1 production"))

@@ -44,7 +44,8 @@ def test_kc_compare_finds_a_corrupted_disk_copy_and_repairs_it_from_the_one_in_u
 
 
 @pytest.mark.parametrize("dies", NODES)
-def test_guest_keeps_running_when_a_node_dies_while_its_disk_copies_are_compared(shared: SharedPair, dies: str) -> None:
+def test_guest_runs_on_the_survivor_and_is_mirrored_again_after_a_node_dies_during_kc_compare(
+        shared: SharedPair, dies: str) -> None:
     """The nodes connect again afterwards, even if only one had set the verify algorithm."""
     pair = shared.take()
     shared.spoiled = True

@@ -15,7 +15,8 @@ LEFTOVERS = ("losetup --list; grep 15999: /proc/drbd; "
              "find /etc/kisscluster /etc/drbd.d /var/lib/kisscluster -name '*drill*' ! -name drilled")
 
 
-def test_drill_passes_and_measures_the_same_failover_time_as_the_benchmark(shared: SharedPair) -> None:
+def test_drill_leaves_nothing_behind_and_its_failover_time_is_within_30_percent_of_the_benchmarks(
+        shared: SharedPair) -> None:
     pair = shared.take()
     shared.spoiled = True
     pair.run("node1", "kc-vm-stop --now web1", TIMEOUT)  # as in the bench, one other guest loads node2's only processor

@@ -97,7 +97,8 @@ def pair() -> Iterator[Pair]:
         yield made
 
 
-def test_drbd_options_of_version_0_3_cause_extra_disk_writes_and_are_upgraded_without_a_disconnect(pair: Pair) -> None:
+def test_drbd_options_of_kisscluster_0_3_cause_extra_disk_writes_and_are_upgraded_without_a_disconnect(
+        pair: Pair) -> None:
     old = drbd_common.of_version_0_3()
     pair.apply(old)
     assert pair.cost(1237)["node1"][0] > 1500

@@ -88,7 +88,8 @@ def test_second_install_changes_nothing(control: ControlMachine) -> None:
     assert changed(play(control)) == [0, 0]
 
 
-def test_three_imported_guests_boot(control: ControlMachine, definitions: Path) -> None:
+def test_three_guests_imported_by_the_playbook_boot_and_a_second_run_changes_nothing(
+        control: ControlMachine, definitions: Path) -> None:
     play_vms(control, definitions)
     for vm, node in HOMES.items():
         control.wait_for_writes(vm, node, PATIENCE)
@@ -151,7 +152,8 @@ def test_upgrade_reboots_both_nodes_without_restarting_a_guest(control: ControlM
     control.wait_until_healthy(2 * PATIENCE)
 
 
-def test_change_made_while_a_node_is_off_reaches_it_later(control: ControlMachine, definitions: Path) -> None:
+def test_guest_change_applied_while_a_node_is_off_reaches_it_with_the_next_playbook_run(
+        control: ControlMachine, definitions: Path) -> None:
     control.pair.power_off("node1")
     for vm in HOMES:
         control.wait_for_writes(vm, "node2", PATIENCE)

@@ -6,7 +6,8 @@ from tests.lab.rollback import check_migration_voids_snapshot, check_rollback
 from tests.virtual.conftest import SharedPair
 
 
-def test_rollback_restores_the_disks_and_a_migration_invalidates_the_snapshot(shared: SharedPair) -> None:
+def test_kc_rollback_restores_the_disks_and_a_migration_invalidates_the_snapshot_of_kc_snapshot(
+        shared: SharedPair) -> None:
     pair = shared.take()
     shared.spoiled = True
     print(f"the rollback took {check_rollback(pair):.1f} s")

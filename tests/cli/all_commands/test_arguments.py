@@ -19,7 +19,7 @@ def test_invalid_guest_name_is_a_usage_error(command: str, name: str, node: Fake
 
 
 @pytest.mark.parametrize("command", [name for name in TAKE_A_GUEST if name != "kc-demote"])
-def test_unknown_guest_gives_exit_78_and_names_its_file(command: str, node: FakeNode) -> None:
+def test_unknown_guest_gives_exit_78_and_the_error_names_its_configuration_file(command: str, node: FakeNode) -> None:
     done = node.call(command, "nosuch")
     assert done.returncode == 78
     assert "nosuch.conf" in done.stderr

@@ -66,7 +66,7 @@ def test_dry_run_of_any_command_changes_no_file(command: str, node: FakeNode) ->
 
 
 @pytest.mark.parametrize("command", [name for name in COMMANDS if name not in ("kc-heartbeat", "kc-vm-start")])
-def test_json_option_of_any_command_prints_one_object(command: str, node: FakeNode) -> None:
+def test_json_option_prints_one_object_or_nothing(command: str, node: FakeNode) -> None:
     done = node.call(command, "--json", "--timeout", "1", *ARGUMENTS.get(command, []))
     if done.stdout:
         assert isinstance(json.loads(done.stdout), dict)
@@ -89,7 +89,7 @@ def test_help_version_and_dry_run_fail_if_stdout_is_full(arguments: list[str], n
 
 
 @pytest.mark.parametrize("command", ["kc-failover", "kc-quorum"])
-def test_write_error_on_stderr_does_not_stop_a_failover(command: str, node: FakeNode) -> None:
+def test_write_error_on_stderr_does_not_stop_kc_failover_or_kc_quorum(command: str, node: FakeNode) -> None:
     """The journal may restart in the middle of a failover."""
     node.drbd("web2", "WFConnection Primary/Unknown UpToDate/Inconsistent r")
     with open("/dev/full", "w") as full, node.beating():

@@ -61,7 +61,7 @@ def test_kisscluster_conf_copied_into_the_vm_folder_is_reported_and_other_guests
     assert "kisscluster.conf: section top, key node, value not shown: expected no such" in node.call("kc-status").stdout
 
 
-def test_unreadable_guest_file_does_not_prevent_caching_the_others(node: FakeNode) -> None:
+def test_unreadable_guest_configuration_does_not_prevent_caching_the_others(node: FakeNode) -> None:
     (node.etc / "vm/old.conf").symlink_to("/nowhere")
     (node.etc / "vm/older.conf").mkdir()
     assert "memory" in fill_cache(node).read_text()

@@ -37,14 +37,14 @@ def stop_as_unit(node: FakeNode, *arguments: str) -> int:
                           check=False).returncode
 
 
-def test_command_in_a_unit_without_stderr_connects_to_the_journal_itself(
+def test_command_in_a_systemd_unit_without_stderr_connects_to_the_journal_itself(
         node: FakeNode, journal: socket.socket) -> None:
     stop_as_unit(node, "--ended", "gone")
     head, _, line = read_stream(journal).partition("\n5\n1\n0\n0\n0\n")
     assert head == "kc-vm\nkc-vm@gone.service" and line.startswith("kc-vm-stop: ") and "gone" in line
 
 
-def test_command_in_a_unit_uses_the_stderr_that_the_administrator_has_set(
+def test_command_in_a_systemd_unit_writes_to_a_redirected_stderr_and_not_to_the_journal(
         node: FakeNode, journal: socket.socket) -> None:
     """For example with StandardError=append:/var/log/guests."""
     done = node.call("kc-vm-stop", "--ended", "gone", JOURNAL_AS="kc-vm kc-vm@gone.service")
@@ -61,7 +61,7 @@ def test_drbd_fence_handler_logs_to_the_journals_stream_socket_without_dev_log(
     assert read_stream(journal).startswith("kc-fence-peer\n\n5\n1\n0\n0\n0\n<7>web1: DRBD asks for its promotion")
 
 
-def test_full_journal_socket_blocks_no_command(node: FakeNode, journal: socket.socket) -> None:
+def test_full_journal_socket_does_not_block_kc_vm_stop_or_kc_fence_peer(node: FakeNode, journal: socket.socket) -> None:
     waiting = []
     with pytest.raises(BlockingIOError):
         while True:
@@ -86,7 +86,7 @@ def dev_log(node: FakeNode) -> Iterator[socket.socket]:
 
 @pytest.mark.parametrize(("command", "args"), [
     ("kc-vm-stop", ["web1"]), ("kc-vm-start", ["web1"]), ("kc-standby", ["on"]), ("kc-maintenance", ["on"])])
-def test_administrators_command_is_logged_with_the_user_name(
+def test_administrators_command_is_logged_once_to_syslog_unless_it_is_a_dry_run(
         node: FakeNode, dev_log: socket.socket, command: str, args: list[str]) -> None:
     node.call(command, "--dry-run", *args)
     with pytest.raises(BlockingIOError):
@@ -106,7 +106,7 @@ def test_administrators_command_that_changes_nothing_is_not_logged(node: FakeNod
         dev_log.recv(4096)
 
 
-def test_full_syslog_socket_blocks_no_command(node: FakeNode, dev_log: socket.socket) -> None:
+def test_full_syslog_socket_does_not_block_kc_standby(node: FakeNode, dev_log: socket.socket) -> None:
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as other:
         other.setblocking(False)
         other.connect(dev_log.getsockname())

@@ -87,7 +87,8 @@ def test_commands_use_the_last_good_copy_of_a_broken_guest_configuration(node: F
 
 
 @pytest.mark.parametrize("where", ["local", "peer/local"])
-def test_copy_of_a_deleted_guest_configuration_is_kept_while_the_guest_runs(node: FakeNode, where: str) -> None:
+def test_last_good_copy_of_a_deleted_guest_configuration_is_kept_only_while_the_guest_runs(
+        node: FakeNode, where: str) -> None:
     save_config(local_node(node))
     (node.etc / "vm/web1.conf").unlink()
     assert "web1" not in memory(node)
@@ -135,7 +136,7 @@ def test_configuration_that_a_running_guest_started_with_is_kept_when_its_file_i
     assert "older definition" not in node.call("kc-status").stdout
 
 
-def test_running_guest_keeps_its_hardware_when_the_pairs_default_changes(node: FakeNode) -> None:
+def test_running_guest_keeps_its_kisscluster_hardware_version_when_the_pairs_default_changes(node: FakeNode) -> None:
     """The new default applies at the guest's next start."""
     save_config(local_node(node))
     old = good_vm(local_node(node), "web2")

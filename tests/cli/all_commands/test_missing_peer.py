@@ -5,7 +5,7 @@ import pytest
 from tests.cli.node import DEAD, FakeNode
 
 
-def test_no_command_contacts_or_fences_a_peer_that_is_not_installed(alone: FakeNode) -> None:
+def test_commands_do_not_ssh_to_or_fence_a_peer_that_is_not_installed(alone: FakeNode) -> None:
     alone.links(DEAD)
     (alone.etc / "definitions/vm").mkdir(parents=True)
     (alone.etc / "definitions/vm/web1.yml").write_text("memory: 64\n")

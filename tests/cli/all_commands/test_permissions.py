@@ -160,7 +160,7 @@ def test_kc_check_reports_unknown_to_a_user_who_cannot_read_a_configuration_file
     assert (node.lib / "good" / name).stat().st_mode & 0o777 == 0o600, "it may hold a password"
 
 
-def test_ordinary_user_sees_the_same_snapshot_state_as_root(node: SharedNode) -> None:
+def test_kc_status_shows_a_guests_snapshot_to_an_ordinary_user_as_it_does_to_root(node: SharedNode) -> None:
     make_healthy(node)
     (node.lib / "snapshot").mkdir()
     (node.lib / "snapshot/web1").write_text(f"{int(time.time())} kept /var/tmp\n")
@@ -211,7 +211,7 @@ def test_root_and_the_heartbeat_user_share_no_writable_folder(node: SharedNode) 
         assert folder.parent.stat().st_uid in (0, owner) and not folder.stat().st_mode & 0o022, folder
 
 
-def test_invalid_guest_names_from_the_heartbeat_are_ignored(node: SharedNode) -> None:
+def test_invalid_guest_names_in_state_files_from_the_peer_are_ignored(node: SharedNode) -> None:
     """Root stores flags under these names, and prints them in commands that the administrator will type."""
     node.heartbeat("run.write('peer/local/stopped/web2', 'yes 1')", "run.write('peer/local/stopped/\\x1b[2J', 'yes 1')")
     node.heartbeat("run.write('peer/local/unready/web1', 'no')", "run.write('peer/local/unready/x;reboot;', 'no')")

@@ -19,7 +19,7 @@ def test_adjust_reads_the_disk_state_from_the_kernel_and_not_from_the_heartbeat(
 
 
 @pytest.mark.parametrize("line", [FROZEN, FAILED_FROZEN])
-def test_adjust_reboots_a_node_with_a_frozen_disk_whose_peer_has_taken_over(node: FakeNode, line: str) -> None:
+def test_adjust_resets_a_node_with_a_frozen_disk_whose_peer_has_taken_over(node: FakeNode, line: str) -> None:
     node.drbd("web1", line)
     (node.base / "sysrq").touch()
     node.facts(dict(PEER_TOOK_OVER))
@@ -36,7 +36,7 @@ def test_adjust_reboots_a_node_with_a_frozen_disk_whose_peer_has_taken_over(node
     ("StandAlone Primary/Unknown UpToDate/DUnknown s", "", False),  # for a good disk the kernel asks the handler
     (FAILED_FROZEN, "", False),  # it still waits for the peer
 ])
-def test_adjust_reboots_a_node_whose_failed_frozen_disk_cannot_reconnect_to_the_peer(
+def test_adjust_resets_a_node_whose_failed_frozen_disk_cannot_reconnect_to_the_peer(
         node: FakeNode, line: str, answer: str, reset: bool) -> None:
     node.drbd("web1", line)
     node.answer("drbdadm", "connect", answer)

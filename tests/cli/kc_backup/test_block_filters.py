@@ -67,7 +67,7 @@ def test_backup_fails_if_a_disk_grows_just_before_its_filter_is_attached(
 
 
 @needs_realtime
-def test_io_threads_are_real_time_only_while_the_guest_is_being_paused(guest: Guest) -> None:
+def test_qemus_io_threads_have_real_time_priority_only_while_a_backup_pauses_the_guest(guest: Guest) -> None:
     threads = [thread["thread-id"] for thread in guest.ask("query-iothreads")]
     policies = {}
 

@@ -21,7 +21,8 @@ def guest_type() -> type[Guest]:
 
 @needs_root
 @pytest.mark.parametrize("store", ["", "no", "/nowhere", "nas:/srv"])
-def test_backup_fails_clearly_if_the_store_is_unset_or_unreachable(node: FakeNode, guest: Guest, store: str) -> None:
+def test_backup_fails_with_the_reason_if_the_backup_store_is_unset_or_unreachable(
+        node: FakeNode, guest: Guest, store: str) -> None:
     conf = node.etc / "kisscluster.conf"
     conf.write_text(f"backup = {store or 'no'}\n{conf.read_text()}")
     done = node.call("kc-backup", "web1")
@@ -30,7 +31,7 @@ def test_backup_fails_clearly_if_the_store_is_unset_or_unreachable(node: FakeNod
 
 
 @needs_root
-def test_backup_and_restore_report_an_error_in_kisscluster_conf_and_not_a_missing_store(
+def test_backup_and_restore_report_an_error_in_kisscluster_conf_and_not_an_unset_backup_store(
         node: FakeNode, guest: Guest, target: Path) -> None:
     """The last good copy of the file has no line `backup`, but that is not the cause."""
     assert node.call("kc-quorum").returncode == 0  # it saves a good copy of the file
@@ -43,7 +44,8 @@ def test_backup_and_restore_report_an_error_in_kisscluster_conf_and_not_a_missin
 
 @needs_root
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGKILL])
-def test_killed_backup_leaves_nothing_in_the_ssh_store(node: FakeNode, guest: Guest, target: Path, number: int) -> None:
+def test_killed_backup_over_ssh_leaves_no_file_on_the_backup_server(
+        node: FakeNode, guest: Guest, target: Path, number: int) -> None:
     guest.io(0, "write -P 1 1M 60M")
     conf = node.etc / "kisscluster.conf"
     conf.write_text(f'backup = "nas:{target}"\n{conf.read_text()}')
@@ -57,7 +59,7 @@ def test_killed_backup_leaves_nothing_in_the_ssh_store(node: FakeNode, guest: Gu
 
 
 @needs_root
-def test_full_ssh_store_fails_the_backup_and_keeps_no_partial_file(
+def test_backup_over_ssh_to_a_full_server_fails_and_leaves_no_partial_file(
         node: FakeNode, guest: Guest, tmp_path: Path) -> None:
     data, small = tmp_path / "data", tmp_path / "small"
     data.write_bytes(os.urandom(48 * MIB))

@@ -43,7 +43,7 @@ def test_backup_holds_the_disks_as_of_its_start_while_the_guest_keeps_writing(
     assert found["mac"] == ["52:54:00:12:34:56"] and found["memory"] == 64 and found["node"] == "node1"
 
 
-def test_backup_to_stdout_is_a_tar_archive_with_disks_and_definition(
+def test_backup_to_stdout_is_a_tar_archive_with_the_guests_disks_and_yaml_definition(
         node: FakeNode, guest: Guest, tmp_path: Path) -> None:
     guest.io(0, "write -P 1 1M 4M")
     guest.io(1, "write -P 3 6M 1M")

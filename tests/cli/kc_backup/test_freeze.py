@@ -245,7 +245,8 @@ def test_backup_fails_if_the_guest_cannot_be_thawed_and_kc_status_later_reports_
     assert is_thawed_by_the_tick(node, guest) and "may be frozen" not in node.call("kc-status").stdout
 
 
-def test_freeze_state_files_are_removed_when_qemu_has_ended(node: FakeNode, guest: AgentGuest) -> None:
+def test_file_system_freeze_markers_are_removed_once_qemu_has_ended_and_no_migration_runs(
+        node: FakeNode, guest: AgentGuest) -> None:
     """During a migration, they remain until the peer has received them."""
     guest.process.kill()
     guest.process.wait()

@@ -23,7 +23,7 @@ def guest_type() -> type[Guest]:
 
 @needs_root
 @pytest.mark.parametrize("host", ["", "nas:"])
-def test_backup_into_the_store_deletes_only_the_oldest_backups_of_that_guest(
+def test_backup_deletes_only_the_oldest_backups_of_that_guest_from_the_backup_store(
         node: FakeNode, guest: Guest, target: Path, host: str) -> None:
     """Backups of other guests and the administrator's files remain."""
     guest.io(0, "write -P 1 1M 4M")
@@ -77,7 +77,7 @@ def test_old_backup_is_not_deleted_while_it_is_being_restored(node: FakeNode, gu
 
 
 @pytest.mark.parametrize("kind", ["folder", "ssh", "restic"])
-def test_backup_keep_retains_the_last_backup_of_each_month(site: Site) -> None:
+def test_setting_backup_keep_of_3_months_keeps_the_last_backup_of_the_newest_three_months(site: Site) -> None:
     site.configure("backups = 1")
     site.configure("backup_keep = 3 Months")
     for day in ("01-31", "02-01", "02-29", "03-15"):

@@ -102,7 +102,7 @@ def test_backup_and_pruning_succeed_and_delete_nothing_in_an_append_only_restic_
     assert len(site.listed()) == 2 and not list(site.folder.glob("locks/*"))
 
 
-def test_old_backups_are_deleted_later_if_the_peers_backup_locks_the_repository(site: Site) -> None:
+def test_old_backups_are_deleted_later_if_another_backup_locks_the_restic_repository(site: Site) -> None:
     site.configure("backups = 1")
     site.add(OLD)
     with other_restic(site, "backup", "--stdin"):
@@ -141,7 +141,7 @@ def test_backup_does_not_remove_a_recent_restic_lock_whose_pid_now_belongs_to_an
         assert own._may_unlock()
 
 
-def test_backup_is_retried_if_restic_backup_fails_because_the_repository_is_locked(site: Site) -> None:
+def test_backup_is_retried_if_restic_fails_because_the_restic_repository_is_locked(site: Site) -> None:
     real, wrapper = site.node.base / "real", site.node.base / "bin/restic"
     wrapper.rename(real) if wrapper.exists() else real.symlink_to("/usr/bin/restic")
     once = f"mkdir {site.node.base}/once 2> /dev/null"
@@ -210,7 +210,7 @@ def is_backup_locked(site: Site) -> bool:
     ("echo AWS KEY secret > etc/restic.env", 78, "restic.env: line 1, not shown: expected NAME=VALUE"),
     ("rm -r store", 69, "check the path.* is new, create it: restic -r .*/store -p .*backup.password init"),
 ])
-def test_backup_and_doctor_report_a_wrong_restic_password_or_missing_repository_with_the_fix(
+def test_backup_and_doctor_report_a_bad_restic_password_env_file_or_repository_with_the_fix(
         site: Site, fault: str, status: int, why: str) -> None:
     assert "store for backups" not in site.node.call("kc-doctor").stdout
     subprocess.run(fault, shell=True, cwd=site.node.base, check=True)
@@ -248,7 +248,7 @@ def test_full_restic_repository_fails_the_backup_but_still_allows_a_restore(
         subprocess.run(["umount", "--lazy", site.folder], check=True)
 
 
-def test_restic_secrets_appear_on_no_command_line_and_in_no_message(site: Site) -> None:
+def test_password_in_a_restic_url_is_not_on_restics_command_line_and_is_masked_in_errors(site: Site) -> None:
     program, log = site.node.base / "bin/restic", site.node.base / "seen"
     program.unlink(missing_ok=True)
     program.write_text(f'#!/bin/sh\necho "$* $KEY" >> {log}\necho "Fatal: no $RESTIC_REPOSITORY" >&2\nexit 1\n')
@@ -261,7 +261,7 @@ def test_restic_secrets_appear_on_no_command_line_and_in_no_message(site: Site) 
     assert "hidden" not in log.read_text()
 
 
-def test_backup_deletes_an_empty_snapshot_from_the_restic_repository(
+def test_backup_deletes_an_empty_restic_snapshot(
         site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     site.add(OLD)
     [snapshot] = json.loads(site.restic("snapshots", "--json"))

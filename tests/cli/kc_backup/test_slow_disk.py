@@ -89,7 +89,8 @@ def busy(node: FakeNode, verb: str, span: int, size: int) -> Iterator[SlowGuest]
 
 
 @pytest.mark.long(minutes=1)
-def test_guest_that_writes_to_a_slow_disk_is_backed_up(node: FakeNode, target: Path) -> None:
+def test_backup_of_a_guest_that_keeps_a_slow_disk_busy_succeeds_and_the_guest_keeps_writing(
+        node: FakeNode, target: Path) -> None:
     with busy(node, "write", 128 * MIB, 128 * MIB) as guest:
         done = node.call("kc-backup", "web1", str(target))
         assert done.returncode == 0, done.stderr

@@ -29,12 +29,13 @@ def test_failed_git_push_does_not_hide_the_errors_in_definitions(pair: Configure
     assert "a note\nvm/shop.yml: key cpus: missing\npush: " in done.stderr.replace("kc-configure: ", "")
 
 
-def test_message_option_sets_the_commit_message(pair: ConfigurePair) -> None:
+def test_configure_message_option_sets_the_git_commit_message(pair: ConfigurePair) -> None:
     assert pair.call("kc-configure", "--message", "more memory").returncode == 0
     assert "more memory" in pair.git(pair.bare, "log", "--format=%s", "main")
 
 
-def test_commits_of_the_peer_are_fetched_before_the_playbook_runs(pair: ConfigurePair) -> None:
+def test_configure_fetches_the_peers_commits_and_the_check_option_reports_them_as_not_fetched(
+        pair: ConfigurePair) -> None:
     pair.call("kc-configure")
     pair.commit_on_peer("web2")
     pair.define("web1", "memory: 65\n")
@@ -43,7 +44,7 @@ def test_commits_of_the_peer_are_fetched_before_the_playbook_runs(pair: Configur
     assert len(pair.heads()) == 1 and (pair.work / "vm/web2.yml").exists()
 
 
-def test_file_changed_on_both_nodes_is_refused_with_a_command_that_resolves_it(pair: ConfigurePair) -> None:
+def test_definition_file_changed_on_both_nodes_is_refused_with_a_command_that_resolves_it(pair: ConfigurePair) -> None:
     pair.call("kc-configure")
     pair.commit_on_peer("web1")
     pair.define("web1", "memory: 65\n")

@@ -138,7 +138,8 @@ def test_playbook_may_run_for_a_week_if_a_new_guest_imports_an_image(
 
 
 @pytest.mark.parametrize(("version", "brief"), [("0.2", ""), ("0.3", "kisscluster.pair.brief")])
-def test_configure_uses_the_playbook_of_an_older_peer(pair: ConfigurePair, version: str, brief: str) -> None:
+def test_configure_uses_the_peers_playbook_if_the_peer_runs_an_older_release(
+        pair: ConfigurePair, version: str, brief: str) -> None:
     collection = pair.base / "peer/root/usr/share/ansible/collections/ansible_collections/kisscluster/pair"
     put(collection / ("plugins/callback/brief.py" if brief else "README.md"), "")
     put(collection / "galaxy.yml", version)

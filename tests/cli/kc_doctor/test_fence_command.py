@@ -27,7 +27,8 @@ def test_doctor_accepts_a_fence_command_that_begins_with_a_shell_builtin(command
     doctor.expect(1, "node1: node2's fence command would fail: of is not there, or cannot be run")
 
 
-def test_doctor_finds_missing_files_and_syntax_errors_without_running_the_fence_command(doctor: DoctorNode) -> None:
+def test_doctor_finds_missing_files_and_syntax_errors_in_the_fence_command_without_running_it(
+        doctor: DoctorNode) -> None:
     """This command would create a file if it ran."""
     text = f"A=b; touch {doctor.base}/switched; ipmitool -f /etc/kisscluster/board power off"
     doctor.edit("kisscluster.conf", 'fence = ""', f'fence = "{text}"')

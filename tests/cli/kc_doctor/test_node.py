@@ -41,7 +41,7 @@ def test_doctor_changes_nothing_and_runs_only_queries(doctor: DoctorNode) -> Non
     ("drbdadm", "-d", "echo drbdsetup-84 disk-options 10 --set-defaults", "web1: the kernel's DRBD options",
      "drbdadm adjust web1"),
 ])
-def test_doctor_reports_each_wrong_setting_with_the_command_that_fixes_it(
+def test_doctor_reports_a_wrong_system_setting_with_the_command_that_fixes_it(
         program: str, verb: str, script: str, message: str, command: str, doctor: DoctorNode) -> None:
     doctor.answer(program, verb, script)
     lines = doctor.expect(1, message).splitlines()
@@ -154,7 +154,7 @@ def test_doctor_reports_libvirt_guests_that_take_the_pairs_memory_or_disks(docto
         assert "virsh undefine --keep-nvram shop" in doctor.expect(1, "libvirt's guest shop has the disk of web1")
 
 
-def test_doctor_does_not_touch_libvirt_image_files_because_nfs_may_hang(
+def test_doctor_does_not_resolve_the_paths_of_libvirt_image_files_because_nfs_may_hang(
         doctor: DoctorNode, monkeypatch: pytest.MonkeyPatch) -> None:
     """No disk of the pair is a file, so only devices matter."""
     sources = "<source file='/srv/nfs/shop.img'/><source dev='/dev/vg0/shop'/>"

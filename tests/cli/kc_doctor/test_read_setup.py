@@ -80,7 +80,7 @@ def test_doctor_accepts_a_node_without_a_watchdog_device(doctor: DoctorNode) -> 
     doctor.expect(0)
 
 
-def test_doctor_accepts_a_watchdog_that_the_inventory_has_switched_off(doctor: DoctorNode) -> None:
+def test_doctor_accepts_a_watchdog_that_the_ansible_inventory_has_switched_off(doctor: DoctorNode) -> None:
     """The playbook writes 0 for `kisscluster_watchdog: 0`."""
     doctor.answer("systemctl", "show", SYSTEMCTL_SHOW.replace("echo 30s", "echo 0"))
     for line, status in (("off", 1), ("0", 0), ("30", 1)):

@@ -38,7 +38,7 @@ def test_drill_refuses_with_a_reason_if_the_pair_is_not_ready(
 
 
 @pytest.mark.parametrize("state", ["0", "1"])
-def test_drill_warns_of_spanning_tree_before_it_asks_for_confirmation(pair: FakeNode, state: str) -> None:
+def test_dry_run_of_drill_warns_if_spanning_tree_is_enabled_on_a_bridge(pair: FakeNode, state: str) -> None:
     put(pair.base / "root/sys/class/net/br0/bridge/stp_state", state)
     put(pair.base / "root/sys/class/net/br0/bridge/forward_delay", "1500")
     done = pair.call("kc-drill", "-n")
@@ -56,7 +56,7 @@ def test_drill_refuses_if_an_existing_file_uses_its_guest_name_or_port_and_keeps
     assert pair.call("kc-drill", "--ended").returncode == 0 and (pair.base / file).exists()
 
 
-def test_drill_reports_that_its_unit_is_masked(pair: FakeNode) -> None:
+def test_drill_fails_with_the_reason_if_its_systemd_unit_is_masked(pair: FakeNode) -> None:
     pair.answer("systemctl", "--no-block", "echo Unit is masked. >&2; exit 1")
     done = pair.call("kc-drill", "--yes")
     assert done.returncode == 69 and "did not start: Unit is masked" in done.stderr
@@ -120,7 +120,7 @@ def test_periodic_check_repeats_a_drill_cleanup_that_was_killed(node: FakeNode, 
     assert ("systemctl --no-block start kc-drill.service" in node.called()) == bool(age)
 
 
-def test_drill_clears_the_stopped_flag_that_an_earlier_drill_left(
+def test_drill_clears_its_test_guests_stopped_flag_that_an_earlier_drill_left(
         node: FakeNode, monkeypatch: pytest.MonkeyPatch) -> None:
     put(node.lib / "words/stopped/kc-drill", "yes 1")
     call, local = MagicMock(), MagicMock(run=State(str(node.run)), state=State(str(node.lib)))

@@ -31,7 +31,7 @@ def test_drill_refuses_during_a_backup(pair: FakeNode) -> None:
         assert "busy with a job for web1" in pair.call("kc-drill", "--yes").stderr
 
 
-def test_no_guest_fails_back_while_the_drill_migrates_the_others(
+def test_drill_marks_the_guests_that_it_migrates_so_that_they_do_not_fail_back(
         pair: FakeNode, monkeypatch: pytest.MonkeyPatch) -> None:
     def migrate(_: str, name: str, timeout: float) -> MagicMock:
         pair.facts({f"local/kept/{name}": ""})

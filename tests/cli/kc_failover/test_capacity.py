@@ -72,7 +72,7 @@ def test_guest_is_not_started_if_the_node_has_no_memory_left(small_node: FakeNod
     assert started_guests(small_node) == names
 
 
-def test_configured_pause_delays_the_next_group_of_guests(node: FakeNode) -> None:
+def test_setting_pause_delays_the_start_of_the_next_group_of_guests(node: FakeNode) -> None:
     conf = node.etc / "kisscluster.conf"
     conf.write_text("pause = 3600\n" + conf.read_text())
     names = add_guests(node, 2)

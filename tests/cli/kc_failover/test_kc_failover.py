@@ -63,7 +63,7 @@ def test_failover_starts_the_fence_command_only_if_a_guest_has_to_be_taken_over(
 
 
 @pytest.mark.parametrize("file", [None, "node = node1\nmemory = lots\n"])
-def test_failover_starts_the_fence_command_for_a_frozen_guest_without_a_configuration(
+def test_failover_starts_the_fence_command_for_a_frozen_disk_whose_guest_has_no_valid_configuration(
         node: FakeNode, file: str | None) -> None:
     """Its fence handler waits for the proof too."""
     node.configure(fence="true")
@@ -125,7 +125,7 @@ def test_failover_clears_a_guests_failed_and_powered_off_flags_once_it_runs_on_t
     assert node.called() == ["systemctl --no-block reset-failed kc-vm@web1.service"]
 
 
-def test_failover_stops_a_running_rehearsal_before_it_starts_a_guest(node: FakeNode) -> None:
+def test_failover_stops_a_running_kc_rehearse_before_it_starts_a_guest(node: FakeNode) -> None:
     """A rehearsal runs after each start of the cluster, and takes the processor that a failover needs."""
     def queued() -> list[str]:
         node.call("kc-failover")
@@ -177,7 +177,7 @@ def test_failover_does_not_reconnect_a_disk_that_has_only_just_frozen(node: Fake
     assert not [line for line in node.called() if "kc-adjust@web1" in line]
 
 
-def test_failover_starts_the_receiver_when_a_living_peer_requests_a_migration(node: FakeNode) -> None:
+def test_failover_starts_the_migration_receiver_only_if_the_requesting_peer_is_alive(node: FakeNode) -> None:
     node.drbd("web1", SECONDARY)
     node.facts({"peer/local/running/web1": "", "peer/local/outgoing/web1": "go"})
     with node.beating():
@@ -211,7 +211,7 @@ def test_dry_run_of_failover_reports_a_stale_heartbeat(node: FakeNode) -> None:
     assert (done.returncode, done.stdout) == (75, "") and "kc-heartbeat" in done.stderr
 
 
-def test_dry_run_of_failover_with_leave_prints_each_command_once(node: FakeNode) -> None:
+def test_dry_run_of_failover_prints_the_same_commands_with_and_without_the_leave_option(node: FakeNode) -> None:
     node.drbd("web1", PRIMARY)
     shown = node.call("kc-failover", "-n").stdout
     assert "web1" in shown
@@ -251,7 +251,7 @@ def test_failover_refuses_the_leave_option_unless_systemd_runs_it(node: FakeNode
 
 
 @needs_root
-def test_home_node_does_not_start_a_guest_that_has_a_snapshot_on_the_peer(node: FakeNode) -> None:
+def test_home_node_does_not_start_a_guest_that_has_a_kc_snapshot_on_the_peer(node: FakeNode) -> None:
     """That happens after kc-vm-stop and kc-vm-start, or after a crash."""
     assert "start kc-vm@web1" in node.call("kc-failover", "-n").stdout
     node.facts({"peer/local/snapshot/web1": ""})

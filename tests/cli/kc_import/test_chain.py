@@ -31,7 +31,7 @@ def vmx(*names: str) -> str:
     return "memSize = 512\n" + "".join(f'sata0:{at}.fileName = "{name}.vmdk"\n' for at, name in enumerate(names))
 
 
-def test_import_names_the_missing_files_of_vmware_disks(node: FakeNode) -> None:
+def test_import_warns_of_vmware_disks_that_lack_files_or_map_a_raw_device(node: FakeNode) -> None:
     for name, parent in {"whole-2": "whole-1.vmdk", "whole-1": f"{node.base}/whole.vmdk", "whole": "",
                          "a-3": "a-2.vmdk", "a-2": "a  1.vmdk", "a": "", "b-1": "b.vmdk", "b": "",
                          "clone": "/vmfs/volumes/1/base.vmdk", "loop": "loop.vmdk"}.items():
@@ -59,7 +59,7 @@ def test_import_names_a_vmware_disk_that_needs_a_file_in_another_folder(node: Fa
 
 
 @pytest.mark.parametrize("form", ["vmdk", "qcow2"])
-def test_import_names_the_missing_image_in_a_snapshot_chain(node: FakeNode, form: str) -> None:
+def test_import_names_the_missing_image_in_a_chain_of_backing_files(node: FakeNode, form: str) -> None:
     for name, parent in (("base", ""), ("middle", "base"), ("later", "middle"), ("top", "later")):
         backing = ["-F", form, "-b", f"{parent}.{form}"] if parent else []
         subprocess.run(["qemu-img", "create", "-qf", form, *backing, f"{name}.{form}", "1M"], cwd=node.base, check=True)

@@ -29,7 +29,7 @@ def bridged_node(node: FakeNode) -> FakeNode:
     return node
 
 
-def test_libvirt_guest_becomes_a_definition_that_starts_with_its_uuid_and_mac(bridged_node: FakeNode) -> None:
+def test_imported_libvirt_guest_keeps_its_settings_and_starts_with_its_uuid_and_mac(bridged_node: FakeNode) -> None:
     """Its image is on this machine, and gives the disk's size."""
     image = bridged_node.base / "web 01.qcow2"
     image.touch()
@@ -66,7 +66,7 @@ def test_proxmox_guest_becomes_a_definition_with_comments_on_lost_settings(bridg
     ("many-cards.vmx", ["-device pvscsi", "slot=192", "slot=161", "vmxnet3,netdev=net9,mac=00:50:56:81:00:09"]),
     ("esxi8-uefi.vmx", ["ide-hd", "secboot", "slot=33", "-uuid 03020142-0504-0706-0809-0a0b0c0d0e02"]),
 ])
-def test_imported_vmware_guest_starts_with_its_old_virtual_hardware(
+def test_imported_vmware_guest_gets_its_old_devices_and_pci_slots_on_qemus_command_line(
         bridged_node: FakeNode, sample: str, devices: list[str]) -> None:
     """Once its networks and disks are entered, QEMU gets the guest's hardware."""
     found = imported(bridged_node, SAMPLES / "vmware" / sample)[0]
@@ -90,7 +90,7 @@ def test_import_writes_unknown_and_a_comment_for_a_disk_whose_size_it_cannot_fin
      {"bridge": ["vmbr1", "vmbr0,tag=7", "vmbr0"]}),
     ("memory: 512\nsata0: /dev/null\n", {"import": ["there:/dev/null"], "disks": ["unknown"]}),
 ])
-def test_import_does_not_guess_firmware_memory_networks_or_devices(
+def test_import_keeps_rom_uefi_ballooned_memory_several_networks_and_host_device_disks(
         bridged_node: FakeNode, text: str, wanted: dict[str, Any]) -> None:
     """The cases: UEFI as a ROM, ballooned memory, several networks, and a device of the old host."""
     file = bridged_node.base / "guest"
@@ -99,7 +99,8 @@ def test_import_does_not_guess_firmware_memory_networks_or_devices(
     assert {key: found[key] for key in wanted} == wanted
 
 
-def test_proxmox_file_with_a_hundred_snapshots_is_imported(bridged_node: FakeNode) -> None:
+def test_proxmox_file_with_a_hundred_proxmox_snapshots_is_imported_with_its_current_memory(
+        bridged_node: FakeNode) -> None:
     snapshot = "memory: 2048\n" + "#" + "What was done that day. " * 40 + "\n"
     file = bridged_node.base / "guest"
     file.write_text(CONF + "".join(f"\n[day{day}]\n{snapshot}" for day in range(100)))
@@ -138,7 +139,7 @@ def test_import_refuses_another_format_and_names_the_known_ones(node: FakeNode, 
     assert (done.returncode, done.stdout) == (78, "") and "libvirt" in done.stderr and "Proxmox" in done.stderr
 
 
-def test_import_accepts_any_common_encoding_and_line_ending(bridged_node: FakeNode) -> None:
+def test_import_accepts_utf_16_a_byte_order_mark_and_cr_or_crlf_line_endings(bridged_node: FakeNode) -> None:
     """The same guest, whatever an editor made of its file."""
     wanted, file = imported(bridged_node, SAMPLES / "proxmox.conf")[0], bridged_node.base / "guest"
     for text in (CONF.encode("utf-16"), CONF.encode("utf-8-sig"), CONF.replace("\n", "\r\n").encode(),

@@ -6,7 +6,7 @@ from tests.cli.migration import begin_migration, peer_finishes, sender
 from tests.cli.node import FakeNode
 
 
-def test_migration_sender_stops_the_unit_before_it_kills_a_qemu_that_does_not_quit(node: FakeNode) -> None:
+def test_migration_sender_stops_the_kc_promote_unit_before_it_kills_a_qemu_that_does_not_quit(node: FakeNode) -> None:
     """If QEMU were killed while its unit is active, systemd would restart it."""
     begin_migration(node)
     peer_finishes(node, SECONDARY)

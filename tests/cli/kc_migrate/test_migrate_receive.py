@@ -75,7 +75,7 @@ def test_receiver_starts_no_qemu_for_a_migration_that_is_over(node: FakeNode) ->
 
 
 @pytest.mark.parametrize(("why", "outcome"), [("standby", "gone"), ("leaving", "over")])
-def test_receiver_that_enters_standby_discards_the_guest_only_if_the_sender_aborts_the_migration(
+def test_receiver_in_standby_or_shutdown_discards_the_guest_only_if_the_sender_aborts_the_migration(
         node: FakeNode, why: str, outcome: str) -> None:
     """The last of the guest's memory may just have arrived, and then it exists nowhere else."""
     node.drbd("web1", BOTH_PRIMARY)
@@ -146,7 +146,7 @@ def test_migration_receiver_cleans_up_if_qemu_ends_before_the_guest_is_resumed(n
     assert not (node.run / "local/running/web1").exists() and not (node.run / "local/incoming/web1").exists()
 
 
-def test_migration_unit_does_nothing_if_no_migration_was_requested(node: FakeNode) -> None:
+def test_migrate_with_the_direct_option_does_nothing_if_no_migration_was_requested(node: FakeNode) -> None:
     node.drbd("web1", PRIMARY)
     node.facts(dict(RUNS_HERE))
     assert node.call("kc-migrate", "--direct", "web1").returncode == 0

@@ -11,7 +11,7 @@ from tests.cli.migration import RUNS_HERE, begin_migration, peer_finishes, sende
 from tests.cli.node import FakeNode, until
 
 
-def test_migrate_starts_its_unit_and_refuses_a_second_request(node: FakeNode) -> None:
+def test_migrate_starts_its_systemd_unit_and_refuses_a_second_request(node: FakeNode) -> None:
     node.drbd("web1", PRIMARY)
     node.facts(dict(RUNS_HERE))
     with node.beating():
@@ -118,7 +118,7 @@ def test_guest_stays_on_the_sender_when_the_migration_fails_or_is_cancelled(node
     assert (node.run / "migration/web1").read_text().startswith("failed: ")
 
 
-def test_migration_unit_prints_nothing_if_the_guest_has_already_left(node: FakeNode) -> None:
+def test_migrate_with_the_direct_option_prints_nothing_if_the_guest_has_already_left(node: FakeNode) -> None:
     """The tick may start the unit once more at the end of a migration."""
     done = node.call("kc-migrate", "--direct", "web1")
     assert (done.returncode, done.stdout, done.stderr, node.called()) == (1, "", "", [])

@@ -31,7 +31,7 @@ def test_reboot_neither_repeats_a_notification_nor_loses_the_recovery(notifier: 
 
 
 @pytest.mark.parametrize("broken", ["", "since=1 until=0", "since=x until=0 at=1 tried=1 by=me owed= level=3 text=a"])
-def test_notification_is_repeated_if_its_record_is_corrupt(notifier: Notifier, broken: str) -> None:
+def test_notification_is_repeated_if_the_record_of_having_sent_it_is_corrupt(notifier: Notifier, broken: str) -> None:
     notifier.stop("web1")
     assert len(notifier.after_a_while()) == 1
     for root in (notifier.node.run, notifier.node.lib):

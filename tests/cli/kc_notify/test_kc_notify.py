@@ -264,7 +264,7 @@ def test_picture_hook_mails_the_screen_of_a_guest_that_does_not_boot(tmp_path: P
     assert parts == {"text/plain": b"Kernel panic", "image/png": picture.read_bytes()}
 
 
-def test_notify_checks_the_firewall_and_shares_the_result_with_the_peer(notifier: Notifier) -> None:
+def test_firewall_that_cuts_guests_off_from_the_lan_is_notified_and_published_for_the_peer(notifier: Notifier) -> None:
     """kc-status runs no program itself. Unreadable rules end the alarm."""
     result, bridged = notifier.node.run / "local/wrong/bridged", notifier.node.base / "root/proc/sys/net/bridge"
     bridged.mkdir(parents=True)
@@ -278,7 +278,7 @@ def test_notify_checks_the_firewall_and_shares_the_result_with_the_peer(notifier
     assert not result.exists()
 
 
-def test_missing_backups_are_notified_again_each_week(notifier: Notifier) -> None:
+def test_deleted_backup_setting_is_notified_again_each_week(notifier: Notifier) -> None:
     (notifier.node.lib / "past/backup").mkdir(parents=True)
     (notifier.node.lib / "past/backup/web1").write_text(f"{time.time() - 86400:.0f} /srv/backup/last\n")
     for days, messages in ((0, 1), (6.9, 0), (7.1, 1), (0, 0), (7.1, 1)):

@@ -89,7 +89,7 @@ def test_node_on_battery_stays_on_while_a_stopped_guest_has_a_snapshot(node: Fak
     assert step(node)["reason"] == "web1: it has a snapshot" and POWEROFF not in node.called()
 
 
-def test_node_on_battery_gives_the_peer_time_to_notice_the_same_power_cut(node: FakeNode) -> None:
+def test_node_on_battery_delays_its_standby_so_that_the_peer_can_notice_the_same_power_cut(node: FakeNode) -> None:
     with_ups(node, "OB", "primary", "mains secondary 1.0 room")
     file = node.etc / "kisscluster.conf"
     file.write_text(file.read_text().replace("battery_delay = 5", "battery_delay = 0"))
@@ -129,7 +129,8 @@ def test_low_battery_reboots_the_node_even_without_a_configuration(node: FakeNod
     assert node.called() == [REBOOT] and (node.lib / "power/hold").exists()
 
 
-def test_nut_secondary_follows_its_primary_at_low_battery_even_without_upsmon(node: FakeNode) -> None:
+def test_nut_secondary_shuts_down_after_a_delay_without_upsmon_if_the_primary_reports_low_battery(
+        node: FakeNode) -> None:
     with_ups(node, "", peer="low primary 1.0")
     assert step(node, 69)["power"] == "low" and REBOOT not in node.called()
     node.facts({"local/ups": "low secondary -999.0"})

@@ -23,7 +23,7 @@ DEBIAN_COMMAND = 'SHUTDOWNCMD "/sbin/shutdown -h +0"'
 
 
 @pytest.mark.parametrize("lines", ["", "MONITOR a@b 1 u secret primary\nMONITOR c@d 1 u secret primary"])
-def test_upsmon_conf_must_name_exactly_one_ups_that_feeds_the_node(node: FakeNode, lines: str) -> None:
+def test_upsmon_conf_is_refused_if_no_ups_or_more_than_one_feeds_the_node(node: FakeNode, lines: str) -> None:
     put(node.base / "root/etc/nut/upsmon.conf", f"{lines}\nMONITOR other@e 0 u secret secondary\n{OUR_COMMAND}")
     reason = step(node, 69)["reason"]
     assert "upsmon.conf" in reason and "expected one line" in reason and "secret" not in reason
@@ -43,7 +43,8 @@ def test_monitor_line_of_upsmon_conf_may_have_quotes_escapes_and_continuation_li
     (f"{DEBIAN_COMMAND}\n{OUR_COMMAND}", 0, ""), (f"{OUR_COMMAND}\n# {DEBIAN_COMMAND}", 0, ""),
     (f"{OUR_COMMAND}\n{DEBIAN_COMMAND}", 1, "last SHUTDOWNCMD"),
     ("SHUTDOWNCMD /usr/bin/kc-power --low", 69, OUR_COMMAND), ('SHUTDOWNCMD "/usr/bin/kc-power"', 69, OUR_COMMAND)])
-def test_shutdown_command_is_read_as_upsmon_reads_it(node: FakeNode, lines: str, status: int, why: str) -> None:
+def test_kc_power_fails_unless_the_last_shutdowncmd_in_upsmon_conf_is_its_own_and_quoted(
+        node: FakeNode, lines: str, status: int, why: str) -> None:
     with_ups(node, "OL")
     put(node.base / "root/etc/nut/upsmon.conf", f"MONITOR ups@there 1 user password primary\n{lines}")
     assert why in step(node, status)["reason"]

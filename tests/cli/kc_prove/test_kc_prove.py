@@ -202,7 +202,7 @@ def test_unreadable_backup_is_an_alarm_until_a_backup_can_be_read(site: Site, me
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_boot_test_with_a_deleted_store_fails_and_kc_status_reports_it(site: Site) -> None:
+def test_boot_test_fails_and_kc_status_reports_it_if_the_backup_store_was_deleted(site: Site) -> None:
     site.back_up()
     shutil.rmtree(site.folder)
     assert site.node.call("kc-prove", "web1").returncode == 69

@@ -10,7 +10,7 @@ from kisscluster.cluster.decide.facts import Links
 from tests.cli.node import DEAD, ISOLATED, FakeNode
 
 
-def test_quorum_keeps_guests_on_their_home_nodes_and_triggers_failover_only_on_a_change(node: FakeNode) -> None:
+def test_quorum_keeps_guests_at_home_in_a_healthy_pair_and_wakes_kc_failover_only_on_a_change(node: FakeNode) -> None:
     done = node.call("kc-quorum")
     assert (done.returncode, done.stdout) == (0, "decision=home reason='both nodes are healthy'\n")
     assert (node.run / "decision").read_text() == "home both nodes are healthy\n"
@@ -34,7 +34,7 @@ def test_quorum_decision_and_exit_status_follow_the_state_of_the_network_links(
     assert done.returncode == status
 
 
-def test_quorum_starts_and_moves_no_guest_while_the_heartbeat_is_stale(node: FakeNode) -> None:
+def test_quorum_decides_to_hold_while_its_own_kc_heartbeat_is_stale_or_not_running(node: FakeNode) -> None:
     for ago in (2.0, 1e6, -50.0):
         node.beat(ago)
         done = subprocess.run(node.argv("kc-quorum"), env=node.environment(), text=True, capture_output=True)

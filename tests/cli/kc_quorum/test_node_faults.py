@@ -9,7 +9,7 @@ from tests.cli.node import FakeNode
 from tests.cli.situations import make_old
 
 
-def test_periodic_check_reports_outdated_heartbeat_settings_and_a_world_readable_secret(node: FakeNode) -> None:
+def test_periodic_check_reports_a_kc_heartbeat_with_old_settings_and_a_world_readable_secret(node: FakeNode) -> None:
     file, secret = node.etc / "kisscluster.conf", node.etc / "secret"
     secret.write_text("a" * 40)
     secret.chmod(0o600)

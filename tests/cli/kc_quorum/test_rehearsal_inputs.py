@@ -12,7 +12,8 @@ from tests.cli.node import FakeNode, put, until
 from tests.cli.situations import rehearsal_calls
 
 
-def test_quorum_runs_kc_rehearse_after_each_change_that_affects_a_guests_start(node: FakeNode) -> None:
+def test_quorum_runs_kc_rehearse_once_after_a_change_of_disk_package_bridge_kvm_or_configuration(
+        node: FakeNode) -> None:
     """It waits until no guest is starting, and rehearses each change only once."""
     root, begins = node.base / "root", ["systemctl --no-block start kc-rehearse.service"]
     for folder in ("etc/drbd.d", "var/lib/dpkg", "sys/class/net/br0/bridge", "dev"):
@@ -97,7 +98,7 @@ def written_now(node: FakeNode) -> int:
     return (node.base / "now").stat().st_ctime_ns
 
 
-def test_rehearsal_is_repeated_if_qemu_was_briefly_missing_during_it(node: FakeNode) -> None:
+def test_fingerprint_of_a_rehearsals_inputs_changes_if_the_qemu_binary_was_briefly_missing(node: FakeNode) -> None:
     """The program exists both at the start and at the end of the rehearsal."""
     qemu = node.base / "root/usr/bin/qemu-system-x86_64"
     qemu.parent.mkdir(parents=True, exist_ok=True)

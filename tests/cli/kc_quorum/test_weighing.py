@@ -43,7 +43,7 @@ def is_queued(node: FakeNode) -> bool:
     return START in node.called()
 
 
-def test_periodic_check_samples_a_large_guests_memory_only_if_the_last_sample_is_old(
+def test_periodic_check_samples_a_guests_memory_only_without_a_recent_sample_and_on_a_slow_link(
         node: FakeNode, guest: subprocess.Popen[bytes]) -> None:
     assert is_queued(node) and not is_queued(node)
     node.facts({"weighing": None, "weight/web1": f"{guest.pid} 40 64 32 0.5 0 0"})

@@ -83,7 +83,7 @@ def test_restic_backup_with_changed_bytes_is_restored_exactly_or_refused(site: S
 
 @pytest.mark.hours  # restic tries for a minute to read a file that is short, lost or has another checksum
 @pytest.mark.parametrize("kind", ["restic", "restic13"])
-def test_restic_backup_with_cut_or_lost_files_is_restored_exactly_or_refused(site: Site) -> None:
+def test_restic_backup_with_changed_truncated_or_lost_files_is_restored_exactly_or_refused(site: Site) -> None:
     restore_damaged(site, 16, ["bit", "zeroes", "cut", "lost"])
 
 

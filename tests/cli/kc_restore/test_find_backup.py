@@ -11,7 +11,7 @@ from tests.cli.kc_restore.two_stores import TwoStores
 from tests.cli.node import DEAD, FakeNode
 
 
-def test_restore_by_guest_name_selects_the_newest_backup_in_the_store(
+def test_restore_selects_the_newest_backup_by_guest_name_and_an_older_one_by_backup_name(
         node: FakeNode, disks: dict[int, Path], backup: Path) -> None:
     for command in ("kc-restore", "kc-backup"):
         assert "no line `backup`" in node.call(command, "web1").stderr
@@ -56,7 +56,7 @@ def test_restore_uses_no_older_backup_if_the_newest_is_on_an_unreachable_peer(st
     assert "found none; node2: Connection timed out\n" in stores.question("web1_2026-12-22_020000")
 
 
-def test_restore_names_the_last_backup_of_a_deleted_guest_that_had_its_own_store(stores: TwoStores) -> None:
+def test_restore_names_the_last_backup_of_a_deleted_guest_that_had_its_own_backup_store(stores: TwoStores) -> None:
     """Its line `backup` was deleted with its configuration."""
     stores.node.facts({"../lib/past/backup/web7": "1797000000 nas:/srv/web7/web7_2026-12-21_020000.tar.zst"})
     err = stores.question("web7")

@@ -82,7 +82,7 @@ def test_restore_asks_before_it_overwrites_the_disks_of_an_interrupted_rollback(
     assert asked.returncode == 107 and "add --yes to confirm" in asked.stderr and disks[0].read_bytes()[:4] == b"old "
 
 
-def test_restore_has_no_time_limit_while_it_makes_progress(
+def test_restore_times_out_after_a_day_without_progress_but_not_while_it_makes_progress(
         node: FakeNode, disks: dict[int, Path], backup: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     write = reader.Folder.write
 
@@ -217,7 +217,7 @@ def test_killed_restore_can_be_repeated(node: FakeNode, disks: dict[int, Path], 
 
 
 @pytest.mark.parametrize(("reply", "status"), [("yes", 0), ("no", 1)])
-def test_restore_on_a_terminal_asks_once_for_confirmation(
+def test_restore_on_a_terminal_warns_of_a_missing_vm_generation_id_and_overwrites_only_after_yes(
         node: FakeNode, disks: dict[int, Path], backup: Path, reply: str, status: int) -> None:
     node.facts({"local/stopped/web1": "yes 1"})
     assert "Windows" not in node.call("kc-restore", str(backup)).stderr

@@ -70,7 +70,8 @@ def test_guest_that_a_restore_failed_to_create_does_not_start_with_empty_disks(
         assert node.call("kc-restore", str(backup)).returncode == 0 and is_restored(disks)
 
 
-def test_restore_as_a_new_guest_needs_both_nodes(node: FakeNode, disks: dict[int, Path], backup: Path) -> None:
+def test_restore_as_a_new_guest_is_refused_while_the_peer_is_dead(
+        node: FakeNode, disks: dict[int, Path], backup: Path) -> None:
     """Otherwise the next kc-configure would create the guest with empty disks."""
     node.links(DEAD)
     before = node.snapshot()

@@ -71,7 +71,7 @@ def test_guest_may_start_after_its_disks_were_overwritten_completely(node: FakeN
 
 
 @pytest.mark.parametrize("end", [KILLED, FAILED])
-def test_no_command_starts_a_guest_with_half_overwritten_disks(
+def test_failover_promote_and_vm_start_refuse_a_guest_with_half_overwritten_disks(
         node: FakeNode, overwrite: str, end: dict[str, str]) -> None:
     done = node.call(overwrite, "web1", **end)
     assert done.returncode == (-9 if end == KILLED else 69)
@@ -211,7 +211,7 @@ def test_restore_overwrites_nothing_if_the_peer_begins_to_restore_the_same_guest
     (PRIMARY, {"local/outgoing/web1": "go"}, "is migrating"),
     (FROZEN, {}, "frozen"),
 ])
-def test_restore_refuses_to_overwrite_an_outdated_migrating_or_frozen_disk(
+def test_restore_refuses_a_drbd_disk_that_is_outdated_behind_the_peer_migrating_or_frozen(
         node: FakeNode, overwrite: str, line: str, facts: dict[str, str | None], why: str) -> None:
     (node.base / "by-res/web1/100").unlink()
     node.facts(facts)
@@ -280,7 +280,8 @@ def test_vm_generation_id_received_from_the_peer_is_stored_for_a_failover(node: 
     assert generation(node) == new
 
 
-def test_guest_started_on_an_outdated_disk_gets_a_new_vm_generation_id(node: FakeNode, overwrite: str) -> None:
+def test_guest_gets_a_new_vm_generation_id_if_kc_resolve_keeps_a_copy_that_drbd_marks_outdated(
+        node: FakeNode, overwrite: str) -> None:
     """Accepting the loss of the newest writes is a step back in time, too."""
     with_generation(node)
     first = generation(node)

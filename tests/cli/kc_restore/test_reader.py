@@ -43,7 +43,8 @@ def test_restore_reads_a_backup_from_another_machine_over_ssh(
     assert node.call("kc-restore", "--yes", f"backup@nas:{backup}x").returncode == 69
 
 
-def test_restore_over_ssh_reads_the_definition_before_the_disks(node: FakeNode, backup: Path) -> None:
+def test_backup_folder_read_over_ssh_is_sent_with_the_guest_definition_before_the_disks(
+        node: FakeNode, backup: Path) -> None:
     """kc-restore reads the definition three times, and a disk before it could take an hour each time."""
     there = backup.rename(backup.with_name("the site's backup"))
     ssh = '#!/bin/sh\nfor line; do :; done\necho Welcome; printf to:\nexec sh -c "$line"\n'

@@ -31,7 +31,7 @@ def test_restore_does_not_silently_use_an_older_backup_if_the_newest_is_lost(sit
     assert done.returncode == 69 and f"found {OLD}" in done.stderr and "name the backup" in done.stderr
 
 
-def test_new_cluster_without_backup_history_restores_a_restic_backup_as_a_new_guest(site: Site) -> None:
+def test_restic_backup_is_restored_as_a_new_guest_on_a_pair_that_has_no_record_of_it(site: Site) -> None:
     site.back_up()
     site.stop()
     node = site.node

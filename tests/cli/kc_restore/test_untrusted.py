@@ -52,7 +52,7 @@ def is_untouched(disks: dict[int, Path]) -> bool:
     ("truncate -s 1G web1.yml", "more than 64 KiB"),
     ("mv web1.yml web2.yml", "it holds web2.yml: expected web1.yml"),
 ])
-def test_restore_refuses_links_special_files_and_unsafe_images(
+def test_restore_refuses_a_backup_with_links_special_files_or_images_that_need_another_file(
         node: FakeNode, disks: dict[int, Path], backup: Path, secret: Path, spoil: str, why: str, packed: bool) -> None:
     subprocess.run(spoil.replace("SECRET", str(secret)), shell=True, cwd=backup, check=True)
     typed = f"{backup}.tar.zst" if packed else str(backup)

@@ -37,7 +37,8 @@ def test_guest_starts_without_its_snapshot_if_qemu_failed_to_start_with_it_last_
 
 
 @needs_root
-def test_snapshot_and_backup_work_at_the_same_time(node: FakeNode, guest: DrbdGuest, tmp_path: Path) -> None:
+def test_backup_of_a_guest_with_a_kc_snapshot_is_consistent_and_the_rollback_still_works(
+        node: FakeNode, guest: DrbdGuest, tmp_path: Path) -> None:
     for number in (1, 2):
         guest.io(0, f"write -P {number} {number}M 1M")
     before = [disk.read_bytes() for disk in guest.disks]

@@ -112,7 +112,7 @@ def test_snapshot_becomes_invalid_if_the_number_or_size_of_the_disks_changes(
 
 
 @needs_root
-def test_snapshot_becomes_invalid_if_its_filter_is_removed_from_qemu(node: FakeNode, guest: DrbdGuest) -> None:
+def test_snapshot_becomes_invalid_if_qemu_stops_saving_the_overwritten_blocks(node: FakeNode, guest: DrbdGuest) -> None:
     take_snapshot(node)
     detach_snapshot(lambda: Qmp(f"{guest.where}/qmp", 30))
     assert "stopped saving" in wait_until_void(node) and guest.is_unharmed()

@@ -77,7 +77,7 @@ def test_deleted_backup_setting_is_an_alarm_until_backup_is_set_to_no(
     assert not night.alarms()
 
 
-def test_missing_backups_are_reported_even_if_no_backup_time_is_configured(night: Night) -> None:
+def test_overdue_backup_is_reported_even_if_no_backup_time_is_configured(night: Night) -> None:
     night.node.configure()
     conf = night.node.etc / "kisscluster.conf"
     conf.write_text(f"backup = /srv/backup\nbackup_at = ,\n{conf.read_text()}")

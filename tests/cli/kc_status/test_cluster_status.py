@@ -20,7 +20,7 @@ def test_status_of_a_healthy_pair_lists_the_guests_and_exits_with_0(node: FakeNo
     assert node.call("kc-status", "-q").stdout == ""
 
 
-def test_status_offers_kc_resolve_for_an_outdated_copy_with_a_dead_peer(node: FakeNode) -> None:
+def test_status_offers_kc_resolve_if_the_peer_is_dead_and_drbd_marks_the_local_copy_outdated(node: FakeNode) -> None:
     make_healthy(node)
     node.links(DEAD)
     node.drbd("web1", PRIMARY_ALONE)
@@ -32,7 +32,7 @@ def test_status_offers_kc_resolve_for_an_outdated_copy_with_a_dead_peer(node: Fa
     assert "kc-resolve web2" in done.stdout
 
 
-def test_dead_peer_is_one_problem_however_many_guests_it_had(node: FakeNode) -> None:
+def test_status_reports_a_dead_peer_as_one_problem_and_not_for_each_guest(node: FakeNode) -> None:
     make_healthy(node)
     node.links(DEAD)
     node.facts({"local/running/web2": ""})
@@ -48,7 +48,7 @@ def test_dead_peer_is_one_problem_however_many_guests_it_had(node: FakeNode) -> 
     assert follows and follows not in done.stdout
 
 
-def test_isolated_node_offers_no_command_that_forces_a_start(node: FakeNode) -> None:
+def test_status_of_an_isolated_node_offers_kc_fence_confirm_and_no_command_that_forces_a_start(node: FakeNode) -> None:
     """A tired administrator must not start a guest here that runs well on the peer."""
     node.links(ISOLATED)
     node.drbd("web2", DISCONNECTED)

@@ -17,7 +17,7 @@ def pair(tmp_path: Path) -> MachinePair:
     return MachinePair(tmp_path)
 
 
-def test_identical_nodes_have_no_reported_difference(pair: MachinePair) -> None:
+def test_status_reports_no_difference_between_nodes_whose_time_zones_differ_only_in_name(pair: MachinePair) -> None:
     pair.two.zone("Europe/Vienna")  # the same clock
     assert pair.problems("unlike") == [] == pair.problems("sectors")
 
@@ -91,7 +91,7 @@ def test_changed_time_zone_or_mtu_makes_the_periodic_check_run_kc_rehearse_again
 
 @pytest.mark.parametrize(("peers", "text"), [(VERSION, ""), ("0.1", "0.1 on node2; copy that package"),
                                               (None, "older than 0.2 on node2; copy that package")])
-def test_different_versions_on_the_nodes_are_reported_after_an_hour(
+def test_different_kisscluster_versions_are_reported_an_hour_after_the_peers_boot(
         node: FakeNode, peers: str | None, text: str) -> None:
     make_healthy(node)
     node.facts({"peer/local/version": peers} if peers else {})

@@ -97,20 +97,21 @@ def test_status_offers_kc_configure_or_scp_for_a_guest_configuration_that_differ
     assert ("type kc-configure" in shown, copy in shown) == (defined, not defined), shown
 
 
-def test_checksums_of_single_files_are_published_only_while_the_nodes_configurations_differ(pair: EditedPair) -> None:
+def test_checksums_of_single_files_are_withdrawn_once_the_nodes_configurations_are_equal(pair: EditedPair) -> None:
     pair.exchange()
     pair.facts({"peer/local/config": (pair.run / "local/config").read_text().strip()})
     pair.settle()
     assert not list((pair.run / "local/conffile").iterdir())
 
 
-def test_status_gives_general_advice_if_an_older_peer_lists_no_files(pair: EditedPair) -> None:
+def test_status_offers_both_kc_configure_and_scp_if_configurations_differ_and_the_peer_lists_no_files(
+        pair: EditedPair) -> None:
     pair.facts({"peer/local/config": "12345678"})
     shown = pair.call("kc-status").stdout
     assert "the nodes' configuration differs; type kc-configure" in shown and "kisscluster.conf, with scp" in shown
 
 
-def test_status_offers_scp_and_kc_adjust_for_a_resource_file_that_differs(pair: EditedPair) -> None:
+def test_status_offers_scp_and_kc_adjust_for_a_drbd_resource_file_that_differs(pair: EditedPair) -> None:
     """kc-configure does not change resource files that were written by hand."""
     folder = pair.base / "root/etc/drbd.d"
     folder.mkdir(parents=True, exist_ok=True)

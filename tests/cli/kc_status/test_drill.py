@@ -75,7 +75,7 @@ def test_peer_that_dies_before_the_drills_reset_is_reported_as_dead(pair: FakeNo
         assert "switch it on" in pair.call("kc-status").stdout
 
 
-def test_status_offers_no_command_that_would_disturb_a_drill(pair: FakeNode) -> None:
+def test_status_offers_only_kc_drill_wait_while_a_drill_runs(pair: FakeNode) -> None:
     pair.drbd("web2", "StandAlone Secondary/Unknown Outdated/DUnknown r")
     put(pair.lib / "words/standby", "yes 1 drill")
     pair.facts({"local/standby": "yes 1 drill"})

@@ -27,7 +27,7 @@ def test_status_mentions_a_peer_that_is_not_installed_yet_in_one_line_without_an
 
 
 @pytest.mark.parametrize("evidence", ["heard", "heard before", "met", "another secret", "this node"])
-def test_peer_not_installed_setting_is_ignored_and_reported_once_the_peer_has_been_heard(
+def test_not_installed_setting_is_ignored_and_reported_if_the_peer_was_heard_or_it_names_this_node(
         alone: FakeNode, evidence: str) -> None:
     assert status_json(alone)["peer_missing"]
     alone.links({"heard": HEALTHY, "another secret": str(SILENCE._replace(secret=False))}.get(evidence, DEAD))

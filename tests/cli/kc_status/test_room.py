@@ -51,7 +51,7 @@ def test_overcommitted_memory_is_a_warning_until_accept_overcommit_is_set(node: 
     assert [text.endswith(accepted) for text in memory_problems(node)] == [True, True]
 
 
-def test_status_names_the_smaller_node_and_the_guests_that_would_stay_down(node: FakeNode) -> None:
+def test_status_names_the_node_with_too_little_memory_and_the_guest_that_would_stay_down(node: FakeNode) -> None:
     guests = ("node1", 16 * GIB, 90), ("node2", 16 * GIB, 99), ("node1", 16 * GIB, 10), ("node1", 2 * GIB, 95)
     set_up_site(node, 128 * GIB, 40 * GIB, *guests)
     (line,) = memory_problems(node)

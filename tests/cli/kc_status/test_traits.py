@@ -36,7 +36,7 @@ def test_status_reports_nodes_whose_time_zones_differ_in_summer_or_in_winter(pai
     assert typed == "timedatectl set-timezone ZONE" and "type on" not in text
 
 
-def test_backup_server_is_probed_again_only_while_one_node_reaches_it_and_the_other_does_not(pair: MachinePair) -> None:
+def test_backup_server_is_not_probed_again_once_both_nodes_reach_it(pair: MachinePair) -> None:
     logins = pair.one.base / "logins"
     for machine in (pair.one, pair.two):
         machine.add("kisscluster.conf", "backup = backup@nas:/srv/backup")

@@ -5,7 +5,7 @@ import pytest
 from tests.cli.node import FakeNode
 
 
-def test_vm_start_clears_the_stopped_flag_and_starts_the_guests_unit(node: FakeNode) -> None:
+def test_vm_start_clears_the_stopped_and_failed_flags_and_starts_the_guests_systemd_unit(node: FakeNode) -> None:
     with node.qemu():
         done = node.call("kc-vm-start", "web1")
     assert (done.returncode, node.called()) == (0, ["systemctl --no-block reset-failed kc-vm@web1.service",

@@ -57,7 +57,8 @@ def test_booting_guest_gets_the_processor_features_that_both_nodes_have(node: Fa
 
 
 @pytest.mark.parametrize("line", ["hardware = 3", "hardware = 4\naccel = tcg"])
-def test_guest_with_old_hardware_or_emulation_gets_no_extra_processor_features(node: FakeNode, line: str) -> None:
+def test_guest_with_emulation_or_an_older_kisscluster_hardware_version_gets_no_extra_processor_features(
+        node: FakeNode, line: str) -> None:
     assert start(node, SAFE.replace("hardware = 4", line)) == "" and published_features(node) is None
 
 

@@ -46,7 +46,7 @@ def test_vendor_specific_processor_flags_follow_the_nodes_kvm_module(
 
 
 @pytest.mark.parametrize("modules", [AMD, INTEL], ids=str)
-def test_older_hardware_versions_and_emulated_guests_get_no_new_processor_flags(
+def test_guest_with_emulation_or_an_older_kisscluster_hardware_version_gets_no_new_processor_flags(
         node: FakeNode, modules: dict[str, str]) -> None:
     assert cpu_option(node, modules, "hardware = 7\nclock = localtime\n") == OLD_FLAGS
     assert cpu_option(node, modules, "hardware = 7\n") == "host"

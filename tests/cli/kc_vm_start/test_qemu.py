@@ -18,7 +18,7 @@ USER = pwd.getpwuid(os.geteuid()).pw_name
 FULL = "No space left on device"
 
 
-def test_guests_unit_creates_the_tap_device_and_executes_qemu(node: FakeNode) -> None:
+def test_vm_start_direct_creates_the_tap_device_and_executes_qemu(node: FakeNode) -> None:
     disk = node.base / "by-res/web1/0"
     disk.unlink()
     disk.touch()
@@ -127,7 +127,7 @@ def test_vm_start_runs_qemu_paused_and_ready_to_receive_for_an_incoming_migratio
     assert not (node.run / "local/running/web1").exists()
 
 
-def test_guest_that_crashes_just_after_its_migration_boots_normally(node: FakeNode) -> None:
+def test_qemu_restarted_just_after_its_migration_does_not_wait_for_another_incoming_migration(node: FakeNode) -> None:
     """kc-migrate has not ended yet, but no more memory will arrive."""
     disk = node.base / "by-res/web1/0"
     disk.unlink()

@@ -66,7 +66,7 @@ def test_missing_secure_boot_keys_of_2023_are_a_warning_while_the_guest_runs(nod
 
 @pytest.mark.parametrize("has_tool", [False, True])
 @pytest.mark.parametrize(("keys", "warns"), [((OLD_KEY,), True), ((OLD_KEY, NEW_KEY), False), ((b"our own",), False)])
-def test_existing_uefi_variables_are_never_changed(
+def test_existing_uefi_variables_are_left_unchanged_with_a_warning_if_they_have_only_microsofts_old_key(
         node: FakeNode, variables: Path, has_tool: bool, keys: tuple[bytes, ...], warns: bool) -> None:
     if has_tool:
         install_tool(node)

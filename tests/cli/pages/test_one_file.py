@@ -32,7 +32,7 @@ class LinuxDisk(Guest):
 
 
 @pytest.mark.parametrize(("kind", "heading"), [("folder", "a folder"), ("ssh", "an ssh store"), ("restic", "restic")])
-def test_documented_commands_restore_one_file_from_each_kind_of_store(
+def test_documented_commands_restore_one_file_from_a_folder_ssh_or_restic_backup(
         node: FakeNode, tmp_path: Path, kind: str, heading: str) -> None:
     with closing(Site(node, kind, LinuxDisk)) as site:
         site.back_up()

@@ -31,7 +31,8 @@ def create(image: Path, size: str, *options: str) -> None:
     subprocess.run(["qemu-img", "create", "-qf", "vmdk", *options, image, size], check=True)
 
 
-def test_documented_import_keeps_vmware_hardware_and_can_change_to_virtio(tmp_path: Path) -> None:
+def test_documented_import_keeps_vmwares_disk_controller_and_network_card_and_can_change_to_virtio(
+        tmp_path: Path) -> None:
     (tmp_path / "there/shop").mkdir(parents=True)
     (tmp_path / "there/shop/shop.vmx").write_text(VMX)
     create(tmp_path / "there/shop/shop.vmdk", "3M", "-o", "subformat=monolithicFlat")

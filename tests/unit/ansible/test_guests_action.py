@@ -21,12 +21,12 @@ def pair(tmp_path: Path) -> Pair:
     return made
 
 
-def test_playbook_names_the_folder_of_definitions_if_it_is_missing(pair: Pair) -> None:
+def test_playbook_names_the_folder_of_guest_definitions_if_it_is_missing(pair: Pair) -> None:
     shutil.rmtree(pair.folder / "vm")
     assert pair.refusal().startswith(f"{pair.folder}/vm: not found") and not pair.run().done
 
 
-def test_definition_that_is_a_pipe_a_broken_link_or_too_large_is_refused(pair: Pair) -> None:
+def test_guest_definition_that_is_a_pipe_a_broken_link_or_too_large_is_refused(pair: Pair) -> None:
     os.mkfifo(pair.folder / "vm/pipe.yml")
     (pair.folder / "vm/link.yml").symlink_to("none")
     (pair.folder / "vm/large.yml").write_text("#" * (2 << 20))

@@ -50,14 +50,14 @@ def written(folder: Path, fence: str | None = None, before: str = "", **inventor
     'a """b""" c\nd "e"', "ipmi # not a comment", "ipmi %(x)s $HOME",
 ])
 @pytest.mark.parametrize("timeout", [30, 0, 12.5, ""])
-def test_fence_command_and_timeout_reach_the_configuration_unchanged(
+def test_installation_writes_the_inventorys_fence_command_and_timeout_unchanged_to_kisscluster_conf(
         tmp_path: Path, fence: str, timeout: float | str) -> None:
     found = written(tmp_path, fence, kisscluster_fence_seconds=timeout, kisscluster_machine="4" if timeout else "")
     assert (found.peer.fence, found.fence_timeout) == (fence, None if timeout == "" else timeout)
     assert found.hardware == (4 if timeout else 1) and not found.backup
 
 
-def test_backup_settings_reach_the_configuration(tmp_path: Path) -> None:
+def test_installation_writes_the_inventorys_backup_settings_to_kisscluster_conf(tmp_path: Path) -> None:
     found = written(tmp_path, kisscluster_backup="nas:/srv/a, b", kisscluster_backup_at=["02:00", "14:00"])
     assert (found.backup, found.backup_at, found.backups) == ("nas:/srv/a, b", ("02:00", "14:00"), 14)
 

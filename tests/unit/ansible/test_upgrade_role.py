@@ -72,7 +72,7 @@ def test_upgrade_begins_only_if_all_problems_in_kc_status_are_harmless(
     ([problem("unlike:ups", node="node2"), problem("resync:running", "web1", node="node1")], 1, False),
     ([problem("power:battery", node="node1")], 1, False),
 ])
-def test_warning_that_only_the_new_release_knows_does_not_stop_the_upgrade(
+def test_upgrade_continues_after_harmless_kc_status_warnings_but_not_during_a_resync_or_on_battery(
     found: list[Problem], status: int, continues: bool, capsys: pytest.CaptureFixture[str]
 ) -> None:
     show_problems([item.shown() for item in found])
@@ -110,7 +110,7 @@ def test_upgrade_keeps_the_installed_package_version_if_no_newer_one_was_chosen(
     assert JINJA.from_string(f"kisscluster={template}").render(facts) == f"kisscluster={version}"
 
 
-def test_upgrade_considers_only_snapshots_that_can_still_be_rolled_back() -> None:
+def test_upgrade_considers_only_guest_snapshots_that_can_still_be_rolled_back() -> None:
     rows = [
         {"name": "running", "runs_on": "node1", "snapshot": snapshots.summary(KEPT)},
         {"name": "stopped", "runs_on": "-", "snapshot": snapshots.summary(KEPT)},

@@ -22,7 +22,7 @@ def nights(first: date, last: date) -> list[date]:
     return [first + timedelta(number) for number in range((last - first).days + 1)]
 
 
-def test_retention_keeps_the_last_backup_of_each_week_month_and_year() -> None:
+def test_retention_keeps_the_last_backup_of_as_many_weeks_months_and_years_as_configured() -> None:
     found = after_nights(nights(date(2024, 6, 1), date(2027, 1, 6)), 2, "3 weeks", "4 months", "3 years")
     sundays = ["2026-12-27", "2027-01-03"]
     months = ["2026-10-31", "2026-11-30", "2026-12-31"]

@@ -16,7 +16,7 @@ def test_backup_pauses_only_while_the_guest_waits_for_its_disk(interval: float, 
     assert pauses / 300 == pytest.approx(paused, abs=0.01)
 
 
-def test_throttling_adds_two_hours_of_pauses_to_a_backup_of_two_terabytes() -> None:
+def test_throttling_adds_only_two_hours_of_pauses_to_a_two_terabyte_backup_of_always_busy_guests() -> None:
     """Twenty guests of 100 GB, read at 200 MB/s. Six sevenths of pause would take 17 hours."""
     pace, now, done = Pace(0.0, 0.0), 0.0, 0.0
     while done < 100e9:

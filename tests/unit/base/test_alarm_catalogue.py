@@ -21,7 +21,7 @@ def test_alarms_for_a_stopped_guest_and_a_failed_disk_are_critical_and_a_resync_
     assert level_of("a topic that nobody has thought of") == Level.CRITICAL
 
 
-def test_every_command_suggested_by_an_alarm_has_its_placeholders_filled_in() -> None:
+def test_commands_suggested_by_alarms_have_the_placeholders_what_and_peer_filled_in() -> None:
     for remedy in REMEDIES.keys() - {LATE}:
         command = Finding("x", remedy, "/srv/a").command(CONF, "node2", "web1")
         assert command and "{what}" not in command and "{peer}" not in command

@@ -159,7 +159,7 @@ def test_invalid_and_reserved_guest_names_are_refused(tmp_path: Path, name: str)
     assert len(lines) == 1 and f"{name}.conf" in lines[0] and "another name" in lines[0]
 
 
-def test_usual_names_are_accepted_and_a_renamed_guest_keeps_its_mac(tmp_path: Path) -> None:
+def test_usual_guest_names_are_accepted_with_distinct_macs_and_a_renamed_guest_keeps_its_mac(tmp_path: Path) -> None:
     """Names of more than 15 characters get distinct identities too."""
     found = load_text(tmp_path)
     names = ["Web01", "a" * 48, "db.example.com", "nextcloud_production", "proxy", "web-01"]
@@ -208,7 +208,7 @@ def test_duplicate_mac_error_names_both_guests(tmp_path: Path) -> None:
     assert len(lines) == 1 and "web2.conf" in lines[0] and "02:00:c0:ff:ee:04" in lines[0] and "web1" in lines[0]
 
 
-def test_guest_without_a_hardware_version_gets_that_of_the_pair(tmp_path: Path) -> None:
+def test_guest_without_the_key_hardware_gets_the_kisscluster_hardware_version_of_the_pair(tmp_path: Path) -> None:
     """If the pair has none either, the guest keeps its original hardware and edition."""
     found = load_text(tmp_path)
     (tmp_path / "vm/web1.conf").write_text(VM)

@@ -17,13 +17,14 @@ def test_error_for_a_missing_configuration_file_names_it(tmp_path: Path) -> None
 
 
 @pytest.mark.parametrize("encoding", ["latin-1", "utf-16", "utf-8-sig", "utf-8"])
-def test_configuration_file_may_have_a_comment_in_any_encoding(tmp_path: Path, encoding: str) -> None:
+def test_configuration_file_with_a_non_ascii_comment_loads_in_latin_1_utf_16_and_utf_8(
+        tmp_path: Path, encoding: str) -> None:
     found = load_text(tmp_path)
     Path(found.file).write_bytes(f"# B\xfcro\n{GOOD}".encode(encoding))
     assert load(found.file).cluster == "demo"
 
 
-def test_pipe_dead_link_or_folder_among_the_guest_files_does_not_stop_the_others(tmp_path: Path) -> None:
+def test_pipe_broken_link_or_folder_among_the_guest_files_is_reported_and_the_others_still_load(tmp_path: Path) -> None:
     found = load_text(tmp_path)
     (tmp_path / "vm/web1.conf").write_text(VM)
     os.mkfifo(tmp_path / "vm/pipe.conf")

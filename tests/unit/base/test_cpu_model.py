@@ -17,7 +17,7 @@ def processor(*given: str, maker: str = "GenuineIntel") -> Processor:
     return found
 
 
-def test_common_cpu_model_of_two_processors_is_chosen() -> None:
+def test_common_cpu_model_is_host_for_equal_cpus_else_their_shared_x86_64_level_or_none() -> None:
     """The flags are spelt as in /proc/cpuinfo."""
     v2, v3 = (" ".join(LEVELS[level]).replace(".", "_").replace("-", "_") for level in ("x86-64-v2", "x86-64-v3"))
     old, new, plain = processor("Old, 2 GHz", v2), processor("New", v3), processor("Pentium")

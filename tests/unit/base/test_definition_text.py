@@ -21,5 +21,6 @@ from kisscluster.base.definition_text import size_of
         ("2.5G", 0),
     ],
 )
-def test_disk_size_in_a_definition_needs_a_whole_number_and_a_unit(text: object, size: int) -> None:
+def test_disk_size_in_a_guest_definition_needs_a_whole_number_and_a_suffix_such_as_g_or_mib(
+        text: object, size: int) -> None:
     assert size_of(text) == size

@@ -46,7 +46,7 @@ def test_key_of_a_guest_definition_is_read_in_any_yaml_style(tmp_path: Path, tex
     ],
     ids=range(7),
 )
-def test_yaml_syntax_error_in_a_guest_definition_names_its_line(text: str, why: str) -> None:
+def test_yaml_syntax_error_in_a_guest_definition_is_reported_with_its_cause_or_line(text: str, why: str) -> None:
     for read in (parse, parse_untrusted):
         with pytest.raises(ValueError, match=why):
             read(text)
@@ -76,7 +76,7 @@ def test_yaml_value_with_an_invalid_tag_or_an_impossible_date_is_an_error(value:
         parse(f"cpus: {value}")
 
 
-def test_values_of_an_untrusted_yaml_definition_stay_strings() -> None:
+def test_values_of_an_untrusted_guest_definition_stay_strings() -> None:
     text = "mac: [12:34:56:10:11:12, 010]\ntpm: yes\nimport: [{file: /a}]\nvnc:"
     assert parse_untrusted(text) == {
         "mac": ["12:34:56:10:11:12", "010"],

@@ -34,7 +34,7 @@ def test_network_card_speed_is_found_through_bonds_bridges_and_vlans(
     assert link_speed.card_speed("10.0.0.2") == speed
 
 
-def test_speed_test_serves_only_the_peer_and_frees_its_port() -> None:
+def test_server_for_measuring_the_link_speed_serves_only_the_peer_and_frees_its_port() -> None:
     with socket.create_server((HERE, 0)) as taken:
         port = taken.getsockname()[1]
         with link_speed.serving(HERE, port, THERE) as opened:

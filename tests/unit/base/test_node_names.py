@@ -7,7 +7,7 @@ from kisscluster.base.node_names import Names, from_peer, quoted
 NAMES = Names("node1", "node2", "192.0.2.1")
 
 
-def test_placeholders_are_replaced_by_node_names_and_the_ping_address() -> None:
+def test_messages_get_node_names_for_this_node_and_the_peer_and_the_ip_of_the_ping_address() -> None:
     assert NAMES.put("this node hears the peer's ping") == "node1 hears node2's ping"
     assert NAMES.put("the ping address does not answer") == "the ping address 192.0.2.1 does not answer"
     assert Names("a", "b").put("the ping address does not answer") == "the ping address does not answer"

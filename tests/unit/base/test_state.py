@@ -33,7 +33,7 @@ def test_writing_a_state_file_never_follows_a_planted_symlink(state: State, tmp_
     assert victim.read_text() == "as it was\n" and not (tmp_path / "made").exists()
 
 
-def test_temporary_file_of_a_dead_process_does_not_block_a_write(state: State, tmp_path: Path) -> None:
+def test_leftover_temporary_file_does_not_block_writing_a_state_file(state: State, tmp_path: Path) -> None:
     (tmp_path / f".decision.{os.getpid()}").write_text("half of a very long fac")
     assert state.write("decision", "none") and state.read("decision") == "none"
     assert state.names("") == ["decision"]
@@ -84,7 +84,8 @@ def test_full_disk_error_names_the_file(state: State, monkeypatch: pytest.Monkey
     assert caught.value.filename == state.path("local/standby")
 
 
-def test_durable_file_is_synced_before_it_is_renamed(state: State, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_only_a_durable_write_syncs_the_state_file_before_its_rename_and_the_folder_after_it(
+        state: State, monkeypatch: pytest.MonkeyPatch) -> None:
     synced = []
     monkeypatch.setattr(os, "fsync", lambda fd: synced.append((os.readlink(f"/proc/self/fd/{fd}"), state.has("ahead"))))
     state.write("ahead", "", durable=True)

@@ -147,7 +147,7 @@ def test_configure_interrupted_at_any_step_is_completed_by_the_next_run(
         assert all(pair.holds(path, image) for disks in images.values() for path, image in disks.items())
 
 
-def test_an_image_that_changes_after_its_check_fails_the_copy(pair: Pair) -> None:
+def test_import_fails_and_leaves_the_guest_unconfigured_if_the_image_changes_after_its_check(pair: Pair) -> None:
     pair.define("shop", **{"import": pair.image("shop")})
 
     def cut(node: Node, what: str) -> None:
@@ -160,7 +160,7 @@ def test_an_image_that_changes_after_its_check_fails_the_copy(pair: Pair) -> Non
 
 
 @pytest.mark.parametrize(("first", "why"), [("CopyPiece", "the guest was filled"), ("Attach", "has got meta-data")])
-def test_outdated_plan_does_not_overwrite_disks_that_another_run_has_filled_meanwhile(
+def test_step_planned_earlier_does_not_overwrite_disks_that_another_run_has_filled_meanwhile(
         pair: Pair, first: str, why: str) -> None:
     """A playbook on another machine has finished the guest meanwhile."""
     for node in pair.nodes:

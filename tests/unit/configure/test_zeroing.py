@@ -40,13 +40,15 @@ def volume(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.M
 
 
 @pytest.mark.parametrize(("volume", "left"), [("tmpfs", 0), ("ramfs", SIZE - disks.CLEARED)], indirect=["volume"])
-def test_new_volume_is_zeroed_only_if_the_device_can_unmap(volume: Path, left: int) -> None:
+def test_new_volume_is_zeroed_completely_if_the_device_can_unmap_and_otherwise_only_in_part(
+        volume: Path, left: int) -> None:
     disks.create(CALL, "/dev/vg0/web1", SIZE, begun=False)
     assert SIZE - volume.read_bytes().count(0) == left
 
 
 @pytest.mark.parametrize("volume", ["tmpfs"], indirect=True)
-def test_an_enlarged_volume_keeps_its_data(volume: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_enlarged_volume_keeps_its_data_and_its_new_space_is_zeroed(
+        volume: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     lengths = iter([8 * MIB])
     monkeypatch.setattr(disks, "_length", lambda _: next(lengths, SIZE))
     disks.enlarge(CALL, "/dev/vg0/web1", SIZE)

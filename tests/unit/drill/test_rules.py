@@ -55,7 +55,7 @@ def test_drill_refuses_an_unhealthy_pair_both_at_its_start_and_before_the_reset(
         assert found.startswith(f"{status} ") and reason in found
 
 
-def test_drill_may_begin_just_after_kc_heartbeat_has_restarted() -> None:
+def test_drill_may_begin_although_the_lan_does_not_count_as_steady_yet() -> None:
     assert not refusal(HEALTHY._replace(node=node(Links(lan="new"))))
 
 
@@ -88,7 +88,7 @@ def test_drill_identifies_the_step_at_which_the_failover_is_stuck(seen: Sight, s
     assert stuck and (stuck.step, stuck.error) == (step, error)
 
 
-def test_drill_passes_even_if_the_reset_node_is_already_back() -> None:
+def test_drill_finds_no_stuck_step_once_its_guest_runs_even_if_the_reset_node_is_already_back() -> None:
     assert rules.stuck_at(RUNS) is None and rules.stuck_at(RUNS._replace(node=node())) is None
 
 

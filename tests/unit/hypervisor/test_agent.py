@@ -36,7 +36,7 @@ def test_shutdown_through_the_guest_agent_does_not_wait_for_an_answer(folder: st
 
 
 @pytest.mark.parametrize("folder", [False], indirect=True)
-def test_requests_do_not_wait_if_no_agent_runs_in_the_guest(folder: str) -> None:
+def test_shutdown_clock_setting_and_freeze_are_unavailable_if_no_agent_runs_in_the_guest(folder: str) -> None:
     assert not agent.shut_down(folder) and not agent.set_clock(folder)
     assert agent.cannot_freeze(folder) == "no agent runs in it"
 
@@ -53,7 +53,7 @@ def test_guest_clock_is_set_if_it_is_behind_but_not_if_it_is_ahead(folder: str, 
 
 
 @pytest.mark.parametrize("thaws", [True, False])
-def test_guest_is_thawed_after_its_agent_refuses_a_file_system_freeze(folder: str, thaws: bool) -> None:
+def test_thaw_is_requested_after_the_guest_agent_refuses_a_file_system_freeze(folder: str, thaws: bool) -> None:
     error = json.dumps({"error": {"class": "GenericError", "desc": "no \x1b[1m such thing"}}).encode() + b"\n"
 
     def answer(command: str, _: dict[str, object]) -> bytes:
@@ -80,7 +80,8 @@ def test_request_to_a_guest_agent_that_does_not_answer_fails_after_the_timeout(
     ([{"name": "down"}, 7, card("02:00:c0:ff:ee:04", "\x1b[2J")], []),
     ([card("02:00:c0:ff:ee:04", *["192.0.2.1"] * 100_000)], ["192.0.2.1"] * 16), ("none", []),
 ])
-def test_only_valid_addresses_of_the_guests_own_cards_are_listed(folder: str, cards: object, found: list[str]) -> None:
+def test_only_valid_ip_addresses_of_the_guests_configured_network_cards_are_listed(
+        folder: str, cards: object, found: list[str]) -> None:
     with serving(Path(folder, "agent"), with_sync(lambda *_: reply(cards))):
         assert agent.addresses(folder, ("02:00:c0:ff:ee:04",)) == found
 

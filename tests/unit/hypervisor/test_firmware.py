@@ -13,7 +13,7 @@ from kisscluster.hypervisor.hardware import VARIABLES, Volumes
 from tests.unit.hypervisor.machine import VM
 
 
-def test_uefi_variables_are_initialised_once_and_never_on_a_volume_that_holds_other_data(
+def test_uefi_variables_are_initialised_once_and_a_uefi_or_tpm_volume_with_other_data_is_refused(
         tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     disk, vm, runner = tmp_path / "100", VM._replace(firmware="uefi"), Runner(False, False, 5)
     template = bytes(40) + b"_FVH" + b"variables".ljust(VARIABLES - 44, b"\xff")

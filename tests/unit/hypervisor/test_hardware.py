@@ -64,11 +64,12 @@ def test_network_card_with_a_slot_number_sits_behind_a_pcie_root_port(nic: str) 
     {}, {"hardware": 1}, {"disk": "virtio", "vnc": "socket", "watchdog": "yes"}, {"disk": "ide", "cpu": "x86-64-v2"},
     {"hardware": 1, "disk": "pvscsi"}, {"hardware": 6}, {"cpu": "x86-64-v3", "nic": "e1000e"},
     {"clock": "localtime"}, {"hardware": 8}], ids=str)
-def test_qemu_accepts_each_hardware_variant(changes: dict[str, Any], tmp_path: Path) -> None:
+def test_qemu_starts_with_various_hardware_versions_disk_buses_and_cpu_levels(
+        changes: dict[str, Any], tmp_path: Path) -> None:
     assert_qemu_starts(arguments(VM._replace(mac=(), bridge=(), **changes), str(tmp_path), [], Volumes(["", ""])))
 
 
-def test_hardware_versions_6_and_7_add_only_a_vm_generation_id() -> None:
+def test_our_hardware_versions_6_and_7_add_only_a_vm_generation_id_to_4_and_5() -> None:
     """Otherwise they are the same as 4 and 5."""
     def argv(number: int) -> list[str]:
         return arguments(VM._replace(hardware=number), "/run", ["tap0"], Volumes([""]))
@@ -88,7 +89,7 @@ def test_vhost_is_used_if_the_node_has_it(monkeypatch: pytest.MonkeyPatch, tmp_p
     assert carried()
 
 
-def test_virtio_network_card_gets_several_queues_from_hardware_version_4_on() -> None:
+def test_virtio_network_card_gets_a_queue_per_cpu_up_to_four_from_our_hardware_version_4_on() -> None:
     """Older hardware and other models keep their single queue."""
     def card(**changes: Any) -> tuple[str, str, str]:
         vm = VM._replace(**changes)
@@ -109,7 +110,7 @@ def test_virtio_network_card_gets_several_queues_from_hardware_version_4_on() ->
 
 @needs_qemu
 @pytest.mark.parametrize(("number", "offered"), [(6, {b"_S3_", b"_S4_", b"_S5_"}), (HARDWARE, {b"_S5_"})])
-def test_newest_hardware_version_offers_the_guest_no_acpi_sleep_states(
+def test_our_newest_hardware_version_offers_the_guest_no_acpi_sleep_states(
         number: int, offered: set[bytes], tmp_path: Path) -> None:
     """As the guest finds them in its ACPI tables. S5 is power off."""
     argv = arguments(VM._replace(hardware=number, memory=16, mac=(), bridge=()), str(tmp_path), [], Volumes([]))
@@ -130,7 +131,7 @@ def test_newest_hardware_version_offers_the_guest_no_acpi_sleep_states(
     assert states() == offered
 
 
-def test_qemu_of_both_debian_releases_supports_hardware_version_8() -> None:
+def test_qemu_10_supports_all_our_hardware_versions_and_qemu_7_2_lacks_3_5_and_7() -> None:
     assert supported("QEMU emulator version 7.2.22") == [1, 2, 4, 6, 8]
     assert supported("QEMU emulator version 10.0.13") == [1, 2, 3, 4, 5, 6, 7, 8]
 

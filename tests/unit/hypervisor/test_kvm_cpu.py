@@ -14,7 +14,7 @@ from tests.unit.hypervisor.machine import assert_qemu_starts, needs_qemu
 
 @needs_qemu
 @pytest.mark.skipif(supported_features() is None, reason="no KVM")
-def test_features_read_from_kvm_equal_those_that_qemu_reports() -> None:
+def test_cpu_model_and_security_flags_read_from_kvm_equal_those_that_qemu_reports() -> None:
     shown = supported_features()
     assert shown
     kvm = ["qemu-system-x86_64", "-machine", "none,accel=kvm", "-nodefaults", "-display", "none", "-qmp", "stdio"]

@@ -7,7 +7,7 @@ from kisscluster.hypervisor import multifd
 from kisscluster.hypervisor.json_lines import Refused
 
 
-def test_qemu_without_multifd_settings_migrates_uncompressed_and_causes_no_error() -> None:
+def test_multifd_counts_as_unavailable_and_raises_no_error_if_qemu_refuses_its_settings() -> None:
     qmp = mock.Mock()
     assert multifd.prepare(qmp)
     qmp.execute.side_effect = Refused(Exit.NO, "unknown parameter")

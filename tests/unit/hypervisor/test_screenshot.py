@@ -24,7 +24,7 @@ def test_screenshot_is_read_only_from_a_complete_ppm_file() -> None:
         assert picture(other) is None
 
 
-def test_screenshot_converted_to_png_keeps_its_size_and_pixels() -> None:
+def test_screenshot_converted_to_png_keeps_its_size_and_a_drawn_pixel() -> None:
     png = drawn(3).png()
     start = png.index(b"IDAT") + 4
     rows = zlib.decompress(png[start:])

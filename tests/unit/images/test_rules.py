@@ -26,7 +26,7 @@ def test_a_truncated_image_is_refused(tmp_path: Path, sample: str, name: str) ->
     assert "copy it again" in refusal(image)
 
 
-def test_snapshot_image_with_a_missing_parent_is_refused_and_the_parent_is_named(tmp_path: Path) -> None:
+def test_vmdk_snapshot_with_a_missing_parent_is_refused_and_the_parent_is_named(tmp_path: Path) -> None:
     snapshots = "for n in 1 2; do qemu-img create -qf vmdk -F vmdk -b $b shop-00000$n.vmdk; b=shop-00000$n.vmdk; done"
     folder = made(tmp_path, sh(f"{converted('vmdk')}; b=shop.vmdk; {snapshots}; rm shop-000001.vmdk")).parent
     assert refusal(folder / "shop-000002.vmdk").endswith(

@@ -42,7 +42,7 @@ def test_raw_device_mapping_is_refused_with_the_command_that_copies_it(tmp_path:
 
 
 @pytest.mark.parametrize("line", ["RW\n8 FLAT", "RW +8 FLAT", "RW 8FLAT"])
-def test_vmdk_with_an_oddly_spelt_extent_line_is_refused_as_damaged(tmp_path: Path, line: str) -> None:
+def test_vmdk_with_a_malformed_extent_line_is_refused_as_damaged(tmp_path: Path, line: str) -> None:
     image = made(tmp_path, "vmdk flat")
     image.write_text(descriptor("monolithicFlat", 'RW 8 FLAT "shop-flat.vmdk" 0', f'{line} "../disk.raw" 0'))
     assert refusal(image).endswith("it is damaged or truncated: copy it again")
@@ -64,6 +64,7 @@ def test_sparse_vmdk_whose_embedded_descriptor_names_another_file_is_refused(tmp
     (f"{ESXI}; {SNAPSHOT}; {SECOND_SNAPSHOT}", "shop-000001.vmdk", "shop-000002.vmdk has newer data"),
     (f"{ESXI}; {SNAPSHOT}; {SECOND_SNAPSHOT}; rm shop.vmdk", "shop-000002.vmdk", "/shop.vmdk, which is missing"),
     ("printf COWD > shop-000001-delta.vmdk", "shop-000001-delta.vmdk", "only the changes since a snapshot")])
-def test_vmdk_with_missing_truncated_or_outdated_files_is_refused(folder: Path, make: str, name: str, why: str) -> None:
+def test_vmdk_is_refused_if_a_file_is_missing_or_truncated_or_a_vmware_snapshot_has_newer_data(
+        folder: Path, make: str, name: str, why: str) -> None:
     shell(folder, make)
     assert why in refusal(folder / name)

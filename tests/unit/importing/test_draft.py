@@ -49,7 +49,8 @@ def test_command_in_an_import_comment_quotes_names_and_keeps_them_on_one_line() 
     ("<hostdev type='usb'><source><vendor id='0x0b05'/></source></hostdev>", None),
     ("vga: none\nhostpci0: 0b:00,x-vga=1", "socket"), ("vga: none\nusb0: host=1-1", None), ("vga: serial1", None),
 ])
-def test_imported_guest_with_a_passed_through_graphics_card_gets_vnc(guest: str, screen: str | None) -> None:
+def test_imported_guest_without_a_display_gets_vnc_only_if_it_had_a_passed_through_pci_device(
+        guest: str, screen: str | None) -> None:
     found, text = from_libvirt(guest) if "<" in guest else from_proxmox(f"memory: 512\n{guest}\n")
     assert found.get("vnc") == screen and ("may have been on a card" in text) == bool(screen)
 
@@ -62,7 +63,7 @@ def test_imported_guest_with_a_passed_through_graphics_card_gets_vnc(guest: str,
     ("boot: order=hostpci0;net0\nhostpci0: 0000:01:00.0,pcie=1\nhostpci1: 0000:02:00.0\n",
      "hostpci0:0000:01:00.0,pcie=1"),
 ])
-def test_imported_definition_is_refused_until_a_passed_through_boot_disk_is_replaced_by_an_image(
+def test_passed_through_boot_disk_is_imported_as_a_placeholder_that_kc_configure_refuses(
         device: str, name: str) -> None:
     """The guest must not get an empty disk instead."""
     found = from_libvirt(device)[0] if "<" in device else from_proxmox(f"memory: 512\n{device}")[0]

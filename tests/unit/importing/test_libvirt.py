@@ -128,7 +128,8 @@ def test_all_disks_are_imported_and_the_boot_disk_comes_first() -> None:
     ("<memory unit='pages'>9</memory>", "<memory> 9, unit pages: expected"),
     ("<memory>99999</memory><vcpu>two</vcpu>", "<vcpu> two: expected a number"),
 ])
-def test_import_refuses_libvirt_xml_with_invalid_memory_or_processor_counts(more: str, why: str) -> None:
+def test_import_refuses_libvirt_xml_with_invalid_memory_or_processor_count_or_too_deep_nesting(
+        more: str, why: str) -> None:
     with pytest.raises(Foreign, match=why):
         from_libvirt(more=more)
 

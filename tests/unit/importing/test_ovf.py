@@ -27,7 +27,7 @@ from tests.unit.importing.samples import OVF, read
      {"firmware": "secureboot"}, ""),
     ("vmware.vmci", "vmware.vtpm", {"tpm": "yes"}, "a new TPM"),
 ])
-def test_each_ovf_setting_is_imported_as_the_expected_definition_keys_and_comment(
+def test_ovf_settings_are_imported_as_keys_and_comments_of_the_guest_definition(
         old: str, new: str, wanted: dict[str, Any], comment: str) -> None:
     assert old in OVF
     found, text = read(OVF.replace(old, new))

@@ -100,7 +100,7 @@ def test_import_keeps_the_x86_64_level_of_a_proxmox_cpu_type() -> None:
     assert "cpu: Haswell" in from_proxmox("memory: 512\nscsi0: s:1,size=1G\ncpu: Haswell\n")[1]
 
 
-def test_imported_definition_is_refused_until_proxmox_volumes_are_replaced_by_local_files() -> None:
+def test_proxmox_disk_uefi_and_tpm_volumes_are_imported_as_placeholders_that_kc_configure_refuses() -> None:
     """The guest must not become a new, empty machine. Its UEFI variables and TPM state are imported too."""
     found = from_proxmox("memory: 512\nbios: ovmf\nscsi0: s:1,size=1G\nscsi1: /dev/sdb,size=1G\n"
                        "efidisk0: s:8,efitype=4m,pre-enrolled-keys=1,size=4M\ntpmstate0: s:9,size=4M,version=v2.0\n")[0]
@@ -111,7 +111,7 @@ def test_imported_definition_is_refused_until_proxmox_volumes_are_replaced_by_lo
         assert expected in configure_errors(found)
 
 
-def test_import_applies_pending_proxmox_changes_and_only_lists_the_snapshots() -> None:
+def test_import_applies_pending_proxmox_changes_and_only_lists_proxmoxs_snapshots() -> None:
     """Proxmox would apply them at the guest's next start, which is the one here."""
     found, text = from_proxmox("memory: 512\nscsi0: s:1,size=1G\nscsi1: s:2,size=1G\nnet0: virtio,bridge=br0\n\n"
                              "[PENDING]\ndelete: scsi1\nmemory: 1024\n\n[special:cloudinit]\nname: a\n\n"

@@ -36,7 +36,7 @@ def test_import_quickly_refuses_a_guest_with_more_than_500_devices(text: str) ->
     f"scsi{'0' * MANY}: a:1," + ",".join(f"a{option}=1" for option in range(1000)),
     with_devices(f"<disk><source file='{'a' * MANY}'/>{''.join(f'<a{child}/>' for child in range(1000))}</disk>"),
 ], ids=["junk", "colons", "boot order", "digits", "options", "children"])
-def test_import_of_a_huge_odd_file_is_quick_and_its_output_stays_in_proportion(text: str) -> None:
+def test_import_of_a_huge_crafted_file_is_quick_and_prints_less_than_20_times_its_size(text: str) -> None:
     started = time.process_time()
     printed = read(text)[1]
     assert time.process_time() - started < 3 and len(printed) < 20 * len(text)

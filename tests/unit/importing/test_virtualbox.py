@@ -40,7 +40,7 @@ MACS, SHOWN = ["08:00:27:11:22:33", "08:00:27:aa:bb:cc"], f"01020304-0506-4708-{
     ('"DVD"', '"Network"', {}, "network boot"),
     (">AHCI<", ">VirtioSCSI<", {"disk": "scsi"}, ""),
 ])
-def test_each_virtualbox_setting_is_imported_as_the_expected_definition_keys_and_comment(
+def test_virtualbox_settings_are_imported_as_keys_and_comments_of_the_guest_definition(
         old: str, new: str, wanted: dict[str, Any], comment: str) -> None:
     assert old in OVF
     found, text = read(OVF.replace(old, new))

@@ -38,7 +38,7 @@ from tests.unit.importing.samples import LAN, SAMPLES, TAIL, VMX, read
     ('sata0:0.sharing = "multi-writer"', {}, "sharing=multi-writer"),
     ('bios.bootOrder = "ethernet0,hdd"', {}, "network boot"),
 ])
-def test_each_vmx_setting_is_imported_as_the_expected_definition_keys_and_comment(
+def test_vmx_settings_are_imported_as_keys_and_comments_of_the_guest_definition(
         lines: str, wanted: dict[str, Any], comment: str) -> None:
     found, text = read(f"{VMX}{lines}\n")
     assert {key: found.get(key) for key in wanted} == wanted and comment in text and "Tr0ub4dor" not in text
@@ -68,7 +68,7 @@ def test_vmx_line_that_disables_usb_does_not_change_the_import_of_a_partial_vmx(
     "numvcpus = \u201c6\u201d", "NUMVCPUS='6'", "\ufeffnumvcpus\u00a0=\u00a06", 'numvcpus = "6" // more',
     'numvcpus = "6\u201d',
 ])
-def test_vmx_line_is_read_with_any_quotes_case_and_blanks(line: str) -> None:
+def test_vmx_line_is_read_despite_unusual_quotes_case_blanks_or_a_trailing_comment(line: str) -> None:
     assert read(VMX + line)[0]["cpus"] == 6
 
 

@@ -47,7 +47,8 @@ def load(machine: Path, version: str) -> None:
 
 @pytest.mark.parametrize(("version", "text"), [
     ("8.4.11", ""), ("9.3.3", "has DRBD 9.3.3, and"), (None, "has no DRBD, and")])
-def test_next_kernel_is_checked_for_drbd_8_4_before_it_boots(machine: Path, version: str | None, text: str) -> None:
+def test_kernel_that_boots_next_is_reported_with_a_remedy_if_it_lacks_drbd_8_4(
+        machine: Path, version: str | None, text: str) -> None:
     install(machine, "98.9.1+deb13-amd64", "8.4.11")
     install(machine, NEW, version)
     found = drbd_module.unfit_next(Runner(False, False, 30))
@@ -57,7 +58,7 @@ def test_next_kernel_is_checked_for_drbd_8_4_before_it_boots(machine: Path, vers
         assert found.what == NEW and found.command("", "node2") == command
 
 
-def test_unknown_drbd_version_is_no_alarm(machine: Path) -> None:
+def test_kernel_that_boots_next_is_not_reported_if_its_drbd_version_cannot_be_read(machine: Path) -> None:
     """dpkg is still installing the kernel, or modinfo fails."""
     (machine / f"boot/vmlinuz-{NEW}").touch()
     assert not drbd_module.unfit_next(Runner(False, False, 30))

@@ -22,7 +22,8 @@ OLD_VM = vm(f.OUTDATED, ahead=True)
     (node(f.SILENT), vm(f.CONSISTENT), ""),       # it may run there: the peer must first be confirmed off
     (node(), vm(), ""),
 ])
-def test_resolve_recognises_a_split_brain_and_an_outdated_disk(facts: NodeFacts, guest: VmFacts, kind: str) -> None:
+def test_resolve_distinguishes_a_split_brain_an_older_copy_and_a_stale_copy_whose_peer_is_dead(
+        facts: NodeFacts, guest: VmFacts, kind: str) -> None:
     assert question(facts, guest) == kind
 
 
@@ -39,7 +40,7 @@ def test_resolve_refuses_an_unsafe_choice_of_the_disk_to_keep(
 
 
 @pytest.mark.parametrize(("line", "forced"), [(f.OUTDATED, True), (f.CONSISTENT, False), (f.APART, False)])
-def test_resolve_forces_the_promotion_only_of_an_outdated_disk(line: str, forced: bool) -> None:
+def test_resolve_forces_the_promotion_only_of_a_disk_in_drbds_state_outdated(line: str, forced: bool) -> None:
     assert must_force(vm(line)) is forced
 
 

@@ -41,7 +41,7 @@ def test_boot_test_is_scheduled_only_for_a_guest_with_a_backup_and_before_its_di
     assert kinds() == ["prove", "compare"]
 
 
-def test_store_needs_pruning_from_the_request_until_the_next_pruning(local: LocalNode) -> None:
+def test_backup_store_needs_pruning_from_the_request_until_the_next_pruning(local: LocalNode) -> None:
     record(local, "prune", 3)
     record(local, "prune.wanted", 2)
     assert jobs.unpruned_since(local, "web1") == pytest.approx(time.time() - 2 * DAY, abs=600)
@@ -49,7 +49,7 @@ def test_store_needs_pruning_from_the_request_until_the_next_pruning(local: Loca
     assert jobs.unpruned_since(local, "web1") == 0
 
 
-def test_new_disk_does_not_inherit_the_comparison_of_an_old_disk_with_its_number(local: LocalNode) -> None:
+def test_forgetting_that_one_disk_was_compared_keeps_the_record_of_the_guests_other_disks(local: LocalNode) -> None:
     record(local, "compare.once", 1, "0:800 1:80 100:16")
     jobs.forget_compared(local, "web1", [1])
     found = job_history.read(local, jobs.COMPARED, "web1")

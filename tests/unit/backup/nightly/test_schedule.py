@@ -35,7 +35,8 @@ DONE = Task("backup", "mail", TIMES, good=TIMES[2] + 60, since=1)
     (DONE._replace(tried=NIGHT + DAY), NIGHT + 120, True),  # the clock was set back
     (DONE._replace(times=()), NIGHT, False),
 ])
-def test_nightly_job_is_due_once_within_its_start_window(task: Task, now: float, wanted: bool) -> None:
+def test_nightly_job_is_due_in_its_start_window_until_it_succeeds_with_a_delay_after_a_failure(
+        task: Task, now: float, wanted: bool) -> None:
     assert task.is_due(now) == wanted
 
 

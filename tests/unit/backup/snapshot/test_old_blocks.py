@@ -24,7 +24,7 @@ def send(path: str, length: int) -> socket.socket:
 
 
 @pytest.mark.parametrize(("length", "why"), [(BLOCK_SIZE, "MemoryError"), (MAX_REQUEST + 1, "bytes in one request")])
-def test_snapshot_server_records_an_error_at_once_if_it_cannot_save_a_block(
+def test_block_server_of_a_guest_snapshot_records_an_error_at_once_if_it_cannot_save_a_block(
         tmp_path: Path, monkeypatch: pytest.MonkeyPatch, length: int, why: str) -> None:
     """QEMU continues without that block, and the same lack of memory may kill QEMU before it reports this."""
     (tmp_path / "0").write_bytes(bytes(4 * BLOCK_SIZE))

@@ -36,7 +36,7 @@ def test_symlink_in_the_backup_folder_is_removed_without_deleting_its_target(fol
     assert not names(folder) and (tmp_path / "mail.yml").exists()
 
 
-def test_folder_without_a_definition_is_not_listed_as_a_backup(folder: Path) -> None:
+def test_folder_without_a_guest_definition_is_not_listed_as_a_backup(folder: Path) -> None:
     (folder / MAIL[0]).mkdir()
     (folder / MAIL[0] / "notes").touch()
     assert not FolderStore(str(folder)).names("mail")

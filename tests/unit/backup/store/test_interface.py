@@ -30,7 +30,7 @@ def test_backup_store_lists_and_removes_only_complete_backups_of_the_given_guest
 
 
 @pytest.mark.parametrize("host", ["", "nas:"])
-def test_checking_whether_a_backup_store_is_usable_leaves_no_file_in_it(
+def test_check_of_a_backup_store_leaves_no_file_in_it_and_reports_a_missing_folder(
         node: FakeNode, folder: Path, host: str) -> None:
     config = load(str(node.etc / "kisscluster.conf"), mine="node1")
     assert not unusable(config, f"{host}{folder}") and not names(folder)

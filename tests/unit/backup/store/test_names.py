@@ -16,6 +16,6 @@ def snapshot(digit: str, name: str = NAME, **more: str) -> dict[str, object]:
 
 @pytest.mark.parametrize("time", ["2026-13-01_020000", "2026-02-30_020000", "2026-12-21_250000", "0000-01-01_000000",
                                   "2026-12-21_020061", "\u0662026-12-21_020000"])
-def test_name_with_an_impossible_date_is_no_backup(time: str) -> None:
+def test_name_with_an_impossible_date_is_not_recognised_as_a_backup(time: str) -> None:
     assert not is_of("mail", f"mail_{time}")
     assert list(parse_snapshots(json.dumps([snapshot("a", f"mail_{time}"), snapshot("b")]))) == [f"{NAME}.bbbbbbbb"]

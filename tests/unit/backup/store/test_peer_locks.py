@@ -15,7 +15,7 @@ from kisscluster.cluster.observe.state_files import LocalNode
 from tests.cli.node import DEAD, FakeNode
 
 
-def test_restic_lock_of_a_living_peer_is_not_removed_just_because_its_date_is_old(
+def test_peers_old_restic_lock_may_be_removed_only_if_the_peer_is_dead_or_has_stopped_refreshing_it(
         tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     node, locks = FakeNode(tmp_path), ["a" * 64]
     node.beat(-9000)

@@ -44,7 +44,7 @@ PIECES = ["extra", "was", "pool", "iso", "import", "vnc", "node", "identity", "b
           "{{ x }}", "/etc", "<<: *", "&a ", "!!python/object ", "=", ":1", "\x00"]
 
 
-def test_restored_definition_has_the_settings_that_kc_backup_saved() -> None:
+def test_restored_guest_definition_has_the_saved_settings_but_a_copy_gets_no_mac_or_identity() -> None:
     saved = read("mail.yml", "mail", TEXT)
     assert saved.when == "2026-11-30 02:00:00 +0100" and saved.identity == "4dea22b3-1d52-48f3-a516-782e98ab3fa0"
     assert saved.sizes == (20 * GIB, GIB // 2) and saved.planned.keys() == {0, 1, 100} and not saved.refused
@@ -57,7 +57,7 @@ def test_restored_definition_has_the_settings_that_kc_backup_saved() -> None:
 
 
 @pytest.mark.parametrize("slots", ["[192]", "[192, 224]"])
-def test_restored_definition_keeps_the_vmware_disk_controller_nic_and_pci_slots(slots: str) -> None:
+def test_restored_guest_definition_keeps_the_vmware_disk_controller_nic_and_pci_slots(slots: str) -> None:
     lines = ["disk: pvscsi", "nic: vmxnet3", f"slot: {slots}"]
     saved = read("mail.yml", "mail", TEXT + "\n".join(lines))
     assert set(lines) < set(definition(saved, "it", "node1", ["node1", "node2"], True).splitlines())
@@ -89,7 +89,7 @@ def test_restore_keeps_a_saved_vnc_setting_only_for_a_local_display_without_opti
     "disks: [20G, 512M]", "disks: [ 20 GB,512MiB ]", 'disks: ["20G", \'512M\']', "disks:\n- 20G  # the system\n- 512M",
     "disks:\n  - 20G\n\n  - 512M\n", "disks: [20G,\n  512M]\r\n", "disks: [20G,\n512M\n]",
 ])
-def test_disk_sizes_in_a_backups_definition_are_read_in_any_yaml_layout(written: str) -> None:
+def test_disk_sizes_in_a_backups_guest_definition_are_read_from_inline_and_multi_line_yaml_lists(written: str) -> None:
     assert read("mail.yml", "mail", f"memory: 16\n{written}\ncpus: 1").sizes == (20 * GIB, GIB // 2)
 
 
@@ -102,7 +102,7 @@ def test_disk_sizes_in_a_backups_definition_are_read_in_any_yaml_layout(written:
     ('memory: "16\\nextra = -S"', "key memory, value '16 extra = -S': expected MiB"),
     ("mac: ['a, b']", "key mac"), ("memory: 16\nmemory: 17", "key memory: expected it once"),
 ])
-def test_invalid_value_in_a_backups_definition_is_refused_and_its_key_is_named(line: str, why: str) -> None:
+def test_invalid_value_in_a_backups_guest_definition_is_refused_and_its_key_is_named(line: str, why: str) -> None:
     text = line if "disks" in line else f"{line}\ndisks: [1M]"
     with pytest.raises(Failure) as found:
         read("mail.yml", "mail", text).values()
@@ -111,7 +111,7 @@ def test_invalid_value_in_a_backups_definition_is_refused_and_its_key_is_named(l
 
 @settings(derandomize=True, max_examples=300)
 @given(st.lists(st.tuples(st.sampled_from(PIECES[:9]), st.lists(st.sampled_from(PIECES), max_size=6)), max_size=3))
-def test_no_text_in_a_backups_definition_can_inject_a_forbidden_key_into_the_restored_one(
+def test_text_in_a_backups_guest_definition_cannot_inject_a_key_path_or_template_into_the_restored_one(
         lines: list[tuple[str, list[str]]]) -> None:
     """Whatever the backup holds, Ansible finds only known keys in the result, and none names a path."""
     text = "disks: [1M]\nmemory: 16\n" + "".join(f"{key}: {''.join(value)}\n" for key, value in lines)
@@ -124,7 +124,7 @@ def test_no_text_in_a_backups_definition_can_inject_a_forbidden_key_into_the_res
     assert found.keys() <= {*TAKEN, "disks"} and not {"/", "{{"} & {*str(found), *str(found).split()}
 
 
-def test_definition_in_a_backup_of_an_old_release_is_restored() -> None:
+def test_guest_definition_in_a_backup_of_an_old_release_is_restored() -> None:
     old = read("mail.yml", "mail", OLD_DEFINITION)
     assert old.when == "2026-11-30 02:00:00 +0100"
     assert definition(old, "/srv/backup/mail", "node2", ["node1", "node2"], False).splitlines() == [

@@ -24,7 +24,7 @@ def test_backup_setting_selects_a_folder_an_ssh_store_or_a_restic_repository(
     assert type(open_store(mock.Mock(file=f"{tmp_path}/kisscluster.conf"), text)) is kind
 
 
-def test_store_setting_restic_colon_path_means_an_ssh_host_until_a_restic_password_exists(tmp_path: Path) -> None:
+def test_backup_setting_restic_colon_path_means_an_ssh_host_until_a_restic_password_exists(tmp_path: Path) -> None:
     config, text = mock.Mock(file=f"{tmp_path}/kisscluster.conf"), f"restic:{tmp_path}/pair"
     assert isinstance(open_store(config, text), SshStore)
     (tmp_path / PASSWORD).touch()
@@ -47,7 +47,7 @@ def test_backups_on_an_ssh_host_named_restic_are_listed_while_there_is_no_restic
     assert open_store(config, text).needs_pruning
 
 
-def test_error_for_a_store_setting_with_a_capitalised_restic_suggests_the_right_spelling(
+def test_error_for_a_backup_setting_with_a_capitalised_restic_suggests_the_right_spelling(
         node: FakeNode, folder: Path) -> None:
     config = load(str(node.etc / "kisscluster.conf"), mine="node1")
     assert "if you mean a restic repository, write restic:/gone" in unusable(config, "Restic:/gone")

@@ -44,7 +44,7 @@ def test_disk_comparison_ends_when_the_guest_stops() -> None:
     assert compare_rules.over(NodeFacts(), HERE._replace(me=HERE.me._replace(running=False)))
 
 
-def test_disk_comparison_ends_when_the_peer_is_lost() -> None:
+def test_disk_comparison_ends_when_the_peer_is_lost_but_not_if_only_the_storage_link_is_down() -> None:
     assert compare_rules.over(NodeFacts(stale="silent"), HERE) == "this node knows nothing of the peer: silent"
     assert compare_rules.over(NodeFacts(links=Links(storage=False, production=False)), HERE) == "the peer is not heard"
     assert not compare_rules.over(NodeFacts(links=Links(storage=False)), HERE)
@@ -71,7 +71,7 @@ def test_differing_blocks_that_lie_close_together_are_compared_again_as_one_rang
     assert compare_rules.again(found) == [Portion(0, 16, 2008), Portion(0, 5000, 5008), Portion(1, 24, 32)]
 
 
-def test_disk_comparison_separates_new_disks_and_grown_parts_from_ranges_compared_before() -> None:
+def test_disk_comparison_separates_new_disks_and_added_disk_space_from_ranges_compared_before() -> None:
     disks = [Portion(0, 0, 800), Portion(1, 0, 80), Portion(100, 0, 16)]
     assert compare_rules.new_and_old(disks, {}) == (disks, [])
     compared = compare_rules.parse_compared("0:404 100:16")

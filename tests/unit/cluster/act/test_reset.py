@@ -9,7 +9,8 @@ from kisscluster.base.run import Runner
 from kisscluster.cluster.act.reset import reset
 
 
-def test_node_is_reset_even_if_its_system_disk_has_failed(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_node_is_reset_even_if_python_can_no_longer_load_the_subprocess_module(
+        monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     """kc-fence-peer may wait for hours before it runs its first program. Python cannot load a module by then."""
     monkeypatch.setenv("KC_SYSRQ", str(tmp_path / "sysrq"))
     monkeypatch.setitem(sys.modules, "subprocess", None)  # type: ignore[misc]

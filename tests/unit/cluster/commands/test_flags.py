@@ -8,14 +8,14 @@ from kisscluster.cluster.decide.operator_flags import Flag
 from tests.unit.files_node import FilesNode
 
 
-def test_changed_flag_gets_a_higher_counter_than_the_peers_and_is_saved_on_disk(node1: FilesNode) -> None:
+def test_administrators_flag_is_saved_on_disk_with_a_higher_counter_than_the_peers(node1: FilesNode) -> None:
     node1.facts({"local/maintenance": "no 2", "peer/local/maintenance": "yes 7"})
     set_flag(node1.call, node1.local, "maintenance", False)
     assert node1.run.read("local/maintenance") == node1.local.state.read("words/maintenance") == "no 8"
     assert node1.run.has("wake/failover")
 
 
-def test_flag_is_not_changed_if_the_peer_changed_it_since_it_was_read(node1: FilesNode) -> None:
+def test_administrators_flag_is_not_changed_if_the_peer_changed_it_since_it_was_read(node1: FilesNode) -> None:
     node1.facts({"peer/local/maintenance": "yes 7"})
     with pytest.raises(Failure, match="the peer changed"):
         set_flag(node1.call, node1.local, "maintenance", False, after=Flag(6, True))

@@ -10,7 +10,7 @@ from tests.unit.cluster.local_node import WEB1, call_for
 
 
 @pytest.mark.parametrize(("home", "pause"), [("node1", 0.3), ("node2", 0.7)], ids=["home", "away"])
-def test_home_and_away_node_retry_a_refused_promotion_at_different_intervals(
+def test_refused_promotion_is_retried_sooner_on_the_guests_home_node_than_on_the_other_node(
         local: LocalNode, monkeypatch: pytest.MonkeyPatch, home: str, pause: float) -> None:
     """Otherwise they could refuse each other for ever ("Not in step")."""
     pauses: list[float] = []

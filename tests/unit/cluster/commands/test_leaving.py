@@ -8,7 +8,8 @@ from tests.unit.facts import PEER_PRIMARY, PRIMARY
 from tests.unit.files_node import FilesNode
 
 
-def test_shutdown_shortens_the_time_for_migrations_if_a_running_guest_stops_slowly(node1: FilesNode) -> None:
+def test_node_shutdown_leaves_less_time_for_migrations_if_a_running_guest_has_a_long_stop_timeout(
+        node1: FilesNode) -> None:
     node1.call.timeout = 3600
     node1.guest("web1", keys="stop_timeout = 900\n")
     idle = leaving.set_deadline(node1.call)
@@ -19,7 +20,7 @@ def test_shutdown_shortens_the_time_for_migrations_if_a_running_guest_stops_slow
 
 
 @pytest.mark.parametrize(("disk", "disconnected"), [(PEER_PRIMARY, True), (PRIMARY, False)])
-def test_shutdown_disconnects_a_disk_only_if_its_guest_runs_on_the_peer(
+def test_node_shutdown_disconnects_a_disk_only_if_its_guest_runs_on_the_peer(
         node1: FilesNode, disk: str, disconnected: bool) -> None:
     node1.drbd(disk)
     node1.facts({"peer/ahead/web1": ""})

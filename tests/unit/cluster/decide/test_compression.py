@@ -7,7 +7,8 @@ from kisscluster.cluster.decide.migrate import port_of
 
 
 @pytest.mark.parametrize(("link", "zstd", "compressed"), [(112, 250, True), (1120, 250, False), (112, 60, False)])
-def test_compression_is_chosen_only_if_it_is_faster_than_the_link(link: float, zstd: float, compressed: bool) -> None:
+def test_migration_is_compressed_only_if_compression_is_faster_than_the_link(
+        link: float, zstd: float, compressed: bool) -> None:
     assert method_of(f"16010 {choose(link, zstd)}") == Method(compressed, link)
 
 

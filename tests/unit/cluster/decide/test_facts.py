@@ -4,7 +4,7 @@ from kisscluster.cluster.decide.facts import Links
 from tests.unit.facts import DEAD, ISOLATED
 
 
-def test_state_file_of_the_network_links_is_rejected_if_a_field_is_missing_or_wrong() -> None:
+def test_network_state_file_is_read_back_unchanged_and_rejected_if_a_field_is_missing_or_wrong() -> None:
     for links in (DEAD, ISOLATED, Links(lan="new", silence=12.5)):
         assert Links.parse(str(links)) == links
     assert Links.parse(str(DEAD).replace("lan=steady", "lan=well")) is None

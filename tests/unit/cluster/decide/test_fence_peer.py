@@ -28,7 +28,7 @@ from tests.unit.facts import copy, node, vm
     (node(f.DEAD), vm(f.CONSISTENT, ahead=True), True, 4),
     (node(f.DEAD, fence=True, proven=True), vm(f.CONSISTENT, ahead=True), True, 4),   # never 7 for Consistent
 ])
-def test_fence_handlers_exit_code_follows_the_state_of_both_nodes_disks(
+def test_fence_handler_exits_waits_or_resets_according_to_both_disks_and_whether_the_peer_is_dead(
         facts: NodeFacts, guest: VmFacts, promoting: bool, code: int) -> None:
     assert answer(facts, guest, promoting) == code
 

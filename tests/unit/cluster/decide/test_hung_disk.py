@@ -54,7 +54,7 @@ def test_node_with_a_hung_disk_does_not_reboot_while_the_peer_lacks_a_guests_dat
     f.vm(TARGET, f.copy("SyncSource Primary/Secondary UpToDate/Inconsistent r", ahead=True)),
     f.vm("Connected Secondary/Secondary Inconsistent/Inconsistent r"),  # it is being created
 ])
-def test_hung_disk_reboot_is_allowed_if_a_guests_newer_copy_is_on_the_peer_or_it_is_being_created(other) -> None:
+def test_node_with_a_hung_disk_may_reboot_if_a_guests_disk_is_newer_on_the_peer_or_is_being_created(other) -> None:
     assert reset_refusal(f.node(me=HUNG), [WAITING, other._replace(name="db")], READY) == ""
 
 
@@ -70,7 +70,7 @@ def test_node_with_a_hung_disk_does_not_reboot_while_its_running_guests_are_unaf
 
 
 @pytest.mark.parametrize(("name", "seconds", "waits"), [("db", 239, True), ("db", 240, False), ("web1", 120, False)])
-def test_migration_delays_the_reboot_for_a_hung_disk_by_at_most_the_timeout(
+def test_reboot_for_a_hung_disk_waits_a_limited_time_and_only_for_migrations_of_unaffected_guests(
         name: str, seconds: int, waits: bool) -> None:
     moving = f.vm(f.PRIMARY, outgoing="go")._replace(name=name)
     assert awaits_migration(f.node(me=HUNG), [moving], seconds, 120) is waits

@@ -10,11 +10,11 @@ def test_memory_overhead_grows_with_a_guests_size_and_processors() -> None:
     assert memory.most(64 * GIB, 32) == memory.most(64 * GIB, 1) + 31
 
 
-def test_starting_a_guest_needs_no_more_free_memory_than_in_release_0_3() -> None:
+def test_guest_start_needs_its_memory_plus_64_mib_and_may_use_all_but_the_nodes_reserve() -> None:
     assert (memory.least(64 * GIB), memory.for_starts(256 * GIB, 256)) == (64 * GIB + 64, 256 * GIB - 256)
 
 
-def test_memory_reserved_for_the_node_grows_with_its_memory_and_disks() -> None:
+def test_memory_guaranteed_to_guests_excludes_the_nodes_overhead_unless_the_reserve_covers_it() -> None:
     assert memory.for_certain(256 * GIB, 256, 2 << 20) == 256 * GIB - 256 - 2 * GIB - 64
     assert memory.for_certain(256 * GIB, 8 * GIB, 2 << 20) == 248 * GIB, "a large reserve includes them"
     assert memory.for_certain(100, 0, 0) == 0

@@ -25,7 +25,7 @@ def test_brief_migrations_run_two_at_a_time_in_the_order_of_the_guests():
     assert chosen(guests, busy=8, slots=0) == []
 
 
-def test_migration_whose_qemu_does_not_answer_keeps_no_other_migration_waiting():
+def test_migration_whose_qemu_does_not_answer_does_not_count_against_the_limit_of_two_at_a_time():
     sending, deaf = vm(PRIMARY, outgoing="go"), vm(PRIMARY, outgoing="go", missed="deaf")
     assert free_slots([sending, deaf]) == 1
     assert free_slots([sending, vm(peer=copy(outgoing="go"))]) == 0
@@ -53,7 +53,7 @@ def test_guest_that_cannot_migrate_before_the_deadline_does_not_delay_the_others
 
 @pytest.mark.parametrize(("lanless", "expected"), [
     (0, ["send web", "late db"]), (59, ["late web", "late db"]), (60, ["stop web", "stop db"])])
-def test_guest_too_slow_to_migrate_is_restarted_on_the_peer_a_minute_after_a_lan_loss(lanless, expected):
+def test_guest_too_slow_to_migrate_is_stopped_a_minute_after_its_node_loses_the_lan(lanless, expected):
     assert chosen({"db": 600, "web": 150}, time=budget(node(NO_LAN), inf, lanless)) == expected
 
 
@@ -73,7 +73,7 @@ def test_last_guest_still_migrates_if_its_forecast_only_just_misses_the_deadline
     assert chosen({"db": 1300}, time=Budget(985)) == ["late db"]
 
 
-def test_deadline_cancels_a_running_migration_in_a_node_shutdown_but_not_in_standby():
+def test_migration_deadline_is_binding_in_a_node_shutdown_but_not_in_standby():
     """A UPS on battery only keeps migrations from beginning: the power may return."""
     assert budget(node(me={"standby": True}), 100, 500) == Budget(100)
     assert budget(node(me={"leaving": True}), 100, 500) == Budget(100, binding=True)

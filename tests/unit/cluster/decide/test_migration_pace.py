@@ -49,7 +49,7 @@ def test_migration_allows_a_longer_downtime_before_it_throttles_the_guest(hardwa
 
 
 @pytest.mark.parametrize("hardware", PLAIN, ids=str)
-def test_busy_database_migrates_and_is_slowed_no_more_than_needed(hardware):
+def test_busy_database_migrates_within_1000_seconds_at_a_throttle_of_at_most_75_percent(hardware):
     seen = list(steered(DATABASE, hardware))
     assert max(pace.now.throttle for pace in seen) == 75
     assert seen[-1].now.seconds < 1000
@@ -101,7 +101,8 @@ def test_invalid_migration_statistics_from_qemu_count_as_zero(ram):
 
 @pytest.mark.parametrize(("rate", "hours", "retried"), [
     (20, 0.5, False), (20, 1, True), (200, 11, False), (300, 12, True)])
-def test_a_failback_is_retried_when_the_guest_is_quieter(rate, hours, retried):
+def test_failback_is_retried_after_an_hour_if_the_guest_is_much_quieter_and_otherwise_after_12_hours(
+        rate, hours, retried):
     assert is_quieter(300, rate, hours * 3600) == retried
 
 

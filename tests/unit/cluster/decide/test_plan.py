@@ -95,7 +95,7 @@ def verbs(facts: NodeFacts, guest: VmFacts) -> list[str]:
     (node(), vm(f.PRIMARY, unfinished="kc-restore web1", rewriting=True), []),
     (node(), vm(f.PRIMARY, unfinished="kc-restore web1"), ["demote"]),        # the restore was killed
 ])
-def test_failover_plan_for_a_guest_follows_from_the_node_and_disk_state(
+def test_failover_plans_a_guests_start_stop_and_disk_actions_from_the_node_and_disk_state(
         facts: NodeFacts, guest: VmFacts, expected: list[str]) -> None:
     assert verbs(facts, guest) == expected
 
@@ -151,7 +151,7 @@ def test_failover_plan_for_a_guest_follows_from_the_node_and_disk_state(
     (node(), vm("SyncTarget Secondary/Primary Inconsistent/UpToDate r", copy(outgoing="go"), at_home=False), []),
     (node(), vm(f.PEER_PRIMARY, copy(f.PRIMARY, running=True, outgoing="go"), at_home=False), ["take"]),
 ])
-def test_migrations_and_failbacks_are_planned_only_when_they_are_safe(
+def test_guest_moves_are_planned_according_to_the_failback_setting_and_the_peers_readiness(
         facts: NodeFacts, guest: VmFacts, expected: list[str]) -> None:
     assert verbs(facts, guest) == expected
 

@@ -42,7 +42,7 @@ BLANK = "WFConnection Secondary/Unknown Inconsistent/DUnknown r"
     (node(), vm(FAILED, copy(PEER_FAILED), ahead=True), promote.WAIT),
     (node(), vm(FAILED, copy(PEER_FAILED, ahead=True)), promote.GO),
 ])
-def test_whether_a_disk_may_become_primary_follows_the_state_of_both_nodes_disks(
+def test_promotion_proceeds_waits_or_is_refused_according_to_both_disks_and_whether_the_peer_is_dead(
         facts: NodeFacts, guest: VmFacts, kind: str) -> None:
     assert verdict(facts, guest).kind == kind
 

@@ -41,7 +41,7 @@ def decision_for(text: str) -> str:
     ("storage=down,ping=down", "home"),
     ("storage=down,standby=yes", "none"),
 ])
-def test_quorum_decision_follows_the_table_in_the_manual(facts: str, kind: str) -> None:
+def test_quorum_decision_is_home_all_none_or_hold_according_to_the_links_and_flags(facts: str, kind: str) -> None:
     assert decision_for(facts) == kind
 
 
@@ -71,7 +71,8 @@ def test_guests_leave_a_node_without_a_lan_at_once_if_the_peer_reaches_the_switc
 
 
 @pytest.mark.parametrize("asked", [{"standby": True}, {"leaving": True}])
-def test_guests_leave_a_node_in_standby_or_shutdown_without_a_waiting_time(asked: dict[str, bool]) -> None:
+def test_guests_leave_a_node_in_standby_or_shutdown_even_if_the_peers_lan_has_only_just_come_up(
+        asked: dict[str, bool]) -> None:
     """A lost LAN may return in a moment, but an administrator's request is certain."""
     assert decide(node(peer=asked)).kind == "all"
     assert decide(node(Links(lan="new"), peer=asked)).kind == "home"
@@ -101,7 +102,8 @@ def test_dead_peer_is_fenced_only_by_a_node_with_quorum() -> None:
 
 @pytest.mark.parametrize(("given", "named"), [({"ping": "yes"}, "ping=up"), ({"standby": "up"}, "standby=yes"),
                                               ({"colour": "yes"}, "colour")])
-def test_error_for_an_invalid_what_if_argument_names_what_was_expected(given: dict[str, str], named: str) -> None:
+def test_error_for_an_invalid_what_if_argument_names_a_valid_value_or_the_unknown_key(
+        given: dict[str, str], named: str) -> None:
     with pytest.raises(ValueError, match=named):
         what_if(given)
 

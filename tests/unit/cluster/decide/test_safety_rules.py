@@ -99,7 +99,7 @@ def test_guest_that_runs_nowhere_starts_here_if_its_home_node_cannot_run_it(fact
     (vm(f.APART, even=True, stopped=True), False), (vm(f.APART, even=True, off=True), False),
     (vm(f.APART, even=True, failed=True), False),
 ])
-def test_peer_is_fenced_only_for_a_guest_that_could_then_run_here(guest: VmFacts, expected: bool) -> None:
+def test_peer_is_fenced_only_for_a_waiting_guest_that_could_then_run_here(guest: VmFacts, expected: bool) -> None:
     assert waits_for_proof(node(f.DEAD), guest) is expected
     needs_no_even = guest.frozen or guest.me.ahead
     assert waits_for_proof(node(f.DEAD._replace(unbroken=False)), guest) is (expected and needs_no_even)
@@ -121,7 +121,7 @@ def test_frozen_disk_counts_as_superseded_only_if_a_living_peer_reports_newer_da
     (node(peer={"leaving": True}), vm(f.PEER_PRIMARY), False),
     (node(f.DEAD, stale="no heartbeat"), vm(f.PEER_PRIMARY), False),
 ])
-def test_shutdown_disconnects_only_in_sync_disks_that_the_peer_uses(
+def test_node_shutdown_disconnects_only_in_sync_disks_that_the_peer_uses(
         facts: NodeFacts, guest: VmFacts, expected: bool) -> None:
     assert leaves_behind(facts, guest) is expected
 

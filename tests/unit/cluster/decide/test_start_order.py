@@ -35,7 +35,7 @@ def test_number_of_guests_that_start_at_the_same_time_is_limited() -> None:
     assert starts(guests(1, 1, 2, a={"begun": 1.0}, b={"begun": 1.0}), Capacity(slots=2)) == "ab"
 
 
-def test_guest_that_cannot_start_does_not_block_the_others_for_ever() -> None:
+def test_guest_whose_start_has_timed_out_or_waits_for_the_peer_does_not_delay_the_others() -> None:
     late = {"begun": START_TIMEOUT}
     assert starts(guests(1, 1, 2, 3, a=late, b=late), Capacity(slots=2)) == "abcd"
     assert starts(guests(1, 2, a=late), Capacity(pause=10)) == "ab"

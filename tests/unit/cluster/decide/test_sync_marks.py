@@ -33,7 +33,7 @@ SOURCE_NOT = "SyncSource Primary/Secondary UpToDate/Inconsistent r"
     (True, copy(f.OUTDATED), copy(), False),
     (False, copy(f.APART), copy(f.APART), False),
 ])
-def test_disk_is_marked_as_in_sync_only_while_both_copies_are_known_to_be_equal(
+def test_in_sync_mark_is_set_when_both_copies_are_equal_and_cleared_once_they_may_differ(
         before: bool, me: Copy, peer: Copy, after: bool) -> None:
     assert next_even(before, me, peer, peer) is after
 

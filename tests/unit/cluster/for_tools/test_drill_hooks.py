@@ -35,6 +35,6 @@ def test_drill_guest_moves_only_when_its_node_is_dead(tmp_path: Path) -> None:
     assert drill_verbs(tmp_path, node(DEAD), vm(APART, at_home=False, even=True)) == [{START}, {START}]
 
 
-def test_drill_guests_disk_is_not_brought_up_after_a_boot(tmp_path: Path) -> None:
+def test_failover_brings_up_the_disk_of_a_real_guest_but_not_that_of_the_drills_guest(tmp_path: Path) -> None:
     actions = plan_in_drill(tmp_path, node(), vm(None))
     assert [(one.verb, one.vm) for one in actions] == [("adjust", "web1")]

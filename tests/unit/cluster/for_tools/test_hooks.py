@@ -6,7 +6,7 @@ from kisscluster.cluster.for_tools import hooks
 from tests.unit.files_node import FilesNode
 
 
-def test_only_a_background_job_that_holds_its_lock_is_listed_for_stopping(node1: FilesNode) -> None:
+def test_boot_test_is_listed_as_a_background_job_to_stop_only_while_it_holds_its_lock(node1: FilesNode) -> None:
     with node1.run.lock("proving"):
         assert hooks.background_units(node1.call) == ["kc-prove.scope"]
     assert hooks.background_units(node1.call) == []

@@ -18,5 +18,6 @@ def test_restore_may_overwrite_an_up_to_date_disk_even_if_its_guest_runs(facts: 
     (vm(None), "not up"), (vm(f.APART, split=True), "kc-resolve web1"), (vm(f.PRIMARY, outgoing="go"), "migrating"),
     (vm(f.FROZEN), "frozen"), (vm("Connected Secondary/Secondary Inconsistent/Diskless r"), "neither copy"),
     (vm(f.OUTDATED), "Outdated"), (vm(f.APART, copy(ahead=True)), "the newer copy")])
-def test_restore_may_not_overwrite_a_busy_outdated_or_diverged_disk(guest: VmFacts, why: str) -> None:
+def test_restore_may_not_overwrite_a_disk_that_is_down_migrating_frozen_diverged_or_not_up_to_date(
+        guest: VmFacts, why: str) -> None:
     assert why in objection(node(), guest)

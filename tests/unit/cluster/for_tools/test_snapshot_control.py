@@ -24,7 +24,7 @@ def test_request_fails_if_the_snapshot_service_refuses_it_or_ends_without_an_ans
     assert raised.value.status == status
 
 
-def test_ending_a_snapshot_stops_its_unit_and_fails_while_the_service_still_runs(node1: FilesNode) -> None:
+def test_ending_a_snapshot_stops_its_systemd_service_and_fails_if_the_service_keeps_running(node1: FilesNode) -> None:
     snapshot_control.end(node1.call, "web1", "the guest moved")
     assert node1.programs == ["systemctl stop kc-snapshot@web1.service"]
     with node1.run.lock("lock/web1:snapshot"), pytest.raises(Failure, match="does not stop"):

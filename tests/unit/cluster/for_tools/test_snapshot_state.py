@@ -15,7 +15,7 @@ def test_snapshot_state_file_is_read_back_unchanged_and_an_invalid_one_is_ignore
 @pytest.mark.parametrize(("phase", "service_runs", "age", "effective"), [
     (ACTIVE, True, 3 * MAX_AGE, ACTIVE), (ACTIVE, False, 60, VOID), (BEGUN, True, 60, None),
     (VOID, False, 2 * MAX_AGE, VOID), (VOID, False, 2 * MAX_AGE + 1, None), (SEALED, False, 9 * MAX_AGE, SEALED)])
-def test_snapshot_is_unusable_without_its_service_and_expires_except_in_a_rollback(
+def test_snapshot_is_unusable_without_its_service_and_then_expires_except_in_a_rollback(
         phase: str, service_runs: bool, age: int, effective: str | None) -> None:
     found = KEPT._replace(phase=phase).judged(service_runs, 0, KEPT.since + age)
     assert (found.phase if found else None) == effective

@@ -104,7 +104,7 @@ def test_slow_disk_that_serves_other_guests_first_is_not_reported_as_hung(machin
         assert machine.run(20) == {}
 
 
-def test_request_that_never_completes_on_a_busy_disk_counts_as_a_hang_after_15_minutes(machine: Machine) -> None:
+def test_request_that_never_completes_on_a_busy_disk_resets_the_node_after_about_16_minutes(machine: Machine) -> None:
     for request in range(50):
         machine.put("sdb3/stat", f"0 0 0 0 {request} 0 0 0 20 0 0\n")
         machine.run(20)
@@ -120,7 +120,7 @@ def test_one_hung_raid_member_counts_as_a_hung_disk(machine: Machine) -> None:
 
 
 @pytest.mark.parametrize("connection", ["SyncSource", "SyncTarget", "PausedSyncT", "VerifyS", "VerifyT"])
-def test_disk_is_not_reported_as_hung_while_a_request_waits_for_the_peer_in_a_resync(
+def test_disk_is_not_reported_as_hung_while_a_request_waits_for_the_peer_in_a_resync_or_verify(
         machine: Machine, connection: str) -> None:
     assert machine.run(40, connection=connection, below=0) == {}
     assert "local/hung/web1" in machine.run(31, connection=connection)

@@ -34,7 +34,8 @@ def test_heartbeat_restart_keeps_the_disks_sync_marks_and_removes_old_reports(no
     assert not node.run.has("peer/decision") and not node.run.has("drbd/gone") and not node.run.has("links")
 
 
-def test_heartbeat_ignores_changes_in_the_peers_report_that_affect_no_decision(node: NodeWithFiles) -> None:
+def test_changed_flag_or_disk_request_of_the_peer_counts_as_a_change_but_its_decision_text_does_not(
+        node: NodeWithFiles) -> None:
     for _ in range(8):                                       # no longer starting, the LAN not yet steady
         node.round(drbd_web1=EVEN)
     assert node.round(drbd_web1=EVEN) == set()
@@ -43,7 +44,8 @@ def test_heartbeat_ignores_changes_in_the_peers_report_that_affect_no_decision(n
     assert node.round(drbd_web1=EVEN, local_fit="yes", claim_web1="home")
 
 
-def test_granting_the_peers_claim_clears_the_in_sync_mark_until_the_next_resync(node: NodeWithFiles) -> None:
+def test_releasing_a_disk_to_the_peer_clears_its_in_sync_mark_until_the_copies_are_in_sync_again(
+        node: NodeWithFiles) -> None:
     node.kernel["web1"] = APART
     node.round(drbd_web1=APART)
     assert node.run.has("even/web1")
@@ -152,7 +154,7 @@ def test_heartbeat_reports_a_guests_vm_generation_id(node: NodeWithFiles) -> Non
     assert node.exchange.local(node.liveness)["local/generation/web1"] == "yes 1 any"
 
 
-def test_heartbeat_reports_a_snapshot_without_its_size(node: NodeWithFiles) -> None:
+def test_heartbeat_reports_that_a_guest_has_a_snapshot_but_omits_its_size(node: NodeWithFiles) -> None:
     """The size changes all the time, and each change would wake the peer's kc-failover."""
     node.run.write("snapshot/web1", "65536")
     assert node.exchange.local(node.liveness)["local/snapshot/web1"] == ""

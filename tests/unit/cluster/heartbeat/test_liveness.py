@@ -36,7 +36,8 @@ def test_link_that_works_in_one_direction_counts_as_down_on_both_nodes(pair: Two
     assert "production" in pair.links("node1")
 
 
-def test_only_pings_sent_after_the_peer_fell_silent_prove_that_the_switch_answers(pair: TwoNodes) -> None:
+def test_switch_counts_as_up_only_after_two_different_pings_are_answered_since_the_peer_fell_silent(
+        pair: TwoNodes) -> None:
     pair.cut = {("node1", network) for network in NETWORKS}
     liveness = pair.nodes["node2"]
     while liveness.silent_since is None:
@@ -193,7 +194,8 @@ def test_ethernet_frames_keep_the_links_up_without_ip(pair: TwoNodes) -> None:
         assert links.storage and links.production and not links.storage_ip and not links.production_ip
 
 
-def test_peer_that_sends_but_receives_nothing_is_not_dead(pair: TwoNodes) -> None:
+def test_peer_that_sends_but_receives_nothing_is_not_dead_unless_it_reports_that_its_lan_is_gone(
+        pair: TwoNodes) -> None:
     pair.cut = {("node2", network) for network in NETWORKS}
     pair.step(8)
     links = pair.nodes["node2"].links(pair.now)
@@ -264,7 +266,8 @@ def test_contact_is_restored_only_after_all_parts_of_a_split_heartbeat_have_arri
     assert cut_off.unbroken
 
 
-def test_heartbeat_part_without_the_lan_state_does_not_make_an_isolated_peer_alive(pair: TwoNodes) -> None:
+def test_split_heartbeat_whose_part_omits_the_lan_state_is_no_sign_of_life_from_an_isolated_peer(
+        pair: TwoNodes) -> None:
     pair.cut = {("node2", network) for network in NETWORKS}
     pair.local["node1"] = {"local/lan": "gone"}
     pair.step(8)

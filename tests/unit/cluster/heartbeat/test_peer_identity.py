@@ -127,7 +127,7 @@ def test_replaced_machine_stays_idle_even_if_only_its_replacement_is_running(lan
     assert links.member and links.ping and not (links.storage or links.production)
 
 
-def test_peer_can_be_replaced_again_after_a_duplicate_has_gone(lan: Lan) -> None:
+def test_both_nodes_can_be_replaced_in_turn_once_an_old_machine_with_the_same_name_is_off(lan: Lan) -> None:
     old = lan.add(Machine("node2", 3, knows=lan.pair[0]))
     lan.pair[1].on = False
     lan.step(10)
@@ -189,7 +189,8 @@ def test_replacement_machine_is_accepted_at_once(lan: Lan, knows: bool) -> None:
 
 
 @pytest.mark.parametrize("beside", [True, False])
-def test_restarted_node_is_accepted_at_once_even_beside_a_duplicate(lan: Lan, beside: bool) -> None:
+def test_restarted_node_is_accepted_at_once_even_beside_an_old_machine_with_the_same_name(
+        lan: Lan, beside: bool) -> None:
     if beside:
         lan.add(Machine("node2", 3, knows=lan.pair[0]))
         lan.step(10)

@@ -22,7 +22,7 @@ def test_invalid_record_of_the_peers_network_card_counts_as_unknown(line: str | 
 
 
 @pytest.mark.parametrize("always", [False, True])
-def test_peers_card_that_answered_arp_throughout_a_boot_is_still_recognised_minutes_later(always: bool) -> None:
+def test_peers_card_counts_as_always_answering_arp_despite_a_brief_gap_and_a_late_first_heartbeat(always: bool) -> None:
     """The kernel starts at 40. Its driver resets the link at 45, and the first heartbeat comes minutes later."""
     card = Card(MAC, always)
     for second in [*range(45), *range(50, 300)]:
@@ -119,7 +119,7 @@ def test_arp_is_no_sign_of_life_if_the_peers_card_answers_after_a_confirmed_powe
     assert card.always and not liveness.trace(pair.now)
 
 
-def test_machine_that_boots_after_a_confirmed_power_off_is_alive() -> None:
+def test_arp_replies_that_resume_after_a_confirmed_power_off_are_a_sign_of_life() -> None:
     pair = TwoNodes()
     liveness = pair.nodes["node1"]
     pair.step(6)

@@ -56,7 +56,8 @@ def test_rebuild_of_one_raid_array_does_not_hide_another_degraded_one(root: Path
     ({"array_state": "broken"}, True),
     ({}, True),
 ])
-def test_mdstat_is_not_read_while_all_arrays_are_complete(root: Path, files: dict[str, str], is_read: bool) -> None:
+def test_mdstat_is_read_only_if_sysfs_does_not_show_all_raid_arrays_as_complete(
+        root: Path, files: dict[str, str], is_read: bool) -> None:
     """The read would hang while a disk does, and kc-failover with it."""
     for array, values in {"md0": files, "md1": {"array_state": "active", "degraded": "0"}}.items():
         (root / f"sys/block/{array}/md").mkdir(parents=True)

@@ -49,13 +49,13 @@ from tests.unit.configure.planned import WEB, planned, refusal
         ({"pool": "vg1"}, "key pool, value 'vg1': node1: no volume group vg1"),
     ],
 )
-def test_wrong_value_in_a_definition_gives_exactly_one_error_that_names_its_key(
+def test_wrong_value_in_a_guest_definition_gives_exactly_one_error_and_a_valid_value_gives_none(
         change: dict[str, Any], why: str) -> None:
     errors = [line for line in planned({"web1": WEB | change}).errors if "node2:" not in line]
     assert len(errors) == bool(why) and all(line.startswith("vm/web1.yml: key ") and why in line for line in errors)
 
 
-def test_configure_reports_all_errors_of_a_definition_in_one_run(pair: Pair) -> None:
+def test_configure_reports_all_errors_of_a_guest_definition_in_one_run(pair: Pair) -> None:
     pair.define("a", disks="20G", clock="local", bridge=["br0", "br7"])
     assert [line.split(": ")[1] for line in pair.refusal().splitlines()] == [
         "key disks, value '20G'",
@@ -65,7 +65,7 @@ def test_configure_reports_all_errors_of_a_definition_in_one_run(pair: Pair) -> 
     ]
 
 
-def test_empty_definition_gives_one_error_with_all_missing_keys() -> None:
+def test_empty_guest_definition_gives_one_error_with_all_missing_keys() -> None:
     assert refusal({"web1": {}}) == "vm/web1.yml: keys node, memory, cpus, bridge, disks: missing"
 
 
@@ -84,7 +84,7 @@ def test_reserved_and_invalid_guest_names_are_refused(name: str, why: str) -> No
     assert "reserved" not in refusal({name: {"state": "absent"}}), "what is left of such a guest can be removed"
 
 
-def test_more_than_500_guests_are_refused_without_reading_them_all() -> None:
+def test_more_than_500_guests_are_refused_quickly_and_absent_ones_do_not_count() -> None:
     def errors(guests: int, absent: int) -> list[str]:
         files = {f"vm/a{number}.yml": "state: absent" for number in range(absent)}
         return [error.line for error in Folder(Request(files | {f"vm/b{n}.yml": "" for n in range(guests)})).errors]
@@ -112,12 +112,12 @@ def test_syntax_error_in_a_file_shared_by_all_guests_stops_the_whole_run(pair: P
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
-def test_definition_is_read_in_utf_8_and_utf_16(pair: Pair, encoding: str) -> None:
+def test_guest_definition_is_read_in_utf_8_and_utf_16(pair: Pair, encoding: str) -> None:
     (pair.folder / "vm/a.yml").write_bytes("# größer\r\ncpus: 4\r\n".encode(encoding))
     assert pair.apply() == ["a: created"] and "cpus = 4\n" in pair.node2.conf("a")
 
 
-def test_definition_in_a_legacy_encoding_is_refused_with_the_line_number(pair: Pair) -> None:
+def test_guest_definition_in_windows_1252_is_refused_with_the_line_number(pair: Pair) -> None:
     (pair.folder / "vm/a.yml").write_bytes("cpus: 4\n# größer\n".encode("cp1252"))
     assert pair.refusal().startswith("vm/a.yml: line 2: expected UTF-8")
 
@@ -151,7 +151,7 @@ def test_configure_with_guest_names_checks_and_applies_only_those_guests(pair: P
         ),
     ],
 )
-def test_suspicious_value_is_refused_if_new_but_gives_a_warning_if_the_guest_already_has_it(
+def test_octal_number_or_port_as_vnc_display_is_refused_if_new_and_gives_a_warning_if_already_set(
         pair: Pair, text: str, why: str) -> None:
     pair.define("a", text)
     assert pair.refusal().startswith(f"vm/a.yml: {why}")

@@ -22,7 +22,7 @@ OLD, NEW = "Old, x86-64-v2, GenuineIntel 1", "New, x86-64-v4, GenuineIntel 2"
         ((7, 7), (NEW, ""), {"hardware": 8}),
     ],
 )
-def test_new_guest_gets_the_hardware_and_cpu_that_both_nodes_support(
+def test_new_guest_gets_a_virtual_hardware_version_and_cpu_level_that_both_nodes_support(
     qemus: tuple[int, ...], processors: tuple[str, ...], wanted: object
 ) -> None:
     nodes = [
@@ -33,14 +33,14 @@ def test_new_guest_gets_the_hardware_and_cpu_that_both_nodes_support(
 
 
 @pytest.mark.parametrize(("older", "wanted"), [([1, 2, 4, 6], 6), ([1, 2, 3, 4, 5, 6, 7], 7)])
-def test_new_guest_gets_a_hardware_version_that_a_node_with_an_older_release_supports(
+def test_new_guest_gets_the_newest_virtual_hardware_version_that_an_older_node_also_supports(
         older: list[int], wanted: int) -> None:
     nodes = empty_nodes(request_for({}))
     nodes[1].hardware = older
     assert at_creation(nodes) == {"hardware": wanted}
 
 
-def test_new_guest_may_choose_its_hardware_version_and_gets_no_cpu_level_if_it_is_emulated() -> None:
+def test_new_guest_may_choose_its_virtual_hardware_version_and_gets_no_cpu_level_if_it_is_emulated() -> None:
     nodes = empty_nodes(request_for({}))
     nodes[0].processor, nodes[1].processor = OLD, NEW
     texts = confs(planned({"a": WEB, "b": {**WEB, "hardware": 1}, "c": {**WEB, "accel": "tcg"}}, None, nodes))

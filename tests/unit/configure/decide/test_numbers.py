@@ -75,7 +75,7 @@ def test_lost_file_of_allocated_ports_and_minors_is_rebuilt_from_the_nodes(pair:
 
 
 @pytest.mark.parametrize("lines", ["", "no setting\n", 'extra = """\nhardware = 1\n"""\n'])
-def test_lost_record_of_a_guests_hardware_version_is_rebuilt_from_its_hand_edited_configuration(
+def test_lost_record_of_a_guests_virtual_hardware_version_is_rebuilt_from_its_hand_edited_conf_file(
         pair: Pair, lines: str) -> None:
     pair.define("a")
     pair.apply()
@@ -118,7 +118,7 @@ def test_damaged_entry_in_the_file_of_allocated_ports_and_minors_stops_the_whole
         assert line.startswith(f"numbers.yml: {name}: ") and why in line and "from git" in line
 
 
-def test_removing_a_disk_from_a_definition_is_refused(pair: Pair) -> None:
+def test_removing_a_disk_from_a_guest_definition_is_refused(pair: Pair) -> None:
     pair.define("a", disks=["1M", "1M"])
     pair.apply()
     pair.define("a")
@@ -129,7 +129,7 @@ def test_removing_a_disk_from_a_definition_is_refused(pair: Pair) -> None:
     assert pair.refusal().endswith("delete the entry of a in numbers.yml")
 
 
-def test_port_that_a_git_merge_gave_to_two_guests_is_refused() -> None:
+def test_drbd_port_recorded_for_two_guests_blocks_only_the_second_guest() -> None:
     both = {**numbers_of({"mail": WEB}), **numbers_of({"shop": WEB})}
     made = planned({"mail": WEB, "shop": WEB}, both)
     assert made.errors == [
@@ -151,7 +151,8 @@ def move(pair: Pair, old: str, new: str) -> None:
 
 
 @pytest.mark.parametrize("numbers_lost", [False, True])
-def test_renamed_guest_keeps_its_disks_its_identity_and_its_history(pair: Pair, numbers_lost: bool) -> None:
+def test_renamed_guest_keeps_its_disks_its_identity_and_the_record_of_its_last_disk_comparison(
+        pair: Pair, numbers_lost: bool) -> None:
     pair.define("web1")
     pair.apply()
     before = pair.numbers()["web1"]

@@ -16,7 +16,7 @@ from tests.lint.project import ROOT
 from tests.unit.configure.planned import WEB, empty_nodes, request_for
 
 
-def test_configure_writes_the_same_files_as_the_last_release_for_the_same_definitions() -> None:
+def test_configure_plans_the_same_files_and_disks_as_release_0_3_for_the_same_guest_definitions() -> None:
     """The sample has what the collection of 0.3 wrote for these definitions, byte for byte.
 
     A new guest gets the newest hardware that both nodes have, which was 7 for that release.

@@ -50,7 +50,7 @@ def web(pair: Pair) -> Pair:
         ),
     ],
 )
-def test_new_guest_with_a_duplicate_mac_or_uuid_or_a_missing_file_or_disk_space_is_refused(
+def test_new_guest_is_refused_for_a_duplicate_mac_or_uuid_or_for_something_that_a_node_lacks(
         web: Pair, keys: dict[str, Any], why: str) -> None:
     web.node2.qemu = "7.2.0"
     web.define("shop", **keys)
@@ -164,7 +164,7 @@ def test_adding_a_disk_and_removing_a_guest_need_a_stopped_guest(web: Pair, keys
     assert web.refusal().endswith(why)
 
 
-def test_renaming_only_a_definition_file_does_not_create_a_second_guest(web: Pair) -> None:
+def test_renaming_only_a_guests_definition_file_is_refused_with_advice_on_how_to_rename_the_guest(web: Pair) -> None:
     web.undefine("web1")
     web.define("shop", disks=["2M"])
     assert web.refusal().endswith("add was: web1 to rename it, or restore vm/web1.yml to have both guests")
@@ -184,7 +184,8 @@ def test_renaming_only_a_definition_file_does_not_create_a_second_guest(web: Pai
         ("", "web1 runs on node2, and must be stopped"),
     ],
 )
-def test_rename_is_refused_while_the_guest_runs_or_its_disks_are_half_written(web: Pair, mark: str, why: str) -> None:
+def test_rename_is_refused_while_the_guest_runs_or_its_disks_are_out_of_sync_or_half_written(
+        web: Pair, mark: str, why: str) -> None:
     if mark:
         web.node2.mark(mark, "yes 7")
     else:
@@ -205,7 +206,8 @@ def interrupted(pair: Pair) -> Pair:
 
 
 @pytest.mark.parametrize("retired", [False, True])
-def test_no_guest_starts_from_a_half_copied_image(interrupted: Pair, retired: bool) -> None:
+def test_guest_with_a_half_imported_image_is_refused_without_that_image_and_cannot_be_renamed(
+        interrupted: Pair, retired: bool) -> None:
     if retired:
         interrupted.define("shop", state="absent")
         interrupted.apply()
@@ -241,7 +243,7 @@ def test_interrupted_import_stays_on_record_if_removing_the_guest_does_not_find_
     assert "only part of an image" in interrupted.refusal()
 
 
-def test_definition_of_a_deleted_guest_does_not_delete_a_later_volume_of_the_same_name(web: Pair) -> None:
+def test_deleting_a_guests_disks_again_is_refused_if_a_foreign_volume_now_has_the_same_name(web: Pair) -> None:
     web.define("web1", state="absent", remove_disks=True)
     web.apply()
     web.node2.volume("/dev/vg0/web1", MIB)

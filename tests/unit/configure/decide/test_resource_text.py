@@ -130,7 +130,7 @@ def test_configure_asks_to_copy_a_hand_written_drbd_resource_that_a_new_node_lac
     assert pair.refusal().startswith(f"vm/web1.yml: {FILE} is missing on node2: copy it from the other node")
 
 
-def test_a_disk_that_was_set_up_by_hand_is_never_initialised_or_filled(pair: Pair) -> None:
+def test_configure_refuses_to_import_onto_a_hand_made_disk_or_to_create_its_drbd_metadata(pair: Pair) -> None:
     by_hand(pair, PLAIN, FRESH)
     pair.define("web1", disks=["2M"], **{"import": pair.image("image")})
     assert "its disks exist, and are never overwritten" in pair.refusal()
@@ -141,7 +141,8 @@ def test_a_disk_that_was_set_up_by_hand_is_never_initialised_or_filled(pair: Pai
 
 
 @pytest.mark.parametrize("text", [PLAIN.replace("internal", "/dev/vg0/meta"), PLAIN], ids=["external", "partition"])
-def test_partition_and_disk_with_external_metadata_cannot_be_enlarged(pair: Pair, text: str) -> None:
+def test_configure_refuses_to_enlarge_or_delete_a_partition_or_to_enlarge_a_disk_with_external_metadata(
+        pair: Pair, text: str) -> None:
     by_hand(pair, text)
     for node in pair.nodes if text == PLAIN else ():
         del node.tags[DISK]

@@ -21,7 +21,7 @@ def web(pair: Pair) -> Pair:
     return pair
 
 
-def test_unchanged_guests_cause_no_step_and_no_further_program_call(web: Pair) -> None:
+def test_unchanged_guests_cause_no_step_and_the_program_calls_do_not_grow_with_their_number(web: Pair) -> None:
     assert web.run()[:4] == ([], [], [], [])
     few = list(web.node1.calls)
     for number in range(10):
@@ -133,7 +133,7 @@ def test_reachable_peer_is_configured_even_if_it_is_marked_as_not_installed(pair
     assert "drbdadm new-current-uuid --clear-bitmap a/0" in pair.node1.calls
 
 
-def test_changes_that_need_both_nodes_wait_while_one_is_away(web: Pair) -> None:
+def test_changes_that_need_both_nodes_wait_while_one_is_unreachable_but_a_memory_change_is_applied(web: Pair) -> None:
     before = web.numbers()
     web.define("web1", memory="4G", disks=["2M", "1M"], firmware="uefi", tpm=False)
     web.define("web2", state="absent")
@@ -168,7 +168,7 @@ def test_other_new_guests_start_before_an_image_is_imported(pair: Pair) -> None:
     assert order.index(("b", "AwaitStart")) < order.index(("a", "CopyPiece"))
 
 
-def test_installation_cd_is_booted_only_for_a_guest_with_an_empty_disk(pair: Pair) -> None:
+def test_command_to_boot_the_installation_cd_is_shown_only_for_a_guest_with_an_empty_disk(pair: Pair) -> None:
     iso = pair.image("cd")
     pair.define("new", iso=iso)
     assert pair.run().lines == [

@@ -160,7 +160,8 @@ def test_doctor_accepts_a_drbd_handler_that_also_runs_further_commands() -> None
     ("logger x; /usr/bin/kc-fence-peer", True), ("'/usr/bin/kc-fence-peer'&& :", True),
     ("/usr/bin/kc-fence-peer\t-v", True),
 ])
-def test_doctor_reports_a_drbd_fence_handler_that_is_not_exactly_our_program(value: str, fits: bool) -> None:
+def test_doctor_reports_a_drbd_fence_handler_that_does_not_call_kc_fence_peer_by_its_exact_path(
+        value: str, fits: bool) -> None:
     found = texts(dump=DUMP + f'resource web1 {{ handlers {{ fence-peer "{value}"; }} }}\n')
     assert bool(found) != fits
 

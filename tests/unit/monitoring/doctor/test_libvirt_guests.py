@@ -12,6 +12,6 @@ def test_libvirt_guest_on_a_disk_of_the_pair_is_reported() -> None:
 
 
 @pytest.mark.parametrize(("spare", "reported"), [(4096, False), (2048, True), (-1, False), (None, False)])
-def test_libvirt_guests_are_reported_only_if_their_memory_leaves_too_little_for_our_guests(
+def test_libvirt_guests_memory_is_reported_only_if_it_is_the_reason_that_our_guests_do_not_fit(
         spare: int | None, reported: bool) -> None:
     assert any(conflicts([LibvirtGuest("test", frozenset(), 2048)], {}, spare)) is reported

@@ -38,7 +38,7 @@ def shown(*entries: Entry) -> list[str]:
     return [f"{event.vm}: {event.text}" + (f" x{event.times}" if event.times > 1 else "") for event in found]
 
 
-def test_real_journal_gives_the_expected_events() -> None:
+def test_recorded_journal_is_read_as_one_boot_with_its_decisions_guest_starts_and_a_stop() -> None:
     """The sample is the output of kc-log's journalctl: a boot, a new guest, and its stop by an administrator."""
     found = read_journal.entries("\n".join(reversed(REAL.splitlines())))
     assert len(found) == len(REAL.splitlines()) - 1
@@ -139,7 +139,7 @@ def test_migration_is_not_shown_as_a_start_or_a_stop() -> None:
     assert shown(take, runs, declined, killed) == [taken, "web1: does not move here: the disks are not connected"]
 
 
-def test_journal_of_an_older_version_is_shown_unchanged() -> None:
+def test_journal_lines_of_an_older_kisscluster_version_are_shown_unchanged() -> None:
     """Its lines have no verbs that mark the kind of event."""
     handed = logged("kc-migrate", "kc-migrate: web1: handed over")
     ended = by_systemd(ENDED, "kc-vm@web1.service")
@@ -158,7 +158,7 @@ def test_log_merges_repeated_events_only_if_no_related_event_came_between() -> N
     assert len(shown(down, {**down, "__REALTIME_TIMESTAMP": "301000000"})) == 2
 
 
-def test_shutdown_is_distinguished_from_a_power_loss() -> None:
+def test_log_distinguishes_a_nodes_shutdown_from_a_power_loss() -> None:
     boots = [Boot("a", 10, 20, False), Boot("b", 30, 40, False), Boot("c", 50, 60, True)]
     planned = by_systemd(STOPPED, SHUTDOWN, _BOOT_ID="a")
     found = events.of_boots("node1", boots, [planned])

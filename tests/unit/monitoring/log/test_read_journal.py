@@ -21,7 +21,7 @@ def test_size_limit_of_the_journal_output_is_measured_in_bytes_and_not_in_charac
 
 
 @pytest.mark.parametrize("line", ['{"MESSAGE":"x"}', '{"MESSAGE":', '[1]', '{"__REALTIME_TIMESTAMP":"soon"}', "-- --"])
-def test_journal_line_with_invalid_json_is_skipped(line: str) -> None:
+def test_journal_line_with_invalid_json_or_without_a_valid_timestamp_is_skipped(line: str) -> None:
     assert read_journal.entries(line) == []
 
 

@@ -51,7 +51,8 @@ def test_switching_on_maintenance_or_standby_does_not_clear_an_open_alarm(links:
     (node(peer={"unable": True}), Level.CRITICAL),
     (node(f.NO_LAN, peer={"standby": True}), Level.CRITICAL),          # a standby excuses no fault of the other node
 ])
-def test_fault_that_prevents_the_next_failover_is_critical(facts: NodeFacts, worst: Level) -> None:
+def test_fault_that_prevents_the_next_failover_is_critical_and_a_lesser_one_is_a_warning(
+        facts: NodeFacts, worst: Level) -> None:
     assert min(one.level for one in alarms_for(facts).values()) == worst
 
 

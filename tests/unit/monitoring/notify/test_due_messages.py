@@ -62,7 +62,7 @@ def test_one_node_sends_notifications_but_both_do_if_neither_can_rely_on_the_oth
         assert on_duty(node(), second_one, 0, 0), "neither knows what the other one has sent"
 
 
-def test_only_a_lasting_alarm_or_recovery_is_notified() -> None:
+def test_alarm_or_recovery_is_not_notified_before_it_has_lasted_a_minimum_time() -> None:
     assert due({DOWN.key: DOWN}, {}, {DOWN.key: MIN_DURATION - 1}, NOW, True) == {}
     assert due({}, {DOWN.key: sent()}, {DOWN.key: RECOVERY_TIME - 1}, NOW, True) == {}, "it may flap"
     news = due({DOWN.key: DOWN}, {}, {DOWN.key: 60}, NOW, True)
@@ -83,7 +83,7 @@ def test_maintenance_and_standby_are_not_notified_until_the_reminder_interval_ha
     node(f.DEAD, peer={"standby": True}), node(f.DEAD, peer={"leaving": True}),
     node(me={"unable": True}, peer={"standby": True}),
 ])
-def test_real_fault_during_a_standby_is_notified_at_once(facts: NodeFacts) -> None:
+def test_real_fault_during_a_standby_is_notified_without_waiting_for_the_reminder_interval(facts: NodeFacts) -> None:
     now = alarms_for(facts)
     assert due(now, {}, dict.fromkeys(now, MIN_DURATION), NOW, True)
 

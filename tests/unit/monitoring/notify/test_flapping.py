@@ -52,7 +52,7 @@ def test_guest_that_crashes_five_times_is_reported_as_flapping(watcher: Watcher)
     assert "web1 failed and was started again: 5 times since " in found and "db" not in found
 
 
-def test_cable_losses_from_before_the_first_check_are_not_counted_as_flapping(watcher: Watcher) -> None:
+def test_carrier_losses_count_as_flapping_only_from_the_first_check_on(watcher: Watcher) -> None:
     watcher.losses = 100
     assert watcher.run() == ""
     watcher.losses += THRESHOLD
@@ -60,7 +60,8 @@ def test_cable_losses_from_before_the_first_check_are_not_counted_as_flapping(wa
 
 
 @pytest.mark.parametrize("facts", [node(DEAD), node(peer={"leaving": True})])
-def test_cable_losses_while_the_peer_reboots_are_not_counted_as_flapping(watcher: Watcher, facts: NodeFacts) -> None:
+def test_carrier_losses_while_the_peer_is_dead_or_shutting_down_are_not_counted_as_flapping(
+        watcher: Watcher, facts: NodeFacts) -> None:
     watcher.run()
     watcher.losses += THRESHOLD
     assert watcher.run(facts=facts) == "" == watcher.run()

@@ -7,7 +7,8 @@ from kisscluster.monitoring.notify.hooks import Notification, call_all
 from tests.lab.pair import slowness
 
 
-def test_hung_notification_hook_is_called_only_once_and_delays_no_other_hook(tmp_path: Path) -> None:
+def test_hung_notification_hook_is_called_only_once_and_another_hook_still_gets_all_notifications(
+        tmp_path: Path) -> None:
     for name, script in (("mail", 'echo "$1 $KC_LEVEL $(cat)"'), ("pager", 'echo >> "$0.calls"; exec sleep 300')):
         (tmp_path / name).write_text(f"#!/bin/sh\n{script}\n")
         (tmp_path / name).chmod(0o755)

@@ -42,7 +42,7 @@ def notification(config: Config, *found: Problem) -> Notification:
 
 @pytest.mark.parametrize("here", [True, False])
 @pytest.mark.parametrize("remedy", sorted(REMEDIES.keys() - {LATE}))
-def test_notification_shows_the_command_and_where_to_type_it_in_its_first_ten_lines(
+def test_notification_names_the_node_for_its_commands_in_its_first_ten_lines_and_has_no_long_line(
         config: Config, remedy: str, here: bool) -> None:
     found = Finding("this node lacks something", remedy, "/var/lib/kisscluster")
     [item] = node({"state": found}, config.file, *(NODES if here else NODES[::-1]), here)

@@ -37,7 +37,7 @@ def test_file_that_a_guest_needs_to_start_is_reported_missing_with_a_command_tha
     assert not lacking(vm, vm.extra)
 
 
-def test_kc_rehearse_skips_its_qemu_test_while_all_guests_wait_for_a_replaced_disk(
+def test_kc_rehearse_reports_no_qemu_fault_while_all_guests_lack_their_volumes(
         tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """After a disk was replaced, a QEMU that answers slowly on the busy machine would be one more alarm."""
     run, vms, checks = State(str(tmp_path)), [GUEST, GUEST._replace(name="web1")], mock.Mock()

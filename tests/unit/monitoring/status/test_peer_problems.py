@@ -38,7 +38,8 @@ def test_command_suggested_for_a_duplicate_node_sends_the_new_secret_over_the_st
 
 
 @pytest.mark.parametrize("lets_in", [True, False])
-def test_new_secret_is_installed_on_both_nodes_or_on_neither(tmp_path: Path, lets_in: bool) -> None:
+def test_command_suggested_for_a_duplicate_node_replaces_the_secret_on_both_nodes_or_on_neither(
+        tmp_path: Path, lets_in: bool) -> None:
     """Root's shell on the peer prints a greeting, which scp does not survive."""
     ssh = 'for line; do :; done; echo Welcome; cd ../node2 && exec sh -c "$line"' if lets_in else "exit 255"
     for name, script in (("ssh", ssh), ("systemctl", "touch restarted")):

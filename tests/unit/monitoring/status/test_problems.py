@@ -38,7 +38,7 @@ def test_interrupted_restore_is_reported_with_the_command_that_repeats_it() -> N
     assert [item.there for item in problems.vm_problems(node(), killed, "")] == [PEER]
 
 
-def test_status_suggests_no_command_while_the_heartbeat_is_starting_or_stale() -> None:
+def test_status_suggests_no_command_for_a_guest_while_the_heartbeat_is_starting_or_stale() -> None:
     """After a boot the peer only seems silent, because kc-heartbeat has just started."""
     for facts in (node(STARTING), node(f.DEAD, stale="no heartbeat")):
         for line in (f.CONSISTENT, f.FROZEN):
@@ -54,7 +54,7 @@ def test_status_suggests_no_command_while_the_heartbeat_is_starting_or_stale() -
     (node(f.SILENT), vm(f.CONSISTENT), "kc-fence --confirm"),
     (node(f.DEAD), vm(f.OUTDATED), CHOOSE),
 ])
-def test_guest_that_cannot_recover_by_itself_is_reported_with_the_command_that_helps(
+def test_frozen_or_blocked_guest_is_reported_with_a_command_only_if_it_cannot_recover_by_itself(
         facts: NodeFacts, guest: VmFacts, command: str) -> None:
     assert reported(facts, guest)[-1][1] == command
 
@@ -120,7 +120,8 @@ def test_stopped_heartbeat_is_reported_alone_without_the_problems_that_follow_fr
 
 @pytest.mark.parametrize(("mine", "peers"), [(copy(f.EVEN, failed=True), copy(f.EVEN, failed=True)),
                                              (copy(f.EVEN, off=True), copy(f.EVEN, off=True))])
-def test_failed_and_switched_off_guests_are_reported_on_both_nodes(mine: Copy, peers: Copy) -> None:
+def test_guest_that_failed_or_switched_off_on_either_node_is_reported_with_kc_vm_start_for_that_node(
+        mine: Copy, peers: Copy) -> None:
     for facts, there in ((vm()._replace(me=mine), ""), (vm()._replace(peer=peers), PEER)):
         [found] = problems.vm_problems(node(), facts, "")
         assert found.command.endswith("kc-vm-start web1") and found.there == there

@@ -17,7 +17,7 @@ def test_status_does_not_suggest_copying_a_file_that_both_nodes_lack(remedy: str
     assert item.command == command and ("on both nodes" in item.advice) is bool(command)
 
 
-def test_status_suggests_editing_a_bad_definition_and_then_running_kc_configure() -> None:
+def test_status_suggests_editing_an_unreadable_guest_definition_and_then_running_kc_configure() -> None:
     found = Finding("its definition cannot be read", "edit")
     [item] = describe_unready("web1", "/etc/a/web1.yml", NODES, found, found)
     assert item.command == "editor /etc/a/web1.yml && kc-configure web1" and not item.advice

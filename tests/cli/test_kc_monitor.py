@@ -182,6 +182,7 @@ def test_dry_run_of_monitor_and_console_only_prints_a_command(node: FakeNode) ->
 
 
 @pytest.mark.parametrize("args", [["insert"], ["reset", "now"], ["qmp"], ["qmp", "stop", "[]"], ["qmp", "stop", "{"],
+                                   ["qmp", "eject", '{"id": NaN}'], ["qmp", "eject", '{"id": "\\udce4"}'],
                                    ["reset", "--second"], ["boot", "/dev/null"]])
 def test_monitor_rejects_wrong_arguments(node: FakeNode, args: list[str]) -> None:
     assert node.call("kc-monitor", "web1", *args).returncode == 2

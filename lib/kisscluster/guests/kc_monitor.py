@@ -119,8 +119,10 @@ def parse_request(words: list[str]) -> tuple[str, dict[str, object]]:
     """A QMP command and its arguments; raises Failure USAGE."""
     try:
         found = json.loads(words[1]) if len(words) > 1 else {}
+        # Python also takes NaN and text that is not UTF-8. QEMU's error for those lacks our id, so we would wait
+        json.dumps([words[0], found], allow_nan=False, ensure_ascii=False).encode()
     except ValueError as error:
-        raise Failure(Exit.USAGE, f"{words[1]!r}: {error}: expected one JSON object") from None
+        raise Failure(Exit.USAGE, f"{' '.join(words)!r}: {error}: expected a command and one JSON object") from None
     if not isinstance(found, dict):
         raise Failure(Exit.USAGE, f"{words[1]!r}: expected one JSON object")
     return words[0], found

@@ -16,7 +16,7 @@ from tests.scenario.sim.play import Failed, Play, healthy_pair, seen
 from tests.scenario.sim.trial import Found
 from tests.scenario.timeline import timeline
 
-QUICK = 45.0  # simulated seconds; longer scenarios wait for make test-long
+QUICK = 55.0  # simulated seconds; longer scenarios wait for make test-long
 PAIRS: dict[tuple[str, ...], simulated.World] = {}
 
 

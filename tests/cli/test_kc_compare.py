@@ -284,7 +284,7 @@ def test_compare_mend_marks_the_local_disk_as_newer_and_reconnects_drbd_to_copy_
     assert pair.record() == "the same"
 
 
-def test_compare_mend_fails_and_marks_no_disk_as_newer_if_drbd_cannot_disconnect_or_resyncs(pair: Comparison) -> None:
+def test_mend_is_refused_during_a_resync_and_marks_no_disk_as_newer_if_drbd_cannot_disconnect(pair: Comparison) -> None:
     pair.node.drbd("web1", PRIMARY, oos=12)
     pair.node.answer("drbdadm", "disconnect", "exit 11")
     assert pair.compare("--mend")[0] == 69

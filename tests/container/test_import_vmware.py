@@ -159,7 +159,7 @@ def test_imported_guest_writes_through_pvscsi_and_migrates(pair: ContainerPair, 
 
 
 @pytest.mark.hours
-def test_guest_from_a_vmx_file_survives_rollback_restore_migration_and_failover(
+def test_guest_imported_from_vmx_passes_rehearsal_rollback_restore_migration_failover_and_boot_test(
         pair: ContainerPair, serial: Serial) -> None:
     put_on_esxi(pair, VMX, vmware_guest.disk())
     output = type_section(pair, "As it is")

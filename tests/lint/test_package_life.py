@@ -138,7 +138,8 @@ def test_package_upgrade_stops_no_service_and_restarts_only_the_heartbeat(machin
     upgrade_and_remove(machine)
 
 
-def test_freshly_installed_package_passes_its_autopkgtests_and_enables_no_systemd_unit(machine: Machine) -> None:
+def test_fresh_install_passes_autopkgtests_sets_permissions_and_stays_inactive_until_configured(
+        machine: Machine) -> None:
     assert "warn" not in machine.run("dpkg -i /tmp/new.deb").lower()
     names = re.findall("^Tests: (.*)", text("debian/tests/control"), re.M)
     for name in " ".join(names).split():  # as autopkgtest(1) runs them

@@ -64,7 +64,8 @@ def test_block_that_the_guest_overwrites_twice_keeps_its_first_saved_version(dis
 
 
 @pytest.mark.parametrize(("offset", "length"), [(512, BLOCK_SIZE - 512), (0, 512), (2 * BLOCK_SIZE, BLOCK_SIZE)])
-def test_partial_block_or_one_beyond_the_end_of_the_disk_is_not_saved(disk: Disk, offset: int, length: int) -> None:
+def test_saving_a_partial_block_or_one_beyond_the_disks_end_raises_an_error(
+        disk: Disk, offset: int, length: int) -> None:
     with pytest.raises(OSError, match=f"QEMU sent {length} bytes at {offset}"):
         disk.put(offset, bytearray(b"a" * length))
     assert not any(disk.known)

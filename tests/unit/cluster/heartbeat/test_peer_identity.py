@@ -117,7 +117,7 @@ def test_old_machine_of_a_replaced_node_stays_idle_and_is_reported(lan: Lan, dea
     assert links.member and links.ping and not (links.storage or links.production or links.trace)
 
 
-def test_replaced_machine_stays_idle_even_if_only_its_replacement_is_running(lan: Lan) -> None:
+def test_replaced_machine_that_returns_stays_idle_even_while_the_other_node_is_off(lan: Lan) -> None:
     """No peer is there to report which machine it accepts as that node."""
     lan.pair[0].on = False
     lan.step(10)

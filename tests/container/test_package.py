@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import time
 
+import pytest
+
 from tests.container.checks import MAX_PAUSE, assert_ran_at_home, state_file, wait_for_decision
 from tests.container.preparation import copy_package
 from tests.lab.container import ContainerPair
@@ -20,6 +22,7 @@ systemctl start kc-heartbeat
 """
 
 
+@pytest.mark.long(minutes=1)
 def test_package_upgrade_restarts_the_heartbeat_and_no_guest(cluster: ContainerPair) -> None:
     """The nodes begin with the first release's folders, which kc-heartbeat shared with root."""
     start = time.monotonic()

@@ -219,6 +219,7 @@ def test_isolated_node_freezes_its_guest_and_resets_itself_on_reconnection(clust
     assert_no_write_lost(cluster, "web1", "node2")
 
 
+@pytest.mark.long(minutes=1)
 def test_stale_copy_is_not_started_after_the_node_with_the_newer_one_dies(cluster: ContainerPair) -> None:
     """kc-status explains how to accept the loss.
 

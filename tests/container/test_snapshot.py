@@ -11,6 +11,7 @@ from tests.lab.pair import NODES
 from tests.lab.rollback import check_migration_voids_snapshot, check_rollback, wait_for_writes
 
 
+@pytest.mark.long(minutes=1)
 def test_kc_rollback_restores_the_disks_and_a_migration_invalidates_the_guests_snapshot(cluster: ContainerPair) -> None:
     assert check_rollback(cluster) < 20
     check_migration_voids_snapshot(cluster)

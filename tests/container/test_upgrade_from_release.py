@@ -29,7 +29,8 @@ TICK = ("kc-failover.path", "kc-failover.timer")
 MACHINE = r"-(?:uuid|smp|m|rtc|drive|cpu) \S+|-machine [\w.-]+|-device \S+|mac=[\w:]+"
 
 
-@pytest.fixture(scope="module", params=sample(package.RELEASED, *package.UPGRADED))
+# test_upgrade_playbook upgrades from the last release in CI
+@pytest.fixture(scope="module", params=sample(package.RELEASED, package.RELEASED[0]))
 def release(request: pytest.FixtureRequest) -> Path:
     """The release's package."""
     return package.released(request.param)

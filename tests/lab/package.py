@@ -13,8 +13,6 @@ from tests.lab import build
 from tests.lab.progress import run_logged
 
 RELEASED = ("26c90a7", "f08fbe7", "8ce1793", "08077b03")  # 0.1, 0.1, 0.2, 0.3
-# of these a pair is upgraded in make test-long, of the others in make worlds
-UPGRADED = (RELEASED[0], RELEASED[-1])
 OUTSIDE = ("tests/", ".ci/", ".gitignore", "pyproject.toml")
 
 

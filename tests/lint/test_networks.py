@@ -16,6 +16,7 @@ from tests.lab.progress import run_logged
 from tests.lint.documents import block
 from tests.lint.project import ROOT, tool
 
+pytestmark = pytest.mark.long(minutes=2)
 ROLE = ROOT / "ansible/roles/kisscluster"
 # every case is a host; it prints why it is refused, and what would be written
 PLAYBOOK = f"""\
@@ -135,7 +136,7 @@ Answers = dict[str, dict[str, Any]]
 
 @pytest.fixture(scope="module", params=[
     pytest.param("/usr/bin/ansible-playbook", id="debian"),
-    pytest.param("ansible-playbook", id="venv", marks=pytest.mark.long(minutes=1))])
+    pytest.param("ansible-playbook", id="venv", marks=pytest.mark.hours)])
 def results(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Answers:
     """The output of each case."""
     top = tmp_path_factory.mktemp("networks")

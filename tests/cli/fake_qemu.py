@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 import json
-import socket
 import subprocess
-import threading
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from typing import Any
 
 from tests.cli.node import FakeNode
-from tests.unit.hypervisor.fake_qemu import reply_to
+from tests.unit.hypervisor.fake_qemu import Request, serving_replies
 
 
 class FakeQemu:
@@ -26,30 +24,17 @@ class FakeQemu:
         program.symlink_to("/bin/sleep")
         self.process = subprocess.Popen([str(program), "60"])
         (folder / "pid").write_text(f"{self.process.pid}\n")
-        self.socket = socket.socket(socket.AF_UNIX)
-        self.socket.bind(str(folder / "qmp"))
-        self.socket.listen(5)
-        threading.Thread(target=self._serve, daemon=True).start()
+        self.monitor = ExitStack()
+        self.monitor.enter_context(serving_replies(folder / "qmp", self._reply))
 
-    def _serve(self) -> None:
-        while True:
-            try:
-                connection, _ = self.socket.accept()
-            except OSError:
-                return
-            with connection, connection.makefile("rw") as stream:
-                stream.write('{"QMP": {}}\n')
-                stream.flush()
-                for line in stream:
-                    command = json.loads(line)["execute"]
-                    self.asked.append(line.strip())
-                    if command == "quit" and self.quits:
-                        self.process.kill()
-                        self.process.wait()
-                    answer = {} if command == "qmp_capabilities" else self.answers(command, self)
-                    reply = {"error": {"desc": str(answer)}} if isinstance(answer, Exception) else {"return": answer}
-                    stream.write(reply_to(json.loads(line), reply))
-                    stream.flush()
+    def _reply(self, request: Request) -> dict[str, object]:
+        command = request["execute"]
+        self.asked.append(json.dumps(request))
+        if command == "quit" and self.quits:
+            self.process.kill()
+            self.process.wait()
+        answer = {} if command == "qmp_capabilities" else self.answers(command, self)
+        return {"error": {"desc": str(answer)}} if isinstance(answer, Exception) else {"return": answer}
 
     def was_asked(self, command: str, times: int = 1) -> bool:
         return [json.loads(line)["execute"] for line in self.asked].count(command) >= times
@@ -63,7 +48,7 @@ class FakeQemu:
         return [one["state"] for one in capabilities if one["capability"] == "multifd"]
 
     def close(self) -> None:
-        self.socket.close()
+        self.monitor.close()
         self.process.kill()
         self.process.wait()
 

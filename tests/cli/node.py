@@ -16,7 +16,7 @@ from kisscluster.cluster.decide.facts import Links
 from tests.cli import forked
 from tests.cli.drbd_states import BOTH_SECONDARY
 from tests.lab.pair import slowness
-from tests.unit.hypervisor.fake_agent import serving_qmp
+from tests.unit.hypervisor.fake_qemu import serving_qmp
 
 BIN = Path(__file__).resolve().parents[2] / "bin"
 DRBDADM_WRAPPER = BIN.parent / "drbd/drbdadm"

@@ -12,7 +12,8 @@ import pytest
 from tests.cli.busy_process import busy_guest
 from tests.cli.drbd_states import PRIMARY, SECONDARY
 from tests.cli.node import DEAD, FakeNode
-from tests.unit.hypervisor.fake_agent import card, reply, serving, serving_qmp, with_sync
+from tests.unit.hypervisor.fake_agent import card, reply, serving, with_sync
+from tests.unit.hypervisor.fake_qemu import serving_qmp
 
 PEER_LIST = {"vms": [{"name": "web2", "addresses": ["192.0.2.32"]}]}
 

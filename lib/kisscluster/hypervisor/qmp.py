@@ -58,8 +58,10 @@ class Qmp(Lines):
                     continue  # the greeting, or the reply for an earlier client that did not wait for it
                 elif "error" in reply:
                     raise Refused(Exit.NO, f"{command}: {as_value(str(reply['error'].get('desc', 'refused')))}")
+                elif "return" in reply:
+                    return reply["return"]
                 else:
-                    return reply.get("return")
+                    raise ConnectionError(0, f"{str(reply)[:60]!r} is not a valid reply to {command}")
         except OSError as error:
             raise self.no_answer(error) from None
 

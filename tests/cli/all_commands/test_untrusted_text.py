@@ -1,16 +1,13 @@
 """Text from the peer, QEMU, other programs and file names cannot control the terminal."""
 
-import json
 import re
-import socket
-import threading
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import contextmanager
 
 import pytest
 
 from tests.cli.node import FakeNode, within
-from tests.unit.hypervisor.fake_qemu import reply_to
+from tests.unit.hypervisor.fake_qemu import Request, serving_replies
 
 # clear the screen, set a title, move back in the line; also a C1 code, and a right-to-left override
 ESCAPE_CODES = "\x1b[2J\x1b]0;x\x07\r\b\x9b2J\u202e"
@@ -28,20 +25,10 @@ def refusing_qemu(node: FakeNode) -> Iterator[None]:
     where = node.run / "vm/web1"
     where.mkdir(parents=True, exist_ok=True)
 
-    def serve(listener: socket.socket) -> None:
-        with suppress(OSError):
-            while True:
-                with listener.accept()[0] as client, client.makefile("rw") as stream:
-                    print('{"QMP": {}}', file=stream, flush=True)
-                    for line in stream:
-                        answer = {"return": {}} if "qmp_capabilities" in line else {"error": {"desc": ESCAPE_CODES}}
-                        print(reply_to(json.loads(line), answer), end="", file=stream, flush=True)
+    def refuse(request: Request) -> dict[str, object]:
+        return {"return": {}} if request["execute"] == "qmp_capabilities" else {"error": {"desc": ESCAPE_CODES}}
 
-    with ExitStack() as stack:
-        for name in ("qmp", "monitor"):
-            listener = stack.enter_context(socket.create_server(str(where / name), family=socket.AF_UNIX))
-            stack.callback(listener.shutdown, socket.SHUT_RDWR)
-            threading.Thread(target=serve, args=(listener,), daemon=True).start()
+    with serving_replies(where / "qmp", refuse), serving_replies(where / "monitor", refuse):
         yield
 
 

@@ -6,11 +6,13 @@ import json
 import socket
 import threading
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, suppress
 from pathlib import Path
+from typing import Any
 
 GREETING = b'{"QMP": {}}\r\n'
 LONG = 60.0  # seconds, which a busy machine needs for nothing here
+Request = dict[str, Any]
 
 
 def reply_to(request: dict[str, object], fields: Mapping[str, object]) -> str:
@@ -37,3 +39,39 @@ def fake_qemu(path: Path, send: Callable[[socket.socket], object]) -> Iterator[s
     finally:
         listener.close()
         thread.join()
+
+
+def serving_qmp(path: Path, returns: Callable[[str], object]) -> AbstractContextManager[list[str]]:
+    """A monitor's socket. `returns` gives the result of each command."""
+    return serving_replies(path, lambda request: {"return": returns(request["execute"])})
+
+
+def serving_replies(path: Path, fields: Callable[[Request], Mapping[str, object]]) -> AbstractContextManager[list[str]]:
+    """A monitor's socket. `fields` gives the whole reply to each request, except its id."""
+    return serving_lines(path, lambda request: reply_to(request, fields(request)).encode(), GREETING)
+
+
+@contextmanager
+def serving_lines(path: Path, answer: Callable[[Request], bytes], greeting: bytes = b"") -> Iterator[list[str]]:
+    """Answer one client after the other. Yields the list of the commands received."""
+    asked: list[str] = []
+
+    def serve() -> None:
+        while True:
+            try:
+                connection, _ = listener.accept()
+            except OSError:
+                return
+            with suppress(OSError), connection, connection.makefile("rb") as lines:
+                connection.sendall(greeting)
+                for line in lines:
+                    request = json.loads(line.lstrip(b"\xff"))
+                    asked.append(request["execute"])
+                    connection.sendall(answer(request))
+
+    with socket.create_server(str(path), family=socket.AF_UNIX) as listener:
+        threading.Thread(target=serve, daemon=True).start()
+        try:
+            yield asked
+        finally:
+            listener.shutdown(socket.SHUT_RDWR)

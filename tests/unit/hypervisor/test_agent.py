@@ -15,7 +15,8 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.hypervisor import agent
 from kisscluster.hypervisor.json_lines import Refused
 from tests.lab.pair import slowness
-from tests.unit.hypervisor.fake_agent import card, reply, serving, serving_qmp, with_sync
+from tests.unit.hypervisor.fake_agent import card, reply, serving, with_sync
+from tests.unit.hypervisor.fake_qemu import serving_qmp
 
 
 @pytest.fixture(params=[True])

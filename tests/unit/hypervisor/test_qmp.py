@@ -9,12 +9,13 @@ import socket
 import termios
 import time
 from pathlib import Path
+from typing import Any
 
 import pytest
 
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.hypervisor.qmp import Qmp
-from tests.unit.hypervisor.fake_qemu import GREETING, LONG, fake_qemu, reply_to
+from tests.unit.hypervisor.fake_qemu import GREETING, LONG, fake_qemu, reply_to, serving_replies
 
 RESET = b'{"event": "RESET"}\n'
 
@@ -64,4 +65,13 @@ def test_qmp_reply_of_the_wrong_type_counts_as_no_answer(tmp_path: Path, reply: 
         client.sendall(GREETING + reply_to(json.loads(client.recv(65536)), reply).encode())
     with fake_qemu(tmp_path, send) as path, pytest.raises(Failure, match="is not a valid reply") as raised:
         Qmp(path, LONG)
+    assert raised.value.status == Exit.UNAVAILABLE
+
+
+def test_qmp_reply_without_a_result_or_an_error_is_no_success(tmp_path: Path) -> None:
+    def fields(asked: dict[str, Any]) -> dict[str, object]:
+        return {"return": {}} if asked["execute"] == "qmp_capabilities" else {}
+    with serving_replies(tmp_path / "qmp", fields), Qmp(str(tmp_path / "qmp"), LONG) as qmp, \
+            pytest.raises(Failure, match="is not a valid reply to system_reset") as raised:
+        qmp.request("system_reset", {})
     assert raised.value.status == Exit.UNAVAILABLE

@@ -35,7 +35,7 @@ class Invariants:
         self.cursors = {node: _cursor(self.pair, node) for node in NODES}
         self.data_given_up = scenario.header["survived"] == "no"
         self.hung_disks: set[str] = set()  # nodes
-        self.failed_disks: set[str] = set()  # VMs
+        self.failed_disks: set[tuple[str, str]] = set()  # node and VM
 
     def note(self, verb: str, words: tuple[str, ...]) -> None:
         """What the scenario does that changes what may be expected."""
@@ -44,7 +44,7 @@ class Invariants:
         if verb == "hang disk":
             self.hung_disks.add(words[0])
         if verb == "fail disk":
-            self.failed_disks.add(words[1])
+            self.failed_disks.add((words[0], words[1]))
 
     # At any time
 
@@ -67,9 +67,9 @@ class Invariants:
             assert not both, f"{vm} wrote on {between.node} between two writes on {before.node}"
 
     def _nothing_lost(self, vm: str) -> None:
-        """A guest whose disk has failed may write to the peer's copy only."""
+        """A guest whose local disk has failed may write to the peer's copy only."""
         if last := self.pair.dots(vm).last():
-            self._has_all_writes(vm, NODES if vm in self.failed_disks else [last.node])
+            self._has_all_writes(vm, NODES if (last.node, vm) in self.failed_disks else [last.node])
 
     def _has_all_writes(self, vm: str, nodes: Sequence[str]) -> None:
         """The copy on one of these nodes does."""

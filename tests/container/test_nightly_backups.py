@@ -51,7 +51,8 @@ def test_nightly_backups_keep_the_newest_and_report_a_failure_once(
         if day == stopped:
             pair.run("node2", "kc-vm-stop web2", 60)
         if day == fails:
-            pair.run("node1", f"mv {OWN} {OWN}.gone")
+            # not gone: a busy machine repeats the boot test each night, and that would report the store a day earlier
+            pair.run("node1", f"mount --bind --read-only {OWN} {OWN}")
         if day % 2 == 0:
             pair.run(place, "kc-migrate web1", 60)
             place = other(place)
@@ -63,7 +64,7 @@ def test_nightly_backups_keep_the_newest_and_report_a_failure_once(
     newest = [("web1", calendar.name(day)) for day in range(nights - KEPT + 1, nights + 1)]
     before_its_stop = [("web2", calendar.name(day)) for day in range(stopped - KEPT, stopped)]
     assert stored_backups(pair, STORE) == newest + before_its_stop
-    assert stored_backups(pair, f"{OWN}.gone") == [("web3", calendar.name(day)) for day in range(fails - KEPT, fails)]
+    assert stored_backups(pair, OWN) == [("web3", calendar.name(day)) for day in range(fails - KEPT, fails)]
     assert "web3: no good backup since" in received(pair)[0] and received(pair)[0].startswith("wrong ")
     seen = [json.loads(pair.run(node, "kc-status --json", check=False).stdout) for node in NODES]
     for facts in seen:
@@ -73,7 +74,7 @@ def test_nightly_backups_keep_the_newest_and_report_a_failure_once(
     ages = [{row["name"]: row["backup"] for row in facts["vms"]} for facts in seen]
     assert ages[0] == ages[1] and all(ages[0].values())
 
-    pair.run("node1", f"mv {OWN}.gone {OWN}")
+    pair.run("node1", f"umount {OWN}")
     calendar.at(nights + 1, 2.1, RUN_NIGHT)
     calendar.notify(nights + 1)
     assert [line.split()[0] for line in received(pair)] == ["wrong", "well"]

@@ -91,10 +91,10 @@ def assert_one_failover_timer(pair: ContainerPair, node: str) -> None:
             pair.run(node, f"systemctl restart {name} && systemctl is-active {one}")
     for name in ("kc-quorum", "kc-failover"):
         for verb in ("start", "restart"):
-            pair.run(node, f"rm -f /run/kisscluster/last/{name} && systemctl {verb} {name}.service")
-            pair.run(node, f"test -e /run/kisscluster/last/{name}")
-            # a tick that begins at this moment takes the place of the stop
+            pair.run(node, f"rm -f /run/kisscluster/last/{name}")
+            # A start would join a tick that has already written the file. A tick that begins now cancels the stop.
             pair.run(node, f"until systemctl stop {name}.service; do :; done")
+            pair.run(node, f"systemctl {verb} {name}.service && test -e /run/kisscluster/last/{name}")
     assert units(pair, node) == {*TICK, "kc-night.timer", "kc-notify.timer"}
 
 

@@ -95,6 +95,8 @@ def _bootstrap(work: Path, suite: str) -> None:
     command += [suite, str(work / "root")]
     run_logged(command, work / "log", "root of the container nodes")
     (work / "root/etc/dpkg/dpkg.cfg.d/99mmdebstrap").unlink()  # the nodes' dpkg keeps its defaults
+    if dash:  # without package lists, apt refuses a default release
+        (work / "root/etc/apt/apt.conf.d/99mmdebstrap").unlink()
 
 
 def _equip(work: Path, system: Path, sources: list[Path]) -> None:

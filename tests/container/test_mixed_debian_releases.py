@@ -33,7 +33,7 @@ def nodes(request: pytest.FixtureRequest) -> Iterator[ContainerPair]:
 def mixed(nodes: ContainerPair) -> ContainerPair:
     """A healthy pair. The previous test's pair is reused if it is healthy."""
     if not recovered(nodes):
-        make_healthy(nodes, {**setup.GUESTS, "nic": "virtio"})
+        make_healthy(nodes, {**setup.GUESTS, "nic": "virtio", "hardware": 2})
     return nodes
 
 

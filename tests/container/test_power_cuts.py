@@ -135,15 +135,21 @@ def test_long_power_cut_on_ups_moves_all_guests_to_one_node_and_switches_the_oth
 
 
 @pytest.mark.hours
-def test_guests_stay_off_if_their_node_boots_again_on_a_low_ups_battery(site: MakeSite, pair: ContainerPair) -> None:
+@pytest.mark.parametrize("reports", ["runtime", "LB"])
+def test_guests_stay_off_if_their_node_boots_again_on_a_low_ups_battery(
+        site: MakeSite, pair: ContainerPair, reports: str) -> None:
     """This UPS ignores the command to cut its outlets, so node1 boots again on the last of the battery."""
-    mains = site(ups := Ups(NODES, obeys=False))
+    mains = site(ups := Ups(NODES, obeys=False, measures=reports == "runtime"))
     ups.mains = False
     wait_for_poweroff_of_node2(mains)
     ups.low = True
     until(lambda: ("node1", "reboot") in mains.ends, 90, "node1 shuts down")
     down = time.monotonic()
-    until(lambda: mains.ends.count(("node1", "reboot")) == 2, 90, "node1 boots, and shuts down again")
+    if reports == "LB":
+        until(lambda: mains.ends.count(("node1", "reboot")) == 2, 90, "node1 boots, and shuts down again")
+    else:
+        until(lambda: "on battery" in upsmon_log(pair, "node1"), 90, "node1 boots, and reads the UPS")
+        assert "until the power is back" in status(pair, "node1") and not has_state_file(pair, "node1", "alive")
     mains.empty(ups)
     until(lambda: not ups.outlets, 10, "the battery is empty")
     assert not any(pair.dots(vm).after(down) for vm in VMS)

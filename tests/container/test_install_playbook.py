@@ -147,6 +147,7 @@ def create_and_change_a_guest(control: ControlMachine) -> None:
     for node in NODES:  # commands that come by ssh need the laboratory's variables too
         lines = "".join(f"{key}={value}\n" for key, value in container_root.ENVIRONMENT.items())
         pair.write(node, "/etc/environment", lines)
+        pair.run(node, f"mkdir -p {container_root.DISKS}")  # a replaced machine has none
     control.give_image("node1", "/root/guest.qcow2")
     pair.run("node1", "truncate -s 1M /root/cd.iso")
     pair.write("node1", f"{DEFINITIONS}/defaults.yml", DEFAULTS)

@@ -71,10 +71,10 @@ class ControlMachine:
         settings = {**SETTINGS, "kisscluster_deb": deb, **self.settings}
         return {"kisscluster": {"hosts": hosts, "vars": settings}}
 
-    def give_image(self, node: str, path: str) -> None:
-        """Put the test guest on a node as a qcow2 image."""
+    def give_image(self, node: str, path: str, ticks: int = 2) -> None:
+        """Put the test guest on a node as a qcow2 image. `ticks`: as for setup.guest."""
         raw, qcow2 = self.top / "guest.raw", self.top / "guest.qcow2"
-        raw.write_bytes(setup.guest_disk(1))
+        raw.write_bytes(setup.guest_disk(1, ticks))
         subprocess.run(["qemu-img", "convert", "-O", "qcow2", "-c", raw, qcow2], check=True)
         text = subprocess.run(["base64", qcow2], check=True, capture_output=True, text=True).stdout
         self.pair.write(node, f"{path}.base64", text)

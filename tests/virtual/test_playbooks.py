@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.lab import package
+from tests.lab import package, virtual
 from tests.lab.control_machine import DEBIAN_13, ControlMachine, changed, mitogen_environment
 from tests.lab.manual_steps import BY_HAND, CONTROL_MACHINE, EACH_GUEST, WITH_ANSIBLE, Step
 from tests.lab.memory_mark import mark, marked
-from tests.lab.pair import NODES
+from tests.lab.pair import NODES, other
 from tests.lab.virtual_bare import BarePair
 
 SETTINGS = {"kisscluster_network": "networkd", "kisscluster_disks": ["/dev/vdb"]}
@@ -45,7 +45,7 @@ def definitions(control: ControlMachine) -> Path:
         for vm in HOMES:
             define(folder, vm)
         for node in NODES:
-            control.give_image(node, "/root/guest.qcow2")
+            control.give_image(node, "/root/guest.qcow2", virtual.TICKS)
     return folder
 
 
@@ -118,6 +118,10 @@ def test_replaced_disk_is_mirrored_again(
                     pair.run(node, typed, timeout=10 * PATIENCE)
     control.wait_until_healthy(4 * PATIENCE)
     assert pair.run(node, "drbdadm dstate all").stdout.split() == ["UpToDate/UpToDate"] * len(HOMES)
+    for vm, home in HOMES.items():
+        if home == node:  # failback_after is not over, and the next tests need the guests at home
+            pair.run(other(node), f"kc-migrate {vm}", timeout=10 * PATIENCE)
+            control.wait_for_writes(vm, node, PATIENCE)
 
 
 def test_disk_grows_while_its_guest_runs(control: ControlMachine, definitions: Path) -> None:
@@ -175,7 +179,7 @@ def test_added_disk_is_mirrored_at_once_and_the_guest_still_boots(control: Contr
     for node in NODES:
         assert control.pair.run(node, "drbdadm dstate web3").stdout.split() == ["UpToDate/UpToDate"] * 2
     assert changed(play_vms(control, definitions)) == [0, 0]
-    control.pair.run("node1", "kc-vm-start web3", timeout=PATIENCE)
+    control.pair.run("node1", f"kc-vm-start --timeout {PATIENCE} web3", timeout=2 * PATIENCE)
     control.wait_for_writes("web3", "node1", PATIENCE)
     assert size_of(control, "web3", "disk1") >= 5 << 20
 

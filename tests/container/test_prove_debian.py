@@ -38,6 +38,8 @@ cpu: x86-64-v2
 firmware: uefi
 tpm: "yes"
 disks: [2G]
+nvram: firmware.fd
+tpm_state: tpm.state
 """
 # Records each frame with the guest's MAC address on any network of the node
 SNIFF = f"""\
@@ -136,9 +138,9 @@ def test_boot_test_of_a_debian_backup_succeeds_without_reaching_any_network(
     done = pair.run("node1", f"kc-prove --timeout {BOOT} {folder}", timeout=BOOT + 60, check=False)
     print(done.stdout, done.stderr, pair.run("node1", "journalctl -t kc-prove -o cat").stdout)
     assert done.returncode == 0
-    print(read_evidence(pair, "node1", "shop.txt").decode())
+    print(read_evidence(pair, "node1", "shop.other.txt").decode())
     for node in NODES:
-        shown = screenshot.text(read_evidence(pair, node, "shop.png"))
+        shown = screenshot.text(read_evidence(pair, node, "shop.other.png"))
         print(shown)
         assert ISOLATED in shown and re.search(r"^\S+ login:$", shown, re.M)
     assert pair.run("node1", "test -e /root/listens && test ! -e /root/heard").returncode == 0

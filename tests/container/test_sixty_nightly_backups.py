@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -26,6 +27,8 @@ UPGRADE, NEW_DISK, BUSY_DAY = 4, 8, 55  # each happens in the afternoon of that 
 NO_STORE, NO_LINE, NO_TIMER = range(14, 17), range(22, 33), range(38, 41)
 GUESTS = ("web1", "web2")
 SOON = 120  # seconds
+# A boot test may report the missing store as well, on a night that depends on the load
+ALARM = "wrong .*{vm}.*: no (good backup|backups any more)"
 
 
 @pytest.fixture
@@ -109,7 +112,7 @@ def test_sixty_nights_of_backups_keep_the_newest_and_report_each_period_without_
         calendar.notify(day, 15 + day / 100)  # a little later each day: a week is then really over
         print(day, received(pair), flush=True)
         for vm, days in alarms.items():
-            lines = [line for line in received(pair) if line.startswith("wrong ") and "backup" in line and vm in line]
+            lines = [line for line in received(pair) if re.match(ALARM.format(vm=vm), line)]
             days += [day] * (len(lines) - len(days))
         afternoon(pair, calendar, day, tmp_path)
 

@@ -176,7 +176,8 @@ def test_downgrade_and_second_upgrade_keep_guests_and_files(upgraded: ContainerP
             pair.run(node, f"sed -i 1d {CONFIG} && systemctl restart kc-heartbeat")
     files = {node: stored_files(pair, node) for node in NODES}
     wanted = re.findall(r"\S+\.(?:path|timer)", pair.run("node1", "systemctl show -P Wants kisscluster.target").stdout)
-    assert units(pair, "node1") >= {*TICK, *wanted}, "the release's units are not active"
+    needs_nut = {"kc-power.timer"}
+    assert units(pair, "node1") >= {*TICK, *wanted} - needs_nut, "the release's units are not active"
     program = pair.run("node1", "cat $KC_USERMODE_HELPER").stdout.strip()
     pair.run("node1", f"test -x {program}")
     wait_until_ready(pair)

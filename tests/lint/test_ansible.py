@@ -131,6 +131,31 @@ def test_no_skipped_ansible_task_overwrites_a_registered_result(role: str) -> No
     assert not {name for name, maybe in found if maybe and names.count(name) > 1}
 
 
+def mappings(data: object) -> Iterator[dict[str, Any]]:
+    """Every mapping in a YAML document, at any depth."""
+    if isinstance(data, dict):
+        yield data
+        data = list(data.values())
+    if isinstance(data, list):
+        for item in data:
+            yield from mappings(item)
+
+
+def test_no_registered_result_or_fact_hides_another_ansible_variable() -> None:
+    """Results and facts last for the whole run, and take precedence over the variables of a task or a role."""
+    yaml = pytest.importorskip("yaml")
+    lasting, hidden = set(), set()
+    for path in COLLECTION.rglob("*.yml"):
+        document = yaml.safe_load(path.read_text())
+        if path.parent.name in ("vars", "defaults"):
+            hidden |= set(document)
+        for task in mappings(document):
+            lasting |= {task.get("register"), *task.get("ansible.builtin.set_fact", ())}
+            hidden |= set(task.get("vars", ()))
+    assert not lasting & hidden
+    assert "kisscluster_read" in lasting and "kisscluster_confs" in hidden
+
+
 def variables(path: str, pattern: str) -> set[str]:
     """The inventory's variables that a file names."""
     return set(re.findall(pattern, text(path), re.M))

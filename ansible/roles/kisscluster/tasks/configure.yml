@@ -47,11 +47,11 @@
 # A new node has no settings, and a line may have been added on one node only. If the files differ, the newer one wins.
 - name: Merge the settings of both nodes
   ansible.builtin.set_fact:
-    kisscluster_current: "{{ kisscluster_files | map(attribute='settings') | list | combine }}"
-    kisscluster_current_fences: "{{ kisscluster_files | map(attribute='fences') | list | combine }}"
-    kisscluster_current_power_ons: "{{ kisscluster_files | map(attribute='power_ons') | list | combine }}"
+    kisscluster_current: "{{ kisscluster_confs | map(attribute='settings') | list | combine }}"
+    kisscluster_current_fences: "{{ kisscluster_confs | map(attribute='fences') | list | combine }}"
+    kisscluster_current_power_ons: "{{ kisscluster_confs | map(attribute='power_ons') | list | combine }}"
   vars:
-    kisscluster_files: "{{ kisscluster_installed | map('extract', hostvars, 'kisscluster_read') | sort(attribute='modified') }}"
+    kisscluster_confs: "{{ kisscluster_installed | map('extract', hostvars, 'kisscluster_read') | sort(attribute='modified') }}"
 
 - name: Prepare the backups
   ansible.builtin.import_tasks: backup.yml

@@ -5,9 +5,12 @@ import time
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
+from kisscluster.base import clock
+from kisscluster.cluster.for_tools import rehearsal_inputs
 from tests.cli.bad_images import SECRET
 from tests.cli.drbd_states import PRIMARY_ALONE
 from tests.cli.missing_peer import mark_missing
@@ -24,6 +27,14 @@ def utc(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
         time.tzset()
         yield
     time.tzset()
+
+
+@pytest.fixture(autouse=True)
+def rehearsal_clock(monkeypatch: pytest.MonkeyPatch) -> Mock:
+    """A rehearsal is due whenever the uptime enters a new interval. That must not happen by chance during a test."""
+    stopped = Mock(return_value=clock.boottime())
+    monkeypatch.setattr(rehearsal_inputs, "clock", Mock(boottime=stopped))
+    return stopped
 
 
 @pytest.fixture

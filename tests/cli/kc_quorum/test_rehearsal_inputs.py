@@ -4,6 +4,8 @@ import os
 from collections.abc import Callable
 from unittest import mock
 
+import pytest
+
 from kisscluster.base.config import load
 from kisscluster.base.state import State
 from kisscluster.cluster.for_tools.rehearsal_inputs import fingerprint
@@ -41,6 +43,17 @@ def test_quorum_runs_kc_rehearse_once_after_a_change_of_disk_package_bridge_kvm_
             config = load(str(node.etc / "kisscluster.conf"))
             node.facts({"rehearsed": fingerprint(config, State(str(node.run)), False)})
         assert rehearsal_calls(node) == []
+
+
+@pytest.mark.parametrize(("unready", "seconds"), [(False, 3600), (True, 300)])
+def test_rehearsal_is_due_every_hour_and_after_a_problem_every_five_minutes(
+        node: FakeNode, rehearsal_clock: mock.Mock, unready: bool, seconds: int) -> None:
+    def at(uptime: int) -> str:
+        rehearsal_clock.return_value = uptime
+        return fingerprint(load(str(node.etc / "kisscluster.conf")), State(str(node.run)), unready)
+
+    with mock.patch.dict(os.environ, node.environment()):
+        assert at(seconds) == at(2 * seconds - 1) != at(2 * seconds)
 
 
 def test_rehearsal_is_not_repeated_if_only_the_timestamp_of_dev_kvm_changes(node: FakeNode) -> None:

@@ -120,6 +120,7 @@ class Qemu:
         self.pending: dict[str, Future[dict[str, Any]]] = {}
         self.numbers = itertools.count()
         self.resets, self.last_reset = 0, -RESET_ONCE  # by itself: a reboot, a panic, sysrq
+        self.stopped = 0.0  # when the latest pause began
         for path in directory.glob("*.sock"):
             path.unlink()
         self.log = directory / "qemu.log"
@@ -149,6 +150,10 @@ class Qemu:
             self._fulfil(message)
         elif message.get("event") == "RESET":
             self._note_reset(message["data"]["guest"])
+        elif message.get("event") == "STOP":
+            self.stopped = time.monotonic()
+        elif message.get("event") == "RESUME" and self.stopped:
+            self.last_reset += time.monotonic() - self.stopped  # SeaBIOS has stood still too
 
     def _note_reset(self, by_guest: bool) -> None:
         now = time.monotonic()

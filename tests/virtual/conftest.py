@@ -69,7 +69,10 @@ def shared() -> Iterator[SharedPair]:
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
     """After a failed test, show both nodes' state and journal."""
     report: pytest.TestReport = (yield).get_result()
-    owner = getattr(item, "funcargs", {}).get("shared")
+    fixtures = getattr(item, "funcargs", {})
+    owner, control = fixtures.get("shared"), fixtures.get("control")
     if report.failed and owner and owner.pair:
         owner.spoiled = True
         report.sections.append(("both nodes", virtual.story(owner.pair)))
+    elif report.failed and control:
+        report.sections.append(("both nodes", virtual.story(control.pair)))

@@ -21,8 +21,8 @@ DEFAULTS = "bridge: br0\nmemory: 32\ncpus: 1\ndisk: ide\nstop_timeout: 1\nimport
 HOMES = {"web1": "node1", "web2": "node2", "web3": "node1"}
 NEWER = "99.0"
 MINUTES = 60.0
-PATIENCE = 90.0  # seconds for what a node does by itself
-TIMEOUT = 20 * MINUTES  # a playbook; by tcg a task takes seconds
+PATIENCE = 5 * MINUTES  # for what a node does by itself; an emulated boot takes two, and twice that on a slow machine
+TIMEOUT = 50 * MINUTES  # a playbook; an emulated upgrade takes a third of that
 
 
 @pytest.fixture(scope="module")
@@ -97,6 +97,13 @@ def test_three_guests_imported_by_the_playbook_boot_and_a_second_run_changes_not
     control.wait_until_healthy(2 * PATIENCE)
 
 
+def guests_for(line: str, node: str) -> list[str]:
+    """The guests for which the manual has a line typed. With a failed disk, all guests of the node would stay."""
+    if line.endswith(f"{EACH_GUEST} that stays"):
+        return [vm for vm, home in HOMES.items() if home == node]
+    return list(HOMES) if EACH_GUEST in line else ["web1"]
+
+
 @pytest.mark.parametrize(("node", "recipe"), [("node2", BY_HAND["A disk"]), ("node1", WITH_ANSIBLE["A disk"])],
                          ids=["by hand", "with Ansible"])
 def test_replaced_disk_is_mirrored_again(
@@ -113,7 +120,7 @@ def test_replaced_disk_is_mirrored_again(
             elif line == "kc-configure":
                 play_vms(control, definitions)
             else:
-                for vm in HOMES if EACH_GUEST in line else ("web1",):
+                for vm in guests_for(line, node):
                     typed = line.replace("web1", vm).replace("/dev/sdb", "/dev/vdb")
                     pair.run(node, typed, timeout=10 * PATIENCE)
     control.wait_until_healthy(4 * PATIENCE)

@@ -26,6 +26,7 @@ from kisscluster.hypervisor.hardware import volume_name
 
 PIECE_TIMEOUT = 86400.0  # seconds; a piece is a hundredth of a large image, and may come from a slow USB disk
 DRBD_TIMEOUT, CONNECT_TIMEOUT, REPORT_TIMEOUT, START_TIMEOUT = 60.0, 15.0, 3.0, 40.0
+REFUSED_BY_PEER = "State change failed: (-10)"
 MEANWHILE = "since this run has looked, and is left as it is: run kc-configure again"
 
 
@@ -125,9 +126,17 @@ class Actor:
             # without the size, DRBD splits all I/O into 4 KiB until the nodes connect (docs/drbd.md, "Meta-data")
             change(call, "drbdadm", "--", "--force", "--peer-max-bio-size=1M", "create-md", part)
         if step.reconnect:
-            change(call, "drbdadm", "down", name)
+            self._down(name)
         change(call, "drbdadm", "adjust", name)
         self.local.run.remove(note)
+
+    def _down(self, name: str) -> None:
+        """A faster peer is already back with a further volume, and then refuses to let this node disconnect."""
+        done = self.call.runner.do("drbdadm", "down", name)
+        if REFUSED_BY_PEER in done.message:
+            change(self.call, "drbdadm", "disconnect", "--force", name)
+            done = self.call.runner.do("drbdadm", "down", name)
+        done.checked(f"drbdadm down {name}")
 
     def _left(self, seconds: float) -> float:
         """All guests of a round share the time, so that twenty of them wait no longer than one."""

@@ -50,6 +50,7 @@ class Node:
         self.primary: set[str] = set()
         self.blind: set[str] = set()  # the peer's disk is still shown as Inconsistent
         self.diskless: set[str] = set()
+        self.cut_off: set[str] = set()  # disconnected by force
         self.guests: dict[str, dict[str, int]] = {}  # QEMU's block nodes with their sizes, by running guest
         self.qemu = "10.0.0"
         self.calls: list[str] = []
@@ -88,12 +89,17 @@ class Node:
         same = (other for other, volumes in self.peer.up.items() if volumes == self.up[name])
         return next(same, "") if self.pair.cable else ""
 
+    def has_fewer_volumes(self, name: str) -> bool:
+        """The peer's further volumes then stay in the handshake."""
+        return self.pair.cable and 0 < len(self.up.get(name, ())) < len(self.peer.up.get(name, ()))
+
     def device(self, name: str, number: int) -> Path:
         return self.file(f"/dev/drbd{self.up[name][number][0]}")
 
     def attach(self, name: str) -> None:
         self.up[name] = self.volumes(name)
         self.diskless.discard(name)
+        self.cut_off.discard(name)
         for number, (_, path) in self.up[name].items():
             assert path in self.ids, f"{path} has no meta-data"
             if not self.device(name, number).exists():
@@ -180,6 +186,8 @@ class Node:
             self.attach(name)
         elif verb == "down":
             assert name not in self.guests
+            if self.has_fewer_volumes(name) and name not in self.cut_off:
+                return Completed(11, "", f"{name}: State change failed: (-10) State change was refused by peer node")
             self.primary.discard(name)
             self.detach(name)
         elif verb == "new-current-uuid":
@@ -201,6 +209,8 @@ class Node:
             self.flush(name, int(number))
         else:
             assert verb == "disconnect"
+            if "--force" in words:
+                self.cut_off.add(name)
         return OK
 
     def lvm(self, program: str, words: list[str]) -> Completed:

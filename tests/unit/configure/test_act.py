@@ -147,6 +147,13 @@ def test_configure_interrupted_at_any_step_is_completed_by_the_next_run(
         assert all(pair.holds(path, image) for disks in images.values() for path, image in disks.items())
 
 
+def test_disk_is_added_although_the_faster_node_refuses_the_slower_ones_disconnect(pair: Pair) -> None:
+    grow_and_add(pair)
+    assert not pair.run().errors
+    assert [len(node.up["old"]) for node in pair.nodes] == [2, 2]
+    assert ["drbdadm disconnect --force old" in node.calls for node in pair.nodes] == [False, True]
+
+
 def test_import_fails_and_leaves_the_guest_unconfigured_if_the_image_changes_after_its_check(pair: Pair) -> None:
     pair.define("shop", **{"import": pair.image("shop")})
 

@@ -131,9 +131,13 @@ class Actor:
         self.local.run.remove(note)
 
     def _down(self, name: str) -> None:
-        """A faster peer is already back with a further volume, and then refuses to let this node disconnect."""
+        """A faster peer is already back with a further volume, and then refuses to let this node disconnect.
+
+        Force would freeze a guest that has started on the peer meanwhile, so it needs a secondary peer.
+        """
         done = self.call.runner.do("drbdadm", "down", name)
-        if REFUSED_BY_PEER in done.message:
+        state = kernel.read().get(name)
+        if REFUSED_BY_PEER in done.message and state and state.peer_role != "Primary":
             change(self.call, "drbdadm", "disconnect", "--force", name)
             done = self.call.runner.do("drbdadm", "down", name)
         done.checked(f"drbdadm down {name}")

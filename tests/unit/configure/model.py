@@ -133,7 +133,7 @@ class Node:
     def publish(self) -> None:
         lines = ["version: 8.4.11 (api:1/proto:86-101)"]
         for name, volumes in self.up.items():
-            other = self.other_end(name)
+            other = name if self.has_fewer_volumes(name) else self.other_end(name)
             for minor, path in volumes.values():
                 mine, theirs = (
                     "UpToDate" if node.ids.get(path, FRESH) != FRESH else "Inconsistent" for node in (self, self.peer)

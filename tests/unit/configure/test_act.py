@@ -154,6 +154,17 @@ def test_disk_is_added_although_the_faster_node_refuses_the_slower_ones_disconne
     assert ["drbdadm disconnect --force old" in node.calls for node in pair.nodes] == [False, True]
 
 
+def test_guest_that_starts_on_the_peer_during_a_run_is_not_disconnected_by_force(pair: Pair) -> None:
+    def start_on_node1(node: Node, what: str) -> None:
+        if (node.name, what) == ("node2", "drbdadm down old"):
+            pair.node1.start("old")
+
+    grow_and_add(pair)
+    pair.before_change = start_on_node1
+    assert "refused by peer" in "".join(pair.run().errors)
+    assert "drbdadm disconnect --force old" not in pair.node2.calls
+
+
 def test_import_fails_and_leaves_the_guest_unconfigured_if_the_image_changes_after_its_check(pair: Pair) -> None:
     pair.define("shop", **{"import": pair.image("shop")})
 

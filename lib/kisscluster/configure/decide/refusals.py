@@ -181,7 +181,8 @@ def _of_rename(guest: Guest, old: str) -> Iterator[str]:
 
 def _of_node(guest: Guest, node: Node) -> Iterator[Error]:
     definition, found = guest.definition, guest.resource(node)
-    if guest.name in node.running and found and len(found.volumes) < len(guest.volumes):
+    # `sizes` has the kernel's volumes; a hand-written file may already list more
+    if guest.name in node.running and found and len(found.sizes or found.volumes) < len(guest.volumes):
         yield definition.wrong("disks", _stop_first(guest.name, node))
     hardware = parsed(guest.name, guest.conf, node).hardware
     if node.confs.get(guest.name) != guest.conf and hardware not in node.hardware:

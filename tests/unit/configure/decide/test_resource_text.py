@@ -96,6 +96,22 @@ def test_hand_written_drbd_resource_is_rewritten_only_if_no_setting_is_lost(pair
     assert pair.apply() == ["shop: renamed from web1"]
 
 
+def test_volume_that_was_added_to_a_hand_written_drbd_resource_needs_a_stopped_guest(pair: Pair) -> None:
+    by_hand(pair, TUNED)
+    pair.apply()
+    pair.node1.start("web1")
+    more = f"volume 1 {{ device minor 31; disk {DISK}.1; meta-disk internal; }} on node1"
+    for node in pair.nodes:
+        node.volume(f"{DISK}.1", 2 * MIB)
+        node.ids[f"{DISK}.1"] = FRESH
+        node.file(FILE).write_text(TUNED.replace("on node1", more))
+    pair.define("web1", disks=["2M", "1M"])
+    assert "web1 runs on node1, and must be stopped for this change" in pair.refusal()
+    pair.node1.stop("web1")
+    pair.apply()
+    assert [len(node.up["web1"]) for node in pair.nodes] == [2, 2]
+
+
 def test_interrupted_rewrite_of_a_drbd_resource_is_finished_by_the_next_run(pair: Pair) -> None:
     by_hand(pair, PLAIN)
     pair.apply()

@@ -197,11 +197,14 @@ def test_hung_node_resets_itself_when_it_wakes_after_a_failover(cluster: Contain
     """Its guest already runs on the peer, and no write is lost."""
     boots, start = cluster.nodes["node1"].boots, time.monotonic()
     cluster.pause("node1")
+    cluster.wait(lambda: not cluster.dots("web1").after(time.monotonic() - 1, "node1"), 5, "the last dot has arrived")
+    # the pause may fall between a mirrored write and its dot, which then comes after the wake
+    owed = 1 if len(cluster.dots("web1")) < cluster.counter("node2", "web1") else 0
     cluster.wait(wrote_since(cluster, "web1", start, "node2"), 15, "web1 runs on node2")
     woken = time.monotonic()
     cluster.resume("node1")
     cluster.wait(lambda: cluster.nodes["node1"].boots > boots, 20, "node1 resets itself")
-    assert not cluster.dots("web1").after(woken, "node1")
+    assert len(cluster.dots("web1").after(woken, "node1")) <= owed
     cluster.wait(wrote_since(cluster, "web1", time.monotonic(), "node2"), 5, "web1 continues")
     assert_no_write_lost(cluster, "web1", "node2")
 

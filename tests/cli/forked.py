@@ -59,9 +59,10 @@ def _become(argv: list[str], environment: dict[str, str], stdout: IO[bytes], std
 
 def run(argv: list[str], environment: dict[str, str], stdout: IO[bytes], stderr: IO[bytes],
         meanwhile: Callable[[], object]) -> int:
-    """Return the exit status, or minus the signal that ended the command. `meanwhile` is called twice a second."""
+    """Return the exit status, or minus the signal that ended the command. Calls `meanwhile` twice a second."""
     _import_all()
-    pid, due, end = os.fork(), 0.0, time.monotonic() + LONGEST
+    meanwhile()  # the first import takes seconds on a busy machine, and the fork may run before this process does
+    pid, due, end = os.fork(), time.monotonic() + 0.5, time.monotonic() + LONGEST
     if not pid:
         _become(argv, environment, stdout, stderr)
     done, status, pause = 0, 0, 0.001

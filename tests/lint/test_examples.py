@@ -101,6 +101,7 @@ for sys.argv in json.load(sys.stdin):
 """
 
 
+@pytest.mark.long(minutes=1)
 def test_documented_command_lines_parse_with_the_newest_python() -> None:
     """test_documents.py asks the oldest."""
     if os.geteuid() != 0:

@@ -37,6 +37,7 @@ def test_sources_and_ansible_collection_contain_the_same_complete_gpl_2_text(nam
     assert "END OF TERMS AND CONDITIONS" in licence and licence == text("COPYING")
 
 
+@pytest.mark.long(minutes=1)
 def test_lintian_passes(deb: Path) -> None:
     """Also its pedantic remarks: what is not mended stands in debian/kisscluster.lintian-overrides, with the reason."""
     assert lint(tool("lintian"), "--allow-root", "--tag-display-limit=0", "--pedantic", "--display-info", deb) == ""

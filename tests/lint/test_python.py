@@ -99,6 +99,7 @@ def test_mypy_finds_no_type_error(folders: str) -> None:
     assert report.startswith("Success"), report
 
 
+@pytest.mark.long(minutes=1)
 def test_mypy_finds_nothing_in_the_ansible_plugins() -> None:
     """From the top of the checkout, mypy would take our folder `ansible` for Ansible."""
     options = [f"--config-file={ROOT}/pyproject.toml", f"--cache-dir={ROOT}/build/mypy-plugins"]

@@ -145,9 +145,9 @@ def play(begin: str, end: str, times: int, on: float, off: float) -> tuple[list[
 @pytest.mark.parametrize(("begin", "end", "subject"), [
     ("power off node1", "power on node1", "node1 is dead; all guests run"),
     ("unplug node1 storage", "plug node1 storage", "the storage link is down; all guests run"),
-    ("unplug node2 production", "plug node2 production", "node2 has no LAN; all guests run"),
+    long("unplug node2 production", "plug node2 production", "node2 has no LAN; all guests run"),
     ("fail disk node2 web1", "replace disk node2 web1", "web1: its disk on node2 has failed; all guests run"),
-    ("spoil node1 space", "mend node1 space", "node1: /etc/space: wrong; all guests run"),
+    long("spoil node1 space", "mend node1 space", "node1: /etc/space: wrong; all guests run"),
     long("power off node2", "power on node2", "node2 is dead; all guests run"),
     long("unplug node1 production", "plug node1 production", "node1 has no LAN; all guests run"),
     long("switch off", "switch on", "the ping address .*; all guests run"),
@@ -199,6 +199,7 @@ def test_lan_cable_that_loses_its_signal_ten_times_causes_one_notification_for_t
     assert "node1: the LAN's cable lost its signal" in heard.subject
 
 
+@pytest.mark.long(minutes=1)
 def test_a_rebooted_node_does_not_repeat_its_peers_notification() -> None:
     def days() -> list[Received]:
         pair = quiet_pair()

@@ -120,6 +120,7 @@ def test_full_file_system_fails_the_backup_but_no_write_of_the_guest(
         subprocess.run(["umount", "--lazy", small], check=True)
 
 
+@pytest.mark.long(minutes=1)
 @pytest.mark.parametrize("scratch", [False, True])
 def test_backup_stops_before_it_fills_the_file_system_that_holds_the_nodes_state_files(
         node: FakeNode, guest: Guest, target: Path, scratch: bool) -> None:

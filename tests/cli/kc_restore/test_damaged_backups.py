@@ -70,6 +70,7 @@ def restore_damaged(site: Site, rounds: int, harms: list[str], below: str = "") 
     assert refused >= rounds // 2
 
 
+@pytest.mark.long(minutes=1)
 @pytest.mark.parametrize("rounds", [12, pytest.param(100, marks=pytest.mark.hours)])
 @pytest.mark.parametrize("kind", ["folder", "ssh", "pipe"])
 def test_randomly_damaged_backup_is_restored_exactly_or_refused(site: Site, rounds: int) -> None:

@@ -36,6 +36,7 @@ def test_guest_starts_without_its_snapshot_if_qemu_failed_to_start_with_it_last_
         assert ("starts without its snapshot: a QEMU did not start with it" in done.stderr) != good
 
 
+@pytest.mark.long(minutes=1)
 @needs_root
 def test_backup_of_a_guest_with_a_kc_snapshot_is_consistent_and_the_rollback_still_works(
         node: FakeNode, guest: DrbdGuest, tmp_path: Path) -> None:

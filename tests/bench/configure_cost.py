@@ -36,8 +36,8 @@ def measure() -> tuple[float, float, float]:
             found = []
             for run in range(RUNS):
                 pair.write("node1", f"{DEFINITIONS}/vm/vm0.yml", f"node: node1\nmemory: {33 + run}\n")
-                found.append(processor_seconds(pair, "set -e; kc-configure"))
+                found.append(processor_seconds(pair, "kc-configure"))
                 assert f"memory = {33 + run}\n" in pair.read("node2", "/etc/kisscluster/vm/vm0.conf")
-                pings.append(processor_seconds(pair, f"set -e; {PING}"))
+                pings.append(processor_seconds(pair, PING))
             changes.append(statistics.median(found))
         return statistics.median(pings), changes[0], changes[1]

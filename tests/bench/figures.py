@@ -139,6 +139,8 @@ def guests() -> Iterator[Figure]:
     """The processor time of kc-status and of the rehearsals, with many guests."""
     count = GUEST_COUNTS[-1]
     with crowd(count) as pair:
+        for node in NODES:  # the first rehearsals load the processors, and hold their lock
+            pair.run(node, "until test -e /run/kisscluster/rehearsed; do sleep 1; done", 300)
         limit = 80 * slow()
         seconds = processor_seconds(pair, "kc-status -q", 10)
         yield Figure(f"kc-status, {count} guests, processor", seconds * 1000, limit, "ms")

@@ -11,8 +11,8 @@ from tests.lab.container import ContainerPair
 
 
 def processor_seconds(pair: ContainerPair, command: str, times: int = 1) -> float:
-    """Mean processor seconds of a command on node1, with all that it starts."""
-    script = f"for i in $(seq {times}); do {command}; done"
+    """Mean processor seconds of a command on node1, with all that it starts. The command must succeed."""
+    script = f"set -e; for i in $(seq {times}); do {command}; done"
     children = pair.run("node1", f"bash -c {shlex.quote(f'{script}; times')}", timeout=900).stdout.splitlines()[-1]
     return sum(60 * int(minutes) + float(rest) for minutes, rest in re.findall(r"(\d+)m([\d.]+)s", children)) / times
 

@@ -188,6 +188,13 @@ def migrations() -> Iterator[Figure]:
         yield Figure(f"migration, {name}", ours / theirs, limits[name], "times QEMU", remark)
 
 
+def sample() -> Iterator[Figure]:
+    """The sample of a guest's memory, from which a node predicts a migration's time."""
+    seconds, predicted, speed = migration_time.sample()
+    remark = f"it predicts {predicted:.0f} MiB; one processor compresses {speed:.0f} MiB/s"
+    yield Figure("sample of a guest's memory, processor", seconds, 0.2 * slow(), "s", remark)
+
+
 def pauses() -> Iterator[Figure]:
     """The guest's pause in a migration, without huge pages."""
     small, large = (migration_time.pauses(size) for size in (128, 4096))
@@ -219,7 +226,7 @@ def others(world: str) -> Iterator[Figure]:
 PARTS: dict[str, Callable[[], Iterator[Figure]]] = {
     "commands": commands, "work": work, "heartbeat": heartbeat, "idle": idle_nodes, "containers": containers,
     "guests": guests, "configure": configure, "night": night, "backups": backups,
-    "migrations": migrations, "pauses": pauses,
+    "migrations": migrations, "sample": sample, "pauses": pauses,
     "crowds": crowds, "others": lambda: others("container"), "virtual": virtual,
     "virtual-others": lambda: others("virtual")}
 

@@ -32,6 +32,14 @@ FILES = f"tar -c /usr | head -c {MEMORY}M > /srv/files.tar"
 USE_MEMORY = """disk=/dev/$(grep -l 1 /sys/block/sd?/ro | cut -d/ -f4)
 sleep infinity < $disk > /dev/null 2>&1 &
 busybox cat $disk > /dev/null"""
+# What kc-weigh.service does for one guest, without its pauses
+SAMPLE = f"""import sys, time
+sys.path.insert(0, "/usr/share/kisscluster/lib")
+from kisscluster.hypervisor import guest_memory, zstd
+begun, pages = time.process_time(), guest_memory.Pages(int(sys.argv[1]), {MEMORY})
+predicted = {MEMORY} * pages.used() * pages.ratio()
+pages.changed(), pages.changed()
+print(time.process_time() - begun, predicted, zstd.speed())"""
 
 
 @contextmanager
@@ -121,6 +129,15 @@ def races() -> Iterator[tuple[str, float, float, str]]:
         migration.fill(pair, "node2", "web2", MEMORY, migration.RANDOM)
         migration.narrow(pair, MBIT)
         yield RANDOM, *race(pair, "node2", "web2")
+
+
+def sample() -> tuple[float, float, float]:
+    """Processor seconds for a sample of the Debian guest, the MiB that it predicts, and the MiB/s of compression."""
+    with running({"web1": DEBIAN}, debian="web1") as pair:
+        use_memory(pair, "node1", "web1")
+        done = pair.run("node1", f"python3 -c {shlex.quote(SAMPLE)} $(cat /run/kisscluster/vm/web1/pid)")
+        seconds, predicted, speed = map(float, done.stdout.split())
+        return seconds, predicted, speed
 
 
 def pauses(memory: int) -> list[float]:

@@ -6,6 +6,8 @@ import json
 import shlex
 import time
 
+import pytest
+
 from tests.container.checks import (
     MAX_PAUSE,
     assert_ran_at_home,
@@ -92,6 +94,19 @@ def test_crashed_qemu_is_restarted_but_left_down_after_repeated_crashes(cluster:
     start = time.monotonic()
     cluster.run("node1", "kc-vm-start web1")
     cluster.wait(wrote_since(cluster, "web1", start, "node1"), 10, "web1 runs again")
+
+
+@pytest.mark.long(minutes=1)
+def test_guest_at_systemds_start_limit_is_reported_as_failed_on_a_slow_node(cluster: ContainerPair) -> None:
+    """Each run of kc-vm-failed@ outlasts RestartSec=, so systemd could merge the last one with the one before."""
+    cluster.spoiled = True
+    for unit, lines in ("kc-vm-failed@", "ExecStopPost=sleep 3"), ("kc-vm@", "ExecStart=\nExecStart=false"):
+        cluster.run("node1", f"mkdir /etc/systemd/system/{unit}.service.d")
+        cluster.write("node1", f"/etc/systemd/system/{unit}.service.d/test.conf", f"[Service]\n{lines}\n")
+    cluster.run("node1", "systemctl daemon-reload && systemctl reset-failed kc-vm@web1")
+    kill_qemu(cluster, "web1")
+    cluster.wait(lambda: "failed again and again" in cluster.run("node1", "kc-status", check=False).stdout,
+                 40, "kc-status reports the failure")
 
 
 def test_manual_restarts_do_not_count_against_systemds_start_limit(cluster: ContainerPair) -> None:

@@ -133,13 +133,14 @@ class Actor:
     def _down(self, name: str) -> None:
         """A faster peer is already back with a further volume, and then refuses to let this node disconnect.
 
-        Force would freeze a guest that has started on the peer meanwhile, so it needs a secondary peer.
+        Force would freeze a guest that has started on the peer meanwhile, so it is not used against a primary peer.
         """
         done = self.call.runner.do("drbdadm", "down", name)
-        state = kernel.read().get(name)
-        if REFUSED_BY_PEER in done.message and state and state.peer_role != "Primary":
-            change(self.call, "drbdadm", "disconnect", "--force", name)
-            done = self.call.runner.do("drbdadm", "down", name)
+        if REFUSED_BY_PEER in done.message:
+            state = kernel.read().get(name)
+            if state and state.peer_role != "Primary":
+                change(self.call, "drbdadm", "disconnect", "--force", name)
+                done = self.call.runner.do("drbdadm", "down", name)
         done.checked(f"drbdadm down {name}")
 
     def _left(self, seconds: float) -> float:

@@ -14,7 +14,7 @@ from tests.container.definitions import DEFAULTS, create_folder
 from tests.lab import container_root, isolate, package, setup
 from tests.lab.console import Serial
 from tests.lab.container import DISKS, OPEN, ContainerPair
-from tests.lab.pair import NODES, VMS, Vm, wait
+from tests.lab.pair import NODES, VMS, Vm, has_all_writes, wait
 
 RECOVERY = 6.0  # seconds; a new pair takes eight
 HANDLER = ". /etc/fence-answer"
@@ -144,7 +144,7 @@ def connected(pair: ContainerPair) -> bool:
 
 def healthy(pair: ContainerPair) -> bool:
     """Does each guest run at home with all its writes mirrored, and is each node ready for a failover?"""
-    return (both_run(pair) and all(pair.counter(node, vm) >= pair.acknowledged(vm) for node in NODES for vm in VMS)
+    return (both_run(pair) and has_all_writes(pair)
             and all(runs(pair, vm, VMS[vm].home) for vm in VMS) and connected(pair) and ready(pair))
 
 

@@ -144,6 +144,11 @@ class Pair(Protocol):
         """Leave nothing behind."""
 
 
+def has_all_writes(pair: Pair) -> bool:
+    """Do both copies of each disk have every acknowledged write? The dots are counted first: the guests still write."""
+    return all(pair.acknowledged(vm) <= pair.counter(node, vm) for node in NODES for vm in VMS)
+
+
 def longest_pause(dots: list[Dot], since: float) -> float:
     """The longest time without one of these dots, from a moment until now."""
     times = [since, *(dot.time for dot in dots), time.monotonic()]

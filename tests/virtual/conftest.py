@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from tests.lab import setup, virtual
-from tests.lab.pair import NODES, wait
+from tests.lab.pair import NODES, has_all_writes, wait
 from tests.lab.virtual import VirtualPair
 
 CONFIG = "cat /etc/kisscluster/kisscluster.conf /etc/kisscluster/vm/*"
@@ -41,7 +41,7 @@ class SharedPair:
             wait(lambda: virtual.settled(pair), PATIENCE, "it is settled", 0.5)
         except AssertionError:
             return False
-        return True
+        return has_all_writes(pair)  # a test may discard writes on purpose
 
     def close(self) -> None:
         """Leave nothing behind."""

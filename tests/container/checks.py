@@ -36,6 +36,7 @@ def assert_no_write_lost(pair: ContainerPair, vm: str, node: str) -> None:
 def assert_ran_at_home(pair: ContainerPair, vm: str, start: float, longest: float) -> None:
     """The guest has written only on its home node since `start`, and never paused for `longest` seconds."""
     home = VMS[vm].home
+    pair.wait(wrote_since(pair, vm, start, home), longest, f"{vm} writes on {home}")  # `start` may be a moment ago
     dots = pair.dots(vm).after(start)
     times = [start, *(dot.time for dot in dots), time.monotonic()]
     assert {dot.node for dot in dots} == {home}

@@ -17,6 +17,7 @@ from tests.container.checks import (
     wait_for_decision,
     wrote_since,
 )
+from tests.container.conftest import make_healthy
 from tests.lab.container import ContainerPair
 from tests.lab.net import ip, mac
 from tests.lab.pair import INTERFACES, NETWORKS, NODES, PRODUCTION, VMS, other
@@ -193,8 +194,10 @@ def test_unprivileged_user_cannot_block_a_failover_with_locks(cluster: Container
     cluster.power_on(home)
 
 
-def test_hung_node_resets_itself_when_it_wakes_after_a_failover(cluster: ContainerPair) -> None:
+def test_hung_node_resets_itself_when_it_wakes_after_a_failover(containers: ContainerPair) -> None:
     """Its guest already runs on the peer, and no write is lost."""
+    cluster = containers
+    make_healthy(cluster)  # an earlier test's power loss can leave a write without its dot
     boots, start = cluster.nodes["node1"].boots, time.monotonic()
     cluster.pause("node1")
     cluster.wait(lambda: not cluster.dots("web1").after(time.monotonic() - 1, "node1"), 5, "the last dot has arrived")

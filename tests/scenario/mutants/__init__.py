@@ -1,4 +1,4 @@
-"""Each rule of docs/data-safety.md, taken out; and bugs planted by hand. Every one must be found.
+"""Each rule of docs/data-safety.md, taken out; and other planted bugs. Every one must be found.
 
     python3 -m tests.scenario.mutants.find NAME     search until it is found, and keep the shortest scenario
 """
@@ -120,7 +120,7 @@ def at_once(runner: Any, is_frozen: Any) -> None:
 NO = answers(lambda right, *_: False)
 HOME = hears(lambda word, node, vm: (word, node, vm._replace(me=vm.me._replace(drbd=None, ahead=False), peer=Copy())))
 
-# The rules of docs/data-safety.md, by the numbers of the mutants that lack them; from 30 on: bugs planted by hand
+# The rules of docs/data-safety.md, by the numbers of the mutants that lack them; from 30 on: other planted bugs
 RULES = {
     1: "One line", 2: "New facts only", 3: "Hold without quorum", 4: "Lost is not gone", 5: "The good copy first",
     6: "Give up only what the other can take", 7: "Even by both words", 8: "Even by both words",
@@ -134,7 +134,7 @@ RULES = {
     28: "One machine is the peer", 29: "Missing permits no write"}
 
 MUTANTS = [
-    Mutant("01-links-read-in-two-looks", "first who speaks is read, then whether the switch answers", {
+    Mutant("01-links-are-read-twice", "first who speaks is read, then whether the switch answers", {
         "cluster.observe.state_files.node_facts": answers(in_two_looks)}),
     Mutant("02-pings-from-before-the-silence", "a ping sent before the silence counts (and no ping of the peer is a trace)", {
         "cluster.heartbeat.liveness.Liveness.ping_up": becomes(lambda heart, now: now - heart.switch < heart.times.deadtime),
@@ -149,7 +149,7 @@ MUTANTS = [
         "cluster.decide.safety_rules.belongs_here": HOME}),
     Mutant("06-give-up-what-the-peer-cannot-take", "a guest is given up whatever its copies are", {
         "cluster.decide.safety_rules.may_give_up": becomes(lambda node, vm: node.alive)}),
-    Mutant("07-even-by-one-word", "our own word is enough for even", {
+    Mutant("07-even-by-one-report", "our own word is enough for even", {
         "cluster.decide.sync_marks.next_even": hears(lambda before, me, peer, last: (before, me, me, Copy()))}),
     Mutant("08-even-while-one-is-ahead", "even is set while one is still ahead", {
         "cluster.decide.sync_marks.next_even": hears(lambda before, me, peer, last: (
@@ -162,11 +162,11 @@ MUTANTS = [
         "cluster.decide.sync_marks.is_mirrored": answers(lambda over, me, *_: over and me.same)}),
     Mutant("12-claim-against-a-primary", "who hears primary or ahead claims all the same", {
         "cluster.decide.facts.VmFacts.peer_primary": answers(lambda primary, vm: primary and vm.connected)}),
-    Mutant("13-give-the-word-without-a-second-look", "the word is given without a look at ahead", {
+    Mutant("13-ahead-without-a-second-check", "the word is given without a look at ahead", {
         "cluster.commands.markers.mark_ahead": becomes(marked)}),
-    Mutant("14-the-last-heard-word-wins", "of two words the peer's wins, whatever their counters", {
+    Mutant("14-the-peers-flag-always-wins", "of two words the peer's wins, whatever their counters", {
         "cluster.decide.operator_flags.Flag.__gt__": becomes(lambda word, other: word != Flag())}),
-    Mutant("15-old-words-permit", "a word from before the event counts", {
+    Mutant("15-old-reports-count", "a word from before the event counts", {
         "cluster.heartbeat.liveness.Liveness.knows": becomes(lambda heart, vm: heart.peer_boot != "")}),
     Mutant("16-promotion-waits-in-the-kernel", "drbdadm primary is called and its handler waits", {
         "cluster.decide.promote.verdict": answers(lambda found, *_: found._replace(kind=GO) if found.kind == CLAIM else found),
@@ -176,10 +176,10 @@ MUTANTS = [
             node, vm._replace(me=vm.me._replace(ahead=False, yields=True))))}),
     Mutant("18-the-handler-is-never-fired-again", "a lost answer of the handler is never asked for again", {
         "cluster.decide.plan.plan": hears(lambda decision, node, vms, patience: (decision, node, vms, 1e9))}),
-    Mutant("19-who-is-ahead-asks-nobody", "a node that is ahead starts without a new word of its living peer", {
+    Mutant("19-ahead-needs-no-claim", "a node that is ahead starts without a new word of its living peer", {
         "cluster.decide.promote._disconnected": answers(lambda found, node, vm, _: (
             found._replace(kind=GO_ALONE) if found.kind == CLAIM and may_go_alone(node, vm) else found))}),
-    Mutant("20-a-word-for-a-broken-disk", "a node yields to a primary whose disk has failed, and is not ahead of it", {
+    Mutant("20-yield-to-a-failed-disk", "a node yields to a primary whose disk has failed, and is not ahead of it", {
         "cluster.decide.sync_marks.next_yields": hears(lambda before, me, peer, known, gives_way: (
             before, me, peer._replace(drbd=peer.drbd and peer.drbd._replace(disk="UpToDate")), known, gives_way)),
         "cluster.decide.drbd_state.Drbd.only_copy": answers(lambda alone, word: word.running_alone)}),
@@ -189,14 +189,14 @@ MUTANTS = [
         "cluster.commands.kc_promote.RETRY_DELAY_AWAY": lambda seconds: 0.1}),
     Mutant("23-reset-with-the-only-good-copy", "a node whose disk hangs resets itself whatever its peer's copies are", {
         "cluster.decide.hung_disk._peer_has_good_copy": becomes(lambda vm: True)}),
-    Mutant("24-marks-by-an-old-look", "the heartbeat's last look at a disk is believed", {
+    Mutant("24-markers-from-old-facts", "the heartbeat's last look at a disk is believed", {
         "cluster.observe.state_files.vm_facts": hears(lambda place, name, home, disks=None: (
             place, name, home, {name: Drbd.parse(place.run.read(f"drbd/{name}"))}))}),
     Mutant("25-good-beside-a-failed-disk", "a copy that is good only beside a failed disk is promoted", {
         "cluster.decide.safety_rules.only_by_failure": NO}),
     Mutant("26-reset-beside-an-unfit-peer", "a node whose disk hangs resets itself though its peer would not take over", {
         "cluster.decide.hung_disk._pair_refusal": becomes(lambda node, peer: "")}),
-    Mutant("27-about-to-go-on-is-not-even", "the mark of who is about to go on takes its own permission away", {
+    Mutant("27-about-to-continue-is-not-even", "the mark of who is about to go on takes its own permission away", {
         "cluster.decide.sync_marks.next_even": answers(lambda even, before, me, *_: even and not me.ahead)}),
     Mutant("28-whoever-has-the-secret-is-the-peer", "any machine with the pair's names and secret is the other node", {
         "cluster.heartbeat.peer_identity.Identity.recognise": answers(lambda right, *_: True)}),
@@ -223,7 +223,7 @@ MUTANTS = [
         "cluster.decide.sync_marks.peer_lost_disk": NO}),
     Mutant("38-a-late-mark-stays", "the mark ahead comes after the copies have become the same, and stays", {
         "cluster.commands.kc_failover.drop_obsolete_ahead": hears(lambda call, place, vm, fresh=False: (call, place, vm, False))}),
-    Mutant("39-a-reset-by-an-old-look", "a node is reset though the copies have met again since it looked", {
+    Mutant("39-a-reset-from-old-facts", "a node is reset though the copies have met again since it looked", {
         "cluster.act.reset.reset": becomes(at_once)}),
     Mutant("40-arp-is-no-sign-of-life", "a peer that answers only ARP counts as dead", {
         "cluster.heartbeat.liveness.Liveness.answers": NO}),
@@ -257,6 +257,6 @@ MUTANTS = [
         "cluster.decide.migration_order.budget": answers(lambda time, node, *_: time._replace(restart=node.me.lan == GONE))}),
     Mutant("54-a-failback-crawls", "a failback slows a guest down for as long as it takes", {
         "cluster.decide.migration_pace.give_up": hears(lambda pace, left, time, needed: (pace, left, time, True))}),
-    Mutant("55-the-heartbeat-ends-before-the-takeover", "a node shuts down before its peer has booted a stopped guest", {
+    Mutant("55-the-heartbeat-ends-before-the-failover", "a node shuts down before its peer has booted a stopped guest", {
         "cluster.decide.safety_rules.awaits_failover": NO}),
 ]

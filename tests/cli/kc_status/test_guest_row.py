@@ -31,6 +31,14 @@ def test_status_shows_when_a_guest_will_return_to_its_home_node(node: FakeNode) 
     assert "moved by hand; to bring it home: kc-migrate web2" in node.call("kc-status").stdout
 
 
+@pytest.mark.parametrize("fault", ["unready/web2", "hung/web1"])
+def test_status_promises_no_time_for_a_failback_while_the_home_node_cannot_start_the_guest(
+        node: FakeNode, fault: str) -> None:
+    node.drbd("web2", PRIMARY)
+    node.facts({"local/running/web2": "", f"peer/local/{fault}": ""})
+    assert "away from home: goes home once node2 can start it\n" in node.call("kc-status").stdout
+
+
 def test_status_shows_that_a_guest_on_an_unreachable_peer_returns_home_when_that_peer_is_back(node: FakeNode) -> None:
     """Its home is node1, which is up."""
     node.links(DEAD.replace("trace=down", "trace=up"))

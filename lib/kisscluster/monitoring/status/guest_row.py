@@ -48,6 +48,9 @@ def away(local: LocalNode, node: NodeFacts, conf: Vm, vm: VmFacts) -> str:
     home = node.me if vm.at_home else node.peer
     if home.standby:
         return f"goes home after kc-standby off on {conf.node}"
+    home_copy = vm.me if vm.at_home else vm.peer
+    if home.unable or home_copy.unready:
+        return f"goes home once {conf.node} can start it"
     if not vm.me.same:
         return "goes home once its copies are the same"
     if (steady := peer_steady_for(local)) < 0:

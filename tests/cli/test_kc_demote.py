@@ -25,3 +25,14 @@ def test_demote_retries_a_busy_disk_and_reports_other_errors(node: FakeNode) -> 
     assert node.call("kc-demote", "web1").returncode == 69
     (node.base / "proc").write_text("version: 8.4.11\n")
     assert node.call("kc-demote", "web1").returncode == 0
+
+
+def test_demote_during_a_shutdown_stops_reporting_the_guest_as_running_once_the_disk_is_free(node: FakeNode) -> None:
+    node.facts({"local/leaving": "", "local/running/web1": ""})
+    node.answer("drbdadm", "secondary", "exit 11")
+    assert node.call("kc-demote", "--timeout", "0.3", "web1").returncode == 124
+    assert node.call("kc-demote", "--dry-run", "web1").returncode == 0
+    assert (node.run / "local/running/web1").exists()
+    node.answer("drbdadm", "secondary", "exit 0")
+    assert node.call("kc-demote", "--timeout", "1", "web1").returncode == 0
+    assert not (node.run / "local/running/web1").exists()

@@ -49,9 +49,12 @@ def work(call: Call) -> int:
             call.log(f"{name}: drbdadm secondary: {ended.status}: {ended.message}")
             call.answer(vm=name, demoted=False)
             return Exit.TIMEOUT if ended.status in (drbd.REFUSED, Exit.TIMEOUT) else Exit.UNAVAILABLE
+        is_leaving = call.run.has("local/leaving")
+        if is_leaving:  # a QEMU that has failed leaves this file, and a shutdown runs no tick to remove it
+            call.remove(call.run, f"local/running/{name}")
         call.answer(vm=name, demoted=True)
         call.wake("failover")
-    if call.run.has("local/leaving") and not call.dry:
+    if is_leaving and not call.dry:
         from kisscluster.cluster.commands.leaving import hand_over  # only a shutdown needs it
 
         hand_over(call, end - clock.monotonic())

@@ -73,6 +73,13 @@ def test_guest_that_powers_itself_off_stays_off(cluster: ContainerPair) -> None:
     cluster.wait(wrote_since(cluster, "web1", start, "node1"), 10, "web1 runs again")
 
 
+def test_guests_unit_does_not_start_if_its_promotion_is_refused(cluster: ContainerPair) -> None:
+    """web1 runs on node1, so node2 may not use its disk."""
+    done = cluster.run("node2", "systemctl start kc-vm@web1", check=False)
+    assert done.returncode != 0 and "dependency" in done.stderr
+    run_failover_once(cluster, "node2")  # removes pending/web1
+
+
 def kill_qemu(pair: ContainerPair, vm: str) -> None:
     pair.wait(lambda: pair.run("node1", f"kill -KILL $(cat /run/kisscluster/vm/{vm}/pid)", check=False).returncode == 0,
               15, "QEMU runs, and is killed")

@@ -43,6 +43,8 @@ def test_killing_the_heartbeat_ten_times_disturbs_no_guest(cluster: ContainerPai
     for _ in range(10):
         cluster.run("node1", "systemctl kill -s KILL kc-heartbeat.service", check=False)
         time.sleep(0.25)
+    cluster.wait(lambda: cluster.run("node1", "systemctl is-active kc-heartbeat", check=False).returncode == 0,
+                 10, "kc-heartbeat is restarted")
     for vm in VMS:
         assert_ran_at_home(cluster, vm, start, MAX_PAUSE)
     wait_for_decision(cluster, "home ")

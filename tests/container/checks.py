@@ -17,7 +17,10 @@ def state_file(pair: ContainerPair, node: str, path: str) -> str:
 
 
 def wait_for_decision(pair: ContainerPair, prefix: str) -> None:
-    """Wait until the decision of both nodes begins with that text."""
+    """Wait until the decision of both nodes begins with that text.
+
+    The file lags by seconds, so a new pair still shows the `hold` of its start. Give the reason with every `hold`.
+    """
     for node in NODES:
         pair.wait(lambda node=node: state_file(pair, node, "decision").startswith(prefix), 15, f"{node}: {prefix}")  # type: ignore[misc]
 

@@ -49,10 +49,10 @@ def test_standby_moves_the_guest_to_the_peer_and_it_stays_there_when_standby_end
 
 
 def test_maintenance_mode_keeps_guests_in_place_despite_standby(cluster: ContainerPair) -> None:
-    cluster.run("node2", "kc-maintenance on")
-    wait_for_decision(cluster, "hold ")
+    cluster.run("node2", "kc-maintenance --wait on")
     start = time.monotonic()
     cluster.run("node1", "kc-standby on")
+    wait_for_decision(cluster, "hold maintenance is on")
     for node in NODES:
         run_failover_once(cluster, node)
     assert_ran_at_home(cluster, "web1", start, MAX_PAUSE)

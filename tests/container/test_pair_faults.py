@@ -9,6 +9,7 @@ from contextlib import contextmanager
 
 import pytest
 
+from kisscluster.base.decision_reasons import ALONE
 from tests.container.checks import (
     MAX_PAUSE,
     assert_no_write_lost,
@@ -220,7 +221,7 @@ def test_isolated_node_freezes_its_guest_and_resets_itself_on_reconnection(clust
         cluster.silence("node1", network, True)
     took = cluster.wait(wrote_since(cluster, "web1", start, "node2"), 15, "web1 runs on node2")
     assert not cluster.dots("web1").after(start + took, "node1"), "the isolated node still acknowledged a write"
-    cluster.wait(lambda: state_file(cluster, "node1", "decision").startswith("hold "), 8, "node1 decides hold")
+    cluster.wait(lambda: state_file(cluster, "node1", "decision") == f"hold {ALONE}", 15, "node1 decides hold")
     for network in NETWORKS:
         cluster.silence("node1", network, False)
     cluster.wait(lambda: cluster.nodes["node1"].boots > boots, 20, "node1 resets itself")

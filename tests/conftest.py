@@ -13,6 +13,9 @@ import pytest
 EVENTS = os.environ.pop("KC_EVENTS", "")  # a pytest that a test starts has its own
 RUNNER = os.getppid()
 
+# A failed assert in a helper module shows its values too. The simulator is left out: its messages are its findings
+pytest.register_assert_rewrite("tests.cli", "tests.container", "tests.lab", "tests.net", "tests.unit", "tests.virtual")
+
 
 @atexit.register  # before the laboratories register, so it runs after their tidying
 def _end_what_is_left() -> None:

@@ -25,6 +25,18 @@ def test_it(number):
 """
 
 
+@pytest.fixture
+def tests_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """An empty tests/ that the target `short` runs as one part."""
+    (tmp_path / "tests").mkdir()
+    shutil.copy(part.ROOT / "tests/conftest.py", tmp_path / "tests")
+    for name in ("ROOT", "LOGS"):
+        monkeypatch.setattr(part, name, tmp_path)
+    monkeypatch.setitem(runner.TARGETS, "short", lambda: [part.Part("one", ["tests"])])
+    monkeypatch.setattr("signal.signal", lambda *_: None)
+    return tmp_path / "tests"
+
+
 @pytest.mark.parametrize(("folder", "ci", "count", "heals", "last"), [
     ("container", "true", 1, True, "1 passed, 0 failed"),
     ("container", "true", 1, False, "0 passed, 1 failed"),
@@ -33,22 +45,27 @@ def test_it(number):
     ("unit", "true", 1, True, "0 passed, 1 failed"),
 ])
 def test_runner_retries_only_laboratory_tests_only_in_ci_and_only_if_few_have_failed(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], folder: str,
+    tests_folder: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], folder: str,
     ci: str, count: int, heals: bool, last: str
 ) -> None:
-    (tmp_path / "tests" / folder).mkdir(parents=True)
-    shutil.copy(part.ROOT / "tests/conftest.py", tmp_path / "tests")
-    (tmp_path / "tests" / folder / "test_it.py").write_text(TESTS.format(count=count, heals=heals))
-    for name in ("ROOT", "LOGS"):
-        monkeypatch.setattr(part, name, tmp_path)
-    monkeypatch.setitem(runner.TARGETS, "short", lambda: [part.Part("one", ["tests"])])
-    monkeypatch.setattr("signal.signal", lambda *_: None)
+    (tests_folder / folder).mkdir()
+    (tests_folder / folder / "test_it.py").write_text(TESTS.format(count=count, heals=heals))
     monkeypatch.setenv("CI", ci)
     passes = last.endswith(" 0 failed")
     assert runner.main("short") == (0 if passes else 1)
     out = capsys.readouterr().out
     assert out.endswith(f"\n{last}, 0 skipped\n") and "the first failure" in out and ("unsteady tests" in out) == passes
-    until(lambda: not any(status(int(pid)) for pid in (tmp_path / "left").read_text().split()))
+    until(lambda: not any(status(int(pid)) for pid in (tests_folder.parent / "left").read_text().split()))
+
+
+def test_last_lines_of_a_run_show_the_values_of_an_assert_that_failed_in_a_helper_module(
+        tests_folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    folder = tests_folder / "container"
+    folder.mkdir()
+    (folder / "checks.py").write_text("def at_home(node): assert node == 'node1'\n")
+    (folder / "test_it.py").write_text("from tests.container.checks import at_home\ndef test_it(): at_home('node2')\n")
+    assert runner.main("short") == 1
+    assert "assert 'node2' == 'node1'" in capsys.readouterr().out.rpartition("\nfailed\n")[2]
 
 
 @pytest.mark.parametrize(("next_one", "running", "begins"), [

@@ -8,6 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from datetime import date, datetime, timedelta
 
 from tests.container.notifications import HOOK, RECEIVED
+from tests.container.preparation import drop_in
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES, other
 
@@ -21,7 +22,6 @@ name=$(basename "$0")
 [ "$name" != kc-prove ] || set -- --timeout 5 "$@"  # these guests ask for no login
 exec env LD_PRELOAD=/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1 "/usr/bin/$name" "$@"
 """
-UNIT = "[Service]\nExecStart=\nExecStart=/usr/local/bin/kc-night\n"
 # With its password agent, systemctl sometimes ended by SIGTERM
 RUN_NIGHT = "systemctl start --no-ask-password kc-night.service"
 NIGHT_TIME = 600  # seconds for a night on a busy machine
@@ -31,8 +31,7 @@ def install_shifted_clock(pair: ContainerPair) -> None:
     """From now on only a Calendar starts the nightly jobs and the notifications."""
     for node in NODES:
         pair.write(node, "/etc/kisscluster/notify.d/pager", HOOK, 0o755)
-        pair.write(node, "/etc/systemd/system/kc-night.service.d/later.conf", UNIT)
-        pair.run(node, "systemctl daemon-reload")
+        pair.run(node, drop_in("kc-night.service", "ExecStart=", "ExecStart=/usr/local/bin/kc-night"))
         for name in SHIFTED_COMMANDS:
             pair.write(node, f"/usr/local/bin/{name}", SHIFT_CLOCK, 0o755)
         pair.run(node, f"touch {RECEIVED}; systemctl restart kc-heartbeat.service")

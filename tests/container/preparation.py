@@ -1,8 +1,9 @@
-"""Prepare the container pair for a test: ssh, a copied package, or no guests."""
+"""Prepare the container pair for a test: ssh, a copied package, a changed unit, or no guests."""
 
 from __future__ import annotations
 
 import base64
+import shlex
 from pathlib import Path
 
 from tests.lab import container_root, package, setup
@@ -32,6 +33,12 @@ def copy_package(pair: ContainerPair, node: str, deb: Path | None = None, path: 
     """Copy a package file to a node; by default this checkout's."""
     pair.write(node, "/tmp/deb.b64", base64.b64encode((deb or package.deb()).read_bytes()).decode())
     pair.run(node, f"base64 -d /tmp/deb.b64 > {path} && rm /tmp/deb.b64")
+
+
+def drop_in(unit: str, *lines: str) -> str:
+    """The command that adds these lines to a service."""
+    folder, text = f"/etc/systemd/system/{unit}.d", shlex.join(["[Service]", *lines])
+    return f"mkdir -p {folder} && printf '%s\\n' {text} > {folder}/local.conf && systemctl daemon-reload"
 
 
 STORE = "/srv/backup"

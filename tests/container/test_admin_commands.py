@@ -17,7 +17,7 @@ from tests.container.checks import (
     wrote_since,
 )
 from tests.container.conftest import connected
-from tests.container.preparation import set_up_ssh
+from tests.container.preparation import drop_in, set_up_ssh
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES
 
@@ -107,10 +107,9 @@ def test_crashed_qemu_is_restarted_but_left_down_after_repeated_crashes(cluster:
 def test_guest_at_systemds_start_limit_is_reported_as_failed_on_a_slow_node(cluster: ContainerPair) -> None:
     """Each run of kc-vm-failed@ outlasts RestartSec=, so systemd could merge the last one with the one before."""
     cluster.spoiled = True
-    for unit, lines in ("kc-vm-failed@", "ExecStopPost=sleep 3"), ("kc-vm@", "ExecStart=\nExecStart=false"):
-        cluster.run("node1", f"mkdir /etc/systemd/system/{unit}.service.d")
-        cluster.write("node1", f"/etc/systemd/system/{unit}.service.d/test.conf", f"[Service]\n{lines}\n")
-    cluster.run("node1", "systemctl daemon-reload && systemctl reset-failed kc-vm@web1")
+    cluster.run("node1", drop_in("kc-vm-failed@.service", "ExecStopPost=sleep 3"))
+    cluster.run("node1", drop_in("kc-vm@.service", "ExecStart=", "ExecStart=false"))
+    cluster.run("node1", "systemctl reset-failed kc-vm@web1")
     kill_qemu(cluster, "web1")
     cluster.wait(lambda: "failed again and again" in cluster.run("node1", "kc-status", check=False).stdout,
                  40, "kc-status reports the failure")

@@ -16,6 +16,7 @@ import pytest
 from tests.bench.container_failover import failover_seconds
 from tests.container.checks import assert_no_write_lost
 from tests.container.conftest import connected, make_healthy, ready
+from tests.container.preparation import drop_in
 from tests.container.upgrades import boots, prepare_for_upgrade, upgrade, version
 from tests.lab import fence_device, net, setup
 from tests.lab.container import ContainerPair
@@ -199,11 +200,6 @@ class Fault(NamedTuple):
     switch: str = ""  # a rule in the switch
     rehearsed: bool = False  # kc-rehearse sees it, too
     returns: bool = True
-
-
-def drop_in(unit: str, lines: str) -> str:
-    folder = f"/etc/systemd/system/{unit}.d"
-    return f"mkdir -p {folder} && printf '[Service]\\n{lines}\\n' > {folder}/local.conf && systemctl daemon-reload"
 
 
 FAULTS = {

@@ -1,4 +1,4 @@
-"""Each rule of docs/data-safety.md, taken out; and other planted bugs. Every one must be found.
+"""Deliberate bugs: most remove one rule of docs/data-safety.md. A test must find each.
 
     python3 -m tests.scenario.mutants.find NAME     search until it is found, and keep the shortest scenario
 """
@@ -33,14 +33,14 @@ Change = Callable[[Any], Any]  # from what is right to what is wrong
 
 @dataclass(frozen=True)
 class Mutant:
-    """What is changed: functions and constants of kisscluster, by their names."""
+    """One bug, as changes to named functions and constants of kisscluster."""
 
     name: str
     what: str
     changes: dict[str, Change]
 
     def made(self) -> list[tuple[Any, str, Any, Any]]:
-        """Where each stands, its name there, the right one and the wrong one; raises ValueError if it is not there."""
+        """Each change as its module or class, name, right value and wrong value. An unknown name raises ValueError."""
         out = []
         for path, change in self.changes.items():
             place, _, name = path.rpartition(".")
@@ -53,7 +53,7 @@ class Mutant:
         return out
 
     def plant(self) -> None:
-        """For the life of this process, also where a function was imported by its name."""
+        """Apply the changes to this process, also in modules that imported a function by its name."""
         for home, name, right, wrong in self.made():
             setattr(home, name, wrong)
             for module in list(sys.modules.values()) if callable(right) and isinstance(home, ModuleType) else []:
@@ -62,7 +62,7 @@ class Mutant:
 
 
 def answers(change: Callable[..., Any]) -> Change:
-    """What is answered, made of the right answer and of what was asked."""
+    """Change a function's result. `change` gets the right result and the arguments."""
     def wrong(right: Any) -> Any:
         if isinstance(right, property):
             return property(wrong(right.fget))
@@ -72,7 +72,7 @@ def answers(change: Callable[..., Any]) -> Change:
 
 
 def hears(change: Callable[..., tuple[Any, ...]]) -> Change:
-    """The right function is asked about other facts."""
+    """Change a function's arguments."""
     def wrong(right: Any) -> Any:
         inspect.signature(change).bind(*inspect.signature(right).parameters)
         return wraps(right)(lambda *asked: right(*change(*asked)))
@@ -80,27 +80,27 @@ def hears(change: Callable[..., tuple[Any, ...]]) -> Change:
 
 
 def becomes(function: Callable[..., Any]) -> Change:
-    """Another function in its place."""
+    """Replace a function."""
     def wrong(right: Any) -> Any:
         inspect.signature(function).bind(*inspect.signature(right).parameters)
         return function
     return wrong
 
 
-def in_two_looks(facts: NodeFacts, place: LocalNode) -> NodeFacts:
-    """Whether the switch answers is read after the rest."""
+def in_two_reads(facts: NodeFacts, place: LocalNode) -> NodeFacts:
+    """Read the state of the ping address after the other facts."""
     then = Links.parse(place.run.read("links") or "") or facts.links
     return facts._replace(links=facts.links._replace(ping=then.ping))
 
 
 def marked(call: Any, place: Any, vm: Any) -> bool:
-    """The mark ahead is written, and nobody looks again."""
+    """Write `ahead` without the second check."""
     call.write(place.state, f"ahead/{vm.name}", "", durable=True)
     return True
 
 
-def looks_first(right: Any) -> Any:
-    """A run of kc-failover that takes its flag away last."""
+def reads_first(right: Any) -> Any:
+    """A run of kc-failover that removes its wake-up file last."""
     def once(call: Any) -> int:
         remove, flag = call.remove, "wake/failover"
         call.remove = lambda state, name, durable=False: name != flag and remove(state, name, durable)
@@ -113,29 +113,29 @@ def looks_first(right: Any) -> Any:
 
 
 def at_once(runner: Any, is_frozen: Any) -> None:
-    """A reset without a last look at that disk."""
+    """Reset the node without a last check of the disk."""
     runner.put("/proc/sysrq-trigger", "b")
 
 
 NO = answers(lambda right, *_: False)
-HOME = hears(lambda word, node, vm: (word, node, vm._replace(me=vm.me._replace(drbd=None, ahead=False), peer=Copy())))
+HOME = hears(lambda kind, node, vm: (kind, node, vm._replace(me=vm.me._replace(drbd=None, ahead=False), peer=Copy())))
 
 # The rules of docs/data-safety.md, by the numbers of the mutants that lack them; from 30 on: other planted bugs
 RULES = {
     1: "One line", 2: "New facts only", 3: "Hold without quorum", 4: "Lost is not gone", 5: "The good copy first",
-    6: "Give up only what the other can take", 7: "Even by both words", 8: "Even by both words",
-    9: "Doubt comes early", 10: "Mark first, look second", 11: "Half a copy is not ahead",
-    12: "No claim against a primary", 13: "Mark first, look second", 14: "The higher counter wins",
+    6: "Give up only what the other can take", 7: "Even by both reports", 8: "Even by both reports",
+    9: "Doubt comes early", 10: "Mark first, check second", 11: "Half a copy is not ahead",
+    12: "No claim against a primary", 13: "Mark first, check second", 14: "The higher counter wins",
     15: "New facts only", 16: "No promotion that waits", 17: "The newest copy is never outdated",
     18: "Fire the handler again", 19: "New facts only", 20: "The only good copy",
     21: "The survivor keeps its guest", 22: "Not in step", 24: "New facts only",
-    25: "Good beside a failed disk is not good", 27: "Mark first, look second",
+    25: "Good beside a failed disk is not good", 27: "Mark first, check second",
     23: "A hung node leaves only good copies behind", 26: "A hung node waits for its peer",
     28: "One machine is the peer", 29: "Missing permits no write"}
 
 MUTANTS = [
-    Mutant("01-links-are-read-twice", "first who speaks is read, then whether the switch answers", {
-        "cluster.observe.state_files.node_facts": answers(in_two_looks)}),
+    Mutant("01-links-are-read-twice", "the peer's state and the ping address are read at different times", {
+        "cluster.observe.state_files.node_facts": answers(in_two_reads)}),
     Mutant("02-pings-from-before-the-silence", "a ping sent before the silence counts (and no ping of the peer is a trace)", {
         "cluster.heartbeat.liveness.Liveness.ping_up": becomes(lambda heart, now: now - heart.switch < heart.times.deadtime),
         "cluster.heartbeat.liveness.Liveness.trace": becomes(lambda heart, now: heart.alive(now) or heart.drbd_connected)}),
@@ -145,58 +145,58 @@ MUTANTS = [
         "cluster.decide.safety_rules.may_give_up": becomes(lambda node, vm: not node.alive or (vm.me.same and node.peer.fit))}),
     Mutant("04-lost-is-gone", "a LAN that is lost for a moment counts as gone", {
         "cluster.heartbeat.liveness.Liveness.lan": answers(lambda lan, *_: GONE if lan == LOST else lan)}),
-    Mutant("05-always-at-home", "a guest belongs home, whoever has the newest data", {
+    Mutant("05-always-at-home", "a guest belongs at home, even if the peer has the newest data", {
         "cluster.decide.safety_rules.belongs_here": HOME}),
-    Mutant("06-give-up-what-the-peer-cannot-take", "a guest is given up whatever its copies are", {
+    Mutant("06-give-up-what-the-peer-cannot-take", "a guest is given up in any state of its copies", {
         "cluster.decide.safety_rules.may_give_up": becomes(lambda node, vm: node.alive)}),
-    Mutant("07-even-by-one-report", "our own word is enough for even", {
+    Mutant("07-even-by-one-report", "this node's own report is enough for even", {
         "cluster.decide.sync_marks.next_even": hears(lambda before, me, peer, last: (before, me, me, Copy()))}),
-    Mutant("08-even-while-one-is-ahead", "even is set while one is still ahead", {
+    Mutant("08-even-while-one-is-ahead", "even is set while a copy is still ahead", {
         "cluster.decide.sync_marks.next_even": hears(lambda before, me, peer, last: (
             before, me._replace(ahead=False), peer, last._replace(ahead=False)))}),
-    Mutant("09-doubt-after-a-whole-deadtime", "the doubt begins as late as a takeover", {
+    Mutant("09-doubt-after-a-whole-deadtime", "the doubt begins as late as a failover", {
         "cluster.heartbeat.liveness.Liveness.lapse": answers(lambda lapse, _: 4 * lapse)}),
-    Mutant("10-ahead-is-written-afterwards", "the mark ahead comes after the first write", {
+    Mutant("10-ahead-is-written-afterwards", "the marker ahead comes after the first write", {
         "cluster.commands.markers.mark_ahead": becomes(lambda call, place, vm: True)}),
-    Mutant("11-ahead-stays-on-half-a-copy", "the mark ahead stays on a copy that is being overwritten", {
+    Mutant("11-ahead-stays-on-half-a-copy", "the marker ahead stays on a copy that is being overwritten", {
         "cluster.decide.sync_marks.is_mirrored": answers(lambda over, me, *_: over and me.same)}),
-    Mutant("12-claim-against-a-primary", "who hears primary or ahead claims all the same", {
+    Mutant("12-claim-against-a-primary", "a node claims a disk that is primary or ahead on the peer", {
         "cluster.decide.facts.VmFacts.peer_primary": answers(lambda primary, vm: primary and vm.connected)}),
-    Mutant("13-ahead-without-a-second-check", "the word is given without a look at ahead", {
+    Mutant("13-ahead-without-a-second-check", "ahead is written without the second check", {
         "cluster.commands.markers.mark_ahead": becomes(marked)}),
-    Mutant("14-the-peers-flag-always-wins", "of two words the peer's wins, whatever their counters", {
-        "cluster.decide.operator_flags.Flag.__gt__": becomes(lambda word, other: word != Flag())}),
-    Mutant("15-old-reports-count", "a word from before the event counts", {
+    Mutant("14-the-peers-flag-always-wins", "the peer's flag wins, even with the lower counter", {
+        "cluster.decide.operator_flags.Flag.__gt__": becomes(lambda flag, other: flag != Flag())}),
+    Mutant("15-old-reports-count", "a report from before the event counts", {
         "cluster.heartbeat.liveness.Liveness.knows": becomes(lambda heart, vm: heart.peer_boot != "")}),
     Mutant("16-promotion-waits-in-the-kernel", "drbdadm primary is called and its handler waits", {
         "cluster.decide.promote.verdict": answers(lambda found, *_: found._replace(kind=GO) if found.kind == CLAIM else found),
         "cluster.decide.fence_peer.answer": answers(lambda code, *_: WAIT if code == REFUSED else code)}),
-    Mutant("17-the-newest-copy-is-outdated", "a copy is outdated for nothing but a primary peer", {
+    Mutant("17-the-newest-copy-is-outdated", "a copy is outdated only because the peer is primary", {
         "cluster.decide.safety_rules.outdate_refusal": hears(lambda node, vm: (
             node, vm._replace(me=vm.me._replace(ahead=False, yields=True))))}),
     Mutant("18-the-handler-is-never-fired-again", "a lost answer of the handler is never asked for again", {
         "cluster.decide.plan.plan": hears(lambda decision, node, vms, patience: (decision, node, vms, 1e9))}),
-    Mutant("19-ahead-needs-no-claim", "a node that is ahead starts without a new word of its living peer", {
+    Mutant("19-ahead-needs-no-claim", "a node that is ahead starts without a new report from its living peer", {
         "cluster.decide.promote._disconnected": answers(lambda found, node, vm, _: (
             found._replace(kind=GO_ALONE) if found.kind == CLAIM and may_go_alone(node, vm) else found))}),
     Mutant("20-yield-to-a-failed-disk", "a node yields to a primary whose disk has failed, and is not ahead of it", {
         "cluster.decide.sync_marks.next_yields": hears(lambda before, me, peer, known, gives_way: (
             before, me, peer._replace(drbd=peer.drbd and peer.drbd._replace(disk="UpToDate")), known, gives_way)),
-        "cluster.decide.drbd_state.Drbd.only_copy": answers(lambda alone, word: word.running_alone)}),
-    Mutant("21-the-survivor-stops-its-guest", "of two that run it the one away from home stops, whoever is ahead", {
+        "cluster.decide.drbd_state.Drbd.only_copy": answers(lambda alone, disk: disk.running_alone)}),
+    Mutant("21-the-survivor-stops-its-guest", "a guest that runs twice stops away from home, even if ahead", {
         "cluster.decide.safety_rules.must_end": hears(lambda node, vm: (node, vm._replace(me=vm.me._replace(ahead=False))))}),
-    Mutant("22-in-step", "both promote, refuse each other, and wait for as long", {
+    Mutant("22-in-step", "both nodes promote, refuse each other, and retry at the same moment", {
         "cluster.commands.kc_promote.RETRY_DELAY_AWAY": lambda seconds: 0.1}),
     Mutant("23-reset-with-the-only-good-copy", "a node whose disk hangs resets itself whatever its peer's copies are", {
         "cluster.decide.hung_disk._peer_has_good_copy": becomes(lambda vm: True)}),
-    Mutant("24-markers-from-old-facts", "the heartbeat's last look at a disk is believed", {
+    Mutant("24-markers-from-old-facts", "the heartbeat's old report on a disk is believed", {
         "cluster.observe.state_files.vm_facts": hears(lambda place, name, home, disks=None: (
             place, name, home, {name: Drbd.parse(place.run.read(f"drbd/{name}"))}))}),
     Mutant("25-good-beside-a-failed-disk", "a copy that is good only beside a failed disk is promoted", {
         "cluster.decide.safety_rules.only_by_failure": NO}),
     Mutant("26-reset-beside-an-unfit-peer", "a node whose disk hangs resets itself though its peer would not take over", {
         "cluster.decide.hung_disk._pair_refusal": becomes(lambda node, peer: "")}),
-    Mutant("27-about-to-continue-is-not-even", "the mark of who is about to go on takes its own permission away", {
+    Mutant("27-about-to-continue-is-not-even", "a node loses even by writing its own ahead", {
         "cluster.decide.sync_marks.next_even": answers(lambda even, before, me, *_: even and not me.ahead)}),
     Mutant("28-whoever-has-the-secret-is-the-peer", "any machine with the pair's names and secret is the other node", {
         "cluster.heartbeat.peer_identity.Identity.recognise": answers(lambda right, *_: True)}),
@@ -207,23 +207,23 @@ MUTANTS = [
     Mutant("31-seven-for-a-consistent-copy", "a copy that is only Consistent is promoted by a death", {
         "cluster.decide.fence_peer.permission": answers(lambda code, *_: STONITHED if code == UNREACHABLE else code),
         "cluster.decide.safety_rules.by_death": becomes(lambda node, vm: node.dead and not vm.me.yields)}),
-    Mutant("32-a-deaf-guest-is-never-stopped", "a guest that ignores the power button is pressed for ever", {
+    Mutant("32-a-deaf-guest-is-never-stopped", "a stop waits for ever if the guest ignores the power button", {
         "cluster.commands.kc_vm_stop.shutdown_timeout": becomes(lambda call, vm: 1e9)}),
-    Mutant("33-a-wake-up-is-lost", "the flag is taken away after the facts are read", {
-        "cluster.commands.kc_failover.run_once": looks_first}),
+    Mutant("33-a-wake-up-is-lost", "the wake-up file is removed after the facts are read", {
+        "cluster.commands.kc_failover.run_once": reads_first}),
     Mutant("34-home-before-the-resync-ended", "a guest goes where its copy is still being resynced", {
         "cluster.decide.safety_rules.belongs_here": HOME,
         "cluster.decide.safety_rules.may_give_up": becomes(lambda node, vm: vm.connected and node.alive and node.peer.fit)}),
-    Mutant("35-shut-down-instead-of-moved", "a guest that must go is shut down, though it could go live", {
+    Mutant("35-shut-down-instead-of-moved", "a guest that must leave is shut down, though it could migrate", {
         "cluster.decide.plan.how_to_move": answers(lambda how, decision, *_: (
             STOP if how == SEND and decision.kind == NONE else how))}),
-    Mutant("36-the-mark-of-a-killed-program-stays", "who wrote ahead and was killed before the second look stays ahead", {
+    Mutant("36-the-mark-of-a-killed-program-stays", "ahead stays if its writer is killed before the second check", {
         "cluster.decide.safety_rules.both_ahead": NO}),
-    Mutant("37-the-last-good-copy-is-not-marked", "a disk fails, and the connection before the other copy is marked", {
+    Mutant("37-the-last-good-copy-is-not-marked", "the last good copy is not marked when the peer's disk fails", {
         "cluster.decide.sync_marks.peer_lost_disk": NO}),
-    Mutant("38-a-late-mark-stays", "the mark ahead comes after the copies have become the same, and stays", {
+    Mutant("38-a-late-mark-stays", "the marker ahead comes after the copies have become the same, and stays", {
         "cluster.commands.kc_failover.drop_obsolete_ahead": hears(lambda call, place, vm, fresh=False: (call, place, vm, False))}),
-    Mutant("39-a-reset-from-old-facts", "a node is reset though the copies have met again since it looked", {
+    Mutant("39-a-reset-from-old-facts", "a node is reset though the copies have reconnected meanwhile", {
         "cluster.act.reset.reset": becomes(at_once)}),
     Mutant("40-arp-is-no-sign-of-life", "a peer that answers only ARP counts as dead", {
         "cluster.heartbeat.liveness.Liveness.answers": NO}),

@@ -16,7 +16,7 @@ def clear_ahead(call: Call, local: LocalNode, name: str) -> None:
 
 
 def mark_ahead(call: Call, local: LocalNode, vm: Resource) -> bool:
-    """Write `ahead`, then check again ("Mark first, look second"): a slow disk can take a minute for it."""
+    """Write `ahead`, then check again ("Mark first, check second"): a slow disk can take a minute for it."""
     fresh = call.write(local.state, f"ahead/{vm.name}", "", durable=True)
     permitted = False
     try:

@@ -207,7 +207,7 @@ class Liveness:
     def notice(self, local: Facts) -> None:
         """Take in this node's facts. A change for a guest invalidates the peer's reports on it ("New facts only").
 
-        A new `ahead` marker does not: the final check after it needs these reports ("Mark first, look second").
+        A new `ahead` marker does not: the final check after it needs these reports ("Mark first, check second").
         """
         if local == self.local:
             return

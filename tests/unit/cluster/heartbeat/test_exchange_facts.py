@@ -81,7 +81,7 @@ def test_node_does_not_release_a_disk_with_newer_data_to_the_peer(node: NodeWith
 
 def test_release_of_a_disk_is_withdrawn_if_it_is_marked_as_newer_at_the_same_moment(
         node: NodeWithFiles, monkeypatch: pytest.MonkeyPatch) -> None:
-    """kc-fence-peer writes `ahead` between the first check and the write of `yields` ("Mark first, look second")."""
+    """kc-fence-peer writes `ahead` between the first check and the write of `yields` ("Mark first, check second")."""
     write = node.run.write
 
     def slow(name: str, text: str, durable: bool = False) -> bool:

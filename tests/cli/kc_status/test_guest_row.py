@@ -5,6 +5,8 @@ import re
 
 import pytest
 
+from kisscluster.cluster.decide.facts import Links
+from kisscluster.cluster.decide.migrate import TOO_BUSY
 from tests.cli.drbd_states import BOTH_SECONDARY, DISCONNECTED, PRIMARY, SECONDARY
 from tests.cli.node import DEAD, FakeNode
 from tests.cli.situations import make_healthy
@@ -27,16 +29,54 @@ def test_status_shows_when_a_guest_will_return_to_its_home_node(node: FakeNode) 
                      node.call("kc-status").stdout)
     node.facts({"peer/local/standby": "yes 1"})
     assert "away from home: goes home after kc-standby off on node2\n" in node.call("kc-status").stdout
-    node.facts({"peer/local/kept/web2": ""})
+    node.facts({"peer/local/standby": "no 2", "peer/local/kept/web2": ""})
     assert "moved by hand; to bring it home: kc-migrate web2" in node.call("kc-status").stdout
 
 
-@pytest.mark.parametrize("fault", ["unready/web2", "hung/web1"])
-def test_status_promises_no_time_for_a_failback_while_the_home_node_cannot_start_the_guest(
-        node: FakeNode, fault: str) -> None:
+RESTART = "kc-vm-stop web2 && kc-vm-start web2"
+UNREADY, BY_HAND = {"peer/local/unready/web2": ""}, {"peer/local/kept/web2": ""}
+BUSY = {"local/missed/web2": f"home: {TOO_BUSY}"}
+
+
+@pytest.mark.parametrize(("facts", "remark"), [
+    (UNREADY, "goes home once node2 can start it"),
+    ({"peer/local/hung/web1": ""}, "goes home once node2 can start it"),
+    ({"peer/local/leaving": ""}, "goes home once node2 can start it"),
+    ({"local/config": "1", "peer/local/config": "2"}, "goes home once both nodes have the same configuration"),
+    ({"local/maintenance": "yes 1"}, "goes home after kc-maintenance off; to move it now: kc-migrate web2"),
+    ({"local/unmovable/web2": "its CPU"}, f"cannot migrate live; to bring it home: {RESTART}"),
+    ({"local/unmovable/web2": "its CPU"} | BY_HAND, f"moved by hand; to bring it home: {RESTART}"),
+    ({"local/missed/web2": "home: QEMU failed"}, "its migration failed; to bring it home: kc-migrate web2"),
+    (BUSY, "too busy to migrate, goes home at a quieter time; to move it now, slowed down: kc-migrate web2"),
+    (BUSY | UNREADY, "goes home once node2 can start it"),
+    (BY_HAND | UNREADY, "moved by hand; to bring it home once node2 can start it: kc-migrate web2"),
+])
+def test_status_names_what_prevents_a_failback_and_promises_no_time(
+        node: FakeNode, facts: dict[str, str], remark: str) -> None:
     node.drbd("web2", PRIMARY)
-    node.facts({"local/running/web2": "", f"peer/local/{fault}": ""})
-    assert "away from home: goes home once node2 can start it\n" in node.call("kc-status").stdout
+    node.facts({"local/running/web2": ""} | facts)
+    assert f"away from home: {remark}\n" in node.call("kc-status").stdout
+
+
+def test_status_promises_no_time_for_a_failback_while_the_ping_address_is_silent(node: FakeNode) -> None:
+    node.links(str(Links(ping=False)))
+    node.drbd("web2", PRIMARY)
+    node.facts({"local/running/web2": ""})
+    assert "away from home: goes home once the pair is healthy;" in node.call("kc-status").stdout
+
+
+def test_status_promises_a_time_for_a_guest_that_cannot_migrate_if_the_failback_is_a_restart(node: FakeNode) -> None:
+    conf = node.etc / "kisscluster.conf"
+    conf.write_text(f"failback = restart\n{conf.read_text()}")
+    node.drbd("web2", PRIMARY)
+    node.facts({"local/running/web2": "", "local/unmovable/web2": "its CPU"})
+    assert f" if node2 stays healthy; to move it now: {RESTART}\n" in node.call("kc-status").stdout
+
+
+def test_status_on_the_home_node_shows_that_it_cannot_start_the_guest(node: FakeNode) -> None:
+    node.drbd("web1", SECONDARY)
+    node.facts({"peer/local/running/web1": "", "local/unready/web1": ""})
+    assert "away from home: goes home once node1 can start it\n" in node.call("kc-status").stdout
 
 
 def test_status_shows_that_a_guest_on_an_unreachable_peer_returns_home_when_that_peer_is_back(node: FakeNode) -> None:

@@ -6,7 +6,16 @@ from kisscluster.backup.api import never_booted
 from kisscluster.base import clock
 from kisscluster.base.config import Vm
 from kisscluster.base.problem import Problem
-from kisscluster.cluster.api import TOO_BUSY, LocalNode, NodeFacts, VmFacts, changed_at, peer_steady_for, running_where
+from kisscluster.cluster.api import (
+    TOO_BUSY,
+    LocalNode,
+    NodeFacts,
+    VmFacts,
+    changed_at,
+    link_faults,
+    peer_steady_for,
+    running_where,
+)
 from kisscluster.monitoring.status import migrations
 from kisscluster.monitoring.status.hung_disks import waiting_guests
 
@@ -29,34 +38,56 @@ def differs(local: LocalNode, vm: VmFacts, lacking: int | None) -> str:
     return ", ".join(filter(None, parts))
 
 
+def obstacle(local: LocalNode, node: NodeFacts, conf: Vm, vm: VmFacts) -> str:
+    """What must happen before the guest can move to its home node, even by hand, or ""."""
+    home, home_copy = (node.me, vm.me) if vm.at_home else (node.peer, vm.peer)
+    if not node.alive:
+        return f"when {local.config.peer.name} is back"
+    if home.standby:
+        return f"after kc-standby off on {conf.node}"
+    if not home.fit or home_copy.unready:
+        return f"once {conf.node} can start it"
+    if node.conflict:
+        return "once both nodes have the same configuration"
+    return "" if vm.me.same else "once its copies are the same"
+
+
+def failback_time(local: LocalNode, node: NodeFacts, conf: Vm) -> str:
+    """When a guest without an obstacle goes home by itself."""
+    wait = local.config.failback_after
+    if node.maintenance:
+        return "after kc-maintenance off"
+    if link_faults(node):
+        return "once the pair is healthy"
+    if (steady := peer_steady_for(local)) < 0:
+        return f"once {conf.node} has been healthy for {wait / 60:g} minutes"
+    return f"at {clock.format_time(clock.wall() + wait - steady, '%H:%M')} if {conf.node} stays healthy"
+
+
 def away(local: LocalNode, node: NodeFacts, conf: Vm, vm: VmFacts) -> str:
     """Why a guest is not on its home node, and what brings it back."""
     if runs_on(local, node, vm) in ("-", conf.node) or node.missing:
         return ""
-    config = local.config
     running_copy = vm.peer if vm.at_home else vm.me
     if running_copy.snapshot:
         return "stays until its snapshot ends"
+    when = obstacle(local, node, conf, vm)
+    command = f"kc-vm-stop {vm.name} && kc-vm-start {vm.name}" if running_copy.stays else f"kc-migrate {vm.name}"
+    by_hand = f"to bring it home {when}: {command}" if when else f"to bring it home: {command}"
+    needs_migration = local.config.failback != "restart"
     if vm.me.moved_away or vm.peer.moved_away:
-        return f"moved by hand; to bring it home: kc-migrate {vm.name}"
-    if config.failback == "manual":
-        return f"to bring it home: kc-migrate {vm.name}"
-    if TOO_BUSY in (vm.me.missed, vm.peer.missed):
-        return f"too busy to migrate, goes home at a quieter time; to move it now, slowed down: kc-migrate {vm.name}"
-    if not node.alive:
-        return f"goes home when {config.peer.name} is back"
-    home = node.me if vm.at_home else node.peer
-    if home.standby:
-        return f"goes home after kc-standby off on {conf.node}"
-    home_copy = vm.me if vm.at_home else vm.peer
-    if home.unable or home_copy.unready:
-        return f"goes home once {conf.node} can start it"
-    if not vm.me.same:
-        return "goes home once its copies are the same"
-    if (steady := peer_steady_for(local)) < 0:
-        return f"goes home once {conf.node} has been healthy for {config.failback_after / 60:g} minutes"
-    due = clock.format_time(clock.wall() + config.failback_after - steady, "%H:%M")
-    return f"goes home at {due} if {conf.node} stays healthy; to move it now: kc-migrate {vm.name}"
+        return f"moved by hand; {by_hand}"
+    if local.config.failback == "manual":
+        return by_hand
+    if needs_migration and running_copy.stays:
+        return f"cannot migrate live; {by_hand}"
+    if needs_migration and running_copy.missed not in ("", TOO_BUSY):
+        return f"its migration failed; {by_hand}"
+    if when:
+        return f"goes home {when}"
+    if running_copy.missed == TOO_BUSY:
+        return f"too busy to migrate, goes home at a quieter time; to move it now, slowed down: {command}"
+    return f"goes home {failback_time(local, node, conf)}; to move it now: {command}"
 
 
 def vm_row(

@@ -36,3 +36,10 @@ def test_demote_during_a_shutdown_stops_reporting_the_guest_as_running_once_the_
     node.answer("drbdadm", "secondary", "exit 0")
     assert node.call("kc-demote", "--timeout", "1", "web1").returncode == 0
     assert not (node.run / "local/running/web1").exists()
+
+
+def test_demote_outside_a_shutdown_keeps_reporting_the_guest_as_running(node: FakeNode) -> None:
+    """Otherwise kc-failover could start a crashed guest before kc-vm-failed@ has marked it."""
+    node.facts({"local/running/web1": ""})
+    assert node.call("kc-demote", "web1").returncode == 0
+    assert (node.run / "local/running/web1").exists()

@@ -6,6 +6,7 @@ import fcntl
 import hashlib
 import os
 import shutil
+import subprocess
 import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
@@ -21,6 +22,12 @@ def lab_dir() -> Path:
     directory = Path(os.environ.get("KC_LAB_DIR") or CHECKOUT / "build" / "lab").absolute()
     directory.mkdir(parents=True, exist_ok=True)
     return directory
+
+
+def source_names() -> list[str]:
+    """Every path of the checkout that git knows or would add. A file may have been deleted."""
+    command = ["git", "-c", "safe.directory=*", "ls-files", "-z", "-co", "--exclude-standard"]
+    return subprocess.run(command, cwd=CHECKOUT, capture_output=True, text=True, check=True).stdout.split("\0")[:-1]
 
 
 def digest(*parts: str | bytes) -> str:

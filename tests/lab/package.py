@@ -18,9 +18,7 @@ OUTSIDE = ("tests/", ".ci/", ".gitignore", "pyproject.toml")
 
 def sources() -> list[Path]:
     """The package's source files: all that git knows or would add, except the tests."""
-    command = ["git", "-c", "safe.directory=*", "ls-files", "-z", "-co", "--exclude-standard"]
-    listed = subprocess.run(command, cwd=build.CHECKOUT, capture_output=True, text=True, check=True).stdout
-    inside = [name for name in listed.split("\0") if name and not name.startswith(OUTSIDE)]
+    inside = [name for name in build.source_names() if not name.startswith(OUTSIDE)]
     return [build.CHECKOUT / name for name in inside if os.path.lexists(build.CHECKOUT / name)]
 
 

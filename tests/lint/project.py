@@ -10,6 +10,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.lab.build import source_names
+
 ROOT = Path(__file__).resolve().parents[2]
 LIB = ROOT / "lib/kisscluster"
 COMMANDS = sorted(path.name for path in (ROOT / "bin").glob("kc-*"))
@@ -20,9 +22,7 @@ MODULES = sorted(LIB.rglob("*.py"))
 
 def files() -> list[Path]:
     """Every file that git knows or would add."""
-    command = ["git", "-c", "safe.directory=*", "ls-files", "-z", "-co", "--exclude-standard"]
-    listed = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=True).stdout
-    return [ROOT / name for name in listed.split("\0") if name and (ROOT / name).is_file()]
+    return [ROOT / name for name in source_names() if (ROOT / name).is_file()]
 
 
 def tool(name: str) -> str:

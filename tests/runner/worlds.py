@@ -28,9 +28,7 @@ def records() -> Path:
 
 def record() -> Path:
     """The folder for the sources as they are now: all that git knows or would add."""
-    command = ["git", "-c", "safe.directory=*", "ls-files", "-z", "-co", "--exclude-standard"]
-    names = subprocess.run(command, cwd=part.ROOT, capture_output=True, text=True, check=True).stdout.split("\0")
-    return records() / build.digest_files(part.ROOT, [part.ROOT / name for name in names if name])
+    return records() / build.digest_files(part.ROOT, [part.ROOT / name for name in build.source_names()])
 
 
 class Recorded(part.Part):

@@ -82,6 +82,14 @@ def test_standby_names_the_guests_that_cannot_leave_yet(node: FakeNode) -> None:
     assert "web1 stays here for now: its disks are not the same on both nodes" in output and "web2" not in output
 
 
+def test_standby_forecasts_no_migration_during_maintenance(node: FakeNode) -> None:
+    run_guests(node, web1=1024)
+    node.facts({"local/maintenance": "yes 1"})
+    output = node.call("kc-standby", "--dry-run", "on").stderr
+    assert "web1 stays here for now: maintenance is on; a reboot would shut it down" in output
+    assert "restarts no guest" not in output
+
+
 def test_standby_can_be_ended_while_the_peer_is_not_installed(alone: FakeNode) -> None:
     alone.facts({"local/standby": "yes 1"})
     assert alone.call("kc-standby", "status").stdout == "standby=on\n"

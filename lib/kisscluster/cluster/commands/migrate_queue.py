@@ -107,6 +107,8 @@ class Forecast(NamedTuple):
 def held_guests(local: LocalNode, vms: list[Vm]) -> dict[str, str]:
     node, facts = state_files.node_facts(local), [one for _, _, one in facts_of_all(local, vms)]
     here = [vm for vm in facts if vm.me.running and not vm.moving]
+    if node.maintenance:
+        return {vm.name: "maintenance is on" for vm in here}
     held = {vm.name: why for vm in here if (why := refusal(node, vm))}
     crowded = without_room(local, vms, facts, {vm.name for vm in here} - set(held))
     return held | dict.fromkeys(sorted(crowded), "the peer has no memory for it")

@@ -20,11 +20,19 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("-w", "--wait", action="store_true", help="wait until the change has taken effect")
 
 
+def is_confirmed(local: LocalNode, on: bool) -> bool:
+    """True if the peer reports the newest maintenance flag. Raises Failure if that is not the one asked for."""
+    theirs = Flag.parse(local.run.read("peer/local/maintenance"))
+    newest = read_flag(local, "maintenance")
+    if newest.yes != on:
+        raise Failure(Exit.AGAIN, f"another command has just switched maintenance {'off' if on else 'on'}: try again")
+    return theirs == newest or state_files.node_facts(local).missing
+
+
 def still_pending(local: LocalNode, name: str, on: bool) -> str:
     """What --wait still waits for: guests on a node in standby, or the peer's copy of the maintenance flag."""
     if name == "maintenance":
-        confirmed = Flag.parse(local.run.read("peer/local/maintenance")).yes == on
-        return "" if confirmed or state_files.node_facts(local).missing else "the peer has not confirmed it"
+        return "" if is_confirmed(local, on) else "the peer has not confirmed it"
     here = {vm for kind in ("running", "outgoing", "incoming") for vm in local.run.names(f"local/{kind}")}
     return f"still here: {', '.join(sorted(here))}; see kc-status" if on and here else ""
 
@@ -38,7 +46,7 @@ def wait(call: Call, local: LocalNode, name: str, on: bool) -> None:
 
 
 def work(call: Call, name: str) -> int:
-    """Exit 0: done, or status is on. 1: status is off. 124: --wait timed out."""
+    """Exit 0: done, or status is on. 1: status is off. 75: another change has won. 124: --wait timed out."""
     local = load_node(call)
     on = call.options.state == "on"
     empties_node = name == "standby" and on
@@ -51,7 +59,9 @@ def work(call: Call, name: str) -> int:
     if empties_node:
         for sentence in forecast(local, known_vms(local)[0]).sentences:
             call.log(local.config.names.put(sentence))
-    if flag.yes != on or flag.text:  # kc-power would end a flag with its text
+    # the peer may have changed maintenance since its last heartbeat
+    may_be_outdated = name == "maintenance" and state_files.node_facts(local).alive
+    if flag.yes != on or may_be_outdated or flag.text:  # kc-power would end a flag with its text
         call.note_typed()
         set_flag(call, local, name, on)
         retry_migrations(call, local)

@@ -16,8 +16,11 @@ def set_on_both(node: FakeNode, flag: str) -> None:
     node.facts({"local/maintenance": flag, "peer/local/maintenance": flag})
 
 
-def test_maintenance_on_wins_over_an_off_that_this_node_has_not_heard_yet(node: FakeNode) -> None:
+@pytest.mark.parametrize("is_silent", [False, True])
+def test_maintenance_on_wins_over_an_off_that_this_node_has_not_heard_yet(node: FakeNode, is_silent: bool) -> None:
     set_on_both(node, "yes 1")
+    if is_silent:
+        node.links(DEAD)
     assert node.call("kc-maintenance", "on").returncode == 0
     node.facts({"peer/local/maintenance": "no 2"})
     assert node.call("kc-maintenance", "status").stdout == "maintenance=on\n"
@@ -37,7 +40,23 @@ def test_maintenance_wait_succeeds_only_if_the_peer_adopts_the_change(node: Fake
         assert command.wait(30) == status
 
 
-def test_repeated_maintenance_command_needs_no_confirmation_from_a_dead_peer(node: FakeNode) -> None:
-    set_on_both(node, "yes 1")
+def test_maintenance_wait_accepts_a_dead_peers_last_report_if_it_has_the_wanted_value(node: FakeNode) -> None:
+    set_on_both(node, "no 2")
     node.links(DEAD)
-    assert node.call("kc-maintenance", "--wait", "on").returncode == 0
+    assert node.call("kc-maintenance", "--wait", "--timeout", "0.2", "on").returncode == 124
+    assert node.call("kc-maintenance", "--wait", "--timeout", "0.2", "off").returncode == 0
+
+
+def test_repeated_maintenance_off_does_not_win_over_a_later_on_of_a_silent_peer(node: FakeNode) -> None:
+    set_on_both(node, "no 2")
+    node.links(DEAD)
+    for _ in range(2):
+        assert node.call("kc-maintenance", "off").returncode == 0
+    node.facts({"peer/local/maintenance": "yes 3"})
+    assert node.call("kc-maintenance", "status").stdout == "maintenance=on\n"
+
+
+def test_repeated_maintenance_off_retries_no_failed_migration(node: FakeNode) -> None:
+    node.facts({"local/missed/web1": "home: QEMU failed"})
+    assert node.call("kc-maintenance", "off").returncode == 0
+    assert (node.run / "local/missed/web1").exists()

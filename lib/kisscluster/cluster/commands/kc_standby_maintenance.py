@@ -21,12 +21,18 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def is_confirmed(local: LocalNode, on: bool) -> bool:
-    """True if the peer reports the newest maintenance flag. Raises Failure if that is not the one asked for."""
+    """True if the peer reports the newest maintenance flag. Raises Failure if that is not the one asked for.
+
+    A silent peer cannot report a new counter, so its last value is enough.
+    """
+    node = state_files.node_facts(local)
     theirs = Flag.parse(local.run.read("peer/local/maintenance"))
     newest = read_flag(local, "maintenance")
     if newest.yes != on:
         raise Failure(Exit.AGAIN, f"another command has just switched maintenance {'off' if on else 'on'}: try again")
-    return theirs == newest or state_files.node_facts(local).missing
+    if node.missing:
+        return True
+    return theirs == newest if node.alive else theirs.yes == on
 
 
 def still_pending(local: LocalNode, name: str, on: bool) -> str:
@@ -59,14 +65,15 @@ def work(call: Call, name: str) -> int:
     if empties_node:
         for sentence in forecast(local, known_vms(local)[0]).sentences:
             call.log(local.config.names.put(sentence))
-    # the peer may have changed maintenance since its last heartbeat
-    may_be_outdated = name == "maintenance" and state_files.node_facts(local).alive
-    if flag.yes != on or may_be_outdated or flag.text:  # kc-power would end a flag with its text
+    if flag.yes != on or flag.text:  # kc-power would end a flag with its text
         call.note_typed()
         set_flag(call, local, name, on)
         retry_migrations(call, local)
         if on and not call.dry:
             call.log(f"undo it with: {call.program} off")
+    elif name == "maintenance" and (on or state_files.node_facts(local).alive):
+        # the peer may have changed it unheard; but a repeated `off` must not outcount a silent peer's later `on`
+        set_flag(call, local, name, on)
     if call.options.wait and not call.dry:
         wait(call, local, name, on)
     call.answer(**{name: "on" if on else "off"})

@@ -35,6 +35,7 @@ def test_status_shows_when_a_guest_will_return_to_its_home_node(node: FakeNode) 
 
 RESTART = "kc-vm-stop web2 && kc-vm-start web2"
 UNREADY, BY_HAND = {"peer/local/unready/web2": ""}, {"peer/local/kept/web2": ""}
+UNMOVABLE, MAINTENANCE = {"local/unmovable/web2": "its CPU"}, {"local/maintenance": "yes 1"}
 BUSY = {"local/missed/web2": f"home: {TOO_BUSY}"}
 
 
@@ -43,11 +44,14 @@ BUSY = {"local/missed/web2": f"home: {TOO_BUSY}"}
     ({"peer/local/hung/web1": ""}, "goes home once node2 can start it"),
     ({"peer/local/leaving": ""}, "goes home once node2 can start it"),
     ({"local/config": "1", "peer/local/config": "2"}, "goes home once both nodes have the same configuration"),
-    ({"local/maintenance": "yes 1"}, "goes home after kc-maintenance off; to move it now: kc-migrate web2"),
-    ({"local/unmovable/web2": "its CPU"}, f"cannot migrate live; to bring it home: {RESTART}"),
-    ({"local/unmovable/web2": "its CPU"} | BY_HAND, f"moved by hand; to bring it home: {RESTART}"),
+    (MAINTENANCE, "goes home after kc-maintenance off; to move it now: kc-migrate web2"),
+    (UNMOVABLE | MAINTENANCE, f"cannot migrate live; to bring it home after kc-maintenance off: {RESTART}"),
+    (UNMOVABLE, f"cannot migrate live; to bring it home: {RESTART}"),
+    (UNMOVABLE | BY_HAND, f"moved by hand; to bring it home: {RESTART}"),
     ({"local/missed/web2": "home: QEMU failed"}, "its migration failed; to bring it home: kc-migrate web2"),
     (BUSY, "too busy to migrate, goes home at a quieter time; to move it now, slowed down: kc-migrate web2"),
+    (BUSY | MAINTENANCE,
+     "too busy to migrate, goes home after kc-maintenance off; to move it now, slowed down: kc-migrate web2"),
     (BUSY | UNREADY, "goes home once node2 can start it"),
     (BY_HAND | UNREADY, "moved by hand; to bring it home once node2 can start it: kc-migrate web2"),
 ])

@@ -40,7 +40,8 @@ def differs(local: LocalNode, vm: VmFacts, lacking: int | None) -> str:
 
 def obstacle(local: LocalNode, node: NodeFacts, conf: Vm, vm: VmFacts) -> str:
     """What must happen before the guest can move to its home node, even by hand, or ""."""
-    home, home_copy = (node.me, vm.me) if vm.at_home else (node.peer, vm.peer)
+    home = node.me if vm.at_home else node.peer
+    home_copy, running_copy = (vm.me, vm.peer) if vm.at_home else (vm.peer, vm.me)
     if not node.alive:
         return f"when {local.config.peer.name} is back"
     if home.standby:
@@ -49,16 +50,20 @@ def obstacle(local: LocalNode, node: NodeFacts, conf: Vm, vm: VmFacts) -> str:
         return f"once {conf.node} can start it"
     if node.conflict:
         return "once both nodes have the same configuration"
+    if node.maintenance and running_copy.stays:  # the home node would not start it after a stop
+        return "after kc-maintenance off"
     return "" if vm.me.same else "once its copies are the same"
 
 
-def failback_time(local: LocalNode, node: NodeFacts, conf: Vm) -> str:
+def failback_time(local: LocalNode, node: NodeFacts, conf: Vm, is_busy: bool) -> str:
     """When a guest without an obstacle goes home by itself."""
     wait = local.config.failback_after
     if node.maintenance:
         return "after kc-maintenance off"
     if link_faults(node):
         return "once the pair is healthy"
+    if is_busy:
+        return "at a quieter time"
     if (steady := peer_steady_for(local)) < 0:
         return f"once {conf.node} has been healthy for {wait / 60:g} minutes"
     return f"at {clock.format_time(clock.wall() + wait - steady, '%H:%M')} if {conf.node} stays healthy"
@@ -85,9 +90,11 @@ def away(local: LocalNode, node: NodeFacts, conf: Vm, vm: VmFacts) -> str:
         return f"its migration failed; {by_hand}"
     if when:
         return f"goes home {when}"
-    if running_copy.missed == TOO_BUSY:
-        return f"too busy to migrate, goes home at a quieter time; to move it now, slowed down: {command}"
-    return f"goes home {failback_time(local, node, conf)}; to move it now: {command}"
+    is_busy = running_copy.missed == TOO_BUSY
+    when = failback_time(local, node, conf, is_busy)
+    if is_busy:
+        return f"too busy to migrate, goes home {when}; to move it now, slowed down: {command}"
+    return f"goes home {when}; to move it now: {command}"
 
 
 def vm_row(

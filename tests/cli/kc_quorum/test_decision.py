@@ -55,7 +55,7 @@ def test_quorum_what_if_option_needs_no_configuration_and_rejects_invalid_values
         assert (done.returncode, done.stdout) == (2, "")
 
 
-def test_node_takes_all_guests_once_the_peers_lan_is_gone(node: FakeNode) -> None:
+def test_node_takes_all_guests_only_after_the_peers_lan_has_stayed_down(node: FakeNode) -> None:
     for lan, decision in (("lost", "home"), ("gone", "all")):
         node.facts({"peer/local/lan": lan})
         assert node.call("kc-quorum").stdout.startswith(f"decision={decision}")

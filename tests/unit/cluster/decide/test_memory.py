@@ -14,7 +14,7 @@ def test_guest_start_needs_its_memory_plus_64_mib_and_may_use_all_but_the_nodes_
     assert (memory.least(64 * GIB), memory.for_starts(256 * GIB, 256)) == (64 * GIB + 64, 256 * GIB - 256)
 
 
-def test_memory_guaranteed_to_guests_excludes_the_nodes_overhead_unless_the_reserve_covers_it() -> None:
+def test_memory_for_guests_is_the_total_minus_the_larger_of_reserve_and_node_overhead() -> None:
     assert memory.for_certain(256 * GIB, 256, 2 << 20) == 256 * GIB - 256 - 2 * GIB - 64
     assert memory.for_certain(256 * GIB, 8 * GIB, 2 << 20) == 248 * GIB, "a large reserve includes them"
     assert memory.for_certain(100, 0, 0) == 0

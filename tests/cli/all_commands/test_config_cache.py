@@ -76,3 +76,20 @@ def test_configuration_cache_of_another_release_is_rebuilt(node: FakeNode) -> No
     (node.run / "kept").write_text("abcd1234 0\n")  # as that release left it
     fill_cache(node)
     assert known.read_text() == text
+
+
+def test_first_kc_failover_after_a_boot_fills_the_cache_although_guests_must_start(node: FakeNode) -> None:
+    known = fill_cache(node)
+    text = known.read_text()
+    known.unlink()
+    node.call("kc-failover", "-n")
+    assert not known.exists()
+    assert "start:web1" in node.call("kc-failover").stdout
+    assert known.read_text() == text
+
+
+def test_kc_failover_does_not_rewrite_an_existing_cache(node: FakeNode) -> None:
+    known = fill_cache(node)
+    before = known.stat().st_ino
+    node.call("kc-failover")
+    assert known.stat().st_ino == before

@@ -17,7 +17,7 @@ from kisscluster.base import clock, config, link_speed
 from kisscluster.base.cli import Call
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.finding import Finding
-from kisscluster.cluster.commands import migrate_common, periodic, weighing
+from kisscluster.cluster.commands import kc_failover, migrate_common, periodic, weighing
 from kisscluster.cluster.decide.facts import NodeFacts
 from kisscluster.cluster.observe import disk_requests, kernel, migration_sizes, state_files
 from kisscluster.cluster.observe.migration_sizes import SAMPLES, Sample
@@ -153,6 +153,7 @@ PATCHES: dict[ModuleType, dict[str, Any]] = {
     io_threads: {"reset_priority": lambda qmp: None},
     multicast: {"ask": lambda interface, address: None},
     nut: {"configuration": lambda: here().upsmon_conf},
+    kc_failover: {"fill_missing_cache": lambda call, place: None},  # it would write to the real /run
     migrate_common: {"on_signal": on_signal},
     # what a node has against itself is no part of these stories
     periodic: {"publish_problems": lambda call, place: None, "maintain_node": maintain_node},

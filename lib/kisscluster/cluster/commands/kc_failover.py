@@ -3,7 +3,7 @@
 import argparse
 from contextlib import suppress
 
-from kisscluster.base import clock, journal
+from kisscluster.base import clock, config_cache, journal
 from kisscluster.base.cli import Call, Command, error_text, read_by_journal
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
@@ -22,7 +22,7 @@ from kisscluster.cluster.decide.start_order import TURN, Guest, in_turn
 from kisscluster.cluster.for_tools import drill_hooks, hooks
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.capacity import guest, node_capacity
-from kisscluster.cluster.observe.last_good_config import known_vms
+from kisscluster.cluster.observe.last_good_config import cache_config, known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of, facts_of_all, vm_facts
 
 UNITS = {
@@ -164,6 +164,15 @@ def record_decision(call: Call, local: LocalNode) -> None:
         call.log(error_text(error))
 
 
+def fill_missing_cache(call: Call, local: LocalNode) -> None:
+    """A boot empties the cache, and kc-quorum fills it only once the node is calm. Every start would parse again."""
+    if call.dry or call.run.has(config_cache.FILE):
+        return
+    with suppress(OSError, Failure), call.locked("lock/quorum", 0):  # the commands also work without the cache
+        if not call.run.has(config_cache.FILE):  # kc-quorum may have just written a newer one
+            cache_config(local)
+
+
 def plan_guests(local: LocalNode, decision: Decision, node: NodeFacts, facts: list[VmFacts]) -> list[Action]:
     actions: list[Action] = []
     for vm in facts:
@@ -219,6 +228,7 @@ def run_once(call: Call) -> int:
         log_plan(call, local, summary, actions)
         update_all_marks(call, local, actions, vms)
         record_starts(call, local, actions, guests, {fact.name for fact in facts if fact.me.running})
+        fill_missing_cache(call, local)
         if calm and not call.dry and not call.options.leave:  # kc-leave.service has already run kc-quorum
             record_decision(call, local)
     call.answer(decision=decision.kind, actions=summary)

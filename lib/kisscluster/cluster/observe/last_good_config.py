@@ -110,8 +110,15 @@ def save_config(local: LocalNode, is_woken: Callable[[], bool] = lambda: False) 
     for copies in folders:
         for name in set(vm_names(copies)) - needed:
             os.unlink(f"{copies.vm_folder}/{name}.conf")
-    config_cache.save_cache(run, [config.file, *(f"{config.vm_folder}/{name}.conf" for name in vm_names(config))])
+    cache_config(local)
     return True
+
+
+def cache_config(local: LocalNode) -> None:
+    """Cache the configuration files that this command has parsed."""
+    config = local.config
+    guests = [f"{config.vm_folder}/{name}.conf" for name in vm_names(config)]
+    config_cache.save_cache(local.run, [config.file, *guests])
 
 
 def _copy(file: str, copy: str) -> None:

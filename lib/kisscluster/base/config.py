@@ -312,6 +312,11 @@ def vm_names(config: Config) -> list[str]:
     return sorted(name.removesuffix(".conf") for name in found if name.endswith(".conf") and not name.startswith("."))
 
 
+def vm_files(config: Config) -> list[str]:
+    """List the guests' configuration files, valid or not."""
+    return [f"{config.vm_folder}/{name}.conf" for name in vm_names(config)]
+
+
 def load_vms(config: Config) -> tuple[list[Vm], list[str]]:
     """Return the valid guests in start order, and one line per error in the other files."""
     vms: list[Vm] = []
@@ -341,7 +346,7 @@ def _duplicate_macs(config: Config, vms: list[Vm]) -> dict[str, str]:
 def digest(config: Config, whole: bool = True) -> str:
     """Return a digest of all configuration files or, without `whole`, of the guest configurations only."""
     files = [config.file] if whole else []
-    files += [f"{config.vm_folder}/{name}.conf" for name in vm_names(config)]
+    files += vm_files(config)
     total = 0
     for file in files:
         try:

@@ -10,7 +10,7 @@ from contextlib import suppress
 
 from kisscluster.base import config_cache
 from kisscluster.base.atomic_write import replace
-from kisscluster.base.config import HARDWARE, Config, Vm, load, load_vm, load_vms, vm_names
+from kisscluster.base.config import HARDWARE, Config, Vm, load, load_vm, load_vms, vm_files, vm_names
 from kisscluster.base.config_text import contents
 from kisscluster.base.exits import Failure
 from kisscluster.base.state import State
@@ -116,9 +116,7 @@ def save_config(local: LocalNode, is_woken: Callable[[], bool] = lambda: False) 
 
 def cache_config(local: LocalNode) -> None:
     """Cache the configuration files that this command has parsed."""
-    config = local.config
-    guests = [f"{config.vm_folder}/{name}.conf" for name in vm_names(config)]
-    config_cache.save_cache(local.run, [config.file, *guests])
+    config_cache.save_cache(local.run, [local.config.file, *vm_files(local.config)])
 
 
 def _copy(file: str, copy: str) -> None:

@@ -8,7 +8,7 @@ from contextlib import suppress
 
 from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command
-from kisscluster.base.config import Vm, load_vms, vm_names
+from kisscluster.base.config import Vm, load_vms, vm_files
 from kisscluster.base.config_text import as_text, contents, cut_off, short
 from kisscluster.base.exits import Exit
 from kisscluster.base.finding import Finding
@@ -57,7 +57,7 @@ def reaches(call: Call, local: LocalNode) -> tuple[list[Problem], list[str]]:
 def find_cut_off(local: LocalNode) -> Iterator[Problem]:
     """Values with a # that is read as a comment, perhaps by mistake."""
     config = local.config
-    for file in [config.file, *(f"{config.vm_folder}/{name}.conf" for name in vm_names(config))]:
+    for file in [config.file, *vm_files(config)]:
         with suppress(OSError):
             for key, value, rest in cut_off(as_text(contents(file))):
                 text = f"{file}: key {key}, value {short(repr(value))}: {short(repr(rest))} is taken for a comment"

@@ -1,3 +1,3 @@
 """KISScluster: two Debian machines that back up each other's virtual machines."""
 
-VERSION = "0.4"
+VERSION = "0.5"

@@ -81,10 +81,10 @@ def test_migration_completes_although_its_sender_receiver_or_receiving_qemu_is_k
 
 
 @pytest.mark.hours
-def test_migrations_to_and_from_the_last_release_are_uncompressed(pair: ContainerPair) -> None:
+def test_migrations_to_and_from_version_0_3_are_uncompressed(pair: ContainerPair) -> None:
     """The guest reaches node2 compressed. After the downgrade, that node even keeps reporting that it can compress."""
     assert migrate(pair, "node1") < 0.6
-    (pair.nodes["node2"].root / "root/old.deb").write_bytes(package.released(package.RELEASED[-1]).read_bytes())
+    (pair.nodes["node2"].root / "root/old.deb").write_bytes(package.released("08077b03").read_bytes())
     pair.run("node2", "dpkg -i /root/old.deb </dev/null", PATIENCE)
     pair.wait(lambda: ready(pair), PATIENCE, "both nodes are healthy")
     for node in ("node2", "node1"):

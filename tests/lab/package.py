@@ -12,7 +12,7 @@ from pathlib import Path
 from tests.lab import build
 from tests.lab.progress import run_logged
 
-RELEASED = ("26c90a7", "f08fbe7", "8ce1793", "08077b03")  # 0.1, 0.1, 0.2, 0.3
+RELEASED = ("26c90a7", "f08fbe7", "8ce1793", "08077b03", "db285af2")  # 0.1, 0.1, 0.2, 0.3, 0.4
 OUTSIDE = ("tests/", ".ci/", ".gitignore", "pyproject.toml")
 
 

@@ -2,8 +2,10 @@ as_a_line: {demoted: 'yes', vm: web1}
 conffiles: {/etc/kisscluster/notify.d/mail: b7847b6f84c24194a304ded449f9a7c5, /etc/kisscluster/notify.d/picture: 5b64a52432ade2981f60cc4b1b9047ee,
   /etc/needrestart/conf.d/kisscluster.conf: bdf996e69f5e666779ed71d9c2cef64c}
 configuration highest:
+  accept_overcommit: 'no'
   backup: backup@nas.example.com:/srv/backup
   backup_at: 00:00 12:30 23:59
+  backup_keep: {}
   backups: 10000
   battery_delay: 120.0
   cluster: The_longest-name-of-a-pair_is_32
@@ -11,6 +13,7 @@ configuration highest:
   failback: manual
   failback_after: 86400.0
   fence_timeout: 3600.0
+  hang_timeout: 120.0
   hardware: 5
   interval: 10.0
   missing: ''
@@ -31,6 +34,8 @@ configuration highest:
       accel: tcg
       backup: /srv/mail
       backup_at: 03:15 15:15
+      backup_keep: {}
+      backup_skip: {}
       backups: 10000
       boxed: false
       bridge: br0 br1 lan.100-a_b0123
@@ -60,6 +65,8 @@ configuration highest:
       accel: kvm
       backup: ''
       backup_at: {}
+      backup_keep: {}
+      backup_skip: {}
       backups: null
       boxed: false
       bridge: br0 br1
@@ -86,8 +93,10 @@ configuration highest:
       vnc: ''
       watchdog: 'no'
 configuration lowest:
+  accept_overcommit: 'no'
   backup: 'no'
   backup_at: 00:00
+  backup_keep: {}
   backups: 1
   battery_delay: 120.0
   cluster: a
@@ -95,6 +104,7 @@ configuration lowest:
   failback: restart
   failback_after: 0.0
   fence_timeout: 0.0
+  hang_timeout: 120.0
   hardware: 1
   interval: 0.1
   missing: ''
@@ -113,6 +123,8 @@ configuration lowest:
       accel: kvm
       backup: 'no'
       backup_at: 00:00
+      backup_keep: {}
+      backup_skip: {}
       backups: 1
       boxed: false
       bridge: '0'
@@ -142,6 +154,8 @@ configuration lowest:
       accel: kvm
       backup: ''
       backup_at: {}
+      backup_keep: {}
+      backup_skip: {}
       backups: null
       boxed: false
       bridge: br0
@@ -168,8 +182,10 @@ configuration lowest:
       vnc: ''
       watchdog: 'no'
 configuration moving:
+  accept_overcommit: 'no'
   backup: ''
   backup_at: 02:00
+  backup_keep: {}
   backups: 14
   battery_delay: 86400.0
   cluster: office
@@ -177,6 +193,7 @@ configuration moving:
   failback: migrate
   failback_after: 600.0
   fence_timeout: null
+  hang_timeout: 120.0
   hardware: 7
   interval: 0.5
   missing: node2
@@ -196,6 +213,8 @@ configuration moving:
       accel: kvm
       backup: ''
       backup_at: {}
+      backup_keep: {}
+      backup_skip: {}
       backups: null
       boxed: false
       bridge: br0 br1
@@ -225,6 +244,8 @@ configuration moving:
       accel: kvm
       backup: ''
       backup_at: {}
+      backup_keep: {}
+      backup_skip: {}
       backups: null
       boxed: false
       bridge: br0
@@ -251,8 +272,10 @@ configuration moving:
       vnc: ''
       watchdog: 'no'
 configuration plain:
+  accept_overcommit: 'no'
   backup: ''
   backup_at: 02:00
+  backup_keep: {}
   backups: 14
   battery_delay: 120.0
   cluster: demo
@@ -260,6 +283,7 @@ configuration plain:
   failback: migrate
   failback_after: 600.0
   fence_timeout: null
+  hang_timeout: 120.0
   hardware: 1
   interval: 0.5
   missing: ''
@@ -278,6 +302,8 @@ configuration plain:
       accel: kvm
       backup: ''
       backup_at: {}
+      backup_keep: {}
+      backup_skip: {}
       backups: null
       boxed: false
       bridge: br0
@@ -311,7 +337,7 @@ definitions:
     shop: [node = node1, memory = 2048, cpus = 2, bridge = br0, 'mac = 52:54:00:12:34:56', identity = 4c4c4544-0042-4b10-8053-b4c04f4a3132,
       nic = e1000e, hardware = 3, cpu = x86-64-v2, firmware = uefi, tpm = yes, backup = /srv/shop, 'backup_at = 03:00, 15:00',
       backups = 30]
-    web1: [node = node1, memory = 2048, cpus = 2, bridge = br0]
+    web1: [node = node1, memory = 2048, cpus = 2, bridge = br0, hardware = 8]
     wiki: [node = node1, memory = 2048, cpus = 2, bridge = br0, disk = pvscsi, nic = vmxnet3, hardware = 7, freeze = no,
       'slot = 192,']
   numbers:
@@ -349,7 +375,7 @@ kc-adjust:
   answers: {adjusted: true or false, vm: text}
   environment: [KC_BY_RES, KC_NODE, KC_PROC_DRBD, KC_STATE_DIR]
   exit: 0
-  exits: [0, 2, 69, 70, 75, 77, 78, 107]
+  exits: [107, 0, 2, 69, 70, 75, 77, 78]
   needs: ['1']
   options: {--config: /etc/kisscluster/kisscluster.conf, --dry-run: false, --first-copy: false, --help: false, --json: false,
     --quiet: false, --run-dir: /run/kisscluster, --timeout: 30, --verbose: false, --version: false, -V: false, -h: false,
@@ -358,11 +384,11 @@ kc-adjust:
     '1': [any]
 kc-backup:
   environment: [KC_BY_RES, KC_NODE, KC_PROC_DRBD, KC_STATE_DIR]
-  exits: [0, 1, 2, 69, 70, 75, 77, 78, 124]
+  exits: [0, 1, 2, 69, 75, 78, 124, 70, 77]
   needs: ['1']
-  options: {--config: /etc/kisscluster/kisscluster.conf, --dry-run: false, --help: false, --json: false, --quiet: false,
-    --run-dir: /run/kisscluster, --scratch: /var/tmp, --speed: 0, --thaw: false, --timeout: 86400, --verbose: false, --version: false,
-    -V: false, -h: false, -n: false, -q: false, -v: false}
+  options: {--config: /etc/kisscluster/kisscluster.conf, --dry-run: false, --help: false, --json: false, --prune: false,
+    --quiet: false, --run-dir: /run/kisscluster, --scratch: /var/tmp, --speed: 0, --thaw: false, --timeout: 86400, --verbose: false,
+    --version: false, -V: false, -h: false, -n: false, -q: false, -v: false}
   words:
     '1': [any]
     '2': [any]
@@ -376,7 +402,7 @@ kc-check:
   words: {}
 kc-compare:
   environment: [KC_BY_RES, KC_KMSG, KC_NODE, KC_PROC_DRBD, KC_STATE_DIR]
-  exits: [0, 1, 2, 69, 70, 75, 77, 78, 107, 124]
+  exits: [0, 1, 69, 75, 107, 124, 2, 70, 77, 78]
   needs: ['1']
   options: {--config: /etc/kisscluster/kisscluster.conf, --dry-run: false, --help: false, --json: false, --mend: false,
     --quiet: false, --run-dir: /run/kisscluster, --share: 10, --timeout: 86400, --verbose: false, --version: false, -V: false,
@@ -387,7 +413,7 @@ kc-configure:
   answers: {check: true or false, commit: text, nodes: text}
   environment: [KC_NODE, KC_ROOT, KC_STATE_DIR, SUDO_USER]
   exit: 0
-  exits: [0, 1, 2, 69, 70, 75, 77, 78, 124]
+  exits: [0, 1, 69, 75, 2, 70, 77, 78, 124]
   needs: []
   options: {--check: false, --config: /etc/kisscluster/kisscluster.conf, --dry-run: false, --help: false, --json: false,
     --message: null, --quiet: false, --run-dir: /run/kisscluster, --timeout: 3600, --verbose: false, --version: false, -V: false,
@@ -396,7 +422,7 @@ kc-configure:
     '1': [any, more]
 kc-console:
   environment: [KC_BY_RES, KC_NODE, KC_PROC_DRBD, KC_STATE_DIR]
-  exits: [0, 1, 2, 69, 70, 75, 77, 78]
+  exits: [0, 1, 69, 75, 2, 70, 77, 78]
   needs: ['1']
   options: {--config: /etc/kisscluster/kisscluster.conf, --dry-run: false, --help: false, --json: false, --quiet: false,
     --run-dir: /run/kisscluster, --timeout: 10, --verbose: false, --version: false, -V: false, -h: false, -n: false, -q: false,
@@ -407,7 +433,7 @@ kc-demote:
   answers: {demoted: true or false, vm: text}
   environment: [KC_BY_RES, KC_NODE, KC_PROC_DRBD, KC_STATE_DIR]
   exit: 0
-  exits: [0, 1, 2, 69, 70, 75, 77, 78, 124]
+  exits: [0, 1, 124, 2, 69, 70, 75, 77, 78]
   needs: ['1']
   options: {--config: /etc/kisscluster/kisscluster.conf, --dry-run: false, --help: false, --json: false, --orphan: false,
     --quiet: false, --run-dir: /run/kisscluster, --timeout: 30, --verbose: false, --version: false, -V: false, -h: false,
@@ -416,12 +442,15 @@ kc-demote:
     '1': [any]
 kc-doctor:
   answers:
+    emptying:
+      restarted: {}
+      seconds: number
     findings:
       each: {about: text, command: text, text: text, topic: text}
     unknown: {each: text}
   environment: [KC_BY_RES, KC_MEMINFO, KC_NODE, KC_PROC_DRBD, KC_ROOT, KC_STATE_DIR]
   exit: 1
-  exits: [0, 1, 2, 70, 78, 112]
+  exits: [0, 1, 112, 2, 70, 78]
   needs: []
   options: {--config: /etc/kisscluster/kisscluster.conf, --dry-run: false, --help: false, --json: false, --quiet: false,
     --run-dir: /run/kisscluster, --timeout: 10, --verbose: false, --version: false, -V: false, -h: false, -n: false, -q: false,
@@ -429,7 +458,7 @@ kc-doctor:
   words: {}
 kc-drill:
   environment: [KC_BY_RES, KC_NODE, KC_PROC_DRBD, KC_ROOT, KC_STATE_DIR, KC_SYSRQ]
-  exits: [0, 1, 2, 69, 70, 75, 77, 78, 107, 112]
+  exits: [0, 1, 69, 107, 112, 2, 70, 75, 77, 78]
   needs: []
   options: {--config: /etc/kisscluster/kisscluster.conf, --direct: false, --dismiss: false, --dry-run: false, --ended: false,
     --help: false, --json: false, --no-wait: false, --quiet: false, --run-dir: /run/kisscluster, --timeout: 900, --verbose: false,
@@ -439,7 +468,7 @@ kc-failover:
   answers: {actions: text, decision: text}
   environment: [KC_BY_RES, KC_MEMINFO, KC_NODE, KC_PROC_DRBD, KC_STATE_DIR]
   exit: 0
-  exits: [0, 2, 69, 70, 75, 77, 78, 106, 124]
+  exits: [0, 78, 124, 2, 69, 70, 75, 77, 106]
   needs: []
   options: {--config: /etc/kisscluster/kisscluster.conf, --dry-run: false, --help: false, --json: false, --leave: false,
     --quiet: false, --run-dir: /run/kisscluster, --timeout: 10, --verbose: false, --version: false, -V: false, -h: false,
@@ -449,7 +478,7 @@ kc-fence:
   answers: {peer: text, proven: true or false}
   environment: [KC_BY_RES, KC_NODE, KC_PROC_DRBD, KC_STATE_DIR]
   exit: 0
-  exits: [0, 1, 2, 69, 70, 75, 77, 78, 107]
+  exits: [0, 1, 69, 107, 2, 70, 75, 77, 78]
   needs: []
   options: {--config: /etc/kisscluster/kisscluster.conf, --confirm: false, --dry-run: false, --help: false, --json: false,
     --quiet: false, --run-dir: /run/kisscluster, --timeout: 60, --verbose: false, --version: false, -V: false, -h: false,
@@ -459,7 +488,7 @@ kc-fence-peer:
   answers: {answer: number, reason: text, vm: text}
   environment: [DRBD_RESOURCE, KC_BY_RES, KC_NODE, KC_PROC_DRBD, KC_STATE_DIR, KC_SYSRQ]
   exit: 5
-  exits: [1, 2, 4, 5, 7, 70, 75, 77, 78]
+  exits: [1, 4, 5, 7, 75, 2, 70, 77, 78]
   needs: []
   options: {--config: /etc/kisscluster/kisscluster.conf, --dry-run: false, --help: false, --json: false, --quiet: false,
     --run-dir: /run/kisscluster, --timeout: 30, --verbose: false, --version: false, -V: false, -h: false, -n: false, -q: false,
@@ -476,7 +505,7 @@ kc-heartbeat:
   words: {}
 kc-import:
   environment: [KC_NODE, KC_ROOT, KC_STATE_DIR]
-  exits: [0, 2, 70, 78]
+  exits: [0, 78, 2, 70]
   needs: ['1']
   options: {--config: /etc/kisscluster/kisscluster.conf, --dry-run: false, --help: false, --json: false, --quiet: false,
     --run-dir: /run/kisscluster, --timeout: 30, --verbose: false, --version: false, -V: false, -h: false, -n: false, -q: false,
@@ -487,7 +516,7 @@ kc-keygen:
   answers: {secret: text}
   environment: [KC_BY_RES, KC_NODE, KC_PROC_DRBD, KC_STATE_DIR]
   exit: 0
-  exits: [0, 2, 69, 70, 77, 107]
+  exits: [0, 107, 2, 69, 70, 77]
   needs: []
   options: {--config: /etc/kisscluster/kisscluster.conf, --dry-run: false, --help: false, --json: false, --quiet: false,
     --run-dir: /run/kisscluster, --timeout: 30, --verbose: false, --version: false, -V: false, -h: false, -n: false, -q: false,
@@ -498,12 +527,12 @@ kc-list:
   exits: [0, 2, 69, 70, 78]
   needs: []
   options: {--config: /etc/kisscluster/kisscluster.conf, --dry-run: false, --help: false, --here: false, --json: false,
-    --quiet: false, --run-dir: /run/kisscluster, --timeout: 30, --verbose: false, --version: false, -V: false, -h: false,
-    -n: false, -q: false, -v: false}
+    --long: false, --quiet: false, --run-dir: /run/kisscluster, --timeout: 30, --verbose: false, --version: false, -V: false,
+    -h: false, -l: false, -n: false, -q: false, -v: false}
   words: {}
 kc-log:
   environment: [KC_BY_RES, KC_NODE, KC_STATE_DIR]
-  exits: [0, 2, 69, 70, 78, 124]
+  exits: [0, 124, 2, 69, 70, 78]
   needs: []
   options: {--config: /etc/kisscluster/kisscluster.conf, --dry-run: false, --help: false, --json: false, --quiet: false,
     --run-dir: /run/kisscluster, --since: yesterday, --timeout: 30, --until: tomorrow, --verbose: false, --version: false,
@@ -514,7 +543,7 @@ kc-maintenance:
   answers: {maintenance: text}
   environment: [KC_BY_RES, KC_NODE, KC_PROC_DRBD, KC_STATE_DIR]
   exit: 0
-  exits: [0, 1, 2, 69, 70, 75, 77, 78, 124]
+  exits: [0, 1, 75, 124, 2, 69, 70, 77, 78]
   needs: ['1']
   options: {--config: /etc/kisscluster/kisscluster.conf, --dry-run: false, --help: false, --json: false, --quiet: false,
     --run-dir: /run/kisscluster, --timeout: 30, --verbose: false, --version: false, --wait: false, -V: false, -h: false,
@@ -523,7 +552,7 @@ kc-maintenance:
     '1': ['on', 'off', status]
 kc-metrics:
   environment: [KC_BY_RES, KC_MEMINFO, KC_NODE, KC_PROC_DRBD, KC_STATE_DIR]
-  exits: [0, 2, 69, 70, 77, 78]
+  exits: [0, 69, 2, 70, 77, 78]
   needs: []
   options: {--config: /etc/kisscluster/kisscluster.conf, --dry-run: false, --help: false, --json: false, --output: null,
     --quiet: false, --run-dir: /run/kisscluster, --timeout: 30, --verbose: false, --version: false, -V: false, -h: false,
@@ -533,7 +562,7 @@ kc-migrate:
   answers: {running: text, vm: text}
   environment: [KC_BY_RES, KC_NODE, KC_PROC_DRBD, KC_STATE_DIR]
   exit: 0
-  exits: [0, 1, 2, 69, 70, 75, 77, 78]
+  exits: [0, 1, 75, 2, 69, 70, 77, 78]
   needs: ['1']
   options: {--config: /etc/kisscluster/kisscluster.conf, --direct: false, --dry-run: false, --help: false, --json: false,
     --no-wait: false, --quiet: false, --run-dir: /run/kisscluster, --timeout: 3600, --verbose: false, --version: false,
@@ -544,7 +573,7 @@ kc-monitor:
   answers: {done: text, vm: text}
   environment: [KC_BY_RES, KC_NODE, KC_PROC_DRBD, KC_STATE_DIR]
   exit: 0
-  exits: [0, 1, 2, 69, 70, 75, 77, 78]
+  exits: [1, 69, 75, 0, 2, 70, 77, 78]
   needs: ['1', '2']
   options: {--config: /etc/kisscluster/kisscluster.conf, --dry-run: false, --force: false, --help: false, --json: false,
     --quiet: false, --run-dir: /run/kisscluster, --second: false, --timeout: 10, --verbose: false, --version: false, -V: false,
@@ -555,7 +584,7 @@ kc-monitor:
     '3': [any, more]
 kc-night:
   environment: [KC_NODE, KC_PROC_DRBD, KC_STATE_DIR]
-  exits: [0, 2, 69, 70, 75, 77, 78]
+  exits: [0, 69, 2, 70, 75, 77, 78]
   needs: []
   options: {--config: /etc/kisscluster/kisscluster.conf, --dry-run: false, --exchange: false, --help: false, --json: false,
     --quiet: false, --run-dir: /run/kisscluster, --timeout: 30, --verbose: false, --version: false, -V: false, -h: false,
@@ -563,7 +592,7 @@ kc-night:
   words: {}
 kc-notify:
   environment: [KC_BY_RES, KC_MEMINFO, KC_NODE, KC_PROC_DRBD, KC_STATE_DIR]
-  exits: [0, 2, 69, 70, 75, 77, 78]
+  exits: [0, 69, 2, 70, 75, 77, 78]
   needs: []
   options: {--config: /etc/kisscluster/kisscluster.conf, --dry-run: false, --help: false, --json: false, --quiet: false,
     --run-dir: /run/kisscluster, --test: false, --timeout: 30, --verbose: false, --version: false, -V: false, -h: false,
@@ -573,7 +602,7 @@ kc-outdate:
   answers: {outdated: true or false, vm: text}
   environment: [KC_BY_RES, KC_NODE, KC_PROC_DRBD, KC_STATE_DIR]
   exit: 0
-  exits: [0, 2, 69, 70, 75, 77, 78, 107]
+  exits: [0, 75, 107, 2, 69, 70, 77, 78]
   needs: ['1']
   options: {--config: /etc/kisscluster/kisscluster.conf, --dry-run: false, --help: false, --json: false, --quiet: false,
     --run-dir: /run/kisscluster, --timeout: 30, --verbose: false, --version: false, -V: false, -h: false, -n: false, -q: false,
@@ -582,17 +611,17 @@ kc-outdate:
     '1': [any]
 kc-power:
   environment: [KC_BY_RES, KC_NODE, KC_PROC_DRBD, KC_ROOT, KC_STATE_DIR]
-  exits: [0, 1, 2, 69, 70, 75, 77, 78, 124]
+  exits: [1, 69, 124, 0, 2, 70, 75, 77, 78]
   needs: []
   options: {--boot: false, --config: /etc/kisscluster/kisscluster.conf, --dry-run: false, --help: false, --json: false,
     --leave: false, --low: false, --quiet: false, --run-dir: /run/kisscluster, --timeout: 30, --verbose: false, --version: false,
-    -V: false, -h: false, -n: false, -q: false, -v: false}
+    --watch: false, -V: false, -h: false, -n: false, -q: false, -v: false}
   words: {}
 kc-promote:
   answers: {promoted: true or false, reason: text, vm: text}
   environment: [KC_BY_RES, KC_NODE, KC_PROC_DRBD, KC_STATE_DIR]
   exit: 0
-  exits: [0, 1, 2, 69, 70, 75, 77, 78, 106, 107, 124]
+  exits: [0, 1, 75, 106, 107, 2, 69, 70, 77, 78, 124]
   needs: ['1']
   options: {--config: /etc/kisscluster/kisscluster.conf, --dry-run: false, --help: false, --json: false, --quiet: false,
     --run-dir: /run/kisscluster, --timeout: 10, --verbose: false, --version: false, -V: false, -h: false, -n: false, -q: false,
@@ -601,7 +630,7 @@ kc-promote:
     '1': [any]
 kc-prove:
   environment: [KC_MEMINFO, KC_NODE, KC_STATE_DIR]
-  exits: [0, 1, 2, 69, 70, 75, 77, 78]
+  exits: [0, 1, 2, 69, 75, 78, 70, 77]
   needs: ['1']
   options: {--config: /etc/kisscluster/kisscluster.conf, --dry-run: false, --help: false, --json: false, --quiet: false,
     --run-dir: /run/kisscluster, --scratch: /var/tmp, --timeout: 900, --verbose: false, --version: false, -V: false, -h: false,
@@ -615,12 +644,12 @@ kc-quorum:
   exits: [0, 2, 69, 70, 75, 77, 78, 106]
   needs: []
   options: {--config: /etc/kisscluster/kisscluster.conf, --dry-run: false, --help: false, --json: false, --quiet: false,
-    --run-dir: /run/kisscluster, --timeout: 10, --verbose: false, --version: false, --what-if: null, -V: false, -h: false,
-    -n: false, -q: false, -v: false}
+    --run-dir: /run/kisscluster, --timeout: 10, --verbose: false, --version: false, --weigh: false, --what-if: null, -V: false,
+    -h: false, -n: false, -q: false, -v: false}
   words: {}
 kc-rehearse:
   environment: [KC_BY_RES, KC_MEMINFO, KC_NODE, KC_PROC_DRBD, KC_ROOT, KC_STATE_DIR]
-  exits: [0, 1, 2, 69, 70, 75, 77, 78, 124]
+  exits: [0, 1, 75, 124, 2, 69, 70, 77, 78]
   needs: []
   options: {--config: /etc/kisscluster/kisscluster.conf, --dry-run: false, --help: false, --json: false, --quiet: false,
     --run-dir: /run/kisscluster, --timeout: 30, --verbose: false, --version: false, -V: false, -h: false, -n: false, -q: false,
@@ -629,7 +658,7 @@ kc-rehearse:
     '1': [any]
 kc-resolve:
   environment: [KC_BY_RES, KC_NODE, KC_PROC_DRBD, KC_STATE_DIR]
-  exits: [0, 1, 2, 69, 70, 75, 77, 78, 107]
+  exits: [0, 1, 75, 107, 2, 69, 70, 77, 78]
   needs: []
   options: {--config: /etc/kisscluster/kisscluster.conf, --dry-run: false, --help: false, --here: false, --json: false,
     --keep: null, --quiet: false, --run-dir: /run/kisscluster, --timeout: 300, --verbose: false, --version: false, --yes: false,
@@ -638,7 +667,7 @@ kc-resolve:
     '1': [any, more]
 kc-restore:
   environment: [KC_BY_RES, KC_NODE, KC_PROC_DRBD, KC_STATE_DIR]
-  exits: [0, 1, 2, 69, 70, 75, 77, 78, 107, 124]
+  exits: [0, 1, 69, 75, 78, 107, 124, 2, 70, 77]
   needs: []
   options: {--as: null, --config: /etc/kisscluster/kisscluster.conf, --dry-run: false, --help: false, --json: false, --quiet: false,
     --run-dir: /run/kisscluster, --scratch: /var/tmp, --timeout: 86400, --verbose: false, --version: false, --yes: false,
@@ -647,7 +676,7 @@ kc-restore:
     '1': [any]
 kc-rollback:
   environment: [KC_BY_RES, KC_NODE, KC_PROC_DRBD, KC_STATE_DIR]
-  exits: [0, 1, 2, 69, 70, 75, 77, 78, 107, 124]
+  exits: [0, 1, 69, 75, 107, 124, 2, 70, 77, 78]
   needs: ['1']
   options: {--config: /etc/kisscluster/kisscluster.conf, --dry-run: false, --help: false, --json: false, --quiet: false,
     --run-dir: /run/kisscluster, --timeout: 3600, --verbose: false, --version: false, --yes: false, -V: false, -h: false,
@@ -656,7 +685,7 @@ kc-rollback:
     '1': [any]
 kc-snapshot:
   environment: [KC_BY_RES, KC_NODE, KC_PROC_DRBD, KC_STATE_DIR]
-  exits: [0, 1, 2, 69, 70, 75, 77, 78, 107]
+  exits: [0, 1, 69, 75, 107, 2, 70, 77, 78]
   needs: ['1']
   options: {--config: /etc/kisscluster/kisscluster.conf, --delete: false, --direct: false, --dry-run: false, --help: false,
     --json: false, --quiet: false, --run-dir: /run/kisscluster, --scratch: null, --timeout: 300, --verbose: false, --version: false,
@@ -667,7 +696,7 @@ kc-standby:
   answers: {standby: text}
   environment: [KC_BY_RES, KC_NODE, KC_PROC_DRBD, KC_STATE_DIR]
   exit: 0
-  exits: [0, 1, 2, 69, 70, 75, 77, 78, 124]
+  exits: [0, 1, 69, 124, 2, 70, 75, 77, 78]
   needs: ['1']
   options: {--config: /etc/kisscluster/kisscluster.conf, --dry-run: false, --help: false, --json: false, --quiet: false,
     --run-dir: /run/kisscluster, --timeout: 3600, --verbose: false, --version: false, --wait: false, -V: false, -h: false,
@@ -685,11 +714,13 @@ kc-status:
     peer: text
     peer_alive: true or false
     peer_dead: true or false
+    peer_drilled: true or false
     peer_missing: true or false
     power: {}
     problems:
       each: {about: text, command: text, text: text, topic: text}
     reason: text
+    resync: {}
     vms:
       each:
         ahead: true or false
@@ -702,10 +733,12 @@ kc-status:
         disks: text
         frozen: true or false
         home: text
+        hung: true or false
         moving: text
         name: text
         older: true or false
         overwritten: true or false
+        resync: {}
         role: text
         runs_on: text
         snapshot: {}
@@ -725,7 +758,7 @@ kc-vm-start:
   answers: {running: text, vm: text}
   environment: [KC_BY_RES, KC_NODE, KC_PROC_DRBD, KC_STATE_DIR, KC_VM_USER]
   exit: 0
-  exits: [0, 1, 2, 69, 70, 75, 77, 78, 107, 124]
+  exits: [0, 1, 69, 75, 107, 124, 2, 70, 77, 78]
   needs: ['1']
   options: {--config: /etc/kisscluster/kisscluster.conf, --direct: false, --dry-run: false, --help: false, --json: false,
     --quiet: false, --run-dir: /run/kisscluster, --timeout: 30, --unfinished: false, --verbose: false, --version: false,
@@ -736,7 +769,7 @@ kc-vm-stop:
   answers: {running: text, vm: text}
   environment: [EXIT_CODE, KC_BY_RES, KC_NODE, KC_PROC_DRBD, KC_STATE_DIR, SERVICE_RESULT]
   exit: 0
-  exits: [0, 1, 2, 69, 70, 75, 77, 78, 124]
+  exits: [0, 1, 124, 2, 69, 70, 75, 77, 78]
   needs: ['1']
   options: {--config: /etc/kisscluster/kisscluster.conf, --direct: false, --dry-run: false, --ended: false, --failed: false,
     --help: false, --json: false, --now: false, --quiet: false, --run-dir: /run/kisscluster, --timeout: 140, --verbose: false,
@@ -804,12 +837,19 @@ roles:
         choices: [kvm, tcg]
         default: kvm
         type: str
+      kisscluster_accept_overcommit: {any: true, default: false, type: bool}
       kisscluster_backup: {any: true, default: '', type: str}
       kisscluster_backup_at:
         any: true
         default: ['02:00']
         elements: str
         type: list
+      kisscluster_backup_keep:
+        any: true
+        default: []
+        elements: str
+        type: list
+      kisscluster_backup_password: {any: true, default: '', type: str}
       kisscluster_backups: {any: true, default: 14, type: int}
       kisscluster_battery_delay: {any: true, default: 120, type: float}
       kisscluster_bridge: {any: true, default: br0, type: str}
@@ -844,6 +884,7 @@ roles:
       kisscluster_fence: {any: true, default: '', type: str}
       kisscluster_fence_timeout: {any: true, default: '', type: str}
       kisscluster_gateway: {any: true, default: '', type: str}
+      kisscluster_hang_timeout: {any: true, default: 120, type: float}
       kisscluster_hardware: {any: true, default: '', type: str}
       kisscluster_interval: {any: true, default: 0.5, type: float}
       kisscluster_manage_kernel: {any: true, default: true, type: bool}
@@ -864,6 +905,8 @@ roles:
       kisscluster_production_interface: {any: true, default: '', type: str}
       kisscluster_production_prefix: {any: true, default: 24, type: int}
       kisscluster_production_vlan: {any: true, default: 0, type: int}
+      kisscluster_repository: {any: true, default: '', type: str}
+      kisscluster_repository_key: {any: true, default: '', type: str}
       kisscluster_reserve: {any: true, default: 256, type: int}
       kisscluster_settle: {any: true, default: 30, type: float}
       kisscluster_storage: {any: true, type: str}
@@ -902,24 +945,25 @@ roles:
       vms_pool: {any: true, default: '{{ kisscluster_volume_group | default(''vg0'') }}', type: str}
       vms_report: {any: true, default: '', type: str}
 state:
-  /run/kisscluster: [alive, works_with, links, heartbeat/alive, heartbeat/links, heartbeat/failover, heartbeat/quorum, drbd/VM,
-    even/VM, yields/VM, peer/drbd/VM, peer/even/VM, peer/yields/VM, peer/claim/VM, peer/ahead/VM, peer/local/..., peer/decision,
-    peer/boot, peer/local/snapshot/VM, peer/local/lan, peer/card/storage, peer/card/production, peer/duplicates, peer/local/duplicates,
-    peer/local/age, peer/local/version, peer/local/deadtime, decision, local/fit, local/steady, local/config, local/conffile/VM,
-    local/resfile/VM, local/processor, local/kvm, processor, qemu, kvm, local/halted/VM, local/queues/VM, silent/VM, kept,
-    understood, last/kc-quorum, last/kc-failover, last/kc-notify, local/standby, local/maintenance, local/stopped/VM, local/leaving,
-    plan, claim/VM, pending/VM, begun/VM, turn, local/running/VM, local/definition/VM, local/shown/VM, local/stopping/VM,
-    local/failed/VM, local/off/VM, local/outgoing/VM, local/incoming/VM, local/missed/VM, local/kept/VM, migration/VM, vm/VM/,
-    local/proven, local/confirmed, local/unreachable, local/ups, lock/power, lock/power.told, lock/power.talk, local/unready/VM,
-    local/unmovable/VM, local/qemu, local/resources, listens/VM, retried/VM, rehearsal/, rehearsed, rehearsing, local/tells,
-    local/told/TOPIC.NAME, told/TOPIC.NAME, news/TOPIC.NAME, series/TOPIC.NAME, local/unfinished/VM, local/generation/VM,
-    local/freezing/VM, backup/VM, snapshot/VM, local/comparing, proving, tried/KIND/VM, exchanged, local/drill, local/drilled,
-    peer/local/drills, drill.asked, drill.outcome, lock/drill, drill.joined, drill/, local/wrong/..., wake/NAME, lock/VM,
+  /run/kisscluster: [alive, links, decision, local/fit, local/steady, local/standby, local/maintenance, local/stopped/VM,
+    local/running/VM, local/failed/VM, local/off/VM, pending/VM, local/unready/VM, local/unmovable/VM, migration/VM, drbd/VM,
+    peer/drbd/VM, peer/local/..., peer/decision, vm/VM/, lock/VM, wake/NAME, /var/lib/kisscluster/ahead/VM, /var/lib/kisscluster/split-brain/VM,
+    /var/lib/kisscluster/past/KIND/VM, heartbeat/alive, heartbeat/links, heartbeat/failover, heartbeat/quorum, even/VM,
+    yields/VM, claim/VM, peer/even/VM, peer/yields/VM, peer/claim/VM, peer/ahead/VM, peer/boot, peer/local/version, peer/local/deadtime,
+    peer/local/lan, peer/local/age, peer/card/storage, peer/card/production, peer/duplicates, peer/local/duplicates, works_with,
+    local/config, local/resources, local/definition/VM, local/conffile/VM, local/resfile/VM, understood, kept, exchanged,
+    rehearsed, local/processor, local/kvm, local/qemu, processor, kvm, qemu, local/shown/VM, last/kc-quorum, last/kc-failover,
+    last/kc-notify, plan, begun/VM, turn, local/leaving, local/stopping/VM, local/halted/VM, silent/VM, local/outgoing/VM,
+    local/incoming/VM, local/missed/VM, local/queues/VM, local/kept/VM, local/proven, local/confirmed, local/unreachable,
+    rehearsing, rehearsal/, listens/VM, retried/VM, local/wrong/..., local/tells, local/told/TOPIC.NAME, told/TOPIC.NAME,
+    news/TOPIC.NAME, series/TOPIC.NAME, local/unfinished/VM, local/generation/VM, local/freezing/VM, backup/VM, snapshot/VM,
+    peer/local/snapshot/VM, local/comparing, proving, tried/KIND/VM, local/ups, lock/power, lock/power.told, lock/power.talk,
+    local/drill, drill.asked, drill.joined, drill.outcome, drill/, local/drilled, peer/local/drills, inventory.json, refused,
     'lock/VM:backup', 'lock/VM:freeze', 'lock/VM:restore', 'lock/VM:rewrite', 'lock/VM:snapshot', lock/fence-VM, 'lock/asked:VM',
-    lock/failover, lock/quorum, lock/fence, lock/configure, lock/notify, lock/night, lock/compare, inventory.json, refused]
-  /var/lib/kisscluster: [ahead/VM, split-brain/VM, same/VM, drill, words/drilled, words/standby, words/maintenance, words/stopped/VM,
-    words/unfinished/VM, words/generation/VM, card/storage, card/production, kvm, met, good/, past/KIND/VM, power/hold,
-    power/wake, screen/, import.VM, snapshot/VM, told/TOPIC.NAME, definitions.git]
+    lock/failover, lock/quorum, lock/fence, lock/configure, lock/notify, lock/night, lock/compare, lock/drill]
+  /var/lib/kisscluster: [ahead/VM, split-brain/VM, past/KIND/VM, words/standby, words/maintenance, words/stopped/VM, words/unfinished/VM,
+    words/generation/VM, words/drilled, same/VM, card/storage, card/production, kvm, met, good/, power/hold, power/wake,
+    snapshot/VM, told/TOPIC.NAME, import.VM, drill, screen/, definitions.git]
   links: [storage=up, production=up, ping=up, trace=up, unbroken=yes, steady=yes, starting=no, storage_ip=up, production_ip=up,
     lan=steady, silence=0.000]
 units:
@@ -941,6 +985,7 @@ units:
   kc-pause.service: []
   kc-power-boot.service: []
   kc-power-leave.service: []
+  kc-power-watch.service: []
   kc-power.service: []
   kc-power.timer: []
   kc-promote@.service: []
@@ -952,9 +997,10 @@ units:
   kc-thaw@.service: []
   kc-vm-failed@.service: []
   kc-vm@.service: []
+  kc-weigh.service: []
   kisscluster.target: [can be enabled]
   run-kisscluster.mount: []
-version: '0.3'
+version: '0.4'
 what_if:
   fence: ['yes', 'no']
   leaving: ['yes', 'no']

@@ -24,7 +24,7 @@ def test_restore_reports_a_disk_that_the_backup_skipped_and_leaves_it_unchanged(
 @pytest.mark.hours
 @pytest.mark.parametrize(("kind", "commit"), [
     ("folder", "f08fbe7"), ("pipe", "f08fbe7"), *((kind, commit) for kind in ("folder", "ssh", "pipe")
-                                                  for commit in ("8ce1793", "08077b03"))])
+                                                  for commit in ("8ce1793", "08077b03", "db285af2"))])
 def test_backups_written_by_earlier_releases_are_restored(site: Site, commit: str) -> None:
     tree = site.node.base / "release"
     tree.mkdir()

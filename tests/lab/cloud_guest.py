@@ -9,10 +9,11 @@ from pathlib import Path
 from tests.lab import build
 from tests.lab.debian_guest import MODULES, TOOLS, loader
 from tests.lab.progress import run_logged
-from tests.lab.virtual_image import MASKED, OPTIONS, SUITE, run
+from tests.lab.virtual_image import MASKED, OPTIONS, SUITE, initrd, run
 
 PACKAGES = ("systemd systemd-sysv systemd-resolved udev dbus iproute2 linux-image-cloud-amd64 tiny-initramfs "
-            "busybox-static cloud-init netplan.io openssh-server sudo qemu-guest-agent").split()
+            "busybox-static cloud-init netplan.io openssh-server sudo qemu-guest-agent grub-pc-bin "
+            "grub2-common").split()
 INIT = """#!/busybox sh
 /busybox mount -t devtmpfs dev /dev
 /busybox mount -t proc proc /proc
@@ -22,6 +23,18 @@ until /busybox mount -t ext4 -o noatime /dev/sd?2 /root 2>/dev/null; do /busybox
 exec /busybox switch_root /root /usr/lib/systemd/systemd
 """
 COMMAND = "console=ttyS0 console=tty0 quiet mitigations=off"
+# With the terminals that the package grub-cloud-amd64 sets
+MENU = f"""serial --speed=115200
+if loadfont /usr/share/grub/unicode.pf2; then set gfxmode=auto; insmod all_video; insmod gfxterm; fi
+terminal_output gfxterm serial
+set timeout=1
+menuentry 'Debian GNU/Linux' {{
+    insmod all_video
+    echo 'Loading Linux ...'
+    linux /boot/vmlinuz {COMMAND}
+    initrd /boot/initrd
+}}
+"""
 # cloud-init needs udev to find its disk. The others allow logins by ssh, on the screen and on the console
 NEEDED = ("systemd-udev-trigger.service", "systemd-logind.service", "systemd-user-sessions.service",
           "getty.target", "getty@.service", "serial-getty@.service")
@@ -29,8 +42,8 @@ START = 1 << 20  # bytes before the first partition
 
 
 def disk() -> Path:
-    """A raw image that UEFI starts."""
-    key = build.digest(SUITE, *PACKAGES, *TOOLS, *OPTIONS, *MASKED, *NEEDED, *MODULES, INIT, COMMAND)
+    """A raw image that BIOS starts through GRUB, and UEFI directly."""
+    key = build.digest(SUITE, *PACKAGES, *TOOLS, *OPTIONS, *MASKED, *NEEDED, *MODULES, INIT, MENU)
     return build.cached("cloud-guest", key, _build) / "disk.raw"
 
 
@@ -39,7 +52,8 @@ def _build(work: Path) -> None:
     words = ["mmdebstrap", *OPTIONS, f"--include={','.join(PACKAGES + TOOLS)}", SUITE, root]
     run_logged([str(word) for word in words], work / "log", "cloud guest")
     loader(root, work / "start.raw", INIT, COMMAND)
-    for path in ("boot", "var/lib/apt", "var/cache", "usr/share/i18n"):
+    grub = _install_grub(root)
+    for path in ("var/lib/apt", "var/cache", "usr/share/i18n"):
         shutil.rmtree(root / path, ignore_errors=True)
     for name in MASKED:
         if name not in NEEDED:
@@ -50,14 +64,27 @@ def _build(work: Path) -> None:
     (root / "etc/machine-id").write_text("uninitialized\n")
     size = int(run("du", "-sm", root).split()[0])
     run("mkfs.ext4", "-q", "-d", root, work / "root.raw", f"{size * 5 // 4 + 64}M")
-    _join(work, [work / "start.raw", work / "root.raw"])
+    _join(work, grub, [work / "start.raw", work / "root.raw"])
     shutil.rmtree(root)
 
 
-def _join(work: Path, parts: list[Path]) -> None:
+def _install_grub(root: Path) -> bytes:
+    """Fill /boot, and return the disk's first sectors. grub-install would need a device."""
+    boot = root / "boot"
+    (boot / "initrd").write_bytes(initrd(root, MODULES, init=INIT))
+    next(boot.glob("vmlinuz-*")).rename(boot / "vmlinuz")
+    shutil.copytree(root / "usr/lib/grub/i386-pc", boot / "grub/i386-pc")
+    (boot / "grub/grub.cfg").write_text(MENU)
+    run("chroot", root, "grub-mkimage", "-O", "i386-pc", "-p", "(hd0,msdos2)/boot/grub", "-o", "/boot/grub/core.img",
+        "biosdisk", "part_msdos", "ext2")
+    return (boot / "grub/i386-pc/boot.img").read_bytes() + (boot / "grub/core.img").read_bytes()
+
+
+def _join(work: Path, grub: bytes, parts: list[Path]) -> None:
     """Join the partitions into one disk."""
     place, table = START, b""
     with (work / "disk.raw").open("wb") as out:
+        out.write(grub)
         for part, kind in zip(parts, (0xEF, 0x83), strict=True):
             size = part.stat().st_size
             table += struct.pack("<8B2I", 0, 0, 0, 0, kind, 0, 0, 0, place // 512, size // 512)

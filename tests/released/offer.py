@@ -223,7 +223,9 @@ def definitions() -> dict[str, Any]:
     """What is made of the guests' definitions that a pair keeps in git: its ports and minors stay."""
     folder = SAMPLES / "definitions"
     request = Request({str(path.relative_to(folder)): path.read_text("latin-1") for path in folder.rglob("*.yml")})
-    made = plan(request, empty_nodes(request))
+    nodes = empty_nodes(request)
+    nodes[1].hardware = list(range(1, 9))  # a peer with 0.4: web1 is new, and gets the newest that both nodes have
+    made = plan(request, nodes)
     numbers = {
         name: {"port": record["port"], **{disk["path"]: disk["minor"] for disk in record["disks"]}}
         for name, record in yaml.safe_load(made.numbers or request.files["numbers.yml"]).items()

@@ -16,7 +16,7 @@ from kisscluster.configure.decide import stages
 from kisscluster.configure.decide.definitions import EXTRA_SIZE, Copy, Definition, Folder
 from kisscluster.configure.decide.facts import IMPORT, Data, Image, Node, Request, Resource, Volume
 from kisscluster.configure.decide.numbers import Record, entry_errors
-from kisscluster.hypervisor import hardware
+from kisscluster.hypervisor import hardware, machine_types
 from kisscluster.images import api as images
 
 USABLE = ("Outdated", "Consistent", "UpToDate")
@@ -30,7 +30,7 @@ def look(call: Call, local: LocalNode, request: Request) -> Node:
     config, folder = local.config, Folder(request)
     node = Node(config.me.name, {one.name: one.storage for one in config.nodes}, default_hardware=config.hardware)
     node.missing = config.peer.name if state_files.node_facts(local).missing else ""
-    node.hardware = hardware.supported(disks.output(call, "qemu-system-x86_64", "--version"))
+    node.hardware = machine_types.supported(disks.output(call, *machine_types.LIST))
     node.processor, node.bridges = str(kernel.processor() or ""), kernel.bridges()
     node.confs = {name: read_text(f"{config.vm_folder}/{name}.conf") for name in vm_names(config)}
     states = kernel.read()

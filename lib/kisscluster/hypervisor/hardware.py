@@ -6,7 +6,6 @@ slots. The default version is 1.
 
 import json
 import os
-import re
 import shlex
 from typing import NamedTuple
 
@@ -15,9 +14,8 @@ from kisscluster.base.cpu_levels import LEVELS
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import is_uuid
 from kisscluster.hypervisor import windows_flags
+from kisscluster.hypervisor.machine_types import MACHINES
 
-# Never use the alias q35: it means a different machine in each QEMU release.
-MACHINES = dict.fromkeys((1, 2, 4, 6, 8), "pc-q35-7.2") | dict.fromkeys((3, 5, 7), "pc-q35-10.0")
 SOCKET = "socket"  # as a value of `vnc`
 CARDS = {"virtio": "virtio-net-pci", "e1000e": "e1000e", "rtl8139": "rtl8139", "vmxnet3": "vmxnet3"}
 PVSCSI_TARGETS = 16  # Linux looks for no more disks on one controller
@@ -89,13 +87,6 @@ def classify_volumes(vm: Vm, devices: list[str]) -> Volumes:
     # With hardware 1 and no extra volumes, every number is a disk.
     first = FIRMWARE_VOLUME if vm.hardware > 1 or extra_volumes(vm) else END_OF_VOLUMES
     return Volumes([device for number, device in sorted(found.items()) if number < first], variables, tpm)
-
-
-def supported(version: str) -> list[int]:
-    """Return the hardware versions that a QEMU supports, given its --version output."""
-    found = re.search(r"version (\d+)", version)
-    major = max(int(found[1]) if found else 0, 7)
-    return sorted(number for number, machine in MACHINES.items() if int(float(machine.rpartition("-")[2])) <= major)
 
 
 def queues(vm: Vm) -> int:
@@ -171,6 +162,8 @@ def _processor(vm: Vm) -> str:
         shown = CpuFeatures.parse(vm.shown)
         protections = shown.words if shown else []
         model = ",".join(["qemu64", "enforce", *(f"{name}=on" for name in LEVELS[vm.cpu]), *protections])
+        if vm.hardware > 8 and vm.accel == "kvm":  # `host` includes it
+            model += ",kvm-pv-unhalt=on"  # or Linux spins on a lock whose holder waits for a processor
     return model
 
 
@@ -188,10 +181,14 @@ def _firmware(vm: Vm, variables: str) -> list[str]:
 
 
 def _display(vm: Vm, where: str) -> list[str]:
-    """Only root can reach a VNC socket. Every local user can reach a VNC address."""
+    """Only root can reach a VNC socket. Every local user can reach a VNC address.
+
+    A guest needs the graphics card even if nobody looks: without one, a cloud image's GRUB starts no kernel.
+    """
+    card = ["-device", f"VGA{_at(vm, VGA)}"] if vm.vnc or vm.hardware > 8 else []
     if not vm.vnc:
-        return ["-display", "none"]
-    return ["-vnc", f"unix:{where}/vnc" if vm.vnc == SOCKET else vm.vnc, "-device", f"VGA{_at(vm, VGA)}"]
+        return ["-display", "none", *card]
+    return ["-vnc", f"unix:{where}/vnc" if vm.vnc == SOCKET else vm.vnc, *card]
 
 
 def _pointer(vm: Vm) -> list[str]:
@@ -204,7 +201,7 @@ def _sockets(where: str) -> list[str]:
     out = ["-pidfile", f"{where}/pid"]
     for name in ("qmp", "monitor", "serial"):
         out += ["-chardev", f"socket,id={name},path={where}/{name},server=on,wait=off"]
-        out += ["-serial", "chardev:serial"] if name == "serial" else ["-mon", f"chardev={name},mode=control"]
+        out += ["-serial" if name == "serial" else "-qmp", f"chardev:{name}"]
     return out
 
 

@@ -54,6 +54,12 @@ def test_guest_with_emulation_or_an_older_kisscluster_hardware_version_gets_no_n
     assert cpu_option(node, modules, f"{NEWEST}accel = tcg\n") == "max"
 
 
+@pytest.mark.parametrize(("keys", "wanted"), [(NEWEST, True), ("hardware = 9\n", True), ("hardware = 8\n", False),
+                                              (f"{NEWEST}accel = tcg\n", False)])
+def test_processor_level_has_paravirtual_spinlocks_on_new_hardware(node: FakeNode, keys: str, wanted: bool) -> None:
+    assert ("kvm-pv-unhalt=on" in cpu_option(node, AMD, f"{keys}cpu = x86-64-v2\n").split(",")) == wanted
+
+
 def test_guest_has_two_cd_drives_unless_ide_disks_need_their_ports() -> None:
     def drives(disk: str, count: int) -> list[str]:
         command = qemu.command(VM._replace(disk=disk), "/run", Volumes(["/dev/null"] * count))

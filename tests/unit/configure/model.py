@@ -20,6 +20,7 @@ from kisscluster.cluster.decide.drbd_config import options
 from kisscluster.configure import act, api, disks
 from tests.cli.node import CONF
 from tests.lab import playbook
+from tests.unit.hypervisor.machine import LISTINGS
 
 MIB = 1 << 20
 FRESH, WRITTEN = 4, 0xABCDEF
@@ -52,7 +53,7 @@ class Node:
         self.diskless: set[str] = set()
         self.cut_off: set[str] = set()  # disconnected by force
         self.guests: dict[str, dict[str, int]] = {}  # QEMU's block nodes with their sizes, by running guest
-        self.qemu = "10.0.0"
+        self.qemu = 10
         self.calls: list[str] = []
         self.published: list[str] = []
 
@@ -269,7 +270,7 @@ class Node:
                     self.flush(name, number)
             return done
         units = "".join(f"kc-vm@{vm}.service loaded active\n" for vm in self.guests)
-        return Completed(0, {"systemctl": units, "qemu-system-x86_64": f"version {self.qemu}"}.get(program, ""), "")
+        return Completed(0, {"systemctl": units, "qemu-system-x86_64": LISTINGS[self.qemu]}.get(program, ""), "")
 
     def start(self, vm: str) -> None:
         self.primary.add(vm)

@@ -9,10 +9,10 @@ from typing import Any
 
 import pytest
 
-from kisscluster.base.config import HARDWARE, MAX_NICS, Vm
+from kisscluster.base.config import MAX_NICS, Vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.hypervisor import hardware, qemu
-from kisscluster.hypervisor.hardware import Volumes, arguments, classify_volumes, supported
+from kisscluster.hypervisor.hardware import Volumes, arguments, classify_volumes
 from tests.lab.pair import wait
 from tests.unit.hypervisor.machine import VM, assert_qemu_starts, needs_qemu
 
@@ -63,7 +63,7 @@ def test_network_card_with_a_slot_number_sits_behind_a_pcie_root_port(nic: str) 
 @pytest.mark.parametrize("changes", [
     {}, {"hardware": 1}, {"disk": "virtio", "vnc": "socket", "watchdog": "yes"}, {"disk": "ide", "cpu": "x86-64-v2"},
     {"hardware": 1, "disk": "pvscsi"}, {"hardware": 6}, {"cpu": "x86-64-v3", "nic": "e1000e"},
-    {"clock": "localtime"}, {"hardware": 8}], ids=str)
+    {"clock": "localtime"}, {"hardware": 8}, {"hardware": 9, "cpu": "x86-64-v2"}], ids=str)
 def test_qemu_starts_with_various_hardware_versions_disk_buses_and_cpu_levels(
         changes: dict[str, Any], tmp_path: Path) -> None:
     assert_qemu_starts(arguments(VM._replace(mac=(), bridge=(), **changes), str(tmp_path), [], Volumes(["", ""])))
@@ -109,7 +109,7 @@ def test_virtio_network_card_gets_a_queue_per_cpu_up_to_four_from_our_hardware_v
 
 
 @needs_qemu
-@pytest.mark.parametrize(("number", "offered"), [(6, {b"_S3_", b"_S4_", b"_S5_"}), (HARDWARE, {b"_S5_"})])
+@pytest.mark.parametrize(("number", "offered"), [(6, {b"_S3_", b"_S4_", b"_S5_"}), (9, {b"_S5_"})])
 def test_our_newest_hardware_version_offers_the_guest_no_acpi_sleep_states(
         number: int, offered: set[bytes], tmp_path: Path) -> None:
     """As the guest finds them in its ACPI tables. S5 is power off."""
@@ -131,9 +131,15 @@ def test_our_newest_hardware_version_offers_the_guest_no_acpi_sleep_states(
     assert states() == offered
 
 
-def test_qemu_10_supports_all_our_hardware_versions_and_qemu_7_2_lacks_3_5_and_7() -> None:
-    assert supported("QEMU emulator version 7.2.22") == [1, 2, 4, 6, 8]
-    assert supported("QEMU emulator version 10.0.13") == [1, 2, 3, 4, 5, 6, 7, 8]
+def test_guest_without_vnc_has_a_graphics_card_from_our_hardware_version_9_on() -> None:
+    old = devices(VM._replace(hardware=8))
+    assert "0x1" not in old
+    assert devices(VM._replace(hardware=9)) == devices(VM._replace(hardware=10)) == {**old, "0x1": "VGA"}
+
+
+def test_command_line_avoids_the_deprecated_option_mon() -> None:
+    line = " ".join(arguments(VM, "/run", ["tap0"], Volumes([""])))
+    assert " -mon " not in line and " -qmp chardev:qmp " in line and " -qmp chardev:monitor " in line
 
 
 def test_volumes_100_and_101_are_firmware_variables_and_tpm_state() -> None:

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
-from kisscluster.base.config import Vm, parse_vm
+from kisscluster.base.config import HARDWARE, Vm, parse_vm
 from kisscluster.base.cpu_levels import LEVELS
 from kisscluster.base.cpu_model import Processor, common
 from kisscluster.base.definition_text import MIB
@@ -17,6 +17,7 @@ from kisscluster.configure.decide.definitions import EXTRA_SIZE, Definition
 from kisscluster.configure.decide.facts import IMPORT, NEW_TAG, Data, Node, Resource, Volume
 from kisscluster.configure.decide.numbers import Record
 from kisscluster.hypervisor.hardware import EXTRA_VOLUMES
+from kisscluster.hypervisor.machine_types import MACHINES, PORTABLE
 
 CREATION_KEYS = ("hardware", "cpu")  # chosen when a guest is created, and kept even if the nodes change
 
@@ -28,7 +29,10 @@ def is_alone(nodes: Sequence[Node]) -> bool:
 
 def at_creation(nodes: Sequence[Node]) -> dict[str, Any]:
     """The newest hardware that all nodes have, and their best common CPU level if the processors differ."""
-    hardware = max(set(nodes[0].hardware) & set(nodes[-1].hardware))
+    shared = set(nodes[0].hardware) & set(nodes[-1].hardware)
+    if len(nodes) == 1:  # the missing peer may come with an older Debian
+        shared = {number for number in shared if MACHINES[number] == PORTABLE} or shared
+    hardware = max(shared, default=HARDWARE)  # without any, a refusal names the node
     level = common(Processor.parse(nodes[0].processor), Processor.parse(nodes[-1].processor))
     return {"hardware": hardware, "cpu": level} if level in LEVELS else {"hardware": hardware}
 

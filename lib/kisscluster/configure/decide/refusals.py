@@ -186,7 +186,7 @@ def _of_node(guest: Guest, node: Node) -> Iterator[Error]:
         yield definition.wrong("disks", _stop_first(guest.name, node))
     hardware = parsed(guest.name, guest.conf, node).hardware
     if node.confs.get(guest.name) != guest.conf and hardware not in node.hardware:
-        known = ", ".join(map(str, node.hardware))
+        known = ", ".join(map(str, node.hardware)) or "none"
         yield definition.wrong("hardware", f"expected one that {node.name} has: {known}", hardware)
 
 

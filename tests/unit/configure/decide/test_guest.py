@@ -6,8 +6,9 @@ from hypothesis import strategies as st
 
 from kisscluster.configure.decide.facts import Node
 from kisscluster.configure.decide.guest import at_creation, with_metadata
-from kisscluster.hypervisor.hardware import supported
+from kisscluster.hypervisor.machine_types import supported
 from tests.unit.configure.planned import STORAGE, WEB, confs, empty_nodes, planned, request_for
+from tests.unit.hypervisor.machine import LISTINGS
 
 OLD, NEW = "Old, x86-64-v2, GenuineIntel 1", "New, x86-64-v4, GenuineIntel 2"
 
@@ -15,24 +16,24 @@ OLD, NEW = "Old, x86-64-v2, GenuineIntel 1", "New, x86-64-v4, GenuineIntel 2"
 @pytest.mark.parametrize(
     ("qemus", "processors", "wanted"),
     [
-        ((10, 10), (NEW, NEW), {"hardware": 8}),
-        ((7, 10), (OLD, NEW), {"hardware": 8, "cpu": "x86-64-v2"}),
-        ((11, 9), (NEW, "Older, plain, GenuineIntel 3"), {"hardware": 8}),
-        ((10, 11), (NEW, "Epyc, x86-64-v4, AuthenticAMD 2"), {"hardware": 8}),
-        ((7, 7), (NEW, ""), {"hardware": 8}),
+        ((10, 10), (NEW, NEW), {"hardware": 10}),
+        ((7, 10), (OLD, NEW), {"hardware": 9, "cpu": "x86-64-v2"}),
+        ((11, 7), (NEW, "Older, plain, GenuineIntel 3"), {"hardware": 9}),
+        ((10, 11), (NEW, "Epyc, x86-64-v4, AuthenticAMD 2"), {"hardware": 10}),
+        ((7, 7), (NEW, ""), {"hardware": 9}),
     ],
 )
 def test_new_guest_gets_a_virtual_hardware_version_and_cpu_level_that_both_nodes_support(
     qemus: tuple[int, ...], processors: tuple[str, ...], wanted: object
 ) -> None:
     nodes = [
-        Node(name, STORAGE, hardware=supported(f"QEMU emulator version {qemu}.0"), processor=processor)
+        Node(name, STORAGE, hardware=supported(LISTINGS[qemu]), processor=processor)
         for name, qemu, processor in zip(STORAGE, qemus, processors, strict=True)
     ]
     assert at_creation(nodes) == wanted
 
 
-@pytest.mark.parametrize(("older", "wanted"), [([1, 2, 4, 6], 6), ([1, 2, 3, 4, 5, 6, 7], 7)])
+@pytest.mark.parametrize(("older", "wanted"), [([1, 2, 4, 6], 6), ([1, 2, 3, 4, 5, 6, 7], 7), ([1, 2, 4, 6, 8], 8)])
 def test_new_guest_gets_the_newest_virtual_hardware_version_that_an_older_node_also_supports(
         older: list[int], wanted: int) -> None:
     nodes = empty_nodes(request_for({}))
@@ -40,14 +41,33 @@ def test_new_guest_gets_the_newest_virtual_hardware_version_that_an_older_node_a
     assert at_creation(nodes) == {"hardware": wanted}
 
 
+@pytest.mark.parametrize(("qemu", "wanted"), [(7, 9), (10, 9), (14, 10)])
+def test_new_guest_suits_a_missing_peer_with_an_older_debian(qemu: int, wanted: int) -> None:
+    node = Node("node1", STORAGE, hardware=supported(LISTINGS[qemu]), missing="node2")
+    assert at_creation([node]) == {"hardware": wanted}
+
+
+def test_new_guest_gets_the_newest_hardware_on_a_pair_with_an_older_default() -> None:
+    nodes = empty_nodes(request_for({}))
+    nodes[0].default_hardware = nodes[1].default_hardware = 8
+    assert "hardware = 10\n" in confs(planned({"a": WEB}, None, nodes))["a"]
+
+
+def test_new_guest_is_refused_if_the_nodes_share_no_machine_type() -> None:
+    nodes = empty_nodes(request_for({}))
+    nodes[0].hardware, nodes[1].hardware = supported(LISTINGS[14]), supported(LISTINGS[7])
+    [error] = planned({"a": WEB}, None, nodes).errors
+    assert error.endswith("key hardware, value 10: expected one that node2 has: 1, 2, 4, 6, 8, 9")
+
+
 def test_new_guest_may_choose_its_virtual_hardware_version_and_gets_no_cpu_level_if_it_is_emulated() -> None:
     nodes = empty_nodes(request_for({}))
     nodes[0].processor, nodes[1].processor = OLD, NEW
     texts = confs(planned({"a": WEB, "b": {**WEB, "hardware": 1}, "c": {**WEB, "accel": "tcg"}}, None, nodes))
     assert [text.split("bridge = br0\n")[1] for text in texts.values()] == [
-        "hardware = 8\ncpu = x86-64-v2\n",
+        "hardware = 10\ncpu = x86-64-v2\n",
         "hardware = 1\ncpu = x86-64-v2\n",
-        "accel = tcg\nhardware = 8\n",
+        "accel = tcg\nhardware = 10\n",
     ]
 
 

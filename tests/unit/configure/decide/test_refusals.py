@@ -52,7 +52,7 @@ def web(pair: Pair) -> Pair:
 )
 def test_new_guest_is_refused_for_a_duplicate_mac_or_uuid_or_for_something_that_a_node_lacks(
         web: Pair, keys: dict[str, Any], why: str) -> None:
-    web.node2.qemu = "7.2.0"
+    web.node2.qemu = 7
     web.define("shop", **keys)
     assert web.refusal().startswith(f"vm/shop.yml: {why}") and "shop" not in web.numbers()
 

@@ -1,0 +1,12 @@
+"""The machine type of each hardware version, and which of them a QEMU offers (docs/platform.md, "Machine types")."""
+
+# Never use the alias q35: it means a different machine in each QEMU release.
+PORTABLE = "pc-q35-7.2"  # every supported Debian has it
+MACHINES = dict.fromkeys((1, 2, 4, 6, 8, 9), PORTABLE) | dict.fromkeys((3, 5, 7, 10), "pc-q35-10.0")
+LIST = ("qemu-system-x86_64", "-machine", "help")
+
+
+def supported(listing: str) -> list[int]:
+    """Return the hardware versions that a QEMU can run, given the output of LIST."""
+    offered = {line.partition(" ")[0] for line in listing.splitlines()}
+    return sorted(number for number, machine in MACHINES.items() if machine in offered)

@@ -23,6 +23,7 @@ PROBE = "kc-status --help"  # its duration is that of a command's start
 CLOCK_FACTOR = 2
 # web1 has its node's processor, and web2 a level and Windows' clock
 GUESTS: dict[str, dict[str, object]] = {"web1": {}, "web2": {"clock": "localtime", "cpu": "x86-64-v2"}}
+ZONE = "Europe/Berlin"  # in UTC, kc-status would warn about Windows' clock
 
 
 def clock_factor() -> int:
@@ -53,6 +54,7 @@ def prepare(nodes: VirtualPair, **changes: object) -> RealStage:
     if nodes.slower > 1:
         print(f"           One second on the nodes lasts {nodes.slower} of yours. The times of events are yours.")
     print("Configuring both nodes, and mirroring the guests' disks", flush=True)
+    nodes.both(f"ln -sf /usr/share/zoneinfo/{ZONE} /etc/localtime", PATIENCE)
     common = {**setup.KVM_GUESTS, "disk": "scsi"}
     setup.write_config(nodes, virtual.DISKS, common, GUESTS, **settings(deadtime), **changes)
     virtual.mirror(nodes)

@@ -76,6 +76,7 @@ class Narrator:
         self.true = {node: list(events.sentences(node, {})) for node in NODES}
         self.printed: set[str] = set()
         self.resets = dict.fromkeys(NODES, 0)
+        self.screens: list[str] = []  # each kc-status that was shown
 
     def chapter(self, headline: str) -> None:
         """Its events are timed from now."""
@@ -155,7 +156,8 @@ class Narrator:
         return self._is_ready() and rehearsed and all(self.stage.status(node)[0] for node in NODES)
 
     def show_status(self, node: str) -> None:
-        print(f"\n    {node}# kc-status\n{indent(self.stage.status(node)[1].rstrip(), '    ')}", flush=True)
+        self.screens.append(self.stage.status(node)[1])
+        print(f"\n    {node}# kc-status\n{indent(self.screens[-1].rstrip(), '    ')}", flush=True)
 
 
 def play(narrator: Narrator) -> float:

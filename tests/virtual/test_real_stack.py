@@ -37,6 +37,7 @@ class Acts:
         """Boot, power loss and resync."""
         story.play(self.narrator)
         assert [self.nodes.boots(node) for node in NODES] == [2, 1]
+        assert ["\n!" in screen for screen in self.narrator.screens] == [False, True, False], "only the fault has a `!`"
 
     def stack(self) -> None:
         """No part of the stack is an imitation."""

@@ -15,6 +15,7 @@ RUNNER = os.getppid()
 
 # A failed assert in a helper module shows its values too. The simulator is left out: its messages are its findings
 pytest.register_assert_rewrite("tests.cli", "tests.container", "tests.lab", "tests.net", "tests.unit", "tests.virtual")
+pytest_plugins = ["tests.plugins.fake_clock", "tests.plugins.needs", "tests.plugins.short_set"]
 
 
 @atexit.register  # before the laboratories register, so it runs after their tidying
@@ -43,4 +44,6 @@ def pytest_runtest_logreport(report: pytest.TestReport) -> None:
     text = ""
     if report.failed:
         text = "\n".join([report.longreprtext, *(f"--- {title}\n{text}" for title, text in report.sections)])
+    elif isinstance(report.longrepr, tuple):
+        text = report.longrepr[2].removeprefix("Skipped: ")
     _write(test=report.nodeid, phase=report.when, outcome=report.outcome, seconds=report.duration, text=text)

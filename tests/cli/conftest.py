@@ -17,6 +17,7 @@ from tests.cli.missing_peer import mark_missing
 from tests.cli.node import SILENCE, STUB, FakeNode, is_root
 from tests.cli.qemu_guest import MIB
 from tests.cli.stores import Site
+from tests.plugins.needs import require
 
 
 @pytest.fixture(autouse=True)
@@ -89,6 +90,7 @@ def small_node(node: FakeNode, monkeypatch: pytest.MonkeyPatch) -> FakeNode:
 @pytest.fixture
 def small_fs(tmp_path: Path) -> Iterator[Path]:
     """A file system of 20 MiB."""
+    require("namespaces")
     folder = tmp_path / "small"
     folder.mkdir()
     subprocess.run(["mount", "-t", "tmpfs", "-o", "size=20M", "none", folder], check=True)

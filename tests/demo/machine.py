@@ -5,20 +5,11 @@ from __future__ import annotations
 import os
 import platform
 import shutil
-import subprocess
 from pathlib import Path
 
-from tests.lab import build
+from tests.lab import build, host
 
 MEMORY, DISK = 3, 3  # GiB
-# Each script runs in namespaces of its own, and leaves nothing behind.
-TRIALS = {
-    "true": "this machine permits no namespaces",
-    "mount -t tmpfs lab /run": "this machine permits no mounts",
-    "ip tuntap add lab mode tap": "this machine has no tun device",
-    "ip link add lab type bridge": "this machine's kernel has no bridges",
-    "nft add table bridge lab": "this machine's kernel has no nftables for bridges",
-}
 
 
 def obstacle() -> str:
@@ -27,9 +18,8 @@ def obstacle() -> str:
         return "you are not root (for the real thing: sudo make demo)"
     if platform.machine() != "x86_64":
         return f"this machine is {platform.machine()}, not x86_64"
-    for script, reason in TRIALS.items():
-        if subprocess.run(["unshare", "--mount", "--net", "sh", "-c", script], capture_output=True).returncode:
-            return reason
+    if reason := host.obstacle("networks"):
+        return reason
     if not (build.CHECKOUT / ".git").exists():
         return "this folder is not a git clone"
     if _available_memory() < MEMORY << 30:

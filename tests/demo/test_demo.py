@@ -16,15 +16,16 @@ from tests.demo.simulated import SimulatedStage
 from tests.lab import build, setup
 from tests.lab.pair import Dots
 
-needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
+needs_namespaces = pytest.mark.needs("namespaces")
 DEMO = "env PYTHONPATH=lib:. /usr/bin/python3 -B -m tests.demo"
 NO_TUN = "test ! -d /dev/net || mount -t tmpfs none /dev/net"
 
 
 @pytest.mark.parametrize(("command", "reason"), [
-    ("unshare --map-user=65534 --map-group=65534 make demo" if os.geteuid() == 0 else "make demo", "you are not root"),
-    pytest.param(f"setpriv --bounding-set=-sys_admin {DEMO}", "permits no namespaces", marks=needs_root),
-    pytest.param(f"unshare --mount sh -c '{NO_TUN}; {DEMO}'", "has no tun device", marks=needs_root),
+    pytest.param("unshare --map-user=65534 --map-group=65534 make demo", "you are not root", marks=needs_namespaces)
+    if os.geteuid() == 0 else ("make demo", "you are not root"),
+    pytest.param(f"setpriv --bounding-set=-sys_admin {DEMO}", "permits no namespaces", marks=needs_namespaces),
+    pytest.param(f"unshare --mount sh -c '{NO_TUN}; {DEMO}'", "has no tun device", marks=needs_namespaces),
 ], ids=["user", "namespaces", "tun"])
 def test_demo_falls_back_to_the_simulator_and_names_what_the_machine_lacks(command: str, reason: str) -> None:
     done = subprocess.run(command, shell=True, cwd=build.CHECKOUT, input="", capture_output=True, text=True)

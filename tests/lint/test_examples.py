@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 import re
 import subprocess
 from collections.abc import Callable
@@ -102,10 +101,9 @@ for sys.argv in json.load(sys.stdin):
 
 
 @pytest.mark.long(minutes=1)
+@pytest.mark.needs("namespaces")
 def test_documented_command_lines_parse_with_the_newest_python() -> None:
     """test_documents.py asks the oldest."""
-    if os.geteuid() != 0:
-        pytest.skip("a chroot needs root")
     tool("mmdebstrap")
     (root,) = container_root.layers(None)
     lines = [line for document in DOCUMENTS for line in typed(document) if line[0].startswith("kc-") and line[1:]]

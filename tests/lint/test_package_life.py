@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 import subprocess
 from collections.abc import Iterator
@@ -13,6 +12,7 @@ import pytest
 from tests.lab import build, package
 from tests.lab.progress import run_logged
 from tests.lint.project import ROOT, text, tool
+from tests.plugins.needs import require
 
 pytestmark = pytest.mark.long(minutes=4)
 
@@ -105,8 +105,7 @@ class Machine:
 
 @pytest.fixture(params=RELEASES)
 def machine(request: pytest.FixtureRequest, deb: Path) -> Iterator[Machine]:
-    if os.geteuid() != 0:
-        pytest.skip("a chroot needs root")
+    require("namespaces")
     tool("mmdebstrap")
     new = Machine(root(request.param, deb), deb)
     yield new

@@ -40,3 +40,8 @@ def test_ci_runs_the_laboratory_tests_that_the_manual_lists_for_each_feature() -
 
 def test_files_that_make_worlds_runs_alone_or_as_a_whole_exist() -> None:
     assert not [name for name in (*worlds.ALONE, *worlds.WHOLE) if not (ROOT / name).exists()]
+
+
+def test_testing_page_runs_modules_with_the_path_that_they_need() -> None:
+    page = text("docs/testing.md")
+    assert page.count("python3 -m tests.") == page.count("PYTHONPATH=lib:. /usr/bin/python3 -m tests.") > 0

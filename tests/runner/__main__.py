@@ -7,8 +7,10 @@ import os
 import signal
 import sys
 import time
+from collections import Counter, defaultdict
 from collections.abc import Iterator
 
+from tests.lab import host
 from tests.runner import targets, worlds
 from tests.runner.part import LOGS, Part
 from tests.runner.result import Outcome
@@ -75,6 +77,18 @@ def again(tests: list[Outcome]) -> Iterator[Outcome]:
             yield test
 
 
+def show_left_out(tests: list[Outcome]) -> None:
+    """For each reason, the files and the number of their tests."""
+    reasons: dict[str, Counter[str]] = defaultdict(Counter)
+    for test in tests:
+        if test.outcome == "skipped" and test.text:  # an expected failure has run, and has no text
+            reasons[test.text.strip()][test.name.partition("::")[0]] += 1
+    for reason, files in sorted(reasons.items(), key=lambda item: item[1].total()):
+        print(f"\nleft out: {reason}")
+        for file, count in sorted(files.items()):
+            print(f"{count:6}  {file}")
+
+
 def report(parts: list[Part], unsteady: list[Outcome]) -> bool:
     """The failures, the times, and the counts; True when all is well."""
     results = [part.result for part in parts]
@@ -94,6 +108,7 @@ def report(parts: list[Part], unsteady: list[Outcome]) -> bool:
     tests = [test for found in results for test in found.tests.values()]
     for test in sorted(tests, key=lambda test: -test.seconds)[:SLOWEST]:
         print(f"{test.seconds:6.0f} s  {test.name}")
+    show_left_out(tests)
     if unsteady:
         print(f"\nunsteady tests: each failed, and passed alone. It is a fault to be found; {UNSTEADY} are allowed.")
         for test in unsteady:
@@ -111,6 +126,8 @@ def run(target: str) -> int:
     parts = TARGETS[target]()
     if not parts:
         return 0
+    if reason := host.obstacle("containers"):  # they need the most
+        print(f"Some tests cannot run, because {reason}. They are listed at the end.", flush=True)
     play(parts, AT_ONCE[target])
     unsteady: list[Outcome] = []
     if os.environ.get("CI") and target != "worlds":

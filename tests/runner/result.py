@@ -11,7 +11,7 @@ LABORATORIES = ("tests/container/", "tests/lab/", "tests/net/", "tests/virtual/"
 
 @dataclass
 class Outcome:
-    """One test: how long it took with its fixtures, how it ended, and the report of its first failure."""
+    """One test: how long it took with its fixtures, how it ended, and why it failed first or was skipped."""
 
     name: str
     seconds: float = 0

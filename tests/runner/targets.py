@@ -33,7 +33,7 @@ def short() -> list[Part]:
             Part("scenarios", [file for file in files("scenario") if file != simulator], SHORT, NICE),
             *shares("commands", files("cli"), 6),
             *shares("unit", files("unit"), 3),
-            Part("tools", ["tests/bench", "tests/demo", "tests/runner"], SHORT, NICE)]
+            Part("tools", ["tests/bench", "tests/demo", "tests/plugins", "tests/runner"], SHORT, NICE)]
 
 
 def long() -> list[Part]:

@@ -30,6 +30,7 @@ def tests_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """An empty tests/ that the target `short` runs as one part."""
     (tmp_path / "tests").mkdir()
     shutil.copy(part.ROOT / "tests/conftest.py", tmp_path / "tests")
+    monkeypatch.setenv("PYTHONPATH", str(part.ROOT))  # for its plugins
     for name in ("ROOT", "LOGS"):
         monkeypatch.setattr(part, name, tmp_path)
     monkeypatch.setitem(runner.TARGETS, "short", lambda: [part.Part("one", ["tests"])])

@@ -14,7 +14,7 @@ from tests.cli.node import status, until
 from tests.runner import worlds
 from tests.runner.part import ROOT
 
-COPIED = ("pyproject.toml", "tests/conftest.py", "tests/lab/build.py", "tests/lab/progress.py")
+COPIED = ("pyproject.toml", "tests/conftest.py", "tests/lab/build.py", "tests/lab/host.py", "tests/lab/progress.py")
 TESTS = """\
 import os, subprocess, time, pytest
 
@@ -44,7 +44,8 @@ def test_of_another_target():
 class Checkout:
     def __init__(self, top: Path) -> None:
         self.top, self.build = top, top / "build"
-        shutil.copytree(ROOT / "tests/runner", top / "tests/runner", ignore=shutil.ignore_patterns("test_*.py"))
+        for folder in ("tests/runner", "tests/plugins"):
+            shutil.copytree(ROOT / folder, top / folder, ignore=shutil.ignore_patterns("test_*.py"))
         for name in COPIED:
             self.write(name, (ROOT / name).read_text())
         self.write(".gitignore", "build\n")

@@ -59,7 +59,7 @@ def test_killed_backup_over_ssh_leaves_no_file_on_the_backup_server(
     assert not (node.lib / "past").exists()
 
 
-@needs_root
+@pytest.mark.needs("namespaces")
 def test_backup_over_ssh_to_a_full_server_fails_and_leaves_no_partial_file(
         node: FakeNode, guest: Guest, tmp_path: Path) -> None:
     data, small = tmp_path / "data", tmp_path / "small"

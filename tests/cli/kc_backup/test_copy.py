@@ -96,6 +96,7 @@ def test_backup_is_aborted_when_the_guest_migrates_shuts_down_or_dies(
     assert why == "dies" or guest.is_unharmed()
 
 
+@pytest.mark.needs("namespaces")
 def test_full_file_system_fails_the_backup_but_no_write_of_the_guest(
         node: FakeNode, guest: Guest, target: Path, tmp_path: Path) -> None:
     """Either the backup's folder is full, or the scratch folder for the blocks that the guest overwrites."""
@@ -122,6 +123,7 @@ def test_full_file_system_fails_the_backup_but_no_write_of_the_guest(
 
 @pytest.mark.long(minutes=1)
 @pytest.mark.parametrize("scratch", [False, True])
+@pytest.mark.needs("namespaces")
 def test_backup_stops_before_it_fills_the_file_system_that_holds_the_nodes_state_files(
         node: FakeNode, guest: Guest, target: Path, scratch: bool) -> None:
     """On a full disk, a failover could not write its marker."""

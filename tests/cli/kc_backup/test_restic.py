@@ -231,6 +231,7 @@ def test_backup_gives_up_on_a_hanging_restic_server(site: Site, monkeypatch: pyt
     assert done.returncode == 69 and "restic:sftp:nas:/srv: no answer for 1 s" in done.stderr, done.stderr
 
 
+@pytest.mark.needs("namespaces")
 def test_full_restic_repository_fails_the_backup_but_still_allows_a_restore(
         site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(untrusted, "STALL_TIMEOUT", 5)

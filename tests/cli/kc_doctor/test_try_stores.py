@@ -9,6 +9,7 @@ from tests.cli.stores import Site
 
 
 @pytest.mark.parametrize("kind", ["restic", pytest.param("restic13", marks=pytest.mark.hours)])
+@pytest.mark.needs("namespaces")
 def test_doctor_reports_a_world_readable_restic_password_and_a_read_only_restic_repository(site: Site) -> None:
     (site.node.etc / "backup.password").chmod(0o644)
     found = site.node.call("kc-doctor").stdout

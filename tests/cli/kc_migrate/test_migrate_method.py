@@ -12,6 +12,7 @@ from tests.cli.drbd_states import BOTH_PRIMARY, PRIMARY, SECONDARY
 from tests.cli.fake_qemu import FakeQemu, fake_qemu
 from tests.cli.migration import begin_migration, peer_finishes, receiver, report, sender
 from tests.cli.node import FakeNode, until
+from tests.plugins.needs import require
 
 LOCAL_IP, PEER_IP = "10.0.0.1", "10.0.0.2"  # on the storage link
 CLONE_NEWNET = 0x40000000
@@ -20,12 +21,12 @@ CLONE_NEWNET = 0x40000000
 @pytest.fixture
 def large_guest(node: FakeNode) -> Iterator[None]:
     """web1 is worth compressing, and both nodes have zstd. A network namespace holds both storage addresses."""
+    require("namespaces")
     file, libc = node.etc / "vm/web1.conf", ctypes.CDLL(None)
     file.write_text(file.read_text().replace("= 64", "= 1024"))
     node.facts({"local/zstd": "1000000", "peer/local/zstd": "1000000"})
     with open("/proc/thread-self/ns/net") as usual:
-        if libc.unshare(CLONE_NEWNET):
-            pytest.skip("needs a network namespace")
+        assert libc.unshare(CLONE_NEWNET) == 0
         try:
             lines = f"link set lo up\naddress add {LOCAL_IP} dev lo\naddress add {PEER_IP} dev lo\n"
             subprocess.run(["ip", "-batch", "-"], input=lines, text=True, check=True)

@@ -11,7 +11,6 @@ import pytest
 
 from tests.cli.bad_images import files, flip
 from tests.cli.kc_prove.bootable_backup import Backup
-from tests.cli.marks import needs_root
 from tests.cli.node import within
 from tests.cli.stores import PASSWORD, Site, new_repository
 
@@ -30,7 +29,7 @@ def size_of(png: Path) -> tuple[int, int]:
     return width, height
 
 
-@needs_root
+@pytest.mark.needs("namespaces")
 @pytest.mark.long(minutes=1)
 def test_boot_test_passes_when_the_console_shows_a_login_prompt(backup: Backup) -> None:
     (backup.node.base / "bin/ssh").write_text(PEER_SSH)
@@ -47,7 +46,7 @@ def test_boot_test_passes_when_the_console_shows_a_login_prompt(backup: Backup) 
     assert {path: path.read_bytes() for path in backup.folder.iterdir()} == before
 
 
-@needs_root
+@pytest.mark.needs("namespaces")
 def test_boot_test_passes_for_a_backup_in_a_tar_archive(backup: Backup) -> None:
     raw = backup.folder / "disk0.raw"
     (backup.node.base / "disk.raw").rename(raw)
@@ -63,7 +62,7 @@ def test_boot_test_passes_for_a_backup_in_a_tar_archive(backup: Backup) -> None:
     assert kept == ["mail.other.png", "mail.other.txt"], "the pictures of the nightly test are kept"
 
 
-@needs_root
+@pytest.mark.needs("namespaces")
 @pytest.mark.long(minutes=1)
 def test_boot_test_fails_and_keeps_a_screenshot_if_the_guest_does_not_come_up(backup: Backup) -> None:
     """The peer's disk is full too, and must keep no partial picture."""
@@ -80,7 +79,7 @@ def test_boot_test_fails_and_keeps_a_screenshot_if_the_guest_does_not_come_up(ba
     assert not list((backup.node.lib / "screen/of-the-peer").iterdir())
 
 
-@needs_root
+@pytest.mark.needs("namespaces")
 @pytest.mark.parametrize(("facts", "meminfo", "why"), [
     ({"plan": "start:web2"}, 4096, "guests start or move"),
     ({}, 100, "it needs 544 MiB of memory, and 100 are free"),
@@ -95,7 +94,7 @@ def test_boot_test_is_put_off_while_guests_start_or_memory_is_short(
     assert not backup.record("prove.bad")
 
 
-@needs_root
+@pytest.mark.needs("namespaces")
 @pytest.mark.long(minutes=1)
 def test_failed_boot_test_is_an_alarm_only_if_an_earlier_backup_booted(backup: Backup) -> None:
     backup.prints("Kernel panic")
@@ -112,7 +111,7 @@ def test_failed_boot_test_is_an_alarm_only_if_an_earlier_backup_booted(backup: B
     assert "unbootable" not in backup.node.call("kc-status").stdout
 
 
-@needs_root
+@pytest.mark.needs("namespaces")
 @pytest.mark.long(minutes=1)
 def test_boot_test_fails_without_a_login_prompt_if_the_previous_test_saw_one(backup: Backup) -> None:
     """The message names the missing prompt, and not the screen."""
@@ -121,14 +120,14 @@ def test_boot_test_fails_without_a_login_prompt_if_the_previous_test_saw_one(bac
     assert "no agent within 5 s; the last time it had one" in backup.prove("--timeout", "5")[2]
 
 
-@needs_root
+@pytest.mark.needs("namespaces")
 def test_boot_test_fails_at_once_if_the_backup_lacks_a_disk(backup: Backup) -> None:
     (backup.folder / "disk0.qcow2").unlink()
     status, answer, err = backup.prove()
     assert (status, "seconds=0" in answer, "the backup lacks disk 0" in err) == (1, True, True), (answer, err)
 
 
-@needs_root
+@pytest.mark.needs("namespaces")
 def test_boot_test_fails_for_a_truncated_image(backup: Backup) -> None:
     """The guest itself would still boot."""
     image = backup.folder / "disk0.qcow2"
@@ -139,7 +138,7 @@ def test_boot_test_fails_for_a_truncated_image(backup: Backup) -> None:
     assert backup.prove()[0] == 1 and "disk0.qcow2: it is damaged or truncated" in backup.record("prove.bad")
 
 
-@needs_root
+@pytest.mark.needs("namespaces")
 def test_boot_test_fails_for_damage_in_blocks_that_the_boot_does_not_read(backup: Backup) -> None:
     image = backup.folder / "disk0.qcow2"
     raw = backup.node.base / "disk.raw"
@@ -151,14 +150,14 @@ def test_boot_test_fails_for_damage_in_blocks_that_the_boot_does_not_read(backup
     assert backup.prove()[0] == 1 and "error while reading" in backup.record("prove.bad")
 
 
-@needs_root
+@pytest.mark.needs("namespaces")
 def test_boot_test_refuses_an_image_with_a_backing_file(backup: Backup) -> None:
     backed = ["qemu-img", "create", "-qf", "qcow2", "-F", "raw", "-b", f"{backup.node.base}/disk.raw"]
     subprocess.run([*backed, backup.folder / "disk0.qcow2"], check=True)
     assert backup.prove()[0] == 1 and "disk0.qcow2: it needs another file" in backup.record("prove.bad")
 
 
-@needs_root
+@pytest.mark.needs("namespaces")
 def test_boot_test_passes_for_a_backup_in_a_restic_repository(backup: Backup) -> None:
     node, repository = backup.node, backup.node.base / "restic"
     new_repository(repository)

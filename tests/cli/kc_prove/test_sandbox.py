@@ -12,12 +12,11 @@ import pytest
 
 from kisscluster.hypervisor import qemu
 from tests.cli.kc_prove.bootable_backup import Backup
-from tests.cli.marks import needs_root
 from tests.cli.node import until
 from tests.cli.printing_guest import DEFINITION
 
 
-@needs_root
+@pytest.mark.needs("namespaces")
 def test_memory_limit_of_a_boot_test_includes_the_page_tables_of_a_large_guest(backup: Backup) -> None:
     (backup.folder / "mail.yml").write_text(DEFINITION.replace("memory: 32", "memory: 128G"))
     file = backup.node.base / "meminfo"
@@ -26,7 +25,7 @@ def test_memory_limit_of_a_boot_test_includes_the_page_tables_of_a_large_guest(b
     assert f"MemoryMax={128 * 1024 + 512 + 873}M" in done.stdout, done.stderr
 
 
-@needs_root
+@pytest.mark.needs("namespaces")
 def test_boot_test_runs_qemu_as_another_user_and_without_extra_options_from_the_backup(backup: Backup) -> None:
     """That user owns the disks of the running guest."""
     own = backup.node.etc / "vm/mail.conf"
@@ -40,14 +39,14 @@ def test_boot_test_runs_qemu_as_another_user_and_without_extra_options_from_the_
         assert re.findall(r"--reuid=(\S+)", line) == [str(qemu.FIRST_USER + qemu.USERS)]
 
 
-@needs_root
+@pytest.mark.needs("namespaces")
 def test_dry_run_of_a_boot_test_prints_one_shell_command(backup: Backup) -> None:
     status, line, err = backup.prove("-n")
     args = shlex.split(line)
     assert (status, err, args[0], args[-3:-1]) == (0, "", "systemd-run", ["sh", "-c"]) and "disk0" in args[-1]
 
 
-@needs_root
+@pytest.mark.needs("namespaces")
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGKILL])
 def test_killed_boot_test_is_not_recorded_as_a_failed_boot(backup: Backup, number: int) -> None:
     """A failover kills it, even if that starts no guest."""
@@ -63,7 +62,7 @@ def test_killed_boot_test_is_not_recorded_as_a_failed_boot(backup: Backup, numbe
     assert status == 75 and "mail: not proven: its QEMU ended" in err and not backup.record("prove.bad")
 
 
-@needs_root
+@pytest.mark.needs("namespaces")
 def test_boot_test_gives_the_guest_an_empty_disk_for_one_that_the_backup_skipped(backup: Backup) -> None:
     (backup.folder / "mail.yml").write_text(DEFINITION.replace("disks: [3M]", "disks: [3M, 2T]\nbackup_skip: [1]"))
     assert "disk1" in backup.prove("-n")[1] and backup.prove()[0] == 0

@@ -45,7 +45,7 @@ def test_snapshot_keeps_the_original_blocks_across_restarts_of_the_guest(node: F
     assert [disk.read_bytes() for disk in guest.disks] == before
 
 
-@needs_root
+@pytest.mark.needs("namespaces")
 def test_full_file_system_invalidates_the_snapshot_and_the_guest_keeps_writing(
         node: FakeNode, guest: DrbdGuest, tmp_path: Path) -> None:
     """Some space always stays free for others, and the void snapshot frees the rest."""

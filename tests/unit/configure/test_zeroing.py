@@ -11,6 +11,7 @@ import pytest
 
 from kisscluster.base.run import Runner
 from kisscluster.configure import disks
+from tests.plugins.needs import require
 
 MIB = 1 << 20
 SIZE = 64 * MIB
@@ -20,8 +21,9 @@ CALL: Any = SimpleNamespace(runner=Runner(dry=False, verbose=False, timeout=60))
 @pytest.fixture
 def volume(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
     """A used device as /dev/vg0/web1. A loop device can unmap on a tmpfs, but not on a ramfs."""
-    if os.geteuid() or not os.path.exists("/dev/loop-control"):
-        pytest.skip("needs root and loop devices")
+    require("namespaces")
+    if not os.path.exists("/dev/loop-control"):
+        pytest.skip("needs loop devices")
     below, link = tmp_path / "below", tmp_path / "dev/vg0/web1"
     for folder in (below, link.parent):
         folder.mkdir(parents=True)

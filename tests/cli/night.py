@@ -14,7 +14,7 @@ for vm; do :; done
 echo "$vm" >> {log}
 test ! -e {base}/full.$vm || {{ echo "a warning" >&2; echo "kc-backup: $vm: no backup: {reason}" >&2; exit 69; }}
 mkdir -p {lib}/past/backup
-echo "$(date +%s) /srv/backup/$vm" > {lib}/past/backup/$vm
+echo "{now} /srv/backup/$vm" > {lib}/past/backup/$vm
 """
 FULL = "/srv/backup: No space left on device"
 
@@ -32,9 +32,10 @@ class Night:
         node.facts({"local/running/web1": "", "local/running/web3": "", "peer/local/running/web2": "",
                     "local/stopped/web4": "yes 1"})
         stub = node.base / "bin/kc-backup"
-        stub.write_text(BACKUP_STUB.format(log=self.log, base=node.base, lib=node.lib, reason=FULL))
+        now = int(time.time())
+        stub.write_text(BACKUP_STUB.format(log=self.log, base=node.base, lib=node.lib, reason=FULL, now=now))
         stub.chmod(0o755)
-        self.store(time.time() - HOUR)
+        self.store(now - HOUR)
         self.proven = node.base / "proven"
         for name in ("compare", "prove"):
             stub = node.base / f"bin/kc-{name}"
@@ -52,10 +53,13 @@ class Night:
         mark = self.node.base / f"full.{vm}"
         mark.touch() if yes else mark.unlink()
 
-    def record(self, kind: str, vm: str, ago: float, text: str = "") -> None:
+    def record(self, kind: str, vm: str, ago: float, text: str = "") -> int:
+        """Return the recorded time, because a second look at the clock may fall into the next minute."""
+        when = int(time.time() - ago)
         path = self.node.lib / "past" / kind / vm
         path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text(f"{time.time() - ago:.0f} {text}\n")
+        path.write_text(f"{when} {text}\n")
+        return when
 
     def run(self) -> list[str]:
         """Run kc-night, and return the guests that it backed up."""

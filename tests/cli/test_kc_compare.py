@@ -1,11 +1,11 @@
 """kc-compare, with a fake DRBD and kernel log."""
 
-import time
 from pathlib import Path
 
 import pytest
 
 from tests.cli.drbd_states import PRIMARY
+from tests.cli.forked import LONGEST
 from tests.cli.node import SILENCE, FakeNode
 from tests.lab.pair import slowness
 
@@ -220,9 +220,8 @@ def peer_dies(pair: Comparison) -> str:
 
 
 def assert_ends_without_peer(pair: Comparison, *options: str) -> None:
-    begun = time.monotonic()
-    code, answer, err = pair.compare("--timeout", f"{60 * slowness():.0f}", *options)
-    assert time.monotonic() - begun < 60 * slowness()
+    """A command that waits for its timeout is killed before, and fails the test."""
+    code, answer, err = pair.compare("--timeout", str(2 * LONGEST), *options)
     assert (code, answer, "node2 is not heard" in err) == (75, "", True), err
     assert not pair.record() and not (pair.node.run / "local/comparing").exists()
     settings = [line for line in pair.node.called() if line.startswith("drbdadm net-options")]
@@ -236,8 +235,8 @@ def test_compare_ends_when_the_peer_dies_during_a_drbd_verify(pair: Comparison) 
 
 
 def test_compare_ends_when_the_peer_dies_in_the_pause_between_two_drbd_verify_runs(pair: Comparison) -> None:
-    """The portion takes a second, so the pause would take 99."""
-    pair.kernel_logs(f"sleep 1; echo '6,1,1,-;{DONE}'; ( sleep 1; {peer_dies(pair)} ) >&- 2>&- & :")
+    """The portion takes four seconds, so the pause would outlast LONGEST."""
+    pair.kernel_logs(f"sleep 4; echo '6,1,1,-;{DONE}'; ( sleep 1; {peer_dies(pair)} ) >&- 2>&- & :")
     assert_ends_without_peer(pair, "--share", "1")
 
 

@@ -1,7 +1,7 @@
 """kc-demote makes a guest's disk secondary."""
 
 from tests.cli.drbd_states import PRIMARY
-from tests.cli.node import FakeNode
+from tests.cli.node import FakeNode, within
 
 
 def test_demote_with_orphan_option_refuses_while_the_guest_runs(node: FakeNode) -> None:
@@ -34,7 +34,7 @@ def test_demote_during_a_shutdown_stops_reporting_the_guest_as_running_once_the_
     assert node.call("kc-demote", "--dry-run", "web1").returncode == 0
     assert (node.run / "local/running/web1").exists()
     node.answer("drbdadm", "secondary", "exit 0")
-    assert node.call("kc-demote", "--timeout", "1", "web1").returncode == 0
+    assert node.call("kc-demote", *within(1), "web1").returncode == 0
     assert not (node.run / "local/running/web1").exists()
 
 

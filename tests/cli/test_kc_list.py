@@ -4,13 +4,13 @@ import json
 import os
 import pty
 import subprocess
-import time
 from pathlib import Path
 
 import pytest
 
 from tests.cli.busy_process import busy_guest
 from tests.cli.drbd_states import PRIMARY, SECONDARY
+from tests.cli.forked import LONGEST
 from tests.cli.node import DEAD, FakeNode
 from tests.unit.hypervisor.fake_agent import card, reply, serving, with_sync
 from tests.unit.hypervisor.fake_qemu import serving_qmp
@@ -133,10 +133,9 @@ def test_list_shows_the_load_of_guests_as_unknown_if_the_peer_runs_an_older_rele
 
 
 def test_list_does_not_wait_for_a_hanging_lvm(pair: FakeNode) -> None:
-    vgs(pair, "exec sleep 100")
-    begun = time.monotonic()
+    vgs(pair, f"exec sleep {2 * LONGEST}")
     done = pair.call("kc-list", "--long", "--here", "--timeout", "0.3")
-    assert time.monotonic() - begun < 50 and done.returncode == 0 and "web1" in done.stdout
+    assert done.returncode == 0 and "web1" in done.stdout
     assert "volume groups is not known" in done.stderr and "vg0" not in done.stdout
 
 

@@ -78,6 +78,7 @@ def test_log_uses_the_lan_when_the_storage_link_is_down(pair: FakeNode) -> None:
 def test_log_shows_what_this_node_knows_of_an_unreachable_peer(pair: FakeNode) -> None:
     for address in ("10.0.0.2", "192.0.2.12"):
         (pair.base / f"down.{address}").touch()
+    begun = time.time()
     pair.links(f"{DEAD} silence={time.clock_gettime(time.CLOCK_BOOTTIME) - 60:.3f}")
     pair.facts({"peer/decision": "home both nodes are healthy", "peer/local/running/web2": "", "peer/local/off/db": ""})
     for name in ("decision", "local/running/web2"):
@@ -91,7 +92,7 @@ def test_log_shows_what_this_node_knows_of_an_unreachable_peer(pair: FakeNode) -
     runs = events["runs (heard here)"]
     assert (runs["vm"], round(runs["time"])) == ("web2", 1797855400)
     assert "each guest belongs on its home node: both nodes are healthy (heard here)" in events
-    assert abs(events["has fallen silent"]["time"] - (time.time() - 60)) < 30
+    assert abs(events["has fallen silent"]["time"] - (begun - 60)) < 1 + time.time() - begun
 
 
 def test_log_prints_the_warnings_of_journalctl(pair: FakeNode) -> None:

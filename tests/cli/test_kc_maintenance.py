@@ -44,7 +44,7 @@ def test_maintenance_wait_accepts_a_dead_peers_last_report_if_it_has_the_wanted_
     set_on_both(node, "no 2")
     node.links(DEAD)
     assert node.call("kc-maintenance", "--wait", "--timeout", "0.2", "on").returncode == 124
-    assert node.call("kc-maintenance", "--wait", "--timeout", "0.2", "off").returncode == 0
+    assert node.call("kc-maintenance", "--wait", "off").returncode == 0
 
 
 def test_repeated_maintenance_off_does_not_win_over_a_later_on_of_a_silent_peer(node: FakeNode) -> None:

@@ -117,7 +117,7 @@ def test_home_node_retries_a_promotion_sooner_than_its_peer(
 def test_promote_reads_the_disks_role_from_the_kernel_and_not_from_the_heartbeat(node: FakeNode) -> None:
     """The disk was just demoted. The heartbeat still reports Primary, but QEMU would find a Secondary."""
     node.facts({"drbd/web1": PRIMARY})
-    done = node.call("kc-promote", "--timeout", "0.5", "web1")
+    done = node.call("kc-promote", "web1")
     assert (done.returncode, node.called()) == (0, ["drbdadm primary web1"])
 
 

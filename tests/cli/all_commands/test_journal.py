@@ -2,7 +2,6 @@
 
 import socket
 import subprocess
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -10,7 +9,6 @@ import pytest
 
 from tests.cli.drbd_states import BOTH_SECONDARY
 from tests.cli.node import FakeNode
-from tests.lab.pair import slowness
 
 
 @pytest.fixture
@@ -113,6 +111,4 @@ def test_full_syslog_socket_does_not_block_kc_standby(node: FakeNode, dev_log: s
         with pytest.raises(BlockingIOError):
             while True:
                 other.send(b"x")
-    begun = time.monotonic()
     assert node.call("kc-standby", "on").returncode == 0
-    assert time.monotonic() - begun < 20 * slowness()

@@ -25,22 +25,24 @@ def test_backup_that_failed_to_boot_is_no_alarm_once_the_guests_backups_are_swit
     assert "[unbootable]" not in night.node.call("kc-status").stdout
 
 
+@pytest.mark.clock("2030-12-31T23:59:59.5")
 def test_two_nights_without_a_good_backup_are_an_alarm(night: Night) -> None:
     night.store(time.time() - 6 * HOUR)
     night.record("backup.since", "web1", 9 * DAY)
     night.record("backup.since", "web2", 9 * DAY)
     night.record("backup.since", "web4", 9 * DAY)
-    night.record("backup", "web1", 2.2 * DAY)
+    good = night.record("backup", "web1", 2.2 * DAY)
     night.record("backup.failed", "web1", 5 * HOUR, f"no backup: {FULL}")
     night.record("backup", "web2", 1.2 * DAY)
     night.record("backup.failed", "web2", 5 * HOUR, f"no backup: {FULL}")
-    since = time.strftime("%Y-%m-%d %H:%M", time.localtime(time.time() - 2.2 * DAY))
+    since = time.strftime("%Y-%m-%d %H:%M", time.localtime(good))
     assert night.alarms() == {"web1": f"no good backup since {since}: {FULL}"}
     screen = night.node.call("kc-status").stdout
     assert "kc-backup web1" in screen and f"backups   of 2 of 4 guests; oldest: web1, {since[:10]}\n" in screen
     assert f"web1: no good backup since {since}: {FULL}" in night.node.call("kc-check").stdout
     metrics = night.node.call("kc-metrics").stdout
-    assert 'kisscluster_guest_backup_age_seconds{guest="web1"} 1900' in metrics
+    age = metrics.partition('kisscluster_guest_backup_age_seconds{guest="web1"} ')[2].split()[0]
+    assert int(2.2 * DAY) <= float(age) <= time.time() - good + 1
     night.record("backup", "web1", 60)
     assert not night.alarms()
 

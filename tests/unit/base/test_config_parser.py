@@ -1,6 +1,5 @@
 """The syntax of configuration files, and files that are expensive to parse."""
 
-import time
 from pathlib import Path
 
 import pytest
@@ -8,6 +7,7 @@ import pytest
 from kisscluster.base.config import load, load_vm, load_vms
 from kisscluster.base.exits import Failure
 from tests.unit.base.config_files import GOOD, VM, error_text, load_text
+from tests.unit.effort import computes_at_most
 
 
 @pytest.mark.parametrize(("typed", "read"), [
@@ -67,9 +67,8 @@ def test_huge_or_pathological_configuration_file_is_refused_quickly(tmp_path: Pa
     found = load_text(tmp_path)
     (tmp_path / "vm/web1.conf").write_text(VM)
     (tmp_path / "vm/bad.conf").write_text(VM.replace("memory = 2048\n", "") + text)
-    begun = time.process_time()
-    vms, lines = load_vms(found)
-    assert time.process_time() - begun < 3
+    with computes_at_most(3):
+        vms, lines = load_vms(found)
     assert [vm.name for vm in vms] == ["web1"]
     assert lines and all(line.startswith(f"{tmp_path}/vm/bad.conf: ") for line in lines)
     assert len("\n".join(lines)) < 6000

@@ -2,15 +2,15 @@
 
 import os
 import signal
-import time
 from collections.abc import Callable
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import MAX_OUTPUT, SHELL, Completed, run
-from tests.lab.pair import slowness
+from tests.cli.node import status, until
 
 
 def shell(script: str, timeout: float = 10, given: str = "") -> Completed:
@@ -32,13 +32,14 @@ def test_child_programs_standard_input_is_the_given_text_or_empty() -> None:
     assert shell("cat").stdout == ""
 
 
-def test_program_is_killed_at_its_timeout(tmp_path: Path) -> None:
-    limit, start = 0.3 * slowness(), time.monotonic()
-    ended = shell(f"echo $$ > {tmp_path}/pid; exec sleep 300", limit)
-    assert ended.status == 124 and f"{limit:g} s" in ended.message
-    assert time.monotonic() - start < 30 * slowness()
-    with pytest.raises(ProcessLookupError):
-        os.kill(int((tmp_path / "pid").read_text()), 0)
+def test_program_is_killed_at_its_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
+    kill = Mock(wraps=os.kill)
+    monkeypatch.setattr(os, "kill", kill)
+    ended = shell("exec sleep 300", 0.3)
+    assert ended.status == 124 and "0.3 s" in ended.message
+    pid, number = kill.call_args.args
+    assert number == signal.SIGKILL
+    until(lambda: not status(pid))
 
 
 def test_running_a_program_does_not_wait_for_its_background_processes() -> None:
@@ -69,11 +70,10 @@ def test_timeout_returns_even_if_the_program_cannot_be_killed(monkeypatch: pytes
     """A dead disk or file server can hold a process in state D."""
     kill, sent = os.kill, []
     monkeypatch.setattr(os, "kill", lambda pid, signal: sent.append((pid, signal)))
-    start = time.monotonic()
     ended = shell("exec sleep 300", timeout=0.3)
     (pid, number), = sent
     kill(pid, 0)  # it lives
-    assert ended.status == 124 and time.monotonic() - start < 60 and number == signal.SIGKILL
+    assert ended.status == 124 and number == signal.SIGKILL
     kill(pid, signal.SIGKILL)
     os.waitpid(pid, 0)
 

@@ -43,13 +43,16 @@ def test_shutdown_clock_setting_and_freeze_are_unavailable_if_no_agent_runs_in_t
 
 
 @pytest.mark.parametrize(("late", "is_set"), [(60.0, True), (0.2, False), (-3600.0, False)])
-def test_guest_clock_is_set_if_it_is_behind_but_not_if_it_is_ahead(folder: str, late: float, is_set: bool) -> None:
+def test_guest_clock_is_set_if_it_is_behind_but_not_if_it_is_ahead(
+        folder: str, monkeypatch: pytest.MonkeyPatch, late: float, is_set: bool) -> None:
     """A pause cannot have put the clock ahead."""
+    now = 1_800_000_000
+    monkeypatch.setattr("kisscluster.base.clock.wall", lambda: now)
     clock: dict[str, Callable[[], bytes]] = {
-        "guest-get-time": lambda: reply(int((time.time() - late) * 1e9)), "guest-set-time": lambda: reply({}),
+        "guest-get-time": lambda: reply(int((now - late) * 1e9)), "guest-set-time": lambda: reply({}),
     }
     with serving(Path(folder, "agent"), with_sync(lambda command, _: clock[command]())) as asked:
-        assert agent.set_clock(folder) == pytest.approx(late if is_set else 0.0, abs=0.5)
+        assert agent.set_clock(folder) == pytest.approx(late if is_set else 0.0)
     assert ("guest-set-time" in asked) == is_set
 
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import gzip
 import tarfile
-import time
 from pathlib import Path
 
 import pytest
 
 from kisscluster.importing.draft import Foreign
+from tests.unit.effort import computes_at_most
 from tests.unit.importing.samples import DISKS, OVF, VMX, archive, header, read_file
 
 WHOLE = {"a.ovf": OVF.encode(), **DISKS}
@@ -60,7 +60,5 @@ REFUSED: list[tuple[str | bytes, str]] = [
 def test_import_refuses_an_invalid_or_oversized_file_quickly(tmp_path: Path, case: int) -> None:
     content, why = REFUSED[case]
     (tmp_path / "a").write_bytes(content.encode() if isinstance(content, str) else content)
-    started = time.process_time()
-    with pytest.raises(Foreign, match=why):
+    with computes_at_most(3), pytest.raises(Foreign, match=why):
         read_file(tmp_path / "a")
-    assert time.process_time() - started < 3

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import time
 from pathlib import Path
 
 import pytest
 
 from kisscluster.importing.draft import Foreign
+from tests.unit.effort import computes_at_most
 from tests.unit.importing.samples import VMX, XML, read, read_file
 
 MANY = 20000
@@ -22,10 +22,8 @@ def with_devices(devices: str) -> str:
     "".join(f"net{card}: virtio\n" for card in range(501)),
 ], ids=["libvirt", "Proxmox disks", "Proxmox cards"])
 def test_import_quickly_refuses_a_guest_with_more_than_500_devices(text: str) -> None:
-    started = time.process_time()
-    with pytest.raises(Foreign, match=r"the guest has \d+ devices: expected at most 500"):
+    with computes_at_most(3), pytest.raises(Foreign, match=r"the guest has \d+ devices: expected at most 500"):
         read(text)
-    assert time.process_time() - started < 3
 
 
 @pytest.mark.parametrize("text", [
@@ -37,9 +35,9 @@ def test_import_quickly_refuses_a_guest_with_more_than_500_devices(text: str) ->
     with_devices(f"<disk><source file='{'a' * MANY}'/>{''.join(f'<a{child}/>' for child in range(1000))}</disk>"),
 ], ids=["junk", "colons", "boot order", "digits", "options", "children"])
 def test_import_of_a_huge_crafted_file_is_quick_and_prints_less_than_20_times_its_size(text: str) -> None:
-    started = time.process_time()
-    printed = read(text)[1]
-    assert time.process_time() - started < 3 and len(printed) < 20 * len(text)
+    with computes_at_most(3):
+        printed = read(text)[1]
+    assert len(printed) < 20 * len(text)
 
 
 def test_vmx_is_read_in_the_encodings_of_windows(tmp_path: Path) -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from typing import Any
 
 import pytest
@@ -11,6 +10,7 @@ from kisscluster.configure.decide.definitions import Folder
 from kisscluster.configure.decide.facts import Request
 from tests.unit.configure.model import Pair
 from tests.unit.configure.planned import WEB, planned, refusal
+from tests.unit.effort import computes_at_most
 
 
 @pytest.mark.parametrize(
@@ -90,8 +90,8 @@ def test_more_than_500_guests_are_refused_quickly_and_absent_ones_do_not_count()
         return [error.line for error in Folder(Request(files | {f"vm/b{n}.yml": "" for n in range(guests)})).errors]
 
     assert errors(500, 3) == [] and errors(501, 0) == ["vm: 501 definitions: expected at most 500 guests"]
-    begun = time.process_time()
-    assert errors(100_000, 0) and time.process_time() - begun < 5
+    with computes_at_most(5):
+        assert errors(100_000, 0)
 
 
 def test_wrong_value_inherited_from_the_defaults_file_is_reported_once_for_that_file(pair: Pair) -> None:

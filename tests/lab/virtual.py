@@ -19,7 +19,7 @@ from tests.lab import build, isolate, net, package, pair, setup, speed
 from tests.lab.pair import NETWORKS, NODES, VMS, Dots, Network
 from tests.lab.progress import LabError, report_progress
 from tests.lab.virtual_image import base, root_disk, run
-from tests.lab.virtual_node import CMDLINE, Qemu, accelerator, command_line, machine, slow_clock
+from tests.lab.virtual_node import CMDLINE, Qemu, accelerator, devices, direct_boot, machine, slow_clock
 
 GUEST_MIB = 4
 TICKS = 9  # two writes a second; each costs an emulated node many switches into KVM and back
@@ -43,6 +43,8 @@ class VirtualPair:
     """Two nodes; see pair.Pair. Whatever they write lies in memory and vanishes with this process."""
 
     disks: Mapping[str, int] = dict.fromkeys(VMS, 2 * GUEST_MIB)  # MiB of each, beside the system disk
+    nodes: Sequence[str] = NODES
+    boot_seconds = BOOT
 
     def __init__(self, snapshot: Path | None = None, deb: Path | None = None, more: Sequence[str] = (),
                  slower: int = 1) -> None:
@@ -51,20 +53,20 @@ class VirtualPair:
         self.slower, self.created = slower if accelerator(self.base) == "tcg" else 1, time.monotonic()
         self.slowdown = max(1.0, speed.slowdown())
         self.snapshot = snapshot
-        self.root = snapshot or self._root(deb)
+        self.roots = {node: snapshot or self._root(node, deb) for node in self.nodes}
         self.directory = _memory_disk()
         self.net = net.Net("virtual")
         isolate.on_exit(self.close)
         net.ip("link", "set", "prod", "address", SWITCH_MAC, netns=self.net.netns)
         self.printed: dict[str, Dots] = defaultdict(Dots)
         self.before: dict[str, int] = json.loads((snapshot / DOTS).read_text()) if snapshot else dict.fromkeys(VMS, 0)
-        self.taps = {node: {network: self.net.plug_tap(node, network) for network in NETWORKS} for node in NODES}
+        self.taps = {node: {network: self.net.plug_tap(node, network) for network in NETWORKS} for node in self.nodes}
         self.machines: dict[str, Qemu] = {}
         self.unplugged: set[tuple[str, Network]] = set()
         self.paused: set[str] = set()
         self.started = dict.fromkeys(NODES, 0)
         try:
-            for node in NODES:
+            for node in self.nodes:
                 self._make_disks(node)
                 self._start(node, restore=snapshot is not None)
             self._settle()
@@ -72,8 +74,11 @@ class VirtualPair:
             self.close()
             raise
 
-    def _root(self, deb: Path | None) -> Path:
+    def _root(self, node: str, deb: Path | None) -> Path:
         return root_disk(self.base, deb)
+
+    def _machine(self, node: str) -> list[str]:
+        return direct_boot(node, NODES.index(node) + 1, self.base)
 
     def _make_disk(self, path: Path) -> None:
         with path.open("wb") as disk:
@@ -83,7 +88,7 @@ class VirtualPair:
         directory = self.directory / node
         directory.mkdir()
         frozen = self.snapshot / node if self.snapshot else None
-        below, kind = (frozen / "root.qcow2", "qcow2") if frozen else (self.root, "raw")
+        below, kind = (frozen / "root.qcow2", "qcow2") if frozen else (self.roots[node], "raw")
         run("qemu-img", "create", "-q", "-f", "qcow2", "-b", below, "-F", kind, directory / "root.qcow2")
         for name in self.disks:
             if frozen:
@@ -94,7 +99,7 @@ class VirtualPair:
     def _start(self, node: str, restore: bool = False) -> None:
         directory = self.directory / node
         disks = [directory / "root.qcow2", *(directory / f"{name}.raw" for name in self.disks)]
-        command = command_line(node, NODES.index(node) + 1, directory, self.base, disks, self.taps[node])
+        command = self._machine(node) + devices(node, NODES.index(node) + 1, directory, disks, self.taps[node])
         command[:0] = slow_clock(self.slower, time.monotonic() - self.created)
         if restore and self.snapshot:
             command += ["-S", "-incoming", f"exec:cat {self.snapshot / node / STATE}"]
@@ -109,23 +114,23 @@ class VirtualPair:
 
     def _settle(self) -> None:
         """Let both nodes run at the same moment, and wait until both answer."""
-        for node in NODES:
+        for node in self.nodes:
             self.wait(partial(_loaded, self.machines[node]), 60, f"memory of {node}")
-        for node in NODES:
+        for node in self.nodes:
             self.machines[node].qmp("cont")
-        for node in NODES:
+        for node in self.nodes:
             self._wait_for_agent(node)
         if self.snapshot:
-            for node in NODES:
+            for node in self.nodes:
                 self.run(node, f"date -s @{time.time():.3f}")
 
     def _wait_for_agent(self, node: str) -> None:
-        self.wait(self.machines[node].answers, BOOT, f"{node} answers")
+        self.wait(self.machines[node].answers, self.boot_seconds, f"{node} answers")
 
     def booted(self, node: str) -> None:
         """Wait until a node has finished its boot."""
         self._wait_for_agent(node)
-        self.run(node, "systemctl is-system-running --wait", timeout=BOOT, check=False)
+        self.run(node, "systemctl is-system-running --wait", timeout=self.boot_seconds, check=False)
 
     def run(self, node: str, command: str, timeout: float = 30, check: bool = True
             ) -> subprocess.CompletedProcess[str]:
@@ -138,7 +143,7 @@ class VirtualPair:
     def both(self, command: str, timeout: float = 60) -> list[str]:
         """Run a command on both nodes at the same time, and return their output."""
         with ThreadPoolExecutor(len(NODES)) as pool:
-            return [done.stdout for done in pool.map(lambda node: self.run(node, command, timeout), NODES)]
+            return [done.stdout for done in pool.map(lambda node: self.run(node, command, timeout), self.nodes)]
 
     def write(self, node: str, path: str, text: str, mode: int = 0o644) -> None:
         """Write a file inside a node."""
@@ -442,7 +447,7 @@ def booted_pair(deb: Path | None, more: Sequence[str] = (), report: Callable[[st
     started = time.monotonic()
     nodes = VirtualPair(deb=deb, more=more, slower=slower)
     try:
-        _forget_old(nodes.root.parent)
+        _forget_old(nodes.roots[NODES[0]].parent)
         for node in NODES:
             nodes.booted(node)
         report_progress(f"both nodes booted in {time.monotonic() - started:.0f} s")

@@ -1,4 +1,4 @@
-"""Two virtual machines as Debian's installer leaves them: ssh, Python, one address, an empty disk."""
+"""Two virtual machines without KISScluster: ssh, Python, one address, an empty disk."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ class BarePair(VirtualPair):
             self.close()
             raise
 
-    def _root(self, deb: Path | None) -> Path:
+    def _root(self, node: str, deb: Path | None) -> Path:
         return bare_disk(self.base)
 
     def new_disk(self, node: str) -> None:

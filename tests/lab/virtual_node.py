@@ -76,10 +76,10 @@ def slow_clock(factor: int, age: float) -> list[str]:
     return ["env", f"LD_PRELOAD={FAKETIME}", f"FAKETIME=-{age - age / factor:.0f} x{1 / factor}", "NO_FAKE_STAT=1"]
 
 
-def machine(accel: str) -> list[str]:
+def machine(accel: str, memory: int = MEMORY) -> list[str]:
     """What both nodes have in common, and what a snapshot depends on."""
     fast = ["-accel", "kvm", "-cpu", "host"] if accel == "kvm" else ["-accel", "tcg", "-cpu", TCG_CPU]
-    return ["qemu-system-x86_64", "-M", "pc", *fast, "-smp", CPUS[accel], "-m", str(MEMORY), "-display", "none",
+    return ["qemu-system-x86_64", "-M", "pc", *fast, "-smp", CPUS[accel], "-m", str(memory), "-display", "none",
             "-vga", "none", "-nodefaults", "-no-user-config"]
 
 
@@ -259,11 +259,15 @@ class Qemu:
             Path("/dev/shm", name).unlink(missing_ok=True)  # libfaketime removes them only at a normal exit
 
 
-def command_line(name: str, number: int, directory: Path, base: Base, disks: Sequence[Path],
-                 taps: Mapping[Network, str]) -> list[str]:
+def direct_boot(name: str, number: int, base: Base) -> list[str]:
+    """The start of QEMU's command for a node without a boot loader."""
+    return [*machine(accelerator(base)), "-kernel", str(base.kernel), "-initrd", str(base.initrd),
+            "-append", CMDLINE.format(name=name, machine=number)]
+
+
+def devices(name: str, number: int, directory: Path, disks: Sequence[Path], taps: Mapping[Network, str]) -> list[str]:
     """QEMU's arguments for one node; its state in memory fits only the same arguments."""
-    words = [*machine(accelerator(base)), "-name", name, "-kernel", str(base.kernel), "-initrd", str(base.initrd),
-             "-append", CMDLINE.format(name=name, machine=number), "-serial", f"file:{directory / 'console.log'}",
+    words = ["-name", name, "-serial", f"file:{directory / 'console.log'}",
              "-qmp", f"unix:{directory / 'qmp.sock'},server=on,wait=off", "-device", "virtio-serial-pci"]
     for kind in ("run", "dots"):
         words += ["-chardev", f"socket,id={kind},path={directory / kind}.sock,server=on,wait=off",
@@ -274,7 +278,7 @@ def command_line(name: str, number: int, directory: Path, base: Base, disks: Seq
         # the names are for fail_disk
         nodes = f"node-name={disk.stem},file.node-name={disk.stem}-file"
         words += ["-drive", f"file={disk},format={disk.suffix[1:]},if=none,id=disk{position},discard=unmap,{nodes}",
-                  "-device", f"virtio-blk-pci,drive=disk{position}"]
+                  "-device", f"virtio-blk-pci,drive=disk{position},serial={disk.stem}"]
     for network in NETWORKS:
         mac = f"52:54:00:00:{NETWORK_BYTE[network]:02}:{number:02}"
         words += ["-netdev", f"tap,id={network},ifname={taps[network]},script=no,downscript=no",

@@ -44,24 +44,26 @@ def in_folder(file: str, wanted: list[Exported]) -> Export:
 
 
 def compare(export: Export, out: Draft, log: Callable[[str], object]) -> None:
-    """Raises Foreign if a disk differs. All sizes come first, because a checksum takes minutes."""
-    disks = {file.name: parts for file in out.exported if (parts := _parts(export, file))}
+    """Raises Foreign if a disk differs. A checksum outweighs the size, which some exporters get wrong."""
+    disks = {file: parts for file in out.exported if (parts := _parts(export, file))}
     stem = os.path.splitext(export.descriptor)[0]
     manifest = next((name for name in export.sizes if name.lower() == f"{stem}.mf".lower()), "")
-    if not manifest:
-        return
     try:
-        checksums = _checksums(export, manifest)
+        checksums = _checksums(export, manifest) if manifest else {}
+        for file, parts in disks.items():  # first, because a checksum takes minutes
+            if not _is_covered(file, parts, checksums):
+                _check_size(export, file, parts)
         own = checksums.get(export.descriptor)
         if own and not _matches(export, [export.descriptor], own):
             out.warn("", f"{export.descriptor} differs from its checksum in {manifest}: unless you edited it, {AGAIN}")
-        for name, parts in disks.items():
+        for file, parts in disks.items():
             # A manifest has one checksum for a split file, or one for each part.
-            files = {name: parts} if name in checksums else {part: [part] for part in parts}
-            if unlisted := [one for one in files if one not in checksums]:
+            files = {file.name: parts} if file.name in checksums else {part: [part] for part in parts}
+            unlisted = [one for one in files if one not in checksums]
+            if manifest and unlisted:
                 out.note("import", f"{manifest} has no readable checksum for {some(unlisted)}")
             if (size := sum(export.sizes[part] for part in parts)) >= LARGE and not unlisted:
-                log(f"comparing {name} ({size / LARGE:.1f} GiB) with {manifest}")
+                log(f"comparing {file.name} ({size / LARGE:.1f} GiB) with {manifest}")
             for one, pieces in files.items():
                 if one in checksums and not _matches(export, pieces, checksums[one]):
                     raise Foreign(f"{one} differs from its checksum in {manifest}: {AGAIN}")
@@ -70,18 +72,32 @@ def compare(export: Export, out: Draft, log: Callable[[str], object]) -> None:
 
 
 def _parts(export: Export, file: Exported) -> list[str]:
-    """The files that hold a disk, or none if it is not here. Raises Foreign unless they have the right size."""
+    """The files that hold a disk, or none if it is not here. Raises Foreign if a part in between is missing."""
     parts = [file.name] if file.name in export.sizes else []
     if file.split:
         parts = list(takewhile(export.sizes.__contains__, (f"{file.name}.{part:09}" for part in count())))
         part_of_it = re.compile(re.escape(file.name) + r"\.[0-9]{9}")
         if sum(1 for name in export.sizes if part_of_it.fullmatch(name)) > len(parts):
             raise Foreign(f"{file.name}.{len(parts):09} is missing: {AGAIN}")
-    found = sum(export.sizes[part] for part in parts)
-    if parts and file.size and found != file.size:
-        what = f"the {len(parts)} parts of {file.name} have" if file.split else f"{file.name} has"
-        raise Foreign(f"{what} {found} bytes: expected {file.size}, the size in {export.descriptor}: {AGAIN}")
     return parts
+
+
+def _is_covered(file: Exported, parts: list[str], checksums: dict[str, Checksum]) -> bool:
+    """Do the checksums cover the whole disk? Raises Foreign if they show that its last parts are missing."""
+    if file.split and (following := f"{file.name}.{len(parts):09}") in checksums:
+        raise Foreign(f"{following} is missing: {AGAIN}")
+    return file.name in checksums or all(part in checksums for part in parts)
+
+
+def _check_size(export: Export, file: Exported, parts: list[str]) -> None:
+    found = sum(export.sizes[part] for part in parts)
+    if file.size and found != file.size:
+        what = f"the {len(parts)} parts of {file.name} have" if file.split else f"{file.name} has"
+        raise Foreign(
+            f"{what} {found} bytes: expected {file.size}, the size in {export.descriptor}: {AGAIN}. "
+            f"If you know that the disk is whole, remove ovf:size from its <File> in {export.descriptor}, "
+            "and import that file; unpack an .ova first, with tar -xf"
+        )
 
 
 def _checksums(export: Export, manifest: str) -> dict[str, Checksum]:

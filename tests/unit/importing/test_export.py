@@ -39,7 +39,9 @@ def manifest(files: dict[str, bytes], algorithm: str = "sha256", line: str = "{}
     ({"a.ovf": SIZED, **DISKS}, manifest({"a.ovf": SIZED, "a.nvram": b"", **DISKS}) + b"a remark\n"),
     ({"a.ovf": SIZED.replace(b'size="5"', b'size="0"'), **DISKS}, manifest(DISKS, "sha512")),
     ({"a.ovf": SPLIT, **PARTS}, manifest(PARTS)), ({"a.ovf": SPLIT, **PARTS}, manifest(DISKS)),
-], ids=["whole", "size 0", "a checksum for each part", "one checksum for all parts"])
+    ({"a.ovf": SIZED.replace(b'size="5"', b'size="99"'), **DISKS}, manifest(DISKS)),
+    ({"a.ovf": SPLIT.replace(b'size="5"', b'size="99"'), **PARTS}, manifest(PARTS)),
+], ids=["whole", "size 0", "a checksum for each part", "one checksum for all parts", "wrong size", "wrong split size"])
 def test_import_of_a_complete_ovf_or_ova_has_no_comment_on_checksums_or_missing_files(
         imported: Read, files: dict[str, bytes], listed: bytes) -> None:
     assert not re.search("checksum|missing", imported({**files, "a.mf": listed}))
@@ -53,7 +55,12 @@ def test_import_of_a_complete_ovf_or_ova_has_no_comment_on_checksums_or_missing_
     ({"a.ovf": SPLIT, **PARTS, "a.mf": manifest({**PARTS, f"{FIRST}.000000001": b""})}, "000000001 differs"),
     ({"a.ovf": SPLIT, **{name: PARTS[name] for name in PARTS if name[-1] != "1"}}, f"{FIRST}.000000001 is missing"),
     ({"a.ovf": SPLIT, **{name: PARTS[name] for name in PARTS if name[-1] != "2"}}, "2 parts of .* have 4 bytes"),
-], ids=["size", "checksum", "checksum from Windows", "part", "middle part", "last part"])
+    ({"a.ovf": SPLIT, **{name: PARTS[name] for name in PARTS if name[-1] != "2"}, "a.mf": manifest(PARTS)},
+     f"{FIRST}.000000002 is missing"),
+    ({"a.ovf": SIZED, **DISKS, FIRST: b"fir", "a.mf": manifest(DISKS)}, f"{FIRST} differs from its checksum"),
+    ({"a.ovf": SIZED, **DISKS, FIRST: b"fir", "a.mf": manifest({SECOND: b"second"})}, "remove ovf:size from its <File"),
+], ids=["size", "checksum", "checksum from Windows", "part", "middle part", "last part", "listed last part", "cut off",
+        "size of an unlisted disk"])
 def test_import_refuses_an_ovf_or_ova_whose_disks_have_a_wrong_size_or_checksum(
         imported: Read, files: dict[str, bytes], why: str) -> None:
     with pytest.raises(Foreign, match=why):

@@ -233,6 +233,8 @@ ALARMS = {
         "", "carrier"),
     "setup:unmanaged": Row(WARNING, "NetworkManager may take the address of {what} away after a boot",
         "printf '[keyfile]\\nunmanaged-devices+=interface-name:%s\\n' {what}" + RELOAD_NM, "", "unmanaged"),
+    "setup:deprecated": Row(WARNING, "QEMU has deprecated {machine}, the machine type of hardware {number}, and a "
+        "later release will drop it", "man kisscluster-vm", "{step} once both nodes have it; then restart each guest"),
     "setup:libvirt_disk": Row(WARNING, "libvirt's guest {what} has the disk of {guest}: running both destroys its data",
         "virsh dumpxml {what} > {what}.xml && virsh undefine --keep-nvram {what}", "", "libvirt"),
     "setup:libvirt_memory": Row(WARNING, "libvirt's guests take {mib} MiB: beside them this node cannot hold all "

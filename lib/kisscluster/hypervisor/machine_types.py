@@ -10,3 +10,8 @@ def supported(listing: str) -> list[int]:
     """Return the hardware versions that a QEMU can run, given the output of LIST."""
     offered = {line.partition(" ")[0] for line in listing.splitlines()}
     return sorted(number for number, machine in MACHINES.items() if machine in offered)
+
+
+def deprecated(listing: str) -> list[int]:
+    """Return those of them that a later QEMU will drop."""
+    return supported("\n".join(line for line in listing.splitlines() if "(deprecated)" in line))

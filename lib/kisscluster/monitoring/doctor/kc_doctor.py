@@ -16,6 +16,7 @@ from kisscluster.base.problem import Problem
 from kisscluster.cluster.api import Forecast, LocalNode, faults, forecast, kernel, load_node, options, state_files
 from kisscluster.monitoring.doctor import judge_firewall, judge_setup
 from kisscluster.monitoring.doctor.carrier import address_lost
+from kisscluster.monitoring.doctor.deprecations import find_deprecations
 from kisscluster.monitoring.doctor.libvirt_guests import conflicts
 from kisscluster.monitoring.doctor.read_firewall import read_firewall
 from kisscluster.monitoring.doctor.read_libvirt import is_closed, others
@@ -100,13 +101,14 @@ def work(call: Call) -> int:
     ]
     lost_ssh, no_ssh = reaches(call, local)
     bad_stores, untried = try_stores(local, call.timeout)
-    found = named(local, found + lost_ssh + bad_stores)
+    deprecated, unasked = find_deprecations(call.runner, vms)
+    found = named(local, found + lost_ssh + bad_stores + deprecated)
     unknown = judge_setup.unknown(facts)
     if rules.rules is None:
         unknown.append("firewall")
     if is_closed():
         unknown.append("libvirt")
-    unknown += no_ssh + untried
+    unknown += no_ssh + untried + unasked
     show(call, me, found, unknown, forecast(local, vms))
     if found:
         return Exit.NO

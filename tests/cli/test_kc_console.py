@@ -123,3 +123,15 @@ def try_write(fd: int, data: bytes) -> int:
         return os.write(fd, data)
     except BlockingIOError:
         return 0
+
+
+def test_console_of_a_guest_with_an_empty_disk_names_the_command_that_boots_a_cd(
+        node: FakeNode, serial: Serial) -> None:
+    disk = node.base / "by-res/web1/0"
+    disk.unlink()
+    disk.write_bytes(bytes(1 << 20))
+    terminal = Terminal(node)
+    with serial.accept():
+        wait(terminal.is_raw, TIMEOUT, "the terminal is raw")
+    terminal.wait_for_exit()
+    assert b"its first disk is empty; to boot a CD, type on node1: kc-monitor web1 boot FILE.iso" in terminal.output

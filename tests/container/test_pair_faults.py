@@ -284,7 +284,7 @@ def test_host_name_with_a_domain_does_not_block_a_failover(cluster: ContainerPai
         assert_no_write_lost(cluster, vm, "node1")
 
 
-@pytest.mark.long(minutes=1)
+@pytest.mark.hours  # unit/hypervisor checks the taps and the command line
 def test_guest_with_several_network_queues_migrates_live(cluster: ContainerPair) -> None:
     """Each node must create its tap device with those queues."""
     file = "/etc/kisscluster/vm/web1.conf"

@@ -42,6 +42,7 @@ HOMES = {
     "decide.start_order": "MAX_GUESTS Capacity Guest in_turn too_small",
     "for_tools": "drill_hooks fence_check snapshot_control snapshots thaw",
     "for_tools.drill_hooks": "DRILL_GUEST",
+    "for_tools.empty_disk": "report_empty_disk",
     "for_tools.fence_check": "faults",
     "for_tools.file_digests": "CONFIG FOLDERS HANDMADE PAIR RESOURCES own_files path_of",
     "for_tools.hooks": "PROVING REHEARSING",
@@ -119,6 +120,7 @@ if TYPE_CHECKING:
     from kisscluster.cluster.decide.start_order import MAX_GUESTS, Capacity, Guest, in_turn, too_small
     from kisscluster.cluster.for_tools import drill_hooks, fence_check, snapshot_control, snapshots, thaw
     from kisscluster.cluster.for_tools.drill_hooks import DRILL_GUEST
+    from kisscluster.cluster.for_tools.empty_disk import report_empty_disk
     from kisscluster.cluster.for_tools.fence_check import faults
     from kisscluster.cluster.for_tools.file_digests import (
         CONFIG,

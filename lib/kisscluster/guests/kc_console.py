@@ -14,7 +14,8 @@ from kisscluster.base.cli import Call, Command
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.pipes import write
 from kisscluster.base.signals import ENDS, fail_by_signals
-from kisscluster.cluster.api import vm_argument
+from kisscluster.cluster.api import load_node, report_empty_disk, vm_argument
+from kisscluster.hypervisor import console_log
 from kisscluster.hypervisor.sockets import accepted, open_connection
 from kisscluster.toolkit.guest_socket import socket_of
 
@@ -67,10 +68,12 @@ def relay(guest: socket.socket) -> Exit:
 def attach(call: Call, path: str) -> tuple[Exit, str]:
     """Run the session; returns the exit status and the reason why it ended."""
     with open_connection(path, call.timeout) as guest:
+        earlier = console_log.read(call.run, call.options.vm)  # at once: all later output comes through the socket
         accepted(guest, path, min(2.0, call.timeout))
         call.log(f"attached to {call.options.vm}; leave with Ctrl-]")
         guest.setblocking(False)
         try:
+            write(1, console_log.last_lines(earlier).encode())
             with raw_terminal(0):
                 status = relay(guest)
         except Failure as failure:
@@ -86,6 +89,7 @@ def work(call: Call) -> int:
             call.runner.announce(f"socat -,rawer,escape=0x1d UNIX-CONNECT:{path}")
             return Exit.OK
         fail_by_signals()
+        report_empty_disk(call, load_node(call).config, call.options.vm)
         status, why = attach(call, path)
     if sys.stderr.isatty():
         call.log("")

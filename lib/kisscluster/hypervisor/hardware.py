@@ -107,14 +107,14 @@ def identity(name: str) -> str:
     return f"{digits[:8]}-{digits[8:12]}-8{digits[12:15]}-8{digits[15:18]}-{digits[18:]}"
 
 
-def arguments(vm: Vm, where: str, taps: list[str], volumes: Volumes) -> list[str]:
+def arguments(vm: Vm, where: str, taps: list[str], volumes: Volumes, console_file: str = "") -> list[str]:
     """Return QEMU's arguments. `where` is the guest's socket folder."""
     return [
         *_machine(vm),
         *_firmware(vm, volumes.variables),
         *_sleep_states(vm),
         *_display(vm, where),
-        *_sockets(where),
+        *_sockets(where, console_file),
         *_disks(vm, volumes.disks, volumes.snap_to, volumes.untrimmed),
         *_drives(vm, len(volumes.disks)),
         *_interfaces(vm, taps),
@@ -197,11 +197,11 @@ def _pointer(vm: Vm) -> list[str]:
     return f"-device qemu-xhci,id=usb{_at(vm, USB)} -device usb-tablet,bus=usb.0".split() if wanted else []
 
 
-def _sockets(where: str) -> list[str]:
+def _sockets(where: str, console_file: str) -> list[str]:
     out = ["-pidfile", f"{where}/pid"]
-    for name in ("qmp", "monitor", "serial"):
-        out += ["-chardev", f"socket,id={name},path={where}/{name},server=on,wait=off"]
-        out += ["-serial" if name == "serial" else "-qmp", f"chardev:{name}"]
+    log = f",logfile={console_file},logappend=on" if console_file else ""
+    for name, option, more in (("qmp", "-qmp", ""), ("monitor", "-qmp", ""), ("serial", "-serial", log)):
+        out += ["-chardev", f"socket,id={name},path={where}/{name},server=on,wait=off{more}", option, f"chardev:{name}"]
     return out
 
 

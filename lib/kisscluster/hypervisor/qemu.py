@@ -31,6 +31,11 @@ def folder(run_dir: str, name: str) -> str:
     return f"{run_dir}/vm/{name}"
 
 
+def console_file(run_dir: str) -> str:
+    """The same path for all guests: each unit mounts its own tmpfs on the folder."""
+    return f"{run_dir}/console/output"
+
+
 def tap(name: str, index: int) -> str:
     """Name the guest's tap interface in at most 15 characters."""
     short = name if len(name) <= 12 else name[:7] + f"{zlib.crc32(name.encode()):08x}"[:5]
@@ -79,11 +84,13 @@ class Process:
     """The guest's QEMU, found by its pid file. A pidfd protects against PID reuse."""
 
     def __init__(self, run: State, name: str) -> None:
-        self.fd = -1
+        self.fd = self.pid = -1
         try:
             pid = int(run.read(f"vm/{name}/pid") or "")
             self.fd = os.pidfd_open(pid)
-            if not is_qemu(pid, name):
+            if is_qemu(pid, name):
+                self.pid = pid
+            else:
                 self.close()
         except (OSError, ValueError):
             self.close()
@@ -190,7 +197,10 @@ def drop_privileges(vm: Vm) -> list[str]:
 
 def command(vm: Vm, run_dir: str, volumes: Volumes) -> list[str]:
     names = [tap(vm.name, index) for index in range(len(vm.bridge))]
-    return [*drop_privileges(vm), "qemu-system-x86_64", *arguments(vm, folder(run_dir, vm.name), names, volumes)]
+    log = console_file(run_dir)
+    if not os.path.ismount(os.path.dirname(log)):  # nothing else limits its size
+        log = ""
+    return [*drop_privileges(vm), "qemu-system-x86_64", *arguments(vm, folder(run_dir, vm.name), names, volumes, log)]
 
 
 def complaints(text: str) -> list[str]:

@@ -19,6 +19,7 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.finding import Finding
 from kisscluster.cluster.commands import kc_failover, migrate_common, periodic, weighing
 from kisscluster.cluster.decide.facts import NodeFacts
+from kisscluster.cluster.for_tools import empty_disk
 from kisscluster.cluster.observe import disk_requests, kernel, migration_sizes, state_files
 from kisscluster.cluster.observe.migration_sizes import SAMPLES, Sample
 from kisscluster.cluster.observe.state_files import LocalNode
@@ -149,6 +150,7 @@ PATCHES: dict[ModuleType, dict[str, Any]] = {
     migration_sizes: {"resident": lambda pid: 0.0},
     state_files: {"node_facts": node_facts},
     qemu: {"Process": Process, "connect": Qmp},
+    empty_disk: {"is_empty": lambda name: False, "iso_of": lambda config, name: ""},
     agent: {"listens": lambda where: False},
     io_threads: {"reset_priority": lambda qmp: None},
     multicast: {"ask": lambda interface, address: None},

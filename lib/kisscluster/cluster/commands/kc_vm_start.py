@@ -19,7 +19,7 @@ from kisscluster.cluster.decide.drbd_config import may_trim, options
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.quorum import HOLD, decide
 from kisscluster.cluster.decide.safety_rules import belongs_here, is_overwritten, preferred_here
-from kisscluster.cluster.for_tools import hooks
+from kisscluster.cluster.for_tools import empty_disk, hooks
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.last_good_config import as_running
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of, read_flag
@@ -176,6 +176,7 @@ def wait_for_peer_start(call: Call, local: LocalNode, vm: Vm) -> int:
             call.log(f"{vm.name} has not started on {local.config.peer.name} yet: see kc-status")
             return Exit.TIMEOUT
         clock.sleep(POLL_INTERVAL)
+    empty_disk.report_empty_disk_on_peer(call, local.config, vm.name)
     call.answer(vm=vm.name, running=local.config.peer.name)
     return Exit.OK
 
@@ -212,6 +213,7 @@ def start_guest(call: Call, local: LocalNode, vm: Vm) -> int:
             call.remove(local.run, f"local/{mark}/{vm.name}")
         if local.run.has(f"local/oldkeys/{vm.name}"):
             warn_of_old_keys(call, vm.name)
+        empty_disk.report_empty_disk(call, local.config, vm.name)
         call.answer(vm=vm.name, running=local.config.me.name)
         return Exit.OK
     why = local.run.read(f"pending/{vm.name}")

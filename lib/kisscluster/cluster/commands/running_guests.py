@@ -11,7 +11,7 @@ from kisscluster.cluster.for_tools import hooks
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.last_good_config import as_running, good_vm
 from kisscluster.cluster.observe.state_files import LocalNode, read_flag
-from kisscluster.hypervisor import qemu, sockets, virtio_queues
+from kisscluster.hypervisor import console_log, qemu, sockets, virtio_queues
 
 TOTAL_TIMEOUT, QMP_TIMEOUT = 0.5, 0.2  # seconds for all guests, and for one; the next tick asks again
 MAX_SILENCE = 30.0  # seconds without an answer until this is reported
@@ -20,13 +20,14 @@ RUNNING_STATES = frozenset({"running", "inmigrate", "finish-migrate", "postmigra
 
 
 def check_guests(call: Call, local: LocalNode) -> None:
-    """Check each guest once. Only its network interfaces are repaired."""
+    """Check each guest once, and trim its console's log. Only its network interfaces are repaired."""
     end, names = clock.monotonic() + TOTAL_TIMEOUT, local.run.names("local/running")
     taps, bridged = kernel.interfaces_with("tun_flags"), set(kernel.interfaces_with("master"))
     # during maintenance the administrator may have set interfaces down on purpose
     off = set[str]() if read_flag(local, "maintenance").yes else set(kernel.switched_off(taps))
     loose = off | (set(taps) - bridged)
     for name in names:
+        console_log.trim(local.run, name)
         if local.run.has(f"local/outgoing/{name}") or local.run.has(f"local/incoming/{name}"):
             continue
         if (left := end - clock.monotonic()) > 0:

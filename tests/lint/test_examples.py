@@ -56,7 +56,7 @@ def test_each_example_of_a_guest_configuration_loads(name: str, tmp_path: Path) 
 
 
 def test_shipped_kisscluster_conf_is_refused_as_incomplete() -> None:
-    with pytest.raises(Failure, match="missing"):
+    with pytest.raises(Failure, match="not set up yet"):
         load(str(ROOT / "etc/kisscluster/kisscluster.conf"))
 
 

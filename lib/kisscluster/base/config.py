@@ -221,7 +221,10 @@ def hostname() -> str:
 
 def load(file: str, copy: str = "", mine: str = "") -> Config:
     """Read the file, or its `copy`, as node `mine` (default: this host). Raises Failure CONFIG, one line per error."""
-    found, errors = _parse(copy or file, _read(copy or file, "a configuration file"), "pair")
+    text = _read(copy or file, "a configuration file")
+    if {line.strip()[:1] for line in text.splitlines()} - {b""} == {b"#"}:  # as the package installs it
+        _fail([f"{file}: only comments: KISScluster is not set up yet; see /usr/share/doc/kisscluster/install.md"])
+    found, errors = _parse(copy or file, text, "pair")
     section, deadtime, interval = found.get("nodes"), found.get("deadtime"), found.get("interval")
     if isinstance(section, dict):
         errors = errors + _node_errors(file, section) + _address_errors(file, found)

@@ -35,6 +35,15 @@ def test_every_command_prints_help_and_version_and_rejects_wrong_options(command
         assert "usage:" in done.stderr
 
 
+@pytest.mark.parametrize("command", [*READS_CONFIG, "kc-check"])
+def test_newly_installed_package_reports_in_one_line_that_it_is_not_set_up(command: str, node: FakeNode) -> None:
+    (node.etc / "kisscluster.conf").write_text((BIN.parent / "etc/kisscluster/kisscluster.conf").read_text())
+    done = node.call(command, *ARGUMENTS.get(command, []))
+    (line,) = (done.stdout + done.stderr).splitlines()
+    assert done.returncode == (3 if command == "kc-check" else 78)
+    assert "not set up yet; see /usr/share/doc/kisscluster/install.md" in line
+
+
 @pytest.mark.parametrize("command", READS_CONFIG)
 def test_broken_or_missing_configuration_gives_exit_78_and_names_the_file(command: str, node: FakeNode) -> None:
     file = node.etc / "kisscluster.conf"

@@ -16,11 +16,15 @@
         quiet: true
 
 # This play does not connect. Another system may still answer at the address of a missing node.
-- name: Leave out a node that is not installed yet
+- name: Check the variables, and leave out a node that is not installed yet
   hosts: kisscluster
   gather_facts: false
+  any_errors_fatal: true
   tags: always
   tasks:
+    - name: Check the variables' names and values
+      kisscluster.pair.check_variables:
+
     - name: List the nodes that are not marked as missing
       ansible.builtin.group_by:
         key: kisscluster_present

@@ -26,6 +26,14 @@
         - kisscluster_passwords | length == 0
         - not (kisscluster_backup is match('restic:/') and kisscluster_backup == kisscluster_current.backup | default(''))
 
+    # YAML reads 0123 as 83, so the owner's copy would not open the backups
+    - name: Refuse a new password that is not text
+      ansible.builtin.fail:
+        msg: "kisscluster_backup_password: YAML does not read the value as text: expected the password in quotes."
+      when:
+        - kisscluster_backup_password != kisscluster_backup_password | string
+        - kisscluster_installed | map('extract', hostvars, 'kisscluster_had_password') | selectattr('content', 'defined') | list == []
+
     - name: Refuse to replace the password of the backups
       ansible.builtin.fail:
         msg: >-

@@ -43,6 +43,15 @@
     quiet: true
   when: kisscluster_pvs | length == 0
 
+- name: Check that the filters in /etc/lvm accept the disks
+  ansible.builtin.command:
+    argv: "{{ ['pvcreate', '--test'] + kisscluster_wanted_pvs }}"
+  changed_when: false
+  check_mode: false
+  when:
+    - kisscluster_pvs | length == 0
+    - kisscluster_groups.rc | default(2) == 0
+
 - name: Get the disks' sector sizes
   ansible.builtin.command:
     argv: "{{ ['lsblk', '--nodeps', '--noheadings', '--raw', '--output', 'LOG-SEC'] + (kisscluster_pvs or kisscluster_wanted_pvs) }}"

@@ -1,15 +1,7 @@
 ---
 - name: Keep LVM out of the guests' disks
-  ansible.builtin.blockinfile:
-    path: /etc/lvm/lvmlocal.conf
-    create: true
-    mode: "0644"
-    marker: "# {mark} kisscluster"
-    block: |
-      # what is on DRBD belongs to the guests; a scan would hold it open
-      devices {
-          global_filter = [ "r|^/dev/drbd|" ]
-      }
+  kisscluster.pair.lvm_filter:
+    path: /etc/lvm
   when: kisscluster_manage_lvm
 
 - name: Create the volume group

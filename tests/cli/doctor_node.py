@@ -31,7 +31,8 @@ def interfaces() -> list[dict[str, object]]:
     def link(name: str, address: str = "", kind: str = "", mtu: int = 1500) -> dict[str, object]:
         fields: dict[str, object] = {"ifname": name, "mtu": mtu, "addr_info": [{"family": "inet", "local": address}]}
         return {**fields, "linkinfo": {"info_kind": kind}} if kind else fields
-    return [link("lo", "127.0.0.1"), link("br0", "192.0.2.11", "bridge"), link("enp3s0", "10.0.0.1", mtu=9000)]
+    return [link("lo", "127.0.0.1"), link("br0", "192.0.2.11", "bridge"), link("enp3s0", "10.0.0.1", mtu=9000),
+            {"ifname": "eno1", "ifindex": 2, "master": "br0", "addr_info": []}]
 
 
 class DoctorNode(FakeNode):

@@ -47,6 +47,8 @@ ACCEPT = "kc-resolve {vm}", "switch the peer on, or accept the loss of what it w
 BLIND = "guests keep running, but this node starts none until this is fixed"
 FIREWALL = ("this node's firewall keeps the peer out: TCP port {port} is closed to it: "
             "live migration fails, or DRBD cannot reconnect after an interruption")
+LVM_OPEN = "no filter keeps this node's LVM out of the guests' disks"
+LVM_RULES = 'begin your global_filter with "r|^/dev/drbd|", "r|^/dev/block/147:|"'
 NO_DRBD = "the kernel {what} has {found}, and guests need 8.4"
 TOO_SMALL = "{node} cannot hold all guests: they need {need} MiB, it has {has} for them"
 HANGS = "{node}'s disk {disks} hangs; waiting guests: {guests}; "
@@ -76,6 +78,9 @@ ALARMS = {
         "check the cable and the card at each end: until it is back, guests write to one node only"),
     "production:down": Row(WARNING, reasons.LAN_DOWN, "",
         "check the switch and its cables: if the storage link also fails, both nodes may run all guests"),
+    "production:same_mac": Row(WARNING, "both nodes have the MAC address {mac} on the LAN, so the switch confuses them",
+        "cat /etc/machine-id; grep -rsi {mac} /etc/network /etc/systemd/network /etc/NetworkManager /etc/netplan",
+        "a cloned system disk causes that: see `production` in /usr/share/doc/kisscluster/trouble.md"),
     "ping:down": Row(CRITICAL, reasons.PING_DOWN, "",
         "repair that device, or set `ping` to one that always answers, in kisscluster.conf on both nodes"),
     "vote:inside": Row(CRITICAL, "the ping address {address} is {owner}: when its node dies, no node takes over",
@@ -235,6 +240,22 @@ ALARMS = {
         "printf '[keyfile]\\nunmanaged-devices+=interface-name:%s\\n' {what}" + RELOAD_NM, "", "unmanaged"),
     "setup:deprecated": Row(WARNING, "QEMU has deprecated {machine}, the machine type of hardware {number}, and a "
         "later release will drop it", "man kisscluster-vm", "{step} once both nodes have it; then restart each guest"),
+    "setup:hotplug": Row(WARNING, "both ifupdown (allow-hotplug) and systemd-networkd configure {card}: this node can "
+        "lose that network at each boot", "systemctl mask {unit}"),
+    "setup:port": Row(WARNING, "{card} is a port of {bridge}, but has the address {addresses}: this can cut the node "
+        "off from the LAN", "grep -rsw {card} /etc/network /etc/systemd/network /etc/NetworkManager /etc/netplan",
+        "let only the bridge have addresses, then reboot; the command shows what configures the port"),
+    "setup:uplink": Row(WARNING, "no network card is a port of {bridge}: its guests do not reach the LAN",
+        "ip -brief address; bridge link",
+        "add the LAN card, and remove whatever else configures it: see /usr/share/doc/kisscluster/networks.md"),
+    "setup:lvm_open": Row(WARNING, LVM_OPEN,
+        "printf '%s\\n' 'devices {{' '    global_filter = [ \"r|^/dev/drbd|\" ]' '}}' >> /etc/lvm/lvmlocal.conf"),
+    "setup:lvm_rules": Row(WARNING, LVM_OPEN, EDITOR, LVM_RULES),
+    "setup:lvm_hidden": Row(WARNING, "LVM ignores your global_filter in {file}: the one for DRBD replaces it",
+        "editor /etc/lvm/lvm.conf /etc/lvm/lvmlocal.conf && pvs",
+        f"run the playbook install again, or {LVM_RULES} and delete the other; pvs must still list all disks"),
+    "setup:lvm_scan": Row(WARNING, "with scan_lvs = 1, LVM looks into the guests' logical volumes",
+        "grep -n scan_lvs /etc/lvm/*.conf", "set it to 0, or reject these volumes in global_filter"),
     "setup:libvirt_disk": Row(WARNING, "libvirt's guest {what} has the disk of {guest}: running both destroys its data",
         "virsh dumpxml {what} > {what}.xml && virsh undefine --keep-nvram {what}", "", "libvirt"),
     "setup:libvirt_memory": Row(WARNING, "libvirt's guests take {mib} MiB: beside them this node cannot hold all "

@@ -5,7 +5,9 @@ from pathlib import Path
 
 import pytest
 
+from kisscluster.cluster.heartbeat import ethernet
 from tests.cli.machine_pair import MachinePair
+from tests.cli.node import put
 
 
 @pytest.fixture
@@ -47,3 +49,15 @@ def test_backup_server_is_not_probed_again_once_both_nodes_reach_it(pair: Machin
     assert pair.problems("unlike") == []
     before = logins.read_text()
     assert pair.problems("unlike") == [] and logins.read_text() == before
+
+
+def test_status_and_doctor_name_a_mac_address_that_both_nodes_have_instead_of_blaming_the_switch(
+        pair: MachinePair, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(ethernet, "interfaces", lambda: {"192.0.2.11": "br0", "192.0.2.12": "br0"})
+    pair.one.links((pair.one.run / "links").read_text().strip().replace("production=up", "production=down"))
+    put(pair.one.root / "sys/class/net/br0/address", "02:11:22:33:44:55")
+    for last, cause in (("66", "check the switch"), ("55", "both nodes have the MAC address 02:11:22:33:44:55")):
+        put(pair.two.root / "sys/class/net/br0/address", f"02:11:22:33:44:{last}")
+        [(text, _)] = pair.problems("production")
+        assert cause in text
+    assert "both nodes have the MAC address" in pair.one.call("kc-doctor").stdout

@@ -34,7 +34,7 @@ def fingerprint(config: Config, run: State, unready: bool) -> str:
     unready = unready or bool(failed)
     period = RETRY_INTERVAL if unready else REPEAT_INTERVAL
     inputs += [os.uname().nodename, str(int(clock.boottime()) // period)]
-    inputs += [f"{bridge} {kernel.mtu(bridge)}" for bridge in kernel.bridges()]
+    inputs += [f"{bridge} {kernel.mtu(bridge)} {kernel.mac(bridge)}" for bridge in kernel.bridges()]
     # If the peer's access to the backup store changes, ours may have changed too
     stores = [run.read(f"peer/local/store/{name}") or "" for name in run.names("peer/local/store")]
     inputs += [config.backup, *(line.partition(" ")[0] for line in stores)]

@@ -180,6 +180,11 @@ def mtu(interface: str) -> str:
     return text_of(system_path(f"/sys/class/net/{interface}/mtu")).strip()
 
 
+def mac(interface: str) -> str:
+    """Empty if there is no such interface."""
+    return text_of(system_path(f"/sys/class/net/{interface}/address")).strip()
+
+
 def sector_size(device: str) -> int:
     """Bytes of a block device's logical sector, or 0 for anything else. A partition has that of its disk."""
     folder = system_path(f"/sys/class/block/{os.path.basename(os.path.realpath(system_path(device)))}")

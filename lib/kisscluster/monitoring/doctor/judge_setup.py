@@ -9,6 +9,7 @@ from kisscluster.base.finding import Finding
 from kisscluster.base.node_names import PEER, quoted
 from kisscluster.base.problem import Problem
 from kisscluster.cluster.api import CONFIG, OPTIONS, ZEROES, options
+from kisscluster.monitoring.doctor.bridges import Link, judge_bridges
 from kisscluster.monitoring.status.differing_files import Difference, describe
 from kisscluster.monitoring.status.problems import HALF_FENCED
 
@@ -16,7 +17,6 @@ DROP_IN = "/etc/systemd/system.conf.d/kisscluster.conf"
 RESET = "printf '[Manager]\\nRuntimeWatchdogSec=30\\n'"
 PANIC = "echo kernel.panic=10 > /etc/sysctl.d/kisscluster.conf && systemctl restart systemd-sysctl.service"
 WATCHDOG = f"{RESET} | install -Dm 644 /dev/stdin {DROP_IN} && systemctl daemon-reexec"
-FILTER = "printf '%s\\n' 'devices {' '    global_filter = [ \"r|^/dev/drbd|\" ]' '}' >> /etc/lvm/lvmlocal.conf"
 ENABLE = "systemctl unmask kisscluster.target; systemctl enable --now kisscluster.target"
 # A Match block overrides the rest of sshd_config
 ALLOW = (
@@ -30,7 +30,6 @@ QUESTIONS = {
     "drbd_service": "systemctl show --value --property=UnitFileState drbd.service",
     "watchdog": "systemctl show --value --property=RuntimeWatchdogUSec",
     "clock": "timedatectl show --value --property=NTPSynchronized",
-    "lvm": "lvmconfig --typeconfig full devices/global_filter devices/filter devices/use_devicesfile",
 }
 GOOD = {
     "target": ("enabled", "kisscluster.target is not enabled", ENABLE),
@@ -38,8 +37,6 @@ GOOD = {
     "watchdog": ("(?!0).+", "systemd does not use the watchdog", WATCHDOG),
     "panic": ("(?!0).+", "kernel.panic is 0", PANIC),
     "clock": ("yes", "the clock is not synchronised", "timedatectl set-ntp true"),
-    # Any reject filter, or a devices file, counts as the administrator's choice
-    "lvm": ('(?s).*("r|devicesfile=1).*', "no filter keeps this node's LVM out of the guests' disks", FILTER),
     "notify": ("yes", "notifications cannot be sent: there is no mail server", "apt install postfix"),
     "drbd": ("8[.]4[.].+", "the kernel's own DRBD 8.4 is not loaded", "modprobe drbd && head -n1 /proc/drbd"),
 }
@@ -66,6 +63,8 @@ class Setup(NamedTuple):
     up: frozenset[str]
     changes: dict[str, str | None]  # what drbdadm would change in the kernel's options of those that are up
     unlike: Sequence[Difference] = ()  # the configuration files that differ
+    links: Sequence[Link] = ()
+    managed_twice: Sequence[str] = ()  # cards
 
 
 def findings(config: Config, vms: list[Vm], facts: Setup) -> Iterator[Problem]:
@@ -82,6 +81,8 @@ def findings(config: Config, vms: list[Vm], facts: Setup) -> Iterator[Problem]:
         yield HALF_FENCED
     if facts.addresses is not None:
         yield from _networks(config, facts, facts.addresses)
+    used = {bridge for vm in vms for bridge in vm.bridge}
+    yield from judge_bridges(config.me, used, facts.links, facts.managed_twice)
     settings = options(facts.dump or "")
     for option, value in settings.items():
         if " handlers " in option and ENDS.search(value):

@@ -14,7 +14,7 @@ from kisscluster.base.exits import Exit
 from kisscluster.base.finding import Finding
 from kisscluster.base.problem import Problem
 from kisscluster.cluster.api import Forecast, LocalNode, faults, forecast, kernel, load_node, options, state_files
-from kisscluster.monitoring.doctor import judge_firewall, judge_setup
+from kisscluster.monitoring.doctor import judge_firewall, judge_setup, lvm_filter
 from kisscluster.monitoring.doctor.carrier import address_lost
 from kisscluster.monitoring.doctor.deprecations import find_deprecations
 from kisscluster.monitoring.doctor.libvirt_guests import conflicts
@@ -23,6 +23,7 @@ from kisscluster.monitoring.doctor.read_libvirt import is_closed, others
 from kisscluster.monitoring.doctor.read_setup import read_setup
 from kisscluster.monitoring.doctor.try_stores import try_stores
 from kisscluster.monitoring.status.cluster_status import named
+from kisscluster.monitoring.status.differences import find_same_mac
 from kisscluster.monitoring.status.kc_status import show_problems
 from kisscluster.monitoring.status.ping_target import find_inner_ping
 from kisscluster.monitoring.status.room import find_shortage, spare_memory
@@ -53,6 +54,14 @@ def reaches(call: Call, local: LocalNode) -> tuple[list[Problem], list[str]]:
     if os.geteuid():  # only root needs it
         return [], ["ssh"]
     return [judge_setup.ssh_problem(local.config, results.message)], []
+
+
+def check_lvm(call: Call, me: str, dump: str) -> tuple[list[Problem], list[str]]:
+    """Returns the problems, and ["lvm"] if its settings could not be read."""
+    if not lvm_filter.is_installed():
+        return [], []
+    lvm = lvm_filter.read_lvm(call.runner)
+    return (list(lvm_filter.judge_lvm(me, lvm, options(dump))), []) if lvm else ([], ["lvm"])
 
 
 def find_cut_off(local: LocalNode) -> Iterator[Problem]:
@@ -89,6 +98,7 @@ def work(call: Call) -> int:
     found += judge_setup.findings(local.config, vms, facts)
     shortage, remarks = find_shortage(local, state_files.node_facts(local), vms)
     found += shortage + [item for item in remarks if item.key == "room:too_many"]
+    found += find_same_mac(local, state_files.node_facts(local))
     found += find_inner_ping(local, vms, facts.addresses or {})
     me, peer, file = local.config.me.name, local.config.peer.name, local.config.file
     lost = address_lost((facts.addresses or {}).get(local.config.me.storage, ""), call.runner)
@@ -99,16 +109,17 @@ def work(call: Call) -> int:
     found += [
         Problem(topic, me, fault.text, fault.command(file, peer), advice=fault.advice) for topic, fault in results
     ]
+    bad_lvm, no_lvm = check_lvm(call, me, facts.dump or "")
     lost_ssh, no_ssh = reaches(call, local)
     bad_stores, untried = try_stores(local, call.timeout)
     deprecated, unasked = find_deprecations(call.runner, vms)
-    found = named(local, found + lost_ssh + bad_stores + deprecated)
+    found = named(local, found + bad_lvm + lost_ssh + bad_stores + deprecated)
     unknown = judge_setup.unknown(facts)
     if rules.rules is None:
         unknown.append("firewall")
     if is_closed():
         unknown.append("libvirt")
-    unknown += no_ssh + untried + unasked
+    unknown += no_lvm + no_ssh + untried + unasked
     show(call, me, found, unknown, forecast(local, vms))
     if found:
         return Exit.NO

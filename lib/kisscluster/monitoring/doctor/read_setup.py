@@ -3,12 +3,12 @@
 import json
 import os
 from contextlib import suppress
-from typing import Any
 
 from kisscluster.base.config import Config, Vm
 from kisscluster.base.run import Completed, Runner
 from kisscluster.base.state import State, system_path
 from kisscluster.cluster.api import CONFIG, LocalNode, NodeFacts, kernel, secret, vm_facts
+from kisscluster.monitoring.doctor.bridges import Link, managed_twice
 from kisscluster.monitoring.doctor.judge_setup import DROP_IN, QUESTIONS, Setup
 from kisscluster.monitoring.drbd_module import NEEDED
 from kisscluster.monitoring.status.differing_files import differences
@@ -20,14 +20,15 @@ def read_setup(local: LocalNode, vms: list[Vm], node: NodeFacts, runner: Runner)
     key = None
     with suppress(OSError):
         key = secret(config.secret)
-    own = _links_by_address(runner)
+    links = _links(runner)
+    own = {address.get("local"): link for link in links or () for address in link.get("addr_info", [])}
     heard = node.alive and not node.stale
 
     same = None
     if node.missing or (heard and node.peer.config):
         same = not node.conflict
 
-    storage = (own or {}).get(config.me.storage)
+    storage = own.get(config.me.storage)
     mtu_lost = 0 if node.missing else None
     if heard and node.links.storage and storage:
         mtu_lost = _mtu_lost(runner, storage["mtu"], config.peer.storage)
@@ -38,12 +39,14 @@ def read_setup(local: LocalNode, vms: list[Vm], node: NodeFacts, runner: Runner)
         words=words,
         same=same,
         secret=key,
-        addresses=None if own is None else {address: link["ifname"] for address, link in own.items()},
+        addresses=None if links is None else {address: link["ifname"] for address, link in own.items()},
         mtu_lost=mtu_lost,
         dump=None if dump.status else dump.stdout,
         up=frozenset(disks),
         changes={} if dump.status else _all_changes(runner, still),
         unlike=differences(local, CONFIG) if node.conflict else (),
+        links=links or (),
+        managed_twice=managed_twice(links or (), runner),
     )
 
 
@@ -52,8 +55,7 @@ def _settings(config: Config, runner: Runner, drbd_version: str) -> dict[str, st
     root = State(system_path(""))
     unwanted = ("grep", "-qsx", "RuntimeWatchdogSec=0", root.path(DROP_IN[1:]))
     watchdog = root.has("dev/watchdog0") and runner.query(*unwanted).status
-    installed = {"watchdog": watchdog, "lvm": root.has("usr/sbin/lvmconfig")}
-    results = {name: runner.query(*QUESTIONS[name].split()) for name in QUESTIONS if installed.get(name, True)}
+    results = {name: runner.query(*QUESTIONS[name].split()) for name in QUESTIONS if watchdog or name != "watchdog"}
     return {
         **{name: None if ended.status else ended.stdout.strip() for name, ended in results.items()},
         "panic": root.read("proc/sys/kernel/panic"),
@@ -62,13 +64,12 @@ def _settings(config: Config, runner: Runner, drbd_version: str) -> dict[str, st
     }
 
 
-def _links_by_address(runner: Runner) -> dict[str, dict[str, Any]] | None:
-    """The interface of each of this node's addresses, as ip(8) describes it. None if that fails."""
+def _links(runner: Runner) -> list[Link] | None:
     try:
         links = json.loads(runner.query("ip", "-json", "-details", "address").stdout)
     except ValueError:
         return None
-    return {address.get("local"): link for link in links for address in link.get("addr_info", [])}
+    return [link for link in links if "ifname" in link]
 
 
 def programs(folder: str, runner: Runner) -> list[str]:

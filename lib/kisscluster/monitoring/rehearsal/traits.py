@@ -15,7 +15,7 @@ from kisscluster.base import clock
 from kisscluster.base.cli import Call
 from kisscluster.base.config import Vm
 from kisscluster.base.state import as_value, is_vm_name, system_path
-from kisscluster.cluster.api import PAIR, LocalNode, kernel
+from kisscluster.cluster.api import PAIR, LocalNode, ethernet, kernel
 from kisscluster.monitoring.status import room
 
 UNKNOWN, REACHED, UNREACHED = "-", "yes", "no"
@@ -32,6 +32,8 @@ def publish_machine(call: Call, local: LocalNode, vms: list[Vm], drbd_options: M
     _publish(call, "sectors", {name: _sectors(paths) for name, paths in disks.items()})
     _publish(call, "mtu", {bridge: kernel.mtu(bridge) or UNKNOWN for vm in vms for bridge in vm.bridge})
     _publish(call, "zone", {PAIR: _time_zone()})
+    lan = ethernet.interfaces().get(local.config.me.production, "")
+    _publish(call, "mac", {PAIR: kernel.mac(lan) or UNKNOWN})
     call.write(local.run, "local/memory", str(room.measure(vms)))
 
 

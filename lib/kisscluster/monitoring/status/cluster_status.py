@@ -30,7 +30,7 @@ from kisscluster.monitoring import drbd_module
 from kisscluster.monitoring.notify.alarms import without_consequences
 from kisscluster.monitoring.status import during_drill, migrations, power_supply, problems, readiness, resync
 from kisscluster.monitoring.status.absent_guests import find_absent
-from kisscluster.monitoring.status.differences import Pair, find_differences
+from kisscluster.monitoring.status.differences import Pair, find_differences, find_same_mac
 from kisscluster.monitoring.status.guest_row import Facts, vm_row
 from kisscluster.monitoring.status.hung_disks import find_hung, find_resets
 from kisscluster.monitoring.status.node_reports import (
@@ -93,6 +93,8 @@ def look(local: LocalNode) -> Overview:
 
     fix = kernel.why_unwritable(local.run.root).command(config.file, config.peer.name)
     found = problems.pair_problems(node, decision, fix)
+    if same_mac := find_same_mac(local, node):
+        found = same_mac + [item for item in found if item.key != "production:down"]
     found += find_differences(Pair(local, node, vms, absent))
     found += find_hung(local, node)
     if not node.alive:

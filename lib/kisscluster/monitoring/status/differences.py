@@ -141,6 +141,13 @@ def find_differences(pair: Pair) -> Iterator[Problem]:
                 yield found
 
 
+def find_same_mac(local: LocalNode, node: NodeFacts) -> list[Problem]:
+    """The one trait that must differ. systemd derives a bridge's address from /etc/machine-id."""
+    mine, theirs = (traits.value(local, whose, "mac", PAIR) for whose in ("", "peer/"))
+    is_same = node.alive and not node.stale and mine == theirs != UNKNOWN
+    return [problem("production:same_mac", mac=mine)] if is_same else []
+
+
 def find_utc_clocks(local: LocalNode, vms: list[Vm]) -> list[Problem]:
     """A guest with `clock = localtime` gets the node's local time. On nodes in UTC that is rarely the site's."""
     guests = tuple(vm.name for vm in vms if vm.clock == "localtime")

@@ -80,11 +80,8 @@ resource web1 {
 }
 
 """
-# as lvmconfig of Debian 12 and 13 prints them
-UNFILTERED = 'global_filter=["a|.*|"]\nfilter=["a|.*|"]\nuse_devicesfile=0'
-FILTERED = UNFILTERED.replace('["a|.*|"]', '"r|^/dev/drbd|"', 1)
 GOOD_VALUES = {"target": "enabled", "drbd_service": "masked", "panic": "10", "watchdog": "30s", "clock": "yes",
-         "drbd": "8.4.11", "lvm": FILTERED}
+         "drbd": "8.4.11"}
 
 
 def facts(**changes: Any) -> Setup:
@@ -104,8 +101,7 @@ def test_doctor_finds_no_fault_in_a_correct_setup() -> None:
 @pytest.mark.parametrize("name", GOOD_VALUES)
 def test_wrong_system_setting_is_reported_with_its_remedy(name: str) -> None:
     bad = {"target": ["disabled", "", "enabled-runtime"], "drbd_service": ["enabled", "enabled-runtime"],
-           "panic": ["0"], "watchdog": ["0"], "clock": ["no", ""], "drbd": ["", "9.2.0", "8.3.11"],
-           "lvm": [UNFILTERED]}[name]
+           "panic": ["0"], "watchdog": ["0"], "clock": ["no", ""], "drbd": ["", "9.2.0", "8.3.11"]}[name]
     for value in bad:
         (item,) = findings(config(), [], facts(words={**GOOD_VALUES, name: value}))
         assert (item.text, item.command) == judge_setup.GOOD[name][1:]
@@ -114,9 +110,7 @@ def test_wrong_system_setting_is_reported_with_its_remedy(name: str) -> None:
 
 
 def test_doctor_accepts_system_settings_that_are_valid_but_not_the_default() -> None:
-    for name, value in (("drbd_service", ""), ("watchdog", "none"), ("watchdog", "1min"), ("panic", "-1"),
-                        ("lvm", UNFILTERED.replace('["a|.*|"]', '["a|^/dev/sda3$|","r|.*|"]', 1)),
-                        ("lvm", UNFILTERED.replace("file=0", "file=1"))):
+    for name, value in (("drbd_service", ""), ("watchdog", "none"), ("watchdog", "1min"), ("panic", "-1")):
         assert texts(words={**GOOD_VALUES, name: value}) == []
 
 

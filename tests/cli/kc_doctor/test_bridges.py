@@ -1,0 +1,43 @@
+"""kc-doctor's checks of the guests' bridges and their ports."""
+
+import pytest
+
+from tests.cli.doctor_node import DoctorNode, interfaces
+
+TAP: dict[str, object] = {"ifname": "web1.0", "master": "br0", "linkinfo": {"info_kind": "tun"}}
+
+
+def test_doctor_names_an_address_on_a_port_of_the_guests_bridge(doctor: DoctorNode) -> None:
+    *others, card = interfaces()
+    doctor.ip([*others, card | {"addr_info": [{"local": "fe80::1", "scope": "link"}]}])
+    doctor.expect(0)
+    doctor.ip([*others, card | {"addr_info": [{"local": "192.0.2.11", "scope": "global"}]}])
+    doctor.expect(1, "eno1 is a port of br0, but has the address 192.0.2.11")
+
+
+@pytest.mark.parametrize("has_address", [True, False])
+def test_doctor_names_a_lan_bridge_with_only_guests_as_ports(doctor: DoctorNode, has_address: bool) -> None:
+    _, bridge, storage, _ = interfaces()
+    card = {"ifname": "eno1", "addr_info": bridge["addr_info"]}
+    doctor.ip([card, storage, TAP, bridge if has_address else bridge | {"addr_info": []}])
+    doctor.expect(1, "no network card is a port of br0")
+
+
+def test_doctor_accepts_a_further_bridge_that_connects_only_guests(doctor: DoctorNode) -> None:
+    doctor.edit("vm/web1.conf", "br0", "br0, inner")
+    doctor.ip([*interfaces(), {"ifname": "inner", "linkinfo": {"info_kind": "bridge"}}])
+    doctor.expect(0)
+
+
+@pytest.mark.parametrize("unit", ["ifup@eno1.service", "ifup@.service"])
+def test_doctor_warns_before_the_reboot_that_udev_starts_ifup_for_a_card_of_networkd(
+        doctor: DoctorNode, unit: str) -> None:
+    (doctor.base / "bin/ifquery").write_text("#!/bin/sh\necho eno1\n")
+    (doctor.base / "bin/ifquery").chmod(0o755)
+    doctor.put("run/systemd/netif/links/2", "ADMIN_STATE=unmanaged\n")
+    doctor.expect(0)
+    doctor.put("run/systemd/netif/links/2", "NETWORK_FILE=/etc/systemd/network/10-kisscluster-eno1.network\n")
+    assert "    systemctl mask ifup@eno1.service\n" in doctor.expect(1, "and systemd-networkd configure eno1")
+    (doctor.base / "root/etc/systemd/system").mkdir(parents=True, exist_ok=True)
+    (doctor.base / "root/etc/systemd/system" / unit).symlink_to("/dev/null")
+    doctor.expect(0)

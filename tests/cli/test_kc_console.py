@@ -134,4 +134,4 @@ def test_console_of_a_guest_with_an_empty_disk_names_the_command_that_boots_a_cd
     with serial.accept():
         wait(terminal.is_raw, TIMEOUT, "the terminal is raw")
     terminal.wait_for_exit()
-    assert b"its first disk is empty; to boot a CD, type on node1: kc-monitor web1 boot FILE.iso" in terminal.output
+    assert b"its first disk looks empty; to boot a CD, type on node1: kc-monitor web1 boot FILE.iso" in terminal.output

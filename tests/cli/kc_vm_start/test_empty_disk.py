@@ -4,7 +4,8 @@ import pytest
 
 from tests.cli.node import FakeNode, put
 
-EMPTY, INSTALLED = bytes(1 << 20), (bytes(510) + b"\x55\xaa").ljust(1 << 20, b"\0")
+EMPTY = bytes(4096).ljust(1 << 20, b"?")  # a new logical volume on a used hard disk
+INSTALLED = (bytes(510) + b"\x55\xaa").ljust(1 << 20, b"\0")
 
 
 def start(node: FakeNode, vm: str, content: bytes) -> str:

@@ -8,7 +8,7 @@ from kisscluster.base.config import Config
 from kisscluster.base.run import run
 from kisscluster.cluster.observe import kernel
 
-HEAD = 128 << 10  # bytes; partition tables and file systems begin within them
+HEAD = 4096  # bytes. Nothing boots without them, and lvcreate zeroes no more
 TIMEOUT = 2.0  # seconds: a frozen disk never answers
 
 
@@ -31,7 +31,7 @@ def iso_of(config: Config, name: str) -> str:
 
 
 def _hint(name: str, node: str, iso: str) -> str:
-    return f"{name}: its first disk is empty; to boot a CD, type on {node}: kc-monitor {name} boot {shlex.quote(iso)}"
+    return f"{name}: its first disk looks empty; to boot a CD, type on {node}: kc-monitor {name} boot {shlex.quote(iso)}"
 
 
 def report_empty_disk(call: Call, config: Config, name: str) -> None:

@@ -1,5 +1,6 @@
 ---
-# One pair of nodes. Copy this file, enter your own names and addresses, and check it without changing anything:
+# Every variable of a pair; docs/install.md has a short inventory.
+# Copy this file, enter your own names and addresses, and check it without changing anything:
 #
 #   ansible-playbook -i pair.yml kisscluster.pair.install --check --diff
 #
@@ -19,8 +20,8 @@ kisscluster:
       # The node's address on the storage link, the direct cable between the two machines
       kisscluster_storage: 10.0.0.1
       # The two network cards, as ip(8) names them. For your own bond or bridge set kisscluster_network: leave
-      kisscluster_production_interface: eno1
-      kisscluster_storage_interface: enp3s0
+      # kisscluster_production_interface: eno1  # default: the card with the production address, and its VLAN
+      # kisscluster_storage_interface: enp3s0   # default: the card with the storage address, or the only unused one
       # The empty disks or partitions that become the volume group. Use names that never change.
       kisscluster_disks:
         - /dev/disk/by-id/nvme-EXAMPLE_1
@@ -36,8 +37,6 @@ kisscluster:
       ansible_user: root
       kisscluster_production: 192.0.2.12
       kisscluster_storage: 10.0.0.2
-      kisscluster_production_interface: eno1
-      kisscluster_storage_interface: enp3s0
       kisscluster_disks:
         - /dev/disk/by-id/nvme-EXAMPLE_2
 
@@ -76,15 +75,15 @@ kisscluster:
     # kisscluster_backup_keep: [8 weeks, 12 months]  # also the last one of each
 
     # What configures the networks: networkd, ifupdown, or leave if you have set up the bridge and the addresses yourself
-    kisscluster_network: networkd
+    kisscluster_network: ifupdown
     # kisscluster_bridge: br0             # the guests' bridge, which gets the production interface and address
-    # kisscluster_production_prefix: 24   # length of the LAN's prefix
+    # kisscluster_production_prefix: 24   # length of the LAN's prefix; default: as the machine has it
     # kisscluster_production_vlan: 0      # VLAN tag; 0: untagged
     # kisscluster_storage_prefix: 24
     # kisscluster_storage_vlan: 0
     # kisscluster_storage_mtu: 0          # 0: unchanged; 9000 is faster if both cards support it
-    kisscluster_gateway: 192.0.2.1        # empty: none
-    kisscluster_dns: [192.0.2.1]          # empty: /etc/resolv.conf is left as it is
+    # kisscluster_gateway: 192.0.2.1      # default: as the machine has it
+    # kisscluster_dns: [192.0.2.1]        # default: as the machine has them
     # kisscluster_bridges: []             # more bridges for guests, without an address, each on a VLAN of the
     #                                     # production interface: [{name: br20, vlan: 20}]
 

@@ -1,65 +1,165 @@
-"""The playbook `install` sets up the networks of machines with two addresses, and is connected by the second."""
+"""The playbook `install` keeps what works on a machine's network, also after a boot, or changes nothing."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 
 from tests.container.conftest import sample
 from tests.lab.container import ContainerPair
-from tests.lab.control_machine import DEBIAN_13, ControlMachine, mitogen_environment
-from tests.lab.pair import NODES, PRODUCTION, SWITCH
+from tests.lab.control_machine import DEBIAN_12
+from tests.lab.net import mac
+from tests.lab.network_play import NetworkPlay
+from tests.lab.office_lan import BASICS, FILES, assert_is_a_node, assert_works, office_lan, what_works
+from tests.lab.starting_networks import STARTS, Start
 
 pytestmark = pytest.mark.long(minutes=2)
 
-PLAY = """\
-- hosts: kisscluster
-  gather_facts: false
-  tasks:
-    - include_role: {name: kisscluster.pair.kisscluster, tasks_from: network}
-    - include_role: {name: kisscluster.pair.kisscluster, tasks_from: network}
-    - assert: {that: kisscluster_files is not changed}
-"""
-# Removes the laboratory's bridge, and lets the node change the kernel settings of its networks
+MODES = ("networkd", "ifupdown")
+PACKAGES = "bridge-utils dhcpcd-base ethtool netplan.io network-manager systemd-resolved".split()
+SOON = 40  # seconds; dhcpcd takes ten
+# Takes the laboratory's network away at each boot. A container has no udev, so this also announces the cards.
 BARE = """\
-set -e
-mount --bind /proc/sys/net /proc/sys/net
-mount -o remount,rw,bind /proc/sys/net
-rm /etc/systemd/system/systemd-networkd.service
-systemctl daemon-reload
-ip address flush dev stor
-ip link set stor mtu 1400
-ip link set prod nomaster
-ip link delete br0
-ip address add {own}/24 dev prod
-ip address add {own}0/24 dev prod
-ip route add default via {switch}
+[Unit]
+DefaultDependencies=no
+Wants=network-pre.target
+Before=network-pre.target systemd-networkd.socket
+[Service]
+Type=oneshot
+RemainAfterExit=yes
+ExecStart=sh -ec 'mount --bind /proc/sys/net /proc/sys/net; mount -o remount,rw,bind /proc/sys/net; ip link delete br0'
+ExecStart=sh -ec 'for card in prod stor; do ip link set $$card down; ip address flush dev $$card; done'
+[Install]
+WantedBy=sysinit.target
+"""
+PREPARE = """set -e
+cd /etc/systemd/system
+sed '/sys-subsystem/d' /usr/lib/systemd/system/ifup@.service > ifup@.service
+systemctl --no-reload unmask systemd-networkd
+systemctl --no-reload disable NetworkManager
+systemctl --no-reload mask NetworkManager-wait-online
+systemctl --no-reload enable bare
+ln -s ../ifup@.service multi-user.target.wants/ifup@prod.service
+rm -f /etc/resolv.conf /usr/sbin/resolvconf
 """
 
 
 @pytest.fixture(scope="module")
-def machines() -> Iterator[ContainerPair]:
-    pair = ContainerPair(None)
-    yield pair
-    pair.close()
+def pair(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ContainerPair]:
+    top = tmp_path_factory.mktemp("lan")
+    with closing(ContainerPair(None, PACKAGES)) as pair, office_lan(pair.net, top, mac("node1", "production")):
+        yield pair
 
 
-@pytest.mark.parametrize("kind", sample(["networkd", "ifupdown"], "ifupdown"))
-def test_install_playbook_keeps_the_machines_addresses_route_and_mtu(
-        machines: ContainerPair, tmp_path: Path, kind: str) -> None:
-    machines.renew()
-    for node in NODES:
-        machines.run(node, BARE.format(own=PRODUCTION[node], switch=SWITCH))
-    names = {"kisscluster_production_interface": "prod", "kisscluster_storage_interface": "stor"}
-    settings = {"kisscluster_network": kind, "kisscluster_gateway": SWITCH, **names}
-    second = {"ansible_host": "{{ kisscluster_production }}0"}
-    control = ControlMachine(machines, tmp_path, settings, second, mitogen_environment())
-    (tmp_path / "networks.yml").write_text(PLAY)
-    control.type(f"{DEBIAN_13} -i pair.yml networks.yml", {})
-    for node in NODES:
-        own = PRODUCTION[node]
-        output = machines.run(node, f"ip -brief -4 address; ip route get {SWITCH}; ip link show stor").stdout
-        assert f" {own}/24" in output and f" {own}0/32" in output and f" dev br0 src {own} " in output
-        assert " mtu 1400 " in output
+@pytest.fixture
+def play(pair: ContainerPair, tmp_path: Path) -> NetworkPlay:
+    pair.nodes["node1"].renew()
+    pair.power_on("node1")
+    return NetworkPlay(pair, tmp_path)
+
+
+def boot(pair: ContainerPair) -> None:
+    pair.power_off("node1")
+    pair.power_on("node1")
+
+
+def begin_with(pair: ContainerPair, start: Start) -> set[str]:
+    """Boot node1 with that network, and return what works."""
+    pair.write("node1", "/etc/systemd/system/bare.service", BARE)
+    pair.run("node1", PREPARE)
+    for path, text in start.files.items():
+        pair.write("node1", path, text)
+    pair.run("node1", start.command)
+    boot(pair)
+    assert_works(pair, {*BASICS, *start.works}, SOON)
+    return what_works(pair)
+
+
+def assert_works_now_and_after_a_boot(pair: ContainerPair, before: set[str]) -> None:
+    assert_works(pair, before, SOON)
+    assert_is_a_node(pair, "prod")
+    boot(pair)
+    assert_works(pair, before, SOON)
+    assert_is_a_node(pair, "prod")
+
+
+@pytest.mark.parametrize("case", sample((f"{name}: {mode}" for name in STARTS for mode in MODES),
+                                        "installer dhcp: networkd"))
+def test_installation_keeps_what_worked_or_changes_nothing(pair: ContainerPair, play: NetworkPlay, case: str) -> None:
+    name, mode = case.split(": ")
+    before = begin_with(pair, STARTS[name])
+    if reason := STARTS[name].refusals.get(mode):
+        files = pair.run("node1", FILES).stdout
+        assert reason in play.install(mode, expect=2)
+        assert pair.run("node1", FILES).stdout == files
+        assert_works(pair, before, SOON)
+    else:
+        play.install(mode)
+        assert_works_now_and_after_a_boot(pair, before)
+
+
+@pytest.mark.hours
+def test_installed_node_changes_its_mode_and_back_with_the_ansible_of_debian_12(
+        pair: ContainerPair, play: NetworkPlay) -> None:
+    before = begin_with(pair, STARTS["prefix, route, alias and mtu"])
+    files = pair.run("node1", FILES).stdout
+    assert "+auto br0" in play.install("ifupdown", "--check", "--diff", program=DEBIAN_12)
+    assert pair.run("node1", FILES).stdout == files
+    for mode in ("ifupdown", "networkd", "ifupdown"):
+        play.install(mode, program=DEBIAN_12)
+        assert_works_now_and_after_a_boot(pair, before)
+
+
+@pytest.mark.hours
+@pytest.mark.parametrize("playbook", ["install", "upgrade"])
+@pytest.mark.parametrize(("name", "mode"), [("installer static", "networkd"), ("interfaces.d", "ifupdown")])
+def test_node_that_version_0_4_installed_has_its_lan_after_a_playbook_and_a_boot(
+        pair: ContainerPair, play: NetworkPlay, name: str, mode: str, playbook: str) -> None:
+    begin_with(pair, STARTS[name])
+    play.install_released(mode, "prod", "stor")
+    if playbook == "install":
+        play.install(mode, production_interface="prod", storage_interface="stor")
+    else:
+        assert "Those lines become comments" in play.mend()
+    boot(pair)
+    assert_works(pair, BASICS, SOON)
+    assert_is_a_node(pair, "prod")
+
+
+SWAPPED = {"production_interface": "stor", "storage_interface": "prod"}
+BROKEN = ["installer static: ifupdown", "installer dhcp: networkd", "networkd: ifupdown", "networkmanager: ifupdown",
+          "former proxmox: networkd", "netplan with resolved: networkd"]
+
+
+@pytest.mark.parametrize("case", sample(BROKEN, BROKEN[0]))
+def test_switch_over_to_the_wrong_card_undoes_itself(pair: ContainerPair, play: NetworkPlay, case: str) -> None:
+    name, mode = case.split(": ")
+    before = begin_with(pair, STARTS[name])
+    files = pair.run("node1", FILES).stdout
+    output = play.install(mode, expect=2, seconds=10, **SWAPPED)
+    assert "192.0.2.1 (kisscluster_ping) does not answer. The old network is back." in output
+    assert_works(pair, before, SOON)
+    assert pair.run("node1", FILES).stdout == files
+    assert "br0" not in pair.run("node1", "ls /sys/class/net").stdout.split()
+
+
+@pytest.mark.hours
+@pytest.mark.parametrize("mode", MODES)
+@pytest.mark.parametrize("fault", ["power", "connection"])
+def test_old_network_returns_after_the_loss_of_power_or_connection_in_a_wrong_switch_over(
+        pair: ContainerPair, play: NetworkPlay, mode: str, fault: str) -> None:
+    before = begin_with(pair, STARTS["installer static"])
+    with ThreadPoolExecutor() as pool:
+        run = pool.submit(play.install, mode, expect=4, seconds=15, program=DEBIAN_12, **SWAPPED)
+        pair.wait(lambda: "master br0" in pair.run("node1", "ip link show stor").stdout, 120, "it switches over")
+        pair.run("node1", "kill -HUP $(pgrep --exact sshd-session)")
+        if fault == "power":
+            boot(pair)
+        assert_works(pair, before, 2 * SOON)
+        run.result()
+    play.install(mode)
+    assert_works_now_and_after_a_boot(pair, before)

@@ -104,19 +104,19 @@ class ControlMachine:
         extra = ["-e", json.dumps(variables)] if variables else []
         self._write_inventory(nodes)
         words = [program, "-i", "pair.yml", f"kisscluster.pair.{playbook}", *options, *extra]
-        return self._run(words, expect, timeout)
+        return self.run(words, expect, timeout)
 
     def type(self, line: str, changes: Mapping[str, object]) -> str:
         """Run a command of the manual beside pair.yml. `changes`: settings that differ from now on."""
         self._write_inventory(NODES, changes)
-        return self._run(["sh", "-c", line], 0, 2700)
+        return self.run(["sh", "-c", line], 0, 2700)
 
     def _write_inventory(self, nodes: tuple[str, ...], changes: Mapping[str, object] = {}) -> None:
         inventory: Any = self.inventory(str(package.deb()), nodes)
         inventory["kisscluster"]["vars"].update(changes)
         (self.top / "pair.yml").write_text(json.dumps(inventory))  # which is YAML, too
 
-    def _run(self, words: list[str], expect: int, timeout: float) -> str:
+    def run(self, words: list[str], expect: int, timeout: float) -> str:
         """Run a command in the switch's namespace. All its processes end with it."""
         command = self.pair.net.enter("unshare", "--pid", "--fork", "--kill-child", *words)
         environment = {

@@ -103,8 +103,8 @@ def test_mypy_finds_no_type_error(folders: str) -> None:
 def test_mypy_finds_nothing_in_the_ansible_plugins() -> None:
     """From the top of the checkout, mypy would take our folder `ansible` for Ansible."""
     options = [f"--config-file={ROOT}/pyproject.toml", f"--cache-dir={ROOT}/build/mypy-plugins"]
-    done = subprocess.run([tool("mypy"), "--python-executable=/usr/bin/python3", *options, "."], text=True,
-                          cwd=ROOT / "ansible/plugins", env=os.environ | {"MYPYPATH": str(LIB.parent)},
+    done = subprocess.run([tool("mypy"), "--python-executable=/usr/bin/python3", *options, "plugins"], text=True,
+                          cwd=ROOT / "ansible", env=os.environ | {"MYPYPATH": str(LIB.parent)},
                           capture_output=True)
     assert done.stdout.startswith("Success"), done.stdout + done.stderr
 

@@ -135,11 +135,11 @@ argument_specs:
       kisscluster_production_interface:
         type: str
         default: ""
-        description: The LAN's network card (not a VLAN, bond or bridge). Required unless kisscluster_network is leave.
+        description: The LAN's network card (not a VLAN, bond or bridge). If empty, the card and VLAN that have the production address.
       kisscluster_storage_interface:
         type: str
         default: ""
-        description: The storage link's network card (not a VLAN, bond or bridge). Required unless kisscluster_network is leave.
+        description: The storage link's network card (not a VLAN, bond or bridge). If empty, the one with the storage address, or the only unused one.
       kisscluster_bridge:
         type: str
         default: br0
@@ -147,7 +147,7 @@ argument_specs:
       kisscluster_production_prefix:
         type: int
         default: 24
-        description: Length of the LAN's prefix.
+        description: Length of the LAN's prefix. If you do not set it, the machine's own prefix takes the place of the default.
       kisscluster_production_vlan:
         type: int
         default: 0
@@ -155,7 +155,7 @@ argument_specs:
       kisscluster_storage_prefix:
         type: int
         default: 24
-        description: Length of the storage network's prefix.
+        description: Length of the storage network's prefix. If you do not set it, a machine that has the address keeps its prefix.
       kisscluster_storage_vlan:
         type: int
         default: 0
@@ -167,12 +167,12 @@ argument_specs:
       kisscluster_gateway:
         type: str
         default: ""
-        description: The LAN's default gateway; empty for none.
+        description: The LAN's default gateway. If empty, the machine keeps its own.
       kisscluster_dns:
         type: list
         elements: str
         default: []
-        description: Name servers; when empty, /etc/resolv.conf is left as it is.
+        description: Name servers. If empty, the machine keeps its own. Search domains always stay.
       kisscluster_bridges:
         type: list
         elements: dict

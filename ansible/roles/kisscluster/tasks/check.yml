@@ -90,23 +90,7 @@
          | selectattr('family', 'equalto', 'inet') | map(attribute='local')
          | reject('equalto', '127.0.0.1') | list }}
 
-- name: List the files that systemd-networkd uses
-  ansible.builtin.command: grep --no-messages --recursive ^NETWORK_FILE= /run/systemd/netif/links
-  register: kisscluster_networkd
-  changed_when: false
-  failed_when: false
-  check_mode: false
-
-- name: List the ifupdown stanzas that will no longer be read
-  ansible.builtin.command: >-
-    grep --no-messages --no-filename --recursive '^[[:space:]]*iface[[:space:]]' /etc/network/interfaces
-    {{ '/etc/network/interfaces.d' if kisscluster_network == 'networkd' }}
-  register: kisscluster_stanzas
-  changed_when: false
-  failed_when: false
-  check_mode: false
-
-- name: Check the interfaces
+- name: Check the networks
   ansible.builtin.include_tasks: check_network.yml
   when: kisscluster_network != 'leave'
 

@@ -51,40 +51,29 @@ kisscluster_choice: >-
   {{ dict(kisscluster_installed | zip(kisscluster_installed | map('extract', hostvars, 'kisscluster_versions')))
      | kisscluster.pair.version_to_install }}
 
-# The interface with the storage address: the card itself, or a VLAN on it
-kisscluster_storage_link: >-
-  {{ 'stor.' ~ kisscluster_storage_vlan if kisscluster_storage_vlan | int else kisscluster_storage_interface }}
-
 # The storage link's speed in MiB/s, or 1 Gbit/s if the card reports none. Both nodes use the first node's value.
 kisscluster_cable: >-
   {{ [([hostvars[kisscluster_first]['kisscluster_speed'].stdout | default('') | int, 0] | max or 1000) // 8, 4000] | min }}
 
-# The networks, from `ip -json -details address` and `ip -6 -json route show default`
-kisscluster_lan: "{{ lookup('ansible.builtin.template', 'lan.yml.j2') | from_yaml }}"
-kisscluster_links: "{{ lookup('ansible.builtin.template', 'links.yml.j2') | from_yaml }}"
-kisscluster_mac: >-
-  {{ kisscluster_ip.stdout | from_json | selectattr('ifname', 'equalto', kisscluster_production_interface)
-     | map(attribute='address') | first }}
-kisscluster_carries: >-
-  {{ kisscluster_production in kisscluster_ip.stdout | from_json | selectattr('ifname', 'equalto', kisscluster_bridge)
-       | map(attribute='addr_info') | flatten | map(attribute='local')
-     and kisscluster_storage in kisscluster_ip.stdout | from_json
-       | selectattr('ifname', 'equalto', kisscluster_storage_link)
-       | map(attribute='addr_info') | flatten | map(attribute='local') }}
-# Existing VLAN interfaces with the same tags as ours. The kernel allows each tag only once per interface.
-kisscluster_strangers: "{{ lookup('ansible.builtin.template', 'strangers.yml.j2') | from_yaml or [] }}"
-# Removes the addresses from their current interfaces; kisscluster_take then applies the new files
-kisscluster_release: >-
-  systemctl try-restart NetworkManager;
-  for link in {{ ([kisscluster_production_interface, kisscluster_storage_interface, kisscluster_lan.interface]
-                  + kisscluster_strangers) | unique | reject('in', [kisscluster_bridge, '']) | join(' ') }}; do
-  ifdown --force $link; pkill -f "dh(client|cpcd).* $link"; echo 0 > /proc/sys/net/ipv6/conf/$link/accept_ra;
-  ip address flush dev $link; ip -6 route flush default dev $link; done;
-  for link in {{ kisscluster_strangers | join(' ') }}; do ip link delete $link; done
-kisscluster_take:
-  networkd: systemctl restart systemd-networkd
-  ifupdown: systemctl disable --now systemd-networkd.socket systemd-networkd; ifup --all --force
-kisscluster_switch_over: "{{ kisscluster_release }}; {{ kisscluster_take[kisscluster_network] }}"
+# For the module kisscluster.pair.network, which reads empty values from the machine
+kisscluster_network_request:
+  manager: "{{ kisscluster_network }}"
+  ping: "{{ kisscluster_ping }}"
+  bridge: "{{ kisscluster_bridge }}"
+  bridges: "{{ kisscluster_bridges }}"
+  gateway: "{{ kisscluster_gateway }}"
+  dns: "{{ kisscluster_dns }}"
+  production:
+    address: "{{ kisscluster_production }}"
+    interface: "{{ kisscluster_production_interface }}"
+    prefix: "{{ kisscluster_production_prefix }}"
+    vlan: "{{ kisscluster_production_vlan }}"
+  storage:
+    address: "{{ kisscluster_storage }}"
+    interface: "{{ kisscluster_storage_interface }}"
+    prefix: "{{ kisscluster_storage_prefix }}"
+    vlan: "{{ kisscluster_storage_vlan }}"
+    mtu: "{{ kisscluster_storage_mtu }}"
 
 # The volume group's current physical volumes, and those that the inventory lists
 kisscluster_pvs: >-

@@ -1,6 +1,8 @@
 ---
 - name: Check both nodes
   ansible.builtin.import_tasks: check.yml
+- name: Mend the network files before anything reboots the node
+  ansible.builtin.import_tasks: network.yml
 - name: Find out what needs an upgrade
   ansible.builtin.import_tasks: look.yml
 - name: Download the packages

@@ -1,0 +1,50 @@
+"""Run only the network tasks of the playbooks, on node1."""
+
+from __future__ import annotations
+
+import json
+import shlex
+import subprocess
+from pathlib import Path
+
+from tests.lab import build
+from tests.lab.control_machine import COLLECTION, DEBIAN_13, ControlMachine, mitogen_environment
+from tests.lab.pair import SWITCH, Pair
+
+NETWORK = {"import_role": {"name": "kisscluster.pair.kisscluster", "tasks_from": "network"}}
+MEND = {"import_role": {"name": "kisscluster.pair.upgrade", "tasks_from": "network"}}
+UNCHANGED = {"assert": {"that": "ansible_check_mode or kisscluster_files is not changed"}}
+
+
+class NetworkPlay:
+    def __init__(self, pair: Pair, top: Path) -> None:
+        self.top = top
+        self.control = ControlMachine(pair, top, {})
+
+    def install(self, mode: str, *options: str, expect: int = 0, seconds: float = 0, program: str = DEBIAN_13,
+                **settings: object) -> str:
+        """A second run must change nothing. `seconds`: instead of the switch-over's own time limit."""
+        defaults = {"kisscluster.pair.network": {"timeout": seconds}} if seconds else {}
+        variables = {f"kisscluster_{key}": value for key, value in {"network": mode, **settings}.items()}
+        play = {"tasks": [NETWORK, NETWORK, UNCHANGED], "module_defaults": defaults, "vars": variables}
+        return self._run(play, [program, *options], expect)
+
+    def install_released(self, mode: str, lan: str, cable: str) -> None:
+        """With the collection of 0.4, which needs the cards and the gateway."""
+        folder = self.top / "released" / COLLECTION
+        folder.mkdir(parents=True)
+        archive = f"git -c safe.directory='*' archive db285af2:ansible | tar -x -C {shlex.quote(str(folder))}"
+        subprocess.run(archive, shell=True, cwd=build.CHECKOUT, check=True)
+        variables = {"kisscluster_network": mode, "kisscluster_production_interface": lan,
+                     "kisscluster_storage_interface": cable, "kisscluster_gateway": SWITCH}
+        self._run({"tasks": [NETWORK], "vars": variables},
+                  ["env", f"ANSIBLE_COLLECTIONS_PATH={self.top}/released", DEBIAN_13], 0)
+
+    def mend(self) -> str:
+        return self._run({"tasks": [MEND]}, [DEBIAN_13], 0)
+
+    def _run(self, play: dict[str, object], words: list[str], expect: int) -> str:
+        (self.top / "play.yml").write_text(json.dumps([{"hosts": "node1", "gather_facts": False, **play}]))
+        (self.top / "pair.yml").write_text(json.dumps(self.control.inventory("")))
+        self.control.environment = mitogen_environment() if words[0] == DEBIAN_13 else {}
+        return self.control.run([*words, "-i", "pair.yml", "play.yml"], expect, 900)

@@ -10,11 +10,14 @@ from pathlib import Path
 import pytest
 
 from tests.container.conftest import sample
-from tests.lab.container import ContainerPair
+from tests.container.upgrades import boots, prepare_for_upgrade, upgrade
+from tests.lab import package, setup
+from tests.lab.container import DISKS, ContainerPair
 from tests.lab.control_machine import DEBIAN_12
 from tests.lab.net import mac
 from tests.lab.network_play import NetworkPlay
 from tests.lab.office_lan import BASICS, FILES, assert_is_a_node, assert_works, office_lan, what_works
+from tests.lab.pair import NODES, PRODUCTION, SWITCH
 from tests.lab.starting_networks import STARTS, Start
 
 pytestmark = pytest.mark.long(minutes=2)
@@ -45,6 +48,7 @@ systemctl --no-reload mask NetworkManager-wait-online
 systemctl --no-reload enable bare
 ln -s ../ifup@.service multi-user.target.wants/ifup@prod.service
 rm -f /etc/resolv.conf /usr/sbin/resolvconf
+touch /etc/resolv.conf
 """
 
 
@@ -52,6 +56,7 @@ rm -f /etc/resolv.conf /usr/sbin/resolvconf
 def pair(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ContainerPair]:
     top = tmp_path_factory.mktemp("lan")
     with closing(ContainerPair(None, PACKAGES)) as pair, office_lan(pair.net, top, mac("node1", "production")):
+        pair.power_off("node2")
         yield pair
 
 
@@ -62,19 +67,23 @@ def play(pair: ContainerPair, tmp_path: Path) -> NetworkPlay:
     return NetworkPlay(pair, tmp_path)
 
 
-def boot(pair: ContainerPair) -> None:
-    pair.power_off("node1")
-    pair.power_on("node1")
+def boot(pair: ContainerPair, node: str = "node1") -> None:
+    pair.power_off(node)
+    pair.power_on(node)
+
+
+def boot_with(pair: ContainerPair, node: str, start: Start) -> None:
+    pair.write(node, "/etc/systemd/system/bare.service", BARE)
+    pair.run(node, PREPARE)
+    for path, text in start.files.items():
+        pair.write(node, path, text.replace(PRODUCTION["node1"], PRODUCTION[node]))
+    pair.run(node, start.command)
+    boot(pair, node)
 
 
 def begin_with(pair: ContainerPair, start: Start) -> set[str]:
     """Boot node1 with that network, and return what works."""
-    pair.write("node1", "/etc/systemd/system/bare.service", BARE)
-    pair.run("node1", PREPARE)
-    for path, text in start.files.items():
-        pair.write("node1", path, text)
-    pair.run("node1", start.command)
-    boot(pair)
+    boot_with(pair, "node1", start)
     assert_works(pair, {*BASICS, *start.works}, SOON)
     return what_works(pair)
 
@@ -128,6 +137,24 @@ def test_node_that_version_0_4_installed_has_its_lan_after_a_playbook_and_a_boot
     boot(pair)
     assert_works(pair, BASICS, SOON)
     assert_is_a_node(pair, "prod")
+
+
+@pytest.mark.hours
+def test_upgrade_from_0_4_mends_both_nodes_before_it_reboots_them(tmp_path_factory: pytest.TempPathFactory) -> None:
+    with closing(ContainerPair(package.released("db285af2"), PACKAGES)) as pair:
+        for node in NODES:
+            boot_with(pair, node, STARTS["installer static"])
+        NetworkPlay(pair, tmp_path_factory.mktemp("old"), NODES).install_released("networkd", "prod", "stor")
+        setup.write_config(pair, DISKS, setup.GUESTS, **setup.SETTINGS)
+        setup.start(pair)
+        control = prepare_for_upgrade(pair, tmp_path_factory.mktemp("new"))
+        control.wait_until_healthy(3 * SOON)
+        before = boots(control)
+        upgrade(control, upgrade_deb=str(package.deb()))
+        assert boots(control) == [count + 1 for count in before]
+        for node in NODES:
+            assert_is_a_node(pair, "prod", PRODUCTION[node], node)
+            pair.run(node, f"ping -qc1 {SWITCH}")
 
 
 SWAPPED = {"production_interface": "stor", "storage_interface": "prod"}

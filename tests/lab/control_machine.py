@@ -45,14 +45,14 @@ class ControlMachine:
     """
 
     def __init__(self, pair: Pair, top: Path, settings: Mapping[str, object], hosts: Mapping[str, object] = {},
-                 environment: Mapping[str, str] = {}) -> None:
+                 environment: Mapping[str, str] = {}, nodes: tuple[str, ...] = NODES) -> None:
         self.pair, self.top, self.settings, self.hosts = pair, top, settings, hosts
         self.environment = environment
         self.key = top / "key"
         (top / "ansible.cfg").write_text("")
         shutil.copytree(build.CHECKOUT / "ansible", top / COLLECTION)
         subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", self.key], check=True)
-        for node in NODES:
+        for node in nodes:
             self.authorise_key(node)
 
     def authorise_key(self, node: str) -> None:

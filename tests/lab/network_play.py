@@ -1,4 +1,4 @@
-"""Run only the network tasks of the playbooks, on node1."""
+"""Run only the network tasks of the playbooks."""
 
 from __future__ import annotations
 
@@ -17,9 +17,9 @@ UNCHANGED = {"assert": {"that": "ansible_check_mode or kisscluster_files is not 
 
 
 class NetworkPlay:
-    def __init__(self, pair: Pair, top: Path) -> None:
-        self.top = top
-        self.control = ControlMachine(pair, top, {})
+    def __init__(self, pair: Pair, top: Path, nodes: tuple[str, ...] = ("node1",)) -> None:
+        self.top, self.nodes = top, nodes
+        self.control = ControlMachine(pair, top, {}, nodes=nodes)
 
     def install(self, mode: str, *options: str, expect: int = 0, seconds: float = 0, program: str = DEBIAN_13,
                 **settings: object) -> str:
@@ -44,7 +44,7 @@ class NetworkPlay:
         return self._run({"tasks": [MEND]}, [DEBIAN_13], 0)
 
     def _run(self, play: dict[str, object], words: list[str], expect: int) -> str:
-        (self.top / "play.yml").write_text(json.dumps([{"hosts": "node1", "gather_facts": False, **play}]))
+        (self.top / "play.yml").write_text(json.dumps([{"hosts": self.nodes, "gather_facts": False, **play}]))
         (self.top / "pair.yml").write_text(json.dumps(self.control.inventory("")))
         self.control.environment = mitogen_environment() if words[0] == DEBIAN_13 else {}
         return self.control.run([*words, "-i", "pair.yml", "play.yml"], expect, 900)

@@ -1,4 +1,4 @@
-"""Write each test's start and end into the file $KC_EVENTS, a line of JSON each, for tests/runner."""
+"""What all tests share. Each start and end goes into the file $KC_EVENTS as a line of JSON, for tests/runner."""
 
 from __future__ import annotations
 
@@ -6,6 +6,8 @@ import atexit
 import json
 import os
 import signal
+import sys
+from collections.abc import Iterator
 from typing import Any
 
 import pytest
@@ -23,6 +25,14 @@ def _end_what_is_left() -> None:
     """The runner ends the process group of each pytest. A runner that was killed cannot."""
     if EVENTS and os.getpgrp() == os.getpid() and os.getppid() != RUNNER:
         os.killpg(0, signal.SIGKILL)
+
+
+@pytest.fixture(autouse=True, scope="module")
+def _end_simulation() -> Iterator[None]:
+    """The simulator replaces parts of lib/, which the next file's tests may need."""
+    yield
+    if patches := sys.modules.get("tests.scenario.sim.patches"):
+        patches.uninstall()
 
 
 def _write(**event: Any) -> None:

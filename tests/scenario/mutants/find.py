@@ -9,7 +9,7 @@ import sys
 
 from tests.scenario.mutants import FOUND, MUTANTS, ROOT, Mutant
 
-UNIT = ["pytest", "-x", "-q", "-p", "no:cacheprovider", "tests/unit"]
+UNIT = ["pytest", "-x", "-q", "-m", "not hours", "-p", "no:cacheprovider", "tests/unit"]
 
 
 def inside(mutant: Mutant | None, command: list[str], seconds: float) -> subprocess.CompletedProcess[str]:

@@ -160,11 +160,12 @@ PATCHES: dict[ModuleType, dict[str, Any]] = {
     # what a node has against itself is no part of these stories
     periodic: {"publish_problems": lambda call, place: None, "maintain_node": maintain_node},
 }
+_replaced: list[tuple[ModuleType, str, object]] = []
 
 
 @functools.cache
 def install() -> None:
-    """For the life of this process. A module that imported one by name would keep the real one."""
+    """Until uninstall(). A module that imported one by name would keep the real one."""
     os.environ.pop("NOTIFY_SOCKET", None)
     for home, patches in PATCHES.items():
         for name, patch in patches.items():
@@ -173,3 +174,10 @@ def install() -> None:
                       and module.__name__.startswith("kisscluster.") and real in vars(module).values()]
             assert not others, f"{home.__name__}.{name}: imported by its name in {others}"
             setattr(home, name, patch)
+            _replaced.append((home, name, real))
+
+
+def uninstall() -> None:
+    while _replaced:
+        setattr(*_replaced.pop())
+    install.cache_clear()

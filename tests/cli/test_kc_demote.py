@@ -1,7 +1,10 @@
 """kc-demote makes a guest's disk secondary."""
 
+import pytest
+
+from kisscluster.cluster.commands import leaving
 from tests.cli.drbd_states import PRIMARY
-from tests.cli.node import FakeNode, within
+from tests.cli.node import FakeNode
 
 
 def test_demote_with_orphan_option_refuses_while_the_guest_runs(node: FakeNode) -> None:
@@ -27,14 +30,16 @@ def test_demote_retries_a_busy_disk_and_reports_other_errors(node: FakeNode) -> 
     assert node.call("kc-demote", "web1").returncode == 0
 
 
-def test_demote_during_a_shutdown_stops_reporting_the_guest_as_running_once_the_disk_is_free(node: FakeNode) -> None:
+def test_demote_during_a_shutdown_stops_reporting_the_guest_as_running_once_the_disk_is_free(
+        node: FakeNode, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(leaving, "hand_over", lambda *_: None)  # it would wait for the peer until the timeout
     node.facts({"local/leaving": "", "local/running/web1": ""})
     node.answer("drbdadm", "secondary", "exit 11")
     assert node.call("kc-demote", "--timeout", "0.3", "web1").returncode == 124
     assert node.call("kc-demote", "--dry-run", "web1").returncode == 0
     assert (node.run / "local/running/web1").exists()
     node.answer("drbdadm", "secondary", "exit 0")
-    assert node.call("kc-demote", *within(1), "web1").returncode == 0
+    assert node.call("kc-demote", "web1").returncode == 0
     assert not (node.run / "local/running/web1").exists()
 
 

@@ -62,21 +62,22 @@ def _shift_clock(patch: pytest.MonkeyPatch, shift: int) -> None:
 
 
 def _shift_files(patch: pytest.MonkeyPatch, shift: int) -> None:
-    """The kernel keeps the true times, so other programs see the same ages."""
+    """The kernel keeps the true times, so other programs see the same ages.
+
+    Times in nanoseconds stay true too: they only identify a file's version, and are compared with those of stat(1).
+    """
     true_utime = os.utime
 
     def shifted(true_stat: Callable[..., Any]) -> Callable[..., os.stat_result]:
         def stat(*arguments: Any, **options: Any) -> os.stat_result:
             fields, named = true_stat(*arguments, **options).__reduce__()[1]
-            times = {name: named[f"{name}_ns"] + shift for name in ("st_atime", "st_mtime", "st_ctime")}
-            for name, value in times.items():
-                named |= {name: value / SECOND, f"{name}_ns": value}
-            return os.stat_result((*fields[:-3], *(value // SECOND for value in times.values())), named)
+            times = {name: (named[f"{name}_ns"] + shift) / SECOND for name in ("st_atime", "st_mtime", "st_ctime")}
+            return os.stat_result((*fields[:-3], *map(int, times.values())), named | times)
         return stat
 
     def utime(path: Any, times: tuple[float, float] | None = None, **options: Any) -> None:
-        if wanted := [round(value * SECOND) for value in times or ()] or options.get("ns"):
-            options["ns"] = tuple(value - shift for value in wanted)
+        if times:
+            options["ns"] = tuple(round(value * SECOND) - shift for value in times)
         true_utime(path, **options)
 
     for name in ("stat", "lstat", "fstat"):

@@ -128,6 +128,7 @@ def test_exclusive_restic_lock_delays_a_backup_but_not_a_restore(site: Site, mon
             assert backup.wait(120) == 0
 
 
+@pytest.mark.clock(None)  # restic dates its lock
 def test_backup_does_not_remove_a_recent_restic_lock_whose_pid_now_belongs_to_another_program(
         site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     """restic unlock would send that program a SIGHUP."""

@@ -75,6 +75,7 @@ def test_log_uses_the_lan_when_the_storage_link_is_down(pair: FakeNode) -> None:
     assert (done.returncode, done.stderr) == (0, "") and " node2 " in done.stdout
 
 
+@pytest.mark.clock(None)  # kc-log asks systemd-analyze for the end of the period
 def test_log_shows_what_this_node_knows_of_an_unreachable_peer(pair: FakeNode) -> None:
     for address in ("10.0.0.2", "192.0.2.12"):
         (pair.base / f"down.{address}").touch()

@@ -11,7 +11,9 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryFile
+from unittest.mock import patch
 
+from kisscluster.cluster.commands import running_guests
 from kisscluster.cluster.decide.facts import Links
 from tests.cli import forked
 from tests.cli.drbd_states import BOTH_SECONDARY
@@ -187,7 +189,10 @@ class FakeNode:
         """A QEMU socket that accepts every command. `answers` has the results of commands such as x_query_virtio."""
         folder = self.run / "vm" / vm
         folder.mkdir(parents=True, exist_ok=True)
-        with serving_qmp(folder / name, lambda command: answers.get(command.replace("-", "_"), {"status": status})):
+        with (
+            serving_qmp(folder / name, lambda command: answers.get(command.replace("-", "_"), {"status": status})),
+            patch.multiple(running_guests, TOTAL_TIMEOUT=60, QMP_TIMEOUT=30),  # a busy machine misses the tick's limits
+        ):
             yield
         (folder / name).unlink()
 

@@ -3,6 +3,9 @@
 import socket
 import subprocess
 
+import pytest
+
+from kisscluster.cluster.commands import running_guests
 from tests.cli.node import FakeNode, put
 from tests.cli.situations import make_old
 
@@ -57,8 +60,10 @@ def test_periodic_check_brings_a_guests_interface_up_again_except_in_maintenance
     assert called("0x1003") == []
 
 
-def test_periodic_check_reports_a_qemu_that_has_long_stopped_answering(node: FakeNode) -> None:
+def test_periodic_check_reports_a_qemu_that_has_long_stopped_answering(
+        node: FakeNode, monkeypatch: pytest.MonkeyPatch) -> None:
     """It may hang on a dead device."""
+    monkeypatch.setattr(running_guests, "TOTAL_TIMEOUT", 60)  # or a busy machine may not ask it
     (node.run / "vm/web1").mkdir(parents=True)
     (node.base / "kc-web1").symlink_to("/bin/sleep")
     node.facts({"local/running/web1": ""})

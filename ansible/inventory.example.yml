@@ -78,7 +78,7 @@ kisscluster:
     kisscluster_network: ifupdown
     # kisscluster_bridge: br0             # the guests' bridge, which gets the production interface and address
     # kisscluster_production_prefix: 24   # length of the LAN's prefix; default: as the machine has it
-    # kisscluster_production_vlan: 0      # VLAN tag; 0: untagged
+    # kisscluster_production_vlan: 0      # VLAN tag; 0: untagged; default: as the machine has it
     # kisscluster_storage_prefix: 24
     # kisscluster_storage_vlan: 0
     # kisscluster_storage_mtu: 0          # 0: unchanged; 9000 is faster if both cards support it

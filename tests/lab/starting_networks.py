@@ -109,7 +109,7 @@ STARTS = {
     "policy routing": Start(by_ifupdown(f"{STATIC}\tup ip route add default via 192.0.2.2 table 7\n"),
                             refusals=in_both_modes("The route to 0.0.0.0/0 on prod cannot be kept")),
     "firewall": Start({**by_ifupdown(STATIC), "/etc/nftables.conf": 'table inet f { chain c { iifname "prod"; }; }\n'},
-                      "systemctl enable nftables", refusals=in_both_modes("`nft list ruleset` names prod")),
+                      "systemctl enable nftables", refusals=in_both_modes("list ruleset` names prod in line 3")),
     "former proxmox": Start(by_ifupdown(PROXMOX)),
     "networkd": Start({WIRED: NETWORKD, **RESOLV}, WITH_NETWORKD, (ROUTE, ADVERTISED)),
     "networkmanager": Start({PROFILE: DESKTOP}, f"chmod 600 '{PROFILE}' && {WITH_MANAGER}"),

@@ -28,7 +28,7 @@ class Side(NamedTuple):
     address: str
     interface: str = ""
     prefix: int = 0
-    vlan: int = 0
+    vlan: int = -1  # 0 is untagged
     mtu: int = 0
 
 

@@ -65,7 +65,9 @@ def is_visible(line: Line, interface: Interface) -> bool:
     text = " ".join([line.key, *line.words[1:]])
     if line.key in HOOKS and (command := ADDS_OR_DELETES.fullmatch(" ".join(line.words[1:]))):
         routed = ["default" if route.to.endswith("/0") else route.to.partition("/")[0] for route in interface.routes]
-        return command["target"] in [*routed, *(own.ip for own in interface.addresses)]
+        devices = set(re.findall(r" dev \W*([\w.-]+)", text)) - {"IFACE", interface.name, *interface.altnames}
+        is_here = not devices and "table" not in line.words
+        return is_here and command["target"] in [*routed, *(own.ip for own in interface.addresses)]
     return bool(VISIBLE.fullmatch(text) or OUR_HOOK.fullmatch(text))
 
 
@@ -123,27 +125,40 @@ def competes(stanza: Stanza, link: Link) -> bool:
 
 
 def release(machine: Machine, manager: str, links: Mapping[str, Link], adopted: Collection[str] = ()) -> dict[str, str]:
-    """ifupdown's files, without what competes with our links."""
-    taken = {*adopted, *links} if manager == "networkd" else set(adopted)
-    ports = {name for name, link in links.items() if link.master}  # they must not start before their bridge
-
-    def stays_down(name: str) -> bool:
-        return machine.kernel_name(name) in taken | ports
+    """ifupdown's files, without what competes with our links. Our files do not describe the `adopted` ones yet."""
+    def harmless(stanza: Stanza) -> list[str]:
+        """The options that do their work on a bridge's port too, and that nothing else keeps."""
+        feeds_resolver = machine.resolver.owner == "resolvconf"
+        return [" ".join(line.words) for line in stanza.options if machine.kernel_name(stanza.name) not in adopted
+                and (is_ethtool(line) or (feeds_resolver and line.key.startswith("dns-")))]
 
     def goes(stanza: Stanza) -> bool:
         name = machine.kernel_name(stanza.name)
-        return name in taken or (name in links and competes(stanza, links[name]))
+        if name in adopted or name not in links:
+            return name in adopted
+        if manager == "ifupdown":
+            return competes(stanza, links[name])
+        return stanza.method != "manual" or len(harmless(stanza)) < len(stanza.options)
 
-    own = [MAIN] if manager == "ifupdown" and is_main_ours(machine) else []
-    return {path: syntax.disable(machine.files[path], goes, stays_down)
-            for path in machine.ifupdown_files if path not in own}
+    if manager == "ifupdown":  # a port must not start before its bridge
+        down = {name for name, link in links.items() if link.master}
+    else:
+        down = {name for name in links if not any(harmless(one) for _, one in stanzas_of(machine, [name]))}
+    files = {}
+    for path in machine.ifupdown_files:
+        if not (path == MAIN and manager == "ifupdown" and is_main_ours(machine)):
+            text = machine.files[path]
+            files[path] = syntax.disable(text, goes, lambda name: machine.kernel_name(name) in {*down, *adopted})
+            files[path] += "".join("\n" + stanza_text(one.name, "manual", harmless(one))
+                                   for one in syntax.stanzas(text) if goes(one) and harmless(one))
+    return files
 
 
 def former(text: str) -> str:
     """The owner's main file, as one of the folder. It must not include itself."""
     def is_in_our_file(one: Stanza) -> bool:
-        includes_folder = one.head.key.startswith("source") and "".join(one.head.words[1:2]).startswith(FOLDER)
-        return includes_folder or (one.name == "lo" and not one.options)
+        includes_folder = re.fullmatch(rf"source {FOLDER}/[^/ ]+|source-dir\w* {FOLDER}/?", " ".join(one.head.words))
+        return bool(includes_folder) or (one.name == "lo" and not one.options)
 
     text = re.sub(r"(?m)^([ \t]*source\S*[ \t]+)(\./)?(?=[^/\s])", r"\1/etc/network/", text)
     return f"# This was {MAIN} before kisscluster.pair.install. You may edit this file.\n" + syntax.disable(

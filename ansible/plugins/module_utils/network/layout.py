@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from ipaddress import IPv4Address, ip_address
 from typing import NamedTuple
 
@@ -27,25 +27,28 @@ def layout(request: Request, machine: Machine, written: Mapping[str, Link]) -> L
     holders = machine.holders(request.production.address)
     if not holders:
         raise Refusal(f"kisscluster_production is {request.production.address}: expected an address of this machine.")
-    holder = request.bridge if request.bridge in holders else holders[0]
+    # A card that failed to join its bridge has the address too, and is the one that works
+    holder = min(holders, key=lambda name: (bool(machine.interfaces[name].master), name == request.bridge))
     storage_holders = machine.holders(request.storage.address)
-    lan, lan_tag = card_and_tag("production", request.production, holder, request.manager, machine)
-    known = [*storage_holders, *(name for name, link in written.items()
-                                 if link.address and name != holder and name in machine.interfaces)]
-    start = request.storage.interface or (known[0] if known else unused_card(machine, lan.name))
+    present = [link for link in written.values() if link.name in machine.interfaces]
+    port = next((link.name for link in present if link.master == holder), holder)
+    lan, lan_tag = card_and_tag("production", request.production, port, request.manager, machine)
+    known = [*storage_holders, *(link.name for link in present if link.address and link.name not in holders)]
+    start = known[0] if known else request.storage.interface or unused_card(machine, lan.name)
     cable, storage_tag = card_and_tag("storage", request.storage, start, request.manager, machine)
     if (lan.name, lan_tag) == (cable.name, storage_tag):
         raise Refusal(f"The LAN and the storage link would both use {lan.name}. Set kisscluster_storage_interface to"
                       " the card with the direct cable.")
 
     links = {lan.name: Link(lan.name, mtu=own_mtu(lan), master="" if lan_tag else request.bridge)}
-    links.setdefault(cable.name, Link(cable.name, mtu=request.storage.mtu or own_mtu(cable)))
+    links[cable.name] = links.get(cable.name, Link(cable.name))._replace(mtu=request.storage.mtu or own_mtu(cable))
     storage = f"stor.{storage_tag}" if storage_tag else cable.name
     links.setdefault(storage, vlan(storage, cable, storage_tag, machine, request.storage.mtu))
-    links[storage] = links[storage]._replace(address=with_prefix(request.storage, machine, written))
-    gateway = written[holder].gateway if holder in written else plain_gateway(machine, holder, request.production)
-    links[request.bridge] = Link(request.bridge, "bridge", with_prefix(request.production, machine, written),
-                                 request.gateway or gateway, lan.mac)
+    links[storage] = links[storage]._replace(address=with_prefix(request.storage, machine.interfaces.values(), written))
+    own = {name: link for name, link in written.items() if name == holder and link.address}
+    gateway = own[holder].gateway if own else plain_gateway(machine, holder, request.production)
+    address = with_prefix(request.production, [machine.interfaces[holder]], own)
+    links[request.bridge] = Link(request.bridge, "bridge", address, request.gateway or gateway, lan.mac)
     for bridge, tag in {request.bridge: lan_tag, **request.bridges}.items():
         links.setdefault(bridge, Link(bridge, "bridge"))
         if tag:
@@ -64,7 +67,7 @@ def check_values(request: Request) -> None:
     """A wrong value in the files of a running node would only show at its next boot."""
     numbers = [("bridges: vlan", tag, 1, 4094) for tag in request.bridges.values()]
     for name, side in (("production", request.production), ("storage", request.storage)):
-        numbers += [(f"{name}_prefix", side.prefix, 0, 32), (f"{name}_vlan", side.vlan, 0, 4094),
+        numbers += [(f"{name}_prefix", side.prefix, 0, 32), (f"{name}_vlan", side.vlan, -1, 4094),
                     (f"{name}_mtu", side.mtu or DEFAULT_MTU, 576, 65535)]
     reasons = [f"kisscluster_{key} is {value}: expected {low} to {high}."
                for key, value, low, high in numbers if not low <= value <= high]
@@ -81,16 +84,18 @@ def check_values(request: Request) -> None:
 
 
 def card_and_tag(network: str, side: Side, start: str, manager: str, machine: Machine) -> tuple[Interface, int]:
-    """The card that the inventory names, or else the one below the interface `start`."""
+    """As the inventory names them, or else as they are below the interface `start`."""
     key = f"kisscluster_{network}"
-    card, tag = machine.interfaces.get(machine.kernel_name(side.interface or start)), side.vlan
-    if not card:
+    if side.interface and machine.kernel_name(side.interface) not in machine.interfaces:
         raise Refusal(f'{key}_interface is "{side.interface}": expected one of {", ".join(machine.interfaces)}.')
-    if not side.interface:
-        if card.kind == "bridge" and len(uplinks := machine.uplinks(card.name)) == 1:
-            card = uplinks[0]
-        if card.kind == "vlan" and card.parent:
-            card, tag = machine.interfaces[card.parent], tag or card.tag
+    top = machine.interfaces[machine.kernel_name(start)]
+    if top.kind == "bridge" and len(uplinks := machine.uplinks(top.name)) == 1:
+        top = uplinks[0]
+    below = top.parent if top.kind == "vlan" else ""
+    card = machine.interfaces[machine.kernel_name(side.interface) or below or top.name]
+    tag = side.vlan
+    if tag < 0:
+        tag = top.tag if card.name == below else 0
     subject = f"{key}_interface is {card.name}" if side.interface else f"{side.address} is on {card.name}"
     if card.kind == "vlan" and card.parent and machine.interfaces[card.parent].kind in CARD_KINDS:
         if manager == "ifupdown" and card.name == f"{card.parent}.{card.tag}":  # it creates a VLAN from such a name
@@ -125,11 +130,11 @@ def vlan(name: str, card: Interface, tag: int, machine: Machine, card_mtu: int =
     return Link(name, "vlan", parent=card.name, tag=tag, mtu=old.mtu if old.mtu < card.mtu and not card_mtu else 0)
 
 
-def with_prefix(side: Side, machine: Machine, written: Mapping[str, Link]) -> str:
+def with_prefix(side: Side, interfaces: Iterable[Interface], written: Mapping[str, Link]) -> str:
     if side.prefix:
         return f"{side.address}/{side.prefix}"
     known = [*(link.address for link in written.values()),
-             *(own.cidr for one in machine.interfaces.values() for own in one.addresses)]
+             *(own.cidr for one in interfaces for own in one.addresses)]
     return next((cidr for cidr in known if cidr.startswith(f"{side.address}/")), f"{side.address}/{DEFAULT_PREFIX}")
 
 

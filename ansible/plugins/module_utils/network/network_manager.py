@@ -13,7 +13,7 @@ VISIBLE = r"""
     \.nmmeta\.
     |connection\.(id|uuid|interface-name|timestamp|permissions|autoconnect[\w-]*)=
     |connection\.type=(802-3-)?ethernet$
-    |(802-3-)?ethernet\.(mac-address|mac-address-\w+list|mtu)=
+    |(802-3-)?ethernet\.(mac|mac-address|mac-address-\w+list|mtu)=
     |ethernet\.wake-on-lan=0$
     |ipv[46]\.method=(auto|dhcp|manual|ignore|disabled|link-local)$
     |ipv[46]\.(address(es)?\d*|gateway|routes?\d*(_options)?|route-metric|dns[\w-]*|dhcp-[\w-]+|ignore-auto-\w+

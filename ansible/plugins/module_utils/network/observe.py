@@ -34,7 +34,7 @@ FILES = (f"{ifupdown.FOLDER}/*", f"{networkd.PREFIX}*", f"{networkd.PREFIX}*.d/*
          name_servers.FOR_NETWORK_MANAGER)
 RULES = ("/etc/sysctl.conf", "/etc/sysctl.d/*.conf", "/etc/rc.local", "/etc/network/routes", "/etc/network/if-*up.d/*",
          "/etc/NetworkManager/dispatcher.d/*", "/etc/networkd-dispatcher/*/*")
-FIREWALLS = ("nft list ruleset", "iptables-save", "ip rule")
+FIREWALLS = ("nft -s list ruleset", "iptables-save", "ip rule")
 PLAIN_ROUTE = {"dst", "gateway", "dev", "protocol", "scope", "prefsrc", "metric", "flags", "pref", "expires", "metrics"}
 PLAIN_PROTOCOLS = ("boot", "static", "dhcp", "kernel")
 

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from . import ifupdown, name_servers, network_manager, networkd
 from .carry import Kept, carry
-from .facts import NETWORKD, SERVICES, Files, Link, Machine, Refusal, Request
+from .facts import NETWORKD, SERVICES, Address, Files, Link, Machine, Refusal, Request
 from .layout import DEFAULT_ROUTE, Layout, layout
 from .refusals import refusals
 from .switch_over import SwitchOver, switch_over
@@ -30,8 +30,11 @@ def plan(request: Request, machine: Machine) -> Plan:
     written = written_links(request.manager, machine)
     wanted = layout(request, machine, written)
     # Only these are read from the kernel. On the others, an address that was added by hand must not become permanent.
-    adopted = {old: new for old, new in wanted.moves.items() if old not in written or new not in written}
-    is_in_place = wanted.holder == request.bridge and wanted.storage in machine.holders(request.storage.address)
+    strays = stray_ports(machine, written)
+    adopted = {old: new for old, new in wanted.moves.items() if old in strays or not {old, new} <= written.keys()}
+    has_port = any(wanted.moves.get(one.name) == request.bridge for one in machine.uplinks(request.bridge))
+    is_in_place = (request.bridge in machine.holders(request.production.address) and (has_port or bool(strays))
+                   and wanted.storage in machine.holders(request.storage.address))
     reasons = list(refusals(request, machine, wanted, adopted))
     if machine.has_guests and not is_in_place:
         reasons.append(GUESTS)
@@ -49,8 +52,7 @@ def plan(request: Request, machine: Machine) -> Plan:
     notices = list(describe(machine, wanted, kept)) if adopted else []
     servers = name_servers.files(request, machine, adopted)
 
-    is_proven = is_in_place and wanted.holder not in adopted and machine.uplinks(request.bridge)
-    if is_proven or machine.has_guests:
+    if machine.has_guests or (is_in_place and wanted.holder not in adopted):
         return Plan(files | changed(machine, servers), [*notices, REBOOT] if files else notices, enable, disable)
     # An unchanged resolv.conf is written too, because a DHCP client empties it when it ends
     return Plan(files | servers, notices, enable, disable, switch_over(request, machine, wanted, kept, disable))
@@ -60,6 +62,12 @@ def mend(machine: Machine) -> Plan:
     """Leave one manager for each link of an installed node. This needs no inventory, and changes only files."""
     for manager in SERVICES:
         if links := written_links(manager, machine):
+            for name in stray_ports(machine, links):
+                port, bridge = machine.interfaces[name], links[links[name].master]
+                kept = carry(port, bridge, [Address(bridge.address).ip])
+                if kept.addresses or kept.routes or bridge.address not in [own.cidr for own in port.addresses]:
+                    raise Refusal(f"{name} has not joined {bridge.name}, and has addresses or routes that"
+                                  f" {bridge.name} lacks. Run kisscluster.pair.install first: it keeps them.")
             files = changed(machine, ifupdown.release(machine, manager, links))
             return Plan(files, [f"{path} also configured the pair's cards, which can cost the node its LAN at a boot."
                                 " Those lines become comments. Look there for a route or a hook that you still need."
@@ -72,6 +80,12 @@ def written_links(manager: str, machine: Machine) -> dict[str, Link]:
     if SERVICES[manager] not in machine.enabled:
         return {}
     return networkd.written(machine) if manager == "networkd" else ifupdown.written(machine)
+
+
+def stray_ports(machine: Machine, written: Mapping[str, Link]) -> list[str]:
+    """Cards that an old stanza gives an address, and so keeps out of their bridge."""
+    return [name for name, one in machine.interfaces.items()
+            if name in written and written[name].master in written and one.addresses and not one.master]
 
 
 def changed(machine: Machine, files: Mapping[str, str | None]) -> Files:

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from ipaddress import ip_interface
 
 from . import ifupdown, name_servers, network_manager, networkd, syntax
+from .carry import own_routes
 from .facts import LEAVE, OTHER_MANAGERS, Interface, Machine, Request
 from .layout import Layout
 
@@ -18,6 +20,7 @@ def refusals(request: Request, machine: Machine, layout: Layout, adopted: Mappin
     if request.manager == "ifupdown":
         yield from ifupdown.refusals(machine)
     yield from overlaps(request, machine, layout)
+    yield from copied_files(machine, layout)
     for name in adopted:
         for find in (neighbours, leases_and_routes, settings):
             yield from find(request, machine, layout, machine.interfaces[name])
@@ -36,10 +39,27 @@ def overlaps(request: Request, machine: Machine, layout: Layout) -> Iterator[str
     if machine.holders(request.storage.address):
         return
     storage = ip_interface(layout.links[layout.storage].address)
+    servers = name_servers.values(machine.files.get(name_servers.RESOLV_CONF, ""), "nameserver")
+    used = {f"{one} is a name server": one for one in servers}
     for name, one in machine.interfaces.items():
-        for own in one.addresses:
-            if layout.moves.get(name) != layout.storage and storage.network.overlaps(ip_interface(own.cidr).network):
-                yield f"kisscluster_storage is {storage}, and {name} has {own.cidr}: expected a network of its own."
+        if layout.moves.get(name) != layout.storage:
+            used |= {f"{name} has {own.cidr}": own.cidr for own in one.addresses}
+            used |= {f"{name} has a route to {route.to}": route.to
+                     for route in own_routes(one) if not route.to.endswith(("/0", "/1"))}
+    for use, network in used.items():
+        with suppress(ValueError):  # a mistyped name server
+            if storage.network.overlaps(ip_interface(network).network):
+                yield (f"kisscluster_storage is {storage}, and {use}: expected a network of its own. If that is"
+                       f" intended, first run: ip address add {storage} dev CARD")
+
+
+def copied_files(machine: Machine, layout: Layout) -> Iterator[str]:
+    """Files with our name are removed unless the layout has them. A former storage card may lose its file."""
+    has_storage = layout.storage in networkd.written(machine)
+    for name in networkd.written(machine).keys() & machine.interfaces.keys() - layout.moves.keys():
+        if has_storage and machine.interfaces[name].addresses:
+            yield (f"{networkd.PREFIX}{name}.network would be removed, because the inventory does not have {name}."
+                   f" Rename it to 50-{name}.network.")
 
 
 def neighbours(request: Request, machine: Machine, layout: Layout, old: Interface) -> Iterator[str]:
@@ -84,6 +104,6 @@ def settings(request: Request, machine: Machine, layout: Layout, old: Interface)
         remedy = "Set kisscluster_network: ifupdown." if "ethtool " in place and not by_ifupdown else REMOVE
         yield f"{place}: this setting of {old.name} cannot be kept. {remedy}"
     for place, text in machine.rules.items():
-        if old.addresses and syntax.names(text, old.name) and not syntax.names(text, successor):
-            yield (f"{place} names {old.name}, whose addresses move to {successor}. Make it hold for {successor}"
-                   " too, or remove it for the installation.")
+        if old.addresses and (numbers := syntax.lines_without_twin(text, old.name, successor)):
+            yield (f"{place} names {old.name} in line {', '.join(map(str, numbers[:10]))}, but the addresses move to"
+                   f" {successor}. Add the same for {successor}, or remove it for the installation.")

@@ -91,7 +91,18 @@ def unknown_settings(path: str, text: str, known: str) -> list[str]:
             for number, setting in settings(text) if not re.match(known, setting, re.VERBOSE)]
 
 
-def names(text: str, interface: str) -> bool:
-    """Does the text name that interface, outside its comments? eno1.10 and eno10 are other interfaces than eno1."""
-    word = re.compile(rf"(?<![\w-]){re.escape(interface)}(?![\w-]|\.\d)")
-    return any(word.search(line.text) for line in lines(text) if line.words)
+def names(line: str, interface: str) -> bool:
+    """Also by a firewall's wildcard, such as en+. eno1.10 and eno10 are other interfaces than eno1."""
+    prefixes = re.findall(r'(?:-[io] |ifname (?:!= )?")(\w+)[+*]', line)
+    return interface.startswith(tuple(prefixes)) or bool(re.search(whole(interface), line))
+
+
+def whole(interface: str) -> str:
+    return rf"(?<![\w-]){re.escape(interface)}(?![\w-]|\.\d)"
+
+
+def lines_without_twin(text: str, old: str, new: str) -> list[int]:
+    """The numbers of the lines that hold for one interface, while no line gives the same to the other."""
+    rules = {" ".join(line.words): line.number for line in lines(text)}
+    return [number for rule, number in rules.items() if names(rule, old) and not names(rule, new)
+            and re.sub(rf"{whole(old)}|\w+[+*]", new, rule) not in rules]

@@ -28,14 +28,14 @@ kisscluster_backups: "{{ kisscluster_current.backups | default(14) }}"
 kisscluster_backup_keep: "{{ kisscluster_current.backup_keep | default([]) }}"
 
 kisscluster_network: leave
-# An empty card, prefix, gateway or list of name servers is read from the machine
+# With these defaults, the cards, prefixes, VLANs, gateway and name servers are read from the machine
 kisscluster_production_interface: ""
 kisscluster_storage_interface: ""
 kisscluster_bridge: br0
 kisscluster_production_prefix: 0
-kisscluster_production_vlan: 0
+kisscluster_production_vlan: -1
 kisscluster_storage_prefix: 0
-kisscluster_storage_vlan: 0
+kisscluster_storage_vlan: -1
 kisscluster_storage_mtu: 0
 kisscluster_gateway: ""
 kisscluster_dns: []

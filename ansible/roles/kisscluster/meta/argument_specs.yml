@@ -151,7 +151,7 @@ argument_specs:
       kisscluster_production_vlan:
         type: int
         default: 0
-        description: VLAN tag of the production network; 0 is untagged.
+        description: VLAN tag of the production network; 0 is untagged. If you do not set it, an address that is on a VLAN stays there.
       kisscluster_storage_prefix:
         type: int
         default: 24
@@ -159,7 +159,7 @@ argument_specs:
       kisscluster_storage_vlan:
         type: int
         default: 0
-        description: VLAN tag of the storage network; 0 is untagged.
+        description: VLAN tag of the storage network; 0 is untagged. If you do not set it, an address that is on a VLAN stays there.
       kisscluster_storage_mtu:
         type: int
         default: 0

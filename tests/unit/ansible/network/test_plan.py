@@ -2,7 +2,7 @@
 
 import pytest
 
-from plugins.module_utils.network.facts import NETWORK_MANAGER, Address, Interface, Resolver, Route
+from plugins.module_utils.network.facts import NETWORK_MANAGER, Address, Interface, Refusal, Resolver, Route
 from plugins.module_utils.network.plan import REBOOT, mend, plan
 from plugins.module_utils.network.switch_over import differences
 from tests.unit.ansible.network.machines import (
@@ -112,10 +112,11 @@ def test_stanza_in_the_folder_is_disabled_however_it_is_typed(mode, text):
 
 
 def test_other_interfaces_keep_their_stanzas():
-    text = f"{INSTALLER}source more/*\nauto eno1 eno10\niface eno10 inet static\n address 198.51.100.2/29\n"
+    text = f"{INSTALLER}source interfaces.d/more/*\n"
+    text += "auto eno1 eno10\niface eno10 inet static\n address 198.51.100.2/29\n"
     files = plan(request(), machine(files={MAIN: text})).files
     assert in_force(files[f"{MAIN}.d/kisscluster-former"]) == [
-        "source /etc/network/more/*", "auto eno10", "iface eno10 inet static", "address 198.51.100.2/29"]
+        f"source {MAIN}.d/more/*", "auto eno10", "iface eno10 inet static", "address 198.51.100.2/29"]
 
 
 def test_vlan_comes_from_the_machine_and_replaces_the_old_one():
@@ -123,6 +124,8 @@ def test_vlan_comes_from_the_machine_and_replaces_the_old_one():
     made = plan(request(), found)
     assert "link eno1 name prod.10 type vlan id 10" in made.files[MAIN] and "prod.10 up master br0" in made.files[MAIN]
     assert ["ip", "link", "delete", "dev", "eno1.10"] in made.switch_over.stop_old
+    assert plan(request(production={"interface": "eno1"}), found) == made
+    assert "eno1 up master br0" in plan(request(production={"vlan": 0}), found).files[MAIN]
     assert "eno1.10 up master br0" in plan(request(production={"interface": "eno1.10"}), found).files[MAIN]
 
 
@@ -161,3 +164,33 @@ def test_stanza_that_a_release_left_in_force_is_disabled_while_guests_run(mode, 
 def test_mend_leaves_the_owners_own_network_and_later_additions_alone():
     more = "iface eno1 inet manual\n up ethtool -K eno1 tso off\niface br0 inet static\n address 192.0.2.12/32\n"
     assert not any(mend(machine())) and not any(mend(installed("ifupdown", files={f"{MAIN}.d/more": more})))
+
+
+def test_mend_keeps_an_ethtool_hook_and_the_name_servers_of_resolvconf():
+    def mended(text):
+        return mend(installed("networkd", files={MAIN: text})._replace(resolver=Resolver("resolvconf"))).files
+
+    text = mended(f"{INSTALLER}up ethtool -K eno1 tso off")[MAIN]
+    assert in_force(text)[3:] == ["allow-hotplug eno1", "iface eno1 inet manual", "dns-nameservers 192.0.2.1",
+                                  "up ethtool -K eno1 tso off"]
+    assert not mended(text)
+
+
+def test_card_that_never_joined_its_bridge_hands_over_its_prefix_and_its_routes():
+    main = installed("ifupdown").files[MAIN].replace("/23", "/24").replace("    gateway 192.0.2.1\n", "")
+    bridge = Interface("br0", [Address("192.0.2.11/24")], kind="bridge")
+    found = installed("ifupdown", lan(Route("203.0.113.0/24", "192.0.2.2")), bridge,
+                      files={MAIN: main, f"{MAIN}.d/lan": STANZA})
+    files = plan(request(), found).files
+    assert "192.0.2.11/23\n    gateway 192.0.2.1\n" in files[MAIN] and "203.0.113.0/24" in files[KEPT]
+    with pytest.raises(Refusal, match="Run kisscluster.pair.install first"):
+        mend(found)
+
+
+def test_container_on_the_bridge_does_not_hide_the_card():
+    assert not any(plan(request(), installed("ifupdown", Interface("veth7", kind="veth", master="br0"))))
+
+
+def test_installers_static_profile_of_networkmanager_is_accepted():
+    text = "[802-3-ethernet]\nmac=02:00:00:00:00:11\n[ipv4]\nmethod=manual\naddresses1=192.0.2.11;23;192.0.2.1;\n"
+    assert plan(request(), machine(files={MAIN: "", "/etc/lan": text}, profiles={"eno1": "/etc/lan"})).switch_over

@@ -65,6 +65,16 @@ CASES = {
     "/etc/lan, line 2: 802-1x.password: this":
         (request(), machine(files={"/etc/lan": "[802-1x]\npassword=secret"}, profiles={"eno1": "/etc/lan"})),
     "sysctl.conf names eno1": (request(), machine(rules={"sysctl.conf": "net.ipv4.conf.eno1.proxy_arp=1"})),
+    "nft names eno1 in line 1,": (request(), machine(rules={"nft": 'iifname "eno1" accept\noifname "br0" accept'})),
+    "iptables names eno1": (request(), machine(rules={"iptables": "-A INPUT -i en+ -j ACCEPT"})),
+    "eno1 has a route to 10.0.0.0/8": (request(), machine(lan(Route("10.0.0.0/8", "192.0.2.2")))),
+    "10.0.0.53 is a name server": (request(), machine(files={"/etc/resolv.conf": "nameserver 10.0.0.53"})),
+    "line 9: up ip route add default dev eno3": (request(), with_lines("up ip route add default dev eno3")),
+    "Move them to the other node":
+        (request(production={"interface": "eno3"}), installed("ifupdown", Interface("eno3"))),
+    "Rename it to 50-eno3.network": (request("networkd"), installed(
+        "networkd", Interface("eno3", [Address("198.51.100.2/29")]),
+        files={"/etc/systemd/network/10-kisscluster-eno3.network": "# Written by Ansible"})),
     "dhcpcd.service would also": (request(), machine(active=["dhcpcd.service"])),
     "has ifupdown2": (request(), machine(has_ifupdown2=True)),
     "resolvconf takes no name servers": (request("networkd"), machine(resolver=Resolver("resolvconf"))),
@@ -78,7 +88,8 @@ def test_refusal_names_the_cause_and_no_password(reason):
     assert reason in text and "secret" not in text
 
 
-@pytest.mark.parametrize("rules", ['iifname { "eno1", "br0" }', "# eno1", "-i eno10", "-i eno1.10", "-i eno2"])
+@pytest.mark.parametrize("rules", ['iifname { "eno1", "br0" }', "# eno1", "-i eno10", "-i eno1.10", "-i eno2",
+                                   "-i eno1 -j ACCEPT\n-i br0 -j ACCEPT", "-i en+ -j DROP\n-i br0 -j DROP"])
 def test_rules_that_still_hold_afterwards_are_no_obstacle(rules):
     assert plan(request(), machine(rules={"firewall": rules})).switch_over
 

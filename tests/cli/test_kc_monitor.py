@@ -94,7 +94,7 @@ def test_guest_boots_from_the_cd_once_and_from_its_disk_after_the_next_reset(gue
     wait(lambda: last_serial_letter(guest) == "D", TIMEOUT, "the disk boots")
     cd = guest.base / "a.iso"
     cd.write_bytes(iso.image("C"))
-    done = guest.call("kc-monitor", "web1", "boot", str(cd))
+    done = guest.call("kc-monitor", "--timeout", "120", "web1", "boot", str(cd))
     assert (done.returncode, done.stdout) == (0, "vm=web1 done=boot\n"), done.stderr
     wait(lambda: last_serial_letter(guest) == "C", TIMEOUT, "the CD boots")
     assert guest.call("kc-monitor", "web1", "reset").returncode == 0
@@ -107,7 +107,7 @@ def test_boot_from_cd_repairs_a_boot_order_left_by_a_killed_kc_monitor(guest: Fa
     ask(guest, "qom-set", json.dumps(first))
     cd = guest.base / "a.iso"
     cd.write_bytes(iso.image("C"))
-    done = guest.call("kc-monitor", "web1", "boot", str(cd))
+    done = guest.call("kc-monitor", "--timeout", "120", "web1", "boot", str(cd))
     assert done.returncode == 0, done.stderr
     assert ask(guest, "qom-get", json.dumps({key: first[key] for key in ("path", "property")})) == -1
 

@@ -215,3 +215,15 @@ def test_installation_refuses_nodes_whose_disks_have_different_sector_sizes(
                           env=os.environ | {"HOME": str(tmp_path), "LC_ALL": "C.UTF-8"})
     assert done.returncode == status, done.stdout + done.stderr
     assert ("512 bytes on node1, 4096 bytes on node2." in done.stdout) == bool(status)
+
+
+@pytest.mark.parametrize(("password", "on_node", "refused"), [
+    (83, {}, True), (None, {}, True), ("0123", {}, False), (83, {"content": "ODMK"}, False)])
+def test_backup_password_that_is_no_text_is_refused_unless_a_node_has_one(
+        password: object, on_node: dict[str, str], refused: bool) -> None:
+    block = yaml.safe_load((ROLE / "tasks/backup.yml").read_text())[1]["block"]
+    (task,) = [task for task in block if "not text" in task["name"]]
+    environment = jinja2.Environment()
+    environment.filters["extract"] = lambda *_: on_node
+    variables = {"kisscluster_backup_password": password, "kisscluster_installed": ["node1"]}
+    assert all(environment.compile_expression(condition)(variables) for condition in task["when"]) == refused

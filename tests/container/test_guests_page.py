@@ -3,28 +3,22 @@
 from __future__ import annotations
 
 import re
-import subprocess
 from collections.abc import Iterator
 
 import pytest
 
 from tests.cli.pages.export_page import ROWS, apply_change, page_commands
 from tests.container.conftest import make_healthy
-from tests.container.definitions import DEFINITIONS
+from tests.container.guests_page import IMAGES, SHOP, blocks, ssh_lines, start_cloud_guest, wait_for_ssh
 from tests.container.preparation import set_up_ssh
-from tests.lab import build, cloud_guest, container_root, package
+from tests.lab import cloud_guest, container_root, package
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES, PRODUCTION
 
 pytestmark = pytest.mark.hours
-IMAGES = "/srv/images"
 TOOLS = ("cloud-image-utils guestfs-tools linux-image-amd64 sudo virtinst libvirt-clients libvirt-daemon-system "
          "swtpm-tools").split()
-DEFAULTS = f"pool: {container_root.DISKS}\nbridge: br0\nmemory: 512\ncpus: 1\naccel: tcg\nfirmware: uefi\n"
-BOOT = 600  # seconds until a guest with cloud-init accepts ssh, under tcg on a busy machine
-SHOP = "192.0.2.30"
 IDENTITY = "hostname; cat /etc/machine-id /etc/ssh/ssh_host_ed25519_key.pub /sys/class/net/e*/address"
-PAGE = (build.CHECKOUT / "docs/guests.md").read_text()
 
 
 @pytest.fixture(scope="module")
@@ -37,13 +31,6 @@ def pair() -> Iterator[ContainerPair]:
         yield made
     finally:
         made.close()
-
-
-def blocks(section: str) -> list[str]:
-    """The code blocks of a section, without their indentation."""
-    text = PAGE.split(f"# {section}\n")[1]
-    text = re.split(r"^#+ ", text, maxsplit=1, flags=re.M)[0]
-    return [re.sub(r"^ {4}", "", block, flags=re.M) for block in re.findall(r"(?:^ {4}.*\n|^\n(?= {4}))+", text, re.M)]
 
 
 def test_documented_sudo_rule_lets_a_user_restart_one_guest_but_refuses_other_guests_and_options(
@@ -95,32 +82,9 @@ def parse_counter(dump: str) -> int:
     return int("".join(reversed(re.findall(r": +(\w\w) +(\w\w) +(\w\w) +(\w\w) ", dump)[0])), 16)
 
 
-def ssh_lines(pair: ContainerPair, address: str, command: str) -> list[str]:
-    """Run a command in the guest by ssh, and return its lines."""
-    return pair.run("node1", f"ssh -o ConnectTimeout=5 debian@{address} '{command}'", timeout=60).stdout.splitlines()
-
-
-def wait_for_ssh(pair: ContainerPair, address: str) -> None:
-    login = f"ssh -o ConnectTimeout=5 debian@{address} true"
-    pair.wait(lambda: not pair.run("node1", login, timeout=60, check=False).returncode, BOOT, f"{address} accepts ssh")
-
-
 def test_cloud_image_guest_and_its_clone_get_different_identities(pair: ContainerPair) -> None:
     """Each has its own name and the user's key. The clone shares no ID with shop, and shop is unchanged."""
-    user, net, make, definition = blocks("With cloud-init")
-    images = pair.nodes["node1"].root / IMAGES.lstrip("/")
-    images.mkdir(parents=True, exist_ok=True)
-    image = cloud_guest.disk()
-    qcow2 = images / re.findall(r"/srv/images/([\w.-]*qcow2)", definition)[0]
-    subprocess.run(["qemu-img", "convert", "-O", "qcow2", image, qcow2], check=True)
-    key = pair.read("node1", "/root/.ssh/id_ed25519.pub").strip()
-    (images / "shop.user").write_text(re.sub(r"ssh-ed25519 .*", key, user))
-    (images / "shop.net").write_text(net)
-    pair.run("node1", make)
-    pair.write("node1", f"{DEFINITIONS}/defaults.yml", DEFAULTS)
-    pair.write("node1", f"{DEFINITIONS}/vm/shop.yml", definition.replace("20G", f"{image.stat().st_size >> 20}M"))
-    pair.run("node1", "kc-configure", timeout=300)
-    wait_for_ssh(pair, SHOP)
+    start_cloud_guest(pair, f"{cloud_guest.disk().stat().st_size >> 20}M")  # a backup reads the whole disk
     ssh_lines(pair, SHOP, "sudo systemd-machine-id-setup --commit")  # its image has no unit for that
     shop = ssh_lines(pair, SHOP, IDENTITY)
     assert shop[0] == "shop"

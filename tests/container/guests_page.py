@@ -1,0 +1,49 @@
+"""The code blocks of docs/guests.md, and its guest with cloud-init."""
+
+import re
+import subprocess
+
+from tests.container.definitions import DEFINITIONS
+from tests.lab import build, cloud_guest, container_root
+from tests.lab.container import ContainerPair
+
+IMAGES = "/srv/images"
+DEFAULTS = f"pool: {container_root.DISKS}\nbridge: br0\nmemory: 512\ncpus: 1\naccel: tcg\n"
+BOOT = 600  # seconds until a guest with cloud-init accepts ssh, under tcg on a busy machine
+SHOP = "192.0.2.30"
+PAGE = (build.CHECKOUT / "docs/guests.md").read_text()
+
+
+def blocks(section: str) -> list[str]:
+    """The code blocks of a section, without their indentation."""
+    text = PAGE.split(f"# {section}\n")[1]
+    text = re.split(r"^#+ ", text, maxsplit=1, flags=re.M)[0]
+    return [re.sub(r"^ {4}", "", block, flags=re.M) for block in re.findall(r"(?:^ {4}.*\n|^\n(?= {4}))+", text, re.M)]
+
+
+def ssh_lines(pair: ContainerPair, address: str, command: str) -> list[str]:
+    """Run a command in the guest by ssh, and return its lines."""
+    return pair.run("node1", f"ssh -o ConnectTimeout=5 debian@{address} '{command}'", timeout=60).stdout.splitlines()
+
+
+def wait_for_ssh(pair: ContainerPair, address: str) -> None:
+    login = f"ssh -o ConnectTimeout=5 debian@{address} true"
+    pair.wait(lambda: not pair.run("node1", login, timeout=60, check=False).returncode, BOOT, f"{address} accepts ssh")
+
+
+def start_cloud_guest(pair: ContainerPair, size: str = "") -> None:
+    """Follow the page until ssh works. `size` replaces that of the first disk."""
+    user, net, make, definition = blocks("With cloud-init")
+    images = pair.nodes["node1"].root / IMAGES.lstrip("/")
+    images.mkdir(parents=True, exist_ok=True)
+    image = cloud_guest.disk()
+    qcow2 = images / re.findall(r"/srv/images/([\w.-]*qcow2)", definition)[0]
+    subprocess.run(["qemu-img", "convert", "-O", "qcow2", image, qcow2], check=True)
+    key = pair.read("node1", "/root/.ssh/id_ed25519.pub").strip()
+    (images / "shop.user").write_text(re.sub(r"ssh-ed25519 .*", key, user))
+    (images / "shop.net").write_text(net)
+    pair.run("node1", make)
+    pair.write("node1", f"{DEFINITIONS}/defaults.yml", DEFAULTS)
+    pair.write("node1", f"{DEFINITIONS}/vm/shop.yml", definition.replace("20G", size) if size else definition)
+    pair.run("node1", "kc-configure", timeout=300)
+    wait_for_ssh(pair, SHOP)

@@ -23,7 +23,7 @@ def blocks(section: str) -> list[str]:
 
 def ssh_lines(pair: ContainerPair, address: str, command: str) -> list[str]:
     """Run a command in the guest by ssh, and return its lines."""
-    return pair.run("node1", f"ssh -o ConnectTimeout=5 debian@{address} '{command}'", timeout=60).stdout.splitlines()
+    return pair.run("node1", f"ssh debian@{address} '{command}'", timeout=BOOT).stdout.splitlines()
 
 
 def wait_for_ssh(pair: ContainerPair, address: str) -> None:

@@ -1,6 +1,8 @@
 ---
 - name: Check the inventory
   ansible.builtin.import_playbook: inventory.yml
+  vars:
+    inventory_only_warns: true
 
 - name: Check the requirements before anything is changed
   hosts: kisscluster:&kisscluster_present

@@ -58,7 +58,8 @@ def judge_name(name: str, known: Collection[str], used: Collection[str]) -> Iter
     roles = tuple(f"{role}_" for role in {one.partition("_")[0] for one in known} if likeness(prefix, role) >= ALIKE)
     scores = [(likeness(rest, one.partition("_")[2]), one) for one in known if one.startswith(roles)]
     score, nearest = max(scores, default=(0.0, ""))
-    if score >= ALIKE and name not in used:
+    is_own = name in used or re.match(rf"{nearest}[_\d]", name)  # such as kisscluster_production_ip
+    if score >= ALIKE and not is_own:
         yield Remark(f"{name}: no such variable: expected {nearest}. If it is your own, rename it.", stops=True)
     elif prefix == "kisscluster":
         yield Remark(f"{name} is no setting of KISScluster. The nearest one is {nearest}.", stops=False)
@@ -113,8 +114,9 @@ class ActionModule(ActionBase):  # type: ignore[misc]
         for name in sorted(set(options) & set(variables)):
             with suppress(AnsibleError):  # it needs facts or a vault; the task that uses it reports an error
                 remarks += judge_value(name, self._templar.template(variables[name]), options[name])
-        errors = [remark.text for remark in remarks if remark.stops]
-        result = {"changed": False, "warnings": [remark.text for remark in remarks if not remark.stops]}
+        # An inventory that has installed a pair must still upgrade it, and manage its guests
+        errors = [remark.text for remark in remarks if remark.stops and not variables.get("inventory_only_warns")]
+        result = {"changed": False, "warnings": [remark.text for remark in remarks if remark.text not in errors]}
         if errors:
             result |= {"failed": True, "msg": " ".join(["The inventory is wrong, so nothing was done.", *errors])}
         return result

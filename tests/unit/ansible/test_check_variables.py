@@ -1,4 +1,4 @@
-"""The playbooks refuse a misspelt variable, and a value that YAML does not read as it was meant."""
+"""The playbook `install` refuses a misspelt variable, and a value that YAML does not read as it was meant."""
 
 import os
 import subprocess
@@ -62,7 +62,8 @@ def test_misspelt_variable_is_refused_with_the_nearest_known_one(name: str, mean
     assert stops and text.startswith(f"{name}: no such variable: expected {meant}.")
 
 
-@pytest.mark.parametrize("name", ["rack", "storage_net", "fence_password", "backup_host"])
+@pytest.mark.parametrize("name", ["rack", "storage_net", "fence_password", "backup_host", "production_ip",
+                                  "production6", "backup_password_file"])
 def test_own_variable_is_named_only_if_it_has_our_prefix_and_stops_nothing(name: str) -> None:
     assert [remark.stops for remark in CHECK.judge_name(f"kisscluster_{name}", OPTIONS, ())] == [False]
     assert not list(CHECK.judge_name(f"upgrade_{name}", OPTIONS, ()))
@@ -72,18 +73,27 @@ def test_results_of_an_earlier_playbook_do_not_count_as_unknown() -> None:
     assert "kisscluster_watchdog_device" in CHECK.results_of_roles()
 
 
-@pytest.mark.parametrize("program", ["/usr/bin/ansible-playbook", "ansible-playbook"])
-def test_error_in_the_variables_of_one_node_stops_the_run_for_both(tmp_path: Path, program: str) -> None:
+def play(tmp_path: Path, program: str, *words: str) -> tuple[int, str]:
     (tmp_path / "ansible_collections/kisscluster").mkdir(parents=True)
     (tmp_path / "ansible_collections/kisscluster/pair").symlink_to(ROOT / "ansible")
     (tmp_path / "pair.yml").write_text(INVENTORY)
     (tmp_path / "play.yml").write_text("- import_playbook: kisscluster.pair.inventory\n"
                                        "- {hosts: all, gather_facts: false, tasks: [debug: {msg: continued}]}\n")
     environment = os.environ | {"ANSIBLE_COLLECTIONS_PATH": str(tmp_path), "ANSIBLE_HOME": str(tmp_path / "home")}
-    done = subprocess.run([tool(program), "-vi", "pair.yml", "play.yml"], cwd=tmp_path, env=environment,
+    done = subprocess.run([tool(program), "-vi", "pair.yml", *words], cwd=tmp_path, env=environment,
                           stdin=subprocess.DEVNULL, capture_output=True, text=True)
-    output = " ".join((done.stdout + done.stderr).split())
-    assert done.returncode == 2 and "ok: [node2]" in output and "continued" not in output, output
+    return done.returncode, " ".join((done.stdout + done.stderr).split())
+
+
+@pytest.mark.parametrize("program", ["/usr/bin/ansible-playbook", "ansible-playbook"])
+def test_error_in_the_variables_of_one_node_stops_the_run_for_both(tmp_path: Path, program: str) -> None:
+    status, output = play(tmp_path, program, "play.yml")
+    assert status == 2 and "ok: [node2]" in output and "continued" not in output, output
     assert "expected kisscluster_backup_keep" in output and "expected the password in quotes" in output
     assert "kisscluster_rack is no setting" in output and "kisscluster_disk: no such" not in output
     assert "Xk29" not in output
+
+
+def test_upgrade_only_warns_of_the_same_errors(tmp_path: Path) -> None:
+    status, output = play(tmp_path, "/usr/bin/ansible-playbook", "kisscluster.pair.upgrade", "--tags=always", "--check")
+    assert status == 0 and "expected kisscluster_backup_keep" in output, output

@@ -51,7 +51,7 @@ def compare(export: Export, out: Draft, log: Callable[[str], object]) -> None:
     try:
         checksums = _checksums(export, manifest) if manifest else {}
         for file, parts in disks.items():  # first, because a checksum takes minutes
-            if not _is_covered(file, parts, checksums):
+            if not _is_covered(export, file, parts, checksums):
                 _check_size(export, file, parts)
         own = checksums.get(export.descriptor)
         if own and not _matches(export, [export.descriptor], own):
@@ -82,11 +82,12 @@ def _parts(export: Export, file: Exported) -> list[str]:
     return parts
 
 
-def _is_covered(file: Exported, parts: list[str], checksums: dict[str, Checksum]) -> bool:
+def _is_covered(export: Export, file: Exported, parts: list[str], checksums: dict[str, Checksum]) -> bool:
     """Do the checksums cover the whole disk? Raises Foreign if they show that its last parts are missing."""
     if file.split and (following := f"{file.name}.{len(parts):09}") in checksums:
         raise Foreign(f"{following} is missing: {AGAIN}")
-    return file.name in checksums or all(part in checksums for part in parts)
+    is_last = export.sizes[parts[-1]] < export.sizes[parts[0]]  # another part may follow a full one
+    return file.name in checksums or (is_last and all(part in checksums for part in parts))
 
 
 def _check_size(export: Export, file: Exported, parts: list[str]) -> None:

@@ -15,6 +15,7 @@ from tests.unit.importing.samples import OVF, archive, read_file
 FIRST, SECOND = "books-disk1.vmdk", "books-disk2.vmdk"
 DISKS = {FIRST: b"first", SECOND: b"second"}
 PARTS = {f"{FIRST}.000000000": b"fi", f"{FIRST}.000000001": b"rs", f"{FIRST}.000000002": b"t", SECOND: b"second"}
+FEWER = {name: PARTS[name] for name in PARTS if name[-1] != "2"}
 SIZED = OVF.replace('ovf:id="file1"', 'ovf:id="file1" ovf:size="5"').encode()
 SPLIT = SIZED.replace(b'size="5"', b'size="5" ovf:chunkSize="2"')
 Read = Callable[[dict[str, bytes]], str]
@@ -54,13 +55,14 @@ def test_import_of_a_complete_ovf_or_ova_has_no_comment_on_checksums_or_missing_
      f"{SECOND} differs from its checksum in A.MF"),
     ({"a.ovf": SPLIT, **PARTS, "a.mf": manifest({**PARTS, f"{FIRST}.000000001": b""})}, "000000001 differs"),
     ({"a.ovf": SPLIT, **{name: PARTS[name] for name in PARTS if name[-1] != "1"}}, f"{FIRST}.000000001 is missing"),
-    ({"a.ovf": SPLIT, **{name: PARTS[name] for name in PARTS if name[-1] != "2"}}, "2 parts of .* have 4 bytes"),
-    ({"a.ovf": SPLIT, **{name: PARTS[name] for name in PARTS if name[-1] != "2"}, "a.mf": manifest(PARTS)},
+    ({"a.ovf": SPLIT, **FEWER}, "2 parts of .* have 4 bytes"),
+    ({"a.ovf": SPLIT, **FEWER, "a.mf": manifest(PARTS)},
      f"{FIRST}.000000002 is missing"),
     ({"a.ovf": SIZED, **DISKS, FIRST: b"fir", "a.mf": manifest(DISKS)}, f"{FIRST} differs from its checksum"),
     ({"a.ovf": SIZED, **DISKS, FIRST: b"fir", "a.mf": manifest({SECOND: b"second"})}, "remove ovf:size from its <File"),
+    ({"a.ovf": SPLIT, **FEWER, "a.mf": manifest(FEWER)}, "2 parts of .* have 4 bytes"),
 ], ids=["size", "checksum", "checksum from Windows", "part", "middle part", "last part", "listed last part", "cut off",
-        "size of an unlisted disk"])
+        "size of an unlisted disk", "unlisted last part"])
 def test_import_refuses_an_ovf_or_ova_whose_disks_have_a_wrong_size_or_checksum(
         imported: Read, files: dict[str, bytes], why: str) -> None:
     with pytest.raises(Foreign, match=why):

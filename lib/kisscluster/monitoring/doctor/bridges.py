@@ -1,6 +1,7 @@
 """Check that the guests' bridges reach the LAN, now and after the next boot."""
 
 import os
+import re
 import shlex
 from collections.abc import Collection, Iterator, Sequence
 from typing import Any
@@ -20,7 +21,13 @@ def managed_twice(links: Sequence[Link], runner: Runner) -> list[str]:
     states = {link["ifname"]: kernel.text_of(system_path(f"{LINKS}/{link.get('ifindex')}")) for link in links}
     cards = [card for card, state in states.items() if "NETWORK_FILE=" in state and not _is_masked(card)]
     hotplug = runner.query("ifquery", "--list", "--allow=hotplug").stdout.split() if cards else []
-    return [card for card in cards if card in hotplug]
+    return [card for card in cards if card in hotplug and _gets_address(card, runner)]
+
+
+def _gets_address(card: str, runner: Runner) -> bool:
+    """A stanza with only hooks is harmless."""
+    steps = runner.query("ifup", "--no-act", "--force", "--no-scripts", card)
+    return bool(steps.status or re.search("addr add|dhc", steps.message))
 
 
 def _unit(card: str) -> str:

@@ -25,7 +25,7 @@ VISIBLE = re.compile(r"""
 OUR_HOOK = re.compile(r"""
     pre-up\ ip\ link\ add\ [^;&|]*\ type\ (bridge\ stp_state\ 0\ forward_delay\ 0|vlan\ id\ \d+)\ \|\|\ true
     |(pre-)?up\ ip\ link\ set\ \S+(\ up)?(\ master\ \S+)?
-    |up\ sysctl\ -q\ \S+/accept_ra=\d\ \S+/autoconf=\d""", re.VERBOSE)
+    |up\ sysctl\ -q\ \S+/accept_ra=\d\ \S+/autoconf=\d\ \|\|\ true""", re.VERBOSE)
 ADDS_OR_DELETES = re.compile(r"(\S*/)?(ip (-[46] )?(a|addr|address|r|ro|route)|route) (add|replace|del|delete)"
                              r" (-net |-host )?(?P<target>[^ /]+)[^;&|]*(\|\| true)?")
 ETHTOOL = re.compile(r"(\S*/)?ethtool [^;&|]*(\|\| true)?")
@@ -196,7 +196,7 @@ def main_text(links: Mapping[str, Link]) -> str:
 
 def kept_file(kept: Kept, machine: Machine, name_servers: list[str]) -> Files:
     """`name_servers`: options for resolvconf."""
-    options = list(name_servers)
+    options = []
     if kept.has_ipv6:
         folder = f"net/ipv6/conf/{kept.link}"
         options.append(f"up sysctl -q {folder}/accept_ra={2 if kept.accepts_routers else 0}"
@@ -206,6 +206,7 @@ def kept_file(kept: Kept, machine: Machine, name_servers: list[str]) -> Files:
                 for cidr in kept.addresses]
     options += [f"up ip address replace {cidr} dev {kept.link} nodad preferred_lft 0" for cidr in kept.deprecated]
     options += [f"up ip route replace {' '.join(route.words(kept.link))}" for route in kept.routes]
+    options = [*name_servers, *(f"{option} || true" for option in options)]  # or a failure would cost the rest
     hooks = [" ".join(line.words) for _, one in stanzas_of(machine, [kept.origin])
              for line in one.options if is_ethtool(line)]
     parts = [stanza_text(name, "manual", some) for name, some in ((kept.link, options), (kept.origin, hooks)) if some]

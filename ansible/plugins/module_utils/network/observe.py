@@ -8,6 +8,7 @@ import re
 import shutil
 import subprocess
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from glob import glob
 from ipaddress import ip_address, ip_network
 from pathlib import Path
@@ -79,9 +80,11 @@ def services() -> dict[str, dict[str, str]]:
 
 def has_guests() -> bool:
     """By the command line, because a guest's process is named kc-NAME."""
-    if not shutil.which("pgrep", path=ENVIRONMENT["PATH"]):
-        raise FileNotFoundError("pgrep is missing: apt install procps")
-    return bool(output("pgrep", "--full", "^(/usr/bin/)?(qemu-system-x86|kvm )"))
+    for file in map(Path, glob("/proc/[0-9]*/cmdline")):
+        with suppress(OSError):  # the process has ended
+            if re.match(rb"(/usr/bin/)?(qemu-system-x86|kvm\0)", file.read_bytes()):
+                return True
+    return False
 
 
 # The kernel

@@ -67,7 +67,8 @@ def mend(machine: Machine) -> Plan:
                 kept = carry(port, bridge, [Address(bridge.address).ip])
                 if kept.addresses or kept.routes or bridge.address not in [own.cidr for own in port.addresses]:
                     raise Refusal(f"{name} has not joined {bridge.name}, and has addresses or routes that"
-                                  f" {bridge.name} lacks. Run kisscluster.pair.install first: it keeps them.")
+                                  f" {bridge.name} lacks. Run kisscluster.pair.install first, which keeps them, and"
+                                  " reboot this node.")
             files = changed(machine, ifupdown.release(machine, manager, links))
             return Plan(files, [f"{path} also configured the pair's cards, which can cost the node its LAN at a boot."
                                 " Those lines become comments. Look there for a route or a hook that you still need."

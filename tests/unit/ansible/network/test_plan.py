@@ -75,9 +75,9 @@ def test_further_addresses_a_route_the_mtu_and_an_ethtool_hook_are_kept():
     files = plan(request(), machine(card._replace(mtu=9000), files={MAIN: INSTALLER + hooks})).files
     assert "iface eno1 inet manual\n    mtu 9000\n" in files[MAIN]
     assert in_force(files[KEPT]) == [
-        "iface br0 inet manual", "up ip address replace 192.0.2.12/32 dev br0",
-        "up ip address replace 198.51.100.2/29 dev br0",
-        "up ip route replace 203.0.113.0/24 via 192.0.2.2 dev br0 metric 7 onlink",
+        "iface br0 inet manual", "up ip address replace 192.0.2.12/32 dev br0 || true",
+        "up ip address replace 198.51.100.2/29 dev br0 || true",
+        "up ip route replace 203.0.113.0/24 via 192.0.2.2 dev br0 metric 7 onlink || true",
         "iface eno1 inet manual", "post-up ethtool -K $IFACE tso off || true"]
 
 

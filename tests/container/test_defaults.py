@@ -40,6 +40,7 @@ def pair() -> Iterator[ContainerPair]:
 
 @pytest.mark.long(minutes=1)
 def test_guest_fails_over_and_migrates_home_with_default_settings(pair: ContainerPair) -> None:
+    assert "\nAllowSuspend=no\n" in pair.run("node1", "systemd-analyze cat-config systemd/sleep.conf").stdout
     lost = time.monotonic()
     pair.power_off("node1")
     pair.wait(lambda: runs(pair, "web1", "node2"), SOON, "web1 runs on node2")

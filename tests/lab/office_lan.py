@@ -22,6 +22,7 @@ FILES = "cd /etc && find network systemd NetworkManager netplan resolv.conf ! -t
 @contextmanager
 def office_lan(net: Net, top: Path, mac: str) -> Iterator[None]:
     """`mac`: the card of node1, for which its production address is reserved."""
+    net.run("ip", "link", "set", "stor", "arp", "off")  # or the switch would also answer on the direct cable
     for host in HOSTS:
         net.run("ip", "address", "replace", host, "dev", "prod", *(["nodad"] if ":" in host else []))
     options = ["--no-daemon", "--conf-file=/dev/null", "--no-resolv", "--no-hosts", "--interface=prod", "--no-ping",

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import shlex
 import subprocess
+from collections.abc import Mapping
 from pathlib import Path
 
 from tests.lab import build
@@ -43,7 +44,7 @@ class NetworkPlay:
     def mend(self) -> str:
         return self._run({"tasks": [MEND]}, [DEBIAN_13], 0)
 
-    def _run(self, play: dict[str, object], words: list[str], expect: int) -> str:
+    def _run(self, play: Mapping[str, object], words: list[str], expect: int) -> str:
         (self.top / "play.yml").write_text(json.dumps([{"hosts": self.nodes, "gather_facts": False, **play}]))
         (self.top / "pair.yml").write_text(json.dumps(self.control.inventory("")))
         self.control.environment = mitogen_environment() if words[0] == DEBIAN_13 else {}

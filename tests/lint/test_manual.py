@@ -160,4 +160,4 @@ def test_documented_kc_environment_variables_match_those_in_the_code() -> None:
     assert used
     assert used >= {name for page in PAGES for name in re.findall(r"\bKC_[A-Z_]+", text(page))}
     given = set(re.findall(r"\bKC_[A-Z_]+", section(man("kc-notify"), "DESCRIPTION")))  # to others, and read by none
-    assert used - given == set(re.findall(r"\bKC_[A-Z_]+", text("docs/testing.md"))) - {"KC_LAB_DIR"}
+    assert used - given == set(re.findall(r"\bKC_[A-Z_]+", text("docs/testing.md"))) - {"KC_LAB_DIR", "KC_CLOCK"}

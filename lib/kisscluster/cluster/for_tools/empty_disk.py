@@ -31,7 +31,8 @@ def iso_of(config: Config, name: str) -> str:
 
 
 def _hint(name: str, node: str, iso: str) -> str:
-    return f"{name}: its first disk looks empty; to boot a CD, type on {node}: kc-monitor {name} boot {shlex.quote(iso)}"
+    command = shlex.join(["kc-monitor", name, "boot", iso])
+    return f"{name}: its first disk looks empty; to boot a CD, type on {node}: {command}"
 
 
 def report_empty_disk(call: Call, config: Config, name: str) -> None:

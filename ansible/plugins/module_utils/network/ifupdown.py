@@ -190,7 +190,7 @@ def start_order(links: Mapping[str, Link]) -> list[Link]:
 
 def main_text(links: Mapping[str, Link]) -> str:
     """The folder comes last, because its stanzas may need our links."""
-    return "\n".join([f"{MAIN_HEADER}. Your own stanzas belong into interfaces.d.\n",
+    return "\n".join([f"{MAIN_HEADER}. Your own stanzas belong in interfaces.d.\n",
                       "auto lo\niface lo inet loopback\n", *map(link_text, start_order(links)), f"source {FOLDER}/*\n"])
 
 

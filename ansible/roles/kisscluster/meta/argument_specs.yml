@@ -172,7 +172,7 @@ argument_specs:
         type: list
         elements: str
         default: []
-        description: Name servers. If empty, the machine keeps its own. Search domains always stay.
+        description: Name servers. If you do not set them, the machine keeps its own. Search domains always stay.
       kisscluster_bridges:
         type: list
         elements: dict

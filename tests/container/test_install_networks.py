@@ -181,8 +181,9 @@ def test_old_network_returns_after_the_loss_of_power_or_connection_in_a_wrong_sw
         pair: ContainerPair, play: NetworkPlay, mode: str, fault: str) -> None:
     before = begin_with(pair, STARTS["installer static"])
     with ThreadPoolExecutor() as pool:
-        gives_up = "--ssh-common-args=-o ServerAliveInterval=3"
-        run = pool.submit(play.install, mode, gives_up, expect=4, seconds=15, program=DEBIAN_12, **SWAPPED)
+        # Ansible must give up, and not connect again to tidy
+        gives_up = "--ssh-common-args=-o ServerAliveInterval=3", "--extra-vars=ansible_pipelining=true"
+        run = pool.submit(play.install, mode, *gives_up, expect=4, seconds=15, program=DEBIAN_12, **SWAPPED)
         pair.wait(lambda: "master br0" in pair.run("node1", "ip link show stor").stdout, 120, "it switches over")
         pair.run("node1", "kill -HUP $(pgrep --exact sshd-session)")
         if fault == "power":

@@ -69,7 +69,8 @@ def assert_works(pair: Pair, wanted: set[str], seconds: float, node: str = "node
 
 
 def assert_is_a_node(pair: Pair, port: str, address: str = PRODUCTION["node1"], node: str = "node1") -> None:
-    """Only the bridge has the LAN's address, and its port has none."""
+    """Only the bridge has the LAN's address, and its port has none, even if udev's call of ifup comes last."""
+    pair.run(node, f"ifup --force --allow=hotplug {port}", 120, check=False)
     shown = pair.run(node, f"ip -oneline address show scope global; ip -oneline link show {port}").stdout
     assert re.findall(rf"(\S+) +inet {address}/", shown) == ["br0"], shown
     assert " master br0 " in shown and " inet 10.0.0." in shown and not re.search(rf" {port} +inet", shown), shown

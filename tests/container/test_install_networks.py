@@ -97,7 +97,7 @@ def assert_works_now_and_after_a_boot(pair: ContainerPair, before: set[str]) -> 
 
 
 @pytest.mark.parametrize("case", sample((f"{name}: {mode}" for name in STARTS for mode in MODES),
-                                        "installer dhcp: networkd"))
+                                        "installer dhcp: ifupdown"))
 def test_installation_keeps_what_worked_or_changes_nothing(pair: ContainerPair, play: NetworkPlay, case: str) -> None:
     name, mode = case.split(": ")
     before = begin_with(pair, STARTS[name])
@@ -158,7 +158,7 @@ def test_upgrade_from_0_4_mends_both_nodes_before_it_reboots_them(tmp_path_facto
 
 
 SWAPPED = {"production_interface": "stor", "storage_interface": "prod"}
-BROKEN = ["installer static: ifupdown", "installer dhcp: networkd", "networkd: ifupdown", "networkmanager: ifupdown",
+BROKEN = ["installer static: networkd", "installer dhcp: ifupdown", "networkd: ifupdown", "networkmanager: ifupdown",
           "former proxmox: networkd", "netplan with resolved: networkd"]
 
 

@@ -119,6 +119,7 @@ class Machine(NamedTuple):
     networkd_files: Mapping[str, Sequence[str]] = {}  # of each interface that it manages; drop-ins come last
     profiles: Mapping[str, str] = {}  # NetworkManager's file for each interface that it has connected
     rules: Mapping[str, str] = {}  # the firewall, scripts and settings that may name an interface, by their place
+    sysctls: Mapping[str, Sequence[str]] = {}  # of each interface, as KEY=VALUE: those that a manager changes
     resolver: Resolver = Resolver()
     installed: Sequence[str] = ()  # services
     enabled: Sequence[str] = ()

@@ -36,6 +36,7 @@ FILES = (f"{ifupdown.FOLDER}/*", f"{networkd.PREFIX}*", f"{networkd.PREFIX}*.d/*
 RULES = ("/etc/sysctl.conf", "/etc/sysctl.d/*.conf", "/etc/rc.local", "/etc/network/routes", "/etc/network/if-*up.d/*",
          "/etc/NetworkManager/dispatcher.d/*", "/etc/networkd-dispatcher/*/*")
 FIREWALLS = ("nft -s list ruleset", "iptables-save", "ip rule")
+IPV6_SETTINGS = ("disable_ipv6", "addr_gen_mode", "accept_ra", "autoconf", "use_tempaddr")
 PLAIN_ROUTE = {"dst", "gateway", "dev", "protocol", "scope", "prefsrc", "metric", "flags", "pref", "expires", "metrics"}
 PLAIN_PROTOCOLS = ("boot", "static", "dhcp", "kernel")
 
@@ -66,7 +67,8 @@ def machine() -> Machine:
     files = [*expand(FILES), *read, *(path for paths in managed.values() for path in paths), *connected.values()]
     rules = texts(expand(RULES)) | {f"The output of `{line}`": output(*line.split()) for line in FIREWALLS}
     return Machine(
-        found, texts(files), read, managed, connected, rules, resolver(RESOLVED in active),
+        found, texts(files), read, managed, connected, rules, {name: sysctls(name) for name in found},
+        resolver(RESOLVED in active),
         installed=[name for name, unit in units.items() if unit["LoadState"] != "not-found"],
         enabled=[name for name, unit in units.items() if unit["UnitFileState"] == "enabled"], active=active,
         has_ifupdown2="ifupdown2" in os.path.realpath("/sbin/ifup"), has_guests=has_guests())
@@ -96,6 +98,11 @@ def interfaces() -> dict[str, Interface]:
     has_ipv6 = os.path.exists("/proc/net/if_inet6")
     ipv6 = json.loads(output("ip", "-json", "-6", "route", "show", "table", "all", check=True)) if has_ipv6 else []
     return parse_interfaces(links, ipv4, ipv6)
+
+
+def sysctls(interface: str) -> list[str]:
+    values = texts(f"/proc/sys/net/ipv6/conf/{interface}/{key}" for key in IPV6_SETTINGS)
+    return [f"{path.removeprefix('/proc/sys/')}={value.strip()}" for path, value in values.items()]
 
 
 def parse_interfaces(links: list[Any], ipv4: list[Any], ipv6: list[Any]) -> dict[str, Interface]:

@@ -42,6 +42,7 @@ def switch_over(request: Request, machine: Machine, layout: Layout, kept: Sequen
     cards = [one for one in old if one.kind in CARD_KINDS]
     virtual = sorted({*layout.moves, *layout.links} - {card.name for card in cards})
     hotplug = [["systemctl", "stop", f"ifup@{name}.service"] for name in old_stanzas]
+    sysctls = [["sysctl", "-q", *machine.sysctls[card.name]] for card in cards if machine.sysctls.get(card.name)]
     is_managed = ifupdown.stanzas_of(machine, [layout.holder]) or any(
         layout.holder in files for files in (machine.networkd_files, machine.profiles))
     before = [lasting(one) for one in machine.interfaces.values() if one.kind != "tun"]
@@ -51,7 +52,7 @@ def switch_over(request: Request, machine: Machine, layout: Layout, kept: Sequen
         start_new=start(services, new_stanzas + upper_stanzas),
         expected=expected(layout, kept) + [one for one in before if one.name not in layout.moves and one.addresses],
         stop_new=stop(services, new_stanzas + upper_stanzas) + clear(cards, virtual),
-        start_old=start(running, old_stanzas + upper_stanzas),
+        start_old=sysctls + start(running, old_stanzas + upper_stanzas),
         was_managed=bool(is_managed), replay=replay(old), before=before)
 
 

@@ -185,7 +185,7 @@ def test_old_network_returns_after_the_loss_of_power_or_connection_in_a_wrong_sw
         gives_up = "--ssh-common-args=-o ServerAliveInterval=3", "--extra-vars=ansible_pipelining=true"
         run = pool.submit(play.install, mode, *gives_up, expect=4, seconds=15, program=DEBIAN_12, **SWAPPED)
         pair.wait(lambda: "master br0" in pair.run("node1", "ip link show stor").stdout, 120, "it switches over")
-        pair.run("node1", "kill -HUP $(pgrep --exact sshd-session)")
+        pair.run("node1", "kill -HUP $(pgrep --exact sshd-session)", check=False)  # one ends with the other
         if fault == "power":
             boot(pair)
         assert_works(pair, before, 2 * SOON)

@@ -15,6 +15,12 @@
         name: kisscluster.pair.upgrade
         tasks_from: check
 
+    - name: Check that the network files can be mended
+      kisscluster.pair.network:
+      check_mode: true
+      diff: false
+      changed_when: false
+
 - name: Upgrade one node after the other
   hosts: kisscluster:&kisscluster_present
   become: true

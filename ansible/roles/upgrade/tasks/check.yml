@@ -77,13 +77,6 @@
   loop_control:
     label: "{{ item.item }}"
 
-- name: Check that the network files can be mended
-  kisscluster.pair.network:
-  check_mode: true
-  diff: false
-  changed_when: false
-  when: upgrade_choice is not defined
-
 - name: Choose the version of the package kisscluster
   ansible.builtin.include_tasks: version.yml
   when: upgrade_choice is not defined

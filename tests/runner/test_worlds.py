@@ -48,6 +48,7 @@ class Checkout:
             shutil.copytree(ROOT / folder, top / folder, ignore=shutil.ignore_patterns("test_*.py"))
         for name in COPIED:
             self.write(name, (ROOT / name).read_text())
+        self.write("tests/plugins/needs.py", "")  # these tests only stand in the folders of laboratories
         self.write(".gitignore", "build\n")
         self.write("build/ran", "")
         subprocess.run(["git", "init", "--quiet", top], check=True)

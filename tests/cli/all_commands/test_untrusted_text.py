@@ -12,8 +12,9 @@ from tests.unit.hypervisor.fake_qemu import Request, serving_replies
 # clear the screen, set a title, move back in the line; also a C1 code, and a right-to-left override
 ESCAPE_CODES = "\x1b[2J\x1b]0;x\x07\r\b\x9b2J\u202e"
 CONTROL_CHARACTER = re.compile(r"[^\n -~\xa0-\u2027\u2030-\uffff]")
-COMMANDS = [line.strip() for line in """
-    kc-monitor web1 reset | kc-backup web1 / | kc-status | kc-doctor | kc-log | kc-resolve --here web1 | kc-check
+LOG = "kc-log --since 2000-01-01 --until 2100-01-01"  # systemd would resolve the defaults by its own clock
+COMMANDS = [line.strip() for line in f"""
+    kc-monitor web1 reset | kc-backup web1 / | kc-status | kc-doctor | {LOG} | kc-resolve --here web1 | kc-check
     kc-metrics | kc-notify --test | kc-notify -n | kc-failover -v | kc-vm-start web1 | kc-promote web1 | kc-demote web1
     kc-adjust web1 | kc-migrate --direct web1 | kc-configure | kc-rehearse -n | kc-status --config CODES
     kc-vm-stop CODES""".strip().replace("\n", "|").split("|")]
@@ -63,5 +64,5 @@ def test_terminal_escape_codes_in_untrusted_text_are_never_printed(hostile: Fake
             shown[line] = done.stdout + done.stderr
     assert not [line for line, text in shown.items() if "bug: " in text]
     assert {line for line, text in shown.items() if "[2J" in text} >= {
-        "kc-monitor web1 reset", "kc-status", "kc-doctor", "kc-log", "kc-check", "kc-notify --test", "kc-promote web1"}
+        "kc-monitor web1 reset", "kc-status", "kc-doctor", LOG, "kc-check", "kc-notify --test", "kc-promote web1"}
     assert not {line: text for line, text in shown.items() if CONTROL_CHARACTER.search(text)}

@@ -19,6 +19,10 @@ class Step(NamedTuple):
     where: list[str]
     lines: list[str]
 
+    @property
+    def script(self) -> str:
+        return "\n".join(self.lines)
+
 
 def steps(text: str) -> list[Step]:
     """The code blocks of a text. The line above each ends with the machine on which it is typed."""
@@ -27,7 +31,7 @@ def steps(text: str) -> list[Step]:
         place = re.search(r"([Oo]n|[Ww]here) (node1|node2|both nodes|Ansible runs):$", above)
         assert place, f"where is this typed? {above}"
         lines = re.sub(r"\|\n +", "| ", block).splitlines()
-        out.append(Step(WHERE[place[2]], [line.strip() for line in lines]))
+        out.append(Step(WHERE[place[2]], [line.removeprefix("    ") for line in lines]))
     return out
 
 

@@ -27,11 +27,13 @@ class StockPair(VirtualPair):
         self.nodes = nodes
         self.images = {node: stock_image.system_disk(release, node, more) for node in nodes}
         self.servers: list[subprocess.Popen[bytes]] = []
+        packages = stock_mirror.packages(release)
         super().__init__(slower=slower)
         try:
-            self.servers.append(stock_mirror.serve_packages(self.net, release, self.directory / "mirror.log"))
+            self.servers.append(stock_mirror.serve_folder(self.net, 80, self.directory / "mirror.log", packages))
             for node in nodes:
                 self.booted(node)
+            self.both("apt-get update", self.boot_seconds)  # the installer leaves the mirror's lists
         except BaseException:
             self.close()
             raise

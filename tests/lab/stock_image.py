@@ -56,6 +56,7 @@ KillMode=process
 [Install]
 WantedBy=multi-user.target
 """
+INSTALL = "apt-get install -y --no-install-recommends -o Dpkg::Options::=--force-unsafe-io"
 PERSONALISE = "rm /etc/ssh/ssh_host_* && ssh-keygen -A && systemctl enable lab-agent.service"
 # A detached loop device vanishes with its last user. Without udev's link, GRUB would not use the UUID.
 INSTALL_GRUB = """\
@@ -113,7 +114,7 @@ def system_disk(release: int, node: str, more: Sequence[str] = ()) -> Path:
         tree = work / "root"
         copy_root(release, tree)
         if more:
-            inside(tree, f"apt-get update; apt-get install -y --no-install-recommends {' '.join(more)}; apt-get clean")
+            inside(tree, f"apt-get update; {INSTALL} {' '.join(more)}; apt-get clean")
         shutil.rmtree(tree / "var/lib/apt/lists")
         for name, text in files.items():
             (tree / name).write_text(text)

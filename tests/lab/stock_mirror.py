@@ -45,6 +45,6 @@ def serve(lan: Net, port: int, log: Path, *command: str) -> subprocess.Popen[byt
     return server
 
 
-def serve_packages(lan: Net, release: int, log: Path) -> subprocess.Popen[bytes]:
-    """Serve what stock_image.SOURCES names."""
-    return serve(lan, 80, log, sys.executable, "-I", "-m", "http.server", "--directory", str(packages(release)), "80")
+def serve_folder(lan: Net, port: int, log: Path, folder: Path) -> subprocess.Popen[bytes]:
+    """Serve files by http."""
+    return serve(lan, port, log, sys.executable, "-I", "-m", "http.server", "--directory", str(folder), str(port))

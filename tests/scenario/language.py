@@ -12,14 +12,14 @@ from kisscluster.cluster.decide.quorum import FACTS
 FOLDER = Path(__file__).parent.parent / "scenarios"
 WORLDS = ("simulator", "container", "virtual")
 NODES, NETWORKS, VMS = ("node1", "node2"), ("production", "storage"), ("web1", "web2")
-SETUP = ("config", "vm web1", "vm web2", "fence", "begins", "hardware")
+SETUP = ("config", "vm web1", "vm web2", "vm web3", "fence", "begins", "hardware")
 HEADER = ("title", "group", "happens", "admin", "survived", "daily", "listed", *SETUP)
 SURVIVED = ("yes", "no", "a human decides")
 FENCES = ("works", "broken", "board")  # board: on the node's own power, so it answers nothing once that is gone
 TIMELINE = "timeline:"
 PAUSE = "longest pause:"  # the last line of a timeline: what each guest waited for a write, at most
 
-_NODE, _NET, _VM = r"(node[12])", r"(production|storage)", r"(web[12])"
+_NODE, _NET, _VM = r"(node[12])", r"(production|storage)", r"(web[123])"
 _SECONDS = r"(\d+(?:\.\d+)?)"
 
 # Each verb with the pattern of its arguments
@@ -63,6 +63,7 @@ FAULTS: dict[str, str] = {
     "free run": _NODE,
     "load": rf"{_VM} (\d+)",  # a guest with a size changes so many MiB in a second from now on
     "link": r"(\d+)",  # the storage link carries so many Mbit/s from now on
+    "resync": _SECONDS,  # each resync that begins from now on takes so long
     "clock": rf"{_NODE} ([+-]\d+)",
     "slow disk": f"{_NODE} {_SECONDS}",  # below /var: what is synced takes so long
     "quick disk": _NODE,

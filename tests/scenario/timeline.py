@@ -28,7 +28,7 @@ def timeline(world: World, kept: str) -> str:
         known[match[2], match[3]].append(float(match[1]))
     last, rows = defaultdict[tuple[str, str], float](float), []
     for time, node, line in world.events:
-        guest = line[:4] if line.startswith(VMS) else ""
+        guest = line[:4] if line.startswith((*VMS, "web3")) else ""
         last[node, guest] = max(last[node, guest], steady(time, known[node, line]))
         rows.append((last[node, guest], not line.startswith("=="), node, guest, line))
     rows.sort(key=lambda row: row[:4])

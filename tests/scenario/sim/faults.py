@@ -114,6 +114,10 @@ def _link(world: World, mbit: str) -> None:
     world.short_of_time = True
 
 
+def _resync(world: World, seconds: str) -> None:
+    world.pace.disks.resync = float(seconds)
+
+
 def _pass(world: World, node: str, network: str) -> None:
     port = world.networks.ports[node, network]
     world.networks.ports[node, network] = Port(carrier=port.carrier, address=port.address, card=port.card)
@@ -314,6 +318,6 @@ FAULTS: dict[str, Callable[..., None]] = {
     "fail disk": _fail_disk, "mend disk": _mend_disk, "replace disk": _replace_disk,
     "hang disk": _hang_disk, "delay disk": _delay_disk, "wake disk": _wake_disk,
     "fill run": _fill, "free run": _free, "clock": _clock, "reboot": _reboot, "load": _load,
-    "link": _link,
+    "link": _link, "resync": _resync,
     "slow disk": _slow_disk, "quick disk": _quick_disk, "stall": _stall, "type": _type,
 }

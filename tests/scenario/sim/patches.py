@@ -19,11 +19,11 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.finding import Finding
 from kisscluster.cluster.commands import kc_failover, migrate_common, periodic, weighing
 from kisscluster.cluster.decide.facts import NodeFacts
-from kisscluster.cluster.for_tools import empty_disk
-from kisscluster.cluster.observe import disk_requests, kernel, migration_sizes, state_files
+from kisscluster.cluster.for_tools import empty_disk, hooks
+from kisscluster.cluster.observe import disk_requests, kernel, last_good_config, migration_sizes, state_files
 from kisscluster.cluster.observe.migration_sizes import SAMPLES, Sample
 from kisscluster.cluster.observe.state_files import LocalNode
-from kisscluster.hypervisor import agent, io_threads, multicast, qemu, zstd
+from kisscluster.hypervisor import agent, io_threads, kvm_cpu, multicast, qemu, sockets, zstd
 from kisscluster.power import nut
 from tests.scenario.sim.clock import Task
 from tests.scenario.sim.commands import here
@@ -48,6 +48,8 @@ def node_facts(place: LocalNode) -> NodeFacts:
 
 class Process:
     """A guest's QEMU."""
+
+    pid = -1  # no folder in /proc has its console's log
 
     def __init__(self, _: object, name: str) -> None:
         self.guest = here().guests.get(name)
@@ -107,12 +109,10 @@ class Qmp:
         return []
 
 
-def maintain_node(call: Call, place: LocalNode, _: str) -> None:
+def queue_samples(call: Call, place: LocalNode) -> None:
     """The guests with a size are weighed without delay, and without an error."""
-    periodic.save_peer_facts(call, place)
     machine = here()
     if machine.world.loads:
-        weighing.record_node(call, place)
         call.write(place.run, "local/qemu", f"{machine.world.hardware.qemu}.0.0")
     for name, load in machine.world.loads.items():
         if name in machine.guests:
@@ -141,12 +141,18 @@ PATCHES: dict[ModuleType, dict[str, Any]] = {
             "sleep": lambda seconds: here().clock.sleep(seconds)},
     config: {"hostname": lambda: here().name},
     kernel: {"read": lambda: here().kernel(), "memory": lambda: here().memory, "processors": lambda: PROCESSORS,
-             "why_unwritable": lambda folder, nearly=False: Finding(), "drbd_version": lambda: "8.4.11"},
+             "why_unwritable": lambda folder, nearly=False: Finding(), "drbd_version": lambda: "8.4.11",
+             "processor": lambda: None, "interfaces_with": lambda file: []},
+    kvm_cpu: {"supported_features": lambda: None},
+    sockets: {"attached": lambda path: False},
+    weighing: {"queue_samples": queue_samples},
+    hooks: {"start_rehearsal_if_due": lambda call, place: None},
+    last_good_config: {"save_config": lambda place, is_woken: True},  # it would write to the real /var
     disk_requests: {"outstanding": lambda: here().outstanding(),
                     "guests": lambda: dict(enumerate(here().world.mirrors))},
-    link_speed: {"card_speed": lambda address: here().world.card, "measure": measure,
+    link_speed: {"card_speed": lambda address: here().world.card if here().world.loads else 0, "measure": measure,
                  "serving": lambda address, port, client: nullcontext(True)},
-    zstd: {"speed": lambda: here().world.hardware.compression},
+    zstd: {"speed": lambda: here().world.hardware.compression if here().world.loads else 0},
     migration_sizes: {"resident": lambda pid: 0.0},
     state_files: {"node_facts": node_facts},
     qemu: {"Process": Process, "connect": Qmp},
@@ -158,7 +164,7 @@ PATCHES: dict[ModuleType, dict[str, Any]] = {
     kc_failover: {"fill_missing_cache": lambda call, place: None},  # it would write to the real /run
     migrate_common: {"on_signal": on_signal},
     # what a node has against itself is no part of these stories
-    periodic: {"publish_problems": lambda call, place: None, "maintain_node": maintain_node},
+    periodic: {"publish_problems": lambda call, place: None},
 }
 _replaced: list[tuple[ModuleType, str, object]] = []
 

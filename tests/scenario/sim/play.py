@@ -10,7 +10,7 @@ from kisscluster.cluster.decide.facts import Links, NodeFacts
 from kisscluster.cluster.decide.quorum import FACTS, decide
 from kisscluster.cluster.observe.state_files import LocalNode, node_facts
 from tests.lab.standin.model import Meta
-from tests.scenario.language import Condition, Scenario, Step
+from tests.scenario.language import VMS, Condition, Scenario, Step
 from tests.scenario.sim import faults
 from tests.scenario.sim.disks import GARBAGE
 from tests.scenario.sim.site import SIZES
@@ -29,12 +29,12 @@ class Failed(AssertionError):
 
 def healthy_pair(scenario: Scenario) -> World:
     """The pair with which the scenario begins. It depends only on `scenario.setup`."""
-    vms = {vm: scenario.settings(f"vm {vm}") for vm in ("web1", "web2")}
+    names = (*VMS, "web3") if "vm web3" in scenario.header else VMS
+    vms = {vm: scenario.settings(f"vm {vm}") for vm in names}
     obey = [settings.pop("obeys", None) for settings in vms.values()]  # of the guest itself, and no key of its file
     loads = {vm: replace(SIZES[settings.pop("size")]) for vm, settings in vms.items() if "size" in settings}
     hardware = Hardware(**{key: int(value) for key, value in scenario.settings("hardware").items()})
-    world = World(scenario.settings("config"), vm_settings=vms, fences=scenario.fences(), loads=loads,
-                  hardware=hardware)
+    world = World(scenario.settings("config"), names, vms, scenario.fences(), loads=loads, hardware=hardware)
     world.short_of_time = hardware.mbit < Hardware.mbit
     world.obedient = any(obey)
     if "begins" in scenario.header:

@@ -64,6 +64,13 @@ class StateInMemory(State):
             self.pause_for(self.sync_seconds)
         return True
 
+    def touch(self, name: str) -> None:
+        folder, _, base = name.rpartition("/")
+        if (text := self.peek(name)) is None:
+            self.write(name, "")
+        else:
+            self.folders[folder][base] = (text, self.clock())
+
     def remove(self, name: str, durable: bool = False) -> bool:
         if self.peek(name) is not None:
             self.writable()

@@ -31,7 +31,7 @@ from tests.scenario.sim.races import Record
 from tests.scenario.sim.transfer import Hardware, Load
 from tests.scenario.timeline import Event
 
-HOMES = {"web1": "node1", "web2": "node2"}
+HOMES = {"web1": "node1", "web2": "node2", "web3": "node1"}
 SILENT = ("alive", "wake", "plan")  # files whose change is no news
 
 

@@ -52,6 +52,7 @@ class FakeNode:
         self.base = base
         self.etc, self.run, self.lib = base / "etc", base / "run", base / "lib"
         self.log = base / "log"
+        self.confirms = False  # node2 copies the flags `stopped`
         for folder in (self.etc / "vm", self.run, self.lib / "ahead", base / "bin", base / "answers", base / "by-res"):
             folder.mkdir(parents=True)
         self.configure()
@@ -76,6 +77,8 @@ class FakeNode:
     def beat(self, ago: float = -0.9) -> None:
         """Write the heartbeat's time. The default lies ahead, because a busy machine is slow to start a command."""
         put(self.run / "alive", f"{time.clock_gettime(time.CLOCK_BOOTTIME) - ago:.3f}")
+        for flag in (self.lib / "words/stopped").glob("[!.]*") if self.confirms else ():
+            self.facts({f"peer/local/stopped/{flag.name}": flag.read_text().strip()})
 
     @contextmanager
     def beating(self) -> Iterator[None]:
@@ -217,6 +220,7 @@ class FakeNode:
         The heartbeat beats meanwhile, because a busy machine may take seconds for a short command.
         """
         argv = self.argv(command, *arguments)
+        self.confirms = command in ("kc-vm-start", "kc-vm-stop", "kc-restore")
         with TemporaryFile() as out, TemporaryFile() as err:
             status = forked.run(argv, {**self.environment(), **environment}, out, err, self.beat)
             out.seek(0)

@@ -115,3 +115,30 @@ def test_periodic_check_gives_a_tap_the_mtu_of_its_recreated_bridge(node: FakeNo
     with node.qemu():
         node.settle()
     assert "ip link set dev web1.0 mtu 9000 master br0 up" in node.called()
+
+
+def migrate(node: FakeNode, moving: str) -> None:
+    node.settle()
+    node.facts({"local/running/web1": "", f"local/outgoing/{moving}": "go", "plan": f"migrate:{moving}",
+                f"migration/{moving}": "110 MiB/s"})
+    make_old(node.run / "local/running/web1")
+
+
+@pytest.mark.parametrize("moving", ["web1", "web2"])
+def test_paused_guest_is_reported_during_a_migration(node: FakeNode, moving: str) -> None:
+    migrate(node, moving)
+    with node.qemu(status="paused"):
+        node.call("kc-quorum")
+    assert "! web1: the guest is halted, QEMU reports paused" in node.call("kc-status").stdout
+
+
+def test_last_step_of_a_migration_is_reported_only_if_it_lasts(node: FakeNode) -> None:
+    migrate(node, "web1")
+    with node.qemu(status="finish-migrate"):
+        node.call("kc-quorum")
+        assert "[halted]" not in node.call("kc-status").stdout
+        make_old(node.run / "silent/web1")
+        node.facts({"watched/web1": None})
+        node.call("kc-quorum")
+    output = node.call("kc-status").stdout
+    assert "! web1: its QEMU hangs" in output and "110 MiB/s" not in output

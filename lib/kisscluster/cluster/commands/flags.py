@@ -1,11 +1,13 @@
 """Record what an administrator or a tool wants. kc-failover carries it out."""
 
+from kisscluster.base import clock
 from kisscluster.base.cli import Call
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.systemd import enqueue, unit
 from kisscluster.cluster.decide.migrate import SENDING
 from kisscluster.cluster.decide.operator_flags import Flag
+from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.state_files import LocalNode, read_flag
 
 
@@ -23,6 +25,32 @@ def set_flag(call: Call, local: LocalNode, name: str, yes: bool, text: str = "",
         call.write(call.run, f"local/{name}", str(new))
     call.wake("failover")
     return new
+
+
+def is_confirmed(local: LocalNode, name: str, yes: bool) -> bool:
+    """True if the peer reports the newest value of a flag. Raises Failure if that is not the one asked for.
+
+    A silent peer cannot report a new counter, so its last value is enough.
+    """
+    node = state_files.node_facts(local)
+    theirs, newest = Flag.parse(local.run.read(f"peer/local/{name}")), read_flag(local, name)
+    if newest.yes != yes:
+        raise Failure(Exit.AGAIN, f"another command has just switched {name} {'off' if yes else 'on'}: try again")
+    if node.missing:
+        return True
+    return theirs == newest if node.alive else theirs.yes == yes
+
+
+def await_peer(call: Call, local: LocalNode, name: str, yes: bool) -> None:
+    """Wait until a living peer knows the flag. Its reports are then newer than the flag, and its next command sees it.
+
+    A peer that cannot store the flag never confirms it, but obeys it: to stay alive, it must hear our heartbeats.
+    """
+    end = clock.monotonic() + 2 * local.config.deadtime
+    while not call.dry and not is_confirmed(local, name, yes):
+        if not state_files.node_facts(local).alive or clock.monotonic() > end:
+            return
+        clock.sleep(clock.POLL_INTERVAL)
 
 
 def renew_generation(call: Call, local: LocalNode, vm: Vm) -> None:

@@ -150,7 +150,8 @@ def is_calm(call: Call) -> bool:
     urgent, asked = consume_wakeup(call, "failover"), consume_wakeup(call, "quorum")
     age = call.run.age("last/kc-quorum")
     is_overdue = age is None or age > MAX_DECISION_AGE
-    return asked or not urgent or is_overdue
+    is_tick = not urgent and not call.options.leave  # a shutdown makes several passes a second
+    return asked or is_tick or is_overdue
 
 
 def record_decision(call: Call, local: LocalNode) -> None:
@@ -229,7 +230,7 @@ def run_once(call: Call) -> int:
         update_all_marks(call, local, actions, vms)
         record_starts(call, local, actions, guests, {fact.name for fact in facts if fact.me.running})
         fill_missing_cache(call, local)
-        if calm and not call.dry and not call.options.leave:  # kc-leave.service has already run kc-quorum
+        if calm and not call.dry:
             record_decision(call, local)
     call.answer(decision=decision.kind, actions=summary)
     if call.dry and not actions:

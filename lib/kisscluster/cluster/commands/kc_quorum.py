@@ -77,12 +77,13 @@ def record(call: Call, local: LocalNode) -> Decision:
     changed |= publish_state(call, local, facts)
     periodic.record_reset(call, local, facts)
     decision = decide(facts)
-    if call.write(local.run, "decision", str(decision)):
+    if is_new := call.write(local.run, "decision", str(decision)):
         call.log(f"decision: {decision.kind}: {decision.reason}")
-    elif not changed:
-        periodic.maintain_node(call, local, facts.me.config)
     if changed:
         call.wake("failover")
+    periodic.watch_guests(call, local)
+    if not (is_new or changed):
+        periodic.maintain_node(call, local, facts.me.config)
     return decision
 
 

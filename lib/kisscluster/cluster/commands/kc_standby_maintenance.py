@@ -7,9 +7,8 @@ from kisscluster.base.cli import Call, Command
 from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.cluster.commands.arguments import load_node
-from kisscluster.cluster.commands.flags import retry_migrations, set_flag
+from kisscluster.cluster.commands.flags import is_confirmed, retry_migrations, set_flag
 from kisscluster.cluster.commands.migrate_queue import WAIT, forecast, time_to_wait
-from kisscluster.cluster.decide.operator_flags import Flag
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, read_flag, read_own_flag
@@ -20,25 +19,10 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("-w", "--wait", action="store_true", help="wait until the change has taken effect")
 
 
-def is_confirmed(local: LocalNode, on: bool) -> bool:
-    """True if the peer reports the newest maintenance flag. Raises Failure if that is not the one asked for.
-
-    A silent peer cannot report a new counter, so its last value is enough.
-    """
-    node = state_files.node_facts(local)
-    theirs = Flag.parse(local.run.read("peer/local/maintenance"))
-    newest = read_flag(local, "maintenance")
-    if newest.yes != on:
-        raise Failure(Exit.AGAIN, f"another command has just switched maintenance {'off' if on else 'on'}: try again")
-    if node.missing:
-        return True
-    return theirs == newest if node.alive else theirs.yes == on
-
-
 def still_pending(local: LocalNode, name: str, on: bool) -> str:
     """What --wait still waits for: guests on a node in standby, or the peer's copy of the maintenance flag."""
     if name == "maintenance":
-        return "" if is_confirmed(local, on) else "the peer has not confirmed it"
+        return "" if is_confirmed(local, name, on) else "the peer has not confirmed it"
     here = {vm for kind in ("running", "outgoing", "incoming") for vm in local.run.names(f"local/{kind}")}
     return f"still here: {', '.join(sorted(here))}; see kc-status" if on and here else ""
 

@@ -14,7 +14,7 @@ from kisscluster.base.run import environment
 from kisscluster.base.state import system_path
 from kisscluster.base.systemd import unit, wait_for
 from kisscluster.cluster.commands.arguments import edited_vm, for_unit, load_node, named_vm, unit_option, vm_argument
-from kisscluster.cluster.commands.flags import clear_failure, set_flag
+from kisscluster.cluster.commands.flags import await_peer, clear_failure, set_flag
 from kisscluster.cluster.decide.drbd_config import may_trim, options
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.quorum import HOLD, decide
@@ -201,12 +201,15 @@ def start_guest(call: Call, local: LocalNode, vm: Vm) -> int:
     if facts.stopped:
         set_flag(call, local, f"stopped/{vm.name}", False)
     clear_failure(call, local, vm.name)
+    begun = clock.wall()  # kc-failover may start the guest from now on
+    await_peer(call, local, f"stopped/{vm.name}", False)
+    node, facts = facts_of(local, vm)
     decision = decide(node).kind
     here = preferred_here(node, facts) if decision == HOLD else belongs_here(decision, node, facts)
     is_for_peer = facts.peer.running or facts.moving or not here
     if node.alive and is_for_peer and not facts.me.running:
         return wait_for_peer_start(call, local, vm)
-    begun, name = clock.wall(), unit("vm", vm.name)
+    name = unit("vm", vm.name)
     ended = wait_for(call.runner, "start", name)
     if ended.status == 0 and (call.dry or came_up(call, vm.name)):
         for mark in ("failed", "unready"):  # kc-vm-failed@ may have written them late, for the previous start

@@ -22,7 +22,7 @@ from kisscluster.cluster.commands.arguments import (
     vm_argument,
     vm_or_unknown,
 )
-from kisscluster.cluster.commands.flags import clear_failure, set_flag
+from kisscluster.cluster.commands.flags import await_peer, clear_failure, set_flag
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.safety_rules import must_end
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of
@@ -179,6 +179,7 @@ def wait_until_stopped(call: Call, local: LocalNode, vm: Vm, node: NodeFacts, fa
         done = wait_for(call.runner, "stop", unit("vm", vm.name), timeout)
         if done.status:
             call.log(f"{vm.name}: {done.message}")
+    node, facts = facts_of(local, vm)
     end = clock.monotonic() + timeout
     while not call.dry and may_still_run(node, facts, silent):
         if clock.monotonic() > end:
@@ -202,6 +203,7 @@ def stop_guest(call: Call, local: LocalNode, vm: Vm) -> int:
         set_flag(call, local, f"stopped/{vm.name}", True)
     if call.options.now:
         power_off(call, vm.name)
+    await_peer(call, local, f"stopped/{vm.name}", True)
     if not wait_until_stopped(call, local, vm, node, facts, call.timeout):
         return Exit.TIMEOUT
     clear_failure(call, local, vm.name)

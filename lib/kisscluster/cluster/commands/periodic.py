@@ -77,16 +77,21 @@ def save_peer_facts(call: Call, local: LocalNode) -> None:
                 call.write(local.state, name, as_value(value))
 
 
+def watch_guests(call: Call, local: LocalNode) -> None:
+    """Call this after every decision, whatever else the node is doing."""
+    from kisscluster.cluster.commands import running_guests  # imported late: a failover waits for the decision
+
+    if not call.dry:
+        hooks.thaw_abandoned_guests(call, local)
+        running_guests.check_guests(call, local)
+
+
 def maintain_node(call: Call, local: LocalNode, digest: str) -> None:
-    """Call this after the decision. Most of it waits until no guest starts or moves. `digest`: of the configuration."""
-    if call.dry:
-        return
-    hooks.thaw_abandoned_guests(call, local)  # a frozen guest does not wait for others
-    if busy(local.run.read("plan") or ""):
+    """The work that can wait until no guest starts or moves. `digest`: of the configuration."""
+    if call.dry or busy(local.run.read("plan") or "") or local.run.has("local/leaving"):
         return
     # imported late: a failover waits for the decision
     from kisscluster.cluster.commands import weighing
-    from kisscluster.cluster.commands.running_guests import check_guests
     from kisscluster.cluster.observe.last_good_config import save_config
     from kisscluster.hypervisor import kvm_cpu
 
@@ -100,7 +105,6 @@ def maintain_node(call: Call, local: LocalNode, digest: str) -> None:
     for what in ("processor", "qemu", "kvm", "memory"):  # remember them while the peer reboots
         if theirs := local.run.read(f"peer/local/{what}"):
             call.write(local.run, what, theirs)
-    check_guests(call, local)
     hooks.clear_killed_comparison(call, local)
     weighing.record_node(call, local)
     weighing.queue_samples(call, local)

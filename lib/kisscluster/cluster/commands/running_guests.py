@@ -7,53 +7,77 @@ from kisscluster.base.cli import Call
 from kisscluster.base.exits import Failure
 from kisscluster.base.state import as_value
 from kisscluster.cluster.decide.facts import SILENT, UNTHAWED
+from kisscluster.cluster.decide.plan import busy
 from kisscluster.cluster.for_tools import hooks
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.last_good_config import as_running, good_vm
 from kisscluster.cluster.observe.state_files import LocalNode, read_flag
 from kisscluster.hypervisor import console_log, qemu, sockets, virtio_queues
 
-TOTAL_TIMEOUT, QMP_TIMEOUT = 0.5, 0.2  # seconds for all guests, and for one; the next tick asks again
-MAX_SILENCE = 30.0  # seconds without an answer until this is reported
-# QEMU's states of a guest that runs, starts or migrates
-RUNNING_STATES = frozenset({"running", "inmigrate", "finish-migrate", "postmigrate", "save-vm", "restore-vm"})
+TOTAL_TIMEOUT, QMP_TIMEOUT = 0.3, 0.2  # seconds after which no further guest is asked, and for one answer
+BUSY_INTERVAL = 8.0  # seconds between two questions to a guest while guests start or move; less than a tick
+MAX_SILENCE = 30.0  # seconds without an answer, or in a migration's last step, until this is reported
+RUNNING_STATES = frozenset({"running", "save-vm", "restore-vm"})
+HANDOVER_STATES = frozenset({"inmigrate", "finish-migrate", "postmigrate"})
 
 
 def check_guests(call: Call, local: LocalNode) -> None:
-    """Check each guest once, and trim its console's log. Only its network interfaces are repaired."""
-    end, names = clock.monotonic() + TOTAL_TIMEOUT, local.run.names("local/running")
+    """Check each guest once, and trim its console's log. Only its network interfaces are repaired.
+
+    The guest that has waited longest comes first, so that QEMUs that hang cannot hide the others.
+    """
+    waited = {name: unwatched_for(local, name) for name in local.run.names("local/running")}
+    for folder in ("local/halted", "local/queues", "silent", "watched"):
+        for name in set(local.run.names(folder)) - set(waited):
+            call.remove(local.run, f"{folder}/{name}")
+    # a failover must not wait for the answer of a QEMU that it has just started
+    least = BUSY_INTERVAL if busy(local.run.read("plan") or "") else 0.0
+    due = sorted((name for name in waited if waited[name] >= least), key=lambda name: -waited[name])
     taps, bridged = kernel.interfaces_with("tun_flags"), set(kernel.interfaces_with("master"))
     # during maintenance the administrator may have set interfaces down on purpose
     off = set[str]() if read_flag(local, "maintenance").yes else set(kernel.switched_off(taps))
     loose = off | (set(taps) - bridged)
-    for name in names:
+    end = clock.monotonic() + TOTAL_TIMEOUT
+    for name in due:
+        if clock.monotonic() < end:
+            ask_qemu(call, local, name)
+            call.write(local.run, f"watched/{name}", f"{clock.boottime():.3f}")
         console_log.trim(local.run, name)
-        if local.run.has(f"local/outgoing/{name}") or local.run.has(f"local/incoming/{name}"):
-            continue
-        if (left := end - clock.monotonic()) > 0:
-            ask_qemu(call, local, name, min(left, QMP_TIMEOUT))
         if loose:
             repair_interfaces(call, local, name, loose, bridged)
-    for folder in ("local/halted", "local/queues", "silent"):
-        for name in set(local.run.names(folder)) - set(names):
-            call.remove(local.run, f"{folder}/{name}")
 
 
-def ask_qemu(call: Call, local: LocalNode, name: str, timeout: float) -> None:
-    """Record the guest's state. A QEMU that hangs, for example on a dead device, gives no answer for a long time."""
-    there = local.run.read("qemu") or ""
+def unwatched_for(local: LocalNode, name: str) -> float:
+    """Seconds since the guest's QEMU was last asked, or else since its start."""
     try:
-        with qemu.connect(local.run.root, name, timeout) as qmp:
+        return max(0.0, clock.boottime() - float(local.run.read(f"watched/{name}") or ""))
+    except ValueError:
+        return local.run.age(f"local/running/{name}") or 0.0
+
+
+def is_monitor_taken(local: LocalNode, name: str) -> bool:
+    """QEMU serves one client at a time. kc-migrate is no excuse: it stays connected only while it gets no answer."""
+    migrates = local.run.has(f"local/outgoing/{name}") or local.run.has(f"local/incoming/{name}")
+    return not migrates and bool(sockets.attached(f"{qemu.folder(local.run.root, name)}/qmp"))
+
+
+def ask_qemu(call: Call, local: LocalNode, name: str) -> None:
+    """Record the guest's state. A QEMU that hangs, for example on a dead device, gives no answer for a long time."""
+    there, arrives = local.run.read("qemu") or "", local.run.has(f"local/incoming/{name}")
+    try:
+        with qemu.connect(local.run.root, name, QMP_TIMEOUT) as qmp:
             state = re.sub(r"[^a-z-]", "?", str(qmp.execute("query-status").get("status", "")))[:20]
             refused = virtio_queues.refuses(there) and virtio_queues.too_long(qmp)
     except Failure:
         if qemu.Process(local.run, name).gone(0):
             return  # its unit handles that
-        call.write(local.run, f"silent/{name}", "")
-        busy = timeout < QMP_TIMEOUT or (local.run.age(f"silent/{name}") or 0.0) < MAX_SILENCE
-        if busy or sockets.attached(f"{qemu.folder(local.run.root, name)}/qmp"):
-            return
         state, refused = SILENT, False
+    if state in HANDOVER_STATES:
+        state = SILENT  # the remedy of any other state would resume a guest that the peer may have
+    if state == SILENT or (arrives and state == "paused"):
+        call.write(local.run, f"silent/{name}", "")
+        if (local.run.age(f"silent/{name}") or 0.0) < MAX_SILENCE or is_monitor_taken(local, name):
+            return
     else:
         call.remove(local.run, f"silent/{name}")
     halted = state

@@ -4,7 +4,7 @@ from typing import TYPE_CHECKING
 
 from kisscluster.base.node_names import PEER
 from kisscluster.base.problem import Problem, problem
-from kisscluster.cluster.api import LocalNode, NodeFacts, VmFacts
+from kisscluster.cluster.api import SILENT, LocalNode, NodeFacts, VmFacts
 
 if TYPE_CHECKING:
     from kisscluster.cluster.api import Progress
@@ -19,6 +19,9 @@ def _progress(local: LocalNode, node: NodeFacts, vm: VmFacts) -> "Progress | Non
 
 
 def remark(local: LocalNode, node: NodeFacts, vm: VmFacts) -> str:
+    sender = "" if vm.me.outgoing else "peer/"
+    if vm.moving and local.run.read(f"{sender}local/halted/{vm.name}") == SILENT:
+        return "its migration hangs"  # the last rate is no longer true
     if vm.me.outgoing and (own := local.run.read(f"migration/{vm.name}")):
         return own
     if not vm.moving:

@@ -13,6 +13,20 @@ from tests.cli.node import DEAD, HEALTHY, ISOLATED, FakeNode, status, until, wai
 PASSWORD = "geheim"
 
 
+@pytest.fixture(autouse=True)
+def guest_that_waits_for_the_proof(node: FakeNode) -> None:
+    node.facts({"even/web2": ""})
+
+
+def test_peer_is_fenced_without_a_waiting_guest_only_if_the_administrator_types_the_command(node: FakeNode) -> None:
+    configure(node, f"touch {node.base}/fenced")
+    node.links(DEAD)
+    (node.run / "even/web2").unlink()
+    done = node.call("kc-fence")
+    assert done.returncode == 1 and "no guest could continue" in done.stderr and not (node.base / "fenced").exists()
+    assert node.call("kc-fence", SYSTEMD_EXEC_PID="").returncode == 0 and (node.base / "fenced").exists()
+
+
 def test_manual_fence_confirmation_does_not_wait_for_a_running_fence_command(node: FakeNode) -> None:
     node.links(DEAD)
     (node.run / "lock").mkdir()

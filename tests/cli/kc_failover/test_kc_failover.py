@@ -70,7 +70,7 @@ def test_failover_starts_the_fence_command_for_a_frozen_disk_whose_guest_has_no_
     node.links(DEAD)
     node.drbd("web1", FROZEN)
     node.drbd("web2", PRIMARY_ALONE)
-    node.facts({"local/running/web1": "", "local/running/web2": ""})
+    node.facts({"local/running/web1": "", "local/running/web2": "", "even/web1": ""})
     (node.etc / "vm/web1.conf").write_text(file) if file else (node.etc / "vm/web1.conf").unlink()
     node.call("kc-failover")
     assert any("kc-fence.service" in line for line in node.called())

@@ -259,4 +259,8 @@ MUTANTS = [
         "cluster.decide.migration_pace.give_up": hears(lambda pace, left, time, needed: (pace, left, time, True))}),
     Mutant("55-the-heartbeat-ends-before-the-failover", "a node shuts down before its peer has booted a stopped guest", {
         "cluster.decide.safety_rules.awaits_failover": NO}),
+    Mutant("70-any-frozen-disk-fences", "the peer is fenced though the proof permits nothing", {
+        "cluster.decide.safety_rules.waits_for_proof": answers(lambda waits, node, vm: waits or vm.frozen)}),
+    Mutant("71-fencing-from-old-facts", "kc-fence does not check again that it helps", {
+        "cluster.commands.arguments.is_typed": answers(lambda typed, call: typed or call.program == "kc-fence")}),
 ]

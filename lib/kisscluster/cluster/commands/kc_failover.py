@@ -17,11 +17,12 @@ from kisscluster.cluster.decide import plan as plans
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.plan import Action, plan
 from kisscluster.cluster.decide.quorum import Decision, decide, exit_status
-from kisscluster.cluster.decide.safety_rules import both_ahead, is_mirrored, only_copy, waits_for_proof
+from kisscluster.cluster.decide.safety_rules import both_ahead, is_mirrored, only_copy
 from kisscluster.cluster.decide.start_order import TURN, Guest, in_turn
 from kisscluster.cluster.for_tools import drill_hooks, hooks
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.capacity import guest, node_capacity
+from kisscluster.cluster.observe.fencing import fencing_helps
 from kisscluster.cluster.observe.last_good_config import cache_config, known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of, facts_of_all, vm_facts
 
@@ -221,8 +222,7 @@ def run_once(call: Call) -> int:
         summary = ",".join(f"{action.verb}:{action.vm}" for action in actions) or "none"
         if plans.busy(summary) or any(fact.frozen for fact in facts):
             queue["stop"] += hooks.background_units(call)
-        # a disk without a readable configuration also stays frozen until the peer is fenced
-        if decision.fence and (any(waits_for_proof(node, fact) for fact in facts) or kernel.any_frozen()):
+        if decision.fence and fencing_helps(local, node):
             queue["start"].append("kc-fence.service")
         ended = [enqueue(call.runner, verb, units) for verb, units in queue.items()]
 

@@ -9,9 +9,10 @@ from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import Completed
 from kisscluster.base.secret_output import keep_output
-from kisscluster.cluster.commands.arguments import load_node
+from kisscluster.cluster.commands.arguments import is_typed, load_node
 from kisscluster.cluster.decide.facts import NodeFacts
 from kisscluster.cluster.observe import kernel, state_files
+from kisscluster.cluster.observe.fencing import fencing_helps
 from kisscluster.cluster.observe.state_files import LocalNode, is_proven, peer_start
 
 REBOOT_GRACE = 300.0  # seconds for a peer to return from a planned shutdown
@@ -66,6 +67,8 @@ def run_fence_command(call: Call, local: LocalNode, begun: NodeFacts) -> bool:
     first = clock.boottime()
     tried = False
     while not (facts := check_facts(local, begun)).proven:  # kc-fence --confirm may run meanwhile
+        if not is_typed(call) and not fencing_helps(local, facts):
+            raise Failure(Exit.NO, f"no guest could continue here if {peer} were off: not fencing it")
         left = float("inf")
         if limit:  # a late start, as after waiting for a reboot, still gets half of fence_timeout
             left = max(facts.links.silence + limit, first + limit / 2) - clock.boottime()

@@ -149,13 +149,14 @@ def only_by_failure(vm: VmFacts) -> bool:
 def waits_for_proof(node: NodeFacts, vm: VmFacts) -> bool:
     """True if proof that the peer is off would let this guest run here.
 
-    After a planned shutdown all guests run here, so the booting peer is not fenced. Nor is a peer that may be running a
-    guest whose copy here is too old to start.
+    A proof makes no copy the newest. If the peer may have continued alone, the guest needs it alive. After a planned
+    shutdown all guests run here, so the booting peer is not fenced.
     """
+    if vm.frozen:
+        return _nobody_else(node, vm) and not vm.me.ahead  # a copy that is ahead resumes without a proof
     runs = vm.me.running and vm.primary
     has_newest_copy = vm.me.ahead or _nobody_else(node, vm)
-    could_start = has_newest_copy and not runs and not vm.down
-    return vm.frozen or could_start
+    return has_newest_copy and vm.me.disk not in FAILED_DISK and not runs and not vm.down
 
 
 def preferred_here(node: NodeFacts, vm: VmFacts) -> bool:

@@ -91,7 +91,9 @@ def test_guest_that_runs_nowhere_starts_here_if_its_home_node_cannot_run_it(fact
 
 @pytest.mark.parametrize(("guest", "expected"), [
     (vm(f.ALONE, running=True, ahead=True), False),  # a planned reboot of the peer: it runs on here
-    (vm(f.ALONE.removesuffix("r") + "s", running=True), True),
+    (vm(f.FROZEN, running=True, even=True), True), (vm(f.FROZEN, running=True), False),
+    (vm(f.FROZEN, running=True, even=True, ahead=True), False),
+    (vm("WFConnection Secondary/Unknown Diskless/DUnknown r", ahead=True), False),
     (vm(f.APART, even=True), True), (vm(None, even=True), True), (vm(f.APART, running=True, even=True), True),
     (vm(f.APART, ahead=True), True),
     (vm(f.APART), False),                            # a copy that is behind starts nothing
@@ -101,8 +103,7 @@ def test_guest_that_runs_nowhere_starts_here_if_its_home_node_cannot_run_it(fact
 ])
 def test_peer_is_fenced_only_for_a_waiting_guest_that_could_then_run_here(guest: VmFacts, expected: bool) -> None:
     assert waits_for_proof(node(f.DEAD), guest) is expected
-    needs_no_even = guest.frozen or guest.me.ahead
-    assert waits_for_proof(node(f.DEAD._replace(unbroken=False)), guest) is (expected and needs_no_even)
+    assert waits_for_proof(node(f.DEAD._replace(unbroken=False)), guest) is (expected and guest.me.ahead)
 
 
 def test_frozen_disk_counts_as_superseded_only_if_a_living_peer_reports_newer_data() -> None:

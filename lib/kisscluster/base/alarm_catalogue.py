@@ -170,6 +170,8 @@ ALARMS = {
         "over", "", "to prevent the reset, type `kc-maintenance on` on {peer}"),
     "hung:stays": Row(CRITICAL, HANGS + "{node} does not reset itself as long as {reason}", "",
         "before you reset {node} or switch it off, read `hung` in /usr/share/doc/kisscluster/trouble.md"),
+    "slow:disk": Row(WARNING, "{node}'s disk {disks} needs seconds for a request, which slows guests on both nodes",
+        "journalctl -k -p warning", "check that disk and its controller"),
     "reset:hung": Row(WARNING, "{node} was reset or switched off at {time}, when its disk {disks} hung",
         "kc-standby on", "check that disk and its controller; the command keeps guests away meanwhile"),
     "space:low": Row(WARNING, "{what} is nearly full", *FULL),

@@ -86,7 +86,7 @@ def test_proof_that_the_peer_is_off_expires_when_the_peer_boots_again(node: Fake
     node.configure(fence="true")
     node.links(DEAD)
     assert node.call("kc-quorum").stdout.split()[0] == "decision=hold"
-    assert node.call("kc-fence").returncode == 0
+    assert node.call("kc-fence", SYSTEMD_EXEC_PID="").returncode == 0
     assert node.call("kc-quorum").stdout.split()[0] == "decision=all"
     node.facts({"peer/boot": "cd" * 16})  # the peer has booted, and died again
     assert node.call("kc-quorum").stdout.split()[0] == "decision=hold"

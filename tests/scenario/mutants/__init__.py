@@ -232,11 +232,11 @@ MUTANTS = [
     Mutant("42-reset-while-both-disks-hang", "a node resets itself though its peer's disk hangs too", {
         "cluster.decide.hung_disk._pair_refusal": answers(lambda why, node, _: "" if node.peer.hung else why)}),
     Mutant("43-a-slow-disk-hangs", "a disk that always has a request counts as hung, though it completes some", {
-        "cluster.heartbeat.disk_watch._waited": becomes(lambda before, progress, step: before[1] + step if before else 0.0)}),
+        "cluster.heartbeat.disk_watch._waited": hears(lambda before, progress, step: (before, "same", step))}),
     Mutant("44-a-reset-cuts-a-migration", "the reset does not wait for a guest that is migrating", {
         "cluster.decide.hung_disk.awaits_migration": NO}),
-    Mutant("45-a-reset-for-a-second-copy", "a node resets itself under running guests, though no guest waits", {
-        "cluster.decide.hung_disk.reset_refusal": answers(lambda why, *_: "" if "still answer" in why else why)}),
+    Mutant("45-a-reset-for-a-second-copy", "a node resets itself though no guest waits", {
+        "cluster.decide.hung_disk.reset_refusal": answers(lambda why, *_: "" if "no guest needs" in why else why)}),
     Mutant("46-a-hung-guest-migrates", "a guest whose disk hangs is sent to the peer", {
         "cluster.decide.safety_rules.may_give_up": hears(lambda node, vm: (node._replace(me=node.me._replace(hung=())), vm))}),
     Mutant("47-a-shared-slow-disk-hangs", "a guest's disk hangs while the disk below serves other guests", {
@@ -263,4 +263,10 @@ MUTANTS = [
         "cluster.decide.safety_rules.waits_for_proof": answers(lambda waits, node, vm: waits or vm.frozen)}),
     Mutant("71-fencing-from-old-facts", "kc-fence does not check again that it helps", {
         "cluster.commands.arguments.is_typed": answers(lambda typed, call: typed or call.program == "kc-fence")}),
+    Mutant("72-a-reset-before-the-raid-recovers", "a node resets itself while Linux drops a RAID's member", {
+        "cluster.decide.hung_disk.raid_may_recover": NO}),
+    Mutant("73-reads-hide-hung-writes", "a completed read counts for the open writes", {
+        "cluster.observe.disk_requests.WRITES": lambda fields: (0, *fields)}),
+    Mutant("74-a-slow-disk-is-green", "a slow disk is not reported", {
+        "cluster.heartbeat.slow_disks.SLOW": lambda seconds: inf}),
 ]

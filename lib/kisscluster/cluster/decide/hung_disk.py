@@ -9,6 +9,15 @@ from kisscluster.cluster.decide.facts import Copy, NodeFacts, VmFacts
 from kisscluster.cluster.decide.quorum import ALL
 
 WHOLE = ("UpToDate", "Consistent", "Outdated")  # disk states of a copy that could be used, if only by force
+# Seconds. Linux tries a SCSI request six times, and some controllers' drivers give each attempt 90 seconds
+RAID_TIME = 600.0
+
+
+class Raid(NamedTuple):
+    """A software RAID that could lose a member."""
+
+    members: list[list[str]]  # the disks of each
+    spare: int  # how many it could lose
 
 
 class Successor(NamedTuple):
@@ -26,15 +35,21 @@ def reset_refusal(node: NodeFacts, vms: list[VmFacts], peer: Successor) -> str:
     for vm in vms:
         if _holds_data(vm.me) and not _peer_has_good_copy(vm):
             return f"the peer has no good copy of {vm.name}"
+    if not any(vm.primary and vm.name in node.me.hung and not vm.stopped for vm in vms):
+        return "no guest needs that to continue"
     if why := _pair_refusal(node, peer):
         return why
     for vm in vms:
         if vm.primary and vm.peer.unready:
             return f"{vm.name} could not start on the peer"
-    in_use = {vm.name for vm in vms if vm.primary}
-    if in_use and in_use.isdisjoint(node.me.hung):
-        return "the disks of the guests that it runs still answer"
     return ""
+
+
+def raid_may_recover(raids: tuple[Raid, ...], stuck: set[str], seconds: float) -> bool:
+    """Linux will drop the `stuck` disks, and complete their requests on the others."""
+    enough_left = [raid for raid in raids if sum(not stuck.isdisjoint(one) for one in raid.members) <= raid.spare]
+    covered = {disk for raid in enough_left for member in raid.members for disk in member}
+    return bool(covered) and stuck <= covered and seconds < RAID_TIME
 
 
 def _pair_refusal(node: NodeFacts, peer: Successor) -> str:

@@ -11,16 +11,16 @@ from kisscluster.base.state import as_value, is_vm_name
 from kisscluster.cluster.decide import hung_disk
 from kisscluster.cluster.decide.facts import UNABLE, Links, NodeFacts, Side, VmFacts
 from kisscluster.cluster.decide.operator_flags import Flag
-from kisscluster.cluster.heartbeat.exchange_facts import HUNG, NO_RESET, copy_of
+from kisscluster.cluster.heartbeat.exchange_facts import HUNG, NO_RESET, SLOW_DISKS, copy_of
 from kisscluster.cluster.heartbeat.protocol import Facts, about
+from kisscluster.cluster.heartbeat.slow_disks import SlowDisks
 from kisscluster.cluster.observe import disk_requests
 
 LOOK_INTERVAL = 1.0  # seconds
 STARVED = 900.0  # seconds after which a guest's disk hangs even if the disks below serve other guests
 CANNOT_START = (*UNABLE, "idle")  # topics of a peer that would start no guest
 TAKES_OVER = "local/takeover"  # sent to a peer whose disk hangs, while this node would count it as dead after a reset
-
-Waits = dict[int | str, tuple[str, float]]  # by minor or disk: its progress, and for how long that has not changed
+RAID_RECOVERS = f"Linux may still drop that disk from its RAID, for at most {hung_disk.RAID_TIME / 60:g} minutes"
 
 
 class DiskWatch:
@@ -29,7 +29,10 @@ class DiskWatch:
     def __init__(self, config: Config, reset: Callable[[], object] | None, log: Callable[[str], object]) -> None:
         self.config, self.reset, self.log = config, reset, log
         self.looked = -inf
-        self.waits: Waits = {}
+        self.waiting: dict[int, disk_requests.Waiting] = {}
+        self.ages: dict[int | str, dict[str, float]] = {}  # by minor or disk: seconds for each word of its progress
+        self.waits: dict[int | str, float] = {}  # the longest of those
+        self.slow = SlowDisks()
         self.hung: dict[int, list[str]] = {}  # by minor: the disks that it waits for
         self.excused: dict[int, float] = {}  # by minor: seconds of its wait in which its disks seemed merely slow
         self.guests: dict[int, str] = {}
@@ -42,10 +45,11 @@ class DiskWatch:
         # While the whole machine stands still, its disks cannot report anything
         step = min(now - self.looked, LOOK_INTERVAL + self.config.deadtime)
         self.looked = now
-        waiting = disk_requests.outstanding()
+        waiting = self.waiting = disk_requests.outstanding()
         progress: dict[int | str, str] = {minor: one.progress for minor, one in waiting.items()}
         progress |= {disk: text for one in waiting.values() for disk, text in one.busy.items()}
-        self.waits = {key: (text, _waited(self.waits.get(key), text, step)) for key, text in progress.items()}
+        self.ages = {key: _waited(self.ages.get(key, {}), text, step) for key, text in progress.items()}
+        self.waits = {key: max(ages.values()) for key, ages in self.ages.items()}
         stuck = {minor: one for minor, one in waiting.items() if self._is_stuck(minor)}
         culprits = {minor: self.hung.get(minor) or self._culprits(minor, one) for minor, one in stuck.items()}
         hung = {minor: disks for minor, disks in culprits.items() if disks}
@@ -53,13 +57,22 @@ class DiskWatch:
         if hung != self.hung:
             self.hung, self.guests, self.objected = hung, disk_requests.guests(), now
             self._report()
+        self._report_slow(now, step)
+
+    def _report_slow(self, now: float, step: float) -> None:
+        if self.hung:  # which has its own alarm
+            self.slow = SlowDisks()
+            return
+        self.slow.look(now, step, self.waiting, self.waits)
+        names = self.slow.names()
+        self.facts = {SLOW_DISKS: as_value(", ".join(names))} if names else {}
 
     def _is_stuck(self, key: int | str) -> bool:
-        return self.waits[key][1] >= HUNG_AFTER
+        return self.waits[key] >= HUNG_AFTER
 
     def _culprits(self, minor: int, waiting: disk_requests.Waiting) -> list[str]:
         """Empty if the disks below are merely slow: they work on the requests of other guests."""
-        if not waiting.busy or self.waits[minor][1] >= STARVED:
+        if not waiting.busy or self.waits[minor] >= STARVED:
             return waiting.disks
         return list(filter(self._is_stuck, waiting.busy))
 
@@ -80,10 +93,10 @@ class DiskWatch:
         in_use = {vm.name for vm in vms if vm.primary}
         minors = [minor for minor in self.hung if self.guests.get(minor) in in_use] or list(self.hung)
         timeout = self.config.hang_timeout
-        seconds = max(self.waits[one][1] - self.excused[one] for one in minors)
+        seconds = max(self.waits[one] - self.excused[one] for one in minors)
         fenceable = bool(self.config.fence_timeout) or "local/wrong/fence" not in theirs
         peer = hung_disk.Successor(theirs.get("decision", "").partition(" ")[0], TAKES_OVER in theirs, fenceable)
-        refusal = hung_disk.reset_refusal(node, vms, peer) or self._own_refusal()
+        refusal = hung_disk.reset_refusal(node, vms, peer) or self._own_refusal(minors)
         self.facts[NO_RESET] = refusal
         is_due = seconds >= timeout and now - self.objected >= self.config.deadtime
         if refusal or links.starting or hung_disk.awaits_migration(node, vms, seconds, timeout):
@@ -92,10 +105,16 @@ class DiskWatch:
             self.log("a disk hangs, and the peer can take over: resetting this node")
             self.reset()
 
-    def _own_refusal(self) -> str:
+    def _own_refusal(self, minors: list[int]) -> str:
         if not self.config.hang_timeout:
             return "hang_timeout is 0"
+        if all(map(self._raid_may_recover, minors)):
+            return RAID_RECOVERS
         return "" if self.reset else "kc-heartbeat may not write to /proc/sysrq-trigger"
+
+    def _raid_may_recover(self, minor: int) -> bool:
+        waiting = self.waiting[minor]
+        return hung_disk.raid_may_recover(waiting.raids, set(filter(self._is_stuck, waiting.busy)), self.waits[minor])
 
 
 def promise(links: Links) -> Facts:
@@ -103,15 +122,19 @@ def promise(links: Links) -> Facts:
     return {TAKES_OVER: ""} if links.ping and links.unbroken and links.member else {}
 
 
-def _waited(before: tuple[str, float] | None, progress: str, step: float) -> float:
-    """Seconds without a completed request. A slow disk starts at 0 with each one."""
-    return before[1] + step if before and before[0] == progress else 0.0
+def _waited(before: dict[str, float], progress: str, step: float) -> dict[str, float]:
+    """Seconds without a completed request, for reads and writes apart. A slow disk starts at 0 with each one."""
+    return {word: before[word] + step if word in before else 0.0 for word in progress.split()}
 
 
 def _node(links: Links, mine: Facts, theirs: Facts) -> NodeFacts:
     """As state_files.node_facts, which would read the system disk."""
-    maintenance = max(Flag.parse(facts.get("local/maintenance")) for facts in (mine, theirs))
-    return NodeFacts(links=links, me=_side(mine), peer=_side(theirs), maintenance=maintenance.yes)
+    maintenance = _is_set("local/maintenance", mine, theirs)
+    return NodeFacts(links=links, me=_side(mine), peer=_side(theirs), maintenance=maintenance)
+
+
+def _is_set(flag: str, mine: Facts, theirs: Facts) -> bool:
+    return max(Flag.parse(facts.get(flag)) for facts in (mine, theirs)).yes
 
 
 def _side(facts: Facts) -> Side:
@@ -133,6 +156,7 @@ def _guests(mine: Facts, theirs: Facts) -> list[VmFacts]:
             at_home=False,
             me=copy_of(mine, name)._replace(outgoing=mine.get(f"local/outgoing/{name}", "")),
             peer=copy_of(theirs, name)._replace(unready=f"local/unready/{name}" in theirs),
+            stopped=_is_set(f"local/stopped/{name}", mine, theirs),
         )
         for name in names
     ]

@@ -18,7 +18,8 @@ running stopped unfinished outgoing incoming failed off missed kept unready unmo
 shown told conffile resfile handmade generation freezing sectors mtu mac zone store oldkeys usb progress offer
 """.split()
 SUBFOLDERS = frozenset(f"local/{folder}" for folder in FOLDERS)
-HUNG, NO_RESET = "local/hung/", "local/noreset"  # kc-heartbeat may not write to local/, so these files lack that prefix
+# kc-heartbeat may not write to local/, so these files lack that prefix
+HUNG, NO_RESET, SLOW_DISKS = "local/hung/", "local/noreset", "local/slow"
 UNIMPORTANT = ("peer/decision", "peer/local/age", "peer/local/progress/")  # no decision depends on these
 MAX_VMS = 4000  # bounds the work that a peer can cause; this is not the supported number of guests
 
@@ -48,7 +49,7 @@ class FactExchange:
         self.written: dict[str, str] = {}
         self.failed = 0
         self.published = True  # could `alive` be written?
-        for name in ["links", "noreset", *run.below("drbd"), *run.below("hung"), *run.below("peer")]:
+        for name in ["links", "noreset", "slow", *run.below("drbd"), *run.below("hung"), *run.below("peer")]:
             run.remove(name)  # stale from the previous run; even/ and yields/ remain valid
 
     def cards(self) -> dict[str, Card]:

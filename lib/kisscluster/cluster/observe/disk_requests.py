@@ -7,29 +7,44 @@ import re
 from typing import NamedTuple
 
 from kisscluster.base.state import State, system_path
+from kisscluster.cluster.decide.hung_disk import Raid
 from kisscluster.cluster.observe import kernel
 
 BUSY = re.compile(r"^ *(\d+): cs:(\w+) .*\n.* (dw:\d+ dr:\d+ .*?)lo:[1-9]", re.M)
 LOCKS_BLOCKS = ("Sync", "PausedSync", "Verify")  # in these connection states, a request can wait for the peer's disk
-COMPLETED = (0, 4, 11, 15)  # the fields of a block device's `stat` that count reads, writes, discards and flushes
+# Fields of a block device's `stat`. Discards and flushes count as writes
+READS, WRITES = (0,), (4, 11, 15)
+TIMED, MILLISECONDS = (0, 4), (3, 7)  # without discards, which may be slow on a good disk
 
 
 class Waiting(NamedTuple):
-    """A minor with open requests. A *progress* is a text that changes whenever a request completes."""
+    """A minor with open requests.
+
+    A *progress* has one word for the open reads, and one for the open writes. Each changes when one of them completes.
+    """
 
     progress: str  # of its volume
     disks: list[str]  # the disks or partitions at the bottom of LVM and software RAID
     busy: dict[str, str]  # the progress of those that have requests, of any volume
+    raids: tuple[Raid, ...] = ()  # between the volume and the disks
+    completed: int = 0  # the volume's requests so far
+    took: float = 0.0  # their seconds in all
 
 
 def outstanding() -> dict[int, Waiting]:
     found = {}
     for minor, connection, counters in BUSY.findall(kernel.text_of(kernel.proc_drbd())):
-        volumes, disks = _below(f"drbd{minor}"), sorted(set(_physical(f"drbd{minor}")))
-        if connection.startswith(LOCKS_BLOCKS) and volumes and not any(map(_is_busy, volumes)):
+        device = f"drbd{minor}"
+        volumes, disks = _below(device), sorted(set(_physical(device)))
+        progress = " ".join(filter(None, map(_progress, volumes)))
+        if connection.startswith(LOCKS_BLOCKS) and volumes and not progress:
             continue
-        progress = " ".join([counters, *map(_progress, volumes)])  # DRBD's own counters miss flushes
-        found[int(minor)] = Waiting(progress, disks, {disk: _progress(disk) for disk in disks if _is_busy(disk)})
+        stat = [sum(field) for field in zip(*(_numbers(volume, "stat") for volume in volumes), strict=False)]
+        # A suspended volume shows no request. DRBD's own counters miss flushes
+        progress = progress or ",".join([*counters.split(), str(_sum(stat, READS + WRITES))])
+        busy = {disk: words for disk in disks if (words := _progress(disk))}
+        took = _sum(stat, MILLISECONDS) / 1000
+        found[int(minor)] = Waiting(progress, disks, busy, tuple(_raids(device)), _sum(stat, TIMED), took)
     return found
 
 
@@ -50,10 +65,31 @@ def _physical(device: str) -> list[str]:
     return [disk for lower in _below(device) for disk in _physical(lower)] or [device]
 
 
-def _is_busy(device: str) -> bool:
-    return any(count != "0" for count in kernel.text_of(f"{_folder(device)}/inflight").split())
+def _raids(device: str) -> list[Raid]:
+    lower = _below(device)
+    found = [raid for one in lower for raid in _raids(one)]
+    if len(lower) > 1 and (spare := _redundancy(device)) > 0:
+        found.append(Raid([_physical(one) for one in lower], spare))
+    return found
+
+
+def _redundancy(device: str) -> int:
+    """How many more members a software RAID could lose, at best."""
+    members, missing = (sum(_numbers(device, f"md/{name}")) for name in ("raid_disks", "degraded"))
+    by_level = {"raid1": members - 1, "raid4": 1, "raid5": 1, "raid6": 2, "raid10": members // 2}
+    return by_level.get(kernel.text_of(f"{_folder(device)}/md/level").strip(), 0) - missing
+
+
+def _numbers(device: str, file: str) -> list[int]:
+    return [int(word) for word in kernel.text_of(f"{_folder(device)}/{file}").split() if word.isdecimal()]
+
+
+def _sum(stat: list[int], fields: tuple[int, ...]) -> int:
+    return sum(count for field, count in enumerate(stat) if field in fields)
 
 
 def _progress(device: str) -> str:
-    fields = kernel.text_of(f"{_folder(device)}/stat").split()
-    return " ".join(field for number, field in enumerate(fields) if number in COMPLETED)
+    """Empty without an open request."""
+    stat = _numbers(device, "stat")
+    words = f"read:{_sum(stat, READS)}", f"written:{_sum(stat, WRITES)}"
+    return " ".join(word for word, count in zip(words, _numbers(device, "inflight"), strict=False) if count)

@@ -1,4 +1,4 @@
-"""Show the disks that hang on either node, and the guests that wait for them."""
+"""Show the disks that hang or are slow on either node, and the guests that wait for them."""
 
 from kisscluster.base import clock
 from kisscluster.base.node_names import ME, PEER, from_peer
@@ -23,6 +23,10 @@ def find_hung(local: LocalNode, node: NodeFacts) -> list[Problem]:
         found.append(_describe(local, node.me.hung, here=True))
     if node.peer.hung and node.alive:
         found.append(_describe(local, node.peer.hung, here=False))
+    if disks := local.run.read("slow"):
+        found.append(problem("slow:disk", local.config.me.name, node=ME, disks=disks))
+    if node.alive and (disks := local.run.read("peer/local/slow")):
+        found.append(problem("slow:disk", local.config.peer.name, PEER, node=PEER, disks=disks))
     return found
 
 

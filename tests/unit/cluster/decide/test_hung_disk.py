@@ -65,8 +65,8 @@ def test_node_with_a_hung_disk_does_not_reboot_if_a_guest_could_not_start_on_the
 
 def test_node_with_a_hung_disk_does_not_reboot_while_its_running_guests_are_unaffected() -> None:
     vms = [f.vm(f.APART, f.copy(f.ALONE, ahead=True)), WAITING._replace(name="db")]
-    assert reset_refusal(f.node(me=HUNG), vms, READY) == "the disks of the guests that it runs still answer"
-    assert reset_refusal(f.node(me=HUNG), vms[:1], READY) == ""
+    for guests in (vms, vms[:1], [WAITING._replace(stopped=True)]):
+        assert reset_refusal(f.node(me=HUNG), guests, READY) == "no guest needs that to continue"
 
 
 @pytest.mark.parametrize(("name", "seconds", "waits"), [("db", 239, True), ("db", 240, False), ("web1", 120, False)])

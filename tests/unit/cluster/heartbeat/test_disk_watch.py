@@ -53,12 +53,17 @@ class Machine:
             file.write_text(text)
             self.written[file] = text
 
-    def kernel(self, open: int = 1, written: int = 0, flushed: int = 0, connection: str = "Connected", below: int = 1):
+    def kernel(self, open: int = 1, written: int = 0, flushed: int = 0, connection: str = "Connected", below: int = 1,
+               read: int = 9, took: int = 0):
         text = PROC.format(open=open, written=written, sent=int(self.now), connection=connection)
         self.write(self.root / "proc", text)
-        self.put("dm-0/stat", f"9 0 72 4 {flushed} 0 8 0 {below} {int(self.now)} {int(self.now)} 0 0 0 0 0 0\n")
+        self.put("dm-0/stat", f"{read} 0 72 4 {flushed} 0 8 {took} {below} {int(self.now)} 0 0 0 0 0 0 0\n")
         for device in ("dm-0", "sdb3"):
             self.put(f"{device}/inflight", f"       0        {below}\n")
+
+    def raid(self, level: str = "raid1", degraded: int = 0) -> None:
+        for name, value in (("level", level), ("raid_disks", 2), ("degraded", degraded)):
+            self.put(f"md0/md/{name}", f"{value}\n")
 
     def run(self, seconds: int, **kernel) -> dict[str, str]:
         for _ in range(seconds):
@@ -81,7 +86,7 @@ def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Machine:
 def test_heartbeat_reports_a_disk_as_hung_after_30_seconds_without_a_completed_request(machine: Machine) -> None:
     assert machine.run(30) == {}
     assert machine.run(1) == {"local/hung/web1": "sdb3", "local/noreset": ""}
-    assert machine.run(1, written=4) == {}
+    assert machine.run(1, written=4, flushed=1) == {}
 
 
 def test_node_resets_itself_after_its_disk_has_hung_for_two_minutes(machine: Machine) -> None:
@@ -95,13 +100,13 @@ def test_idle_disk_is_not_reported_as_hung(machine: Machine) -> None:
 
 def test_disk_that_needs_20_seconds_for_each_write_is_not_reported_as_hung(machine: Machine) -> None:
     for request in range(8):
-        assert machine.run(20, written=request // 2, flushed=request) == {}
+        assert machine.run(20, written=request // 2, flushed=request).keys() <= {"local/slow"}
 
 
 def test_slow_disk_that_serves_other_guests_first_is_not_reported_as_hung(machine: Machine) -> None:
     for request in range(20):
         machine.put("sdb3/stat", f"0 0 0 0 {request} 0 0 0 20 0 0\n")
-        assert machine.run(20) == {}
+        assert machine.run(20).keys() <= {"local/slow"}
 
 
 def test_request_that_never_completes_on_a_busy_disk_resets_the_node_after_about_16_minutes(machine: Machine) -> None:
@@ -157,3 +162,36 @@ def test_heartbeat_reports_that_it_lacks_the_permission_to_reboot_for_a_hung_dis
 def test_hung_drbd_resource_with_an_invalid_guest_name_is_left_out_of_the_heartbeat(machine: Machine) -> None:
     (machine.root / "by-res/web1").rename(machine.root / "by-res/0 odd")
     assert list(machine.run(31)) == ["local/noreset"]
+
+
+def test_raid_gets_ten_minutes_to_drop_a_member(machine: Machine) -> None:
+    machine.raid()
+    assert "RAID" in machine.run(600)["local/noreset"] and not machine.resets
+    machine.run(3)
+    assert machine.resets == [603]
+
+
+@pytest.mark.parametrize(("level", "degraded", "other"),
+                         [("raid0", 0, "0 0"), ("raid1", 1, "0 0"), ("raid1", 0, "0 1")])
+def test_raid_that_needs_the_hung_disks_does_not_delay_the_reset(
+        machine: Machine, level: str, degraded: int, other: str) -> None:
+    machine.raid(level, degraded)
+    machine.put("sda3/inflight", other)
+    machine.run(121)
+    assert machine.resets == [121]
+
+
+def test_writes_hang_although_reads_succeed(machine: Machine) -> None:
+    for read in range(31):
+        machine.put("sdb3/stat", f"{read} 0 0 0 0 0 0 0 1 0 0\n")
+        machine.run(1, read=read)
+    assert machine.watch.facts.get("local/hung/web1") == "sdb3"
+
+
+@pytest.mark.parametrize(("milliseconds", "facts"), [(18000, {"local/slow": "sdb3"}), (500, {})])
+def test_disk_that_completes_a_write_every_second_is_slow_if_each_took_long(
+        machine: Machine, milliseconds: int, facts: dict[str, str]) -> None:
+    for request in range(40):
+        machine.run(1, flushed=request, took=request * milliseconds)
+    assert machine.run(59, open=0, below=0) == facts
+    assert machine.run(1, open=0, below=0) == {}

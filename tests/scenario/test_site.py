@@ -1,5 +1,7 @@
 """The reference site with its twenty guests, at 1 Gbit/s."""
 
+from functools import partial
+
 import pytest
 
 from kisscluster.cluster.commands.arguments import load_node
@@ -7,6 +9,7 @@ from kisscluster.cluster.commands.migrate_queue import forecast
 from kisscluster.cluster.observe.last_good_config import known_vms
 from tests.scenario.language import parse_step
 from tests.scenario.sim import faults
+from tests.scenario.sim.forks import apart
 from tests.scenario.sim.site import reference_site
 from tests.scenario.sim.transfer import Hardware
 from tests.scenario.sim.world import World
@@ -112,3 +115,67 @@ def test_reboot_with_too_little_time_migrates_guests_by_priority_and_restarts_th
     assert min(times, key=times.get) == "vm10"
     assert set(world.reboots.boots) == set(before.too_slow) and len(before.too_slow) == 8
     assert not any("stays" in line for _, _, line in world.lines), "no migration was begun in vain"
+
+
+# Steps, and the seconds between them. The sender and the receiver take turns as {node}.
+PASSING = {
+    "LAN cable": ("unplug {node} production", 20, "plug {node} production"),
+    "storage cable": ("unplug {node} storage", 5, "plug {node} storage"),
+    "switch": ("switch off", 55, "switch on"),
+    "stall": ("hang {node}", 2, "wake {node}"),
+    "heartbeat": ("kill {node} kc-heartbeat",),
+    "resync": ("resync 120", "unplug {node} storage", 5, "plug {node} storage"),
+}
+# Seconds after the first migration is requested. The small guests move first, and the database last.
+MOMENTS = (0, 1, 8, 25, 50, 90, 140, 220, 320, 400)
+
+
+def play(world, *steps):
+    for step in steps:
+        if isinstance(step, str):
+            faults.do(world, parse_step(step))
+        else:
+            world.run(step)
+
+
+def begin_move(move):
+    """The site as node1's guests begin to move, and their target."""
+    world = site(USUAL, failback_after="20")
+    world.obedient = True
+    if move == "failback":
+        world.loads["web1"].rate = 100  # or the database would wait for a quieter time
+        play(world, "panic node1")
+        arrivals(world, guests_of(world, "node1"), "node2", 30)
+        while not world.machines["node2"].run.names("local/outgoing"):
+            assert world.now < 300, world.story()
+            world.run(0.5)
+        world.reboots.boots.clear()
+        return world, "node1"
+    play(world, "reboot node1" if move == "reboot" else "type node1 kc-standby on")
+    return world, "node2"
+
+
+def restarted_by(world, fault, node, target):
+    play(world, *(step.format(node=node) if isinstance(step, str) else step for step in PASSING[fault]))
+    arrivals(world, guests_of(world, "node1"), target, 1500)
+    return sorted(world.reboots.boots)
+
+
+@pytest.mark.long(minutes=1)
+def test_storage_cable_that_is_pulled_briefly_during_a_reboot_restarts_no_guest():
+    world, target = begin_move("reboot")
+    world.run(25)
+    assert not restarted_by(world, "storage cable", "node1", target)
+
+
+@pytest.mark.hours
+@pytest.mark.parametrize("fault", PASSING)
+@pytest.mark.parametrize("move", ["reboot", "standby", "failback"])
+def test_passing_fault_at_ten_moments_of_a_planned_move_restarts_no_guest(move, fault):
+    world, target = begin_move(move)
+    begun = world.now
+    for index, moment in enumerate(MOMENTS):
+        world.run(begun + moment - world.now)
+        assert not runs_on(world, "web1", target), "the move has already ended"
+        node = ("node1", "node2")[index % 2]
+        assert not apart(partial(restarted_by, world, fault, node, target)), f"on {node} after {moment} s"

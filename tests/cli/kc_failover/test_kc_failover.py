@@ -9,6 +9,7 @@ from kisscluster.base.config import load_vm
 from kisscluster.base.state import State
 from kisscluster.cluster.commands.kc_failover import drop_obsolete_ahead
 from tests.cli.drbd_states import BOTH_SECONDARY, DISCONNECTED, FROZEN, PRIMARY, PRIMARY_ALONE, SECONDARY
+from tests.cli.fake_qemu import fake_qemu
 from tests.cli.marks import needs_root
 from tests.cli.migration import RUNS_HERE
 from tests.cli.node import DEAD, DRBDADM_WRAPPER, FakeNode, put, until, wait_for_polls
@@ -189,19 +190,16 @@ def test_failover_starts_the_migration_receiver_only_if_the_requesting_peer_is_a
 
 
 def test_node_shutdown_waits_for_a_guests_incoming_migration_to_end_before_migrating_it_back(node: FakeNode) -> None:
-    """Only then can the guest be sent back. With a stale heartbeat, there is no wait."""
+    """Only then can the guest be sent back."""
     node.drbd("web1", PRIMARY)
     node.facts({**RUNS_HERE, "local/leaving": "", "peer/local/outgoing/web1": "gone"})
-    argv, moves = node.argv("kc-failover", "--leave"), node.run / "local/outgoing/web1"
-    with node.started("kc-failover", "--leave") as process:
+    moves = node.run / "local/outgoing/web1"
+    with fake_qemu(node, lambda *_: {}), node.started("kc-failover", "--leave") as process:
         until((node.run / "plan").exists)
         wait_for_polls(process.pid, 5)
         assert process.poll() is None and not moves.exists()
         node.facts({"peer/local/outgoing/web1": None})
         until(moves.exists)
-    node.facts({"peer/local/outgoing/web1": "gone", "local/outgoing/web1": None})
-    node.beat()  # the last beat
-    assert subprocess.run(argv, env=node.environment(), stdout=subprocess.DEVNULL).returncode == 0
 
 
 def test_dry_run_of_failover_reports_a_stale_heartbeat(node: FakeNode) -> None:

@@ -49,6 +49,15 @@ def test_migration_receiver_records_that_a_backup_left_the_guest_frozen(node: Fa
     assert (node.run / "local/freezing/web1").exists() == marked
 
 
+def test_paused_guest_stays_paused_after_its_migration(node: FakeNode) -> None:
+    node.drbd("web1", PRIMARY)
+    node.facts({"peer/local/outgoing/web1": "gone", "local/incoming/web1": "16010 ready",
+                "peer/local/paused/web1": "yes"})
+    with fake_qemu(node, receiver) as fake:
+        assert node.call("kc-migrate", "--direct", "web1").returncode == 0 and not fake.was_asked("cont")
+    assert (node.run / "local/running/web1").exists() and not (node.run / "local/incoming/web1").exists()
+
+
 def test_migration_receiver_resets_the_guests_systemd_units_before_it_starts_qemu(node: FakeNode) -> None:
     """The disk's unit may still be active, and three arrivals in ten minutes must not hit the start limit."""
     node.drbd("web1", SECONDARY)

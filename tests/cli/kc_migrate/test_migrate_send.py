@@ -1,6 +1,8 @@
 """kc-migrate on the node that sends the guest, with a fake QEMU."""
 
 import json
+import subprocess
+from contextlib import ExitStack, contextmanager
 from typing import Any
 
 import pytest
@@ -47,6 +49,51 @@ def test_migration_sender_sends_the_guest_quits_qemu_and_demotes_the_disk(node: 
         assert "pause-before-switchover" not in "".join(fake.asked)
     assert node.called() == ["drbdadm secondary web1", "drbdadm net-options --allow-two-primaries=no web1"]
     assert (node.run / "local/stopping/web1").exists() and not (node.run / "local/outgoing/web1").exists()
+
+
+@contextmanager
+def reader(node: FakeNode):
+    with open(f"{node.environment()['KC_BY_RES']}/web1/0", "a+b") as disk:
+        process = subprocess.Popen(["cat"], stdin=subprocess.PIPE, stdout=disk)
+    with process:
+        yield f"its disk is held open by cat (process {process.pid})"
+
+
+def test_migrate_refuses_and_names_a_program_that_has_the_disk_open(node: FakeNode) -> None:
+    node.drbd("web1", PRIMARY)
+    node.facts(dict(RUNS_HERE))
+    with reader(node) as reason:
+        done = node.call("kc-migrate", "--no-wait", "web1")
+    assert done.returncode == 75 and reason in done.stderr and not node.called()
+
+
+def test_guest_continues_on_the_sender_if_a_program_opens_its_disk_during_the_migration(node: FakeNode) -> None:
+    def answer(command: str, fake: FakeQemu) -> Any:
+        if command == "migrate":
+            stack.enter_context(reader(node))
+        is_resumed = command == "query-status" and fake.was_asked("cont")
+        return {"status": "running"} if is_resumed else sender("completed")(command, fake)
+    begin_migration(node)
+    peer_finishes(node, PRIMARY)
+    with fake_qemu(node, answer) as fake, node.beating(), ExitStack() as stack:
+        node.call("kc-migrate", "--direct", "web1")
+        assert fake.was_asked("cont") and not fake.was_asked("quit")
+    assert (node.run / "migration/web1").read_text().startswith("failed: its disk is held open by cat")
+
+
+def test_migration_sender_reports_a_paused_guest_to_the_receiver(node: FakeNode) -> None:
+    mark, reported = node.run / "local/paused/web1", []
+
+    def answer(command: str, fake: FakeQemu) -> Any:
+        if command == "quit":
+            reported.append(mark.exists())
+        is_paused = command == "query-status" and not fake.was_asked("migrate")
+        return {"status": "paused"} if is_paused else sender("completed")(command, fake)
+    begin_migration(node)
+    peer_finishes(node, SECONDARY)
+    with fake_qemu(node, answer), node.beating():
+        assert node.call("kc-migrate", "--direct", "web1").returncode == 0
+    assert reported == [True] and not mark.exists()
 
 
 def test_migration_pauses_a_guest_with_pvscsi_before_the_switchover(node: FakeNode) -> None:

@@ -17,10 +17,10 @@ from types import ModuleType
 from typing import Any
 
 from kisscluster.cluster.decide.drbd_state import Drbd
-from kisscluster.cluster.decide.facts import GONE, LOST, Copy, Links, NodeFacts
+from kisscluster.cluster.decide.facts import GONE, LOST, NEW, STEADY, Copy, Links, NodeFacts
 from kisscluster.cluster.decide.fence_peer import REFUSED, STONITHED, UNREACHABLE, WAIT
 from kisscluster.cluster.decide.operator_flags import Flag
-from kisscluster.cluster.decide.plan import SEND, STOP
+from kisscluster.cluster.decide.plan import LEAVE, STOP
 from kisscluster.cluster.decide.promote import CLAIM, GO, GO_ALONE
 from kisscluster.cluster.decide.quorum import NONE
 from kisscluster.cluster.decide.safety_rules import may_go_alone
@@ -216,7 +216,7 @@ MUTANTS = [
         "cluster.decide.safety_rules.may_give_up": becomes(lambda node, vm: vm.connected and node.alive and node.peer.fit)}),
     Mutant("35-shut-down-instead-of-moved", "a guest that must leave is shut down, though it could migrate", {
         "cluster.decide.plan.how_to_move": answers(lambda how, decision, *_: (
-            STOP if how == SEND and decision.kind == NONE else how))}),
+            STOP if how == LEAVE else how))}),
     Mutant("36-the-mark-of-a-killed-program-stays", "ahead stays if its writer is killed before the second check", {
         "cluster.decide.safety_rules.both_ahead": NO}),
     Mutant("37-the-last-good-copy-is-not-marked", "the last good copy is not marked when the peer's disk fails", {
@@ -250,15 +250,39 @@ MUTANTS = [
         "cluster.heartbeat.switch_witness.SwitchWitness.confirms": becomes(lambda witness, deadtime: (
             witness.asked <= witness.last))}),
     Mutant("51-a-restart-for-a-lost-lan", "a guest that cannot migrate is restarted before the LAN is gone", {
-        "cluster.decide.safety_rules.may_give_up": hears(lambda node, vm: (node._replace(lost_alone=False), vm))}),
+        "cluster.decide.deadline.budget": answers(lambda time, node, _: time._replace(restart=node.lost_alone))}),
     Mutant("52-a-migration-begins-that-cannot-end", "a reboot ignores how long a migration takes", {
-        "cluster.decide.migration_order.budget": answers(lambda time, *_: time._replace(seconds=1e9))}),
+        "cluster.decide.deadline.budget": answers(lambda time, *_: time._replace(seconds=1e9))}),
     Mutant("53-a-restart-for-a-brief-loss-of-the-lan", "a large guest is restarted as soon as its LAN is gone", {
-        "cluster.decide.migration_order.budget": answers(lambda time, node, *_: time._replace(restart=node.me.lan == GONE))}),
+        "cluster.decide.deadline.budget": answers(lambda time, node, *_: time._replace(restart=node.me.lan == GONE))}),
     Mutant("54-a-failback-crawls", "a failback slows a guest down for as long as it takes", {
         "cluster.decide.migration_pace.give_up": hears(lambda pace, left, time, needed: (pace, left, time, True))}),
     Mutant("55-the-heartbeat-ends-before-the-failover", "a node shuts down before its peer has booted a stopped guest", {
         "cluster.decide.safety_rules.awaits_failover": NO}),
+    Mutant("56-a-shutdown-does-not-wait", "a shutdown ends at the first fault", {
+        "cluster.decide.deadline.may_pass": NO}),
+    Mutant("57-a-shutdown-waits-for-an-old-fault", "a fault from before a shutdown delays it for 25 minutes", {
+        "cluster.decide.deadline.OLD_FAULT": lambda seconds: inf}),
+    Mutant("58-one-attempt", "a migration that a passing fault broke is not repeated", {
+        "cluster.commands.migrate_send.failures_after": becomes(lambda move, why: 3)}),
+    Mutant("59-attempts-without-end", "a migration that always fails is repeated for ever", {
+        "cluster.commands.migrate_send.failures_after": answers(lambda count, *_: min(2, count))}),
+    Mutant("60-the-minute-runs-for-a-dead-switch", "time without a LAN counts while the peer has none either", {
+        "cluster.decide.lan_clock.LanClock.after": hears(lambda clock, node, now: (
+            clock, node._replace(peer=node.peer._replace(lan=STEADY)), now))}),
+    Mutant("61-a-moment-of-lan-resets-the-minute", "a LAN that works for a moment counts as repaired", {
+        "cluster.decide.lan_clock.LanClock.after": answers(lambda new, _, node, now: type(new)() if node.me.lan == NEW else new)}),
+    Mutant("62-the-power-is-cut-without-a-reason", "a restart continues after its reason has passed", {
+        "cluster.commands.migrate_restart.reason_holds": answers(lambda holds, move: True)}),
+    Mutant("63-a-reset-is-no-deadline", "a migration begins that the reset will cut", {
+        "cluster.observe.migration_queue.until_reset": becomes(lambda place, node: inf)}),
+    Mutant("64-a-held-disk-is-given-up", "a guest leaves though another program has its disk open", {
+        "cluster.decide.deadline.how_to_leave": hears(lambda node, vm, tried, time, fits: (
+            node, vm, tried._replace(held=False), time, fits))}),
+    Mutant("65-arrived-memory-is-thrown-away", "the receiver does not wait until the sender's disk is closed", {
+        "cluster.decide.migrate.awaits_demotion": NO}),
+    Mutant("66-a-paused-guest-is-resumed", "a migration resumes a guest that a person has paused", {
+        "cluster.commands.migrate_send.note_pause": becomes(lambda move: None)}),
     Mutant("70-any-frozen-disk-fences", "the peer is fenced though the proof permits nothing", {
         "cluster.decide.safety_rules.waits_for_proof": answers(lambda waits, node, vm: waits or vm.frozen)}),
     Mutant("71-fencing-from-old-facts", "kc-fence does not check again that it helps", {

@@ -20,7 +20,14 @@ from kisscluster.base.finding import Finding
 from kisscluster.cluster.commands import kc_failover, migrate_common, periodic, weighing
 from kisscluster.cluster.decide.facts import NodeFacts
 from kisscluster.cluster.for_tools import empty_disk, hooks
-from kisscluster.cluster.observe import disk_requests, kernel, last_good_config, migration_sizes, state_files
+from kisscluster.cluster.observe import (
+    disk_holders,
+    disk_requests,
+    kernel,
+    last_good_config,
+    migration_sizes,
+    state_files,
+)
 from kisscluster.cluster.observe.migration_sizes import SAMPLES, Sample
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.hypervisor import agent, io_threads, kvm_cpu, multicast, qemu, sockets, zstd
@@ -100,6 +107,8 @@ class Qmp:
         actions: dict[str, Callable[[], object]] = {
             "migrate": guest.migrate, "migrate_cancel": guest.cancel, "cont": guest.cont,
             "quit": lambda: guest.obey("quit"), "system_powerdown": lambda: guest.obey("system_powerdown")}
+        if command == "system_powerdown" and here().clock_task().program == "kc-migrate":
+            here().world.deadlines.stopped_by_us(here(), guest.name)
         if command in actions:
             actions[command]()
         return {}
@@ -152,6 +161,7 @@ PATCHES: dict[ModuleType, dict[str, Any]] = {
                     "guests": lambda: dict(enumerate(here().world.mirrors))},
     link_speed: {"card_speed": lambda address: here().world.card if here().world.loads else 0, "measure": measure,
                  "serving": lambda address, port, client: nullcontext(True)},
+    disk_holders: {"refusal": lambda name: ""},
     zstd: {"speed": lambda: here().world.hardware.compression if here().world.loads else 0},
     migration_sizes: {"resident": lambda pid: 0.0},
     state_files: {"node_facts": node_facts},

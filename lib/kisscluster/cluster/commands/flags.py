@@ -10,6 +10,8 @@ from kisscluster.cluster.decide.operator_flags import Flag
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.state_files import LocalNode, read_flag
 
+FAILURES = "failures"  # folder of state files: how often a migration has failed in a row
+
 
 def set_flag(call: Call, local: LocalNode, name: str, yes: bool, text: str = "", after: Flag | None = None) -> Flag:
     """Store a flag durably, with a counter higher than any known from either node.
@@ -70,7 +72,9 @@ def clear_failure(call: Call, local: LocalNode, name: str) -> None:
 
 def request_migration(call: Call, local: LocalNode, name: str, planned: bool = False) -> None:
     """Request a live migration to the peer. kc-failover on both nodes carries it out. `planned`: not by hand."""
-    call.remove(local.run, f"local/missed/{name}")
+    is_repeated = call.remove(local.run, f"local/missed/{name}") or local.run.has(f"plain/{name}")
+    if not is_repeated:
+        call.remove(local.run, f"{FAILURES}/{name}")
     call.write_or_remove(local.run, f"planned/{name}", "0" if planned else "")
     call.write(local.run, f"migration/{name}", "asked")
     call.write(local.run, f"local/outgoing/{name}", SENDING)

@@ -14,7 +14,7 @@ from kisscluster.cluster.commands.flags import clear_failure, request_migration
 from kisscluster.cluster.commands.markers import claim
 from kisscluster.cluster.commands.wakeups import consume_wakeup, note_run
 from kisscluster.cluster.decide import plan as plans
-from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
+from kisscluster.cluster.decide.facts import GONE, NodeFacts, VmFacts
 from kisscluster.cluster.decide.plan import Action, plan
 from kisscluster.cluster.decide.quorum import Decision, decide, exit_status
 from kisscluster.cluster.decide.safety_rules import both_ahead, is_mirrored, only_copy
@@ -24,7 +24,7 @@ from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.capacity import guest, node_capacity
 from kisscluster.cluster.observe.fencing import fencing_helps
 from kisscluster.cluster.observe.last_good_config import cache_config, known_vms
-from kisscluster.cluster.observe.state_files import LocalNode, facts_of, facts_of_all, vm_facts
+from kisscluster.cluster.observe.state_files import LANLESS, LocalNode, facts_of, facts_of_all, vm_facts
 
 UNITS = {
     plans.START: ("start", "vm"),
@@ -36,7 +36,7 @@ UNITS = {
     plans.TAKE: ("start", "migrate"),
 }
 
-# seconds, while the node shuts down: between two passes, the same during a long migration, and for one pass
+# seconds, while the node shuts down: between two passes, the same during a long migration or a fault, and for one pass
 LEAVE_INTERVAL, LEAVE_LONG_INTERVAL, LEAVE_PASS_TIMEOUT = 0.2, 1.0, 10.0
 CANCEL_TIME = 60.0  # seconds after the deadline in which both nodes end a migration, so that the guest can boot there
 QUORUM_LOCK_TIMEOUT = 1.0  # seconds: enough to set a flag; a longer holder of the lock must not delay a failover
@@ -124,12 +124,23 @@ def record_starts(call: Call, local: LocalNode, actions: list[Action], guests: l
             call.remove(local.run, "turn")
 
 
+def record_leaving(call: Call, local: LocalNode, node: NodeFacts, actions: list[Action]) -> None:
+    """Request the restarts from kc-migrate@VM, and make a reset wait for the guests that can still leave."""
+    restarts = {action.vm for action in actions if action.mark == plans.RESTART}
+    steps = (plans.SEND, plans.MIGRATE, plans.RETRY, plans.LATE, plans.STOP)
+    delays_reset = node.me.hung and any(action.verb in steps and action.vm not in node.me.hung for action in actions)
+    with suppress(OSError):
+        for name in restarts | set(local.run.names(plans.RESTART)):
+            call.write_or_remove(local.run, f"{plans.RESTART}/{name}", "yes" if name in restarts else "")
+        call.write_or_remove(local.run, "local/emptying", "yes" if delays_reset else "")
+
+
 def jobs(actions: list[Action]) -> dict[str, list[str]]:
     """Group the units by systemctl verb. Stops come first, so that releasing a guest is never delayed."""
     out: dict[str, list[str]] = {"stop": [], "start": []}
     for action in actions:
         if action.verb in UNITS:
-            verb, kind = UNITS[action.verb]
+            verb, kind = UNITS[plans.MIGRATE if action.mark == plans.RESTART else action.verb]
             out[verb].append(unit(kind, action.vm))
     return out
 
@@ -188,7 +199,7 @@ def plan_with_migrations(
     local: LocalNode, decision: Decision, node: NodeFacts, vms: list[Vm], facts: list[VmFacts]
 ) -> list[Action]:
     actions = plan_guests(local, decision, node, facts)
-    leaving = {action.vm for action in actions if action.verb in (plans.SEND, plans.STOP)}
+    leaving = {action.vm for action in actions if action.verb in (plans.LEAVE, plans.SEND, plans.STOP)}
     if not leaving and not any(vm.me.missed for vm in facts):
         return actions
     from kisscluster.cluster.commands.migrate_queue import retries, schedule  # a failover need not wait for these
@@ -211,7 +222,12 @@ def run_once(call: Call) -> int:
         disks = kernel.read()
         facts = [vm_facts(local, vm.name, vm.node, disks) for vm in vms]
 
+        if not call.dry and (node.me.lan == GONE or local.run.has(LANLESS)):
+            from kisscluster.cluster.commands.migrate_queue import run_lan_clock  # a failover need not wait for it
+
+            run_lan_clock(call, local, node)
         actions = plan_with_migrations(local, decision, node, vms, facts)
+        record_leaving(call, local, node, actions)
         guests: list[Guest] = []
         if any(action.verb in (plans.START, plans.TAKE) for action in actions):
             here = [fact.me.running or bool(fact.me.incoming) for fact in facts]
@@ -248,26 +264,20 @@ def run_once(call: Call) -> int:
 
 def leave(call: Call) -> int:
     """Loop until the guests have left. During a shutdown nothing wakes us, and only kc-migrate@VM can be started."""
-    from kisscluster.cluster.commands.leaving import DEADLINE, disconnect_disks, set_deadline  # not for a failover
+    from kisscluster.cluster.commands.leaving import DEADLINE, Wait, disconnect_disks, set_deadline  # only for this
 
     end = clock.monotonic() + set_deadline(call) + CANCEL_TIME
     call.timeout = call.runner.timeout = LEAVE_PASS_TIMEOUT
-    # two idle passes: a migration that ends during a pass frees a slot for the next guest
-    idle = 0
+    wait, idle = Wait(call), 0
+    # two idle passes: a migration or a fault that ends during a pass lets the next guest begin
     while idle < 2 and clock.monotonic() < end:
-        arrived = set[str]()
         with suppress(Failure):  # one unreadable configuration must not keep other guests here
-            node = state_files.node_facts(load_node(call))
-            # a guest that has just arrived is sent back once the peer has finished its part
-            if node.alive and not node.stale:
-                arrived = set(call.run.names("local/running")) & set(call.run.names("peer/local/outgoing"))
             run_once(call)
         if call.dry:
             idle = 1
             break
-        busy = arrived or call.run.names("local/outgoing") or call.run.names("local/incoming")
-        idle = 0 if busy else idle + 1
-        clock.sleep(LEAVE_LONG_INTERVAL if call.run.names("local/progress") else LEAVE_INTERVAL)
+        idle = 0 if wait.continues() else idle + 1
+        clock.sleep(LEAVE_LONG_INTERVAL if wait.reason or call.run.names("local/progress") else LEAVE_INTERVAL)
     call.remove(call.run, DEADLINE)
     local = load_node(call)
     disconnect_disks(call, local, known_vms(local)[0])

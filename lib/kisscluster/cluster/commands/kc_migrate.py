@@ -12,10 +12,13 @@ from kisscluster.cluster.commands.flags import request_migration
 from kisscluster.cluster.commands.migrate_common import DONE_TIMEOUT, READY_TIMEOUT, Move
 from kisscluster.cluster.commands.migrate_queue import WAIT, time_to_wait
 from kisscluster.cluster.commands.migrate_receive import receive
+from kisscluster.cluster.commands.migrate_restart import restart_on_peer
 from kisscluster.cluster.commands.migrate_send import send
 from kisscluster.cluster.decide.migrate import LEFT, refusal
 from kisscluster.cluster.decide.migration_time import LONG_PAUSE, SHORT_PAUSE
+from kisscluster.cluster.decide.plan import RESTART
 from kisscluster.cluster.decide.quorum import HOME, decide
+from kisscluster.cluster.observe import disk_holders
 from kisscluster.cluster.observe.cpu_compatibility import cpu_mismatch
 
 
@@ -33,7 +36,7 @@ def request_and_follow(move: Move) -> int:
     arrived = clock.monotonic() + DONE_TIMEOUT
     while move.facts.peer.outgoing == LEFT and clock.monotonic() < arrived:
         move.refresh()  # the guest has just arrived, and the peer is about to finish its part
-    if why := refusal(move.node, move.facts):
+    if why := refusal(move.node, move.facts) or disk_holders.refusal(move.name):
         raise Failure(Exit.AGAIN, f"{move.name}: {why}")
     if why := cpu_mismatch(move.local, move.vm):
         raise Failure(Exit.NO, f"{move.name} cannot be live-migrated: {why}")
@@ -71,7 +74,7 @@ def follow(move: Move) -> None:
     last_step = LONG_PAUSE if move.local.run.has(f"busy/{move.name}") else SHORT_PAUSE
     unnoticed = 2 * POLL_INTERVAL  # the sender asks QEMU, and this command reads the sender's file
     pause = (resumed or clock.monotonic()) - handed + last_step + unnoticed
-    outcome = f"was paused for at most {pause:.1f} s" if handed else progress
+    outcome = f"was paused for at most {pause:.1f} s" if handed and move.facts.peer.running else progress
     move.call.log(f"{move.name}: {outcome}")
 
 
@@ -81,6 +84,9 @@ def work(call: Call) -> int:
     if not for_unit(call, "direct"):
         return request_and_follow(move)
     call.runner.timeout = READY_TIMEOUT
+    is_to_restart = call.remove(call.run, f"{RESTART}/{move.name}") and not call.dry
+    if is_to_restart and move.facts.me.running and not move.facts.moving:
+        return restart_on_peer(move)
     return send(move) if move.facts.me.outgoing else receive(move)
 
 

@@ -29,6 +29,8 @@ from kisscluster.cluster.observe.state_files import LocalNode, facts_of
 from kisscluster.hypervisor import agent, qemu
 
 BUTTON_INTERVAL = 10.0  # seconds; some guests miss the first press of the power button
+PRESSED = "pressed"  # folder of state files: for how many seconds a guest was asked to shut down for a move
+SLOWEST_SHUTDOWN = 3600.0  # seconds after that in which a power-off is not the guest's own wish; updates take long
 # seconds: for the journal to answer (it may hang), and how far back it is searched for the last start
 JOURNAL_TIMEOUT, JOURNAL_WINDOW = 2.0, 60.0
 # exit statuses of kc-vm-start (something is missing) and setpriv(1) (cannot run QEMU); the first of systemd's own
@@ -128,6 +130,9 @@ def clean_up(call: Call, vm: Resource) -> int:
     gave_up = call.environment.get("EXIT_STATUS") == str(int(Exit.AGAIN))  # from kc-vm-start, before QEMU ran
     clean = call.environment.get("SERVICE_RESULT") == "success" and not gave_up
     asked = call.remove(call.run, f"local/stopping/{vm.name}")
+    if (age := call.run.age(f"{PRESSED}/{vm.name}")) is not None:
+        asked |= clean and age < SLOWEST_SHUTDOWN
+        call.remove(call.run, f"{PRESSED}/{vm.name}")
     if clean and not asked and call.run.has(f"local/running/{vm.name}"):
         call.log(f"{vm.name}: the guest switched itself off; start it again with: kc-vm-start {vm.name}")
         call.write(call.run, f"local/off/{vm.name}", "")

@@ -9,11 +9,17 @@ from kisscluster.base.config import Vm
 from kisscluster.base.exits import Failure
 from kisscluster.cluster.act import drbd
 from kisscluster.cluster.commands.arguments import load_node, named_vm
-from kisscluster.cluster.commands.migrate_queue import running_here, shutdown_allows
+from kisscluster.cluster.commands.migrate_queue import attempts, running_here, shutdown_allows
+from kisscluster.cluster.decide.deadline import how_to_leave, may_pass, patience
+from kisscluster.cluster.decide.migrate import refusal
+from kisscluster.cluster.decide.plan import RETRY
+from kisscluster.cluster.decide.quorum import NONE, decide
 from kisscluster.cluster.decide.safety_rules import awaits_failover, leaves_behind
 from kisscluster.cluster.observe import protocol_v1
 from kisscluster.cluster.observe.last_good_config import known_vms
+from kisscluster.cluster.observe.migration_queue import time_budget
 from kisscluster.cluster.observe.state_files import DEADLINES, LocalNode, facts_of, facts_of_all
+from kisscluster.hypervisor import qemu
 
 DEADLINE = f"{DEADLINES}/leave"  # exists while guests migrate
 AHEAD_TIMEOUT, AHEAD_INTERVAL = 5.0, 0.2  # seconds for the peer to set `ahead` on the disks that it will have alone
@@ -29,6 +35,41 @@ def set_deadline(call: Call) -> float:
         if not call.dry:
             call.write(local.run, DEADLINE, f"{clock.boottime() + seconds:.0f}")
     return seconds
+
+
+class Wait:
+    """A shutdown waits for its migrations, and for whatever keeps a guest from migrating and may pass."""
+
+    def __init__(self, call: Call) -> None:
+        self.call, self.reason = call, ""
+        self.has_begun, self.since = False, clock.monotonic()
+
+    def continues(self) -> bool:
+        run, before, self.reason = self.call.run, self.reason, ""
+        if run.names("local/outgoing") or run.names("local/incoming"):
+            self.has_begun, self.since = True, clock.monotonic()
+            return True
+        with suppress(OSError, Failure):
+            self.reason = self._obstacle(load_node(self.call))
+        if self.reason and not before:
+            self.call.log(f"the shutdown waits for {self.reason}")
+        waited = clock.monotonic() - self.since
+        return bool(self.reason) and waited < patience(self.has_begun, run.has(f"{DEADLINES}/power"))
+
+    def _obstacle(self, local: LocalNode) -> str:
+        for vm, node, facts in facts_of_all(local, running_here(local, known_vms(local)[0])):
+            time, decision = time_budget(local, node), decide(node)
+            has_qemu = not qemu.Process(local.run, vm.name).gone(0)  # a shutdown restarts none that has crashed
+            if time.seconds <= 0 or not (has_qemu and may_pass(node, facts)):
+                continue
+            self.has_begun |= facts.connected and not facts.me.same
+            if why := refusal(node, facts):
+                return f"{vm.name}: {why}"
+            if decision.kind != NONE or (time.hurry and not time.restart):
+                return f"{vm.name}: this node has a fault that may pass: see kc-status"
+            if how_to_leave(node, facts, attempts(local, vm, facts), time, True) == RETRY:
+                return f"{vm.name}: {facts.me.missed or 'it may be shutting down'}"
+        return ""
 
 
 def disconnect_disks(call: Call, local: LocalNode, guests: list[Vm]) -> None:

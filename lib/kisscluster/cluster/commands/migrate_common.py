@@ -13,6 +13,7 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.signals import ENDS
 from kisscluster.base.systemd import enqueue, unit
 from kisscluster.cluster.act import drbd
+from kisscluster.cluster.commands.flags import FAILURES
 from kisscluster.cluster.decide.compression import Method
 from kisscluster.cluster.decide.migrate import FIRST_PORT, PORTS, abort_reason
 from kisscluster.cluster.decide.quorum import decide
@@ -24,6 +25,7 @@ from kisscluster.hypervisor.qmp import Qmp
 QMP_TIMEOUT, CANCEL_TIMEOUT = 5.0, 20.0  # seconds for QEMU to answer, and to finish a cancellation
 READY_TIMEOUT, DONE_TIMEOUT = 90.0, 60.0  # seconds for the peer to get ready, and to finish
 MAX_REASON_LENGTH = 200  # characters; the reason travels in the heartbeat
+STAYS_PAUSED = "local/paused"  # folder of state files: the receiver must not resume this guest
 METHOD = "method"  # folder of state files: whether the current migration is compressed
 
 
@@ -57,7 +59,8 @@ class Move:
     def note(self, folder: str, value: str) -> None:
         self.call.write(self.local.run, f"{folder}/{self.name}", value)
 
-    def missed(self, why: str) -> None:
+    def missed(self, why: str, failures: int = 0) -> None:
+        self.note(FAILURES, str(failures))
         self.note("local/missed", f"{decide(self.node).kind}: {why[:MAX_REASON_LENGTH]}")
 
     def method(self) -> Method | None:
@@ -99,6 +102,7 @@ class Move:
     def close(self, mark: str) -> int:
         """The state file is removed last."""
         self.tidy_up()
+        self.call.remove(self.local.run, f"{STAYS_PAUSED}/{self.name}")
         self.call.remove(self.local.run, f"local/{mark}/{self.name}")
         self.call.wake("failover")
         return Exit.OK

@@ -1,21 +1,26 @@
 """kc-failover's part in migrations, and the forecast for emptying this node."""
 
 from contextlib import suppress
+from math import inf
 from typing import NamedTuple
 
+from kisscluster.base import clock
 from kisscluster.base.cli import Call
 from kisscluster.base.config import Vm
 from kisscluster.base.durations import about
-from kisscluster.cluster.commands.kc_vm_stop import stop_duration
+from kisscluster.cluster.commands.flags import FAILURES
+from kisscluster.cluster.commands.kc_vm_stop import PRESSED, stop_duration
+from kisscluster.cluster.decide.deadline import PATIENCE, Attempts, how_to_leave, leave_time
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.migrate import TOO_BUSY, refusal
-from kisscluster.cluster.decide.migration_order import BRIEF, arrivals, free_slots, in_time, is_sending, leave_time
+from kisscluster.cluster.decide.migration_order import BRIEF, arrivals, free_slots, in_time, is_sending
 from kisscluster.cluster.decide.migration_pace import MAX_SLOWED, is_quieter
 from kisscluster.cluster.decide.migration_time import slowed_time
-from kisscluster.cluster.decide.plan import DROP, FAILBACK, SEND, Action
-from kisscluster.cluster.observe import migration_sizes, state_files
-from kisscluster.cluster.observe.migration_queue import migrants, time_budget, without_room
-from kisscluster.cluster.observe.state_files import LocalNode, facts_of_all
+from kisscluster.cluster.decide.plan import DROP, LATE, LEAVE, RESTART, SEND, STOP, Action
+from kisscluster.cluster.decide.quorum import HOME, NONE
+from kisscluster.cluster.observe import disk_holders, migration_sizes, state_files
+from kisscluster.cluster.observe.migration_queue import lan_clock, migrants, time_budget, without_room
+from kisscluster.cluster.observe.state_files import LANLESS, LocalNode, facts_of_all
 
 WAIT = 3600  # seconds: the default of --timeout for commands that wait for migrations
 
@@ -23,17 +28,61 @@ WAIT = 3600  # seconds: the default of --timeout for commands that wait for migr
 def schedule(
     local: LocalNode, node: NodeFacts, vms: list[Vm], facts: list[VmFacts], actions: list[Action]
 ) -> list[Action]:
-    """Leave only those migrations in the plan that may begin now.
+    """Choose the step of each guest that must leave, and keep only those migrations that may begin now."""
+    moves = {action.vm: action for action in actions if action.verb in (LEAVE, SEND)}
+    known, time = {vm.name: vm for vm in facts}, time_budget(local, node)
+    tried = {vm.name: attempts(local, vm, known[vm.name]) for vm in vms if vm.name in moves}
 
-    A guest that is shutting down does not migrate, and a failback waits for the guest's backup.
-    """
-    sends = [action for action in actions if action.verb == SEND]
-    in_backup = {one.vm for one in sends if one.reason == FAILBACK and local.run.has(f"backup/{one.vm}")}
-    wanted = {one.vm for one in sends} - in_backup - set(local.run.names("local/stopping"))
-    sending = {vm.name for vm in facts if uses_link(local, vm)}
-    running = migrants(local, [vm for vm in vms if vm.name in sending])
-    waiting = migrants(local, [vm for vm in vms if vm.name in wanted])
-    return in_time(actions, waiting, running, free_slots(facts), time_budget(local, node))
+    def step(name: str, fits: bool) -> str:
+        if local.run.has(f"local/stopping/{name}"):
+            return ""
+        if moves[name].verb == LEAVE:
+            return how_to_leave(node, known[name], tried[name], time, fits)
+        failback_waits = local.run.has(f"backup/{name}") or tried[name].pressed
+        return "" if failback_waits else SEND if fits else LATE
+
+    running = migrants(local, [vm for vm in vms if uses_link(local, known[vm.name])])
+    waiting = migrants(local, [vm for vm in vms if vm.name in moves and step(vm.name, True) == SEND])
+    now, late = in_time(waiting, running, free_slots(facts), time)
+    out = [action for action in actions if action.verb not in (LEAVE, SEND)]
+    out += [moves[name]._replace(verb=SEND) for name in now]
+    for name, action in moves.items():
+        verb, why = step(name, name not in late), action.reason
+        if name in late:
+            why += f"; it would arrive only in {about(late[name])}"
+        elif known[name].me.missed:
+            why += f"; live migration failed: {known[name].me.missed}"
+        # A shutdown is never taken back, and a QEMU that does not answer occupies kc-migrate@VM
+        is_revocable = verb == STOP and not node.me.leaving and not known[name].moving
+        if verb not in ("", SEND):
+            out.append(Action(verb, name, why, mark=RESTART if is_revocable else ""))
+    return out
+
+
+def failures(local: LocalNode, name: str) -> int:
+    return int(migration_sizes.numbers(local.run.read(f"{FAILURES}/{name}"), 1)[0])
+
+
+def seconds_pressed(local: LocalNode, vm: Vm) -> float:
+    """For how long the guest has been asked to shut down. 0 once it has had the time to obey the last request."""
+    file = f"{PRESSED}/{vm.name}"
+    is_recent = (local.run.age(file) or 0.0) < max(vm.stop_timeout, PATIENCE)
+    return migration_sizes.numbers(local.run.read(file), 1)[0] if is_recent else 0.0
+
+
+def attempts(local: LocalNode, vm: Vm, facts: VmFacts) -> Attempts:
+    """Failures count only while local/missed holds their reason, and never those of a failback."""
+    pressed = seconds_pressed(local, vm) > 0
+    if not facts.me.missed or (facts.me.tried != NONE and not facts.moving):
+        return Attempts(pressed=pressed)
+    held = facts.me.missed.startswith(disk_holders.HELD) and bool(disk_holders.refusal(vm.name))
+    waited = local.run.age(f"local/missed/{vm.name}") or inf  # 0: the clock was set back
+    return Attempts(failures(local, vm.name), waited, pressed, held)
+
+
+def run_lan_clock(call: Call, local: LocalNode, node: NodeFacts) -> None:
+    with suppress(OSError):
+        call.write_or_remove(local.run, LANLESS, str(lan_clock(local).after(node, clock.boottime())))
 
 
 def uses_link(local: LocalNode, vm: VmFacts) -> bool:
@@ -43,16 +92,20 @@ def uses_link(local: LocalNode, vm: VmFacts) -> bool:
 
 
 def retries(local: LocalNode, vms: list[Vm], facts: list[VmFacts]) -> list[Action]:
-    """The failbacks that were given up, and get another try."""
+    """The failbacks that get another try: the guest is quieter, or only a passing fault was in the way."""
     out = []
     for vm, fact in zip(vms, facts, strict=True):
+        if fact.me.tried != HOME or fact.moving:
+            continue
+        waited = local.run.age(f"local/missed/{vm.name}") or 0.0
         if fact.me.missed == TOO_BUSY:
-            before = 0.0
-            with suppress(ValueError):
-                before = float(local.run.read(f"planned/{vm.name}") or "")
-            waited = local.run.age(f"local/missed/{vm.name}") or 0.0
-            if is_quieter(before, migration_sizes.weight(local, vm).rate, waited):
-                out.append(Action(DROP, vm.name, "its failback is tried again", mark="local/missed"))
+            before = migration_sizes.numbers(local.run.read(f"planned/{vm.name}"), 1)[0]
+            again = is_quieter(before, migration_sizes.weight(local, vm).rate, waited)
+        else:
+            was_disturbed = local.run.read(f"{FAILURES}/{vm.name}") == "0"
+            again = was_disturbed and waited >= local.config.failback_after and not disk_holders.refusal(vm.name)
+        if again:
+            out.append(Action(DROP, vm.name, "its failback is tried again", mark="local/missed"))
     return out
 
 

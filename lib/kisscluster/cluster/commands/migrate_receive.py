@@ -9,8 +9,17 @@ from kisscluster.base.state import as_value
 from kisscluster.base.systemd import enqueue, unit, wait_for
 from kisscluster.cluster.act import drbd
 from kisscluster.cluster.commands import migrate_method
-from kisscluster.cluster.commands.migrate_common import CANCEL_TIMEOUT, DONE_TIMEOUT, Move, end_process
-from kisscluster.cluster.decide.migrate import DECLINED, LEFT, NO, SENDING, abort_reason, handed_over, port_of
+from kisscluster.cluster.commands.migrate_common import CANCEL_TIMEOUT, DONE_TIMEOUT, STAYS_PAUSED, Move, end_process
+from kisscluster.cluster.decide.migrate import (
+    DECLINED,
+    LEFT,
+    NO,
+    SENDING,
+    abort_reason,
+    awaits_demotion,
+    handed_over,
+    port_of,
+)
 from kisscluster.cluster.for_tools import thaw
 from kisscluster.cluster.observe import kernel
 from kisscluster.hypervisor import multicast, qemu
@@ -36,7 +45,7 @@ def receive(move: Move) -> int:
         abort_receive(move)
         if move.start_error:
             decline(move, why)
-    elif move.state() == "paused":
+    elif move.state() == "paused" and not move.call.run.has(f"peer/{STAYS_PAUSED}/{move.name}"):
         move.qmp("cont")
         for interface in qemu.own_interfaces(move.name, kernel.interfaces_with("tun_flags")):
             multicast.ask(interface, move.local.config.me.production)
@@ -103,7 +112,8 @@ def await_handover(move: Move) -> str:
             if not why and move.ended():  # or not started yet; nothing else restarts a QEMU that exited with 0
                 why = start_qemu(move, port, begun)
         else:  # waiting for the peer's last step, a frozen disk, or our own heartbeat
-            end = end or clock.monotonic() + DONE_TIMEOUT
+            if not end or (awaits_demotion(move.facts) and not move.interrupted):
+                end = clock.monotonic() + DONE_TIMEOUT
             why = "it was not handed over in time" if clock.monotonic() > end else ""
             if state == "inmigrate" or move.ended():
                 why = "its QEMU ended"

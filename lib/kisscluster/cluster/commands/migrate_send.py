@@ -17,14 +17,32 @@ from kisscluster.cluster.commands.migrate_common import (
     DONE_TIMEOUT,
     QMP_TIMEOUT,
     READY_TIMEOUT,
+    STAYS_PAUSED,
     Move,
     end_process,
 )
-from kisscluster.cluster.commands.migrate_steering import Steering
+from kisscluster.cluster.commands.migrate_queue import failures
+from kisscluster.cluster.commands.migrate_steering import NEEDLESS, Steering
 from kisscluster.cluster.decide.compression import Method, method_of
-from kisscluster.cluster.decide.migrate import LEFT, MOVED, OVER, SENDING, STAYS, port_of, settled, should_move
+from kisscluster.cluster.decide.deadline import ATTEMPTS
+from kisscluster.cluster.decide.migrate import (
+    APART,
+    LEFT,
+    MOVED,
+    OVER,
+    SENDING,
+    SILENT,
+    STAYS,
+    TOO_BUSY,
+    UNFIT,
+    port_of,
+    settled,
+    should_move,
+)
+from kisscluster.cluster.decide.migration_pace import TOO_FAST
 from kisscluster.cluster.decide.quorum import decide
 from kisscluster.cluster.for_tools import hooks
+from kisscluster.cluster.observe import disk_holders
 from kisscluster.cluster.observe.cpu_compatibility import cpu_mismatch
 from kisscluster.cluster.observe.last_good_config import as_running
 from kisscluster.hypervisor import io_threads, multifd, qemu
@@ -34,6 +52,7 @@ SENT = ("finish-migrate", "postmigrate")  # states of query-status
 PAUSED = "pre-switchover"  # the guest is stopped, and QEMU waits before it sends the devices' state
 FREE_SPEED = 2000.0  # MiB/s at which an ending QEMU returns its memory, at least
 BROKE = ("QEMU reports", "it took too long")  # beginnings of the reasons for which compression may be to blame
+PASSING = (APART, SILENT, UNFIT, NEEDLESS, TOO_BUSY, "kc-heartbeat", disk_holders.HELD)  # likewise
 ENDED = ("completed", "failed", "cancelled")
 
 
@@ -51,9 +70,8 @@ def send(move: Move) -> int:
             if again:
                 why += "; it is tried again without compression"
             move.note("migration", f"failed: {why}" if why else "handed over")
-            is_final = not (again or steering.is_outdated(why))
-            if why and is_final and should_move(decide(move.node), move.node, move.facts):
-                move.missed(why)
+            if why and not again and should_move(decide(move.node), move.node, move.facts):
+                move.missed(why, failures_after(move, why))
             move.call.log(f"{STAYS} {move.name}: {why}" if why else f"{MOVED} {move.name}: to the peer while running")
             move.note("local/outgoing", OVER if why else LEFT)
         end_guest(move)
@@ -66,6 +84,34 @@ def send(move: Move) -> int:
     raise Failure(Exit.AGAIN, f"{move.name}: the peer has not finished its part of the migration")
 
 
+def failures_after(move: Move, why: str) -> int:
+    """A reason that passes begins a new count. One that is certain to return ends the attempts."""
+    if why.startswith(PASSING):
+        return 0
+    if why == TOO_FAST or move.call.run.has(f"local/queues/{move.name}") or cpu_mismatch(move.local, move.vm):
+        return ATTEMPTS
+    return failures(move.local, move.name) + 1
+
+
+def take_back(move: Move) -> str:
+    """Resume the guest here if a program has opened its disk meanwhile. That is safe until `gone` is reported."""
+    why = disk_holders.refusal(move.name)
+    if not why or move.call.run.has(f"{STAYS_PAUSED}/{move.name}"):
+        return ""
+    final_state(move)
+    move.qmp("cont")
+    if not (state := move.state()) and not move.ended():
+        raise Failure(Exit.AGAIN, f"{move.name}: {why}; its QEMU does not answer")
+    return "" if state in SENT else why
+
+
+def note_pause(move: Move) -> None:
+    """The last step pauses every guest, so the receiver cannot see that a person had paused this one."""
+    if (state := move.state()) in ("running", "paused"):
+        with suppress(OSError):
+            move.call.write_or_remove(move.local.run, f"{STAYS_PAUSED}/{move.name}", "yes" if state == "paused" else "")
+
+
 def send_again(move: Move) -> int:
     move.tidy_up()
     request_migration(move.call, move.local, move.name)
@@ -74,12 +120,12 @@ def send_again(move: Move) -> int:
 
 
 def send_memory(move: Move, steering: Steering) -> str:
-    """Send the memory. Return why the guest stays, or "" once QEMU reports `completed`: it never resumes here then.
+    """Send the memory. Return why the guest stays, or "" once the peer has it all: it never resumes here then.
 
     Raises Failure AGAIN if QEMU does not answer, so that the outcome is unknown.
     """
     begun = False
-    why = steering.refusal()
+    why = steering.refusal() or disk_holders.refusal(move.name)
     end = clock.monotonic() + READY_TIMEOUT
     while True:
         move.refresh()
@@ -88,7 +134,7 @@ def send_memory(move: Move, steering: Steering) -> str:
         under_way = status not in ("none", *ENDED)
         if status == "completed":
             if (state := move.state()) in SENT:
-                return ""
+                return take_back(move)
             if not state:  # otherwise `completed` refers to its earlier arrival here
                 info = None
         if move.ended():
@@ -98,7 +144,7 @@ def send_memory(move: Move, steering: Steering) -> str:
             return why or qemu_reports(info or {})
         if clock.monotonic() > end and why:
             why += "; its QEMU does not answer"
-            move.missed(why)
+            move.missed(why, ATTEMPTS)
             raise Failure(Exit.AGAIN, f"{move.name}: {why}")
         if not why:
             why = move.abort_reason()
@@ -112,6 +158,7 @@ def send_memory(move: Move, steering: Steering) -> str:
             if not begun:  # this process was restarted
                 begun = True
                 end = clock.monotonic() + steering.time_limit()
+            note_pause(move)
             if status == PAUSED:
                 move.qmp("migrate-continue", state=PAUSED)
             elif why := steering.follow(info or {}):
@@ -160,6 +207,7 @@ def begin(move: Move) -> str:
     except Failure as failure:
         return f"QEMU reports {quoted(as_value(str(failure)))}"
     move.qmp("migrate-set-parameters", **{"max-bandwidth": 1 << 40})
+    note_pause(move)
     attempt(move, io_threads.raise_priority)  # QEMU itself decides when it pauses the guest
     move.qmp("migrate", uri=f"tcp:{move.local.config.peer.storage}:{port_of(move.facts.peer.incoming)[0]}")
     return ""
@@ -170,12 +218,16 @@ def attempt(move: Move, change: Callable[[Qmp], None]) -> None:
         change(qmp)
 
 
-def end_guest(move: Move) -> None:
-    """End the QEMU of a guest that was sent. Its unit must not mistake this for a power-off by the guest."""
+def final_state(move: Move) -> str:
     end = clock.monotonic() + DONE_TIMEOUT
     while (state := move.state()) == "finish-migrate" and clock.monotonic() < end:
         clock.sleep(POLL_INTERVAL / 5)
-    if state != "postmigrate":
+    return state
+
+
+def end_guest(move: Move) -> None:
+    """End the QEMU of a guest that was sent. Its unit must not mistake this for a power-off by the guest."""
+    if final_state(move) != "postmigrate":
         return
     move.note("local/outgoing", LEFT)
     move.note("local/stopping", "")
@@ -185,7 +237,10 @@ def end_guest(move: Move) -> None:
         end_process(move, QMP_TIMEOUT + move.vm.memory / FREE_SPEED)
     else:
         end_process(move, 0)
-        demote(move)  # kc-promote@ demotes the disk if this fails
+        if not demote(move):  # kc-promote@ and the tick try again
+            why = disk_holders.refusal(move.name) or "its disk is still open"
+            move.note("migration", f"paused on the peer: {why}")
+            move.call.log(f"{move.name}: it stays paused on the peer while {why}")
 
 
 def demote(move: Move) -> bool:

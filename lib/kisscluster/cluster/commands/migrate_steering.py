@@ -44,13 +44,10 @@ class Steering:
         return not self.move.call.run.has(f"planned/{self.move.name}") or decide(self.move.node).kind == NONE
 
     def is_needless(self) -> bool:
-        """The standby has ended, or the LAN is back, and the guest is still at home."""
+        """The standby has ended, or the LAN is steady again, and the guest is still at home."""
         move = self.move
-        return move.call.run.has(f"planned/{move.name}") and move.facts.at_home and decide(move.node).kind == HOME
-
-    def is_outdated(self, why: str) -> bool:
-        """The guest has had to leave since this reason was found. A failure on record would restart it."""
-        return why in (TOO_BUSY, NEEDLESS) and self.is_needed()
+        may_stay = move.facts.at_home and move.node.links.steady and decide(move.node).kind == HOME
+        return may_stay and move.call.run.has(f"planned/{move.name}")
 
     def refusal(self) -> str:
         """A failback that would be given up does not even begin."""

@@ -77,6 +77,6 @@ def _peer_has_good_copy(vm: VmFacts) -> bool:
     return has_all_writes and has_marker
 
 
-def awaits_migration(node: NodeFacts, vms: list[VmFacts], seconds: float, timeout: float) -> bool:
-    """A guest whose disks answer is on its way to the peer. It gets as much time again, because other guests wait."""
-    return seconds < 2 * timeout and any(vm.me.outgoing and vm.name not in node.me.hung for vm in vms)
+def awaits_migration(emptying: bool, seconds: float, timeout: float) -> bool:
+    """Guests whose disks answer still migrate or shut down. They get as much time again, because other guests wait."""
+    return emptying and seconds < 2 * timeout

@@ -13,6 +13,9 @@ SENDING, LEFT, OVER = "go", "gone", "over"
 MOVED, STAYS, DECLINED = "moved", "stays", "declined"  # kc-log matches these keywords in the journal
 FIRST_PORT, PORTS = 16000, 16000  # below the kernel's ephemeral ports
 NO = "no:"  # follows the port if the receiver refuses, and precedes the reason
+# Faults of the pair. They are no sign that the guest cannot migrate.
+SILENT, APART = "the peer is silent", "the disks are not connected any more"
+UNFIT = "the target node cannot run it now"
 TOO_BUSY = "it is too busy to migrate without being slowed down"
 
 
@@ -47,9 +50,9 @@ def abort_reason(node: NodeFacts, vm: VmFacts, arrived: bool = False) -> str:
     Once the guest has `arrived`, its memory may exist only here. Then only the disks or the peer's state can abort it.
     """
     if node.stale or not node.alive:
-        return node.stale or "the peer is silent"
+        return node.stale or SILENT
     if not vm.me.same or vm.frozen:
-        return "the disks are not connected any more"
+        return APART
     if not arrived:
         if vm.stopped or vm.unfinished:
             return "an administrator stopped it"
@@ -57,7 +60,7 @@ def abort_reason(node: NodeFacts, vm: VmFacts, arrived: bool = False) -> str:
             return why
         target = node.peer if vm.me.outgoing else node.me
         if not target.fit:
-            return "the target node cannot run it now"
+            return UNFIT
     if not vm.me.outgoing and vm.peer.outgoing != SENDING:
         return "the peer cancelled the migration"
     return ""
@@ -80,6 +83,11 @@ def handed_over(vm: VmFacts) -> bool:
     drbd = vm.me.drbd
     only_writer = drbd is not None and drbd.writable and drbd.peer_role != "Primary"
     return vm.peer.outgoing == LEFT and only_writer
+
+
+def awaits_demotion(vm: VmFacts) -> bool:
+    """The guest's memory is only here, and it can continue as soon as the peer's disk is closed."""
+    return vm.peer.outgoing == LEFT and vm.me.same and vm.peer_primary and not vm.down
 
 
 def settled(node: NodeFacts, vm: VmFacts) -> bool:

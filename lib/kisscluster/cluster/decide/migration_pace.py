@@ -7,8 +7,8 @@ from math import inf
 from typing import Any, NamedTuple
 
 from kisscluster.base.durations import about
+from kisscluster.cluster.decide.deadline import TOLERANCE, Budget
 from kisscluster.cluster.decide.migrate import TOO_BUSY
-from kisscluster.cluster.decide.migration_order import TOLERANCE, Budget
 from kisscluster.cluster.decide.migration_time import (
     LONG_PAUSE,
     MAX_THROTTLE,
@@ -27,6 +27,7 @@ MIN_SPEED = 0.01
 HEAVY = 50  # percent of throttle
 MAX_SLOWED = 55.0  # for a migration that nobody needs now; giving up takes a moment more
 MAX_CRAWL = 60.0  # at the highest throttle without progress
+TOO_FAST = f"it changes its memory too fast, even when it is slowed down by {MAX_THROTTLE} %"
 MIN_RETRY, MAX_RETRY = 3600.0, 12 * 3600.0
 
 
@@ -134,7 +135,7 @@ def give_up(pace: Pace, left: float, time: Budget, needed: bool) -> str:
     if slowed_too_long and not needed:
         return TOO_BUSY
     if pace.crawled > MAX_CRAWL:
-        return f"it changes its memory too fast, even when it is slowed down by {MAX_THROTTLE} %"
+        return TOO_FAST
     if time.binding and time.seconds <= 0:
         return "no time is left"
     if time.binding and pace.now.seconds - pace.fitted >= MAX_OVERDUE:

@@ -2,8 +2,8 @@
 
 from typing import NamedTuple
 
-from kisscluster.cluster.decide.facts import GONE, NodeFacts, VmFacts
-from kisscluster.cluster.decide.migrate import LEFT, SENDING, in_progress, offered, refusal, should_move
+from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
+from kisscluster.cluster.decide.migrate import LEFT, SENDING, in_progress, offered, should_move
 from kisscluster.cluster.decide.promote import CLAIM, may_promote, verdict
 from kisscluster.cluster.decide.quorum import HOLD, NONE, Decision
 from kisscluster.cluster.decide.safety_rules import (
@@ -19,6 +19,8 @@ from kisscluster.cluster.decide.safety_rules import (
 START, STOP, DEMOTE, OUTDATE, ADJUST, MIGRATE = "start", "stop", "demote", "outdate", "adjust", "migrate"
 SEND, TAKE, ASK, WAIT, DROP, LATE = "send", "take", "ask", "wait", "drop", "late"
 AHEAD, MIRRORED, RESOLVED, IDLE, STARTED = "ahead", "mirrored", "mended", "idle", "started"
+LEAVE, RETRY = "leave", "retry"
+RESTART = "restart"  # the mark of a stop that is taken back if its reason passes, and the folder that requests it
 FAILBACK = "its home node is healthy again"
 
 
@@ -31,8 +33,8 @@ class Action(NamedTuple):
     """One step for one guest, with its reason.
 
     start, stop, demote, outdate, adjust, migrate, take: queue a systemd job. ask, wait: record what the guest waits
-    for. send: request a migration. late: nothing, because a migration would not end in time. ahead: set that marker.
-    drop: remove the state file `mark`.
+    for. send: request a migration. late, retry: nothing yet. leave: deadline.py chooses among these and stop.
+    ahead: set that marker. drop: remove the state file `mark`.
 
     After a second check, mirrored removes `ahead` and idle removes `running`. mended removes `split-brain`; started
     removes `failed` and `off`.
@@ -157,26 +159,17 @@ def _guest(decision: Decision, node: NodeFacts, vm: VmFacts) -> list[Action]:
 
 
 def how_to_move(decision: Decision, node: NodeFacts, vm: VmFacts) -> str:
-    """How a guest that runs here moves to the peer now: SEND (live), STOP (restart there), or "" (it stays).
-
-    A restart is used only if the guest must leave this node, or with `failback = restart`. Another guest's disk that
-    hangs may yet recover, so it costs this guest neither a restart nor its snapshot.
-    """
+    """How a guest that runs here moves to the peer now: LEAVE, a failback by SEND or STOP, or "" (it stays)."""
     other_migration_step = vm.moving and vm.me.outgoing != SENDING
-    if not should_move(decision, node, vm) or not may_give_up(node, vm) or other_migration_step:
+    if not should_move(decision, node, vm) or not may_give_up(node, vm) or other_migration_step or vm.frozen:
         return ""
-    must_leave = decision.kind == NONE
-    only_a_disk_hangs = bool(node.me.hung) and not node.me.asked and node.me.lan != GONE
-    if must_leave and only_a_disk_hangs and vm.me.snapshot:
+    if decision.kind == NONE:
+        return LEAVE
+    if not vm.peer.same:
         return ""
-    if not must_leave and not vm.peer.same:
-        return ""
-    if not must_leave and node.failback == "restart":
+    if node.failback == "restart":
         return STOP
-    migration_failed = vm.me.missed and (vm.me.tried == decision.kind or vm.moving)
-    if not (vm.me.stays or migration_failed):
-        return "" if refusal(node, vm) else SEND
-    return STOP if must_leave and not only_a_disk_hangs else ""
+    return "" if vm.me.stays or vm.me.tried == decision.kind or vm.moving else SEND
 
 
 def _running(decision: Decision, node: NodeFacts, vm: VmFacts) -> list[Action]:
@@ -191,6 +184,4 @@ def _running(decision: Decision, node: NodeFacts, vm: VmFacts) -> list[Action]:
         return [Action(STOP, vm.name, "it runs on both nodes, and the peer is its home")]
     how = how_to_move(decision, node, vm)
     why = decision.reason if decision.kind == NONE else FAILBACK
-    if how == STOP and vm.me.missed:
-        why += f"; live migration failed: {vm.me.missed}"
-    return [Action(how, vm.name, why)] if how else []
+    return [Action(how, vm.name, why, mark=RESTART if how == STOP else "")] if how else []

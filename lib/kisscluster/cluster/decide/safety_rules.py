@@ -10,13 +10,12 @@ def may_give_up(node: NodeFacts, vm: VmFacts) -> bool:
     """The cluster stops or moves a running guest only while both copies are good and the peer can run it.
 
     A guest whose disk hangs could neither shut down nor finish a migration. A LAN that is only `lost` may return in
-    a moment, so it costs no guest a restart or its snapshot.
+    a moment, so it costs no guest its snapshot.
     """
     if vm.name in node.me.hung:
         return False
     lan_may_return = node.lost_alone and not node.me.asked
-    move_costs_something = vm.me.stays or vm.me.missed or vm.me.snapshot
-    if lan_may_return and move_costs_something:
+    if lan_may_return and vm.me.snapshot:
         return False
     peer_can_run_it = node.alive and node.peer.fit and not node.conflict and not vm.peer.unready
     return vm.me.same and peer_can_run_it

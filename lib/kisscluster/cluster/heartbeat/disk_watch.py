@@ -99,7 +99,7 @@ class DiskWatch:
         refusal = hung_disk.reset_refusal(node, vms, peer) or self._own_refusal(minors)
         self.facts[NO_RESET] = refusal
         is_due = seconds >= timeout and now - self.objected >= self.config.deadtime
-        if refusal or links.starting or hung_disk.awaits_migration(node, vms, seconds, timeout):
+        if refusal or links.starting or hung_disk.awaits_migration("local/emptying" in mine, seconds, timeout):
             self.objected = now
         elif self.reset and is_due:
             self.log("a disk hangs, and the peer can take over: resetting this node")
@@ -154,7 +154,7 @@ def _guests(mine: Facts, theirs: Facts) -> list[VmFacts]:
         VmFacts(
             name,
             at_home=False,
-            me=copy_of(mine, name)._replace(outgoing=mine.get(f"local/outgoing/{name}", "")),
+            me=copy_of(mine, name),
             peer=copy_of(theirs, name)._replace(unready=f"local/unready/{name}" in theirs),
             stopped=_is_set(f"local/stopped/{name}", mine, theirs),
         )

@@ -15,7 +15,7 @@ from kisscluster.cluster.heartbeat.protocol import Facts, about, is_fact
 # Folders below local/ whose files are sent to the peer.
 FOLDERS = """
 running stopped unfinished outgoing incoming failed off missed kept unready unmovable queues wrong halted definition
-shown told conffile resfile handmade generation freezing sectors mtu mac zone store oldkeys usb progress offer
+shown told conffile resfile handmade generation freezing sectors mtu mac zone store oldkeys usb progress offer paused
 """.split()
 SUBFOLDERS = frozenset(f"local/{folder}" for folder in FOLDERS)
 # kc-heartbeat may not write to local/, so these files lack that prefix

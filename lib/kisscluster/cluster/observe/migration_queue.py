@@ -4,14 +4,16 @@ from contextlib import suppress
 from math import inf
 
 from kisscluster.base import clock
-from kisscluster.base.config import Vm
+from kisscluster.base.config import HUNG_AFTER, Vm
 from kisscluster.cluster.decide import memory
+from kisscluster.cluster.decide.deadline import Budget, Clocks, budget
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
-from kisscluster.cluster.decide.migration_order import Budget, Migrant, budget
+from kisscluster.cluster.decide.lan_clock import LanClock
+from kisscluster.cluster.decide.migration_order import Migrant
 from kisscluster.cluster.decide.migration_pace import Progress
 from kisscluster.cluster.decide.migration_time import duration
 from kisscluster.cluster.observe import migration_sizes
-from kisscluster.cluster.observe.state_files import DEADLINE_AGE, DEADLINES, LocalNode
+from kisscluster.cluster.observe.state_files import DEADLINE_AGE, DEADLINES, LANLESS, LocalNode
 
 
 def time_budget(local: LocalNode, node: NodeFacts) -> Budget:
@@ -21,7 +23,21 @@ def time_budget(local: LocalNode, node: NodeFacts) -> Budget:
         if node.me.leaving or (local.run.age(file) or 0.0) < DEADLINE_AGE:
             with suppress(ValueError):
                 left = min(left, float(local.run.read(file) or "") - clock.boottime())
-    return budget(node, left, local.run.age("links") or 0.0)
+    lanless = lan_clock(local).seconds(clock.boottime())
+    return budget(node, Clocks(left, lanless, until_reset(local, node), local.config.hang_timeout))
+
+
+def lan_clock(local: LocalNode) -> LanClock:
+    return LanClock(*migration_sizes.numbers(local.run.read(LANLESS), 2))
+
+
+def until_reset(local: LocalNode, node: NodeFacts) -> float:
+    """Seconds until a running guest's disk has hung for hang_timeout. A reset that is refused is never quite due."""
+    ages = [local.run.age(f"hung/{name}") or 0.0 for name in node.me.hung if local.run.has(f"local/running/{name}")]
+    if not ages or not local.config.hang_timeout:
+        return inf
+    left = local.config.hang_timeout - HUNG_AFTER - max(ages)
+    return left if local.run.read("noreset") == "" else max(left, local.config.deadtime)
 
 
 def migrants(local: LocalNode, vms: list[Vm]) -> list[Migrant]:

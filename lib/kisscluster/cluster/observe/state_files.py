@@ -16,6 +16,7 @@ FAILOVER_OVERDUE, NOTIFY_OVERDUE = 25, 300  # seconds; kc-notify runs less often
 RESET = "local/reset"  # the peer fell silent while its disk hung: the time, and the disks
 UNKNOWN = "kc-restore"  # shown if the flag `unfinished` has lost its command
 DEADLINES = "deadline"  # each file holds the CLOCK_BOOTTIME by which migrations must have ended
+LANLESS = "lanless"  # cluster/decide/lan_clock.py
 DEADLINE_AGE = 60.0  # seconds after which a deadline that is not renewed counts only during a shutdown
 
 

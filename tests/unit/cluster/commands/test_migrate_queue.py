@@ -3,7 +3,7 @@
 import pytest
 
 from kisscluster.cluster.commands.migrate_queue import forecast, schedule
-from kisscluster.cluster.decide.plan import FAILBACK, SEND, Action
+from kisscluster.cluster.decide.plan import FAILBACK, LEAVE, SEND, Action
 from tests.unit import facts as f
 from tests.unit.files_node import FilesNode
 
@@ -15,7 +15,8 @@ def test_guest_does_not_migrate_while_it_shuts_down_nor_fail_back_during_its_bac
         node1: FilesNode, file: str, reason: str, begins: bool) -> None:
     node1.facts({file: ""})
     send = Action(SEND, "web1", reason)
-    plan = schedule(node1.local, f.node(), [node1.guest("web1")], [f.vm(f.PRIMARY, running=True)], [send])
+    wish = send if reason == FAILBACK else send._replace(verb=LEAVE)
+    plan = schedule(node1.local, f.node(), [node1.guest("web1")], [f.vm(f.PRIMARY, running=True)], [wish])
     assert (send in plan) is begins
 
 

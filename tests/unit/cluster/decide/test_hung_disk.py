@@ -69,11 +69,10 @@ def test_node_with_a_hung_disk_does_not_reboot_while_its_running_guests_are_unaf
         assert reset_refusal(f.node(me=HUNG), guests, READY) == "no guest needs that to continue"
 
 
-@pytest.mark.parametrize(("name", "seconds", "waits"), [("db", 239, True), ("db", 240, False), ("web1", 120, False)])
+@pytest.mark.parametrize(("emptying", "seconds", "waits"), [(True, 239, True), (True, 240, False), (False, 120, False)])
 def test_reboot_for_a_hung_disk_waits_a_limited_time_and_only_for_migrations_of_unaffected_guests(
-        name: str, seconds: int, waits: bool) -> None:
-    moving = f.vm(f.PRIMARY, outgoing="go")._replace(name=name)
-    assert awaits_migration(f.node(me=HUNG), [moving], seconds, 120) is waits
+        emptying: bool, seconds: int, waits: bool) -> None:
+    assert awaits_migration(emptying, seconds, 120) is waits
 
 
 def test_refused_reboot_for_a_hung_disk_names_data_missing_on_the_peer_before_any_other_reason() -> None:

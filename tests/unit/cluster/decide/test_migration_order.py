@@ -1,11 +1,10 @@
 """Which guests migrate now, and which do not fit."""
 
-from math import inf
 
 import pytest
 
-from kisscluster.cluster.decide.migration_order import Budget, Migrant, budget, free_slots, in_time, leave_time
-from kisscluster.cluster.decide.plan import Action
+from kisscluster.cluster.decide.deadline import Budget, Clocks, budget
+from kisscluster.cluster.decide.migration_order import Migrant, free_slots, in_time
 from tests.unit.facts import NO_LAN, PRIMARY, copy, node, vm
 
 TWENTY_GIB = 186.0
@@ -14,8 +13,8 @@ TWENTY_GIB = 186.0
 def chosen(seconds, busy=0.0, slots=2, time=None, orders=None):
     running = [Migrant("running", 50, busy)] if busy else []
     guests = [Migrant(name, (orders or {}).get(name, 50), needs) for name, needs in seconds.items()]
-    actions = in_time([Action("send", name, "why") for name in seconds], guests, running, slots, time or Budget())
-    return [f"{action.verb} {action.vm}" for action in actions]
+    now, late = in_time(guests, running, slots, time or Budget())
+    return [f"send {name}" for name in now] + [f"late {name}" for name in late]
 
 
 def test_brief_migrations_run_two_at_a_time_in_the_order_of_the_guests():
@@ -48,37 +47,26 @@ def test_most_important_guest_migrates_first_and_among_equals_the_quickest():
 
 
 def test_guest_that_cannot_migrate_before_the_deadline_does_not_delay_the_others():
-    assert chosen({"db": 900, "web": 100}, time=Budget(300), orders={"db": 10}) == ["late db", "send web"]
+    assert chosen({"db": 900, "web": 100}, time=Budget(300), orders={"db": 10}) == ["send web", "late db"]
 
 
 @pytest.mark.parametrize(("lanless", "expected"), [
-    (0, ["send web", "late db"]), (59, ["late web", "late db"]), (60, ["stop web", "stop db"])])
-def test_guest_too_slow_to_migrate_is_stopped_a_minute_after_its_node_loses_the_lan(lanless, expected):
-    assert chosen({"db": 600, "web": 150}, time=budget(node(NO_LAN), inf, lanless)) == expected
+    (0, ["send web", "late db"]), (59, ["late web", "late db"])])
+def test_guest_must_arrive_within_three_minutes_of_a_lost_lan(lanless, expected):
+    assert chosen({"db": 600, "web": 150}, time=budget(node(NO_LAN), Clocks(lanless=lanless))) == expected
 
 
 def test_without_a_lan_a_quick_guest_does_not_wait_for_a_long_migration():
-    time = budget(node(NO_LAN), inf, 60)
-    assert chosen({"dc": 12, "mail": 100}, busy=140, slots=1, time=time) == ["send dc", "stop mail"]
+    time = budget(node(NO_LAN), Clocks(lanless=60))
+    assert chosen({"dc": 12, "mail": 100}, busy=140, slots=1, time=time) == ["send dc", "late mail"]
     assert chosen({"dc": 12}, busy=140, slots=1, time=Budget(1500)) == []
 
 
-def test_briefly_lost_lan_limits_the_time_for_migrations_but_restarts_no_guest():
-    time = budget(node(NO_LAN._replace(lan="lost"), lost_alone=True), inf, 500)
+def test_briefly_lost_lan_limits_the_time_for_migrations():
+    time = budget(node(NO_LAN._replace(lan="lost"), lost_alone=True), Clocks())
     assert chosen({"db": 600, "web": 150}, time=time) == ["send web", "late db"]
 
 
 def test_last_guest_still_migrates_if_its_forecast_only_just_misses_the_deadline():
     assert chosen({"db": 1000}, time=Budget(985)) == ["send db"]
     assert chosen({"db": 1300}, time=Budget(985)) == ["late db"]
-
-
-def test_migration_deadline_is_binding_in_a_node_shutdown_but_not_in_standby():
-    """A UPS on battery only keeps migrations from beginning: the power may return."""
-    assert budget(node(me={"standby": True}), 100, 500) == Budget(100)
-    assert budget(node(me={"leaving": True}), 100, 500) == Budget(100, binding=True)
-
-
-@pytest.mark.parametrize(("stop", "seconds"), [(21, 1500), (140, 1480), (900, 720), (3600, 300)])
-def test_node_shutdown_ends_migrations_in_time_for_the_slowest_guest_to_stop(stop, seconds):
-    assert leave_time(stop) == seconds

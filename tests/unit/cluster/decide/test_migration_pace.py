@@ -4,8 +4,8 @@ from itertools import islice
 
 import pytest
 
+from kisscluster.cluster.decide.deadline import Budget
 from kisscluster.cluster.decide.migrate import TOO_BUSY
-from kisscluster.cluster.decide.migration_order import Budget
 from kisscluster.cluster.decide.migration_pace import (
     Pace,
     Progress,

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from kisscluster.cluster.decide.facts import Links, NodeFacts, VmFacts
-from kisscluster.cluster.decide.plan import SEND, STOP, how_to_move, plan
+from kisscluster.cluster.decide.plan import plan
 from kisscluster.cluster.decide.quorum import decide
 from tests.unit import facts as f
 from tests.unit.facts import copy, node, vm
@@ -45,7 +45,7 @@ def verbs(facts: NodeFacts, guest: VmFacts) -> list[str]:
     (node(f.ISOLATED), vm(f.APART, even=True), []),
     (node(f.ISOLATED), vm(f.FROZEN, running=True), []),
     (node(), vm(f.APART), ["ask"]),
-    (STANDBY, vm(f.PRIMARY, running=True), ["send"]),
+    (STANDBY, vm(f.PRIMARY, running=True), ["leave"]),
     (STANDBY, vm(f.ALONE, running=True, ahead=True), []),                     # the only good copy stays
     (STANDBY, vm(), []),
     (STANDBY, vm(f.PRIMARY), ["demote"]),
@@ -104,7 +104,7 @@ def test_failover_plans_a_guests_start_stop_and_disk_actions_from_the_node_and_d
     (node(**GOES_HOME), vm(f.PRIMARY, THERE, **AWAY), ["send"]),
     (node(), vm(f.PRIMARY, THERE, **AWAY), []),                               # its home is not steady for long enough
     (node(failback="manual"), vm(f.PRIMARY, THERE, **AWAY), []),
-    (node(failback="restart"), vm(f.PRIMARY, THERE, **AWAY), ["stop"]),
+    (node(failback="restart"), vm(f.PRIMARY, THERE, **AWAY), ["stop restart"]),
     (node(failback="restart"), vm(f.PRIMARY, THERE, at_home=False), ["demote"]),       # and is not started here again
     (node(**GOES_HOME), vm(f.PRIMARY, THERE, at_home=True, running=True), []),
     (node(**GOES_HOME), vm(f.PRIMARY, copy(), **AWAY), []),                   # the peer has not reported a good copy
@@ -118,26 +118,26 @@ def test_failover_plans_a_guests_start_stop_and_disk_actions_from_the_node_and_d
     (node(), vm(f.EVEN, copy(f.EVEN, snapshot=True, unready=True)), ["start"]),
     (node(peer={"standby": True}), vm(f.EVEN, copy(f.EVEN, snapshot=True)), ["start"]),
     (node(f.DEAD), vm(f.APART, copy(snapshot=True), even=True), ["start"]),
-    (STANDBY, vm(f.PRIMARY, THERE, snapshot=True, **AWAY), ["send"]),
-    (node(f.NO_LAN), vm(f.PRIMARY, THERE, snapshot=True, **AWAY), ["send"]),
-    (node(me={"leaving": True}), vm(f.PRIMARY, THERE, snapshot=True, **AWAY), ["send"]),
+    (STANDBY, vm(f.PRIMARY, THERE, snapshot=True, **AWAY), ["leave"]),
+    (node(f.NO_LAN), vm(f.PRIMARY, THERE, snapshot=True, **AWAY), ["leave"]),
+    (node(me={"leaving": True}), vm(f.PRIMARY, THERE, snapshot=True, **AWAY), ["leave"]),
     (node(**GOES_HOME), vm(f.PRIMARY, THERE, tried="home", missed="the cable", **AWAY), []),
     (node(**GOES_HOME), vm(f.PRIMARY, THERE, tried="none", missed="the cable", **AWAY), ["drop missed", "send"]),
     (node(), vm(f.PRIMARY, THERE, tried="home", missed="the cable", **AWAY), ["drop missed"]),   # and once it is steady
     (node(Links(storage=False), **GOES_HOME), vm(f.PRIMARY, THERE, tried="home", missed="x", **AWAY), ["drop missed"]),
-    (STANDBY, vm(f.PRIMARY, running=True, outgoing="go", tried="home", missed="deaf"), ["migrate", "stop"]),
+    (STANDBY, vm(f.PRIMARY, running=True, outgoing="go", tried="home", missed="deaf"), ["migrate", "leave"]),
     (node(**GOES_HOME, maintenance=True), vm(f.PRIMARY, THERE, **AWAY), []),
     (node(Links(ping=False), **GOES_HOME), vm(f.PRIMARY, THERE, **AWAY), []),           # not while anything is wrong
     (node(me={"config": "a"}, peer={"config": "b"}, **GOES_HOME), vm(f.PRIMARY, THERE, **AWAY), []),
     (node(**GOES_HOME), vm("SyncSource Primary/Secondary UpToDate/Inconsistent r", THERE, **AWAY), []),
-    (STANDBY, vm(f.PRIMARY, running=True, tried="none", missed="the cable"), ["stop"]),
-    (STANDBY, vm(f.PRIMARY, running=True, tried="home", missed="the cable"), ["drop missed", "send"]),
+    (STANDBY, vm(f.PRIMARY, running=True, tried="none", missed="the cable"), ["leave"]),
+    (STANDBY, vm(f.PRIMARY, running=True, tried="home", missed="the cable"), ["drop missed", "leave"]),
     (STANDBY, vm(f.PRIMARY, running=True, outgoing="go"), ["migrate"]),
-    (STANDBY, vm(f.PRIMARY, running=True, outgoing="go", tried="none", missed="deaf"), ["migrate", "stop"]),
+    (STANDBY, vm(f.PRIMARY, running=True, outgoing="go", tried="none", missed="deaf"), ["migrate", "leave"]),
     # the migration is closed first
     (STANDBY, vm(f.PRIMARY, running=True, outgoing="over", tried="none", missed="deaf"), ["migrate"]),
     (STANDBY, vm(f.PRIMARY, copy(incoming="16000"), running=True), []),
-    (node(me={"leaving": True}), vm(f.PRIMARY, running=True), ["send"]),
+    (node(me={"leaving": True}), vm(f.PRIMARY, running=True), ["leave"]),
     (node(me={"leaving": True}, peer={"leaving": True}), vm(f.PRIMARY, running=True), []),
     (node(), vm(f.PRIMARY, running=True, tried="none", missed="the cable"), ["drop missed"]),
     # nothing changes in maintenance
@@ -156,20 +156,8 @@ def test_guest_moves_are_planned_according_to_the_failback_setting_and_the_peers
     assert verbs(facts, guest) == expected
 
 
-@pytest.mark.parametrize("obstacle", [{"stays": True}, {"missed": "it failed", "tried": "none"}, {"snapshot": True}])
-def test_briefly_lost_lan_moves_no_guest_that_would_restart_or_lose_its_snapshot(obstacle: dict[str, Any]) -> None:
-    lost, guest = f.NO_LAN._replace(lan="lost"), vm(f.PRIMARY, running=True, **obstacle)
-    assert verbs(node(lost, lost_alone=True), vm(f.PRIMARY, running=True)) == ["send"]
+def test_briefly_lost_lan_moves_no_guest_that_would_lose_its_snapshot() -> None:
+    lost, guest = f.NO_LAN._replace(lan="lost"), vm(f.PRIMARY, running=True, snapshot=True)
+    assert verbs(node(lost, lost_alone=True), vm(f.PRIMARY, running=True)) == ["leave"]
     assert verbs(node(lost, lost_alone=True), guest) == []
-    leaves = ["send" if guest.me.snapshot else "stop"]
-    assert verbs(node(f.NO_LAN), guest) == verbs(node(lost, lost_alone=True, me={"standby": True}), guest) == leaves
-
-
-@pytest.mark.parametrize(("guest", "standby", "how"), [
-    ({}, False, SEND), ({"stays": True}, False, ""), ({"snapshot": True}, False, ""),
-    ({"missed": "it took too long", "tried": "none"}, False, ""), ({"stays": True}, True, STOP),
-])
-def test_hung_disk_moves_no_other_guest_that_would_restart_or_lose_its_snapshot(guest, standby, how) -> None:
-    node = f.node(me=HUNG | {"standby": standby})
-    vm = f.vm(f.PRIMARY, f.copy(f.PEER_PRIMARY), running=True, **guest)._replace(name="db")
-    assert how_to_move(decide(node), node, vm) == how
+    assert verbs(node(lost, lost_alone=True, me={"standby": True}), guest) == ["leave"]

@@ -8,7 +8,7 @@ from unittest.mock import Mock
 from kisscluster.base.state import State
 from kisscluster.cluster.commands.kc_failover import plan_guests
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
-from kisscluster.cluster.decide.plan import SEND, START, STOP, Action
+from kisscluster.cluster.decide.plan import LEAVE, START, STOP, Action
 from kisscluster.cluster.decide.quorum import decide
 from kisscluster.cluster.for_tools.drill_hooks import DRILL_GUEST
 from kisscluster.drill.api import NOTE
@@ -25,12 +25,12 @@ def plan_in_drill(folder: Path, facts: NodeFacts, guest: VmFacts) -> list[Action
 def drill_verbs(folder: Path, facts: NodeFacts, guest: VmFacts) -> list[set[str]]:
     """For a real guest, and for the drill's."""
     actions = plan_in_drill(folder, facts, guest)
-    return [{one.verb for one in actions if one.vm == name} & {SEND, START, STOP} for name in ("web1", DRILL_GUEST)]
+    return [{one.verb for one in actions if one.vm == name} & {LEAVE, START, STOP} for name in ("web1", DRILL_GUEST)]
 
 
 def test_drill_guest_moves_only_when_its_node_is_dead(tmp_path: Path) -> None:
     running = vm(PRIMARY, copy(PEER_PRIMARY), running=True)
-    assert drill_verbs(tmp_path, node(me={"standby": True}), running) == [{SEND}, set()]
+    assert drill_verbs(tmp_path, node(me={"standby": True}), running) == [{LEAVE}, set()]
     assert drill_verbs(tmp_path, node(peer={"standby": True}), vm(EVEN, copy(EVEN), at_home=False)) == [{START}, set()]
     assert drill_verbs(tmp_path, node(DEAD), vm(APART, at_home=False, even=True)) == [{START}, {START}]
 

@@ -1,5 +1,6 @@
 """Samples of a guest's memory. The test's own process plays QEMU."""
 
+import ctypes
 import mmap
 import os
 
@@ -14,7 +15,7 @@ def test_memory_sample_gives_the_shares_that_are_used_compressible_and_rewritten
     with mmap.mmap(-1, 9 * MIB) as memory:
         memory[:6 * MIB] = os.urandom(3 * MIB) + b"x" * (3 * MIB)
         pages = Pages(os.getpid(), 9)
-        with pages.memory:
+        with pages.memory, pages.pagemap:
             assert (pages.used(), pages.ratio()) == pytest.approx((2 / 3, 1 / 2), abs=0.05)
             memory[:MIB] = bytes(MIB)
             assert pages.changed() == pytest.approx(1 / 9, abs=0.02)
@@ -23,3 +24,17 @@ def test_memory_sample_gives_the_shares_that_are_used_compressible_and_rewritten
 def test_sampling_fails_if_the_process_has_no_memory_of_the_guests_size() -> None:
     with pytest.raises(OSError, match="no memory of 7777 MiB"):
         Pages(os.getpid(), 7777)
+
+
+def test_sample_leaves_untouched_pages_absent() -> None:
+    """A page that was read can no longer become part of a new huge page."""
+    with mmap.mmap(-1, 11 * MIB) as memory, open("/proc/self/pagemap", "rb", buffering=0) as pagemap:
+        memory[:MIB] = b"x" * MIB
+        first = ctypes.addressof(ctypes.c_char.from_buffer(memory)) // 4096
+
+        def present() -> int:
+            return sum(byte >> 7 for byte in os.pread(pagemap.fileno(), 11 * 256 * 8, first * 8)[7::8])
+        before, pages = present(), Pages(os.getpid(), 11)
+        assert pages.ratio() < 0.1 and pages.changed() == 0 and present() == before
+        pages.memory.close()
+        pages.pagemap.close()

@@ -12,7 +12,8 @@ if TYPE_CHECKING:
     from kisscluster.base.cpu_model import Processor
 
 VERIFYING = ("VerifyS", "VerifyT")
-MIN_BYTES, MIN_FILES = 1 << 20, 100  # below this a folder is nearly full
+# A folder is nearly full below a tenth of its size, or below the nearest of these bounds
+LOW_BYTES, LOW_FILES = (1 << 20, 1 << 30), (100, 10_000)
 
 
 def proc_drbd() -> str:
@@ -200,11 +201,12 @@ def why_unwritable(folder: str, nearly: bool = False) -> Finding:
         return finding("state:unusable", folder=folder, error=error.strerror)
     if stat.f_flag & os.ST_RDONLY:
         return finding("state:readonly", folder)
-    free_bytes = stat.f_bfree * stat.f_frsize
-    free_files = stat.f_ffree if stat.f_files else MIN_FILES  # some file systems do not count their files
-    if not stat.f_bfree or not free_files:
+    supplies = [(stat.f_bfree * stat.f_frsize, stat.f_blocks * stat.f_frsize, LOW_BYTES)]
+    if stat.f_files:  # some file systems do not count their files
+        supplies.append((stat.f_ffree, stat.f_files, LOW_FILES))
+    if not all(free for free, _, _ in supplies):
         return finding("state:full", folder)
-    low = free_bytes < MIN_BYTES or free_files < MIN_FILES
+    low = any(free < min(max(least, total // 10), most) for free, total, (least, most) in supplies)
     return finding("space:low", folder) if nearly and low else Finding()
 
 

@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+import os
+
+import pytest
+
 from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.kernel import parse
@@ -34,3 +38,13 @@ def test_disk_in_a_drbd_online_verify_counts_as_connected() -> None:
     for side in ("VerifyS", "VerifyT"):
         line = f"10: cs:{side} ro:Primary/Secondary ds:UpToDate/UpToDate C r-----"
         assert kernel.parse(line) == {10: IN_SYNC}
+
+
+@pytest.mark.parametrize(("size", "free", "files", "text"), [
+    (1024, 4, 60_000, "/var is nearly full"), (1024, 200, 60_000, ""), (1024, 200, 3000, "/var is nearly full"),
+    (500_000, 900, 60_000, "/var is nearly full"), (500_000, 5000, 60_000, ""), (1024, 0, 60_000, "/var is full")])
+def test_low_space_is_reported_while_there_is_time(
+        monkeypatch: pytest.MonkeyPatch, size: int, free: int, files: int, text: str) -> None:
+    stat = os.statvfs_result((4096, 1 << 20, size, free, free, 65_536, files, files, 0, 255))
+    monkeypatch.setattr(os, "statvfs", lambda _: stat)
+    assert kernel.why_unwritable("/var", nearly=True).text == text

@@ -38,7 +38,7 @@ HOMES = {
     "decide.plan": "TAKE WAIT Action busy",
     "decide.promote": "CLAIM DONE GO GO_ALONE STALE_COPY may_promote verdict",
     "decide.quorum": "ALL DUPLICATE HOLD HOME MISSING NONE Decision decide link_faults",
-    "decide.safety_rules": "is_overwritten leaves_behind may_go_alone only_by_failure running_where",
+    "decide.safety_rules": "belongs_here is_overwritten leaves_behind may_go_alone only_by_failure running_where",
     "decide.start_order": "MAX_GUESTS Capacity Guest in_turn too_small",
     "for_tools": "drill_hooks fence_check snapshot_control snapshots thaw",
     "for_tools.drill_hooks": "DRILL_GUEST",
@@ -111,6 +111,7 @@ if TYPE_CHECKING:
         link_faults,
     )
     from kisscluster.cluster.decide.safety_rules import (
+        belongs_here,
         is_overwritten,
         leaves_behind,
         may_go_alone,

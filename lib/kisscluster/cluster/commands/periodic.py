@@ -7,10 +7,11 @@ from kisscluster.base import clock
 from kisscluster.base.cli import Call
 from kisscluster.base.config_cache import parser_digest
 from kisscluster.base.state import State, as_value
+from kisscluster.base.systemd import enqueue, unit
 from kisscluster.cluster.act.drbd import WRAPPER
 from kisscluster.cluster.commands.wakeups import failover_pending
 from kisscluster.cluster.decide.facts import NodeFacts
-from kisscluster.cluster.decide.plan import busy
+from kisscluster.cluster.decide.plan import START, busy
 from kisscluster.cluster.for_tools import hooks
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.node_faults import OF_OTHERS, node_findings
@@ -19,6 +20,7 @@ from kisscluster.cluster.observe.state_files import RESET, LocalNode, hung_disks
 PLAIN_DRBDADM = "/sbin/drbdadm"
 SYNC_RECORD_INTERVAL = 60.0  # seconds between two records that the copies are in sync
 RESET_SHOWN = 86400.0  # seconds
+START_OVERDUE = 90.0  # seconds; longer than kc-vm-failed@ may take
 # the peer's network cards, the CPU features of its KVM, and that it exists
 SAVED = {
     "card/storage": "peer/card/storage",
@@ -77,6 +79,19 @@ def save_peer_facts(call: Call, local: LocalNode) -> None:
                 call.write(local.state, name, as_value(value))
 
 
+def watch_starts(call: Call, local: LocalNode) -> None:
+    """Note the starts that have no effect, and clear systemd's start limit for those that are overdue.
+
+    If kc-vm-failed@ has itself failed, systemd refuses the guest while nothing marks it as failed.
+    """
+    steps = [entry.partition(":") for entry in (local.run.read("plan") or "").split(",")]
+    starting = {name for verb, _, name in steps if verb == START}
+    overdue = {name for name in starting if (local.run.age(f"unstarted/{name}") or 0.0) > START_OVERDUE}
+    if overdue:
+        enqueue(call.runner, "reset-failed", [unit("vm", name) for name in sorted(overdue)])
+    call.write_folder(local.run, "unstarted", dict.fromkeys(starting - overdue, "yes"))
+
+
 def watch_guests(call: Call, local: LocalNode) -> None:
     """Call this after every decision, whatever else the node is doing."""
     from kisscluster.cluster.commands import running_guests  # imported late: a failover waits for the decision
@@ -84,6 +99,7 @@ def watch_guests(call: Call, local: LocalNode) -> None:
     if not call.dry:
         hooks.thaw_abandoned_guests(call, local)
         running_guests.check_guests(call, local)
+        watch_starts(call, local)
 
 
 def maintain_node(call: Call, local: LocalNode, digest: str) -> None:

@@ -39,6 +39,7 @@ from kisscluster.monitoring.status.node_reports import (
     find_unready,
     of_nodes,
     standing_remarks,
+    why_unstarted,
 )
 from kisscluster.monitoring.status.ping_target import find_inner_ping
 from kisscluster.monitoring.status.room import find_shortage
@@ -149,7 +150,8 @@ def add_guests(local: LocalNode, seen: Overview, diskless: set[str], absent: set
     configured = vm_names(local.config)
     for name, conf in seen.defined.items():
         facts = vm_facts(local, name, conf.node, disks)
-        found = problems.vm_problems(node, facts, local.run.read(f"pending/{name}") or stalled)
+        pending = local.run.read(f"pending/{name}") or stalled or why_unstarted(local, node, facts)
+        found = problems.vm_problems(node, facts, pending)
         # A new disk, a disk that hangs, or a kernel without DRBD already has a line of its own
         explained = set() if has_drbd else {"resource"}
         if name in diskless:

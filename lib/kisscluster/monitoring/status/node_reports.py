@@ -11,10 +11,16 @@ from kisscluster.base.finding import DISK_REMEDIES, Finding, finding
 from kisscluster.base.node_names import PEER
 from kisscluster.base.problem import Problem, problem
 from kisscluster.cluster.api import (
+    CONFIG,
     DRILL_GUEST,
+    FOLDERS,
+    HOLD,
     LocalNode,
     NodeFacts,
+    VmFacts,
+    belongs_here,
     config_error,
+    decide,
     failover_stalled,
     kernel,
     notify_stalled,
@@ -26,6 +32,7 @@ from kisscluster.monitoring.status.differences import find_utc_clocks
 from kisscluster.monitoring.status.hung_disks import find_resets, waiting_guests
 
 RENEWED = 3600.0  # seconds
+SLOW_START = 20.0  # seconds
 
 
 def standing_remarks(local: LocalNode, node: NodeFacts, vms: list[Vm]) -> list[Problem]:
@@ -122,6 +129,19 @@ def find_halted(local: LocalNode, node: NodeFacts) -> list[Problem]:
         for state, there in ((mine, ""), (theirs, PEER))
         if state and name not in waiting_guests(local, node)  # its QEMU hangs with the disk, and cannot be killed
     ]
+
+
+def why_unstarted(local: LocalNode, node: NodeFacts, vm: VmFacts) -> str:
+    """For a guest that runs nowhere and waits for nothing here: why it is not about to start, or ""."""
+    if (local.run.age(f"unstarted/{vm.name}") or 0.0) > SLOW_START:
+        return f"systemd does not start it: see systemctl status kc-vm@{vm.name}"
+    decision = decide(node).kind
+    if not node.alive or decision == HOLD or vm.moving or belongs_here(decision, node, vm):
+        return ""
+    files = f"peer/{FOLDERS[CONFIG]}"
+    if node.conflict and not local.run.has(f"{files}/{vm.name}") and local.run.names(files):
+        return f"it belongs on the peer, which lacks {local.config.vm_folder}/{vm.name}.conf"
+    return "the peer has not started it yet: see kc-status there"
 
 
 def find_outdated(local: LocalNode, node: NodeFacts, vms: list[Vm]) -> set[str]:

@@ -12,8 +12,8 @@ from kisscluster.cluster.act.drbd import WRAPPER
 from kisscluster.cluster.commands.wakeups import failover_pending
 from kisscluster.cluster.decide.facts import NodeFacts
 from kisscluster.cluster.decide.plan import START, busy
-from kisscluster.cluster.for_tools import hooks
-from kisscluster.cluster.observe import kernel
+from kisscluster.cluster.for_tools import drill_hooks, hooks
+from kisscluster.cluster.observe import kernel, last_good_config, uplinks
 from kisscluster.cluster.observe.node_faults import OF_OTHERS, node_findings
 from kisscluster.cluster.observe.state_files import RESET, LocalNode, hung_disks
 
@@ -44,12 +44,17 @@ def set_usermode_helper(call: Call) -> None:
 
 def publish_problems(call: Call, local: LocalNode) -> None:
     """Call this before the decision: a node that cannot start any guest is not fit."""
-    found = node_findings(local)
+    vms = [vm for vm in last_good_config.known_vms(local)[0] if vm.name != drill_hooks.DRILL_GUEST]
+    networks = uplinks.read(local, {bridge for vm in vms for bridge in vm.bridge})
+    found = node_findings(local) | networks.findings
     for name in set(local.run.names("local/wrong")) - {*found, *OF_OTHERS}:
         call.remove(local.run, f"local/wrong/{name}")
     for name, what in found.items():
         if call.write(local.run, f"local/wrong/{name}", str(what)):
             call.log(what.text)
+    call.write_folder(local.run, uplinks.WIRED, dict.fromkeys(networks.wired, "yes"))
+    offline = {vm.name: bridge for vm in vms for bridge in vm.bridge if bridge in networks.dead}
+    call.write_folder(local.run, "local/offline", offline)
 
 
 def record_reset(call: Call, local: LocalNode, node: NodeFacts) -> None:
@@ -108,7 +113,6 @@ def maintain_node(call: Call, local: LocalNode, digest: str) -> None:
         return
     # imported late: a failover waits for the decision
     from kisscluster.cluster.commands import weighing
-    from kisscluster.cluster.observe.last_good_config import save_config
     from kisscluster.hypervisor import kvm_cpu
 
     if not local.run.has("local/wrong/state"):  # do not recreate a folder that is missing or not mounted
@@ -128,6 +132,6 @@ def maintain_node(call: Call, local: LocalNode, digest: str) -> None:
     version = f"{digest} {parser_digest()}"
     if local.run.read("kept") != version and not local.run.has("local/wrong/state"):
         with suppress(OSError):  # the next tick reports it
-            if save_config(local, lambda: failover_pending(call)):
+            if last_good_config.save_config(local, lambda: failover_pending(call)):
                 call.write(local.run, "kept", version)
     hooks.start_rehearsal_if_due(call, local)

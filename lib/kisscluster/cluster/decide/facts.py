@@ -148,6 +148,7 @@ class Copy(NamedTuple):
     missed: str = ""  # why it failed
     moved_away: bool = False  # the administrator migrated it away from there, so there is no failback
     unready: bool = False  # its last rehearsal there failed
+    offline: bool = False  # one of its bridges leads nowhere there
     stays: bool = False  # it cannot be live-migrated from there
     snapshot: bool = False  # that node holds a snapshot, which ends when the guest runs on the other node
 

@@ -7,7 +7,7 @@ The sender reports `go`. It then reports `gone` once its guest has stopped perma
 
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.quorum import HOME, NONE, Decision
-from kisscluster.cluster.decide.safety_rules import may_give_up
+from kisscluster.cluster.decide.safety_rules import may_give_up, stays_for_network
 
 SENDING, LEFT, OVER = "go", "gone", "over"
 MOVED, STAYS, DECLINED = "moved", "stays", "declined"  # kc-log matches these keywords in the journal
@@ -39,6 +39,8 @@ def refusal(node: NodeFacts, vm: VmFacts) -> str:
         return "its disk hangs: see kc-status"
     if node.conflict:
         return "the configuration files of the nodes differ: see kc-status"
+    if stays_for_network(node, vm):
+        return "its network is down on the peer: see kc-status"
     if vm.peer.unready:
         return "it could not start on the peer: see kc-status"
     return "its disks are not the same on both nodes" if node.peer.fit else "the peer cannot run it now"

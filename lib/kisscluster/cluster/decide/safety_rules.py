@@ -18,7 +18,12 @@ def may_give_up(node: NodeFacts, vm: VmFacts) -> bool:
     if lan_may_return and vm.me.snapshot:
         return False
     peer_can_run_it = node.alive and node.peer.fit and not node.conflict and not vm.peer.unready
-    return vm.me.same and peer_can_run_it
+    return vm.me.same and peer_can_run_it and not stays_for_network(node, vm)
+
+
+def stays_for_network(node: NodeFacts, vm: VmFacts) -> bool:
+    """True if the guest's network is dead only on the peer, and this node is not about to shut down or reset."""
+    return vm.peer.offline and not (vm.me.offline or node.me.leaving or node.me.hung)
 
 
 def must_end(node: NodeFacts, vm: VmFacts) -> bool:

@@ -16,6 +16,7 @@ from kisscluster.cluster.heartbeat.protocol import Facts, about, is_fact
 FOLDERS = """
 running stopped unfinished outgoing incoming failed off missed kept unready unmovable queues wrong halted definition
 shown told conffile resfile handmade generation freezing sectors mtu mac zone store oldkeys usb progress offer paused
+wired offline
 """.split()
 SUBFOLDERS = frozenset(f"local/{folder}" for folder in FOLDERS)
 # kc-heartbeat may not write to local/, so these files lack that prefix

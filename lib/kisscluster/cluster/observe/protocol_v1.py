@@ -15,7 +15,7 @@ ABSENT_FACT = "local/deadtime"  # every later release sends this fact
 # Facts that protocol 1 does not use, and that might overflow the datagram.
 _UNUSED = """unready unmovable queues wrong halted definition shown kvm processor qemu resources tells age version
 confirmed conffile resfile handmade told freezing drill oldkeys usb sectors mtu mac zone store hung noreset reset
-offer zstd progress memory switch paused emptying"""
+offer zstd progress memory switch paused emptying wired offline"""
 OMITTED = tuple(f"local/{kind}" for kind in _UNUSED.split())
 NAME = r"[a-z][a-z0-9_]{0,14}"  # protocol 1 rejects a datagram that contains any other name
 

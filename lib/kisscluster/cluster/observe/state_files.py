@@ -175,6 +175,7 @@ def _copy(run: State, whose: str, name: str, ahead: bool) -> Copy:
         missed=missed,
         moved_away=run.has(f"{whose}local/kept/{name}"),
         unready=run.has(f"{whose}local/unready/{name}"),
+        offline=run.has(f"{whose}local/offline/{name}"),
         stays=run.has(f"{whose}local/unmovable/{name}"),
         snapshot=run.has(f"peer/local/snapshot/{name}" if whose else f"snapshot/{name}"),
     )

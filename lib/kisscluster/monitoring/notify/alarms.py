@@ -26,6 +26,7 @@ TOPICS = {
     **dict.fromkeys("fence qemu secret".split(), Topic(own=True)),
     **dict.fromkeys("bridged config facts firewall heartbeat".split(), Topic(own=True, without_peer=True)),
     **dict.fromkeys("kernel raid restless run space standby state".split(), Topic(own=True, without_peer=True)),
+    **dict.fromkeys("bond uplink".split(), Topic(own=True, without_peer=True)),
     **dict.fromkeys("ip ping production".split(), Topic(group="links")),
     **dict.fromkeys("apart resync".split(), Topic(after=(*CAUSES, "hung"), group="disks")),
     "notify": Topic(own=True, without_peer=True, after=("facts", "run")),

@@ -26,7 +26,7 @@ from kisscluster.monitoring.notify.message import ALL_RUN, Message, compose, mes
 from kisscluster.monitoring.status.cluster_status import Overview, look
 
 FAILED, SENT_DIR = "local/wrong/notify", "local/told"
-OF_GUESTS = ("both.", "bridged.", "down.", "frozen.", "halted.")
+OF_GUESTS = ("both.", "bridged.", "down.", "frozen.", "halted.", "uplink.")
 CONFIGURED = ("config.", "resources.")  # expected while kc-configure is running
 
 

@@ -48,6 +48,8 @@ def obstacle(local: LocalNode, node: NodeFacts, conf: Vm, vm: VmFacts) -> str:
         return f"after kc-standby off on {conf.node}"
     if not home.fit or home_copy.unready:
         return f"once {conf.node} can start it"
+    if home_copy.offline and not running_copy.offline:
+        return f"once its network works on {conf.node}"
     if node.conflict:
         return "once both nodes have the same configuration"
     if node.maintenance and running_copy.stays:  # the home node would not start it after a stop

@@ -1,0 +1,81 @@
+"""Find the guests' bridges that lead nowhere, and redundant cards without a signal. They get no vote."""
+
+from typing import NamedTuple
+
+from kisscluster.base.finding import Finding, finding
+from kisscluster.base.state import State, system_path
+from kisscluster.cluster.observe import kernel
+from kisscluster.cluster.observe.state_files import LocalNode
+
+NET = "/sys/class/net"
+WIRED = "local/wired"  # the bridges that have had a card since the boot
+
+
+class Uplinks(NamedTuple):
+    wired: set[str]
+    dead: dict[str, str]  # the reason, by bridge
+    spare: set[str]  # cards without a signal, whose bond or bridge still has another
+
+    @property
+    def findings(self) -> dict[str, Finding]:
+        """By topic."""
+        out = {}
+        if self.dead:
+            out["uplink"] = finding("uplink:dead", bridges=", ".join(map(" ".join, self.dead.items())))
+        if self.spare:
+            out["bond"] = finding("bond:degraded", cards=", ".join(sorted(self.spare)))
+        return out
+
+
+def read(local: LocalNode, bridges: set[str]) -> Uplinks:
+    """A bridge that never had a card on either node connects only guests, or is routed."""
+    out = Uplinks(bridges.intersection(local.run.names(WIRED)), {}, set())
+    existing = bridges.intersection(kernel.bridges())  # a rehearsal reports the others
+    for bridge in sorted(existing):
+        if cards := _cards(bridge):
+            out.wired.add(bridge)
+            if not _works(bridge) and not _is_lan_lost(local, cards):
+                out.dead[bridge] = f"has no signal on {' or '.join(sorted(_ports(bridge)))}"
+        elif bridge in out.wired or local.run.has(f"peer/{WIRED}/{bridge}") or bridge == _lan(local):
+            out.dead[bridge] = "has lost its network card"
+    for name in filter(_works, [*existing, *kernel.interfaces_with("bonding")]):
+        out.spare.update(card for card in _cards(name) if _carrier(card) == "0")
+    return out
+
+
+def _files(interface: str) -> list[str]:
+    return State(system_path(NET)).names(interface)
+
+
+def _ports(interface: str) -> list[str]:
+    """What lies directly below a bridge, bond or VLAN, without the guests' interfaces and those that are vanishing."""
+    below = [name.removeprefix("lower_") for name in _files(interface) if name.startswith("lower_")]
+    return [name for name in below if (files := _files(name)) and "tun_flags" not in files]
+
+
+def _cards(interface: str) -> set[str]:
+    """The lowest interfaces below this one."""
+    return {card for port in _ports(interface) for card in _cards(port) or {port}}
+
+
+def _carrier(interface: str) -> str:
+    """1, 0, or empty for an interface that was set down."""
+    return kernel.text_of(system_path(f"{NET}/{interface}/carrier")).strip()
+
+
+def _works(interface: str) -> bool:
+    """Its own carrier is not enough: a guest gives one to its bridge, and a bond without miimon always has one."""
+    ports = _ports(interface)
+    return _carrier(interface) == "1" and (not ports or any(map(_works, ports)))
+
+
+def _lan(local: LocalNode) -> str:
+    from kisscluster.cluster.heartbeat import ethernet  # a healthy node rarely needs it
+
+    return ethernet.interfaces().get(local.config.me.production, "")
+
+
+def _is_lan_lost(local: LocalNode, cards: set[str]) -> bool:
+    """These are the LAN's cards, and kc-heartbeat reports their loss."""
+    lan = _lan(local)
+    return bool(lan) and not _works(lan) and cards <= (_cards(lan) or {lan})

@@ -51,7 +51,7 @@ class NotifyingPair:
 
     def __init__(self, world: World) -> None:
         self.world = world
-        self.due = dict(FIRST)
+        self.due, self.again = dict(FIRST), AGAIN
         self.heard: list[Received] = []
         self.losses: Counter[tuple[str, str]] = Counter()
         self.restarts: Counter[tuple[str, str]] = Counter()
@@ -89,7 +89,7 @@ class NotifyingPair:
             self.world.run(min(1.0, end - self.world.now))
             for name, machine in self.world.machines.items():
                 if machine.on and not machine.life.hung and machine.daemon and self.world.now >= self.due[name]:
-                    self.due[name] = self.world.now + AGAIN
+                    self.due[name] = self.world.now + self.again
                     machine.program(("kc-notify",), lambda status: None)
 
     def do(self, line: str) -> None:
@@ -182,21 +182,30 @@ def test_a_flapping_fault_sends_one_notification_when_it_begins_and_one_when_it_
     assert [one.event for one in well] == ["well"] and not well[0].subject.endswith("it was")
 
 
-def test_lan_cable_that_loses_its_signal_ten_times_causes_one_notification_for_the_pair() -> None:
-    """Its node has a LAN when it looks, and none when the other one does."""
+@pytest.mark.parametrize(("delay", "again", "times", "booted"), [
+    pytest.param(31.0, AGAIN, 10, False, id="idle"), pytest.param(1.0, 54.0, 10, False, id="busy"),
+    pytest.param(1.0, 54.0, 10, True, id="booted"),
+    pytest.param(1.0, 45.0, 40, False, id="lasting", marks=pytest.mark.long(minutes=1))])
+def test_loose_lan_plug_causes_one_notification(delay: float, again: float, times: int, booted: bool) -> None:
+    """A busy node may look only while the plug is out. Nodes that have booted together look at the same time."""
     def loose() -> list[Received]:
         pair = quiet_pair()
+        pair.again = again
+        if again != AGAIN:
+            pair.due = dict.fromkeys(NODES, pair.world.now + 9.0)
+        for machine in pair.world.machines.values() if booted else ():
+            machine.run.remove("local/tells")
         with pair.listening():
-            pair.wait(31.0)
-            for _ in range(10):
+            pair.wait(delay)
+            for _ in range(times):
                 pair.do("unplug node1 production")
                 pair.wait(9.0)
                 pair.do("plug node1 production")
                 pair.wait(9.0)
-            pair.wait(3 * AGAIN)
+            pair.wait(4 * again)
         return pair.heard
-    (heard,) = apart(loose)
-    assert "node1: the LAN's cable lost its signal" in heard.subject
+    subjects = [f"{one.node}: {one.subject}" for one in apart(loose)]
+    assert len(subjects) == 1 and "node1: the LAN's cable lost its signal" in subjects[0], "\n".join(subjects)
 
 
 @pytest.mark.long(minutes=1)

@@ -25,6 +25,8 @@ LISTS = "list"  # an entry that marks the list as complete; older releases send 
 DUTY_TIMEOUT = 300  # seconds after which a node sends what the node on duty has not
 WEEK = 7 * DAY
 WEEKLY = ("backup", "unbootable")  # topics that are reported again: nobody notices them until a restore is needed
+OF_LINKS = ("ip.", "ping.", "production.", "storage.", "unfit.")  # the alarms that a loose plug causes in turn
+CALM = 20  # seconds without a change of the links, after which such an alarm is no longer taken for a loose plug
 LANS = {STEADY: 2, NEW: 1}  # a higher rank is more likely to get a notification out
 
 
@@ -93,6 +95,25 @@ def on_duty(node: NodeFacts, second: bool, mine: float, peers: float) -> bool:
     if lan != peers_lan:
         return lan > peers_lan
     return mine >= GRACE and not second
+
+
+def goes_second(node: NodeFacts, second: bool, mine: float, peers: float) -> bool:
+    """After a boot both nodes can be on duty, and run in the same second. Then this one waits for one more run."""
+    peer_notifies = node.alive and not node.stale and peers > 0 and not node.peer.hung
+    return peer_notifies and mine < GRACE and (second or peers >= GRACE)
+
+
+def held_back(now: Mapping[str, Alarm], changing: Mapping[str, float], calm: float, waits: bool) -> set[str]:
+    """The new alarms that are left to a later run. `calm`: seconds since the links changed. `waits`: goes_second().
+
+    Two runs may see two different interruptions of a link. Those are counted, and reported as flapping.
+    """
+    out = set()
+    for key in changing.keys() & now.keys():
+        may_flap = key.startswith(OF_LINKS) and calm < CALM and changing[key] < DUTY_TIMEOUT
+        if may_flap or (waits and changing[key] < 2 * min(MIN_DURATION, _delay(now[key]))):
+            out.add(key)
+    return out
 
 
 def changed(

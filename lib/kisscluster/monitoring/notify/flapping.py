@@ -11,6 +11,7 @@ from kisscluster.base.finding import finding
 from kisscluster.cluster.api import LocalNode
 from kisscluster.monitoring.notify import link_counters
 from kisscluster.monitoring.notify.alarms import Alarm
+from kisscluster.monitoring.notify.due_messages import OF_LINKS
 from kisscluster.monitoring.notify.flap_counter import Series, describe
 from kisscluster.monitoring.status.cluster_status import Overview
 
@@ -47,9 +48,12 @@ def count(call: Call, local: LocalNode, seen: Overview, now: Mapping[str, Alarm]
         old = series.get(key) or Series(number)
         series[key] = old.counted(number, moment, judged or key.startswith("down."))._replace(text=text)
     by_itself = {key for key, _, _ in counted}
+    peers = local.run.read(f"peer/local/wrong/{TOPIC}") or ""
+    explained = OF_LINKS if any(text in peers for text in CABLES.values()) else ()
     for key, one in now.items():
         if one.level == Level.CRITICAL and one.topic != TOPIC and key not in by_itself:
-            series[key] = series.get(key, Series()).counted(1, moment)._replace(text=one.text)
+            is_news = not key.startswith(explained)
+            series[key] = series.get(key, Series()).counted(1, moment, is_news)._replace(text=one.text)
     for key in series.keys() - now.keys() - by_itself:
         series[key] = series[key].counted(0, moment)
     return series

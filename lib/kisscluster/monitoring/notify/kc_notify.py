@@ -182,6 +182,8 @@ def work(call: Call) -> int:
         mine, peers = uptimes(local)
         duty = on_duty(seen.node, config.second, mine, peers)
         ages = watch(call, local, seen, changing)
+        waits = due_messages.goes_second(seen.node, config.second, mine, peers)
+        ages |= dict.fromkeys(due_messages.held_back(now, ages, local.run.age("links") or 0.0, waits), 0.0)
         news = due(now, sent, ages, moment, duty, peers if seen.node.alive else 0.0, sent_by_peer(local))
         found = [with_context(seen, local, message) for message in messages(news, now)]
         open_ = {key for key, one in {**sent, **news}.items() if not one.until}

@@ -293,4 +293,16 @@ MUTANTS = [
         "cluster.observe.disk_requests.WRITES": lambda fields: (0, *fields)}),
     Mutant("74-a-slow-disk-is-green", "a slow disk is not reported", {
         "cluster.heartbeat.slow_disks.SLOW": lambda seconds: inf}),
+    Mutant("80-no-watching-during-migrations", "a QEMU is not asked while any guest moves", {
+        "cluster.commands.running_guests.BUSY_INTERVAL": lambda _: inf}),
+    Mutant("81-a-flag-needs-no-confirmation", "kc-vm-stop and kc-vm-start end before the peer knows of them", {
+        "cluster.commands.flags.is_confirmed": answers(lambda *_: True)}),
+    Mutant("82-a-move-to-a-dead-network", "a standby sends a guest to where its bridge has no cable", {
+        "cluster.decide.safety_rules.stays_for_network": NO}),
+    Mutant("83-a-refused-start-stays-refused", "systemd's start limit keeps a guest down that is not marked as failed", {
+        "cluster.commands.periodic.START_OVERDUE": lambda _: inf}),
+    Mutant("84-two-interruptions-are-one", "a loose plug is also reported as a lost LAN", {
+        "monitoring.notify.due_messages.CALM": lambda _: 0}),
+    Mutant("85-both-nodes-notify-at-once", "nodes that have booted together both send each message", {
+        "monitoring.notify.due_messages.goes_second": NO}),
 ]

@@ -63,7 +63,8 @@ def is_monitor_taken(local: LocalNode, name: str) -> bool:
 
 def ask_qemu(call: Call, local: LocalNode, name: str) -> None:
     """Record the guest's state. A QEMU that hangs, for example on a dead device, gives no answer for a long time."""
-    there, arrives = local.run.read("qemu") or "", local.run.has(f"local/incoming/{name}")
+    there = local.run.read("peer/local/qemu") or local.run.read("qemu") or ""
+    arrives = local.run.has(f"local/incoming/{name}")
     try:
         with qemu.connect(local.run.root, name, QMP_TIMEOUT) as qmp:
             state = re.sub(r"[^a-z-]", "?", str(qmp.execute("query-status").get("status", "")))[:20]

@@ -44,7 +44,7 @@ def test_status_offers_only_the_next_step_for_setting_up_a_new_disk(node: FakeNo
 
     def shown() -> str:
         node.call("kc-rehearse", "web1")
-        (found,) = re.findall(r"^! web1: (.*\n(?:    .*\n)*)", node.call("kc-status").stdout, re.M)
+        (found,) = re.findall(r"^! web1: (?!not running)(.*\n(?:    .*\n)*)", node.call("kc-status").stdout, re.M)
         return str(found).removeprefix("could not start on node1: ")
 
     which = "the command shows which disk is empty: name it in the inventory and install again, or type vgcreate"

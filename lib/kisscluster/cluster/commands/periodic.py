@@ -42,10 +42,16 @@ def set_usermode_helper(call: Call) -> None:
             call.runner.put(file, WRAPPER)
 
 
+def lan_interface(local: LocalNode) -> str:
+    from kisscluster.cluster.heartbeat import ethernet  # a healthy node rarely needs it
+
+    return ethernet.interfaces().get(local.config.me.production, "")
+
+
 def publish_problems(call: Call, local: LocalNode) -> None:
     """Call this before the decision: a node that cannot start any guest is not fit."""
     vms = [vm for vm in last_good_config.known_vms(local)[0] if vm.name != drill_hooks.DRILL_GUEST]
-    networks = uplinks.read(local, {bridge for vm in vms for bridge in vm.bridge})
+    networks = uplinks.read(local, {bridge for vm in vms for bridge in vm.bridge}, lambda: lan_interface(local))
     found = node_findings(local) | networks.findings
     for name in set(local.run.names("local/wrong")) - {*found, *OF_OTHERS}:
         call.remove(local.run, f"local/wrong/{name}")

@@ -1,5 +1,6 @@
 """Find the guests' bridges that lead nowhere, and redundant cards without a signal. They get no vote."""
 
+from collections.abc import Callable
 from typing import NamedTuple
 
 from kisscluster.base.finding import Finding, finding
@@ -27,16 +28,19 @@ class Uplinks(NamedTuple):
         return out
 
 
-def read(local: LocalNode, bridges: set[str]) -> Uplinks:
-    """A bridge that never had a card on either node connects only guests, or is routed."""
+def read(local: LocalNode, bridges: set[str], lan: Callable[[], str]) -> Uplinks:
+    """A bridge that never had a card on either node connects only guests, or is routed.
+
+    `lan` returns the interface that has the production address.
+    """
     out = Uplinks(bridges.intersection(local.run.names(WIRED)), {}, set())
     existing = bridges.intersection(kernel.bridges())  # a rehearsal reports the others
     for bridge in sorted(existing):
         if cards := _cards(bridge):
             out.wired.add(bridge)
-            if not _works(bridge) and not _is_lan_lost(local, cards):
+            if not _works(bridge) and not _is_lan_lost(lan(), cards):
                 out.dead[bridge] = f"has no signal on {' or '.join(sorted(_ports(bridge)))}"
-        elif bridge in out.wired or local.run.has(f"peer/{WIRED}/{bridge}") or bridge == _lan(local):
+        elif bridge in out.wired or local.run.has(f"peer/{WIRED}/{bridge}") or bridge == lan():
             out.dead[bridge] = "has lost its network card"
     for name in filter(_works, [*existing, *kernel.interfaces_with("bonding")]):
         out.spare.update(card for card in _cards(name) if _carrier(card) == "0")
@@ -69,13 +73,6 @@ def _works(interface: str) -> bool:
     return _carrier(interface) == "1" and (not ports or any(map(_works, ports)))
 
 
-def _lan(local: LocalNode) -> str:
-    from kisscluster.cluster.heartbeat import ethernet  # a healthy node rarely needs it
-
-    return ethernet.interfaces().get(local.config.me.production, "")
-
-
-def _is_lan_lost(local: LocalNode, cards: set[str]) -> bool:
+def _is_lan_lost(lan: str, cards: set[str]) -> bool:
     """These are the LAN's cards, and kc-heartbeat reports their loss."""
-    lan = _lan(local)
     return bool(lan) and not _works(lan) and cards <= (_cards(lan) or {lan})

@@ -30,6 +30,7 @@ HOMES = {
     "decide.drbd_config": "OPTIONS ZEROES options",
     "decide.drbd_state": "FAILED_DISK Drbd",
     "decide.facts": "ALWAYS NEW SILENT STEADY UNTHAWED NodeFacts Side VmFacts",
+    "decide.failing": "Death",
     "decide.first_copy": "JUST_CREATED",
     "decide.memory": "largest_guest most",
     "decide.migrate": "DECLINED FIRST_PORT MOVED PORTS STAYS TOO_BUSY refusal",
@@ -59,8 +60,8 @@ HOMES = {
     "observe.last_good_config": "GOOD RUNNING good_vm known_vms load_config",
     "observe.migration_queue": "migrants",
     "observe.node_faults": "config_error secret",
-    "observe.state_files": "DEADLINES DEADLINE_AGE RESET UNKNOWN LocalNode changed_at facts_of facts_of_all "
-        "failover_stalled hung_disks notify_stalled peer_start peer_steady_for read_flag read_own_flag vm_facts",
+    "observe.state_files": "DEADLINES DEADLINE_AGE UNKNOWN LocalNode changed_at facts_of facts_of_all failover_stalled "
+        "failure_flags hung_disks notify_stalled peer_start peer_steady_for read_flag read_own_flag vm_facts",
 }
 
 if TYPE_CHECKING:
@@ -92,6 +93,7 @@ if TYPE_CHECKING:
     from kisscluster.cluster.decide.drbd_config import OPTIONS, ZEROES, options
     from kisscluster.cluster.decide.drbd_state import FAILED_DISK, Drbd
     from kisscluster.cluster.decide.facts import ALWAYS, NEW, SILENT, STEADY, UNTHAWED, NodeFacts, Side, VmFacts
+    from kisscluster.cluster.decide.failing import Death
     from kisscluster.cluster.decide.first_copy import JUST_CREATED
     from kisscluster.cluster.decide.memory import largest_guest, most
     from kisscluster.cluster.decide.migrate import DECLINED, FIRST_PORT, MOVED, PORTS, STAYS, TOO_BUSY, refusal
@@ -162,13 +164,13 @@ if TYPE_CHECKING:
     from kisscluster.cluster.observe.state_files import (
         DEADLINE_AGE,
         DEADLINES,
-        RESET,
         UNKNOWN,
         LocalNode,
         changed_at,
         facts_of,
         facts_of_all,
         failover_stalled,
+        failure_flags,
         hung_disks,
         notify_stalled,
         peer_start,

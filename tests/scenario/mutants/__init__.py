@@ -293,6 +293,15 @@ MUTANTS = [
         "cluster.observe.disk_requests.WRITES": lambda fields: (0, *fields)}),
     Mutant("74-a-slow-disk-is-green", "a slow disk is not reported", {
         "cluster.heartbeat.slow_disks.SLOW": lambda seconds: inf}),
+    Mutant("75-guests-return-to-a-hung-disk", "a reset for a disk counts like any first death", {
+        "cluster.decide.failing.counted": hears(lambda flag, death: (flag, death._replace(disks="")))}),
+    Mutant("76-guests-return-to-a-dying-node", "a failback ignores that the home node keeps failing", {
+        "cluster.decide.migrate.should_move": hears(lambda decision, node, vm: (
+            decision, node._replace(peer=node.peer._replace(failing=False)), vm))}),
+    Mutant("77-standby-beside-a-hung-disk", "a node in standby leaves the guests on a disk that hangs", {
+        "cluster.decide.failing.suspends_standby": hears(lambda standby, fails, hangs: (standby, fails, False))}),
+    Mutant("78-standby-beside-a-failing-node", "an old standby sends the guests back to a failing node", {
+        "cluster.decide.failing.suspends_standby": hears(lambda standby, fails, hangs: (standby, Flag(), hangs))}),
     Mutant("80-no-watching-during-migrations", "a QEMU is not asked while any guest moves", {
         "cluster.commands.running_guests.BUSY_INTERVAL": lambda _: inf}),
     Mutant("81-a-flag-needs-no-confirmation", "kc-vm-stop and kc-vm-start end before the peer knows of them", {

@@ -57,7 +57,7 @@ class Hangs:
             return "its peer is off"
         if any(side.backing.waited > NOTICED for side in peer.sides()):
             return "its peer's disk hangs too"
-        if _flag(peer, "standby") or (_flag(machine, "maintenance") and _flag(peer, "maintenance")):
+        if _flag(machine, "maintenance") and _flag(peer, "maintenance"):
             return "an administrator has forbidden a failover"
         if not self.world.networks.reaches_switch(peer.name):
             return "its peer would have no quorum"

@@ -7,6 +7,7 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import is_vm_name
 from kisscluster.cluster.commands import periodic
 from kisscluster.cluster.commands.arguments import load_node, unit_option
+from kisscluster.cluster.commands.failure_record import record_failures
 from kisscluster.cluster.commands.wakeups import consume_wakeup, note_run
 from kisscluster.cluster.decide.facts import NodeFacts
 from kisscluster.cluster.decide.operator_flags import Flag
@@ -75,7 +76,7 @@ def record(call: Call, local: LocalNode) -> Decision:
     changed = merge_flags(call, local)
     facts = state_files.node_facts(local)
     changed |= publish_state(call, local, facts)
-    periodic.record_reset(call, local, facts)
+    record_failures(call, local, facts)
     decision = decide(facts)
     if is_new := call.write(local.run, "decision", str(decision)):
         call.log(f"decision: {decision.kind}: {decision.reason}")

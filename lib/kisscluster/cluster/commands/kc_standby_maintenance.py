@@ -7,6 +7,7 @@ from kisscluster.base.cli import Call, Command
 from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.cluster.commands.arguments import load_node
+from kisscluster.cluster.commands.failure_record import forget_failures
 from kisscluster.cluster.commands.flags import is_confirmed, retry_migrations, set_flag
 from kisscluster.cluster.commands.migrate_queue import WAIT, forecast, time_to_wait
 from kisscluster.cluster.observe import state_files
@@ -49,7 +50,10 @@ def work(call: Call, name: str) -> int:
     if empties_node:
         for sentence in forecast(local, known_vms(local)[0]).sentences:
             call.log(local.config.names.put(sentence))
-    if flag.yes != on or flag.text:  # kc-power would end a flag with its text
+    elif name == "standby":
+        forget_failures(call, local)
+    is_suspended = empties_node and node.me.needed
+    if flag.yes != on or is_suspended or flag.text:  # kc-power would end a flag with its text
         call.note_typed()
         set_flag(call, local, name, on)
         retry_migrations(call, local)

@@ -3,23 +3,20 @@
 import os
 from contextlib import suppress
 
-from kisscluster.base import clock
 from kisscluster.base.cli import Call
 from kisscluster.base.config_cache import parser_digest
 from kisscluster.base.state import State, as_value
 from kisscluster.base.systemd import enqueue, unit
 from kisscluster.cluster.act.drbd import WRAPPER
 from kisscluster.cluster.commands.wakeups import failover_pending
-from kisscluster.cluster.decide.facts import NodeFacts
 from kisscluster.cluster.decide.plan import START, busy
 from kisscluster.cluster.for_tools import drill_hooks, hooks
 from kisscluster.cluster.observe import kernel, last_good_config, uplinks
 from kisscluster.cluster.observe.node_faults import OF_OTHERS, node_findings
-from kisscluster.cluster.observe.state_files import RESET, LocalNode, hung_disks
+from kisscluster.cluster.observe.state_files import LocalNode
 
 PLAIN_DRBDADM = "/sbin/drbdadm"
 SYNC_RECORD_INTERVAL = 60.0  # seconds between two records that the copies are in sync
-RESET_SHOWN = 86400.0  # seconds
 START_OVERDUE = 90.0  # seconds; longer than kc-vm-failed@ may take
 # the peer's network cards, the CPU features of its KVM, and that it exists
 SAVED = {
@@ -61,17 +58,6 @@ def publish_problems(call: Call, local: LocalNode) -> None:
     call.write_folder(local.run, uplinks.WIRED, dict.fromkeys(networks.wired, "yes"))
     offline = {vm.name: bridge for vm in vms for bridge in vm.bridge if bridge in networks.dead}
     call.write_folder(local.run, "local/offline", offline)
-
-
-def record_reset(call: Call, local: LocalNode, node: NodeFacts) -> None:
-    """Remember for a day that the peer fell silent while its disk hung."""
-    if not node.peer.hung:
-        if (local.run.age(RESET) or 0) > RESET_SHOWN:
-            call.remove(local.run, RESET)
-    elif node.alive:
-        call.remove(local.run, RESET)  # of an earlier hang
-    elif not node.stale and not local.run.has(RESET):
-        call.write(local.run, RESET, as_value(f"{clock.wall():.0f} {hung_disks(local.run, 'peer/local/')}"))
 
 
 def record_in_sync(local: LocalNode) -> None:

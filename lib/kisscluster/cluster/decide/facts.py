@@ -68,11 +68,13 @@ class Side(NamedTuple):
     config: str = ""
     unable: bool = False  # it cannot start any guest, or one of its disks hangs
     hung: tuple[str, ...] = ()  # the guests whose disk hangs there
+    failing: bool = False  # it gets no guests back by itself
+    needed: bool = False  # its standby is suspended, because the other node fails
 
     @property
     def asked(self) -> bool:
         """It was asked to hand its guests over."""
-        return self.standby or self.leaving
+        return (self.standby and not self.needed) or self.leaving
 
     @property
     def fit(self) -> bool:

@@ -138,9 +138,9 @@ def _is_set(flag: str, mine: Facts, theirs: Facts) -> bool:
 
 
 def _side(facts: Facts) -> Side:
+    """Without the standby: the peer's decision shows whether it has suspended that."""
     return Side(
         lan=facts.get("local/lan", ""),
-        standby=Flag.parse(facts.get("local/standby")).yes,
         leaving="local/leaving" in facts,
         config=facts.get("local/config", ""),
         unable=any(f"local/wrong/{topic}" in facts for topic in CANNOT_START),

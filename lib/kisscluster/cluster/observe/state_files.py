@@ -7,13 +7,13 @@ from kisscluster.base import clock
 from kisscluster.base.config import Config, Resource, Vm, digest
 from kisscluster.base.finding import Finding, finding
 from kisscluster.base.state import State
+from kisscluster.cluster.decide import failing
 from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.decide.facts import LOST, STEADY, UNABLE, Copy, Links, NodeFacts, Side, VmFacts
 from kisscluster.cluster.decide.operator_flags import NOT_BEGUN, Flag
 from kisscluster.cluster.observe import kernel, protocol_v1
 
 FAILOVER_OVERDUE, NOTIFY_OVERDUE = 25, 300  # seconds; kc-notify runs less often, and waits for its hooks
-RESET = "local/reset"  # the peer fell silent while its disk hung: the time, and the disks
 UNKNOWN = "kc-restore"  # shown if the flag `unfinished` has lost its command
 DEADLINES = "deadline"  # each file holds the CLOCK_BOOTTIME by which migrations must have ended
 LANLESS = "lanless"  # cluster/decide/lan_clock.py
@@ -78,6 +78,11 @@ def read_own_flag(local: LocalNode, name: str) -> Flag:
     return max(Flag.parse(local.run.read(f"local/{name}")), Flag.parse(local.state.read(f"words/{name}")))
 
 
+def failure_flags(local: LocalNode) -> tuple[str, str]:
+    """The names of the flags with this node's failures, and with the peer's."""
+    return failing.FLAGS[local.config.second], failing.FLAGS[not local.config.second]
+
+
 def node_facts(local: LocalNode) -> NodeFacts:
     run, config = local.run, local.config
     why = stale(local)
@@ -86,24 +91,31 @@ def node_facts(local: LocalNode) -> NodeFacts:
         why = why or f"{run.path('links')} is missing or not readable as facts"
         links = Links(False, False, False, False, lan=LOST)
     hung, peer_hung = tuple(run.names("hung")), tuple(run.names("peer/local/hung"))
+    fails, peer_fails = (read_flag(local, name) for name in failure_flags(local))
+    standby, peer_standby = read_own_flag(local, "standby"), Flag.parse(run.read("peer/local/standby"))
     return NodeFacts(
         stale=why,
         links=links,
         me=Side(
             lan=links.lan,
-            standby=read_own_flag(local, "standby").yes,
+            standby=standby.yes,
             leaving=run.has("local/leaving"),
             config=digest(config),
             unable=_unable(local, "") or bool(hung),
             hung=hung,
+            failing=fails.yes,
+            needed=failing.suspends_standby(standby, peer_fails, bool(peer_hung)),
         ),
         peer=Side(
             lan=run.read("peer/local/lan") or "",
-            standby=Flag.parse(run.read("peer/local/standby")).yes,
+            standby=peer_standby.yes,
             leaving=run.has("peer/local/leaving"),
             config=run.read("peer/local/config") or "",
             unable=_unable(local, "peer/") or bool(peer_hung),
             hung=peer_hung,
+            failing=peer_fails.yes,
+            # A peer before 0.5 stays in standby, and so unfit
+            needed=failing.suspends_standby(peer_standby, fails, bool(hung)) and run.read("peer/local/fit") == "yes",
         ),
         maintenance=read_flag(local, "maintenance").yes,
         fence=bool(config.peer.fence),

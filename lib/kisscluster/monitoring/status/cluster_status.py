@@ -31,8 +31,9 @@ from kisscluster.monitoring.notify.alarms import without_consequences
 from kisscluster.monitoring.status import during_drill, migrations, power_supply, problems, readiness, resync
 from kisscluster.monitoring.status.absent_guests import find_absent
 from kisscluster.monitoring.status.differences import Pair, find_differences, find_same_mac
+from kisscluster.monitoring.status.failing_nodes import find_failing
 from kisscluster.monitoring.status.guest_row import Facts, vm_row
-from kisscluster.monitoring.status.hung_disks import find_hung, find_resets
+from kisscluster.monitoring.status.hung_disks import find_hung
 from kisscluster.monitoring.status.node_reports import (
     find_halted,
     find_outdated,
@@ -99,7 +100,7 @@ def look(local: LocalNode) -> Overview:
     found += find_differences(Pair(local, node, vms, absent))
     found += find_hung(local, node)
     if not node.alive:
-        found += find_resets(local)
+        found += find_failing(local, node)
     found += not_yet
     of_absent = tuple(f"{config.vm_folder}/{vm}.conf:" for vm in absent)
     found += config_problems(local, [line for line in errors if not line.startswith(of_absent)])

@@ -43,7 +43,7 @@ def obstacle(local: LocalNode, node: NodeFacts, conf: Vm, vm: VmFacts) -> str:
     home = node.me if vm.at_home else node.peer
     home_copy, running_copy = (vm.me, vm.peer) if vm.at_home else (vm.peer, vm.me)
     if not node.alive:
-        return f"when {local.config.peer.name} is back"
+        return f"when {local.config.peer.name} is back" + (", after kc-standby off there" if home.failing else "")
     if home.standby:
         return f"after kc-standby off on {conf.node}"
     if not home.fit or home_copy.unready:
@@ -60,6 +60,8 @@ def obstacle(local: LocalNode, node: NodeFacts, conf: Vm, vm: VmFacts) -> str:
 def failback_time(local: LocalNode, node: NodeFacts, conf: Vm, is_busy: bool) -> str:
     """When a guest without an obstacle goes home by itself."""
     wait = local.config.failback_after
+    if (node.me if conf.node == local.config.me.name else node.peer).failing:
+        return f"after kc-standby off on {conf.node}"
     if node.maintenance:
         return "after kc-maintenance off"
     if link_faults(node):

@@ -1,9 +1,8 @@
 """Show the disks that hang or are slow on either node, and the guests that wait for them."""
 
-from kisscluster.base import clock
 from kisscluster.base.node_names import ME, PEER, from_peer
 from kisscluster.base.problem import Problem, problem
-from kisscluster.cluster.api import RESET, LocalNode, NodeFacts, hung_disks
+from kisscluster.cluster.api import LocalNode, NodeFacts, hung_disks
 from kisscluster.monitoring.notify.alarms import names
 
 
@@ -27,16 +26,6 @@ def find_hung(local: LocalNode, node: NodeFacts) -> list[Problem]:
         found.append(problem("slow:disk", local.config.me.name, node=ME, disks=disks))
     if node.alive and (disks := local.run.read("peer/local/slow")):
         found.append(problem("slow:disk", local.config.peer.name, PEER, node=PEER, disks=disks))
-    return found
-
-
-def find_resets(local: LocalNode) -> list[Problem]:
-    """A node forgets the hang at its reset, so its peer keeps the record."""
-    config, found = local.config, []
-    for file, about, name, there in ((RESET, config.peer.name, PEER, PEER), (f"peer/{RESET}", config.me.name, ME, "")):
-        when, _, disks = (local.run.read(file) or "").partition(" ")
-        if when.isdecimal() and len(when) <= 11:
-            found.append(problem("reset:hung", about, there, node=name, time=clock.format_time(int(when)), disks=disks))
     return found
 
 

@@ -29,7 +29,8 @@ from kisscluster.cluster.api import (
 from kisscluster.monitoring import drbd_module
 from kisscluster.monitoring.status import peer_problems, readiness
 from kisscluster.monitoring.status.differences import find_utc_clocks
-from kisscluster.monitoring.status.hung_disks import find_resets, waiting_guests
+from kisscluster.monitoring.status.failing_nodes import find_failing
+from kisscluster.monitoring.status.hung_disks import waiting_guests
 
 RENEWED = 3600.0  # seconds
 SLOW_START = 20.0  # seconds
@@ -38,7 +39,7 @@ SLOW_START = 20.0  # seconds
 def standing_remarks(local: LocalNode, node: NodeFacts, vms: list[Vm]) -> list[Problem]:
     cards = {network: local.run.read(f"peer/card/{network}") or "" for network in ("production", "storage")}
     found = unmovable(local, node) + fences(local, node) + peer_problems.cards(cards)
-    found += find_utc_clocks(local, vms) + (find_resets(local) if node.alive else [])
+    found += find_utc_clocks(local, vms) + (find_failing(local, node) if node.alive else [])
     found += old_keys(local, node) + lost_usb_devices(local, node)
     if local.config.missing and not node.missing:
         found.append(problem("config:installed", node=local.config.missing, file=shlex.quote(local.config.file)))

@@ -51,7 +51,7 @@ def pair_problems(node: NodeFacts, decision: Decision, fix: str = "") -> list[Pr
     if node.fence != node.me_fence:
         out.append(HALF_FENCED)
     if node.me.standby:
-        out.append(problem("standby:on"))
+        out.append(problem("standby:suspended" if node.me.needed else "standby:on"))
     return out
 
 

@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 
 from kisscluster.base.node_names import PEER
-from kisscluster.cluster.observe.state_files import RESET, LocalNode
-from kisscluster.monitoring.status.hung_disks import find_hung, find_resets, waiting_guests
+from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.monitoring.status.hung_disks import find_hung, waiting_guests
 from tests.unit.facts import DEAD, node
 from tests.unit.monitoring.local_node import local_node
 
@@ -45,17 +45,3 @@ def test_peers_reason_for_not_resetting_itself_is_shown_from_this_nodes_point_of
 def test_hung_disk_of_a_peer_that_has_died_is_no_longer_reported(local: LocalNode) -> None:
     facts = node(DEAD, peer=HUNG)
     assert not find_hung(local, facts) and not waiting_guests(local, facts)
-
-
-@pytest.mark.parametrize(("file", "about"), [(RESET, "node2"), (f"peer/{RESET}", "node1")])
-def test_reset_after_a_hung_disk_is_reported_from_the_other_nodes_record(
-        local: LocalNode, file: str, about: str) -> None:
-    local.run.write(file, "1700000000 sda")
-    [found] = find_resets(local)
-    assert found.about == about and found.text.endswith("when its disk sda hung")
-
-
-@pytest.mark.parametrize("line", ["", "yesterday sda", f"{10**20} sda"])
-def test_record_of_a_reset_without_a_valid_time_is_ignored(local: LocalNode, line: str) -> None:
-    local.run.write(f"peer/{RESET}", line)
-    assert find_resets(local) == []

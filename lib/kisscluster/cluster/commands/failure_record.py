@@ -1,0 +1,45 @@
+"""Keep and end the record of a node that keeps failing (cluster/decide/failing.py)."""
+
+from contextlib import suppress
+
+from kisscluster.base import clock
+from kisscluster.base.cli import Call
+from kisscluster.base.state import as_value
+from kisscluster.cluster.commands.flags import set_flag
+from kisscluster.cluster.decide.facts import NodeFacts
+from kisscluster.cluster.decide.failing import Death, counted
+from kisscluster.cluster.for_tools.drill_hooks import DRILL_GUEST
+from kisscluster.cluster.observe import state_files
+from kisscluster.cluster.observe.state_files import LocalNode, failure_flags, hung_disks, read_flag, read_own_flag
+
+
+def has_failed(local: LocalNode, node: NodeFacts) -> bool:
+    """The peer fell silent while its disk hung, or its guests had to boot here."""
+    if node.stale or not (node.dead or node.silent_machine):
+        return False
+    taken = set(local.run.names("peer/local/running")) & set(local.run.names("local/running")) - {DRILL_GUEST}
+    return bool(node.peer.hung or (taken and not node.peer.leaving))
+
+
+def record_failures(call: Call, local: LocalNode, node: NodeFacts) -> None:
+    """Count the peer's failure, and store the newest record of each node. The caller holds lock/quorum."""
+    mine, peers = failure_flags(local)
+    flags = {name: read_flag(local, name) for name in (mine, peers)}
+    if has_failed(local, node):
+        standby, disks = read_own_flag(local, "standby").counter, hung_disks(local.run, "peer/local/")
+        flags[peers] = counted(flags[peers], Death(int(clock.wall()), state_files.peer_start(local), standby, disks))
+    for name, flag in flags.items():
+        if flag.counter:
+            with suppress(OSError):  # a full disk has its own alarm, and must not hold up the decision
+                call.write(local.run, f"local/{name}", as_value(str(flag)))
+                call.write(local.state, f"words/{name}", as_value(str(flag)), durable=True)
+
+
+def forget_failures(call: Call, local: LocalNode) -> None:
+    """End this node's record, and that of a peer whose version cannot do it."""
+    mine, peers = failure_flags(local)
+    peer_is_old = state_files.node_facts(local).alive and not local.run.has(f"peer/local/{peers}")
+    for name in (mine, peers) if peer_is_old else (mine,):
+        if read_flag(local, name).yes:
+            call.note_typed()
+            set_flag(call, local, name, False)

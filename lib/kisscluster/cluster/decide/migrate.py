@@ -61,7 +61,7 @@ def abort_reason(node: NodeFacts, vm: VmFacts, arrived: bool = False) -> str:
         if vm.me.outgoing and (why := declined(vm.peer.incoming)):
             return why
         target = node.peer if vm.me.outgoing else node.me
-        if not target.fit:
+        if not target.fit or (vm.me.outgoing and stays_for_network(node, vm)):
             return UNFIT
     if not vm.me.outgoing and vm.peer.outgoing != SENDING:
         return "the peer cancelled the migration"

@@ -37,3 +37,8 @@ def test_migration_whose_memory_has_arrived_aborts_only_for_a_disk_or_peer_failu
 @pytest.mark.parametrize("incoming", ["", "22 ready", "65536 ready", "-16010 ready", "x ready"])
 def test_invalid_or_privileged_migration_port_from_the_peer_is_ignored(incoming: str) -> None:
     assert port_of(incoming)[0] == 0
+
+
+def test_migration_is_cancelled_when_the_guests_network_fails_on_the_peer() -> None:
+    sending = SENDER._replace(peer=copy(offline=True))
+    assert abort_reason(node(), sending) and not abort_reason(node(me={"leaving": True}), sending)

@@ -37,6 +37,7 @@ class DiskWatch:
         self.excused: dict[int, float] = {}  # by minor: seconds of its wait in which its disks seemed merely slow
         self.guests: dict[int, str] = {}
         self.objected = 0.0  # when something last stood against a reset
+        self.refused = -inf  # likewise, but not counting the wait for healthy guests
         self.facts: Facts = {}
 
     def look(self, now: float) -> None:
@@ -98,6 +99,8 @@ class DiskWatch:
         peer = hung_disk.Successor(theirs.get("decision", "").partition(" ")[0], TAKES_OVER in theirs, fenceable)
         refusal = hung_disk.reset_refusal(node, vms, peer) or self._own_refusal(minors)
         self.facts[NO_RESET] = refusal
+        self.refused = now if refusal else self.refused
+        seconds = min(seconds, timeout + now - self.refused)  # healthy guests get their time after a refusal, too
         is_due = seconds >= timeout and now - self.objected >= self.config.deadtime
         if refusal or links.starting or hung_disk.awaits_migration("local/emptying" in mine, seconds, timeout):
             self.objected = now

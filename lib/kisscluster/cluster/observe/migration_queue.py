@@ -37,7 +37,9 @@ def until_reset(local: LocalNode, node: NodeFacts) -> float:
     if not ages or not local.config.hang_timeout:
         return inf
     left = local.config.hang_timeout - HUNG_AFTER - max(ages)
-    return left if local.run.read("noreset") == "" else max(left, local.config.deadtime)
+    if local.run.read("noreset") != "":
+        return max(left, local.config.deadtime)
+    return max(left, -(local.run.age("noreset") or 0.0))
 
 
 def migrants(local: LocalNode, vms: list[Vm]) -> list[Migrant]:

@@ -133,6 +133,7 @@ def test_reboot_waits_for_a_migration_of_more_than_five_minutes(pair):
     assert migration.digest(pair, "node2", VM, 128) == memory and took > 300
 
 
+@pytest.mark.hours
 def test_guest_boots_on_the_peer_at_once_when_its_migration_times_out_at_a_reboot(pair):
     start_large_guest(pair, 8)
     pair.write("node1", "/etc/systemd/system/slow.service", SLOW_TO_STOP)

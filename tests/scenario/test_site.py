@@ -157,7 +157,12 @@ def begin_move(move):
 
 def restarted_by(world, fault, node, target):
     play(world, *(step.format(node=node) if isinstance(step, str) else step for step in PASSING[fault]))
-    arrivals(world, guests_of(world, "node1"), target, 1500)
+    world.run(15)
+    with pytest.MonkeyPatch.context() as patch:  # the fault is over, and fewer looks save most of the test's time
+        patch.setattr("kisscluster.cluster.commands.migrate_common.POLL_INTERVAL", 0.5)
+        patch.setattr("kisscluster.cluster.commands.kc_failover.LEAVE_LONG_INTERVAL", 5.0)
+        patch.setattr("kisscluster.cluster.heartbeat.daemon.MIGRATION_POLL", 0.5)
+        arrivals(world, guests_of(world, "node1"), target, 1500)
     return sorted(world.reboots.boots)
 
 

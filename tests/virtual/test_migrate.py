@@ -1,10 +1,11 @@
-"""A running guest migrates twenty times on the real DRBD."""
+"""A running guest migrates on the real DRBD."""
 
 from __future__ import annotations
 
 import re
 import time
 
+from tests.lab.held_disk import assert_guest_waits_for_its_disk
 from tests.lab.memory_mark import mark, marked
 from tests.lab.pair import VMS, command_seconds, other
 from tests.lab.virtual import VirtualPair
@@ -40,3 +41,9 @@ def test_guest_migrates_twenty_times_without_a_reboot_or_a_lost_write(shared: Sh
         missing = pair.counter(copy, VM) - pair.acknowledged(VM)
         # the guest may have stopped before it reported its last write
         assert missing in (0, 1), f"{copy}: {missing} unreported writes"
+
+
+def test_guest_keeps_running_while_another_program_holds_its_disk_open(shared: SharedPair) -> None:
+    pair = shared.take()
+    shared.spoiled = True
+    assert_guest_waits_for_its_disk(pair)

@@ -1,0 +1,105 @@
+"""A guest that must leave its node is not restarted for something that passes."""
+
+from __future__ import annotations
+
+from contextlib import closing
+
+import pytest
+
+from tests.container.conftest import make_healthy, ready, runs
+from tests.container.preparation import copy_package
+from tests.lab import migration, package, setup
+from tests.lab.container import ContainerPair
+from tests.lab.held_disk import PATIENCE, VM, assert_guest_waits_for_its_disk, assert_runs_with_its_memory, hold_disk
+from tests.lab.memory_mark import mark, marked, monitor
+from tests.lab.pair import NODES, VMS, other
+
+pytestmark = pytest.mark.long(minutes=1)
+
+
+def wait_for_file(pair, name, text=""):
+    found = f"grep -q '{text}' /run/kisscluster/{name}"
+    pair.wait(lambda: not pair.run("node1", found, check=False).returncode, PATIENCE, f"{name}: {text}")
+
+
+def begin_slow_migration(pair, command):
+    pair.spoiled = True
+    mark(pair, "node1", VM)
+    migration.fill(pair, "node1", VM, 32, migration.RANDOM)
+    migration.narrow(pair, 8)
+    pair.run("node1", command, check=False)
+    wait_for_file(pair, f"migration/{VM}", "^moving")
+
+
+def test_reboot_waits_for_the_peers_lan_while_root_can_log_in_and_restarts_no_guest(cluster):
+    cluster.run("node1", "ssh-keygen -A && systemctl unmask ssh && systemctl start ssh")
+    cluster.run("node1", "mkdir -p /root/.ssh; cd /root/.ssh && ssh-keygen -N '' -f own && cp own.pub authorized_keys")
+    begin_slow_migration(cluster, "systemctl reboot")
+    cluster.cable("node2", "production", False)
+    wait_for_file(cluster, "peer/local/lan", "gone")
+    wait_for_file(cluster, f"migration/{VM}", "^failed")
+    login = "ssh -n -i /root/.ssh/own -o StrictHostKeyChecking=no 127.0.0.1 journalctl -t kc-leave"
+    cluster.wait(lambda: "the shutdown waits for" in cluster.run("node1", login).stdout, 30, "root sees the reason")
+    migration.narrow(cluster, 0)
+    cluster.cable("node2", "production", True)
+    assert_runs_with_its_memory(cluster, "node2")
+
+
+@pytest.mark.hours
+def test_guest_keeps_running_while_another_program_holds_its_disk_open(cluster):
+    cluster.spoiled = True
+    assert_guest_waits_for_its_disk(cluster)
+
+
+@pytest.mark.hours
+def test_guest_stays_if_its_disk_is_opened_during_the_migration_and_migrates_afterwards(cluster):
+    begin_slow_migration(cluster, "kc-standby on")
+    hold_disk(cluster)
+    migration.narrow(cluster, 0)
+    wait_for_file(cluster, f"migration/{VM}", "held open by sleep")
+    assert_runs_with_its_memory(cluster, "node1")
+    cluster.run("node1", "systemctl stop reader")
+    assert_runs_with_its_memory(cluster, "node2")
+
+
+@pytest.mark.hours
+def test_paused_guest_stays_paused_on_its_way_there_and_back(cluster):
+    mark(cluster, "node1", VM)
+    monitor(cluster, "node1", VM, "stop")
+    for node in NODES:
+        cluster.run(node, f"kc-migrate {VM}", PATIENCE)
+        assert "paused" in monitor(cluster, other(node), VM, "info status")
+    monitor(cluster, "node1", VM, "cont")
+    assert_runs_with_its_memory(cluster, "node1")
+
+
+@pytest.mark.hours
+def test_restart_of_a_guest_that_cannot_migrate_ends_with_the_standby_and_continues_with_the_next(containers):
+    pair = containers
+    make_healthy(pair, {**setup.GUESTS, "stop_timeout": 15, "extra": '"-device nvme,serial=1"'})
+    pair.spoiled = True
+    wait_for_file(pair, f"local/unmovable/{VM}")
+    mark(pair, "node1", VM)
+    pair.run("node1", "kc-standby on")
+    wait_for_file(pair, f"pressed/{VM}")
+    pair.run("node1", "kc-standby off")
+    pair.wait(lambda: "would not help" in pair.run("node1", "journalctl -t kc-migrate").stdout, PATIENCE, "it stays")
+    assert_runs_with_its_memory(pair, "node1")
+    pair.run("node1", "kc-standby on")
+    pair.wait(lambda: runs(pair, VM, "node2"), PATIENCE, "it has booted on node2")
+
+
+@pytest.mark.hours
+def test_pair_of_the_last_release_and_this_version_reboots_either_node_without_a_restart():
+    with closing(ContainerPair(package.released(package.RELEASED[-1]))) as pair:
+        make_healthy(pair)
+        copy_package(pair, "node1", path="/root/new.deb")
+        pair.run("node1", "dpkg -i /root/new.deb </dev/null", PATIENCE)
+        for vm in VMS:
+            mark(pair, VMS[vm].home, vm)
+        for node in NODES:
+            pair.wait(lambda: ready(pair), PATIENCE, "both nodes are ready")
+            boots = pair.boots(node)
+            pair.run(node, "systemctl reboot", check=False)
+            pair.wait(lambda node=node, boots=boots: pair.boots(node) > boots, PATIENCE, f"{node} has booted")
+            assert all(marked(pair, other(node), vm) for vm in VMS), "a guest has booted"

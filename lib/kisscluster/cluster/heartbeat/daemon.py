@@ -38,7 +38,7 @@ MAX_UPTIME = 900.0  # seconds; a longer uptime is of no use to the peer, and is 
 LULL = 3.0  # seconds without a change, so that a failover or a fence handler has the CPU to itself
 # Seconds. For RECENT after a change, kc-failover is woken every OFTEN: some rules depend only on a fact's age
 RECENT, OFTEN = 60.0, 5.0
-URGENT = ("links", "hung/", "peer/local/", "peer/yields/")
+URGENT = ("links", "hung/", "noreset", "peer/local/", "peer/yields/")
 # Flags that must be saved here before the node that set them goes away
 PEER_FLAGS = ("peer/local/stopped/", "peer/local/unfinished/", "peer/local/generation/", "peer/local/maintenance")
 

@@ -195,3 +195,12 @@ def test_disk_that_completes_a_write_every_second_is_slow_if_each_took_long(
         machine.run(1, flushed=request, took=request * milliseconds)
     assert machine.run(59, open=0, below=0) == facts
     assert machine.run(1, open=0, below=0) == {}
+
+
+def test_healthy_guests_get_their_time_to_shut_down_after_a_long_refusal(
+        machine: Machine, monkeypatch: pytest.MonkeyPatch) -> None:
+    machine.raid()
+    machine.run(601)
+    monkeypatch.setitem(MINE, "local/emptying", "yes")
+    machine.run(121)
+    assert machine.resets == [722]

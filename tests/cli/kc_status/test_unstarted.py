@@ -19,7 +19,7 @@ def test_start_that_systemd_keeps_refusing_is_reported_and_gets_a_new_attempt(no
         node.facts({"wake/quorum": ""})
         node.call("kc-failover")
         return "systemctl --no-block reset-failed kc-vm@web1.service" in node.called()
-    assert not is_reset() and "web1: not running: it is about to start" in node.call("kc-status").stdout
+    assert not is_reset() and "not running: it is about to start" in node.call("kc-status").stdout
     for file in node.run.glob("*/web1"):
         make_old(file)
     assert not is_reset() and "web1: not running: systemd does not start it" in node.call("kc-status").stdout

@@ -40,6 +40,7 @@ def test_reboot_waits_for_the_peers_lan_while_root_can_log_in_and_restarts_no_gu
     wait_for_file(cluster, f"migration/{VM}", "^failed")
     login = "ssh -n -i /root/.ssh/own -o StrictHostKeyChecking=no 127.0.0.1 journalctl -t kc-leave"
     cluster.wait(lambda: "the shutdown waits for" in cluster.run("node1", login).stdout, 30, "root sees the reason")
+    cluster.run("node1", f"drbdadm disconnect {VM}")  # DRBD does that itself after some broken migrations
     migration.narrow(cluster, 0)
     cluster.cable("node2", "production", True)
     assert_runs_with_its_memory(cluster, "node2")

@@ -155,22 +155,37 @@ def begin_move(move):
     return world, "node2"
 
 
-def restarted_by(world, fault, node, target):
+def wait_until_the_move_continues(world, target):
+    """Each guest runs on one of the nodes, all are mirrored, and one migrates unless all have arrived."""
+    source, vms = world.machines[world.machines[target].peer], guests_of(world, "node1")
+    for _ in range(600):
+        waiting = [vm for vm in vms if not runs_on(world, vm, target)]
+        is_well = world.mirrored() and all(runs_on(world, vm, source.name) for vm in waiting)
+        if not waiting or (is_well and any(source.guests[vm].sending == "active" for vm in waiting)):
+            assert not world.judge.found, world.story()
+            return
+        world.run(1)
+    pytest.fail(world.story())
+
+
+def story_of_restart(world, fault, node, target):
     play(world, *(step.format(node=node) if isinstance(step, str) else step for step in PASSING[fault]))
     world.run(15)
     with pytest.MonkeyPatch.context() as patch:  # the fault is over, and fewer looks save most of the test's time
         patch.setattr("kisscluster.cluster.commands.migrate_common.POLL_INTERVAL", 0.5)
         patch.setattr("kisscluster.cluster.commands.kc_failover.LEAVE_LONG_INTERVAL", 5.0)
         patch.setattr("kisscluster.cluster.heartbeat.daemon.MIGRATION_POLL", 0.5)
-        arrivals(world, guests_of(world, "node1"), target, 1500)
-    return sorted(world.reboots.boots)
+        if world.machines["node1"].units.leaving:  # the deadline could still restart the last guest
+            arrivals(world, guests_of(world, "node1"), target, 1500)
+        else:
+            wait_until_the_move_continues(world, target)
+    return world.story() if world.reboots.boots else ""
 
 
 @pytest.mark.long(minutes=1)
 def test_storage_cable_that_is_pulled_briefly_during_a_reboot_restarts_no_guest():
     world, target = begin_move("reboot")
-    world.run(25)
-    assert not restarted_by(world, "storage cable", "node1", target)
+    assert not story_of_restart(world, "storage cable", "node1", target)
 
 
 @pytest.mark.hours
@@ -183,4 +198,4 @@ def test_passing_fault_at_ten_moments_of_a_planned_move_restarts_no_guest(move, 
         world.run(begun + moment - world.now)
         assert not runs_on(world, "web1", target), "the move has already ended"
         node = ("node1", "node2")[index % 2]
-        assert not apart(partial(restarted_by, world, fault, node, target)), f"on {node} after {moment} s"
+        assert not apart(partial(story_of_restart, world, fault, node, target)), f"on {node} after {moment} s"

@@ -112,7 +112,7 @@ def test_migration_receiver_discards_the_guest_when_the_sender_gives_up_or_is_lo
     with fake_qemu(node, receiver) as fake, node.beating():
         if why == "silent":
             node.links(DEAD)
-        if why == "link down":
+        if why != "over":
             node.drbd("web1", FROZEN)
         allow_demotion(node)
         assert node.call("kc-migrate", "--direct", "web1").returncode == 0

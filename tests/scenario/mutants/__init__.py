@@ -283,6 +283,8 @@ MUTANTS = [
         "cluster.decide.migrate.awaits_demotion": NO}),
     Mutant("66-a-paused-guest-is-resumed", "a migration resumes a guest that a person has paused", {
         "cluster.commands.migrate_send.note_pause": becomes(lambda move: None)}),
+    Mutant("67-gone-is-withdrawn-unheard", "the sender ends a migration while it cannot hear the receiver", {
+        "cluster.decide.migrate.settled": hears(lambda node, vm: (node, vm._replace(me=vm.me._replace(outgoing=""))))}),
     Mutant("70-any-frozen-disk-fences", "the peer is fenced though the proof permits nothing", {
         "cluster.decide.safety_rules.waits_for_proof": answers(lambda waits, node, vm: waits or vm.frozen)}),
     Mutant("71-fencing-from-old-facts", "kc-fence does not check again that it helps", {

@@ -263,7 +263,7 @@ def run_once(call: Call) -> int:
 
 
 def leave(call: Call) -> int:
-    """Loop until the guests have left. During a shutdown nothing wakes us, and only kc-migrate@VM can be started."""
+    """Loop until the guests have left. During a shutdown nothing wakes us, and few units can be started."""
     from kisscluster.cluster.commands.leaving import DEADLINE, Wait, disconnect_disks, set_deadline  # only for this
 
     end = clock.monotonic() + set_deadline(call) + CANCEL_TIME

@@ -101,7 +101,9 @@ def await_handover(move: Move) -> str:
         if handed_over(move.facts) and state in ("paused", "running"):
             adopt(move)
             return ""
-        may_have_missed_gone = state == "paused" and (move.node.stale or move.node.links.starting)
+        only_heartbeat_is_silent = move.facts.me.same and not move.node.alive
+        is_deaf = move.node.stale or move.node.links.starting or only_heartbeat_is_silent
+        may_have_missed_gone = state == "paused" and is_deaf
         if move.facts.peer.outgoing != LEFT and not may_have_missed_gone:
             end = 0.0
             why = move.abort_reason(arrived=state == "paused")

@@ -96,7 +96,9 @@ def settled(node: NodeFacts, vm: VmFacts) -> bool:
     """True once the other side is done, so that two primaries can be forbidden again."""
     both_primary = vm.primary and vm.me.drbd is not None and vm.me.drbd.peer_role == "Primary"
     peer_receives = node.alive and vm.peer.incoming
-    return not (node.stale or both_primary or peer_receives)
+    # Without `gone`, a peer that has not heard it yet would throw the guest's memory away
+    is_unheard = vm.me.outgoing == LEFT and vm.connected and (node.links.starting or not node.alive)
+    return not (node.stale or both_primary or peer_receives or is_unheard)
 
 
 def in_progress(node: NodeFacts, vm: VmFacts) -> str:

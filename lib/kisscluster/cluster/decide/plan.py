@@ -108,7 +108,8 @@ def _storage(decision: Decision, node: NodeFacts, vm: VmFacts, max_freeze: float
         return []
     if mine is None:
         return [Action(ADJUST, vm.name, "its DRBD resource is not up here")]
-    if mine.connection == "StandAlone" and may_reconnect(node, vm):
+    is_left_behind = node.me.leaving and not vm.primary  # the shutdown disconnects it on purpose
+    if mine.connection == "StandAlone" and may_reconnect(node, vm) and not is_left_behind:
         return [Action(ADJUST, vm.name, "StandAlone, and the peer is alive")]
     looks_good = mine.disk in ("UpToDate", "Consistent")
     peer_has_reported = vm.peer.drbd is not None

@@ -52,7 +52,7 @@ class FakeNode:
         self.base = base
         self.etc, self.run, self.lib = base / "etc", base / "run", base / "lib"
         self.log = base / "log"
-        self.confirms = False  # node2 copies the flags `stopped`
+        self.confirms = False  # node2 copies the flags `stopped` and `maintenance`
         for folder in (self.etc / "vm", self.run, self.lib / "ahead", base / "bin", base / "answers", base / "by-res"):
             folder.mkdir(parents=True)
         self.configure()
@@ -79,6 +79,8 @@ class FakeNode:
         put(self.run / "alive", f"{time.clock_gettime(time.CLOCK_BOOTTIME) - ago:.3f}")
         for flag in (self.lib / "words/stopped").glob("[!.]*") if self.confirms else ():
             self.facts({f"peer/local/stopped/{flag.name}": flag.read_text().strip()})
+        if self.confirms and (flag := self.lib / "words/maintenance").exists():
+            self.facts({"peer/local/maintenance": flag.read_text().strip()})
 
     @contextmanager
     def beating(self) -> Iterator[None]:
@@ -221,6 +223,7 @@ class FakeNode:
         """
         argv = self.argv(command, *arguments)
         self.confirms = command in ("kc-vm-start", "kc-vm-stop", "kc-restore")
+        self.confirms |= command == "kc-maintenance" and {"--wait", "-w", "-n", "status"}.isdisjoint(arguments)
         with TemporaryFile() as out, TemporaryFile() as err:
             status = forked.run(argv, {**self.environment(), **environment}, out, err, self.beat)
             out.seek(0)

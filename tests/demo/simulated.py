@@ -37,7 +37,7 @@ class SimulatedStage:
             machine.boot()
 
     def power(self, node: str, on: bool) -> None:
-        self.world.reboots.disturbed()
+        self.world.truth.disturbed()
         faults.FAULTS["power on" if on else "power off"](self.world, node)
 
     def resets(self, node: str) -> int:

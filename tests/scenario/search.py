@@ -9,36 +9,41 @@ import argparse
 import json
 import os
 import random
+import re
 import signal
 import sys
 import time
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import asdict, replace
+from itertools import pairwise
 from typing import cast
 
-from tests.scenario.sim import random_faults
+from tests.scenario.sim import episodes, random_faults
 from tests.scenario.sim.forks import apart
 from tests.scenario.sim.races import Kind, choose, strike
-from tests.scenario.sim.trial import SIZED, Found, attempt, bases, struck, watched
+from tests.scenario.sim.trial import SITES, Found, attempt, bases, struck, watched
 
 BASES = 6  # pairs with a tiny guest
-SIZED_SHARE = 0.15  # of the random runs; they take longer
-STRETCH = (1, 4, 12)  # their faults come so many times later
+AT_SITES = 0.7  # of the processor time
+RACES = 0.15  # of the runs at a site: quick faults, as on the pairs with a tiny guest
 WATCHED = 0.5  # of the random runs
+SHRINKING = 5.0  # seconds of processor time for each finding
 Steps = list[tuple[float, str]]
 
 
 class Searcher:
     """The healthy pairs of one process; of what the scenario files do, its share."""
 
-    def __init__(self, share: slice, rng: random.Random) -> None:
-        self.worlds = bases(BASES + len(SIZED))
+    def __init__(self, share: slice, rng: random.Random, at_sites: float) -> None:
+        self.worlds = bases(BASES + len(SITES))
         self.known = random_faults.corpus()[share]
         rng.shuffle(self.known)
         self.rng = rng
         self.tried = Counter[Kind]()
         self.runs = 0
+        self.at_sites = at_sites
+        self.owed = 0.0  # seconds of processor time that the sites are short of their share
 
     def attempt(self, steps: list[random_faults.Draw], seed: int, lag: float, base: int) -> Found | None:
         self.runs += 1
@@ -61,33 +66,39 @@ class Searcher:
         return cast("Found | None", found)
 
     def next(self) -> Found | None:
+        at_site, before = self.at_sites > 0 and self.owed >= 0, spent()
+        found = self.at_a_site() if at_site else self.on_a_small_pair()
+        self.owed += (spent() - before) * (self.at_sites - at_site)
+        return found
+
+    def at_a_site(self) -> Found | None:
+        rng = self.rng
+        steps = random_faults.aimed(rng, 4) if rng.random() < RACES else episodes.draw(rng)
+        return self.attempt(steps, rng.getrandbits(32), 0.0, rng.choice(list(SITES)))
+
+    def on_a_small_pair(self) -> Found | None:
         """Some runs: first what each file does, without its conditions, then random ones."""
         rng = self.rng
         seed, base = rng.getrandbits(32), rng.randrange(BASES)
         if self.known:
             return self.watched(timed(self.known.pop(0)), seed, 0.0, base)
         steps = random_faults.aimed(rng, rng.choice((2, 3, 3, 4, 6)))
-        if rng.random() < SIZED_SHARE:
-            stretch = rng.choice(STRETCH)
-            steps = [step._replace(gap=step.gap * stretch) for step in [random_faults.leaving(rng), *steps]]
-            return self.attempt(steps, seed, rng.choice((0.0, 0.0, 0.3)), rng.choice(list(SIZED)))
         if rng.random() < WATCHED:
             return self.watched(steps, seed, rng.choice((0.0, 0.0, 0.3, 1.0)), base)
         return self.attempt(steps, seed, rng.choice((0.0, 0.3, 1.0)), base)
 
     def shrink(self, found: Found) -> Found:
         """Fewer and simpler steps that still break a promise of the same kind."""
-        best, better = found, True
-        while better:
-            better = False
-            for steps in simpler(best.steps):
-                for seed, lag in ((best.seed, 0.0), (best.seed, best.lag)):
-                    again = self.again(steps, seed, lag, best.base)
-                    if again and kind(again) == kind(found):
-                        best, better = replace(again, steps=steps), True  # what was played adds the noise of floats
-                        break
-                if better:
-                    break
+        best, tried, end = found, set[str](), spent() + SHRINKING
+        while spent() < end:
+            options = [(steps, lag) for steps in simpler(best.steps) for lag in (0.0, best.lag)]
+            if not (new := [option for option in options if repr(option) not in tried]):
+                break
+            tried.add(repr(new[0]))
+            steps, lag = new[0]
+            again = self.again(steps, best.seed, lag, best.base)
+            if again and kind(again) == kind(found):
+                best = replace(again, steps=steps)  # what was played adds the noise of floats
         return best
 
 
@@ -98,12 +109,14 @@ def timed(steps: Steps) -> list[random_faults.Draw]:
 
 def kind(found: Found) -> str:
     """Of what sort the violation is, whatever the numbers in it."""
-    return " ".join(word for word in found.what.split(" ", 1)[1].split(": ")[0].split() if not word[0].isdigit())[:40]
+    return re.sub(r"[\d.]+", "", found.what.split(" ", 1)[1].split(": ")[0])
 
 
 def simpler(steps: Steps) -> list[Steps]:
     """One step less, or a rounder gap."""
-    out = [[*steps[:i], *steps[i + 1:]] for i in range(len(steps)) if len(steps) > 1]
+    out = [steps[:-1]] if len(steps) > 1 else []
+    for i, ((gap, _), (later, line)) in enumerate(pairwise(steps)):
+        out.append([*steps[:i], (gap + later, line), *steps[i + 2:]])  # the others keep their moments
     for i, (gap, line) in enumerate(steps):
         for nicer in (0.0, round(gap), round(gap, 1)):
             if nicer < gap or (nicer != gap and len(str(nicer)) < len(str(gap))):
@@ -119,11 +132,11 @@ def scenario(found: Found) -> str:
     return "\n".join(lines) + "\n"
 
 
-def parallel(seconds: float, seed: int, processes: int, report: Callable[[Found], bool]) -> int:
+def parallel(options: argparse.Namespace, report: Callable[[Found], bool]) -> int:
     """Search in several processes for `seconds` of processor time each, or until `report` returns False."""
     read, write = os.pipe()
     pipe = read, write
-    children = [_worker(slice(number, None, processes), seed + number, seconds, pipe) for number in range(processes)]
+    children = [_worker(options, number, pipe) for number in range(options.processes)]
     os.close(write)
     runs = 0
     try:
@@ -147,7 +160,7 @@ def spent() -> float:
     return sum(os.times()[:4])
 
 
-def _worker(share: slice, seed: int, seconds: float, pipe: tuple[int, int]) -> int:
+def _worker(options: argparse.Namespace, number: int, pipe: tuple[int, int]) -> int:
     """First this share of the scenario files, then at random; ends when nobody reads any more what it finds."""
     child = os.fork()
     if child:
@@ -155,15 +168,17 @@ def _worker(share: slice, seed: int, seconds: float, pipe: tuple[int, int]) -> i
     read, write = pipe
     os.close(read)
     try:
-        searcher = Searcher(share, random.Random(seed))
-        start, reported = spent(), 0
-        while spent() - start < seconds:
+        searcher = Searcher(slice(number, None, options.processes), random.Random(options.seed + number), options.sites)
+        start, reported, kinds = spent(), 0, set[str]()
+        while spent() - start < options.seconds:
             found = searcher.next()
             if found or searcher.runs - reported >= 20:
                 os.write(write, f"runs {searcher.runs - reported}\n".encode())
                 reported = searcher.runs
             if found:
-                os.write(write, f"found {json.dumps(asdict(searcher.shrink(found)))}\n".encode())
+                found = found if options.raw or kind(found) in kinds else searcher.shrink(found)
+                kinds.add(kind(found))
+                os.write(write, f"found {json.dumps(asdict(found))}\n".encode())
         os.write(write, f"runs {searcher.runs - reported}\n".encode())
         os._exit(0)
     except BrokenPipeError:
@@ -180,7 +195,9 @@ def main() -> int:
     command_line.add_argument("--seconds", type=float, default=60)
     command_line.add_argument("--seed", type=int, default=1)
     command_line.add_argument("--processes", type=int, default=2)
+    command_line.add_argument("--sites", type=float, default=AT_SITES, help="the share of pairs with three guests")
     command_line.add_argument("--all", action="store_true", help="continue after the first finding")
+    command_line.add_argument("--raw", action="store_true", help="do not shorten the findings")
     command_line.add_argument("--timeline", action="store_true")
     options = command_line.parse_args()
     found: list[Found] = []
@@ -192,7 +209,7 @@ def main() -> int:
             print(one.timeline, flush=True)
         return bool(options.all)
     started = time.monotonic()
-    runs = parallel(options.seconds, options.seed, options.processes, report)
+    runs = parallel(options, report)
     seconds = f"{time.monotonic() - started:.0f} s ({spent():.0f} s of processor time)"
     print(f"{runs} runs in {seconds}, {len(found)} findings")
     return 1 if found else 0

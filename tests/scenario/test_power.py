@@ -194,7 +194,7 @@ def test_survivor_stays_on_and_takes_over_while_the_ups_is_in_bypass() -> None:
     def steps(world: PoweredWorld) -> None:
         world.upses[0].more = "BYPASS"
         world.run(TIMER + 1)
-        world.reboots.disturbed()
+        world.truth.disturbed()
         Machine.off(world.node("node1"), "loses its power")
         world.run(50)
         assert not world.ends and set(world.node("node2").guests) == set(world.mirrors), world.story()

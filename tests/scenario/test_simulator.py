@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import random
 import traceback
 
 import pytest
 
 from kisscluster.cluster.decide.facts import NodeFacts
 from kisscluster.cluster.decide.quorum import FACTS, what_if
-from tests.scenario.language import FOLDER, Mistake, Scenario, load, load_all, parse, parse_step
+from tests.scenario.language import FAULTS, FOLDER, Mistake, Scenario, load, load_all, parse, parse_step
 from tests.scenario.search import Searcher, Steps
+from tests.scenario.sim import episodes
 from tests.scenario.sim import world as simulated
 from tests.scenario.sim.forks import apart
 from tests.scenario.sim.play import Failed, Play, healthy_pair, seen
@@ -32,11 +34,13 @@ def case(scenario: Scenario):
 def played(scenario: Scenario) -> str:
     """The timeline, from a copy of a healthy pair. Booting a new pair takes longer than most scenarios."""
     def play() -> tuple[str, str]:
+        run = Play(scenario, PAIRS[scenario.setup])
         try:
-            world = Play(scenario, PAIRS[scenario.setup]).run()
+            lines = timeline(run.run(), scenario.timeline)
+            run.await_verdicts()
         except Failed:
             return "", traceback.format_exc()
-        return timeline(world, scenario.timeline), world.story()
+        return lines, run.world.story()
 
     if scenario.setup not in PAIRS:
         PAIRS[scenario.setup] = healthy_pair(scenario)
@@ -62,6 +66,12 @@ def test_failover_starts_twelve_guests_within_five_simulated_seconds_of_the_powe
     world.machines["node1"].off("power loss")
     world.run(5)  # of which kc-heartbeat waits for 3
     assert set(world.machines["node2"].guests) == set(names), world.story()
+
+
+def test_search_draws_every_verb_of_the_language() -> None:
+    rng = random.Random(1)
+    lines = {step.line for _ in range(1000) for step in episodes.draw(rng)}
+    assert {parse_step(line).verb for line in lines} == set(FAULTS)
 
 
 def test_every_scenario_file_has_steps() -> None:

@@ -45,7 +45,7 @@ def arrivals(world, vms, node, limit):
     begun, out = world.now, {}
     while len(out) < len(vms) and world.now < begun + limit:
         world.run(1)
-        world.reboots.look()
+        world.look()
         out |= {vm: world.now - begun for vm in vms if vm not in out and runs_on(world, vm, node)}
     assert not world.judge.found, world.story()
     assert set(out) == set(vms), world.story()
@@ -64,7 +64,7 @@ def test_node_reboot_migrates_its_guests_without_a_restart_in_about_the_forecast
     faults.do(world, parse_step("reboot node1"))
     took = max(arrivals(world, guests_of(world, "node1"), "node2", 1800).values())
     print(f"forecast {before.seconds:.0f} s, took {took:.0f} s, pause {max(world.judge.longest.values()):.1f} s")
-    assert not world.reboots.boots and not before.too_slow
+    assert not world.harm.boots and not before.too_slow
     assert before.seconds == pytest.approx(took, rel=0.25)
     assert max(world.judge.longest.values()) < 4.5
 
@@ -75,8 +75,8 @@ def test_guests_of_a_node_that_loses_its_lan_run_on_the_peer_within_four_minutes
     world = site(hardware)
     faults.do(world, parse_step("unplug node1 production"))
     times = arrivals(world, guests_of(world, "node1"), "node2", 240)
-    print(f"last guest after {max(times.values()):.0f} s; restarted: {sorted(world.reboots.boots)}")
-    assert set(world.reboots.boots) <= {"web1", "vm10", "vm11"}
+    print(f"last guest after {max(times.values()):.0f} s; restarted: {sorted(world.harm.boots)}")
+    assert set(world.harm.boots) <= {"web1", "vm10", "vm11"}
 
 
 @pytest.mark.hours
@@ -86,7 +86,7 @@ def test_a_failback_slows_no_guest_by_half_for_more_than_a_minute(hardware):
     faults.do(world, parse_step("panic node1"))
     vms = guests_of(world, "node1")
     arrivals(world, vms, "node2", 30)
-    world.reboots.boots.clear()
+    world.harm.boots.clear()
     longest = 0.0
     for _ in range(1500):
         world.run(1)
@@ -97,14 +97,14 @@ def test_a_failback_slows_no_guest_by_half_for_more_than_a_minute(hardware):
     away = [vm for vm in vms if not runs_on(world, vm, "node1")]
     print(f"slowed for {longest:.0f} s; away: {away}")
     assert longest <= 60
-    assert away in ([], ["web1"]) and not world.reboots.boots
+    assert away in ([], ["web1"]) and not world.harm.boots
     assert world.healthy() and not world.judge.found
 
 
 @pytest.mark.hours
 def test_reboot_with_too_little_time_migrates_guests_by_priority_and_restarts_those_left_over():
     world = site(Hardware(mbit=100, compression=0), orders={"vm10": "1"})
-    world.short_of_time = world.obedient = True
+    world.obedient = True
     world.loads["vm10"].used, world.loads["vm10"].rate = 12 * 1024, 1
     for load in world.loads.values():
         load.rate = min(load.rate, 1)
@@ -113,7 +113,7 @@ def test_reboot_with_too_little_time_migrates_guests_by_priority_and_restarts_th
     faults.do(world, parse_step("reboot node1"))
     times = arrivals(world, guests_of(world, "node1"), "node2", 1560)
     assert min(times, key=times.get) == "vm10"
-    assert set(world.reboots.boots) == set(before.too_slow) and len(before.too_slow) == 8
+    assert set(world.harm.boots) == set(before.too_slow) and len(before.too_slow) == 8
     assert not any("stays" in line for _, _, line in world.lines), "no migration was begun in vain"
 
 
@@ -149,7 +149,7 @@ def begin_move(move):
         while not world.machines["node2"].run.names("local/outgoing"):
             assert world.now < 300, world.story()
             world.run(0.5)
-        world.reboots.boots.clear()
+        world.harm.boots.clear()
         return world, "node1"
     play(world, "reboot node1" if move == "reboot" else "type node1 kc-standby on")
     return world, "node2"
@@ -179,7 +179,7 @@ def story_of_restart(world, fault, node, target):
             arrivals(world, guests_of(world, "node1"), target, 1500)
         else:
             wait_until_the_move_continues(world, target)
-    return world.story() if world.reboots.boots else ""
+    return world.story() if world.harm.boots else ""
 
 
 @pytest.mark.long(minutes=1)

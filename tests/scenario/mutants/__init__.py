@@ -316,4 +316,10 @@ MUTANTS = [
         "monitoring.notify.due_messages.CALM": lambda _: 0}),
     Mutant("85-both-nodes-notify-at-once", "nodes that have booted together both send each message", {
         "monitoring.notify.due_messages.goes_second": NO}),
+    Mutant("90-a-full-node-keeps-the-disk", "a start waits for space in /run, though the home node is back", {
+        "cluster.commands.kc_vm_start.keeps_trying": answers(lambda *_: True)}),
+    Mutant("91-a-stuck-migration-holds-the-link", "healthy guests wait behind one whose disk hangs", {
+        "cluster.commands.migrate_queue.is_stuck": NO}),
+    Mutant("92-a-discarded-guest-is-given-up", "the sender ends a guest that the receiver has discarded", {
+        "cluster.commands.migrate_send.take_back": becomes(lambda move, why: "")}),
 ]

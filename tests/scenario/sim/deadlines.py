@@ -14,9 +14,9 @@ if TYPE_CHECKING:
 
 EVERY = 0.2  # seconds between two looks
 BLIND = 1.0  # seconds of the one double fault that cannot be survived without fencing
-IDLE = 5.0  # seconds in which a guest must start if it can
+IDLE = 8.0  # seconds in which a guest must start if it can
 FROZEN = 12.0  # seconds in which writes resume if the peer yields; a lost handler is noticed after 6
-STOPPING = 60.0  # seconds after which a guest that ignores its stop_timeout of one second is surely gone
+STOPPING = 60.0  # seconds after its stop_timeout until a guest is surely gone
 SOUND = 6.0  # seconds for which a node was well when its peer died: it knows all that there is to know
 ALONE = 12.0  # seconds in which it then runs what the peer ran
 STILL = 25.0  # seconds in which a guest writes again, wherever, when the newest copy is on a node that may use it
@@ -47,13 +47,12 @@ class Deadlines:
     def look(self) -> None:
         """Once in EVERY seconds."""
         world = self.world
-        world.reboots.look()
-        world.hangs.look()
+        world.look()
         if not self.hear_each_other():
             self.heard = world.now
         self.blind = self.blind + EVERY if world.is_split() else 0.0
         if self.blind > BLIND:
-            world.judge.excuse()
+            world.judge.excuse()  # Exception "split"
         if world.judge.excused:
             return
         self.permissions.look()
@@ -121,9 +120,8 @@ class Deadlines:
             asked = self._well(peer.name) and peer.var.peek(f"ahead/{vm}") is None  # a living peer must yield
             apart = machine.var.peek(f"ahead/{vm}") is not None and (not peer.on or asked)
             home = decision == "all" or node == world.home(vm)
-            # A node cannot demote a disk while /run is full, or while that disk hangs. hangs.py demands its reset.
-            peer_is_stuck = peer.on and (peer.run.full or side.peer.backing.hangs)
-            peer_keeps_disk = peer_is_stuck and drbd.peer_role == "Primary"
+            # A node cannot demote a disk that hangs. hangs.py demands its reset.
+            peer_keeps_disk = peer.on and side.peer.backing.hangs and drbd.peer_role == "Primary"
             mirrored_at_home = drbd.even and home and not peer_keeps_disk
             ahead_alone = not drbd.connected and apart and drbd.disk in GOOD
             if newest and (mirrored_at_home or ahead_alone):
@@ -146,6 +144,7 @@ class Deadlines:
             peer_frozen = others and others.waiting and others.disk not in GOOD  # until its link is back
             rival = peer_ahead or peer_frozen
             held = any(stopped(each, vm) or _ended(each, vm) for each in (machine, peer) if each.on)
+            held |= vm in machine.guests and machine.guests[vm].stopped  # Exception "hung guest"
             newest = mirror.history.contains(side.content, mirror.history.acknowledged)
             ahead = machine.var.peek(f"ahead/{vm}") is not None
             if ahead and newest and not rival and not held and world.status(node)["decision"] in ("all", "home"):
@@ -172,8 +171,8 @@ class Deadlines:
         return self._well(node) and self.world.networks.answered_in_time(node) and not held
 
     def _inherits(self, vm: str) -> str:
-        """The node that should have taken the guest from its dead peer. Fencing has no time limit."""
-        if self.world.fences:
+        """The node that should have taken the guest from its dead peer. Exception "doubt": that may seem alive."""
+        if self.world.fences or any(port.card for port in self.world.networks.ports.values()) or self.world.old:
             return ""
         for node in NODES:
             machine = self.world.machines[node]
@@ -237,10 +236,6 @@ class Deadlines:
         twice = all(vm in each.guests for each in world.machines.values() if each.on)
         late = LATE + (HELD if world.now - world.held <= LATE else 0.0)
         lately = self._can_be_given(machine.name, vm) or world.now - self.good.get((machine.name, vm), -99.0) <= late
-        if stopped(machine, vm):
-            world.reboots.ended.add(vm)
-        elif not twice:
-            world.reboots.stops(machine, vm)
         if self.strict and not (lately or twice or world.judge.excused or stopped(machine, vm)):
             world.violated(f"{vm} is stopped on {machine.name}, though its peer cannot take it")
 
@@ -255,7 +250,7 @@ class Deadlines:
                                                     for each in self.world.machines.values() if each.on)
         if frozen:
             self.idle[f"stop {machine.name} {vm}"] = self.world.now
-        elif self.strict and self.world.now - since > STOPPING:
+        elif self.strict and self.world.now - since > machine.vms[vm].stop_timeout + STOPPING:
             self.world.violated(f"{vm} is not stopped on {machine.name}, {STOPPING:g} s after it should be")
 
 

@@ -13,9 +13,11 @@ from tests.scenario.sim.disks import GARBAGE
 from tests.scenario.sim.machine import Machine
 from tests.scenario.sim.networks import Port
 from tests.scenario.sim.old_machine import OldMachine
+from tests.scenario.sim.typed import Typed
 from tests.scenario.sim.world import World
 
-PLANNED = ("type", "reboot")  # nothing fails
+HARMLESS = ("type", "power on", "wake", "plug", "restore", "pass", "join", "switch on", "ping address on", "continue",
+            "mend", "replace", "free", "quick", "resync")
 PANIC_REBOOTS = 5.0  # seconds: kernel.panic=5
 
 
@@ -23,10 +25,11 @@ def do(world: World, step: Step) -> None:
     """One fault or repair; a typed command is waited for."""
     node = step.words[0] if step.words and step.words[0] in world.machines else ""
     world.log(node or "pair", f"== {step}")
-    if step.verb not in PLANNED:
-        world.reboots.disturbed()
+    if not step.text.startswith(HARMLESS):
+        world.truth.disturbed()
     FAULTS[step.verb](world, *step.words)
     world.rechecked()
+    world.truth.look()
 
 
 def _power_off(world: World, node: str) -> None:
@@ -86,7 +89,7 @@ def _card(world: World, node: str, state: str) -> None:
 
 
 def _old_machine(world: World, node: str) -> None:
-    world.old = OldMachine(world, world.machines[node])
+    world.old = world.old or OldMachine(world, world.machines[node])
 
 
 def _delay(world: World, node: str, network: str, seconds: str) -> None:
@@ -111,7 +114,7 @@ def _load(world: World, vm: str, rate: str) -> None:
 
 def _link(world: World, mbit: str) -> None:
     world.hardware.mbit = float(mbit)
-    world.short_of_time = True
+    world.slowest_link = min(world.slowest_link, world.hardware.speed)
 
 
 def _resync(world: World, seconds: str) -> None:
@@ -143,6 +146,7 @@ def _kill(world: World, node: str, process: str, vm: str) -> None:
         return
     if process == "qemu":
         if guest := machine.guests.get(vm):
+            world.harm.kills[vm].append(world.now)
             guest.end(137)
     elif process == "kc-heartbeat":
         if machine.units.heartbeat:
@@ -156,6 +160,9 @@ def _kill(world: World, node: str, process: str, vm: str) -> None:
 def _end(world: World, node: str, _: str, vm: str) -> None:
     machine = world.machines[node]
     if machine.on and (guest := machine.guests.get(vm)):
+        world.harm.kills[vm].append(world.now)
+        if guest.status == "running":
+            world.service.off.add(vm)
         guest.end(0)
 
 
@@ -249,7 +256,7 @@ def _stall(world: World, node: str, program: str, name: str, seconds: str, numbe
 
 def _reboot(world: World, node: str) -> None:
     machine = world.machines[node]
-    if machine.on:
+    if machine.on and not machine.units.target_stopping:
         machine.units.shut_down(lambda: _rebooted(machine))
 
 
@@ -281,7 +288,7 @@ def typed(world: World, machine: Machine, argv: tuple[str, ...], patience: float
         for vm in world.mirrors.keys() & argv:
             world.judge.accepted(vm)
     if argv[0] in PROGRAMS:
-        task = machine.program(argv, ended.append)
+        Typed(machine, argv, ended.append)
     else:
         task = machine.clock.spawn(machine.life, lambda: _by_hand(world, machine, argv), ended.append)
         task.owner = machine
@@ -293,7 +300,8 @@ def typed(world: World, machine: Machine, argv: tuple[str, ...], patience: float
 
 def _by_hand(world: World, machine: Machine, argv: tuple[str, ...]) -> int:
     """The other programs that an administrator types, as kc-status suggests them."""
-    world.reboots.disturbed()
+    world.truth.disturbed()
+    world.harm.command(argv)
     if argv[0] in ("rm", "touch"):
         for path in argv[1:]:
             if not path.startswith("-"):

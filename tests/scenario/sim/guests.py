@@ -26,6 +26,7 @@ class Guest:
         self.dying: int | None = None
         self.asleep: bool = False  # in a write: not even SIGKILL ends it while the disk is frozen
         self.quick = machine.world.obedient
+        self.began = machine.world.now
         self.owed = False
         self.status: str = "inmigrate" if waits else "running"  # as query-status has it
         self.memory: int | None = None  # what was acknowledged when the memory that it got was sent
@@ -70,6 +71,8 @@ class Guest:
 
     def obey(self, command: str) -> None:
         """QMP."""
+        if command == "system_powerdown":
+            self.machine.world.harm.button(self)
         power = command == "system_powerdown" and self.quick and self.status == "running"
         if not self.stopped and (command == "quit" or power):
             self.end(0)
@@ -104,6 +107,7 @@ class Guest:
         self.sending, self.link = "active", object()
         target.link = self.link
         world = self.machine.world
+        world.harm.migrates(self)
         if load := world.loads.get(self.name):
             self.transfer = Transfer(load, world.hardware, self.compressed, self.parameters)
             self.clock.after(STEP, self.machine.life, self._send, self.link)
@@ -138,7 +142,7 @@ class Guest:
         """It goes home, its node could keep it, and nobody has typed kc-migrate."""
         world, machine = self.machine.world, self.machine
         may_stay = (machine.run.peek("decision") or "").startswith("home")
-        return world.home(self.name) == machine.peer and may_stay and self.name not in world.reboots.typed
+        return world.home(self.name) == machine.peer and may_stay and self.name not in world.harm.typed
 
     def cancel(self) -> None:
         """QMP: it runs on here, unless all was sent."""
@@ -169,8 +173,11 @@ class Guest:
         if reachable and (target is None or target.link is not link):
             self._fail("failed")
             return None
-        if target is None:
+        if target is None or target.stopped:
+            if target and self.transfer:
+                self.transfer.seconds += 0.1
             self.clock.after(0.1, self.machine.life, again, link)
+            return None
         return target
 
     def _all_but_the_last(self, link: object) -> None:
@@ -200,14 +207,13 @@ class Guest:
         """It ends, as soon as its disk lets it."""
         if self.machine.guests.get(self.name) is not self or self.dying is not None:
             return
+        self.machine.world.harm.ends(self)
         self.dying = status
         if not self.asleep:
             self._gone(status)
 
     def _gone(self, status: int) -> None:
         del self.machine.guests[self.name]
-        if self.memory is not None:
-            self.machine.world.reboots.lost(self.machine, self.name)
         if self.sending == "active":
             self._fail("failed")
         if self.side.state:

@@ -13,7 +13,6 @@ from greenlet import getcurrent
 from kisscluster.base.config import load, load_vms
 from kisscluster.base.run import Completed
 from kisscluster.cluster.decide.drbd_state import Drbd
-from kisscluster.cluster.decide.migrate import SENDING
 from kisscluster.cluster.observe.disk_requests import Waiting
 from tests.lab.standin.model import Refused
 from tests.scenario.language import NETWORKS, NODES
@@ -108,6 +107,7 @@ class Machine:
         self.resets += 1
         if self.clock_task().program == "kc-heartbeat":
             self.world.hangs.reset(self)
+            self.world.harm.reset_for_disk(self)
         else:
             self.world.judge.reset(self)
         self.clock.after(0, None, self._reset, self.life)
@@ -177,9 +177,6 @@ class Machine:
             self.links.append((self.clock.now, self.run.peek(name) or ""))
         if name in FLAGS:
             self.units.flagged()
-        folder, _, vm = name.rpartition("/")
-        if folder == "local/outgoing" and self.run.peek(name) == SENDING:
-            self.world.reboots.asked(self, vm)
 
     def _woken(self, name: str) -> None:
         self.woken |= name in FLAGS
@@ -226,10 +223,6 @@ class Machine:
             if argv[0] == "kc-heartbeat":
                 return heartbeat.run(self)
             return commands.start(commands.PROGRAMS[argv[0]])
-        if argv[0] == "kc-vm-stop" and len(argv) == 2:
-            self.world.reboots.ended.add(argv[1])  # by a person, wherever it is by then
-        if argv[0] == "kc-migrate" and "--direct" not in argv:
-            self.world.reboots.typed.add(argv[-1])
         task = self.clock.spawn(self.life, body, ended)
         task.owner, task.program, task.argv = self, argv[0], argv[1:]
         return task
@@ -310,10 +303,10 @@ class Machine:
 
     # What units run beside the commands
 
-    def post(self, vm: str, result: str, after: Callable[[], object]) -> None:
+    def post(self, vm: str, result: str, status: int, after: Callable[[], object]) -> None:
         """ExecStopPost= of kc-vm@VM."""
-        task = self.program(("kc-vm-stop", "--ended", vm), lambda status: after())
-        task.environment = {"SERVICE_RESULT": result}
+        task = self.program(("kc-vm-stop", "--ended", vm), lambda _: after())
+        task.environment = {"SERVICE_RESULT": result, "EXIT_STATUS": str(int(status))}
 
     def failed(self, vm: str) -> None:
         """kc-vm-failed@VM."""

@@ -19,12 +19,15 @@ class OldMachine:
 
     def __init__(self, world: World, new: Machine) -> None:
         self.world, self.new = world, new
+        self.on = True
         config = new.config
         times = Times(config.interval, config.deadtime, config.settle)
         self.heart = Liveness(world.clock.now, times, config.cluster, (new.name, new.peer), world.token())
         self._turn()
 
     def _turn(self) -> None:
+        if not self.on:
+            return
         now, peer = self.world.clock.now, self.world.machines[self.new.peer]
         self.heart.loop(now, {})
         for message in self.heart.speak(now, {"local/lan": "steady"}):

@@ -12,6 +12,7 @@ from kisscluster.cluster.observe.state_files import LocalNode, node_facts
 from tests.lab.standin.model import Meta
 from tests.scenario.language import VMS, Condition, Scenario, Step
 from tests.scenario.sim import faults
+from tests.scenario.sim.deadlines import EVERY
 from tests.scenario.sim.disks import GARBAGE
 from tests.scenario.sim.site import SIZES
 from tests.scenario.sim.transfer import Hardware
@@ -35,7 +36,6 @@ def healthy_pair(scenario: Scenario) -> World:
     loads = {vm: replace(SIZES[settings.pop("size")]) for vm, settings in vms.items() if "size" in settings}
     hardware = Hardware(**{key: int(value) for key, value in scenario.settings("hardware").items()})
     world = World(scenario.settings("config"), names, vms, scenario.fences(), loads=loads, hardware=hardware)
-    world.short_of_time = hardware.mbit < Hardware.mbit
     world.obedient = any(obey)
     if "begins" in scenario.header:
         begin_alone(world)
@@ -50,6 +50,7 @@ class Play:
     def __init__(self, scenario: Scenario, world: World | None = None) -> None:
         self.scenario = scenario
         self.world = world or healthy_pair(scenario)
+        self.looked = 0.0
         self.watched: list[Step] = []
         self.checked: dict[Step, tuple[int, float]] = {}  # the world's count of changes then, and the time
 
@@ -61,6 +62,13 @@ class Play:
             if world.judge.found:
                 raise Failed(self._story(step, "; ".join(world.judge.found))) from world.judge.cause
         return world
+
+    def await_verdicts(self) -> None:
+        """After the timeline's end: a judge may still wait for the effect of a fencing, a reset or a command."""
+        while self.world.now < self.world.verdicts_until:
+            self.world.run(GRID)
+        if found := self.world.judge.found:
+            raise Failed(self._story(self.scenario.steps[-1], "; ".join(found)))
 
     def _step(self, step: Step) -> None:
         world = self.world
@@ -95,8 +103,9 @@ class Play:
         end = self.world.now + seconds
         while True:
             self.world.run(min(GRID, max(0.0, end - self.world.now)))
-            self.world.reboots.look()
-            self.world.hangs.look()
+            if self.world.now >= self.looked + EVERY:
+                self.looked = self.world.now
+                self.world.look()
             for step in self.watched:
                 if step.condition and self._is_due(step) and self.holds(step.condition) == (step.verb == "never"):
                     raise Failed(self._story(step, f"broken at {self.world.now:.2f}"))
@@ -162,7 +171,7 @@ def _slowed(world: World, vm: str) -> bool:
 
 
 def _booted(world: World, vm: str) -> bool:
-    return vm in world.reboots.boots
+    return vm in world.harm.boots
 
 
 def _mark(world: World, vm: str, mark: str, node: str) -> bool:

@@ -218,7 +218,7 @@ class PoweredWorld(World):
         self.fast()
         self.stagger = seed * 1.7 % 5
         self.begin()
-        self.reboots.strict = False  # a low battery ends guests that could have moved
+        self.harm.strict = False  # a low battery ends guests that could have moved
         self.clock.after(STEP, None, self._drain)
 
     def node(self, name: str) -> PoweredMachine:

@@ -71,6 +71,22 @@ SLOW: list[Move] = [
     *_both("delay {node} production 0.4", "pass {node} production"),
     *_both("delay {node} storage 0.05", "pass {node} storage"),
 ]
+# These need three guests with a size, or minutes to show an effect
+AT_A_SITE: list[Move] = [
+    *_both("stop {node} qemu web1", "continue {node} qemu web1"),
+    *_both("kill {node} kc-migrate web1"),
+    *_both("narrow {node} storage", "pass {node} storage"),
+    *_both("delay disk {node} 5", "wake disk {node}"),
+    *_both("card {node} answers", "card {node} sleeps"),
+    *_both("old machine {node}"),
+    *_both("type {node} kc-standby --wait on", "type {node} kc-standby off"),
+    Move("type node1 kc-vm-stop web1", "type node2 kc-vm-start web1"),
+    Move("link 300", "link 1000"),
+    Move("load web1 600", "load web1 20"),
+]
+GUESTS = ("web1", "web2", "web3")
+EVERY_MOVE = list(dict.fromkeys(Move(move.fault.replace("web1", vm), move.repair.replace("web1", vm))
+                                for move in [*MOVES, *RARE, *SLOW, *AT_A_SITE] for vm in GUESTS))
 PROGRAMS = ("kc-failover",) * 4 + ("kc-promote",) * 4 + ("kc-fence-peer",) * 3 + ("kc-heartbeat",) * 2 + ("kc-outdate",)
 LOOKS = ("links", "wake/failover", *[f"{name}/web1" for name in (
     "drbd", "ahead", "even", "yields", "claim", "peer/drbd", "peer/ahead", "peer/yields", "peer/claim", "split-brain",
@@ -88,25 +104,26 @@ class InForce:
         self.moves: list[Move] = []
         self.kills = 0
         self.typed = False
-        self.stopped = False  # did a person ever stop the guest, or it itself?
+        self.stopped: set[str] = set()  # the guests that a person ever stopped, or that stopped themselves
 
     def after(self, line: str) -> None:
         """That line was played."""
         self.typed |= line.startswith("type")
-        self.stopped |= "kc-vm-stop" in line or line.startswith("end")
+        if "kc-vm-stop" in line or line.startswith("end"):
+            self.stopped.add(line.split()[-1])
         self.kills += line.startswith("kill") and "qemu" in line
-        self.moves = [move for move in self.moves if move.repair != line]
-        self.moves += [move for move in [*MOVES, *RARE, *SLOW] if move.fault == line and move.repair]
+        self.moves = [move for move in self.moves if move.repair != line.replace("mend", "replace")]
+        self.moves += [move for move in EVERY_MOVE if move.fault == line and move.repair]
 
     def possible(self, moves: list[Move]) -> list[str]:
         """Faults that do not stand, repairs of those that do; nothing is done to a machine without power."""
         standing = {move.fault for move in self.moves}
-        off = {node for node in NODES if f"power off {node}" in standing}
         lines = [move.fault for move in moves if move.fault not in standing]
         lines += [move.repair for move in self.moves]
-        return [line for line in dict.fromkeys(lines) if self._makes_sense(line, off)]
+        return [line for line in dict.fromkeys(lines) if self.makes_sense(line)]
 
-    def _makes_sense(self, line: str, off: set[str]) -> bool:
+    def makes_sense(self, line: str) -> bool:
+        off = [move.fault.split()[-1] for move in self.moves if move.fault.startswith("power off")]
         if "qemu" in line and self.kills >= MOST_KILLS:
             return False
         return line.startswith(FROM_OUTSIDE) or not any(node in line for node in off)
@@ -193,12 +210,6 @@ def aimed(rng: random.Random, most: int) -> list[Draw]:
             gap = rng.choice((0.0, 0.0, 0.0, steps[number].gap))
             steps[number] = Draw(gap, rng.choice(CHANGES), rng.choice(AFTER), steps[number].line)
     return hampered(rng, steps)
-
-
-def leaving(rng: random.Random) -> Draw:
-    """What makes the guest leave its home."""
-    planned = "type node1 kc-standby on", "type node1 kc-migrate web1", "reboot node1"
-    return Draw(0.0, 0, 0.0, rng.choice((*planned, "unplug node1 production", "panic node1")))
 
 
 def hampered(rng: random.Random, steps: list[Draw]) -> list[Draw]:

@@ -10,10 +10,11 @@ from tests.scenario.sim.transfer import Load
 GIB = 1024
 DATABASE = Load(48 * GIB, 48 * GIB, rate=300, hot=8 * GIB)
 LARGE = Load(16 * GIB, 16 * GIB, rate=20, hot=GIB)
+SMALL = Load(2 * GIB, 2 * GIB, rate=5, hot=200)
 OTHERS = [LARGE, LARGE, *(Load(size * GIB, size * GIB, rate=5, hot=200) for size in (4, 2, 2, 2, 2, 2, 2))]
 # A guest that is busy like the database, and migrates in about a minute
 SMALL_DATABASE = Load(4 * GIB, 4 * GIB, rate=300, hot=GIB)
-SIZES = {"database": DATABASE, "small-database": SMALL_DATABASE, "large": LARGE}
+SIZES = {"database": DATABASE, "small-database": SMALL_DATABASE, "large": LARGE, "small": SMALL}
 
 
 def reference_site() -> tuple[dict[str, Load], dict[str, str]]:

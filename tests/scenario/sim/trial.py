@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 from dataclasses import dataclass, replace
 from functools import partial
+from typing import NamedTuple
 
 from tests.scenario.language import NODES, parse_step
 from tests.scenario.sim import faults
@@ -12,11 +13,11 @@ from tests.scenario.sim.commands import PROGRAMS
 from tests.scenario.sim.deadlines import EVERY
 from tests.scenario.sim.forks import apart
 from tests.scenario.sim.hangs import LATEST
-from tests.scenario.sim.machine import Machine
 from tests.scenario.sim.races import Strike, Window
-from tests.scenario.sim.random_faults import HANG_TIMEOUT, Draw, InForce
-from tests.scenario.sim.site import DATABASE, SMALL_DATABASE
-from tests.scenario.sim.transfer import Hardware
+from tests.scenario.sim.random_faults import GUESTS, HANG_TIMEOUT, Draw, InForce
+from tests.scenario.sim.site import DATABASE, LARGE, SMALL, SMALL_DATABASE
+from tests.scenario.sim.transfer import Hardware, Load
+from tests.scenario.sim.typed import Typed
 from tests.scenario.sim.world import World
 
 PATIENCE = 12.0  # seconds; where nothing changes any more, the next fault comes
@@ -25,10 +26,29 @@ SOON = 8.0  # seconds after the last repair in which most of what breaks has bro
 AFTERWARDS = 10.0  # seconds after the last fault in which a run is still watched
 CHANGED = 3.0  # seconds in which the quickest person changes a disk that failed
 FENCED = 5  # the pair whose nodes have fence commands, with boards on the nodes' own power
-# The pairs whose guest is of the reference site: its size, and their hardware
-SIZED = {6: (DATABASE, Hardware()), 7: (SMALL_DATABASE, Hardware(compression=0, qemu=7))}
-MIGRATION = 700.0  # seconds in which such a guest has left a node, and has come home or given that up
+WORK = 3000.0  # seconds in which all migrations, resyncs and shutdowns have ended
+STAYS = 400.0  # seconds for which the last faults stay at a site
+QUIET = 70.0  # seconds without an event in which a guest has begun to go home, or has been reported
+LULL, SELDOM = 5.0, 1.0  # after so many seconds without an event, the judges of a site look only once in so many
 SETTLED = 25.0  # seconds without a fault after which a guest that could run safely must run
+
+
+class Site(NamedTuple):
+    """A pair with three guests, and with the default timeouts."""
+
+    loads: tuple[Load, Load, Load]
+    obedient: bool
+    fence: str = ""
+    hardware: Hardware = Hardware()
+
+
+TINY = Load(512, 256, rate=1, hot=10)
+SITES = {  # by the number of the pair
+    6: Site((DATABASE, LARGE, SMALL), obedient=True, fence="works"),
+    7: Site((DATABASE, SMALL, TINY), obedient=False),
+    8: Site((SMALL_DATABASE, TINY, SMALL), obedient=True, hardware=Hardware(compression=0, qemu=7)),
+    9: Site((LARGE, SMALL, TINY), obedient=False, fence="board"),
+}
 
 
 @dataclass
@@ -51,16 +71,25 @@ def bases(count: int) -> list[World]:
     return [healthy(number) for number in range(count)]
 
 
-def healthy(number: int) -> World:
-    """A healthy pair with one guest at home on node1; the same number gives the same pair."""
-    fences = {"node1": "board", "node2": "board"} if number == FENCED else None
+def small_pair(number: int) -> World:
+    """One tiny guest and short timeouts: many races fit into a second of search."""
+    fences = dict.fromkeys(NODES, "board") if number == FENCED else None
     settings = {"settle": ("30", "2")[number % 2], "fence_timeout": "10", "hang_timeout": str(HANG_TIMEOUT)}
-    loads, hardware = {}, None
-    if number in SIZED:
-        loads, hardware = {"web1": replace(SIZED[number][0])}, replace(SIZED[number][1])
-        settings["failback_after"] = "20"
-    world = World(settings, vms=("web1",), vm_settings={"web1": {"stop_timeout": "1"}}, fences=fences, seed=number,
-                  loads=loads, hardware=hardware)
+    return World(settings, ("web1",), {"web1": {"stop_timeout": "1"}}, fences, number)
+
+
+def site_pair(number: int) -> World:
+    site = SITES[number]
+    loads = {vm: replace(load) for vm, load in zip(GUESTS, site.loads, strict=True)}
+    world = World({"failback_after": "20"}, GUESTS, fences=dict.fromkeys(NODES, site.fence) if site.fence else None,
+                  seed=number, loads=loads, hardware=replace(site.hardware))
+    world.obedient = site.obedient
+    return world
+
+
+def healthy(number: int) -> World:
+    """The same number gives the same pair."""
+    world = site_pair(number) if number in SITES else small_pair(number)
     world.fast()
     world.stagger = (number * 0.618) % 1 * 5
     world.begin()
@@ -72,7 +101,7 @@ def disturb(world: World, seed: int, lag: float) -> None:
     rng = world.rng
     rng.seed(seed)
     pace = world.pace
-    world.deadlines.strict = world.reboots.strict = lag == 0
+    world.deadlines.strict = world.harm.strict = lag == 0  # Exception "slow machine"
     if lag > 0:
         pace.spread = 1 + rng.choice((0.0, 3.0, 15.0)) * lag
         pace.sync = rng.choice((0.0, 0.01, 0.5, 2.0)) * lag
@@ -105,7 +134,7 @@ class Run:
             for _ in range(changes):
                 until_change(world)
             pass_time(world, after)
-            if line.startswith("replace"):
+            if line.startswith(("replace", "mend")):
                 pass_time(world, self.failed + CHANGED - world.now)
             if world.judge.found:
                 self.played.append((world.now - self.before + EVERY, line))  # a replay must wait as long
@@ -122,13 +151,40 @@ class Run:
     def end(self, soon: bool = False) -> Found | None:
         """Everything is repaired, and must heal."""
         world = self.world
-        if not world.judge.found and random.Random(self.seed).random() < 0.3:
+        if self.base in SITES and not soon:
+            stay(world)
+        elif not world.judge.found and random.Random(self.seed).random() < 0.3:
             hangs = any(machine.disk_troubled for machine in world.machines.values())
             pass_time(world, 2 * HANG_TIMEOUT + LATEST + SOON if hangs else SETTLED)
         if not world.judge.found:
             heal(world, self.force, soon)
         found = world.judge.found
         return Found(found[0], self.played, self.base, self.seed, self.lag, world.story()) if found else None
+
+
+def stay(world: World) -> None:
+    """Nobody repairs anything, until the pair has done what it does by itself."""
+    end = world.now + STAYS
+    while world.now < end and not world.judge.found:
+        pass_time(world, LULL)
+        down = any(world.service.outage(vm) > LULL for vm in world.mirrors)
+        leaves = any(history.holds for history in (*world.truth.stranded.values(), *world.truth.disk_hangs.values()))
+        away = any(world.home(vm) not in world.judge.running(vm) for vm in world.mirrors)
+        quiet = _since_last_event(world) > (QUIET if down or away else PATIENCE)
+        if quiet and not (leaves and (down or not away)) and not _is_at_work(world):
+            return
+
+
+def _since_last_event(world: World) -> float:
+    return world.now - (world.events[-1][0] if world.events else 0.0)
+
+
+def _is_at_work(world: World) -> bool:
+    """A resync, a migration or a shutdown is under way."""
+    machines = [machine for machine in world.machines.values() if machine.on]
+    return world.truth.resyncs.holds or any(
+        each.units.target_stopping or each.run.names("local/outgoing") or each.run.names("local/stopping")
+        for each in machines)
 
 
 def until_change(world: World) -> None:
@@ -142,11 +198,11 @@ def until_change(world: World) -> None:
 
 
 def hopeless(world: World, line: str) -> bool:
-    """No promise holds if the only good copy fails. A hung node does not notice its disk."""
+    """Exception "last copy": no promise holds if it fails. A hung node does not notice its disk."""
     if not line.startswith("fail disk"):
         return False
-    node = line.split()[2]
-    mirror = world.mirrors["web1"]
+    node, vm = line.split()[2:]
+    mirror = world.mirrors[vm]
     other = mirror.sides[node].peer
     drbd = other.drbd()
     good = drbd is not None and drbd.disk == "UpToDate" and not other.broken
@@ -163,7 +219,7 @@ def one(world: World, line: str) -> None:
         assert argv[0] in PROGRAMS
         world.log(machine.name, f"== {line}")
         if machine.on:
-            machine.program(argv, lambda _: None)
+            Typed(machine, argv, lambda _: None)
     else:
         faults.do(world, step)
 
@@ -173,13 +229,16 @@ def pass_time(world: World, seconds: float) -> None:
     end = world.now + seconds
     while world.now < end - 1e-6 and not world.judge.found:
         world.run(min(EVERY, end - world.now))
-        world.deadlines.look()
+        if not world.loads or _since_last_event(world) < LULL or world.now % SELDOM < EVERY:
+            world.deadlines.look()
     world.run(0)
 
 
 def heal(world: World, force: InForce, soon: bool = False) -> None:
     """Everything is repaired; the pair must become healthy by itself, or (`soon`) nothing must break at once."""
     pass_time(world, 2.0)
+    if world.old:
+        world.old.on = False
     for line in force.repairs():
         if not line.startswith("type"):
             # nobody opens a machine whose peer is booting
@@ -190,17 +249,18 @@ def heal(world: World, force: InForce, soon: bool = False) -> None:
         return
     if force.typed or force.stopped or not world.all_run():
         _take_back(world, force)
-    _finish_migration(world)
-    end = world.now + HEAL
-    while not world.judge.found and not (world.healthy() and world.all_run()):
+    end, latest = world.now + HEAL, world.now + WORK
+    while not world.judge.found and (_is_at_work(world) or not (world.all_run() and world.healthy())):
         pass_time(world, 1.0)
+        if _is_at_work(world):
+            end = min(latest, world.now + HEAL)
         _switch_on(world)
         for mirror in world.mirrors.values():
             for side in mirror.sides.values():
                 if not side.broken:
                     side.reattach()  # as `drbdadm adjust` after the disk was changed
         if world.now > end:
-            if not world.judge.excused:
+            if not world.judge.excused and not _only_failback_failed(world):
                 world.violated(f"not healthy {HEAL:g} s after the last repair: {problems(world)}")
             return
     for mirror in world.mirrors.values():
@@ -209,20 +269,17 @@ def heal(world: World, force: InForce, soon: bool = False) -> None:
                 world.violated(f"{mirror.name}: {side.node} lacks an acknowledged write")
 
 
-def _finish_migration(world: World) -> None:
-    """The migration of a guest with a size must end."""
-    end = world.now + MIGRATION
-
-    def senders() -> list[Machine]:
-        return [each for each in world.machines.values() if each.on and each.run.peek("local/outgoing/web1")]
-    while world.loads and senders() and not world.judge.found:
-        pass_time(world, 1.0)
-        if world.now > end:
-            world.violated(f"web1 still migrates {MIGRATION:g} s after the last repair")
+def _only_failback_failed(world: World) -> bool:
+    """Exception "unmovable": it is not repeated after a QEMU has hung or died."""
+    struck = any(world.harm.kills.values()) or any(history.spans for history in world.truth.qemu_hangs.values())
+    topics = {item["topic"] for node in NODES if world.machines[node].on for item in world.status(node)["problems"]}
+    return struck and world.all_run() and topics == {"unmoved"}
 
 
 def _switch_on(world: World) -> bool:
-    """Switch on the nodes that were fenced, perhaps just after they had returned."""
+    """Switch on the nodes that were fenced, once the judge has seen whether that helped."""
+    while world.now < world.verdicts_until and not world.judge.found:
+        pass_time(world, EVERY)
     off = [node for node, machine in world.machines.items() if not machine.on]
     for node in off:
         one(world, f"power on {node}")
@@ -235,9 +292,8 @@ def _take_back(world: World, force: InForce) -> None:
     if _switch_on(world):
         pass_time(world, 15.0)
     commands = [f"{node} kc-standby off" for node in NODES] + ["node1 kc-maintenance off"]
-    failed = [machine.on and machine.run.peek("local/failed/web1") is not None for machine in world.machines.values()]
-    if force.stopped or any(failed):
-        commands.append("node1 kc-vm-start web1")
+    failed = {vm for machine in world.machines.values() if machine.on for vm in machine.run.names("local/failed")}
+    commands += [f"{node} kc-vm-start {vm}" for vm in sorted(force.stopped | failed) for node in NODES]
     for command in commands:
         node, *argv = command.split()
         for _ in range(5):

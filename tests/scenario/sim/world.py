@@ -24,11 +24,13 @@ from tests.scenario.sim.disks import Pace as DiskPace
 from tests.scenario.sim.hangs import Hangs
 from tests.scenario.sim.judge import Judge
 from tests.scenario.sim.machine import Machine
-from tests.scenario.sim.needless_reboots import NeedlessReboots
 from tests.scenario.sim.networks import Networks
+from tests.scenario.sim.no_harm import NoHarm
 from tests.scenario.sim.old_machine import OldMachine
 from tests.scenario.sim.races import Record
+from tests.scenario.sim.service import Service
 from tests.scenario.sim.transfer import Hardware, Load
+from tests.scenario.sim.truth import Truth
 from tests.scenario.timeline import Event
 
 HOMES = {"web1": "node1", "web2": "node2", "web3": "node1"}
@@ -82,11 +84,15 @@ class World:
         self.changes = 0  # of state files, decisions, disks and guests, on both nodes
         self.judge = Judge(self)
         self.deadlines = Deadlines(self)
-        self.reboots = NeedlessReboots(self)
+        self.truth: Truth = Truth(self)
+        self.harm: NoHarm = NoHarm(self)
+        self.service: Service = Service(self)
+        self.typed: list[Task] = []  # the commands of a person
+        self.verdicts_until = 0.0  # a judge waits for the outcome of something
         self.hangs = Hangs(self)
         self.unsigned = False
         self.obedient = False  # do guests obey the power button?
-        self.short_of_time = False  # the guests are too large for a shutdown or a battery
+        self.slowest_link: float = self.hardware.speed  # MiB/s
         self.interrupted: float = 0.0  # how often another process comes between two looks at files
         # (node, program, file): which look there, the how manyth from now on, takes how long
         self.stalls: dict[tuple[str, str, str], tuple[int, float]] = {}
@@ -148,7 +154,18 @@ class World:
         self.events.clear()
         self.started = self.clock.now
         self.judge.begin()
-        self.reboots.begin()
+        self.harm.begin()
+        self.look()
+
+    def look(self) -> None:
+        """The judges that need the time of a state. Call it several times a second."""
+        self.truth.look()
+        self.service.look()
+        self.hangs.look()
+
+    def verdict_after(self, seconds: float, check: Callable[[], None]) -> None:
+        self.verdicts_until = max(self.verdicts_until, self.now + seconds)
+        self.clock.after(seconds, None, check)
 
     def ready(self) -> bool:
         """Healthy, at home, and steady, both copies known to be even, and the guests weighed."""
@@ -177,7 +194,7 @@ class World:
             self.clock.sleep(seconds)
             if task.program == "kc-heartbeat" and seconds > 1:
                 self.deadlines.sound.pop(task.owner.name, None)  # it stalled, and reports that
-                self.reboots.disturbed()  # which may end a move
+                self.truth.disturbed()
 
     def seen(self, node: str) -> str:
         """The state of that node's links."""
@@ -284,6 +301,7 @@ class World:
         board_is_off = command == "board" and not self.machines[machine.peer].on
         if command == "broken" or board_is_off:
             return Completed(1, "", "no answer from its device")
+        self.harm.fenced(self.machines[machine.peer])
         self.clock.after(0, None, self.machines[machine.peer].off, "is switched off by its peer")
         self.clock.sleep(0.01)
         return Completed(0, "", "")

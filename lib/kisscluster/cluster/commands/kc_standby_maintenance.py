@@ -8,7 +8,7 @@ from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.cluster.commands.arguments import load_node
 from kisscluster.cluster.commands.failure_record import forget_failures
-from kisscluster.cluster.commands.flags import is_confirmed, retry_migrations, set_flag
+from kisscluster.cluster.commands.flags import await_peer, is_confirmed, retry_migrations, set_flag
 from kisscluster.cluster.commands.migrate_queue import WAIT, forecast, time_to_wait
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.last_good_config import known_vms
@@ -64,6 +64,8 @@ def work(call: Call, name: str) -> int:
         set_flag(call, local, name, on)
     if call.options.wait and not call.dry:
         wait(call, local, name, on)
+    elif name == "maintenance":
+        await_peer(call, local, name, on)
     call.answer(**{name: "on" if on else "off"})
     return Exit.OK
 

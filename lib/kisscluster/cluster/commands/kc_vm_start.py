@@ -160,8 +160,15 @@ def exec_with_retry(call: Call, local: LocalNode, vm: Vm) -> int:
             call.log(f"{vm.name}: its start is delayed: {why}")
             logged = why
         clock.sleep(RETRY_INTERVAL)
-        if not still_awaits_guest(local, vm):
+        if not keeps_trying(local, vm):
             return Exit.AGAIN
+
+
+def keeps_trying(local: LocalNode, vm: Vm) -> bool:
+    """A node with a full /run knows nothing of its peer. But DRBD shows that the guest's home node is back."""
+    node, facts = facts_of(local, vm)
+    home_could_start_it = node.stale and facts.me.same and not facts.at_home
+    return not home_could_start_it and still_awaits_guest(local, vm)
 
 
 def wait_for_peer_start(call: Call, local: LocalNode, vm: Vm) -> int:

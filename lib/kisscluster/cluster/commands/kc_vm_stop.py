@@ -141,7 +141,8 @@ def clean_up(call: Call, vm: Resource) -> int:
     # after a failure systemd restarts the guest; if it gives up, kc-vm-failed@ removes the file
     if clean or asked or gave_up:
         call.remove(call.run, f"local/running/{vm.name}")
-    call.wake("failover")
+    with suppress(OSError):  # with a full /run, a failure here would make systemd start the guest again
+        call.wake("failover")
     return Exit.OK
 
 

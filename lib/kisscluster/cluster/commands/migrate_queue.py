@@ -11,7 +11,7 @@ from kisscluster.base.durations import about
 from kisscluster.cluster.commands.flags import FAILURES
 from kisscluster.cluster.commands.kc_vm_stop import PRESSED, stop_duration
 from kisscluster.cluster.decide.deadline import PATIENCE, Attempts, how_to_leave, leave_time
-from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
+from kisscluster.cluster.decide.facts import SILENT, NodeFacts, VmFacts
 from kisscluster.cluster.decide.migrate import TOO_BUSY, refusal
 from kisscluster.cluster.decide.migration_order import BRIEF, arrivals, free_slots, in_time, is_sending
 from kisscluster.cluster.decide.migration_pace import MAX_SLOWED, is_quieter
@@ -41,9 +41,10 @@ def schedule(
         failback_waits = local.run.has(f"backup/{name}") or tried[name].pressed
         return "" if failback_waits else SEND if fits else LATE
 
-    running = migrants(local, [vm for vm in vms if uses_link(local, known[vm.name])])
+    stuck = {name for name in known if is_stuck(local, node, name)}
+    running = migrants(local, [vm for vm in vms if vm.name not in stuck and uses_link(local, known[vm.name])])
     waiting = migrants(local, [vm for vm in vms if vm.name in moves and step(vm.name, True) == SEND])
-    now, late = in_time(waiting, running, free_slots(facts), time)
+    now, late = in_time(waiting, running, free_slots([vm for vm in facts if vm.name not in stuck]), time)
     out = [action for action in actions if action.verb not in (LEAVE, SEND)]
     out += [moves[name]._replace(verb=SEND) for name in now]
     for name, action in moves.items():
@@ -83,6 +84,11 @@ def attempts(local: LocalNode, vm: Vm, facts: VmFacts) -> Attempts:
 def run_lan_clock(call: Call, local: LocalNode, node: NodeFacts) -> None:
     with suppress(OSError):
         call.write_or_remove(local.run, LANLESS, str(lan_clock(local).after(node, clock.boottime())))
+
+
+def is_stuck(local: LocalNode, node: NodeFacts, name: str) -> bool:
+    """A migration whose disk or QEMU hangs must not use up the time of the other guests."""
+    return name in node.me.hung or local.run.read(f"local/halted/{name}") == SILENT
 
 
 def uses_link(local: LocalNode, vm: VmFacts) -> bool:

@@ -93,9 +93,13 @@ def failures_after(move: Move, why: str) -> int:
     return failures(move.local, move.name) + 1
 
 
-def take_back(move: Move) -> str:
-    """Resume the guest here if a program has opened its disk meanwhile. That is safe until `gone` is reported."""
-    why = disk_holders.refusal(move.name)
+def take_back(move: Move, why: str) -> str:
+    """Resume the guest here if it might not continue on the peer. That is safe until `gone` is reported.
+
+    `why`: the migration was being cancelled. After a fault between the nodes, the peer discards what it has received.
+    """
+    broke = why if why in (APART, SILENT) else move.facts.me.missed
+    why = broke or disk_holders.refusal(move.name)
     if not why or move.call.run.has(f"{STAYS_PAUSED}/{move.name}"):
         return ""
     final_state(move)
@@ -134,7 +138,7 @@ def send_memory(move: Move, steering: Steering) -> str:
         under_way = status not in ("none", *ENDED)
         if status == "completed":
             if (state := move.state()) in SENT:
-                return take_back(move)
+                return take_back(move, why)
             if not state:  # otherwise `completed` refers to its earlier arrival here
                 info = None
         if move.ended():
@@ -144,7 +148,7 @@ def send_memory(move: Move, steering: Steering) -> str:
             return why or qemu_reports(info or {})
         if clock.monotonic() > end and why:
             why += "; its QEMU does not answer"
-            move.missed(why, ATTEMPTS)
+            move.missed(why, 0 if why.startswith(PASSING) else ATTEMPTS)  # it may only wait for a frozen disk
             raise Failure(Exit.AGAIN, f"{move.name}: {why}")
         if not why:
             why = move.abort_reason()

@@ -1,0 +1,94 @@
+"""Random faults on the time scale of a real site: they pass after seconds or minutes, come again, or stay."""
+
+from __future__ import annotations
+
+import random
+from math import inf
+
+from tests.scenario.language import NODES, parse_step
+from tests.scenario.sim.random_faults import EVERY_MOVE, LOOKS, PROGRAMS, STALLS, Draw, InForce, Move
+
+Timed = list[tuple[float, str]]  # seconds since the run began, and a line
+
+LASTS = (0.4, 2.0, 2.0, 4.0, 10.0, 30.0, 50.0, 75.0, 130.0, inf, inf, inf)  # seconds
+APART = (0.0, 0.5, 2.0, 4.0, 8.0, 8.0, 15.0, 15.0, 30.0, 62.0, 125.0)  # seconds from one episode to the next
+RESYNCS = (20, 120, 300)  # seconds
+# What makes guests leave a node
+DEPARTURES = [move for move in EVERY_MOVE if move.fault.startswith(("reboot", "panic", "hang disk"))
+              or move.repair.endswith("kc-standby off") or (move.fault.startswith("type") and "migrate" in move.fault)
+              or (move.fault.startswith("unplug") and move.fault.endswith("production"))]
+# How often a verb or a command is drawn; all others once
+WEIGHTS = {"unplug": 14, "stop": 8, "hang disk": 5, "kc-standby": 5, "reboot": 5, "kc-vm-stop": 4, "kill": 4, "hang": 3,
+           "drop": 3, "kc-migrate": 3, "power off": 2, "panic": 2, "fail disk": 2, "fill run": 2, "delay disk": 2}
+RECURRING = ("unplug", "drop", "hang", "switch")
+
+
+def kind_of(move: Move) -> str:
+    step = parse_step(move.fault)
+    return step.words[2].split()[0] if step.verb == "type" else step.verb
+
+
+def by_kind(moves: list[Move]) -> list[list[Move]]:
+    """So that a verb with many variants is drawn no more often than another. node1 has the largest guest."""
+    kinds: dict[str, list[Move]] = {}
+    for move in moves:
+        kinds.setdefault(kind_of(move), []).extend([move] * (3 if "node1" in move.fault else 1))
+    return [same for kind, same in kinds.items() for _ in range(WEIGHTS.get(kind, 1))]
+
+
+ANY, LEAVING = by_kind(EVERY_MOVE), by_kind(DEPARTURES)
+
+
+def about(rng: random.Random, times: tuple[float, ...]) -> float:
+    return rng.choice(times) * rng.uniform(0.8, 1.15)
+
+
+def episode(rng: random.Random, move: Move, lasts: float) -> Timed:
+    """The fault and its repair. Some come again, like a loose plug."""
+    if not move.repair or lasts == inf:
+        return [(0.0, move.fault)]
+    repair = move.repair.replace("replace", rng.choice(("replace", "mend")))
+    if repair.startswith("type") and "standby" not in repair:
+        repair = f"type {rng.choice(NODES)} {repair.split(maxsplit=2)[2]}"
+        lasts = rng.choice((lasts, rng.random()))  # as in a script
+    period = lasts + about(rng, (2.0, 2.0, 9.0, 40.0))
+    times = min(10, int(500 / period)) if move.fault.startswith(RECURRING) and rng.random() < 0.25 else 1
+    return [step for turn in range(times) for step in ((turn * period, move.fault), (turn * period + lasts, repair))]
+
+
+def switch_reboot(rng: random.Random) -> Timed:
+    """Its ports return one by one. It may also carry the storage link."""
+    lasts, node = about(rng, (5.0, 30.0, 60.0)), rng.choice(NODES)
+    ports = [(f"unplug {node} production", f"plug {node} production"), ("drop node1 storage in", "pass node1 storage")]
+    out = [(0.0, "switch off"), (lasts, "switch on")]
+    for fault, repair in ports[:rng.choice((1, 2))]:
+        out += [(0.0, fault), (lasts + about(rng, (2.0, 8.0, 35.0, 45.0)), repair)]
+    return out
+
+
+def draw(rng: random.Random) -> list[Draw]:
+    """Up to four episodes, which may overlap. Often the first one makes guests leave."""
+    timed: Timed = [(0.0, f"resync {rng.choice(RESYNCS)}")] if rng.random() < 0.3 else []
+    begin = 0.0
+    for number in range(rng.choice((1, 2, 2, 2, 3, 3, 4))):
+        if number == 0 and rng.random() < 0.65:
+            steps = episode(rng, rng.choice(rng.choice(LEAVING)), about(rng, LASTS[5:]))
+        elif rng.random() < (0.1 if number else 0.4):
+            steps = switch_reboot(rng)
+        elif rng.random() < 0.03:
+            steps = [(0.0, f"stall {rng.choice(NODES)} {rng.choice(PROGRAMS)} {rng.choice(LOOKS)} {STALLS[-1]}")]
+        else:
+            steps = episode(rng, rng.choice(rng.choice(ANY)), about(rng, LASTS))
+        timed += [(begin + time, line) for time, line in steps]
+        begin += rng.choice((0.0, 0.0, 0.0, steps[-1][0])) + about(rng, APART)
+    return in_order(timed)
+
+
+def in_order(timed: Timed) -> list[Draw]:
+    force, out, before = InForce(), [], 0.0
+    for time, line in sorted(timed, key=lambda step: step[0]):
+        if force.makes_sense(line):
+            out.append(Draw(round(time - before, 2), 0, 0.0, line))
+            force.after(line)
+            before = time
+    return out

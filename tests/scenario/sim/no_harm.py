@@ -1,0 +1,199 @@
+"""No harm: the cluster ends a guest or a node only for a cause that still holds, and only if that helps.
+
+A comment that begins with "Exception" names a row of the table in docs/testing.md.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from math import inf
+from typing import TYPE_CHECKING
+
+from tests.scenario.sim.deadlines import stopped
+from tests.scenario.sim.guests import NARROW, RECENT, Guest
+from tests.scenario.sim.truth import KNOWN, has_flag, has_lan, is_closed, works
+
+if TYPE_CHECKING:
+    from tests.scenario.sim.machine import Machine
+    from tests.scenario.sim.world import World
+
+# What the README promises, in seconds
+PASSING = 59.0  # a fault that is shorter restarts no guest; the looks may miss a second of the minute
+SHUTDOWN, LOST_LAN = 1500.0, 180.0  # the time for migrations
+MEMORY = 600.0  # faults within this time add up
+HELPS = 45.0  # from a fencing or a reset until a guest writes, with a fence_timeout
+ONE_REQUEST = 15.0  # presses of the power button that are closer belong together
+ATTEMPTS = 3
+CAUTION = 1.5  # a migration surely fits only if it would also fit when it took so many times as long
+
+
+class NoHarm:
+    """Judges each stop, each boot, each fencing and each reset."""
+
+    def __init__(self, world: World) -> None:
+        self.world, self.truth = world, world.truth
+        self.strict = False  # from the healthy pair on
+        self.boots: dict[str, float] = {}  # VM: when it last began from nothing
+        self.typed: set[str] = set()  # VMs that a person has migrated
+        self.ordered: set[str] = set()  # VMs that a person has stopped since their last boot
+        self.kills: dict[str, list[float]] = defaultdict(list)  # VM: when a fault killed one of its QEMUs
+        self.pressed: dict[Guest, float] = {}  # when its power button was last pressed
+        self.suspects: set[str] = set()  # nodes that have reset themselves for a disk, which nobody has checked
+
+    def begin(self) -> None:
+        self.strict = True
+        self.boots.clear()
+
+    def _violated(self, what: str) -> None:
+        if self.strict and not self.world.judge.excused:
+            self.world.violated(what)
+
+    def command(self, argv: tuple[str, ...]) -> None:
+        """A person types it."""
+        named = {vm for vm in self.world.mirrors if vm in argv or f"kc-vm@{vm}" in argv}
+        if argv[0] in ("kc-vm-stop", "kc-resolve", "systemctl"):
+            self.ordered |= named
+        elif argv[0] == "kc-migrate":
+            self.typed |= named
+        elif argv[0] == "kc-standby":
+            self.suspects.clear()
+
+    # Guests
+
+    def button(self, guest: Guest) -> None:
+        before, self.pressed[guest] = self.pressed.get(guest, -inf), self.world.now
+        if self.world.now - before > ONE_REQUEST and guest.status == "running":
+            self._judge_stop(guest, "is shut down")
+
+    def ends(self, guest: Guest) -> None:
+        """Its QEMU is about to end. That is harmless while the peer has the guest's memory."""
+        machine, vm = guest.machine, guest.name
+        twin = self._twin(machine, vm)
+        obeys = guest.quick and self.pressed.get(guest) == self.world.now
+        if guest.status == "inmigrate" or (twin and twin.status != "inmigrate") or obeys:
+            return
+        since_kill = self.world.now - max(self.kills[vm], default=-inf)
+        if since_kill == 0 or (machine.units.target_stopping and guest in self.pressed):  # Exception "shutdown"
+            return
+        if guest.status == "running":
+            self._judge_stop(guest, "loses its power")
+        elif since_kill > PASSING and not self._seemed_dead(machine.peer):
+            self._judge_stop(guest, "loses the last copy of its memory")
+
+    def booted(self, machine: Machine, vm: str) -> None:
+        twin = self._twin(machine, vm)
+        if twin and twin.status != "inmigrate" and vm not in self.ordered and not self._seemed_dead(machine.peer):
+            self._violated(f"{vm} boots on {machine.name}, though its memory is on a node that answers")
+        self.boots[vm] = self.world.now
+        if not any(stopped(each, vm) for each in self.world.machines.values() if each.on):
+            self.ordered.discard(vm)
+
+    def migrates(self, guest: Guest) -> None:
+        machine = guest.machine
+        reasons = self.truth.closed, self.truth.stranded, self.truth.disk_hangs
+        may_stay = not any(reason[machine.name].seconds(PASSING) for reason in reasons)
+        if machine.peer in self.suspects and may_stay and guest.name not in self.typed:
+            self._violated(f"{guest.name} returns to {machine.peer}, whose disk hung, before anybody has checked it")
+
+    def _twin(self, machine: Machine, vm: str) -> Guest | None:
+        peer = self.world.machines[machine.peer]
+        twin = peer.guests.get(vm) if peer.on else None
+        return twin if twin and twin.dying is None else None
+
+    def _seemed_dead(self, node: str) -> bool:
+        # Exception "silence"
+        machine, silent = self.world.machines[node], self.truth.silent[node]
+        return not machine.on or silent.seconds(PASSING) >= machine.config.deadtime - 2 * machine.config.interval
+
+    def _judge_stop(self, guest: Guest, what: str) -> None:
+        machine, vm = guest.machine, guest.name
+        twin, history = self._twin(machine, vm), guest.side.mirror.history
+        overtaken = self.world.judge.writes.get(vm, {}).get(machine.peer, -inf) > guest.began
+        twice = (twin and twin.status == "running") or (overtaken and guest.side.content < history.acknowledged)
+        if vm in self.ordered or stopped(machine, vm) or twice:
+            return
+        self.truth.look()
+        if why := self._objection(guest):
+            self._violated(f"{vm} {what} on {machine.name}, though {why}")
+
+    def _objection(self, guest: Guest) -> str:
+        """Why this guest should keep running, or ""."""
+        machine, vm, truth = guest.machine, guest.name, self.truth
+        if machine.config.failback == "restart" and self.world.home(vm) == machine.peer:
+            return ""
+        hangs_itself = truth.qemu_hangs[machine.name, vm].seconds(MEMORY) >= PASSING
+        if is_closed(machine) and (hangs_itself or len(self.kills[vm]) >= ATTEMPTS):  # Exception "unmovable"
+            return ""
+        if machine.units.target_stopping:
+            hopeless = truth.closed[machine.peer].lately or self._seemed_dead(machine.peer)
+            hopeless |= any(side.broken for side in guest.side.mirror.sides.values())
+            if hopeless or not self._could_migrate(guest, machine.units.leaves_at + SHUTDOWN - self.world.now):
+                return ""
+        stranded, hangs = truth.stranded[machine.name], truth.disk_hangs[machine.name]
+        times = [(fault.seconds(MEMORY), limit)
+                 for fault, limit in ((stranded, LOST_LAN), (hangs, machine.config.hang_timeout)) if fault.lately]
+        if not times:
+            return "it could wait for a migration" if is_closed(machine) else "its node can keep it"
+        left = [limit - lasted for lasted, limit in times if lasted >= min(PASSING, limit)]
+        if not left:
+            return "the fault has not lasted a minute"
+        if not truth.could_run[machine.peer, vm].lately:
+            return "that does not help"
+        return "it could migrate in time" if self._could_migrate(guest, min(left)) else ""
+
+    def _could_migrate(self, guest: Guest, left: float) -> bool:
+        """Within `left` seconds, after all other guests of its node. A fault that has lasted need not pass."""
+        machine, world = guest.machine, self.world
+        blocked = self.truth.blocked[machine.name, guest.name]
+        if blocked.lately and blocked.seconds(MEMORY) >= PASSING:
+            return False
+        resync = world.pace.disks.resync if self.truth.resyncs.lately else 0.0
+        # Exception "no time"
+        return CAUTION * sum(self._duration(machine, vm) for vm in machine.guests) + resync + KNOWN < left
+
+    def _duration(self, machine: Machine, vm: str) -> float:
+        """All memory once, and its busy part until the throttle bites, on the slowest link that the pair has seen."""
+        world = self.world
+        narrow = NARROW if world.networks.ports[machine.peer, "storage"].narrow else 1
+        if (load := world.loads.get(vm)) is None:
+            return world.pace.memory * narrow
+        wire = min(world.hardware.speed, world.slowest_link) / narrow
+        return (load.used + 4 * load.hot) / max(wire, min(wire / load.ratio, world.hardware.compression))
+
+    # Nodes
+
+    def fenced(self, machine: Machine) -> None:
+        """Its peer cuts its power."""
+        if not machine.on:
+            return
+        self.truth.look()
+        if not self.truth.silent[machine.name].lately:
+            self._violated(f"{machine.name} is fenced, though it answers")
+        self._must_help(machine, "fenced")
+
+    def reset_for_disk(self, machine: Machine) -> None:
+        """hangs.py judges the cause."""
+        self.suspects.add(machine.name)
+        for vm, guest in machine.guests.items():
+            healthy = machine.name in self.world.judge.running(vm) and not guest.side.backing.troubled
+            # Exception "reset"
+            had_time = not self.truth.blocked[machine.name, vm].seconds(PASSING)
+            if healthy and had_time and guest not in self.pressed:
+                self._violated(f"{vm} crashes in the reset of {machine.name}, though it could have left or shut down")
+        self._must_help(machine, "reset")
+
+    def _must_help(self, machine: Machine, what: str) -> None:
+        world, peer = self.world, self.world.machines[machine.peer]
+        waiting = [vm for vm, wrote in world.judge.writes.items() if world.now - wrote.get(peer.name, -inf) > RECENT]
+        able = works(peer) and has_lan(peer) and not peer.disk_troubled and not has_flag(peer, "maintenance")
+        moment = world.now
+
+        def check() -> None:
+            if any(world.judge.last[vm] > moment for vm in waiting):
+                return
+            if world.now < moment + HELPS:
+                world.verdict_after(1.0, check)
+            elif self.truth.calm_for(HELPS + 3 * world.pace.fencing):
+                self._violated(f"{machine.name} was {what}, and no guest could continue for it")
+        if able:
+            check()

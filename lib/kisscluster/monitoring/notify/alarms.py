@@ -104,6 +104,8 @@ def alarms_of(problems: list[Problem], node: NodeFacts, me: str, peer: str) -> d
     meant = any(side.asked for side in sides) and not any(side.unfit and not side.asked for side in sides)
     for item in without_consequences(problems):
         about, topic, key = item.about, item.topic, item.key
+        if key == "reset:again":  # it comes and goes with the node's death, which has its own alarm
+            continue
         if topic == "peer" and node.peer.standby and node.peer.leaving:
             topic, key = "unfit", "unfit:standby"  # it ran no guest, and was switched off on purpose
         if topic_of(topic).own and about in ("pair", "configuration"):

@@ -133,7 +133,7 @@ def test_ctrl_c_during_an_import_prints_one_line_and_leaves_no_disk_primary(pair
     assert pair.read("node1", "/run/typed").splitlines()[1:] == ["kc-configure: interrupted"]
     assert pair.run("node1", "drbdadm role cut").stdout == "Secondary/Secondary\n"
     define(pair, "cut", "state: absent\nremove_disks: true\n")
-    assert "cut: removed, disks deleted\n" in configure(pair, "node1", "cut")
+    assert "/cut deleted" in configure(pair, "node1", "cut")
 
 
 @pytest.mark.hours

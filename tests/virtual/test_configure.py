@@ -100,7 +100,8 @@ def test_configure_enlarges_renames_and_removes_guests_on_real_drbd_and_lvm(site
     site.define("shop", "state: absent\nremove_disks: true\n")
     done = site.play()
     site.define("a", "disks: [3M, 1M, 1M]\n")
-    assert "node1: volume group vg1 has " in done.errors[0] and done.lines == ["shop: removed, disks deleted"]
+    assert "node1: volume group vg1 has " in done.errors[0]
+    assert done.lines == ["shop: removed, /dev/vg1/b deleted, /dev/vg1/b.1 deleted"]
     assert [text.split() for text in site.nodes.both("lvs --noheadings -o lv_name vg1", SLOW)] == [
         ["a", "a.1", "a.2", "c", "c.1"]
     ] * 2

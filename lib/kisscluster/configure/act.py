@@ -57,7 +57,7 @@ class Actor:
         call, state = self.call, self.local.state
         match step:
             case steps.Mark(present=True):
-                state.write(step.name, "", durable=True)
+                state.write(step.name, step.text, durable=True)
             case steps.Mark():
                 state.remove(step.name, durable=True)
             case steps.MoveMark():

@@ -14,7 +14,7 @@ from kisscluster.cluster.api import JUST_CREATED, Drbd, LocalNode, kernel, state
 from kisscluster.configure import disks
 from kisscluster.configure.decide import stages
 from kisscluster.configure.decide.definitions import EXTRA_SIZE, Copy, Definition, Folder
-from kisscluster.configure.decide.facts import IMPORT, Data, Image, Node, Request, Resource, Volume
+from kisscluster.configure.decide.facts import IMPORT, REGISTER, Data, Image, Node, Request, Resource, Volume
 from kisscluster.configure.decide.numbers import Record, entry_errors
 from kisscluster.hypervisor import hardware, machine_types
 from kisscluster.images import api as images
@@ -36,6 +36,8 @@ def look(call: Call, local: LocalNode, request: Request) -> Node:
     states = kernel.read()
     node.resources = dict(_resources(call, node.name, states))
     node.marks, node.flags = _marks(local), _flags(local)
+    node.register = {name: local.state.read(f"{REGISTER}/{name}") or "" for name in local.state.names(REGISTER)}
+    node.random = os.urandom(16).hex()
     node.unfinished = set(local.run.names(UNFINISHED))
     node.running = _running(call, node, states)
     disks.add_volumes(call, node)
@@ -76,8 +78,12 @@ def _marks(local: LocalNode) -> set[str]:
 
 
 def _flags(local: LocalNode) -> set[str]:
-    names = {*local.state.names("words/unfinished"), *local.run.names("peer/local/unfinished")}
-    return {flag for name in names if state_files.read_flag(local, flag := f"unfinished/{name}").yes}
+    return {
+        f"{kind}/{name}"
+        for kind in ("unfinished", "stopped")
+        for name in {*local.state.names(f"words/{kind}"), *local.run.names(f"peer/local/{kind}")}
+        if state_files.read_flag(local, f"{kind}/{name}").yes
+    }
 
 
 def _running(call: Call, node: Node, states: Mapping[str, Drbd]) -> set[str]:
@@ -92,6 +98,9 @@ def _running(call: Call, node: Node, states: Mapping[str, Drbd]) -> set[str]:
 def _add_disks(call: Call, node: Node, definition: Definition, folder: Folder) -> None:
     """Look at each disk that the guest has, or could get."""
     wanted = {} if definition.absent else {definition.path(number): "-" for number in definition.sizes}
+    if definition.name not in node.resources:  # a reused name has a suffix, which numbers.yml may have lost
+        attached = {volume.path for one in node.resources.values() for volume in one.volumes}
+        wanted |= {path: "-" for path in node.disks.keys() - attached if path.rpartition("_")[0] in wanted}
     for name in (definition.was, definition.name):
         if name in folder.numbers and not entry_errors(name, folder.numbers[name]):
             wanted |= {one.path: str(one.minor) for one in Record.of(folder.numbers[name]).volumes}
@@ -144,7 +153,15 @@ def examine(name: str, copy: Copy) -> Image:
     if why := images.refusal(source) or _machine_state_error(copy, source.size, source.top.head):
         return Image(why)
     pieces = images.pieces(source, f"{kernel.by_res()}/{name}/{copy.volume}")
-    return Image("", source.size, [(piece.argv, piece.size) for piece in pieces])
+    return Image("", source.size, [(piece.argv, piece.size) for piece in pieces], _looks_like(copy))
+
+
+def _looks_like(copy: Copy) -> str:
+    if copy.format != images.RAW:
+        return ""
+    with open(copy.file, "rb") as stream:
+        found = images.read_layout(images.Content(stream.fileno()), tables=False).format
+    return "" if found == images.RAW else found
 
 
 def _machine_state_error(copy: Copy, size: int, head: bytes) -> str:

@@ -174,6 +174,8 @@ def definition(saved: Saved, origin: str, node: str, nodes: Sequence[str], secon
     if second:
         values.pop("mac", None)
         values.pop("identity", None)
+    else:  # kc-configure would give a new guest under a used name another UUID
+        values.setdefault("identity", saved.vm)
     return _render(saved, origin, values)
 
 

@@ -7,6 +7,7 @@ from kisscluster.base.config import VM, Vm
 from kisscluster.base.definition_text import size_text
 
 SWITCHES = ("watchdog", "tpm", "freeze", "backup")  # YAML has turned their yes and no into booleans
+WITH_COMMAS = ("backup_keep", "backup_skip", "mac", "slot")  # lists that may be typed as their errors spell them
 
 
 def text(values: Mapping[str, object]) -> str:
@@ -17,6 +18,8 @@ def line(key: str, value: object) -> str:
     """Raises ValueError for a value that the file cannot hold."""
     if key in SWITCHES and isinstance(value, bool):
         value = "yes" if value else "no"
+    if key in WITH_COMMAS and isinstance(value, str) and "," in value:
+        value = [part.strip() for part in value.removesuffix(",").split(",")]
     if isinstance(value, list):
         return f"{key} = {', '.join(map(_quoted, value))}{'' if len(value) > 1 else ','}\n"
     return f"{key} = {_quoted(value)}\n"

@@ -21,6 +21,7 @@ OWN_KEYS = ("state", "disks", "pool", "iso", "remove_disks", "was", *IMAGE_KEYS)
 REQUIRED = ("node", "memory", "cpus", "bridge", "disks")
 FORMATS = ("raw", "qcow2", "vmdk", "vdi", "vhdx", "vpc", "qed", "qcow")  # of qemu-img(1)
 EXTRA_SIZE = 4 * MIB
+OWN_FILE = "expected only in the file of the guest that is to be removed"
 ABSOLUTE = "expected a file's absolute path on the home node"
 # a value of QEMU's -vnc; the display number is the port minus 5900
 DISPLAY, FIRST_DISPLAY = re.compile(r"socket|none|(unix:/[^,]+|[^,\s]*:([0-5]?\d{1,4}))(,.+)?"), 5900
@@ -121,9 +122,14 @@ class Definition:
             out.append(self.error(f"key {key}: no such key; {hint}", key))
         if self.values.get("state", "present") not in ("present", "absent"):
             out.append(self.wrong("state", "expected present or absent"))
-        if not isinstance(self.values.get("remove_disks", False), bool):
-            out.append(self.wrong("remove_disks", "expected true or false"))
-        elif self.values.get("remove_disks") and not self.absent:
+        elif self.absent and "state" in self.inherited:
+            out.append(self.wrong("state", OWN_FILE))
+        deletion = self.values.get("remove_disks", False)
+        if not isinstance(deletion, int) or not 0 <= deletion < 10**6:
+            out.append(self.wrong("remove_disks", "expected true or false, or the number that kc-configure asks for"))
+        elif deletion and "remove_disks" in self.inherited:
+            out.append(self.wrong("remove_disks", OWN_FILE))
+        elif deletion and not self.absent:
             out.append(self.wrong("remove_disks", "expected only with state: absent"))
         if not self.absent:
             out += [*self._guest_errors(), *self._disk_errors()]

@@ -8,6 +8,7 @@ from kisscluster.hypervisor.hardware import FIRMWARE_VOLUME
 
 OWN_TAG, NEW_TAG = "kisscluster", "kisscluster_new"  # of a logical volume; the end of a new one is not zeroed yet
 IMPORT = "import."  # state file, followed by the guest's name: its disks are not filled yet
+REGISTER = "register"  # a folder of state files: see register.py
 
 
 def pool_of(path: str) -> str:
@@ -98,6 +99,7 @@ class Image:
     refusal: str = ""
     size: int = 0
     pieces: list[tuple[list[str], int]] = field(default_factory=list)  # the commands that copy it, each with its bytes
+    looks_like: str = ""  # the format of a file that is to be copied as raw, if its content suggests another
 
 
 @dataclass
@@ -120,3 +122,5 @@ class Node:
     flags: set[str] = field(default_factory=set)  # those that are set
     unfinished: set[str] = field(default_factory=set)  # steps that were interrupted or postponed, by their `note`
     images: dict[str, Image] = field(default_factory=dict)  # by VM/VOLUME; VM/iso is the installation CD
+    register: dict[str, str] = field(default_factory=dict)  # the text of each file in REGISTER
+    random: str = ""  # new in each run, for new UUIDs

@@ -7,6 +7,7 @@ from typing import Any
 
 import yaml
 
+from kisscluster.base.config_parser import stated
 from kisscluster.base.definition_text import NUMBERS
 from kisscluster.configure.decide.definitions import Definition, Error
 from kisscluster.configure.decide.facts import Node, Numbers, Request, Volume
@@ -19,7 +20,7 @@ LAST_PORT = 65535
 
 @dataclass
 class Record(Numbers):
-    """`kept`: what a guest got when it was created or renamed: hardware, cpu, import, identity, was."""
+    """`kept`: what a guest got when it was created or renamed: hardware, cpu, import, identity, was, deletion."""
 
     kept: dict[str, Any] = field(default_factory=dict)
 
@@ -69,6 +70,7 @@ class Ledger:
         defined: Mapping[str, Definition],
         nodes: Sequence[Node],
     ) -> None:
+        self.entries = entries
         self.records = {name: Record.of(entry) for name, entry in entries.items()}
         self.chosen, self.defined, self.nodes = chosen, defined, nodes
         self.present = [one for one in chosen.values() if not one.absent]
@@ -77,6 +79,26 @@ class Ledger:
     def found(self, name: str) -> list[Numbers]:
         """The resources of that name on the nodes."""
         return [node.resources[name] for node in self.nodes if name in node.resources]
+
+    def catch_up(self) -> Iterator[Error]:
+        """git may have taken the file back to before a rename. An entry belongs to the guest that has its disks."""
+        in_use = {(one.port, *one.volumes[:1]): name for node in self.nodes for name, one in node.resources.items()}
+        for name, record in list(self.records.items()):
+            holder, one = in_use.get((record.port, *record.volumes[:1]), name), self.defined.get(name)
+            is_its_own = any(found.agrees_with(record) for found in self.found(name))
+            if is_its_own or holder in self.records or holder == record.kept.get("was"):
+                continue
+            if holder in self.defined or not one or one.was == holder or self.found(name):
+                was = self.defined[holder].was if holder in self.defined else ""
+                self.records[holder] = self.records.pop(name)
+                record.kept = {"identity": name, **record.kept, "was": was or name}
+            elif name in self.chosen:
+                why = f"this guest was renamed to {holder}: to rename it back, set was: {holder}"
+                yield one.error(f"{why}; otherwise restore vm/{holder}.yml")._replace(old_name=holder)
+        for name in self.defined.keys() - self.records.keys():
+            was, found = self.defined[name].was, self.found(name)
+            if was and found and any(stated(node.confs.get(name, "")).get("identity") for node in self.nodes):
+                self.records[name] = Record(found[0].port, list(found[0].volumes), {"was": was})
 
     def name_errors(self) -> Iterator[Error]:
         """Refuse a name that would be mistaken for another guest's."""
@@ -108,11 +130,15 @@ class Ledger:
                 records[old] = records.pop(name)
                 of_rename = (("was", old), ("identity", old))
                 record.kept = {key: value for key, value in record.kept.items() if (key, value) not in of_rename}
-        for one in self.present:
+        for one in self.chosen.values():
             old = one.was
             if not old or (one.name in records and records[one.name].kept.get("was") == old):
                 continue
-            if old in self.chosen:
+            if one.absent:
+                if old in records or self.found(old):
+                    why = f"{old} is not renamed yet: first apply this file without state: absent, or remove the key"
+                    yield one.wrong("was", why)
+            elif old in self.chosen:
                 yield one.wrong("was", f"vm/{old}.yml still exists: rename the file with git mv")
             elif one.name in records or self.found(one.name):
                 why = f"there is, or was, another guest {one.name}: expected a name that was never used"

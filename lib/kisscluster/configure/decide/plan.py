@@ -3,15 +3,17 @@
 from collections.abc import Iterable, Sequence
 from copy import deepcopy
 from dataclasses import replace
+from functools import cached_property
 from itertools import chain, product
 
 from kisscluster.base.config_parser import stated
-from kisscluster.configure.decide import numbers, refusals, stages
+from kisscluster.configure.decide import numbers, refusals, stages, suspicions
 from kisscluster.configure.decide.definitions import Definition, Error, Folder
 from kisscluster.configure.decide.facts import Node, Request, pool_of
 from kisscluster.configure.decide.guest import CREATION_KEYS, Guest, at_creation, is_alone
 from kisscluster.configure.decide.numbers import Ledger, Record
 from kisscluster.configure.decide.progress import announcement
+from kisscluster.configure.decide.register import Register
 from kisscluster.configure.decide.steps import CopyPiece, Plan, Step
 
 WAITS = "{}: only {} is reachable, so new guests, new or larger disks, renames and removals wait for its peer"
@@ -54,10 +56,16 @@ class Attempt:
         named = {*folder.all, *(one.was for one in folder.all.values())}
         self.undefined = sorted({name for node in nodes for name in node.confs} - named)
 
+    @cached_property
+    def register(self) -> Register:
+        """Only for use after the ledger's checks."""
+        return Register(self.ledger, self.nodes, self.undefined)
+
     def errors(self) -> list[Error]:
         """Each check builds on what the ones before it have accepted."""
         ledger, alone = self.ledger, is_alone(self.nodes)
-        checks: list[Iterable[Error]] = [ledger.name_errors(), () if alone else ledger.rename(), ledger.adopt()]
+        checks: list[Iterable[Error]] = [ledger.catch_up(), ledger.name_errors()]
+        checks += [() if alone else ledger.rename(), ledger.adopt()]
         # A node that is alone allocates nothing, because its peer could allocate the same.
         checks += [ledger.duplicates(), ledger.dropped_disks(), () if alone else ledger.allocate(self.folder.request)]
         for check in checks:
@@ -70,10 +78,12 @@ class Attempt:
                 self.notes.append(WAITS.format(name, self.nodes[0].name))
             if definition.absent and not alone:
                 self.absent.append(guest)
+                errors += self.register.retire(guest)
             elif not definition.absent and not guest.waits:
                 self.present.append(guest)
                 self._remember(guest)
-        return self._refusals() or self._room_errors()
+                self.register.identify(guest)
+        return errors or self._refusals() or self._room_errors()
 
     def _remember(self, guest: Guest) -> None:
         """An existing guest keeps its hardware even if numbers.yml is lost."""
@@ -98,7 +108,7 @@ class Attempt:
             changed = any(node.confs.get(guest.name) != guest.conf for node in self.nodes)
             doubts, warnings = refusals.doubts(guest.definition, changed)
             errors += refusals.of_guest(guest, orphans) + doubts
-            self.notes += warnings + refusals.ignored_image(guest)
+            self.notes += warnings + refusals.ignored_image(guest) + list(suspicions.of_guest(guest))
         guests = {guest.name: guest for guest in self.present}
         leaving = {*(guest.name for guest in self.absent), *(guest.old_name for guest in self.present)}
         twins = (refusals.of_twins(guests, leaving, self.undefined, node) for node in self.nodes)
@@ -122,7 +132,8 @@ class Attempt:
 
         last = (stages.finish, stages.define, stages.start)
         out = rounds(self.absent + self.present, stages.mark, stages.release)
-        out += rounds(self.absent, stages.remove_disks, stages.forget_disks)
+        out[0] = self.register.steps() + out[0]
+        out += rounds(self.absent, stages.remove_disks, stages.forget_disks, self.register.close)
         out += rounds(self.present, stages.attach, stages.mirror, stages.grow)
         out += rounds([guest for guest in self.present if not guest.fills], *last)
         for guest in [guest for guest in self.present if guest.fills]:

@@ -64,8 +64,8 @@ def _stop_first(name: str, node: Node) -> str:
 def of_removal(guest: Guest) -> Iterator[Error]:
     definition = guest.definition
     for node in guest.nodes:
-        if guest.name in node.running:
-            yield definition.wrong("state", _stop_first(guest.name, node))
+        for name in node.running & {guest.name, guest.old_name}:
+            yield definition.wrong("state", _stop_first(name, node))
         if not definition.values.get("remove_disks"):
             continue
         for volume in guest.volumes:
@@ -274,6 +274,7 @@ def of_twins(
         with suppress(Failure):
             wanted[name] = _unique(parsed(name, guest.conf, node))
     holders = {value: name for name in sorted(had, reverse=True) for value in had[name].keys() & wanted[name].keys()}
+    owners = {next(iter(values)): name for name, values in had.items()}  # by UUID
     for name in sorted(guests.keys() & wanted.keys()):
         new = {value: setting for value, setting in wanted[name].items() if value not in had.get(name, ())}
         if twice := next((value for value in new if value in holders), None):
@@ -283,6 +284,10 @@ def of_twins(
                 why += f". {other} has no definition: if you renamed it, add this to its new file: was: {other}"
                 old_name = other
             yield guests[name].definition.wrong(key, why, typed)._replace(old_name=old_name)
+        elif name in had and (taken := next((value for value in new if value in owners), None)):
+            why = f"this is the UUID of {owners[taken]}, but {name} would keep its own disks. "
+            why += "To exchange names, rename one guest at a time with the key was"
+            yield guests[name].definition.wrong("identity", why, new[taken][1])
         else:
             holders |= dict.fromkeys(new, name)
 

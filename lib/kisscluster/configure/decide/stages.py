@@ -65,7 +65,7 @@ def remove_disks(guest: Guest, node: Node) -> Iterator[Step]:
     if guest.definition.values.get("remove_disks"):
         for volume in guest.volumes:
             if volume.path in node.disks:
-                yield steps.RemoveDisk(volume.path, words="disks deleted")
+                yield steps.RemoveDisk(volume.path, words=f"{volume.path} deleted")
 
 
 def forget_disks(guest: Guest, node: Node) -> Iterator[Step]:
@@ -187,9 +187,11 @@ def _define_words(guest: Guest, node: Node) -> str:
     if not any(guest.name in one.confs for one in guest.nodes):
         if guest.old_name:
             return f"renamed from {guest.old_name}"
+        is_reused = "deletion" in guest.record.kept and not guest.definition.values.get("identity")
+        own = f" (with another UUID than the earlier {guest.name})" if is_reused else ""
         if guest.fills:
-            return f"created from {guest.definition.copies[0].file}"
-        return "created" if 0 in guest.blank else "created on its existing disks"
+            return f"created from {guest.definition.copies[0].file}{own}"
+        return f"created{own}" if 0 in guest.blank else "created on its existing disks"
     old, new = managed(guest.name, node), parsed(guest.name, guest.conf, node)
     words = ", ".join(conf_text.changes(old, new) if old else ()) or "configuration rewritten"
     if any(one.confs.get(guest.name) != node.confs[guest.name] for one in guest.nodes):

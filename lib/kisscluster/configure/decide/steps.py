@@ -23,6 +23,7 @@ class Mark(Step):
 
     name: str
     present: bool
+    text: str = ""
 
 
 @dataclass

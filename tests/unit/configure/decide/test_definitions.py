@@ -165,3 +165,7 @@ def test_octal_number_or_port_as_vnc_display_is_refused_if_new_and_gives_a_warni
     pair.define("a", text)
     done = pair.run()
     assert not done.errors and done.notes[0].startswith(f"vm/a.yml: {why}")
+
+
+def test_lists_are_accepted_as_their_error_messages_spell_them() -> None:
+    assert not refusal({"db": {**WEB, "disks": ["1G"] * 3, "backup_keep": "8 weeks, 12 months", "backup_skip": "1, 2"}})

@@ -187,9 +187,10 @@ def test_reusing_a_guests_old_name_after_a_rename_never_touches_the_renamed_gues
     pair.apply()
     pair.undefine("b")
     pair.define("a", state="absent", remove_disks=True)
-    assert not pair.run().rounds
+    assert not pair.apply()
     pair.define("a")
-    assert pair.apply() == ["a: created"] and set(pair.node1.tags) == {"/dev/vg0/a", "/dev/vg0/a_2"}
+    assert pair.apply() == ["a: created (with another UUID than the earlier a)"]
+    assert set(pair.node1.tags) == {"/dev/vg0/a", "/dev/vg0/a_2"}
 
 
 def test_file_of_allocated_ports_and_minors_is_written_without_yaml_anchors(pair: Pair) -> None:

@@ -114,7 +114,7 @@ def test_disk_space_of_a_guest_deleted_in_the_same_run_is_available_to_a_new_one
     web.define("web1", state="absent")
     assert "7 MiB left" in web.run().errors[0]
     web.define("web1", state="absent", remove_disks=True)
-    assert web.apply() == ["shop: created", "web1: disks deleted"]
+    assert web.apply() == ["shop: created", "web1: /dev/vg0/web1 deleted"]
 
 
 def test_refused_guest_does_not_count_against_the_free_disk_space_for_others(pair: Pair) -> None:
@@ -247,6 +247,8 @@ def test_deleting_a_guests_disks_again_is_refused_if_a_foreign_volume_now_has_th
     web.define("web1", state="absent", remove_disks=True)
     web.apply()
     web.node2.volume("/dev/vg0/web1", MIB)
+    assert "nothing is deleted" in web.refusal()
+    web.define("web1", state="absent", remove_disks=2)
     assert web.refusal().endswith("/dev/vg0/web1 on node2 is not this guest's disk")
 
 

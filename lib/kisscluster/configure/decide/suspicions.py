@@ -1,0 +1,30 @@
+"""Warnings about changes that are valid, but probably do not do what was meant."""
+
+from collections.abc import Iterator
+
+from kisscluster.configure.decide.guest import Guest, with_metadata
+
+
+def of_guest(guest: Guest) -> Iterator[str]:
+    yield from _inserted_disk(guest)
+    for copy in guest.definition.copies if guest.fills else ():
+        image = guest.home.images.get(f"{guest.name}/{copy.volume}")
+        if image and image.looks_like:
+            why = f"it looks like {image.looks_like}, but is copied as raw. "
+            why += f"If the guest cannot read it, import it again with format: {image.looks_like}"
+            yield guest.definition.wrong(copy.key, why, copy.file).line
+
+
+def _inserted_disk(guest: Guest) -> Iterator[str]:
+    """The list is longer, and a disk's size has moved to a later place."""
+    disks = [guest.home.disks.get(volume.path) for volume in guest.record.disks]
+    if not guest.exists or len(disks) - 1 not in guest.blank:
+        return
+    wanted = [with_metadata(guest.sizes[number]) for number in range(len(disks))]
+    for number, disk in enumerate(disks):
+        if disk and disk.size < wanted[number] and any(0 <= disk.size - size < disk.extent for size in wanted[number:]):
+            why = f"disks are known by their place: disk {number} keeps its data and grows, "
+            why += f"and the new empty disk is number {len(disks) - 1}"
+            skips = ". Check backup_skip" if "backup_skip" in guest.definition.values else ""
+            yield guest.definition.wrong("disks", why + skips).line
+            return

@@ -51,6 +51,17 @@ def test_overcommitted_memory_is_a_warning_until_accept_overcommit_is_set(node: 
     assert [text.endswith(accepted) for text in memory_problems(node)] == [True, True]
 
 
+def test_memory_of_restic_counts_and_grows_with_the_disks(node: FakeNode) -> None:
+    """The guest leaves 700 MiB on node2. With an index for 2 TB, restic takes up to 745."""
+    set_up_site(node, 64 * GIB, 16 * GIB, ("node1", 15072, 50))
+    node.facts({"peer/local/memory": f"{16 * GIB} 1900000"})
+    assert memory_problems(node) == []
+    configure(node, "backup = restic:sftp:nas:pair")
+    assert len(memory_problems(node)) == 1
+    node.facts({"peer/local/memory": f"{16 * GIB} 100000"})
+    assert memory_problems(node) == []
+
+
 def test_status_names_the_node_with_too_little_memory_and_the_guest_that_would_stay_down(node: FakeNode) -> None:
     guests = ("node1", 16 * GIB, 90), ("node2", 16 * GIB, 99), ("node1", 16 * GIB, 10), ("node1", 2 * GIB, 95)
     set_up_site(node, 128 * GIB, 40 * GIB, *guests)

@@ -12,7 +12,7 @@ from contextlib import suppress
 from datetime import datetime
 from typing import IO
 
-from kisscluster.backup.store import untrusted
+from kisscluster.backup.store import restic_env, untrusted
 from kisscluster.backup.store.interface import Locked
 from kisscluster.base import clock
 from kisscluster.base.config_text import as_text, contents
@@ -33,7 +33,9 @@ POLL_INTERVAL = 0.02
 LOCKED = "repository is already locked"
 NOISE = re.compile(
     r"rclone: .* NOTICE: .*|signal \w+ received.*|the `unlock` command.*|storage ID .*|\S+\.(go|s):\d+|\S+"
+    r"|Is there a repository.*|subprocess \S+:"
 )
+OF_CHILD = re.compile(r"^(subprocess \S+|rclone): .*", re.M)  # the output of ssh, which may begin with a login banner
 RETRY = re.compile(r"^\w+\(.*?\) (returned error, retrying after \S+|failed): ")
 MayExpire = Callable[[str, str], bool]  # by a lock's ID and host: whether our clock may decide that it is stale
 
@@ -51,7 +53,8 @@ def summary(stderr: str) -> str:
             line = str(json.loads(line)["message"])
         lines += [RETRY.sub("", one.strip()).removeprefix("Fatal: ") for one in line.splitlines()]
     useful = list(dict.fromkeys(line for line in lines if line and not NOISE.fullmatch(line)))
-    return "; ".join(without_password(line)[:300] for line in useful[:3])
+    own, of_child = [line for line in useful if not OF_CHILD.match(line)], list(filter(OF_CHILD.match, useful))
+    return "; ".join(without_password(line)[:300] for line in [*own[:3], *of_child[-2:]])
 
 
 class Process:
@@ -135,27 +138,22 @@ class Restic:
         if not as_text(_secret(self.password)).strip():
             why = "expected the password of the backups: copy it from the other node, or from where you keep it"
             raise Failure(Exit.CONFIG, f"{self.password}: missing or empty: {why}")
-        variables |= self._read_settings()
-        variables |= {"RESTIC_REPOSITORY": self.repository, "RESTIC_PASSWORD_FILE": self.password}
-        return ["restic", *self.options, *variables.pop("OPTIONS", "").split(), *arguments], variables
+        command, variables = restic_env.command(self.settings, self.repository, variables, self.options)
+        return [*command, *arguments], variables | {"RESTIC_PASSWORD_FILE": self.password}
 
-    def _read_settings(self) -> dict[str, str]:
-        out = {}
-        for number, line in enumerate(as_text(_secret(self.settings)).splitlines(), 1):
-            found = re.fullmatch(r"""\s*(?:export\s+)?(\w+)\s*=\s*(?:"([^\0]*)"|'([^\0]*)'|([^\0]*?))\s*""", line)
-            if found:
-                out[found[1]] = found[2] or found[3] or found[4] or ""
-            elif line.strip() and not line.lstrip().startswith("#"):
-                raise Failure(Exit.CONFIG, f"{self.settings}: line {number}, not shown: expected NAME=VALUE")
-        return out
+    def dump(self, snapshot: str, file: str) -> tuple[list[str], dict[str, str]]:
+        """Like `call`, for a command that prints a file. restic's cache would hide damage."""
+        command, variables = self.call("--no-lock", "--no-cache")
+        if self.repository.startswith(("/", "local:")):
+            return [*command, "dump", snapshot, file], variables
+        return [*_module("restic_dump"), snapshot, file, *command], variables
 
     def typed(self, *arguments: str) -> str:
         """The same command for an administrator to type."""
-        repository = without_password(self.repository)
-        line = shlex.join(["restic", *self.options, "-r", repository, "-p", self.password, *arguments])
+        repository, rest = without_password(self.repository), ["-p", self.password, *arguments]
         if os.path.exists(self.settings):
-            return f"(set -a; . {shlex.quote(self.settings)}; {line} $OPTIONS)"
-        return line
+            return shlex.join([*_module("restic_env"), self.settings, repository, *self.options, *rest])
+        return shlex.join(["restic", *self.options, "-r", repository, *rest])
 
     def run(self, arguments: Sequence[str], stall: float = 0, until: re.Pattern[str] | None = None) -> Completed:
         process = Process(*self.call(*arguments))
@@ -212,13 +210,18 @@ class Restic:
         why = f"{self.shown}: {summary(done.stderr) or f'restic exited with {done.status}'}"
         if LOCKED in done.stderr:
             raise Locked(Exit.AGAIN, why)
-        if "wrong password" in done.stderr:
+        if "wrong password" in OF_CHILD.sub("", done.stderr):
             raise Failure(Exit.CONFIG, f"{why}: expected the repository's password in {self.password}")
         if "Is there a repository" in done.stderr:
-            why = why.partition("; Is there a repository")[0]
             advice = "check the path, and that its disk is mounted; only if the repository is new, create it"
             raise Failure(Exit.UNAVAILABLE, f"{why}; {advice}: {self.typed('init')}")
         raise Failure(Exit.UNAVAILABLE, why)
+
+
+def _module(name: str) -> list[str]:
+    """The command that runs a module of this folder."""
+    library = os.path.abspath(f"{__file__}/../../../..")
+    return ["env", f"PYTHONPATH={library}", "/usr/bin/python3", "-BPm", f"{__package__}.{name}"]
 
 
 def _secret(file: str) -> bytes:

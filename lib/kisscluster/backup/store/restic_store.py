@@ -272,7 +272,7 @@ class Download(reader.Archive):
 
     def __init__(self, store: ResticStore, name: str, snapshot: str, scratch: str) -> None:
         vm = guest(name)
-        command, variables = store.restic.call("--no-lock", "--no-cache", "dump", snapshot, f"/{vm}.tar")
+        command, variables = store.restic.dump(snapshot, f"/{vm}.tar")
         super().__init__(store.address(name), vm, command, scratch)
         self.restic, self.environment, self.checks_itself = store.restic, variables, True
 

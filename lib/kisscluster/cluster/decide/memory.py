@@ -10,6 +10,7 @@ TABLES = 150  # MiB of a guest for each MiB of page tables, KVM's tables and dir
 PROGRAMS = 256  # of the node
 KERNEL = 128  # MiB of a node for each MiB that its kernel uses or keeps free
 BITMAP = 32768  # MiB of disks for each MiB of DRBD's bitmap
+RESTIC, RESTIC_INDEX = 300, 4096  # restic itself, and the MiB of disks for each MiB of its index
 
 
 def least(memory: int) -> int:
@@ -32,6 +33,7 @@ def for_starts(total: int, reserve: int) -> int:
     return max(0, total - reserve)
 
 
-def for_certain(total: int, reserve: int, disks: int) -> int:
+def for_certain(total: int, reserve: int, disks: int, restic: bool = False) -> int:
     """What a node offers to the `most` of its guests. `disks`: the size of all that it mirrors."""
-    return for_starts(total, max(reserve, PROGRAMS + total // KERNEL + disks // BITMAP))
+    backups = RESTIC + disks // RESTIC_INDEX if restic else 0
+    return for_starts(total, max(reserve, PROGRAMS + backups + total // KERNEL + disks // BITMAP))

@@ -3,7 +3,7 @@
 from contextlib import suppress
 from typing import NamedTuple
 
-from kisscluster.base.config import Vm
+from kisscluster.base.config import Config, Vm
 from kisscluster.base.node_names import ME, PEER
 from kisscluster.base.problem import Problem, problem
 from kisscluster.cluster.api import (
@@ -61,14 +61,15 @@ def measure(vms: list[Vm]) -> Size:
     return Size(kernel.memory(), sum(sum(disk_sizes(vm.name).values()) for vm in vms) >> 20)
 
 
-def load_of(size: Size, reserve: int, vms: list[Vm], running: list[str]) -> Load:
+def load_of(size: Size, config: Config, vms: list[Vm], running: list[str]) -> Load:
     """The guests that are `running` on the node keep their memory. The others get the rest, by their order."""
     guests = [Guest(vm.name, vm.order, vm.memory, vm.name in running) for vm in vms]
     arrivals = [Action(TAKE, guest.name, "") for guest in guests if not guest.running]
-    actions = in_turn(arrivals, guests, Capacity(memory.for_starts(size.total, reserve)))
+    actions = in_turn(arrivals, guests, Capacity(memory.for_starts(size.total, config.reserve)))
     down = tuple(action.vm for action in actions if action.verb == WAIT)
     need = sum(memory.most(vm.memory, vm.cpus) for vm in vms)
-    return Load(need, memory.for_certain(size.total, reserve, size.disks), down)
+    restic = any((vm.backup or config.backup).startswith("restic:") for vm in vms)
+    return Load(need, memory.for_certain(size.total, config.reserve, size.disks, restic), down)
 
 
 def wanted(local: LocalNode, vms: list[Vm]) -> list[Vm]:
@@ -82,7 +83,7 @@ def loads(local: LocalNode, node: NodeFacts, vms: list[Vm]) -> dict[str, Load]:
     if not node.missing:
         sizes[PEER] = Size.parse(run.read("peer/local/memory") or run.read("memory"))
     running = {ME: run.names("local/running"), PEER: run.names("peer/local/running") if node.alive else []}
-    return {side: load_of(size, local.config.reserve, vms, running[side]) for side, size in sizes.items() if size.total}
+    return {side: load_of(size, local.config, vms, running[side]) for side, size in sizes.items() if size.total}
 
 
 def _describe(side: str, load: Load) -> Problem:

@@ -3,8 +3,18 @@
 import pytest
 
 from kisscluster.backup.store import restic
+from kisscluster.base.exits import Failure
+from kisscluster.base.run import Completed
 
 
 @pytest.mark.parametrize("password", ["se/cret", "se@cret", "se cret:/@", "secret" * 99])
 def test_password_in_a_restic_repository_url_is_hidden_completely_in_error_messages(password: str) -> None:
     assert restic.summary(f"Fatal: no rest:https://me@site:{password}@nas/x") == "no rest:https://me@site:***@nas/x"
+
+
+@pytest.mark.parametrize("child", ["subprocess ssh", "rclone"])
+def test_login_banner_hides_neither_the_error_of_ssh_nor_that_of_restic(child: str) -> None:
+    lines = ["Office NAS", "", "A wrong password is recorded", "For staff only", "Go away", "me@nas: Permission denied"]
+    stderr = "".join(f"{child}: {line}\n" for line in lines) + "Fatal: unable to open repository\n"
+    with pytest.raises(Failure, match=r"^store: unable to open repository; .*me@nas: Permission denied$"):
+        restic.Restic("sftp:nas:pair", "store", "/etc").checked(Completed(1, "", stderr))

@@ -73,6 +73,7 @@ kisscluster:
     # kisscluster_backup_at: ["02:00"]    # times of the backups, in quotes
     # kisscluster_backups: 14             # how many backups of each guest are kept
     # kisscluster_backup_keep: [8 weeks, 12 months]  # also the last one of each
+    # kisscluster_prove_every: 7          # days between two boot tests, which read a whole backup
 
     # What configures the networks: networkd, ifupdown, or leave if you have set up the bridge and the addresses yourself
     kisscluster_network: ifupdown

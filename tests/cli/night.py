@@ -36,6 +36,7 @@ class Night:
         stub.write_text(BACKUP_STUB.format(log=self.log, base=node.base, lib=node.lib, reason=FULL, now=now))
         stub.chmod(0o755)
         self.store(now - HOUR)
+        node.facts({"tried/pair": str(now)})  # saving the pair is not due
         self.proven = node.base / "proven"
         for name in ("compare", "prove"):
             stub = node.base / f"bin/kc-{name}"

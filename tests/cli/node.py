@@ -172,7 +172,7 @@ class FakeNode:
 
         def echo() -> None:
             beat()
-            for mark in (self.run / "local/unfinished").glob("*"):
+            for mark in (self.run / "local/unfinished").glob("[!.]*"):
                 self.facts({f"peer/local/unfinished/{mark.name}": mark.read_text().strip()})
 
         self.beat = echo  # type: ignore[method-assign, assignment]

@@ -94,13 +94,13 @@ class Site:
         conf.write_text("\n".join([line, *others, ""]))
 
     def back_up(self) -> str:
-        """Make a backup, and return the argument for kc-restore."""
+        """Make a nightly backup, and return the argument for kc-restore."""
         if self.kind == "pipe":
             with (self.folder / "web1.tar").open("wb") as archive, self.node.beating():
                 subprocess.run(self.node.argv("kc-backup", "web1", "-"), env=self.node.environment(), stdout=archive,
                                check=True)
             return archive.name
-        done = self.node.call("kc-backup", "web1")
+        done = self.node.call("kc-backup", "--nightly", "web1")
         assert done.returncode == 0, done.stderr
         return "web1"
 

@@ -1,14 +1,16 @@
 """What other tools may import: the records of the nightly jobs, which jobs are overdue, and a try of the stores."""
 
 from kisscluster.backup.nightly.jobs import (
-    BACKUP,
     COMPARE,
     COMPARISON_RECORDS,
     DISK_RECORDS,
+    LAST_BACKUP_RECORDS,
     PROVE,
     UNTESTED,
+    backed_up,
     find_overdue,
     find_unproven,
+    find_unsaved_pair,
     forget_compared,
     last_success,
     never_booted,
@@ -16,9 +18,9 @@ from kisscluster.backup.nightly.jobs import (
 from kisscluster.backup.retention import policy_of
 from kisscluster.cluster.api import LocalNode
 
-__all__ = ["BACKUP", "COMPARE", "COMPARISON_RECORDS", "DISK_RECORDS", "PROVE", "UNTESTED"]
+__all__ = ["COMPARE", "COMPARISON_RECORDS", "DISK_RECORDS", "LAST_BACKUP_RECORDS", "PROVE", "UNTESTED"]
 __all__ += ["find_overdue", "find_unproven", "forget_compared", "last_success", "never_booted"]
-__all__ += ["exposed_files", "policy_of", "store_problem", "store_problems"]
+__all__ += ["backed_up", "exposed_files", "find_unsaved_pair", "policy_of", "store_problem", "store_problems"]
 
 
 def store_problem(local: LocalNode, store: str, timeout: float) -> str:
@@ -30,7 +32,7 @@ def store_problem(local: LocalNode, store: str, timeout: float) -> str:
 
 def store_problems(local: LocalNode, timeout: float) -> list[str]:
     """The same for all configured stores, but more thoroughly: this may write to them."""
-    from kisscluster.backup.store.find_backup import configured_stores
+    from kisscluster.backup.store.contents import configured_stores
     from kisscluster.backup.store.stores import unusable
 
     reasons = (unusable(local.config, store, timeout, writing=True) for store in configured_stores(local))
@@ -39,7 +41,7 @@ def store_problems(local: LocalNode, timeout: float) -> list[str]:
 
 def exposed_files(local: LocalNode) -> list[str]:
     """List the stores' passwords and credentials that are open to other users."""
-    from kisscluster.backup.store.find_backup import configured_stores
+    from kisscluster.backup.store.contents import configured_stores
     from kisscluster.backup.store.stores import exposed_secrets
 
     return sorted({file for store in configured_stores(local) for file in exposed_secrets(local.config, store)})

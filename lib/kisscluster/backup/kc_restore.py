@@ -1,311 +1,36 @@
-"""kc-restore: restore a guest from a backup, in place, as a new guest, or under another name."""
+"""kc-restore: list the backups, restore one guest, or bring all guests back."""
 
 import argparse
-import glob
-import os
-import shlex
-import sys
-from collections.abc import Iterator
-from contextlib import contextmanager, suppress
 
-from kisscluster.backup.overwrite_disks import await_flag, check_allowed, rewriting, storable, warn_without_generation
-from kisscluster.backup.restore_fit import describe, misfits, missing
-from kisscluster.backup.retention import policy_of, surplus
-from kisscluster.backup.store import saved_definition
-from kisscluster.backup.store.find_backup import Chosen, definition_of, find_backup, former_names, offering, store_of
+from kisscluster.backup.pair.restore_all import restore_all
+from kisscluster.backup.restore import START_TIMEOUT, Restore, restore, start
+from kisscluster.backup.store.find_backup import find_backup
 from kisscluster.backup.store.listing import list_backups
-from kisscluster.backup.store.names import new_name
-from kisscluster.backup.store.reader import Found
-from kisscluster.backup.store.saved_definition import Saved
-from kisscluster.backup.store.untrusted import BadFile
-from kisscluster.backup.store.writer import DEFAULTS
-from kisscluster.base import clock
-from kisscluster.base.atomic_write import replace
 from kisscluster.base.cli import Call, Command
-from kisscluster.base.config import Vm, vm_names
-from kisscluster.base.confirmation import await_yes, confirm
-from kisscluster.base.definition_yaml import read_keys
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.signals import fail_by_signals
-from kisscluster.base.state import printable
-from kisscluster.base.systemd import unit
 from kisscluster.cluster.api import (
-    ROLLBACK,
-    LocalNode,
-    checked_vm_name,
-    facts_of,
-    good_vm,
-    kernel,
-    known_vms,
     load_node,
-    read_flag,
-    set_flag,
-    start_guest,
-    state_files,
 )
-from kisscluster.hypervisor.hardware import EXTRA_VOLUMES
-from kisscluster.toolkit.peer_ssh import addresses, ask_peer, peer_lock
-
-START_TIMEOUT = 60.0  # for the guest's start and for short commands; the restore itself may take days
-CONFIGURE_TIMEOUT = 3600.0
-PEER_LOCK_TIMEOUT = 10  # for a restore that began on the peer at the same moment to give up
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
     what = "a guest, the name of a backup in the store, or [HOST:]PATH of a backup's folder or archive"
     parser.add_argument("backup", metavar="BACKUP", nargs="?", help=f"{what}; without it, list the backups")
-    parser.add_argument("--as", dest="name", metavar="NAME", help="restore as a new guest, and leave it stopped")
+    which = parser.add_mutually_exclusive_group()
+    which.add_argument("--all", action="store_true", help="bring back all guests of a lost pair; BACKUP: its store")
+    which.add_argument("--as", dest="name", metavar="NAME", help="restore as a new guest, and leave it stopped")
     parser.add_argument("--yes", action="store_true", help="do not ask")
     scratch = "folder for unpacking the qcow2 images of an archive (default /var/tmp)"
     parser.add_argument("--scratch", default="/var/tmp", metavar="FOLDER", help=scratch)
 
 
-class Restore:
-    """One restore. `of`: the guest in the backup; `name`: the guest to write; `is_clone`: a clone by --as."""
-
-    def __init__(self, call: Call, local: LocalNode, chosen: Chosen) -> None:
-        self.call, self.local, self.backup, self.older = call, local, chosen.source, chosen.older
-        with offering(self.older):
-            self.saved = definition_of(self.backup)
-        self.of = self.saved.vm
-        candidates = renamed_guests(local, self.saved)
-        self.name = checked_vm_name(call.options.name or chosen.guest or self.current_name(candidates))
-        self.renamed = self.name != self.of and self.name in (chosen.guest, *candidates)
-        self.is_clone = self.name != self.of and not self.renamed
-        # docs/guests.md, "Clone": virt-sysprep changes the images in the current folder
-        self.backup.may_be_edited = self.is_clone and call.options.backup == "."
-        again = ["kc-restore", str(self.backup)]
-        if self.name != self.of:
-            again += ["--as", self.name]
-        if call.options.yes:
-            again.append("--yes")
-        self.again = shlex.join(again)
-        self.progress, self.end = ("", 0), 0.0
-        self.file = f"{local.config.definitions}/vm/{self.name}.yml"
-
-    def current_name(self, candidates: list[str]) -> str:
-        """Only the pair's own files can prove that a guest was renamed; the backup is untrusted."""
-        if not candidates:
-            return self.of
-        name = candidates[0]
-        if self.of in former_names(self.local, good_vm(self.local, name)):
-            return name
-        again = shlex.join(["kc-restore", str(self.backup), "--as", name])
-        why = f"key identity, value {self.saved.identity!r}: that is the guest {name}. To overwrite its disks: {again}"
-        raise Failure(Exit.UNSAFE, f"{self.saved.file}: {why}")
-
-    @property
-    def interrupted(self) -> bool:
-        mark = read_flag(self.local, f"unfinished/{self.name}")
-        return mark.yes and ROLLBACK not in mark.text
-
-    def draw(self, what: str, total: int, done: int) -> None:
-        """A terabyte can take days, so the time limit begins anew with each step forward."""
-        if (what, done) != self.progress:
-            self.progress, self.end = (what, done), clock.monotonic() + self.call.timeout
-        elif clock.monotonic() > self.end:
-            raise Failure(Exit.TIMEOUT, f"{self.name}: {what}: no progress for {self.call.timeout:g} s (--timeout)")
-        self.call.draw(f"{self.name}: {what}: {min(100, done * 100 // max(1, total))} % of {total >> 20} MiB")
-
-    def read(self) -> Found:
-        total = sum(self.saved.sizes)
-        with offering(self.older):
-            found = self.backup.read(self.saved.max_sizes, lambda done: self.draw("checking the backup", total, done))
-            self.call.draw("")
-            if absent := missing(self.saved.planned, found.sizes):
-                raise BadFile(f"{self.backup}: incomplete backup: {', '.join(absent)}: missing or short")
-        for line in self.backup.warnings:
-            self.call.log(f"warning: {line}")
-        return found
-
-    def ask(self, vm: Vm) -> None:
-        """Show what will be lost; raise Failure unless the administrator confirms."""
-        node, facts = facts_of(self.local, vm)
-        config, images, there = self.local.config, self.saved.planned, kernel.sizes(vm.name)
-        lines = [f"{vm.name} will be as it was at {self.saved.when}. What was written since then will be lost."]
-        lines.append(f"  from {self.backup}")
-        lines += [f"  {line}" for line in describe(images, there)]
-        since = self.call.runner.query("systemctl", "show", "-P", "InactiveEnterTimestamp", unit("vm", vm.name)).stdout
-        if facts.me.running:
-            lines.append(f"It runs on {config.me.name} now, and will be shut down.")
-        elif node.alive and facts.peer.running:
-            lines.append(f"It runs on {config.peer.name} now, and will be shut down.")
-        elif since.strip():
-            lines.append(f"It ran here until {since.strip()}.")
-        asks = not (self.call.options.yes or self.call.dry)
-        if asks and not sys.stdin.isatty():
-            raise Failure(Exit.UNSAFE, "\n".join([*lines, "add --yes to confirm"]))
-        if asks or not self.call.options.quiet:
-            print(printable("\n".join(lines)), file=sys.stderr)
-        if asks:
-            await_yes()
-
-    def create(self, found: Found) -> None:
-        """Create the guest with empty disks. The flag `unfinished` keeps it down until they are written."""
-        call, local, mark = self.call, self.local, f"unfinished/{self.name}"
-        mine = set_flag(call, local, mark, True, f"{local.config.me.name} {storable(self.again)}")
-        try:
-            await_flag(call, local, self.name, mine)
-            if read_flag(local, f"stopped/{self.name}").yes != self.is_clone:  # may be left from an earlier guest
-                set_flag(call, local, f"stopped/{self.name}", self.is_clone)
-            if not call.dry:
-                self.define(found)
-            call.draw(f"{self.name}: kc-configure creates its disks")
-            args = ["--quiet", "--message", f"{self.name} restored", self.name]
-            done = call.runner.do("kc-configure", *args, timeout=CONFIGURE_TIMEOUT)
-            call.draw("")
-            if not call.dry and self.name not in vm_names(local.config):
-                why = done.stderr.strip() or "are both nodes on? run kc-configure for details"
-                why += f"\ncorrect that, and run again: {self.again}"
-                raise Failure(Exit.UNAVAILABLE, f"{self.name}: could not be created from {self.file}:\n{why}")
-        finally:
-            # While its definition exists, any kc-configure creates the guest. It must not start on empty disks.
-            if self.name not in vm_names(local.config) and not os.path.exists(self.file):
-                set_flag(call, local, mark, False)
-
-    def define(self, found: Found) -> None:
-        """Write the definitions that are missing. An existing one is replaced only if its guest was retired."""
-        config, folder, origin = self.local.config, os.path.dirname(self.file), str(self.backup)
-        defaults, nodes = f"{config.definitions}/defaults.yml", [node.name for node in config.nodes]
-        files = []
-        has_definitions = os.path.exists(defaults) or glob.glob(f"{glob.escape(folder)}/*")
-        if found.defaults and not has_definitions:
-            common = saved_definition.read_keys(f"{origin}/{DEFAULTS}", "", found.defaults)
-            files.append((defaults, common, saved_definition.defaults(common, origin, nodes)))
-        if not os.path.exists(self.file) or is_retired(self.file):
-            text = saved_definition.definition(self.saved, origin, config.me.name, nodes, self.is_clone)
-            files.append((self.file, self.saved, text))
-        os.makedirs(folder, exist_ok=True)
-        for file, saved, text in files:
-            replace(file, text.encode(), synced=True)
-            if saved.refused:
-                self.call.log(f"not accepted from the backup: {', '.join(saved.refused)}; see the comment in {file}")
-
-    def write(self, vm: Vm, found: Found) -> None:
-        check_fit(vm, found.sizes, kernel.sizes(vm.name))
-        self.backup.head()  # check that the backup still exists before the guest is stopped
-        total = sum(size for volume, size in found.sizes.items() if volume not in EXTRA_VOLUMES)
-        with rewriting(self.call, self.local, vm, self.again) as devices:
-            if not self.call.dry:
-                self.backup.write(found, devices, lambda done: self.draw("writing", total, done))
-        self.call.draw("")
-
-
-def renamed_guests(local: LocalNode, saved: Saved) -> list[str]:
-    """List the guests that may be the backup's guest under a new name."""
-    vms = known_vms(local)[0] if saved.vm not in vm_names(local.config) else []
-    return [vm.name for vm in vms if saved.vm in former_names(local, vm) or (vm.identity or vm.name) == saved.identity]
-
-
-def check_fit(vm: Vm, images: dict[int, int], there: dict[int, int]) -> None:
-    if problems := misfits(images, there):
-        raise Failure(Exit.CONFIG, "\n".join(f"{vm.name}: {line}" for line in problems))
-
-
-def is_retired(file: str) -> bool:
-    return read_keys(file).get("state") == "absent"
-
-
-def has_left_disks(file: str) -> bool:
-    return is_retired(file) and read_keys(file).get("remove_disks") is not True
-
-
-def check_new_guest(job: Restore) -> None:
-    """Raise Failure if the guest cannot be created now, or if that would overwrite disks without consent."""
-    local = job.local
-    for vm in known_vms(local)[0]:  # kc-configure would refuse the name and leave the definition behind
-        why = ""
-        if vm.identity == job.name:
-            why = "had that name, and still has the UUID derived from it"
-        elif job.is_clone and vm.name.lower() == job.name.lower():
-            why = "differs from it only in case"
-        if why:
-            raise Failure(Exit.USAGE, f"--as {job.name}: {vm.name} {why}: expected a new name")
-    if not state_files.node_facts(local).missing:
-        check_peer(job)
-    must_ask = not (job.interrupted or job.call.options.yes or job.call.dry)
-    if must_ask and has_left_disks(job.file):
-        confirm(f"{job.name} was retired, and its disks were kept: their data will be lost")
-
-
-def check_peer(job: Restore) -> None:
-    """Raise Failure if the peer cannot create the guest, or has it already."""
-    local, peer = job.local, job.local.config.peer.name
-    if not state_files.node_facts(local).alive:
-        # otherwise the next kc-configure would create it with empty disks
-        raise Failure(Exit.UNAVAILABLE, f"{job.name}: a new guest is created on both nodes: switch {peer} on")
-    file = shlex.quote(f"{local.config.vm_folder}/{job.name}.conf")
-    found = ask_peer(local, f"test ! -e {file}", clock.monotonic() + START_TIMEOUT)
-    if found.status and not job.interrupted:
-        why = found.message or f"has the guest, but its configuration is missing here: scp -p {peer}:{file} {file}"
-        raise Failure(Exit.UNAVAILABLE, f"{job.name}: {peer}: {why}")
-
-
-def warn_of_deletion(call: Call, local: LocalNode, vm: Vm) -> None:
-    """A new guest, or a new pair, lacks the keys that kept a long history. One deletion a night is normal."""
-    policy = policy_of(local.config, vm)
-    with suppress(Failure, OSError):  # it has no store, or that does not answer
-        names = store_of(local, vm, "").names(vm.name)
-        if (count := len(surplus([*names, new_name(vm.name)], policy.keep, policy.periods))) > 1:
-            loss = f"the next backup of {vm.name} will delete up to {count} of its {len(names)} backups"
-            call.log(f"warning: {loss}: to keep them, set `backups` or `backup_keep` now")
-
-
-@contextmanager
-def restore_lock(job: Restore) -> Iterator[None]:
-    """Lock out other restores of the guest on both nodes, and keep kc-backup from deleting its backups.
-
-    If two restores begin at once, each holds its own node's lock. The first node waits and the second gives up.
-    """
-    call, local, lock = job.call, job.local, f"lock/{job.of}:restore"
-    me, peer = local.config.me, local.config.peer
-    timeout = PEER_LOCK_TIMEOUT if me == local.config.nodes[0] else 0
-    with call.locked(lock, 0):
-        asks_peer = state_files.node_facts(local).alive and not call.dry
-        for address in addresses(local) if asks_peer else ():
-            with peer_lock(address, call.run.path(lock), f"kc-restore on {me.name}", timeout) as (there, _):
-                if there.status is None:  # the lock is ours, or the peer hangs
-                    yield
-                    return
-            if there.status == Exit.AGAIN:
-                raise Failure(Exit.AGAIN, f"{job.of} is being restored on {peer.name}: try again after that")
-        yield  # without ssh to the peer, the flag `unfinished` decides
-
-
-def restore(job: Restore) -> None:
-    call, local, name = job.call, job.local, job.name
-    there = name in vm_names(local.config)
-    is_same_guest = job.interrupted or job.renamed
-    if there and call.options.name and not is_same_guest:
-        raise Failure(Exit.USAGE, f"--as {name}: that guest exists: expected a new name")
-    if there:
-        vm = good_vm(local, name)
-        check_allowed(local, vm)
-        check_fit(vm, job.saved.planned, kernel.sizes(name))
-        warn_without_generation(call, vm)
-        if not job.interrupted:
-            job.ask(vm)
-    else:
-        job.saved.values()  # report a wrong value before the disks are read
-        check_new_guest(job)
-    with restore_lock(job):
-        found = job.read()
-        call.note_typed()
-        if not there:
-            job.create(found)
-            if not (call.dry or job.is_clone):
-                warn_without_generation(call, good_vm(local, name))
-                warn_of_deletion(call, local, good_vm(local, name))
-        if there or not call.dry:
-            job.write(good_vm(local, name), found)
-    for number in job.saved.skipped:
-        state = "it keeps its data" if there else "format it in the guest"
-        call.log(f"{name}: disk {number} is not restored, because `backup_skip` left it out of the backup: {state}")
-
-
 def work(call: Call) -> int:
     local = load_node(call)
     call.runner.timeout = START_TIMEOUT
+    if call.options.all:
+        fail_by_signals()
+        return restore_all(call, local)
     if call.options.backup is None:
         if call.options.name or call.options.yes:
             raise Failure(Exit.USAGE, "expected a backup; kc-restore alone lists them")
@@ -318,16 +43,7 @@ def work(call: Call) -> int:
     finally:
         call.draw("")
         chosen.source.close()
-    if call.dry and job.name not in vm_names(local.config):
-        return Exit.OK
-    if not (job.is_clone or read_flag(local, f"stopped/{job.name}").yes):
-        call.timeout = START_TIMEOUT
-        return start_guest(call, local, good_vm(local, job.name))
-    call.log(f"{job.name} {'would be' if call.dry else 'is'} restored, and stays stopped until: kc-vm-start {job.name}")
-    if job.is_clone:
-        call.log(f"it has the host name and IP address of {job.of}: stop {job.of} first")
-    call.answer(vm=job.name, running="no")
-    return Exit.OK
+    return start(job)
 
 
 main = Command("kc-restore", "Restore a guest from a backup.", work, arguments, timeout=86400)

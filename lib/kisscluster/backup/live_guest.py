@@ -36,6 +36,9 @@ class LiveGuest:
             return "it is migrating to the peer"
         if self.call.run.has(f"local/stopping/{self.vm.name}"):
             return "it is shutting down"
+        return self.why_too_long()
+
+    def why_too_long(self) -> str:
         if clock.monotonic() > self.deadline:
             return f"it took longer than {self.call.timeout:g} s: allow more with --timeout"
         return ""

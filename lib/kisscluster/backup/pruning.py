@@ -4,23 +4,27 @@ A store that shares data between backups does both only while no other backup is
 deletion, and kc-night runs prune() when both nodes have finished.
 """
 
-import os
 import shlex
+from collections.abc import Collection
 from contextlib import suppress
 
+from kisscluster.backup.catalogue import Backup, Guest
 from kisscluster.backup.nightly import job_history
-from kisscluster.backup.nightly.jobs import BACKUP, PRUNE, PRUNE_WANTED, unpruned_since
-from kisscluster.backup.retention import policy_of, surplus
+from kisscluster.backup.nightly.jobs import PRUNE, PRUNE_HELD, PRUNE_REFUSED, PRUNE_WANTED, unpruned_since
+from kisscluster.backup.retention import is_unusual, policy_of, surplus
+from kisscluster.backup.store import unlabelled
+from kisscluster.backup.store.contents import Contents, guests, opened
 from kisscluster.backup.store.interface import Locked, Store
-from kisscluster.base import clock
+from kisscluster.base import clock, journal
 from kisscluster.base.cli import Call, error_text
-from kisscluster.base.config import Vm
+from kisscluster.base.config import Vm, load_vm
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.run import run
 from kisscluster.base.state import is_vm_name
 from kisscluster.cluster.api import LocalNode, known_vms, state_files, thaw
 from kisscluster.toolkit.peer_ssh import ask_peer
 
-PEER_TIMEOUT = 30.0
+PEER_TIMEOUT, CLOCK_TIMEOUT = 30.0, 30.0
 
 
 def is_restoring(local: LocalNode) -> bool:
@@ -38,46 +42,122 @@ def is_backing_up(local: LocalNode) -> bool:
     return not answer.status and any(map(is_vm_name, answer.stdout.split()))
 
 
-def _surplus(local: LocalNode, store: Store, vm: Vm, newest: str) -> list[str]:
-    """`newest`: the address of the last backup. It always stays, even if the clock is wrong."""
-    names = [name for name in store.names(vm.name) if store.address(name) != newest]
-    if newest:
-        names.append(os.path.basename(newest))
-    policy = policy_of(local.config, vm)
-    return list(surplus(names, policy.keep, policy.periods))
-
-
-def after_backup(call: Call, local: LocalNode, store: Store, vm: Vm, made: str) -> None:
-    """Delete old backups after a complete new one, and record the success on both nodes."""
-    records = {f"{BACKUP}/{vm.name}": made}
+def doubt(local: LocalNode, vm: Vm | None, history: list[Backup]) -> str:
+    """Why nothing may be deleted now, or ""."""
+    if local.config.mistake:
+        return f"the configuration has an error: {local.config.mistake}"
     try:
-        old = _surplus(local, store, vm, made)
-        if old and store.needs_pruning and not unpruned_since(local, vm.name):
-            records[f"{PRUNE_WANTED}/{vm.name}"] = ""
-        if not call.run.locked(f"lock/{vm.name}:restore"):  # a restore may be reading one; the next backup deletes it
+        if vm and policy_of(local.config, load_vm(local.config, vm.name)) != policy_of(local.config, vm):
+            return "its configuration has just changed"
+    except Failure as failure:
+        return f"its configuration has an error: {str(failure).splitlines()[0]}"
+    if (node := state_files.node_facts(local)).alive and node.conflict:
+        return "the nodes' configurations differ"
+    ahead = [one.name for one in history if one.is_in_future(clock.wall())]
+    if ahead and run(["timedatectl", "show", "--value", "-pNTPSynchronized"], CLOCK_TIMEOUT).stdout.strip() != "yes":
+        return f"{ahead[-1]} is dated in the future: set the clock by NTP, or else rename or delete that backup"
+    return ""
+
+
+def delete(call: Call, store: Store, old: list[Backup]) -> bool:
+    """Print each deletion. Return False if the store refuses them by design."""
+
+    def deleted(name: str) -> None:
+        call.log(f"deleted {store.address(name)}")
+        journal.log("kc-backup", f"deleted {store.address(name)}", journal.NOTICE)
+
+    if call.dry:
+        for one in old:
+            call.log(f"would delete {store.address(one.name)}")
+        return False
+    return store.remove([one.name for one in old], deleted)
+
+
+class Pruning:
+    """Collects the backups that may be deleted from one store, and the records about those that have to wait."""
+
+    def __init__(self, call: Call, found: Contents, store: Store) -> None:
+        self.call, self.local, self.found, self.store = call, found.local, found, store
+        self.old: dict[str, list[Backup]] = {}
+        self.records: dict[str, str] = {}
+
+    def add(self, vm: Vm, guest: Guest, confirmed: bool = False, only_by_hand: bool = False) -> str:
+        """Return why the guest's surplus stays, or "". `confirmed`: the administrator has asked for its deletion."""
+        guest, policy = self.found.seen(guest), policy_of(self.local.config, vm)
+        history = self.found.catalogue.deletable(guest)
+        old = [one for one in surplus(history, policy, clock.wall()) if one.by_hand or not only_by_hand]
+        why = (doubt(self.local, vm, history) or self._lacks_last(guest)) if old else ""
+        if not (why or confirmed) and is_unusual(old, policy):
+            if self._text(PRUNE_REFUSED, vm.name):
+                old = old[:1]  # enough to learn whether the store still refuses
+            else:
+                why = "that is unusually many: check `backups` and `backup_keep`"
+        held = f"{len(old)} of its {len(history)} backups are not deleted, because {why}" if why else ""
+        if held or not only_by_hand:
+            self._note(PRUNE_HELD, vm.name, f"{self.local.config.me.name} {held}" if held else "")
+        if not held:
+            self.old[vm.name] = [one for one in old if one.pair or unlabelled.uuid_of(self.store, one.name) == one.uuid]
+        return held
+
+    def _lacks_last(self, guest: Guest) -> str:
+        """If the last backup is gone, the older ones are needed. The peer's folder may have it."""
+        if not (last := guest.last) or self.found.has_last(guest):
+            return ""
+        if Contents(self.local, self.store).try_reading(on_peer=True).has_last(guest):
+            return ""
+        return f"its last backup, {last.name}, is not in the store"
+
+    def _text(self, kind: str, name: str) -> str:
+        record = job_history.read(self.local, kind, name)
+        return record.text if record else ""
+
+    def _note(self, kind: str, name: str, text: str) -> None:
+        if text != self._text(kind, name):
+            self.records[f"{kind}/{name}"] = text
+
+    def delete(self) -> bool:
+        done = delete(self.call, self.store, list(dict.fromkeys(one for old in self.old.values() for one in old)))
+        for name in filter(self.old.get, self.old):
+            self._note(PRUNE_REFUSED, name, "" if done else "yes")
+        return done
+
+
+def warn(call: Call, name: str, held: str) -> None:
+    call.log(f"warning: {name}: {held}; then, to delete them: kc-backup --prune {name}")
+
+
+def after_backup(call: Call, found: Contents, store: Store, vm: Vm, guest: Guest) -> None:
+    """Delete the guest's old backups. A backup by hand deletes no nightly one."""
+    pruning, local = Pruning(call, found, store), found.local
+    try:
+        if held := pruning.add(vm, guest, only_by_hand=not call.options.nightly):
+            warn(call, vm.name, held)
+        if pruning.old.get(vm.name) and store.needs_pruning and not unpruned_since(local, vm.name):
+            pruning.records[f"{PRUNE_WANTED}/{vm.name}"] = ""
+        names = {vm.name, *(one.vm for one in pruning.old.get(vm.name, ()))}
+        if not any(call.run.locked(f"lock/{name}:restore") for name in names):  # the next backup deletes them
             with suppress(Locked):
-                store.remove(old)
+                pruning.delete()
     except (Failure, OSError) as failure:
-        why = f"{made} is complete, but older backups could not be deleted: {error_text(failure)}"
+        why = f"the backup is complete, but older backups could not be deleted: {error_text(failure)}"
         raise Failure(Exit.UNAVAILABLE, f"{vm.name}: {why}") from None
     finally:
-        job_history.write_all(call, local, records)
+        job_history.write_all(call, local, pruning.records)
 
 
-def prune(call: Call, local: LocalNode, store: Store, of: Vm) -> None:
-    """Do it for all guests that share the store of this one."""
+def prune(call: Call, local: LocalNode, text: str, confirmed: Collection[str]) -> None:
+    """Do it for all guests of that store. Only the guests in `confirmed` may lose unusually many backups."""
+    store = opened(local, text)
     if is_restoring(local):
         raise Failure(Exit.AGAIN, f"{store}: not pruned: a restore is running")
-    text = policy_of(local.config, of).store
-    vms = [vm for vm in known_vms(local)[0] if policy_of(local.config, vm).store == text]
-    old = []
-    for vm in vms:
-        last = job_history.read(local, BACKUP, vm.name)
-        made = os.path.basename(last.text) if last else ""
-        is_in_this_store = last is not None and last.text == store.address(made)
-        # If the last backup is gone, the older ones are needed
-        if is_in_this_store and store.current(made) in store.names(vm.name):
-            old += _surplus(local, store, vm, store.address(store.current(made)))
-    if store.remove(old):  # in a store that refuses deletion, pruning would only add data
+    pruning, current = Pruning(call, Contents(local, store).read(), store), guests(local)
+    vms = [vm for vm in known_vms(local)[0] if policy_of(local.config, vm).store == text and vm.name in current]
+    held = {vm.name: why for vm in vms if (why := pruning.add(vm, current[vm.name], vm.name in confirmed))}
+    for name in held.keys() - set(confirmed):
+        warn(call, name, held.pop(name))
+    if pruning.delete():  # in a store that refuses deletion, pruning would only add data
         store.prune()
-    job_history.write_all(call, local, {f"{PRUNE}/{vm.name}": "" for vm in vms})
+    if not call.dry:
+        job_history.write_all(call, local, pruning.records | {f"{PRUNE}/{vm.name}": "" for vm in vms})
+    if held:
+        raise Failure(Exit.UNSAFE, "\n".join(f"{name}: {why}" for name, why in held.items()))

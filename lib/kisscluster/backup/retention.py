@@ -1,13 +1,18 @@
 """Where and when a guest is backed up, and which of its backups stay."""
 
-import re
-from collections.abc import Iterator, Sequence
-from contextlib import suppress
-from typing import NamedTuple
+from __future__ import annotations
 
+from collections.abc import Sequence
+from itertools import pairwise
+from typing import TYPE_CHECKING, NamedTuple
+
+from kisscluster.base import clock
 from kisscluster.base.config import Config, Vm
 
-DAY = re.compile(r"_(\d{4}-\d\d-\d\d)_")  # in a backup's name, after the guest's name
+if TYPE_CHECKING:
+    from kisscluster.backup.catalogue import Backup
+
+USUAL_DAYS = 2  # whose backups one night deletes: its own turn, and one that was put off
 PERIODS = {"days": "%Y-%j", "weeks": "%G-%V", "months": "%Y-%m", "years": "%Y"}  # what the dates of one period share
 
 
@@ -32,26 +37,44 @@ def policy_of(config: Config, vm: Vm) -> Policy:
     )
 
 
-def surplus(names: Sequence[str], count: int, periods: Sequence[str] = ()) -> Sequence[str]:
-    """Which backups to delete so that `count` remain, and those that `periods` keep; `names`: the oldest first.
-
-    Those that are not the last of their day go first, so that many backups on one day push out no other day.
-    """
-    last = set({DAY.findall(name)[-1]: name for name in names}.values())
-    kept = {name for period in periods for name in _last_of_each(names, period)}
-    oldest = sorted(names, key=lambda name: name in last)[: max(0, len(names) - count)]
-    return [name for name in oldest if name not in kept]
+def surplus(history: Sequence[Backup], policy: Policy, now: float) -> list[Backup]:
+    """Which of a guest's backups are no longer kept. Those made by hand have no effect on the nightly ones."""
+    nightly = [one for one in history if not one.by_hand]
+    kept = {*_last_nights(nightly, policy.keep), *_last_by_hand(history, policy.keep)}
+    for period in policy.periods:
+        kept |= {*_last_of_each(nightly, period, now), *_last_of_each(history, period, now)}
+    return [one for one in history if one not in kept]
 
 
-def _last_of_each(names: Sequence[str], period: str) -> Iterator[str]:
+def is_unusual(old: Sequence[Backup], policy: Policy) -> bool:
+    """Whether these deletions are more than a night brings. Each period that ends adds one."""
+    return len({_period(one, "days") for one in old}) > USUAL_DAYS + len(policy.periods)
+
+
+def _period(one: Backup, unit: str) -> str:
+    return clock.format_time(one.date, PERIODS[unit])
+
+
+def _last_nights(nightly: Sequence[Backup], count: int) -> list[Backup]:
+    """Those that are not the last of their day go first, so that many backups on one day push out no other day."""
+    early = {one for one, later in pairwise(nightly) if _period(one, "days") == _period(later, "days")}
+    return sorted(nightly, key=lambda one: one not in early)[-count:]
+
+
+def _last_by_hand(history: Sequence[Backup], count: int) -> list[Backup]:
+    """One stays until `count` later ones were made by hand, or that many nights have followed."""
+    out: list[Backup] = []
+    nights = set[str]()
+    for one in reversed(history):
+        if not one.by_hand:
+            nights.add(_period(one, "days"))
+        elif len(out) < count and len(nights) < count:
+            out.append(one)
+    return out
+
+
+def _last_of_each(history: Sequence[Backup], period: str, now: float) -> list[Backup]:
     """Only periods that have a backup count, so that a guest that was off for a year loses nothing."""
-    from datetime import date  # slow to import, and kc-status does not need it
-
     count, unit = period.split()
-    seen = set[str]()
-    for name in reversed(names):
-        with suppress(ValueError):  # an impossible date
-            key = date.fromisoformat(DAY.findall(name)[-1]).strftime(PERIODS[unit])
-            if key not in seen and len(seen) < int(count):
-                seen.add(key)
-                yield name
+    dated = sorted((one for one in history if not one.is_in_future(now)), key=lambda one: one.date)
+    return list({_period(one, unit): one for one in dated}.values())[::-1][: int(count)]

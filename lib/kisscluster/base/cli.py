@@ -17,7 +17,7 @@ from kisscluster.base import journal
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.node_names import Names
 from kisscluster.base.run import Runner
-from kisscluster.base.state import State, printable
+from kisscluster.base.state import State, printable, state_folder
 
 Work = Callable[["Call"], int]
 MAX_LINE_LENGTH = 4000  # characters; another program's error output can be megabytes long
@@ -34,7 +34,7 @@ class Call:
         self.words = sys.argv[1:]  # the arguments as typed
         self.options = options
         self.run = State(options.run_dir)
-        self.state = State(os.environ.get("KC_STATE_DIR", "/var/lib/kisscluster"))
+        self.state = State(state_folder())
         self.config_file: str = options.config
         self.dry: bool = options.dry_run
         self.timeout: float = options.timeout

@@ -77,6 +77,7 @@ class Config(NamedTuple):
     battery_delay: Annotated[float, "float(0, 86400, default=120)", "seconds from 0 to 86400"] = 120.0
     hang_timeout: Annotated[float, "float(0, 86400, default=120)", HANG_RANGE] = 120.0
     accept_overcommit: Annotated[str, "option('no', 'yes', default='no')", "no or yes"] = "no"
+    prove_every: Annotated[int, "integer(0, 366, default=7)", "days from 1 to 366, or 0 for never"] = 7
     mistake: str = ""  # the error that made cluster/observe/last_good_config.py fall back to a saved copy
 
     @property

@@ -25,6 +25,7 @@ kisscluster_backup: "{{ kisscluster_current.backup | default('') }}"
 kisscluster_backup_password: ""
 kisscluster_backup_at: "{{ kisscluster_current.backup_at | default(['02:00']) }}"
 kisscluster_backups: "{{ kisscluster_current.backups | default(14) }}"
+kisscluster_prove_every: "{{ kisscluster_current.prove_every | default(7) }}"
 kisscluster_backup_keep: "{{ kisscluster_current.backup_keep | default([]) }}"
 
 kisscluster_network: leave

@@ -127,6 +127,10 @@ argument_specs:
         elements: str
         default: []
         description: Periods whose last backups are kept as well, such as [8 weeks, 12 months].
+      kisscluster_prove_every:
+        type: int
+        default: 7
+        description: Days after which each guest's newest backup is read back and booted; 0 for never.
       kisscluster_network:
         type: str
         default: leave

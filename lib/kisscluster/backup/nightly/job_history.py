@@ -69,6 +69,13 @@ def write_all(call: Call, local: LocalNode, texts: dict[str, str]) -> None:
         sync(call, local)
 
 
+def write_records(call: Call, local: LocalNode, records: Records) -> None:
+    """Like write_all(), for records with a time of their own."""
+    for name, record in records.items():
+        _write(call, local, name, record)
+    sync(call, local)
+
+
 def write_here(call: Call, local: LocalNode, name: str, text: str) -> None:
     """The peer gets this record with the next exchange."""
     _write(call, local, name, Record(int(clock.wall()), text))

@@ -5,8 +5,9 @@ import shlex
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 
-from kisscluster.backup.nightly import job_history
-from kisscluster.backup.nightly.schedule import MAX_DURATION, Task, is_expected
+from kisscluster.backup.nightly import job_history, last_backup
+from kisscluster.backup.nightly.last_backup import DETAILS, NONE
+from kisscluster.backup.nightly.schedule import MAX_DURATION, MAX_MISSED, START_WINDOW, Task, is_expected
 from kisscluster.backup.retention import policy_of
 from kisscluster.backup.verify.compare_rules import unequal
 from kisscluster.base import clock
@@ -15,8 +16,12 @@ from kisscluster.base.node_names import PEER
 from kisscluster.base.problem import Problem, problem
 from kisscluster.cluster.api import LocalNode, NodeFacts, VmFacts, running_where
 
-BACKUP, COMPARE, PROVE = "backup", "compare", "prove"
+BACKUP, COMPARE, PROVE = last_backup.BACKUP, "compare", "prove"
 PRUNE, PRUNE_WANTED = "prune", "prune.wanted"  # when its store was pruned; since when that is necessary
+PRUNE_HELD = "prune.held"  # a node, and why it keeps the guest's surplus backups
+PRUNE_REFUSED = "prune.refused"  # yes, if the store only adds
+PAIR_SAVED = "pair.saved"  # a state file: when this node last saved the pair, and a digest of its guests
+PAIR_FAILED = "pair.failed"  # a state file: since when that fails, and why
 COMPARED = "compare.once"  # how much of its disks has ever been compared
 PROVE_BAD = "prove.bad"  # when it last did not boot from its backup
 PROVE_READ = "prove.read"  # when its newest backup was last read whole; a text is the reason why that failed
@@ -25,7 +30,8 @@ PROOFS = (PROVE, PROVE_BAD, PROVE_READ, PROVE_LONG)
 # Folders of state files. Their records describe a guest's disks, and not its name.
 COMPARISON_RECORDS = tuple(f"{job_history.FOLDER}/{kind}/" for kind in (COMPARE, COMPARED))
 DISK_RECORDS = (*COMPARISON_RECORDS, *(f"{job_history.FOLDER}/{kind}/" for kind in PROOFS))
-MONTH, WEEK = 30 * 86400.0, 7 * 86400.0
+LAST_BACKUP_RECORDS = tuple(f"{job_history.FOLDER}/{kind}/" for kind in (BACKUP, DETAILS))
+DAY, MONTH, WEEK = 86400.0, 30 * 86400.0, 7 * 86400.0
 MAX_UPLOAD = 2 * WEEK  # for which a failing backup delays pruning; 2 TB take four days at 50 Mbit/s
 MAX_UNPRUNED, MAX_UNREAD = 3 * 86400.0, 3 * MONTH  # until an alarm
 UNTESTED = "not tested yet"  # a value of `unproven` in kc-status --json
@@ -60,28 +66,44 @@ def backups(local: LocalNode, vms: Iterable[Vm]) -> Iterator[tuple[Vm, Task]]:
     """The backup jobs of all guests that have a store, wherever they run."""
     for vm in vms:
         if (plan := policy_of(local.config, vm)).store:
-            yield vm, task(local, BACKUP, vm, plan.at)
+            yield vm, task(local, BACKUP, vm, plan.at)._replace(good=_last_good_night(local, vm))
+
+
+def _last_good_night(local: LocalNode, vm: Vm) -> int:
+    """For a stopped guest, a night is good if the store still has its backup."""
+    if not (last := last_backup.of(local, vm)):
+        return 0
+    return last_success(local, BACKUP if last.stop in (NONE, last_backup.LOST) else DETAILS, vm.name)
+
+
+def backed_up(local: LocalNode, vm: Vm) -> int:
+    """When the guest's last backup was made, if that is in its present store. Otherwise 0."""
+    return last_success(local, BACKUP, vm.name) if last_backup.in_store(local, vm) else 0
+
+
+def read_interval(local: LocalNode) -> float:
+    return local.config.prove_every * DAY
 
 
 def proofs(local: LocalNode, vms: Iterable[Vm]) -> Iterator[tuple[Vm, Task]]:
-    """The jobs that follow the backups: a weekly boot test and a monthly comparison.
+    """The jobs that follow the backups: a boot test, and a monthly comparison.
 
     A failed run also counts as a turn, or a job that always fails would starve the others.
     """
     for vm in vms:
         plan, rank = policy_of(local.config, vm), 1
-        if plan.store and last_success(local, BACKUP, vm.name):
+        if local.config.prove_every and backed_up(local, vm):
             yield vm, _boot_test(local, vm, plan.at)._replace(rank=rank)
             rank += 1
         yield vm, _comparison(local, vm, plan.at)._replace(rank=rank)
 
 
 def _boot_test(local: LocalNode, vm: Vm, at: tuple[str, ...]) -> Task:
-    found, week_ago = task(local, PROVE, vm, at), clock.wall() - WEEK
+    found, long_ago = task(local, PROVE, vm, at), clock.wall() - read_interval(local)
     turn = max(found.good, last_success(local, PROVE_BAD, vm.name))
-    wanted = (found.good or turn) < week_ago
+    wanted = (found.good or turn) < long_ago
     if (cut := last_success(local, PROVE_LONG, vm.name)) > turn:
-        turn, wanted = cut, cut < week_ago  # or it would fill the line every day
+        turn, wanted = cut, cut < long_ago  # or it would fill the line every day
     if unreadable(local, vm):
         wanted = True  # every night, so that the alarm ends with the first good backup
     return found._replace(times=found.times if wanted else (), good=turn)
@@ -146,10 +168,10 @@ def unreadable(local: LocalNode, vm: Vm) -> str:
 def is_too_long_to_read(local: LocalNode, vm: Vm) -> bool:
     """Whether kc-night still cuts off the read, months after a whole one. A new guest gets a second try."""
     cut = last_success(local, PROVE_LONG, vm.name)
-    if not cut or not policy_of(local.config, vm).store:
+    if not cut or not local.config.prove_every or not policy_of(local.config, vm).store:
         return False
     read, since = (last_success(local, kind, vm.name) for kind in (PROVE_READ, f"{BACKUP}.since"))
-    return cut > (read + MAX_UNREAD if read else since + WEEK)
+    return cut > (read + max(MAX_UNREAD, 3 * read_interval(local)) if read else since + WEEK)
 
 
 def find_unproven(local: LocalNode, node: NodeFacts, conf: Vm, vm: VmFacts, lacking: int) -> list[Problem]:
@@ -176,7 +198,7 @@ def never_booted(local: LocalNode, vm: Vm) -> str:
 
     This is no alarm: a guest without an agent, a console or a screen may never pass the test.
     """
-    has_backup = policy_of(local.config, vm).store and last_success(local, BACKUP, vm.name)
+    has_backup = local.config.prove_every and backed_up(local, vm)
     if not has_backup or last_success(local, PROVE, vm.name):
         return ""
     # kc-night also records a failure after each test that ran to its end, with less detail
@@ -208,11 +230,37 @@ def find_unpruned(local: LocalNode, vm: Vm) -> list[Problem]:
     return [problem("backup:unpruned", vm.name, since=clock.format_time(since), reason=failed.text)]
 
 
+def find_held(local: LocalNode, vm: Vm) -> list[Problem]:
+    held = job_history.read(local, PRUNE_HELD, vm.name)
+    if not held or not held.text or not last_backup.in_store(local, vm):
+        return []
+    node, _, why = held.text.partition(" ")
+    return [problem("backup:held", vm.name, "" if node == local.config.me.name else PEER, reason=why)]
+
+
+def find_unsaved_pair(local: LocalNode) -> list[Problem]:
+    with suppress(OSError):
+        failed = job_history.Record.parse(local.state.read(PAIR_FAILED))
+        if failed and failed.when + MAX_MISSED * DAY < clock.wall():
+            return [problem("backup:pair", local.config.me.name, reason=failed.text)]
+    return []
+
+
+def _find_unsaved_stop(local: LocalNode, vm: Vm) -> list[Problem]:
+    """A stopped guest whose backup keeps failing."""
+    failed = job_history.read(local, f"{BACKUP}.failed", vm.name)
+    for _, found in backups(local, [vm] if failed else []):
+        if failed and found.failed > max(found.good, found.since) + DAY + START_WINDOW:
+            why = failed.text.removeprefix("no backup: ")
+            return [problem("backup:overdue", vm.name, since="of the stopped guest", reason=why)]
+    return []
+
+
 def find_overdue(local: LocalNode, node: NodeFacts, vm: Vm, facts: VmFacts) -> list[Problem]:
     """No good backup for two nights, no backup configured any more, or pruning that keeps failing."""
     at = running_where(node, facts)
     if at == "nowhere" or not is_expected(facts):
-        return []
+        return [] if is_expected(facts) else _find_unsaved_stop(local, vm) or find_held(local, vm)
     if not (vm.backup or local.config.backup):
         return find_ended(local, vm)
     for _, found in backups(local, [vm]):
@@ -224,5 +272,5 @@ def find_overdue(local: LocalNode, node: NodeFacts, vm: Vm, facts: VmFacts) -> l
             if failed and failed.when > found.good:
                 why = failed.text.removeprefix("no backup: ")
             return [problem("backup:overdue", vm.name, PEER if at == "peer" else "", since=last, reason=why)]
-        return find_unpruned(local, vm)
+        return find_held(local, vm) or find_unpruned(local, vm)
     return []

@@ -4,12 +4,25 @@ import argparse
 import shlex
 import sys
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
 
 from kisscluster.backup.nightly import job_history
-from kisscluster.backup.nightly.jobs import BACKUP, COMPARE, PROVE, PROVE_LONG, PRUNE, backups, on_since, tasks
+from kisscluster.backup.nightly.jobs import (
+    BACKUP,
+    COMPARE,
+    PAIR_FAILED,
+    PROVE,
+    PROVE_LONG,
+    PRUNE,
+    backups,
+    on_since,
+    tasks,
+)
 from kisscluster.backup.nightly.schedule import Task, due, is_expected, may_work
+from kisscluster.backup.pair import save
 from kisscluster.backup.pruning import is_backing_up, is_restoring
 from kisscluster.backup.retention import policy_of
+from kisscluster.backup.store.contents import configured_stores
 from kisscluster.backup.store.interface import Store
 from kisscluster.backup.store.stores import open_store
 from kisscluster.base import clock, journal
@@ -32,6 +45,13 @@ MAX_EXCHANGE_LENGTH = 1 << 20
 JOB_TIMEOUT, STOP_TIMEOUT, POLL_INTERVAL = 86400.0, 100.0, 10.0
 LONG_READ = 3600.0  # seconds; a boot test that is aborted later than that was still reading
 BACKUP_DUE, TOO_LONG = "a backup is due", "it did not finish within a day"
+COMMANDS = {
+    BACKUP: "kc-backup --nightly",
+    PRUNE: "kc-backup --prune --nightly",
+    PROVE: "kc-prove",
+    COMPARE: "kc-compare",
+}
+PAIR_TIMEOUT = 900.0
 UNWANTED = "no"  # in KIND.since: the guest is not expected to run
 
 
@@ -69,7 +89,7 @@ def next_task(
         if task.kind == PRUNE and needs_store(local):
             continue
         silent = clock.boottime() - node.links.silence if node.links.silence else 0.0
-        if may_work(node, facts, silent):
+        if may_work(node, facts, silent, also_stopped=task.kind in (BACKUP, PRUNE)):
             return task
     return None
 
@@ -127,7 +147,7 @@ def run_task(call: Call, local: LocalNode, task: Task) -> bool:
     """Run one job. Its command records a success itself."""
     # in /run, so that a full disk cannot cause endless retries
     call.write(local.run, f"tried/{task.kind}/{task.vm}", str(job_history.Record(int(clock.wall()))))
-    command, *options = ("kc-backup", "--prune") if task.kind == PRUNE else (f"kc-{task.kind}",)
+    command, *options = COMMANDS[task.kind].split()
     line = [command, *options, "--config", call.config_file, "--run-dir", call.run.root, task.vm]
     if not call.runner.announce(shlex.join(line)):
         return True
@@ -145,6 +165,22 @@ def run_task(call: Call, local: LocalNode, task: Task) -> bool:
     return not done.status
 
 
+def save_pair(call: Call, local: LocalNode) -> None:
+    if not configured_stores(local):
+        call.remove(local.state, PAIR_FAILED)
+    if not save.is_due(local):
+        return
+    now = job_history.Record(int(clock.wall()))
+    call.write(local.run, save.TRIED, str(now))
+    line = ["kc-backup", "--config", call.config_file, "--run-dir", call.run.root, "--pair"]
+    if (done := call.runner.do(*line, timeout=PAIR_TIMEOUT)).status:
+        why = done.stderr.strip().rpartition("\n")[2].removeprefix("kc-backup: ")
+        call.log(why, journal.WARNING)
+        with suppress(OSError):
+            first = job_history.Record.parse(local.state.read(PAIR_FAILED)) or now
+            call.write(local.state, PAIR_FAILED, str(first._replace(text=why)))
+
+
 def work(call: Call) -> int:
     if call.options.exchange:
         print(job_history.answer_sync(call, load_node(call), sys.stdin.read(MAX_EXCHANGE_LENGTH)), end="")
@@ -155,11 +191,15 @@ def work(call: Call) -> int:
         job_history.sync(call, local)
         note_expected(call, local)
         while task := next_task(local):
+            if task.kind != BACKUP and not call.dry:  # a comparison may take all day
+                save_pair(call, local)
             if run_task(call, local, task):
                 done += 1
             local = load_node(call)  # the configuration may have changed meanwhile
             if call.dry:
                 break
+        else:
+            save_pair(call, local)
     call.answer(done=done)
     return Exit.OK
 

@@ -3,6 +3,7 @@
 from collections.abc import Iterable
 from typing import NamedTuple
 
+from kisscluster.backup.stopped_rules import is_our_turn
 from kisscluster.cluster.api import NodeFacts, VmFacts
 
 START_WINDOW = 5 * 3600  # seconds after its time in which a job may start; then office hours begin
@@ -61,10 +62,12 @@ def is_expected(vm: VmFacts) -> bool:
     return not (vm.stopped or any(copy.failed or copy.off for copy in (vm.me, vm.peer)))
 
 
-def may_work(node: NodeFacts, vm: VmFacts, silent: float) -> bool:
-    """Whether the guest runs here and nothing more urgent is going on. `silent`: seconds without the peer."""
+def may_work(node: NodeFacts, vm: VmFacts, silent: float, also_stopped: bool = False) -> bool:
+    """Whether the guest is this node's, and nothing more urgent is going on. `silent`: seconds without the peer."""
     leaves = node.me.leaving or node.me.standby
     peer_just_lost = not (node.alive or node.missing) and silent < SETTLE_TIME
     node_is_busy = node.stale or leaves or peer_just_lost
+    if also_stopped and is_our_turn(node, vm):
+        return not node_is_busy
     guest_is_busy = vm.moving or vm.frozen or vm.stopped
     return vm.me.running and not (node_is_busy or guest_is_busy)

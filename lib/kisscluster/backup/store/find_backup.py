@@ -5,39 +5,45 @@ import os
 import re
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from functools import partial
 from typing import NamedTuple
 
-from kisscluster.backup.nightly import job_history
-from kisscluster.backup.retention import policy_of
-from kisscluster.backup.store import peer_locks, reader, saved_definition
-from kisscluster.backup.store.interface import COMMAND_TIMEOUT, Store
-from kisscluster.backup.store.names import DATED, by_age, date, is_meant
+from kisscluster.backup.catalogue import Backup, Guest
+from kisscluster.backup.nightly import last_backup
+from kisscluster.backup.store import reader, saved_definition
+from kisscluster.backup.store.contents import (
+    Contents,
+    configured_stores,
+    former_names,
+    guest_of,
+    guests,
+    opened,
+    store_of,
+)
+from kisscluster.backup.store.interface import Store
+from kisscluster.backup.store.label import pair_name
+from kisscluster.backup.store.names import DATE, DATED, is_meant
 from kisscluster.backup.store.reader import Source
 from kisscluster.backup.store.saved_definition import Saved
-from kisscluster.backup.store.stores import is_repository, open_store
+from kisscluster.backup.store.stores import is_repository
 from kisscluster.backup.store.untrusted import NoRoom
 from kisscluster.base.cli import error_text
-from kisscluster.base.config import Vm, vm_names
-from kisscluster.base.definition_yaml import read_keys
+from kisscluster.base.config import vm_names
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.signals import Signalled
-from kisscluster.base.ssh import ask
-from kisscluster.base.state import expected_name, is_vm_name
+from kisscluster.base.state import expected_name
 from kisscluster.cluster.api import LocalNode, checked_vm_name, good_vm, known_vms, state_files
-from kisscluster.toolkit.peer_ssh import SSH_COMMAND, addresses
+from kisscluster.hypervisor.hardware import identity
 
 EXPECTED = "expected the path of a backup's folder or archive"
 ONLY_AN_ID = re.compile(r"[0-9a-f]{8}|[0-9a-f]{64}")
+NAME_IT = "name the backup that you want"
 WHOLE_NAME = "expected a guest, or a backup's whole name: kc-restore without an argument lists the names"
 
 
 class Chosen(NamedTuple):
-    """`guest`: the guest whose name was given, or "" for a path; `older`: its earlier backups, oldest first."""
-
     source: Source
-    guest: str = ""
-    older: Sequence[str] = ()
+    guest: str = ""  # the guest of this pair that was named, if the backup is its own
+    older: Sequence[str] = ()  # the same guest's earlier backups, oldest first
 
 
 def is_unreadable(failure: Failure | OSError) -> bool:
@@ -70,127 +76,140 @@ def find_backup(local: LocalNode, name: str, scratch: str) -> Chosen:
     if name in ("-", "/dev/stdin"):
         why = "a backup is read twice, so it cannot come from a pipe: save it as a file, or name it as HOST:PATH"
         raise Failure(Exit.USAGE, f"{name}: {why}")
-    config = local.config
-    known = vm_names(config)
+    config, known = local.config, vm_names(local.config)
+    if name in known:
+        return _of_guest(local, name, scratch)
     folder, base = os.path.split(name.rstrip("/"))
-    day = None if name in known else DATED.search(base)
-    vm = base[: day.start()] if day else name
-    is_in_store = folder.startswith("/") and folder == config.backup.rstrip("/")
+    day = DATED.search(base)
+    vm = base[: day.start()] if day else ""
+    is_in_store = folder.startswith("/") and os.path.normpath(folder) == os.path.normpath(config.backup)
     if day and is_in_store and not os.path.exists(name):
         name = base  # a path that kc-backup printed on the peer
     if day and is_repository(config, repository := name.rpartition("/")[0]):
-        return _choose(*_find(local, _as_configured(local, repository), vm, base), scratch)
-    if name not in known:
-        is_path = "/" in name or ":" in name or os.path.exists(name)
-        if is_path:
-            return Chosen(reader.opened(name, scratch, vm.rpartition(":")[2] if day else ""))
-        if ONLY_AN_ID.fullmatch(name) and not store_of(local, None, EXPECTED).names(name):
-            raise Failure(Exit.USAGE, f"{name}: {WHOLE_NAME}")
-    own = good_vm(local, vm) if checked_vm_name(vm) in known else None
-    names = [vm, *former_names(local, own)] if own and not day else [vm]
-    best, stores = _find_any(local, store_of(local, own, EXPECTED), names, name if day else "")
-    return _choose(best, stores, scratch, vm if own else "")
+        return _named(Contents(local, as_configured(local, repository)).try_reading(), vm, base, scratch)
+    if "/" in name or ":" in name or os.path.exists(name):
+        return Chosen(reader.opened(name, scratch, vm.rpartition(":")[2]))
+    vm = vm or re.split(f"_{DATE}", name)[0]  # a protected backup may have any ending
+    heir = next((one for one in known_vms(local)[0] if vm in former_names(local, one)), None)
+    if heir and vm == name and not _was_reused(local, name, heir.name):
+        return _of_guest(local, heir.name, scratch)
+    found = Contents(local, store_of(local, good_vm(local, vm) if vm in known else heir, EXPECTED)).try_reading()
+    if day or name in found.try_reading(on_peer=True).places:
+        return _named(found, vm, name, scratch)
+    if ONLY_AN_ID.fullmatch(name) and not found.catalogue.by_vm[name]:
+        raise Failure(Exit.USAGE, f"{name}: {WHOLE_NAME}")
+    return _of_gone_guest(found, checked_vm_name(name), scratch)
 
 
-def _choose(best: str, stores: dict[str, Store], scratch: str, guest: str = "") -> Chosen:
-    every = by_age(stores)
-    older = every[: every.index(best)]
-    with offering(older):
-        found = stores[best].source(best, scratch)
-    found.in_store = True
-    return Chosen(found, guest, older)
+def _was_reused(local: LocalNode, name: str, heir: str) -> bool:
+    """Whether a later guest had the name that `heir` has given up."""
+    last = last_backup.by_name(local, name)
+    is_anothers = last is not None and last.guest not in ("", last_backup.guest_mark(good_vm(local, heir)))
+    return is_anothers or os.path.exists(f"{local.config.definitions}/vm/{name}.yml")
 
 
-def configured_stores(local: LocalNode) -> list[str]:
-    texts = {local.config.backup, *(policy_of(local.config, vm).store for vm in known_vms(local)[0])}
-    return sorted(texts - {"", "no"})
-
-
-def _as_configured(local: LocalNode, shown: str) -> Store:
+def as_configured(local: LocalNode, shown: str) -> Store:
     """A store is shown without the password in its address."""
-    stores = (open_store(local.config, text) for text in configured_stores(local))
-    return next((store for store in stores if str(store) == shown), open_store(local.config, shown))
+    stores = (opened(local, text) for text in configured_stores(local))
+    return next((store for store in stores if str(store) == shown), opened(local, shown))
 
 
-def store_of(local: LocalNode, own: Vm | None, advice: str) -> Store:
-    config = local.config
-    text = policy_of(config, own).store if own else config.backup
-    if text not in ("", "no"):
-        return open_store(config, text, partial(peer_locks.may_expire, local))
-    if config.mistake:  # the line may be in a file that was rejected
-        raise Failure(Exit.CONFIG, config.mistake)
-    if own and own.backup == "no":
-        raise Failure(Exit.USAGE, f"{own.name}'s configuration has `backup = no`: {advice}")
-    raise Failure(Exit.USAGE, f"no line `backup` in {config.file}: {advice}")
+def choose(found: Contents, history: Sequence[Backup], scratch: str, guest: str = "") -> Chosen:
+    """Open the last of these backups."""
+    older = [one.name for one in history[:-1]]
+    with offering(older):
+        return Chosen(found.source(history[-1], scratch), guest, older)
 
 
-def former_names(local: LocalNode, vm: Vm) -> list[str]:
-    """List a renamed guest's earlier names, latest first, except those that another guest has now."""
-    found = [str(read_keys(f"{local.config.definitions}/vm/{vm.name}.yml").get("was") or ""), vm.identity]
-    names = [name for name in dict.fromkeys(found) if is_vm_name(name)]
-    taken = vm_names(local.config) if names else []  # this is called for each guest, and few were renamed
-    return [name for name in names if name not in taken]
+def _of_guest(local: LocalNode, name: str, scratch: str) -> Chosen:
+    found = Contents(local, store_of(local, good_vm(local, name), EXPECTED)).try_reading()
+    guest = guest_of(local, good_vm(local, name))
+    if not found.has_last(guest) or state_files.node_facts(local).alive:  # do not wait for a dead peer
+        found.try_reading(on_peer=True)
+    history = found.history(guest)
+    if not history and not found.seen(guest).last:  # a new pair may have got its definitions first
+        alike = found.catalogue.latest_pairs(found.catalogue.by_uuid[guest.uuid])
+        if len(alike) == 1 and pair_name(alike[0].pair) == pair_name(found.catalogue.pair):
+            history = found.history(guest, alike[0].pair)
+    check_newest(found, guest, history)
+    return choose(found, history, scratch, name)
 
 
-def _find_any(local: LocalNode, where: Store, vms: list[str], name: str) -> tuple[str, dict[str, Store]]:
-    """Return _find() for the first of a guest's names that has a backup."""
-    failures = []
-    for vm in vms:
-        try:
-            return _find(local, where, vm, name)
-        except Failure as failure:
-            failures.append(failure)
-            if job_history.read(local, "backup", vm):
-                break  # it was backed up under this name, so backups under earlier names are outdated
-    raise failures[0]
+def _of_gone_guest(found: Contents, name: str, scratch: str) -> Chosen:
+    """The name means the last guest that had it. That one may have been renamed afterwards."""
+    catalogue, local = found.catalogue, found.local
+    named, last = catalogue.by_vm[name], last_backup.by_name(local, name)
+    own = [one for one in named if one.pair == catalogue.pair or one.is_recorded_by(last)]
+    if not (latest := _last_owner(own, last) or catalogue.latest_pairs(named) or named[-1:]):
+        check_newest(found, Guest(name, "", last), [])
+    if len(latest) > 1:
+        several = ", ".join(f"{one.name} of {pair_name(one.pair)}" for one in latest)
+        raise Failure(Exit.UNSAFE, f"{found.store} has a {name} of several pairs: name a backup, such as {several}")
+    guest = Guest(name, latest[0].uuid or identity(name), last)
+    for other in guests(local).values():
+        if other.uuid == guest.uuid:
+            raise Failure(Exit.UNSAFE, f"{name} is now the guest {other.name}: kc-restore {other.name}")
+    heirs = [one for one in catalogue.by_uuid[guest.uuid] if latest[0].pair in ("", one.pair, *dict(one.earlier))]
+    pair = catalogue.pair if own else next((one.pair for one in reversed(catalogue.latest_pairs(heirs))), "")
+    history = found.history(guest, pair)
+    check_newest(found, guest, history)
+    return choose(found, history, scratch)
 
 
-def _find(local: LocalNode, where: Store, vm: str, name: str) -> tuple[str, dict[str, Store]]:
-    """Return the named backup or the newest, and the store of each backup. Each node may have a folder of its own."""
-    last = job_history.read(local, "backup", vm)
-    made = os.path.basename(last.text) if last else ""
-    newest = made if last and last.text == where.address(made) else ""
-    found, errors, best = dict[str, Store](), list[str](), ""
-    only_here = where.is_shared or state_files.node_facts(local).missing
-    for on_peer in (False,) if only_here else (False, True):
-        try:
-            store = of_peer(local, where) if on_peer else where
-            found = dict.fromkeys(store.names(vm), store) | found
-            name, newest = store.current(name), store.current(newest)
-            newest_is_lost = newest and not name and newest not in found
-            if newest_is_lost and (why := store.damage(newest)):
-                errors.append(why)
-        except (Failure, OSError) as failure:
-            errors.append(error_text(failure))
-        matching = [one for one in found if not name or is_meant(name, one)]
-        best = by_age(matching)[-1] if matching else ""
-        if best and name:
-            break
-        if best and best == newest and not state_files.node_facts(local).alive:
-            break  # do not wait for a dead peer
-    wants_newest = newest and not name
-    may_miss_newest = errors and wants_newest and by_age([newest, best])[-1] != best
-    if not best or may_miss_newest:
-        nodes = "" if only_here else f" on {local.config.me.name} or {local.config.peer.name}"
-        text = f"expected {name or newest or f'a backup of {vm}'} in {where}{nodes}, found {best or 'none'}"
-        if last and not newest:
-            errors.append(f"the last one was made elsewhere: {last.text}")
-        raise Failure(Exit.UNAVAILABLE, "; ".join([text, *errors]))
-    twins = [one for one in matching if date(one) == date(best)]
-    if len(twins) > 1:
-        if newest not in twins or name:
-            raise Failure(Exit.UNSAFE, f"{where} has several backups of that time: name one of {', '.join(twins)}")
-        best = newest
-    return best, found
+def _last_owner(own: list[Backup], last: last_backup.Last | None) -> list[Backup]:
+    return [one for one in own if one.is_recorded_by(last)][-1:] or own[-1:]
 
 
-def of_peer(local: LocalNode, where: Store) -> Store:
-    why, known = "", addresses(local)
-    if not state_files.node_facts(local).links.storage:
-        known = known[1:]
-    for address in known:
-        tried = ask([*SSH_COMMAND, address, "true"], COMMAND_TIMEOUT)
-        if not tried.status:
-            return where.on_peer(address) or where
-        why = why or tried.message or f"ssh exited with {tried.status}"
-    raise Failure(Exit.UNAVAILABLE, f"{local.config.peer.name}: {why}")
+def check_newest(found: Contents, guest: Guest, history: Sequence[Backup]) -> None:
+    """Raise Failure unless the history ends with the last backup that was made."""
+    last, best = found.seen(guest).last, history[-1] if history else None
+    if best and best.is_recorded_by(last):
+        return
+    if best and (not last or best.serial > last.serial):
+        if not best.pair and best.is_in_future(found.catalogue.now):
+            raise Failure(Exit.UNSAFE, f"{best.name} is dated in the future, so a clock is or was wrong: {NAME_IT}")
+        _check_single(found, [one for one in history if one.serial == best.serial and not one.protected])
+        return
+    reasons, wanted = list(found.errors), f"a backup of {guest.name}"
+    if last and found.store and last.is_in(str(found.store)):
+        wanted, reasons = last.name, reasons or [f"{found.store.damage(last.name)}: {NAME_IT}"]
+    elif last:
+        reasons.append(f"the last one was made elsewhere: {last.address}")
+    elif others := found.catalogue.by_vm[guest.name]:
+        reasons.append(f"{others[-1].name} may be of another guest or pair: {NAME_IT}")
+    raise _not_found(found, wanted, best.name if best else "none", reasons)
+
+
+def _named(found: Contents, vm: str, typed: str, scratch: str) -> Chosen:
+    def matching() -> list[Backup]:
+        name = found.current(typed)
+        if name in found.places:
+            return [one for one in found.catalogue.backups if one.name == name]
+        return [one for one in found.catalogue.by_vm[vm] if is_meant(name, one.name)]
+
+    if not matching():
+        found.try_reading(on_peer=True)
+    if not (meant := matching()):
+        raise _not_found(found, typed, "none", found.errors)
+    _check_single(found, meant)
+    own = guests(found.local).get(meant[0].vm)
+    if own and meant[0] in (history := found.history(own)):
+        return choose(found, history[: history.index(meant[0]) + 1], scratch, own.name)
+    alike = [
+        one for one in found.catalogue.by_vm[meant[0].vm] if (one.uuid, one.pair) == (meant[0].uuid, meant[0].pair)
+    ]
+    return choose(found, alike[: alike.index(meant[0]) + 1], scratch)
+
+
+def _check_single(found: Contents, backups: Sequence[Backup]) -> None:
+    if len(backups) > 1:
+        names = ", ".join(one.name for one in backups)
+        raise Failure(Exit.UNSAFE, f"{found.store} has several backups of that time: name one of {names}")
+
+
+def _not_found(found: Contents, wanted: str, instead: str, reasons: Sequence[str]) -> Failure:
+    config = found.local.config
+    nodes = f" on {config.me.name} or {config.peer.name}" if found.may_be_on_peer else ""
+    return Failure(
+        Exit.UNAVAILABLE, "; ".join([f"expected {wanted} in {found.store}{nodes}, found {instead}", *reasons])
+    )

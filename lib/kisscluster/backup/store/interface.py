@@ -2,7 +2,10 @@
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
+from typing import NamedTuple
 
+from kisscluster.backup.store.label import Label
+from kisscluster.backup.store.names import guest, has_ending
 from kisscluster.backup.store.reader import Source
 from kisscluster.backup.store.writer import Target
 from kisscluster.base.exits import Failure
@@ -14,10 +17,25 @@ class Locked(Failure):
     """Another program has locked the store."""
 
 
+class Entry(NamedTuple):
+    label: Label | None
+    protected: bool  # an administrator has renamed or tagged it
+
+    @classmethod
+    def of(cls, name: str, text: str, ending: str = "") -> "Entry | None":
+        """`text`: where the label would be. Return None for a file that is not known to be a backup."""
+        label = Label.find(text)
+        is_redated = label and has_ending(name, ending) and guest(name) == guest(label.name) and label.name not in name
+        if label and not is_redated:
+            return cls(label, name != f"{label.name}{ending}")
+        return cls(None, False) if has_ending(name, ending) else None
+
+
 class Store(ABC):
     """`text`: the store as it is shown. A method raises Failure or OSError if the store cannot be reached."""
 
     needs_pruning = False  # remove() frees no space until prune() has run
+    is_encrypted = False
 
     def __init__(self, text: str) -> None:
         self.text = text
@@ -37,6 +55,10 @@ class Store(ABC):
         """Like check(), for a store that only a write can prove writable. Leave nothing in it."""
         self.check(timeout)
 
+    def remember_mount(self) -> None:
+        """If the store lies on a mount, refuse it in future while that is not mounted."""
+        return
+
     def secrets(self) -> list[str]:
         """The files that only root may read."""
         return []
@@ -46,24 +68,24 @@ class Store(ABC):
         return name
 
     @abstractmethod
-    def names(self, vm: str) -> list[str]:
-        """List a guest's complete backups, oldest first."""
+    def entries(self) -> dict[str, Entry]:
+        """List the complete backups, by name."""
 
     @abstractmethod
-    def sizes(self) -> dict[str, int]:
-        """Return the bytes of all complete backups, by name."""
+    def sizes(self, names: Sequence[str]) -> dict[str, int]:
+        """Return the bytes of these backups."""
 
     @abstractmethod
     def target(self, vm: str) -> Target:
         """Name a new backup. Nothing is written before its make()."""
 
     @abstractmethod
-    def source(self, name: str, scratch: str) -> Source:
-        """Open a backup. `scratch`: the folder for images that have to be unpacked."""
+    def source(self, name: str, scratch: str, vm: str) -> Source:
+        """Open a backup of that guest. `scratch`: the folder for images that have to be unpacked."""
 
     @abstractmethod
-    def remove(self, names: Sequence[str]) -> bool:
-        """Delete these backups. Return False if the store refuses that by design."""
+    def remove(self, names: Sequence[str], deleted: Callable[[str], object]) -> bool:
+        """Delete these backups, and call `deleted` for each. Return False if the store refuses that by design."""
 
     def prune(self) -> None:
         """Free the space of deleted backups."""
@@ -86,5 +108,5 @@ class Store(ABC):
         return False
 
     def damage(self, name: str) -> str:
-        """Return why a backup that was made is not listed, or "" if an administrator has deleted or renamed it."""
-        return ""
+        """Return why a backup that was made is not listed."""
+        return "it was deleted or renamed"

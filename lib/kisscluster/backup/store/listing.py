@@ -1,21 +1,20 @@
 """kc-restore without an argument: list the backups with their age and size."""
 
 import json
-from contextlib import suppress
-from datetime import datetime
 from typing import NamedTuple
 
-from kisscluster.backup.store.find_backup import EXPECTED, configured_stores, former_names, of_peer, store_of
+from kisscluster.backup.catalogue import Backup, Guest
+from kisscluster.backup.store.contents import Contents, configured_stores, guests, opened, store_of
+from kisscluster.backup.store.find_backup import EXPECTED
 from kisscluster.backup.store.interface import Store
-from kisscluster.backup.store.names import TIME, date, guest
-from kisscluster.backup.store.stores import open_store
+from kisscluster.backup.store.label import pair_name
 from kisscluster.base import clock
 from kisscluster.base.cli import Call, error_text
 from kisscluster.base.definition_text import size_text
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import is_vm_name
 from kisscluster.base.terminal import print_table
-from kisscluster.cluster.api import LocalNode, known_vms, state_files
+from kisscluster.cluster.api import LocalNode, state_files
 
 HOUR, DAY = 3600, 86400
 
@@ -26,39 +25,60 @@ class Row(NamedTuple):
     age: int
     size: int
     where: str
+    note: str
 
 
-def in_store(call: Call, local: LocalNode, where: Store) -> tuple[dict[str, tuple[int, str]], bool]:
-    """Return size and location by backup name, and whether every node answered."""
-    found, complete = dict[str, tuple[int, str]](), True
-    only_here = where.is_shared or state_files.node_facts(local).missing
-    for on_peer in (False,) if only_here else (False, True):
+def read(local: LocalNode, where: Store) -> Contents:
+    found = Contents(local, where).try_reading()
+    if found.may_be_on_peer and not state_files.node_facts(local).alive:
+        found.errors.append(f"the peer is silent: backups in its {where} are not listed")
+        return found
+    return found.try_reading(on_peer=True)
+
+
+def read_sizes(found: Contents) -> dict[str, int]:
+    out: dict[str, int] = {}
+    for place in set(found.places.values()):
         try:
-            if on_peer and not state_files.node_facts(local).alive:
-                raise Failure(Exit.UNAVAILABLE, f"the peer is silent: backups in its {where} are not listed")
-            shown = f"{local.config.peer.name}:{where}" if on_peer else str(where)
-            sizes = (of_peer(local, where) if on_peer else where).sizes()
-            found = {name: (size, shown) for name, size in sizes.items()} | found
-        except (Failure, OSError) as failure:
-            call.log(error_text(failure))
-            complete = False
-    return found, complete
+            out |= place.sizes([name for name, its in found.places.items() if its is place])
+        except Failure as failure:
+            found.errors.append(f"the sizes are not known: {error_text(failure)}")
+    return out
+
+
+def why_ownerless(one: Backup, pair: str, current: dict[str, Guest], uuids: set[str]) -> str:
+    if one.pair not in ("", pair):
+        return f"another pair: {pair_name(one.pair)}"
+    if not one.uuid or one.uuid in uuids:
+        return "owner unclear"
+    return "earlier guest" if one.vm in current else "guest is gone"
+
+
+def rows_of(found: Contents, current: dict[str, Guest]) -> list[Row]:
+    """A guest is listed under its latest name."""
+    catalogue, sizes, uuids = found.catalogue, read_sizes(found), {guest.uuid for guest in current.values()}
+    owners = {one: guest.name for guest in current.values() for one in found.history(guest)}
+    others = [one for one in catalogue.backups if one not in owners and is_vm_name(one.vm)]
+    latest = {(pair, one.uuid): one.vm for one in others if one.uuid for pair in ("", one.pair, *dict(one.earlier))}
+    out = []
+    for one in [*others, *owners]:
+        notes = [] if one in owners else [why_ownerless(one, catalogue.pair, current, uuids)]
+        notes += [word for word, applies in (("by hand", one.by_hand), ("protected", one.protected)) if applies]
+        node = "" if found.places[one.name] is found.store else f"{found.local.config.peer.name}:"
+        vm, age = owners.get(one) or latest.get((one.pair, one.uuid), one.vm), int(clock.wall() - one.date)
+        out.append(Row(vm, one.name, age, sizes.get(one.name, 0), f"{node}{found.store}", ", ".join(notes)))
+    return out
 
 
 def gather(call: Call, local: LocalNode) -> tuple[list[Row], bool]:
-    vms = known_vms(local)[0]
-    today = {old: vm.name for vm in vms for old in former_names(local, vm)}
-    stores = [open_store(local.config, text) for text in configured_stores(local)]
-    rows, complete = [], True
-    for where in stores or [store_of(local, None, EXPECTED)]:
-        found, seen = in_store(call, local, where)
-        complete &= seen
-        for name, (size, shown) in found.items():
-            with suppress(ValueError, OverflowError):  # a name with an impossible date
-                age = clock.wall() - datetime.strptime(date(name), TIME).timestamp()
-                if is_vm_name(vm := guest(name)):
-                    rows.append(Row(today.get(vm, vm), name, int(age), size, shown))
-    return sorted(rows, key=lambda row: (row.vm, -row.age)), complete
+    current, rows, errors = guests(local), [], []
+    for where in [opened(local, text) for text in configured_stores(local)] or [store_of(local, None, EXPECTED)]:
+        found = read(local, where)
+        rows += rows_of(found, current)
+        errors += found.errors
+    for line in errors:
+        call.log(line)
+    return sorted(rows, key=lambda row: row.vm), not errors
 
 
 def age_text(seconds: int) -> str:
@@ -72,6 +92,8 @@ def list_backups(call: Call, local: LocalNode) -> int:
     if call.options.json:
         print(json.dumps({"backups": [row._asdict() for row in rows]}))
     elif not call.options.quiet:
-        lines = [(row.vm, row.backup, age_text(row.age), size_text(max(1, row.size)), row.where) for row in rows]
-        print_table([("VM", "BACKUP", "AGE", "SIZE", "WHERE"), *lines])
+        table = [("VM", "BACKUP", "AGE", "SIZE", "WHERE", "")]
+        for row in rows:
+            table.append((row.vm, row.backup, age_text(row.age), size_text(max(1, row.size)), row.where, row.note))
+        print_table(table)
     return Exit.OK if complete else Exit.UNAVAILABLE

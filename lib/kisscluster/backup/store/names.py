@@ -1,14 +1,16 @@
 """The names of backups: the guest, the time, and an ending that depends on the kind of store."""
 
 import re
-from collections.abc import Iterable
 from datetime import datetime
 
 from kisscluster.base import clock
+from kisscluster.base.state import is_vm_name
 
 TIME = "%Y-%m-%d_%H%M%S"
 DATE = r"\d{4}-\d\d-\d\d_\d{6}"
 ARCHIVE = ".tar.zst"
+OF_PAIR = "_pair-"  # with a node's name, in place of a guest's: the saved pair
+PLAIN = re.compile(r"\w[\w.-]*", re.ASCII)  # other names in a store are ignored
 DATED = re.compile(rf"_({DATE})({re.escape(ARCHIVE)}|\.[0-9a-f]{{8,64}})?$")  # the digits: an ID of restic
 
 
@@ -30,19 +32,19 @@ def is_meant(typed: str, name: str) -> bool:
     return date(typed) == date(name) and (name.startswith(typed) or typed.endswith(ARCHIVE))
 
 
-def is_of(vm: str, name: str, ending: str = "") -> bool:
-    """Match the whole name: backups of `mail-01` or `mail_2` are not those of `mail`."""
-    return bool(re.fullmatch(rf"{re.escape(vm)}_{DATE}{re.escape(ending)}", name)) and has_real_date(name)
-
-
-def has_real_date(name: str) -> bool:
+def moment(name: str) -> int:
+    """Seconds since 1970, or 0 for an impossible date."""
     try:
-        return datetime.strptime(date(name), TIME).strftime(TIME) == date(name)
-    except ValueError:
-        return False
+        return max(1, int(datetime.fromisoformat(date(name)).timestamp()))
+    except (ValueError, OverflowError):
+        return 0
 
 
-def by_age(names: Iterable[str]) -> list[str]:
-    """Sort oldest first. A backup dated more than a day ahead comes from a wrong clock, and counts as the oldest."""
-    tomorrow = clock.format_time(clock.wall() + 86400, TIME)
-    return sorted(names, key=lambda name: (date(name) <= tomorrow, name))
+def is_backup(name: str) -> bool:
+    """Whether kc-backup could have chosen this name."""
+    has_owner = is_vm_name(guest(name)) or name.startswith(OF_PAIR)
+    return has_owner and bool(PLAIN.fullmatch(name) and moment(name))
+
+
+def has_ending(name: str, ending: str) -> bool:
+    return is_backup(name) and name == f"{guest(name)}_{date(name)}{ending}"

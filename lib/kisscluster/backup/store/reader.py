@@ -20,7 +20,7 @@ from kisscluster.backup.store import checksums
 from kisscluster.backup.store.disk_image import Image, Progress
 from kisscluster.backup.store.untrusted import BadFile, Directory, NoRoom, members, open_file
 from kisscluster.backup.store.write_image import copy_to_disk, zero_range
-from kisscluster.backup.store.writer import DEFAULTS, SMALL
+from kisscluster.backup.store.writer import DEFAULTS, PAIR_FILES, SMALL
 from kisscluster.base.config_text import LARGEST, as_text
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import WITH_US, environment
@@ -30,13 +30,14 @@ from kisscluster.images.api import RAW, max_file_size
 
 DISK = re.compile(r"disk([0-9]{1,2})\.(qcow2|raw)")
 MAX_FOREIGN_SIZE = 8 << 20  # limit in bytes for an unrelated file in an archive
+MAX_ERRORS = 4000  # bytes
 XZ = "xz --memlimit=256MiB"
 UNPACK = {"zst": "zstd", "tzst": "zstd", "gz": "gzip", "tgz": "gzip", "xz": XZ, "txz": XZ, "bz2": "bzip2"}
 # the messages that follow from a damaged archive; they help nobody
 UNPACKER = re.compile(r".*\*stdin\*.*|(zstd|gzip|xz|bzip2): .*|.*Broken pipe")
 # small files first, so that head() does not wait for the disks
 PACK = (
-    f"set --; for one in *.yml {checksums.FILE} {' '.join(SMALL)} disk*.qcow2 disk*.raw; "
+    f"set --; for one in *.yml {checksums.FILE} {PAIR_FILES} {' '.join(SMALL)} disk*.qcow2 disk*.raw; "
     'do test ! -e "$one" || set -- "$@" "./$one"; done; exec tar -cf - "$@"'
 )
 Sizes = Mapping[int, int]  # bytes by volume number
@@ -73,6 +74,10 @@ class Source(ABC):
     @abstractmethod
     def open(self, limits: Sizes, progress: Progress, unpack: bool) -> Found:
         """Open the images of these volumes. `unpack`: make every image available as a file."""
+
+    @abstractmethod
+    def files(self, names: Collection[str], limit: int) -> dict[str, bytes]:
+        """Return those of these files that it has. None may have more than `limit` bytes."""
 
     def read(self, limits: Sizes, progress: Progress, unpack: bool = False) -> Found:
         """Read the whole backup, so that a damaged one is refused before any disk is overwritten."""
@@ -167,6 +172,14 @@ class Folder(Source):
         self._verify(texts.get(checksums.FILE), names)
         return Found({volume: image.size for volume, image in self.images.items()}, texts.get(DEFAULTS, ""))
 
+    def files(self, names: Collection[str], limit: int) -> dict[str, bytes]:
+        out = {}
+        for name in set(names).intersection(self.folder.names()):
+            with self.folder.open(name) as stream:
+                self._check_size(name, size := os.fstat(stream.fileno()).st_size, limit)
+                out[name] = stream.read(size)
+        return out
+
     def _sum_images(self, progress: Progress) -> None:
         with self.folder.open(checksums.FILE) as file:
             made = _modified(file)
@@ -189,10 +202,10 @@ class Archive(Source):
 
     needs_sums = True  # the archive may have checksums
 
-    def __init__(self, name: str, vm: str, command: list[str], scratch: str) -> None:
+    def __init__(self, name: str, vm: str, command: list[str], scratch: str, ending: str = "") -> None:
         super().__init__(name, vm)
         self.scratch, self.unpacked = scratch, ""
-        program = UNPACK.get(name.rpartition(".")[2])
+        program = UNPACK.get((ending or name).rpartition(".")[2])
         self.checks_itself = bool(program)
         self.environment = environment()
         line = f'set -o pipefail; "$@" | {program} -dcq' if program else 'exec "$@"'
@@ -224,9 +237,9 @@ class Archive(Source):
                 if process.returncode is None:
                     os.killpg(process.pid, signal.SIGKILL)
             status = process.wait()
-            output.seek(0)
+            output.seek(max(0, output.seek(0, os.SEEK_END) - MAX_ERRORS))  # a login banner comes first
             if status or why:
-                raise self._failure(output.read(4000).decode(errors="replace"), why or f"exit status {status}")
+                raise self._failure(output.read().decode(errors="replace"), why or f"exit status {status}")
 
     def _failure(self, stderr: str, why: str) -> Failure:
         lines = [line.strip() for line in stderr.splitlines() if line.strip()]
@@ -286,6 +299,17 @@ class Archive(Source):
         self._verify(texts.get(checksums.FILE), present)
         return Found(sizes, texts.get(DEFAULTS, ""))
 
+    def files(self, names: Collection[str], limit: int) -> dict[str, bytes]:
+        out = {}
+
+        def visit(name: str, size: int, stream: IO[bytes]) -> None:
+            self._check_size(name, size, limit)
+            if name in names:
+                out[name] = stream.read()
+
+        self._visit(visit)
+        return out
+
     def _save(self, name: str, size: int, stream: IO[bytes], progress: Progress) -> IO[bytes]:
         if not self.unpacked:
             self.unpacked = own_folder(self.scratch)
@@ -324,14 +348,16 @@ class Archive(Source):
             raise Failure(Exit.UNAVAILABLE, f"{self.name}: some disks have vanished from it since it was checked")
 
 
-def opened(name: str, scratch: str, vm: str = "") -> Source:
+def opened(name: str, scratch: str, vm: str = "", ending: str = "") -> Source:
     """Open a folder, an archive, or HOST:PATH of either.
 
     `vm`: the guest in the backup's name, if any. Such a backup must not be a link or hold another guest's file.
+    `ending`: that of a remote archive, even if it was renamed.
     """
     host, colon, path = name.partition(":")
     if colon and "/" not in host and not os.path.exists(name):
-        return Archive(name, vm, [*STREAM, *SSH, host, shlex.join(["sh", "-c", _send_script(path, bool(vm))])], scratch)
+        command = [*STREAM, *SSH, host, shlex.join(["sh", "-c", _send_script(path, bool(vm))])]
+        return Archive(name, vm, command, scratch, ending)
     path = os.path.abspath(name) if vm else os.path.realpath(name)
     if os.path.isdir(path):
         return Folder(path, vm)

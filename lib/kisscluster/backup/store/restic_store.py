@@ -1,7 +1,7 @@
 """A restic repository as the store. Each backup is a snapshot of one file, the archive /VM.tar.
 
-A snapshot has the host `kisscluster` and two tags: the backup's name, and the size of its disks. Anyone with the
-password can add a snapshot with the same tags, so our name for it ends with its ID.
+A snapshot has the host `kisscluster` and three tags: the backup's name, the size of its disks, and its label. Anyone
+with the password can add a snapshot with the same tags, so our name for it ends with its ID.
 """
 
 import fcntl
@@ -15,20 +15,20 @@ import tarfile
 import termios
 from collections import Counter
 from collections.abc import Callable, Sequence
-from contextlib import ExitStack, closing, suppress
+from contextlib import ExitStack, suppress
 from typing import NamedTuple
 
 from kisscluster.backup.store import mounts, reader, untrusted
 from kisscluster.backup.store.disk_image import Progress
-from kisscluster.backup.store.interface import COMMAND_TIMEOUT, Locked, Store
-from kisscluster.backup.store.names import by_age, guest, is_of
+from kisscluster.backup.store.interface import COMMAND_TIMEOUT, Entry, Locked, Store
+from kisscluster.backup.store.label import Label
+from kisscluster.backup.store.names import guest, has_ending
 from kisscluster.backup.store.restic import LOCKED, STALE_AFTER, MayExpire, Process, Restic, summary, without_password
 from kisscluster.backup.store.untrusted import BadFile
 from kisscluster.backup.store.writer import Pipe, Target
 from kisscluster.base import clock
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import Completed
-from kisscluster.base.state import is_vm_name
 from kisscluster.hypervisor.block_filters import Disk
 
 PREFIX, HOST = "restic:", "kisscluster"
@@ -52,6 +52,7 @@ class Snapshot(NamedTuple):
     kept: bool  # an administrator has given it a further tag
     original: str  # the ID that it claims to have had before `restic tag` or `restic copy`
     empty: bool  # an interrupted backup has left it
+    label: Label | None = None
 
 
 def parse_snapshots(text: str) -> dict[str, Snapshot]:
@@ -63,17 +64,19 @@ def parse_snapshots(text: str) -> dict[str, Snapshot]:
     for entry in entries:
         with suppress(KeyError, TypeError, ValueError):
             tags = [tag for tag in entry["tags"] if isinstance(tag, str)]
-            [name] = [tag for tag in tags if is_of(guest(tag), tag) and is_vm_name(guest(tag))]
+            [name] = [tag for tag in tags if has_ending(tag, "")]
             [size] = [int(tag[6:]) for tag in tags if re.fullmatch(r"bytes=[0-9]{1,18}", tag)]
             if re.fullmatch(r"[0-9a-f]{64}", entry["id"]) and entry["paths"] == [f"/{guest(name)}.tar"]:
                 original, empty = str(entry.get("original", "")), entry["tree"] == EMPTY
-                found.append((name, Snapshot(entry["id"], size, len(tags) > 2, original, empty)))
+                label = next((one for one in map(Label.find, tags) if one and one.name == name), None)
+                kept = len(tags) > (3 if label else 2)
+                found.append((name, Snapshot(entry["id"], size, kept, original, empty, label)))
     uses = Counter(one.id[:SHORT] for _, one in found)
     return {f"{name}.{one.id if uses[one.id[:SHORT]] > 1 else one.id[:SHORT]}": one for name, one in found}
 
 
 class ResticStore(Store):
-    needs_pruning = True
+    needs_pruning = is_encrypted = True
 
     def __init__(self, text: str, etc: str, may_expire: MayExpire | None = None) -> None:
         super().__init__(without_password(text))
@@ -94,6 +97,10 @@ class ResticStore(Store):
         self._check_folder(timeout)
         with suppress(Locked):
             self.restic.checked(self.restic.run(["--no-cache", "cat", "config"], timeout, until=UNWRITABLE))
+
+    def remember_mount(self) -> None:
+        if self.folder:
+            mounts.remember(self.folder)
 
     def secrets(self) -> list[str]:
         return [self.restic.password, self.restic.settings]
@@ -119,7 +126,9 @@ class ResticStore(Store):
 
     def current(self, name: str) -> str:
         """Anyone with the password can claim an earlier ID. So a claim counts only if that snapshot is gone."""
-        tag, _, digits = name.partition(".")
+        if name in (self.listed or ()):
+            return name
+        tag, _, digits = name.rpartition(".")
         same = {one: snapshot for one, snapshot in self._snapshots().items() if one.startswith(f"{tag}.")}
         if len(digits) < SHORT or any(one.startswith(name) for one in same):
             return name
@@ -141,29 +150,32 @@ class ResticStore(Store):
             clock.sleep(pause)
             pause = min(2 * pause, MAX_PAUSE)
 
-    def names(self, vm: str) -> list[str]:
-        return by_age(name for name in self._snapshots() if guest(name) == vm)
+    def entries(self) -> dict[str, Entry]:
+        return {name: Entry(snapshot.label, snapshot.kept) for name, snapshot in self._snapshots().items()}
 
-    def sizes(self) -> dict[str, int]:
+    def sizes(self, names: Sequence[str]) -> dict[str, int]:
         return {name: snapshot.size for name, snapshot in self._snapshots().items()}
 
     def target(self, vm: str) -> Target:
         self._check_folder()
         return Upload(self, vm)
 
-    def source(self, name: str, scratch: str) -> reader.Source:
+    def source(self, name: str, scratch: str, vm: str) -> reader.Source:
         return Download(self, name, self._snapshots()[name].id, scratch)
 
-    def remove(self, names: Sequence[str]) -> bool:
+    def remove(self, names: Sequence[str], deleted: Callable[[str], object]) -> bool:
         snapshots = self._snapshots()
-        chosen = [*(snapshots[name] for name in names), *self._snapshots(empty=True).values()]
-        ids = [snapshot.id for snapshot in chosen if not snapshot.kept]
+        chosen = {name: snapshots[name] for name in names if name in snapshots} | self._snapshots(empty=True)
+        ids = {snapshot.id: name for name, snapshot in chosen.items() if not snapshot.kept}
         for first in range(0, len(ids), BATCH):
+            batch = list(ids)[first : first + BATCH]
             self.listed = None
-            done = self.restic.run_locking(["forget", "--quiet", *ids[first : first + BATCH]], until=REFUSED)
+            done = self.restic.run_locking(["forget", "--quiet", *batch], until=REFUSED)
             if REFUSED.search(done.stderr):
                 return False
             self.restic.checked(done._replace(status=done.status or int(NOT_REMOVED in done.stderr)))
+            for one in batch:
+                deleted(ids[one])
         return True
 
     def prune(self) -> None:
@@ -173,7 +185,7 @@ class ResticStore(Store):
         return bool(self.folder) and mounts.hangs(self.folder)
 
     def damage(self, name: str) -> str:
-        return "restic lists neither deleted nor damaged snapshots: name the backup that you want"
+        return "restic lists neither deleted nor damaged snapshots"
 
 
 class Upload(Pipe):
@@ -194,22 +206,18 @@ class Upload(Pipe):
 
     def _arguments(self) -> list[str]:
         about = ["--host", HOST, "--tag", self.name, "--tag", f"bytes={self.size}"]
+        about += ["--tag", self.label] if self.label else []
         return ["backup", "--quiet", "--json", "--force", *about, "--stdin", "--stdin-filename", f"{self.vm}.tar"]
 
     def commands(self, disk: Disk, path: str) -> list[list[str]]:
         return [self.store.restic.call(*self._arguments())[0]]
 
     def begin(self, size: int) -> None:
-        """Wait until restic reads, so that no guest is frozen for a store that is locked or cannot be reached.
-
-        The list of old backups is fetched meanwhile: each restic first spends half a second on its key.
-        """
+        """Wait until restic reads, so that no guest is frozen for a store that is locked or cannot be reached."""
         self.size = size
         folder = tarfile.TarInfo(self.name)
         folder.type, folder.mode, folder.mtime = tarfile.DIRTYPE, 0o700, int(clock.wall())
-        with closing(Process(*self.store.restic.call("--no-lock", *LIST))) as listing:
-            process = self._start(folder.tobuf(tarfile.GNU_FORMAT))
-            self.store.take_list(listing.wait(untrusted.STALL_TIMEOUT))
+        process = self._start(folder.tobuf(tarfile.GNU_FORMAT))
         done = process.wait(untrusted.STALL_TIMEOUT, ready=self._has_read)
         self.was_locked = LOCKED in done.stderr
         self.store.restic.checked(done)

@@ -10,13 +10,14 @@ import re
 from collections.abc import Collection, Sequence
 from typing import Any, NamedTuple
 
+from kisscluster.backup.store.label import Label
 from kisscluster.base.config import VM, Vm, derived_mac
 from kisscluster.base.config_parser import parse
 from kisscluster.base.config_text import mistake
 from kisscluster.base.definition_text import SIZES, size_of, size_text, yaml_value
 from kisscluster.base.definition_yaml import parse_untrusted
 from kisscluster.base.exits import Exit, Failure
-from kisscluster.hypervisor.hardware import EXTRA_VOLUMES, FIRMWARE_VOLUME
+from kisscluster.hypervisor.hardware import EXTRA_VOLUMES, FIRMWARE_VOLUME, identity
 
 IMAGES = {extra.image_key: volume for volume, extra in EXTRA_VOLUMES.items()}  # only their presence counts
 NAMES = ("import", *IMAGES)
@@ -37,6 +38,7 @@ class Saved(NamedTuple):
     when: str
     raw: dict[str, str | list[str]]
     sizes: tuple[int, ...]  # of its disks, in bytes
+    label: Label | None = None
 
     @property
     def skipped(self) -> list[int]:
@@ -59,6 +61,15 @@ class Saved(NamedTuple):
     def identity(self) -> str:
         """The guest's original name or UUID, which survives renames."""
         return str(self.raw.get("identity") or self.vm)
+
+    @property
+    def uuid(self) -> str:
+        return identity(self.identity)
+
+    @property
+    def needs_approval(self) -> list[str]:
+        """The refused keys without which the guest would be another machine."""
+        return [key for key in ("extra", "vnc") if self.refused.get(key)]
 
     @property
     def refused(self) -> dict[str, str | list[str]]:
@@ -137,7 +148,7 @@ def read_keys(file: str, vm: str, text: str) -> Saved:
     sizes = tuple(map(size_of, _list(raw.get("disks", []))))
     if not all(sizes):
         raise Failure(Exit.CONFIG, mistake(file, "", "disks", raw["disks"], SIZES))
-    return Saved(file, vm, when[1] if when else "the moment of its backup", raw, sizes)
+    return Saved(file, vm, when[1] if when else "the moment of its backup", raw, sizes, Label.find(text))
 
 
 def _list(value: str | list[str]) -> list[str]:

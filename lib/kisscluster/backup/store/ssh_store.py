@@ -1,15 +1,20 @@
-"""A folder on another machine as the store, reached by ssh. Each backup is an archive in it, NAME.tar.zst."""
+"""A folder on another machine as the store, reached by ssh. Each backup is an archive in it, NAME.tar.zst.
 
+Its label follows the compressed data as plain text, so that the server needs no zstd to show it.
+"""
+
+import base64
 import os
 import re
 import shlex
-from collections.abc import Sequence
+import struct
+from collections.abc import Callable, Sequence
 from contextlib import ExitStack, suppress
 
-from kisscluster.backup.store import reader, untrusted
-from kisscluster.backup.store.interface import COMMAND_TIMEOUT, Store
-from kisscluster.backup.store.mounts import MOUNTED
-from kisscluster.backup.store.names import ARCHIVE, DATE, by_age, guest, is_of
+from kisscluster.backup.store import label, reader, untrusted
+from kisscluster.backup.store.interface import COMMAND_TIMEOUT, Entry, Store
+from kisscluster.backup.store.mounts import mounted_script
+from kisscluster.backup.store.names import ARCHIVE, DATE, PLAIN, guest
 from kisscluster.backup.store.writer import Pipe, Target
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import Completed, Running, run
@@ -17,23 +22,34 @@ from kisscluster.base.ssh import SSH, STREAM, ask
 from kisscluster.hypervisor.block_filters import Disk
 
 ODD_NAME = "*[!A-Za-z0-9._/-]*"  # a shell pattern; a newline in a name would look like another backup
-# needs bash for pipefail, so that a failed zstd is noticed; prints the number of bytes sent
-SEND = 'set -o pipefail; { zstd -q | tee /dev/fd/3 | "$@" > /dev/null; } 3>&1 | wc -c'
+# needs bash for pipefail, so that a failed zstd is noticed; appends $0; prints the number of bytes sent
+SEND = 'set -o pipefail; { { zstd -q && base64 -d <<< "$0"; } | tee /dev/fd/3 | "$@" > /dev/null; } 3>&1 | wc -c'
 HEX = 'set -o pipefail; "$@" | od -An -vtx1'
 ZSTD, END = bytes.fromhex("28b52ffd"), 4096  # an archive's magic number; bytes that are read back from each end
-# prints the size of each archive, and of each folder that has its definition
-SIZES = f"""\
-for one in *_????-??-??_??????*; do case $one in {ODD_NAME}) continue ;; esac; test ! -L "$one" || continue; \
-if test -f "$one" || test -f "$one/${{one%_????-??-??_??????}}.yml"; then du -sk "./$one"; fi; done"""
+SKIPPABLE = 0x184D2A50  # the magic number of a frame that zstd ignores
+SIZES = "xargs du -sk 2> /dev/null; true"  # a backup may be deleted meanwhile
+# Prints one end of each file, below the line `==> NAME <==`. It starts no program for each file.
+ENDS = f"""\
+for one in {{files}}; \
+do case $one in {ODD_NAME}) ;; *) test -L "$one" || test ! -f "$one" || echo "./$one" ;; esac; done \
+| xargs {{end}} -c {label.SIZE} /dev/null /dev/null 2>&1 | LC_ALL=C tr -cd '\\n -~' \
+| {{{{ grep -e '^==> ' -e '^{{end}}: ' -e {label.MARK} || test $? = 1; }}}}"""
 
 
 def parse_sizes(lines: str) -> dict[str, int]:
-    found = re.findall(rf"^(\d{{1,15}})\s+\./(\S+_{DATE}(?:{re.escape(ARCHIVE)})?)$", lines, re.M)
-    return {name: int(size) << 10 for size, name in found}
+    return {name: int(size) << 10 for size, name in re.findall(r"^(\d{1,15})\s+(\S+)$", lines, re.M)}
+
+
+def parse_ends(lines: str) -> dict[str, str]:
+    """A file that cannot be read is named by the error, and has no text."""
+    parts = re.split(r"^(?:==> |(?:head|tail): .*?)\./([\w./-]+).*$", lines, flags=re.M)
+    return dict(zip(parts[1::2], parts[2::2], strict=True))
 
 
 class SshStore(Store):
     """`advice` is added to an error."""
+
+    ending = ARCHIVE
 
     def __init__(self, host: str, folder: str, advice: str = "") -> None:
         super().__init__(f"{host}:{folder}")
@@ -42,8 +58,8 @@ class SshStore(Store):
     def line(self, script: str) -> list[str]:
         return [*SSH, self.host, f"cd {shlex.quote(self.folder)} && {script}"]
 
-    def ask(self, script: str, timeout: float = COMMAND_TIMEOUT) -> Completed:
-        done = ask(self.line(script), timeout)
+    def ask(self, script: str, timeout: float = COMMAND_TIMEOUT, given: str = "") -> Completed:
+        done = ask(self.line(script), timeout, given)
         if done.status:
             raise Failure(Exit.UNAVAILABLE, f"{self}: {done.message or f'ssh exited with {done.status}'}{self.advice}")
         return done
@@ -52,31 +68,42 @@ class SshStore(Store):
         why = "not writable: expected a folder in which this user can create files"
         self.ask(f"if test ! -w .; then echo {why} >&2; false; fi", timeout)
 
-    def names(self, vm: str) -> list[str]:
-        return by_age(name for name in self.ask("ls -1q").stdout.splitlines() if is_of(vm, name, ARCHIVE))
+    def ends(self, script: str) -> dict[str, str]:
+        return parse_ends(self.ask(shlex.join(["sh", "-c", script]), untrusted.STALL_TIMEOUT).stdout)
 
-    def sizes(self) -> dict[str, int]:
-        return parse_sizes(self.ask(shlex.join(["sh", "-c", SIZES])).stdout)
+    def entries(self) -> dict[str, Entry]:
+        ends = self.ends(ENDS.format(files="*", end="tail"))
+        return {name: found for name in filter(PLAIN.fullmatch, ends) if (found := Entry.of(name, ends[name], ARCHIVE))}
+
+    def sizes(self, names: Sequence[str]) -> dict[str, int]:
+        return parse_sizes(self.ask(shlex.join(["sh", "-c", SIZES]), untrusted.STALL_TIMEOUT, "\n".join(names)).stdout)
 
     def target(self, vm: str) -> Target:
         return Archive(self, vm)
 
-    def source(self, name: str, scratch: str) -> reader.Source:
-        return reader.opened(self.address(name), scratch, guest(name))
+    def source(self, name: str, scratch: str, vm: str) -> reader.Source:
+        return reader.opened(self.address(name), scratch, vm, self.ending)
 
-    def remove(self, names: Sequence[str]) -> bool:
+    def remove(self, names: Sequence[str], deleted: Callable[[str], object]) -> bool:
         for name in names:
             self.ask(f"rm -f {shlex.quote(name)}")
+            deleted(name)
         return True
 
 
 class PeerFolder(SshStore):
     """The other node's local store, whose backups are folders."""
 
-    def names(self, vm: str) -> list[str]:
-        each = f'case $file in {ODD_NAME}) ;; *) test ! -f "$file" || dirname "$file" ;; esac'
-        script = f"{MOUNTED} && for file in {vm}_*/{vm}.yml; do {each}; done"
-        return by_age(name for name in self.ask(script).stdout.splitlines() if is_of(vm, name))
+    ending = ".tar"  # in that form a folder is sent
+
+    def entries(self) -> dict[str, Entry]:
+        out = {}
+        for path, head in self.ends(f"{mounted_script()} && {ENDS.format(files='*/*.yml', end='head')}").items():
+            name, _, file = path.partition("/")
+            found = Entry.of(name, head) if PLAIN.fullmatch(name) else None
+            if found and (found.label or file == f"{guest(name)}.yml"):
+                out[name] = found
+        return out
 
 
 class Archive(Pipe):
@@ -117,8 +144,10 @@ class Archive(Pipe):
         source, self.out = os.pipe2(os.O_CLOEXEC)
         os.set_blocking(self.out, False)  # a hung server costs one backup, not the whole night
         self.pipe = self.opened.enter_context(os.fdopen(self.out, "wb", buffering=0))
+        text = f"\n{self.label}\n".encode()
+        frame = base64.b64encode(struct.pack("<II", SKIPPABLE, len(text)) + text).decode()
         try:
-            return self.opened.enter_context(Running(["bash", "-c", SEND, "bash", *self._line()], source=source))
+            return self.opened.enter_context(Running(["bash", "-c", SEND, frame, *self._line()], source=source))
         finally:
             os.close(source)
 
@@ -136,7 +165,8 @@ class Archive(Pipe):
         self._read_back(self.sender.result().stdout.strip())
         part, file = shlex.quote(self.part), shlex.quote(self.file)
         # mv would follow a link to a folder, and not every server has mv -T
-        self.store.ask(f"rm -f {file} && mv {part} {file} && test -f {file}")
+        is_free = f"if test -f {file} && test ! -L {file}; then echo {file} exists already >&2; false; fi"
+        self.store.ask(f"{is_free} && rm -f {file} && mv {part} {file} && test -f {file}")
         self.part = ""
 
     def _read_back(self, sent: str) -> None:

@@ -28,6 +28,7 @@ SERVE = 'umask 0; exec setpriv --pdeathsig TERM "$@"'
 LAST_STEP = 0.02  # seconds in which QEMU ends a job that has sent everything
 CLUSTER = 1 << 16  # bytes; qemu-nbd serves whole clusters
 DEFAULTS = "_defaults.yml"  # the pair's defaults; not a valid guest name
+PAIR_FILES = "files.tar.gz"  # in a saved pair
 SMALL = {extra.file: volume for volume, extra in EXTRA_VOLUMES.items()}
 
 
@@ -49,12 +50,13 @@ class Folder:
 
     ending, has_checksums = "qcow2", True
     was_locked = False
+    label = ""
 
     def __init__(self, where: str, vm: str) -> None:
         if not os.path.isdir(where):
             raise Failure(Exit.USAGE, f"{where}: expected an existing folder, or - for stdout")
         self.where, self.vm = os.path.abspath(where), vm
-        name = new_name(vm)
+        name = self.name = new_name(vm)
         self.place, self.part = f"{self.where}/{name}", f"{self.where}/.{name}.part"
         self.made = self.place
         self.files: dict[str, IO[bytes]] = {}
@@ -147,6 +149,7 @@ def _made_by(command: list[str]) -> bytes:
 class Pipe:
     ending, has_checksums, place = "raw", True, ""
     out, made, where = 1, "", ""
+    label = ""  # set it before begin()
     was_locked = False  # it has failed only because another program had locked the store
 
     def __init__(self, vm: str) -> None:

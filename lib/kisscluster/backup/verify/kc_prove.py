@@ -8,8 +8,16 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager, nullcontext, suppress
 from os.path import basename
 
-from kisscluster.backup.nightly import job_history
-from kisscluster.backup.nightly.jobs import BACKUP, PROVE, PROVE_BAD, PROVE_READ, WEEK, last_success, unreadable
+from kisscluster.backup.nightly import job_history, last_backup
+from kisscluster.backup.nightly.jobs import (
+    BACKUP,
+    PROVE,
+    PROVE_BAD,
+    PROVE_READ,
+    last_success,
+    read_interval,
+    unreadable,
+)
 from kisscluster.backup.nightly.schedule import MAX_DURATION
 from kisscluster.backup.restore_fit import missing
 from kisscluster.backup.store import saved_definition
@@ -161,7 +169,7 @@ class Reading:
             raise
 
     def find(self) -> Source:
-        expected = self.own and job_history.read(self.local, BACKUP, self.own.name)  # a new guest has no backup yet
+        expected = self.own and last_backup.of(self.local, self.own)  # a new guest has no backup yet
         with self.recording_failure() if expected else nullcontext():
             return find_backup(self.local, self.call.options.backup, self.call.options.scratch).source
 
@@ -178,14 +186,14 @@ class Reading:
         return ""
 
     def read_if_due(self, definition: Saved) -> str:
-        """For a guest that is too large for a boot test. The test is retried hourly, but one read a week is enough."""
+        """For a guest that is too large for a boot test. The test is retried hourly, but the read is not."""
         if not self.own or self.call.dry:
             return ""
         read = last_success(self.local, PROVE_READ, self.own.name)
         if unreadable(self.local, self.own):
             due = read < max(clock.wall() - MAX_DURATION, last_success(self.local, BACKUP, self.own.name) + 1)
         else:
-            due = read < clock.wall() - WEEK
+            due = read < clock.wall() - read_interval(self.local)
         if not due:
             return ""
         with closing(self.find()) as backup:
@@ -208,6 +216,9 @@ def work(call: Call) -> int:
     with closing(reading.find()) as backup:
         with reading.recording_failure():
             definition = definition_of(backup)
+            if reading.own and reading.own.name != definition.vm:  # it was renamed since
+                raw = definition.raw | {"identity": definition.identity}
+                definition = definition._replace(vm=reading.own.name, raw=raw)
             vm = machine(local, definition)
         with call.locked(PROVING, 0):
             test = BootTest(call, local, vm)

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from itertools import accumulate
 
-from kisscluster.backup.api import COMPARISON_RECORDS, DISK_RECORDS
+from kisscluster.backup.api import COMPARISON_RECORDS, DISK_RECORDS, LAST_BACKUP_RECORDS
 from kisscluster.base.definition_text import size_text
 from kisscluster.cluster.api import FAILED_DISK
 from kisscluster.configure.decide import conf_text, steps
@@ -22,7 +22,7 @@ Stage = Callable[[Guest, Node], Iterable[Step]]
 COPY_MARKS = ("ahead/", "split-brain/")
 REMOVED_WITH_DISKS = (*COPY_MARKS, IMPORT, *DISK_RECORDS)
 # Without them a comparison would count as the first one, and a domain controller would think that it was restored.
-MOVED_BY_RENAME = (*COMPARISON_RECORDS, "words/generation/")
+MOVED_BY_RENAME = (*COMPARISON_RECORDS, *LAST_BACKUP_RECORDS, "words/generation/")
 
 
 def take(stage: Stage, guest: Guest) -> list[Step]:

@@ -5,7 +5,15 @@ import shlex
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from kisscluster.backup.api import BACKUP, COMPARE, PROVE, find_overdue, find_unproven, last_success
+from kisscluster.backup.api import (
+    COMPARE,
+    PROVE,
+    backed_up,
+    find_overdue,
+    find_unproven,
+    find_unsaved_pair,
+    last_success,
+)
 from kisscluster.base import clock
 from kisscluster.base.config import Vm, vm_names
 from kisscluster.base.finding import DISK_REMEDIES
@@ -44,7 +52,7 @@ from kisscluster.monitoring.status.ping_target import find_inner_ping
 from kisscluster.monitoring.status.room import find_shortage
 
 LINKS = ("storage", "production", "ping", "trace")
-DONE = {"backup": BACKUP, "compared": COMPARE, "booted": PROVE}  # the keys of kc-status --json
+DONE = {"compared": COMPARE, "booted": PROVE}  # the keys of kc-status --json
 
 
 def named(local: LocalNode, found: list[Problem]) -> list[Problem]:
@@ -99,7 +107,7 @@ def look(local: LocalNode) -> Overview:
     found += find_hung(local, node)
     if not node.alive:
         found += find_resets(local)
-    found += not_yet
+    found += not_yet + find_unsaved_pair(local)
     of_absent = tuple(f"{config.vm_folder}/{vm}.conf:" for vm in absent)
     found += config_problems(local, [line for line in errors if not line.startswith(of_absent)])
     found = power_supply.with_power_problems(local, node, power, found)
@@ -164,7 +172,7 @@ def add_guests(local: LocalNode, seen: Overview, diskless: set[str], absent: set
         summary = snapshots.summary(snapshot)
         seen.remarks.extend(problems.void_snapshot(name, snapshot, str(summary.get("since")), facts.unfinished))
         row = vm_row(local, node, conf, facts, found, lacking.get(name))
-        done = {key: last_success(local, task, name) for key, task in DONE.items()}
+        done = {"backup": backed_up(local, conf)} | {key: last_success(local, task, name) for key, task in DONE.items()}
         seen.vms.append(row | {"older": name in outdated, "snapshot": summary} | done)
         if name in absent:
             found = [item for item in found if not is_explained_by_absence(item, name in configured)]

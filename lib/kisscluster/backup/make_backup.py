@@ -1,0 +1,145 @@
+"""Make one backup, record it, and delete the old ones."""
+
+import os
+from collections.abc import Callable, Iterable
+
+from kisscluster.backup import pruning
+from kisscluster.backup.catalogue import Guest
+from kisscluster.backup.disk_copy import DiskCopy, chosen
+from kisscluster.backup.masking import masked
+from kisscluster.backup.nightly import job_history, last_backup
+from kisscluster.backup.nightly.last_backup import LOST, NONE, Last
+from kisscluster.backup.store import checksums, saved_definition
+from kisscluster.backup.store.contents import Contents, guest_of, labelled
+from kisscluster.backup.store.interface import Store
+from kisscluster.backup.store.writer import DEFAULTS, SMALL, Folder, Pipe, Target, image
+from kisscluster.base import clock
+from kisscluster.base.cleanup import Undo
+from kisscluster.base.cli import Call, error_text
+from kisscluster.base.config import Vm
+from kisscluster.base.definition_text import skip_mistake
+from kisscluster.base.definition_yaml import read_keys, read_text
+from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.signals import Signalled
+from kisscluster.hypervisor.block_filters import Disk
+from kisscluster.hypervisor.hardware import EXTRA_VOLUMES
+
+TRIES = 4  # the peer can lock the store just after we have found it free
+FULL = ("no space left", "almost full", "quota exceeded")
+Mask = Callable[[str], str]
+
+
+def definition(backup: DiskCopy, target: Target, every: list[Disk], small: Iterable[str], mask: Mask) -> str:
+    vm, folder = backup.vm, backup.local.config.definitions
+    when = clock.format_time(clock.wall(), "%Y-%m-%d %H:%M:%S %z")
+    skipped = tuple(disk.number for disk in every if disk not in chosen(vm, every))
+    if skipped != vm.backup_skip:
+        why = skip_mistake(vm.backup_skip, len(every))
+        backup.call.log(f"warning: {vm.name}: key backup_skip, value {', '.join(map(str, vm.backup_skip))}: {why}")
+    # `import` fills the disks in their order, so it ends at a gap
+    files = {"import": [image(disk, target) for disk in every[: min(skipped, default=None)]]}
+    files |= {EXTRA_VOLUMES[SMALL[name]].image_key: [name] for name in small}
+    defaults = read_keys(f"{folder}/defaults.yml")
+    pool = read_keys(f"{folder}/vm/{vm.name}.yml").get("pool")
+    sizes = [disk.size for disk in every]
+    remarks = [f"# {target.label}", *([checksums.PROMISE] if target.has_checksums else [])]
+    saved = vm._replace(backup_skip=skipped, extra=mask(vm.extra), backup=mask(vm.backup))
+    return saved_definition.for_backup(saved, when, target.place, sizes, files, defaults, pool, remarks)
+
+
+def save(backup: DiskCopy, target: Target, mask: Mask) -> bool:
+    size = sum(disk.size for disk in chosen(backup.vm, backup.disks()))
+    target.begin(size)
+    every, volumes, frozen = backup.capture()
+    disks = chosen(backup.vm, every)
+    small = {name: volumes[number] for name, number in SMALL.items() if number in volumes}
+    target.put(f"{backup.vm.name}.yml", definition(backup, target, every, small, mask).encode())
+    if common := read_text(f"{backup.local.config.definitions}/defaults.yml"):
+        target.put(DEFAULTS, mask(common).encode())
+    for name, data in small.items():
+        target.put(name, data)
+    before = 0
+    for disk in disks:
+        backup.send(disk, target, before, size)
+        before += disk.size
+    backup.check_unchanged()
+    target.finish()
+    return frozen
+
+
+def save_or_undo(backup: DiskCopy, target: Target, where: Store | None) -> bool:
+    """Run save(). However it ends, restore the guest's QEMU and remove an incomplete backup."""
+
+    def clean_up(last: str) -> None:
+        try:
+            backup.clean_up(last)
+        finally:  # the guest comes first: a remote store may be slow
+            target.undo()
+
+    try:
+        target.make()
+        with Undo(clean_up), backup.opened():
+            return save(backup, target, masked if where and not where.is_encrypted else str)
+    except (Failure, OSError) as failure:
+        backup.call.draw("")
+        why = backup.abort_reason() or error_text(failure)
+        if where and any(sign in why.lower() for sign in FULL):
+            why += "; to free space, lower `backups`, and type: kc-backup --prune --all"
+        status = getattr(failure, "status", Exit.UNAVAILABLE)
+        kind = Signalled if isinstance(failure, Signalled) else Failure
+        raise kind(status, f"{backup.vm.name}: no backup: {why}") from None
+
+
+def target_of(call: Call, vm: Vm, where: Store | None) -> Target:
+    if where is None:
+        return Pipe(vm.name) if call.options.target == "-" else Folder(call.options.target, vm.name)
+    return where.target(vm.name)
+
+
+def check_last(backup: DiskCopy, found: Contents, guest: Guest) -> Last | None:
+    """Return the record of the last backup if the store still has it. kc-status must not count one that is gone."""
+    if not (last := last_backup.in_store(backup.local, backup.vm)):
+        return None
+    if found.has_last(guest) or (there := Contents(backup.local, found.store).try_reading(on_peer=True)).has_last(
+        guest
+    ):
+        return last
+    if not there.errors:
+        record(backup, last._replace(guest=last_backup.guest_mark(backup.vm), stop=LOST))
+    return None
+
+
+def record(backup: DiskCopy, last: Last) -> None:
+    job_history.write_records(backup.call, backup.local, last.records(backup.vm.name, clock.wall()))
+
+
+def back_up(backup: DiskCopy, where: Store | None, tries: int = TRIES) -> tuple[str, bool]:
+    """Return the backup's location, and whether the file systems were frozen."""
+    call, local, vm, target = backup.call, backup.local, backup.vm, None
+    try:
+        with call.locked(f"lock/{vm.name}:backup", 0):
+            found, guest = Contents(local, where).read(), guest_of(local, vm)
+            last = check_last(backup, found, guest) if where else None
+            if last and call.options.nightly and last.stop == backup.stop != NONE:
+                record(backup, last)  # the guest was stopped all the time
+                return last.address, False
+            found.await_free_name(vm.name)
+            target = target_of(call, vm, where)
+            label = found.next_label(guest, target.name, by_hand=not call.options.nightly)
+            target.label = str(label)
+            frozen = save_or_undo(backup, target, where)
+            call.draw("")
+            if where:
+                name, mark = os.path.basename(target.made), last_backup.guest_mark(vm)
+                last = Last(int(clock.wall()), target.made, name, label.serial, label.pair, mark, backup.stop)
+                record(backup, last)
+                where.remember_mount()
+                found.add(where, [labelled(name, label)])
+                pruning.after_backup(call, found, where, vm, guest._replace(last=last))
+    except Failure:
+        may_retry = target and target.was_locked and tries > 1
+        if where is None or not may_retry:
+            raise
+        where.wait_until_free(lambda why: call.log(f"{vm.name}: waiting: {why}"))
+        return back_up(backup, where, tries - 1)
+    return target.made, frozen

@@ -1,0 +1,111 @@
+"""The definition of a guest that a restore creates."""
+
+import glob
+import os
+import re
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+
+from kisscluster.backup.store import saved_definition
+from kisscluster.backup.store.saved_definition import ALWAYS_SAVED, NAMES, Saved
+from kisscluster.backup.store.writer import DEFAULTS
+from kisscluster.base.atomic_write import replace
+from kisscluster.base.cli import Call
+from kisscluster.base.config import Config
+from kisscluster.base.definition_text import NUMBERS, yaml_value
+from kisscluster.base.definition_yaml import read_keys, read_text
+from kisscluster.base.exits import Exit, Failure
+from kisscluster.hypervisor.hardware import identity
+
+OF_CREATION = (*NAMES, "iso", "was")  # they name files and guests that are gone
+WITH_VALUE = re.compile(rf"^(?:{'|'.join(OF_CREATION)}) *:.*\n(?:[ \t\]-].*\n)*", re.M)
+
+
+def is_retired(file: str) -> bool:
+    return read_keys(file).get("state") == "absent"
+
+
+def has_left_disks(file: str) -> bool:
+    """kc-configure may not have applied `remove_disks` yet, or may have refused it."""
+    if not is_retired(file):
+        return False
+    folder, name = os.path.split(file.removesuffix(".yml"))
+    with suppress(KeyError, TypeError):
+        if any(os.path.exists(disk["path"]) for disk in read_keys(f"{folder}/../{NUMBERS}")[name]["disks"]):
+            return True
+    return not read_keys(file).get("remove_disks")
+
+
+def wider_retention(keep: int, periods: Sequence[str], own_keep: int, own_periods: Sequence[str]) -> dict[str, object]:
+    """The keys that keep all that the old pair kept. From an untrusted store, they may only keep more."""
+
+    def counts(periods: Sequence[str]) -> dict[str, int]:
+        return dict(sorted((unit, int(count)) for count, unit in map(str.split, periods) if int(count)))
+
+    out: dict[str, object] = {"backups": keep} if keep > own_keep else {}
+    if (both := counts([*periods, *own_periods])) != counts(own_periods):
+        out["backup_keep"] = [f"{count} {unit}" for unit, count in both.items()]
+    return out
+
+
+class NewDefinition:
+    def __init__(self, config: Config, name: str, saved: Saved, is_clone: bool) -> None:
+        self.config, self.saved, self.is_clone = config, saved, is_clone
+        self.file, self.defaults = f"{config.definitions}/vm/{name}.yml", f"{config.definitions}/defaults.yml"
+
+    @property
+    def exists(self) -> bool:
+        return os.path.exists(self.file) and not is_retired(self.file)
+
+    def own_keys(self) -> dict[str, object]:
+        return {**read_keys(self.defaults), **(read_keys(self.file) if self.exists else {})}
+
+    def lacking(self) -> list[str]:
+        """The keys that the guest had, and that only a person may give back to it."""
+        own = self.own_keys()
+        return [key for key in self.saved.needs_approval if own.get(key, "socket") == "socket"]
+
+    def check(self) -> None:
+        self.saved.values()  # report a wrong value before the disks are read
+        own = str(self.own_keys().get("identity") or "")
+        if own and identity(own) != self.saved.uuid and not self.is_clone:
+            why = f"key identity, value {own!r}: expected {self.saved.identity}, as in the backup"
+            raise Failure(Exit.UNSAFE, f"{self.file}: {why}; or restore it under another name with --as")
+
+    def write(self, call: Call, origin: str, defaults: str, retention: Mapping[str, object]) -> None:
+        """`defaults`: those of the backup; only a pair without any definition gets them."""
+        folder, nodes = os.path.dirname(self.file), [node.name for node in self.config.nodes]
+        os.makedirs(folder, exist_ok=True)
+        if defaults and not (os.path.exists(self.defaults) or glob.glob(f"{glob.escape(folder)}/*")):
+            common = saved_definition.read_keys(f"{origin}/{DEFAULTS}", "", defaults)
+            _write(call, self.defaults, common, saved_definition.defaults(common, origin, nodes))
+        if not self.exists:
+            text = saved_definition.definition(self.saved, origin, self.config.me.name, nodes, self.is_clone)
+            _write(call, self.file, self.saved, text)
+        self._adapt(call, retention)
+
+    def _adapt(self, call: Call, retention: Mapping[str, object]) -> None:
+        """An existing definition was written to create the guest from other sources. numbers.yml may be lost, too."""
+        own, saved, common = self.own_keys(), self.saved.values(), read_keys(self.defaults)
+        if not (old := read_text(self.file)) or not (stated := read_keys(self.file)):
+            return  # kc-configure reports its error
+        added = {key: saved[key] for key in ALWAYS_SAVED if key in saved} | dict(retention)
+        if not self.is_clone:
+            added["identity"] = self.saved.identity
+        added = {key: value for key, value in added.items() if key not in own}
+        added |= {key: [] for key in OF_CREATION if common.get(key)}
+        dropped = [key for key in OF_CREATION if stated.get(key)]
+        if dropped or any(key not in stated for key in added):
+            text = WITH_VALUE.sub(lambda found: re.sub(r"(?m)^(?=.)", "# ", found[0]), old.rstrip() + "\n")
+            text += "".join(f"{key}: {yaml_value(value)}\n" for key, value in added.items())
+            replace(self.file, text.encode(), synced=True)
+        if dropped:
+            call.log(
+                f"{self.file}: the disks come from the backup, so these keys are now comments: {', '.join(dropped)}"
+            )
+
+
+def _write(call: Call, file: str, saved: Saved, text: str) -> None:
+    replace(file, text.encode(), synced=True)
+    if saved.refused:
+        call.log(f"not accepted from the backup: {', '.join(saved.refused)}; see the comment in {file}")

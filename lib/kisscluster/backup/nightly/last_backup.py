@@ -1,0 +1,72 @@
+"""What the nodes remember of a guest's last backup. kc-status reads only this, and never asks the store."""
+
+import os
+import re
+import zlib
+from contextlib import suppress
+from typing import NamedTuple
+
+from kisscluster.backup.nightly import job_history
+from kisscluster.backup.retention import policy_of
+from kisscluster.base.config import Vm
+from kisscluster.base.state import TEXT, as_value
+from kisscluster.cluster.api import LocalNode
+
+BACKUP = "backup"  # when and where it was made
+DETAILS = "backup.last"  # its other fields, and when the store last had it
+NONE, LOST = "-", "lost"
+
+
+class Last(NamedTuple):
+    """A record of release 0.4 or older has only the first four fields."""
+
+    when: int
+    address: str  # in ASCII, and perhaps cut off
+    name: str
+    serial: int
+    pair: str = ""
+    guest: str = ""  # guest_mark()
+    stop: str = NONE  # stopped_rules.stop_mark() if the guest was stopped; LOST if the store no longer has a backup
+
+    def records(self, vm: str, now: float) -> job_history.Records:
+        details = " ".join([self.name, str(self.serial), self.pair or NONE, self.guest, self.stop])
+        return {
+            f"{BACKUP}/{vm}": job_history.Record(self.when, self.address),
+            f"{DETAILS}/{vm}": job_history.Record(int(now), details),
+        }
+
+    def is_in(self, store: str) -> bool:
+        if "/" not in self.address:
+            return True
+        made = _spelling(os.path.dirname(self.address))
+        return _spelling(store).startswith(made) if len(self.address) >= TEXT else _spelling(store) == made
+
+
+def _spelling(store: str) -> str:
+    """Neither a password nor further slashes make it another store."""
+    return as_value(os.path.normpath(re.sub("/+", "/", re.sub(r"://.*@", "://", store))))
+
+
+def guest_mark(vm: Vm) -> str:
+    return f"{zlib.crc32((vm.identity or vm.name).lower().encode()):08x}"
+
+
+def by_name(local: LocalNode, name: str) -> Last | None:
+    made, details = (job_history.read(local, kind, name) for kind in (BACKUP, DETAILS))
+    if made and details and details.when >= made.when:  # an older release writes only the first record
+        with suppress(ValueError):
+            backup, serial, pair, guest, stop = details.text.split()
+            return Last(made.when, made.text, backup, int(serial), "" if pair == NONE else pair, guest, stop)
+    return Last(made.when, made.text, os.path.basename(made.text), made.when) if made else None
+
+
+def of(local: LocalNode, vm: Vm) -> Last | None:
+    """The record of an earlier guest with this name does not count."""
+    last = by_name(local, vm.name)
+    return last if last and last.guest in ("", guest_mark(vm)) else None
+
+
+def in_store(local: LocalNode, vm: Vm) -> Last | None:
+    """The last backup, if it is in the store that the guest has now."""
+    last, store = of(local, vm), policy_of(local.config, vm).store
+    return last if last and store and last.is_in(store) and last.stop != LOST else None

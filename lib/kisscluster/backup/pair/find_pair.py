@@ -1,0 +1,64 @@
+"""Find the saved pair that kc-restore --all is to bring back, and read it."""
+
+from contextlib import closing
+from typing import NamedTuple
+
+from kisscluster.backup.catalogue import Backup
+from kisscluster.backup.pair import files, guest_list
+from kisscluster.backup.pair.save import UUID
+from kisscluster.backup.store import checksums
+from kisscluster.backup.store.contents import Contents, store_of
+from kisscluster.backup.store.find_backup import as_configured, offering
+from kisscluster.backup.store.label import pair_name
+from kisscluster.backup.store.names import OF_PAIR
+from kisscluster.backup.store.untrusted import BadFile
+from kisscluster.backup.store.writer import PAIR_FILES
+from kisscluster.base.config_text import as_text
+from kisscluster.base.exits import Exit, Failure
+from kisscluster.cluster.api import LocalNode
+
+BEGUN = "restored/begun"  # a state file: the saved pair whose guests are not all back yet
+
+
+class SavedPair(NamedTuple):
+    backup: Backup
+    guests: list[guest_list.Member]
+    archive: bytes
+
+
+def find_pair(local: LocalNode, typed: str) -> tuple[Contents, SavedPair]:
+    """`typed`: nothing, a store, the name of a saved pair, or both with a slash between them."""
+    place, _, name = typed.rstrip("/").rpartition("/")
+    if not name.startswith(OF_PAIR):
+        place, name = typed, ""
+    if place and not (place.startswith("/") or ":" in place):
+        raise Failure(Exit.USAGE, f"--all {typed}: expected a store such as /srv/backup, or the name of a saved pair")
+    store = as_configured(local, place) if place else store_of(local, None, "name the store: kc-restore --all STORE")
+    found = Contents(local, store).try_reading().try_reading(on_peer=True)
+    saves = [one for one in found.catalogue.by_uuid[UUID] if one.vm.startswith(OF_PAIR)]
+    named = [one for one in saves if one.name == (name or local.state.read(BEGUN))]
+    latest = named if named or name else found.catalogue.latest_pairs(saves)
+    if not latest:
+        advice = "releases up to 0.4 save none: restore each guest by its name, which kc-restore lists"
+        why = "; ".join(found.errors) or advice
+        raise Failure(Exit.UNAVAILABLE, f"expected {name or 'a saved pair'} in {store}, found none: {why}")
+    prefix = f"--all {place.rstrip('/')}/" if place else "--all "
+    if len(latest) > 1:
+        whose = {one: "this pair" if one.pair == found.catalogue.pair else pair_name(one.pair) for one in latest}
+        lines = [f"  kc-restore {prefix}{one.name}  # {whose[one]}" for one in latest]
+        raise Failure(Exit.UNSAFE, "\n".join([f"{store} has several pairs: name one", *lines]))
+    [best] = latest
+    with offering([f"{prefix}{one.name}" for one in saves[: saves.index(best)] if one.pair == best.pair]):
+        return found, _read(found, best)
+
+
+def _read(found: Contents, backup: Backup) -> SavedPair:
+    listed = f"{backup.vm}.yml"
+    with closing(found.source(backup, "")) as source:
+        read = source.files((listed, PAIR_FILES, checksums.FILE), 2 * files.MAX_SIZE)
+    if not {listed, PAIR_FILES} <= read.keys():
+        raise BadFile(f"{source}: incomplete: expected {listed} and {PAIR_FILES}")
+    if not source.checks_itself:
+        sums = {name: checksums.of_bytes(read[name]) for name in (listed, PAIR_FILES)}
+        checksums.verify(str(source), as_text(read.get(checksums.FILE, b"")), sums, read)
+    return SavedPair(backup, guest_list.parse(f"{source}/{listed}", read[listed]), read[PAIR_FILES])

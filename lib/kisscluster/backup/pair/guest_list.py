@@ -1,0 +1,69 @@
+"""The list of a pair's guests, as it is saved. It comes back from an untrusted store, so each value is checked."""
+
+import json
+import re
+from typing import NamedTuple
+
+from kisscluster.backup.nightly import last_backup
+from kisscluster.backup.retention import PERIODS, policy_of
+from kisscluster.backup.store.contents import uuid_of
+from kisscluster.backup.store.label import Label
+from kisscluster.backup.store.restic import without_password
+from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.state import is_uuid, is_vm_name
+from kisscluster.cluster.api import DRILL_GUEST, MAX_GUESTS, LocalNode, facts_of_all, known_vms
+
+PERIOD = re.compile(rf"[0-9]{{1,5}} ({'|'.join(PERIODS)})")
+
+
+class Member(NamedTuple):
+    """`store`, `backups` and `backup_keep` are those that applied to it. The rest describes its last backup."""
+
+    name: str
+    uuid: str
+    runs: bool
+    store: str
+    backups: int
+    backup_keep: list[str]
+    last: str
+    serial: int
+    pair: str
+
+    @property
+    def is_valid(self) -> bool:
+        if list(map(type, self)) != [str, str, bool, str, int, list, str, int, str]:
+            return False
+        has_periods = all(PERIOD.fullmatch(str(period)) for period in self.backup_keep)
+        return is_vm_name(self.name) and is_uuid(self.uuid) and 1 <= self.backups <= 10000 and has_periods
+
+
+def members(local: LocalNode) -> list[Member]:
+    """The guests in their start order."""
+    out = []
+    for vm, _, facts in facts_of_all(local, known_vms(local)[0]):
+        if vm.name != DRILL_GUEST:
+            policy, last = policy_of(local.config, vm), last_backup.of(local, vm)
+            runs = not (facts.stopped or facts.me.off or facts.peer.off)
+            kept = without_password(policy.store), policy.keep, list(policy.periods)
+            made = (last.name, last.serial, last.pair) if last else ("", 0, "")
+            out.append(Member(vm.name, uuid_of(vm), runs, *kept, *made))
+    return out
+
+
+def render(label: Label, guests: list[Member]) -> bytes:
+    """YAML, with JSON on each line."""
+    return "".join([f"# {label}\n", *(f"- {json.dumps(one._asdict())}\n" for one in guests)]).encode()
+
+
+def parse(file: str, text: bytes) -> list[Member]:
+    out: dict[str, Member] = {}
+    for number, line in enumerate(text.splitlines()[1:], 2):
+        try:
+            found = json.loads(line.removeprefix(b"- "))
+            one = Member(*(found[key] for key in Member._fields))  # a later release may add keys
+        except (ValueError, TypeError, KeyError, RecursionError):
+            one = None
+        if not one or not one.is_valid or one.name in out or len(out) >= MAX_GUESTS:
+            raise Failure(Exit.CONFIG, f"{file}: line {number}: expected one of at most {MAX_GUESTS} different guests")
+        out[one.name] = one
+    return list(out.values())

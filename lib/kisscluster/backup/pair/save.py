@@ -1,0 +1,89 @@
+"""Save the pair into each of its stores. Both nodes do that, because their networks and hooks may differ."""
+
+import zlib
+from contextlib import suppress
+
+from kisscluster.backup import pruning
+from kisscluster.backup.catalogue import Backup, Guest
+from kisscluster.backup.nightly.job_history import Record
+from kisscluster.backup.nightly.jobs import DAYS, PAIR_FAILED, PAIR_SAVED
+from kisscluster.backup.nightly.last_backup import Last
+from kisscluster.backup.nightly.schedule import RETRY_DELAY
+from kisscluster.backup.pair import files, guest_list
+from kisscluster.backup.retention import Policy, policy_of, surplus
+from kisscluster.backup.store.contents import Contents, configured_stores, opened
+from kisscluster.backup.store.interface import Locked, Store
+from kisscluster.backup.store.names import OF_PAIR
+from kisscluster.backup.store.writer import PAIR_FILES
+from kisscluster.base import clock
+from kisscluster.base.cli import Call, error_text
+from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.signals import Signalled
+from kisscluster.cluster.api import LocalNode, known_vms, state_files
+
+UUID = "00000000-0000-0000-0000-000000000000"  # in the label, in place of a guest's
+KEPT = Policy("", (), 30, ("12 months",))
+TRIED = "tried/pair"  # below /run/kisscluster: when kc-night last began a save that has not succeeded
+
+
+def digest(local: LocalNode, guests: list[guest_list.Member]) -> str:
+    settled = [one._replace(last="", serial=0, pair="") for one in guests]
+    return f"{zlib.crc32(ascii((settled, configured_stores(local))).encode()):08x}"
+
+
+def is_due(local: LocalNode) -> bool:
+    """Each night, and when the list of guests has changed. A node with another configuration may have an old list."""
+    node, now, vms = state_files.node_facts(local), clock.wall(), known_vms(local)[0]
+    saved, tried = Record.parse(local.state.read(PAIR_SAVED)), Record.parse(local.run.read(TRIED))
+    waits = tried is not None and 0 <= now - tried.when < RETRY_DELAY
+    is_unsure = node.stale or node.links.starting or node.me.leaving or (node.alive and node.conflict)
+    if waits or is_unsure or not configured_stores(local) or not (vms or saved):
+        return False
+    times = clock.recent_times({at for vm in vms for at in policy_of(local.config, vm).at}, now, DAYS)
+    is_of_tonight = saved is not None and max(times, default=0) <= saved.when <= now
+    return not (saved and is_of_tonight and saved.text == digest(local, guest_list.members(local)))
+
+
+def save(call: Call, local: LocalNode, continues: Backup | None = None) -> None:
+    """`continues`: the saved pair whose guests this one has restored."""
+    if not call.runner.announce("kc-backup --pair"):
+        return
+    guests, errors = guest_list.members(local), []
+    with call.locked("lock/_pair:backup"):
+        for text in configured_stores(local):
+            try:
+                _save_into(call, local, opened(local, text), guests, continues)
+            except Signalled:
+                raise
+            except (Failure, OSError) as failure:
+                errors.append(error_text(failure))
+    if errors:
+        raise Failure(Exit.UNAVAILABLE, f"the pair's settings are not saved: {'; '.join(errors)}")
+    local.state.write(PAIR_SAVED, str(Record(int(clock.wall()), digest(local, guests))), durable=True)
+    local.state.remove(PAIR_FAILED)
+    local.run.remove(TRIED)
+
+
+def _save_into(
+    call: Call, local: LocalNode, store: Store, guests: list[guest_list.Member], continues: Backup | None
+) -> None:
+    name, found = f"{OF_PAIR}{local.config.me.name}", Contents(local, store).read()
+    last = Last(0, "", continues.name, continues.serial, continues.pair) if continues else None
+    archive = files.pack(local.config, store.is_encrypted)
+    found.await_free_name(name)
+    store.remember_mount()
+    target = store.target(name)
+    label = found.next_label(Guest(name, UUID, last), target.name, by_hand=False)
+    target.label = str(label)
+    target.make()
+    try:
+        target.begin(len(archive))
+        target.put(f"{name}.yml", guest_list.render(label, guests))
+        target.put(PAIR_FILES, archive)
+        target.finish()
+    finally:
+        target.undo()
+    own = [one for one in found.catalogue.by_vm[name] if one.pair == label.pair and not one.protected]
+    if (old := surplus(own, KEPT, clock.wall())) and not pruning.doubt(local, None, own):
+        with suppress(Locked):
+            pruning.delete(call, store, old)

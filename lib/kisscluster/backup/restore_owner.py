@@ -1,0 +1,88 @@
+"""Which guest a backup may be written to, and how a restored guest takes over its earlier backups."""
+
+import shlex
+
+from kisscluster.backup.nightly import job_history, last_backup
+from kisscluster.backup.nightly.last_backup import Last
+from kisscluster.backup.retention import policy_of, surplus
+from kisscluster.backup.stopped_rules import stop_mark
+from kisscluster.backup.store.contents import Contents, former_names, guest_of, opened, pair_of, uuid_of
+from kisscluster.backup.store.find_backup import Chosen
+from kisscluster.backup.store.label import pair_name
+from kisscluster.backup.store.saved_definition import Saved
+from kisscluster.base import clock
+from kisscluster.base.cli import Call
+from kisscluster.base.config import Vm, vm_names
+from kisscluster.base.exits import Exit, Failure
+from kisscluster.cluster.api import LocalNode, checked_vm_name, kernel, known_vms, read_flag
+
+
+def _again(chosen: Chosen, name: str) -> str:
+    return shlex.join(["kc-restore", str(chosen.source), "--as", name])
+
+
+def guest_for(local: LocalNode, chosen: Chosen, saved: Saved, typed: str | None) -> tuple[str, bool]:
+    """Return the guest's name, and whether it is a clone. `typed`: the name after --as.
+
+    Only the pair's own files can prove that a guest was renamed; the backup is untrusted.
+    """
+    holders = {vm.name: vm for vm in known_vms(local)[0] if uuid_of(vm) == saved.uuid}
+    if typed:
+        return checked_vm_name(typed), typed not in (saved.vm, *holders)
+    if chosen.guest or not holders or saved.vm in holders:
+        return chosen.guest or saved.vm, False
+    vm = next(iter(holders.values()))
+    if saved.vm in former_names(local, vm) and saved.vm not in vm_names(local.config):
+        return vm.name, False
+    why = f"that is the guest {vm.name}. To overwrite its disks: {_again(chosen, vm.name)}"
+    raise Failure(Exit.UNSAFE, f"{saved.file}: key identity, value {saved.identity!r}: {why}")
+
+
+def check_owner(local: LocalNode, chosen: Chosen, saved: Saved, vm: Vm, typed: str | None, interrupted: bool) -> None:
+    """Raise Failure unless the backup may overwrite this guest. Another guest's backup needs --as."""
+    why = _why_foreign(local, chosen, saved, vm)
+    if why and not typed:
+        advice = f"To have both, add --as with a new name. To overwrite this {vm.name}: {_again(chosen, vm.name)}"
+        raise Failure(Exit.UNSAFE, f"{saved.file}: {why}. {advice}")
+    was_renamed = saved.uuid == uuid_of(vm) or saved.vm in former_names(local, vm)
+    needs_name = bool(why) if saved.vm == vm.name else was_renamed
+    if typed and not (needs_name or interrupted):
+        raise Failure(Exit.USAGE, f"--as {vm.name}: that guest exists: expected a new name, or no --as")
+
+
+def _why_foreign(local: LocalNode, chosen: Chosen, saved: Saved, vm: Vm) -> str:
+    if saved.uuid != uuid_of(vm):
+        return f"key identity, value {saved.identity!r}: expected {vm.identity or vm.name}: that is another guest"
+    pair, last = pair_of(local.config), last_backup.of(local, vm)
+    if chosen.guest == vm.name or not saved.label or saved.label.pair == pair:
+        return ""
+    if last and last.pair == saved.label.pair and last.serial >= saved.label.serial:
+        return ""
+    may_be_predecessor = not last and pair_name(saved.label.pair) == pair_name(pair)
+    return "" if may_be_predecessor else f"it was made by another pair, {pair_name(saved.label.pair)}"
+
+
+def adopt(call: Call, local: LocalNode, vm: Vm, saved: Saved) -> None:
+    """Record the newest backup of a guest that has no record here. Its next backup then continues that history."""
+    policy = policy_of(local.config, vm)
+    if not policy.store or last_backup.of(local, vm):
+        return
+    found = Contents(local, opened(local, policy.store)).try_reading().try_reading(on_peer=True)
+    if not (history := found.history(guest_of(local, vm), saved.label.pair if saved.label else "")):
+        return
+    new, now = history[-1], clock.wall()
+    last = Last(min(new.date, int(now)), found.address(new), new.name, new.serial, new.pair, last_backup.guest_mark(vm))
+    job_history.write_records(call, local, last.records(vm.name, now))
+    if old := surplus([one for one in history if not one.protected], policy, now):
+        loss = f"this pair does not keep {len(old)} of the {len(history)} backups of {vm.name}"
+        call.log(f"warning: {loss}: to keep them, set `backups` or `backup_keep` now")
+
+
+def note_unchanged(call: Call, local: LocalNode, vm: Vm, saved: Saved) -> None:
+    """A guest that stays stopped with the data of its last backup needs no new one."""
+    last, label = last_backup.in_store(local, vm), saved.label
+    if not last or not label or not read_flag(local, f"stopped/{vm.name}").yes:
+        return
+    is_whole = set(kernel.sizes(vm.name)) <= {*saved.planned, *vm.backup_skip}
+    if is_whole and (last.pair, last.serial) == (label.pair, label.serial):
+        job_history.write_records(call, local, last._replace(stop=stop_mark(local, vm)).records(vm.name, clock.wall()))

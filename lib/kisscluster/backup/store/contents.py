@@ -1,0 +1,203 @@
+"""Gather the facts for the catalogue: what a store holds, and who the pair and its guests are."""
+
+import hashlib
+from collections import defaultdict
+from collections.abc import Iterator
+from contextlib import suppress
+from functools import partial
+from operator import itemgetter
+
+from kisscluster.backup.catalogue import Backup, Catalogue, Guest
+from kisscluster.backup.nightly import last_backup
+from kisscluster.backup.retention import policy_of
+from kisscluster.backup.store import names, peer_locks, unlabelled
+from kisscluster.backup.store.interface import COMMAND_TIMEOUT, Store
+from kisscluster.backup.store.label import Label
+from kisscluster.backup.store.reader import Source
+from kisscluster.backup.store.stores import open_store
+from kisscluster.base import clock
+from kisscluster.base.cli import error_text
+from kisscluster.base.config import Config, Vm
+from kisscluster.base.config_text import contents
+from kisscluster.base.definition_yaml import read_keys
+from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.signals import Signalled
+from kisscluster.base.ssh import ask
+from kisscluster.base.state import is_vm_name
+from kisscluster.cluster.api import LocalNode, known_vms, state_files
+from kisscluster.hypervisor.hardware import identity
+from kisscluster.toolkit.peer_ssh import SSH_COMMAND, addresses
+
+
+def pair_of(config: Config) -> str:
+    """Two pairs may have the same name, but not the same secret."""
+    secret = b""
+    with suppress(FileNotFoundError, PermissionError):
+        secret = contents(config.secret).strip()
+    return f"{config.cluster[:30]}.{hashlib.sha256(b'backup ' + secret).hexdigest()[:8]}"
+
+
+def uuid_of(vm: Vm) -> str:
+    return identity(vm.identity or vm.name)
+
+
+def former_names(local: LocalNode, vm: Vm) -> set[str]:
+    """A renamed guest's first and previous name."""
+    found = (str(read_keys(f"{local.config.definitions}/vm/{vm.name}.yml").get("was") or ""), vm.identity)
+    return set(filter(is_vm_name, found)) - {vm.name}
+
+
+def guests(local: LocalNode) -> dict[str, Guest]:
+    vms, holders = known_vms(local)[0], defaultdict[str, set[str]](set)
+    passed_on = {name for vm in vms if vm.identity for name in former_names(local, vm)}
+    for vm in vms:
+        holders[uuid_of(vm)].add(vm.name)
+    return {
+        vm.name: Guest(
+            vm.name,
+            uuid_of(vm),
+            last_backup.of(local, vm),
+            has_first_name=vm.identity in ("", vm.name) and vm.name not in passed_on,
+            twins=frozenset(holders[uuid_of(vm)] - {vm.name}),
+        )
+        for vm in vms
+    }
+
+
+def guest_of(local: LocalNode, vm: Vm) -> Guest:
+    """A guest whose MAC address is in use twice is not among the known ones."""
+    return guests(local).get(vm.name) or Guest(vm.name, uuid_of(vm), last_backup.of(local, vm), has_first_name=False)
+
+
+def configured_stores(local: LocalNode) -> list[str]:
+    texts = {local.config.backup, *(policy_of(local.config, vm).store for vm in known_vms(local)[0])}
+    return sorted(texts - {"", "no"})
+
+
+def opened(local: LocalNode, text: str) -> Store:
+    return open_store(local.config, text, partial(peer_locks.may_expire, local))
+
+
+def store_of(local: LocalNode, own: Vm | None, advice: str) -> Store:
+    config = local.config
+    text = policy_of(config, own).store if own else config.backup
+    if text not in ("", "no"):
+        return opened(local, text)
+    if config.mistake:  # the line may be in a file that was rejected
+        raise Failure(Exit.CONFIG, config.mistake)
+    if own and own.backup == "no":
+        raise Failure(Exit.USAGE, f"{own.name}'s configuration has `backup = no`: {advice}")
+    raise Failure(Exit.USAGE, f"no line `backup` in {config.file}: {advice}")
+
+
+def of_peer(local: LocalNode, where: Store) -> Store:
+    why, known = "", addresses(local)
+    if not state_files.node_facts(local).links.storage:
+        known = known[1:]
+    for address in known:
+        tried = ask([*SSH_COMMAND, address, "true"], COMMAND_TIMEOUT)
+        if not tried.status:
+            return where.on_peer(address) or where
+        why = why or tried.message or f"ssh exited with {tried.status}"
+    raise Failure(Exit.UNAVAILABLE, f"{local.config.peer.name}: {why}")
+
+
+def labelled(name: str, label: Label, protected: bool = False) -> Backup:
+    vm, date = names.guest(label.name), names.moment(label.name)
+    return Backup(name, vm, date, label.serial, label.uuid, label.pair, label.by_hand, label.earlier, protected)
+
+
+class Contents:
+    """The backups of one store. Each node may have a folder of its own; `places` tells which one has a backup."""
+
+    def __init__(self, local: LocalNode, store: Store | None) -> None:
+        self.local, self.store = local, store
+        self.places: dict[str, Store] = {}
+        self.errors: list[str] = []
+        self.catalogue = Catalogue((), pair_of(local.config), clock.wall())
+
+    @property
+    def may_be_on_peer(self) -> bool:
+        return self.store is not None and not (self.store.is_shared or state_files.node_facts(self.local).missing)
+
+    def read(self, on_peer: bool = False) -> "Contents":
+        if self.store:
+            place = of_peer(self.local, self.store) if on_peer else self.store
+            self.add(place, list(self._new_backups(place)))
+        return self
+
+    def try_reading(self, on_peer: bool = False) -> "Contents":
+        """Like read(), but a failure is added to `errors`."""
+        try:
+            if not on_peer or self.may_be_on_peer:
+                self.read(on_peer)
+        except Signalled:
+            raise
+        except (Failure, OSError) as failure:
+            self.errors.append(error_text(failure))
+        return self
+
+    def add(self, place: Store, backups: list[Backup]) -> None:
+        self.places |= {one.name: place for one in backups}
+        self.catalogue = Catalogue([*self.catalogue.backups, *backups], self.catalogue.pair, clock.wall())
+
+    def _new_backups(self, place: Store) -> Iterator[Backup]:
+        entries, by_guest = place.entries(), defaultdict[str, list[str]](list)
+        for name in sorted(entries.keys() - self.places.keys()):
+            label, protected = entries[name]
+            if label and names.is_backup(label.name):
+                yield labelled(name, label, protected)
+            elif not protected or names.is_backup(name):
+                by_guest[names.guest(name)].append(name)
+        for vm in filter(is_vm_name, by_guest):
+            for name, uuid in zip(by_guest[vm], unlabelled.uuids(place, by_guest[vm]), strict=True):
+                date = names.moment(name)
+                yield Backup(name, vm, date, date, uuid, protected=entries[name].protected)
+
+    def current(self, name: str) -> str:
+        return self.store.current(name) if self.store and self.places else name
+
+    def seen(self, guest: Guest) -> Guest:
+        """Correct the guest's record: a tag renames a backup, and an old record may be of the name's earlier owner."""
+        if not (last := guest.last):
+            return guest
+        name = self.current(last.name)
+        if not last.guest and names.moment(name) <= clock.wall():
+            last = last._replace(serial=names.moment(name) or last.serial)
+        owners = {one.uuid for one in self.catalogue.by_vm[guest.name] if one.name == name}
+        is_anothers = not last.guest and owners - {"", guest.uuid}
+        return guest._replace(last=None if is_anothers else last._replace(name=name))
+
+    def history(self, guest: Guest, pair: str = "") -> list[Backup]:
+        return self.catalogue.history(self.seen(guest), pair)
+
+    def has_last(self, guest: Guest) -> bool:
+        """Whether the guest's recorded last backup is here, or a later one."""
+        last = self.seen(guest).last
+        return any(one.is_recorded_by(last) or one.serial > last.serial for one in self.history(guest) if last)
+
+    def next_label(self, guest: Guest, name: str, by_hand: bool) -> Label:
+        pairs = self.catalogue.pairs_of(guest)
+        earlier = sorted(((pair, int(pairs[pair])) for pair in pairs if pair != self.catalogue.pair), key=itemgetter(1))
+        before = [one.serial for one in self.history(guest) + self._namesakes(guest)]
+        before += [guest.last.serial] if guest.last else []
+        serial = max(int(clock.wall()), max(before, default=0) + 1)
+        return Label(name, self.catalogue.pair, guest.uuid, serial, by_hand, tuple(earlier))
+
+    def _namesakes(self, guest: Guest) -> list[Backup]:
+        """The backups of earlier guests with this name. The serials show who had the name last."""
+        return [one for one in self.catalogue.by_vm[guest.name] if one.pair == self.catalogue.pair]
+
+    def await_free_name(self, vm: str) -> None:
+        """A name tells only the second."""
+        for date in sorted(one.date for one in self.catalogue.by_vm[vm]):
+            if date == int(now := clock.wall()):
+                clock.sleep(date + 1 - now)
+
+    def address(self, backup: Backup) -> str:
+        return self.places[backup.name].address(backup.name)
+
+    def source(self, backup: Backup, scratch: str) -> Source:
+        found = self.places[backup.name].source(backup.name, scratch, backup.vm)
+        found.in_store = True
+        return found

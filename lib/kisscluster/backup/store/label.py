@@ -1,0 +1,38 @@
+"""The label of a backup: whose it is, and its place in the order. A store shows it without opening the backup."""
+
+import re
+from typing import NamedTuple
+
+MARK = "kisscluster-label="
+PAIR, SERIAL = r"[\w-]{1,30}\.[0-9a-f]{8}", r"[0-9]{1,15}"
+MAX_EARLIER = 8  # pairs in one label
+SIZE = 1024  # bytes that hold any label, and the line before it
+FORM = re.compile(
+    rf"{MARK}([\w.-]{{1,90}})/({PAIR})/([0-9a-f-]{{36}})/({SERIAL})/(night|hand)((?:/{PAIR}:{SERIAL})*);", re.ASCII
+)
+
+
+class Label(NamedTuple):
+    name: str  # of the backup when it was made, without an ending
+    pair: str  # its name, a dot, and a fingerprint of its secret
+    uuid: str  # of the guest
+    serial: int  # seconds since 1970, but higher than that of each earlier backup, whatever the clock says
+    by_hand: bool = False
+    earlier: tuple[tuple[str, int], ...] = ()  # each pair that had the guest before, with its last serial
+
+    @classmethod
+    def find(cls, text: str) -> "Label | None":
+        if not (found := FORM.search(text)):
+            return None
+        earlier = tuple((pair, int(serial)) for pair, serial in re.findall(rf"/({PAIR}):({SERIAL})", found[6]))
+        return cls(found[1], found[2], found[3], int(found[4]), found[5] == "hand", earlier)
+
+    def __str__(self) -> str:
+        """One word without a comma, so that it can be a tag of restic."""
+        parts = [self.name, self.pair, self.uuid, str(self.serial), "hand" if self.by_hand else "night"]
+        parts += [f"{pair}:{serial}" for pair, serial in self.earlier[-MAX_EARLIER:]]
+        return f"{MARK}{'/'.join(parts)};"
+
+
+def pair_name(pair: str) -> str:
+    return pair.partition(".")[0]

@@ -26,6 +26,7 @@ class Backup(NamedTuple):
     by_hand: bool = False
     earlier: tuple[tuple[str, int], ...] = ()
     protected: bool = False  # an administrator has renamed or tagged it
+    of_twin: bool = False  # another guest had the same UUID
 
     def is_in_future(self, now: float) -> bool:
         return self.date > now + DAY
@@ -53,6 +54,8 @@ class Catalogue:
         self.backups = sorted(backups, key=_order)
         self.by_uuid: dict[str, list[Backup]] = defaultdict(list)
         self.by_vm: dict[str, list[Backup]] = defaultdict(list)
+        past = sorted((one.date, one.pair) for one in self.backups if not one.is_in_future(now))
+        self.last_heard = {pair: date for date, pair in past}
         for one in self.backups:
             self.by_uuid[one.uuid].append(one)
             self.by_vm[one.vm].append(one)
@@ -69,7 +72,7 @@ class Catalogue:
     def history(self, guest: Guest, pair: str = "") -> list[Backup]:
         """The guest's backups, in the order in which they were made. An ambiguous one is in no history."""
         pairs, last = self.pairs_of(guest, pair), guest.last
-        alike = [one for one in self.by_uuid[guest.uuid] if one.vm not in guest.twins]
+        alike = self._without_twins(guest)
         unreadable = [one for one in self.by_vm[guest.name] if not one.uuid]
         has_rival = any(one.pair and one.pair not in pairs and not self._continues(one, pairs) for one in alike)
 
@@ -86,6 +89,14 @@ class Catalogue:
             out.append(made)
         return out
 
+    def _without_twins(self, guest: Guest) -> list[Backup]:
+        """Another name is a former one, unless both were in use at once. A twin may have been retired since."""
+        alike = self.by_uuid[guest.uuid]
+        first = next((one.serial for one in alike if one.vm == guest.name and not one.pair), inf)
+        twins = guest.twins | {one.vm for one in alike if one.of_twin or (not one.pair and one.serial >= first)}
+        own = {guest.name, *(one.vm for one in alike if one.is_recorded_by(guest.last))}
+        return [one for one in alike if one.vm in own or one.vm not in twins]
+
     @staticmethod
     def _continues(one: Backup, pairs: Mapping[str, float]) -> bool:
         return any(pair in pairs for pair, _ in one.earlier)
@@ -98,8 +109,12 @@ class Catalogue:
 
     def deletable(self, guest: Guest) -> list[Backup]:
         """The part of its history that the retention governs. An earlier pair that still runs deletes its own."""
-        pairs = self.pairs_of(guest)
-        running = {one.pair for one in self.by_uuid[guest.uuid] if one.serial > pairs.get(one.pair, inf)}
+        pairs, alike = self.pairs_of(guest), self.by_uuid[guest.uuid]
+        running = {one.pair for one in alike if one.serial > pairs.get(one.pair, inf)}
+        ours = [one.date for one in alike if one.pair == self.pair and not one.by_hand]
+        # A pair that runs writes something each night. So its silence counts from our second night on.
+        silent_since = ours[0] if len(ours) > 1 else -1
+        running |= {pair for pair in pairs if pair != self.pair and self.last_heard.get(pair, -1) > silent_since}
         others = running | {""} if running else running
         return [one for one in self.history(guest) if not one.protected and one.pair not in others]
 

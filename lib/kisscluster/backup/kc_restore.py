@@ -2,11 +2,13 @@
 
 import argparse
 
+from kisscluster.backup.pair.find_pair import awaited_member
 from kisscluster.backup.pair.restore_all import restore_all
 from kisscluster.backup.restore import START_TIMEOUT, Restore, restore, start
 from kisscluster.backup.store.find_backup import find_backup
 from kisscluster.backup.store.listing import list_backups
 from kisscluster.base.cli import Call, Command
+from kisscluster.base.config import vm_names
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.signals import fail_by_signals
 from kisscluster.cluster.api import (
@@ -39,6 +41,8 @@ def work(call: Call) -> int:
     fail_by_signals()
     try:
         job = Restore(call, local, chosen)
+        if not job.is_clone and job.name not in vm_names(local.config):
+            job.member = awaited_member(local, job.saved.uuid)
         restore(job)
     finally:
         call.draw("")

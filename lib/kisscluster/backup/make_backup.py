@@ -8,6 +8,7 @@ from kisscluster.backup.catalogue import Guest
 from kisscluster.backup.disk_copy import DiskCopy, chosen
 from kisscluster.backup.masking import masked
 from kisscluster.backup.nightly import job_history, last_backup
+from kisscluster.backup.nightly.jobs import is_damaged
 from kisscluster.backup.nightly.last_backup import LOST, NONE, Last
 from kisscluster.backup.store import checksums, saved_definition
 from kisscluster.backup.store.contents import Contents, guest_of, labelled
@@ -43,6 +44,8 @@ def definition(backup: DiskCopy, target: Target, every: list[Disk], small: Itera
     pool = read_keys(f"{folder}/vm/{vm.name}.yml").get("pool")
     sizes = [disk.size for disk in every]
     remarks = [f"# {target.label}", *([checksums.PROMISE] if target.has_checksums else [])]
+    if mask(vm.extra) != vm.extra:
+        backup.call.log(f"{vm.name}: the store is not encrypted, so it gets only a part of `extra`: {mask(vm.extra)}")
     saved = vm._replace(backup_skip=skipped, extra=mask(vm.extra), backup=mask(vm.backup))
     return saved_definition.for_backup(saved, when, target.place, sizes, files, defaults, pool, remarks)
 
@@ -120,7 +123,7 @@ def back_up(backup: DiskCopy, where: Store | None, tries: int = TRIES) -> tuple[
         with call.locked(f"lock/{vm.name}:backup", 0):
             found, guest = Contents(local, where).read(), guest_of(local, vm)
             last = check_last(backup, found, guest) if where else None
-            if last and call.options.nightly and last.stop == backup.stop != NONE:
+            if last and call.options.nightly and last.stop == backup.stop != NONE and not is_damaged(local, vm):
                 record(backup, last)  # the guest was stopped all the time
                 return last.address, False
             found.await_free_name(vm.name)

@@ -12,7 +12,7 @@ from kisscluster.backup.store.writer import DEFAULTS
 from kisscluster.base.atomic_write import replace
 from kisscluster.base.cli import Call
 from kisscluster.base.config import Config
-from kisscluster.base.definition_text import NUMBERS, yaml_value
+from kisscluster.base.definition_text import NUMBERS, POOL, yaml_value
 from kisscluster.base.definition_yaml import read_keys, read_text
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.hypervisor.hardware import identity
@@ -23,17 +23,6 @@ WITH_VALUE = re.compile(rf"^(?:{'|'.join(OF_CREATION)}) *:.*\n(?:[ \t\]-].*\n)*"
 
 def is_retired(file: str) -> bool:
     return read_keys(file).get("state") == "absent"
-
-
-def has_left_disks(file: str) -> bool:
-    """kc-configure may not have applied `remove_disks` yet, or may have refused it."""
-    if not is_retired(file):
-        return False
-    folder, name = os.path.split(file.removesuffix(".yml"))
-    with suppress(KeyError, TypeError):
-        if any(os.path.exists(disk["path"]) for disk in read_keys(f"{folder}/../{NUMBERS}")[name]["disks"]):
-            return True
-    return not read_keys(file).get("remove_disks")
 
 
 def wider_retention(keep: int, periods: Sequence[str], own_keep: int, own_periods: Sequence[str]) -> dict[str, object]:
@@ -50,7 +39,7 @@ def wider_retention(keep: int, periods: Sequence[str], own_keep: int, own_period
 
 class NewDefinition:
     def __init__(self, config: Config, name: str, saved: Saved, is_clone: bool) -> None:
-        self.config, self.saved, self.is_clone = config, saved, is_clone
+        self.config, self.name, self.saved, self.is_clone = config, name, saved, is_clone
         self.file, self.defaults = f"{config.definitions}/vm/{name}.yml", f"{config.definitions}/defaults.yml"
 
     @property
@@ -64,6 +53,18 @@ class NewDefinition:
         """The keys that the guest had, and that only a person may give back to it."""
         own = self.own_keys()
         return [key for key in self.saved.needs_approval if own.get(key, "socket") == "socket"]
+
+    def left_disks(self) -> str:
+        """Describe the disks that kc-configure would take for this guest's, or return "" if it creates new ones."""
+        if is_retired(self.file) and not read_keys(self.file).get("remove_disks"):
+            return f"{self.name} was retired, and its disks were kept"
+        firsts = {}
+        for name, entry in read_keys(f"{self.config.definitions}/{NUMBERS}").items():
+            with suppress(LookupError, TypeError):
+                firsts[name] = str(entry["disks"][0]["path"])
+        usual = os.path.join("/dev", str(self.own_keys().get("pool") or POOL), self.name)
+        path = firsts.get(self.name, "" if usual in firsts.values() else usual)
+        return f"{self.name} would get existing disks, such as {path}" if os.path.exists(path) else ""
 
     def check(self) -> None:
         self.saved.values()  # report a wrong value before the disks are read

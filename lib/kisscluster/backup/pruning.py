@@ -10,8 +10,15 @@ from contextlib import suppress
 
 from kisscluster.backup.catalogue import Backup, Guest
 from kisscluster.backup.nightly import job_history
-from kisscluster.backup.nightly.jobs import PRUNE, PRUNE_HELD, PRUNE_REFUSED, PRUNE_WANTED, unpruned_since
-from kisscluster.backup.retention import is_unusual, policy_of, surplus
+from kisscluster.backup.nightly.jobs import (
+    PRUNE,
+    PRUNE_HELD,
+    PRUNE_PERIODS,
+    PRUNE_REFUSED,
+    PRUNE_WANTED,
+    unpruned_since,
+)
+from kisscluster.backup.retention import PERIOD, is_unusual, policy_of, surplus
 from kisscluster.backup.store import unlabelled
 from kisscluster.backup.store.contents import Contents, guests, opened
 from kisscluster.backup.store.interface import Locked, Store
@@ -92,9 +99,14 @@ class Pruning:
                 old = old[:1]  # enough to learn whether the store still refuses
             else:
                 why = "that is unusually many: check `backups` and `backup_keep`"
+        before = tuple(filter(PERIOD.fullmatch, self._text(PRUNE_PERIODS, vm.name).split(", ")))
+        if not (why or confirmed) and set(old) - set(surplus(history, policy._replace(periods=before), clock.wall())):
+            why = f"`backup_keep` kept them while it was {', '.join(before)}"
         held = f"{len(old)} of its {len(history)} backups are not deleted, because {why}" if why else ""
         if held or not only_by_hand:
             self._note(PRUNE_HELD, vm.name, f"{self.local.config.me.name} {held}" if held else "")
+        if not (held or only_by_hand):
+            self._note(PRUNE_PERIODS, vm.name, ", ".join(policy.periods))
         if not held:
             self.old[vm.name] = [one for one in old if one.pair or unlabelled.uuid_of(self.store, one.name) == one.uuid]
         return held

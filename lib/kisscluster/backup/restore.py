@@ -6,7 +6,7 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from kisscluster.backup.new_definition import NewDefinition, has_left_disks, wider_retention
+from kisscluster.backup.new_definition import NewDefinition, wider_retention
 from kisscluster.backup.overwrite_disks import await_flag, check_allowed, rewriting, storable, warn_without_generation
 from kisscluster.backup.pair.guest_list import Member
 from kisscluster.backup.restore_fit import describe, misfits, missing
@@ -44,7 +44,7 @@ PEER_LOCK_TIMEOUT = 10  # for a restore that began on the peer at the same momen
 class Restore:
     """One restore. `of`: the guest in the backup; `name`: the guest to write; `is_clone`: a clone by --as.
 
-    `member`: with --all, what the saved pair tells of the guest.
+    `member`: what the saved pair tells of the guest, while kc-restore --all is not finished.
     """
 
     def __init__(self, call: Call, local: LocalNode, chosen: Chosen, member: Member | None = None) -> None:
@@ -169,9 +169,14 @@ def check_new_guest(job: Restore) -> None:
             raise Failure(Exit.USAGE, f"--as {job.name}: {vm.name} {why}: expected a new name")
     if not state_files.node_facts(local).missing:
         check_peer(job)
-    must_ask = not (job.interrupted or job.call.options.yes or job.call.dry)
-    if must_ask and has_left_disks(job.file):
-        confirm(f"{job.name} was retired, and its disks were kept: their data will be lost")
+    if job.interrupted or not (left := job.definition.left_disks()):
+        return
+    if job.call.options.all:
+        raise Failure(
+            Exit.UNSAFE, f"{left}, which may be newer than the backup; to overwrite them: kc-restore {job.backup}"
+        )
+    if not (job.call.options.yes or job.call.dry):
+        confirm(f"{left}: their data will be lost")
 
 
 def check_peer(job: Restore) -> None:
@@ -211,7 +216,7 @@ def restore_lock(job: Restore) -> Iterator[None]:
 def restore(job: Restore) -> None:
     call, local, name = job.call, job.local, job.name
     there = name in vm_names(local.config)
-    keeps_disks = (there and not job.member) or has_left_disks(job.file)
+    keeps_disks = (there and not job.member) or (not there and job.definition.left_disks())
     if job.member and job.saved.uuid != job.member.uuid:
         raise Failure(Exit.UNSAFE, f"{job.saved.file}: key identity, value {job.saved.identity!r}: that is not {name}")
     if there and job.member and not job.interrupted:

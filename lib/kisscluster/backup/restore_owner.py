@@ -40,7 +40,7 @@ def guest_for(local: LocalNode, chosen: Chosen, saved: Saved, typed: str | None)
 
 def check_owner(local: LocalNode, chosen: Chosen, saved: Saved, vm: Vm, typed: str | None, interrupted: bool) -> None:
     """Raise Failure unless the backup may overwrite this guest. Another guest's backup needs --as."""
-    why = _why_foreign(local, chosen, saved, vm)
+    why = _why_foreign(local, chosen, saved, vm, interrupted)
     if why and not typed:
         advice = f"To have both, add --as with a new name. To overwrite this {vm.name}: {_again(chosen, vm.name)}"
         raise Failure(Exit.UNSAFE, f"{saved.file}: {why}. {advice}")
@@ -50,7 +50,7 @@ def check_owner(local: LocalNode, chosen: Chosen, saved: Saved, vm: Vm, typed: s
         raise Failure(Exit.USAGE, f"--as {vm.name}: that guest exists: expected a new name, or no --as")
 
 
-def _why_foreign(local: LocalNode, chosen: Chosen, saved: Saved, vm: Vm) -> str:
+def _why_foreign(local: LocalNode, chosen: Chosen, saved: Saved, vm: Vm, interrupted: bool) -> str:
     if saved.uuid != uuid_of(vm):
         return f"key identity, value {saved.identity!r}: expected {vm.identity or vm.name}: that is another guest"
     pair, last = pair_of(local.config), last_backup.of(local, vm)
@@ -58,8 +58,8 @@ def _why_foreign(local: LocalNode, chosen: Chosen, saved: Saved, vm: Vm) -> str:
         return ""
     if last and last.pair == saved.label.pair and last.serial >= saved.label.serial:
         return ""
-    may_be_predecessor = not last and pair_name(saved.label.pair) == pair_name(pair)
-    return "" if may_be_predecessor else f"it was made by another pair, {pair_name(saved.label.pair)}"
+    is_being_created = interrupted and not last
+    return "" if is_being_created else f"it was made by another pair, {pair_name(saved.label.pair)}"
 
 
 def adopt(call: Call, local: LocalNode, vm: Vm, saved: Saved) -> None:

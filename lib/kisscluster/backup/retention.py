@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from itertools import pairwise
 from typing import TYPE_CHECKING, NamedTuple
@@ -14,6 +15,7 @@ if TYPE_CHECKING:
 
 USUAL_DAYS = 2  # whose backups one night deletes: its own turn, and one that was put off
 PERIODS = {"days": "%Y-%j", "weeks": "%G-%V", "months": "%Y-%m", "years": "%Y"}  # what the dates of one period share
+PERIOD = re.compile(rf"[0-9]{{1,5}} ({'|'.join(PERIODS)})")
 
 
 class Policy(NamedTuple):

@@ -9,6 +9,7 @@ MIB, GIB = 1 << 20, 1 << 30
 COPY_RATE = 110 * MIB  # bytes a second on a gigabit link
 PLAIN = re.compile(r"[A-Za-z/][A-Za-z0-9_./-]*")
 KEYWORDS = frozenset("y n yes no on off true false null".split())  # not strings in YAML
+POOL = "vg0"  # unless a definition names another
 SIZES = "a list of sizes such as [20G] or [512M, 2T]"
 
 

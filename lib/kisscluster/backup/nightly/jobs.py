@@ -19,6 +19,7 @@ from kisscluster.cluster.api import LocalNode, NodeFacts, VmFacts, running_where
 BACKUP, COMPARE, PROVE = last_backup.BACKUP, "compare", "prove"
 PRUNE, PRUNE_WANTED = "prune", "prune.wanted"  # when its store was pruned; since when that is necessary
 PRUNE_HELD = "prune.held"  # a node, and why it keeps the guest's surplus backups
+PRUNE_PERIODS = "prune.periods"  # the `backup_keep` of the last deletion
 PRUNE_REFUSED = "prune.refused"  # yes, if the store only adds
 PAIR_SAVED = "pair.saved"  # a state file: when this node last saved the pair, and a digest of its guests
 PAIR_FAILED = "pair.failed"  # a state file: since when that fails, and why
@@ -30,7 +31,7 @@ PROOFS = (PROVE, PROVE_BAD, PROVE_READ, PROVE_LONG)
 # Folders of state files. Their records describe a guest's disks, and not its name.
 COMPARISON_RECORDS = tuple(f"{job_history.FOLDER}/{kind}/" for kind in (COMPARE, COMPARED))
 DISK_RECORDS = (*COMPARISON_RECORDS, *(f"{job_history.FOLDER}/{kind}/" for kind in PROOFS))
-LAST_BACKUP_RECORDS = tuple(f"{job_history.FOLDER}/{kind}/" for kind in (BACKUP, DETAILS))
+LAST_BACKUP_RECORDS = tuple(f"{job_history.FOLDER}/{kind}/" for kind in (BACKUP, DETAILS, PRUNE_PERIODS))
 DAY, MONTH, WEEK = 86400.0, 30 * 86400.0, 7 * 86400.0
 MAX_UPLOAD = 2 * WEEK  # for which a failing backup delays pruning; 2 TB take four days at 50 Mbit/s
 MAX_UNPRUNED, MAX_UNREAD = 3 * 86400.0, 3 * MONTH  # until an alarm
@@ -163,6 +164,11 @@ def unreadable(local: LocalNode, vm: Vm) -> str:
     """Why kc-prove could not read the guest's newest backup, or ""."""
     found = job_history.read(local, PROVE_READ, vm.name)
     return found.text if found and policy_of(local.config, vm).store else ""
+
+
+def is_damaged(local: LocalNode, vm: Vm) -> bool:
+    """Whether it is still the unreadable backup that is the newest."""
+    return bool(unreadable(local, vm)) and last_success(local, PROVE_READ, vm.name) >= backed_up(local, vm)
 
 
 def is_too_long_to_read(local: LocalNode, vm: Vm) -> bool:

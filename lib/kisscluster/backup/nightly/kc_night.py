@@ -89,7 +89,7 @@ def next_task(
         if task.kind == PRUNE and needs_store(local):
             continue
         silent = clock.boottime() - node.links.silence if node.links.silence else 0.0
-        if may_work(node, facts, silent, also_stopped=task.kind in (BACKUP, PRUNE)):
+        if may_work(node, facts, silent, also_stopped=task.kind != COMPARE):
             return task
     return None
 
@@ -119,7 +119,7 @@ def reason_to_stop(local: LocalNode, task: Task, store: Store | None) -> str:
     return ""
 
 
-def run_preemptible(local: LocalNode, task: Task, line: list[str]) -> Completed:
+def run_preemptible(call: Call, local: LocalNode, task: Task, line: list[str]) -> Completed:
     """Run a job, but stop it when a backup or its retry is due: comparing a large disk takes days."""
     store = store_of(local, task)
     end, why = clock.monotonic() + JOB_TIMEOUT, ""
@@ -127,6 +127,8 @@ def run_preemptible(local: LocalNode, task: Task, line: list[str]) -> Completed:
         while not why:
             if program.ended(POLL_INTERVAL):
                 return program.result()
+            if task.kind in (PROVE, COMPARE):  # they may take all day
+                save_pair(call, load_node(call))
             why = reason_to_stop(local, task, store)
             if not why and clock.monotonic() > end:
                 why = TOO_LONG
@@ -152,7 +154,7 @@ def run_task(call: Call, local: LocalNode, task: Task) -> bool:
     if not call.runner.announce(shlex.join(line)):
         return True
     begun = clock.monotonic()
-    done = run_preemptible(local, task, line)
+    done = run_preemptible(call, local, task, line)
     was_cut_off = done.stderr in (BACKUP_DUE, TOO_LONG)
     was_reading = task.kind == PROVE and clock.monotonic() - begun > LONG_READ
     if was_cut_off and was_reading:
@@ -191,7 +193,7 @@ def work(call: Call) -> int:
         job_history.sync(call, local)
         note_expected(call, local)
         while task := next_task(local):
-            if task.kind != BACKUP and not call.dry:  # a comparison may take all day
+            if task.kind != BACKUP and not call.dry:
                 save_pair(call, local)
             if run_task(call, local, task):
                 done += 1

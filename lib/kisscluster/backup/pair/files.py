@@ -19,6 +19,7 @@ from kisscluster.base.state import system_path
 
 MAX_SIZE = 64 << 20  # bytes of all files
 TIMEOUT = 60.0
+AS_COMMENT = "%n# %h %ai %an: %s"  # masked() knows comments
 NETWORK_FILES = ("network/interfaces", "network/interfaces.d/*", "systemd/network/*")  # below /etc
 DEFINITION = re.compile(r"(defaults|numbers|vm/[^/]+)\.yml")
 Files = Iterator[tuple[str, bytes | None]]  # None: it is left out
@@ -95,9 +96,13 @@ def _history(folder: str, encrypted: bool) -> Files:
     git = ["git", "-C", folder]
     if not encrypted:
         names = run([*git, "log", "-m", "--format=", "--name-only"], TIMEOUT).stdout.split()
-        log = run([*git, "log", "-m", "--patch", "--", "defaults.yml", "numbers.yml", "vm/*.yml"], TIMEOUT)
+        log = run(
+            [*git, "log", "-m", "--patch", f"--format={AS_COMMENT}", "--", "defaults.yml", "numbers.yml", "vm/*.yml"],
+            TIMEOUT,
+        )
         is_plain = all(map(DEFINITION.fullmatch, names)) and "\nBinary files" not in log.stdout
-        if log.status or not is_plain or masked(log.stdout) != log.stdout:
+        messages = re.sub(r"(?m)^", "# ", run([*git, "log", "--format=%B"], TIMEOUT).stdout)
+        if log.status or not is_plain or masked(messages) != messages or masked(log.stdout) != log.stdout:
             yield "definitions.log", None if log.status else masked(log.stdout).encode()
             return
     with tempfile.TemporaryDirectory() as scratch:

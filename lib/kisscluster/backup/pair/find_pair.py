@@ -1,6 +1,6 @@
 """Find the saved pair that kc-restore --all is to bring back, and read it."""
 
-from contextlib import closing
+from contextlib import closing, suppress
 from typing import NamedTuple
 
 from kisscluster.backup.catalogue import Backup
@@ -18,6 +18,7 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.cluster.api import LocalNode
 
 BEGUN = "restored/begun"  # a state file: the saved pair whose guests are not all back yet
+AWAITED = "restored/guests.yml"  # its list of guests, for that time
 
 
 class SavedPair(NamedTuple):
@@ -50,6 +51,13 @@ def find_pair(local: LocalNode, typed: str) -> tuple[Contents, SavedPair]:
     [best] = latest
     with offering([f"{prefix}{one.name}" for one in saves[: saves.index(best)] if one.pair == best.pair]):
         return found, _read(found, best)
+
+
+def awaited_member(local: LocalNode, uuid: str) -> guest_list.Member | None:
+    """For a guest that --all has failed to restore, and that now comes from an older backup."""
+    with suppress(OSError, Failure), open(local.state.path(AWAITED), "rb") as stream:
+        return next((one for one in guest_list.parse(AWAITED, stream.read()) if one.uuid == uuid), None)
+    return None
 
 
 def _read(found: Contents, backup: Backup) -> SavedPair:

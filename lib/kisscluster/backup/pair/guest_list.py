@@ -1,19 +1,16 @@
 """The list of a pair's guests, as it is saved. It comes back from an untrusted store, so each value is checked."""
 
 import json
-import re
 from typing import NamedTuple
 
 from kisscluster.backup.nightly import last_backup
-from kisscluster.backup.retention import PERIODS, policy_of
+from kisscluster.backup.retention import PERIOD, policy_of
 from kisscluster.backup.store.contents import uuid_of
 from kisscluster.backup.store.label import Label
 from kisscluster.backup.store.restic import without_password
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import is_uuid, is_vm_name
 from kisscluster.cluster.api import DRILL_GUEST, MAX_GUESTS, LocalNode, facts_of_all, known_vms
-
-PERIOD = re.compile(rf"[0-9]{{1,5}} ({'|'.join(PERIODS)})")
 
 
 class Member(NamedTuple):
@@ -50,7 +47,7 @@ def members(local: LocalNode) -> list[Member]:
     return out
 
 
-def render(label: Label, guests: list[Member]) -> bytes:
+def render(label: Label | str, guests: list[Member]) -> bytes:
     """YAML, with JSON on each line."""
     return "".join([f"# {label}\n", *(f"- {json.dumps(one._asdict())}\n" for one in guests)]).encode()
 

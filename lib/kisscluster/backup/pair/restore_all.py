@@ -12,8 +12,8 @@ from kisscluster.backup.each_guest import Results
 from kisscluster.backup.new_definition import is_retired
 from kisscluster.backup.nightly.last_backup import Last
 from kisscluster.backup.pair import save
-from kisscluster.backup.pair.find_pair import BEGUN, SavedPair, find_pair
-from kisscluster.backup.pair.guest_list import Member
+from kisscluster.backup.pair.find_pair import AWAITED, BEGUN, SavedPair, find_pair
+from kisscluster.backup.pair.guest_list import Member, render
 from kisscluster.backup.restore import Restore, restore, start
 from kisscluster.backup.store.contents import Contents, guests
 from kisscluster.backup.store.find_backup import check_newest, choose
@@ -29,6 +29,7 @@ from kisscluster.base.state import as_value, is_vm_name, printable
 from kisscluster.cluster.api import LocalNode, read_flag
 
 COMMAND = "kc-restore --all"
+NEVER_SAVED = "never had a backup: create it anew; its definition is among the saved settings"
 
 
 class Step(NamedTuple):
@@ -69,7 +70,8 @@ def _left_alone(found: Contents, pair: SavedPair, guest: Member, current: dict[s
         return Step(guest, "is retired here, and stays so") if is_gone else None
     if same and flag.yes and COMMAND in flag.text:
         return None
-    has_its_data = flag.counter > 0 or pair.backup.pair == found.catalogue.pair or not guest.store
+    has_backup = guest.last or found.catalogue.by_uuid[guest.uuid]
+    has_its_data = flag.counter > 0 or pair.backup.pair == found.catalogue.pair or not (guest.store and has_backup)
     if same and has_its_data and not flag.yes:
         return Step(guest, "is here already")
     why = f"exists, and is not overwritten; to overwrite it: kc-restore BACKUP --as {guest.name}"
@@ -82,6 +84,8 @@ def _restoring(found: Contents, pair: SavedPair, member: Member) -> Step:
     last = Last(0, f"{member.store}/{member.last}", member.last, member.serial, member.pair) if member.last else None
     guest = Guest(member.name, member.uuid, last, twins=_twins(pair, member))
     history = found.history(guest, pair.backup.pair)
+    if not (history or last or found.errors):
+        return Step(member, NEVER_SAVED, is_missed=True)
     try:
         check_newest(found, guest, history)
     except Signalled:
@@ -125,13 +129,15 @@ def restore_all(call: Call, local: LocalNode) -> int:
     with call.locked("lock/_pair:restore", 0):
         local.state.write(BEGUN, pair.backup.name, durable=True)
         replace(archive, pair.archive, mode=0o600)
+        replace(local.state.path(AWAITED), render(pair.backup.name, pair.guests))
         for step in steps:
             if step.history or step.is_missed:
                 results.run(step.guest.name, partial(take, found=found, step=step))
-        if not results.failed:
+        if is_over := results.failed.keys() <= {step.guest.name for step in steps if step.text == NEVER_SAVED}:
+            local.state.remove(AWAITED)
             local.state.remove(BEGUN)
     call.log(f"the saved settings, networks and history are not applied: compare them with yours in {archive}")
-    if not results.failed:
+    if is_over:
         try:
             save.save(call, local, pair.backup)
         except Failure as failure:  # the guests are back, and kc-night tries again

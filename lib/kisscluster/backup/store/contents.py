@@ -104,7 +104,9 @@ def of_peer(local: LocalNode, where: Store) -> Store:
 
 def labelled(name: str, label: Label, protected: bool = False) -> Backup:
     vm, date = names.guest(label.name), names.moment(label.name)
-    return Backup(name, vm, date, label.serial, label.uuid, label.pair, label.by_hand, label.earlier, protected)
+    return Backup(
+        name, vm, date, label.serial, label.uuid, label.pair, label.by_hand, label.earlier, protected, label.of_twin
+    )
 
 
 class Contents:
@@ -182,7 +184,7 @@ class Contents:
         before = [one.serial for one in self.history(guest) + self._namesakes(guest)]
         before += [guest.last.serial] if guest.last else []
         serial = max(int(clock.wall()), max(before, default=0) + 1)
-        return Label(name, self.catalogue.pair, guest.uuid, serial, by_hand, tuple(earlier))
+        return Label(name, self.catalogue.pair, guest.uuid, serial, by_hand, tuple(earlier), bool(guest.twins))
 
     def _namesakes(self, guest: Guest) -> list[Backup]:
         """The backups of earlier guests with this name. The serials show who had the name last."""

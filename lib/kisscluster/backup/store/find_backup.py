@@ -127,10 +127,6 @@ def _of_guest(local: LocalNode, name: str, scratch: str) -> Chosen:
     if not found.has_last(guest) or state_files.node_facts(local).alive:  # do not wait for a dead peer
         found.try_reading(on_peer=True)
     history = found.history(guest)
-    if not history and not found.seen(guest).last:  # a new pair may have got its definitions first
-        alike = found.catalogue.latest_pairs(found.catalogue.by_uuid[guest.uuid])
-        if len(alike) == 1 and pair_name(alike[0].pair) == pair_name(found.catalogue.pair):
-            history = found.history(guest, alike[0].pair)
     check_newest(found, guest, history)
     return choose(found, history, scratch, name)
 

@@ -8,7 +8,7 @@ PAIR, SERIAL = r"[\w-]{1,30}\.[0-9a-f]{8}", r"[0-9]{1,15}"
 MAX_EARLIER = 8  # pairs in one label
 SIZE = 1024  # bytes that hold any label, and the line before it
 FORM = re.compile(
-    rf"{MARK}([\w.-]{{1,90}})/({PAIR})/([0-9a-f-]{{36}})/({SERIAL})/(night|hand)((?:/{PAIR}:{SERIAL})*);", re.ASCII
+    rf"{MARK}([\w.-]{{1,90}})/({PAIR})/([0-9a-f-]{{36}})/({SERIAL})/([a-z+]+)((?:/{PAIR}:{SERIAL})*);", re.ASCII
 )
 
 
@@ -19,17 +19,19 @@ class Label(NamedTuple):
     serial: int  # seconds since 1970, but higher than that of each earlier backup, whatever the clock says
     by_hand: bool = False
     earlier: tuple[tuple[str, int], ...] = ()  # each pair that had the guest before, with its last serial
+    of_twin: bool = False  # another guest has the same UUID
 
     @classmethod
     def find(cls, text: str) -> "Label | None":
         if not (found := FORM.search(text)):
             return None
         earlier = tuple((pair, int(serial)) for pair, serial in re.findall(rf"/({PAIR}):({SERIAL})", found[6]))
-        return cls(found[1], found[2], found[3], int(found[4]), found[5] == "hand", earlier)
+        return cls(found[1], found[2], found[3], int(found[4]), "hand" in found[5], earlier, "twin" in found[5])
 
     def __str__(self) -> str:
         """One word without a comma, so that it can be a tag of restic."""
-        parts = [self.name, self.pair, self.uuid, str(self.serial), "hand" if self.by_hand else "night"]
+        kind = "hand" if self.by_hand else "night"
+        parts = [self.name, self.pair, self.uuid, str(self.serial), f"{kind}+twin" if self.of_twin else kind]
         parts += [f"{pair}:{serial}" for pair, serial in self.earlier[-MAX_EARLIER:]]
         return f"{MARK}{'/'.join(parts)};"
 

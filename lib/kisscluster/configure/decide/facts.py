@@ -4,6 +4,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum, auto
 
 from kisscluster.base.definition_text import MIB
+from kisscluster.base.definition_text import POOL
 from kisscluster.hypervisor.hardware import FIRMWARE_VOLUME
 
 OWN_TAG, NEW_TAG = "kisscluster", "kisscluster_new"  # of a logical volume; the end of a new one is not zeroed yet
@@ -22,7 +23,7 @@ class Request:
 
     files: dict[str, str]
     unreadable: dict[str, str] = field(default_factory=dict)  # the error for each such path
-    pool: str = "vg0"
+    pool: str = POOL
     first_port: int = 7790
     first_minor: int = 10
     only: list[str] = field(default_factory=list)

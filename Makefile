@@ -28,7 +28,7 @@ module   = PYTHONPATH=lib:. $(PYTHON) -m
 export PATH := $(CURDIR)/$(VENV)/bin:$(PATH):/usr/sbin:/sbin
 export PYTHONDONTWRITEBYTECODE = 1
 
-.PHONY: help deps test test-long worlds scenarios scenarios-page mutants golden search demo bench deb repository clean
+.PHONY: help deps test test-long worlds scenarios scenarios-page mutants golden search life demo bench deb repository clean
 
 help:        ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## /make \1\t/p' Makefile | expand -t 21
@@ -70,6 +70,9 @@ golden: $(DEPS)     ## rewrite the scenarios' timelines and docs/failures.md; re
 
 search: $(DEPS)     ## simulate random faults for SECONDS=600, and check the safety rules
 	$(module) tests.scenario.search --seconds $(SECONDS)
+
+life: $(DEPS)       ## play random lives of a site for SECONDS=600, from SEED=NUMBER, and check its backups and disks
+	$(module) tests.life --seconds $(SECONDS) $(if $(SEED),--seed $(SEED))
 
 demo:               ## cut the power of a node, and watch its guest boot on the peer
 	@tests/demo/run

@@ -31,6 +31,7 @@ def short() -> list[Part]:
             Part("lint", ["tests/lint", "tests/released"], SHORT, NICE),
             Part("simulator", [simulator], SHORT, NICE),
             Part("scenarios", [file for file in files("scenario") if file != simulator], SHORT, NICE),
+            Part("life", ["tests/life"], SHORT, NICE),
             *shares("commands", files("cli"), 6),
             *shares("unit", files("unit"), 3),
             Part("tools", ["tests/bench", "tests/demo", "tests/plugins", "tests/runner"], SHORT, NICE)]

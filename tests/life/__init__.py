@@ -1,0 +1,1 @@
+"""A test of a site's whole life: see docs/testing.md."""

@@ -1,0 +1,42 @@
+"""Some lives with fixed seeds. `make life` plays random ones."""
+
+import subprocess
+import sys
+
+import pytest
+
+from tests.lab.build import CHECKOUT
+from tests.life.stories import story
+from tests.life.user import User
+
+SEEDS = (1, 2)
+FINDINGS: dict[str, str] = {
+}
+
+
+def play(option: str) -> None:
+    """In a process of its own, because it mounts, and because a fork of pytest is slow."""
+    argv = ["env", "PYTHONPATH=lib:.", sys.executable, "-m", "tests.life", option]
+    done = subprocess.run(argv, cwd=CHECKOUT, capture_output=True, text=True)
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+@pytest.mark.needs("namespaces")
+@pytest.mark.parametrize("seed", SEEDS)
+def test_site_keeps_its_promises_for_a_whole_life(seed: int) -> None:
+    play(f"--seed={seed}")
+
+
+@pytest.mark.needs("namespaces")
+@pytest.mark.parametrize("name", FINDINGS)
+def test_story_of_an_earlier_finding_ends_well(name: str) -> None:
+    play(f"--story=use_store folder; {FINDINGS[name]}")
+
+
+def test_stories_draw_every_step() -> None:
+    missing = {name for name in vars(User) if not name.startswith("_")}
+    for seed in range(50):
+        missing -= {line.split()[0] for line in story(seed)}
+        if not missing:
+            return
+    pytest.fail(f"never drawn: {missing}")

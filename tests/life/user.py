@@ -1,0 +1,391 @@
+"""What people do with a site, and what they expect of it. Each public method of User is a step of a story.
+
+A step that makes no sense at that moment does nothing, so any step can be left out of a story.
+"""
+
+from __future__ import annotations
+
+import re
+import uuid
+from collections.abc import Mapping
+from datetime import timedelta
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import yaml
+
+from tests.life.commands import Result
+from tests.life.judge import Judge
+from tests.life.machines import Machines
+from tests.life.memory import DEFAULT, Backup, Guest, Wish
+from tests.life.stores import Repository, Store
+
+PLAIN = {"memory": 64, "cpus": 1, "bridge": "br0", "disks": ["1M"], "accel": "tcg"}
+NODES = ("node1", "node2")
+
+
+class Seen(NamedTuple):
+    """What a user notices of a guest."""
+
+    name: str
+    macs: tuple[str, ...]
+    runs: bool
+    wish: Wish
+
+
+class User(Judge):
+    def __init__(self, base: Path) -> None:
+        super().__init__(base)
+        self.second: Machines | None = None
+        self.commits: dict[str, dict[str, Guest]] = {}  # which guest each file meant
+        # By store: the site at its last good night, and whenever it may have been saved since
+        self.saved: dict[str, list[dict[Guest, Seen]]] = {}
+        self.burnt = 0
+
+    # Guests
+
+    def create(self, name: str, node: str = "node1", kind: str = "plain") -> None:
+        """The name of a retired guest brings that one back, as kisscluster-vm(5) promises."""
+        if name in self.named():
+            return
+        if retired := self.named("retired").get(name):
+            self._edit(name, state=None, remove_disks=None)
+        else:
+            self._define(self.pair, name, node, kind)
+        self._configure({name: retired})
+
+    def write(self, name: str) -> None:
+        if name in self.pair.qemus:
+            self.pair.write(name, self.named()[name].write())
+
+    def stop(self, name: str) -> None:
+        if name in self.pair.qemus:
+            self.write(name)
+            self.type("kc-vm-stop", name)
+
+    def start(self, name: str) -> None:
+        if name in self.named() and name not in self.pair.qemus:
+            self.type("kc-vm-start", name)
+            self.expect(name in self.pair.qemus, "a guest can be started", f"{name} stays down")
+
+    def rename(self, name: str, new: str) -> None:
+        if guest := self._move_file(name, new):
+            self._configure({new: guest})
+
+    def put_aside(self, name: str, new: str) -> None:
+        """One edit renames and retires a guest, and defines a new one under its name."""
+        if guest := self._move_file(name, new):
+            self._edit(new, state="absent")
+            self._define(self.pair, name, "node1", "imported")
+            done = self._configure({name: None})
+            self.expect(done.status or self.named().get(name) is not guest, "a guest holds only its own data",
+                        f"the new {name} has the disks of {guest}")
+            if guest.state == "retired":
+                guest.names.append(new)
+
+    def retire(self, name: str, disks: str = "keep") -> None:
+        if guest := self.named().get(name):
+            self.stop(name)
+            self._edit(name, state="absent", remove_disks=True if disks == "remove" else None)
+            self._configure({}, guest if disks == "remove" else None)
+
+    def revert(self, commits: str) -> None:
+        """Return to earlier definitions, as the example of kc-configure(8) does."""
+        if len(self.commits) <= int(commits):
+            return
+        commit, then = list(self.commits.items())[-1 - int(commits)]
+        self.pair.git("restore", f"--source={commit}", "vm")
+        kept = self.named("retired")
+        self._configure({name: kept.get(name) or (None if one.state == "gone" else one) for name, one in then.items()})
+        self._read_wishes()
+
+    # Settings
+
+    def use_store(self, kind: str) -> None:
+        self.repair()
+        if kind not in self.stores:
+            self.stores[kind] = (Repository if kind.startswith("restic") else Store)(self.base, kind)
+        self.store = kind
+        self.pair.set(backup=self.stores[kind].line)
+
+    def keep(self, nights: str, months: str, name: str = "") -> None:
+        wish = Wish(int(nights), int(months))
+        if not name:
+            self.wish = wish
+            self.faults.discard("typo")
+            self.pair.set(**wish.keys())
+        elif name in self.named():
+            self._edit(name, backups=wish.nights, backup_keep=[f"{months} months"])
+            self._configure({})
+        self._read_wishes()
+
+    # Backups
+
+    def wait(self, days: str) -> None:
+        """The pair is switched off meanwhile."""
+        self.now += timedelta(days=int(days))
+
+    def timer(self) -> None:
+        """kc-night also runs by day."""
+        for node in NODES:
+            self.type("kc-night", node=node)
+        self.saved.get(self.store, []).append(self._look())
+
+    def nights(self, count: str = "1") -> None:
+        for _ in range(int(count)):
+            for name in self.named():
+                self.write(name)
+            self.now = (self.now + timedelta(days=1)).replace(hour=2, minute=0)
+            self.timer()
+            self.now = self.now.replace(hour=9)
+            if self.faults <= {"clock", "typo"}:
+                self.saved[self.store] = [self._look()]
+            if self.faults <= {"typo"}:  # a wrong clock may show a night that has its backups already
+                for guest in self.named().values():
+                    self._expect_backup(guest, "the night")
+
+    def back_up(self, name: str) -> None:
+        if guest := self.named().get(name):
+            self.write(name)
+            if not self.type("kc-backup", name, node=self.pair.home(name).name).status or not self.faults:
+                self._expect_backup(guest, "kc-backup")
+
+    def back_up_all(self, node: str) -> None:
+        if self._has_all():
+            for name in self.named():
+                self.write(name)
+            if not self.type("kc-backup", "--all", node=node).status or not self.faults:
+                for guest in self.named().values():
+                    self._expect_backup(guest, "kc-backup --all")
+                self.saved[self.store] = []
+            self.saved.get(self.store, []).append(self._look())
+
+    def prune(self, name: str) -> None:
+        if guest := self.named().get(name):
+            done = self.type("kc-backup", "--prune", name)
+            left = [one for one in guest.backups_in(self.store) if one.is_nightly and not one.is_protected]
+            is_plain = not (done.status or self.faults) and all(one.has_true_date for one in left)
+            self.expect(not is_plain or len(left) <= sum(self._stated_wish(name)), "--prune makes room",
+                        f"{guest} still has {len(left)} nightly backups")
+
+    def protect(self, name: str) -> None:
+        own = self.named()[name].backups_in(self.store) if name in self.named() else []
+        if own and not own[-1].is_protected and "full" not in self.faults:
+            self.stores[self.store].protect(own[-1].name)
+            own[-1].is_protected = True
+            self.check_store(self.store)
+
+    def restore(self, name: str, node: str = "node1") -> None:
+        """The guest is damaged or was retired, and the user wants its newest backup."""
+        holders = [one for one in self.guests if name in one.names]
+        gone = self.named("gone") if len(holders) == 1 else {}  # otherwise the name is ambiguous
+        guest = (gone | self.named("retired") | self.named()).get(name)
+        if guest:
+            own = guest.backups_in(self.store)
+            self._restore(guest, own[-1] if own else None, name, node if guest.state == "present" else "node1")
+
+    def restore_oldest(self, name: str, node: str = "node1") -> None:
+        if (guest := self.named().get(name)) and (own := guest.backups_in(self.store)):
+            self._restore(guest, own[0], own[0].name, node)
+
+    def clone(self, name: str, new: str) -> None:
+        own = self.named()[name].backups_in(self.store) if name in self.named() else []
+        if own and self._is_free(new) and not self.faults:
+            if not self.type("kc-restore", "--yes", own[-1].name, "--as", new).status:
+                data = self.pair.read(new)
+                self.expect(data == own[-1].data, "a guest has the expected version", f"the clone holds {data}")
+                self.new_guest(self.pair, new)
+            self._discard_edits()
+
+    # Mishaps
+
+    def mistype(self) -> None:
+        """The user wants to keep more, and forgets the comma."""
+        self.faults.add("typo")
+        self.pair.set(backup_keep="30 days 12 months")
+
+    def wrong_clock(self, days: str) -> None:
+        self.faults.add("clock")
+        self.clock_error = timedelta(days=int(days))
+
+    def fill_store(self) -> None:
+        if "full" not in self.faults:
+            self.faults.add("full")
+            self.stores[self.store].fill()
+
+    def unmount(self) -> None:
+        """The nodes have had some minutes to see that the store is a mount."""
+        if "unmounted" not in self.faults:
+            self.timer()
+            self.faults.add("unmounted")
+            self.stores[self.store].unmount()
+
+    def repair(self) -> None:
+        if "typo" in self.faults:
+            self.pair.set(**self.wish.keys())
+        for store in self.stores.values():
+            store.repair()
+        self.clock_error = timedelta()
+        self.faults.clear()
+
+    def second_pair(self, name: str, cluster: str = "branch") -> None:
+        """Another pair uses the same store, and keeps one backup of a guest with this name."""
+        if self.faults:
+            return
+        pair = self.second = self.second or Machines(self.base / "b", cluster)
+        pair.set(backup=self.stores[self.store].line, backups=1)
+        if name not in pair.names():
+            self._define(pair, name, "node1", "plain")
+            self.type("kc-configure", pair=pair)
+            self.new_guest(pair, name)
+        self.type("kc-backup", "--all" if self._has_all() else name, pair=pair)
+
+    def lose_both_nodes(self) -> None:
+        """New machines are installed. The user remembers only where the store is."""
+        self.repair()
+        saved, before = self.saved.get(self.store), self._look()
+        if not saved:
+            return
+        self.burnt += 1
+        self.pair.close()
+        self.pair = Machines(self.base / f"a{self.burnt}", "office")
+        self.pair.set(backup=self.stores[self.store].line)
+        for guest in self.guests:
+            if guest.is_ours:
+                own = guest.backups_in(self.store)
+                guest.state, guest.data = "gone", own[-1].data if own else ""
+                wishes = [look[guest].wish for look in saved if guest in look] or [DEFAULT]
+                guest.wish = Wish(*map(min, zip(*wishes, strict=True)))
+        self.wish = DEFAULT
+        refusal = ""
+        if self._has_all():
+            done = self.type("kc-restore", "--all", "--yes")
+            if done.status and (offered := [name for name in self.own_files if f"--all {name}" in done.text]):
+                done = self.type("kc-restore", "--all", "--yes", offered[-1])
+            refusal = done.text if done.status else ""
+        else:
+            for name in dict.fromkeys(row["vm"] for row in self.listing() or ()):
+                self.type("kc-restore", "--yes", name)
+        # What has changed since the last night may come back either way
+        holders = {name: self.owner(self.pair.read(name)) for name in self.pair.names()}
+        self.check_disks({name: one for name, one in holders.items() if one and one.is_ours and name in one.names})
+        after = self._look()
+        for guest in self.guests:
+            last = guest.backups[-1] if guest.backups else None
+            if last and last.store != self.store and f"/{last.name.partition('_')[0]}_" in refusal:
+                continue  # the user is sent to the store that has its last backup
+            if all(look.get(guest) == before.get(guest) for look in saved):
+                self.expect(after.get(guest) == before.get(guest), "the site comes back as it was",
+                            f"{guest} was {before.get(guest)}, and is {after.get(guest)}")
+        self.commits = {self.pair.git("rev-parse", "HEAD"): self.named()}
+        self.saved = {self.store: [*saved, after]}
+
+    # Parts of steps
+
+    def _has_all(self) -> bool:
+        """Releases up to 0.4 lack the option."""
+        return "--all" in self.pair.commands.run("node1", ["kc-restore", "--help"]).text
+
+    def _look(self) -> dict[Guest, Seen]:
+        return {one: Seen(name, self.pair.vm(name).mac, name in self.pair.qemus, one.wish or self.wish)
+                for name, one in self.named().items()}
+
+    def _is_free(self, name: str) -> bool:
+        return name not in self.named() | self.named("retired")
+
+    def _keys(self, name: str) -> dict[str, Any]:
+        """A deleted file is taken from the history."""
+        file = self.pair.folder / f"vm/{name}.yml"
+        if not file.exists():
+            self.pair.git("restore", "--", str(file))
+        if not file.exists():
+            self.pair.git("restore", f"--source={self.pair.git('rev-list', '-1', 'HEAD', '--', str(file))}^", str(file))
+        return dict(yaml.safe_load(file.read_text()))
+
+    def _read_wishes(self) -> None:
+        """After an edit, the user expects what the files state."""
+        for guest in self.guests:
+            guest.wish = self._stated_wish(guest.name) if guest.is_ours and guest.state != "gone" else None
+
+    def _stated_wish(self, name: str) -> Wish:
+        keys = self._keys(name)
+        months = int(keys["backup_keep"][0].split()[0]) if "backup_keep" in keys else self.wish.months
+        return Wish(keys.get("backups", self.wish.nights), months)
+
+    def _edit(self, name: str, **changes: object) -> None:
+        self.pair.define(name, **{key: value for key, value in (self._keys(name) | changes).items() if value})
+
+    def _define(self, pair: Machines, name: str, node: str, kind: str) -> None:
+        keys: dict[str, object] = {**PLAIN, "node": node}
+        if kind == "imported":
+            keys["import"] = pair.image(f"image{len(self.guests)}", 1 << 16)
+        if kind == "scratch-disk":
+            keys |= {"disks": ["1M", "1M"], "backup_skip": [1]}
+        (pair.folder / "vm").mkdir(parents=True, exist_ok=True)
+        pair.define(name, **keys)
+
+    def _move_file(self, name: str, new: str) -> Guest | None:
+        if name not in self.named() or not self._is_free(new):
+            return None
+        self.stop(name)
+        self.pair.define(new, **self._keys(name) | {"was": name})
+        self.pair.undefine(name)
+        return self.named()[name]
+
+    def _configure(self, meant: Mapping[str, Guest | None], doomed: Guest | None = None) -> Result:
+        """Apply the edits. After a refusal the user follows simple advice, or gives up."""
+        done = self.type("kc-configure")
+        for _ in range(2):
+            if done.status and self._follow_advice(done.text, meant, doomed):
+                done = self.type("kc-configure")
+        self.check_disks(meant, doomed)
+        self.commits.setdefault(self.pair.git("rev-parse", "HEAD"), self.named())
+        self._discard_edits()
+        return done
+
+    def _follow_advice(self, text: str, meant: Mapping[str, Guest | None], doomed: Guest | None) -> bool:
+        if doomed and (number := re.search(r"write remove_disks: (\d+)", text)):
+            self._edit(doomed.name, remove_disks=int(number[1]))
+            return True
+        for name, old in re.findall(r"/([\w.-]+)\.yml.*was: ([\w.-]*\w)", text):
+            if old in self.named() and meant.get(name) is self.named()[old]:
+                self.stop(old)
+                self._edit(name, was=old)
+                return True
+        running = re.findall(r"kc-vm-stop ([\w.-]*\w)", text)
+        for name in running:
+            self.type("kc-vm-stop", name)
+        twins = [name for name, guest in meant.items() if not guest and re.search(rf"/{name}\.yml.*identity", text)]
+        for name in twins:
+            self._edit(name, identity=str(uuid.UUID(int=len(self.guests), version=4)))
+        return bool(running or twins)
+
+    def _discard_edits(self) -> None:
+        self.pair.git("restore", "vm")
+        self.pair.git("clean", "--force", "vm")
+        for name in self.named():
+            self._keys(name)
+
+    def _expect_backup(self, guest: Guest, after: str) -> None:
+        own = guest.backups_in(self.store)
+        state = "running" if guest.name in self.pair.qemus else "stopped"
+        self.expect(own and own[-1].data == guest.data, f"a {state} guest is backed up",
+                    f"after {after}, the last backup of {guest} does not have its data")
+
+    def _restore(self, guest: Guest, wanted: Backup | None, typed: str, node: str) -> None:
+        self.write(guest.name)
+        done = self.type("kc-restore", "--yes", typed, node=node)
+        if done.status and wanted and wanted.name != typed and wanted.name in done.text:
+            done = self.type("kc-restore", "--yes", wanted.name, node=node)
+        if done.status and wanted and f"{wanted.name} --as {guest.name}" in done.text:
+            done = self.type("kc-restore", "--yes", wanted.name, "--as", guest.name, node=node)
+        if wanted and not done.status:
+            guest.data = wanted.data
+        is_excused = self.faults - {"clock"}
+        self.expect(not (wanted and done.status) or is_excused, "a backup can be restored",
+                    f"{wanted and wanted.name} of {guest} is not restored")
+        self.check_disks({guest.name: guest})
+        if "format it" in done.text and guest.state == "present":
+            self.expect(not self.pair.read(guest.name, 1), "no advice destroys data",
+                        f"the disk to format has data of {guest}")
+        self._discard_edits()

@@ -11,6 +11,8 @@ from tests.life.user import User
 
 SEEDS = (1, 2)
 FINDINGS: dict[str, str] = {
+    "a wrong clock brings back no retired guest":
+        "create erp; create db; nights 1; retire db; wrong_clock -2; nights 1; lose_both_nodes",
 }
 
 

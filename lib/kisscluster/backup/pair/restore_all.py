@@ -44,7 +44,7 @@ class Step(NamedTuple):
 def later_guests(found: Contents, pair: SavedPair) -> list[Member]:
     """The guests that were created and backed up after the pair was saved."""
     saved, listed = pair.backup, {one.uuid for one in pair.guests}
-    later = [one for one in found.catalogue.backups if one.pair == saved.pair and one.date > saved.date]
+    later = [one for one in found.catalogue.backups if one.pair == saved.pair and one.serial > saved.serial]
     newest = {one.uuid: one for one in later if is_vm_name(one.vm) and not one.is_in_future(saved.date + 86400)}
     return [Member(one.vm, uuid, False, "?", 1, [], "", 0, "") for uuid, one in newest.items() if uuid not in listed]
 

@@ -181,14 +181,12 @@ class Contents:
     def next_label(self, guest: Guest, name: str, by_hand: bool) -> Label:
         pairs = self.catalogue.pairs_of(guest)
         earlier = sorted(((pair, int(pairs[pair])) for pair in pairs if pair != self.catalogue.pair), key=itemgetter(1))
-        before = [one.serial for one in self.history(guest) + self._namesakes(guest)]
+        # One order for the whole pair shows who had a name last, and what is newer than the saved pair
+        ours = [one for one in self.catalogue.backups if one.pair == self.catalogue.pair]
+        before = [one.serial for one in self.history(guest) + ours]
         before += [guest.last.serial] if guest.last else []
         serial = max(int(clock.wall()), max(before, default=0) + 1)
         return Label(name, self.catalogue.pair, guest.uuid, serial, by_hand, tuple(earlier), bool(guest.twins))
-
-    def _namesakes(self, guest: Guest) -> list[Backup]:
-        """The backups of earlier guests with this name. The serials show who had the name last."""
-        return [one for one in self.catalogue.by_vm[guest.name] if one.pair == self.catalogue.pair]
 
     def await_free_name(self, vm: str) -> None:
         """A name tells only the second."""

@@ -13,6 +13,8 @@ SEEDS = (1, 2)
 FINDINGS: dict[str, str] = {
     "a wrong clock brings back no retired guest":
         "create erp; create db; nights 1; retire db; wrong_clock -2; nights 1; lose_both_nodes",
+    "a retired guest keeps its retention":
+        "keep 1 0; create erp; keep 3 0 erp; nights 1; retire erp; restore erp; nights 1",
 }
 
 

@@ -49,6 +49,11 @@ class NewDefinition:
     def own_keys(self) -> dict[str, object]:
         return {**read_keys(self.defaults), **(read_keys(self.file) if self.exists else {})}
 
+    def retired_retention(self) -> dict[str, object]:
+        """The pair's own file is trusted. Without these keys, the next night would delete what they have kept."""
+        keys = read_keys(self.file) if is_retired(self.file) else {}
+        return {key: keys[key] for key in ("backups", "backup_keep") if key in keys}
+
     def lacking(self) -> list[str]:
         """The keys that the guest had, and that only a person may give back to it."""
         own = self.own_keys()
@@ -76,6 +81,7 @@ class NewDefinition:
     def write(self, call: Call, origin: str, defaults: str, retention: Mapping[str, object]) -> None:
         """`defaults`: those of the backup; only a pair without any definition gets them."""
         folder, nodes = os.path.dirname(self.file), [node.name for node in self.config.nodes]
+        was_retired = is_retired(self.file)
         os.makedirs(folder, exist_ok=True)
         if defaults and not (os.path.exists(self.defaults) or glob.glob(f"{glob.escape(folder)}/*")):
             common = saved_definition.read_keys(f"{origin}/{DEFAULTS}", "", defaults)
@@ -83,17 +89,18 @@ class NewDefinition:
         if not self.exists:
             text = saved_definition.definition(self.saved, origin, self.config.me.name, nodes, self.is_clone)
             _write(call, self.file, self.saved, text)
-        self._adapt(call, retention)
+        self._adapt(call, retention, was_retired)
 
-    def _adapt(self, call: Call, retention: Mapping[str, object]) -> None:
+    def _adapt(self, call: Call, retention: Mapping[str, object], was_retired: bool) -> None:
         """An existing definition was written to create the guest from other sources. numbers.yml may be lost, too."""
         own, saved, common = self.own_keys(), self.saved.values(), read_keys(self.defaults)
         if not (old := read_text(self.file)) or not (stated := read_keys(self.file)):
             return  # kc-configure reports its error
-        added = {key: saved[key] for key in ALWAYS_SAVED if key in saved} | dict(retention)
+        added = {key: saved[key] for key in ALWAYS_SAVED if key in saved}
         if not self.is_clone:
             added["identity"] = self.saved.identity
         added = {key: value for key, value in added.items() if key not in own}
+        added |= {key: value for key, value in retention.items() if key not in (stated if was_retired else own)}
         added |= {key: [] for key in OF_CREATION if common.get(key)}
         dropped = [key for key in OF_CREATION if stated.get(key)]
         if dropped or any(key not in stated for key in added):

@@ -139,7 +139,9 @@ class Restore:
 
     def retention(self) -> dict[str, object]:
         old, config = self.member, self.local.config
-        return wider_retention(old.backups, old.backup_keep, config.backups, config.backup_keep) if old else {}
+        if not old:
+            return {} if self.is_clone else self.definition.retired_retention()
+        return wider_retention(old.backups, old.backup_keep, config.backups, config.backup_keep)
 
     def write(self, vm: Vm, found: Found) -> None:
         check_fit(vm, found.sizes, kernel.sizes(vm.name))

@@ -15,6 +15,8 @@ FINDINGS: dict[str, str] = {
         "create erp; create db; nights 1; retire db; wrong_clock -2; nights 1; lose_both_nodes",
     "a retired guest keeps its retention":
         "keep 1 0; create erp; keep 3 0 erp; nights 1; retire erp; restore erp; nights 1",
+    "a wrong date takes the place of no month":
+        "keep 1 2; create erp; nights 1; wait 30; nights 1; wrong_clock 400; nights 1",
 }
 
 

@@ -27,6 +27,7 @@ class Backup(NamedTuple):
     earlier: tuple[tuple[str, int], ...] = ()
     protected: bool = False  # an administrator has renamed or tagged it
     of_twin: bool = False  # another guest had the same UUID
+    by_ntp: bool = False  # its date is known to be right
 
     def is_in_future(self, now: float) -> bool:
         return self.date > now + DAY

@@ -20,18 +20,17 @@ from kisscluster.backup.nightly.jobs import (
 )
 from kisscluster.backup.retention import PERIOD, is_unusual, policy_of, surplus
 from kisscluster.backup.store import unlabelled
-from kisscluster.backup.store.contents import Contents, guests, opened
+from kisscluster.backup.store.contents import Contents, guests, has_ntp_time, opened
 from kisscluster.backup.store.interface import Locked, Store
 from kisscluster.base import clock, journal
 from kisscluster.base.cli import Call, error_text
 from kisscluster.base.config import Vm, load_vm
 from kisscluster.base.exits import Exit, Failure
-from kisscluster.base.run import run
 from kisscluster.base.state import is_vm_name
 from kisscluster.cluster.api import LocalNode, known_vms, state_files, thaw
 from kisscluster.toolkit.peer_ssh import ask_peer
 
-PEER_TIMEOUT, CLOCK_TIMEOUT = 30.0, 30.0
+PEER_TIMEOUT = 30.0
 
 
 def is_restoring(local: LocalNode) -> bool:
@@ -61,7 +60,7 @@ def doubt(local: LocalNode, vm: Vm | None, history: list[Backup]) -> str:
     if (node := state_files.node_facts(local)).alive and node.conflict:
         return "the nodes' configurations differ"
     ahead = [one.name for one in history if one.is_in_future(clock.wall())]
-    if ahead and run(["timedatectl", "show", "--value", "-pNTPSynchronized"], CLOCK_TIMEOUT).stdout.strip() != "yes":
+    if ahead and not has_ntp_time():
         return f"{ahead[-1]} is dated in the future: set the clock by NTP, or else rename or delete that backup"
     return ""
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from itertools import pairwise
+from itertools import pairwise, product
 from typing import TYPE_CHECKING, NamedTuple
 
 from kisscluster.base import clock
@@ -43,8 +43,9 @@ def surplus(history: Sequence[Backup], policy: Policy, now: float) -> list[Backu
     """Which of a guest's backups are no longer kept. Those made by hand have no effect on the nightly ones."""
     nightly = [one for one in history if not one.by_hand]
     kept = {*_last_nights(nightly, policy.keep), *_last_by_hand(history, policy.keep)}
-    for period in policy.periods:
-        kept |= {*_last_of_each(nightly, period, now), *_last_of_each(history, period, now)}
+    for period, backups in product(policy.periods, (nightly, history)):
+        trusted = [one for one in backups if one.by_ntp]  # a date that may be wrong must not take their place
+        kept |= {*_last_of_each(backups, period, now), *_last_of_each(trusted, period, now)}
     return [one for one in history if one not in kept]
 
 

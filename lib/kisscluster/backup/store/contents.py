@@ -21,12 +21,15 @@ from kisscluster.base.config import Config, Vm
 from kisscluster.base.config_text import contents
 from kisscluster.base.definition_yaml import read_keys
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.run import run
 from kisscluster.base.signals import Signalled
 from kisscluster.base.ssh import ask
 from kisscluster.base.state import is_vm_name
 from kisscluster.cluster.api import LocalNode, known_vms, state_files
 from kisscluster.hypervisor.hardware import identity
 from kisscluster.toolkit.peer_ssh import SSH_COMMAND, addresses
+
+CLOCK_TIMEOUT = 30.0
 
 
 def pair_of(config: Config) -> str:
@@ -35,6 +38,10 @@ def pair_of(config: Config) -> str:
     with suppress(FileNotFoundError, PermissionError):
         secret = contents(config.secret).strip()
     return f"{config.cluster[:30]}.{hashlib.sha256(b'backup ' + secret).hexdigest()[:8]}"
+
+
+def has_ntp_time() -> bool:
+    return run(["timedatectl", "show", "--value", "-pNTPSynchronized"], CLOCK_TIMEOUT).stdout.strip() == "yes"
 
 
 def uuid_of(vm: Vm) -> str:
@@ -104,9 +111,8 @@ def of_peer(local: LocalNode, where: Store) -> Store:
 
 def labelled(name: str, label: Label, protected: bool = False) -> Backup:
     vm, date = names.guest(label.name), names.moment(label.name)
-    return Backup(
-        name, vm, date, label.serial, label.uuid, label.pair, label.by_hand, label.earlier, protected, label.of_twin
-    )
+    found = Backup(name, vm, date, label.serial, label.uuid, label.pair, label.by_hand, label.earlier)
+    return found._replace(protected=protected, of_twin=label.of_twin, by_ntp=label.by_ntp)
 
 
 class Contents:
@@ -186,7 +192,8 @@ class Contents:
         before = [one.serial for one in self.history(guest) + ours]
         before += [guest.last.serial] if guest.last else []
         serial = max(int(clock.wall()), max(before, default=0) + 1)
-        return Label(name, self.catalogue.pair, guest.uuid, serial, by_hand, tuple(earlier), bool(guest.twins))
+        label = Label(name, self.catalogue.pair, guest.uuid, serial, by_hand, tuple(earlier))
+        return label._replace(of_twin=bool(guest.twins), by_ntp=has_ntp_time())
 
     def await_free_name(self, vm: str) -> None:
         """A name tells only the second."""

@@ -20,18 +20,21 @@ class Label(NamedTuple):
     by_hand: bool = False
     earlier: tuple[tuple[str, int], ...] = ()  # each pair that had the guest before, with its last serial
     of_twin: bool = False  # another guest has the same UUID
+    by_ntp: bool = False  # the clock was set by NTP, so the date is right
 
     @classmethod
     def find(cls, text: str) -> "Label | None":
         if not (found := FORM.search(text)):
             return None
         earlier = tuple((pair, int(serial)) for pair, serial in re.findall(rf"/({PAIR}):({SERIAL})", found[6]))
-        return cls(found[1], found[2], found[3], int(found[4]), "hand" in found[5], earlier, "twin" in found[5])
+        kind = found[5].split("+")
+        return cls(found[1], found[2], found[3], int(found[4]), "hand" in kind, earlier, "twin" in kind, "ntp" in kind)
 
     def __str__(self) -> str:
         """One word without a comma, so that it can be a tag of restic."""
         kind = "hand" if self.by_hand else "night"
-        parts = [self.name, self.pair, self.uuid, str(self.serial), f"{kind}+twin" if self.of_twin else kind]
+        kind += "".join(word for word, applies in (("+twin", self.of_twin), ("+ntp", self.by_ntp)) if applies)
+        parts = [self.name, self.pair, self.uuid, str(self.serial), kind]
         parts += [f"{pair}:{serial}" for pair, serial in self.earlier[-MAX_EARLIER:]]
         return f"{MARK}{'/'.join(parts)};"
 

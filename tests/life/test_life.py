@@ -17,6 +17,9 @@ FINDINGS: dict[str, str] = {
         "keep 1 0; create erp; keep 3 0 erp; nights 1; retire erp; restore erp; nights 1",
     "a wrong date takes the place of no month":
         "keep 1 2; create erp; nights 1; wait 30; nights 1; wrong_clock 400; nights 1",
+    "a retired guest gets only its own backup":
+        "create erp; nights 1; rename erp db; retire db; restore db; retire db remove; create db; second_pair db; "
+        "retire db; restore db",
 }
 
 

@@ -40,7 +40,7 @@ class User(Judge):
         self.commits: dict[str, dict[str, Guest]] = {}  # which guest each file meant
         # By store: the site at its last good night, and whenever it may have been saved since
         self.saved: dict[str, list[dict[Guest, Seen]]] = {}
-        self.burnt = 0
+        self.burnt, self.installed = 0, self.now
 
     # Guests
 
@@ -163,7 +163,9 @@ class User(Judge):
     def prune(self, name: str) -> None:
         if guest := self.named().get(name):
             done = self.type("kc-backup", "--prune", name)
-            left = [one for one in guest.backups_in(self.store) if one.is_nightly and not one.is_protected]
+            # Those of the lost pair may stay: the store cannot show at once that it is gone
+            since = [one for one in guest.backups_in(self.store) if one.made > self.installed]
+            left = [one for one in since if one.is_nightly and not one.is_protected]
             is_plain = not (done.status or self.faults) and all(one.has_true_date for one in left)
             self.expect(not is_plain or len(left) <= sum(self._stated_wish(name)), "--prune makes room",
                         f"{guest} still has {len(left)} nightly backups")
@@ -246,7 +248,7 @@ class User(Judge):
         saved, before = self.saved.get(self.store), self._look()
         if not saved:
             return
-        self.burnt += 1
+        self.burnt, self.installed = self.burnt + 1, self.now
         self.pair.close()
         self.pair = Machines(self.base / f"a{self.burnt}", "office")
         self.pair.set(backup=self.stores[self.store].line)

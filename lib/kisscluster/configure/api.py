@@ -8,12 +8,16 @@ from typing import Any
 
 from kisscluster import VERSION
 from kisscluster.base.cli import Call, error_text
+from kisscluster.base.definition_text import NUMBERS
+from kisscluster.base.definition_yaml import read_keys
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import printable
 from kisscluster.cluster.api import LocalNode, load_node
 from kisscluster.configure.act import Actor
 from kisscluster.configure.decide import facts, steps
+from kisscluster.configure.decide.numbers import Record, entry_errors
 from kisscluster.configure.decide.plan import plan
+from kisscluster.configure.decide.register import owner_key
 from kisscluster.configure.observe import look
 
 CLASS = "//class"  # no guest, file or disk has this name
@@ -41,6 +45,14 @@ def decode(text: str) -> Any:
         )
 
     return json.loads(text, object_hook=build)
+
+
+def retired_identity(local: LocalNode, name: str) -> str:
+    """For kc-restore: the identity of the guest that this pair has retired under that name, or ""."""
+    entry = read_keys(f"{local.config.definitions}/{NUMBERS}").get(name, {})
+    if entry_errors(name, entry) or not (volumes := Record.of(entry).volumes):
+        return ""
+    return (local.state.read(f"{facts.REGISTER}/{owner_key(volumes[0].path)}") or "").partition(" ")[2]
 
 
 def take(call: Call, local: LocalNode, todo: list[steps.Step]) -> dict[str, Any]:

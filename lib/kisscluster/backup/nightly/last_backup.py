@@ -48,7 +48,11 @@ def _spelling(store: str) -> str:
 
 
 def guest_mark(vm: Vm) -> str:
-    return f"{zlib.crc32((vm.identity or vm.name).lower().encode()):08x}"
+    return identity_mark(vm.identity or vm.name)
+
+
+def identity_mark(identity: str) -> str:
+    return f"{zlib.crc32(identity.lower().encode()):08x}"
 
 
 def by_name(local: LocalNode, name: str) -> Last | None:

@@ -98,7 +98,7 @@ def find_backup(local: LocalNode, name: str, scratch: str) -> Chosen:
         return _named(found, vm, name, scratch)
     if ONLY_AN_ID.fullmatch(name) and not found.catalogue.by_vm[name]:
         raise Failure(Exit.USAGE, f"{name}: {WHOLE_NAME}")
-    return _of_gone_guest(found, checked_vm_name(name), scratch)
+    return _of_retired_guest(found, checked_vm_name(name), scratch) or _of_gone_guest(found, name, scratch)
 
 
 def _was_reused(local: LocalNode, name: str, heir: str) -> bool:
@@ -128,6 +128,21 @@ def _of_guest(local: LocalNode, name: str, scratch: str) -> Chosen:
         found.try_reading(on_peer=True)
     history = found.history(guest)
     check_newest(found, guest, history)
+    return choose(found, history, scratch, name)
+
+
+def _of_retired_guest(found: Contents, name: str, scratch: str) -> Chosen | None:
+    """The pair still knows who that is. Its disks may be kept, and must not get the data of a namesake."""
+    from kisscluster.configure.api import retired_identity  # it loads the whole planner
+
+    if not (source := retired_identity(found.local, name)):
+        return None
+    last = last_backup.by_name(found.local, name)
+    if last and last.guest not in ("", last_backup.identity_mark(source)):
+        last = None
+    twins = frozenset(other.name for other in guests(found.local).values() if other.uuid == identity(source))
+    guest = Guest(name, identity(source), last, has_first_name=source == name, twins=twins)
+    check_newest(found, guest, history := found.history(guest))
     return choose(found, history, scratch, name)
 
 

@@ -36,8 +36,12 @@ class Deletion(NamedTuple):
         return f"{self.number} {'done' if self.done else 'open'}"
 
 
+def owner_key(path: str) -> str:
+    return f"disk.{quote(path, safe='')[-200:]}"
+
+
 def _disk_key(guest: Guest) -> str:
-    return f"disk.{quote(guest.volumes[0].path, safe='')[-200:]}" if guest.volumes else ""
+    return owner_key(guest.volumes[0].path) if guest.volumes else ""
 
 
 def _has_disks(guest: Guest) -> bool:

@@ -133,7 +133,7 @@ def run_command(site: Site, *command: str) -> Usage:
 def back_up(site: Site, guest: Ext4) -> Usage:
     """Includes what the guest's QEMU needs to read and send the disk."""
     guest.uncache()
-    before, used = guest.seconds(), run_command(site, "kc-backup", "-q", "web1")
+    before, used = guest.seconds(), run_command(site, "kc-backup", "--nightly", "-q", "web1")
     return used._replace(seconds=used.seconds + guest.seconds() - before)
 
 

@@ -4,6 +4,7 @@ import subprocess
 import time
 from collections.abc import Iterator
 from contextlib import closing
+from datetime import datetime
 from pathlib import Path
 from unittest.mock import Mock
 
@@ -16,7 +17,7 @@ from tests.cli.drbd_states import PRIMARY_ALONE
 from tests.cli.missing_peer import mark_missing
 from tests.cli.node import SILENCE, STUB, FakeNode, is_root
 from tests.cli.qemu_guest import MIB
-from tests.cli.stores import Site
+from tests.cli.stores import SetClock, Site
 from tests.plugins.needs import require
 
 
@@ -50,6 +51,15 @@ def site(node: FakeNode, kind: str) -> Iterator[Site]:
         pytest.skip("needs root")
     with closing(Site(node, kind)) as found:
         yield found
+
+
+@pytest.fixture
+def set_clock(monkeypatch: pytest.MonkeyPatch) -> SetClock:
+    """Let the commands' clock jump to a moment such as 2020-06-10 02:00."""
+    def jump(moment: str) -> None:
+        shift = datetime.fromisoformat(moment).timestamp() - time.time()
+        monkeypatch.setattr(clock, "wall", lambda: time.time() + shift)
+    return jump
 
 
 @pytest.fixture

@@ -5,6 +5,8 @@ import os
 import random
 import shutil
 import subprocess
+from collections.abc import Callable
+from datetime import date, timedelta
 from pathlib import Path
 from typing import IO
 
@@ -23,6 +25,12 @@ RESTIC = ("restic", "rclone")  # packages for the laboratory; the kind restic13 
 PASSWORD = "test"
 # An empty repository whose key takes no time to derive. restic's own keys take half a second for each call.
 REPOSITORY = Path(__file__).parents[1] / "samples/restic"
+SetClock = Callable[[str], None]
+
+
+def nights(last: str, count: int, step: int = 1) -> list[str]:
+    """Names for web1's backups until that day."""
+    return [f"web1_{date.fromisoformat(last) - timedelta(ago * step)}_020000" for ago in reversed(range(count))]
 
 
 def new_repository(folder: Path) -> None:
@@ -103,6 +111,14 @@ class Site:
         done = self.node.call("kc-backup", "--nightly", "web1")
         assert done.returncode == 0, done.stderr
         return "web1"
+
+    def back_up_mark(self, byte: int) -> None:
+        """The guest writes a byte by which mark() recognises this backup."""
+        self.guest.io(0, f"write -P {byte} 2M 64k")
+        self.back_up()
+
+    def mark(self) -> int:
+        return self.devices[0].read_bytes()[2 * MIB]
 
     def stop(self) -> None:
         """Stop the guest, and give it devices full of other data."""

@@ -286,3 +286,12 @@ def test_boot_test_that_takes_too_long_to_read_the_backup_is_aborted_and_reporte
     assert night.run() == [], "the next try is in a week"
     night.record("prove.read", "web1", 60 * DAY)
     assert "too long to read" not in night.node.call("kc-status").stdout
+
+
+@pytest.mark.parametrize(("days", "proven"), [(30, ["web3"]), (0, [])])
+def test_prove_every_sets_how_often_a_backup_is_read_back(night: Night, days: int, proven: list[str]) -> None:
+    night.store(time.time() - HOUR, f"prove_every = {days}\n")
+    night.record("prove", "web1", 29 * DAY)
+    night.record("prove", "web3", 31 * DAY)
+    assert night.run() == ["web1", "web3"]
+    assert [line.split()[1] for line in night.proven.read_text().splitlines() if line.startswith("prove")] == proven

@@ -11,7 +11,7 @@ from kisscluster.base.state import State
 from tests.cli.marks import needs_root
 from tests.cli.node import FakeNode
 from tests.cli.qemu_guest import Guest, HaltedGuest
-from tests.cli.stores import SSH, Site
+from tests.cli.stores import SSH, SetClock, Site, nights
 
 yaml: Any = pytest.importorskip("yaml")  # Ansible reads definitions with it
 
@@ -39,7 +39,7 @@ def test_backup_deletes_only_the_oldest_backups_of_that_guest_from_the_backup_st
         else:
             (target / name).mkdir()
             (target / name / ("notes" if name == others[2] else f"{name.split('_')[0]}.yml")).touch()
-    done = node.call("kc-backup", "web1")
+    done = node.call("kc-backup", "--nightly", "web1")
     assert done.returncode == 0, done.stderr
     left = {path.name for path in target.iterdir()}
     [made] = left - {*others, f"{old[2]}{ending}"}
@@ -51,7 +51,7 @@ def test_backup_deletes_only_the_oldest_backups_of_that_guest_from_the_backup_st
 
 
 @needs_root
-def test_second_backup_of_a_day_replaces_the_first_and_not_an_older_days_backup(
+def test_second_nightly_backup_of_a_day_replaces_the_first_and_not_an_older_days_backup(
         node: FakeNode, guest: Guest, target: Path) -> None:
     conf = node.etc / "kisscluster.conf"
     conf.write_text(f'backup = "{target}"\nbackups = 2\n{conf.read_text()}')
@@ -59,7 +59,7 @@ def test_second_backup_of_a_day_replaces_the_first_and_not_an_older_days_backup(
     for name in (old, early):
         (target / name).mkdir()
         (target / name / "web1.yml").touch()
-    assert node.call("kc-backup", "web1").returncode == 0
+    assert node.call("kc-backup", "--nightly", "web1").returncode == 0
     kept, made = sorted(path.name for path in target.iterdir())
     assert kept == (old if made[:15] == early[:15] else early)  # midnight may have passed
 
@@ -72,8 +72,8 @@ def test_old_backup_is_not_deleted_while_it_is_being_restored(node: FakeNode, gu
     old.mkdir()
     (old / "web1.yml").touch()
     with State(str(node.run)).lock("lock/web1:restore"):
-        assert node.call("kc-backup", "web1").returncode == 0 and old.exists()
-    assert node.call("kc-backup", "web1").returncode == 0 and len(list(target.iterdir())) == 1
+        assert node.call("kc-backup", "--nightly", "web1").returncode == 0 and old.exists()
+    assert node.call("kc-backup", "--nightly", "web1").returncode == 0 and len(list(target.iterdir())) == 1
 
 
 @pytest.mark.parametrize("kind", ["folder", "ssh", "restic"])
@@ -84,3 +84,80 @@ def test_setting_backup_keep_of_3_months_keeps_the_last_backup_of_the_newest_thr
         site.add(f"web1_2020-{day}_020000")
     site.back_up()
     assert [name[5:15] for name in site.listed()[:-1]] == ["2020-02-29", "2020-03-15"]
+
+
+def fill(site: Site, names: list[str]) -> list[str]:
+    for name in names:
+        site.add(name)
+    return names
+
+
+@pytest.mark.parametrize("kind", ["folder"])
+def test_backup_by_hand_deletes_no_nightly_one_and_each_deletion_is_printed(site: Site, set_clock: SetClock) -> None:
+    old = fill(site, nights("2020-06-09", 14))
+    set_clock("2020-06-10 02:00")
+    night, before = site.node.call("kc-backup", "--nightly", "web1"), site.listed()
+    set_clock("2020-06-10 10:30")
+    assert site.node.call("kc-backup", "web1").returncode == 0 and site.listed()[:-1] == before
+    assert before[:-1] == old[1:] and f"deleted {site.folder}/{old[0]}\n" in night.stderr
+
+
+@pytest.mark.parametrize("kind", ["folder"])
+def test_nothing_is_deleted_while_the_clock_is_a_month_behind(site: Site, set_clock: SetClock) -> None:
+    site.configure("backup_keep = 8 weeks, 12 months")
+    old = fill(site, nights("2020-04-30", 14, step=30) + nights("2020-06-10", 14))
+    set_clock("2020-05-12 02:00")
+    done = site.node.call("kc-backup", "--nightly", "web1")
+    assert done.returncode == 0 and set(old) < set(site.listed()) and "dated in the future" in done.stderr
+    assert site.node.call("kc-backup", "--prune", "web1").returncode == 107 and site.listed()[:-1] == old
+
+
+@pytest.mark.parametrize("kind", ["folder"])
+@pytest.mark.parametrize("file", ["kisscluster.conf", "vm/web1.conf"])
+def test_nothing_is_deleted_while_backup_keep_lacks_a_comma(site: Site, file: str) -> None:
+    site.node.settle()
+    site.node.facts({"local/running/web1": ""})
+    old = fill(site, nights("2020-06-09", 40, step=9))
+    site.configure("backup_keep = 8 weeks 12 months", file)
+    for option in ("--nightly", "--prune"):
+        done = site.node.call("kc-backup", option, "web1")
+        assert set(old) <= set(site.listed()) and "8 weeks 12 months" in done.stderr
+    assert done.returncode
+
+
+@pytest.mark.parametrize("kind", ["folder"])
+def test_unusually_many_deletions_are_a_warning_until_prune_is_typed_for_that_guest(site: Site) -> None:
+    old = fill(site, nights("2020-06-09", 14))
+    site.configure("backups = 4")
+    site.back_up()
+    assert site.listed()[:-1] == old
+    assert site.node.call("kc-backup", "--prune", "--all", "--dry-run").stderr.count("would delete") == 11
+    for arguments in (["--nightly", "web1"], ["web2"]):
+        assert site.node.call("kc-backup", "--prune", *arguments).returncode == 0
+    assert "11 of its 15 backups are not deleted" in site.node.call("kc-status").stdout
+    assert site.node.call("kc-backup", "--prune", "web1").stderr.count("deleted /") == 11
+    assert site.listed()[:-1] == old[-3:] and "not deleted" not in site.node.call("kc-status").stdout
+
+
+@pytest.mark.parametrize("kind", ["folder"])
+def test_older_backups_are_not_pruned_after_the_last_one_was_lost(site: Site) -> None:
+    old = fill(site, nights("2020-06-09", 2))
+    site.back_up()
+    max(site.folder.iterdir()).rename(site.node.base / "lost")
+    site.configure("backups = 1")
+    done = site.node.call("kc-backup", "--prune", "web1")
+    assert site.listed() == old and done.returncode == 107 and "is not in the store" in done.stderr
+
+
+@pytest.mark.parametrize(("kind", "spelling"), [("folder", "/store"), ("restic", "Büro")])
+def test_spelling_of_the_stores_path_does_not_change_what_is_deleted(site: Site, spelling: str) -> None:
+    path = f"{site.node.base}/{spelling}"
+    site.folder = site.folder.rename(path)
+    site.configure(f"backup = {'restic:' if site.kind == 'restic' else ''}{path}")
+    site.configure("backups = 1")
+    site.add("web1_2020-01-01_020000")
+    site.back_up()
+    [made] = site.listed()
+    site.add("web1_2020-01-02_020000")
+    assert site.node.call("kc-backup", "--prune", "web1").returncode == 0 and site.listed() == [made]
+    assert "_2020-" not in made and "backups   of 1 of 2" in site.node.call("kc-status").stdout

@@ -94,12 +94,16 @@ def test_backup_and_pruning_succeed_and_delete_nothing_in_an_append_only_restic_
     site.configure("backup = restic:ssh:nas")
     site.configure("backups = 1")
     site.add(OLD)
-    done = site.node.call("kc-backup", "web1")
-    assert done.returncode == 0 and "remove" not in done.stderr, done.stderr
+    done = site.node.call("kc-backup", "--nightly", "web1")
+    assert done.returncode == 0 and "remove" not in done.stderr and "deleted" not in done.stderr, done.stderr
+    for day in (2, 3):
+        site.add(f"web1_2020-01-0{day}_020000")
+    done = site.node.call("kc-backup", "--prune", "--nightly", "web1")
+    assert (done.returncode, done.stderr) == (0, ""), "a surplus that grows is usual there"
     before = sorted(site.folder.rglob("*"))
     done = site.node.call("kc-backup", "--prune", "web1")
     assert (done.returncode, done.stderr) == (0, "") and sorted(site.folder.rglob("*")) == before
-    assert len(site.listed()) == 2 and not list(site.folder.glob("locks/*"))
+    assert len(site.listed()) == 4 and not list(site.folder.glob("locks/*"))
 
 
 def test_old_backups_are_deleted_later_if_another_backup_locks_the_restic_repository(site: Site) -> None:

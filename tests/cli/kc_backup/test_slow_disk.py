@@ -9,7 +9,7 @@ from typing import IO, Any
 
 import pytest
 
-from kisscluster.backup.kc_backup import explain_lost
+from kisscluster.backup.disk_copy import explain_lost
 from kisscluster.hypervisor import block_filters
 from kisscluster.hypervisor.qmp import Qmp
 from tests.cli.marks import needs_root

@@ -83,7 +83,7 @@ def test_restore_searches_the_peer_if_the_local_folder_is_missing(stores: TwoSto
 def test_restore_reports_that_the_peers_backup_disk_is_not_mounted(stores: TwoStores, backup: Path) -> None:
     """The files below the bare mount point are not the backups."""
     stores.record_last("web1_2026-12-22_020000")
-    assert f"from {backup}\n" in stores.question("web1"), "the administrator has removed the newest"
+    assert "it was deleted or renamed: name the backup" in stores.question("web1")
     with (stores.there / "fstab").open("a") as stream:
         stream.write(f"UUID=3 {stores.there} ext4 nofail 0 2\n")
     assert f"found {backup.name}; 10.0.0.2:{stores.here}: {stores.there} is not mounted\n" in stores.question("web1")

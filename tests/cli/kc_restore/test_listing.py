@@ -33,3 +33,14 @@ def test_restore_without_arguments_lists_the_backups_of_both_nodes(stores: TwoSt
 def test_age_of_a_backup_is_listed_in_hours_and_from_two_days_on_in_days(seconds: int, shown: str) -> None:
     """The peer's clock may be a little ahead."""
     assert age_text(seconds) == shown
+
+
+def test_backups_are_listed_with_an_error_if_their_sizes_take_too_long(
+        stores: TwoStores, backup: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("kisscluster.backup.store.untrusted.STALL_TIMEOUT", 1)
+    program = stores.node.base / "bin/du"
+    program.write_text("#!/bin/sh\nexec sleep 200\n")
+    program.chmod(0o755)
+    (stores.node.base / "bin/ssh").write_text("#!/bin/sh\n")
+    done = stores.node.call("kc-restore")
+    assert backup.name in done.stdout and done.returncode == 69 and "the sizes are not known" in done.stderr

@@ -41,7 +41,7 @@ def test_restore_recreates_a_deleted_guest_from_its_saved_definition(
 
 
 @pytest.mark.parametrize(("nights", "warns"), [(14, False), (20, True)])
-def test_restore_of_a_deleted_guest_warns_if_the_next_nightly_backup_would_delete_older_backups(
+def test_restore_of_a_deleted_guest_warns_if_this_pair_does_not_keep_all_its_backups(
         node: FakeNode, disks: dict[int, Path], backup: Path, peer: Path, nights: int, warns: bool) -> None:
     conf, store = node.etc / "kisscluster.conf", node.base / "history"
     conf.write_text(f"backup = {store}\n{conf.read_text()}")
@@ -50,8 +50,8 @@ def test_restore_of_a_deleted_guest_warns_if_the_next_nightly_backup_would_delet
     (node.etc / "vm/web1.conf").unlink()
     with node.qemu():
         done = node.call("kc-restore", str(backup))
-    assert done.returncode == 0 and ("will delete" in done.stderr) == warns, done.stderr
-    assert not warns or "up to 7 of its 20 backups" in done.stderr
+    assert done.returncode == 0 and ("does not keep" in done.stderr) == warns, done.stderr
+    assert not warns or "6 of the 20 backups" in done.stderr
 
 
 def test_guest_that_a_restore_failed_to_create_does_not_start_with_empty_disks(

@@ -52,8 +52,16 @@ def test_restic_backup_is_still_found_after_it_was_tagged(site: Site) -> None:
     site.add(OLD)
     site.configure("backups = 1")
     assert site.node.call("kc-backup", "--prune", "web1").returncode == 0
-    [tagged] = site.listed()
+    _, tagged = site.listed()  # a protected backup does not count for `backups`
     site.stop()
     assert tagged != first and site.restore("-n", first).returncode == 0
     assert "kc-restore without an argument lists the names" in site.restore(tagged[-8:]).stderr
     assert site.restore("web1").returncode == 0 and site.is_restored()
+
+
+def test_tagged_backup_of_a_guest_with_a_dot_in_its_name_is_found_by_its_old_name(site: Site) -> None:
+    shutil.copy(site.node.etc / "vm/web2.conf", site.node.etc / "vm/mail.example.org.conf")
+    site.add("mail.example.org_2020-06-01_020000")
+    [name] = site.listed()
+    site.restic("tag", "--add", "keep", name[-8:])
+    assert "expected a complete tar archive" in site.restore(name).stderr, "its content is a dummy"

@@ -2,11 +2,24 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from datetime import date, timedelta
 
 import pytest
 
-from kisscluster.backup.retention import surplus
+from kisscluster.backup import retention
+from kisscluster.backup.catalogue import Backup
+from kisscluster.backup.store.names import moment
+
+
+def history(made: list[str]) -> list[Backup]:
+    """Those of 11 o'clock were made by hand."""
+    return [Backup(name, "mail", moment(name), serial, by_hand="_11" in name) for serial, name in enumerate(made)]
+
+
+def surplus(made: list[str], count: int, periods: Sequence[str] = ()) -> list[str]:
+    policy = retention.Policy("/srv", (), count, tuple(periods))
+    return [one.name for one in retention.surplus(history(made), policy, moment(made[-1]))]
 
 
 def after_nights(days: list[date], count: int, *periods: str) -> list[str]:
@@ -34,8 +47,8 @@ def test_retention_does_not_count_months_without_a_backup() -> None:
     assert after_nights(days, 1, "3 months") == ["2024-01-31", "2024-02-10", "2026-05-09"]
 
 
-def test_retention_keeps_no_extra_backup_for_zero_days_or_for_an_impossible_date() -> None:
-    names = ["mail_2026-13-45_020000", "mail_2026-12-01_020000", "mail_2026-12-02_020000.6c986bae"]
+def test_retention_keeps_no_extra_backup_for_zero_days_or_for_a_date_in_the_future() -> None:
+    names = ["mail_2036-12-01_020000", "mail_2026-12-01_020000", "mail_2026-12-02_020000.6c986bae"]
     assert surplus(names, 1, ["0 days"]) == surplus(names, 1, ["5 years"]) == names[:2]
 
 
@@ -59,12 +72,12 @@ def remaining(made: list[str], most: int) -> list[str]:
 
 
 @pytest.mark.parametrize("form", ["mail_2026-12-{}", "mail_2026-12-{}.tar.zst", "old_2020-01-01_mail_2026-12-{}"])
-def test_many_manual_backups_on_one_day_do_not_displace_those_of_other_days(form: str) -> None:
+def test_many_scheduled_backups_on_one_day_do_not_displace_those_of_other_days(form: str) -> None:
     nights = [form.format(f"{day:02}_020000") for day in range(1, 15)]
-    by_hand = [form.format(f"14_10{minute:02}00") for minute in range(20)]
-    assert remaining(nights + by_hand, 14) == [*nights[:-1], by_hand[-1]]
-    assert remaining(nights + by_hand, 16) == [*nights[:-1], *by_hand[-3:]]
-    assert remaining(nights + by_hand, 1) == by_hand[-1:]
+    further = [form.format(f"14_10{minute:02}00") for minute in range(20)]
+    assert remaining(nights + further, 14) == [*nights[:-1], further[-1]]
+    assert remaining(nights + further, 16) == [*nights[:-1], *further[-3:]]
+    assert remaining(nights + further, 1) == further[-1:]
 
 
 def test_retention_deletes_the_earlier_of_two_daily_backups_first() -> None:
@@ -78,3 +91,24 @@ def test_retention_keeps_the_latest_backup_after_the_clock_was_set_back() -> Non
     assert remaining(made, 3) == [*names(19, 20), made[-1]]
     wrong = [f"mail_2000-01-01_00{minute:02}00" for minute in range(9)]  # its battery is empty, and it boots often
     assert remaining(names(19, 20, 21) + wrong, 3) == [*names(20, 21), wrong[-1]]
+
+
+def test_backups_by_hand_displace_only_each_other() -> None:
+    by_hand = [f"mail_2026-12-21_11{minute:02}00" for minute in range(9)]
+    assert remaining(names(20, 21) + by_hand, 2) == names(20, 21) + by_hand[-2:]
+
+
+def test_backup_by_hand_stays_for_as_many_nights_as_a_nightly_one() -> None:
+    made = ["mail_2026-12-19_110000", *names(20, 21)]
+    assert remaining(made, 3) == made
+    assert remaining(made + names(22), 3) == names(20, 21, 22)
+
+
+@pytest.mark.parametrize("periods", [(), ("8 weeks", "12 months", "2 years")])
+def test_no_ordinary_night_deletes_unusually_many_backups_but_a_lowered_setting_does(periods: tuple[str, ...]) -> None:
+    policy, there = retention.Policy("/srv", (), 14, periods), list[Backup]()
+    for new in history([f"mail_{day}_020000" for day in nights(date(2024, 12, 1), date(2026, 2, 1))]):
+        gone = retention.surplus([*there, new], policy, new.date)
+        assert not retention.is_unusual(gone, policy)
+        there = [one for one in [*there, new] if one not in gone]
+    assert retention.is_unusual(retention.surplus(there, policy._replace(keep=4), there[-1].date), policy)

@@ -7,20 +7,8 @@ import pytest
 from kisscluster.backup.store import folder_store, mounts
 from kisscluster.backup.store.folder_store import FolderStore
 from kisscluster.backup.store.writer import Folder
-from kisscluster.base import clock
 from kisscluster.base.exits import Failure
 from tests.unit.backup.store.backup_names import MAIL, names
-
-
-def test_backups_dated_in_the_future_count_as_the_oldest(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A wrong clock named them. They are deleted first, and never restored as the newest."""
-    ahead = ["mail_2031-01-01_020000", "mail_2031-01-02_020000"]
-    for name in (*MAIL, *ahead):
-        (folder / name).mkdir()
-        (folder / name / "mail.yml").touch()
-    for now, order in ((1798000000.0, [*ahead, *MAIL]), (0.0, [*MAIL, *ahead])):  # 2026-12-23; an unset clock
-        monkeypatch.setattr(clock, "wall", lambda now=now: now)
-        assert FolderStore(str(folder)).names("mail") == order
 
 
 def test_symlink_in_the_backup_folder_is_removed_without_deleting_its_target(folder: Path, tmp_path: Path) -> None:
@@ -28,8 +16,7 @@ def test_symlink_in_the_backup_folder_is_removed_without_deleting_its_target(fol
     (tmp_path / "mail.yml").touch()
     for name in (MAIL[0], f".{MAIL[1]}.part"):
         (folder / name).symlink_to(tmp_path)
-    assert not FolderStore(str(folder)).sizes()
-    FolderStore(str(folder)).remove([MAIL[0]])
+    FolderStore(str(folder)).remove([MAIL[0]], print)
     new = Folder(str(folder), "mail")
     new.make()
     new.undo()
@@ -39,7 +26,7 @@ def test_symlink_in_the_backup_folder_is_removed_without_deleting_its_target(fol
 def test_folder_without_a_guest_definition_is_not_listed_as_a_backup(folder: Path) -> None:
     (folder / MAIL[0]).mkdir()
     (folder / MAIL[0] / "notes").touch()
-    assert not FolderStore(str(folder)).names("mail")
+    assert not FolderStore(str(folder)).entries()
 
 
 def test_backup_folder_whose_file_system_in_fstab_is_not_mounted_is_refused(folder: Path) -> None:
@@ -61,4 +48,4 @@ def test_listing_backups_on_a_hanging_network_mount_fails_after_a_timeout(
     (folder.parent / "bin/stat").chmod(0o755)
     monkeypatch.setattr(folder_store, "COMMAND_TIMEOUT", 0.5)
     with pytest.raises(Failure, match="does not answer: is its server on"):
-        FolderStore(str(folder)).names("mail")
+        FolderStore(str(folder)).entries()

@@ -14,7 +14,7 @@ from tests.unit.backup.store.backup_names import MAIL, OTHERS, names
 
 
 @pytest.mark.parametrize("host", ["", "backup@nas"])
-def test_backup_store_lists_and_removes_only_complete_backups_of_the_given_guest(folder: Path, host: str) -> None:
+def test_backup_store_lists_and_removes_only_complete_backups(folder: Path, host: str) -> None:
     ending = ARCHIVE if host else ""
     for name in reversed([*MAIL, *OTHERS]):
         if host:
@@ -23,9 +23,11 @@ def test_backup_store_lists_and_removes_only_complete_backups_of_the_given_guest
             (folder / name).mkdir()
             (folder / name / f"{name.split('_')[0]}.yml").touch()
     there = SshStore(host, str(folder)) if host else FolderStore(str(folder))
-    assert there.names("mail") == [f"{name}{ending}" for name in MAIL]
-    there.remove([f"{MAIL[0]}{ending}"])
-    assert there.names("mail") == [f"{name}{ending}" for name in MAIL[1:]]
+    others, deleted = [OTHERS[0], OTHERS[4], *([OTHERS[1]] if host else [])], list[str]()
+    assert sorted(there.entries()) == [f"{name}{ending}" for name in sorted([*MAIL, *others])]
+    there.remove([f"{MAIL[0]}{ending}"], deleted.append)
+    assert sorted(there.entries()) == [f"{name}{ending}" for name in sorted([*MAIL[1:], *others])]
+    assert deleted == [f"{MAIL[0]}{ending}"]
     assert names(folder) == sorted(f"{name}{ending}" for name in [*MAIL[1:], *OTHERS])
 
 

@@ -39,7 +39,7 @@ def test_deleting_a_restic_backup_tolerates_access_denied_but_no_other_error(
     stderr = f"Remove(<snapshot/aaaa>) returned error, retrying after 1s: {error}\nunable to remove <snapshot/aaaa>\n"
     monkeypatch.setattr(store.restic, "run", lambda *_, **__: Completed(0, "", stderr))
     if refused:
-        assert not store.remove(store.names("mail"))
+        assert not store.remove([*store.entries()], pytest.fail)
     else:
         with pytest.raises(Failure, match=error[:15]):
-            store.remove(store.names("mail"))
+            store.remove([*store.entries()], pytest.fail)

@@ -27,10 +27,10 @@ def test_backup_sent_over_ssh_gets_its_final_name_only_when_it_is_complete(folde
     archive.make()
     archive.put("mail.yml", b"node: node1\n")
     until(lambda: archive.part in names(folder))
-    assert len(names(folder)) == 2 and not there.names("mail")
+    assert len(names(folder)) == 2 and not there.entries()
     archive.finish()
     archive.undo()
-    [name] = there.names("mail")
+    [name] = there.entries()
     assert names(folder) == [f".{OTHERS[0]}.tar.zst.part", name] and archive.made == f"nas:{folder}/{name}"
     seen = subprocess.run(["tar", "-xO", "--zstd", "-f", folder / name, "--wildcards", "*.yml"], capture_output=True)
     assert seen.stdout == b"node: node1\n" and (folder / name).stat().st_mode & 0o777 == 0o600
@@ -59,8 +59,8 @@ def test_file_with_a_newline_in_its_name_is_not_listed_as_a_backup(folder: Path)
         (folder / name / "mail.yml").touch()
     (folder / f"{MAIL[2]}.tar.zst\n").touch()
     there = SshStore("nas", str(folder))
-    assert PeerFolder("nas", str(folder)).names("mail") == [*there.sizes()] == MAIL[:1]
-    assert not there.names("mail")
+    assert [*PeerFolder("nas", str(folder)).entries()] == MAIL[:1]
+    assert not there.entries()
 
 
 def test_aborted_backup_over_ssh_leaves_no_file_on_the_server(folder: Path) -> None:
@@ -107,7 +107,7 @@ def test_error_message_of_the_ssh_server_is_reported(folder: Path) -> None:
         archive.undo()
     (folder.parent / "bin/ssh").write_text("#!/bin/sh\necho Host key verification failed. >&2\nexit 255\n")
     with pytest.raises(Failure, match="^nas:/srv: Host key verification failed"):
-        SshStore("nas", "/srv").names("mail")
+        SshStore("nas", "/srv").entries()
 
 
 def test_upload_gives_up_on_a_server_that_stalls_after_the_last_byte(

@@ -41,7 +41,7 @@ def test_backups_on_an_ssh_host_named_restic_are_listed_while_there_is_no_restic
         node: FakeNode, folder: Path) -> None:
     config, text = load(str(node.etc / "kisscluster.conf"), mine="node1"), f"restic:{folder}"
     (folder / f"{MAIL[0]}{ARCHIVE}").touch()
-    assert open_store(config, text).names("mail") == [f"{MAIL[0]}{ARCHIVE}"]
+    assert [*open_store(config, text).entries()] == [f"{MAIL[0]}{ARCHIVE}"]
     assert "if you mean a restic repository, put its password into" in unusable(config, "restic:/gone")
     (node.etc / "backup.password").touch()
     assert open_store(config, text).needs_pruning

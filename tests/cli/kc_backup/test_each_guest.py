@@ -1,0 +1,42 @@
+"""kc-backup --all."""
+
+import json
+import os
+from pathlib import Path
+
+import pytest
+
+from tests.cli.drbd_states import SECONDARY
+from tests.cli.marks import needs_root
+from tests.cli.small_pair import SmallPair
+
+pytestmark = needs_root
+
+
+def add_peers_guest(pair: SmallPair, answer: str) -> None:
+    pair.create("web2", "order = 1")
+    pair.node.drbd("web2", SECONDARY)
+    pair.node.facts({"local/stopped/web2": None, "peer/local/running/web2": ""})
+    pair.program("ssh", f'#!/bin/sh\ncase $* in *"kc-backup "*" web2") {answer} ;; *) exit 255 ;; esac')
+
+
+def test_all_backs_up_the_guests_of_both_nodes_except_those_without_a_store(pair: SmallPair, store: Path) -> None:
+    add_peers_guest(pair, """echo '{"vm": "web2", "backup": "there"}'""")
+    pair.create("web3", "backup = no")
+    pair.must("kc-backup", "--all", "--dry-run")
+    assert not os.listdir(store)
+    made = json.loads(pair.must("kc-backup", "--all", "--json").stdout)["vms"]
+    assert {one["vm"]: one["backup"] for one in made} == {"web1": str(*store.glob("web*")), "web2": "there"}
+
+
+def test_all_continues_after_a_failure_and_names_each_guest_without_a_backup(pair: SmallPair, store: Path) -> None:
+    add_peers_guest(pair, "echo it hangs >&2; exit 69")
+    pair.create("web3", "order = soon")
+    done = pair.node.call("kc-backup", "--all")
+    assert done.returncode == 69 and "it hangs" in done.stderr and "not backed up: web3, web2" in done.stderr
+    assert sorted(name[:-18] for name in os.listdir(store)) == ["_pair-node1", "web1"]
+
+
+@pytest.mark.parametrize("arguments", [[], ["--all", "web1"], ["--prune"]])
+def test_backup_needs_either_a_guest_or_all(pair: SmallPair, arguments: list[str]) -> None:
+    assert pair.node.call("kc-backup", *arguments).returncode == 2

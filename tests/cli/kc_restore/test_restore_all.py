@@ -1,0 +1,129 @@
+"""kc-restore --all on a new pair."""
+
+import shutil
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.cli.marks import needs_root
+from tests.cli.node import put
+from tests.cli.small_pair import SmallPair
+
+pytestmark = [needs_root, pytest.mark.clock(None)]
+ALL = ("kc-restore", "--all", "--yes")
+DATA = {"web1": "web1", "web2": "web2"}
+
+
+@pytest.fixture(scope="module")
+def burnt(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """The store of a lost pair. web2 started first, web1 was stopped, and web3 was retired."""
+    base = tmp_path_factory.mktemp("burnt")
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("TZ", "UTC")
+        old = SmallPair(base, base / "store")
+        for vm, more in (("web1", "backups = 40\nbackup_keep = 12 months"), ("web2", "order = 1"), ("web3", "")):
+            old.create(vm, more)
+        old.must("kc-backup", "--all")
+        (old.node.etc / "vm/web3.conf").unlink()
+        old.node.facts({"local/stopped/web2": "no 2"})
+        old.must("kc-backup", "--pair")
+    return base / "store"
+
+
+@pytest.fixture
+def store(burnt: Path, tmp_path: Path) -> Path:
+    return Path(shutil.copytree(burnt, tmp_path / "store"))
+
+
+@pytest.fixture
+def new(tmp_path: Path, store: Path) -> Iterator[SmallPair]:
+    pair = SmallPair(tmp_path, store)
+    with pair.node.qemu(vm="web2"):
+        yield pair
+
+
+def test_current_guests_come_back_in_their_order_with_their_data_state_and_retention(new: SmallPair) -> None:
+    assert new.must(*ALL).stdout == "vm=web2 running=node1\nvm=web1 running=no\n" and new.data() == DATA
+    text = (new.node.etc / "definitions/vm/web1.yml").read_text()
+    assert "\nbackups: 40\nbackup_keep: [12 months]\n" in text.replace('"', "")
+    assert "backups   of 2 of 2" in new.node.call("kc-status").stdout
+    new.write("web1", "work")
+    assert new.must(*ALL).stderr.count("is here already") == 2 and new.data()["web1"] == "work"
+
+
+@pytest.mark.parametrize(("options", "status"), [([], 107), (["--dry-run"], 0)])
+def test_plan_is_shown_and_nothing_is_created_without_consent(new: SmallPair, options: list[str], status: int) -> None:
+    done = new.node.call("kc-restore", "--all", *options)
+    assert done.returncode == status and "then started\n  web1: from web1_" in done.stderr and not new.data()
+
+
+def test_killed_restore_continues_when_it_is_typed_again(new: SmallPair) -> None:
+    new.node.answer("drbdadm", "primary", 'case $* in *web1*) kill -9 $PPID ;; esac')
+    assert new.node.call(*ALL).returncode == -9 and new.data() == {"web1": "old ", "web2": "web2"}
+    assert "kc-restore --all" in new.node.call("kc-status").stdout
+    new.node.answer("drbdadm", "primary", "")
+    new.write("web2", "work")
+    new.node.settle()
+    new.must("kc-backup", "--pair")  # as kc-night does meanwhile
+    new.must(*ALL)
+    assert new.data() == {"web1": "web1", "web2": "work"}
+
+
+def test_existing_guest_is_reported_and_not_overwritten(new: SmallPair) -> None:
+    new.create("web2")
+    new.write("web2", "mine")
+    done = new.node.call(*ALL)
+    assert done.returncode == 69 and "not restored: web2" in done.stderr
+    assert new.data() == {"web1": "web1", "web2": "mine"}
+
+
+def test_guest_whose_backup_is_lost_is_named_in_the_plan(new: SmallPair, store: Path) -> None:
+    shutil.rmtree(next(store.glob("web2_*")))
+    done = new.node.call(*ALL, "--dry-run")
+    assert done.returncode == 69 and "web2: cannot be restored" in done.stderr and "web1: from" in done.stderr
+
+
+@pytest.mark.parametrize("file", ["_pair-node1.yml", "files.tar.gz", "SHA256SUMS"])
+def test_damaged_saved_pair_is_refused_and_the_one_before_is_offered(new: SmallPair, store: Path, file: str) -> None:
+    path = max(store.glob(f"_pair*/{file}"))
+    path.write_bytes(path.read_bytes().splitlines(keepends=True)[0][:200])
+    done = new.node.call(*ALL)
+    assert done.returncode and not new.data()
+    assert "web3: from" in new.must(*done.stderr.rpartition(": ")[2].split(), "--dry-run").stderr
+
+
+def test_saved_pair_that_has_lost_its_list_does_not_bring_back_a_retired_guest(new: SmallPair, store: Path) -> None:
+    put(max(store.glob("_pair*/*.yml")), "")
+    done = new.node.call(*ALL, "--dry-run")
+    assert done.returncode or max(store.glob("_pair*")).name in done.stderr, done.stderr
+
+
+@pytest.mark.long(minutes=1)
+def test_second_disaster_brings_back_the_newest_backups_of_both_lost_pairs(new: SmallPair, store: Path) -> None:
+    new.must(*ALL)
+    new.write("web1", "work")
+    new.must("kc-backup", "web1")
+    third = SmallPair(new.node.base / "3", store)
+    with third.node.qemu(vm="web2"):
+        third.must(*ALL)
+    assert third.data() == {"web1": "work", "web2": "web2"}
+
+
+@pytest.mark.long(minutes=1)
+def test_rehearsal_on_a_spare_pair_leaves_the_store_unchanged(new: SmallPair, store: Path) -> None:
+    new.configure("backup = no")
+    before = sorted(store.rglob("*"))
+    new.must(*ALL, str(store))
+    new.must("kc-night")
+    assert new.data() == DATA and sorted(store.rglob("*")) == before
+
+
+def test_store_with_two_pairs_of_one_name_offers_a_command_for_each(new: SmallPair, store: Path) -> None:
+    other = SmallPair(new.node.base / "2", store)
+    other.create("web4", "backup = no")
+    other.must("kc-backup", "--pair")
+    done = new.node.call(*ALL)
+    assert done.returncode == 107 and not new.data()
+    offered = [line.split()[-3] for line in done.stderr.splitlines()[1:]]
+    assert ["web4" in new.must(*ALL, "--dry-run", name).stderr for name in offered] == [False, True]

@@ -12,7 +12,7 @@ from kisscluster.backup.nightly.jobs import is_damaged
 from kisscluster.backup.nightly.last_backup import LOST, NONE, Last
 from kisscluster.backup.store import checksums, saved_definition
 from kisscluster.backup.store.contents import Contents, guest_of, labelled
-from kisscluster.backup.store.interface import Store
+from kisscluster.backup.store.interface import FULL, Store
 from kisscluster.backup.store.writer import DEFAULTS, SMALL, Folder, Pipe, Target, image
 from kisscluster.base import clock
 from kisscluster.base.cleanup import Undo
@@ -26,7 +26,6 @@ from kisscluster.hypervisor.block_filters import Disk
 from kisscluster.hypervisor.hardware import EXTRA_VOLUMES
 
 TRIES = 4  # the peer can lock the store just after we have found it free
-FULL = ("no space left", "almost full", "quota exceeded")
 Mask = Callable[[str], str]
 
 
@@ -86,7 +85,7 @@ def save_or_undo(backup: DiskCopy, target: Target, where: Store | None) -> bool:
     except (Failure, OSError) as failure:
         backup.call.draw("")
         why = backup.abort_reason() or error_text(failure)
-        if where and any(sign in why.lower() for sign in FULL):
+        if where and FULL.search(why):
             why += "; to free space, lower `backups`, and type: kc-backup --prune --all"
         status = getattr(failure, "status", Exit.UNAVAILABLE)
         kind = Signalled if isinstance(failure, Signalled) else Failure

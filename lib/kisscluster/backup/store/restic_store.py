@@ -20,7 +20,7 @@ from typing import NamedTuple
 
 from kisscluster.backup.store import mounts, reader, untrusted
 from kisscluster.backup.store.disk_image import Progress
-from kisscluster.backup.store.interface import COMMAND_TIMEOUT, Entry, Locked, Store
+from kisscluster.backup.store.interface import COMMAND_TIMEOUT, FULL, Entry, Locked, Store
 from kisscluster.backup.store.label import Label
 from kisscluster.backup.store.names import guest, has_ending
 from kisscluster.backup.store.restic import LOCKED, STALE_AFTER, MayExpire, Process, Restic, summary, without_password
@@ -173,13 +173,25 @@ class ResticStore(Store):
             done = self.restic.run_locking(["forget", "--quiet", *batch], until=REFUSED)
             if REFUSED.search(done.stderr):
                 return False
-            self.restic.checked(done._replace(status=done.status or int(NOT_REMOVED in done.stderr)))
+            self._check_deletion(done._replace(status=done.status or int(NOT_REMOVED in done.stderr)))
             for one in batch:
                 deleted(ids[one])
         return True
 
     def prune(self) -> None:
-        self.restic.checked(self.restic.run_locking(["prune", "--quiet"]))
+        """restic rewrites partly used files before it deletes any. A full store first loses the unused ones."""
+        prune = ["prune", "--quiet"]
+        done = self.restic.run_locking(prune)
+        if done.status and LOCKED not in done.stderr:  # a server may not say that it is full
+            self._check_deletion(self.restic.run_locking([*prune, "--max-repack-size", "0"]))
+            done = self.restic.run_locking(prune)
+        self._check_deletion(done)
+
+    def _check_deletion(self, done: Completed) -> None:
+        if done.status and FULL.search(done.stderr):
+            advice = "restic needs some room even to delete: enlarge the store or move another file away, and try again"
+            raise Failure(Exit.UNAVAILABLE, f"{self}: {summary(done.stderr)}; {advice}")
+        self.restic.checked(done)
 
     def hangs(self) -> bool:
         return bool(self.folder) and mounts.hangs(self.folder)

@@ -9,8 +9,9 @@ import pytest
 
 from kisscluster.base.state import State
 from tests.cli.marks import needs_root
-from tests.cli.node import FakeNode
+from tests.cli.node import FakeNode, put
 from tests.cli.qemu_guest import Guest, HaltedGuest
+from tests.cli.small_pair import SmallPair
 from tests.cli.stores import SSH, SetClock, Site, nights
 
 yaml: Any = pytest.importorskip("yaml")  # Ansible reads definitions with it
@@ -161,3 +162,22 @@ def test_spelling_of_the_stores_path_does_not_change_what_is_deleted(site: Site,
     site.add("web1_2020-01-02_020000")
     assert site.node.call("kc-backup", "--prune", "web1").returncode == 0 and site.listed() == [made]
     assert "_2020-" not in made and "backups   of 1 of 2" in site.node.call("kc-status").stdout
+
+
+def test_backup_that_a_deleted_backup_keep_has_kept_waits_for_a_typed_prune(pair: SmallPair, store: Path) -> None:
+    for name in nights("2020-06-09", 2, step=365):
+        put(store / name / "web1.yml", "")
+    for more in ("backup_keep = 2 years", ""):
+        pair.create("web1", f"backups = 1\n{more}")
+        done = pair.must("kc-backup", "--prune", "--nightly", "web1")
+    assert "kept them while it was 2 years" in done.stderr
+    assert f"deleted {store}/web1_2019" in pair.must("kc-backup", "--prune", "web1").stderr
+
+
+def test_backup_of_a_guest_that_had_the_name_in_between_is_not_deleted(pair: SmallPair, store: Path) -> None:
+    names = nights("2020-06-09", 3)
+    for name, text in zip(names, ("", "identity: other", ""), strict=True):
+        put(store / name / "web1.yml", text)
+    pair.configure("backups = 1")
+    pair.must("kc-backup", "--prune", "web1")
+    assert sorted(path.name for path in store.iterdir()) == names[1:]

@@ -33,7 +33,7 @@ def test_night_backs_up_a_stopped_guest_and_the_pair(pair: SmallPair, store: Pat
     assert sorted(name[:-18] for name in os.listdir(store)) == ["_pair-node1", "web1"]
 
 
-def test_stopped_guest_is_backed_up_again_only_if_it_has_run_or_its_backup_is_lost(pair: SmallPair, store: Path) -> None:
+def test_stopped_guest_is_backed_up_again_if_it_has_run_or_its_backup_is_lost(pair: SmallPair, store: Path) -> None:
     def count_after_night() -> int:
         pair.must("kc-backup", "--nightly", "web1")
         return len(os.listdir(store))

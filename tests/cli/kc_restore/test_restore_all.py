@@ -96,7 +96,8 @@ def test_damaged_saved_pair_is_refused_and_the_one_before_is_offered(new: SmallP
 def test_saved_pair_that_has_lost_its_list_does_not_bring_back_a_retired_guest(new: SmallPair, store: Path) -> None:
     put(max(store.glob("_pair*/*.yml")), "")
     done = new.node.call(*ALL, "--dry-run")
-    assert done.returncode or max(store.glob("_pair*")).name in done.stderr, done.stderr
+    assert done.returncode == 69 and f"{max(store.glob('_pair*'))} is damaged" in done.stderr
+    new.must(*done.stderr.rpartition(": ")[2].split(), "--dry-run")
 
 
 @pytest.mark.long(minutes=1)

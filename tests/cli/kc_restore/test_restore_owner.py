@@ -66,7 +66,8 @@ def test_pair_keeps_its_backups_when_its_secret_changes(site: Site) -> None:
     site.configure("backups = 2")
     for byte in (1, 2, 3):
         site.back_up_mark(byte)
-        put(site.node.etc / "secret", str(byte))
+        put(site.node.etc / "secret", "second")
+    put(site.node.etc / "secret", "third")
     site.stop()
     older, _ = site.listed()
     assert site.restore("web1").returncode == 0 and site.mark() == 3
@@ -82,6 +83,8 @@ def test_new_pair_takes_a_guests_former_name_for_its_newest_backup(site: Site) -
     site.stop()
     shutil.rmtree(site.node.lib / "past")
     put(site.node.etc / "secret", "new")
+    site.restore(min(site.listed()), "--as", "web1")
+    site.reset_devices()
     assert f"from {min(site.folder.iterdir())}\n" in site.restore("web9").stderr and site.is_restored()
     (site.node.etc / "vm/web1.conf").unlink()
     assert owners(site) == ["web1", "web1"]

@@ -33,6 +33,7 @@ def test_history_follows_a_rename_and_leaves_out_other_guests_and_pairs() -> Non
 
 def test_guests_with_one_uuid_are_told_apart_by_name() -> None:
     assert days(store(made(1), made(2, vm="twin")).history(MAIL._replace(twins=frozenset({"twin"})))) == [1]
+    assert days(store(made(1), made(2, vm="retired", of_twin=True)).history(MAIL)) == [1]
 
 
 def test_order_depends_neither_on_dates_nor_on_an_outdated_record() -> None:
@@ -47,7 +48,14 @@ def test_recorded_backup_of_an_earlier_release_is_newer_than_one_dated_in_the_fu
 def test_restored_guest_has_the_backups_of_all_its_earlier_pairs() -> None:
     found = store(made(1, ""), made(2, FIRST), made(3, LOST, earlier=((FIRST, 2),)))
     assert not found.history(MAIL)
-    assert days(found.deletable(with_last(3, LOST))) == [1, 2, 3]
+    assert days(found.history(with_last(3, LOST))) == [1, 2, 3]
+
+
+def test_backups_of_a_lost_pair_can_be_deleted_once_it_was_silent_for_a_night() -> None:
+    backups = [made(1, LOST), made(2, earlier=((LOST, 1),))]
+    assert days(store(*backups).deletable(MAIL)) == [2]
+    assert days(store(*backups, made(4)).deletable(MAIL)) == [1, 2, 4]
+    assert days(store(*backups, made(3, LOST, uuid="b"), made(4)).deletable(MAIL)) == [2, 4]
 
 
 def test_rehearsal_pair_deletes_nothing_of_the_pair_that_still_runs() -> None:

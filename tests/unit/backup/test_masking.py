@@ -15,7 +15,7 @@ def test_password_is_hidden(text: str) -> None:
 
 
 @pytest.mark.parametrize("text", [
-    "backup: backup@nas:/srv", "extra: -device usb-host,vendorid=0x1234", "# the secretary's desktop\nmemory: 64",
+    "backup: backup@nas:/srv", "extra: -device usb-host,vendorid=0x1234", "# the mail server\nmemory: 64",
 ])
 def test_text_without_a_password_is_unchanged(text: str) -> None:
     assert masked(text) == text

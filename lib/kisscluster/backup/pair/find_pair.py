@@ -10,7 +10,7 @@ from kisscluster.backup.store import checksums
 from kisscluster.backup.store.contents import Contents, store_of
 from kisscluster.backup.store.find_backup import as_configured, offering
 from kisscluster.backup.store.label import pair_name
-from kisscluster.backup.store.names import OF_PAIR
+from kisscluster.backup.store.names import OF_PAIR, moment
 from kisscluster.backup.store.untrusted import BadFile
 from kisscluster.backup.store.writer import PAIR_FILES
 from kisscluster.base.config_text import as_text
@@ -49,6 +49,8 @@ def find_pair(local: LocalNode, typed: str) -> tuple[Contents, SavedPair]:
         lines = [f"  kc-restore {prefix}{one.name}  # {whose[one]}" for one in latest]
         raise Failure(Exit.UNSAFE, "\n".join([f"{store} has several pairs: name one", *lines]))
     [best] = latest
+    if not named and (later := [one for one in found.damaged_pairs if moment(one) > best.date]):
+        raise BadFile(f"{store.address(later[-1])} is damaged; to use the one before: kc-restore {prefix}{best.name}")
     with offering([f"{prefix}{one.name}" for one in saves[: saves.index(best)] if one.pair == best.pair]):
         return found, _read(found, best)
 

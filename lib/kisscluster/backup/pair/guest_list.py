@@ -28,7 +28,7 @@ class Member(NamedTuple):
 
     @property
     def is_valid(self) -> bool:
-        if list(map(type, self)) != [str, str, bool, str, int, list, str, int, str]:
+        if list(map(type, self)) != [str, str, bool, str, int, list, str, int, str] or not 0 <= self.serial < 10**15:
             return False
         has_periods = all(PERIOD.fullmatch(str(period)) for period in self.backup_keep)
         return is_vm_name(self.name) and is_uuid(self.uuid) and 1 <= self.backups <= 10000 and has_periods

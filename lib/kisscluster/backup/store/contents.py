@@ -122,6 +122,7 @@ class Contents:
         self.local, self.store = local, store
         self.places: dict[str, Store] = {}
         self.errors: list[str] = []
+        self.damaged_pairs: list[str] = []  # saved pairs that have lost their label
         self.catalogue = Catalogue((), pair_of(local.config), clock.wall())
 
     @property
@@ -155,6 +156,8 @@ class Contents:
             label, protected = entries[name]
             if label and names.is_backup(label.name):
                 yield labelled(name, label, protected)
+            elif name.startswith(names.OF_PAIR):
+                self.damaged_pairs.append(name)
             elif not protected or names.is_backup(name):
                 by_guest[names.guest(name)].append(name)
         for vm in filter(is_vm_name, by_guest):

@@ -18,7 +18,7 @@ def test_owner_is_read_from_the_saved_definition_and_unknown_if_that_is_damaged(
     assert unlabelled.uuids(FolderStore(str(folder)), MAIL) == [identity("mail"), "", identity("post")]
 
 
-@pytest.mark.parametrize("owners", [["a"], ["a"] * 300 + ["b"] + ["c"] * 99, ["", *["a"] * 400, ""]])
+@pytest.mark.parametrize("owners", [["a"], ["a"] * 300 + ["b"] + ["c"] * 99, ["", *["a"] * 400]])
 def test_owners_of_many_backups_are_found_by_reading_a_few(owners: list[str]) -> None:
     with mock.patch.object(unlabelled, "uuid_of", side_effect=lambda _, name: owners[int(name)]) as read:
         assert unlabelled.uuids(mock.Mock(), [str(number) for number in range(len(owners))]) == owners

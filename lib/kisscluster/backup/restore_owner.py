@@ -28,7 +28,8 @@ def guest_for(local: LocalNode, chosen: Chosen, saved: Saved, typed: str | None)
     """
     holders = {vm.name: vm for vm in known_vms(local)[0] if uuid_of(vm) == saved.uuid}
     if typed:
-        return checked_vm_name(typed), typed not in (saved.vm, *holders)
+        given_up = {name for vm in holders.values() for name in former_names(local, vm)} - {*vm_names(local.config)}
+        return checked_vm_name(typed), typed in given_up or typed not in (saved.vm, *holders)
     if chosen.guest or not holders or saved.vm in holders:
         return chosen.guest or saved.vm, False
     vm = next(iter(holders.values()))

@@ -183,7 +183,10 @@ def check_newest(found: Contents, guest: Guest, history: Sequence[Backup]) -> No
         return
     reasons, wanted = list(found.errors), f"a backup of {guest.name}"
     if last and found.store and last.is_in(str(found.store)):
-        wanted, reasons = last.name, reasons or [f"{found.store.damage(last.name)}: {NAME_IT}"]
+        was_read = not reasons or found.store in found.places.values()
+        wanted, damage = last.name, found.store.damage(last.name) if was_read else ""
+        if damage or not reasons:
+            reasons.append(f"{damage or 'it was deleted or renamed'}: {NAME_IT}")
     elif last:
         reasons.append(f"the last one was made elsewhere: {last.address}")
     elif others := found.catalogue.by_vm[guest.name]:

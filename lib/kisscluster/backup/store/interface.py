@@ -110,5 +110,5 @@ class Store(ABC):
         return False
 
     def damage(self, name: str) -> str:
-        """Return why a backup that was made is not listed."""
-        return "it was deleted or renamed"
+        """Return why a backup that was made is not listed, if the store can tell."""
+        return ""

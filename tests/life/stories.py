@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, precondition, rule, run_state_machine_as_test
 
 NAMES = ("erp", "erp-old", "db", "mail.example", "shop")  # few, so that they are used again
-MAX_GUESTS, RULES, DRAFTS = 3, 16, 25
+MAX_GUESTS, RULES, DRAFTS = 3, 18, 25
 NODES = st.sampled_from(["node1", "node2"])
 KINDS = st.sampled_from(["plain", "imported", "scratch-disk"])
 STORES = st.sampled_from([*["folder", "second-folder", "double-slash", "umlaut"] * 3, "restic", "restic-umlaut"])
@@ -19,7 +19,7 @@ MISHAPS = st.sampled_from(["mistype", "unmount", "fill_store", *(f"wrong_clock {
 # What follows a change. Most faults show only when a backup is made, deleted or restored.
 USES = st.lists(st.sampled_from([
     "nights 1", "nights 2", "restore {vm} node1", "restore {vm} node2", "back_up {vm}", "nights 1",
-    "restore_oldest {vm} node1", "back_up_all node2", "prune {vm}", "revert 1"]), min_size=1, max_size=2)
+    "restore_oldest {vm} node1", "back_up_all node2", "prune {vm}", "revert 1"]), max_size=2)
 PICK = st.integers(0, 5)
 
 
@@ -111,6 +111,10 @@ class Life(RuleBasedStateMachine):
     @rule(pick=PICK, mishap=MISHAPS)
     def unnoticed_mishap(self, pick, mishap):
         self.add(self.guest(pick), mishap, "nights 2", "back_up {vm}", "repair")
+
+    @rule(days=st.sampled_from([-2, -30, 400]))
+    def clock_stays_wrong(self, days):
+        self.add("", f"wrong_clock {days}", "nights 1")
 
     @rule(pick=PICK, cluster=st.sampled_from(["branch", "office"]), uses=USES)
     def second_pair(self, pick, cluster, uses):

@@ -82,6 +82,7 @@ class Attempt:
             elif not definition.absent and not guest.waits:
                 self.present.append(guest)
                 self._remember(guest)
+                errors += self.register.check_identity(guest)
                 self.register.identify(guest)
         return errors or self._refusals() or self._room_errors()
 

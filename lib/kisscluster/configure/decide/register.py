@@ -91,6 +91,18 @@ class Register:
         was_stopped = f"stopped/{guest.name}" in flags and f"unfinished/{guest.name}" not in flags
         return was_stopped and guest.name in self.ledger.entries
 
+    def check_identity(self, guest: Guest) -> Iterator[Error]:
+        """With an earlier guest's UUID, this one would own that guest's backups, and delete them night by night."""
+        asked = identity(str(guest.definition.values.get("identity", "")))
+        own = [one for one in (*self._current(guest), self._owner(guest)) if one]
+        is_being_restored = any(f"unfinished/{guest.name}" in node.flags for node in self.nodes)
+        changes = own and _has_disks(guest) and asked not in map(identity, own) and not is_being_restored
+        if changes and (earlier := self.files.get(f"uuid.{asked}")):
+            why = f"this is the UUID of an earlier {earlier}, but the disks are another guest's: expected {own[0]}. "
+            why += "To take over that UUID with its backups, delete "
+            why += "that guest's definition, and " if earlier != guest.name else ""
+            yield guest.definition.wrong("identity", f"{why}/var/lib/kisscluster/{REGISTER}/uuid.{asked} on both nodes")
+
     def identify(self, guest: Guest) -> None:
         """The identity belongs to the disks. New disks get one that no guest has had. Call this before `guest.conf`."""
         kept, asked = guest.record.kept, guest.definition.values.get("identity")

@@ -175,3 +175,20 @@ def test_defaults_cannot_remove_a_guest_or_its_disks(pair: Pair, common: str, ow
     (pair.folder / "defaults.yml").write_text(common)
     pair.define("shop", own)
     assert re.fullmatch("defaults.yml: key .*: expected only in the file of the guest .*", pair.refusal())
+
+
+@pytest.mark.parametrize("is_retired", [False, True])
+def test_old_definition_does_not_give_a_deleted_guests_uuid_to_its_successor(pair: Pair, is_retired: bool) -> None:
+    create(pair, "shop", f"identity: {ONE}\n")
+    first = commit(pair)
+    delete(pair, "shop")
+    create(pair, "shop")
+    if is_retired:
+        pair.define("shop", state="absent")
+        pair.apply()
+    revert(pair, first, "shop.yml")
+    assert f"register/uuid.{ONE}" in pair.refusal()
+    for node in pair.nodes:
+        (node.state / f"register/uuid.{ONE}").unlink()
+    pair.apply()
+    assert uuid(pair, "shop") == ONE

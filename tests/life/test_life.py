@@ -20,6 +20,8 @@ FINDINGS: dict[str, str] = {
     "a retired guest gets only its own backup":
         "create erp; nights 1; rename erp db; retire db; restore db; retire db remove; create db; second_pair db; "
         "retire db; restore db",
+    "a restored guest knows its backups in an earlier store":
+        "create erp; back_up erp; use_store umlaut; nights 1; lose_both_nodes; back_up erp; use_store folder",
 }
 
 

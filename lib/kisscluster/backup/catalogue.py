@@ -63,7 +63,8 @@ class Catalogue:
 
     def pairs_of(self, guest: Guest, pair: str = "") -> dict[str, float]:
         """The pairs that have had the guest, each with the last serial that is the guest's. `pair` has it now."""
-        out = {guest.last.pair: float(guest.last.serial)} if guest.last and guest.last.pair else {}
+        last = guest.last
+        out = dict[str, float]([*last.earlier, (last.pair, last.serial)] if last and last.pair else [])
         out[pair or self.pair] = inf
         for one in reversed(self.by_uuid[guest.uuid]):
             if _is_within(one, out):

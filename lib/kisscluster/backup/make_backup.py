@@ -134,6 +134,7 @@ def back_up(backup: DiskCopy, where: Store | None, tries: int = TRIES) -> tuple[
             if where:
                 name, mark = os.path.basename(target.made), last_backup.guest_mark(vm)
                 last = Last(int(clock.wall()), target.made, name, label.serial, label.pair, mark, backup.stop)
+                last = last._replace(earlier=label.earlier)
                 record(backup, last)
                 where.remember_mount()
                 found.add(where, [labelled(name, label)])

@@ -73,7 +73,7 @@ def adopt(call: Call, local: LocalNode, vm: Vm, saved: Saved) -> None:
         return
     new, now = history[-1], clock.wall()
     last = Last(min(new.date, int(now)), found.address(new), new.name, new.serial, new.pair, last_backup.guest_mark(vm))
-    job_history.write_records(call, local, last.records(vm.name, now))
+    job_history.write_records(call, local, last._replace(earlier=new.earlier).records(vm.name, now))
     if old := surplus([one for one in history if not one.protected], policy, now):
         loss = f"this pair does not keep {len(old)} of the {len(history)} backups of {vm.name}"
         call.log(f"warning: {loss}: to keep them, set `backups` or `backup_keep` now")

@@ -27,9 +27,13 @@ class Last(NamedTuple):
     pair: str = ""
     guest: str = ""  # guest_mark()
     stop: str = NONE  # stopped_rules.stop_mark() if the guest was stopped; LOST if the store no longer has a backup
+    earlier: tuple[tuple[str, int], ...] = ()  # as in its label; another store may not show that
 
     def records(self, vm: str, now: float) -> job_history.Records:
         details = " ".join([self.name, str(self.serial), self.pair or NONE, self.guest, self.stop])
+        for pair, serial in reversed(self.earlier):
+            if len(longer := f"{details} {pair}:{serial}") < TEXT:
+                details = longer
         return {
             f"{BACKUP}/{vm}": job_history.Record(self.when, self.address),
             f"{DETAILS}/{vm}": job_history.Record(int(now), details),
@@ -59,8 +63,9 @@ def by_name(local: LocalNode, name: str) -> Last | None:
     made, details = (job_history.read(local, kind, name) for kind in (BACKUP, DETAILS))
     if made and details and details.when >= made.when:  # an older release writes only the first record
         with suppress(ValueError):
-            backup, serial, pair, guest, stop = details.text.split()
-            return Last(made.when, made.text, backup, int(serial), "" if pair == NONE else pair, guest, stop)
+            backup, serial, pair, guest, stop, *others = details.text.split()
+            earlier = tuple((one, int(end)) for one, end in (word.split(":") for word in reversed(others)))
+            return Last(made.when, made.text, backup, int(serial), "" if pair == NONE else pair, guest, stop, earlier)
     return Last(made.when, made.text, os.path.basename(made.text), made.when) if made else None
 
 

@@ -11,6 +11,8 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import NamedTuple
 
+import yaml
+
 from tests.life.commands import Result
 from tests.life.machines import Machines
 from tests.life.memory import DEFAULT, Backup, Guest, Wish, why_needed
@@ -117,6 +119,8 @@ class Judge:
             guest, allowed = self.owner(data), {one[name] for one in (meant, before) if name in one}
             self.expect(guest in allowed and guest not in found, "a guest holds only its own data",
                         f"{name} holds {data or 'nothing'}; expected {' or '.join(map(str, allowed)) or 'no guest'}")
+            if not data and (guest := self._continued_by(name)):
+                self.pair.write(name, data := guest.write())
             if guest is None or guest in found or not guest.is_ours:
                 self.new_guest(self.pair, name)
                 guest = self.guests[-1]
@@ -125,6 +129,7 @@ class Judge:
                             f"{name} holds {data}; expected {guest.data}")
                 guest.state, guest.data = "present", data
                 guest.names.append(name)
+            guest.identity = self.pair.vm(name).identity or name
             found.append(guest)
         kept = self.pair.marks_on_volumes()
         for guest in self.guests:
@@ -132,6 +137,12 @@ class Judge:
                 guest.state = "retired" if guest.data in kept else "gone"
                 self.expect(guest.data in kept or guest is doomed, "no disk is gone that the user counts on",
                             f"no disk has the data of {guest}")
+
+    def _continued_by(self, name: str) -> Guest | None:
+        """A definition that states a deleted guest's identity means that guest, with empty disks."""
+        file = self.pair.folder / f"vm/{name}.yml"
+        stated = yaml.safe_load(file.read_text()).get("identity") if file.exists() else None
+        return next((one for one in reversed(self.guests) if one.state == "gone" and one.identity == stated), None)
 
     def listing(self, node: str = "node1") -> list[dict[str, str]] | None:
         done = self.pair.commands.run(node, ["kc-restore", "--json"])

@@ -28,6 +28,7 @@ class Guest:
     names: list[str]
     state: str = "present"
     data: str = ""
+    identity: str = ""  # as a definition would state it
     writes: int = 0
     wish: Wish | None = None  # None: the pair's
     is_ours: bool = True

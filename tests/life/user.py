@@ -279,6 +279,9 @@ class User(Judge):
             if all(look.get(guest) == before.get(guest) for look in saved):
                 self.expect(after.get(guest) == before.get(guest), "the site comes back as it was",
                             f"{guest} was {before.get(guest)}, and is {after.get(guest)}")
+        for guest in self.guests:  # the store knows a guest that stays away only by the name on its backups
+            if guest.state == "gone" and (own := guest.backups_in(self.store)):
+                guest.names.append(own[-1].name.partition("_")[0])
         self.commits = {self.pair.git("rev-parse", "HEAD"): self.named()}
         self.saved = {self.store: [*saved, after]}
 

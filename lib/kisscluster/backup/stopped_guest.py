@@ -23,7 +23,14 @@ from kisscluster.hypervisor.block_filters import VIEW, Disk
 from kisscluster.hypervisor.qmp import Qmp
 
 QEMU = "qemu-system-x86_64 -machine none -nodefaults -no-user-config -display none".split()
-START_TIMEOUT = 60.0
+START_TIMEOUT, DEMOTE_TIMEOUT = 60.0, 10.0
+
+
+def await_demotion(local: LocalNode, vm: Vm) -> None:
+    """kc-vm-stop returns a moment before the disks are secondary."""
+    end = clock.monotonic() + DEMOTE_TIMEOUT
+    while ((facts := facts_of(local, vm)[1]).primary or facts.peer_primary) and clock.monotonic() < end:
+        clock.sleep(0.2)
 
 
 class StoppedCopy(DiskCopy):
@@ -31,6 +38,7 @@ class StoppedCopy(DiskCopy):
 
     def __init__(self, call: Call, local: LocalNode, vm: Vm) -> None:
         super().__init__(call, local, vm)
+        await_demotion(local, vm)
         self.written, self.stop, self.sizes = kernel.written(vm.name), stop_mark(local, vm), kernel.sizes(vm.name)
         if why := self.abort_reason():
             raise Failure(Exit.AGAIN, f"{vm.name}: no backup: {why}")

@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import subprocess
 import time
 from pathlib import Path
 
@@ -43,6 +44,12 @@ def test_stopped_guest_is_backed_up_again_if_it_has_run_or_its_backup_is_lost(pa
     assert count_after_night() == 2
     shutil.rmtree(max(store.iterdir()))
     assert count_after_night() == 2
+
+
+def test_backup_right_after_the_stop_waits_until_the_disks_are_secondary(pair: SmallPair) -> None:
+    subprocess.run(["sed", "-i.demoted", "s,ro:Secondary,ro:Primary,", "proc"], cwd=pair.node.base, check=True)
+    with subprocess.Popen(["sh", "-c", "sleep 1; mv proc.demoted proc"], cwd=pair.node.base):
+        pair.must("kc-backup", "web1")
 
 
 def test_status_counts_no_backup_in_a_former_store(pair: SmallPair, store: Path) -> None:

@@ -5,7 +5,7 @@ from collections.abc import Callable
 
 from kisscluster.base.cli import Call, error_text
 from kisscluster.base.exits import Exit, Failure
-from kisscluster.base.signals import Signalled
+from kisscluster.base.signals import Signalled, was_signalled
 
 
 class GuestCall(Call):
@@ -29,14 +29,17 @@ class Results:
         self.failed: dict[str, str] = {}
 
     def run(self, name: str, work: Callable[[Call], int | None]) -> None:
+        """A signal ends the whole command."""
         try:
             if status := work(GuestCall(self.call, name, self.answers)):
                 self.failed[name] = f"{name}: exit status {status:d}"
-        except Signalled:
-            raise
         except (Failure, OSError) as failure:
             self.call.draw("")
             self.failed[name] = error_text(failure)
+        if was_signalled():
+            advice = f"ended at {name}: for the rest, type the same command again"
+            raise Signalled(Exit.NO, "\n".join([*self.failed.values(), advice]))
+        if name in self.failed:
             self.call.log(f"{name} has failed; the reason follows at the end")
 
     def finish(self, what: str, advice: str) -> int:

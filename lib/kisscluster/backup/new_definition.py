@@ -87,8 +87,10 @@ class NewDefinition:
             common = saved_definition.read_keys(f"{origin}/{DEFAULTS}", "", defaults)
             _write(call, self.defaults, common, saved_definition.defaults(common, origin, nodes))
         if not self.exists:
-            text = saved_definition.definition(self.saved, origin, self.config.me.name, nodes, self.is_clone)
-            _write(call, self.file, self.saved, text)
+            given = retention.keys() - read_keys(self.defaults).keys()  # _adapt() sets them, so they are not refused
+            saved = self.saved._replace(raw={key: text for key, text in self.saved.raw.items() if key not in given})
+            text = saved_definition.definition(saved, origin, self.config.me.name, nodes, self.is_clone)
+            _write(call, self.file, saved, text)
         self._adapt(call, retention, was_retired)
 
     def _adapt(self, call: Call, retention: Mapping[str, object], was_retired: bool) -> None:

@@ -248,7 +248,7 @@ def restore(job: Restore) -> None:
         if not (call.dry or job.is_clone):
             adopt(call, local, good_vm(local, name), job.saved)
             note_unchanged(call, local, good_vm(local, name), job.saved)
-    if not there and (keys := job.definition.lacking()):
+    if (job.member or not there) and (keys := job.definition.lacking()):
         call.log(
             f"{name} lacks its {' and '.join(keys)}: if the value in {job.file} is yours, set it and run kc-configure"
         )

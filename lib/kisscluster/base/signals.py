@@ -18,6 +18,11 @@ def _end(number: int, _: FrameType | None) -> None:
     raise Signalled(Exit.NO, "interrupted" if number == signal.SIGINT else signal.Signals(number).name)
 
 
+def was_signalled() -> bool:
+    """After fail_by_signals(): whether one has arrived, even if its Failure was caught or replaced since."""
+    return signal.getsignal(signal.SIGTERM) == signal.SIG_IGN
+
+
 def fail_by_signals() -> None:
     """Turn termination signals into a Failure, so that cleanup code runs."""
     for number in ENDS:

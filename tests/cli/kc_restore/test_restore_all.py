@@ -70,6 +70,24 @@ def test_killed_restore_continues_when_it_is_typed_again(new: SmallPair) -> None
     assert new.data() == {"web1": "web1", "web2": "work"}
 
 
+def test_ctrl_c_while_a_disk_is_written_ends_the_whole_restore(new: SmallPair) -> None:
+    script = 'case $* in *by-res*) kill -INT $PPID; exec sleep 5 ;; esac; exec /usr/bin/qemu-img "$@"'
+    new.program("qemu-img", f"#!/bin/sh\n{script}")
+    done = new.node.call(*ALL)
+    assert (done.returncode, list(new.data())) == (1, ["web2"]) and "ended at web2" in done.stderr
+
+
+def test_guest_that_waits_for_approval_is_named_in_the_plan_and_at_the_end(tmp_path: Path) -> None:
+    old, new = (SmallPair(tmp_path / name, tmp_path / "store") for name in "12")
+    old.create("web1", "extra = -no-hpet\nbackups = 40")
+    old.must("kc-backup", "web1")
+    old.node.facts({"local/stopped/web1": "no 2"})
+    old.must("kc-backup", "--pair")
+    text = new.must(*ALL).stderr
+    assert "left stopped until you approve its `extra`" in text and "not accepted from the backup: extra;" in text
+    assert text.endswith("kc-configure && kc-vm-start web1\n")
+
+
 def test_existing_guest_is_reported_and_not_overwritten(new: SmallPair) -> None:
     new.create("web2")
     new.write("web2", "mine")

@@ -9,18 +9,18 @@ from typing import NamedTuple
 
 from kisscluster.backup.catalogue import Backup, Guest
 from kisscluster.backup.each_guest import Results
-from kisscluster.backup.new_definition import is_retired
+from kisscluster.backup.new_definition import NewDefinition, is_retired
 from kisscluster.backup.nightly.last_backup import Last
 from kisscluster.backup.pair import save
 from kisscluster.backup.pair.find_pair import AWAITED, BEGUN, SavedPair, find_pair
 from kisscluster.backup.pair.guest_list import Member, render
 from kisscluster.backup.restore import Restore, restore, start
 from kisscluster.backup.store.contents import Contents, guests
-from kisscluster.backup.store.find_backup import check_newest, choose
+from kisscluster.backup.store.find_backup import check_newest, choose, definition_of, offering
 from kisscluster.backup.store.label import pair_name
 from kisscluster.base import clock
 from kisscluster.base.atomic_write import replace
-from kisscluster.base.cli import Call
+from kisscluster.base.cli import Call, error_text
 from kisscluster.base.config import vm_names
 from kisscluster.base.confirmation import confirm
 from kisscluster.base.exits import Exit, Failure
@@ -88,11 +88,16 @@ def _restoring(found: Contents, pair: SavedPair, member: Member) -> Step:
         return Step(member, NEVER_SAVED, is_missed=True)
     try:
         check_newest(found, guest, history)
+        with offering([one.name for one in history[:-1]]), closing(found.source(history[-1], "")) as source:
+            lacking = NewDefinition(found.local.config, member.name, definition_of(source), False).lacking()
     except Signalled:
         raise
-    except Failure as failure:
-        return Step(member, f"cannot be restored: {failure}", is_missed=True)
-    return Step(member, f"from {history[-1].name}, then {'started' if member.runs else 'left stopped'}", tuple(history))
+    except (Failure, OSError) as failure:
+        return Step(member, f"cannot be restored: {error_text(failure)}", is_missed=True)
+    then = "started" if member.runs else "left stopped"
+    if lacking:
+        then = f"left stopped until you approve its `{'` and `'.join(lacking)}`"
+    return Step(member, f"from {history[-1].name}, then {then}", tuple(history))
 
 
 def ask(call: Call, found: Contents, saved: Backup, steps: list[Step]) -> None:
@@ -117,6 +122,14 @@ def take(call: Call, found: Contents, step: Step) -> int:
     return start(job)
 
 
+def report_still_stopped(call: Call, local: LocalNode, members: list[Member]) -> None:
+    """A guest's own lines may be hours old, or belong to an interrupted run."""
+    for name in (one.name for one in members if one.runs and one.name in vm_names(local.config)):
+        if read_flag(local, f"stopped/{name}").yes and not read_flag(local, f"unfinished/{name}").yes:
+            advice = f"put back any key of yours that is a comment in {local.config.definitions}/vm/{name}.yml"
+            call.log(f"{name} used to run, and is stopped: {advice}, and type: kc-configure && kc-vm-start {name}")
+
+
 def restore_all(call: Call, local: LocalNode) -> int:
     found, pair = find_pair(local, call.options.backup or "")
     for line in found.errors:
@@ -125,7 +138,8 @@ def restore_all(call: Call, local: LocalNode) -> int:
     ask(call, found, pair.backup, steps)
     if call.dry:
         return Exit.UNAVAILABLE if any(step.is_missed for step in steps) else Exit.OK
-    results, archive = Results(call), local.state.path(f"{os.path.dirname(BEGUN)}/{pair.backup.name}.tar.gz")
+    results, name = Results(call), pair.backup.name.removesuffix(".tar.zst")
+    archive = local.state.path(f"{os.path.dirname(BEGUN)}/{name}.tar.gz")
     with call.locked("lock/_pair:restore", 0):
         local.state.write(BEGUN, pair.backup.name, durable=True)
         replace(archive, pair.archive, mode=0o600)
@@ -142,4 +156,5 @@ def restore_all(call: Call, local: LocalNode) -> int:
             save.save(call, local, pair.backup)
         except Failure as failure:  # the guests are back, and kc-night tries again
             call.log(f"warning: {failure}")
+    report_still_stopped(call, local, pair.guests)
     return results.finish("not restored", "correct that, and type the same command again")

@@ -69,7 +69,8 @@ class Calendar:
 
 
 def stored_backups(pair: ContainerPair, folder: str) -> list[tuple[str, str]]:
-    """The guest and the day of each backup. Any other file in the folder fails the test."""
-    names = [name.split("_") for name in pair.run("node1", f"ls -A {folder}").stdout.split()]
-    assert all(len(name) == 3 and name[2].endswith(".tar.zst") for name in names)
+    """The guest and the day of each backup. Any other file than a saved pair fails the test."""
+    files = pair.run("node1", f"ls -A {folder}").stdout.split()
+    names = [name.split("_") for name in files if not name.startswith("_pair-")]
+    assert all(len(name) == 3 and name[2].endswith(".tar.zst") for name in names), files
     return sorted((vm, day) for vm, day, _ in names)

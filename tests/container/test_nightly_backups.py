@@ -62,8 +62,8 @@ def test_nightly_backups_keep_the_newest_and_report_a_failure_once(
         assert len(received(pair)) == (day > fails), (day, received(pair))
 
     newest = [("web1", calendar.name(day)) for day in range(nights - KEPT + 1, nights + 1)]
-    before_its_stop = [("web2", calendar.name(day)) for day in range(stopped - KEPT, stopped)]
-    assert stored_backups(pair, STORE) == newest + before_its_stop
+    until_its_stop = [("web2", calendar.name(day)) for day in range(stopped - KEPT + 1, stopped + 1)]
+    assert stored_backups(pair, STORE) == newest + until_its_stop
     assert stored_backups(pair, OWN) == [("web3", calendar.name(day)) for day in range(fails - KEPT, fails)]
     assert "web3: no good backup since" in received(pair)[0] and received(pair)[0].startswith("wrong ")
     seen = [json.loads(pair.run(node, "kc-status --json", check=False).stdout) for node in NODES]

@@ -182,7 +182,7 @@ def test_backups_that_do_not_boot_are_reported_with_a_screenshot(pair: Container
         pair.write(node, "/usr/local/bin/kc-prove", PROVE, 0o755)
         pair.run(node, f"mkdir -p {STORE}")
         pair.write(node, setup.CONFIG, setup.kisscluster_conf(**setup.SETTINGS, backup=STORE, backup_at=at))
-    checksums = f"cd {STORE}; find . -type f -printf '%p %s %T@ ' -exec md5sum {{}} +"
+    checksums = f"cd {STORE}; find . -path './web*' -type f -printf '%p %s %T@ ' -exec md5sum {{}} +"
     before = both(pair, checksums)
     with ThreadPoolExecutor() as pool:
         list(pool.map(lambda node: pair.run(node, "systemctl start kc-night.service", ROUND), NODES))

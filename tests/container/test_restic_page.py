@@ -90,6 +90,7 @@ class Place:
         for where, lines in found:
             nodes = NODES if where == "both nodes" else [node for node in NODES if node == where]
             lines = lines.replace("kc-doctor", "kc-doctor || test $? = 1 -o $? = 112").replace(ID, snapshot)
+            lines = lines.replace("kc-restore --all", "kc-restore --all --yes")  # there is no terminal
             for machine in [self.pair.nodes[node] for node in nodes] or [self.server]:
                 done = machine.run(f"set -e; cd; export {ANSWERS}\n{lines}", timeout=600, stdin=PASSWORD)
                 assert "[backup]" not in done.stdout
@@ -157,9 +158,9 @@ def test_append_only_restic_backups_cannot_be_deleted_from_a_node_and_are_restor
     place.new_server()
     place.copy_public_keys()
     place.type(heading, 0, 5)
-    pair.run("node2", "kc-backup shop", 300)
+    pair.run("node2", "kc-backup shop && kc-backup --pair", 300)  # the second as kc-night does
     before, names = place.files(), place.listed("node1")
-    assert sum("/snapshots/" in path for path in before) == len(GUESTS)
+    assert sum("/snapshots/" in path for path in before) == len(GUESTS) + 1
     assert not any(SECRET in data or b"memory" in data for data in before.values())
     wrong = pair.run("node1", f"{RESTRICTED} -p /etc/hostname snapshots", 120, check=False)
     assert wrong.returncode and "wrong password" in wrong.stderr
@@ -181,7 +182,6 @@ def test_append_only_restic_backups_cannot_be_deleted_from_a_node_and_are_restor
     assert not any(key.split()[1] in allowed for key in old_keys.values())
     place.await_health()
     place.type("After the loss of both nodes", 2)
-    pair.run("node1", f"kc-restore {names['shop']}", 600)  # by its whole name: the refused `tag` has added a copy
     for vm in GUESTS:
         for node in NODES:
             restored = (pair.nodes[node].root / f"{container_root.DISKS}/{vm}".lstrip("/")).read_bytes()

@@ -100,7 +100,7 @@ def afternoon(pair: ContainerPair, calendar: Calendar, day: int, top: Path) -> N
 
 def test_sixty_nights_of_backups_keep_the_newest_and_report_each_period_without_a_backup(
         pair: ContainerPair, tmp_path: Path) -> None:
-    """The last backup of each of the newest 14 days is there, and each gap was reported within two days."""
+    """The last 14 nightly backups and the last 14 by hand are there, and each gap was reported within two days."""
     calendar = Calendar(pair)
     alarms: dict[str, list[int]] = {vm: [] for vm in GUESTS}  # the days on which one came
     calendar.at(0, 20, RUN_NIGHT)
@@ -119,5 +119,6 @@ def test_sixty_nights_of_backups_keep_the_newest_and_report_each_period_without_
     expected = [NO_STORE.start + 1, NO_LINE.start, NO_LINE.start + 7, NO_TIMER.start + 1]
     assert alarms == dict.fromkeys(GUESTS, expected), received(pair)
     newest = range(NIGHTS - KEPT + 1, NIGHTS + 1)
-    assert stored_backups(pair, STORE) == [(vm, calendar.name(day)) for vm in GUESTS for day in newest]
+    nightly = [(vm, calendar.name(day)) for vm in GUESTS for day in newest]
+    assert stored_backups(pair, STORE) == sorted(nightly + [("web1", calendar.name(BUSY_DAY))] * KEPT)
     pair.run("node1", f"ls {STORE}/web1_{calendar.name(BUSY_DAY)}_204*")  # the last one by hand began at 20:45

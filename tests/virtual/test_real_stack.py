@@ -93,17 +93,38 @@ class Acts:
         before = self.nodes.acknowledged(vm)
         self.run(node, f"kc-backup {vm} {STORE}")
         after = self.nodes.counter(node, vm)
-        self.narrator.wait(lambda: self.nodes.counter(node, vm) > after, f"{vm} writes after its backup")
-        self.run(node, f"qemu-img convert {STORE}/{vm}_*/disk0.qcow2 /run/raw")
-        saved = setup.count_on(bytes.fromhex(self.run(node, "busybox xxd -p -l 1024 /run/raw")))
+        self.run(node, f"head -c 1024 {virtual.DISKS[vm]} > /dev/null")  # the next write outdates this cached page
+        cached = self.nodes.counter(node, vm)
+        self.narrator.wait(lambda: self.nodes.counter(node, vm) > cached, f"{vm} writes after its backup")
+        saved = self.saved_counter(node, f"{STORE}/{vm}_*")
         assert before <= saved <= after
 
-        self.run(node, f"kc-vm-stop --now --timeout {PATIENCE} {vm} && kc-restore --yes {STORE}/{vm}_*")
+        self.run(node, f"kc-vm-stop --now --timeout {PATIENCE} {vm}")
+        self.stopped_backup(node, vm)
+        self.run(node, f"kc-restore --yes {STORE}/{vm}_*")
         assert [self.nodes.counter(copy, vm) for copy in NODES] == [saved, saved]
         self.nodes.restart_count(vm, saved)
         self.run(node, f"kc-vm-start --timeout {PATIENCE} {vm}")
         self.narrator.wait_for_writes({vm: node})
         self.narrator.wait_until_ready()
+
+    def saved_counter(self, node: str, backup: str) -> int:
+        """This leaves the backup's disk in /run/raw."""
+        start = self.run(node, f"qemu-img convert {backup}/disk0.qcow2 /run/raw && busybox xxd -p -l 1024 /run/raw")
+        return setup.count_on(bytes.fromhex(start))
+
+    def stopped_backup(self, node: str, vm: str) -> None:
+        """It holds the guest's last write and none of DRBD's meta-data, and neither disk becomes primary for it."""
+        device, folder = f"drbd{VMS[vm].minor}", f"{STORE}/stopped"
+        demoted = f"until drbdadm role {vm} | grep -q Secondary/Secondary; do sleep 1; done"
+        last_change = f"dmesg | grep -E '{device}[: ].*(role|peer)[(]' | tail -n 1"
+        before = self.run(node, f"{demoted}; {last_change}")
+        assert "Primary -> Secondary" in before
+        self.run(node, f"mkdir {folder} && kc-backup {vm} {folder}")
+        assert self.run(node, last_change) == before
+        assert self.saved_counter(node, f"{folder}/{vm}_*") == self.nodes.counter(node, vm)
+        size = int(self.nodes.read(node, f"/sys/block/{device}/size")) * setup.SECTOR
+        self.run(node, f"dd if={virtual.DISKS[vm]} iflag=direct bs=1M status=none | head -c {size} | cmp - /run/raw")
 
     def hang(self) -> None:
         """The node wakes with its old guest, and resets itself before that can write."""

@@ -126,7 +126,7 @@ class Machines(Pair):
         return OK
 
     def _playbook(self, node: Node, words: list[str]) -> Completed:
-        only = next((json.loads(word)["vms_only"] for word in words if "vms_only" in word), [])
+        only: list[str] = next((json.loads(word)["vms_only"] for word in words if "vms_only" in word), [])
         assert node is self.node1, "the user edits the definitions on node1"
         done = self.run(*only, check="--check" in words)
         (node.etc / "report.json").rename(node.run / "refused")

@@ -3,8 +3,7 @@
 from dataclasses import dataclass, field
 from enum import StrEnum, auto
 
-from kisscluster.base.definition_text import MIB
-from kisscluster.base.definition_text import POOL
+from kisscluster.base.definition_text import MIB, POOL
 from kisscluster.hypervisor.hardware import FIRMWARE_VOLUME
 
 OWN_TAG, NEW_TAG = "kisscluster", "kisscluster_new"  # of a logical volume; the end of a new one is not zeroed yet

@@ -44,10 +44,10 @@ def drop_in(unit: str, *lines: str) -> str:
 STORE = "/srv/backup"
 
 
-def renew_without_guests(pair: ContainerPair) -> None:
+def renew_without_guests(pair: ContainerPair, **settings: object) -> None:
     """Renew and start the pair, with ssh between the nodes and no guest."""
     pair.renew()
-    setup.write_config(pair, {}, **setup.SETTINGS)
+    setup.write_config(pair, {}, **setup.SETTINGS, **settings)
     for node in NODES:
         pair.run(node, f"rm -f {container_root.DISKS}/*; mkdir -p {STORE}")
     set_up_ssh(pair)

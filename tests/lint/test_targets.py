@@ -32,7 +32,7 @@ def test_ci_runs_the_laboratory_tests_that_the_manual_lists_for_each_feature() -
     """The manual's table names them. A part fails the run if all its tests have moved to make worlds."""
     table = text("docs/testing.md").partition("| subject |")[2].partition("\n\n")[0]
     column = " ".join(row.split("|")[3] for row in table.splitlines()[2:])
-    found = re.findall(r"(?:(\w+)/)?(test_\w+)", column)
+    found = re.findall(r"(?:([\w/]+)/)?(test_\w+)", column)
     named = {f"tests/{folder or 'container'}/{name}.py" for folder, name in found}
     files = {file for part in long() for file in part.tests}
     assert {file for file in files if file.startswith(("tests/container/", "tests/virtual/"))} <= named <= files

@@ -32,13 +32,13 @@ def lan_clock(local: LocalNode) -> LanClock:
 
 
 def until_reset(local: LocalNode, node: NodeFacts) -> float:
-    """Seconds until a running guest's disk has hung for hang_timeout. A reset that is refused is never quite due."""
+    """Seconds until a running guest's disk has hung for hang_timeout. A reset that stays refused sets no limit."""
     ages = [local.run.age(f"hung/{name}") or 0.0 for name in node.me.hung if local.run.has(f"local/running/{name}")]
     if not ages or not local.config.hang_timeout:
         return inf
     left = local.config.hang_timeout - HUNG_AFTER - max(ages)
     if local.run.read("noreset") != "":
-        return max(left, local.config.deadtime)
+        return left if left > 0 else inf
     return max(left, -(local.run.age("noreset") or 0.0))
 
 

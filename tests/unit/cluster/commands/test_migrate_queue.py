@@ -3,6 +3,7 @@
 import pytest
 
 from kisscluster.cluster.commands.migrate_queue import forecast, schedule
+from kisscluster.cluster.decide.facts import NodeFacts
 from kisscluster.cluster.decide.plan import FAILBACK, LEAVE, SEND, Action
 from tests.unit import facts as f
 from tests.unit.files_node import FilesNode
@@ -27,3 +28,16 @@ def test_forecast_names_a_guest_that_is_too_large_to_migrate_during_a_reboot(
     node1.facts({"local/running/web1": ""})
     found = forecast(node1.local, [node1.guest("web1", gib << 10)])
     assert found.too_slow == found.restarted == restarted
+
+
+def step(node1: FilesNode, node: NodeFacts, gib: int) -> str:
+    guest, facts = node1.guest("web1", gib << 10), f.vm(f.PRIMARY, running=True)
+    [action] = schedule(node1.local, node, [guest], [facts], [Action(LEAVE, "web1", "")])
+    return action.verb
+
+
+@pytest.mark.parametrize(("seconds", "verb"), [(1, "late"), (100, "send")])
+def test_large_guest_migrates_once_a_reset_is_overdue_and_refused(node1: FilesNode, seconds: int, verb: str) -> None:
+    node1.facts({"hung/web2": "sda", "local/running/web2": "", "noreset": "the peer has no good copy of web2"})
+    node1.make_old("hung/web2", seconds)
+    assert step(node1, f.node(me={"hung": ("web2",), "unable": True}), 64) == verb

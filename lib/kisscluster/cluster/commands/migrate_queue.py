@@ -74,11 +74,12 @@ def seconds_pressed(local: LocalNode, vm: Vm) -> float:
 def attempts(local: LocalNode, vm: Vm, facts: VmFacts) -> Attempts:
     """Failures count only while local/missed holds their reason, and never those of a failback."""
     pressed = seconds_pressed(local, vm) > 0
+    broke = not facts.moving and (local.run.read(f"migration/{vm.name}") or "").startswith("failed")
     if not facts.me.missed or (facts.me.tried != NONE and not facts.moving):
-        return Attempts(pressed=pressed)
+        return Attempts(pressed=pressed, broke=broke)
     held = facts.me.missed.startswith(disk_holders.HELD) and bool(disk_holders.refusal(vm.name))
     waited = local.run.age(f"local/missed/{vm.name}") or inf  # 0: the clock was set back
-    return Attempts(failures(local, vm.name), waited, pressed, held)
+    return Attempts(failures(local, vm.name), waited, pressed, held, broke)
 
 
 def run_lan_clock(call: Call, local: LocalNode, node: NodeFacts) -> None:

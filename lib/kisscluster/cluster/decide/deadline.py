@@ -37,6 +37,7 @@ class Budget(NamedTuple):
     restart: bool = False  # the waiting is over: a guest that cannot migrate in that time is restarted on the peer
     binding: bool = False  # a migration that does not fit is given up
     hurry: bool = False  # a fault sets the time, and may yet pass
+    last_try: bool = False  # the time without a LAN is used up: no migration is repeated, whatever broke it
 
 
 class Attempts(NamedTuple):
@@ -46,6 +47,7 @@ class Attempts(NamedTuple):
     waited: float = inf  # since the last attempt
     pressed: bool = False  # its power button: it could shut down on the peer, and would stay off
     held: bool = False  # another program has its disk open, so the peer could not even boot it
+    broke: bool = False  # its last migration failed, if only by a fault of the pair
 
 
 def budget(node: NodeFacts, clocks: Clocks) -> Budget:
@@ -56,7 +58,8 @@ def budget(node: NodeFacts, clocks: Clocks) -> Budget:
         restart |= node.me.lan == GONE and clocks.lanless >= PATIENCE
         by_fault = min(by_fault, RESTART + max(0.0, PATIENCE - clocks.lanless))
     shutdown_is_first = node.me.leaving and clocks.end <= by_fault
-    return Budget(min(clocks.end, by_fault), restart, restart or shutdown_is_first, hurry=by_fault < inf)
+    last_try = node.me.lan == GONE and clocks.lanless >= PATIENCE + RESTART
+    return Budget(min(clocks.end, by_fault), restart, restart or shutdown_is_first, by_fault < inf, last_try)
 
 
 def how_to_leave(node: NodeFacts, vm: VmFacts, tried: Attempts, time: Budget, fits: bool) -> str:
@@ -66,7 +69,7 @@ def how_to_leave(node: NodeFacts, vm: VmFacts, tried: Attempts, time: Budget, fi
     """
     if tried.held:
         return RETRY
-    cannot_migrate = vm.me.stays or tried.failures >= ATTEMPTS
+    cannot_migrate = vm.me.stays or tried.failures >= ATTEMPTS or (time.last_try and tried.broke)
     if time.restart and (cannot_migrate or tried.failures or tried.pressed or not fits):
         return STOP
     if cannot_migrate:

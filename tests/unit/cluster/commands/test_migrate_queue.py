@@ -41,3 +41,10 @@ def test_large_guest_migrates_once_a_reset_is_overdue_and_refused(node1: FilesNo
     node1.facts({"hung/web2": "sda", "local/running/web2": "", "noreset": "the peer has no good copy of web2"})
     node1.make_old("hung/web2", seconds)
     assert step(node1, f.node(me={"hung": ("web2",), "unable": True}), 64) == verb
+
+
+@pytest.mark.parametrize(("seconds", "verb"), [(179, "send"), (180, "stop")])
+def test_broken_migrations_are_repeated_for_three_minutes_without_a_lan(
+        node1: FilesNode, seconds: int, verb: str) -> None:
+    node1.facts({"lanless": f"{seconds} 0", "migration/web1": "failed: the disks are not connected any more"})
+    assert step(node1, f.node(f.NO_LAN), 1) == verb

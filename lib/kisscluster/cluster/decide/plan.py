@@ -166,11 +166,11 @@ def how_to_move(decision: Decision, node: NodeFacts, vm: VmFacts) -> str:
         return ""
     if decision.kind == NONE:
         return LEAVE
-    if not vm.peer.same:
+    if not vm.peer.same or vm.me.tried == decision.kind:
         return ""
     if node.failback == "restart":
         return STOP
-    return "" if vm.me.stays or vm.me.tried == decision.kind or vm.moving else SEND
+    return "" if vm.me.stays or vm.moving else SEND
 
 
 def _running(decision: Decision, node: NodeFacts, vm: VmFacts) -> list[Action]:

@@ -2,9 +2,10 @@
 
 import pytest
 
-from kisscluster.cluster.commands.migrate_queue import forecast, schedule
+from kisscluster.cluster.commands.migrate_queue import forecast, retries, schedule
 from kisscluster.cluster.decide.facts import NodeFacts
-from kisscluster.cluster.decide.plan import FAILBACK, LEAVE, SEND, Action
+from kisscluster.cluster.decide.plan import FAILBACK, LEAVE, SEND, Action, how_to_move
+from kisscluster.cluster.decide.quorum import decide
 from tests.unit import facts as f
 from tests.unit.files_node import FilesNode
 
@@ -48,3 +49,12 @@ def test_broken_migrations_are_repeated_for_three_minutes_without_a_lan(
         node1: FilesNode, seconds: int, verb: str) -> None:
     node1.facts({"lanless": f"{seconds} 0", "migration/web1": "failed: the disks are not connected any more"})
     assert step(node1, f.node(f.NO_LAN), 1) == verb
+
+
+def test_failback_by_a_restart_pauses_for_a_held_disk_and_is_tried_again(node1: FilesNode) -> None:
+    node, missed = f.node(failback="restart"), "its disk is held open by dd"
+    vm = f.vm(f.PRIMARY, f.copy(f.PEER_PRIMARY), at_home=False, running=True, tried="home", missed=missed)
+    assert how_to_move(decide(node), node, vm) == ""
+    node1.facts({"failures/web1": "0", "local/missed/web1": f"home: {missed}"})
+    node1.make_old("local/missed/web1", 3600)
+    assert retries(node1.local, [node1.guest("web1")], [vm])

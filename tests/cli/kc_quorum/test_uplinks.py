@@ -16,6 +16,8 @@ def wire(node: FakeNode, **below: str) -> None:
     for name, ports in below.items():
         for port in ports.split():
             put(node.base / NET / name / f"lower_{port}", "")
+            if port.startswith("eno"):
+                put(node.base / NET / port / "device", "")
         signal(node, "1", name, *ports.split())
     node.settle()
 
@@ -80,3 +82,25 @@ def test_guest_moves_to_a_dead_network_only_if_staying_is_no_better(node: FakeNo
     assert refused.returncode == 75 and "its network is down on node2" in refused.stderr
     node.facts({f"local/{reason}": ""})
     assert "send:web1" in node.call("kc-failover").stdout
+
+
+def test_containers_veth_may_come_and_go(node: FakeNode) -> None:
+    wire(node, br0="veth1 web1.0")
+    signal(node, "0", "veth1")
+    assert "[uplink]" not in status(node)
+    (node.base / NET / "br0/lower_veth1").unlink()
+    assert "[uplink]" not in status(node)
+
+
+def test_containers_veth_hides_no_dead_card(node: FakeNode) -> None:
+    wire(node, br0="veth1 eno3")
+    signal(node, "0", "eno3")
+    assert "br0 has no signal on eno3" in status(node)
+
+
+@pytest.mark.parametrize(("signals", "warns"), [("0", False), ("1", True)])
+def test_spare_port_of_a_bridge_is_reported_only_if_it_had_a_signal(node: FakeNode, signals: str, warns: bool) -> None:
+    wire(node, br0="eno3 eno4")
+    signal(node, "0", "eno4")
+    put(node.base / NET / "eno4/carrier_up_count", signals)
+    assert ("[bond]" in status(node)) is warns

@@ -70,6 +70,7 @@ def test_upgrade_begins_only_if_all_problems_in_kc_status_are_harmless(
     ([], 0, True), ([], 1, False), ([], 2, False),
     ([problem("unlike:ups", node="node2"), problem("power:worn", node="node1"), problem("keys:old", "win")], 1, True),
     ([problem("unlike:ups", node="node2"), problem("resync:running", "web1", node="node1")], 1, False),
+    ([problem("bond:degraded", "node1", cards="eno4")], 1, True),
     ([problem("power:battery", node="node1")], 1, False),
 ])
 def test_upgrade_continues_after_harmless_kc_status_warnings_but_not_during_a_resync_or_on_battery(

@@ -13,7 +13,7 @@ upgrade_harmless_lines:
   - that is no sign of life any more
   - its snapshot of .* is void
   - a failover starts them all
-  - ' \[(clock|keys|unlike|usb)\]$'
+  - ' \[(bond|clock|keys|unlike|usb)\]$'
   - (UPS reports|UPS is overloaded|low battery on mains power|would not be shut down by NUT).* \[power\]$
 upgrade_harmless: "{{ upgrade_harmless_lines | join('|') }}"
 

@@ -36,14 +36,18 @@ def read(local: LocalNode, bridges: set[str], lan: Callable[[], str]) -> Uplinks
     out = Uplinks(bridges.intersection(local.run.names(WIRED)), {}, set())
     existing = bridges.intersection(kernel.bridges())  # a rehearsal reports the others
     for bridge in sorted(existing):
-        if cards := _cards(bridge):
+        if _has_hardware(bridge):
             out.wired.add(bridge)
-            if not _works(bridge) and not _is_lan_lost(lan(), cards):
-                out.dead[bridge] = f"has no signal on {' or '.join(sorted(_ports(bridge)))}"
+        cards = _cards(bridge)
+        if cards and _works(bridge):
+            out.spare.update(filter(_has_lost_signal, cards))
         elif bridge in out.wired or local.run.has(f"peer/{WIRED}/{bridge}") or bridge == lan():
-            out.dead[bridge] = "has lost its network card"
-    for name in filter(_works, [*existing, *kernel.interfaces_with("bonding")]):
-        out.spare.update(card for card in _cards(name) if _carrier(card) == "0")
+            if not cards:
+                out.dead[bridge] = "has lost its network card"
+            elif not _is_lan_lost(lan(), cards):
+                out.dead[bridge] = f"has no signal on {' or '.join(sorted(_ports(bridge)))}"
+    for bond in filter(_works, kernel.interfaces_with("bonding")):
+        out.spare.update(card for card in _cards(bond) if _carrier(card) == "0")
     return out
 
 
@@ -54,7 +58,19 @@ def _files(interface: str) -> list[str]:
 def _ports(interface: str) -> list[str]:
     """What lies directly below a bridge, bond or VLAN, without the guests' interfaces and those that are vanishing."""
     below = [name.removeprefix("lower_") for name in _files(interface) if name.startswith("lower_")]
-    return [name for name in below if (files := _files(name)) and "tun_flags" not in files]
+    ports = [name for name in below if (files := _files(name)) and "tun_flags" not in files]
+    return list(filter(_has_hardware, ports)) or ports  # a container's veth must not hide a dead card
+
+
+def _has_hardware(interface: str) -> bool:
+    """A veth comes and goes with its container, and is no sign that a bridge should lead anywhere."""
+    return "device" in _files(interface) or any(map(_has_hardware, _ports(interface)))
+
+
+def _has_lost_signal(card: str) -> bool:
+    """A bridge's port that has had no signal since the boot is unused."""
+    is_unused = kernel.text_of(system_path(f"{NET}/{card}/carrier_up_count")).strip() == "0"
+    return _carrier(card) == "0" and _has_hardware(card) and not is_unused
 
 
 def _cards(interface: str) -> set[str]:

@@ -5,6 +5,7 @@ import pytest
 from kisscluster.cluster.heartbeat import ethernet
 from tests.cli.drbd_states import PRIMARY
 from tests.cli.node import FakeNode, put
+from tests.unit.facts import NO_LAN
 
 NET = "root/sys/class/net"
 
@@ -104,3 +105,10 @@ def test_spare_port_of_a_bridge_is_reported_only_if_it_had_a_signal(node: FakeNo
     signal(node, "0", "eno4")
     put(node.base / NET / "eno4/carrier_up_count", signals)
     assert ("[bond]" in status(node)) is warns
+
+
+@pytest.mark.parametrize("fault", [{"links": str(NO_LAN)}, {"local/standby": "yes 1 battery", "deadline/power": "inf"}])
+def test_peers_dead_bridge_keeps_no_guest_on_a_node_without_lan_or_mains(node: FakeNode, fault: dict[str, str]) -> None:
+    node.drbd("web1", PRIMARY)
+    node.facts({"local/running/web1": "", "peer/local/offline/web1": "br1", **fault})
+    assert "send:web1" in node.call("kc-failover").stdout

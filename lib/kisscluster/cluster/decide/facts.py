@@ -101,6 +101,7 @@ class NodeFacts(NamedTuple):
     failback: str = ""  # the failback mode once the peer has been steady for failback_after, otherwise ""
     missing: bool = False  # kisscluster.conf marks the peer as not installed yet, and it has never been heard
     lost_alone: bool = False  # our LAN is `lost`, not yet `gone`, and the peer confirms that the switch works
+    on_battery: bool = False  # this node
 
     @property
     def alive(self) -> bool:

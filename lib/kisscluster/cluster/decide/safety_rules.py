@@ -2,7 +2,7 @@
 
 from kisscluster.cluster.decide import sync_marks
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK
-from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
+from kisscluster.cluster.decide.facts import GONE, NodeFacts, VmFacts
 from kisscluster.cluster.decide.quorum import ALL, HOLD, NONE
 
 
@@ -22,8 +22,9 @@ def may_give_up(node: NodeFacts, vm: VmFacts) -> bool:
 
 
 def stays_for_network(node: NodeFacts, vm: VmFacts) -> bool:
-    """True if the guest's network is dead only on the peer, and this node is not about to shut down or reset."""
-    return vm.peer.offline and not (vm.me.offline or node.me.leaving or node.me.hung)
+    """True if the guest's network is dead only on the peer, and this node can continue to serve it."""
+    goes_down = node.me.leaving or node.me.hung or (node.on_battery and node.me.asked)
+    return vm.peer.offline and not (vm.me.offline or node.me.lan == GONE or goes_down)
 
 
 def must_end(node: NodeFacts, vm: VmFacts) -> bool:

@@ -118,6 +118,7 @@ def node_facts(local: LocalNode) -> NodeFacts:
             needed=failing.suspends_standby(peer_standby, fails, bool(hung)) and run.read("peer/local/fit") == "yes",
         ),
         maintenance=read_flag(local, "maintenance").yes,
+        on_battery=run.has(f"{DEADLINES}/power"),
         fence=bool(config.peer.fence),
         me_fence=bool(config.me.fence),
         proven=is_proven(local),

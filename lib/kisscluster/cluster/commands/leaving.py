@@ -43,11 +43,12 @@ class Wait:
     def __init__(self, call: Call) -> None:
         self.call, self.reason = call, ""
         self.has_begun, self.since = False, clock.monotonic()
+        self.was_dead = True
 
     def continues(self) -> bool:
         run, before, self.reason = self.call.run, self.reason, ""
         if run.names("local/outgoing") or run.names("local/incoming"):
-            self.has_begun, self.since = True, clock.monotonic()
+            self.has_begun, self.was_dead, self.since = True, False, clock.monotonic()
             return True
         with suppress(OSError, Failure):
             self.reason = self._obstacle(load_node(self.call))
@@ -58,9 +59,10 @@ class Wait:
 
     def _obstacle(self, local: LocalNode) -> str:
         for vm, node, facts in facts_of_all(local, running_here(local, known_vms(local)[0])):
+            self.was_dead &= node.dead
             time, decision = time_budget(local, node), decide(node)
             has_qemu = not qemu.Process(local.run, vm.name).gone(0)  # a shutdown restarts none that has crashed
-            if time.seconds <= 0 or not (has_qemu and may_pass(node, facts)):
+            if time.seconds <= 0 or not (has_qemu and may_pass(node, facts, self.was_dead)):
                 continue
             self.has_begun |= facts.connected and not facts.me.same
             if why := refusal(node, facts):

@@ -80,10 +80,14 @@ def how_to_leave(node: NodeFacts, vm: VmFacts, tried: Attempts, time: Budget, fi
     return RETRY if vm.moving or tried.pressed or tried.waited < PAUSES[tried.failures] else SEND
 
 
-def may_pass(node: NodeFacts, vm: VmFacts) -> bool:
-    """False if only a person can remove what keeps this guest from migrating."""
+def may_pass(node: NodeFacts, vm: VmFacts, was_dead: bool) -> bool:
+    """False if only a person can remove what keeps this guest from migrating.
+
+    `was_dead`: the peer, ever since the shutdown began. One that seems to die later may be behind a switch that boots.
+    """
     drbd = vm.me.drbd
-    no_peer = node.missing or node.dead or node.peer.asked or node.maintenance or node.conflict
+    is_off = node.dead and (node.proven or was_dead)
+    no_peer = node.missing or is_off or node.peer.asked or node.maintenance or node.conflict
     no_copy = drbd is None or vm.split_brain or drbd.disk in FAILED_DISK or drbd.peer_disk in FAILED_DISK
     return not (no_peer or no_copy or vm.down or vm.me.stays or vm.peer.unready)
 

@@ -57,7 +57,12 @@ def test_migration_deadline_is_binding_in_a_node_shutdown_but_not_in_standby():
     (node(), True), (node(peer={"lan": "gone"}), True), (node(DEAD), False), (node(maintenance=True), False),
     (node(peer={"leaving": True}), False), (node(peer={"standby": True}), False), (node(missing=True), False)])
 def test_shutdown_waits_only_for_what_passes_without_a_person(facts, waits):
-    assert may_pass(facts, vm(ALONE, running=True)) == waits
+    assert may_pass(facts, vm(ALONE, running=True), True) == waits
+
+
+@pytest.mark.parametrize("proven", [False, True])
+def test_shutdown_waits_for_a_peer_that_falls_silent_unless_it_is_proven_off(proven):
+    assert may_pass(node(DEAD, proven=proven), vm(ALONE, running=True), False) is not proven
 
 
 def test_shutdown_on_battery_waits_only_briefly_for_a_fault():

@@ -53,7 +53,7 @@ HOMES = {
     "for_tools.snapshot_state": "ACTIVE BEGUN MAX_AGE ROLLBACK SEALED VOID SnapshotState",
     "heartbeat": "ethernet",
     "heartbeat.ethernet": "interfaces",
-    "observe": "kernel software_raid state_files",
+    "observe": "kernel resync software_raid state_files",
     "observe.capacity": "all_guests node_capacity",
     "observe.cpu_compatibility": "cpu_mismatch with_processor",
     "observe.kernel": "text_of",
@@ -154,7 +154,7 @@ if TYPE_CHECKING:
     )
     from kisscluster.cluster.heartbeat import ethernet
     from kisscluster.cluster.heartbeat.ethernet import interfaces
-    from kisscluster.cluster.observe import kernel, software_raid, state_files
+    from kisscluster.cluster.observe import kernel, resync, software_raid, state_files
     from kisscluster.cluster.observe.capacity import all_guests, node_capacity
     from kisscluster.cluster.observe.cpu_compatibility import cpu_mismatch, with_processor
     from kisscluster.cluster.observe.kernel import text_of

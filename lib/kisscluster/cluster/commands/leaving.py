@@ -10,12 +10,12 @@ from kisscluster.base.exits import Failure
 from kisscluster.cluster.act import drbd
 from kisscluster.cluster.commands.arguments import load_node, named_vm
 from kisscluster.cluster.commands.migrate_queue import attempts, running_here, shutdown_allows
-from kisscluster.cluster.decide.deadline import how_to_leave, may_pass, patience
+from kisscluster.cluster.decide.deadline import OLD_FAULT, how_to_leave, may_pass, patience, rarely_passes
 from kisscluster.cluster.decide.migrate import refusal
 from kisscluster.cluster.decide.plan import RETRY
 from kisscluster.cluster.decide.quorum import NONE, decide
 from kisscluster.cluster.decide.safety_rules import awaits_failover, leaves_behind
-from kisscluster.cluster.observe import protocol_v1
+from kisscluster.cluster.observe import protocol_v1, resync
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.migration_queue import time_budget
 from kisscluster.cluster.observe.state_files import DEADLINES, LocalNode, facts_of, facts_of_all
@@ -44,34 +44,43 @@ class Wait:
         self.call, self.reason = call, ""
         self.has_begun, self.since = False, clock.monotonic()
         self.was_dead = True
+        self.doubted: dict[str, float] = {}  # by guest: since when it has had a fault that rarely passes
 
     def continues(self) -> bool:
         run, before, self.reason = self.call.run, self.reason, ""
-        if run.names("local/outgoing") or run.names("local/incoming"):
+        if {*run.names("local/outgoing"), *run.names("local/incoming")} - set(run.names("hung")):
+            self.doubted.clear()
             self.has_begun, self.was_dead, self.since = True, False, clock.monotonic()
             return True
         with suppress(OSError, Failure):
-            self.reason = self._obstacle(load_node(self.call))
+            self.reason = next(iter(self._obstacles(load_node(self.call))), "")
         if self.reason and not before:
             self.call.log(f"the shutdown waits for {self.reason}")
         waited = clock.monotonic() - self.since
         return bool(self.reason) and waited < patience(self.has_begun, run.has(f"{DEADLINES}/power"))
 
-    def _obstacle(self, local: LocalNode) -> str:
-        for vm, node, facts in facts_of_all(local, running_here(local, known_vms(local)[0])):
+    def _obstacles(self, local: LocalNode) -> list[str]:
+        vms, now, found = running_here(local, known_vms(local)[0]), clock.monotonic(), []
+        resyncs = resync.read([vm.name for vm in vms])
+        for vm, node, facts in facts_of_all(local, vms):
             self.was_dead &= node.dead
             time, decision = time_budget(local, node), decide(node)
             has_qemu = not qemu.Process(local.run, vm.name).gone(0)  # a shutdown restarts none that has crashed
             if time.seconds <= 0 or not (has_qemu and may_pass(node, facts, self.was_dead)):
                 continue
+            tried = attempts(local, vm, facts)
+            if not rarely_passes(node, facts, tried.held, resyncs.may_end(vm.name, time.seconds)):
+                self.doubted.pop(vm.name, None)
+            elif now - self.doubted.setdefault(vm.name, now) >= OLD_FAULT:
+                continue
             self.has_begun |= facts.connected and not facts.me.same
             if why := refusal(node, facts):
-                return f"{vm.name}: {why}"
-            if decision.kind != NONE or (time.hurry and not time.restart):
-                return f"{vm.name}: this node has a fault that may pass: see kc-status"
-            if how_to_leave(node, facts, attempts(local, vm, facts), time, True) == RETRY:
-                return f"{vm.name}: {facts.me.missed or 'it may be shutting down'}"
-        return ""
+                found.append(f"{vm.name}: {why}")
+            elif decision.kind != NONE or (time.hurry and not time.restart):
+                found.append(f"{vm.name}: this node has a fault that may pass: see kc-status")
+            elif how_to_leave(node, facts, tried, time, True) == RETRY:
+                found.append(f"{vm.name}: {facts.me.missed or 'it may be shutting down'}")
+        return found
 
 
 def disconnect_disks(call: Call, local: LocalNode, guests: list[Vm]) -> None:

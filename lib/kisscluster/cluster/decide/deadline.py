@@ -92,6 +92,11 @@ def may_pass(node: NodeFacts, vm: VmFacts, was_dead: bool) -> bool:
     return not (no_peer or no_copy or vm.down or vm.me.stays or vm.peer.unready)
 
 
+def rarely_passes(node: NodeFacts, vm: VmFacts, held: bool, resync_fits: bool) -> bool:
+    """A shutdown gives such a fault only OLD_FAULT. systemd restarts no kc-heartbeat during a shutdown."""
+    return bool(node.stale) or node.peer.unable or vm.name in node.me.hung or held or not resync_fits
+
+
 def patience(has_begun: bool, on_battery: bool) -> float:
     """For how long a shutdown waits for one fault, within its deadline. `has_begun`: a migration or a resync."""
     if on_battery:

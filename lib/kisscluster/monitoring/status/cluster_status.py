@@ -28,6 +28,7 @@ from kisscluster.cluster.api import (
     kernel,
     known_vms,
     read_flag,
+    resync,
     snapshots,
     state_files,
     vm_facts,
@@ -36,7 +37,7 @@ from kisscluster.drill.api import ARMED, NOTE, PROGRESS, RESULT, Record, phase_o
 from kisscluster.guests.api import deleted_definitions
 from kisscluster.monitoring import drbd_module
 from kisscluster.monitoring.notify.alarms import without_consequences
-from kisscluster.monitoring.status import during_drill, migrations, power_supply, problems, readiness, resync
+from kisscluster.monitoring.status import during_drill, migrations, power_supply, problems, readiness
 from kisscluster.monitoring.status.absent_guests import find_absent
 from kisscluster.monitoring.status.differences import Pair, find_differences, find_same_mac
 from kisscluster.monitoring.status.failing_nodes import find_failing

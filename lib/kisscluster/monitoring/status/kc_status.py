@@ -5,10 +5,9 @@ from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.exits import Exit
 from kisscluster.base.terminal import clean, paint, print_table
-from kisscluster.cluster.api import load_node
+from kisscluster.cluster.api import load_node, resync
 from kisscluster.drill.api import ago
 from kisscluster.monitoring.notify.alarms import names
-from kisscluster.monitoring.status import resync
 from kisscluster.monitoring.status.cluster_status import gather
 from kisscluster.monitoring.status.guest_row import Facts
 

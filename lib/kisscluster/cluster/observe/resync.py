@@ -6,7 +6,7 @@ from typing import Any, NamedTuple
 
 from kisscluster.base.definition_text import amount
 from kisscluster.base.durations import about
-from kisscluster.cluster.api import kernel
+from kisscluster.cluster.observe import kernel
 
 RUNNING, STARTING, PAUSED, STALLED = STATES = "running", "starting", "paused", "stalled"  # the last is the worst
 CONNECTIONS = {
@@ -86,6 +86,11 @@ class Resyncs(NamedTuple):
 
     def of(self, guest: str) -> dict[str, Any]:
         return self.guests[guest]._asdict() if guest in self.guests else {}
+
+    def may_end(self, guest: str, seconds: float) -> bool:
+        """False if the guest's resync is known to need longer."""
+        progress = self.guests.get(guest)
+        return progress is None or (progress.state != STALLED and (progress.seconds_left or 0) <= seconds)
 
     def of_all(self) -> dict[str, Any]:
         """No percentage: DRBD forgets a disk's total when its resync ends, so it would fall with each guest."""

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from kisscluster.monitoring.status import resync
-from kisscluster.monitoring.status.resync import Volume
+from kisscluster.cluster.observe import resync
+from kisscluster.cluster.observe.resync import Volume
 
 SAMPLES = Path(__file__).parents[3] / "samples/proc-drbd"
 SOURCE = (SAMPLES / "source").read_text()

@@ -127,6 +127,7 @@ class NoHarm:
         if machine.units.target_stopping:
             hopeless = truth.closed[machine.peer].lately or self._seemed_dead(machine.peer)
             hopeless |= any(side.broken for side in guest.side.mirror.sides.values())
+            hopeless |= machine.units.heartbeat is None  # Exception "shutdown"
             if hopeless or not self._could_migrate(guest, machine.units.leaves_at + SHUTDOWN - self.world.now):
                 return ""
         stranded, hangs = truth.stranded[machine.name], truth.disk_hangs[machine.name]

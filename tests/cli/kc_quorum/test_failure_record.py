@@ -5,6 +5,7 @@ import json
 import pytest
 
 from tests.cli.node import DEAD, FakeNode
+from tests.unit.ansible.test_upgrade_role import refuses
 
 FAILS = "yes 2 1700000000 ab 0 sda"
 
@@ -51,3 +52,10 @@ def test_guests_leave_a_hung_disk_only_for_a_peer_that_has_suspended_its_standby
         node: FakeNode, fit: str, decision: str) -> None:
     node.facts({"hung/web1": "sda", "peer/local/standby": "yes 1", "peer/local/fit": fit})
     assert node.call("kc-quorum").stdout.startswith(f"decision={decision} ")
+
+
+def test_record_is_a_line_that_stops_the_playbook_upgrade(node: FakeNode) -> None:
+    """Its `kc-standby off` would end the record."""
+    node.facts({"peer/local/firstfails": FAILS})
+    lines = [line for line in node.call("kc-status").stdout.splitlines() if "[reset]" in line]
+    assert refuses("Refuse if kc-status lists a problem", rc=0, stdout_lines=lines)

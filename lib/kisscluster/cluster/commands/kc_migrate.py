@@ -44,7 +44,7 @@ def request_and_follow(move: Move) -> int:
         call.log(f"{move.name}: the migration ends its snapshot")
     call.note_typed()
     request_migration(call, move.local, move.name)
-    if move.facts.at_home and decide(move.node).kind == HOME:
+    if (move.facts.at_home or move.node.peer.failing) and decide(move.node).kind == HOME:
         move.note("local/kept", "")
     enqueue(call.runner, "start", [unit("migrate", move.name)])
     if call.dry or call.options.no_wait:

@@ -47,7 +47,7 @@ class Steering:
         """The standby has ended, or the LAN is steady again, and the guest is still at home."""
         move = self.move
         may_stay = move.facts.at_home and move.node.links.steady and decide(move.node).kind == HOME
-        return may_stay and move.call.run.has(f"planned/{move.name}")
+        return may_stay and not move.node.me.failing and move.call.run.has(f"planned/{move.name}")
 
     def refusal(self) -> str:
         """A failback that would be given up does not even begin."""

@@ -21,7 +21,8 @@ TOO_BUSY = "it is too busy to migrate without being slowed down"
 
 def should_move(decision: Decision, node: NodeFacts, vm: VmFacts) -> bool:
     """True if the cluster itself has a reason to move this guest to the peer."""
-    stays = vm.at_home or vm.peer.moved_away or vm.me.snapshot or node.peer.failing
+    flees = node.me.failing and node.failback != "restart"  # after a stop it would boot at home again
+    stays = (vm.at_home and not flees) or vm.peer.moved_away or vm.me.snapshot or node.peer.failing
     pair_is_healthy = decision.kind == HOME and not decision.alarm
     failback_is_due = pair_is_healthy and not stays and node.failback not in ("", "manual")
     return decision.kind == NONE or failback_is_due

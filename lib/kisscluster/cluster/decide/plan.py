@@ -22,6 +22,7 @@ AHEAD, MIRRORED, RESOLVED, IDLE, STARTED = "ahead", "mirrored", "mended", "idle"
 LEAVE, RETRY = "leave", "retry"
 RESTART = "restart"  # the mark of a stop that is taken back if its reason passes, and the folder that requests it
 FAILBACK = "its home node is healthy again"
+FAILING = "this node keeps failing"
 
 
 def busy(summary: str) -> bool:
@@ -184,5 +185,5 @@ def _running(decision: Decision, node: NodeFacts, vm: VmFacts) -> list[Action]:
     if must_end(node, vm):
         return [Action(STOP, vm.name, "it runs on both nodes, and the peer is its home")]
     how = how_to_move(decision, node, vm)
-    why = decision.reason if decision.kind == NONE else FAILBACK
+    why = decision.reason if decision.kind == NONE else FAILING if vm.at_home else FAILBACK
     return [Action(how, vm.name, why, mark=RESTART if how == STOP else "")] if how else []

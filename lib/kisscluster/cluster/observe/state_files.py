@@ -103,7 +103,8 @@ def node_facts(local: LocalNode) -> NodeFacts:
             config=digest(config),
             unable=_unable(local, "") or bool(hung),
             hung=hung,
-            failing=fails.yes,
+            # A peer before 0.5 knows no record, and sends the guests back
+            failing=fails.yes and run.has(f"peer/local/{failure_flags(local)[0]}"),
             needed=failing.suspends_standby(standby, peer_fails, bool(peer_hung)),
         ),
         peer=Side(

@@ -1,6 +1,7 @@
 """kc-quorum records the peer's failures, kc-status shows them, and kc-standby ends them."""
 
 import json
+import os
 
 import pytest
 
@@ -59,3 +60,12 @@ def test_record_is_a_line_that_stops_the_playbook_upgrade(node: FakeNode) -> Non
     node.facts({"peer/local/firstfails": FAILS})
     lines = [line for line in node.call("kc-status").stdout.splitlines() if "[reset]" in line]
     assert refuses("Refuse if kc-status lists a problem", rc=0, stdout_lines=lines)
+
+
+def test_reset_that_version_0_4_has_recorded_is_shown_for_a_day(node: FakeNode) -> None:
+    node.facts({"peer/local/reset": "1700000000 sda", "local/reset": "1700000000 sdb"})
+    assert len(shown(node)) == 2
+    os.utime(node.run / "local/reset", (1, 1))
+    node.call("kc-quorum")
+    [line] = shown(node)
+    assert "its disk sda hung" in line and line.endswith("kc-standby on")

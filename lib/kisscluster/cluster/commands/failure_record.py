@@ -12,6 +12,8 @@ from kisscluster.cluster.for_tools.drill_hooks import DRILL_GUEST
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.state_files import LocalNode, failure_flags, hung_disks, read_flag, read_own_flag
 
+OLD_RECORD, OLD_RECORD_AGE = "local/reset", 86400.0  # left by version 0.4, which showed it for so many seconds
+
 
 def has_failed(local: LocalNode, node: NodeFacts) -> bool:
     """The peer fell silent while its disk hung, or its guests had to boot here."""
@@ -23,6 +25,9 @@ def has_failed(local: LocalNode, node: NodeFacts) -> bool:
 
 def record_failures(call: Call, local: LocalNode, node: NodeFacts) -> None:
     """Count the peer's failure, and store the newest record of each node. The caller holds lock/quorum."""
+    if (local.run.age(OLD_RECORD) or 0.0) > OLD_RECORD_AGE:
+        with suppress(OSError):
+            call.remove(local.run, OLD_RECORD)
     mine, peers = failure_flags(local)
     flags = {name: read_flag(local, name) for name in (mine, peers)}
     if has_failed(local, node):

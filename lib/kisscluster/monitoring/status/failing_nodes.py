@@ -16,4 +16,14 @@ def find_failing(local: LocalNode, node: NodeFacts) -> list[Problem]:
             death = Death.of(flag)
             key, time = "reset:hung" if death.disks else "reset:again", clock.format_time(death.time)
             found.append(problem(key, about, there, node=name, time=time, disks=death.disks))
+    return found + _find_old_resets(local)
+
+
+def _find_old_resets(local: LocalNode) -> list[Problem]:
+    """Version 0.4 keeps its own record of its peer's reset, and sends the guests back all the same."""
+    config, found = local.config, []
+    for whose, about, name, there in (("", config.peer.name, PEER, PEER), ("peer/", config.me.name, ME, "")):
+        when, _, disks = (local.run.read(f"{whose}local/reset") or "").partition(" ")
+        if when.isdecimal() and len(when) <= 11:
+            found.append(problem("reset:old", about, there, node=name, time=clock.format_time(int(when)), disks=disks))
     return found

@@ -29,7 +29,7 @@ HOMES = {
     "decide": "memory plan",
     "decide.drbd_config": "OPTIONS ZEROES options",
     "decide.drbd_state": "FAILED_DISK Drbd",
-    "decide.facts": "ALWAYS NEW SILENT STEADY UNTHAWED NodeFacts Side VmFacts",
+    "decide.facts": "ALWAYS NEW SILENT STEADY TAKEN UNTHAWED NodeFacts Side VmFacts",
     "decide.failing": "Death",
     "decide.first_copy": "JUST_CREATED",
     "decide.memory": "largest_guest most",
@@ -92,7 +92,7 @@ if TYPE_CHECKING:
     from kisscluster.cluster.decide import memory, plan
     from kisscluster.cluster.decide.drbd_config import OPTIONS, ZEROES, options
     from kisscluster.cluster.decide.drbd_state import FAILED_DISK, Drbd
-    from kisscluster.cluster.decide.facts import ALWAYS, NEW, SILENT, STEADY, UNTHAWED, NodeFacts, Side, VmFacts
+    from kisscluster.cluster.decide.facts import ALWAYS, NEW, SILENT, STEADY, TAKEN, UNTHAWED, NodeFacts, Side, VmFacts
     from kisscluster.cluster.decide.failing import Death
     from kisscluster.cluster.decide.first_copy import JUST_CREATED
     from kisscluster.cluster.decide.memory import largest_guest, most

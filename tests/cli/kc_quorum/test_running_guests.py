@@ -1,5 +1,6 @@
 """What kc-quorum's periodic run checks and repairs for each running guest."""
 
+import os
 import socket
 import subprocess
 
@@ -142,3 +143,15 @@ def test_last_step_of_a_migration_is_reported_only_if_it_lasts(node: FakeNode) -
         node.call("kc-quorum")
     output = node.call("kc-status").stdout
     assert "! web1: its QEMU hangs" in output and "110 MiB/s" not in output
+
+
+@pytest.mark.parametrize(("seconds", "shown"), [(60, False), (301, True)])
+def test_occupied_monitor_excuses_a_silent_qemu_for_five_minutes(
+        node: FakeNode, monkeypatch: pytest.MonkeyPatch, seconds: int, shown: bool) -> None:
+    monkeypatch.setattr("kisscluster.hypervisor.sockets.attached", lambda _: "socat")
+    monkeypatch.setattr("kisscluster.hypervisor.qemu.Process.gone", lambda *_: False)
+    node.facts({"local/running/web1": "", "silent/web1": ""})
+    then = (node.run / "silent/web1").stat().st_mtime - seconds
+    os.utime(node.run / "silent/web1", (then, then))
+    node.settle()
+    assert ("occupied its monitor" in node.call("kc-status").stdout) is shown

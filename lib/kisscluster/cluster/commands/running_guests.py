@@ -6,7 +6,7 @@ from kisscluster.base import clock
 from kisscluster.base.cli import Call
 from kisscluster.base.exits import Failure
 from kisscluster.base.state import as_value
-from kisscluster.cluster.decide.facts import SILENT, UNTHAWED
+from kisscluster.cluster.decide.facts import SILENT, TAKEN, UNTHAWED
 from kisscluster.cluster.decide.plan import busy
 from kisscluster.cluster.for_tools import hooks
 from kisscluster.cluster.observe import kernel
@@ -17,6 +17,7 @@ from kisscluster.hypervisor import console_log, qemu, sockets, virtio_queues
 TOTAL_TIMEOUT, QMP_TIMEOUT = 0.3, 0.2  # seconds after which no further guest is asked, and for one answer
 BUSY_INTERVAL = 8.0  # seconds between two questions to a guest while guests start or move; less than a tick
 MAX_SILENCE = 30.0  # seconds without an answer, or in a migration's last step, until this is reported
+MAX_TAKEN = 300.0  # the same while another program occupies the monitor
 RUNNING_STATES = frozenset({"running", "save-vm", "restore-vm"})
 HANDOVER_STATES = frozenset({"inmigrate", "finish-migrate", "postmigrate"})
 
@@ -77,7 +78,10 @@ def ask_qemu(call: Call, local: LocalNode, name: str) -> None:
         state = SILENT  # the remedy of any other state would resume a guest that the peer may have
     if state == SILENT or (arrives and state == "paused"):
         call.write(local.run, f"silent/{name}", "")
-        if (local.run.age(f"silent/{name}") or 0.0) < MAX_SILENCE or is_monitor_taken(local, name):
+        silence = local.run.age(f"silent/{name}") or 0.0
+        if silence >= MAX_SILENCE and is_monitor_taken(local, name):
+            state = TAKEN
+        if silence < (MAX_TAKEN if state == TAKEN else MAX_SILENCE):
             return
     else:
         call.remove(local.run, f"silent/{name}")

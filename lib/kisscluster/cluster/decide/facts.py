@@ -16,6 +16,7 @@ FLAGS |= {"unbroken": YES_NO, "steady": YES_NO, "starting": YES_NO, "storage_ip"
 RARE = {"secret": ("other", "same"), "member": YES_NO}  # written only when they have the bad value
 FLAGS |= RARE
 SILENT = "silent"  # replaces QEMU's state of a guest if QEMU does not answer
+TAKEN = "taken"  # likewise, while another program occupies its monitor
 UNTHAWED = "unthawed"  # likewise: the guest runs, but a backup may have left it frozen
 
 

@@ -3,11 +3,11 @@
 from kisscluster.base.finding import DISK_REMEDIES, LATE, Finding, finding
 from kisscluster.base.node_names import ME, PEER, from_peer
 from kisscluster.base.problem import Problem, problem
-from kisscluster.cluster.api import SILENT, UNTHAWED
+from kisscluster.cluster.api import SILENT, TAKEN, UNTHAWED
 
 # By QEMU's run state. In any other state the guest needs a reset
 HALTED = {"paused": "halted:paused", "prelaunch": "halted:paused", "suspended": "halted:suspended"}
-HALTED |= {"io-error": "halted:io_error", SILENT: "halted:hangs", UNTHAWED: "halted:unthawed"}
+HALTED |= {"io-error": "halted:io_error", SILENT: "halted:hangs", TAKEN: "halted:taken", UNTHAWED: "halted:unthawed"}
 OTHER_FILES = "all"  # in local/unready, in place of a guest's name: drbdadm's error in a file that is no guest's
 
 

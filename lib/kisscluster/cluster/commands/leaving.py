@@ -48,6 +48,9 @@ class Wait:
 
     def continues(self) -> bool:
         run, before, self.reason = self.call.run, self.reason, ""
+        with suppress(ValueError):
+            if clock.boottime() - float(run.read("alive") or "") > OLD_FAULT:
+                return False  # without kc-heartbeat not even a cancelled migration ends
         if {*run.names("local/outgoing"), *run.names("local/incoming")} - set(run.names("hung")):
             self.doubted.clear()
             self.has_begun, self.was_dead, self.since = True, False, clock.monotonic()

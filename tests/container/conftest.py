@@ -100,6 +100,8 @@ def recovered(pair: ContainerPair) -> bool:
     end = time.monotonic() + RECOVERY
     if pair.spoiled or not both_run(pair) or configuration(pair) != pair.configuration:
         return False
+    if any("fails" in pair.run(node, "ls /var/lib/kisscluster/words", check=False).stdout for node in NODES):
+        return False  # with the next test's death, that node would get no guests back
     while not healthy(pair):
         if time.monotonic() > end or not (all(runs(pair, vm, VMS[vm].home) for vm in VMS) and connected(pair)):
             return False

@@ -352,7 +352,7 @@ ALARMS = {
     "halted:reset": Row(CRITICAL, "the guest is halted, QEMU reports {state}",
         "kc-monitor {vm} reset && kc-monitor {vm} qmp cont", "the command resets it"),
     "halted:hangs": Row(CRITICAL, "its QEMU hangs", POWER_CYCLE, "the command cuts its power"),
-    "halted:taken": Row(WARNING, "its QEMU may hang: another program has occupied its monitor for five minutes",
+    "halted:taken": Row(CRITICAL, "its QEMU may hang: another program has occupied its monitor for five minutes",
         "kc-monitor {vm} qmp query-status", "the command names that program: end it"),
     "halted:unthawed": Row(CRITICAL, "it may be frozen: its agent has not confirmed a thaw since a backup or snapshot",
         POWER_CYCLE, "it is thawed when the agent answers; if the guest hangs, the command cuts its power"),

@@ -6,7 +6,6 @@ import os
 import pytest
 
 from tests.cli.node import DEAD, FakeNode
-from tests.unit.ansible.test_upgrade_role import refuses
 
 FAILS = "yes 2 1700000000 ab 0 sda"
 
@@ -58,8 +57,8 @@ def test_guests_leave_a_hung_disk_only_for_a_peer_that_has_suspended_its_standby
 def test_record_is_a_line_that_stops_the_playbook_upgrade(node: FakeNode) -> None:
     """Its `kc-standby off` would end the record."""
     node.facts({"peer/local/firstfails": FAILS})
-    lines = [line for line in node.call("kc-status").stdout.splitlines() if "[reset]" in line]
-    assert refuses("Refuse if kc-status lists a problem", rc=0, stdout_lines=lines)
+    [line] = [line for line in node.call("kc-status").stdout.splitlines() if "[reset]" in line]
+    assert line.startswith("!")
 
 
 def test_reset_that_version_0_4_has_recorded_is_shown_for_a_day(node: FakeNode) -> None:

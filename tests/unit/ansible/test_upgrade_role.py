@@ -56,6 +56,7 @@ def derived(name: str, status: dict[str, object], **given: object) -> Any:
     ([*peer_problems.cards({"production": "52:54:00:00:00:01 always"}), problem("fences:no_timeout", file="f")],
      0, True),
     (void_snapshot("web1", VOID, "2026-12-26 10:00", ""), 0, True),
+    ([problem("reset:again", node="node1", time="noon")], 0, False),
     ([problem("room:tight", node="node1", need=2, has=1)], 1, True),
     ([problem("room:too_small", node="node1", need=2, has=1, guests="web1")], 0, False),  # web1 could not move
 ])

@@ -382,7 +382,7 @@ class User(Judge):
         done = self.type("kc-restore", "--yes", typed, node=node)
         if done.status and wanted and wanted.name != typed and wanted.name in done.text:
             done = self.type("kc-restore", "--yes", wanted.name, node=node)
-        if done.status and wanted and f"{wanted.name} --as {guest.name}" in done.text:
+        if done.status and wanted and f"{wanted.name} --as {guest.name}" in done.text.replace("'", ""):
             done = self.type("kc-restore", "--yes", wanted.name, "--as", guest.name, node=node)
         if wanted and not done.status:
             guest.data = wanted.data

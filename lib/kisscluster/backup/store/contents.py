@@ -173,7 +173,7 @@ class Contents:
         if not (last := guest.last):
             return guest
         name = self.current(last.name)
-        if not last.guest and names.moment(name) <= clock.wall():
+        if not last.pair and names.moment(name) <= clock.wall():  # without a label, the date is the serial
             last = last._replace(serial=names.moment(name) or last.serial)
         owners = {one.uuid for one in self.catalogue.by_vm[guest.name] if one.name == name}
         is_anothers = not last.guest and owners - {"", guest.uuid}

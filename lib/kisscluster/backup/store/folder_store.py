@@ -64,6 +64,6 @@ class FolderStore(Store):
         return mounts.hangs(self.text)
 
     def damage(self, name: str) -> str:
-        if os.path.lexists(self.address(name)):
+        if os.path.lexists(self.address(name)) and not self._entry(name):
             return f"{self.address(name)} lacks {guest(name)}.yml"
         return super().damage(name)

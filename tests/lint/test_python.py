@@ -8,17 +8,21 @@ import re
 import subprocess
 import sys
 from pathlib import Path
-from pkgutil import resolve_name
 
 import pytest
 
-from kisscluster.cluster import api
 from tests.lint.project import COMMANDS, LIB, MODULES, ROOT, lint, text, tool
 from tests.scenario.mutants import MUTANTS
 
 LAYERS = ["base", "hypervisor", "cluster", "toolkit"]  # each may import those before it
 FOR_ANSIBLE = ["act", "see"]
 TOOLS = sorted({path.parent.name for path in LIB.glob("*/__init__.py")} - {*LAYERS, *FOR_ANSIBLE})
+OPEN_TO_TOOLS = ["observe", "decide", "for_tools"]  # parts of cluster/
+ACTING_FOR_TOOLS = {
+    "act.drbd", "act.reset", "commands.arguments", "commands.disk_role", "commands.flags", "commands.leaving",
+    "commands.markers", "commands.migrate_queue", "commands.starting", "commands.stopping", "commands.wakeups",
+    "heartbeat.ethernet",
+}
 PURE_RULES = [LIB / f"cluster/for_tools/{name}.py" for name in ("overwrite_rules", "snapshot_state")]
 PLUGINS = sorted(ROOT.glob("ansible/plugins/**/*.py"))
 PREDICATES = {"bool", "any", "all", "isinstance", "exists", "has", "startswith", "endswith", "isdecimal"}
@@ -41,12 +45,6 @@ def own_imports(path: Path) -> set[str]:
     """The modules of ours that a file imports, as in `cluster.decide.plan`."""
     names = {name.removeprefix("kisscluster.") for name in imported(path) if name.startswith("kisscluster.")}
     return {name for name in names if (LIB / f"{name.replace('.', '/')}.py").exists()}
-
-
-def from_the_core(path: Path) -> set[str]:
-    """The names that a file imports from the core's interface."""
-    prefix = "kisscluster.cluster.api."
-    return {name.removeprefix(prefix) for name in imported(path) if name.startswith(prefix)}
 
 
 def is_truth_value(node: ast.expr) -> bool:
@@ -156,23 +154,10 @@ def test_each_python_package_imports_only_lower_layers_and_the_api_modules_of_to
         assert not {name for name in own_imports(path) - apis if name.split(".")[0] not in (package, *below)}, path
 
 
-@pytest.mark.parametrize("package", ["toolkit", *TOOLS])
-def test_tools_import_the_cluster_package_only_through_its_api_module(package: str) -> None:
-    for path in (LIB / package).rglob("*.py"):
-        assert {name for name in own_imports(path) if name.startswith("cluster.")} <= {"cluster.api"}, path
-
-
-def test_cluster_api_exports_the_same_names_to_mypy_and_at_run_time() -> None:
-    offered = [f"kisscluster.cluster.{home}.{name}" for home, names in api.HOMES.items() for name in names.split()]
-    imports = [node for node in ast.walk(ast.parse(text(LIB / "cluster/api.py"))) if isinstance(node, ast.ImportFrom)]
-    checked = [f"{node.module}.{alias.name}" for node in imports if node.module != "typing" for alias in node.names]
-    assert sorted(offered) == sorted(checked)
-    for path in offered:
-        assert getattr(api, path.rpartition(".")[2]) is resolve_name(path)
-
-
-def test_cluster_api_exports_only_names_that_another_package_imports() -> None:
-    assert set(" ".join(api.HOMES.values()).split()) == {name for path in MODULES for name in from_the_core(path)}
+def test_tools_import_only_the_open_parts_of_the_core_and_the_listed_modules_that_act() -> None:
+    used = {name.removeprefix("cluster.") for package in ("toolkit", *TOOLS) for path in (LIB / package).rglob("*.py")
+            for name in own_imports(path) if name.startswith("cluster.")}
+    assert {name for name in used if name.split(".")[0] not in OPEN_TO_TOOLS} == ACTING_FOR_TOOLS
 
 
 @pytest.mark.parametrize("path", sorted([*LIB.glob("cluster/decide/*.py"), *PURE_RULES]), ids=lambda path: path.name)
@@ -189,8 +174,7 @@ def test_planner_of_kc_configure_imports_nothing_that_does_input_or_output(path:
     acting = ("base.run", "base.cli", "base.clock", "toolkit")
     assert not {name for name in own_imports(path) if name.startswith(acting)}
     assert all(name.startswith("configure.decide.") for name in own_imports(path) if name.startswith("configure."))
-    pure = " ".join(names for home, names in api.HOMES.items() if home.startswith("decide"))
-    assert from_the_core(path) <= set(pure.split())
+    assert all(name.startswith("cluster.decide.") for name in own_imports(path) if name.startswith("cluster."))
 
 
 @pytest.mark.parametrize(("part", "known"), [

@@ -16,7 +16,7 @@ from kisscluster.backup.nightly.jobs import (
     never_booted,
 )
 from kisscluster.backup.retention import policy_of
-from kisscluster.cluster.api import LocalNode
+from kisscluster.cluster.observe.state_files import LocalNode
 
 __all__ = ["COMPARE", "COMPARISON_RECORDS", "DISK_RECORDS", "LAST_BACKUP_RECORDS", "PROVE", "UNTESTED"]
 __all__ += ["find_overdue", "find_unproven", "forget_compared", "last_success", "never_booted"]

@@ -14,11 +14,9 @@ from kisscluster.base import clock
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.scratch import leaves_room
-from kisscluster.cluster.api import (
-    kernel,
-    known_vms,
-    thaw,
-)
+from kisscluster.cluster.for_tools import thaw
+from kisscluster.cluster.observe import kernel
+from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.hypervisor import block_filters
 from kisscluster.hypervisor.block_filters import Disk, PausedGuest
 from kisscluster.hypervisor.qmp import Qmp

@@ -9,7 +9,9 @@ from kisscluster.base.cli import Call
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.signals import Signalled
-from kisscluster.cluster.api import LocalNode, facts_of, kernel, thaw
+from kisscluster.cluster.for_tools import thaw
+from kisscluster.cluster.observe import kernel
+from kisscluster.cluster.observe.state_files import LocalNode, facts_of
 from kisscluster.hypervisor import agent, block_filters, hardware, io_threads, qemu
 from kisscluster.hypervisor.block_filters import Disk, PausedGuest
 from kisscluster.hypervisor.json_lines import Refused

@@ -15,34 +15,16 @@ from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import as_value
 from kisscluster.base.systemd import unit, wait_for
-from kisscluster.cluster.api import (
-    CLAIM,
-    DONE,
-    GO,
-    GO_ALONE,
-    NOT_BEGUN,
-    PROMOTE_TIMEOUT,
-    STALE_COPY,
-    UNKNOWN,
-    Flag,
-    LocalNode,
-    claim,
-    clear_failure,
-    demote,
-    drbd,
-    facts_of,
-    kernel,
-    objection,
-    power_off,
-    promote_once,
-    read_flag,
-    renew_generation,
-    set_flag,
-    state_files,
-    stop_duration,
-    verdict,
-    wait_until_stopped,
-)
+from kisscluster.cluster.act import drbd
+from kisscluster.cluster.commands.disk_role import PROMOTE_TIMEOUT, demote, promote_once
+from kisscluster.cluster.commands.flags import clear_failure, renew_generation, set_flag
+from kisscluster.cluster.commands.markers import claim
+from kisscluster.cluster.commands.stopping import power_off, stop_duration, wait_until_stopped
+from kisscluster.cluster.decide.operator_flags import NOT_BEGUN, Flag
+from kisscluster.cluster.decide.promote import CLAIM, DONE, GO, GO_ALONE, STALE_COPY, verdict
+from kisscluster.cluster.for_tools.overwrite_rules import objection
+from kisscluster.cluster.observe import kernel, state_files
+from kisscluster.cluster.observe.state_files import UNKNOWN, LocalNode, facts_of, read_flag
 
 FLAG_TIMEOUT = 30.0  # seconds for the peer to store the flag
 ROLE_TIMEOUT = 40.0  # seconds for the disk to become primary, or secondary again

@@ -27,7 +27,10 @@ from kisscluster.base.cli import Call, error_text
 from kisscluster.base.config import Vm, load_vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import is_vm_name
-from kisscluster.cluster.api import LocalNode, known_vms, state_files, thaw
+from kisscluster.cluster.for_tools import thaw
+from kisscluster.cluster.observe import state_files
+from kisscluster.cluster.observe.last_good_config import known_vms
+from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.toolkit.peer_ssh import ask_peer
 
 PEER_TIMEOUT = 30.0

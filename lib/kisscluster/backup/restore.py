@@ -21,18 +21,12 @@ from kisscluster.base.confirmation import await_yes, confirm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import printable
 from kisscluster.base.systemd import unit
-from kisscluster.cluster.api import (
-    ROLLBACK,
-    LocalNode,
-    facts_of,
-    good_vm,
-    kernel,
-    known_vms,
-    read_flag,
-    set_flag,
-    start_guest,
-    state_files,
-)
+from kisscluster.cluster.commands.flags import set_flag
+from kisscluster.cluster.commands.starting import start_guest
+from kisscluster.cluster.for_tools.snapshot_state import ROLLBACK
+from kisscluster.cluster.observe import kernel, state_files
+from kisscluster.cluster.observe.last_good_config import good_vm, known_vms
+from kisscluster.cluster.observe.state_files import LocalNode, facts_of, read_flag
 from kisscluster.hypervisor.hardware import EXTRA_VOLUMES
 from kisscluster.toolkit.peer_ssh import addresses, ask_peer, peer_lock
 

@@ -14,7 +14,10 @@ from kisscluster.base import clock
 from kisscluster.base.cli import Call
 from kisscluster.base.config import Vm, vm_names
 from kisscluster.base.exits import Exit, Failure
-from kisscluster.cluster.api import LocalNode, checked_vm_name, kernel, known_vms, read_flag
+from kisscluster.cluster.commands.arguments import checked_vm_name
+from kisscluster.cluster.observe import kernel
+from kisscluster.cluster.observe.last_good_config import known_vms
+from kisscluster.cluster.observe.state_files import LocalNode, read_flag
 
 
 def _again(chosen: Chosen, name: str) -> str:

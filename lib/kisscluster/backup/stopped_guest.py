@@ -17,7 +17,9 @@ from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import WITH_US, Running
 from kisscluster.base.scratch import own_folder
-from kisscluster.cluster.api import LocalNode, drbd, facts_of, kernel
+from kisscluster.cluster.act import drbd
+from kisscluster.cluster.observe import kernel
+from kisscluster.cluster.observe.state_files import LocalNode, facts_of
 from kisscluster.hypervisor import hardware
 from kisscluster.hypervisor.block_filters import VIEW, Disk
 from kisscluster.hypervisor.qmp import Qmp

@@ -5,7 +5,9 @@ import zlib
 from contextlib import suppress
 
 from kisscluster.base.config import Vm
-from kisscluster.cluster.api import LocalNode, NodeFacts, VmFacts, kernel, read_flag
+from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
+from kisscluster.cluster.observe import kernel
+from kisscluster.cluster.observe.state_files import LocalNode, read_flag
 
 
 def is_stopped(vm: VmFacts) -> bool:

@@ -15,7 +15,11 @@ from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.config import vm_names
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import State, system_path
-from kisscluster.cluster.api import Drbd, LocalNode, clear_failure, demote, kernel, set_flag, state_files
+from kisscluster.cluster.commands.disk_role import demote
+from kisscluster.cluster.commands.flags import clear_failure, set_flag
+from kisscluster.cluster.decide.drbd_state import Drbd
+from kisscluster.cluster.observe import kernel, state_files
+from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.configure import disks
 from kisscluster.configure.decide import resource_text, steps
 from kisscluster.configure.decide.facts import IMPORT

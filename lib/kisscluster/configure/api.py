@@ -12,7 +12,8 @@ from kisscluster.base.definition_text import NUMBERS
 from kisscluster.base.definition_yaml import read_keys
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import printable
-from kisscluster.cluster.api import LocalNode, load_node
+from kisscluster.cluster.commands.arguments import load_node
+from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.configure.act import Actor
 from kisscluster.configure.decide import facts, steps
 from kisscluster.configure.decide.numbers import Record, entry_errors

@@ -7,7 +7,7 @@ from kisscluster.base.cli import Call
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import environment
 from kisscluster.base.state import system_path
-from kisscluster.cluster.api import kernel
+from kisscluster.cluster.observe import kernel
 from kisscluster.configure.decide.facts import NEW_TAG, OWN_TAG, Disk, Node, pool_of
 from kisscluster.configure.zeroing import zero_if_cheap
 

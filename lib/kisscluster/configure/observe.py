@@ -10,7 +10,10 @@ from kisscluster.base.config import vm_names
 from kisscluster.base.definition_yaml import read_text
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import system_path
-from kisscluster.cluster.api import JUST_CREATED, Drbd, LocalNode, kernel, state_files
+from kisscluster.cluster.decide.drbd_state import Drbd
+from kisscluster.cluster.decide.first_copy import JUST_CREATED
+from kisscluster.cluster.observe import kernel, state_files
+from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.configure import disks
 from kisscluster.configure.decide import stages
 from kisscluster.configure.decide.definitions import EXTRA_SIZE, Copy, Definition, Folder

@@ -3,7 +3,8 @@
 from typing import NamedTuple
 
 from kisscluster.base.state import as_value
-from kisscluster.cluster.api import Flag, drill_hooks
+from kisscluster.cluster.decide.operator_flags import Flag
+from kisscluster.cluster.for_tools import drill_hooks
 
 RESULT, PROGRESS, NOTE = drill_hooks.RESULT, drill_hooks.PROGRESS, drill_hooks.NOTE
 ASKS, EMPTYING, RESETS = drill_hooks.ASKS, "emptying", "resets"  # the phases of the node that is reset

@@ -15,19 +15,13 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.node_names import quoted
 from kisscluster.base.state import State, system_path
 from kisscluster.base.systemd import enqueue, unit
-from kisscluster.cluster.api import DRILL_GUEST as NAME
-from kisscluster.cluster.api import (
-    FIRST_PORT,
-    GOOD,
-    PORTS,
-    RUNNING,
-    LocalNode,
-    drbd,
-    kernel,
-    known_vms,
-    read_flag,
-    set_flag,
-)
+from kisscluster.cluster.act import drbd
+from kisscluster.cluster.commands.flags import set_flag
+from kisscluster.cluster.decide.migrate import FIRST_PORT, PORTS
+from kisscluster.cluster.for_tools.drill_hooks import DRILL_GUEST as NAME
+from kisscluster.cluster.observe import kernel
+from kisscluster.cluster.observe.last_good_config import GOOD, RUNNING, known_vms
+from kisscluster.cluster.observe.state_files import LocalNode, read_flag
 from kisscluster.hypervisor import qemu
 
 CODE = bytes.fromhex(  # guest.s

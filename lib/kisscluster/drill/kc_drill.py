@@ -9,17 +9,11 @@ from kisscluster.base.cli import Call, Command, error_text
 from kisscluster.base.confirmation import confirm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.systemd import enqueue
-from kisscluster.cluster.api import (
-    LocalNode,
-    drill_hooks,
-    is_typed,
-    load_node,
-    read_flag,
-    read_own_flag,
-    set_flag,
-    state_files,
-    unit_option,
-)
+from kisscluster.cluster.commands.arguments import is_typed, load_node, unit_option
+from kisscluster.cluster.commands.flags import set_flag
+from kisscluster.cluster.for_tools import drill_hooks
+from kisscluster.cluster.observe import state_files
+from kisscluster.cluster.observe.state_files import LocalNode, read_flag, read_own_flag
 from kisscluster.drill import guest, lead, network, rules, watch
 from kisscluster.drill.api import ARMED, ASKS, NOTE, PROGRESS, RESULT, Record, phase_of
 from kisscluster.drill.session import ASKED, BEGUN, BY_DRILL, OUTCOME, POLL, Relayed, Session, parse_outcome

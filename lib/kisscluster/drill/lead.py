@@ -8,22 +8,16 @@ from kisscluster.base.finding import Finding
 from kisscluster.base.node_names import quoted
 from kisscluster.base.state import State, system_path
 from kisscluster.base.systemd import unit
-from kisscluster.cluster.api import (
-    DRILL_GUEST,
-    PROVING,
-    LocalNode,
-    disconnect_disks,
-    drill_hooks,
-    facts_of_all,
-    kernel,
-    known_vms,
-    leaves_behind,
-    read_own_flag,
-    reset,
-    set_flag,
-    software_raid,
-    state_files,
-)
+from kisscluster.cluster.act.reset import reset
+from kisscluster.cluster.commands.flags import set_flag
+from kisscluster.cluster.commands.leaving import disconnect_disks
+from kisscluster.cluster.decide.safety_rules import leaves_behind
+from kisscluster.cluster.for_tools import drill_hooks
+from kisscluster.cluster.for_tools.drill_hooks import DRILL_GUEST
+from kisscluster.cluster.for_tools.hooks import PROVING
+from kisscluster.cluster.observe import kernel, software_raid, state_files
+from kisscluster.cluster.observe.last_good_config import known_vms
+from kisscluster.cluster.observe.state_files import LocalNode, facts_of_all, read_own_flag
 from kisscluster.drill import guest, network, rules
 from kisscluster.drill.api import ARMED, ASKS, EMPTYING, JOINED, NOTE, PROGRESS, READY, RESETS
 from kisscluster.drill.session import BY_DRILL, Session, failed

@@ -8,7 +8,10 @@ from typing import NamedTuple
 
 from kisscluster.base import clock
 from kisscluster.base.state import State, system_path
-from kisscluster.cluster.api import DRILL_GUEST, LocalNode, ethernet, kernel
+from kisscluster.cluster.for_tools.drill_hooks import DRILL_GUEST
+from kisscluster.cluster.heartbeat import ethernet
+from kisscluster.cluster.observe import kernel
+from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.drill import guest
 from kisscluster.hypervisor import qemu
 

@@ -3,7 +3,8 @@
 from typing import NamedTuple
 
 from kisscluster.base.exits import Exit, Failure
-from kisscluster.cluster.api import ALL, STEADY, NodeFacts, VmFacts, decide, link_faults
+from kisscluster.cluster.decide.facts import STEADY, NodeFacts, VmFacts
+from kisscluster.cluster.decide.quorum import ALL, decide, link_faults
 
 # The steps of a failover, in their order
 DETECTION, VOTES, FENCING, PROMOTION = "detection", "votes", "fencing", "promotion"

@@ -8,7 +8,9 @@ from kisscluster.base.cli import Call
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.node_names import quoted
 from kisscluster.base.state import as_value
-from kisscluster.cluster.api import LocalNode, read_flag, set_flag, state_files
+from kisscluster.cluster.commands.flags import set_flag
+from kisscluster.cluster.observe import state_files
+from kisscluster.cluster.observe.state_files import LocalNode, read_flag
 from kisscluster.drill.api import PROGRESS, RESULT, Record, phase_of
 
 OVER = "over"  # the last phase, followed by the exit status and the reason

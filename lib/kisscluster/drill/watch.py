@@ -3,18 +3,12 @@
 from kisscluster.base import clock
 from kisscluster.base.cli import Call
 from kisscluster.base.exits import Exit, Failure
-from kisscluster.cluster.api import (
-    DRILL_GUEST,
-    LAST_LOGGED,
-    Guest,
-    LocalNode,
-    all_guests,
-    node_capacity,
-    peer_start,
-    state_files,
-    too_small,
-    vm_facts,
-)
+from kisscluster.cluster.decide.start_order import Guest, too_small
+from kisscluster.cluster.for_tools.drill_hooks import DRILL_GUEST
+from kisscluster.cluster.observe import state_files
+from kisscluster.cluster.observe.capacity import all_guests, node_capacity
+from kisscluster.cluster.observe.fencing import LAST_LOGGED
+from kisscluster.cluster.observe.state_files import LocalNode, peer_start, vm_facts
 from kisscluster.drill import guest, network, rules
 from kisscluster.drill.api import ARMED, JOINED, NOTE, READY, RESETS
 from kisscluster.drill.session import OVER, POLL, Relayed, Session, failed

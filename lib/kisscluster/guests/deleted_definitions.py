@@ -4,7 +4,7 @@ import os
 import re
 
 from kisscluster.base.config import Config, vm_names
-from kisscluster.cluster.api import text_of
+from kisscluster.cluster.observe.kernel import text_of
 
 LAST_WITH = "git log -1 --diff-filter=AMT --format=%h --"  # the last commit that did not delete a file
 

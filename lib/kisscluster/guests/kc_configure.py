@@ -7,7 +7,10 @@ from tempfile import TemporaryDirectory
 from kisscluster.base.alarm_catalogue import ALARMS
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.exits import Exit, Failure
-from kisscluster.cluster.api import LocalNode, expected_fingerprint, load_node, state_files
+from kisscluster.cluster.commands.arguments import load_node
+from kisscluster.cluster.for_tools.rehearsal_inputs import expected_fingerprint
+from kisscluster.cluster.observe import state_files
+from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.guests.definition_history import Git
 from kisscluster.guests.deleted_definitions import deleted_definitions
 from kisscluster.guests.locked_peer import Peer, connect_peer

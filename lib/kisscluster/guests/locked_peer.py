@@ -7,7 +7,9 @@ from typing import NamedTuple
 from kisscluster.base.cli import Call
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.ssh import SSH
-from kisscluster.cluster.api import MISSING, LocalNode, state_files
+from kisscluster.cluster.decide.quorum import MISSING
+from kisscluster.cluster.observe import state_files
+from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.toolkit.peer_ssh import addresses, peer_lock
 
 

@@ -17,7 +17,7 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import WITH_US, Running
 from kisscluster.base.ssh import SSH, STREAM
 from kisscluster.base.state import system_path
-from kisscluster.cluster.api import LocalNode
+from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.guests.locked_peer import Peer
 
 PLAYBOOK = "kisscluster.pair.vms"

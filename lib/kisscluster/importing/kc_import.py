@@ -9,7 +9,8 @@ from contextlib import suppress
 
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.exits import Exit, Failure
-from kisscluster.cluster.api import kernel, load_config
+from kisscluster.cluster.observe import kernel
+from kisscluster.cluster.observe.last_good_config import load_config
 from kisscluster.importing import chain, export, libvirt, ova, ovf, proxmox, vmx
 from kisscluster.importing.draft import KNOWN_FORMATS, MAX_FILE_SIZE, Disk, Draft, Foreign
 from kisscluster.importing.safe_xml import parse_xml

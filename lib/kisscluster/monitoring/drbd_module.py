@@ -6,7 +6,7 @@ import re
 from kisscluster.base.finding import Finding, finding
 from kisscluster.base.run import Runner
 from kisscluster.base.state import State, system_path
-from kisscluster.cluster.api import kernel
+from kisscluster.cluster.observe import kernel
 
 NEEDED = "8.4."
 MODULES = "lib/modules/{}/modules.dep"

@@ -8,21 +8,12 @@ from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command, error_text
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import as_value
-from kisscluster.cluster.api import (
-    DEADLINE_AGE,
-    DEADLINES,
-    LocalNode,
-    NodeFacts,
-    VmFacts,
-    facts_of_all,
-    known_vms,
-    load_node,
-    read_own_flag,
-    retry_migrations,
-    set_flag,
-    state_files,
-    unit_option,
-)
+from kisscluster.cluster.commands.arguments import load_node, unit_option
+from kisscluster.cluster.commands.flags import retry_migrations, set_flag
+from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
+from kisscluster.cluster.observe import state_files
+from kisscluster.cluster.observe.last_good_config import known_vms
+from kisscluster.cluster.observe.state_files import DEADLINE_AGE, DEADLINES, LocalNode, facts_of_all, read_own_flag
 from kisscluster.power import nut, rules, ups_status
 from kisscluster.power.api import REPORT, power_on, read_report
 from kisscluster.power.rules import Facts, Report, Step
@@ -113,7 +104,10 @@ def observe(call: Call, local: LocalNode, ups: Ups) -> Facts:
     obstacle, too_slow = "", False
     if me.cut or peer.cut:
         # imported late: this command runs every ten seconds, and cuts are rare
-        from kisscluster.cluster.api import all_guests, migrants, node_capacity, running_here, too_small
+        from kisscluster.cluster.commands.migrate_queue import running_here
+        from kisscluster.cluster.decide.start_order import too_small
+        from kisscluster.cluster.observe.capacity import all_guests, node_capacity
+        from kisscluster.cluster.observe.migration_queue import migrants
 
         guests, errors = known_vms(local)
         me = me._replace(room=not too_small(all_guests(local, guests), node_capacity(local)))
@@ -173,7 +167,8 @@ def logging_errors(call: Call) -> Iterator[None]:
 
 
 def time_for_migrations(local: LocalNode, runtime: float) -> float:
-    from kisscluster.cluster.api import running_here, stop_duration  # only a cut needs them
+    from kisscluster.cluster.commands.migrate_queue import running_here  # only a cut needs them
+    from kisscluster.cluster.commands.stopping import stop_duration
 
     stop = max(map(stop_duration, running_here(local, known_vms(local)[0])), default=0.0)
     return rules.migration_time(runtime, stop)

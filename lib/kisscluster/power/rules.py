@@ -2,7 +2,8 @@
 
 from typing import NamedTuple
 
-from kisscluster.cluster.api import NodeFacts, VmFacts, refusal
+from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
+from kisscluster.cluster.decide.migrate import refusal
 
 MAINS, BATTERY, LOW, UNKNOWN = STATES = ("mains", "battery", "low", "unknown")
 PRIMARY, SECONDARY = "primary", "secondary"  # as in upsmon.conf(5): the primary has the UPS's cable

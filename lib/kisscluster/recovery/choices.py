@@ -2,7 +2,7 @@
 
 from typing import NamedTuple
 
-from kisscluster.cluster.api import NodeFacts, VmFacts
+from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.monitoring.api import vm_problems
 
 SPLIT, OLDER, STALE = "split", "older", "stale"

@@ -13,20 +13,14 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import Completed
 from kisscluster.base.state import printable
 from kisscluster.base.systemd import unit, wait_for
-from kisscluster.cluster.api import (
-    LocalNode,
-    NodeFacts,
-    VmFacts,
-    changed_at,
-    clear_ahead,
-    clear_failure,
-    drbd,
-    facts_of_all,
-    kernel,
-    known_vms,
-    load_node,
-    renew_generation,
-)
+from kisscluster.cluster.act import drbd
+from kisscluster.cluster.commands.arguments import load_node
+from kisscluster.cluster.commands.flags import clear_failure, renew_generation
+from kisscluster.cluster.commands.markers import clear_ahead
+from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
+from kisscluster.cluster.observe import kernel
+from kisscluster.cluster.observe.last_good_config import known_vms
+from kisscluster.cluster.observe.state_files import LocalNode, changed_at, facts_of_all
 from kisscluster.recovery.choices import SPLIT, STALE, Side, describe_copies, must_force, objection, question
 from kisscluster.toolkit.peer_ssh import ask_peer
 

@@ -5,7 +5,8 @@ from contextlib import contextmanager
 
 from kisscluster.base.cli import Call
 from kisscluster.base.exits import Exit, Failure
-from kisscluster.cluster.api import facts_of, load_node, named_vm, not_here
+from kisscluster.cluster.commands.arguments import load_node, named_vm, not_here
+from kisscluster.cluster.observe.state_files import facts_of
 from kisscluster.hypervisor import qemu, sockets
 
 

@@ -10,7 +10,8 @@ from kisscluster.base import clock
 from kisscluster.base.exits import Exit
 from kisscluster.base.run import Completed, Running
 from kisscluster.base.ssh import MARK, SSH, ask
-from kisscluster.cluster.api import LocalNode, state_files
+from kisscluster.cluster.observe import state_files
+from kisscluster.cluster.observe.state_files import LocalNode
 
 # do not wait long for a dead node; ssh uses the first occurrence of an option
 SSH_COMMAND = [SSH[0], "-oConnectTimeout=3", *SSH[1:]]

@@ -3,7 +3,7 @@
 import pytest
 
 from kisscluster.base.exits import Exit, Failure
-from kisscluster.cluster.api import read_flag
+from kisscluster.cluster.observe.state_files import read_flag
 from kisscluster.drill.api import RESULT, Record
 from kisscluster.drill.session import Session, failed
 from tests.unit.facts import DEAD

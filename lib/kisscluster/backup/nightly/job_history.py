@@ -12,7 +12,8 @@ from kisscluster.base import clock
 from kisscluster.base.cli import Call, error_text
 from kisscluster.base.config import vm_names
 from kisscluster.base.state import as_value, is_vm_name
-from kisscluster.cluster.api import LocalNode, peer_start, state_files
+from kisscluster.cluster.observe import state_files
+from kisscluster.cluster.observe.state_files import LocalNode, peer_start
 from kisscluster.toolkit.peer_ssh import ask_peer
 
 FOLDER = "past"  # below /var/lib/kisscluster: past/KIND/VM

@@ -14,7 +14,9 @@ from kisscluster.base import clock
 from kisscluster.base.config import Vm
 from kisscluster.base.node_names import PEER
 from kisscluster.base.problem import Problem, problem
-from kisscluster.cluster.api import LocalNode, NodeFacts, VmFacts, running_where
+from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
+from kisscluster.cluster.decide.safety_rules import running_where
+from kisscluster.cluster.observe.state_files import LocalNode
 
 BACKUP, COMPARE, PROVE = last_backup.BACKUP, "compare", "prove"
 PRUNE, PRUNE_WANTED = "prune", "prune.wanted"  # when its store was pruned; since when that is necessary

@@ -30,16 +30,10 @@ from kisscluster.base.cli import Call, Command
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit
 from kisscluster.base.run import Completed, Running
-from kisscluster.cluster.api import (
-    LocalNode,
-    facts_of_all,
-    kernel,
-    known_vms,
-    load_node,
-    state_files,
-    unit_option,
-    vm_facts,
-)
+from kisscluster.cluster.commands.arguments import load_node, unit_option
+from kisscluster.cluster.observe import kernel, state_files
+from kisscluster.cluster.observe.last_good_config import known_vms
+from kisscluster.cluster.observe.state_files import LocalNode, facts_of_all, vm_facts
 
 MAX_EXCHANGE_LENGTH = 1 << 20
 JOB_TIMEOUT, STOP_TIMEOUT, POLL_INTERVAL = 86400.0, 100.0, 10.0

@@ -10,7 +10,7 @@ from kisscluster.backup.nightly import job_history
 from kisscluster.backup.retention import policy_of
 from kisscluster.base.config import Vm
 from kisscluster.base.state import TEXT, as_value
-from kisscluster.cluster.api import LocalNode
+from kisscluster.cluster.observe.state_files import LocalNode
 
 BACKUP = "backup"  # when and where it was made
 DETAILS = "backup.last"  # its other fields, and when the store last had it

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from kisscluster.backup.stopped_rules import is_our_turn
-from kisscluster.cluster.api import NodeFacts, VmFacts
+from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 
 START_WINDOW = 5 * 3600  # seconds after its time in which a job may start; then office hours begin
 MAX_DURATION = 12 * 3600  # seconds that a job may take, unless it has failed

@@ -15,7 +15,7 @@ from kisscluster.backup.store.untrusted import BadFile
 from kisscluster.backup.store.writer import PAIR_FILES
 from kisscluster.base.config_text import as_text
 from kisscluster.base.exits import Exit, Failure
-from kisscluster.cluster.api import LocalNode
+from kisscluster.cluster.observe.state_files import LocalNode
 
 BEGUN = "restored/begun"  # a state file: the saved pair whose guests are not all back yet
 AWAITED = "restored/guests.yml"  # its list of guests, for that time

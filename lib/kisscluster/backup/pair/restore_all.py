@@ -26,7 +26,7 @@ from kisscluster.base.confirmation import confirm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.signals import Signalled
 from kisscluster.base.state import as_value, is_vm_name, printable
-from kisscluster.cluster.api import LocalNode, read_flag
+from kisscluster.cluster.observe.state_files import LocalNode, read_flag
 
 COMMAND = "kc-restore --all"
 NEVER_SAVED = "never had a backup: create it anew; its definition is among the saved settings"

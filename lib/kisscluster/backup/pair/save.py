@@ -19,7 +19,9 @@ from kisscluster.base import clock
 from kisscluster.base.cli import Call, error_text
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.signals import Signalled
-from kisscluster.cluster.api import LocalNode, known_vms, state_files
+from kisscluster.cluster.observe import state_files
+from kisscluster.cluster.observe.last_good_config import known_vms
+from kisscluster.cluster.observe.state_files import LocalNode
 
 UUID = "00000000-0000-0000-0000-000000000000"  # in the label, in place of a guest's
 KEPT = Policy("", (), 30, ("12 months",))

@@ -15,23 +15,12 @@ from kisscluster.base.config import Vm
 from kisscluster.base.confirmation import confirm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.signals import Signalled, fail_by_signals
-from kisscluster.cluster.api import (
-    ACTIVE,
-    ROLLBACK,
-    SEAL,
-    VOID,
-    LocalNode,
-    SnapshotState,
-    ask,
-    control_socket,
-    facts_of,
-    kernel,
-    load_node,
-    named_vm,
-    vm_argument,
-    where_else,
-)
-from kisscluster.cluster.api import snapshots as facts
+from kisscluster.cluster.commands.arguments import load_node, named_vm, vm_argument, where_else
+from kisscluster.cluster.for_tools import snapshots as facts
+from kisscluster.cluster.for_tools.snapshot_control import SEAL, ask, control_socket
+from kisscluster.cluster.for_tools.snapshot_state import ACTIVE, ROLLBACK, VOID, SnapshotState
+from kisscluster.cluster.observe import kernel
+from kisscluster.cluster.observe.state_files import LocalNode, facts_of
 from kisscluster.hypervisor import hardware
 
 SEAL_TIMEOUT = 3600.0  # seconds for the saved blocks to reach the disk

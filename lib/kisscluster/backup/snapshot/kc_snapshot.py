@@ -14,23 +14,11 @@ from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.signals import fail_by_signals
 from kisscluster.base.systemd import unit, wait_for
-from kisscluster.cluster.api import (
-    ACTIVE,
-    BEGUN,
-    ROLLBACK,
-    SEALED,
-    LocalNode,
-    SnapshotState,
-    facts_of,
-    for_unit,
-    load_node,
-    named_vm,
-    snapshot_control,
-    unit_option,
-    vm_argument,
-    where_else,
-)
-from kisscluster.cluster.api import snapshots as facts
+from kisscluster.cluster.commands.arguments import for_unit, load_node, named_vm, unit_option, vm_argument, where_else
+from kisscluster.cluster.for_tools import snapshot_control
+from kisscluster.cluster.for_tools import snapshots as facts
+from kisscluster.cluster.for_tools.snapshot_state import ACTIVE, BEGUN, ROLLBACK, SEALED, SnapshotState
+from kisscluster.cluster.observe.state_files import LocalNode, facts_of
 from kisscluster.hypervisor import block_filters, qemu
 from kisscluster.toolkit.guest_socket import socket_of
 from kisscluster.toolkit.peer_ssh import PEER_TIMEOUT, ask_peer

@@ -14,18 +14,11 @@ from kisscluster.base.cli import Call, error_text
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.sd_notify import notify
-from kisscluster.cluster.api import (
-    ACTIVE,
-    BEGUN,
-    MAX_AGE,
-    SEALED,
-    SnapshotState,
-    control_socket,
-    data_socket,
-    kernel,
-    snapshot_control,
-)
-from kisscluster.cluster.api import snapshots as facts
+from kisscluster.cluster.for_tools import snapshot_control
+from kisscluster.cluster.for_tools import snapshots as facts
+from kisscluster.cluster.for_tools.snapshot_control import control_socket, data_socket
+from kisscluster.cluster.for_tools.snapshot_state import ACTIVE, BEGUN, MAX_AGE, SEALED, SnapshotState
+from kisscluster.cluster.observe import kernel
 from kisscluster.hypervisor import hardware
 
 USAGE_INTERVAL = 5.0  # seconds between two updates of the space used

@@ -25,7 +25,9 @@ from kisscluster.base.run import run
 from kisscluster.base.signals import Signalled
 from kisscluster.base.ssh import ask
 from kisscluster.base.state import is_vm_name
-from kisscluster.cluster.api import LocalNode, known_vms, state_files
+from kisscluster.cluster.observe import state_files
+from kisscluster.cluster.observe.last_good_config import known_vms
+from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.hypervisor.hardware import identity
 from kisscluster.toolkit.peer_ssh import SSH_COMMAND, addresses
 

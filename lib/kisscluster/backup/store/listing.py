@@ -14,7 +14,8 @@ from kisscluster.base.definition_text import size_text
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import is_vm_name
 from kisscluster.base.terminal import print_table
-from kisscluster.cluster.api import LocalNode, state_files
+from kisscluster.cluster.observe import state_files
+from kisscluster.cluster.observe.state_files import LocalNode
 
 HOUR, DAY = 3600, 86400
 

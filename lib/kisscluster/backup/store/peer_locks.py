@@ -4,7 +4,8 @@ from contextlib import suppress
 
 from kisscluster.backup.store import restic
 from kisscluster.base import clock
-from kisscluster.cluster.api import LocalNode, state_files
+from kisscluster.cluster.observe import state_files
+from kisscluster.cluster.observe.state_files import LocalNode
 
 SEEN = "repository-locks"  # below /run/kisscluster: when each of the peer's locks was first seen, in seconds since boot
 REMEMBER = 30 * 86400

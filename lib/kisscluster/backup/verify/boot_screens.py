@@ -8,7 +8,8 @@ from contextlib import suppress
 from kisscluster.backup.verify import boot_verdict
 from kisscluster.base import clock
 from kisscluster.base.atomic_write import replace
-from kisscluster.cluster.api import LocalNode, state_files
+from kisscluster.cluster.observe import state_files
+from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.hypervisor.screenshot import Picture
 from kisscluster.toolkit.peer_ssh import PEER_TIMEOUT, ask_peer
 

@@ -6,7 +6,9 @@ from typing import NamedTuple
 
 from kisscluster.base.node_names import PEER
 from kisscluster.base.problem import Problem, problem
-from kisscluster.cluster.api import Drbd, NodeFacts, VmFacts, busy
+from kisscluster.cluster.decide.drbd_state import Drbd
+from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
+from kisscluster.cluster.decide.plan import busy
 
 SECTORS = 8  # per block of 4 KiB, the unit in which DRBD marks differences
 SMALLEST, LARGEST = 1 << 13, 1 << 25  # sectors: 4 MiB, 16 GiB

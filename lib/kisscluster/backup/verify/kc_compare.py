@@ -16,17 +16,11 @@ from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import Completed
 from kisscluster.base.signals import fail_by_signals
-from kisscluster.cluster.api import (
-    LocalNode,
-    clear_ahead,
-    drbd,
-    facts_of,
-    kernel,
-    load_node,
-    named_vm,
-    not_here,
-    vm_argument,
-)
+from kisscluster.cluster.act import drbd
+from kisscluster.cluster.commands.arguments import load_node, named_vm, not_here, vm_argument
+from kisscluster.cluster.commands.markers import clear_ahead
+from kisscluster.cluster.observe import kernel
+from kisscluster.cluster.observe.state_files import LocalNode, facts_of
 from kisscluster.toolkit.peer_ssh import ask_peer
 
 ALGORITHM = "crc32c"  # cheap, and in every kernel

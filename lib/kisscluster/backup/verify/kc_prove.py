@@ -38,7 +38,12 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import SHELL
 from kisscluster.base.signals import fail_by_signals
 from kisscluster.base.state import as_value
-from kisscluster.cluster.api import PROVING, LocalNode, busy, kernel, known_vms, load_node
+from kisscluster.cluster.commands.arguments import load_node
+from kisscluster.cluster.decide.plan import busy
+from kisscluster.cluster.for_tools.hooks import PROVING
+from kisscluster.cluster.observe import kernel
+from kisscluster.cluster.observe.last_good_config import known_vms
+from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.hypervisor.hardware import Volumes
 from kisscluster.hypervisor.screenshot import Picture
 from kisscluster.hypervisor.trial_start import spare_memory

@@ -21,7 +21,7 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import SHELL, Running, run
 from kisscluster.base.scratch import own_folder
 from kisscluster.base.systemd import SANDBOX_SCOPE as SCOPE
-from kisscluster.cluster.api import most
+from kisscluster.cluster.decide.memory import most
 from kisscluster.hypervisor import agent, firmware, hardware, qemu
 from kisscluster.hypervisor.hardware import OVERLAY, Volumes
 from kisscluster.hypervisor.qmp import Qmp

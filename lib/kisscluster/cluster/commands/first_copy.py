@@ -5,7 +5,7 @@ from kisscluster.base.cli import Call
 from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.cluster.act import drbd
-from kisscluster.cluster.commands.kc_demote import demote
+from kisscluster.cluster.commands.disk_role import demote
 from kisscluster.cluster.decide.first_copy import is_new, refusal
 from kisscluster.cluster.decide.quorum import decide
 from kisscluster.cluster.observe import kernel, state_files

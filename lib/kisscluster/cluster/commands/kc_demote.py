@@ -4,11 +4,10 @@ import argparse
 
 from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command
-from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.exits import Exit
-from kisscluster.base.run import Completed
 from kisscluster.cluster.act import drbd
 from kisscluster.cluster.commands.arguments import checked_vm_name, load_node, named_vm, unit_option, vm_argument
+from kisscluster.cluster.commands.disk_role import demote
 from kisscluster.cluster.decide.plan import orphan
 from kisscluster.cluster.decide.quorum import decide
 from kisscluster.cluster.observe import kernel
@@ -25,15 +24,6 @@ def is_orphan(call: Call) -> bool:
     local = load_node(call)
     node, facts = facts_of(local, named_vm(call, local))
     return orphan(decide(node), node, facts)
-
-
-def demote(call: Call, name: str, end: float) -> Completed:
-    """Retry `drbdadm secondary` while the disk is open. The kernel has no event for a close."""
-    while True:
-        ended = drbd.secondary(call.runner, name)
-        if ended.status != drbd.REFUSED or clock.monotonic() + POLL_INTERVAL > end:
-            return ended
-        clock.sleep(POLL_INTERVAL)
 
 
 def work(call: Call) -> int:

@@ -12,12 +12,11 @@ from kisscluster.base.secret_output import keep_output
 from kisscluster.cluster.commands.arguments import is_typed, load_node
 from kisscluster.cluster.decide.facts import NodeFacts
 from kisscluster.cluster.observe import kernel, state_files
-from kisscluster.cluster.observe.fencing import fencing_helps
+from kisscluster.cluster.observe.fencing import LAST_LOGGED, fencing_helps
 from kisscluster.cluster.observe.state_files import LocalNode, is_proven, peer_start
 
 REBOOT_GRACE = 300.0  # seconds for a peer to return from a planned shutdown
 MIN_COMMAND_TIMEOUT, RETRY_INTERVAL = 5.0, 1.0  # seconds
-LAST_LOGGED = "lock/fence.told"  # the start of the peer's silence and the exit status that was last logged
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:

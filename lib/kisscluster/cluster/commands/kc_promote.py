@@ -6,31 +6,16 @@ from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit
 from kisscluster.cluster.act import drbd
 from kisscluster.cluster.commands.arguments import load_node, named_vm, vm_argument
-from kisscluster.cluster.commands.markers import clear_ahead, mark_ahead, request_promotion
+from kisscluster.cluster.commands.disk_role import PROMOTE_TIMEOUT, promote_once
+from kisscluster.cluster.commands.markers import request_promotion
 from kisscluster.cluster.decide import promote
 from kisscluster.cluster.decide.promote import Verdict, verdict
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of
 
 RETRY_DELAY = 0.3  # seconds for the kernel to notice that the peer is gone (docs/drbd.md, "Detection")
-PROMOTE_TIMEOUT = 40.0  # seconds for drbdadm and its handler; if interrupted, both would start over
 RETRY_DELAY_AWAY = 0.7  # longer away from home, or two nodes could refuse each other forever ("Not in step")
 VERDICT_EXITS = {promote.REFUSE: Exit.NO, promote.STALE_COPY: Exit.UNSAFE}
 DRBD_EXITS = {drbd.NO_GOOD_COPY: Exit.UNSAFE, drbd.REFUSED: Exit.NO, Exit.AGAIN: Exit.AGAIN, Exit.TIMEOUT: Exit.TIMEOUT}
-
-
-def promote_once(call: Call, local: LocalNode, vm: Vm, alone: bool) -> int:
-    """Run `drbdadm primary` once. Return its exit status, or 75 if the second check forbids it."""
-    fresh = alone and not local.state.has(f"ahead/{vm.name}")
-    if alone and not mark_ahead(call, local, vm):
-        return Exit.AGAIN
-    ended = drbd.primary(call.runner, vm.name)
-    if ended.status:
-        why = "no good copy of its disk is reachable: " if ended.status == drbd.NO_GOOD_COPY else ""
-        call.log(f"{vm.name}: {why}drbdadm primary: {ended.status}: {ended.message}")
-    if fresh and ended.status in (drbd.REFUSED, drbd.NO_GOOD_COPY, drbd.NOT_UP):
-        # a definite refusal: nothing was written, so this copy is not ahead
-        clear_ahead(call, local, vm.name)
-    return ended.status
 
 
 def refuse(call: Call, local: LocalNode, vm: Vm, found: Verdict) -> int:

@@ -10,7 +10,7 @@ from kisscluster.base.exits import Exit, Failure, is_out_of_resources
 from kisscluster.base.node_names import quoted
 from kisscluster.base.sd_notify import notify
 from kisscluster.base.state import as_value
-from kisscluster.base.systemd import unit, wait_for
+from kisscluster.base.systemd import unit
 from kisscluster.cluster.commands.arguments import (
     checked_vm_name,
     edited_vm,
@@ -23,20 +23,27 @@ from kisscluster.cluster.commands.arguments import (
     vm_or_unknown,
 )
 from kisscluster.cluster.commands.flags import await_peer, clear_failure, set_flag
-from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
+from kisscluster.cluster.commands.stopping import (
+    BUTTON_INTERVAL,
+    KILL_TIMEOUT,
+    PRESSED,
+    STOP_MARGIN,
+    ask_agent,
+    cut_power,
+    power_off,
+    send_command,
+    stop_duration,
+    wait_until_stopped,
+)
 from kisscluster.cluster.decide.safety_rules import must_end
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of
-from kisscluster.hypervisor import agent, qemu
+from kisscluster.hypervisor import qemu
 
-BUTTON_INTERVAL = 10.0  # seconds; some guests miss the first press of the power button
-PRESSED = "pressed"  # folder of state files: for how many seconds a guest was asked to shut down for a move
 SLOWEST_SHUTDOWN = 3600.0  # seconds after that in which a power-off is not the guest's own wish; updates take long
 # seconds: for the journal to answer (it may hang), and how far back it is searched for the last start
 JOURNAL_TIMEOUT, JOURNAL_WINDOW = 2.0, 60.0
 # exit statuses of kc-vm-start (something is missing) and setpriv(1) (cannot run QEMU); the first of systemd's own
 NEVER_RAN, FIRST_SYSTEMD_STATUS = (str(int(Exit.UNAVAILABLE)), "126", "127"), 200
-QUIT_TIMEOUT, KILL_TIMEOUT, CHECK_INTERVAL = 5.0, 5.0, 0.2  # seconds
-STOP_MARGIN = QUIT_TIMEOUT + KILL_TIMEOUT + 10  # seconds at most that a stop takes after stop_timeout
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -45,23 +52,6 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     how.add_argument("--now", action="store_true", help="power the guest off at once; for a guest that hangs")
     for option in ("--direct", "--ended", "--failed"):
         unit_option(how, option)
-
-
-def send_command(call: Call, name: str, command: str) -> None:
-    """A QEMU that does not answer is ended by the next, harder step."""
-    try:
-        with qemu.connect(call.run.root, name, 2.0) as qmp:
-            qmp.execute(command)
-    except Failure as failure:
-        call.log(f"{name}: {failure}")
-
-
-def ask_agent(call: Call, name: str) -> bool:
-    """Some guests ignore the power button but obey their agent."""
-    try:
-        return agent.shut_down(qemu.folder(call.run.root, name))
-    except (Failure, OSError):
-        return False  # the power button is the fallback
 
 
 def shutdown_timeout(call: Call, vm: Resource) -> float:
@@ -105,24 +95,6 @@ def end_qemu(call: Call, vm: Resource) -> int:
     return cut_power(call, vm.name, process)
 
 
-def cut_power(call: Call, name: str, process: qemu.Process) -> int:
-    """End QEMU without notifying the guest. Return 124 if QEMU survives."""
-    send_command(call, name, "quit")
-    if process.gone(QUIT_TIMEOUT):
-        return Exit.OK
-    process.kill()
-    return Exit.OK if process.gone(KILL_TIMEOUT) else Exit.TIMEOUT
-
-
-def power_off(call: Call, name: str) -> None:
-    """This also works while the unit waits for the guest to shut down; that wait then ends."""
-    if call.runner.announce(f"kc-monitor {name} qmp quit"):
-        process = qemu.Process(call.run, name)
-        if not process.gone(0):  # without a QEMU the file would stay, and block the next migration
-            call.run.write(f"local/stopping/{name}", "")  # otherwise it looks like a power-off by the guest
-            cut_power(call, name, process)
-
-
 def clean_up(call: Call, vm: Resource) -> int:
     """Remove the interfaces and state files after QEMU has exited. A guest that powered itself off stays off."""
     if isinstance(vm, Vm):
@@ -163,36 +135,6 @@ def leave_down(call: Call, name: str) -> int:
     call.write(call.run, f"local/failed/{name}", "")
     call.wake("failover")
     return Exit.OK
-
-
-def stop_duration(vm: Vm) -> float:
-    """The longest time that a stop can take, in seconds."""
-    return vm.stop_timeout + STOP_MARGIN
-
-
-def may_still_run(node: NodeFacts, facts: VmFacts, report_is_outdated: bool) -> bool:
-    """A dead peer runs nothing, but a silent one may."""
-    if facts.me.running:
-        return True
-    reported_there = facts.may_run_there and not report_is_outdated
-    return not node.dead and (reported_there or facts.moving)
-
-
-def wait_until_stopped(call: Call, local: LocalNode, vm: Vm, node: NodeFacts, facts: VmFacts, timeout: float) -> bool:
-    """Stop the guest here and wait until it runs nowhere. Read `node` and `facts` before setting the flag."""
-    silent = facts.me.running and not node.alive  # then the peer's last report is outdated: the disk was in use here
-    if facts.me.running:
-        done = wait_for(call.runner, "stop", unit("vm", vm.name), timeout)
-        if done.status:
-            call.log(f"{vm.name}: {done.message}")
-    node, facts = facts_of(local, vm)
-    end = clock.monotonic() + timeout
-    while not call.dry and may_still_run(node, facts, silent):
-        if clock.monotonic() > end:
-            return False
-        clock.sleep(CHECK_INTERVAL)
-        node, facts = facts_of(local, vm)
-    return True
 
 
 def stop_guest(call: Call, local: LocalNode, vm: Vm) -> int:

@@ -9,7 +9,7 @@ from kisscluster.base.cli import Call
 from kisscluster.base.config import Vm
 from kisscluster.base.durations import about
 from kisscluster.cluster.commands.flags import FAILURES
-from kisscluster.cluster.commands.kc_vm_stop import PRESSED, stop_duration
+from kisscluster.cluster.commands.stopping import PRESSED, stop_duration
 from kisscluster.cluster.decide.deadline import PATIENCE, Attempts, how_to_leave, leave_time
 from kisscluster.cluster.decide.facts import SILENT, NodeFacts, VmFacts
 from kisscluster.cluster.decide.migrate import TOO_BUSY, refusal

@@ -6,9 +6,9 @@ A stop job of systemd cannot be taken back, so it is queued only when the guest'
 from kisscluster.base import clock
 from kisscluster.base.exits import Exit
 from kisscluster.base.systemd import enqueue, unit
-from kisscluster.cluster.commands.kc_vm_stop import BUTTON_INTERVAL, PRESSED, ask_agent, power_off, send_command
 from kisscluster.cluster.commands.migrate_common import Move
 from kisscluster.cluster.commands.migrate_queue import attempts, seconds_pressed
+from kisscluster.cluster.commands.stopping import BUTTON_INTERVAL, PRESSED, ask_agent, power_off, send_command
 from kisscluster.cluster.decide.deadline import how_to_leave
 from kisscluster.cluster.decide.migrate import STAYS
 from kisscluster.cluster.decide.plan import LEAVE, STOP, how_to_move

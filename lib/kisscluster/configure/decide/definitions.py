@@ -11,7 +11,7 @@ from kisscluster.base import definition_yaml
 from kisscluster.base.config import BIOS, VM
 from kisscluster.base.definition_text import DEFAULTS, MIB, NUMBERS, SIZES, size_of, skip_mistake
 from kisscluster.base.state import expected_name
-from kisscluster.cluster.api import MAX_GUESTS
+from kisscluster.cluster.decide.start_order import MAX_GUESTS
 from kisscluster.configure.decide import conf_text, reserved
 from kisscluster.configure.decide.facts import Request
 from kisscluster.hypervisor.hardware import EXTRA_VOLUMES, FIRMWARE_VOLUME, TPM_VOLUME

@@ -11,7 +11,7 @@ from kisscluster.base.cpu_levels import LEVELS
 from kisscluster.base.cpu_model import Processor, common
 from kisscluster.base.definition_text import MIB
 from kisscluster.base.exits import Failure
-from kisscluster.cluster.api import Drbd
+from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.configure.decide import conf_text, resource_text
 from kisscluster.configure.decide.definitions import EXTRA_SIZE, Definition
 from kisscluster.configure.decide.facts import IMPORT, NEW_TAG, Data, Node, Resource, Volume

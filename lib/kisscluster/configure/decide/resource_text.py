@@ -3,7 +3,7 @@
 import re
 from collections.abc import Mapping, Sequence
 
-from kisscluster.cluster.api import OPTIONS, ZEROES, options
+from kisscluster.cluster.decide.drbd_config import OPTIONS, ZEROES, options
 from kisscluster.configure.decide.facts import Resource, Volume
 
 FILE = "/etc/drbd.d/{}.res"

@@ -10,7 +10,7 @@ from itertools import accumulate
 
 from kisscluster.backup.api import COMPARISON_RECORDS, DISK_RECORDS, LAST_BACKUP_RECORDS
 from kisscluster.base.definition_text import size_text
-from kisscluster.cluster.api import FAILED_DISK
+from kisscluster.cluster.decide.drbd_state import FAILED_DISK
 from kisscluster.configure.decide import conf_text, steps
 from kisscluster.configure.decide.facts import IMPORT, NEW_TAG, Data, Node, Volume
 from kisscluster.configure.decide.guest import Guest, is_alone, managed, parsed, with_metadata

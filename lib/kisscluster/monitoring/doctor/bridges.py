@@ -10,7 +10,7 @@ from kisscluster.base.config import Node
 from kisscluster.base.problem import Problem, problem
 from kisscluster.base.run import Runner
 from kisscluster.base.state import system_path
-from kisscluster.cluster.api import kernel
+from kisscluster.cluster.observe import kernel
 from kisscluster.monitoring.doctor.carrier import LINKS
 
 Link = dict[str, Any]  # as `ip -json -details address` prints it

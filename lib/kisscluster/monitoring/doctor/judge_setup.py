@@ -8,7 +8,8 @@ from kisscluster.base.config import Config, Vm
 from kisscluster.base.finding import Finding
 from kisscluster.base.node_names import PEER, quoted
 from kisscluster.base.problem import Problem
-from kisscluster.cluster.api import CONFIG, OPTIONS, ZEROES, options
+from kisscluster.cluster.decide.drbd_config import OPTIONS, ZEROES, options
+from kisscluster.cluster.for_tools.file_digests import CONFIG
 from kisscluster.monitoring.doctor.bridges import Link, judge_bridges
 from kisscluster.monitoring.status.differing_files import Difference, describe
 from kisscluster.monitoring.status.problems import HALF_FENCED

@@ -13,7 +13,12 @@ from kisscluster.base.config_text import as_text, contents, cut_off, short
 from kisscluster.base.exits import Exit
 from kisscluster.base.finding import Finding
 from kisscluster.base.problem import Problem
-from kisscluster.cluster.api import Forecast, LocalNode, faults, forecast, kernel, load_node, options, state_files
+from kisscluster.cluster.commands.arguments import load_node
+from kisscluster.cluster.commands.migrate_queue import Forecast, forecast
+from kisscluster.cluster.decide.drbd_config import options
+from kisscluster.cluster.for_tools.fence_check import faults
+from kisscluster.cluster.observe import kernel, state_files
+from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.monitoring.doctor import judge_firewall, judge_setup, lvm_filter
 from kisscluster.monitoring.doctor.carrier import address_lost
 from kisscluster.monitoring.doctor.deprecations import find_deprecations

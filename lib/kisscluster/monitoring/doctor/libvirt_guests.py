@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from kisscluster.base.finding import Finding, finding
-from kisscluster.cluster.api import most
+from kisscluster.cluster.decide.memory import most
 
 
 class LibvirtGuest(NamedTuple):

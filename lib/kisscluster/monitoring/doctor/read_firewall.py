@@ -6,7 +6,8 @@ from contextlib import suppress
 from kisscluster.base.config import Config
 from kisscluster.base.run import Runner
 from kisscluster.base.state import State, system_path
-from kisscluster.cluster.api import FIRST_PORT, PORTS, kernel
+from kisscluster.cluster.decide.migrate import FIRST_PORT, PORTS
+from kisscluster.cluster.observe import kernel
 from kisscluster.monitoring.doctor.judge_firewall import Firewall
 
 # nft does not list the rules of legacy iptables
@@ -25,7 +26,7 @@ def read_firewall(config: Config, runner: Runner, interfaces: dict[str, str] | N
     if not rules:
         return Firewall(rules, False, "", ())
     if interfaces is None:
-        from kisscluster.cluster.api import ethernet
+        from kisscluster.cluster.heartbeat import ethernet
 
         interfaces = ethernet.interfaces()
     bridged = root.read("proc/sys/net/bridge/bridge-nf-call-iptables") == "1"

@@ -7,7 +7,11 @@ from contextlib import suppress
 from kisscluster.base.config import Config, Vm
 from kisscluster.base.run import Completed, Runner
 from kisscluster.base.state import State, system_path
-from kisscluster.cluster.api import CONFIG, LocalNode, NodeFacts, kernel, secret, vm_facts
+from kisscluster.cluster.decide.facts import NodeFacts
+from kisscluster.cluster.for_tools.file_digests import CONFIG
+from kisscluster.cluster.observe import kernel
+from kisscluster.cluster.observe.node_faults import secret
+from kisscluster.cluster.observe.state_files import LocalNode, vm_facts
 from kisscluster.monitoring.doctor.bridges import Link, managed_twice
 from kisscluster.monitoring.doctor.judge_setup import DROP_IN, QUESTIONS, Setup
 from kisscluster.monitoring.drbd_module import NEEDED

@@ -5,7 +5,7 @@ import shlex
 
 from kisscluster.backup.api import exposed_files, store_problems
 from kisscluster.base.problem import Problem, problem
-from kisscluster.cluster.api import LocalNode
+from kisscluster.cluster.observe.state_files import LocalNode
 
 
 def try_stores(local: LocalNode, timeout: float) -> tuple[list[Problem], list[str]]:

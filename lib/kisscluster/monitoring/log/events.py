@@ -10,8 +10,10 @@ from typing import NamedTuple
 
 from kisscluster.base.node_names import Names
 from kisscluster.base.state import printable
-from kisscluster.cluster.api import ALL, DECLINED, DRILL_GUEST, HOLD, HOME, MOVED, NONE, STAYS
-from kisscluster.cluster.api import plan as plans
+from kisscluster.cluster.decide import plan as plans
+from kisscluster.cluster.decide.migrate import DECLINED, MOVED, STAYS
+from kisscluster.cluster.decide.quorum import ALL, HOLD, HOME, NONE
+from kisscluster.cluster.for_tools.drill_hooks import DRILL_GUEST
 
 Entry = Mapping[str, str]  # a journal entry's fields
 

@@ -6,7 +6,7 @@ from contextlib import suppress
 from kisscluster.base import clock
 from kisscluster.base.cli import Call, error_text
 from kisscluster.base.state import as_value
-from kisscluster.cluster.api import LocalNode
+from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.monitoring.notify.due_messages import MIN_DURATION, Sent
 from kisscluster.monitoring.status.cluster_status import Overview
 

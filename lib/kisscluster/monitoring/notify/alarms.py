@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from kisscluster.base.alarm_catalogue import Level, level_of
 from kisscluster.base.problem import Problem
-from kisscluster.cluster.api import NodeFacts
+from kisscluster.cluster.decide.facts import NodeFacts
 
 
 class Topic(NamedTuple):

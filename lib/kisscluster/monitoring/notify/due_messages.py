@@ -7,7 +7,7 @@ from collections.abc import Container, Mapping
 from typing import NamedTuple
 
 from kisscluster.base.alarm_catalogue import Level
-from kisscluster.cluster.api import NEW, STEADY, NodeFacts
+from kisscluster.cluster.decide.facts import NEW, STEADY, NodeFacts
 from kisscluster.monitoring.notify.alarms import TOPICS, Alarm, Topic, topic_of
 
 PROBLEM, RECOVERY = "wrong", "well"

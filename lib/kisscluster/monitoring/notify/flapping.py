@@ -8,7 +8,7 @@ from kisscluster.base import clock
 from kisscluster.base.alarm_catalogue import Level
 from kisscluster.base.cli import Call
 from kisscluster.base.finding import finding
-from kisscluster.cluster.api import LocalNode
+from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.monitoring.notify import link_counters
 from kisscluster.monitoring.notify.alarms import Alarm
 from kisscluster.monitoring.notify.due_messages import OF_LINKS

@@ -13,7 +13,10 @@ from kisscluster.base.finding import finding
 from kisscluster.base.node_names import quoted
 from kisscluster.base.run import Completed
 from kisscluster.base.state import as_value
-from kisscluster.cluster.api import LocalNode, known_vms, load_node, note_run
+from kisscluster.cluster.commands.arguments import load_node
+from kisscluster.cluster.commands.wakeups import note_run
+from kisscluster.cluster.observe.last_good_config import known_vms
+from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.monitoring.doctor import judge_firewall
 from kisscluster.monitoring.doctor.read_firewall import read_firewall
 from kisscluster.monitoring.doctor.read_setup import programs

@@ -5,7 +5,8 @@ from collections.abc import Mapping
 from contextlib import suppress
 
 from kisscluster.base.state import system_path
-from kisscluster.cluster.api import interfaces, kernel
+from kisscluster.cluster.heartbeat.ethernet import interfaces
+from kisscluster.cluster.observe import kernel
 
 
 def losses(addresses: Mapping[str, str]) -> dict[str, int]:

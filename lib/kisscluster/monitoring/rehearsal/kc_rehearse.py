@@ -17,29 +17,21 @@ from kisscluster.base.finding import DISK_REMEDIES, LATE, Finding, finding
 from kisscluster.base.node_names import quoted
 from kisscluster.base.state import as_value
 from kisscluster.base.systemd import unit
-from kisscluster.cluster.api import (
-    FAILED_DISK,
-    REHEARSING,
-    RETRY_INTERVAL,
-    Capacity,
-    Drbd,
-    Guest,
-    LocalNode,
-    busy,
-    clear_failure,
-    cpu_mismatch,
-    drbd,
-    edited_vm,
-    fence_check,
-    fingerprint,
-    kernel,
-    known_vms,
-    load_node,
-    node_capacity,
-    options,
-    was_unready,
-    with_processor,
-)
+from kisscluster.cluster.act import drbd
+from kisscluster.cluster.commands.arguments import edited_vm, load_node
+from kisscluster.cluster.commands.flags import clear_failure
+from kisscluster.cluster.decide.drbd_config import options
+from kisscluster.cluster.decide.drbd_state import FAILED_DISK, Drbd
+from kisscluster.cluster.decide.plan import busy
+from kisscluster.cluster.decide.start_order import Capacity, Guest
+from kisscluster.cluster.for_tools import fence_check
+from kisscluster.cluster.for_tools.hooks import REHEARSING
+from kisscluster.cluster.for_tools.rehearsal_inputs import RETRY_INTERVAL, fingerprint, was_unready
+from kisscluster.cluster.observe import kernel
+from kisscluster.cluster.observe.capacity import node_capacity
+from kisscluster.cluster.observe.cpu_compatibility import cpu_mismatch, with_processor
+from kisscluster.cluster.observe.last_good_config import known_vms
+from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.hypervisor import hardware, usb
 from kisscluster.hypervisor.trial_start import Trial, attempt, listening, missing_device, parts
 from kisscluster.monitoring import drbd_module

@@ -15,7 +15,10 @@ from kisscluster.base import clock
 from kisscluster.base.cli import Call
 from kisscluster.base.config import Vm
 from kisscluster.base.state import as_value, is_vm_name, system_path
-from kisscluster.cluster.api import PAIR, LocalNode, ethernet, kernel
+from kisscluster.cluster.for_tools.file_digests import PAIR
+from kisscluster.cluster.heartbeat import ethernet
+from kisscluster.cluster.observe import kernel
+from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.monitoring.status import room
 
 UNKNOWN, REACHED, UNREACHED = "-", "yes", "no"

@@ -6,7 +6,11 @@ from kisscluster.base.config import vm_names
 from kisscluster.base.node_names import ME, PEER
 from kisscluster.base.problem import Problem, problem
 from kisscluster.base.state import is_vm_name
-from kisscluster.cluster.api import CONFIG, DRILL_GUEST, FOLDERS, HANDMADE, PAIR, LocalNode, NodeFacts, kernel
+from kisscluster.cluster.decide.facts import NodeFacts
+from kisscluster.cluster.for_tools.drill_hooks import DRILL_GUEST
+from kisscluster.cluster.for_tools.file_digests import CONFIG, FOLDERS, HANDMADE, PAIR
+from kisscluster.cluster.observe import kernel
+from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.monitoring.notify.alarms import names
 
 

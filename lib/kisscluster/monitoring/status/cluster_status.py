@@ -18,21 +18,13 @@ from kisscluster.base import clock
 from kisscluster.base.config import Vm, vm_names
 from kisscluster.base.finding import DISK_REMEDIES
 from kisscluster.base.problem import Problem, problem
-from kisscluster.cluster.api import (
-    DRILL_GUEST,
-    Decision,
-    LocalNode,
-    NodeFacts,
-    decide,
-    failover_stalled,
-    kernel,
-    known_vms,
-    read_flag,
-    resync,
-    snapshots,
-    state_files,
-    vm_facts,
-)
+from kisscluster.cluster.decide.facts import NodeFacts
+from kisscluster.cluster.decide.quorum import Decision, decide
+from kisscluster.cluster.for_tools import snapshots
+from kisscluster.cluster.for_tools.drill_hooks import DRILL_GUEST
+from kisscluster.cluster.observe import kernel, resync, state_files
+from kisscluster.cluster.observe.last_good_config import known_vms
+from kisscluster.cluster.observe.state_files import LocalNode, failover_stalled, read_flag, vm_facts
 from kisscluster.drill.api import ARMED, NOTE, PROGRESS, RESULT, Record, phase_of
 from kisscluster.guests.api import deleted_definitions
 from kisscluster.monitoring import drbd_module

@@ -8,7 +8,9 @@ from kisscluster import VERSION
 from kisscluster.base.config import Vm
 from kisscluster.base.node_names import ME, PEER, quoted
 from kisscluster.base.problem import Problem, problem
-from kisscluster.cluster.api import CONFIG, PAIR, RESOURCES, LocalNode, NodeFacts
+from kisscluster.cluster.decide.facts import NodeFacts
+from kisscluster.cluster.for_tools.file_digests import CONFIG, PAIR, RESOURCES
+from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.monitoring.notify.alarms import names
 from kisscluster.monitoring.rehearsal import traits
 from kisscluster.monitoring.rehearsal.traits import REACHED, UNKNOWN

@@ -8,7 +8,8 @@ from typing import NamedTuple
 from kisscluster.base.config import Config
 from kisscluster.base.finding import Finding
 from kisscluster.base.problem import Problem, problem
-from kisscluster.cluster.api import CONFIG, FOLDERS, PAIR, RESOURCES, LocalNode, own_files, path_of
+from kisscluster.cluster.for_tools.file_digests import CONFIG, FOLDERS, PAIR, RESOURCES, own_files, path_of
+from kisscluster.cluster.observe.state_files import LocalNode
 
 DIGEST_AND_TIME = re.compile(r"([0-9a-f]{8}) ([0-9]{1,12})")
 MAX_FILES = 4  # files that are named, or copied by one command

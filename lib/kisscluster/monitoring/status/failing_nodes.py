@@ -3,7 +3,9 @@
 from kisscluster.base import clock
 from kisscluster.base.node_names import ME, PEER
 from kisscluster.base.problem import Problem, problem
-from kisscluster.cluster.api import Death, LocalNode, NodeFacts, failure_flags, read_flag
+from kisscluster.cluster.decide.facts import NodeFacts
+from kisscluster.cluster.decide.failing import Death
+from kisscluster.cluster.observe.state_files import LocalNode, failure_flags, read_flag
 
 
 def find_failing(local: LocalNode, node: NodeFacts) -> list[Problem]:

@@ -6,16 +6,11 @@ from kisscluster.backup.api import never_booted
 from kisscluster.base import clock
 from kisscluster.base.config import Vm
 from kisscluster.base.problem import Problem
-from kisscluster.cluster.api import (
-    TOO_BUSY,
-    LocalNode,
-    NodeFacts,
-    VmFacts,
-    changed_at,
-    link_faults,
-    peer_steady_for,
-    running_where,
-)
+from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
+from kisscluster.cluster.decide.migrate import TOO_BUSY
+from kisscluster.cluster.decide.quorum import link_faults
+from kisscluster.cluster.decide.safety_rules import running_where
+from kisscluster.cluster.observe.state_files import LocalNode, changed_at, peer_steady_for
 from kisscluster.monitoring.status import migrations
 from kisscluster.monitoring.status.hung_disks import waiting_guests
 

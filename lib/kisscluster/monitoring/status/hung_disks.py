@@ -2,7 +2,8 @@
 
 from kisscluster.base.node_names import ME, PEER, from_peer
 from kisscluster.base.problem import Problem, problem
-from kisscluster.cluster.api import LocalNode, NodeFacts, hung_disks
+from kisscluster.cluster.decide.facts import NodeFacts
+from kisscluster.cluster.observe.state_files import LocalNode, hung_disks
 from kisscluster.monitoring.notify.alarms import names
 
 

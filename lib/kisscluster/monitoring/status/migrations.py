@@ -4,14 +4,15 @@ from typing import TYPE_CHECKING
 
 from kisscluster.base.node_names import PEER
 from kisscluster.base.problem import Problem, problem
-from kisscluster.cluster.api import SILENT, LocalNode, NodeFacts, VmFacts
+from kisscluster.cluster.decide.facts import SILENT, NodeFacts, VmFacts
+from kisscluster.cluster.observe.state_files import LocalNode
 
 if TYPE_CHECKING:
-    from kisscluster.cluster.api import Progress
+    from kisscluster.cluster.decide.migration_pace import Progress
 
 
 def _progress(local: LocalNode, node: NodeFacts, vm: VmFacts) -> "Progress | None":
-    from kisscluster.cluster.api import Progress  # an idle node does not need it
+    from kisscluster.cluster.decide.migration_pace import Progress  # an idle node does not need it
 
     if vm.me.outgoing:
         return Progress.parse(local.run.read(f"local/progress/{vm.name}"))
@@ -33,7 +34,7 @@ def remark(local: LocalNode, node: NodeFacts, vm: VmFacts) -> str:
 def find_slowed(local: LocalNode, node: NodeFacts, vm: VmFacts) -> list[Problem]:
     if not vm.moving:
         return []
-    from kisscluster.cluster.api import MAX_SLOWED
+    from kisscluster.cluster.decide.migration_pace import MAX_SLOWED
 
     progress = _progress(local, node, vm)
     if progress is None or progress.slowed <= MAX_SLOWED:

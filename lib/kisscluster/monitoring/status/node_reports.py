@@ -10,22 +10,14 @@ from kisscluster.base.config import Vm, vm_names
 from kisscluster.base.finding import DISK_REMEDIES, Finding, finding
 from kisscluster.base.node_names import PEER
 from kisscluster.base.problem import Problem, problem
-from kisscluster.cluster.api import (
-    CONFIG,
-    DRILL_GUEST,
-    FOLDERS,
-    HOLD,
-    LocalNode,
-    NodeFacts,
-    VmFacts,
-    belongs_here,
-    config_error,
-    decide,
-    failover_stalled,
-    kernel,
-    notify_stalled,
-    read_flag,
-)
+from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
+from kisscluster.cluster.decide.quorum import HOLD, decide
+from kisscluster.cluster.decide.safety_rules import belongs_here
+from kisscluster.cluster.for_tools.drill_hooks import DRILL_GUEST
+from kisscluster.cluster.for_tools.file_digests import CONFIG, FOLDERS
+from kisscluster.cluster.observe import kernel
+from kisscluster.cluster.observe.node_faults import config_error
+from kisscluster.cluster.observe.state_files import LocalNode, failover_stalled, notify_stalled, read_flag
 from kisscluster.monitoring import drbd_module
 from kisscluster.monitoring.status import peer_problems, readiness
 from kisscluster.monitoring.status.differences import find_utc_clocks

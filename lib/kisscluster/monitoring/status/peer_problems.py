@@ -6,7 +6,7 @@ import shlex
 from kisscluster.base.alarm_catalogue import RESTART
 from kisscluster.base.node_names import NETWORK_NAMES, PEER
 from kisscluster.base.problem import Problem, problem
-from kisscluster.cluster.api import ALWAYS
+from kisscluster.cluster.decide.facts import ALWAYS
 
 OLD = "older than 0.2"  # such a peer reports no version
 

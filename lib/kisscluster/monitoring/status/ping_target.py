@@ -5,7 +5,8 @@ from collections.abc import Collection
 from kisscluster.base.config import Vm
 from kisscluster.base.problem import Problem, problem
 from kisscluster.base.state import system_path
-from kisscluster.cluster.api import LocalNode, kernel
+from kisscluster.cluster.observe import kernel
+from kisscluster.cluster.observe.state_files import LocalNode
 
 MAX_SUGGESTIONS = 3  # addresses to suggest
 

@@ -2,7 +2,8 @@
 
 from kisscluster.base.node_names import PEER
 from kisscluster.base.problem import Problem, problem
-from kisscluster.cluster.api import LocalNode, NodeFacts
+from kisscluster.cluster.decide.facts import NodeFacts
+from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.power.api import MAINS, PRIMARY, REPORT, UNKNOWN, Report, read_report
 
 UNKNOWN_DELAY = 60.0  # seconds; NUT needs some time after a boot

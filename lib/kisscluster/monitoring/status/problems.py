@@ -2,31 +2,13 @@
 
 from kisscluster.base.node_names import ME, PEER, from_peer
 from kisscluster.base.problem import Problem, problem
-from kisscluster.cluster.api import (
-    ACTIVE,
-    ALL,
-    DUPLICATE,
-    FAILED_DISK,
-    HOLD,
-    NEW,
-    ROLLBACK,
-    SEALED,
-    STEADY,
-    TOO_BUSY,
-    Decision,
-    Drbd,
-    NodeFacts,
-    Side,
-    SnapshotState,
-    VmFacts,
-    decide,
-    is_overwritten,
-    link_faults,
-    may_go_alone,
-    may_promote,
-    only_by_failure,
-    running_where,
-)
+from kisscluster.cluster.decide.drbd_state import FAILED_DISK, Drbd
+from kisscluster.cluster.decide.facts import NEW, STEADY, NodeFacts, Side, VmFacts
+from kisscluster.cluster.decide.migrate import TOO_BUSY
+from kisscluster.cluster.decide.promote import may_promote
+from kisscluster.cluster.decide.quorum import ALL, DUPLICATE, HOLD, Decision, decide, link_faults
+from kisscluster.cluster.decide.safety_rules import is_overwritten, may_go_alone, only_by_failure, running_where
+from kisscluster.cluster.for_tools.snapshot_state import ACTIVE, ROLLBACK, SEALED, SnapshotState
 
 STANDALONE = "StandAlone"
 UNSEEN = "unseen"  # the topic of what only root can check

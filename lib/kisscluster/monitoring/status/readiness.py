@@ -3,7 +3,7 @@
 from kisscluster.base.finding import DISK_REMEDIES, LATE, Finding, finding
 from kisscluster.base.node_names import ME, PEER, from_peer
 from kisscluster.base.problem import Problem, problem
-from kisscluster.cluster.api import SILENT, TAKEN, UNTHAWED
+from kisscluster.cluster.decide.facts import SILENT, TAKEN, UNTHAWED
 
 # By QEMU's run state. In any other state the guest needs a reset
 HALTED = {"paused": "halted:paused", "prelaunch": "halted:paused", "suspended": "halted:suspended"}

@@ -6,20 +6,12 @@ from typing import NamedTuple
 from kisscluster.base.config import Config, Vm
 from kisscluster.base.node_names import ME, PEER
 from kisscluster.base.problem import Problem, problem
-from kisscluster.cluster.api import (
-    TAKE,
-    WAIT,
-    Action,
-    Capacity,
-    Guest,
-    LocalNode,
-    NodeFacts,
-    in_turn,
-    kernel,
-    memory,
-    read_flag,
-    too_small,
-)
+from kisscluster.cluster.decide import memory
+from kisscluster.cluster.decide.facts import NodeFacts
+from kisscluster.cluster.decide.plan import TAKE, WAIT, Action
+from kisscluster.cluster.decide.start_order import Capacity, Guest, in_turn, too_small
+from kisscluster.cluster.observe import kernel
+from kisscluster.cluster.observe.state_files import LocalNode, read_flag
 from kisscluster.monitoring.notify.alarms import names
 
 ACCEPT = "stop a guest, give one less memory, or set accept_overcommit = yes in kisscluster.conf on both nodes"

@@ -5,7 +5,7 @@ import re
 from kisscluster.base import run
 from kisscluster.base.cli import Call
 from kisscluster.base.node_names import quoted
-from kisscluster.cluster.api import NodeFacts
+from kisscluster.cluster.decide.facts import NodeFacts
 
 # --readonly takes no lock, so a vgs that hangs with a disk blocks no other LVM command
 VGS = ("vgs", "--readonly", "--noheadings", "--nosuffix", "--units=b", "--separator=|", "-o", "vg_name,vg_free")

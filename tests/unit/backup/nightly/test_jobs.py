@@ -6,7 +6,7 @@ import pytest
 
 from kisscluster.backup.nightly import job_history, jobs
 from kisscluster.base.config import load_vm
-from kisscluster.cluster.api import LocalNode
+from kisscluster.cluster.observe.state_files import LocalNode
 from tests.cli.node import FakeNode
 from tests.cli.situations import call_and_node
 

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from kisscluster.backup.verify.boot_screens import save
-from kisscluster.cluster.api import LocalNode
+from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.hypervisor.screenshot import Picture
 from tests.cli.node import DEAD, FakeNode
 from tests.cli.situations import call_and_node

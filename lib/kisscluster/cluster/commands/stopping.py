@@ -1,0 +1,80 @@
+"""The ways to end a guest, and how long they take."""
+
+from kisscluster.base import clock
+from kisscluster.base.cli import Call
+from kisscluster.base.config import Vm
+from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.systemd import unit, wait_for
+from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
+from kisscluster.cluster.observe.state_files import LocalNode, facts_of
+from kisscluster.hypervisor import agent, qemu
+
+BUTTON_INTERVAL = 10.0  # seconds; some guests miss the first press of the power button
+PRESSED = "pressed"  # folder of state files: for how many seconds a guest was asked to shut down for a move
+QUIT_TIMEOUT, KILL_TIMEOUT, CHECK_INTERVAL = 5.0, 5.0, 0.2  # seconds
+STOP_MARGIN = QUIT_TIMEOUT + KILL_TIMEOUT + 10  # seconds at most that a stop takes after stop_timeout
+
+
+def send_command(call: Call, name: str, command: str) -> None:
+    """A QEMU that does not answer is ended by the next, harder step."""
+    try:
+        with qemu.connect(call.run.root, name, 2.0) as qmp:
+            qmp.execute(command)
+    except Failure as failure:
+        call.log(f"{name}: {failure}")
+
+
+def ask_agent(call: Call, name: str) -> bool:
+    """Some guests ignore the power button but obey their agent."""
+    try:
+        return agent.shut_down(qemu.folder(call.run.root, name))
+    except (Failure, OSError):
+        return False  # the power button is the fallback
+
+
+def cut_power(call: Call, name: str, process: qemu.Process) -> int:
+    """End QEMU without notifying the guest. Return 124 if QEMU survives."""
+    send_command(call, name, "quit")
+    if process.gone(QUIT_TIMEOUT):
+        return Exit.OK
+    process.kill()
+    return Exit.OK if process.gone(KILL_TIMEOUT) else Exit.TIMEOUT
+
+
+def power_off(call: Call, name: str) -> None:
+    """This also works while the unit waits for the guest to shut down; that wait then ends."""
+    if call.runner.announce(f"kc-monitor {name} qmp quit"):
+        process = qemu.Process(call.run, name)
+        if not process.gone(0):  # without a QEMU the file would stay, and block the next migration
+            call.run.write(f"local/stopping/{name}", "")  # otherwise it looks like a power-off by the guest
+            cut_power(call, name, process)
+
+
+def stop_duration(vm: Vm) -> float:
+    """The longest time that a stop can take, in seconds."""
+    return vm.stop_timeout + STOP_MARGIN
+
+
+def may_still_run(node: NodeFacts, facts: VmFacts, report_is_outdated: bool) -> bool:
+    """A dead peer runs nothing, but a silent one may."""
+    if facts.me.running:
+        return True
+    reported_there = facts.may_run_there and not report_is_outdated
+    return not node.dead and (reported_there or facts.moving)
+
+
+def wait_until_stopped(call: Call, local: LocalNode, vm: Vm, node: NodeFacts, facts: VmFacts, timeout: float) -> bool:
+    """Stop the guest here and wait until it runs nowhere. Read `node` and `facts` before setting the flag."""
+    silent = facts.me.running and not node.alive  # then the peer's last report is outdated: the disk was in use here
+    if facts.me.running:
+        done = wait_for(call.runner, "stop", unit("vm", vm.name), timeout)
+        if done.status:
+            call.log(f"{vm.name}: {done.message}")
+    node, facts = facts_of(local, vm)
+    end = clock.monotonic() + timeout
+    while not call.dry and may_still_run(node, facts, silent):
+        if clock.monotonic() > end:
+            return False
+        clock.sleep(CHECK_INTERVAL)
+        node, facts = facts_of(local, vm)
+    return True

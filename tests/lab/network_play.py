@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import json
-import shlex
-import subprocess
 from collections.abc import Mapping
 from pathlib import Path
 
-from tests.lab import build
+from tests.lab import history
 from tests.lab.control_machine import COLLECTION, DEBIAN_13, ControlMachine, mitogen_environment
 from tests.lab.pair import SWITCH, Pair
 
@@ -32,10 +30,7 @@ class NetworkPlay:
 
     def install_released(self, mode: str, lan: str, cable: str) -> None:
         """With the collection of 0.4, which needs the cards and the gateway."""
-        folder = self.top / "released" / COLLECTION
-        folder.mkdir(parents=True)
-        archive = f"git -c safe.directory='*' archive db285af2:ansible | tar -x -C {shlex.quote(str(folder))}"
-        subprocess.run(archive, shell=True, cwd=build.CHECKOUT, check=True)
+        history.extract("db285af2:ansible", self.top / "released" / COLLECTION)
         variables = {"kisscluster_network": mode, "kisscluster_production_interface": lan,
                      "kisscluster_storage_interface": cable, "kisscluster_gateway": SWITCH}
         self._run({"tasks": [NETWORK], "vars": variables},

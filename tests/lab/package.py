@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import os
 import re
-import shlex
 import subprocess
 from functools import cache
 from pathlib import Path
 
-from tests.lab import build
+from tests.lab import build, history
 from tests.lab.progress import run_logged
 
 RELEASED = ("26c90a7", "f08fbe7", "8ce1793", "08077b03", "db285af2")  # 0.1, 0.1, 0.2, 0.3, 0.4
@@ -41,10 +40,8 @@ def released(commit: str = RELEASED[0]) -> Path:
     """The package of a release, out of this checkout's history."""
 
     def make(work: Path) -> None:
-        folder = shlex.quote(str(work))
-        tree = f"git -c safe.directory='*' archive {commit} | tar -x -C {folder}"
-        command = f"{tree} && cd {folder} && make deb DEB_DIR=deb"  # old Makefiles do not quote a path
-        run_logged(["sh", "-c", command], work / "log", f"the package released as {commit}", cwd=build.CHECKOUT)
+        command = ["make", "deb", "DEB_DIR=deb"]  # old Makefiles do not quote a path
+        run_logged(command, work / "log", f"the package released as {commit}", cwd=history.extract(commit, work))
 
     return next((build.cached("released", commit, make) / "deb").glob("*.deb"))
 

@@ -2,25 +2,21 @@
 
 from __future__ import annotations
 
-import subprocess
 from functools import partial
 from pathlib import Path
 
 import pytest
 
+from tests.lab import history
 from tests.lab.package import RELEASED
 from tests.lab.pair import NETWORKS, NODES, wait
-from tests.net.heartbeat_pair import BIN, DISCONNECTED, EVEN, HeartbeatPair
+from tests.net.heartbeat_pair import DISCONNECTED, EVEN, HeartbeatPair
 
 
 @pytest.fixture(scope="session", params=RELEASED)
 def released(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The programs of a release, out of this checkout's history."""
-    folder = tmp_path_factory.mktemp("released")
-    command = ["git", "-c", "safe.directory=*", "-C", str(BIN.parent), "archive", request.param, "bin", "lib"]
-    archive = subprocess.run(command, stdout=subprocess.PIPE, check=True)
-    subprocess.run(["tar", "-x", "-C", str(folder)], input=archive.stdout, check=True)
-    return folder / "bin"
+    return history.extract(request.param, tmp_path_factory.mktemp("released"), "bin", "lib") / "bin"
 
 
 def decides(heartbeats: HeartbeatPair, node: str, decision: str) -> bool:

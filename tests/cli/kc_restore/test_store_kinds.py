@@ -8,7 +8,7 @@ import pytest
 
 from tests.cli.node import until
 from tests.cli.stores import Site
-from tests.lab.build import CHECKOUT
+from tests.lab import history
 
 
 @pytest.mark.parametrize("kind", ["folder", "ssh", "restic"])
@@ -28,9 +28,7 @@ def released(site: Site, commit: str, *command: str) -> bytes:
     """Run a command of an earlier release, and return its output."""
     tree = site.node.base / "release"
     if not tree.exists():
-        tree.mkdir()
-        subprocess.run(f"git -c safe.directory='*' archive {commit} bin lib | tar -x -C {tree}", shell=True,
-                       cwd=CHECKOUT, check=True)
+        history.extract(commit, tree, "bin", "lib")
     with site.node.beating():
         return subprocess.check_output([tree / "bin" / command[0], *site.node.argv(*command)[1:]],
                                        env=site.node.environment())

@@ -2,6 +2,7 @@
 
 import os
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -9,6 +10,7 @@ from kisscluster.base.cli import Call, Command
 from kisscluster.base.clock import boottime
 from kisscluster.base.config import Vm, load, load_vm
 from kisscluster.base.run import Completed
+from kisscluster.base.state import Files
 from kisscluster.cluster.decide.facts import Links
 from kisscluster.cluster.observe.state_files import LocalNode
 from tests.unit.base.config_files import GOOD
@@ -27,7 +29,7 @@ class FilesNode:
         parser = Command("kc-test", "", lambda _: 0).parser()
         self.call = Call("kc-test", parser.parse_args(["--config", file, "--run-dir", str(root / "run")]))
         monkeypatch.setattr(self.call.runner, "do", self._record)
-        self.run = self.call.run
+        self.run: Files[Any, Any] = self.call.run  # tests spell out the paths, which checks the catalogue
         self.local = LocalNode(self.run, self.call.state, load(file))
         self.facts({"alive": f"{now:.3f}", "links": str(Links()), "peer/local/lan": "steady", "peer/boot": "ab" * 16})
 

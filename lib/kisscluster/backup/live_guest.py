@@ -9,6 +9,7 @@ from kisscluster.base.cli import Call
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.signals import Signalled
+from kisscluster.base.state_names import Lock, Run
 from kisscluster.cluster.for_tools import thaw
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of
@@ -25,7 +26,7 @@ class LiveGuest:
         self.call, self.local, self.vm = call, local, vm
         self.folder = qemu.folder(call.run.root, vm.name)
         self.socket = f"{self.folder}/backup"
-        self.changed = f"{thaw.CHANGED}/{vm.name}"
+        self.changed = Run.BACKUP / vm.name
         self.deadline = clock.monotonic() + call.timeout
 
     def qmp(self) -> Qmp:
@@ -36,7 +37,7 @@ class LiveGuest:
             return "its QEMU has ended"
         if facts_of(self.local, self.vm)[1].me.outgoing:
             return "it is migrating to the peer"
-        if self.call.run.has(f"local/stopping/{self.vm.name}"):
+        if self.call.run.has(Run.STOPPING / self.vm.name):
             return "it is shutting down"
         return self.why_too_long()
 
@@ -65,7 +66,7 @@ class LiveGuest:
     def resume(self) -> None:
         """Resume a guest that a killed command had paused."""
         if self.call.run.read(self.changed) == thaw.PAUSED and not qemu.Process(self.call.run, self.vm.name).gone(0):
-            with self.call.locked(f"lock/{self.vm.name}", LOCK_TIMEOUT), self.qmp() as qmp:
+            with self.call.locked(Lock.GUEST.of(self.vm.name), LOCK_TIMEOUT), self.qmp() as qmp:
                 io_threads.reset_priority(qmp)
                 if qmp.execute("query-status").get("status") == "paused":
                     qmp.execute("cont")
@@ -95,9 +96,9 @@ class LiveGuest:
         if why := self.cannot_freeze():
             self.log_not_frozen(why)
             return self.attach_paused(attach, then), False
-        with self.call.locked(thaw.lock(self.vm.name), LOCK_TIMEOUT):
+        with self.call.locked(Lock.FREEZE.of(self.vm.name), LOCK_TIMEOUT):
             with self.pinned():
-                self.call.run.write(thaw.mark(self.vm.name), "")
+                self.call.run.write(Run.FREEZING / self.vm.name, "")
             frozen = self.freeze()  # after a failure, clean_up() thaws the guest or starts kc-thaw@VM.service
             return self.attach_paused(attach, then), self.thaw(frozen)
 
@@ -112,7 +113,7 @@ class LiveGuest:
     def locked(self, timeout: float) -> Iterator[None]:
         """Take the guest's lock. First resume it, or pausing() would blame a killed command's pause on the user."""
         self.resume()
-        with self.call.locked(f"lock/{self.vm.name}", timeout):
+        with self.call.locked(Lock.GUEST.of(self.vm.name), timeout):
             yield
 
     @contextmanager
@@ -126,7 +127,7 @@ class LiveGuest:
     def cannot_freeze(self) -> str:
         if self.vm.freeze == "no":
             return "its configuration has `freeze = no`"
-        if self.call.run.has(thaw.mark(self.vm.name)):
+        if self.call.run.has(Run.FREEZING / self.vm.name):
             return "its agent has not answered since the last freeze"
         try:
             return agent.cannot_freeze(self.folder) if self.is_running() else "it is paused"

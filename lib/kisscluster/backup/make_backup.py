@@ -22,6 +22,7 @@ from kisscluster.base.definition_text import skip_mistake
 from kisscluster.base.definition_yaml import read_keys, read_text
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.signals import Signalled
+from kisscluster.base.state_names import Lock
 from kisscluster.hypervisor.block_filters import Disk
 from kisscluster.hypervisor.hardware import EXTRA_VOLUMES
 
@@ -119,7 +120,7 @@ def back_up(backup: DiskCopy, where: Store | None, tries: int = TRIES) -> tuple[
     """Return the backup's location, and whether the file systems were frozen."""
     call, local, vm, target = backup.call, backup.local, backup.vm, None
     try:
-        with call.locked(f"lock/{vm.name}:backup", 0):
+        with call.locked(Lock.BACKUP.of(vm.name), 0):
             found, guest = Contents(local, where).read(), guest_of(local, vm)
             last = check_last(backup, found, guest) if where else None
             if last and call.options.nightly and last.stop == backup.stop != NONE and not is_damaged(local, vm):

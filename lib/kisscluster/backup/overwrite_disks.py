@@ -14,6 +14,7 @@ from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import as_value
+from kisscluster.base.state_names import Flags, Lock, Run
 from kisscluster.base.systemd import unit, wait_for
 from kisscluster.cluster.act import drbd
 from kisscluster.cluster.commands.disk_role import PROMOTE_TIMEOUT, demote, promote_once
@@ -38,7 +39,7 @@ def rewriting(call: Call, local: LocalNode, vm: Vm, command: str, now: bool = Fa
     the administrator had stopped it. `now`: power the guest off instead of shutting it down.
     """
     check_allowed(local, vm)
-    with call.locked(f"lock/{vm.name}:rewrite", 0):
+    with call.locked(Lock.REWRITE.of(vm.name), 0):
         prepare(call, local, vm, command, now)
         devices = {int(os.path.basename(path)): path for path in kernel.volumes(vm.name)}
         try:
@@ -50,20 +51,20 @@ def rewriting(call: Call, local: LocalNode, vm: Vm, command: str, now: bool = Fa
             advice = f"{vm.name} stays down until this command succeeds: {command}"
             raise Failure(failure.status, f"{failure}\n{advice}") from None
         finally:
-            with call.locked(f"lock/{vm.name}"):
+            with call.locked(Lock.GUEST.of(vm.name)):
                 ended = demote(call, vm.name, clock.monotonic() + ROLE_TIMEOUT)
         if ended.status:
             # a leftover child process may still have the device open and write to it
             raise Failure(Exit.AGAIN, f"{vm.name}: drbdadm secondary: {ended.status}: {ended.message}")
         clear_failure(call, local, vm.name)
-        finished = set_flag(call, local, f"unfinished/{vm.name}", False)
+        finished = set_flag(call, local, Flags.UNFINISHED / vm.name, False)
     # If this node died before the peer knows, the guest would not fail over
     wait_for_peer(call, local, lambda: peers_flag(local, vm.name) >= finished, local.config.deadtime)
 
 
 def prepare(call: Call, local: LocalNode, vm: Vm, command: str, now: bool) -> None:
     node, facts = facts_of(local, vm)
-    mark, text = f"unfinished/{vm.name}", f"{local.config.me.name} {storable(command)}"
+    mark, text = Flags.UNFINISHED / vm.name, f"{local.config.me.name} {storable(command)}"
     nothing_written = facts.untouched and not facts.begun_there
     intact = not facts.unfinished or nothing_written
     mine = set_flag(call, local, mark, True, text + NOT_BEGUN if intact else text)
@@ -109,7 +110,7 @@ def storable(command: str) -> str:
 
 
 def peers_flag(local: LocalNode, vm: str) -> Flag:
-    return Flag.parse(local.run.read(f"peer/local/unfinished/{vm}"))
+    return Flag.parse(local.run.read(Run.LOCAL.peer / (Flags.UNFINISHED / vm)))
 
 
 def wait_for_peer(call: Call, local: LocalNode, has_flag: Callable[[], bool], seconds: float) -> bool:
@@ -129,7 +130,7 @@ def await_flag(call: Call, local: LocalNode, vm: str, mine: Flag) -> None:
     peer = local.config.peer.name
 
     def has_flag() -> bool:
-        if read_flag(local, f"unfinished/{vm}") != mine:
+        if read_flag(local, Flags.UNFINISHED / vm) != mine:
             raise Failure(Exit.AGAIN, f"{vm}: {peer} has just begun to overwrite its disks, too")
         theirs = peers_flag(local, vm)
         return theirs.yes and theirs.counter == mine.counter
@@ -144,7 +145,7 @@ def promote_disk(call: Call, local: LocalNode, vm: Vm) -> None:
     for kind in ("vm", "promote"):  # also cancels jobs that systemd has queued
         wait_for(call.runner, "stop", unit(kind, vm.name), ROLE_TIMEOUT)
     end = clock.monotonic() + ROLE_TIMEOUT
-    with call.locked(f"lock/{vm.name}"):
+    with call.locked(Lock.GUEST.of(vm.name)):
         if call.dry:
             drbd.primary(call.runner, vm.name)
             return
@@ -161,7 +162,7 @@ def promote_disk(call: Call, local: LocalNode, vm: Vm) -> None:
                 status = promote_once(call, local, vm, found.kind == GO_ALONE)
                 call.runner.timeout = before
                 if status == 0:
-                    call.remove(local.run, f"claim/{vm.name}")
+                    call.remove(local.run, Run.CLAIM / vm.name)
                     return
             elif found.kind == CLAIM:
                 claim(call, local, vm)

@@ -27,7 +27,8 @@ from kisscluster.base.cli import Call, error_text
 from kisscluster.base.config import Vm, load_vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import is_vm_name
-from kisscluster.cluster.for_tools import thaw
+from kisscluster.base.state_names import Lock, Run
+from kisscluster.base.state_types import RunPattern
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode
@@ -36,18 +37,23 @@ from kisscluster.toolkit.peer_ssh import ask_peer
 PEER_TIMEOUT = 30.0
 
 
+def _is_any_held(local: LocalNode, kind: RunPattern) -> bool:
+    locks = [Lock.FOLDER / name for name in local.run.names(Lock.FOLDER)]
+    return any(local.run.locked(lock) for lock in locks if kind.matches(lock))
+
+
 def is_restoring(local: LocalNode) -> bool:
     """kc-restore takes its lock on both nodes."""
-    return any(local.run.locked(f"lock/{name}") for name in local.run.names("lock") if name.endswith(":restore"))
+    return _is_any_held(local, Lock.RESTORE)
 
 
 def is_backing_up(local: LocalNode) -> bool:
     """Whether either node is making a backup. If the peer does not answer, the store's own lock has to do."""
-    if any(local.run.locked(f"lock/{name}") for name in local.run.names("lock") if name.endswith(":backup")):
+    if _is_any_held(local, Lock.BACKUP):
         return True
     if not state_files.node_facts(local).alive:
         return False
-    answer = ask_peer(local, f"ls {shlex.quote(local.run.path(thaw.CHANGED))}", clock.monotonic() + PEER_TIMEOUT)
+    answer = ask_peer(local, f"ls {shlex.quote(local.run.path(Run.BACKUP))}", clock.monotonic() + PEER_TIMEOUT)
     return not answer.status and any(map(is_vm_name, answer.stdout.split()))
 
 
@@ -149,7 +155,7 @@ def after_backup(call: Call, found: Contents, store: Store, vm: Vm, guest: Guest
         if pruning.old.get(vm.name) and store.needs_pruning and not unpruned_since(local, vm.name):
             pruning.records[f"{PRUNE_WANTED}/{vm.name}"] = ""
         names = {vm.name, *(one.vm for one in pruning.old.get(vm.name, ()))}
-        if not any(call.run.locked(f"lock/{name}:restore") for name in names):  # the next backup deletes them
+        if not any(call.run.locked(Lock.RESTORE.of(name)) for name in names):  # the next backup deletes them
             with suppress(Locked):
                 pruning.delete()
     except (Failure, OSError) as failure:

@@ -20,6 +20,7 @@ from kisscluster.base.config import Vm, vm_names
 from kisscluster.base.confirmation import await_yes, confirm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import printable
+from kisscluster.base.state_names import Flags, Lock
 from kisscluster.base.systemd import unit
 from kisscluster.cluster.commands.flags import set_flag
 from kisscluster.cluster.commands.starting import start_guest
@@ -62,7 +63,7 @@ class Restore:
 
     @property
     def interrupted(self) -> bool:
-        mark = read_flag(self.local, f"unfinished/{self.name}")
+        mark = read_flag(self.local, Flags.UNFINISHED / self.name)
         return mark.yes and ROLLBACK not in mark.text
 
     def draw(self, what: str, total: int, done: int) -> None:
@@ -108,14 +109,14 @@ class Restore:
 
     def create(self, found: Found) -> None:
         """Create the guest with empty disks. The flag `unfinished` keeps it down until they are written."""
-        call, local, mark = self.call, self.local, f"unfinished/{self.name}"
+        call, local, mark = self.call, self.local, Flags.UNFINISHED / self.name
         mine = set_flag(call, local, mark, True, f"{local.config.me.name} {storable(self.again)}")
         try:
             await_flag(call, local, self.name, mine)
             was_stopped = self.member is not None and not self.member.runs
             stays = self.is_clone or was_stopped or bool(self.definition.lacking())
-            if read_flag(local, f"stopped/{self.name}").yes != stays:  # may be left from an earlier guest
-                set_flag(call, local, f"stopped/{self.name}", stays)
+            if read_flag(local, Flags.STOPPED / self.name).yes != stays:  # may be left from an earlier guest
+                set_flag(call, local, Flags.STOPPED / self.name, stays)
             if not call.dry:
                 self.definition.write(call, str(self.backup), found.defaults, self.retention())
             call.draw(f"{self.name}: kc-configure creates its disks")
@@ -194,7 +195,7 @@ def restore_lock(job: Restore) -> Iterator[None]:
 
     If two restores begin at once, each holds its own node's lock. The first node waits and the second gives up.
     """
-    call, local, lock = job.call, job.local, f"lock/{job.of}:restore"
+    call, local, lock = job.call, job.local, Lock.RESTORE.of(job.of)
     me, peer = local.config.me, local.config.peer
     timeout = PEER_LOCK_TIMEOUT if me == local.config.nodes[0] else 0
     with call.locked(lock, 0):
@@ -256,7 +257,7 @@ def start(job: Restore) -> int:
     call, local = job.call, job.local
     if call.dry and job.name not in vm_names(local.config):
         return Exit.OK
-    if not (job.is_clone or read_flag(local, f"stopped/{job.name}").yes):
+    if not (job.is_clone or read_flag(local, Flags.STOPPED / job.name).yes):
         call.timeout = START_TIMEOUT
         return start_guest(call, local, good_vm(local, job.name))
     call.log(f"{job.name} {'would be' if call.dry else 'is'} restored, and stays stopped until: kc-vm-start {job.name}")

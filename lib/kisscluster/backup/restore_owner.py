@@ -14,6 +14,7 @@ from kisscluster.base import clock
 from kisscluster.base.cli import Call
 from kisscluster.base.config import Vm, vm_names
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.state_names import Flags
 from kisscluster.cluster.commands.arguments import checked_vm_name
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.last_good_config import known_vms
@@ -85,7 +86,7 @@ def adopt(call: Call, local: LocalNode, vm: Vm, saved: Saved) -> None:
 def note_unchanged(call: Call, local: LocalNode, vm: Vm, saved: Saved) -> None:
     """A guest that stays stopped with the data of its last backup needs no new one."""
     last, label = last_backup.in_store(local, vm), saved.label
-    if not last or not label or not read_flag(local, f"stopped/{vm.name}").yes:
+    if not last or not label or not read_flag(local, Flags.STOPPED / vm.name).yes:
         return
     is_whole = set(kernel.sizes(vm.name)) <= {*saved.planned, *vm.backup_skip}
     if is_whole and (last.pair, last.serial) == (label.pair, label.serial):

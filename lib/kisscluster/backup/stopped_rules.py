@@ -5,6 +5,7 @@ import zlib
 from contextlib import suppress
 
 from kisscluster.base.config import Vm
+from kisscluster.base.state_names import Flags, Run
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.state_files import LocalNode, read_flag
@@ -41,9 +42,9 @@ def is_our_turn(node: NodeFacts, vm: VmFacts) -> bool:
 
 def stop_mark(local: LocalNode, vm: Vm) -> str:
     """It changes when the guest has run, was restored, or has other settings or disks."""
-    stopped, unfinished = (read_flag(local, f"{flag}/{vm.name}") for flag in ("stopped", "unfinished"))
+    stopped, unfinished = (read_flag(local, flag / vm.name) for flag in (Flags.STOPPED, Flags.UNFINISHED))
     parts: list[object] = [stopped.counter, unfinished.counter, vm.edition, vm.backup_skip, kernel.sizes(vm.name)]
-    for mark in () if stopped.yes else ("local/off", "local/failed", "peer/local/off", "peer/local/failed"):
+    for mark in () if stopped.yes else (Run.OFF, Run.FAILED, Run.OFF.peer, Run.FAILED.peer):
         with suppress(OSError):
-            parts.append(os.stat(local.run.path(f"{mark}/{vm.name}")).st_mtime_ns)
+            parts.append(os.stat(local.run.path(mark / vm.name)).st_mtime_ns)
     return f"{zlib.crc32(repr(parts).encode()):08x}"

@@ -17,7 +17,9 @@ from kisscluster.base import journal
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.node_names import Names
 from kisscluster.base.run import Runner
-from kisscluster.base.state import State, printable, state_folder
+from kisscluster.base.state import File, Files, RunState, State, VarState, printable, state_folder
+from kisscluster.base.state_names import Run
+from kisscluster.base.state_types import RunFile, RunFolder
 
 Work = Callable[["Call"], int]
 MAX_LINE_LENGTH = 4000  # characters; another program's error output can be megabytes long
@@ -33,8 +35,8 @@ class Call:
         self.program = program
         self.words = sys.argv[1:]  # the arguments as typed
         self.options = options
-        self.run = State(options.run_dir)
-        self.state = State(state_folder())
+        self.run: RunState = State(options.run_dir)
+        self.state: VarState = State(state_folder())
         self.config_file: str = options.config
         self.dry: bool = options.dry_run
         self.timeout: float = options.timeout
@@ -89,37 +91,37 @@ class Call:
     def named(self, text: str) -> str:
         return self.names.put(text) if self.names else text
 
-    def write(self, state: State, name: str, text: str, durable: bool = False) -> bool:
+    def write(self, state: Files[File, Any], name: File, text: str) -> bool:
         """Write a state file, or print the command in a dry run. Return True if it changed."""
         if state.read(name) == text:
             return False
         path = shlex.quote(state.path(name))
         if self.runner.announce(f"printf '%s\\n' {shlex.quote(text)} > {path}"):
-            return state.write(name, text, durable)
+            return state.write(name, text)
         return True
 
-    def remove(self, state: State, name: str, durable: bool = False) -> bool:
+    def remove(self, state: Files[File, Any], name: File) -> bool:
         """Remove a state file, or print the command in a dry run. Return True if it was removed."""
         if state.has(name) and self.runner.announce(shlex.join(["rm", "-f", state.path(name)])):
-            return state.remove(name, durable)
+            return state.remove(name)
         return False
 
-    def write_or_remove(self, state: State, name: str, text: str) -> bool:
+    def write_or_remove(self, state: Files[File, Any], name: File, text: str) -> bool:
         """Write the state file, or remove it if `text` is empty. Return True if it changed."""
         return self.write(state, name, text) if text else self.remove(state, name)
 
-    def write_folder(self, state: State, folder: str, facts: Mapping[str, str]) -> None:
+    def write_folder(self, state: RunState, folder: RunFolder, facts: Mapping[str, str]) -> None:
         """Make `folder` contain exactly these state files."""
         for name in {*facts, *state.names(folder)}:
-            self.write_or_remove(state, f"{folder}/{name}", facts.get(name, ""))
+            self.write_or_remove(state, folder / name, facts.get(name, ""))
 
-    def locked(self, name: str, timeout: float | None = None) -> AbstractContextManager[None]:
+    def locked(self, name: RunFile, timeout: float | None = None) -> AbstractContextManager[None]:
         """Take an exclusive lock, except in a dry run."""
         return nullcontext() if self.dry else self.run.lock(name, self.timeout if timeout is None else timeout)
 
     def wake(self, name: str) -> None:
         """Trigger the path unit that watches wake/NAME."""
-        flag = f"wake/{name}"
+        flag = Run.WAKE / name
         if not self.run.has(flag) and self.runner.announce(shlex.join(["touch", self.run.path(flag)])):
             self.run.flag(flag)
 

@@ -12,12 +12,12 @@ from typing import Any
 
 from kisscluster.base.atomic_write import replace
 from kisscluster.base.config_text import contents
-from kisscluster.base.state import State
+from kisscluster.base.state import RunState
+from kisscluster.base.state_names import Run
 
 Keys = dict[str, tuple[str, str]]  # key: (configobj check, expected value for error messages)
 Values = dict[str, Any]
 
-FILE = "understood"
 MAX_SIZE = 16 << 20  # bytes
 # A change to one of these files invalidates the cache.
 PARSER_FILES = ("config.py", "config_checks.py", "config_parser.py", "config_text.py", "cpu_levels.py", "state.py")
@@ -43,17 +43,17 @@ def parser_digest() -> str:
 def load_cache(run_dir: str) -> None:
     """Load the cache once per command. If it is missing or damaged, the files are parsed again."""
     with suppress(OSError, ValueError, KeyError, TypeError, RecursionError):
-        with open(f"{run_dir}/{FILE}", "rb") as stream:
+        with open(f"{run_dir}/{Run.CONFIG_CACHE}", "rb") as stream:
             cached = json.loads(stream.read(MAX_SIZE).decode())
         if cached["by"] == parser_digest():
             TEXTS.update(cached["texts"])
 
 
-def save_cache(run: State, files: list[str]) -> None:
+def save_cache(run: RunState, files: list[str]) -> None:
     """Write the cache. Only root may read it, because a fence command may contain a password."""
     found = set()
     for file in files:
         with suppress(OSError):  # reported elsewhere; the other files are still cached
             found.add(contents(file).decode("latin-1"))
     texts = {key: values for key, values in TEXTS.items() if key.partition(":")[2] in found}
-    replace(run.path(FILE), json.dumps({"by": parser_digest(), "texts": texts}).encode("ascii"), mode=0o600)
+    replace(run.path(Run.CONFIG_CACHE), json.dumps({"by": parser_digest(), "texts": texts}).encode("ascii"), mode=0o600)

@@ -3,14 +3,14 @@
 from contextlib import suppress
 
 from kisscluster.base.run import Completed
-from kisscluster.base.state import State
+from kisscluster.base.state import RunState
+from kisscluster.base.state_types import RunFile
 
 MAX_LENGTH = 4000  # characters
 
 
-def keep_output(run: State, name: str, ended: Completed) -> str:
-    """Write it to lock/NAME, which only root can read. Return the end of a sentence about the command."""
-    file = f"lock/{name}"
+def keep_output(run: RunState, file: RunFile, ended: Completed) -> str:
+    """`file` is below lock/, which only root can read. Return the end of a sentence about the command."""
     with suppress(OSError):
         run.write(file, ended.message[-MAX_LENGTH:])
     return f"ended with {ended.status}; its output is in {run.path(file)}"

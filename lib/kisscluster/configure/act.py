@@ -15,6 +15,9 @@ from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.config import vm_names
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import State, system_path
+from kisscluster.base.state_names import Flags, Lock, Run, Var, planned_file
+from kisscluster.base.state_types import FlagName
+from kisscluster.cluster.commands import markers
 from kisscluster.cluster.commands.disk_role import demote
 from kisscluster.cluster.commands.flags import clear_failure, set_flag
 from kisscluster.cluster.decide.drbd_state import Drbd
@@ -22,10 +25,8 @@ from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.configure import disks
 from kisscluster.configure.decide import resource_text, steps
-from kisscluster.configure.decide.facts import IMPORT
 from kisscluster.configure.decide.progress import progress
 from kisscluster.configure.disks import change
-from kisscluster.configure.observe import UNFINISHED
 from kisscluster.hypervisor.hardware import volume_name
 
 PIECE_TIMEOUT = 86400.0  # seconds; a piece is a hundredth of a large image, and may come from a slow USB disk
@@ -61,13 +62,15 @@ class Actor:
         call, state = self.call, self.local.state
         match step:
             case steps.Mark(present=True):
-                state.write(step.name, step.text, durable=True)
+                state.write(planned_file(step.name), step.text)
+            case steps.Mark() if step.name.startswith(Var.AHEAD.prefix):
+                markers.drop_ahead(call, self.local, os.path.basename(step.name))
             case steps.Mark():
-                state.remove(step.name, durable=True)
+                state.remove(planned_file(step.name))
             case steps.MoveMark():
-                os.rename(state.path(step.old), state.path(step.new))
+                os.rename(state.path(planned_file(step.old)), state.path(planned_file(step.new)))
             case steps.ClearFlag():
-                set_flag(call, self.local, step.name, False)
+                set_flag(call, self.local, FlagName(step.name), False)
             case steps.Demote():
                 self._demote(step.guest)
             case steps.Release():
@@ -103,13 +106,14 @@ class Actor:
     @contextmanager
     def _primary(self, name: str) -> Iterator[None]:
         """The lock keeps kc-promote and kc-demote out. The disk becomes secondary even if this process is killed."""
-        with self.call.locked(f"lock/{name}"), Undo(lambda _: self._demote(name)):
+        with self.call.locked(Lock.GUEST.of(name)), Undo(lambda _: self._demote(name)):
             change(self.call, "drbdadm", "primary", name)
             yield
 
     def _release(self, step: steps.Release) -> None:
         file = system_path(resource_text.FILE.format(step.name))
-        State(self.local.config.vm_folder).remove(f"{step.name}.conf", durable=True)
+        if State(self.local.config.vm_folder).remove(f"{step.name}.conf"):
+            State.sync(self.local.config.vm_folder)
         if os.path.exists(file):
             change(self.call, "drbdadm", "down", step.name)
             if step.save:
@@ -117,7 +121,7 @@ class Actor:
             os.unlink(file)
 
     def _attach(self, step: steps.Attach) -> None:
-        call, name, note = self.call, step.guest, f"{UNFINISHED}/{steps.note(step.guest)}"
+        call, name, note = self.call, step.guest, Run.CONFIGURE / steps.note(step.guest)
         self.local.run.write(note, "")
         if step.text:  # an error in one file makes drbdadm fail for all guests
             call.runner.do("/lib/drbd/drbdadm-84", "-c", "-", "dump", given=step.text).checked("its DRBD resource")
@@ -174,7 +178,7 @@ class Actor:
     def _grow(self, step: steps.Grow) -> str:
         """DRBD first, then QEMU. A QEMU that starts later sees the new size by itself."""
         name, words = step.guest, ""
-        note = f"{UNFINISHED}/{steps.note(name, step.volume)}"
+        note = Run.CONFIGURE / steps.note(name, step.volume)
         # the resource may have come up only a moment ago
         self._wait_for_drbd(name, lambda state: state.connected or _has_size(step), self._left(CONNECT_TIMEOUT))
         if not (state := kernel.read().get(name)):
@@ -219,7 +223,7 @@ class Actor:
 
     def _copy(self, step: steps.CopyPiece) -> None:
         """The plan may be hours old, and a playbook on another machine may have finished this guest."""
-        if not self.local.state.has(IMPORT + step.guest) or step.guest in vm_names(self.local.config):
+        if not self.local.state.has(Var.IMPORT.of(step.guest)) or step.guest in vm_names(self.local.config):
             raise Failure(Exit.UNSAFE, f"the guest was filled {MEANWHILE}")
         with self._primary(step.guest):
             done = self.call.runner.do(*step.argv, timeout=PIECE_TIMEOUT)
@@ -230,8 +234,8 @@ class Actor:
             self.progress.append(progress(step.guest, step.done, step.total, speed))
 
     def _permit(self, name: str) -> None:
-        if state_files.read_flag(self.local, f"stopped/{name}").yes:
-            set_flag(self.call, self.local, f"stopped/{name}", False)
+        if state_files.read_flag(self.local, Flags.STOPPED / name).yes:
+            set_flag(self.call, self.local, Flags.STOPPED / name, False)
         clear_failure(self.call, self.local, name)
 
     def _define(self, step: steps.Define) -> None:
@@ -247,13 +251,13 @@ class Actor:
         seconds = 0 if node.stale or node.maintenance else self._left(START_TIMEOUT)
 
         def place() -> str:
-            places = {f"local/running/{name}": config.me.name, f"peer/local/running/{name}": config.peer.name}
+            places = {Run.RUNNING / name: config.me.name, Run.RUNNING.peer / name: config.peer.name}
             return next((node for file, node in places.items() if run.has(file)), "")
 
         def boots() -> bool:
             return not self.call.runner.do("kc-monitor", name, "boot", step.iso).status
 
-        wait_until(lambda: place() or run.has(f"local/failed/{name}"), seconds)
+        wait_until(lambda: place() or run.has(Run.FAILED / name), seconds)
         words = f"runs on {place()}" if place() else "does not run yet: see kc-status"
         if not step.iso:
             return words

@@ -12,6 +12,7 @@ from kisscluster.base.definition_text import NUMBERS
 from kisscluster.base.definition_yaml import read_keys
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import printable
+from kisscluster.base.state_names import Lock, Var
 from kisscluster.cluster.commands.arguments import load_node
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.configure.act import Actor
@@ -23,8 +24,7 @@ from kisscluster.configure.observe import look
 
 CLASS = "//class"  # no guest, file or disk has this name
 CLASSES = {name: kind for module in (facts, steps) for name, kind in vars(module).items() if is_dataclass(kind)}
-# A round continues when its caller has died. The next run waits for it, so that it plans from what the round has left.
-LOCK, TIMEOUT = "lock/configure:round", 900.0  # seconds, also for each program
+TIMEOUT = 900.0  # seconds for the lock, and for each program
 
 
 def encode(value: object) -> str:
@@ -53,7 +53,7 @@ def retired_identity(local: LocalNode, name: str) -> str:
     entry = read_keys(f"{local.config.definitions}/{NUMBERS}").get(name, {})
     if entry_errors(name, entry) or not (volumes := Record.of(entry).volumes):
         return ""
-    return (local.state.read(f"{facts.REGISTER}/{owner_key(volumes[0].path)}") or "").partition(" ")[2]
+    return (local.state.read(Var.REGISTER / owner_key(volumes[0].path)) or "").partition(" ")[2]
 
 
 def take(call: Call, local: LocalNode, todo: list[steps.Step]) -> dict[str, Any]:
@@ -82,7 +82,8 @@ def serve(
         local = load_node(call)
         if local.config.mistake:
             raise Failure(Exit.CONFIG, local.config.mistake)
-        with call.locked(LOCK):
+        # A round continues when its caller has died. The next run waits, and plans from what the round has left.
+        with call.locked(Lock.CONFIGURE_ROUND):
             if verb == "look":
                 version = [int(number) for number in VERSION.split(".")]
                 return encode({"facts": look(call, local, facts.Request(**given)), "version": version})

@@ -10,6 +10,8 @@ from kisscluster.base.config import vm_names
 from kisscluster.base.definition_yaml import read_text
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import system_path
+from kisscluster.base.state_names import Flags, Run, Var
+from kisscluster.base.state_types import VarFolder
 from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.decide.first_copy import JUST_CREATED
 from kisscluster.cluster.observe import kernel, state_files
@@ -17,7 +19,7 @@ from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.configure import disks
 from kisscluster.configure.decide import stages
 from kisscluster.configure.decide.definitions import EXTRA_SIZE, Copy, Definition, Folder
-from kisscluster.configure.decide.facts import IMPORT, REGISTER, Data, Image, Node, Request, Resource, Volume
+from kisscluster.configure.decide.facts import Data, Image, Node, Request, Resource, Volume
 from kisscluster.configure.decide.numbers import Record, entry_errors
 from kisscluster.hypervisor import hardware, machine_types
 from kisscluster.images import api as images
@@ -25,8 +27,6 @@ from kisscluster.images import api as images
 USABLE = ("Outdated", "Consistent", "UpToDate")
 NVRAM_HEADER = hardware.VARIABLES.to_bytes(8, "little") + b"_FVH"  # from byte 32 on; the 2 MB firmware has another
 TPM_MAGIC = b"nilmptws"  # the first bytes of swtpm's state
-# A folder below /run/kisscluster, for steps whose absence no other fact would show. A reboot has their effect, too.
-UNFINISHED = "configure"
 
 
 def look(call: Call, local: LocalNode, request: Request) -> Node:
@@ -39,9 +39,9 @@ def look(call: Call, local: LocalNode, request: Request) -> Node:
     states = kernel.read()
     node.resources = dict(_resources(call, node.name, states))
     node.marks, node.flags = _marks(local), _flags(local)
-    node.register = {name: local.state.read(f"{REGISTER}/{name}") or "" for name in local.state.names(REGISTER)}
+    node.register = {name: local.state.read(Var.REGISTER / name) or "" for name in local.state.names(Var.REGISTER)}
     node.random = os.urandom(16).hex()
-    node.unfinished = set(local.run.names(UNFINISHED))
+    node.unfinished = set(local.run.names(Run.CONFIGURE))
     node.running = _running(call, node, states)
     disks.add_volumes(call, node)
     for definition in folder.chosen:
@@ -75,17 +75,17 @@ def _resources(call: Call, node: str, states: Mapping[str, Drbd]) -> Iterator[tu
 
 
 def _marks(local: LocalNode) -> set[str]:
-    folders = {*stages.REMOVED_WITH_DISKS, *stages.MOVED_BY_RENAME} - {IMPORT}
-    imports = {name for name in local.state.names(".") if name.startswith(IMPORT)}
-    return imports | {folder + name for folder in folders for name in local.state.names(folder)}
+    folders = {*stages.REMOVED_WITH_DISKS, *stages.MOVED_BY_RENAME} - {Var.IMPORT}
+    imports = {name for name in local.state.names(Var.TOP) if name.startswith(Var.IMPORT)}
+    return imports | {folder + name for folder in folders for name in local.state.names(VarFolder(folder))}
 
 
 def _flags(local: LocalNode) -> set[str]:
     return {
-        f"{kind}/{name}"
-        for kind in ("unfinished", "stopped")
-        for name in {*local.state.names(f"words/{kind}"), *local.run.names(f"peer/local/{kind}")}
-        if state_files.read_flag(local, f"{kind}/{name}").yes
+        kind / name
+        for kind in (Flags.UNFINISHED, Flags.STOPPED)
+        for name in {*local.state.names(Var.WORDS.folder(kind)), *local.run.names(Run.LOCAL.peer.folder(kind))}
+        if state_files.read_flag(local, kind / name).yes
     }
 
 
@@ -95,7 +95,7 @@ def _running(call: Call, node: Node, states: Mapping[str, Drbd]) -> set[str]:
     lines = disks.output(call, *listing, "kc-vm@*.service").splitlines()
     units = {line.split()[0].removeprefix("kc-vm@").removesuffix(".service") for line in lines if line.strip()}
     primary = {name for name, state in states.items() if state.primary}
-    return units | {name for name in primary if name in node.confs or IMPORT + name not in node.marks}
+    return units | {name for name in primary if name in node.confs or Var.IMPORT.of(name) not in node.marks}
 
 
 def _add_disks(call: Call, node: Node, definition: Definition, folder: Folder) -> None:

@@ -6,7 +6,6 @@ from kisscluster.base.state import as_value
 from kisscluster.cluster.decide.operator_flags import Flag
 from kisscluster.cluster.for_tools import drill_hooks
 
-RESULT, PROGRESS, NOTE = drill_hooks.RESULT, drill_hooks.PROGRESS, drill_hooks.NOTE
 ASKS, EMPTYING, RESETS = drill_hooks.ASKS, "emptying", "resets"  # the phases of the node that is reset
 JOINED, READY, ARMED = "joined", "ready", "armed"  # those of its peer
 UNITS = (("day", 86400), ("hour", 3600), ("minute", 60))

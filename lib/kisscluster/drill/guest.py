@@ -14,13 +14,15 @@ from kisscluster.base.config import MAX_NICS, Config, Vm, derived_mac
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.node_names import quoted
 from kisscluster.base.state import State, system_path
+from kisscluster.base.state_names import Flags, Run, Var
 from kisscluster.base.systemd import enqueue, unit
 from kisscluster.cluster.act import drbd
+from kisscluster.cluster.commands import markers
 from kisscluster.cluster.commands.flags import set_flag
 from kisscluster.cluster.decide.migrate import FIRST_PORT, PORTS
 from kisscluster.cluster.for_tools.drill_hooks import DRILL_GUEST as NAME
 from kisscluster.cluster.observe import kernel
-from kisscluster.cluster.observe.last_good_config import GOOD, RUNNING, known_vms
+from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, read_flag
 from kisscluster.hypervisor import qemu
 
@@ -31,7 +33,6 @@ CODE = bytes.fromhex(  # guest.s
 SECTOR, DISK_SIZE, MEMORY = 512, 4 << 20, 32  # bytes, bytes, MiB
 # The last port for live migration is open in the firewall. Only a guest with this minor would use it.
 MINOR, PORT = PORTS - 1, FIRST_PORT + PORTS - 1
-IMAGE, DEVICE = "drill/image", "drill/disk"
 STOP_TIMEOUT = 15.0  # seconds
 HEADER = "# Written by kc-drill, and removed when the drill ends.\n"
 RESOURCE = """\
@@ -46,8 +47,9 @@ resource {name} {{
   on {nodes[1].name} {{ address {nodes[1].storage}:{port}; }}
 }}
 """
-RUN_FILES = "local/running local/failed local/off local/unready local/unmovable local/definition claim pending begun"
-LASTING_FILES = (f"ahead/{NAME}", f"same/{NAME}", f"split-brain/{NAME}")
+RUN_FILES = (
+    Run.RUNNING, Run.FAILED, Run.OFF, Run.UNREADY, Run.UNMOVABLE, Run.DEFINITION, Run.CLAIM, Run.PENDING, Run.BEGUN,
+)
 
 
 def real_guests(local: LocalNode) -> list[Vm]:
@@ -91,7 +93,7 @@ def must(call: Call, *argv: str) -> str:
 
 def make_disk(call: Call, local: LocalNode) -> None:
     """Both nodes make the same image, so no resync is needed."""
-    image, device = local.run.path(IMAGE), local.run.path(DEVICE)
+    image, device = local.run.path(Run.DRILL_IMAGE), local.run.path(Run.DRILL_DEVICE)
     os.makedirs(os.path.dirname(image), exist_ok=True)
     replace(image, CODE.ljust(SECTOR - 2, b"\0") + b"\x55\xaa", mode=0o600)
     os.truncate(image, DISK_SIZE)
@@ -121,15 +123,15 @@ def configuration(local: LocalNode, home: str) -> str:
 
 
 def define(call: Call, local: LocalNode, home: str) -> None:
-    if read_flag(local, f"stopped/{NAME}").yes:  # kc-vm-stop was typed during an earlier drill
-        set_flag(call, local, f"stopped/{NAME}", False)
+    if read_flag(local, Flags.STOPPED / NAME).yes:  # kc-vm-stop was typed during an earlier drill
+        set_flag(call, local, Flags.STOPPED / NAME, False)
     replace(config_file(local.config), configuration(local, home).encode(), synced=True)
     call.wake("quorum")
 
 
 def counters(local: LocalNode) -> tuple[int, int]:
     """The guest's writes and boots, read from this node's copy below DRBD."""
-    with open(local.run.path(IMAGE), "rb", buffering=0) as image:
+    with open(local.run.path(Run.DRILL_IMAGE), "rb", buffering=0) as image:
         writes, boots = struct.unpack("<II", os.pread(image.fileno(), 8, SECTOR))
     return writes, boots
 
@@ -151,7 +153,7 @@ def _stop(call: Call, local: LocalNode) -> None:
     """Do not wait for systemd's job: during a shutdown it runs only after this command."""
     units, process = [unit("vm", NAME), unit("promote", NAME)], qemu.Process(local.run, NAME)
     if not process.gone(0):
-        local.run.write(f"local/stopping/{NAME}", "")
+        local.run.write(Run.STOPPING / NAME, "")
         with suppress(Failure), qemu.connect(local.run.root, NAME, 2.0) as qmp:
             qmp.execute("quit")
         if not process.gone(5.0):
@@ -170,28 +172,30 @@ def remove(call: Call, local: LocalNode) -> None:
 
     A running guest is stopped even earlier: its unit reads the configuration, and would log an error without it.
     """
-    if local.run.has(IMAGE) and local.run.has(f"local/running/{NAME}"):
+    if local.run.has(Run.DRILL_IMAGE) and local.run.has(Run.RUNNING / NAME):
         with suppress(OSError):
-            local.run.write(f"local/off/{NAME}", "")
+            local.run.write(Run.OFF / NAME, "")
             _stop(call, local)
-    copies = [local.state.path(f"{folder}/vm/{NAME}.conf") for folder in (GOOD, RUNNING)]
+    copies = [local.state.path(folder / f"vm/{NAME}.conf") for folder in (Var.GOOD, Var.GOOD_RUNNING)]
     _unlink(config_file(local.config), *copies)
-    if os.path.exists(resource_file()) and (local.run.has(IMAGE) or NAME in kernel.read()):
+    if os.path.exists(resource_file()) and (local.run.has(Run.DRILL_IMAGE) or NAME in kernel.read()):
         _stop(call, local)
         done = drbd.down(call.runner, NAME)
         if done.status and NAME in kernel.read():
             raise Failure(Exit.AGAIN, f"the drill's disk is still in use: {done.message}")
     _unlink(resource_file(), *copies)
-    if local.run.has(IMAGE):
-        loops = call.runner.query("losetup", "--noheadings", "--output", "NAME", "--associated", local.run.path(IMAGE))
+    if local.run.has(Run.DRILL_IMAGE):
+        image = local.run.path(Run.DRILL_IMAGE)
+        loops = call.runner.query("losetup", "--noheadings", "--output", "NAME", "--associated", image)
         for device in loops.stdout.split():
             call.runner.do("losetup", "--detach", device)
     for tap in qemu.own_interfaces(NAME, kernel.interfaces_with("tun_flags")):
         call.runner.do("ip", "link", "delete", tap)
-    for name in LASTING_FILES:
-        local.state.remove(name, durable=True)
-    for name in [*(f"{folder}/{NAME}" for folder in RUN_FILES.split()), *local.run.below(f"vm/{NAME}")]:
+    markers.drop_ahead(call, local, NAME)
+    for folder in (Var.SAME, Var.SPLIT_BRAIN):
+        local.state.remove(folder / NAME)
+    for name in [*(folder / NAME for folder in RUN_FILES), *local.run.below(Run.VM.folder(NAME))]:
         local.run.remove(name)
-    for name in local.run.below("drill"):
+    for name in local.run.below(Run.DRILL_FILES):
         local.run.remove(name)
     call.wake("quorum")

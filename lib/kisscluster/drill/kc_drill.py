@@ -8,6 +8,7 @@ from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command, error_text
 from kisscluster.base.confirmation import confirm
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.state_names import Flags, Lock, Run, Var
 from kisscluster.base.systemd import enqueue
 from kisscluster.cluster.commands.arguments import is_typed, load_node, unit_option
 from kisscluster.cluster.commands.flags import set_flag
@@ -15,11 +16,10 @@ from kisscluster.cluster.for_tools import drill_hooks
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.state_files import LocalNode, read_flag, read_own_flag
 from kisscluster.drill import guest, lead, network, rules, watch
-from kisscluster.drill.api import ARMED, ASKS, NOTE, PROGRESS, RESULT, Record, phase_of
-from kisscluster.drill.session import ASKED, BEGUN, BY_DRILL, OUTCOME, POLL, Relayed, Session, parse_outcome
+from kisscluster.drill.api import ARMED, ASKS, Record, phase_of
+from kisscluster.drill.session import BEGUN, BY_DRILL, POLL, Relayed, Session, parse_outcome
 
 UNIT = drill_hooks.UNIT
-LAST_JOINED = "drill.joined"  # the peer may still be asking for a drill that was called off here
 START_TIME, PROGRAM_TIME, BOOT_TIME = 30.0, 30.0, 900  # seconds
 
 
@@ -53,17 +53,17 @@ def steps(local: LocalNode, now: rules.Situation) -> list[str]:
 
 def report(call: Call, local: LocalNode) -> int:
     unknown = "? no drill has ended here since the boot; if this node was reset, type on the peer: kc-drill --wait"
-    status, text = parse_outcome(local.run.read(OUTCOME) or unknown)
+    status, text = parse_outcome(local.run.read(Run.DRILL_OUTCOME) or unknown)
     if status:
         raise Failure(status, f"the drill failed: {text}" if status == Exit.NO else text)
     call.log(text)
-    call.answer(passed=True, seconds=Record.of(read_flag(local, RESULT)).seconds)
+    call.answer(passed=True, seconds=Record.of(read_flag(local, Flags.DRILLED)).seconds)
     return Exit.OK
 
 
 def wait(call: Call, local: LocalNode) -> int:
     """The drill has its own time limits."""
-    while local.run.has(PROGRESS) and not call.dry:
+    while local.run.has(Run.DRILL) and not call.dry:
         clock.sleep(watch.LOOK)
     return report(call, local)
 
@@ -82,29 +82,29 @@ def begin(call: Call, local: LocalNode) -> int:
         return Exit.OK
     if not call.options.yes:
         confirm(call.named("this node will be reset"))
-    with call.locked("lock/drill", 0):
+    with call.locked(Lock.DRILL, 0):
         call.note_typed()
-        local.run.remove(OUTCOME)
-        local.run.write(ASKED, f"{clock.boottime():.0f} {call.timeout:.0f}")
+        local.run.remove(Run.DRILL_OUTCOME)
+        local.run.write(Run.DRILL_ASKED, f"{clock.boottime():.0f} {call.timeout:.0f}")
         done = enqueue(call.runner, "start", [UNIT])
         end = clock.monotonic() + START_TIME
-        while local.run.has(ASKED) and not done.status and clock.monotonic() < end:
+        while local.run.has(Run.DRILL_ASKED) and not done.status and clock.monotonic() < end:
             clock.sleep(POLL)
-        if local.run.remove(ASKED):
+        if local.run.remove(Run.DRILL_ASKED):
             raise Failure(Exit.UNAVAILABLE, f"no drill is possible: {UNIT} did not start: {done.message}".rstrip(": "))
     call.log(f"the drill has begun; to see its outcome, type on {local.config.peer.name}: kc-drill --wait")
-    while ident := phase_of(local.run.read(PROGRESS))[0]:
-        if call.options.no_wait and phase_of(local.run.read(f"peer/{PROGRESS}"))[0] == ident:
+    while ident := phase_of(local.run.read(Run.DRILL))[0]:
+        if call.options.no_wait and phase_of(local.run.read(Run.DRILL.peer))[0] == ident:
             return Exit.OK
         clock.sleep(POLL)
     return report(call, local)
 
 
 def dismiss(call: Call, local: LocalNode) -> int:
-    record = Record.of(read_flag(local, RESULT))
+    record = Record.of(read_flag(local, Flags.DRILLED))
     if record.reason:
         call.note_typed()
-        set_flag(call, local, RESULT, False, str(Record(record.passed, record.seconds)))
+        set_flag(call, local, Flags.DRILLED, False, str(Record(record.passed, record.seconds)))
     call.answer(dismissed=bool(record.reason))
     return Exit.OK
 
@@ -112,12 +112,12 @@ def dismiss(call: Call, local: LocalNode) -> int:
 def take_part(drill: Session, boot_time: str, leads: bool) -> None:
     call, local = drill.call, drill.local
     seconds = float(boot_time) if boot_time.isdecimal() else BOOT_TIME
-    local.run.remove(OUTCOME)
+    local.run.remove(Run.DRILL_OUTCOME)
     try:
         drill.publish(BEGUN)
-        local.run.remove(ASKED)
+        local.run.remove(Run.DRILL_ASKED)
         guest.check_free(local)
-        local.state.write(NOTE, BEGUN, durable=True)
+        local.state.write(Var.DRILL, BEGUN)
         guest.remove(call, local)
         if leads:
             lead.lead(drill, seconds)
@@ -135,40 +135,40 @@ def take_part(drill: Session, boot_time: str, leads: bool) -> None:
 
 def direct(call: Call, local: LocalNode) -> int:
     """Lead the drill that was just asked for, or join the peer's. A leftover is cleaned up first, by --ended."""
-    asked, _, boot_time = (local.run.read(ASKED) or "").partition(" ")
-    ident, phase, details = phase_of(local.run.read(f"peer/{PROGRESS}"))
-    if local.state.has(NOTE):
+    asked, _, boot_time = (local.run.read(Run.DRILL_ASKED) or "").partition(" ")
+    ident, phase, details = phase_of(local.run.read(Run.DRILL.peer))
+    if local.state.has(Var.DRILL):
         return Exit.OK
     if asked.isdecimal() and clock.boottime() - int(asked) < START_TIME:
         take_part(Session(call, local, lead.new_ident(), local.config.me.name), boot_time, leads=True)
-    elif phase == ASKS and state_files.node_facts(local).alive and local.run.write(LAST_JOINED, ident):
+    elif phase == ASKS and state_files.node_facts(local).alive and local.run.write(Run.DRILL_JOINED, ident):
         take_part(Session(call, local, ident, local.config.peer.name), details, leads=False)
     return Exit.OK
 
 
 def clean_up(call: Call, local: LocalNode) -> int:
     """Undo what a drill has changed, however it ended. The tick repeats this until the note is gone."""
-    note = local.state.read(NOTE)
+    note = local.state.read(Var.DRILL)
     try:
         lead.withdraw(local)
         if note is not None:
-            flag = read_own_flag(local, "standby")
+            flag = read_own_flag(local, Flags.STANDBY)
             if flag.yes and flag.text == BY_DRILL:  # kc-standby on removes the text
-                set_flag(call, local, "standby", False)
+                set_flag(call, local, Flags.STANDBY, False)
             try:
                 guest.remove(call, local)
             finally:
                 if note == ARMED and not state_files.node_facts(local).alive:
                     watch.stop_fencing(call)
                     watch.switch_peer_on(call, local)
-                local.state.write(NOTE, BEGUN, durable=True)  # a repeated clean-up must not undo a real fencing
-            local.state.remove(NOTE, durable=True)
+                local.state.write(Var.DRILL, BEGUN)  # a repeated clean-up must not undo a real fencing
+            local.state.remove(Var.DRILL)
             call.wake("failover")
     finally:
-        if local.run.has(PROGRESS) and not local.run.has(OUTCOME):
+        if local.run.has(Run.DRILL) and not local.run.has(Run.DRILL_OUTCOME):
             with suppress(OSError):
-                local.run.write(OUTCOME, f"{Exit.CANNOT_TELL:d} the drill has no result: it was interrupted")
-        local.run.remove(PROGRESS)
+                local.run.write(Run.DRILL_OUTCOME, f"{Exit.CANNOT_TELL:d} the drill has no result: it was interrupted")
+        local.run.remove(Run.DRILL)
     return Exit.OK
 
 

@@ -7,26 +7,25 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.finding import Finding
 from kisscluster.base.node_names import quoted
 from kisscluster.base.state import State, system_path
+from kisscluster.base.state_names import Flags, Lock, Run, Var
+from kisscluster.base.state_types import Whose
 from kisscluster.base.systemd import unit
 from kisscluster.cluster.act.reset import reset
 from kisscluster.cluster.commands.flags import set_flag
 from kisscluster.cluster.commands.leaving import disconnect_disks
 from kisscluster.cluster.decide.safety_rules import leaves_behind
-from kisscluster.cluster.for_tools import drill_hooks
 from kisscluster.cluster.for_tools.drill_hooks import DRILL_GUEST
-from kisscluster.cluster.for_tools.hooks import PROVING
 from kisscluster.cluster.observe import kernel, software_raid, state_files
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of_all, read_own_flag
 from kisscluster.drill import guest, network, rules
-from kisscluster.drill.api import ARMED, ASKS, EMPTYING, JOINED, NOTE, PROGRESS, READY, RESETS
+from kisscluster.drill.api import ARMED, ASKS, EMPTYING, JOINED, READY, RESETS
 from kisscluster.drill.session import BY_DRILL, Session, failed
 from kisscluster.power.api import read_report
 
-LEAVING = "local/leaving"
 SYNC_TIME, PING_TIME, RESET_TIME = 300.0, 2.0, 10.0  # seconds
-JOBS = {PROVING: "a boot test", "lock/compare": "a comparison", "lock/configure": "kc-configure"}
-GUEST_JOBS = ("backup", "restore", "rewrite")
+JOBS = {Lock.PROVING: "a boot test", Lock.COMPARE: "a comparison", Lock.CONFIGURE: "kc-configure"}
+GUEST_LOCKS = (Lock.BACKUP, Lock.RESTORE, Lock.REWRITE)
 XFS_TIME = 120.0  # seconds; XFS empties its log within three periods of 30 seconds
 
 
@@ -44,21 +43,21 @@ def situation(local: LocalNode, ident: str = "") -> rules.Situation:
     names = {DRILL_GUEST, *(vm.name for vm in vms)}
     used = [name for name, disk in kernel.read().items() if "Primary" in (disk.role, disk.peer_role)]
     jobs = [job for lock, job in JOBS.items() if not ident and run.locked(lock)]
-    jobs += [f"a job for {vm.name}" for vm in vms if any(run.locked(f"lock/{vm.name}:{job}") for job in GUEST_JOBS)]
-    drills = {(run.read(f"{whose}{PROGRESS}") or ident).partition(" ")[0] for whose in ("", "peer/")}
-    has_leftover = not ident and local.state.has(NOTE)
+    jobs += [f"a job for {vm.name}" for vm in vms if any(run.locked(lock.of(vm.name)) for lock in GUEST_LOCKS)]
+    drills = {(run.read(Run.DRILL.at(whose)) or ident).partition(" ")[0] for whose in Whose}
+    has_leftover = not ident and local.state.has(Var.DRILL)
     return rules.Situation(
         state_files.node_facts(local),
         [facts for _, _, facts in facts_of_all(local, vms)],
-        peer_drills=run.has(f"peer/{drill_hooks.SUPPORTED}"),
+        peer_drills=run.has(Run.HAS_DRILL.peer),
         power_on=bool(local.config.me.power_on),
         foreign=tuple(name for name in used if name not in names),
         jobs=tuple(jobs),
-        battery=any(read_report(run, whose).cut for whose in ("", "peer/")),
+        battery=any(read_report(run, whose).cut for whose in Whose),
         other_drill=drills != {ident} or has_leftover,
         boot_in_log=is_boot_in_log(),
         raid=software_raid.find_fault().text,
-        peer_raid=Finding.parse(run.read("peer/local/wrong/raid")).text,
+        peer_raid=Finding.parse(run.read(Run.WRONG.peer / "raid")).text,
     )
 
 
@@ -78,15 +77,15 @@ def empty_node(drill: Session) -> None:
     Its marker local/kept prevents a failback while other guests still migrate. The reset removes the marker.
     """
     call, local = drill.call, drill.local
-    for name in sorted(set(local.run.names("local/running")) - {DRILL_GUEST}):
+    for name in sorted(set(local.run.names(Run.RUNNING)) - {DRILL_GUEST}):
         drill.check_peer()
         drill.log(f"{name} migrates to the peer")
         done = call.runner.do("kc-migrate", name, timeout=rules.MIGRATION_TIME)
         if done.status:
             raise Failure(Exit.UNSAFE, f"no drill now: {name} did not migrate: {quoted(done.message)}")
     check(drill, empty=True, patience=rules.STEP_TIME)
-    if not read_own_flag(local, "standby").yes:
-        set_flag(call, local, "standby", True, BY_DRILL)
+    if not read_own_flag(local, Flags.STANDBY).yes:
+        set_flag(call, local, Flags.STANDBY, True, BY_DRILL)
 
 
 def mirror_disk(drill: Session, boot_time: float) -> None:
@@ -147,7 +146,7 @@ def disconnect(drill: Session) -> None:
         disconnect_disks(drill.call, local, known_vms(local)[0])
         return not any(leaves_behind(node, facts) for _, node, facts in facts_of_all(local, guest.real_guests(local)))
 
-    local.run.write(LEAVING, BY_DRILL)
+    local.run.write(Run.LEAVING, BY_DRILL)
     try:
         drill.reached(is_done, rules.STEP_TIME)
     finally:
@@ -155,8 +154,8 @@ def disconnect(drill: Session) -> None:
 
 
 def withdraw(local: LocalNode) -> None:
-    if local.run.read(LEAVING) == BY_DRILL:
-        local.run.remove(LEAVING)
+    if local.run.read(Run.LEAVING) == BY_DRILL:
+        local.run.remove(Run.LEAVING)
 
 
 def sync(drill: Session) -> None:
@@ -183,7 +182,7 @@ def lead(drill: Session, boot_time: float) -> None:
         empty_node(drill)
         sync(drill)  # the slow part, while the disks are still mirrored
         check(drill, empty=True, patience=rules.STEP_TIME)
-        with call.locked("lock/failover"):  # kc-failover would reconnect the disks
+        with call.locked(Lock.FAILOVER):  # kc-failover would reconnect the disks
             disconnect(drill)
             check(drill, empty=True, detached=True, patience=rules.STEP_TIME)
             drill.publish(RESETS, network.PING if pinged else "")

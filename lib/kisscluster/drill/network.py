@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from kisscluster.base import clock
 from kisscluster.base.state import State, system_path
+from kisscluster.base.state_names import Run
 from kisscluster.cluster.for_tools.drill_hooks import DRILL_GUEST
 from kisscluster.cluster.heartbeat import ethernet
 from kisscluster.cluster.observe import kernel
@@ -137,7 +138,7 @@ class Probe(ExitStack):
             self.asked = clock.monotonic()
             turn = next(self.turns, "")
         for index, (bridge, text) in enumerate(self.cards.items()):
-            if due and bridge not in self.links and self.local.run.has(f"vm/{DRILL_GUEST}/card{index}"):
+            if due and bridge not in self.links and self.local.run.has(Run.VM.folder(DRILL_GUEST) / f"card{index}"):
                 self._connect(index, bridge)
             if bridge not in self.links:
                 continue

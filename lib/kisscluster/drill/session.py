@@ -8,17 +8,17 @@ from kisscluster.base.cli import Call
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.node_names import quoted
 from kisscluster.base.state import as_value
+from kisscluster.base.state_names import Flags, Lock, Run
 from kisscluster.cluster.commands.flags import set_flag
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.state_files import LocalNode, read_flag
-from kisscluster.drill.api import PROGRESS, RESULT, Record, phase_of
+from kisscluster.drill.api import Record, phase_of
 
 OVER = "over"  # the last phase, followed by the exit status and the reason
-ASKED, OUTCOME = "drill.asked", "drill.outcome"  # below /run
 BEGUN = "begins"  # the first phase of both nodes
 BY_DRILL = "drill"  # the text of the flag `standby` and of local/leaving if the drill has set them
 PREPARE_TIME, POLL, LOCK_TIMEOUT = 60.0, 0.2, 10.0  # seconds
-LOCKS = ("lock/configure", "lock/night", "lock/compare")
+LOCKS = (Lock.CONFIGURE, Lock.NIGHT, Lock.COMPARE)
 
 
 class Relayed(Failure):
@@ -40,14 +40,14 @@ class Session:
         self.met = False  # the peer has taken part
 
     def publish(self, phase: str, details: str = "") -> None:
-        self.local.run.write(PROGRESS, as_value(f"{self.ident} {phase} {details}"))
+        self.local.run.write(Run.DRILL, as_value(f"{self.ident} {phase} {details}"))
 
     def log(self, text: str, level: int = 0) -> None:
         self.call.log(self.local.config.names.put(text), level)
 
     def heard(self) -> tuple[str, str]:
         """The peer's phase in this drill, and its details."""
-        ident, phase, details = phase_of(self.local.run.read(f"peer/{PROGRESS}"))
+        ident, phase, details = phase_of(self.local.run.read(Run.DRILL.peer))
         return (phase, details) if ident == self.ident else ("", "")
 
     def check_peer(self) -> None:
@@ -89,21 +89,21 @@ class Session:
 
     def record_failure(self, failure: Failure) -> None:
         reason = self.local.config.names.put(str(failure))
-        record = Record.of(read_flag(self.local, RESULT))._replace(node=self.reset_node, reason=reason)
-        set_flag(self.call, self.local, RESULT, True, str(record))
+        record = Record.of(read_flag(self.local, Flags.DRILLED))._replace(node=self.reset_node, reason=reason)
+        set_flag(self.call, self.local, Flags.DRILLED, True, str(record))
         self.log(f"the drill of {self.reset_node} failed: {reason}", journal.WARNING)
 
     def record_pass(self, seconds: float) -> None:
         """A failed drill of the other node stays an alarm: this drill has not tested that direction."""
-        old, record = Record.of(read_flag(self.local, RESULT)), Record(int(clock.wall()), seconds)
+        old, record = Record.of(read_flag(self.local, Flags.DRILLED)), Record(int(clock.wall()), seconds)
         if old.reason and old.node == self.local.config.me.name:
             record = record._replace(node=old.node, reason=old.reason)
-        set_flag(self.call, self.local, RESULT, bool(record.reason), str(record))
+        set_flag(self.call, self.local, Flags.DRILLED, bool(record.reason), str(record))
 
     def finish(self, status: Exit, text: str, notify_peer: bool) -> None:
         """Leave the outcome for kc-drill --wait, and give the peer time to hear it."""
         line = as_value(f"{status:d} {self.local.config.names.put(text)}")
-        self.local.run.write(OUTCOME, line)
+        self.local.run.write(Run.DRILL_OUTCOME, line)
         self.log(text)
         if notify_peer:
             self.publish(OVER, line)

@@ -3,14 +3,14 @@
 from kisscluster.base import clock
 from kisscluster.base.cli import Call
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.state_names import Run, Var
 from kisscluster.cluster.decide.start_order import Guest, too_small
 from kisscluster.cluster.for_tools.drill_hooks import DRILL_GUEST
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.capacity import all_guests, node_capacity
-from kisscluster.cluster.observe.fencing import LAST_LOGGED
 from kisscluster.cluster.observe.state_files import LocalNode, peer_start, vm_facts
 from kisscluster.drill import guest, network, rules
-from kisscluster.drill.api import ARMED, JOINED, NOTE, READY, RESETS
+from kisscluster.drill.api import ARMED, JOINED, READY, RESETS
 from kisscluster.drill.session import OVER, POLL, Relayed, Session, failed
 from kisscluster.power.api import power_on
 
@@ -26,7 +26,7 @@ def prepare(drill: Session) -> None:
 
     def is_announced() -> bool:
         echo.answer()
-        ready = local.run.has(f"even/{DRILL_GUEST}") and not local.run.has("peer/local/leaving")
+        ready = local.run.has(Run.EVEN / DRILL_GUEST) and not local.run.has(Run.LEAVING.peer)
         return ready and drill.heard()[0] == RESETS
 
     guests = [*all_guests(local, guest.real_guests(local)), Guest(DRILL_GUEST, 0, guest.MEMORY)]
@@ -40,7 +40,7 @@ def prepare(drill: Session) -> None:
         drill.publish(READY)
         seconds = WAIT_FOR_RESET + rules.MIGRATION_TIME * (len(guests) - 1)
         drill.need(is_announced, "the peer did not get ready for its reset", seconds)
-    local.state.write(NOTE, ARMED, durable=True)
+    local.state.write(Var.DRILL, ARMED)
 
 
 class Stopwatch:
@@ -65,13 +65,13 @@ class Stopwatch:
     def sight(self) -> rules.Sight:
         local = self.local
         node, (writes, boots) = state_files.node_facts(local), guest.counters(local)
-        silence, _, status = (local.run.read(LAST_LOGGED) or "").partition(" ")
+        silence, _, status = (local.run.read(Run.FENCE_LOGGED) or "").partition(" ")
         return rules.Sight(
             node,
             vm_facts(local, DRILL_GUEST, local.config.peer.name),
             fence_status=status if silence == str(node.links.silence) else "",
-            pending=local.run.read(f"pending/{DRILL_GUEST}") or "",
-            qemu=local.run.has(f"vm/{DRILL_GUEST}/qmp"),
+            pending=local.run.read(Run.PENDING / DRILL_GUEST) or "",
+            qemu=local.run.has(Run.VM.folder(DRILL_GUEST) / "qmp"),
             wrote=boots != self.boots and writes > self.writes + 2,  # a write proves that the last was acknowledged
             answered=bool(self.answered) or not self.needs_ping,
         )

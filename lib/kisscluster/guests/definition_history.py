@@ -11,6 +11,7 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import Completed
 from kisscluster.base.ssh import SSH, STREAM
 from kisscluster.base.state import system_path
+from kisscluster.base.state_names import Var
 from kisscluster.guests.locked_peer import Peer
 from kisscluster.guests.playbook import Outcome
 
@@ -24,7 +25,7 @@ class Git:
         self.call = call
         self.node = config.me.name
         self.work = config.definitions
-        self.bare = call.state.path("definitions.git")
+        self.bare = call.state.path(Var.DEFINITIONS)
         self.peer = peer
 
     @property

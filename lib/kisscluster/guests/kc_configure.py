@@ -7,6 +7,7 @@ from tempfile import TemporaryDirectory
 from kisscluster.base.alarm_catalogue import ALARMS
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.state_names import Lock, Run
 from kisscluster.cluster.commands.arguments import load_node
 from kisscluster.cluster.for_tools.rehearsal_inputs import expected_fingerprint
 from kisscluster.cluster.observe import state_files
@@ -29,10 +30,10 @@ def wait_for_same_config(call: Call, local: LocalNode, peer: Peer) -> None:
     """Make both nodes read their new files. Without this wait, they would report for some seconds that these differ."""
     run_dir = local.run
     reload = f"kc-quorum -q --run-dir {run_dir.root} --config {local.config.file}"
-    if run_dir.read("rehearsed") != expected_fingerprint(local):
+    if run_dir.read(Run.REHEARSED) != expected_fingerprint(local):
         # local/resources describes the old files until the next rehearsal rewrites it
-        reload = f"rm -f {run_dir.path('local/resources')}; {reload}"
-    ours, theirs = run_dir.path("local/config"), run_dir.path("peer/local/config")
+        reload = f"rm -f {run_dir.path(Run.RESOURCES)}; {reload}"
+    ours, theirs = run_dir.path(Run.CONFIG), run_dir.path(Run.CONFIG.peer)
     same = f"test ! -e {ours} || test ! -e {theirs} || cmp -s {ours} {theirs}"
     wait = f"for poll in $(seq {MAX_POLLS}); do {same} && exit; sleep 0.2; done; exit 1"
     call.runner.do("/bin/sh", "-c", reload)
@@ -57,7 +58,7 @@ def work(call: Call) -> int:
     if local.config.mistake:
         raise Failure(Exit.CONFIG, local.config.mistake)
     check = call.options.check
-    with call.locked("lock/configure", 0), connect_peer(call, local) as peer:
+    with call.locked(Lock.CONFIGURE, 0), connect_peer(call, local) as peer:
         git = Git(call, local.config, peer)
         call.runner.do("/bin/sh", "-c", git.unlock())
         if not check:

@@ -7,6 +7,7 @@ from typing import NamedTuple
 from kisscluster.base.cli import Call
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.ssh import SSH
+from kisscluster.base.state_names import Lock, Var
 from kisscluster.cluster.decide.quorum import MISSING
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.state_files import LocalNode
@@ -29,10 +30,10 @@ def connect_peer(call: Call, local: LocalNode) -> Iterator[Peer | None]:
         call.log(local.config.names.put(MISSING))
         yield None
         return
-    lock = "" if call.dry else call.run.path("lock/configure")
+    lock = "" if call.dry else call.run.path(Lock.CONFIGURE)
     other, errors = local.config.peer, []
     owner = f"kc-configure on {local.config.me.name}"
-    look = f"test -e {call.state.path('definitions.git')}/HEAD && echo stocked || echo empty"
+    look = f"test -e {call.state.path(Var.DEFINITIONS)}/HEAD && echo stocked || echo empty"
     for peer in [Peer(other.name, address) for address in addresses(local)]:
         with peer_lock(peer.address, lock, owner, look=look) as (there, answer):
             if answer:

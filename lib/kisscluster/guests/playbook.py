@@ -17,11 +17,11 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import WITH_US, Running
 from kisscluster.base.ssh import SSH, STREAM
 from kisscluster.base.state import system_path
+from kisscluster.base.state_names import Run
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.guests.locked_peer import Peer
 
 PLAYBOOK = "kisscluster.pair.vms"
-REPORT = "refused"  # the playbook writes its Outcome to this file
 YAML_OUTPUT = "ANSIBLE_CALLBACK_RESULT_FORMAT=yaml"  # prints each error on its own line
 # sftp and scp fail if root's .bashrc on the peer prints something
 SSH_TRANSFER = {"ansible_ssh_transfer_method": "piped", "ansible_ssh_pipelining": "true"}
@@ -29,7 +29,6 @@ BRIEF = "ANSIBLE_STDOUT_CALLBACK=kisscluster.pair.brief"
 COLLECTIONS = "/usr/share/ansible/collections"
 WITHOUT_PLANNER = ("0.2", "0.3")  # our playbook cannot configure these releases, but theirs can configure ours
 END_TIMEOUT = 10.0  # seconds for which Ansible may end its workers
-LOG = "ansible.log"
 LOG_LINES = 20
 TIMEOUT, COPY_TIMEOUT = 3600, 7 * 86400  # seconds; the copy of a large image takes hours
 
@@ -63,7 +62,7 @@ def time_limit(call: Call, config: Config) -> float:
 
 def borrow_collection(call: Call, local: LocalNode, peer: Peer | None, folder: str) -> list[str]:
     """Return the environment for Ansible. During an upgrade, it uses a copy of the older peer's collection."""
-    version = local.run.read("peer/local/version")
+    version = local.run.read(Run.VERSION.peer)
     if not peer or version not in WITHOUT_PLANNER:
         return [BRIEF]
     call.log(f"{peer.name} has KISScluster {version}, so its playbook is used")
@@ -93,24 +92,24 @@ def run_playbook(call: Call, config: Config, peer: Peer | None, environment: lis
         hosts[config.peer.name] = ssh | SSH_TRANSFER
     ordered = {node.name: hosts[node.name] for node in config.nodes if node.name in hosts}
     group = {"hosts": ordered, "vars": {"ansible_python_interpreter": "/usr/bin/python3"}}
-    call.remove(call.run, REPORT)
-    call.write(call.run, "inventory.json", json.dumps({"kisscluster": group}))
+    call.remove(call.run, Run.PLAYBOOK_REPORT)
+    call.write(call.run, Run.INVENTORY, json.dumps({"kisscluster": group}))
     settings = [YAML_OUTPUT, *(one for one in environment if one != BRIEF)] if call.options.verbose else environment
-    argv = ["env", *settings, "ansible-playbook", "-i", call.run.path("inventory.json"), PLAYBOOK]
-    argv += ["-e", f"vms_definitions={config.definitions}", "-e", f"vms_report={call.run.path(REPORT)}"]
+    argv = ["env", *settings, "ansible-playbook", "-i", call.run.path(Run.INVENTORY), PLAYBOOK]
+    argv += ["-e", f"vms_definitions={config.definitions}", "-e", f"vms_report={call.run.path(Run.PLAYBOOK_REPORT)}"]
     if call.options.vms:
         argv += ["-e", json.dumps({"vms_only": call.options.vms})]
     if call.options.check:
         argv += ["--check", "--diff"]
     if not call.options.verbose:
-        argv = ["sh", "-c", 'exec "$@" 2>"$0"', call.run.path(LOG), *argv]
+        argv = ["sh", "-c", 'exec "$@" 2>"$0"', call.run.path(Run.PLAYBOOK_LOG), *argv]
     out = os.open(os.devnull, os.O_WRONLY | os.O_CLOEXEC) if call.options.quiet else 2
     status = 0
     if call.runner.announce(shlex.join(argv)):
         status = wait_for_ansible(argv, time_limit(call, config), out)
     exits = {127: Exit.UNAVAILABLE, 4: Exit.UNAVAILABLE, 124: Exit.TIMEOUT}
-    if call.run.has(REPORT) and not call.dry:
-        with open(call.run.path(REPORT), encoding="utf-8") as stream:
+    if call.run.has(Run.PLAYBOOK_REPORT) and not call.dry:
+        with open(call.run.path(Run.PLAYBOOK_REPORT), encoding="utf-8") as stream:
             outcome = Outcome(**json.load(stream))
         if not outcome.done:
             raise Failure(exits.get(status, Exit.NO), "\n".join(outcome.told))
@@ -123,6 +122,6 @@ def run_playbook(call: Call, config: Config, peer: Peer | None, environment: lis
 
 
 def log_tail(call: Call) -> str:
-    with suppress(OSError), open(call.run.path(LOG), encoding="utf-8", errors="replace") as stream:
+    with suppress(OSError), open(call.run.path(Run.PLAYBOOK_LOG), encoding="utf-8", errors="replace") as stream:
         return "".join(line for line in stream.readlines()[-LOG_LINES:] if line.strip())
     return ""

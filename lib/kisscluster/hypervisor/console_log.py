@@ -10,7 +10,7 @@ import stat
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 
-from kisscluster.base.state import State, printable
+from kisscluster.base.state import RunState, printable
 from kisscluster.hypervisor import qemu
 
 KEPT, LINES = 64 << 10, 200  # bytes that stay in the file; lines that are shown
@@ -20,7 +20,7 @@ ESCAPE = r"\x1b(?:\[[0-?]*[ -/]*[@-~]|[\]P][^\a\x1b\n]*\a?|[ -/]*[0-~])|[\0\a\b\
 
 
 @contextmanager
-def _opened(run: State, name: str) -> Iterator[int]:
+def _opened(run: RunState, name: str) -> Iterator[int]:
     """Raises OSError if there is no log. The guest may have compromised QEMU, so only a file of its user passes."""
     path = f"/proc/{qemu.Process(run, name).pid}/root{qemu.console_file(run.root)}"
     fd = os.open(path, os.O_RDWR | os.O_APPEND | os.O_NOFOLLOW | os.O_NONBLOCK)
@@ -37,7 +37,7 @@ def _loss_note(fd: int) -> bytes:
     return b"" if os.fstatvfs(fd).f_bavail else LOST
 
 
-def trim(run: State, name: str) -> None:
+def trim(run: RunState, name: str) -> None:
     """Turn the older output into a hole. Unlike a rotation, that loses nothing that QEMU writes meanwhile."""
     with suppress(OSError, ValueError), _opened(run, name) as fd:  # ValueError: the file has shrunk
         start = os.lseek(fd, 0, os.SEEK_DATA)
@@ -49,7 +49,7 @@ def trim(run: State, name: str) -> None:
             os.write(fd, note)
 
 
-def read(run: State, name: str) -> bytes:
+def read(run: RunState, name: str) -> bytes:
     """The end of the log. A QEMU that an older release has started has none."""
     with suppress(OSError), _opened(run, name) as fd:
         return os.pread(fd, KEPT, max(0, os.fstat(fd).st_size - KEPT)) + _loss_note(fd)

@@ -6,6 +6,7 @@ import shlex
 from kisscluster.base.config import SECURE, Vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import Runner
+from kisscluster.base.state_names import Lock
 from kisscluster.hypervisor import qemu, secure_boot
 from kisscluster.hypervisor.hardware import FIRMWARE, VARIABLES, Volumes
 
@@ -50,7 +51,7 @@ def _foreign_data(vm: Vm, device: str, use: str) -> Failure:
     empty = f"dd if=/dev/zero of={device} bs=1M count=1 conv=notrunc,fsync"
     # Without the lock the cluster would demote the disk in the meantime.
     alone = shlex.quote(f"drbdadm primary {vm.name} && {empty}; drbdadm secondary {vm.name}")
-    clear = f"flock /run/kisscluster/lock/{vm.name} sh -c {alone}"
+    clear = f"flock /run/kisscluster/{Lock.GUEST.of(vm.name)} sh -c {alone}"
     return Failure(Exit.UNSAFE, f"{device}: expected {use}, or an empty volume; if its data is not needed: {clear}")
 
 

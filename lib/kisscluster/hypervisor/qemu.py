@@ -14,7 +14,8 @@ from kisscluster.base.config import Vm
 from kisscluster.base.config_text import contents
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import Completed, Runner
-from kisscluster.base.state import State, system_path
+from kisscluster.base.state import RunState, system_path
+from kisscluster.base.state_names import Run
 from kisscluster.hypervisor.hardware import Volumes, arguments, queues
 
 if TYPE_CHECKING:
@@ -28,12 +29,12 @@ INCOMING = ["-S", "-incoming", "defer"]  # QEMU waits for `migrate-incoming`, th
 
 
 def folder(run_dir: str, name: str) -> str:
-    return f"{run_dir}/vm/{name}"
+    return f"{run_dir}/{Run.VM / name}"
 
 
 def console_file(run_dir: str) -> str:
     """The same path for all guests: each unit mounts its own tmpfs on the folder."""
-    return f"{run_dir}/console/output"
+    return f"{run_dir}/{Run.CONSOLE}/output"
 
 
 def tap(name: str, index: int) -> str:
@@ -83,10 +84,10 @@ def is_qemu(pid: int, name: str) -> bool:
 class Process:
     """The guest's QEMU, found by its pid file. A pidfd protects against PID reuse."""
 
-    def __init__(self, run: State, name: str) -> None:
+    def __init__(self, run: RunState, name: str) -> None:
         self.fd = self.pid = -1
         try:
-            pid = int(run.read(f"vm/{name}/pid") or "")
+            pid = int(run.read(Run.PID.of(name)) or "")
             self.fd = os.pidfd_open(pid)
             if is_qemu(pid, name):
                 self.pid = pid

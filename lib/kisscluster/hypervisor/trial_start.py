@@ -14,6 +14,7 @@ from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import SHELL, Runner, Running
 from kisscluster.base.state import system_path
+from kisscluster.base.state_names import Run
 from kisscluster.hypervisor import firmware, qemu
 from kisscluster.hypervisor.hardware import Volumes
 from kisscluster.hypervisor.qmp import Qmp
@@ -88,7 +89,7 @@ def spare_memory(vm: Vm) -> Vm:
 
 def attempt(runner: Runner, vm: Vm, run_dir: str, addresses: list[str], hidden: list[str], disks: int) -> Trial:
     """Start QEMU, query it and kill it. Raises Failure if the trial itself is not possible."""
-    run_dir += "/rehearsal"  # must not be mistaken for the real guest's sockets
+    run_dir += f"/{Run.REHEARSAL}"  # must not be mistaken for the real guest's sockets
     tried, end = spare_memory(vm), clock.monotonic() + runner.timeout
     whole = bool(tried.extra) or not vm.extra
     script = _setup_script(tried, run_dir, addresses, hidden, disks)

@@ -10,7 +10,8 @@ from typing import NamedTuple
 
 from kisscluster.base import clock
 from kisscluster.base.config_text import contents
-from kisscluster.base.state import State, system_path
+from kisscluster.base.state import RunState, State, system_path
+from kisscluster.base.state_names import Run
 from kisscluster.hypervisor import qemu
 
 USER_TIME, SYSTEM_TIME, RESIDENT = 11, 12, 21  # fields of /proc/PID/stat, counted from the one after the name
@@ -37,12 +38,12 @@ class Rates(NamedTuple):
     network_rate: int | None = None
 
 
-def read(run: State, names: Iterable[str]) -> dict[str, Usage]:
+def read(run: RunState, names: Iterable[str]) -> dict[str, Usage]:
     """A guest is left out if it has no QEMU here, or if this user may not read its pid file."""
     found, interfaces = {}, State(system_path("/sys/class/net")).names(".")
     for name in names:
         with suppress(OSError, ValueError, IndexError):  # QEMU may end at any moment
-            pid = int(run.read(f"vm/{name}/pid") or "")
+            pid = int(run.read(Run.PID.of(name)) or "")
             if qemu.is_qemu(pid, name):
                 fields = contents(f"/proc/{pid}/stat").rpartition(b")")[2].split()
                 cpu = (int(fields[USER_TIME]) + int(fields[SYSTEM_TIME])) / os.sysconf("SC_CLK_TCK")

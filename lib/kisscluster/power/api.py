@@ -3,17 +3,17 @@
 from kisscluster.base.cli import Call
 from kisscluster.base.config import Config
 from kisscluster.base.secret_output import keep_output
-from kisscluster.base.state import State
+from kisscluster.base.state import RunState
+from kisscluster.base.state_names import Run
+from kisscluster.base.state_types import Whose
 from kisscluster.power.rules import MAINS, PRIMARY, UNKNOWN, Report
 
-__all__ = ["MAINS", "PRIMARY", "REPORT", "UNKNOWN", "Report", "power_on", "read_report"]
-
-REPORT = "local/ups"
+__all__ = ["MAINS", "PRIMARY", "UNKNOWN", "Report", "power_on", "read_report"]
 
 
-def read_report(run: State, whose: str = "") -> Report:
-    """`whose` is empty or `peer/`. The report of a node without a UPS is empty."""
-    return Report.parse(run.read(whose + REPORT))
+def read_report(run: RunState, whose: Whose = Whose.MINE) -> Report:
+    """The report of a node without a UPS is empty."""
+    return Report.parse(run.read(Run.UPS.at(whose)))
 
 
 def power_on(call: Call, config: Config, timeout: float) -> str:
@@ -21,4 +21,4 @@ def power_on(call: Call, config: Config, timeout: float) -> str:
     if not config.peer.power_on:
         return ""
     ended = call.runner.shell(config.peer.power_on, "power_on", timeout)
-    return f"power_on {keep_output(call.run, 'power.talk', ended)}" if ended.status else ""
+    return f"power_on {keep_output(call.run, Run.POWER_OUTPUT, ended)}" if ended.status else ""

@@ -8,22 +8,19 @@ from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command, error_text
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import as_value
+from kisscluster.base.state_names import Flags, Lock, Run, Var
+from kisscluster.base.state_types import Whose
 from kisscluster.cluster.commands.arguments import load_node, unit_option
 from kisscluster.cluster.commands.flags import retry_migrations, set_flag
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.last_good_config import known_vms
-from kisscluster.cluster.observe.state_files import DEADLINE_AGE, DEADLINES, LocalNode, facts_of_all, read_own_flag
+from kisscluster.cluster.observe.state_files import DEADLINE_AGE, LocalNode, facts_of_all, read_own_flag
 from kisscluster.power import nut, rules, ups_status
-from kisscluster.power.api import REPORT, power_on, read_report
+from kisscluster.power.api import power_on, read_report
 from kisscluster.power.rules import Facts, Report, Step
 from kisscluster.power.ups_status import Ups, Upsmon
 
-LOGGED = "lock/power.told"  # only root can read lock/
-ALARM, UNMONITORED = "local/upsalarm", "local/upsmon"
-LOGIN, ENDING = "lock/power.login", "lock/power.low"
-HOLD, OWED = "power/hold", "power/wake"  # these two survive a reboot
-DEADLINE = f"{DEADLINES}/power"
 OURS = "battery"  # the text of a standby flag that kc-power has set
 QUERY_TIMEOUT, POLL_INTERVAL = 5.0, 1.0  # seconds
 MAX_LOGGED = 4000  # characters
@@ -77,21 +74,21 @@ def periodic_report(call: Call, ups: Ups, peer: Report) -> Report:
 
 
 def peer_report(call: Call, node: NodeFacts) -> Report:
-    return read_report(call.run, "peer/") if node.alive and not node.stale else Report()
+    return read_report(call.run, Whose.PEERS) if node.alive and not node.stale else Report()
 
 
 def record_wake(call: Call, local: LocalNode, me: Report, node: NodeFacts) -> bool:
     """Return True if this node will switch its peer on. A full disk only prevents that promise."""
     with suppress(OSError):
-        if rules.owes_wake(call.state.has(OWED), me, peer_report(call, node), node):
-            call.write(call.state, OWED, "", durable=True)
+        if rules.owes_wake(call.state.has(Var.POWER_WAKE), me, peer_report(call, node), node):
+            call.write(call.state, Var.POWER_WAKE, "")
         else:
-            call.remove(call.state, OWED, durable=True)
-    return call.state.has(OWED) and bool(local.config.peer.power_on)
+            call.remove(call.state, Var.POWER_WAKE)
+    return call.state.has(Var.POWER_WAKE) and bool(local.config.peer.power_on)
 
 
 def is_our_standby(local: LocalNode) -> bool:
-    standby = read_own_flag(local, "standby")
+    standby = read_own_flag(local, Flags.STANDBY)
     return standby.yes and standby.text == OURS
 
 
@@ -112,9 +109,9 @@ def observe(call: Call, local: LocalNode, ups: Ups) -> Facts:
         guests, errors = known_vms(local)
         me = me._replace(room=not too_small(all_guests(local, guests), node_capacity(local)))
         vms = [facts for _, _, facts in facts_of_all(local, guests)]
-        running = set(call.run.names("local/running"))
+        running = set(call.run.names(Run.RUNNING))
         unreadable = running - {vm.name for vm in vms}
-        with_more_queues = running & set(call.run.names("local/queues"))  # than the peer's QEMU would have
+        with_more_queues = running & set(call.run.names(Run.QUEUES))  # than the peer's QEMU would have
         stuck = unreadable | with_more_queues
         obstacle = f"{min(stuck)}: it cannot be live-migrated" if stuck else "".join(errors[:1])
         seconds = [guest.seconds for guest in migrants(local, running_here(local, guests))]
@@ -141,14 +138,14 @@ def why_unmonitored(call: Call, local: LocalNode, ups: Ups) -> str:
     """Why upsmon would not shut this node down, or ""."""
     if ups.mistake or not ups.words:
         return ups.mistake
-    age = call.run.age(LOGIN)
+    age = call.run.age(Run.POWER_LOGIN)
     if age is not None and 0 < age < LOGIN_INTERVAL:
         return ""
     if not nut.is_logged_in(call.runner, ups, local.config.me):
         return f"upsmon has not logged in to {ups.name}"
     with suppress(OSError):
         if not call.dry:
-            call.run.write(LOGIN, f"{clock.boottime():.0f}")
+            call.run.write(Run.POWER_LOGIN, f"{clock.boottime():.0f}")
     return ""
 
 
@@ -176,7 +173,7 @@ def time_for_migrations(local: LocalNode, runtime: float) -> float:
 
 def set_deadline(call: Call, local: LocalNode, runtime: float) -> None:
     """No migration begins that the battery would not outlast."""
-    call.write(call.run, DEADLINE, f"{clock.boottime() + time_for_migrations(local, runtime):.0f}")
+    call.write(call.run, Run.POWER_DEADLINE, f"{clock.boottime() + time_for_migrations(local, runtime):.0f}")
 
 
 def shut_down(call: Call) -> None:
@@ -185,16 +182,16 @@ def shut_down(call: Call) -> None:
         me = Report(rules.LOW)
         with logging_errors(call):  # /run and /var may each be full or read-only
             me = own_report(call, rules.LOW, read_report(call.run).role or rules.PRIMARY)
-            call.write(call.run, ENDING, "")
-            call.write(call.run, REPORT, str(me))
+            call.write(call.run, Run.POWER_LOW, "")
+            call.write(call.run, Run.UPS, str(me))
         with logging_errors(call):
-            call.write(call.state, HOLD, "", durable=True)
+            call.write(call.state, Var.POWER_HOLD, "")
             local = load_node(call)
             record_wake(call, local, me, state_files.node_facts(local))
         with logging_errors(call):
-            age = call.run.age(DEADLINE)
+            age = call.run.age(Run.POWER_DEADLINE)
             if age is None or age > DEADLINE_AGE:
-                call.write(call.run, DEADLINE, f"{clock.boottime() + rules.BLIND_MIGRATIONS:.0f}")
+                call.write(call.run, Run.POWER_DEADLINE, f"{clock.boottime() + rules.BLIND_MIGRATIONS:.0f}")
     finally:
         systemctl(call, "reboot")
 
@@ -203,7 +200,7 @@ def act(call: Call, local: LocalNode, step: Step) -> str:
     """Return why upsmon or the peer's power_on failed, or ""."""
     if step.action in (rules.STANDBY, rules.RESUME):
         on = step.action == rules.STANDBY
-        set_flag(call, local, "standby", on, OURS if on else "")
+        set_flag(call, local, Flags.STANDBY, on, OURS if on else "")
         retry_migrations(call, local)
     elif step.action == rules.POWER_OFF:
         systemctl(call, "poweroff")
@@ -220,18 +217,18 @@ def act(call: Call, local: LocalNode, step: Step) -> str:
 def log_change(call: Call, state: str, *parts: str) -> None:
     line = ": ".join(filter(None, (SENTENCES[state], *parts)))
     with suppress(OSError):
-        if not call.dry and call.run.write(LOGGED, line.encode("ascii", "replace").decode()[:MAX_LOGGED]):
+        if not call.dry and call.run.write(Run.POWER_LOGGED, line.encode("ascii", "replace").decode()[:MAX_LOGGED]):
             call.log(line)
 
 
 def forget(call: Call, local: LocalNode) -> int:
     """NUT does not use kc-power, or no longer does."""
     if is_our_standby(local):
-        set_flag(call, local, "standby", False)
-    for name in (REPORT, ALARM, UNMONITORED, DEADLINE):
+        set_flag(call, local, Flags.STANDBY, False)
+    for name in (Run.UPS, Run.UPS_ALARM, Run.UPS_UNMONITORED, Run.POWER_DEADLINE):
         call.remove(call.run, name)
-    for name in (HOLD, OWED):
-        call.remove(call.state, name)
+    for note in (Var.POWER_HOLD, Var.POWER_WAKE):
+        call.remove(call.state, note)
     reason = f"the last SHUTDOWNCMD in {nut.UPSMON_CONF}, if any, does not call kc-power"
     call.answer(power="none", action=rules.NOTHING, reason=reason, status="")
     return Exit.NO
@@ -243,18 +240,18 @@ def run_once(call: Call) -> int:
         return forget(call, local)
     facts = observe(call, local, ups)
     step = rules.decide(facts)
-    call.write(call.run, REPORT, str(facts.me))
+    call.write(call.run, Run.UPS, str(facts.me))
     if facts.me.cut:
         set_deadline(call, local, ups.runtime)
     elif not facts.me.lost_on_battery:
-        call.remove(call.run, DEADLINE)
+        call.remove(call.run, Run.POWER_DEADLINE)
     if rules.is_back(facts.me.state, facts.lasted, facts.off_delay):
-        call.remove(call.state, HOLD, durable=True)  # left by a wait that was killed
+        call.remove(call.state, Var.POWER_HOLD)  # left by a wait that was killed
     error = act(call, local, step) or ups.error
     unmonitored = why_unmonitored(call, local, ups)
     status = " ".join(sorted(ups.words))
-    call.write_or_remove(call.run, UNMONITORED, as_value(unmonitored))
-    call.write_or_remove(call.run, ALARM, as_value(ups.alarm) if "alarm" in facts.me.faults else "")
+    call.write_or_remove(call.run, Run.UPS_UNMONITORED, as_value(unmonitored))
+    call.write_or_remove(call.run, Run.UPS_ALARM, as_value(ups.alarm) if "alarm" in facts.me.faults else "")
     error = error or ups.mistake
     action = "" if step.action == rules.NOTHING else step.action
     log_change(call, facts.me.state, action, step.reason, error, f"the UPS reports {status}" if facts.me.faults else "")
@@ -308,28 +305,28 @@ def answer_upsmon(call: Call) -> int:
 
 def wait_for_power(call: Call) -> int:
     """Delay kc-heartbeat, and with it every guest, while the UPS may still cut this node's power."""
-    if call.run.has("alive"):  # each restart of kc-heartbeat starts this unit, and running guests need the heartbeat
+    if call.run.has(Run.ALIVE):  # each restart of kc-heartbeat starts this unit, and running guests need the heartbeat
         return Exit.OK
     last_cut = clock.boottime()
-    while call.state.has(HOLD) and not call.dry and (ups := nut.read(call.runner)):
+    while call.state.has(Var.POWER_HOLD) and not call.dry and (ups := nut.read(call.runner)):
         me, now = own_report(call, ups.state, ups.role), clock.boottime()
         last_cut = now if me.cut else last_cut
-        call.write(call.run, REPORT, str(me))
+        call.write(call.run, Run.UPS, str(me))
         if rules.may_start(me.state, now - me.since, now - last_cut, ups.off_delay):
             break
         log_change(call, me.state, "guests start once the power is back and steady", ups.error)
         clock.sleep(POLL_INTERVAL)
-    call.remove(call.state, HOLD, durable=True)
+    call.remove(call.state, Var.POWER_HOLD)
     return Exit.OK
 
 
 def wait_for_peer(call: Call) -> int:
     """Delay the end of a shutdown at low battery, while kc-heartbeat still runs."""
     local, end = load_node(call), clock.monotonic() + call.timeout
-    while (call.run.has(ENDING) or call.state.has(HOLD)) and not call.dry:
+    while (call.run.has(Run.POWER_LOW) or call.state.has(Var.POWER_HOLD)) and not call.dry:
         node = state_files.node_facts(local)
         is_heard = node.alive and not node.stale
-        busy = is_heard and node.peer.leaving and bool(call.run.names("peer/local/running"))
+        busy = is_heard and node.peer.leaving and bool(call.run.names(Run.RUNNING.peer))
         if not rules.must_wait(read_report(call.run), peer_report(call, node), busy):
             break
         if clock.monotonic() > end:
@@ -341,13 +338,13 @@ def wait_for_peer(call: Call) -> int:
 def watch_battery(call: Call) -> int:
     """Keep the deadline current while guests leave this node. The power may fail or return during those minutes."""
     local = load_node(call)
-    while call.run.has("local/leaving") and call.run.names("local/running") and not call.dry:
+    while call.run.has(Run.LEAVING) and call.run.names(Run.RUNNING) and not call.dry:
         ups = nut.read(call.runner)
-        if ups is None or call.run.has(ENDING):  # at low battery the deadline stands
+        if ups is None or call.run.has(Run.POWER_LOW):  # at low battery the deadline stands
             break
         if ups.supply == rules.MAINS:
-            call.remove(call.run, DEADLINE)
-        elif ups.supply == rules.BATTERY or (ups.supply == rules.LOW and not call.run.has(DEADLINE)):
+            call.remove(call.run, Run.POWER_DEADLINE)
+        elif ups.supply == rules.BATTERY or (ups.supply == rules.LOW and not call.run.has(Run.POWER_DEADLINE)):
             set_deadline(call, local, ups.runtime)
         clock.sleep(WATCH_INTERVAL)
     return Exit.OK
@@ -363,7 +360,7 @@ def work(call: Call) -> int:
         return watch_battery(call)
     if call.options.leave:
         return wait_for_peer(call)
-    with call.locked("lock/power"):
+    with call.locked(Lock.POWER):
         return run_once(call)
 
 

@@ -12,8 +12,10 @@ from kisscluster.base.confirmation import confirm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import Completed
 from kisscluster.base.state import printable
+from kisscluster.base.state_names import Lock, Run, Var
 from kisscluster.base.systemd import unit, wait_for
 from kisscluster.cluster.act import drbd
+from kisscluster.cluster.commands import markers
 from kisscluster.cluster.commands.arguments import load_node
 from kisscluster.cluster.commands.flags import clear_failure, renew_generation
 from kisscluster.cluster.commands.markers import clear_ahead
@@ -63,8 +65,8 @@ def cases(call: Call, local: LocalNode) -> list[Case]:
 
 def side(local: LocalNode, name: str, lacking: int | None) -> Side:
     """Describe this node's copy. `lacking` is the MiB that the peer's copy lacks."""
-    known = (changed_at(local.state, f"{marker}/{name}") for marker in ("ahead", "split-brain", "same"))
-    running = local.run.has(f"local/running/{name}")
+    known = (changed_at(local.state, marker / name) for marker in (Var.AHEAD, Var.SPLIT_BRAIN, Var.SAME))
+    running = local.run.has(Run.RUNNING / name)
     return Side(local.config.me.name, next(filter(None, known), ""), lacking, running)
 
 
@@ -116,15 +118,15 @@ def take_peers_copy(call: Call, local: LocalNode, vm: Vm) -> None:
 
 def try_to_take(call: Call, local: LocalNode, vm: Vm) -> bool:
     """Return false if the disk is in use again."""
-    with call.locked(f"lock/{vm.name}"):
+    with call.locked(Lock.GUEST.of(vm.name)):
         disk = kernel.read().get(vm.name)
         if not call.dry and disk is not None and disk.primary:
             return False
         parted = drbd.disconnect_from_primary(call.runner, vm.name)
         if parted.status not in DONE:
             raise Failure(Exit.UNAVAILABLE, f"{vm.name}: drbdadm disconnect: {parted.status}: {parted.message}")
-        for marker in ("split-brain", "ahead"):
-            call.remove(local.state, f"{marker}/{vm.name}", durable=True)
+        call.remove(local.state, Var.SPLIT_BRAIN / vm.name)
+        markers.drop_ahead(call, local, vm.name)
         ended = drbd.connect(call.runner, vm.name, discard=True)
         if ended.status not in DONE:
             raise Failure(Exit.UNAVAILABLE, f"{vm.name}: drbdadm connect: {ended.status}: {ended.message}")
@@ -133,8 +135,8 @@ def try_to_take(call: Call, local: LocalNode, vm: Vm) -> bool:
 
 def offer_copy(call: Call, local: LocalNode, vm: Vm) -> None:
     """Let the peer resync from this copy."""
-    with call.locked(f"lock/{vm.name}"):
-        call.remove(local.state, f"split-brain/{vm.name}", durable=True)
+    with call.locked(Lock.GUEST.of(vm.name)):
+        call.remove(local.state, Var.SPLIT_BRAIN / vm.name)
         disk = kernel.read().get(vm.name)
         if call.dry or disk is None or not disk.connected:
             drbd.connect(call.runner, vm.name)
@@ -143,8 +145,8 @@ def offer_copy(call: Call, local: LocalNode, vm: Vm) -> None:
 def accept_loss(call: Call, local: LocalNode, case: Case) -> None:
     """Run the guest on a copy that may lack data. The marker `ahead` is set before the promotion."""
     name = case.vm.name
-    with call.locked(f"lock/{name}"):
-        call.write(local.state, f"ahead/{name}", "", durable=True)
+    with call.locked(Lock.GUEST.of(name)):
+        markers.set_ahead(call, local, name)
         if case.facts.primary:
             return  # it is frozen, and its fence handler reads the marker
         try:

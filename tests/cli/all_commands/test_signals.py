@@ -4,7 +4,6 @@ import signal
 
 import pytest
 
-from kisscluster.backup.verify.kc_compare import MARK
 from tests.cli.all_commands.foreground import foreground, result
 from tests.cli.drbd_states import PRIMARY
 from tests.cli.node import FakeNode, until, wait_for_polls
@@ -15,7 +14,7 @@ def test_kc_compare_removes_its_state_file_and_exits_with_1_after_a_signal(
         node: FakeNode, number: int, line: str) -> None:
     node.drbd("web1", PRIMARY)
     node.facts({"local/running/web1": "", "peer/local/version": "0.4"})
-    asked, mark = node.base / "asked", node.run / MARK
+    asked, mark = node.base / "asked", node.run / "local/comparing"
     (node.base / "bin/ssh").write_text(f"#!/bin/sh\nmkdir {asked} && exec sleep 60\n")
     with foreground(node, node.argv("kc-compare", "web1")) as process:
         until(lambda: asked.exists() or process.poll() is not None)

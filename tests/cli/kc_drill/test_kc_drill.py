@@ -127,4 +127,4 @@ def test_drill_clears_its_test_guests_stopped_flag_that_an_earlier_drill_left(
     local.config.vm_folder = str(node.etc / "vm")
     monkeypatch.setattr(guest, "configuration", lambda *_: HEADER)
     guest.define(call, local, "node1")
-    call.write.assert_any_call(call.state, "words/stopped/kc-drill", "no 2", durable=True)
+    call.write.assert_any_call(call.state, "words/stopped/kc-drill", "no 2")

@@ -43,7 +43,7 @@ def test_drill_marks_the_guests_that_it_migrates_so_that_they_do_not_fail_back(
     monkeypatch.setattr(lead, "check", MagicMock())
     lead.empty_node(drill)
     assert drill.local.run.names("local/kept") == ["web1", "web2"]
-    drill.call.write.assert_any_call(drill.call.state, "words/standby", "yes 1 drill", durable=True)
+    drill.call.write.assert_any_call(drill.call.state, "words/standby", "yes 1 drill")
 
 
 def test_no_guest_migrates_if_the_drills_network_test_fails(monkeypatch: pytest.MonkeyPatch) -> None:

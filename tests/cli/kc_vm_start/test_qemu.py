@@ -94,11 +94,11 @@ def test_retried_vm_start_runs_only_one_swtpm(node: FakeNode, monkeypatch: pytes
     (node.base / "by-res/web1/101").symlink_to("../../drbd12")
     write, tries = State.write, node.base / "tries"
 
-    def full(state: State, name: str, text: str, durable: bool = False) -> bool:
+    def full(state: State, name: str, text: str) -> bool:
         if name == "local/definition/web1" and not tries.exists():
             tries.touch()
             raise OSError(28, FULL)
-        return write(state, name, text, durable)
+        return write(state, name, text)
 
     monkeypatch.setattr(State, "write", full)
     done = node.call("kc-vm-start", "--direct", "web1", KC_VM_USER=USER)

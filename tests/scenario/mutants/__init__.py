@@ -16,6 +16,7 @@ from pkgutil import resolve_name
 from types import ModuleType
 from typing import Any
 
+from kisscluster.base.state_names import Run, Var
 from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.decide.facts import GONE, LOST, NEW, STEADY, Copy, Links, NodeFacts
 from kisscluster.cluster.decide.fence_peer import REFUSED, STONITHED, UNREACHABLE, WAIT
@@ -89,13 +90,13 @@ def becomes(function: Callable[..., Any]) -> Change:
 
 def in_two_reads(facts: NodeFacts, place: LocalNode) -> NodeFacts:
     """Read the state of the ping address after the other facts."""
-    then = Links.parse(place.run.read("links") or "") or facts.links
+    then = Links.parse(place.run.read(Run.LINKS) or "") or facts.links
     return facts._replace(links=facts.links._replace(ping=then.ping))
 
 
 def marked(call: Any, place: Any, vm: Any) -> bool:
     """Write `ahead` without the second check."""
-    call.write(place.state, f"ahead/{vm.name}", "", durable=True)
+    call.write(place.state, Var.AHEAD / vm.name, "")
     return True
 
 
@@ -103,7 +104,7 @@ def reads_first(right: Any) -> Any:
     """A run of kc-failover that removes its wake-up file last."""
     def once(call: Any) -> int:
         remove, flag = call.remove, "wake/failover"
-        call.remove = lambda state, name, durable=False: name != flag and remove(state, name, durable)
+        call.remove = lambda state, name: name != flag and remove(state, name)
         try:
             return int(right(call))
         finally:

@@ -10,14 +10,15 @@ import functools
 import os
 import zlib
 from tempfile import TemporaryDirectory
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from greenlet import GreenletExit, getcurrent
 
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import Completed, Runner
-from kisscluster.base.state import State
+from kisscluster.base.state import Files
+from kisscluster.base.state_names import Run
 from kisscluster.cluster.commands import (
     kc_adjust,
     kc_demote,
@@ -114,15 +115,15 @@ class SimCall(Call):
     def note_typed(self) -> None:
         pass
 
-    def write(self, state: State, name: str, text: str, durable: bool = False) -> bool:
-        return state.read(name) != text and (self.dry or state.write(name, text, durable))
+    def write(self, state: Files[Any, Any], name: str, text: str) -> bool:
+        return state.read(name) != text and (self.dry or state.write(name, text))
 
-    def remove(self, state: State, name: str, durable: bool = False) -> bool:
-        return not self.dry and state.remove(name, durable)
+    def remove(self, state: Files[Any, Any], name: str) -> bool:
+        return not self.dry and state.remove(name)
 
     def wake(self, name: str) -> None:
         if not self.dry:
-            self.run.flag(f"wake/{name}")
+            self.run.flag(Run.WAKE / name)
 
 
 @functools.cache

@@ -17,6 +17,7 @@ from kisscluster.base import clock, config, link_speed
 from kisscluster.base.cli import Call
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.finding import Finding
+from kisscluster.base.state_names import Run
 from kisscluster.cluster.commands import kc_failover, migrate_common, periodic, weighing
 from kisscluster.cluster.decide.facts import NodeFacts
 from kisscluster.cluster.for_tools import empty_disk, hooks
@@ -28,7 +29,7 @@ from kisscluster.cluster.observe import (
     migration_sizes,
     state_files,
 )
-from kisscluster.cluster.observe.migration_sizes import SAMPLES, Sample
+from kisscluster.cluster.observe.migration_sizes import Sample
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.hypervisor import agent, io_threads, kvm_cpu, multicast, qemu, sockets, zstd
 from kisscluster.power import nut
@@ -128,10 +129,10 @@ def queue_samples(call: Call, place: LocalNode) -> None:
     """The guests with a size are weighed without delay, and without an error."""
     machine = here()
     if machine.world.loads:
-        call.write(place.run, "local/qemu", f"{machine.world.hardware.qemu}.0.0")
+        call.write(place.run, Run.QEMU, f"{machine.world.hardware.qemu}.0.0")
     for name, load in machine.world.loads.items():
         if name in machine.guests:
-            call.write(place.run, f"{SAMPLES}/{name}", str(Sample(0, 0.0, load.weight())))
+            call.write(place.run, Run.WEIGHT / name, str(Sample(0, 0.0, load.weight())))
 
 
 def measure(_address: str, _port: int, _own: str) -> float:

@@ -7,6 +7,7 @@ from contextlib import contextmanager
 
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import State
+from kisscluster.base.state_types import is_durable
 
 Moment = Callable[[], float]
 
@@ -53,14 +54,14 @@ class StateInMemory(State):
         found = self.folders.get(folder, {}).get(base)
         return max(0.0, self.clock() - found[1]) if found else None
 
-    def write(self, name: str, text: str, durable: bool = False) -> bool:
+    def write(self, name: str, text: str) -> bool:
         if self.peek(name) == text:
             return False
         self._room(name)
         self.writable()
         self.pause(name)
         self._set(name, text)
-        if durable and self.sync_seconds:
+        if self.sync_seconds and is_durable(name):
             self.pause_for(self.sync_seconds)
         return True
 
@@ -71,7 +72,7 @@ class StateInMemory(State):
         else:
             self.folders[folder][base] = (text, self.clock())
 
-    def remove(self, name: str, durable: bool = False) -> bool:
+    def remove(self, name: str) -> bool:
         if self.peek(name) is not None:
             self.writable()
         self.pause(name)
@@ -79,7 +80,7 @@ class StateInMemory(State):
         if self.folders.get(folder, {}).pop(base, None) is None:
             return False
         self.changed(name)
-        if durable and self.sync_seconds:
+        if self.sync_seconds and is_durable(name):
             self.pause_for(self.sync_seconds)
         return True
 

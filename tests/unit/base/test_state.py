@@ -12,6 +12,7 @@ import pytest
 
 from kisscluster.base.exits import Failure
 from kisscluster.base.state import TEXT, State, as_value
+from kisscluster.base.state_names import Var
 
 
 @pytest.fixture
@@ -88,7 +89,7 @@ def test_only_a_durable_write_syncs_the_state_file_before_its_rename_and_the_fol
         state: State, monkeypatch: pytest.MonkeyPatch) -> None:
     synced = []
     monkeypatch.setattr(os, "fsync", lambda fd: synced.append((os.readlink(f"/proc/self/fd/{fd}"), state.has("ahead"))))
-    state.write("ahead", "", durable=True)
+    state.write(Var.DRILL, "")
     (file, named), (folder, named_then) = synced
     assert os.path.dirname(file) == folder == state.root and (named, named_then) == (False, True)
     state.write("links", "")
@@ -102,9 +103,9 @@ def test_durable_write_is_undone_if_the_sync_fails(
         raise OSError(5, "Input/output error", folder)
     monkeypatch.setattr(State, "sync", staticmethod(fails))
     with pytest.raises(OSError, match="Input/output error"):
-        state.write("ahead/web1", "", durable=True)
+        state.write(Var.AHEAD / "web1", "")
     assert not state.has("ahead/web1")
     state.write("words/standby", "no 1")
     with pytest.raises(OSError, match="Input/output error"):
-        state.write("words/standby", "yes 2", durable=True)
+        state.write(Var.WORDS / "standby", "yes 2")
     assert state.read("words/standby") == "no 1"

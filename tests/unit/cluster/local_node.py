@@ -29,9 +29,9 @@ class RecordingState(State):
         self.did.append(f"read {name}")
         return super().read(name)
 
-    def remove(self, name: str, durable: bool = False) -> bool:
+    def remove(self, name: str) -> bool:
         self.did.append(f"remove {name}")
-        return super().remove(name, durable)
+        return super().remove(name)
 
 
 def call_for(local: LocalNode, monkeypatch: pytest.MonkeyPatch) -> Call:

@@ -3,8 +3,9 @@
 import pytest
 
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.state_names import Flags
 from kisscluster.cluster.observe.state_files import read_flag
-from kisscluster.drill.api import RESULT, Record
+from kisscluster.drill.api import Record
 from kisscluster.drill.session import Session, failed
 from tests.unit.facts import DEAD
 from tests.unit.files_node import FilesNode
@@ -30,5 +31,5 @@ def test_passed_drill_clears_an_earlier_failure_only_if_both_drills_tested_the_s
         node1: FilesNode, failed_node: str, reason: str) -> None:
     Session(node1.call, node1.local, "0a0a", failed_node).record_failure(failed("fencing", "it ended with 1"))
     Session(node1.call, node1.local, "0a0b", "node2").record_pass(4.1)
-    record = Record.of(read_flag(node1.local, RESULT))
+    record = Record.of(read_flag(node1.local, Flags.DRILLED))
     assert (record.seconds, record.reason) == (4.1, reason)

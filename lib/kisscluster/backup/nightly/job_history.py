@@ -12,14 +12,13 @@ from kisscluster.base import clock
 from kisscluster.base.cli import Call, error_text
 from kisscluster.base.config import vm_names
 from kisscluster.base.state import as_value, is_vm_name
+from kisscluster.base.state_names import Run, Var
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.state_files import LocalNode, peer_start
 from kisscluster.toolkit.peer_ssh import ask_peer
 
-FOLDER = "past"  # below /var/lib/kisscluster: past/KIND/VM
 KIND = re.compile(r"[a-z][a-z.]{0,30}")
 EXCHANGE = "kc-night --exchange"  # runs on the peer: reads our records and prints its own
-EXCHANGED = "exchanged"  # below /run/kisscluster: a digest of the records that both nodes have
 EXCHANGE_TIMEOUT = 60.0
 CLOCKS = 600  # seconds by which the nodes' clocks may differ
 
@@ -53,7 +52,7 @@ def newest(now: float, *records: Record | None) -> Record | None:
 def read(local: LocalNode, kind: str, vm: str) -> Record | None:
     """An unreadable record counts as missing."""
     with suppress(OSError):
-        return Record.parse(local.state.read(f"{FOLDER}/{kind}/{vm}"))
+        return Record.parse(local.state.read(Var.PAST.folder(kind) / vm))
     return None
 
 
@@ -84,15 +83,15 @@ def write_here(call: Call, local: LocalNode, name: str, text: str) -> None:
 
 def _write(call: Call, local: LocalNode, name: str, record: Record) -> None:
     try:
-        call.write(local.state, f"{FOLDER}/{name}", str(record), durable=True)
+        call.write(local.state, Var.PAST / name, str(record))
     except OSError as error:
         call.log(f"could not record the result: {error_text(error)}")
 
 
 def read_all(local: LocalNode) -> Records:
     guests, out = set(vm_names(local.config)), {}
-    for kind in local.state.names(FOLDER):
-        for vm in guests.intersection(local.state.names(f"{FOLDER}/{kind}")):
+    for kind in local.state.names(Var.PAST):
+        for vm in guests.intersection(local.state.names(Var.PAST.folder(kind))):
             if record := read(local, kind, vm):
                 out[f"{kind}/{vm}"] = record
     return out
@@ -102,7 +101,7 @@ def sync(call: Call, local: LocalNode) -> bool:
     """Exchange records if the peer may lack one. Return True if it has them all."""
     mine = read_all(local)
     # a node without records waits: the peer notices the reboot and sends its own
-    if not mine or local.run.read(EXCHANGED) == _digest(local, mine):
+    if not mine or local.run.read(Run.EXCHANGED) == _digest(local, mine):
         return True
     if call.dry or not state_files.node_facts(local).alive:
         return False
@@ -135,10 +134,10 @@ def _merge(call: Call, local: LocalNode, mine: Records, theirs: Records) -> None
     now = clock.wall()
     for name, record in theirs.items():
         # read again: a record may have been written during the exchange
-        if newest(now, record, Record.parse(local.state.read(f"{FOLDER}/{name}"))) == record:
+        if newest(now, record, Record.parse(local.state.read(Var.PAST / name))) == record:
             _write(call, local, name, record)
     both = {name: newest(now, mine.get(name), theirs.get(name)) for name in {*mine, *theirs}}
-    call.write(local.run, EXCHANGED, _digest(local, {name: one for name, one in both.items() if one}))
+    call.write(local.run, Run.EXCHANGED, _digest(local, {name: one for name, one in both.items() if one}))
 
 
 def _lines(records: Records) -> str:

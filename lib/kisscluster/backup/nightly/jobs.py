@@ -14,6 +14,7 @@ from kisscluster.base import clock
 from kisscluster.base.config import Vm
 from kisscluster.base.node_names import PEER
 from kisscluster.base.problem import Problem, problem
+from kisscluster.base.state_names import Run, Var
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.safety_rules import running_where
 from kisscluster.cluster.observe.state_files import LocalNode
@@ -23,17 +24,15 @@ PRUNE, PRUNE_WANTED = "prune", "prune.wanted"  # when its store was pruned; sinc
 PRUNE_HELD = "prune.held"  # a node, and why it keeps the guest's surplus backups
 PRUNE_PERIODS = "prune.periods"  # the `backup_keep` of the last deletion
 PRUNE_REFUSED = "prune.refused"  # yes, if the store only adds
-PAIR_SAVED = "pair.saved"  # a state file: when this node last saved the pair, and a digest of its guests
-PAIR_FAILED = "pair.failed"  # a state file: since when that fails, and why
 COMPARED = "compare.once"  # how much of its disks has ever been compared
 PROVE_BAD = "prove.bad"  # when it last did not boot from its backup
 PROVE_READ = "prove.read"  # when its newest backup was last read whole; a text is the reason why that failed
 PROVE_LONG = "prove.long"  # when the next backup last cut off a long read
 PROOFS = (PROVE, PROVE_BAD, PROVE_READ, PROVE_LONG)
 # Folders of state files. Their records describe a guest's disks, and not its name.
-COMPARISON_RECORDS = tuple(f"{job_history.FOLDER}/{kind}/" for kind in (COMPARE, COMPARED))
-DISK_RECORDS = (*COMPARISON_RECORDS, *(f"{job_history.FOLDER}/{kind}/" for kind in PROOFS))
-LAST_BACKUP_RECORDS = tuple(f"{job_history.FOLDER}/{kind}/" for kind in (BACKUP, DETAILS, PRUNE_PERIODS))
+COMPARISON_RECORDS = tuple(Var.PAST.folder(kind).prefix for kind in (COMPARE, COMPARED))
+DISK_RECORDS = (*COMPARISON_RECORDS, *(Var.PAST.folder(kind).prefix for kind in PROOFS))
+LAST_BACKUP_RECORDS = tuple(Var.PAST.folder(kind).prefix for kind in (BACKUP, DETAILS, PRUNE_PERIODS))
 DAY, MONTH, WEEK = 86400.0, 30 * 86400.0, 7 * 86400.0
 MAX_UPLOAD = 2 * WEEK  # for which a failing backup delays pruning; 2 TB take four days at 50 Mbit/s
 MAX_UNPRUNED, MAX_UNREAD = 3 * 86400.0, 3 * MONTH  # until an alarm
@@ -43,7 +42,7 @@ DAYS = 4  # how far a job looks back
 
 def task(local: LocalNode, kind: str, vm: Vm, at: tuple[str, ...]) -> Task:
     """`at` holds the job's times of day."""
-    tried = job_history.Record.parse(local.run.read(f"tried/{kind}/{vm.name}"))
+    tried = job_history.Record.parse(local.run.read(Run.TRIED.folder(kind) / vm.name))
     times = clock.recent_times(at, clock.wall(), DAYS)
     good, failed, since = (last_success(local, f"{kind}{end}", vm.name) for end in ("", ".failed", ".since"))
     return Task(kind, vm.name, times, good, failed, tried.when if tried else 0, since or _known_since(local, vm))
@@ -53,7 +52,7 @@ def forget_compared(local: LocalNode, name: str, volumes: list[int]) -> None:
     """An earlier comparison of a volume with the same number does not apply to a new one."""
     if record := job_history.read(local, COMPARED, name):
         kept = [part for part in record.text.split() if part.partition(":")[0] not in map(str, volumes)]
-        local.state.write(f"{job_history.FOLDER}/{COMPARED}/{name}", str(record._replace(text=" ".join(kept))), True)
+        local.state.write(Var.PAST.folder(COMPARED) / name, str(record._replace(text=" ".join(kept))))
 
 
 def _known_since(local: LocalNode, vm: Vm) -> float:
@@ -217,9 +216,9 @@ def never_booted(local: LocalNode, vm: Vm) -> str:
 
 def on_since(local: LocalNode, node: NodeFacts) -> float:
     """Since when at least one node has been on. A night with both nodes off does not count as missed."""
-    starts = [local.run.read("local/tells")]
+    starts = [local.run.read(Run.TELLS)]
     if node.alive:
-        starts.append(local.run.read("peer/local/tells"))
+        starts.append(local.run.read(Run.TELLS.peer))
     return min((float(start) for start in starts if start and start.isdecimal()), default=0.0)
 
 
@@ -248,7 +247,7 @@ def find_held(local: LocalNode, vm: Vm) -> list[Problem]:
 
 def find_unsaved_pair(local: LocalNode) -> list[Problem]:
     with suppress(OSError):
-        failed = job_history.Record.parse(local.state.read(PAIR_FAILED))
+        failed = job_history.Record.parse(local.state.read(Var.PAIR_FAILED))
         if failed and failed.when + MAX_MISSED * DAY < clock.wall():
             return [problem("backup:pair", local.config.me.name, reason=failed.text)]
     return []

@@ -10,7 +10,6 @@ from kisscluster.backup.nightly import job_history
 from kisscluster.backup.nightly.jobs import (
     BACKUP,
     COMPARE,
-    PAIR_FAILED,
     PROVE,
     PROVE_LONG,
     PRUNE,
@@ -30,6 +29,7 @@ from kisscluster.base.cli import Call, Command
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit
 from kisscluster.base.run import Completed, Running
+from kisscluster.base.state_names import Lock, Run, Var
 from kisscluster.cluster.commands.arguments import load_node, unit_option
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.last_good_config import known_vms
@@ -76,7 +76,7 @@ def next_task(
     waiting = due((task for _, task in work(local, vms.values())), clock.wall())
     every = facts_of_all(local, (vms[task.vm] for task in waiting))
     for task, (_, node, facts) in zip(waiting, every, strict=True):
-        if task.kind == COMPARE and local.run.has("peer/local/comparing"):
+        if task.kind == COMPARE and local.run.has(Run.COMPARING.peer):
             continue  # one comparison per pair
         if task.kind == COMPARE and node.missing:
             continue  # there is no second copy
@@ -142,7 +142,7 @@ def concerned(local: LocalNode, task: Task) -> list[str]:
 def run_task(call: Call, local: LocalNode, task: Task) -> bool:
     """Run one job. Its command records a success itself."""
     # in /run, so that a full disk cannot cause endless retries
-    call.write(local.run, f"tried/{task.kind}/{task.vm}", str(job_history.Record(int(clock.wall()))))
+    call.write(local.run, Run.TRIED.folder(task.kind) / task.vm, str(job_history.Record(int(clock.wall()))))
     command, *options = COMMANDS[task.kind].split()
     line = [command, *options, "--config", call.config_file, "--run-dir", call.run.root, task.vm]
     if not call.runner.announce(shlex.join(line)):
@@ -163,18 +163,18 @@ def run_task(call: Call, local: LocalNode, task: Task) -> bool:
 
 def save_pair(call: Call, local: LocalNode) -> None:
     if not configured_stores(local):
-        call.remove(local.state, PAIR_FAILED)
+        call.remove(local.state, Var.PAIR_FAILED)
     if not save.is_due(local):
         return
     now = job_history.Record(int(clock.wall()))
-    call.write(local.run, save.TRIED, str(now))
+    call.write(local.run, Run.PAIR_TRIED, str(now))
     line = ["kc-backup", "--config", call.config_file, "--run-dir", call.run.root, "--pair"]
     if (done := call.runner.do(*line, timeout=PAIR_TIMEOUT)).status:
         why = done.stderr.strip().rpartition("\n")[2].removeprefix("kc-backup: ")
         call.log(why, journal.WARNING)
         with suppress(OSError):
-            first = job_history.Record.parse(local.state.read(PAIR_FAILED)) or now
-            call.write(local.state, PAIR_FAILED, str(first._replace(text=why)))
+            first = job_history.Record.parse(local.state.read(Var.PAIR_FAILED)) or now
+            call.write(local.state, Var.PAIR_FAILED, str(first._replace(text=why)))
 
 
 def work(call: Call) -> int:
@@ -182,7 +182,7 @@ def work(call: Call) -> int:
         print(job_history.answer_sync(call, load_node(call), sys.stdin.read(MAX_EXCHANGE_LENGTH)), end="")
         return Exit.OK
     done = 0
-    with call.locked("lock/night", 0):
+    with call.locked(Lock.NIGHT, 0):
         local = load_node(call)
         job_history.sync(call, local)
         note_expected(call, local)

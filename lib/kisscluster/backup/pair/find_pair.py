@@ -15,10 +15,8 @@ from kisscluster.backup.store.untrusted import BadFile
 from kisscluster.backup.store.writer import PAIR_FILES
 from kisscluster.base.config_text import as_text
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.state_names import Var
 from kisscluster.cluster.observe.state_files import LocalNode
-
-BEGUN = "restored/begun"  # a state file: the saved pair whose guests are not all back yet
-AWAITED = "restored/guests.yml"  # its list of guests, for that time
 
 
 class SavedPair(NamedTuple):
@@ -37,7 +35,7 @@ def find_pair(local: LocalNode, typed: str) -> tuple[Contents, SavedPair]:
     store = as_configured(local, place) if place else store_of(local, None, "name the store: kc-restore --all STORE")
     found = Contents(local, store).try_reading().try_reading(on_peer=True)
     saves = [one for one in found.catalogue.by_uuid[UUID] if one.vm.startswith(OF_PAIR)]
-    named = [one for one in saves if one.name == (name or local.state.read(BEGUN))]
+    named = [one for one in saves if one.name == (name or local.state.read(Var.RESTORE_BEGUN))]
     latest = named if named or name else found.catalogue.latest_pairs(saves)
     if not latest:
         advice = "releases up to 0.4 save none: restore each guest by its name, which kc-restore lists"
@@ -57,8 +55,8 @@ def find_pair(local: LocalNode, typed: str) -> tuple[Contents, SavedPair]:
 
 def awaited_member(local: LocalNode, uuid: str) -> guest_list.Member | None:
     """For a guest that --all has failed to restore, and that now comes from an older backup."""
-    with suppress(OSError, Failure), open(local.state.path(AWAITED), "rb") as stream:
-        return next((one for one in guest_list.parse(AWAITED, stream.read()) if one.uuid == uuid), None)
+    with suppress(OSError, Failure), open(local.state.path(Var.RESTORE_AWAITED), "rb") as stream:
+        return next((one for one in guest_list.parse(Var.RESTORE_AWAITED, stream.read()) if one.uuid == uuid), None)
     return None
 
 

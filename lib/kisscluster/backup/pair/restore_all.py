@@ -1,6 +1,5 @@
 """kc-restore --all: bring back the guests of a saved pair, in their start order. No existing guest is overwritten."""
 
-import os
 import shlex
 import sys
 from contextlib import closing
@@ -12,7 +11,7 @@ from kisscluster.backup.each_guest import Results
 from kisscluster.backup.new_definition import NewDefinition, is_retired
 from kisscluster.backup.nightly.last_backup import Last
 from kisscluster.backup.pair import save
-from kisscluster.backup.pair.find_pair import AWAITED, BEGUN, SavedPair, find_pair
+from kisscluster.backup.pair.find_pair import SavedPair, find_pair
 from kisscluster.backup.pair.guest_list import Member, render
 from kisscluster.backup.restore import Restore, restore, start
 from kisscluster.backup.store.contents import Contents, guests
@@ -26,6 +25,7 @@ from kisscluster.base.confirmation import confirm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.signals import Signalled
 from kisscluster.base.state import as_value, is_vm_name, printable
+from kisscluster.base.state_names import Flags, Lock, Var
 from kisscluster.cluster.observe.state_files import LocalNode, read_flag
 
 COMMAND = "kc-restore --all"
@@ -60,7 +60,7 @@ def _twins(pair: SavedPair, guest: Member) -> frozenset[str]:
 
 
 def _left_alone(found: Contents, pair: SavedPair, guest: Member, current: dict[str, Guest]) -> Step | None:
-    local, flag = found.local, read_flag(found.local, f"unfinished/{guest.name}")
+    local, flag = found.local, read_flag(found.local, Flags.UNFINISHED / guest.name)
     same = [name for name, one in current.items() if one.uuid == guest.uuid and name not in _twins(pair, guest)]
     exists = guest.name in vm_names(local.config)
     if same and guest.name not in same:
@@ -125,7 +125,7 @@ def take(call: Call, found: Contents, step: Step) -> int:
 def report_still_stopped(call: Call, local: LocalNode, members: list[Member]) -> None:
     """A guest's own lines may be hours old, or belong to an interrupted run."""
     for name in (one.name for one in members if one.runs and one.name in vm_names(local.config)):
-        if read_flag(local, f"stopped/{name}").yes and not read_flag(local, f"unfinished/{name}").yes:
+        if read_flag(local, Flags.STOPPED / name).yes and not read_flag(local, Flags.UNFINISHED / name).yes:
             advice = f"put back any key of yours that is a comment in {local.config.definitions}/vm/{name}.yml"
             call.log(f"{name} used to run, and is stopped: {advice}, and type: kc-configure && kc-vm-start {name}")
 
@@ -139,17 +139,17 @@ def restore_all(call: Call, local: LocalNode) -> int:
     if call.dry:
         return Exit.UNAVAILABLE if any(step.is_missed for step in steps) else Exit.OK
     results, name = Results(call), pair.backup.name.removesuffix(".tar.zst")
-    archive = local.state.path(f"{os.path.dirname(BEGUN)}/{name}.tar.gz")
-    with call.locked("lock/_pair:restore", 0):
-        local.state.write(BEGUN, pair.backup.name, durable=True)
+    archive = local.state.path(Var.RESTORED / f"{name}.tar.gz")
+    with call.locked(Lock.PAIR_RESTORE, 0):
+        local.state.write(Var.RESTORE_BEGUN, pair.backup.name)
         replace(archive, pair.archive, mode=0o600)
-        replace(local.state.path(AWAITED), render(pair.backup.name, pair.guests))
+        replace(local.state.path(Var.RESTORE_AWAITED), render(pair.backup.name, pair.guests))
         for step in steps:
             if step.history or step.is_missed:
                 results.run(step.guest.name, partial(take, found=found, step=step))
         if is_over := results.failed.keys() <= {step.guest.name for step in steps if step.text == NEVER_SAVED}:
-            local.state.remove(AWAITED)
-            local.state.remove(BEGUN)
+            local.state.remove(Var.RESTORE_AWAITED)
+            local.state.remove(Var.RESTORE_BEGUN)
     call.log(f"the saved settings, networks and history are not applied: compare them with yours in {archive}")
     if is_over:
         try:

@@ -6,7 +6,7 @@ from contextlib import suppress
 from kisscluster.backup import pruning
 from kisscluster.backup.catalogue import Backup, Guest
 from kisscluster.backup.nightly.job_history import Record
-from kisscluster.backup.nightly.jobs import DAYS, PAIR_FAILED, PAIR_SAVED
+from kisscluster.backup.nightly.jobs import DAYS
 from kisscluster.backup.nightly.last_backup import Last
 from kisscluster.backup.nightly.schedule import RETRY_DELAY
 from kisscluster.backup.pair import files, guest_list
@@ -19,13 +19,13 @@ from kisscluster.base import clock
 from kisscluster.base.cli import Call, error_text
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.signals import Signalled
+from kisscluster.base.state_names import Lock, Run, Var
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode
 
 UUID = "00000000-0000-0000-0000-000000000000"  # in the label, in place of a guest's
 KEPT = Policy("", (), 30, ("12 months",))
-TRIED = "tried/pair"  # below /run/kisscluster: when kc-night last began a save that has not succeeded
 
 
 def digest(local: LocalNode, guests: list[guest_list.Member]) -> str:
@@ -36,7 +36,7 @@ def digest(local: LocalNode, guests: list[guest_list.Member]) -> str:
 def is_due(local: LocalNode) -> bool:
     """Each night, and when the list of guests has changed. A node with another configuration may have an old list."""
     node, now, vms = state_files.node_facts(local), clock.wall(), known_vms(local)[0]
-    saved, tried = Record.parse(local.state.read(PAIR_SAVED)), Record.parse(local.run.read(TRIED))
+    saved, tried = Record.parse(local.state.read(Var.PAIR_SAVED)), Record.parse(local.run.read(Run.PAIR_TRIED))
     waits = tried is not None and 0 <= now - tried.when < RETRY_DELAY
     is_unsure = node.stale or node.links.starting or node.me.leaving or (node.alive and node.conflict)
     if waits or is_unsure or not configured_stores(local) or not (vms or saved):
@@ -51,7 +51,7 @@ def save(call: Call, local: LocalNode, continues: Backup | None = None) -> None:
     if not call.runner.announce("kc-backup --pair"):
         return
     guests, errors = guest_list.members(local), []
-    with call.locked("lock/_pair:backup"):
+    with call.locked(Lock.PAIR_BACKUP):
         for text in configured_stores(local):
             try:
                 _save_into(call, local, opened(local, text), guests, continues)
@@ -61,9 +61,9 @@ def save(call: Call, local: LocalNode, continues: Backup | None = None) -> None:
                 errors.append(error_text(failure))
     if errors:
         raise Failure(Exit.UNAVAILABLE, f"the pair's settings are not saved: {'; '.join(errors)}")
-    local.state.write(PAIR_SAVED, str(Record(int(clock.wall()), digest(local, guests))), durable=True)
-    local.state.remove(PAIR_FAILED)
-    local.run.remove(TRIED)
+    local.state.write(Var.PAIR_SAVED, str(Record(int(clock.wall()), digest(local, guests))))
+    local.state.remove(Var.PAIR_FAILED)
+    local.run.remove(Run.PAIR_TRIED)
 
 
 def _save_into(

@@ -15,6 +15,7 @@ from kisscluster.base.config import Vm
 from kisscluster.base.confirmation import confirm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.signals import Signalled, fail_by_signals
+from kisscluster.base.state_names import Var
 from kisscluster.cluster.commands.arguments import load_node, named_vm, vm_argument, where_else
 from kisscluster.cluster.for_tools import snapshots as facts
 from kisscluster.cluster.for_tools.snapshot_control import SEAL, ask, control_socket
@@ -124,7 +125,7 @@ def work(call: Call) -> int:
     if call.dry:
         return Exit.OK
     shutil.rmtree(snapshot_service.sealed_folder(snapshot.text, vm.name), ignore_errors=True)
-    call.remove(call.state, f"{facts.FACTS}/{vm.name}", durable=True)
+    call.remove(call.state, Var.SNAPSHOT / vm.name)
     call.answer(vm=vm.name, back_to=when, mib=-(-done >> 20))
     return Exit.OK
 

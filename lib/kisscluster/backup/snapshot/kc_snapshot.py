@@ -13,6 +13,7 @@ from kisscluster.base.cli import Call, Command, error_text
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.signals import fail_by_signals
+from kisscluster.base.state_names import Lock, Var
 from kisscluster.base.systemd import unit, wait_for
 from kisscluster.cluster.commands.arguments import for_unit, load_node, named_vm, unit_option, vm_argument, where_else
 from kisscluster.cluster.for_tools import snapshot_control
@@ -42,7 +43,7 @@ class Snapshot(LiveGuest):
         snapshot_control.end(self.call, self.vm.name, "it was never completed")
         super().clean_up(last)
         self.detach()
-        self.call.state.remove(f"{facts.FACTS}/{self.vm.name}", durable=True)
+        self.call.state.remove(Var.SNAPSHOT / self.vm.name)
 
     def detach(self) -> None:
         if not qemu.Process(self.call.run, self.vm.name).gone(0):
@@ -58,7 +59,7 @@ class Snapshot(LiveGuest):
                 self.detach()
             undo.note(STARTED)
             state = SnapshotState(int(clock.wall()), BEGUN, folder)
-            self.call.state.write(f"{facts.FACTS}/{name}", str(state), durable=True)
+            self.call.state.write(Var.SNAPSHOT / name, str(state))
             if (done := wait_for(self.call.runner, "start", unit("snapshot", name))).status:
                 raise Failure(Exit.UNAVAILABLE, f"{unit('snapshot', name)}: {done.message}")
             _, frozen = self.begin(lambda paused, disks: block_filters.attach_snapshot(paused, disks, path))
@@ -82,7 +83,7 @@ def make(call: Call, local: LocalNode, vm: Vm) -> int:
     if not call.runner.announce(f"systemctl start {unit('snapshot', vm.name)}"):
         return Exit.OK
     fail_by_signals()
-    with call.locked(f"lock/{vm.name}:backup", 0):
+    with call.locked(Lock.BACKUP.of(vm.name), 0):
         try:
             frozen = guest.make(folder)
         except (Failure, OSError) as failure:
@@ -102,14 +103,14 @@ def delete(call: Call, local: LocalNode, vm: Vm) -> int:
         raise Failure(Exit.UNSAFE, f"{vm.name} has an unfinished rollback: kc-rollback {vm.name}")
     if not call.runner.announce(f"systemctl stop {unit('snapshot', vm.name)}"):
         return Exit.OK
-    with call.locked(f"lock/{vm.name}:backup", 0):
+    with call.locked(Lock.BACKUP.of(vm.name), 0):
         snapshot_control.end(call, vm.name, "the administrator deleted it")
         guest = Snapshot(call, local, vm)
         with guest.locked(call.timeout):
             guest.detach()
         if snapshot and snapshot.phase == SEALED:
             shutil.rmtree(snapshot_service.sealed_folder(snapshot.text, vm.name), ignore_errors=True)
-        call.remove(call.state, f"{facts.FACTS}/{vm.name}", durable=True)
+        call.remove(call.state, Var.SNAPSHOT / vm.name)
     if node.alive and (found.me.running or snapshot is None):
         delete_on_peer(call, local, vm.name)
     call.answer(vm=vm.name, snapshot="no")
@@ -118,7 +119,7 @@ def delete(call: Call, local: LocalNode, vm: Vm) -> int:
 
 def delete_on_peer(call: Call, local: LocalNode, name: str) -> None:
     """Delete a snapshot on the peer: either the only one, or one that is void because the guest runs here."""
-    file = shlex.quote(local.state.path(f"{facts.FACTS}/{name}"))
+    file = shlex.quote(local.state.path(Var.SNAPSHOT / name))
     done = ask_peer(local, f"test ! -e {file} || kc-snapshot --delete {name}", clock.monotonic() + PEER_TIMEOUT)
     if done.status not in (Exit.OK, Exit.NO):  # NO: its snapshot expired long ago
         call.log(f"{name}: could not check {local.config.peer.name} for a void snapshot: {done.message}")

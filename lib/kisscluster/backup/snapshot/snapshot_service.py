@@ -14,6 +14,7 @@ from kisscluster.base.cli import Call, error_text
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.sd_notify import notify
+from kisscluster.base.state_names import Lock, Run, Var
 from kisscluster.cluster.for_tools import snapshot_control
 from kisscluster.cluster.for_tools import snapshots as facts
 from kisscluster.cluster.for_tools.snapshot_control import control_socket, data_socket
@@ -34,7 +35,7 @@ def sealed_folder(folder: str, name: str) -> str:
 class Service:
     def __init__(self, call: Call, vm: Vm) -> None:
         self.call, self.vm, self.name = call, vm, vm.name
-        state = SnapshotState.parse(call.state.read(f"{facts.FACTS}/{vm.name}"))
+        state = SnapshotState.parse(call.state.read(Var.SNAPSHOT / vm.name))
         if state is None or state.phase != BEGUN:
             raise Failure(Exit.NO, f"this service is started only by: kc-snapshot {vm.name}")
         self.state, self.extra_volumes = state, dict[int, bytes]()
@@ -49,7 +50,7 @@ class Service:
 
     def set_state(self, state: SnapshotState) -> None:
         self.state = state
-        self.call.state.write(f"{facts.FACTS}/{self.name}", str(state), durable=True)
+        self.call.state.write(Var.SNAPSHOT / self.name, str(state))
 
     def run(self) -> None:
         signal.signal(signal.SIGTERM, lambda *_: self.server.fail("its service was stopped, e.g. by a shutdown"))
@@ -71,7 +72,7 @@ class Service:
 
     def publish_usage(self) -> None:
         with suppress(OSError):
-            self.call.run.write(f"{facts.FACTS}/{self.name}", str(sum(disk.used_bytes() for disk in self.disks)))
+            self.call.run.write(Run.SNAPSHOT / self.name, str(sum(disk.used_bytes() for disk in self.disks)))
 
     def handle_client(self) -> None:
         client, _ = self.control.accept()
@@ -109,7 +110,7 @@ class Service:
         for path in (control_socket(self.call, self.name), data_socket(self.call, self.name)):
             with suppress(FileNotFoundError):
                 os.unlink(path)
-        self.call.run.remove(f"{facts.FACTS}/{self.name}")
+        self.call.run.remove(Run.SNAPSHOT / self.name)
         if self.state.phase == ACTIVE:
             self.call.log(f"{self.name}: its snapshot is void: {self.server.error}")
             self.set_state(self.state.void(self.server.error))
@@ -118,7 +119,7 @@ class Service:
 def serve(call: Call, vm: Vm) -> int:
     """Leave by _exit(): a thread may hang on a dead disk."""
     gc.enable()  # the process runs for days
-    with call.locked(facts.lock(vm.name), 0):
+    with call.locked(Lock.SNAPSHOT.of(vm.name), 0):
         service = Service(call, vm)
         service.run()
     os._exit(Exit.OK)

@@ -13,8 +13,8 @@ from kisscluster.base.config_text import as_text, contents
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import Completed, run
 from kisscluster.base.state import state_folder, system_path
+from kisscluster.base.state_names import Var
 
-SEEN = "store-mounts"  # a state file like fstab(5): the mounts on which a store has been
 UNITS = "/etc/systemd/system/*.wants/*.mount"  # the enabled mount units
 
 
@@ -27,7 +27,7 @@ mountpoint -q "$point" || {{ echo "$point is not mounted" >&2; exit 1; }} ;; esa
 
 
 def _seen_file() -> str:
-    return f"{state_folder()}/{SEEN}"
+    return f"{state_folder()}/{Var.STORE_MOUNTS}"
 
 
 def remember(folder: str) -> None:

@@ -4,10 +4,10 @@ from contextlib import suppress
 
 from kisscluster.backup.store import restic
 from kisscluster.base import clock
+from kisscluster.base.state_names import Run
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.state_files import LocalNode
 
-SEEN = "repository-locks"  # below /run/kisscluster: when each of the peer's locks was first seen, in seconds since boot
 REMEMBER = 30 * 86400
 
 
@@ -16,10 +16,10 @@ def may_expire(local: LocalNode, lock: str, host: str) -> bool:
     if host.partition(".")[0].lower() != local.config.peer.name.lower() or not state_files.node_facts(local).alive:
         return True
     now, first = clock.boottime(), {lock: clock.boottime()}
-    for name in local.run.names(SEEN):
+    for name in local.run.names(Run.RESTIC_LOCKS):
         with suppress(ValueError):
-            first[name] = float(local.run.read(f"{SEEN}/{name}") or "")
+            first[name] = float(local.run.read(Run.RESTIC_LOCKS / name) or "")
             if name != lock and now - first[name] > REMEMBER:
-                local.run.remove(f"{SEEN}/{name}")
-    local.run.write(f"{SEEN}/{lock}", f"{first[lock]:.0f}")
+                local.run.remove(Run.RESTIC_LOCKS / name)
+    local.run.write(Run.RESTIC_LOCKS / lock, f"{first[lock]:.0f}")
     return now - first[lock] > restic.STALE_AFTER

@@ -8,6 +8,7 @@ from contextlib import suppress
 from kisscluster.backup.verify import boot_verdict
 from kisscluster.base import clock
 from kisscluster.base.atomic_write import replace
+from kisscluster.base.state_names import Var
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.hypervisor.screenshot import Picture
@@ -16,7 +17,7 @@ from kisscluster.toolkit.peer_ssh import PEER_TIMEOUT, ask_peer
 
 def save(local: LocalNode, name: str, good: bool, console: str, screen: Picture | None) -> str:
     """Save good and failed boots under different names. Return the path of the most useful file, or ""."""
-    folder = f"{local.state.root}/screen"
+    folder = local.state.path(Var.SCREEN)
     os.makedirs(folder, 0o700, exist_ok=True)
     file = f"{folder}/{name}{'' if good else '.bad'}"
     text = boot_verdict.last_lines(console)

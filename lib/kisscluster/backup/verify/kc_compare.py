@@ -16,7 +16,9 @@ from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import Completed
 from kisscluster.base.signals import fail_by_signals
+from kisscluster.base.state_names import Lock, Run
 from kisscluster.cluster.act import drbd
+from kisscluster.cluster.commands import markers
 from kisscluster.cluster.commands.arguments import load_node, named_vm, not_here, vm_argument
 from kisscluster.cluster.commands.markers import clear_ahead
 from kisscluster.cluster.observe import kernel
@@ -31,7 +33,6 @@ HEARTBEAT_DELAY = 2.0  # seconds until the peer has seen MARK
 RECHECK_DELAY = 60.0  # seconds for a guest to rewrite a page that it changed during a write
 MAX_INTERRUPTIONS = 10  # portions in a row
 LOCK_TIMEOUT, SSH_TIMEOUT, DRBDADM_TIMEOUT = 5.0, 15.0, 60.0
-MARK = "local/comparing"
 SETTING, CLEAN = "s", "c"  # steps for Undo: verify-alg may be set, or is not
 Judge = Callable[[Portion, list[Portion]], list[Portion]]
 
@@ -67,7 +68,7 @@ class Comparison:
         if why:
             result = "not compared to the end" if self.begun else "not compared"
             raise Failure(Exit.AGAIN, f"{self.vm.name}: {result}: {why}")
-        return compare_rules.hindrance(node, facts, kernel.read(), self.call.run.read("plan") or "")
+        return compare_rules.hindrance(node, facts, kernel.read(), self.call.run.read(Run.PLAN) or "")
 
     def pause(self, seconds: float) -> None:
         """A pause can take minutes, so keep checking whether the comparison has to end."""
@@ -229,18 +230,18 @@ def compared_before(local: LocalNode, name: str) -> dict[int, int]:
 def lock_pair(call: Call, local: LocalNode, name: str) -> None:
     """Raise Failure if the peer is comparing too. If both begin at once, the first node continues."""
     busy = Failure(Exit.AGAIN, f"{local.config.peer.name} is comparing another guest")
-    if local.run.has(f"peer/{MARK}"):
+    if local.run.has(Run.COMPARING.peer):
         raise busy
-    call.write(local.run, MARK, name)
+    call.write(local.run, Run.COMPARING, name)
     clock.sleep(HEARTBEAT_DELAY)
-    if local.run.has(f"peer/{MARK}") and local.config.me != local.config.nodes[0]:
+    if local.run.has(Run.COMPARING.peer) and local.config.me != local.config.nodes[0]:
         raise busy
 
 
 def run(call: Call, local: LocalNode, vm: Vm) -> int:
     if (node := facts_of(local, vm)[0]).missing:
         raise Failure(Exit.UNAVAILABLE, f"{vm.name}: not compared: {node.why_unheard}")
-    if not local.run.has("peer/local/version"):
+    if not local.run.has(Run.VERSION.peer):
         # a release 1 heartbeat treats copies under comparison as unequal, which would block a failover
         raise Failure(Exit.UNAVAILABLE, f"{vm.name}: not compared: upgrade {local.config.peer.name} first")
     comparison = Comparison(call, local, vm)
@@ -254,10 +255,10 @@ def run(call: Call, local: LocalNode, vm: Vm) -> int:
 
     def clean_up_all(last: str) -> None:
         comparison.clean_up(last)
-        call.remove(local.run, MARK)
+        call.remove(local.run, Run.COMPARING)
 
     fail_by_signals()
-    with call.locked("lock/compare", 0), Undo(clean_up_all) as undo:
+    with call.locked(Lock.COMPARE, 0), Undo(clean_up_all) as undo:
         lock_pair(call, local, vm.name)
         if not comparison.ready and (on_peer := comparison.unset_on_peer()).status:
             raise Failure(Exit.UNAVAILABLE, f"{vm.name}: not compared: ssh {local.config.peer.name}: {on_peer.message}")
@@ -279,12 +280,12 @@ def note(call: Call, local: LocalNode, vm: Vm, blocks: int, done: str) -> None:
 
 def copy_marked(call: Call, local: LocalNode, vm: Vm) -> None:
     """Disconnect and reconnect: DRBD then copies the marked blocks. It never overwrites a primary."""
-    with call.locked(f"lock/{vm.name}", LOCK_TIMEOUT):
+    with call.locked(Lock.GUEST.of(vm.name), LOCK_TIMEOUT):
         node, facts = facts_of(local, vm)
         if why := compare_rules.repair_refusal(node, facts, kernel.out_of_sync().get(vm.name) or 0):
             raise Failure(Exit.UNSAFE, f"{vm.name}: not repaired: {why}")
         # until the reconnect, the guest writes to this copy only
-        call.write(local.state, f"ahead/{vm.name}", "", durable=True)
+        markers.set_ahead(call, local, vm.name)
         ended = drbd.disconnect_from_primary(call.runner, vm.name)
         if ended.status:
             clear_ahead(call, local, vm.name)

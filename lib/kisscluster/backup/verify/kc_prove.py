@@ -38,9 +38,9 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import SHELL
 from kisscluster.base.signals import fail_by_signals
 from kisscluster.base.state import as_value
+from kisscluster.base.state_names import Lock, Run
 from kisscluster.cluster.commands.arguments import load_node
 from kisscluster.cluster.decide.plan import busy
-from kisscluster.cluster.for_tools.hooks import PROVING
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode
@@ -75,7 +75,7 @@ def machine(local: LocalNode, backup: Saved) -> Vm:
 
 
 def yield_to_guests(local: LocalNode, vm: str) -> None:
-    if busy(local.run.read("plan") or ""):
+    if busy(local.run.read(Run.PLAN) or ""):
         raise Failure(Exit.AGAIN, f"{vm}: not proven: guests start or move")
 
 
@@ -225,7 +225,7 @@ def work(call: Call) -> int:
                 raw = definition.raw | {"identity": definition.identity}
                 definition = definition._replace(vm=reading.own.name, raw=raw)
             vm = machine(local, definition)
-        with call.locked(PROVING, 0):
+        with call.locked(Lock.PROVING, 0):
             test = BootTest(call, local, vm)
             fail_by_signals()
             os.nice(19)  # inherited by the programs that read the backup

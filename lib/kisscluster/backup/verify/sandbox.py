@@ -20,6 +20,7 @@ from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import SHELL, Running, run
 from kisscluster.base.scratch import own_folder
+from kisscluster.base.state_names import Run
 from kisscluster.base.systemd import SANDBOX_SCOPE as SCOPE
 from kisscluster.cluster.decide.memory import most
 from kisscluster.hypervisor import agent, firmware, hardware, qemu
@@ -48,7 +49,7 @@ class Sandbox:
     def __init__(self, call: Call, vm: Vm, images: dict[int, Image], scratch: str, sizes: Sequence[int]) -> None:
         self.sizes = sizes
         self.call, self.vm, self.images, self.scratch = call, vm._replace(boxed=True), images, scratch
-        self.run_dir = f"{call.run.root}/box"
+        self.run_dir = call.run.path(Run.SANDBOX)
         self.where = qemu.folder(self.run_dir, vm.name)
         self.folder = ""
         self.opened = ExitStack()

@@ -7,6 +7,7 @@ from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit
 from kisscluster.base.run import Completed
+from kisscluster.base.state_names import Var
 from kisscluster.cluster.act import drbd
 from kisscluster.cluster.commands.markers import clear_ahead, mark_ahead
 from kisscluster.cluster.observe.state_files import LocalNode
@@ -16,7 +17,7 @@ PROMOTE_TIMEOUT = 40.0  # seconds for drbdadm and its handler; if interrupted, b
 
 def promote_once(call: Call, local: LocalNode, vm: Vm, alone: bool) -> int:
     """Run `drbdadm primary` once. Return its exit status, or 75 if the second check forbids it."""
-    fresh = alone and not local.state.has(f"ahead/{vm.name}")
+    fresh = alone and not local.state.has(Var.AHEAD / vm.name)
     if alone and not mark_ahead(call, local, vm):
         return Exit.AGAIN
     ended = drbd.primary(call.runner, vm.name)

@@ -4,7 +4,9 @@ from kisscluster.base import clock
 from kisscluster.base.cli import Call
 from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.state_names import Lock
 from kisscluster.cluster.act import drbd
+from kisscluster.cluster.commands import markers
 from kisscluster.cluster.commands.disk_role import demote
 from kisscluster.cluster.decide.first_copy import is_new, refusal
 from kisscluster.cluster.decide.quorum import decide
@@ -24,11 +26,11 @@ def declare(call: Call, local: LocalNode, name: str) -> int:
     """The guest needs no configuration yet. The marker comes first, so an interrupted call can be repeated."""
     end = clock.monotonic() + call.timeout
     wait_for_heartbeat(local, end)
-    with call.locked(f"lock/{name}"):  # kc-failover would remove `ahead` from a disk that is still Inconsistent
+    with call.locked(Lock.GUEST.of(name)):  # kc-failover would remove `ahead` from a disk that is still Inconsistent
         found = drbd.identifiers(call.runner, name)
         if why := refusal(state_files.node_facts(local), kernel.read().get(name), found):
             raise Failure(Exit.UNSAFE, f"{name}: nothing was changed: {local.config.names.put(why)}")
-        changed = call.write(local.state, f"ahead/{name}", "", durable=True)
+        changed = markers.set_ahead(call, local, name)
         if new := any(map(is_new, found)):
             drbd.primary(call.runner, name, force=True).checked(f"{name}: drbdadm primary --force")
             demote(call, name, end).checked(f"{name}: drbdadm secondary")

@@ -7,8 +7,10 @@ from kisscluster.base.cli import Call, Command
 from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit
+from kisscluster.base.state_names import Lock
 from kisscluster.cluster.act import drbd
 from kisscluster.cluster.act.reset import reset
+from kisscluster.cluster.commands import markers
 from kisscluster.cluster.commands.arguments import checked_vm_name, load_node, named_vm, vm_argument
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
@@ -62,7 +64,7 @@ def work(call: Call) -> int:
 
         return declare(call, local, checked_vm_name(call.options.vm))
     vm = named_vm(call, local)
-    with call.locked(f"lock/{vm.name}"):
+    with call.locked(Lock.GUEST.of(vm.name)):
         # ask the kernel: the heartbeat's state may be from before DRBD found a split brain
         node, facts = facts_of(local, vm)
         mine = facts.me.drbd
@@ -76,7 +78,7 @@ def work(call: Call) -> int:
         if mine is None and facts.me.ahead and not drbd.has_diverged(call.runner, vm.name):
             # power failed between the marker and the first write: the peer must not think that it was overtaken
             call.log(f"{vm.name}: no write followed the marker ahead: removing it")
-            call.remove(local.state, f"ahead/{vm.name}", durable=True)
+            markers.drop_ahead(call, local, vm.name)
         ended = drbd.adjust(call.runner, vm.name, fire_again=facts.deaf)
         if ended.status:
             call.log(f"{vm.name}: drbdadm adjust: {ended.status}: {ended.message}")

@@ -5,6 +5,7 @@ import argparse
 from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.exits import Exit
+from kisscluster.base.state_names import Lock, Run
 from kisscluster.cluster.act import drbd
 from kisscluster.cluster.commands.arguments import checked_vm_name, load_node, named_vm, unit_option, vm_argument
 from kisscluster.cluster.commands.disk_role import demote
@@ -29,7 +30,7 @@ def is_orphan(call: Call) -> bool:
 def work(call: Call) -> int:
     name = checked_vm_name(call.options.vm)
     end = clock.monotonic() + call.timeout
-    with call.locked(f"lock/{name}"):
+    with call.locked(Lock.GUEST.of(name)):
         if call.options.orphan and not is_orphan(call):
             call.answer(vm=name, demoted=False)
             return Exit.NO
@@ -39,9 +40,9 @@ def work(call: Call) -> int:
             call.log(f"{name}: drbdadm secondary: {ended.status}: {ended.message}")
             call.answer(vm=name, demoted=False)
             return Exit.TIMEOUT if ended.status in (drbd.REFUSED, Exit.TIMEOUT) else Exit.UNAVAILABLE
-        is_leaving = call.run.has("local/leaving")
+        is_leaving = call.run.has(Run.LEAVING)
         if is_leaving:  # a QEMU that has failed leaves this file, and a shutdown runs no tick to remove it
-            call.remove(call.run, f"local/running/{name}")
+            call.remove(call.run, Run.RUNNING / name)
         call.answer(vm=name, demoted=True)
         call.wake("failover")
     if is_leaving and not call.dry:

@@ -3,12 +3,14 @@
 import argparse
 from contextlib import suppress
 
-from kisscluster.base import clock, config_cache, journal
+from kisscluster.base import clock, journal
 from kisscluster.base.cli import Call, Command, error_text, read_by_journal
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.state_names import Lock, Run, Var
 from kisscluster.base.systemd import enqueue, unit
 from kisscluster.cluster.act import drbd
+from kisscluster.cluster.commands import markers
 from kisscluster.cluster.commands.arguments import is_typed, load_node, unit_option
 from kisscluster.cluster.commands.flags import clear_failure, request_migration
 from kisscluster.cluster.commands.markers import claim
@@ -24,7 +26,7 @@ from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.capacity import guest, node_capacity
 from kisscluster.cluster.observe.fencing import fencing_helps
 from kisscluster.cluster.observe.last_good_config import cache_config, known_vms
-from kisscluster.cluster.observe.state_files import LANLESS, LocalNode, facts_of, facts_of_all, vm_facts
+from kisscluster.cluster.observe.state_files import LocalNode, facts_of, facts_of_all, vm_facts
 
 UNITS = {
     plans.START: ("start", "vm"),
@@ -52,15 +54,15 @@ def update_marks(call: Call, local: LocalNode, action: Action, vm: Vm) -> None:
     if action.verb in (plans.ASK, plans.WAIT):
         if action.claims:
             claim(call, local, vm)
-        if call.write(local.run, f"pending/{vm.name}", action.reason) and action.verb == plans.WAIT:
+        if call.write(local.run, Run.PENDING / vm.name, action.reason) and action.verb == plans.WAIT:
             call.log(f"{vm.name}: {action.reason}")
     elif action.verb == plans.SEND:
         request_migration(call, local, vm.name, planned=True)
-    elif action.verb == plans.DROP:
-        call.remove(local.run, f"{action.mark}/{vm.name}")
+    elif action.verb == plans.DROP and action.mark:
+        call.remove(local.run, action.mark / vm.name)
     elif action.verb == plans.AHEAD:
         if only_copy(*facts_of(local, vm)):  # it may have been demoted since the plan was made
-            fresh = call.write(local.state, f"ahead/{vm.name}", "", durable=True)
+            fresh = markers.set_ahead(call, local, vm.name)
             drop_obsolete_ahead(call, local, vm, fresh)  # the copies may be in sync again by now
     elif action.verb == plans.MIRRORED:
         drop_obsolete_ahead(call, local, vm)
@@ -69,7 +71,7 @@ def update_marks(call: Call, local: LocalNode, action: Action, vm: Vm) -> None:
     elif action.verb == plans.STARTED:
         clear_failure(call, local, vm.name)
     elif action.verb == plans.RESOLVED:
-        call.remove(local.state, f"split-brain/{vm.name}")
+        call.remove(local.state, Var.SPLIT_BRAIN / vm.name)
 
 
 def drop_obsolete_ahead(call: Call, local: LocalNode, vm: Vm, fresh: bool = False) -> None:
@@ -77,22 +79,22 @@ def drop_obsolete_ahead(call: Call, local: LocalNode, vm: Vm, fresh: bool = Fals
 
     A `fresh` marker is obsolete as soon as this kernel sees both copies in sync; the peer need not confirm that.
     """
-    with call.locked(f"lock/{vm.name}", 0), call.locked(f"lock/fence-{vm.name}", 0):
+    with call.locked(Lock.GUEST.of(vm.name), 0), call.locked(Lock.HANDLER.of(vm.name), 0):
         node, facts = facts_of(local, vm)
         void = fresh and facts.me.same and not node.peer.leaving  # a leaving peer disconnects without asking
         obsolete = void or is_mirrored(node, facts)
         if not obsolete and both_ahead(facts):
             obsolete = not drbd.has_diverged(call.runner, vm.name)
         if obsolete:
-            call.remove(local.state, f"ahead/{vm.name}", durable=True)
+            markers.drop_ahead(call, local, vm.name)
 
 
 def clear_running(call: Call, local: LocalNode, name: str) -> None:
     """Remove local/running if the disk is still secondary. The lock keeps out a promotion."""
-    with call.locked(f"lock/{name}", 0):
+    with call.locked(Lock.GUEST.of(name), 0):
         state = kernel.read().get(name)
         if state is not None and not state.primary:
-            call.remove(local.run, f"local/running/{name}")
+            call.remove(local.run, Run.RUNNING / name)
 
 
 def update_all_marks(call: Call, local: LocalNode, actions: list[Action], vms: list[Vm]) -> None:
@@ -112,27 +114,27 @@ def record_starts(call: Call, local: LocalNode, actions: list[Action], guests: l
     starts = {action.vm for action in actions if action.verb == plans.START}
     old = running | starts
     with suppress(OSError):
-        for name in local.run.names("begun"):
+        for name in local.run.names(Run.BEGUN):
             if name not in old:
-                call.remove(local.run, f"begun/{name}")
+                call.remove(local.run, Run.BEGUN / name)
         for guest in guests:
             if guest.name in starts and guest.begun is None:
-                call.write(local.run, f"begun/{guest.name}", f"{clock.boottime():.3f}")
+                call.write(local.run, Run.BEGUN / guest.name, f"{clock.boottime():.3f}")
         if any(action.reason == TURN for action in actions):
-            call.write(local.run, "turn", "")
+            call.write(local.run, Run.TURN, "")
         else:
-            call.remove(local.run, "turn")
+            call.remove(local.run, Run.TURN)
 
 
 def record_leaving(call: Call, local: LocalNode, node: NodeFacts, actions: list[Action]) -> None:
     """Request the restarts from kc-migrate@VM, and make a reset wait for the guests that can still leave."""
-    restarts = {action.vm for action in actions if action.mark == plans.RESTART}
+    restarts = {action.vm for action in actions if action.mark == Run.RESTART}
     steps = (plans.SEND, plans.MIGRATE, plans.RETRY, plans.LATE, plans.STOP)
     delays_reset = node.me.hung and any(action.verb in steps and action.vm not in node.me.hung for action in actions)
     with suppress(OSError):
-        for name in restarts | set(local.run.names(plans.RESTART)):
-            call.write_or_remove(local.run, f"{plans.RESTART}/{name}", "yes" if name in restarts else "")
-        call.write_or_remove(local.run, "local/emptying", "yes" if delays_reset else "")
+        for name in restarts | set(local.run.names(Run.RESTART)):
+            call.write_or_remove(local.run, Run.RESTART / name, "yes" if name in restarts else "")
+        call.write_or_remove(local.run, Run.EMPTYING, "yes" if delays_reset else "")
 
 
 def jobs(actions: list[Action]) -> dict[str, list[str]]:
@@ -140,7 +142,7 @@ def jobs(actions: list[Action]) -> dict[str, list[str]]:
     out: dict[str, list[str]] = {"stop": [], "start": []}
     for action in actions:
         if action.verb in UNITS:
-            verb, kind = UNITS[plans.MIGRATE if action.mark == plans.RESTART else action.verb]
+            verb, kind = UNITS[plans.MIGRATE if action.mark == Run.RESTART else action.verb]
             out[verb].append(unit(kind, action.vm))
     return out
 
@@ -148,7 +150,7 @@ def jobs(actions: list[Action]) -> dict[str, list[str]]:
 def log_plan(call: Call, local: LocalNode, summary: str, actions: list[Action]) -> None:
     """Log every action with its reason, unless the plan is the same as in the last run."""
     with suppress(OSError):
-        if call.dry or not local.run.write("plan", summary):
+        if call.dry or not local.run.write(Run.PLAN, summary):
             return
     for action in actions:
         if action.verb != plans.WAIT:  # update_marks logs these once
@@ -160,7 +162,7 @@ def log_plan(call: Call, local: LocalNode, summary: str, actions: list[Action]) 
 def is_calm(call: Call) -> bool:
     """Consume the wake-up files. True if there is time for work that is not urgent."""
     urgent, asked = consume_wakeup(call, "failover"), consume_wakeup(call, "quorum")
-    age = call.run.age("last/kc-quorum")
+    age = call.run.age(Run.LAST_RUN / "kc-quorum")
     is_overdue = age is None or age > MAX_DECISION_AGE
     is_tick = not urgent and not call.options.leave  # a shutdown makes several passes a second
     return asked or is_tick or is_overdue
@@ -171,7 +173,7 @@ def record_decision(call: Call, local: LocalNode) -> None:
     from kisscluster.cluster.commands.kc_quorum import record  # imported late: a failover need not wait for it
 
     try:
-        with call.locked("lock/quorum", QUORUM_LOCK_TIMEOUT):
+        with call.locked(Lock.QUORUM, QUORUM_LOCK_TIMEOUT):
             record(call, local)
     except (OSError, Failure) as error:
         call.log(error_text(error))
@@ -179,10 +181,10 @@ def record_decision(call: Call, local: LocalNode) -> None:
 
 def fill_missing_cache(call: Call, local: LocalNode) -> None:
     """A boot empties the cache, and kc-quorum fills it only once the node is calm. Every start would parse again."""
-    if call.dry or call.run.has(config_cache.FILE):
+    if call.dry or call.run.has(Run.CONFIG_CACHE):
         return
-    with suppress(OSError, Failure), call.locked("lock/quorum", 0):  # the commands also work without the cache
-        if not call.run.has(config_cache.FILE):  # kc-quorum may have just written a newer one
+    with suppress(OSError, Failure), call.locked(Lock.QUORUM, 0):  # the commands also work without the cache
+        if not call.run.has(Run.CONFIG_CACHE):  # kc-quorum may have just written a newer one
             cache_config(local)
 
 
@@ -212,7 +214,7 @@ def plan_with_migrations(
 
 
 def run_once(call: Call) -> int:
-    with call.locked("lock/failover"):
+    with call.locked(Lock.FAILOVER):
         calm = is_calm(call)
         note_run(call, "kc-failover")
         local = load_node(call)
@@ -222,7 +224,7 @@ def run_once(call: Call) -> int:
         disks = kernel.read()
         facts = [vm_facts(local, vm.name, vm.node, disks) for vm in vms]
 
-        if not call.dry and (node.me.lan == GONE or local.run.has(LANLESS)):
+        if not call.dry and (node.me.lan == GONE or local.run.has(Run.LANLESS)):
             from kisscluster.cluster.commands.migrate_queue import run_lan_clock  # a failover need not wait for it
 
             run_lan_clock(call, local, node)
@@ -264,7 +266,7 @@ def run_once(call: Call) -> int:
 
 def leave(call: Call) -> int:
     """Loop until the guests have left. During a shutdown nothing wakes us, and few units can be started."""
-    from kisscluster.cluster.commands.leaving import DEADLINE, Wait, disconnect_disks, set_deadline  # only for this
+    from kisscluster.cluster.commands.leaving import Wait, disconnect_disks, set_deadline  # only for this
 
     end = clock.monotonic() + set_deadline(call) + CANCEL_TIME
     call.timeout = call.runner.timeout = LEAVE_PASS_TIMEOUT
@@ -277,8 +279,8 @@ def leave(call: Call) -> int:
             idle = 1
             break
         idle = 0 if wait.continues() else idle + 1
-        clock.sleep(LEAVE_LONG_INTERVAL if wait.reason or call.run.names("local/progress") else LEAVE_INTERVAL)
-    call.remove(call.run, DEADLINE)
+        clock.sleep(LEAVE_LONG_INTERVAL if wait.reason or call.run.names(Run.PROGRESS) else LEAVE_INTERVAL)
+    call.remove(call.run, Run.LEAVE_DEADLINE)
     local = load_node(call)
     disconnect_disks(call, local, known_vms(local)[0])
     return Exit.OK if idle else Exit.TIMEOUT
@@ -286,16 +288,16 @@ def leave(call: Call) -> int:
 
 def require_visible_locks(call: Call) -> None:
     """The plan for a frozen or partly overwritten disk depends on locks that only root can see."""
-    if call.run.locked("lock/failover") is None:
+    if call.run.locked(Lock.FAILOVER) is None:
         local = load_node(call)
         if any(facts.frozen or facts.unfinished for _, _, facts in facts_of_all(local, known_vms(local)[0])):
-            raise Failure(Exit.PERMISSION, f"{call.run.path('lock')}: only root can see what would be done now")
+            raise Failure(Exit.PERMISSION, f"{call.run.path(Lock.FOLDER)}: only root can see what would be done now")
 
 
 def work(call: Call) -> int:
     if call.dry:
         require_visible_locks(call)
-    elif call.options.leave and is_typed(call) and not call.run.has("local/leaving"):
+    elif call.options.leave and is_typed(call) and not call.run.has(Run.LEAVING):
         # --leave disconnects the second copy of the peer's guests
         raise Failure(Exit.USAGE, "this node is not shutting down: to move its guests away, type kc-standby on")
     return leave(call) if call.options.leave else run_once(call)

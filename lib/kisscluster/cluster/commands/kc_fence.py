@@ -9,10 +9,11 @@ from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import Completed
 from kisscluster.base.secret_output import keep_output
+from kisscluster.base.state_names import Lock, Run
 from kisscluster.cluster.commands.arguments import is_typed, load_node
 from kisscluster.cluster.decide.facts import NodeFacts
 from kisscluster.cluster.observe import kernel, state_files
-from kisscluster.cluster.observe.fencing import LAST_LOGGED, fencing_helps
+from kisscluster.cluster.observe.fencing import fencing_helps
 from kisscluster.cluster.observe.state_files import LocalNode, is_proven, peer_start
 
 REBOOT_GRACE = 300.0  # seconds for a peer to return from a planned shutdown
@@ -87,10 +88,10 @@ def run_fence_command(call: Call, local: LocalNode, begun: NodeFacts) -> bool:
 
 def report_failure(call: Call, local: LocalNode, ended: Completed, record: str, skip_repeat: bool) -> None:
     """With `skip_repeat`, the same status is logged once."""
-    old = local.run.read(LAST_LOGGED) if skip_repeat else None
-    result = keep_output(local.run, "fence.talk", ended)
+    old = local.run.read(Run.FENCE_LOGGED) if skip_repeat else None
+    result = keep_output(local.run, Run.FENCE_OUTPUT, ended)
     with suppress(OSError):
-        local.run.write(LAST_LOGGED, record)
+        local.run.write(Run.FENCE_LOGGED, record)
     if record != old:
         call.log(f"the fence command {result}")
 
@@ -98,7 +99,7 @@ def report_failure(call: Call, local: LocalNode, ended: Completed, record: str, 
 def leave_to_votes(call: Call, local: LocalNode, facts: NodeFacts) -> None:
     """A power loss also takes the management board down. This applies only to the peer's current silence."""
     call.log(f"{local.config.peer.name}'s fence command keeps failing: the votes decide")
-    call.write(local.run, "local/unreachable", str(facts.links.silence))
+    call.write(local.run, Run.UNREACHABLE, str(facts.links.silence))
     call.wake("failover")
 
 
@@ -111,7 +112,7 @@ def record_proof(call: Call, local: LocalNode, before: str) -> None:
         raise Failure(Exit.AGAIN, facts.stale)
     if facts.alive or peer_start(local) != before:
         raise Failure(Exit.NO, f"{peer} has sent a heartbeat meanwhile: nothing is proven")
-    call.write(local.run, "local/proven", before)
+    call.write(local.run, Run.PROVEN, before)
     call.wake("failover")
 
 
@@ -119,7 +120,7 @@ def work(call: Call) -> int:
     local = load_node(call)
     peer = local.config.peer.name
     # --confirm must not wait for a fence command that is being retried
-    with nullcontext() if call.options.confirm else call.locked("lock/fence", 0.0):
+    with nullcontext() if call.options.confirm else call.locked(Lock.FENCE, 0.0):
         before, facts = peer_start(local), state_files.node_facts(local)
         if facts.stale:
             raise Failure(Exit.AGAIN, facts.stale)
@@ -131,7 +132,7 @@ def work(call: Call) -> int:
             if call.options.confirm:
                 call.note_typed()
                 record_proof(call, local, before)
-                call.write(local.run, "local/confirmed", f"{clock.boottime():.3f}")
+                call.write(local.run, Run.CONFIRMED, f"{clock.boottime():.3f}")
             elif run_fence_command(call, local, facts):
                 record_proof(call, local, before)
         proven = call.dry or is_proven(local)

@@ -8,6 +8,7 @@ from kisscluster.base.cli import Call, Command, error_text
 from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.config import Resource
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.state_names import Lock, Run
 from kisscluster.cluster.act.reset import reset
 from kisscluster.cluster.commands.arguments import checked_vm_name, load_node, vm_or_unknown
 from kisscluster.cluster.commands.markers import claim, mark_ahead
@@ -75,14 +76,14 @@ def work(call: Call) -> int:
         vm = vm_or_unknown(call)
         mine = facts_of(local, vm)[1].me.drbd
         promoting = mine is None or not mine.primary
-        with call.locked(f"lock/fence-{name}", LOCK_TIMEOUT):
+        with call.locked(Lock.HANDLER.of(name), LOCK_TIMEOUT):
             is_connected = mine is not None and mine.connected
             level = journal.DEBUG if promoting or is_connected else journal.WARNING
             text = "DRBD asks for its promotion" if promoting else "its writes are frozen until DRBD has an answer"
             call.syslog(f"{name}: {text}: {mine}", level)
             code = until_answered(call, local, vm, promoting)
         if not promoting:
-            call.remove(local.run, f"claim/{name}")
+            call.remove(local.run, Run.CLAIM / name)
     except Failure as failure:
         call.syslog(f"{name}: {failure}")
         raise

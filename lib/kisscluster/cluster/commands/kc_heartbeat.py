@@ -9,6 +9,7 @@ from kisscluster.base.cli import Call, Command
 from kisscluster.base.config import load
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.secret import heartbeat_digest, read_secret
+from kisscluster.base.state_names import Run
 from kisscluster.cluster.act.reset import prepare_reset
 from kisscluster.cluster.heartbeat.daemon import Daemon
 from kisscluster.cluster.heartbeat.sockets import REAL
@@ -53,7 +54,7 @@ def work(call: Call) -> int:
     lock_memory(call)
     daemon = Daemon(config, key, call.run, call.state, REAL._replace(reset=reset))
     with suppress(OSError):  # the daemon reports a full /run itself
-        call.run.write("works_with", heartbeat_digest(config, key))
+        call.run.write(Run.WORKS_WITH, heartbeat_digest(config, key))
     os.set_blocking(2, False)
     daemon.forever()
     return Exit.OK

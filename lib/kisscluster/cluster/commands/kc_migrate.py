@@ -6,6 +6,7 @@ from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.state_names import Run
 from kisscluster.base.systemd import enqueue, unit
 from kisscluster.cluster.commands.arguments import for_unit, load_node, named_vm, not_here, unit_option, vm_argument
 from kisscluster.cluster.commands.flags import request_migration
@@ -16,7 +17,6 @@ from kisscluster.cluster.commands.migrate_restart import restart_on_peer
 from kisscluster.cluster.commands.migrate_send import send
 from kisscluster.cluster.decide.migrate import LEFT, refusal
 from kisscluster.cluster.decide.migration_time import LONG_PAUSE, SHORT_PAUSE
-from kisscluster.cluster.decide.plan import RESTART
 from kisscluster.cluster.decide.quorum import HOME, decide
 from kisscluster.cluster.observe import disk_holders
 from kisscluster.cluster.observe.cpu_compatibility import cpu_mismatch
@@ -45,7 +45,7 @@ def request_and_follow(move: Move) -> int:
     call.note_typed()
     request_migration(call, move.local, move.name)
     if (move.facts.at_home or move.node.peer.failing) and decide(move.node).kind == HOME:
-        move.note("local/kept", "")
+        move.note(Run.MOVED_AWAY, "")
     enqueue(call.runner, "start", [unit("migrate", move.name)])
     if call.dry or call.options.no_wait:
         return Exit.OK
@@ -61,7 +61,7 @@ def follow(move: Move) -> None:
     move.refresh()
     while move.facts.me.outgoing and clock.monotonic() < end:
         move.refresh()
-        progress = move.local.run.read(f"migration/{move.name}") or ""
+        progress = move.local.run.read(Run.MIGRATION / move.name) or ""
         if progress == "handed over" and not handed:
             handed = clock.monotonic()
         if handed and move.facts.peer.running and not resumed:  # the old QEMU may need seconds more to end
@@ -71,7 +71,7 @@ def follow(move: Move) -> None:
             enqueue(move.call.runner, "stop", [unit("migrate", move.name)])
             move.interrupted = False
     move.call.draw("")
-    last_step = LONG_PAUSE if move.local.run.has(f"busy/{move.name}") else SHORT_PAUSE
+    last_step = LONG_PAUSE if move.local.run.has(Run.BUSY / move.name) else SHORT_PAUSE
     unnoticed = 2 * POLL_INTERVAL  # the sender asks QEMU, and this command reads the sender's file
     pause = (resumed or clock.monotonic()) - handed + last_step + unnoticed
     outcome = f"was paused for at most {pause:.1f} s" if handed and move.facts.peer.running else progress
@@ -84,7 +84,7 @@ def work(call: Call) -> int:
     if not for_unit(call, "direct"):
         return request_and_follow(move)
     call.runner.timeout = READY_TIMEOUT
-    is_to_restart = call.remove(call.run, f"{RESTART}/{move.name}") and not call.dry
+    is_to_restart = call.remove(call.run, Run.RESTART / move.name) and not call.dry
     if is_to_restart and move.facts.me.running and not move.facts.moving:
         return restart_on_peer(move)
     return send(move) if move.facts.me.outgoing else receive(move)

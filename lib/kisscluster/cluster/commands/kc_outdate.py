@@ -2,6 +2,7 @@
 
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.state_names import Lock
 from kisscluster.cluster.act import drbd
 from kisscluster.cluster.commands.arguments import load_node, named_vm, vm_argument
 from kisscluster.cluster.decide.safety_rules import outdate_refusal
@@ -12,7 +13,7 @@ from kisscluster.cluster.observe.state_files import facts_of
 def work(call: Call) -> int:
     local = load_node(call)
     vm = named_vm(call, local)
-    with call.locked(f"lock/{vm.name}"):
+    with call.locked(Lock.GUEST.of(vm.name)):
         node, facts = facts_of(local, vm)
         if facts.me.disk == "Outdated" and not facts.connected:
             call.answer(vm=vm.name, outdated=True)

@@ -4,6 +4,7 @@ from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit
+from kisscluster.base.state_names import Lock, Run
 from kisscluster.cluster.act import drbd
 from kisscluster.cluster.commands.arguments import load_node, named_vm, vm_argument
 from kisscluster.cluster.commands.disk_role import PROMOTE_TIMEOUT, promote_once
@@ -35,7 +36,7 @@ def work(call: Call) -> int:
     vm = named_vm(call, local)
     end = clock.monotonic() + call.timeout
     call.runner.timeout = max(call.timeout, PROMOTE_TIMEOUT)
-    with call.locked(f"lock/{vm.name}"):
+    with call.locked(Lock.GUEST.of(vm.name)):
         while True:
             found = verdict(*facts_of(local, vm))
             if found.kind not in (promote.DONE, promote.GO, promote.GO_ALONE):
@@ -44,14 +45,14 @@ def work(call: Call) -> int:
             if found.kind != promote.DONE:
                 status = promote_once(call, local, vm, found.kind == promote.GO_ALONE)
             if status == 0:
-                for mark in ("claim", "pending"):
-                    call.remove(local.run, f"{mark}/{vm.name}")
+                for mark in (Run.CLAIM, Run.PENDING):
+                    call.remove(local.run, mark / vm.name)
                 call.answer(vm=vm.name, promoted=True, reason=found.reason)
                 return Exit.OK
             is_away = vm.node != local.config.me.name
             pause = RETRY_DELAY_AWAY if found.kind == promote.GO and is_away else RETRY_DELAY
             if status not in (drbd.REFUSED, Exit.AGAIN) or clock.monotonic() + pause > end:
-                call.write(local.run, f"pending/{vm.name}", f"DRBD refuses its disk: drbdadm answered {status}")
+                call.write(local.run, Run.PENDING / vm.name, f"DRBD refuses its disk: drbdadm answered {status}")
                 return DRBD_EXITS.get(status, Exit.UNAVAILABLE)
             clock.sleep(pause)
 

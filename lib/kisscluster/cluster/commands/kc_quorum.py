@@ -5,6 +5,8 @@ import argparse
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import is_vm_name
+from kisscluster.base.state_names import Flags, Lock, Run, Var
+from kisscluster.base.state_types import FlagName
 from kisscluster.cluster.commands import periodic
 from kisscluster.cluster.commands.arguments import load_node, unit_option
 from kisscluster.cluster.commands.failure_record import record_failures
@@ -38,22 +40,22 @@ def decide_what_if(text: str) -> Decision:
 
 def merge_flags(call: Call, local: LocalNode) -> bool:
     """Store the newest value of each flag from either node. Standby applies to one node and is not copied."""
-    known = set[str]()
-    for kind in ("stopped", "unfinished", "generation"):
-        on_peer = filter(is_vm_name, local.run.names(f"peer/local/{kind}"))  # the writer is not root: validate
-        known |= {f"{kind}/{vm}" for vm in [*on_peer, *local.state.names(f"words/{kind}")]}
+    known = set[FlagName]()
+    for kind in (Flags.STOPPED, Flags.UNFINISHED, Flags.GENERATION):
+        on_peer = filter(is_vm_name, local.run.names(Run.LOCAL.peer.folder(kind)))  # the writer is not root: validate
+        known |= {kind / vm for vm in [*on_peer, *local.state.names(Var.WORDS.folder(kind))]}
     changed = False
-    for name in sorted(known | {drill_hooks.RESULT, "maintenance", "standby"}):
-        newest = read_own_flag(local, name) if name == "standby" else read_flag(local, name)
-        kind, _, vm = name.partition("/")
-        if newest.yes and kind == "unfinished" and hooks.is_overwrite_abandoned(local, vm):
+    for name in sorted(known | {Flags.DRILLED, Flags.MAINTENANCE, Flags.STANDBY}):
+        newest = read_own_flag(local, name) if name == Flags.STANDBY else read_flag(local, name)
+        folder, _, vm = name.partition("/")
+        if newest.yes and folder == Flags.UNFINISHED and hooks.is_overwrite_abandoned(local, vm):
             newest = Flag(newest.counter + 1, False)  # a "yes" that the peer has just counted up wins over this
             call.log(f"{vm}: may start again: the command ended before it wrote to the disks")
         if newest.counter:
-            changed |= call.write(call.state, f"words/{name}", str(newest), durable=True)
-            changed |= call.write(call.run, f"local/{name}", str(newest))
+            changed |= call.write(call.state, Var.WORDS / name, str(newest))
+            changed |= call.write(call.run, Run.LOCAL / name, str(newest))
     if not is_proven(local):
-        call.remove(local.run, "local/proven")
+        call.remove(local.run, Run.PROVEN)
     return changed
 
 
@@ -61,9 +63,9 @@ def publish_state(call: Call, local: LocalNode, facts: NodeFacts) -> bool:
     """Publish this node's state for the peer, but never from stale facts."""
     if facts.stale or facts.links.starting:
         return False
-    changed = call.write(local.run, "local/fit", "yes" if facts.me.fit else "no")
-    changed |= call.write(local.run, "local/steady", "yes" if facts.links.steady else "no")
-    changed |= call.write(local.run, "local/config", facts.me.config)
+    changed = call.write(local.run, Run.FIT, "yes" if facts.me.fit else "no")
+    changed |= call.write(local.run, Run.STEADY, "yes" if facts.links.steady else "no")
+    changed |= call.write(local.run, Run.CONFIG, facts.me.config)
     return changed
 
 
@@ -78,7 +80,7 @@ def record(call: Call, local: LocalNode) -> Decision:
     changed |= publish_state(call, local, facts)
     record_failures(call, local, facts)
     decision = decide(facts)
-    if is_new := call.write(local.run, "decision", str(decision)):
+    if is_new := call.write(local.run, Run.DECISION, str(decision)):
         call.log(f"decision: {decision.kind}: {decision.reason}")
     if changed:
         call.wake("failover")
@@ -98,7 +100,7 @@ def work(call: Call) -> int:
         from kisscluster.cluster.commands.weighing import take_samples
 
         return take_samples(call, load_node(call))
-    with call.locked("lock/quorum"):
+    with call.locked(Lock.QUORUM):
         consume_wakeup(call, "quorum")
         decision = record(call, load_node(call))
     call.answer(decision=decision.kind, reason=call.named(decision.reason))

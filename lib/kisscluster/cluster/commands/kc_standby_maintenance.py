@@ -6,6 +6,8 @@ from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.state_names import Flags, Run
+from kisscluster.base.state_types import FlagName
 from kisscluster.cluster.commands.arguments import load_node
 from kisscluster.cluster.commands.failure_record import forget_failures
 from kisscluster.cluster.commands.flags import await_peer, is_confirmed, retry_migrations, set_flag
@@ -20,15 +22,15 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("-w", "--wait", action="store_true", help="wait until the change has taken effect")
 
 
-def still_pending(local: LocalNode, name: str, on: bool) -> str:
+def still_pending(local: LocalNode, name: FlagName, on: bool) -> str:
     """What --wait still waits for: guests on a node in standby, or the peer's copy of the maintenance flag."""
-    if name == "maintenance":
+    if name == Flags.MAINTENANCE:
         return "" if is_confirmed(local, name, on) else "the peer has not confirmed it"
-    here = {vm for kind in ("running", "outgoing", "incoming") for vm in local.run.names(f"local/{kind}")}
+    here = {vm for kind in (Run.RUNNING, Run.OUTGOING, Run.INCOMING) for vm in local.run.names(kind)}
     return f"still here: {', '.join(sorted(here))}; see kc-status" if on and here else ""
 
 
-def wait(call: Call, local: LocalNode, name: str, on: bool) -> None:
+def wait(call: Call, local: LocalNode, name: FlagName, on: bool) -> None:
     end = clock.monotonic() + time_to_wait(call, local, known_vms(local)[0])
     while why := still_pending(local, name, on):
         if clock.monotonic() > end:
@@ -36,21 +38,21 @@ def wait(call: Call, local: LocalNode, name: str, on: bool) -> None:
         clock.sleep(POLL_INTERVAL)
 
 
-def work(call: Call, name: str) -> int:
+def work(call: Call, name: FlagName) -> int:
     """Exit 0: done, or status is on. 1: status is off. 75: another change has won. 124: --wait timed out."""
     local = load_node(call)
     on = call.options.state == "on"
-    empties_node = name == "standby" and on
+    empties_node = name == Flags.STANDBY and on
     if empties_node and (node := state_files.node_facts(local)).missing:
         raise Failure(Exit.UNAVAILABLE, f"{node.why_unheard}: no guest can leave this node")
-    flag = read_own_flag(local, name) if name == "standby" else read_flag(local, name)
+    flag = read_own_flag(local, name) if name == Flags.STANDBY else read_flag(local, name)
     if call.options.state == "status":
-        call.answer(**{name: "on" if flag.yes else "off"})
+        call.answer(**{str(name): "on" if flag.yes else "off"})
         return Exit.OK if flag.yes else Exit.NO
     if empties_node:
         for sentence in forecast(local, known_vms(local)[0]).sentences:
             call.log(local.config.names.put(sentence))
-    elif name == "standby":
+    elif name == Flags.STANDBY:
         forget_failures(call, local)
     is_suspended = empties_node and node.me.needed
     if flag.yes != on or is_suspended or flag.text:  # kc-power would end a flag with its text
@@ -59,18 +61,18 @@ def work(call: Call, name: str) -> int:
         retry_migrations(call, local)
         if on and not call.dry:
             call.log(f"undo it with: {call.program} off")
-    elif name == "maintenance" and (on or state_files.node_facts(local).alive):
+    elif name == Flags.MAINTENANCE and (on or state_files.node_facts(local).alive):
         # the peer may have changed it unheard; but a repeated `off` must not outcount a silent peer's later `on`
         set_flag(call, local, name, on)
     if call.options.wait and not call.dry:
         wait(call, local, name, on)
-    elif name == "maintenance":
+    elif name == Flags.MAINTENANCE:
         await_peer(call, local, name, on)
-    call.answer(**{name: "on" if on else "off"})
+    call.answer(**{str(name): "on" if on else "off"})
     return Exit.OK
 
 
 STANDBY = "Move all guests off this node and keep them away."
 MAINTENANCE = "Suspend all automatic actions on both nodes."
-standby = Command("kc-standby", STANDBY, lambda call: work(call, "standby"), arguments, timeout=WAIT)
-maintenance = Command("kc-maintenance", MAINTENANCE, lambda call: work(call, "maintenance"), arguments)
+standby = Command("kc-standby", STANDBY, lambda call: work(call, Flags.STANDBY), arguments, timeout=WAIT)
+maintenance = Command("kc-maintenance", MAINTENANCE, lambda call: work(call, Flags.MAINTENANCE), arguments)

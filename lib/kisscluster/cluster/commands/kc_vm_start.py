@@ -12,6 +12,7 @@ from kisscluster.base.config import SECURE, Vm
 from kisscluster.base.exits import Exit, Failure, is_out_of_resources
 from kisscluster.base.run import environment
 from kisscluster.base.state import system_path
+from kisscluster.base.state_names import Flags, Run
 from kisscluster.cluster.commands.arguments import edited_vm, for_unit, load_node, named_vm, unit_option, vm_argument
 from kisscluster.cluster.commands.starting import (
     start_guest,
@@ -46,7 +47,7 @@ def wait_for_peer_secondary(call: Call, name: str) -> None:
 
 def config_on_peer(local: LocalNode, vm: Vm) -> Vm:
     """A migrating guest keeps the configuration that it was started with, even if its file has changed."""
-    found = as_running(local, vm, local.run.read(f"peer/local/definition/{vm.name}"))
+    found = as_running(local, vm, local.run.read(Run.DEFINITION.peer / vm.name))
     if found is None:
         restart = f"kc-vm-stop {vm.name} && kc-vm-start {vm.name}"
         raise Failure(Exit.CONFIG, f"{vm.name}: this node never had the configuration that it runs with: {restart}")
@@ -71,13 +72,13 @@ def note_old_keys(call: Call, vm: Vm, variables: str) -> None:
     with suppress(OSError):
         if vm.firmware == SECURE and firmware.has_old_keys(variables):
             warn_of_old_keys(call, vm.name)
-            call.run.write(f"local/oldkeys/{vm.name}", "")
+            call.run.write(Run.OLD_KEYS / vm.name, "")
 
 
 def exec_qemu(call: Call, local: LocalNode, vm: Vm) -> int:
     """Prepare and execute QEMU. The disk's role is the interlock: a secondary cannot be opened."""
     devices = kernel.volumes(vm.name)
-    incoming = None if call.run.has(f"local/running/{vm.name}") else call.run.read(f"local/incoming/{vm.name}")
+    incoming = None if call.run.has(Run.RUNNING / vm.name) else call.run.read(Run.INCOMING / vm.name)
     if incoming is not None:
         vm = config_on_peer(local, vm)
     if vm.sees_protections:
@@ -85,7 +86,7 @@ def exec_qemu(call: Call, local: LocalNode, vm: Vm) -> int:
 
         vm = cpu_compatibility.with_processor(local, vm, incoming is not None)
     if vm.has_generation:
-        vm = vm._replace(generation=read_flag(local, f"generation/{vm.name}").text)
+        vm = vm._replace(generation=read_flag(local, Flags.GENERATION / vm.name).text)
     volumes = volumes_of(local, vm, devices)
     command = qemu.command(vm, call.run.root, volumes)
     if incoming is not None:
@@ -95,9 +96,9 @@ def exec_qemu(call: Call, local: LocalNode, vm: Vm) -> int:
     qemu.prepare(call.runner, vm, call.run.root, devices)
     if devices:
         if not call.dry:  # first: a full /run causes a retry, which would start a second swtpm
-            call.run.write(f"local/definition/{vm.name}", vm.edition)
+            call.run.write(Run.DEFINITION / vm.name, vm.edition)
             if vm.shown:
-                call.run.write(f"local/shown/{vm.name}", vm.shown)
+                call.run.write(Run.SHOWN / vm.name, vm.shown)
         firmware.place_files(call.runner, vm, call.run.root, volumes, incoming is not None)
     is_real = call.runner.announce(shlex.join(command))
     if not devices:
@@ -105,8 +106,8 @@ def exec_qemu(call: Call, local: LocalNode, vm: Vm) -> int:
     if is_real:
         note_old_keys(call, vm, volumes.variables)
         if incoming is None:
-            call.run.write(f"local/running/{vm.name}", "")
-        if call.run.has("turn"):
+            call.run.write(Run.RUNNING / vm.name, "")
+        if call.run.has(Run.TURN):
             call.wake("failover")
         if incoming is None and hooks.has_snapshot(call, vm.name):
             socket = hooks.attach_snapshot(call, vm.name, len(volumes.disks))
@@ -136,7 +137,7 @@ def exec_with_retry(call: Call, local: LocalNode, vm: Vm) -> int:
             return exec_qemu(call, local, vm)
         except (OSError, Failure) as error:
             why = error_text(error)
-            if call.dry or not is_out_of_resources(why) or call.run.has(f"local/incoming/{vm.name}"):
+            if call.dry or not is_out_of_resources(why) or call.run.has(Run.INCOMING / vm.name):
                 raise
         if why != logged:
             call.log(f"{vm.name}: its start is delayed: {why}")
@@ -157,7 +158,7 @@ def work(call: Call) -> int:
     local = load_node(call)
     if for_unit(call, "direct"):
         vm = named_vm(call, local)
-        if read_flag(local, f"unfinished/{vm.name}").yes:  # the disk may have been promoted before the flag
+        if read_flag(local, Flags.UNFINISHED / vm.name).yes:  # the disk may have been promoted before the flag
             return Exit.AGAIN
         return exec_with_retry(call, local, vm)
     vm = edited_vm(call, local)

@@ -10,6 +10,7 @@ from kisscluster.base.exits import Exit, Failure, is_out_of_resources
 from kisscluster.base.node_names import quoted
 from kisscluster.base.sd_notify import notify
 from kisscluster.base.state import as_value
+from kisscluster.base.state_names import Flags, Run
 from kisscluster.base.systemd import unit
 from kisscluster.cluster.commands.arguments import (
     checked_vm_name,
@@ -26,7 +27,6 @@ from kisscluster.cluster.commands.flags import await_peer, clear_failure, set_fl
 from kisscluster.cluster.commands.stopping import (
     BUTTON_INTERVAL,
     KILL_TIMEOUT,
-    PRESSED,
     STOP_MARGIN,
     ask_agent,
     cut_power,
@@ -74,11 +74,11 @@ def end_qemu(call: Call, vm: Resource) -> int:
     if call.dry:
         return Exit.OK
     # write this first: if systemd stops a QEMU that is just starting, that must not count as a power-off by the guest
-    call.run.write(f"local/stopping/{vm.name}", "")
+    call.run.write(Run.STOPPING / vm.name, "")
     process = qemu.Process(call.run, vm.name)
     if process.gone(0):
         return Exit.OK
-    if call.run.has(f"local/incoming/{vm.name}") and not call.run.has(f"local/running/{vm.name}"):
+    if call.run.has(Run.INCOMING / vm.name) and not call.run.has(Run.RUNNING / vm.name):
         process.kill()  # it never ran here; `quit` would flush a disk that may be frozen
         return Exit.OK if process.gone(KILL_TIMEOUT) else Exit.TIMEOUT
     timeout = shutdown_timeout(call, vm)
@@ -101,18 +101,18 @@ def clean_up(call: Call, vm: Resource) -> int:
         qemu.remove_taps(call.runner, vm)
     gave_up = call.environment.get("EXIT_STATUS") == str(int(Exit.AGAIN))  # from kc-vm-start, before QEMU ran
     clean = call.environment.get("SERVICE_RESULT") == "success" and not gave_up
-    asked = call.remove(call.run, f"local/stopping/{vm.name}")
-    if (age := call.run.age(f"{PRESSED}/{vm.name}")) is not None:
+    asked = call.remove(call.run, Run.STOPPING / vm.name)
+    if (age := call.run.age(Run.PRESSED / vm.name)) is not None:
         asked |= clean and age < SLOWEST_SHUTDOWN
-        call.remove(call.run, f"{PRESSED}/{vm.name}")
-    if clean and not asked and call.run.has(f"local/running/{vm.name}"):
+        call.remove(call.run, Run.PRESSED / vm.name)
+    if clean and not asked and call.run.has(Run.RUNNING / vm.name):
         call.log(f"{vm.name}: the guest switched itself off; start it again with: kc-vm-start {vm.name}")
-        call.write(call.run, f"local/off/{vm.name}", "")
-    for what in ("definition", "shown", "oldkeys"):
-        call.remove(call.run, f"local/{what}/{vm.name}")
+        call.write(call.run, Run.OFF / vm.name, "")
+    for what in (Run.DEFINITION, Run.SHOWN, Run.OLD_KEYS):
+        call.remove(call.run, what / vm.name)
     # after a failure systemd restarts the guest; if it gives up, kc-vm-failed@ removes the file
     if clean or asked or gave_up:
-        call.remove(call.run, f"local/running/{vm.name}")
+        call.remove(call.run, Run.RUNNING / vm.name)
     with suppress(OSError):  # with a full /run, a failure here would make systemd start the guest again
         call.wake("failover")
     return Exit.OK
@@ -123,16 +123,16 @@ def leave_down(call: Call, name: str) -> int:
     call.runner.timeout = JOURNAL_TIMEOUT
     why = qemu.last_error(call.runner, unit("vm", name), clock.wall() - JOURNAL_WINDOW)
     status = call.environment.get("MONITOR_EXIT_STATUS", "")  # of the last start; see systemd.exec(5)
-    call.remove(call.run, f"local/running/{name}")
+    call.remove(call.run, Run.RUNNING / name)
     systemd_failed = status.isdecimal() and int(status) >= FIRST_SYSTEMD_STATUS
     if status in NEVER_RAN or systemd_failed or is_out_of_resources(why):
         # first: if /run is still full this raises, and the guest starts again once systemd's start limit has expired
         reason = quoted(why) if why else f"it could not be started: {status}"
-        call.write(call.run, f"local/unready/{name}", as_value(reason))
+        call.write(call.run, Run.UNREADY / name, as_value(reason))
         call.log(f"{name}: it could not be started three times, and is tried again once a rehearsal succeeds: {why}")
     else:
         call.log(f"{name}: it failed too often; start it again with: kc-vm-start {name}")
-    call.write(call.run, f"local/failed/{name}", "")
+    call.write(call.run, Run.FAILED / name, "")
     call.wake("failover")
     return Exit.OK
 
@@ -148,10 +148,10 @@ def stop_guest(call: Call, local: LocalNode, vm: Vm) -> int:
     if call.options.now and facts.may_run_there and not facts.me.running:
         raise not_here(call, local, facts)
     if not facts.stopped:
-        set_flag(call, local, f"stopped/{vm.name}", True)
+        set_flag(call, local, Flags.STOPPED / vm.name, True)
     if call.options.now:
         power_off(call, vm.name)
-    await_peer(call, local, f"stopped/{vm.name}", True)
+    await_peer(call, local, Flags.STOPPED / vm.name, True)
     if not wait_until_stopped(call, local, vm, node, facts, call.timeout):
         return Exit.TIMEOUT
     clear_failure(call, local, vm.name)

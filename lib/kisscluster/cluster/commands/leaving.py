@@ -7,6 +7,7 @@ from kisscluster.base.cli import Call
 from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Failure
+from kisscluster.base.state_names import Lock, Run
 from kisscluster.cluster.act import drbd
 from kisscluster.cluster.commands.arguments import load_node, named_vm
 from kisscluster.cluster.commands.migrate_queue import attempts, running_here, shutdown_allows
@@ -18,10 +19,9 @@ from kisscluster.cluster.decide.safety_rules import awaits_failover, leaves_behi
 from kisscluster.cluster.observe import protocol_v1, resync
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.migration_queue import time_budget
-from kisscluster.cluster.observe.state_files import DEADLINES, LocalNode, facts_of, facts_of_all
+from kisscluster.cluster.observe.state_files import LocalNode, facts_of, facts_of_all
 from kisscluster.hypervisor import qemu
 
-DEADLINE = f"{DEADLINES}/leave"  # exists while guests migrate
 AHEAD_TIMEOUT, AHEAD_INTERVAL = 5.0, 0.2  # seconds for the peer to set `ahead` on the disks that it will have alone
 FAILOVER_TIMEOUT = 30.0  # seconds; the peer starts a few guests at a time, and may have no memory for this one
 
@@ -33,7 +33,7 @@ def set_deadline(call: Call) -> float:
         local = load_node(call)
         seconds = min(seconds, shutdown_allows(running_here(local, known_vms(local)[0])))
         if not call.dry:
-            call.write(local.run, DEADLINE, f"{clock.boottime() + seconds:.0f}")
+            call.write(local.run, Run.LEAVE_DEADLINE, f"{clock.boottime() + seconds:.0f}")
     return seconds
 
 
@@ -49,9 +49,9 @@ class Wait:
     def continues(self) -> bool:
         run, before, self.reason = self.call.run, self.reason, ""
         with suppress(ValueError):
-            if clock.boottime() - float(run.read("alive") or "") > OLD_FAULT:
+            if clock.boottime() - float(run.read(Run.ALIVE) or "") > OLD_FAULT:
                 return False  # without kc-heartbeat not even a cancelled migration ends
-        if {*run.names("local/outgoing"), *run.names("local/incoming")} - set(run.names("hung")):
+        if {*run.names(Run.OUTGOING), *run.names(Run.INCOMING)} - set(run.names(Run.HUNG)):
             self.doubted.clear()
             self.has_begun, self.was_dead, self.since = True, False, clock.monotonic()
             return True
@@ -60,7 +60,7 @@ class Wait:
         if self.reason and not before:
             self.call.log(f"the shutdown waits for {self.reason}")
         waited = clock.monotonic() - self.since
-        return bool(self.reason) and waited < patience(self.has_begun, run.has(f"{DEADLINES}/power"))
+        return bool(self.reason) and waited < patience(self.has_begun, run.has(Run.POWER_DEADLINE))
 
     def _obstacles(self, local: LocalNode) -> list[str]:
         vms, now, found = running_here(local, known_vms(local)[0]), clock.monotonic(), []
@@ -97,10 +97,10 @@ def disconnect_disks(call: Call, local: LocalNode, guests: list[Vm]) -> None:
             node, facts = facts_of(local, vm)
             if not leaves_behind(node, facts):
                 continue
-            if not facts.peer.ahead and local.run.has(f"peer/{protocol_v1.ABSENT_FACT}"):
+            if not facts.peer.ahead and local.run.has(protocol_v1.ABSENT_FACT.peer):
                 left.append(vm)
                 continue
-            with suppress(Failure), call.locked(f"lock/{vm.name}", 0):
+            with suppress(Failure), call.locked(Lock.GUEST.of(vm.name), 0):
                 drbd.disconnect_from_primary(call.runner, vm.name)
         vms = left if clock.monotonic() < end else []
         clock.sleep(AHEAD_INTERVAL if vms else 0)
@@ -110,7 +110,7 @@ def hand_over(call: Call, seconds: float) -> None:
     """Wait until the peer has taken the disk of a guest that was shut down here. kc-heartbeat runs for that long."""
     end = clock.monotonic() + min(seconds, FAILOVER_TIMEOUT)
     with suppress(OSError, Failure):  # the disk is secondary, which is all that was asked
-        if call.run.has(DEADLINE):  # this guest has migrated, and stays mirrored until the others have left too
+        if call.run.has(Run.LEAVE_DEADLINE):  # this guest has migrated, and stays mirrored until the others have left
             return
         local = load_node(call)
         vm = named_vm(call, local)

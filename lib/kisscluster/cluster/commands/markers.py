@@ -2,22 +2,36 @@
 
 from kisscluster.base.cli import Call
 from kisscluster.base.config import Resource, Vm
+from kisscluster.base.state_names import Run, Var
 from kisscluster.cluster.decide import promote
 from kisscluster.cluster.decide.safety_rules import may_keep_ahead
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of
 
 
+def set_ahead(call: Call, local: LocalNode, name: str) -> bool:
+    """Record that this copy may hold writes that the peer's lacks. Return True if that is new.
+
+    This permits no write: before a promotion, use `mark_ahead`.
+    """
+    return call.write(local.state, Var.AHEAD / name, "")
+
+
+def drop_ahead(call: Call, local: LocalNode, name: str) -> None:
+    """Remove the marker `ahead`. The caller has made sure that this copy is mirrored, or is to be given up."""
+    call.remove(local.state, Var.AHEAD / name)
+
+
 def clear_ahead(call: Call, local: LocalNode, name: str) -> None:
     """Remove the marker `ahead`, unless this disk is the only copy that is being written."""
     disk = kernel.read().get(name)
     if disk is None or not disk.only_copy:
-        call.remove(local.state, f"ahead/{name}", durable=True)
+        drop_ahead(call, local, name)
 
 
 def mark_ahead(call: Call, local: LocalNode, vm: Resource) -> bool:
     """Write `ahead`, then check again ("Mark first, check second"): a slow disk can take a minute for it."""
-    fresh = call.write(local.state, f"ahead/{vm.name}", "", durable=True)
+    fresh = set_ahead(call, local, vm.name)
     permitted = False
     try:
         node, facts = facts_of(local, vm)
@@ -30,7 +44,7 @@ def mark_ahead(call: Call, local: LocalNode, vm: Resource) -> bool:
 
 def claim(call: Call, local: LocalNode, vm: Resource) -> None:
     """Ask the peer to yield the disk. If both nodes ask, the guest's home node wins."""
-    call.write(local.run, f"claim/{vm.name}", "home" if vm.node == local.config.me.name else "away")
+    call.write(local.run, Run.CLAIM / vm.name, "home" if vm.node == local.config.me.name else "away")
 
 
 def request_promotion(call: Call, local: LocalNode, vm: Vm) -> promote.Verdict:
@@ -40,7 +54,7 @@ def request_promotion(call: Call, local: LocalNode, vm: Vm) -> promote.Verdict:
     if found.kind == promote.CLAIM:
         claim(call, local, vm)
     elif not facts.frozen:
-        call.remove(local.run, f"claim/{vm.name}")
+        call.remove(local.run, Run.CLAIM / vm.name)
     if found.kind in (promote.CLAIM, promote.STALE_COPY, promote.WAIT):
-        call.write(local.run, f"pending/{vm.name}", found.reason)
+        call.write(local.run, Run.PENDING / vm.name, found.reason)
     return found

@@ -11,9 +11,10 @@ from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.signals import ENDS
+from kisscluster.base.state_names import Run
+from kisscluster.base.state_types import RunFolder
 from kisscluster.base.systemd import enqueue, unit
 from kisscluster.cluster.act import drbd
-from kisscluster.cluster.commands.flags import FAILURES
 from kisscluster.cluster.decide.compression import Method
 from kisscluster.cluster.decide.migrate import FIRST_PORT, PORTS, abort_reason
 from kisscluster.cluster.decide.quorum import decide
@@ -25,8 +26,6 @@ from kisscluster.hypervisor.qmp import Qmp
 QMP_TIMEOUT, CANCEL_TIMEOUT = 5.0, 20.0  # seconds for QEMU to answer, and to finish a cancellation
 READY_TIMEOUT, DONE_TIMEOUT = 90.0, 60.0  # seconds for the peer to get ready, and to finish
 MAX_REASON_LENGTH = 200  # characters; the reason travels in the heartbeat
-STAYS_PAUSED = "local/paused"  # folder of state files: the receiver must not resume this guest
-METHOD = "method"  # folder of state files: whether the current migration is compressed
 
 
 def on_signal(act: Callable[[], None]) -> None:
@@ -50,21 +49,21 @@ class Move:
         self.node, self.facts = facts_of(self.local, self.vm)
 
     def abort_reason(self, arrived: bool = False) -> str:
-        if self.facts.me.outgoing and self.call.run.has(f"local/stopping/{self.name}"):
+        if self.facts.me.outgoing and self.call.run.has(Run.STOPPING / self.name):
             return "it is being shut down here"  # otherwise it would power off on the peer and stay off
         if self.interrupted and not arrived:
             return "it was cancelled"
         return abort_reason(self.node, self.facts, arrived)
 
-    def note(self, folder: str, value: str) -> None:
-        self.call.write(self.local.run, f"{folder}/{self.name}", value)
+    def note(self, folder: RunFolder, value: str) -> None:
+        self.call.write(self.local.run, folder / self.name, value)
 
     def missed(self, why: str, failures: int = 0) -> None:
-        self.note(FAILURES, str(failures))
-        self.note("local/missed", f"{decide(self.node).kind}: {why[:MAX_REASON_LENGTH]}")
+        self.note(Run.FAILURES, str(failures))
+        self.note(Run.MISSED, f"{decide(self.node).kind}: {why[:MAX_REASON_LENGTH]}")
 
     def method(self) -> Method | None:
-        return Method.parse(self.local.run.read(f"{METHOD}/{self.name}"))
+        return Method.parse(self.local.run.read(Run.METHOD / self.name))
 
     def own_port(self) -> int:
         return FIRST_PORT + min(kernel.minors(kernel.by_res()).get(self.name, [0])) % PORTS
@@ -97,13 +96,13 @@ class Move:
         if (method := self.method()) and method.compressed and not self.ended():
             with suppress(Failure), self.connect() as qmp:
                 multifd.switch(qmp, False)  # after a downgrade, nobody would
-        self.call.remove(self.local.run, f"{METHOD}/{self.name}")
+        self.call.remove(self.local.run, Run.METHOD / self.name)
 
-    def close(self, mark: str) -> int:
+    def close(self, mark: RunFolder) -> int:
         """The state file is removed last."""
         self.tidy_up()
-        self.call.remove(self.local.run, f"{STAYS_PAUSED}/{self.name}")
-        self.call.remove(self.local.run, f"local/{mark}/{self.name}")
+        self.call.remove(self.local.run, Run.STAYS_PAUSED / self.name)
+        self.call.remove(self.local.run, mark / self.name)
         self.call.wake("failover")
         return Exit.OK
 

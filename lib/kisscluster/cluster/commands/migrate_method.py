@@ -5,15 +5,16 @@ from contextlib import ExitStack, contextmanager, suppress
 
 from kisscluster.base import clock, link_speed
 from kisscluster.base.exits import Failure
+from kisscluster.base.state_names import Run
+from kisscluster.base.state_types import Whose
 from kisscluster.cluster.commands import weighing
-from kisscluster.cluster.commands.migrate_common import METHOD, Move
+from kisscluster.cluster.commands.migrate_common import Move
 from kisscluster.cluster.decide.compression import NO_OFFER, TINY, Method, choose
 from kisscluster.cluster.decide.migrate import port_of
 from kisscluster.cluster.observe import migration_sizes
 from kisscluster.hypervisor import multifd
 from kisscluster.hypervisor.json_lines import Refused
 
-OFFER, PLAIN = "local/offer", "plain"  # folders of state files
 OFFER_INTERVALS = 4  # heartbeats for which the receiver waits for an offer
 
 
@@ -25,21 +26,21 @@ def offering(move: Move) -> Iterator[None]:
         return
     config = move.local.config
     able = False
-    if migration_sizes.compression_speed(move.local) and not move.local.run.has(f"{PLAIN}/{move.name}"):
+    if migration_sizes.compression_speed(move.local) and not move.local.run.has(Run.PLAIN / move.name):
         with suppress(Failure), move.connect() as qmp:
             able = multifd.prepare(qmp)
     with ExitStack() as stack:
         port = move.own_port()
         able = able and stack.enter_context(link_speed.serving(config.me.storage, port, config.peer.storage))
-        stack.callback(move.call.remove, move.local.run, f"{OFFER}/{move.name}")
-        move.note(OFFER, str(port) if able else NO_OFFER)
+        stack.callback(move.call.remove, move.local.run, Run.OFFER / move.name)
+        move.note(Run.OFFER, str(port) if able else NO_OFFER)
         yield
 
 
 def obey(move: Move, method: Method) -> None:
     """Set the sending QEMU to what the peer's expects. Raises Failure if it cannot."""
-    move.note(METHOD, str(method))
-    weighing.record_speed(move.call, move.local, method.speed, "local/outgoing")
+    move.note(Run.METHOD, str(method))
+    weighing.record_speed(move.call, move.local, method.speed, Run.OUTGOING)
     with move.connect() as qmp:
         multifd.switch(qmp, method.compressed and multifd.prepare(qmp))
         multifd.expect_speed(qmp, method.speed if method.compressed else 0)
@@ -49,22 +50,22 @@ def fall_back(move: Move, broke: bool) -> bool:
     """True if a compressed attempt `broke`. The next attempt is then plain, even if kc-failover requests it."""
     method = move.method()
     again = broke and method is not None and method.compressed
-    move.call.write_or_remove(move.local.run, f"{PLAIN}/{move.name}", "yes" if again else "")
+    move.call.write_or_remove(move.local.run, Run.PLAIN / move.name, "yes" if again else "")
     return again
 
 
 def answer_offer(move: Move) -> Method:
     """Measure the link and choose, if the peer offers compression."""
-    config, speed = move.local.config, migration_sizes.compression_speed(move.local, "peer/")
+    config, speed = move.local.config, migration_sizes.compression_speed(move.local, Whose.PEERS)
     if move.vm.memory < TINY or not speed or not migration_sizes.compression_speed(move.local):
         return Method()
     end = clock.monotonic() + OFFER_INTERVALS * config.interval
-    while not (offer := move.local.run.read(f"peer/{OFFER}/{move.name}")) and clock.monotonic() < end:
+    while not (offer := move.local.run.read(Run.OFFER.peer / move.name)) and clock.monotonic() < end:
         move.refresh()
     if not (port := port_of(offer or "")[0]):
         return Method()
     measured = link_speed.measure(config.peer.storage, port, config.me.storage)
-    weighing.record_speed(move.call, move.local, measured, "local/incoming")
+    weighing.record_speed(move.call, move.local, measured, Run.INCOMING)
     return choose(measured or migration_sizes.link(move.local).speed, speed)
 
 
@@ -81,7 +82,7 @@ def listen(move: Move, port: int) -> str:
         try:
             with move.connect() as qmp:
                 method = wanted._replace(compressed=wanted.compressed and multifd.prepare(qmp))
-                move.note(METHOD, str(method))
+                move.note(Run.METHOD, str(method))
                 multifd.switch(qmp, method.compressed)
                 qmp.execute("migrate-incoming", uri=f"tcp:{move.local.config.me.storage}:{port}")
         except Refused as refused:
@@ -89,5 +90,5 @@ def listen(move: Move, port: int) -> str:
             return f"its QEMU cannot listen: {refused}"
         except Failure:  # the next round shows how far it got
             return ""
-    move.note("local/incoming", f"{port} {method or Method()}")
+    move.note(Run.INCOMING, f"{port} {method or Method()}")
     return ""

@@ -8,19 +8,19 @@ from kisscluster.base import clock
 from kisscluster.base.cli import Call
 from kisscluster.base.config import Vm
 from kisscluster.base.durations import about
-from kisscluster.cluster.commands.flags import FAILURES
-from kisscluster.cluster.commands.stopping import PRESSED, stop_duration
+from kisscluster.base.state_names import Run
+from kisscluster.cluster.commands.stopping import stop_duration
 from kisscluster.cluster.decide.deadline import PATIENCE, Attempts, how_to_leave, leave_time
 from kisscluster.cluster.decide.facts import SILENT, NodeFacts, VmFacts
 from kisscluster.cluster.decide.migrate import TOO_BUSY, refusal
 from kisscluster.cluster.decide.migration_order import BRIEF, arrivals, free_slots, in_time, is_sending
 from kisscluster.cluster.decide.migration_pace import MAX_SLOWED, is_quieter
 from kisscluster.cluster.decide.migration_time import slowed_time
-from kisscluster.cluster.decide.plan import DROP, LATE, LEAVE, RESTART, SEND, STOP, Action
+from kisscluster.cluster.decide.plan import DROP, LATE, LEAVE, SEND, STOP, Action
 from kisscluster.cluster.decide.quorum import HOME, NONE
 from kisscluster.cluster.observe import disk_holders, migration_sizes, state_files
 from kisscluster.cluster.observe.migration_queue import lan_clock, migrants, time_budget, without_room
-from kisscluster.cluster.observe.state_files import LANLESS, LocalNode, facts_of_all
+from kisscluster.cluster.observe.state_files import LocalNode, facts_of_all
 
 WAIT = 3600  # seconds: the default of --timeout for commands that wait for migrations
 
@@ -34,11 +34,11 @@ def schedule(
     tried = {vm.name: attempts(local, vm, known[vm.name]) for vm in vms if vm.name in moves}
 
     def step(name: str, fits: bool) -> str:
-        if local.run.has(f"local/stopping/{name}"):
+        if local.run.has(Run.STOPPING / name):
             return ""
         if moves[name].verb == LEAVE:
             return how_to_leave(node, known[name], tried[name], time, fits)
-        failback_waits = local.run.has(f"backup/{name}") or tried[name].pressed
+        failback_waits = local.run.has(Run.BACKUP / name) or tried[name].pressed
         return "" if failback_waits else SEND if fits else LATE
 
     stuck = {name for name in known if is_stuck(local, node, name)}
@@ -56,17 +56,17 @@ def schedule(
         # A shutdown is never taken back, and a QEMU that does not answer occupies kc-migrate@VM
         is_revocable = verb == STOP and not node.me.leaving and not known[name].moving
         if verb not in ("", SEND):
-            out.append(Action(verb, name, why, mark=RESTART if is_revocable else ""))
+            out.append(Action(verb, name, why, mark=Run.RESTART if is_revocable else None))
     return out
 
 
 def failures(local: LocalNode, name: str) -> int:
-    return int(migration_sizes.numbers(local.run.read(f"{FAILURES}/{name}"), 1)[0])
+    return int(migration_sizes.numbers(local.run.read(Run.FAILURES / name), 1)[0])
 
 
 def seconds_pressed(local: LocalNode, vm: Vm) -> float:
     """For how long the guest has been asked to shut down. 0 once it has had the time to obey the last request."""
-    file = f"{PRESSED}/{vm.name}"
+    file = Run.PRESSED / vm.name
     is_recent = (local.run.age(file) or 0.0) < max(vm.stop_timeout, PATIENCE)
     return migration_sizes.numbers(local.run.read(file), 1)[0] if is_recent else 0.0
 
@@ -74,27 +74,27 @@ def seconds_pressed(local: LocalNode, vm: Vm) -> float:
 def attempts(local: LocalNode, vm: Vm, facts: VmFacts) -> Attempts:
     """Failures count only while local/missed holds their reason, and never those of a failback."""
     pressed = seconds_pressed(local, vm) > 0
-    broke = not facts.moving and (local.run.read(f"migration/{vm.name}") or "").startswith("failed")
+    broke = not facts.moving and (local.run.read(Run.MIGRATION / vm.name) or "").startswith("failed")
     if not facts.me.missed or (facts.me.tried != NONE and not facts.moving):
         return Attempts(pressed=pressed, broke=broke)
     held = facts.me.missed.startswith(disk_holders.HELD) and bool(disk_holders.refusal(vm.name))
-    waited = local.run.age(f"local/missed/{vm.name}") or inf  # 0: the clock was set back
+    waited = local.run.age(Run.MISSED / vm.name) or inf  # 0: the clock was set back
     return Attempts(failures(local, vm.name), waited, pressed, held, broke)
 
 
 def run_lan_clock(call: Call, local: LocalNode, node: NodeFacts) -> None:
     with suppress(OSError):
-        call.write_or_remove(local.run, LANLESS, str(lan_clock(local).after(node, clock.boottime())))
+        call.write_or_remove(local.run, Run.LANLESS, str(lan_clock(local).after(node, clock.boottime())))
 
 
 def is_stuck(local: LocalNode, node: NodeFacts, name: str) -> bool:
     """A migration whose disk or QEMU hangs must not use up the time of the other guests."""
-    return name in node.me.hung or local.run.read(f"local/halted/{name}") == SILENT
+    return name in node.me.hung or local.run.read(Run.HALTED / name) == SILENT
 
 
 def uses_link(local: LocalNode, vm: VmFacts) -> bool:
     """A peer that has no memory for the guest never begins to receive it."""
-    is_new = (local.run.age(f"local/outgoing/{vm.name}") or 0.0) < BRIEF
+    is_new = (local.run.age(Run.OUTGOING / vm.name) or 0.0) < BRIEF
     return is_sending(vm) and (is_new or bool(vm.peer.incoming))
 
 
@@ -104,20 +104,20 @@ def retries(local: LocalNode, vms: list[Vm], facts: list[VmFacts]) -> list[Actio
     for vm, fact in zip(vms, facts, strict=True):
         if fact.me.tried != HOME or fact.moving:
             continue
-        waited = local.run.age(f"local/missed/{vm.name}") or 0.0
+        waited = local.run.age(Run.MISSED / vm.name) or 0.0
         if fact.me.missed == TOO_BUSY:
-            before = migration_sizes.numbers(local.run.read(f"planned/{vm.name}"), 1)[0]
+            before = migration_sizes.numbers(local.run.read(Run.PLANNED / vm.name), 1)[0]
             again = is_quieter(before, migration_sizes.weight(local, vm).rate, waited)
         else:
-            was_disturbed = local.run.read(f"{FAILURES}/{vm.name}") == "0"
+            was_disturbed = local.run.read(Run.FAILURES / vm.name) == "0"
             again = was_disturbed and waited >= local.config.failback_after and not disk_holders.refusal(vm.name)
         if again:
-            out.append(Action(DROP, vm.name, "its failback is tried again", mark="local/missed"))
+            out.append(Action(DROP, vm.name, "its failback is tried again", mark=Run.MISSED))
     return out
 
 
 def running_here(local: LocalNode, vms: list[Vm]) -> list[Vm]:
-    running = set(local.run.names("local/running"))
+    running = set(local.run.names(Run.RUNNING))
     return [vm for vm in vms if vm.name in running]
 
 
@@ -180,7 +180,7 @@ def forecast(local: LocalNode, vms: list[Vm]) -> Forecast:
     allowed, link = shutdown_allows(vms), migration_sizes.link(local)
     unmovable = {}
     for name in [vm.name for vm in vms if vm.name not in held]:
-        if why := local.run.read(f"local/unmovable/{name}") or local.run.read(f"local/queues/{name}"):
+        if why := local.run.read(Run.UNMOVABLE / name) or local.run.read(Run.QUEUES / name):
             unmovable[name] = why
     vms = [vm for vm in vms if vm.name not in held | unmovable]
     guests = migrants(local, vms)

@@ -6,10 +6,11 @@ from kisscluster.base import clock, journal
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.node_names import quoted
 from kisscluster.base.state import as_value
+from kisscluster.base.state_names import Run
 from kisscluster.base.systemd import enqueue, unit, wait_for
 from kisscluster.cluster.act import drbd
 from kisscluster.cluster.commands import migrate_method
-from kisscluster.cluster.commands.migrate_common import CANCEL_TIMEOUT, DONE_TIMEOUT, STAYS_PAUSED, Move, end_process
+from kisscluster.cluster.commands.migrate_common import CANCEL_TIMEOUT, DONE_TIMEOUT, Move, end_process
 from kisscluster.cluster.decide.migrate import (
     DECLINED,
     LEFT,
@@ -39,29 +40,29 @@ def receive(move: Move) -> int:
         if why := abort_reason(move.node, move.facts):
             move.call.log(f"{DECLINED} {move.name}: {why}", journal.DEBUG)  # or it has just moved there
             return Exit.NO
-        move.note("local/incoming", str(move.own_port()))
+        move.note(Run.INCOMING, str(move.own_port()))
     if not move.facts.me.running and (why := await_handover(move)):
         move.call.log(f"{DECLINED} {move.name}: {why}")
         abort_receive(move)
         if move.start_error:
             decline(move, why)
-    elif move.state() == "paused" and not move.call.run.has(f"peer/{STAYS_PAUSED}/{move.name}"):
+    elif move.state() == "paused" and not move.call.run.has(Run.STAYS_PAUSED.peer / move.name):
         move.qmp("cont")
         for interface in qemu.own_interfaces(move.name, kernel.interfaces_with("tun_flags")):
             multicast.ask(interface, move.local.config.me.production)
-        move.close("incoming")
+        move.close(Run.INCOMING)
         where = qemu.folder(move.call.run.root, move.name)
         thaw.rescue(move.call, move.name, AGENT)
         with suppress(Failure):  # its clock stopped during the migration
             set_clock(where)
         return Exit.OK
-    return move.close("incoming")
+    return move.close(Run.INCOMING)
 
 
 def decline(move: Move, why: str) -> None:
     """Send the refusal to the peer, so that it stops waiting, and wait for its reaction."""
-    port, _ = port_of(move.local.run.read(f"local/incoming/{move.name}") or "")
-    move.note("local/incoming", as_value(f"{port} {NO} {why}"))
+    port, _ = port_of(move.local.run.read(Run.INCOMING / move.name) or "")
+    move.note(Run.INCOMING, as_value(f"{port} {NO} {why}"))
     end = clock.monotonic() + CANCEL_TIMEOUT
     while is_still_sending(move) and clock.monotonic() < end:
         move.refresh()
@@ -74,7 +75,7 @@ def is_still_sending(move: Move) -> bool:
 
 def start_qemu(move: Move, port: int, begun: float) -> str:
     """Start the QEMU that waits for the memory. Return why it did not start, or "". `begun`: for the journal."""
-    move.note("local/incoming", str(port))
+    move.note(Run.INCOMING, str(port))
     started = wait_for(move.call.runner, "start", unit("vm", move.name))
     if not started.status:
         return ""
@@ -86,12 +87,12 @@ def start_qemu(move: Move, port: int, begun: float) -> str:
 
 def await_handover(move: Move) -> str:
     """Wait for the handover. Return why the guest must not run here, or "" once it may."""
-    port, _ = port_of(move.local.run.read(f"local/incoming/{move.name}") or "")
+    port, _ = port_of(move.local.run.read(Run.INCOMING / move.name) or "")
     begun = clock.wall()
     if move.ended():
         if why := move.abort_reason():
             return why
-        move.note("local/incoming", str(port))
+        move.note(Run.INCOMING, str(port))
         reset_units(move)
         if not drbd.two_primaries(move.call.runner, move.name, True):
             return "two primaries could not be allowed"
@@ -128,14 +129,14 @@ def await_handover(move: Move) -> str:
 
 def adopt(move: Move) -> None:
     """Take over the guest, including a file system freeze that a backup on the peer has requested."""
-    if move.call.run.has(f"peer/{thaw.mark(move.name)}"):
-        move.note(thaw.FREEZING, "")
-    move.note("local/running", "")
+    if move.call.run.has(Run.FREEZING.peer / move.name):
+        move.note(Run.FREEZING, "")
+    move.note(Run.RUNNING, "")
 
 
 def reset_units(move: Move) -> None:
     """Reset the units of an earlier run: kc-promote@ still counts as active, and systemd counts the starts."""
-    if move.call.run.has("local/leaving"):
+    if move.call.run.has(Run.LEAVING):
         return  # systemd stops the unit only after this process
     wait_for(move.call.runner, "stop", unit("promote", move.name), STOP_TIMEOUT)
     enqueue(move.call.runner, "reset-failed", [unit("vm", move.name)])

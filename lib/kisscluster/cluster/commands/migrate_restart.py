@@ -5,10 +5,11 @@ A stop job of systemd cannot be taken back, so it is queued only when the guest'
 
 from kisscluster.base import clock
 from kisscluster.base.exits import Exit
+from kisscluster.base.state_names import Run
 from kisscluster.base.systemd import enqueue, unit
 from kisscluster.cluster.commands.migrate_common import Move
 from kisscluster.cluster.commands.migrate_queue import attempts, seconds_pressed
-from kisscluster.cluster.commands.stopping import BUTTON_INTERVAL, PRESSED, ask_agent, power_off, send_command
+from kisscluster.cluster.commands.stopping import BUTTON_INTERVAL, ask_agent, power_off, send_command
 from kisscluster.cluster.decide.deadline import how_to_leave
 from kisscluster.cluster.decide.migrate import STAYS
 from kisscluster.cluster.decide.plan import LEAVE, STOP, how_to_move
@@ -40,7 +41,7 @@ def restart_on_peer(move: Move) -> int:
             move.missed(why)
             break
         pressed = clock.monotonic() - begun
-        move.note(PRESSED, f"{max(pressed, 0.1):.1f}")
+        move.note(Run.PRESSED, f"{max(pressed, 0.1):.1f}")
         if pressed >= timeout:
             call.log(f"{name}: did not shut down within {timeout:g} s, ending it")
             enqueue(call.runner, "stop", [unit("vm", name)])  # or systemd would restart a QEMU that needs a kill

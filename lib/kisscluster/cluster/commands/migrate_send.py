@@ -9,6 +9,7 @@ from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.node_names import quoted
 from kisscluster.base.state import as_value
+from kisscluster.base.state_names import Lock, Run
 from kisscluster.cluster.act import drbd
 from kisscluster.cluster.commands import migrate_method
 from kisscluster.cluster.commands.flags import request_migration
@@ -17,7 +18,6 @@ from kisscluster.cluster.commands.migrate_common import (
     DONE_TIMEOUT,
     QMP_TIMEOUT,
     READY_TIMEOUT,
-    STAYS_PAUSED,
     Move,
     end_process,
 )
@@ -59,7 +59,7 @@ ENDED = ("completed", "failed", "cancelled")
 def send(move: Move) -> int:
     """Run the migration from request to cleanup. If this process is killed, the tick starts it again."""
     again = False
-    with move.call.locked(f"lock/{move.name}", DONE_TIMEOUT):
+    with move.call.locked(Lock.GUEST.of(move.name), DONE_TIMEOUT):
         if move.facts.me.outgoing == SENDING:
             with migrate_method.offering(move), closing(Steering(move)) as steering:
                 why = send_memory(move, steering)
@@ -69,18 +69,18 @@ def send(move: Move) -> int:
             again = migrate_method.fall_back(move, why.startswith(BROKE))
             if again:
                 why += "; it is tried again without compression"
-            move.note("migration", f"failed: {why}" if why else "handed over")
+            move.note(Run.MIGRATION, f"failed: {why}" if why else "handed over")
             if why and not again and should_move(decide(move.node), move.node, move.facts):
                 move.missed(why, failures_after(move, why))
             move.call.log(f"{STAYS} {move.name}: {why}" if why else f"{MOVED} {move.name}: to the peer while running")
-            move.note("local/outgoing", OVER if why else LEFT)
+            move.note(Run.OUTGOING, OVER if why else LEFT)
         end_guest(move)
     end = clock.monotonic() + DONE_TIMEOUT
     while clock.monotonic() < end:
         move.refresh()
         if settled(move.node, move.facts):
             by_hand = not should_move(decide(move.node), move.node, move.facts)  # otherwise kc-failover asks again
-            return send_again(move) if again and by_hand else move.close("outgoing")
+            return send_again(move) if again and by_hand else move.close(Run.OUTGOING)
     raise Failure(Exit.AGAIN, f"{move.name}: the peer has not finished its part of the migration")
 
 
@@ -88,7 +88,7 @@ def failures_after(move: Move, why: str) -> int:
     """A reason that passes begins a new count. One that is certain to return ends the attempts."""
     if why.startswith(PASSING):
         return 0
-    if why == TOO_FAST or move.call.run.has(f"local/queues/{move.name}") or cpu_mismatch(move.local, move.vm):
+    if why == TOO_FAST or move.call.run.has(Run.QUEUES / move.name) or cpu_mismatch(move.local, move.vm):
         return ATTEMPTS
     return failures(move.local, move.name) + 1
 
@@ -100,7 +100,7 @@ def take_back(move: Move, why: str) -> str:
     """
     broke = why if why in (APART, SILENT) else move.facts.me.missed
     why = broke or disk_holders.refusal(move.name)
-    if not why or move.call.run.has(f"{STAYS_PAUSED}/{move.name}"):
+    if not why or move.call.run.has(Run.STAYS_PAUSED / move.name):
         return ""
     final_state(move)
     move.qmp("cont")
@@ -113,7 +113,7 @@ def note_pause(move: Move) -> None:
     """The last step pauses every guest, so the receiver cannot see that a person had paused this one."""
     if (state := move.state()) in ("running", "paused"):
         with suppress(OSError):
-            move.call.write_or_remove(move.local.run, f"{STAYS_PAUSED}/{move.name}", "yes" if state == "paused" else "")
+            move.call.write_or_remove(move.local.run, Run.STAYS_PAUSED / move.name, "yes" if state == "paused" else "")
 
 
 def send_again(move: Move) -> int:
@@ -199,7 +199,7 @@ def begin(move: Move) -> str:
 
     With return-path, QEMU reports `completed` only when the peer has everything; otherwise the guest continues.
     """
-    running = as_running(move.local, move.vm, move.call.run.read(f"local/definition/{move.name}")) or move.vm
+    running = as_running(move.local, move.vm, move.call.run.read(Run.DEFINITION / move.name)) or move.vm
     names = ["return-path", "auto-converge"]
     # Without a pause, pvscsi may still hold a finished request, and QEMU aborts (docs/platform.md, "Migration").
     if running.disk == "pvscsi":
@@ -233,8 +233,8 @@ def end_guest(move: Move) -> None:
     """End the QEMU of a guest that was sent. Its unit must not mistake this for a power-off by the guest."""
     if final_state(move) != "postmigrate":
         return
-    move.note("local/outgoing", LEFT)
-    move.note("local/stopping", "")
+    move.note(Run.OUTGOING, LEFT)
+    move.note(Run.STOPPING, "")
     move.qmp("quit")
     # The peer waits for the demotion. QEMU closes its disks first, and then takes seconds to free its memory.
     if demote(move):
@@ -243,7 +243,7 @@ def end_guest(move: Move) -> None:
         end_process(move, 0)
         if not demote(move):  # kc-promote@ and the tick try again
             why = disk_holders.refusal(move.name) or "its disk is still open"
-            move.note("migration", f"paused on the peer: {why}")
+            move.note(Run.MIGRATION, f"paused on the peer: {why}")
             move.call.log(f"{move.name}: it stays paused on the peer while {why}")
 
 

@@ -3,6 +3,7 @@
 from contextlib import suppress
 from typing import Any
 
+from kisscluster.base.state_names import Run
 from kisscluster.cluster.commands.migrate_common import DONE_TIMEOUT, Move
 from kisscluster.cluster.decide.migrate import TOO_BUSY
 from kisscluster.cluster.decide.migration_pace import (
@@ -41,13 +42,13 @@ class Steering:
         return DONE_TIMEOUT + max(self.move.vm.memory / MIN_SPEED, 2 * expected)
 
     def is_needed(self) -> bool:
-        return not self.move.call.run.has(f"planned/{self.move.name}") or decide(self.move.node).kind == NONE
+        return not self.move.call.run.has(Run.PLANNED / self.move.name) or decide(self.move.node).kind == NONE
 
     def is_needless(self) -> bool:
         """The standby has ended, or the LAN is steady again, and the guest is still at home."""
         move = self.move
         may_stay = move.facts.at_home and move.node.links.steady and decide(move.node).kind == HOME
-        return may_stay and not move.node.me.failing and move.call.run.has(f"planned/{move.name}")
+        return may_stay and not move.node.me.failing and move.call.run.has(Run.PLANNED / move.name)
 
     def refusal(self) -> str:
         """A failback that would be given up does not even begin."""
@@ -81,17 +82,17 @@ class Steering:
 
     def show(self, progress: Progress) -> None:
         with suppress(OSError):  # a full /run must not leave the guest throttled and unwatched
-            self.move.note("migration", progress.sentence)
+            self.move.note(Run.MIGRATION, progress.sentence)
             if self.pace.now.seconds >= self.published + PUBLISH_INTERVAL:
                 self.published = self.pace.now.seconds
                 self.weight = migration_sizes.weight(self.move.local, self.move.vm)  # it may have been sampled since
-                self.move.note("local/progress", str(progress))
+                self.move.note(Run.PROGRESS, str(progress))
 
     def close(self) -> None:
         """Note the pause for kc-migrate's report, and how busy the guest is for the next try of a failback."""
         move = self.move
-        move.call.remove(move.local.run, f"local/progress/{move.name}")
+        move.call.remove(move.local.run, Run.PROGRESS / move.name)
         with suppress(OSError):
-            move.call.write_or_remove(move.local.run, f"busy/{move.name}", "yes" if self.pace.is_busy else "")
-            if move.call.run.has(f"planned/{move.name}"):
-                move.note("planned", f"{migration_sizes.weight(move.local, move.vm).rate:.0f}")
+            move.call.write_or_remove(move.local.run, Run.BUSY / move.name, "yes" if self.pace.is_busy else "")
+            if move.call.run.has(Run.PLANNED / move.name):
+                move.note(Run.PLANNED, f"{migration_sizes.weight(move.local, move.vm).rate:.0f}")

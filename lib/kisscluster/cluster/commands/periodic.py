@@ -6,6 +6,7 @@ from contextlib import suppress
 from kisscluster.base.cli import Call
 from kisscluster.base.config_cache import parser_digest
 from kisscluster.base.state import State, as_value
+from kisscluster.base.state_names import Run, Var
 from kisscluster.base.systemd import enqueue, unit
 from kisscluster.cluster.act.drbd import WRAPPER
 from kisscluster.cluster.commands.wakeups import failover_pending
@@ -20,11 +21,12 @@ SYNC_RECORD_INTERVAL = 60.0  # seconds between two records that the copies are i
 START_OVERDUE = 90.0  # seconds; longer than kc-vm-failed@ may take
 # the peer's network cards, the CPU features of its KVM, and that it exists
 SAVED = {
-    "card/storage": "peer/card/storage",
-    "card/production": "peer/card/production",
-    "kvm": "peer/local/kvm",
-    "met": "peer/local/version",
+    Var.PEER_CARD / "storage": Run.PEER_CARD / "storage",
+    Var.PEER_CARD / "production": Run.PEER_CARD / "production",
+    Var.PEER_KVM: Run.KVM.peer,
+    Var.MET: Run.VERSION.peer,
 }
+KEPT = {Run.KEPT_PROCESSOR: Run.PROCESSOR, Run.KEPT_QEMU: Run.QEMU, Run.KEPT_KVM: Run.KVM, Run.KEPT_MEMORY: Run.MEMORY}
 
 
 def set_usermode_helper(call: Call) -> None:
@@ -50,22 +52,22 @@ def publish_problems(call: Call, local: LocalNode) -> None:
     vms = [vm for vm in last_good_config.known_vms(local)[0] if vm.name != drill_hooks.DRILL_GUEST]
     networks = uplinks.read(local, {bridge for vm in vms for bridge in vm.bridge}, lambda: lan_interface(local))
     found = node_findings(local) | networks.findings
-    for name in set(local.run.names("local/wrong")) - {*found, *OF_OTHERS}:
-        call.remove(local.run, f"local/wrong/{name}")
+    for name in set(local.run.names(Run.WRONG)) - {*found, *OF_OTHERS}:
+        call.remove(local.run, Run.WRONG / name)
     for name, what in found.items():
-        if call.write(local.run, f"local/wrong/{name}", str(what)):
+        if call.write(local.run, Run.WRONG / name, str(what)):
             call.log(what.text)
-    call.write_folder(local.run, uplinks.WIRED, dict.fromkeys(networks.wired, "yes"))
+    call.write_folder(local.run, Run.WIRED, dict.fromkeys(networks.wired, "yes"))
     offline = {vm.name: bridge for vm in vms for bridge in vm.bridge if bridge in networks.dead}
-    call.write_folder(local.run, "local/offline", offline)
+    call.write_folder(local.run, Run.OFFLINE, offline)
 
 
 def record_in_sync(local: LocalNode) -> None:
     """Record when the copies were last in sync, so that the age of an outdated copy can be shown."""
     for name, state in kernel.read().items():
-        if state.even and (local.state.age(f"same/{name}") or SYNC_RECORD_INTERVAL) >= SYNC_RECORD_INTERVAL:
+        if state.even and (local.state.age(Var.SAME / name) or SYNC_RECORD_INTERVAL) >= SYNC_RECORD_INTERVAL:
             with suppress(OSError):
-                local.state.touch(f"same/{name}")
+                local.state.touch(Var.SAME / name)
 
 
 def save_peer_facts(call: Call, local: LocalNode) -> None:
@@ -81,12 +83,12 @@ def watch_starts(call: Call, local: LocalNode) -> None:
 
     If kc-vm-failed@ has itself failed, systemd refuses the guest while nothing marks it as failed.
     """
-    steps = [entry.partition(":") for entry in (local.run.read("plan") or "").split(",")]
+    steps = [entry.partition(":") for entry in (local.run.read(Run.PLAN) or "").split(",")]
     starting = {name for verb, _, name in steps if verb == START}
-    overdue = {name for name in starting if (local.run.age(f"unstarted/{name}") or 0.0) > START_OVERDUE}
+    overdue = {name for name in starting if (local.run.age(Run.UNSTARTED / name) or 0.0) > START_OVERDUE}
     if overdue:
         enqueue(call.runner, "reset-failed", [unit("vm", name) for name in sorted(overdue)])
-    call.write_folder(local.run, "unstarted", dict.fromkeys(starting - overdue, "yes"))
+    call.write_folder(local.run, Run.UNSTARTED, dict.fromkeys(starting - overdue, "yes"))
 
 
 def watch_guests(call: Call, local: LocalNode) -> None:
@@ -101,29 +103,29 @@ def watch_guests(call: Call, local: LocalNode) -> None:
 
 def maintain_node(call: Call, local: LocalNode, digest: str) -> None:
     """The work that can wait until no guest starts or moves. `digest`: of the configuration."""
-    if call.dry or busy(local.run.read("plan") or "") or local.run.has("local/leaving"):
+    if call.dry or busy(local.run.read(Run.PLAN) or "") or local.run.has(Run.LEAVING):
         return
     # imported late: a failover waits for the decision
     from kisscluster.cluster.commands import weighing
     from kisscluster.hypervisor import kvm_cpu
 
-    if not local.run.has("local/wrong/state"):  # do not recreate a folder that is missing or not mounted
+    if not local.run.has(Run.WRONG / "state"):  # do not recreate a folder that is missing or not mounted
         record_in_sync(local)
         save_peer_facts(call, local)
-    if not local.run.has("local/processor") and (kind := kernel.processor()):  # constant until the next boot
-        call.write(local.run, "local/processor", as_value(str(kind)))
-    if not local.run.has("local/kvm") and (shown := kvm_cpu.supported_features()):
-        call.write(local.run, "local/kvm", str(shown))
-    for what in ("processor", "qemu", "kvm", "memory"):  # remember them while the peer reboots
-        if theirs := local.run.read(f"peer/local/{what}"):
-            call.write(local.run, what, theirs)
+    if not local.run.has(Run.PROCESSOR) and (kind := kernel.processor()):  # constant until the next boot
+        call.write(local.run, Run.PROCESSOR, as_value(str(kind)))
+    if not local.run.has(Run.KVM) and (shown := kvm_cpu.supported_features()):
+        call.write(local.run, Run.KVM, str(shown))
+    for copy, fact in KEPT.items():  # remember them while the peer reboots
+        if theirs := local.run.read(fact.peer):
+            call.write(local.run, copy, theirs)
     hooks.clear_killed_comparison(call, local)
     weighing.record_node(call, local)
     weighing.queue_samples(call, local)
     hooks.publish_file_digests(call, local, digest)
     version = f"{digest} {parser_digest()}"
-    if local.run.read("kept") != version and not local.run.has("local/wrong/state"):
+    if local.run.read(Run.CONFIG_SAVED) != version and not local.run.has(Run.WRONG / "state"):
         with suppress(OSError):  # the next tick reports it
             if last_good_config.save_config(local, lambda: failover_pending(call)):
-                call.write(local.run, "kept", version)
+                call.write(local.run, Run.CONFIG_SAVED, version)
     hooks.start_rehearsal_if_due(call, local)

@@ -6,6 +6,7 @@ from kisscluster.base import clock
 from kisscluster.base.cli import Call
 from kisscluster.base.exits import Failure
 from kisscluster.base.state import as_value
+from kisscluster.base.state_names import Flags, Run
 from kisscluster.cluster.decide.facts import SILENT, TAKEN, UNTHAWED
 from kisscluster.cluster.decide.plan import busy
 from kisscluster.cluster.for_tools import hooks
@@ -27,22 +28,22 @@ def check_guests(call: Call, local: LocalNode) -> None:
 
     The guest that has waited longest comes first, so that QEMUs that hang cannot hide the others.
     """
-    waited = {name: unwatched_for(local, name) for name in local.run.names("local/running")}
-    for folder in ("local/halted", "local/queues", "silent", "watched"):
+    waited = {name: unwatched_for(local, name) for name in local.run.names(Run.RUNNING)}
+    for folder in (Run.HALTED, Run.QUEUES, Run.SILENT, Run.WATCHED):
         for name in set(local.run.names(folder)) - set(waited):
-            call.remove(local.run, f"{folder}/{name}")
+            call.remove(local.run, folder / name)
     # a failover must not wait for the answer of a QEMU that it has just started
-    least = BUSY_INTERVAL if busy(local.run.read("plan") or "") else 0.0
+    least = BUSY_INTERVAL if busy(local.run.read(Run.PLAN) or "") else 0.0
     due = sorted((name for name in waited if waited[name] >= least), key=lambda name: -waited[name])
     taps, bridged = kernel.interfaces_with("tun_flags"), set(kernel.interfaces_with("master"))
     # during maintenance the administrator may have set interfaces down on purpose
-    off = set[str]() if read_flag(local, "maintenance").yes else set(kernel.switched_off(taps))
+    off = set[str]() if read_flag(local, Flags.MAINTENANCE).yes else set(kernel.switched_off(taps))
     loose = off | (set(taps) - bridged)
     end = clock.monotonic() + TOTAL_TIMEOUT
     for name in due:
         if clock.monotonic() < end:
             ask_qemu(call, local, name)
-            call.write(local.run, f"watched/{name}", f"{clock.boottime():.3f}")
+            call.write(local.run, Run.WATCHED / name, f"{clock.boottime():.3f}")
         console_log.trim(local.run, name)
         if loose:
             repair_interfaces(call, local, name, loose, bridged)
@@ -51,21 +52,21 @@ def check_guests(call: Call, local: LocalNode) -> None:
 def unwatched_for(local: LocalNode, name: str) -> float:
     """Seconds since the guest's QEMU was last asked, or else since its start."""
     try:
-        return max(0.0, clock.boottime() - float(local.run.read(f"watched/{name}") or ""))
+        return max(0.0, clock.boottime() - float(local.run.read(Run.WATCHED / name) or ""))
     except ValueError:
-        return local.run.age(f"local/running/{name}") or 0.0
+        return local.run.age(Run.RUNNING / name) or 0.0
 
 
 def is_monitor_taken(local: LocalNode, name: str) -> bool:
     """QEMU serves one client at a time. kc-migrate is no excuse: it stays connected only while it gets no answer."""
-    migrates = local.run.has(f"local/outgoing/{name}") or local.run.has(f"local/incoming/{name}")
+    migrates = local.run.has(Run.OUTGOING / name) or local.run.has(Run.INCOMING / name)
     return not migrates and bool(sockets.attached(f"{qemu.folder(local.run.root, name)}/qmp"))
 
 
 def ask_qemu(call: Call, local: LocalNode, name: str) -> None:
     """Record the guest's state. A QEMU that hangs, for example on a dead device, gives no answer for a long time."""
-    there = local.run.read("peer/local/qemu") or local.run.read("qemu") or ""
-    arrives = local.run.has(f"local/incoming/{name}")
+    there = local.run.read(Run.QEMU.peer) or local.run.read(Run.KEPT_QEMU) or ""
+    arrives = local.run.has(Run.INCOMING / name)
     try:
         with qemu.connect(local.run.root, name, QMP_TIMEOUT) as qmp:
             state = re.sub(r"[^a-z-]", "?", str(qmp.execute("query-status").get("status", "")))[:20]
@@ -77,21 +78,21 @@ def ask_qemu(call: Call, local: LocalNode, name: str) -> None:
     if state in HANDOVER_STATES:
         state = SILENT  # the remedy of any other state would resume a guest that the peer may have
     if state == SILENT or (arrives and state == "paused"):
-        call.write(local.run, f"silent/{name}", "")
-        silence = local.run.age(f"silent/{name}") or 0.0
+        call.write(local.run, Run.SILENT / name, "")
+        silence = local.run.age(Run.SILENT / name) or 0.0
         if silence >= MAX_SILENCE and is_monitor_taken(local, name):
             state = TAKEN
         if silence < (MAX_TAKEN if state == TAKEN else MAX_SILENCE):
             return
     else:
-        call.remove(local.run, f"silent/{name}")
+        call.remove(local.run, Run.SILENT / name)
     halted = state
     if state in RUNNING_STATES:
         halted = UNTHAWED if hooks.is_unthawed(local, name) else ""
-    if call.write_or_remove(local.run, f"local/halted/{name}", halted) and halted:
+    if call.write_or_remove(local.run, Run.HALTED / name, halted) and halted:
         call.log(f"{name}: the guest is halted: {halted}")
     reason = f"QEMU {there} on {local.config.peer.name} refuses the virtio queues that its own QEMU gave it"
-    call.write_or_remove(local.run, f"local/queues/{name}", as_value(reason) if refused else "")
+    call.write_or_remove(local.run, Run.QUEUES / name, as_value(reason) if refused else "")
 
 
 def repair_interfaces(call: Call, local: LocalNode, name: str, loose: set[str], bridged: set[str]) -> None:
@@ -102,7 +103,7 @@ def repair_interfaces(call: Call, local: LocalNode, name: str, loose: set[str], 
     from kisscluster.hypervisor import multicast  # an idle node does not need it
 
     try:
-        vm = as_running(local, good_vm(local, name), local.run.read(f"local/definition/{name}"))
+        vm = as_running(local, good_vm(local, name), local.run.read(Run.DEFINITION / name))
     except Failure:
         return
     for index, bridge in enumerate(vm.bridge if vm else ()):

@@ -7,6 +7,7 @@ from kisscluster.base.cli import Call
 from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.state_names import Flags, Run
 from kisscluster.base.systemd import unit, wait_for
 from kisscluster.cluster.commands.flags import await_peer, clear_failure, set_flag
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
@@ -32,7 +33,7 @@ def accept_unfinished(call: Call, local: LocalNode, node: NodeFacts, facts: VmFa
         if facts.begun_there:
             line += f" (on {local.config.peer.name})"
         raise Failure(Exit.UNSAFE, f"{facts.name}: its disks are partly overwritten; run this again: {line}")
-    set_flag(call, local, f"unfinished/{facts.name}", False)
+    set_flag(call, local, Flags.UNFINISHED / facts.name, False)
 
 
 def wait_for_peer_start(call: Call, local: LocalNode, vm: Vm) -> int:
@@ -70,10 +71,10 @@ def start_guest(call: Call, local: LocalNode, vm: Vm) -> int:
     if facts.unfinished:
         accept_unfinished(call, local, node, facts)
     if facts.stopped:
-        set_flag(call, local, f"stopped/{vm.name}", False)
+        set_flag(call, local, Flags.STOPPED / vm.name, False)
     clear_failure(call, local, vm.name)
     begun = clock.wall()  # kc-failover may start the guest from now on
-    await_peer(call, local, f"stopped/{vm.name}", False)
+    await_peer(call, local, Flags.STOPPED / vm.name, False)
     node, facts = facts_of(local, vm)
     decision = decide(node).kind
     here = preferred_here(node, facts) if decision == HOLD else belongs_here(decision, node, facts)
@@ -83,14 +84,14 @@ def start_guest(call: Call, local: LocalNode, vm: Vm) -> int:
     name = unit("vm", vm.name)
     ended = wait_for(call.runner, "start", name)
     if ended.status == 0 and (call.dry or came_up(call, vm.name)):
-        for mark in ("failed", "unready"):  # kc-vm-failed@ may have written them late, for the previous start
-            call.remove(local.run, f"local/{mark}/{vm.name}")
-        if local.run.has(f"local/oldkeys/{vm.name}"):
+        for mark in (Run.FAILED, Run.UNREADY):  # kc-vm-failed@ may have written them late, for the previous start
+            call.remove(local.run, mark / vm.name)
+        if local.run.has(Run.OLD_KEYS / vm.name):
             warn_of_old_keys(call, vm.name)
         empty_disk.report_empty_disk(call, local.config, vm.name)
         call.answer(vm=vm.name, running=local.config.me.name)
         return Exit.OK
-    why = local.run.read(f"pending/{vm.name}")
+    why = local.run.read(Run.PENDING / vm.name)
     call.log(f"{vm.name}: {why or qemu.last_error(call.runner, name, begun) or ended.message or 'its QEMU ended'}")
     call.answer(vm=vm.name, running="no")
     return Exit.AGAIN if why else Exit.UNAVAILABLE

@@ -4,13 +4,13 @@ from kisscluster.base import clock
 from kisscluster.base.cli import Call
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.state_names import Run
 from kisscluster.base.systemd import unit, wait_for
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of
 from kisscluster.hypervisor import agent, qemu
 
 BUTTON_INTERVAL = 10.0  # seconds; some guests miss the first press of the power button
-PRESSED = "pressed"  # folder of state files: for how many seconds a guest was asked to shut down for a move
 QUIT_TIMEOUT, KILL_TIMEOUT, CHECK_INTERVAL = 5.0, 5.0, 0.2  # seconds
 STOP_MARGIN = QUIT_TIMEOUT + KILL_TIMEOUT + 10  # seconds at most that a stop takes after stop_timeout
 
@@ -46,7 +46,7 @@ def power_off(call: Call, name: str) -> None:
     if call.runner.announce(f"kc-monitor {name} qmp quit"):
         process = qemu.Process(call.run, name)
         if not process.gone(0):  # without a QEMU the file would stay, and block the next migration
-            call.run.write(f"local/stopping/{name}", "")  # otherwise it looks like a power-off by the guest
+            call.run.write(Run.STOPPING / name, "")  # otherwise it looks like a power-off by the guest
             cut_power(call, name, process)
 
 

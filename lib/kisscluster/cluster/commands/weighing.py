@@ -7,11 +7,13 @@ from typing import TYPE_CHECKING
 from kisscluster.base import clock, journal, link_speed
 from kisscluster.base.cli import Call
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.state_names import Run
+from kisscluster.base.state_types import RunFile, RunFolder
 from kisscluster.base.systemd import enqueue
 from kisscluster.cluster.decide.migration_time import Weight
 from kisscluster.cluster.observe import kernel, migration_sizes
 from kisscluster.cluster.observe.last_good_config import as_running, good_vm
-from kisscluster.cluster.observe.migration_sizes import LINK, SAMPLES, ZSTD, LinkRecord, Sample
+from kisscluster.cluster.observe.migration_sizes import LinkRecord, Sample
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.hypervisor import qemu
 
@@ -22,48 +24,47 @@ LIGHT = 5.0  # seconds on the link; a guest that needs less is not worth a sampl
 MAX_AGE, RETRY = 900.0, 120.0  # seconds: of a sample, and between two starts of the unit
 SOON, LATE = 5.0, 60.0  # seconds after which the pages are read again
 MAX_DROP = 0.8
-QUEUED = "weighing"
 
 
 def record_node(call: Call, local: LocalNode) -> None:
     """Another speed of the card voids the measurement. A single processor is left to the guests."""
     card = link_speed.card_speed(local.config.peer.storage)
-    if card and card != LinkRecord.parse(local.run.read(LINK)).card:
-        call.write(local.run, LINK, str(LinkRecord(card)))
-    if not local.run.has(ZSTD):
+    if card and card != LinkRecord.parse(local.run.read(Run.LINK_SPEED)).card:
+        call.write(local.run, Run.LINK_SPEED, str(LinkRecord(card)))
+    if not local.run.has(Run.ZSTD):
         from kisscluster.hypervisor import zstd
 
-        call.write(local.run, ZSTD, f"{zstd.speed() if kernel.processors() > 1 else 0:.0f}")
+        call.write(local.run, Run.ZSTD, f"{zstd.speed() if kernel.processors() > 1 else 0:.0f}")
 
 
-def record_speed(call: Call, local: LocalNode, speed: float, folder: str) -> None:
+def record_speed(call: Call, local: LocalNode, speed: float, folder: RunFolder) -> None:
     """Keep a measurement, unless it shared the link with a resync or with another migration in `folder`.
 
     It also shares the link with the guests' writes, so a single one lowers the record only a little.
     """
     resync = any(state.connection.startswith("Sync") for state in kernel.read().values())
     if speed and not resync and len(local.run.names(folder)) == 1:
-        speed = max(speed, MAX_DROP * LinkRecord.parse(local.run.read(LINK)).measured)
-        call.write(local.run, LINK, str(LinkRecord(link_speed.card_speed(local.config.peer.storage), speed)))
+        speed = max(speed, MAX_DROP * LinkRecord.parse(local.run.read(Run.LINK_SPEED)).measured)
+        call.write(local.run, Run.LINK_SPEED, str(LinkRecord(link_speed.card_speed(local.config.peer.storage), speed)))
 
 
 def heavy_guests(local: LocalNode) -> list[str]:
-    least, names = LIGHT * migration_sizes.link(local).speed, local.run.names("local/running")
+    least, names = LIGHT * migration_sizes.link(local).speed, local.run.names(Run.RUNNING)
     return [name for name in names if migration_sizes.resident(migration_sizes.pid_of(local, name)) > least]
 
 
 def queue_samples(call: Call, local: LocalNode) -> None:
     """The tick must not read a guest's memory itself: that can block."""
     heavy = heavy_guests(local)
-    for name in set(local.run.names(SAMPLES)) - set(heavy):
-        call.remove(local.run, f"{SAMPLES}/{name}")
-    fresh = (migration_sizes.sample(local, name) and is_younger(local, f"{SAMPLES}/{name}", MAX_AGE) for name in heavy)
-    if not all(fresh) and not is_younger(local, QUEUED, RETRY):
-        local.run.touch(QUEUED)
+    for name in set(local.run.names(Run.WEIGHT)) - set(heavy):
+        call.remove(local.run, Run.WEIGHT / name)
+    fresh = (migration_sizes.sample(local, name) and is_younger(local, Run.WEIGHT / name, MAX_AGE) for name in heavy)
+    if not all(fresh) and not is_younger(local, Run.WEIGHING, RETRY):
+        local.run.touch(Run.WEIGHING)
         enqueue(call.runner, "start", ["kc-weigh.service"])
 
 
-def is_younger(local: LocalNode, name: str, seconds: float) -> bool:
+def is_younger(local: LocalNode, name: RunFile, seconds: float) -> bool:
     age = local.run.age(name)
     return age is not None and age < seconds
 
@@ -96,7 +97,7 @@ def read_pages(call: Call, local: LocalNode, name: str) -> tuple["Pages", Sample
     pid, vm = migration_sizes.pid_of(local, name), good_vm(local, name)
     if not qemu.is_qemu(pid, name):
         raise ProcessLookupError("its QEMU has ended")
-    memory = (as_running(local, vm, local.run.read(f"local/definition/{name}")) or vm).memory
+    memory = (as_running(local, vm, local.run.read(Run.DEFINITION / name)) or vm).memory
     size, earlier = migration_sizes.resident(pid), migration_sizes.sample(local, name)
     store(call, local, name, earlier or Sample(pid, size, Weight(memory, min(memory, size))))  # if reading fails
     pages = Pages(pid, memory)
@@ -106,8 +107,8 @@ def read_pages(call: Call, local: LocalNode, name: str) -> tuple["Pages", Sample
 
 
 def store(call: Call, local: LocalNode, name: str, sample: Sample) -> None:
-    if not call.write(local.run, f"{SAMPLES}/{name}", str(sample)) and not call.dry:
-        local.run.touch(f"{SAMPLES}/{name}")
+    if not call.write(local.run, Run.WEIGHT / name, str(sample)) and not call.dry:
+        local.run.touch(Run.WEIGHT / name)
 
 
 @contextmanager

@@ -3,9 +3,11 @@
 import re
 from typing import NamedTuple
 
+from kisscluster.base.state_names import Flags
 from kisscluster.cluster.decide.operator_flags import Flag
 
-FLAGS = ("firstfails", "secondfails")  # by the node's place in kisscluster.conf; `yes` keeps the guests away
+# By the node's place in kisscluster.conf; `yes` keeps the guests away
+FLAGS = (Flags.FIRST_FAILS, Flags.SECOND_FAILS)
 WEEK = 7 * 86400  # seconds
 
 

@@ -2,6 +2,8 @@
 
 from typing import NamedTuple
 
+from kisscluster.base.state_names import Run
+from kisscluster.base.state_types import RunFolder
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.migrate import LEFT, SENDING, in_progress, offered, should_move
 from kisscluster.cluster.decide.promote import CLAIM, may_promote, verdict
@@ -20,7 +22,6 @@ START, STOP, DEMOTE, OUTDATE, ADJUST, MIGRATE = "start", "stop", "demote", "outd
 SEND, TAKE, ASK, WAIT, DROP, LATE = "send", "take", "ask", "wait", "drop", "late"
 AHEAD, MIRRORED, RESOLVED, IDLE, STARTED = "ahead", "mirrored", "mended", "idle", "started"
 LEAVE, RETRY = "leave", "retry"
-RESTART = "restart"  # the mark of a stop that is taken back if its reason passes, and the folder that requests it
 FAILBACK = "its home node is healthy again"
 FAILING = "this node keeps failing"
 
@@ -45,7 +46,7 @@ class Action(NamedTuple):
     vm: str
     reason: str
     claims: bool = False  # the peer only has to yield
-    mark: str = ""
+    mark: RunFolder | None = None
 
 
 def plan(decision: Decision, node: NodeFacts, vms: list[VmFacts], max_freeze: float) -> list[Action]:
@@ -75,10 +76,10 @@ def _bookkeeping(decision: Decision, node: NodeFacts, vm: VmFacts) -> list[Actio
     waits = decision.kind == HOLD and node.alive  # a peer that returns gets a new attempt
     still_applies = vm.me.running and vm.me.tried == decision.kind and should_move(decision, node, vm)
     if vm.me.tried and not (waits or vm.moving or still_applies):
-        out.append(Action(DROP, vm.name, "the reason for its migration is gone", mark="local/missed"))
+        out.append(Action(DROP, vm.name, "the reason for its migration is gone", mark=Run.MISSED))
     runs_here = vm.me.running and vm.primary and not vm.moving
     if vm.me.moved_away and runs_here:
-        out.append(Action(DROP, vm.name, "it is at home", mark="local/kept"))
+        out.append(Action(DROP, vm.name, "it is at home", mark=Run.MOVED_AWAY))
     ended_here = vm.me.failed or vm.me.off
     runs_on_peer = node.alive and vm.peer.running
     if ended_here and runs_on_peer:
@@ -88,9 +89,9 @@ def _bookkeeping(decision: Decision, node: NodeFacts, vm: VmFacts) -> list[Actio
     start_needs_claim = wanted(decision, node, vm) and verdict(node, vm).kind == CLAIM
     needs_claim = vm.frozen or vm.rewriting or vm.handler or start_needs_claim
     if vm.me.claim and not needs_claim:
-        out.append(Action(DROP, vm.name, "the claim is no longer needed", mark="claim"))
+        out.append(Action(DROP, vm.name, "the claim is no longer needed", mark=Run.CLAIM))
     if vm.pending and (vm.primary or not wanted(decision, node, vm)):
-        out.append(Action(DROP, vm.name, "it is no longer waiting", mark="pending"))
+        out.append(Action(DROP, vm.name, "it is no longer waiting", mark=Run.PENDING))
     return out
 
 
@@ -186,4 +187,4 @@ def _running(decision: Decision, node: NodeFacts, vm: VmFacts) -> list[Action]:
         return [Action(STOP, vm.name, "it runs on both nodes, and the peer is its home")]
     how = how_to_move(decision, node, vm)
     why = decision.reason if decision.kind == NONE else FAILING if vm.at_home else FAILBACK
-    return [Action(how, vm.name, why, mark=RESTART if how == STOP else "")] if how else []
+    return [Action(how, vm.name, why, mark=Run.RESTART if how == STOP else None)] if how else []

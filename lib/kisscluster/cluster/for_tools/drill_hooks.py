@@ -1,7 +1,8 @@
 """The core's part in a drill (drill/session.py): the names of its state files, its unit, and its guest's exception."""
 
 from kisscluster.base.cli import Call
-from kisscluster.base.state import State
+from kisscluster.base.state import VarState
+from kisscluster.base.state_names import Run, Var
 from kisscluster.base.systemd import enqueue
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.quorum import HOLD, Decision
@@ -9,21 +10,17 @@ from kisscluster.cluster.observe.state_files import LocalNode
 
 DRILL_GUEST = "kc-drill"  # outside a drill, an administrator's guest may have this name
 UNIT = "kc-drill.service"
-NOTE = "drill"  # below /var/lib: a drill has begun, and is not cleaned up yet
-PROGRESS = "local/drill"  # the drill's ID, this node's phase, and its details
 ASKS = "asks"  # the phase in which a node waits for its peer to join
-RESULT = "drilled"  # the flag with the results of past drills
-SUPPORTED = "local/drills"  # shows the peer that this release has kc-drill
 MAX_PHASE_AGE = 60.0  # seconds; the unit of an older phase may have been killed during its clean-up
 
 
-def decision_for(state: State, decision: Decision, node: NodeFacts, vm: VmFacts) -> Decision | None:
+def decision_for(state: VarState, decision: Decision, node: NodeFacts, vm: VmFacts) -> Decision | None:
     """The decision by which this guest's actions are planned. None: it gets no action.
 
     The drill's guest stays on its node, even in standby, until that node dies. Its disk is in memory, and is gone after
     a boot. Every other guest follows the node's `decision`.
     """
-    if vm.name != DRILL_GUEST or not state.has(NOTE):
+    if vm.name != DRILL_GUEST or not state.has(Var.DRILL):
         return decision
     if vm.me.drbd is None:
         return None
@@ -32,9 +29,9 @@ def decision_for(state: State, decision: Decision, node: NodeFacts, vm: VmFacts)
 
 def start_unit(call: Call, local: LocalNode) -> None:
     """Join the drill that the peer asks for, or clean up after an interrupted one."""
-    age = local.run.age(PROGRESS)
+    age = local.run.age(Run.DRILL)
     if age is None:
-        is_due = local.state.has(NOTE) or f" {ASKS} " in (local.run.read(f"peer/{PROGRESS}") or "")
+        is_due = local.state.has(Var.DRILL) or f" {ASKS} " in (local.run.read(Run.DRILL.peer) or "")
     else:
         is_due = age > MAX_PHASE_AGE
     if is_due:

@@ -7,17 +7,18 @@ from contextlib import suppress
 from kisscluster.base.config import vm_names
 from kisscluster.base.config_text import contents
 from kisscluster.base.state import system_path
+from kisscluster.base.state_names import Run
+from kisscluster.base.state_types import RunFolder, Whose
 from kisscluster.cluster.observe.state_files import LocalNode
 
 CONFIG, RESOURCES = "config", "resources"  # the topics
-FOLDERS = {CONFIG: "local/conffile", RESOURCES: "local/resfile"}
-HANDMADE = "local/handmade"  # guests without a definition, which kc-configure cannot create
+FOLDERS = {CONFIG: Run.CONF_FILE, RESOURCES: Run.RES_FILE}
 PAIR = "all"  # stands for kisscluster.conf; no guest can have this name
 
 
 def resources_differ(local: LocalNode) -> bool:
     """Do the nodes' DRBD resource files differ? False until both nodes have checked theirs."""
-    mine, theirs = (local.run.read(f"{whose}local/resources") for whose in ("", "peer/"))
+    mine, theirs = (local.run.read(Run.RESOURCES.at(whose)) for whose in Whose)
     return bool(mine and theirs and mine != theirs)
 
 
@@ -40,10 +41,10 @@ def own_files(local: LocalNode, topic: str) -> dict[str, str]:
     return out
 
 
-def facts_to_publish(local: LocalNode, digest: str) -> dict[str, dict[str, str]]:
+def facts_to_publish(local: LocalNode, digest: str) -> dict[RunFolder, dict[str, str]]:
     """Return the facts to publish, by folder. The folders are empty while the nodes' files agree."""
-    theirs = local.run.read("peer/local/config")
+    theirs = local.run.read(Run.CONFIG.peer)
     differs = {CONFIG: bool(theirs) and theirs != digest, RESOURCES: resources_differ(local)}
     files = {folder: own_files(local, topic) if differs[topic] else {} for topic, folder in FOLDERS.items()}
     vms, work = files[FOLDERS[CONFIG]].keys() - {PAIR}, local.config.definitions
-    return files | {HANDMADE: {vm: "yes" for vm in vms if not os.path.exists(f"{work}/vm/{vm}.yml")}}
+    return files | {Run.HANDMADE: {vm: "yes" for vm in vms if not os.path.exists(f"{work}/vm/{vm}.yml")}}

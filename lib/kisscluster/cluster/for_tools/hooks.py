@@ -9,17 +9,16 @@ from typing import TYPE_CHECKING
 
 from kisscluster.base.cli import Call
 from kisscluster.base.exits import Failure
+from kisscluster.base.state_names import Lock, Run
 from kisscluster.base.systemd import SANDBOX_SCOPE, enqueue
-from kisscluster.cluster.for_tools import drill_hooks
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.state_files import LocalNode
 
 if TYPE_CHECKING:
     from kisscluster.hypervisor.qmp import Qmp
 
-REHEARSING, PROVING = "rehearsing", "proving"  # the locks of kc-rehearse, and of a boot test
 REHEARSAL_UNIT = "kc-rehearse.service"
-BACKGROUND_UNITS = {REHEARSING: REHEARSAL_UNIT, PROVING: SANDBOX_SCOPE}
+BACKGROUND_UNITS = {Lock.REHEARSING: REHEARSAL_UNIT, Lock.PROVING: SANDBOX_SCOPE}
 THAW_TIMEOUT = 60.0  # seconds; a backup may be freezing the guest right now
 
 
@@ -30,7 +29,7 @@ def background_units(call: Call) -> list[str]:
 
 def has_snapshot(call: Call, name: str) -> bool:
     """The service of this guest's snapshot has its control socket."""
-    return call.run.has(f"snapshot/.{name}")
+    return call.run.has(Run.SNAPSHOT_SOCKET.of(name))
 
 
 def attach_snapshot(call: Call, name: str, disks: int) -> str:
@@ -47,10 +46,9 @@ def attach_snapshot(call: Call, name: str, disks: int) -> str:
 
 def end_backup_and_snapshot(call: Call, name: str, connect: "Callable[[], Qmp]") -> str:
     """A migration does not wait: a backup fails, a snapshot becomes void. Return why the guest must stay, or ""."""
-    from kisscluster.cluster.for_tools import thaw
     from kisscluster.hypervisor import agent, block_filters, qemu
 
-    if call.run.has(thaw.mark(name)):  # the peer takes the freeze over, unless it has an older release
+    if call.run.has(Run.FREEZING / name):  # the peer takes the freeze over, unless it has an older release
         with suppress(Failure):
             agent.thaw(qemu.folder(call.run.root, name), THAW_TIMEOUT)
     try:
@@ -75,7 +73,7 @@ def is_overwrite_abandoned(local: LocalNode, name: str) -> bool:
 
 
 def thaw_abandoned_guests(call: Call, local: LocalNode) -> None:
-    if local.run.names("local/freezing") or local.run.names("backup"):
+    if local.run.names(Run.FREEZING) or local.run.names(Run.BACKUP):
         from kisscluster.cluster.for_tools.thaw import check_marks
 
         check_marks(call)
@@ -83,7 +81,7 @@ def thaw_abandoned_guests(call: Call, local: LocalNode) -> None:
 
 def is_unthawed(local: LocalNode, name: str) -> bool:
     """A backup or snapshot requested a freeze long ago, and the agent has not confirmed a thaw."""
-    if not local.run.has(f"local/freezing/{name}"):
+    if not local.run.has(Run.FREEZING / name):
         return False
     from kisscluster.cluster.for_tools.thaw import is_overdue
 
@@ -91,8 +89,8 @@ def is_unthawed(local: LocalNode, name: str) -> bool:
 
 
 def clear_killed_comparison(call: Call, local: LocalNode) -> None:
-    if local.run.has("local/comparing") and not local.run.locked("lock/compare"):
-        call.remove(local.run, "local/comparing")
+    if local.run.has(Run.COMPARING) and not local.run.locked(Lock.COMPARE):
+        call.remove(local.run, Run.COMPARING)
 
 
 def publish_file_digests(call: Call, local: LocalNode, digest: str) -> None:
@@ -106,5 +104,5 @@ def publish_file_digests(call: Call, local: LocalNode, digest: str) -> None:
 def start_rehearsal_if_due(call: Call, local: LocalNode) -> None:
     from kisscluster.cluster.for_tools.rehearsal_inputs import expected_fingerprint
 
-    if local.run.read("rehearsed") != expected_fingerprint(local) and not local.run.has(drill_hooks.PROGRESS):
+    if local.run.read(Run.REHEARSED) != expected_fingerprint(local) and not local.run.has(Run.DRILL):
         enqueue(call.runner, "start", [REHEARSAL_UNIT])

@@ -7,7 +7,8 @@ from contextlib import suppress
 
 from kisscluster.base import clock
 from kisscluster.base.config import Config, digest
-from kisscluster.base.state import State, system_path
+from kisscluster.base.state import RunState, State, system_path
+from kisscluster.base.state_names import Run
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK
 from kisscluster.cluster.for_tools import fence_check
 from kisscluster.cluster.observe import kernel
@@ -19,14 +20,14 @@ REPEAT_INTERVAL = 3600  # seconds between rehearsals if nothing changes
 RETRY_INTERVAL = 300  # the same while there is a problem
 
 
-def fingerprint(config: Config, run: State, unready: bool) -> str:
+def fingerprint(config: Config, run: RunState, unready: bool) -> str:
     """Return a digest of all inputs. `unready`: the last rehearsal found a problem.
 
     Files named in `extra` are left to the rehearsal, because a hanging file server must not block the tick.
     """
     root = State(system_path(""))
     inputs = [digest(config, whole=False), str(config.reserve), str(config.hardware), config.peer.fence]
-    inputs += [run.read(what) or "" for what in ("processor", "qemu", "kvm")]  # the peer's
+    inputs += [run.read(what) or "" for what in (Run.KEPT_PROCESSOR, Run.KEPT_QEMU, Run.KEPT_KVM)]  # the peer's
     disks = kernel.read()
     inputs += sorted(disks) or [kernel.drbd_version()]  # a disk that comes up was repaired
     failed = [name for name, state in disks.items() if state.disk in FAILED_DISK]
@@ -36,7 +37,7 @@ def fingerprint(config: Config, run: State, unready: bool) -> str:
     inputs += [os.uname().nodename, str(int(clock.boottime()) // period)]
     inputs += [f"{bridge} {kernel.mtu(bridge)} {kernel.mac(bridge)}" for bridge in kernel.bridges()]
     # If the peer's access to the backup store changes, ours may have changed too
-    stores = [run.read(f"peer/local/store/{name}") or "" for name in run.names("peer/local/store")]
+    stores = [run.read(Run.STORE.peer / name) or "" for name in run.names(Run.STORE.peer)]
     inputs += [config.backup, *(line.partition(" ")[0] for line in stores)]
     files = ["var/lib/dpkg/status", "usr/bin/qemu-system-x86_64", "etc/systemd/system", "run/systemd/system"]
     files += [f"etc/drbd.d/{name}" for name in root.names("etc/drbd.d")]
@@ -56,7 +57,7 @@ def fingerprint(config: Config, run: State, unready: bool) -> str:
 
 
 def was_unready(local: LocalNode) -> bool:
-    return any(local.run.has(f"local/wrong/{name}") for name in REHEARSED) or bool(local.run.names("local/unready"))
+    return any(local.run.has(Run.WRONG / name) for name in REHEARSED) or bool(local.run.names(Run.UNREADY))
 
 
 def expected_fingerprint(local: LocalNode) -> str:

@@ -5,8 +5,8 @@ from contextlib import suppress
 
 from kisscluster.base.cli import Call
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.state_names import Lock, Run
 from kisscluster.base.systemd import unit, wait_for
-from kisscluster.cluster.for_tools import snapshots as facts
 from kisscluster.hypervisor import qemu
 
 REQUEST_TIMEOUT = 3.0  # seconds
@@ -15,7 +15,7 @@ STOP_TIMEOUT = 15.0  # seconds
 
 
 def control_socket(call: Call, name: str) -> str:
-    return call.run.path(f"{facts.FACTS}/.{name}")
+    return call.run.path(Run.SNAPSHOT_SOCKET.of(name))
 
 
 def data_socket(call: Call, name: str) -> str:
@@ -46,5 +46,5 @@ def end(call: Call, name: str, why: str) -> None:
     with suppress(Failure):
         ask(control_socket(call, name), f"{END} {why}")
     wait_for(call.runner, "stop", unit("snapshot", name), STOP_TIMEOUT)
-    if call.run.locked(facts.lock(name)):
+    if call.run.locked(Lock.SNAPSHOT.of(name)):
         raise Failure(Exit.AGAIN, f"{name}: its snapshot service does not stop")

@@ -2,23 +2,17 @@
 
 from kisscluster.base import clock
 from kisscluster.base.exits import Exit, Failure
-from kisscluster.base.state import State
+from kisscluster.base.state import RunState, VarState
+from kisscluster.base.state_names import Lock, Run, Var
 from kisscluster.cluster.for_tools.snapshot_state import ACTIVE, MAX_AGE, SnapshotState
 from kisscluster.cluster.observe import kernel
 
-FACTS = "snapshot"
 
-
-def lock(name: str) -> str:
-    """Name the lock that the snapshot's keeper process holds while it runs."""
-    return f"lock/{name}:snapshot"
-
-
-def read(run: State, state: State, name: str) -> SnapshotState | None:
-    snapshot = SnapshotState.parse(state.read(f"{FACTS}/{name}"))
+def read(run: RunState, state: VarState, name: str) -> SnapshotState | None:
+    snapshot = SnapshotState.parse(state.read(Var.SNAPSHOT / name))
     if snapshot is None:
         return None
-    room, running = run.read(f"{FACTS}/{name}"), run.locked(lock(name))
+    room, running = run.read(Run.SNAPSHOT / name), run.locked(Lock.SNAPSHOT.of(name))
     if running is None:  # the user may not check locks; the unit removes this state file when it stops
         running = room is not None
     return snapshot.judged(running, int(room) if room and room.isdecimal() else 0, clock.wall())

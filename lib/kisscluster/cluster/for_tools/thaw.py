@@ -9,37 +9,27 @@ from kisscluster.base import journal
 from kisscluster.base.cli import Call, read_by_journal
 from kisscluster.base.exits import Failure
 from kisscluster.base.signals import Signalled
-from kisscluster.base.state import State
+from kisscluster.base.state import RunState
+from kisscluster.base.state_names import Lock, Run
 from kisscluster.base.systemd import enqueue, unit
 from kisscluster.hypervisor import agent, qemu
 
-FREEZING = "local/freezing"  # sent to the peer, so that it migrates with the guest
-CHANGED = "backup"  # what a backup has changed in a guest's QEMU:
 PAUSED, COPYING = "paused", "copying"
 MAX_FREEZE = 120.0  # seconds after which an owner counts as hung; more than agent.FREEZE
 
 
-def mark(name: str) -> str:
-    return f"{FREEZING}/{name}"
+def is_overdue(run: RunState, name: str) -> bool:
+    return (run.age(Run.FREEZING / name) or 0.0) > MAX_FREEZE
 
 
-def lock(name: str) -> str:
-    """Held by the owner alone: the child that inherits lock/VM:backup may hang on a dead file server."""
-    return f"lock/{name}:freeze"
-
-
-def is_overdue(run: State, name: str) -> bool:
-    return (run.age(mark(name)) or 0.0) > MAX_FREEZE
-
-
-def is_abandoned(run: State, name: str) -> bool:
+def is_abandoned(run: RunState, name: str) -> bool:
     """The guest may be frozen, and the command that asked for it will not thaw it."""
-    return run.has(mark(name)) and (not run.locked(lock(name)) or is_overdue(run, name))
+    return run.has(Run.FREEZING / name) and (not run.locked(Lock.FREEZE.of(name)) or is_overdue(run, name))
 
 
-def is_left_changed(run: State, name: str) -> bool:
+def is_left_changed(run: RunState, name: str) -> bool:
     """A backup was killed together with the child that cleans up after it."""
-    return run.has(f"{CHANGED}/{name}") and not run.locked(f"lock/{name}:backup")
+    return run.has(Run.BACKUP / name) and not run.locked(Lock.BACKUP.of(name))
 
 
 def hand_over(call: Call, name: str) -> None:
@@ -50,12 +40,12 @@ def hand_over(call: Call, name: str) -> None:
 
 def check_marks(call: Call) -> None:
     run = call.run
-    for name in sorted({*run.names(FREEZING), *run.names(CHANGED)}):
-        if run.has(f"local/outgoing/{name}") or run.has(f"local/incoming/{name}"):
+    for name in sorted({*run.names(Run.FREEZING), *run.names(Run.BACKUP)}):
+        if run.has(Run.OUTGOING / name) or run.has(Run.INCOMING / name):
             continue
         if qemu.Process(run, name).gone(0):
-            call.remove(run, mark(name))
-            call.remove(run, f"{CHANGED}/{name}")
+            call.remove(run, Run.FREEZING / name)
+            call.remove(run, Run.BACKUP / name)
         else:
             hand_over(call, name)
 
@@ -70,7 +60,7 @@ def report(call: Call, line: str) -> None:
 def thaw(call: Call, name: str, timeout: float) -> agent.Thawed:
     """Raises Failure, and keeps the mark, unless the agent reports the guest as thawed."""
     done = agent.thaw(qemu.folder(call.run.root, name), timeout)
-    call.run.remove(mark(name))
+    call.run.remove(Run.FREEZING / name)
     return done
 
 
@@ -79,11 +69,11 @@ def rescue(call: Call, name: str, timeout: float) -> None:
     if not is_abandoned(call.run, name):
         return
     try:
-        if call.run.locked(lock(name)):  # by an owner that hangs
+        if call.run.locked(Lock.FREEZE.of(name)):  # by an owner that hangs
             done = thaw(call, name, timeout)
         else:
-            with call.locked(lock(name), 1.0):
-                done = thaw(call, name, timeout) if call.run.has(mark(name)) else agent.Thawed(False)
+            with call.locked(Lock.FREEZE.of(name), 1.0):
+                done = thaw(call, name, timeout) if call.run.has(Run.FREEZING / name) else agent.Thawed(False)
     except Signalled:
         raise
     except Failure:

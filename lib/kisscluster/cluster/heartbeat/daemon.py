@@ -14,13 +14,14 @@ from kisscluster.base import clock
 from kisscluster.base.config import Config
 from kisscluster.base.finding import finding
 from kisscluster.base.sd_notify import notify
-from kisscluster.base.state import State
+from kisscluster.base.state import RunState, VarState
+from kisscluster.base.state_names import Flags, Run
+from kisscluster.base.state_types import Whose
 from kisscluster.cluster.decide.facts import LOST
 from kisscluster.cluster.decide.sync_marks import ahead_lags
-from kisscluster.cluster.for_tools import drill_hooks
 from kisscluster.cluster.heartbeat.disk_watch import DiskWatch, promise
 from kisscluster.cluster.heartbeat.ethernet import ArpProbe, Frames
-from kisscluster.cluster.heartbeat.exchange_facts import NO_RESET, FactExchange, copy_of
+from kisscluster.cluster.heartbeat.exchange_facts import FactExchange, copy_of
 from kisscluster.cluster.heartbeat.liveness import FRAMES, Liveness, Times
 from kisscluster.cluster.heartbeat.peer_identity import NETWORKS
 from kisscluster.cluster.heartbeat.ping import Pinger
@@ -38,13 +39,16 @@ MAX_UPTIME = 900.0  # seconds; a longer uptime is of no use to the peer, and is 
 LULL = 3.0  # seconds without a change, so that a failover or a fence handler has the CPU to itself
 # Seconds. For RECENT after a change, kc-failover is woken every OFTEN: some rules depend only on a fact's age
 RECENT, OFTEN = 60.0, 5.0
-URGENT = ("links", "hung/", "noreset", "peer/local/", "peer/yields/")
+URGENT = (Run.LINKS, Run.HUNG.prefix, Run.NO_RESET, Run.LOCAL.peer.prefix, Run.YIELDS.peer.prefix)
 # Flags that must be saved here before the node that set them goes away
-PEER_FLAGS = ("peer/local/stopped/", "peer/local/unfinished/", "peer/local/generation/", "peer/local/maintenance")
+PEER_FLAGS = tuple(
+    Run.LOCAL.peer / start
+    for start in (Flags.STOPPED.prefix, Flags.UNFINISHED.prefix, Flags.GENERATION.prefix, Flags.MAINTENANCE)
+)
 
 
 class Daemon:
-    def __init__(self, config: Config, key: bytes, run: State, state: State, system: System = REAL) -> None:
+    def __init__(self, config: Config, key: bytes, run: RunState, state: VarState, system: System = REAL) -> None:
         self.config = config
         self.key = key
         self.run_dir = run
@@ -86,7 +90,7 @@ class Daemon:
     def once(self) -> None:
         now = clock.boottime()
         notify("WATCHDOG=1")
-        leaving_lan = "local/switch" in self.liveness.reported and self.liveness.alive(now)
+        leaving_lan = Run.SWITCH in self.liveness.reported and self.liveness.alive(now)
         migrating = leaving_lan or bool(self.exchange.migrations)
         poll = MIGRATION_POLL if migrating else 1
         events = self.selector.select(max(0.0, min(self.due, self._deadline(now), now + poll) - now))
@@ -102,7 +106,7 @@ class Daemon:
             self._round(now, local, tick)
         elif before != (self.liveness.alive(now), self.liveness.silent_since):
             self._round(now, self.exchange.local(self.liveness), tick=False, speak=False)
-        elif self.exchange.written.get("links") != str(self.liveness.links(now)):
+        elif self.exchange.written.get(Run.LINKS) != str(self.liveness.links(now)):
             self._publish(now)
 
     def _round(self, now: float, local: dict[str, str], tick: bool, speak: bool = True) -> None:
@@ -144,21 +148,23 @@ class Daemon:
         if urgent or self._marks_lag(now, changed):
             self._wake("failover")
         # A peer whose disk hangs waits for our decision, and its reset must be recorded
-        hangs = NO_RESET in self.liveness.reported and not changed.isdisjoint(("links", f"peer/{NO_RESET}"))
+        is_news = not changed.isdisjoint((Run.LINKS, Run.SENT_NO_RESET.peer))
+        hangs = is_news and Run.SENT_NO_RESET in self.liveness.reported
         if hangs or any(name.startswith(PEER_FLAGS) for name in changed):
             self._wake("quorum")
         if now >= self.look:
             self._wake("failover", "quorum")
             # A guest that waits for its turn also waits for a timer: kisscluster.conf(5), `pause`
-            waits_for_time = now - self.news < RECENT or self.run_dir.has("turn")
+            waits_for_time = now - self.news < RECENT or self.run_dir.has(Run.TURN)
             self.look = now + OFTEN if waits_for_time else inf
         self._complain(now)
 
     def _marks_lag(self, now: float, changed: set[str]) -> bool:
         """Our marker `ahead` must be set or removed. A link failure before that would stop or reset the wrong node."""
-        vms = {about(name.removeprefix("peer/")) for name in changed if "drbd/" in name or "even/" in name}
+        of_disks = [name for name in changed if Run.DRBD.prefix in name or Run.EVEN.prefix in name]
+        vms = {about(name.removeprefix(Whose.PEERS)) for name in of_disks}
         theirs = self.liveness.peer_facts() if vms else {}
-        leaving = "local/leaving" in theirs and self.liveness.alive(now)
+        leaving = Run.LEAVING in theirs and self.liveness.alive(now)
         return any(ahead_lags(copy_of(self.local, vm), copy_of(theirs, vm), leaving) for vm in vms)
 
     def _deadline(self, now: float) -> float:
@@ -227,7 +233,7 @@ class Daemon:
                     self.sockets[network].sendto(self.system.seal(self.key, payload), self.peers[network])
                     continue
                 broadcast = not self.liveness.arrives(now, path) or payload.first == payload.end
-                lan = {name: value for name, value in payload.facts.items() if name == "local/lan"}
+                lan = {name: value for name, value in payload.facts.items() if name == Run.LAN}
                 message = replace(payload, facts=lan, end=payload.first) if broadcast else payload
                 self.frames.send(network, self.system.seal(self.key, message), broadcast)
             except OSError as error:
@@ -238,27 +244,27 @@ class Daemon:
     def _facts_to_send(self, now: float) -> dict[str, str]:
         """The facts to send. A node that cannot write its state files reports a lost LAN, so it is given no guest."""
         lan = self.liveness.lan(now) if self.exchange.published else LOST
-        faults = {}
+        faults: dict[str, str] = {}
         if not self.exchange.published:
-            faults["local/wrong/run"] = str(finding("run:unwritable", self.run_dir.root))
+            faults[Run.WRONG / "run"] = str(finding("run:unwritable", self.run_dir.root))
         elif why := failover_stalled(self.run_dir, now):
-            faults["local/wrong/idle"] = str(why)
+            faults[Run.WRONG / "idle"] = str(why)
         if why := notify_stalled(self.run_dir, now):
-            faults["local/wrong/notify"] = str(why)
+            faults[Run.WRONG / "notify"] = str(why)
         if not self.liveness.alive(now):
             self.peer_absent_at = now
         age = self.peer_absent_at - self.system.began
-        fresh = {}
+        fresh: dict[str, str] = {}
         if now - self.peer_absent_at < UPTIME_WINDOW and age < MAX_UPTIME:
-            fresh["local/age"] = f"{age:.1f}"
-        lasting = {"local/lan": lan, "local/deadtime": f"{self.config.deadtime:g}", "local/version": VERSION}
-        lasting[drill_hooks.SUPPORTED] = ""
-        if NO_RESET in self.liveness.reported:
+            fresh[Run.AGE] = f"{age:.1f}"
+        lasting: dict[str, str] = {Run.LAN: lan, Run.DEADTIME: f"{self.config.deadtime:g}", Run.VERSION: VERSION}
+        lasting[Run.HAS_DRILL] = ""
+        if Run.SENT_NO_RESET in self.liveness.reported:
             fresh |= promise(self.liveness.links(now))
         if self._switch_works():
-            fresh["local/switch"] = ""
+            fresh[Run.SWITCH] = ""
         if others := self.liveness.identity.duplicates(now):
-            lasting["local/duplicates"] = others
+            lasting[Run.DUPLICATES] = others
         return {**self.local, **self.disks.facts, **faults, **fresh, **lasting}
 
     def _ping(self) -> None:
@@ -303,7 +309,7 @@ class Daemon:
     def _wake(self, *commands: str) -> None:
         try:
             for command in commands:
-                self.run_dir.flag(f"wake/{command}")
+                self.run_dir.flag(Run.WAKE / command)
         except OSError:
             self.exchange.failed += 1
 

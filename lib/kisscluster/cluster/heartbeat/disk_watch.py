@@ -8,10 +8,11 @@ from math import inf
 
 from kisscluster.base.config import HUNG_AFTER, Config
 from kisscluster.base.state import as_value, is_vm_name
+from kisscluster.base.state_names import Flags, Run, Var
 from kisscluster.cluster.decide import hung_disk
 from kisscluster.cluster.decide.facts import UNABLE, Links, NodeFacts, Side, VmFacts
 from kisscluster.cluster.decide.operator_flags import Flag
-from kisscluster.cluster.heartbeat.exchange_facts import HUNG, NO_RESET, SLOW_DISKS, copy_of
+from kisscluster.cluster.heartbeat.exchange_facts import copy_of
 from kisscluster.cluster.heartbeat.protocol import Facts, about
 from kisscluster.cluster.heartbeat.slow_disks import SlowDisks
 from kisscluster.cluster.observe import disk_requests
@@ -19,7 +20,6 @@ from kisscluster.cluster.observe import disk_requests
 LOOK_INTERVAL = 1.0  # seconds
 STARVED = 900.0  # seconds after which a guest's disk hangs even if the disks below serve other guests
 CANNOT_START = (*UNABLE, "idle")  # topics of a peer that would start no guest
-TAKES_OVER = "local/takeover"  # sent to a peer whose disk hangs, while this node would count it as dead after a reset
 RAID_RECOVERS = f"Linux may still drop that disk from its RAID, for at most {hung_disk.RAID_TIME / 60:g} minutes"
 
 
@@ -66,7 +66,7 @@ class DiskWatch:
             return
         self.slow.look(now, step, self.waiting, self.waits)
         names = self.slow.names()
-        self.facts = {SLOW_DISKS: as_value(", ".join(names))} if names else {}
+        self.facts = {Run.SENT_SLOW: as_value(", ".join(names))} if names else {}
 
     def _is_stuck(self, key: int | str) -> bool:
         return self.waits[key] >= HUNG_AFTER
@@ -82,7 +82,7 @@ class DiskWatch:
         for minor, names in self.hung.items():
             if is_vm_name(vm := self.guests.get(minor, "")):
                 disks.setdefault(vm, set()).update(names)
-        self.facts = {f"{HUNG}{vm}": as_value(", ".join(sorted(names))) for vm, names in disks.items()}
+        self.facts = {Run.SENT_HUNG / vm: as_value(", ".join(sorted(names))) for vm, names in disks.items()}
         for name, text in self.facts.items():
             self.log(f"{about(name)}: its disk hangs: {text}")
         if not self.hung:
@@ -95,14 +95,14 @@ class DiskWatch:
         minors = [minor for minor in self.hung if self.guests.get(minor) in in_use] or list(self.hung)
         timeout = self.config.hang_timeout
         seconds = max(self.waits[one] - self.excused[one] for one in minors)
-        fenceable = bool(self.config.fence_timeout) or "local/wrong/fence" not in theirs
-        peer = hung_disk.Successor(theirs.get("decision", "").partition(" ")[0], TAKES_OVER in theirs, fenceable)
+        fenceable = bool(self.config.fence_timeout) or Run.WRONG / "fence" not in theirs
+        peer = hung_disk.Successor(theirs.get(Run.DECISION, "").partition(" ")[0], Run.TAKES_OVER in theirs, fenceable)
         refusal = hung_disk.reset_refusal(node, vms, peer) or self._own_refusal(minors)
-        self.facts[NO_RESET] = refusal
+        self.facts[Run.SENT_NO_RESET] = refusal
         self.refused = now if refusal else self.refused
         seconds = min(seconds, timeout + now - self.refused)  # healthy guests get their time after a refusal, too
         is_due = seconds >= timeout and now - self.objected >= self.config.deadtime
-        if refusal or links.starting or hung_disk.awaits_migration("local/emptying" in mine, seconds, timeout):
+        if refusal or links.starting or hung_disk.awaits_migration(Run.EMPTYING in mine, seconds, timeout):
             self.objected = now
         elif self.reset and is_due:
             self.log("a disk hangs, and the peer can take over: resetting this node")
@@ -122,7 +122,7 @@ class DiskWatch:
 
 def promise(links: Links) -> Facts:
     """The answer to a peer whose disk hangs."""
-    return {TAKES_OVER: ""} if links.ping and links.unbroken and links.member else {}
+    return {Run.TAKES_OVER: ""} if links.ping and links.unbroken and links.member else {}
 
 
 def _waited(before: dict[str, float], progress: str, step: float) -> dict[str, float]:
@@ -132,7 +132,7 @@ def _waited(before: dict[str, float], progress: str, step: float) -> dict[str, f
 
 def _node(links: Links, mine: Facts, theirs: Facts) -> NodeFacts:
     """As state_files.node_facts, which would read the system disk."""
-    maintenance = _is_set("local/maintenance", mine, theirs)
+    maintenance = _is_set(Run.LOCAL / Flags.MAINTENANCE, mine, theirs)
     return NodeFacts(links=links, me=_side(mine), peer=_side(theirs), maintenance=maintenance)
 
 
@@ -143,23 +143,23 @@ def _is_set(flag: str, mine: Facts, theirs: Facts) -> bool:
 def _side(facts: Facts) -> Side:
     """Without the standby: the peer's decision shows whether it has suspended that."""
     return Side(
-        lan=facts.get("local/lan", ""),
-        leaving="local/leaving" in facts,
-        config=facts.get("local/config", ""),
-        unable=any(f"local/wrong/{topic}" in facts for topic in CANNOT_START),
-        hung=tuple(about(name) for name in facts if name.startswith(HUNG)),
+        lan=facts.get(Run.LAN, ""),
+        leaving=Run.LEAVING in facts,
+        config=facts.get(Run.CONFIG, ""),
+        unable=any(Run.WRONG / topic in facts for topic in CANNOT_START),
+        hung=tuple(about(name) for name in facts if name.startswith(Run.SENT_HUNG.prefix)),
     )
 
 
 def _guests(mine: Facts, theirs: Facts) -> list[VmFacts]:
-    names = sorted({about(name) for name in mine if name.startswith(("drbd/", "ahead/"))})
+    names = sorted({about(name) for name in mine if name.startswith((Run.DRBD.prefix, Var.AHEAD.prefix))})
     return [
         VmFacts(
             name,
             at_home=False,
             me=copy_of(mine, name),
-            peer=copy_of(theirs, name)._replace(unready=f"local/unready/{name}" in theirs),
-            stopped=_is_set(f"local/stopped/{name}", mine, theirs),
+            peer=copy_of(theirs, name)._replace(unready=Run.UNREADY / name in theirs),
+            stopped=_is_set(Run.LOCAL / (Flags.STOPPED / name), mine, theirs),
         )
         for name in names
     ]

@@ -6,6 +6,7 @@ from bisect import bisect_right
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
+from kisscluster.base.state_names import Run
 from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.decide.facts import GONE, LOST, NEW, STEADY, Links
 from kisscluster.cluster.heartbeat.peer_identity import NETWORKS, Arrived, Identity
@@ -15,7 +16,7 @@ from kisscluster.cluster.heartbeat.switch_witness import SwitchWitness
 from kisscluster.cluster.observe import protocol_v1
 
 FRAMES = {network: f"{network}/frames" for network in NETWORKS}  # path names for raw Ethernet
-TIMELESS = ("local/", "decision")  # peer facts that stay valid when something changes here
+TIMELESS = (Run.LOCAL.prefix, Run.DECISION)  # peer facts that stay valid when something changes here
 MAX_BOOT_IDS = 4  # boot ids of the peer that we echo, in addition to the confirmed one
 NUMBER = re.compile(r"\d{1,3}(\.\d{1,6})?")
 TIMESTAMP = re.compile(r"\d{1,10}\.\d{3}")
@@ -123,7 +124,7 @@ class Liveness:
         if payload.release == 1:
             payload = replace(payload, facts=self.v1_peer.translate(now, payload.facts))
         if payload.first == "":  # this slice has the facts about the node itself
-            path.voice = NEVER if payload.facts.get("local/lan") in (LOST, GONE) else now
+            path.voice = NEVER if payload.facts.get(Run.LAN) in (LOST, GONE) else now
         if echo < self.floor:
             return False
         path.heard_at, path.echoed = now, self.sent.get(echo, 0.0)
@@ -163,7 +164,7 @@ class Liveness:
     def _merge_slice(self, payload: Payload, echo: int) -> bool:
         if payload.boot != self.peer_boot:
             self.identity.retire(self.peer_boot, payload.boot, self.seq)
-            self.left = "local/leaving" in self.reported
+            self.left = Run.LEAVING in self.reported
             self.peer_boot, self.peer_release, self.reports = payload.boot, 0, [Report("", -1, -1)]
         self.peer_release = max(self.peer_release, payload.release)
         if protocol_v1.ABSENT_FACT in payload.facts:  # a later release, which only uses protocol 1 for now
@@ -202,7 +203,7 @@ class Liveness:
         self._assess_nics(now)
         self._update_silence(now)
         self._update_lan(now)
-        self.witness.hear(now, self.reported.get("local/lan") == LOST and self.alive(now))
+        self.witness.hear(now, self.reported.get(Run.LAN) == LOST and self.alive(now))
 
     def notice(self, local: Facts) -> None:
         """Take in this node's facts. A change for a guest invalidates the peer's reports on it ("New facts only").
@@ -216,16 +217,16 @@ class Liveness:
             ahead_was_removed = kind == "ahead" and name not in local
             if kind in ("drbd", "claim", "even", "yields") or ahead_was_removed:
                 self.since[vm] = self.seq + 1
-            elif name == "local/leaving":  # leaving depends on the peer's markers, so require fresh reports
-                guests = [about(fact) for fact in local if fact.startswith("drbd/")]
+            elif name == Run.LEAVING:  # leaving depends on the peer's markers, so require fresh reports
+                guests = [about(fact) for fact in local if fact.startswith(Run.DRBD.prefix)]
                 self.since |= dict.fromkeys(guests, self.seq + 1)
-        reports = [Drbd.parse(value) for name, value in local.items() if name.startswith("drbd/")]
+        reports = [Drbd.parse(value) for name, value in local.items() if name.startswith(Run.DRBD.prefix)]
         self.drbd_connected = any(report is not None and report.connected for report in reports)
         self.local = dict(local)
 
     def _assess_nics(self, now: float) -> None:
         """Learn which peer NICs answer ARP while it is off, from its next boot time or from kc-fence --confirm."""
-        age, report = self.reported.get("local/age", ""), self.local.get("local/confirmed", "")
+        age, report = self.reported.get(Run.AGE, ""), self.local.get(Run.CONFIRMED, "")
         if self.assessed_boot != self.peer_boot and NUMBER.fullmatch(age):
             self.assessed_boot, start = self.peer_boot, now - float(age)
             watched = self.left and self.lan_since is not None and self.lan_since < start - FIRMWARE_TIME
@@ -268,7 +269,7 @@ class Liveness:
 
     @property
     def peer_deadtime(self) -> float:
-        text = self.reported.get("local/deadtime", "")
+        text = self.reported.get(Run.DEADTIME, "")
         return float(text) if NUMBER.fullmatch(text) else self.times.deadtime
 
     @property
@@ -391,7 +392,7 @@ class Liveness:
         paths = list(self.paths) if release != 1 else list(FRAMES.values())
         out = [self._payload(now, path, part) for part in self.slices for path in paths]
         if self.identity.others or not self.member(now):  # machines with the same name must detect each other
-            lan = {name: value for name, value in facts.items() if name == "local/lan"}
+            lan = {name: value for name, value in facts.items() if name == Run.LAN}
             out += [self._payload(now, path, ("", "", lan)) for path in FRAMES.values()]
         if release < 2:
             out += [self._payload(now, network, ("", END, facts), 1) for network in NETWORKS]

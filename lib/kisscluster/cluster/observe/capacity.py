@@ -2,6 +2,7 @@
 
 from kisscluster.base import clock
 from kisscluster.base.config import Vm
+from kisscluster.base.state_names import Flags, Run
 from kisscluster.cluster.decide.memory import for_starts
 from kisscluster.cluster.decide.start_order import Capacity, Guest
 from kisscluster.cluster.observe import kernel
@@ -17,13 +18,13 @@ def node_capacity(local: LocalNode) -> Capacity:
 
 def all_guests(local: LocalNode, vms: list[Vm]) -> list[Guest]:
     """Return the guests that may have to run here at the same time: all without the `stopped` flag."""
-    return [guest(local, vm, False) for vm in vms if not read_flag(local, f"stopped/{vm.name}").yes]
+    return [guest(local, vm, False) for vm in vms if not read_flag(local, Flags.STOPPED / vm.name).yes]
 
 
 def guest(local: LocalNode, vm: Vm, running: bool) -> Guest:
     """An unreadable start time counts as long ago, so that it delays no other guest."""
     try:
-        line = local.run.read(f"begun/{vm.name}")
+        line = local.run.read(Run.BEGUN / vm.name)
         begun = None if line is None else clock.boottime() - float(line)
     except (OSError, ValueError):
         begun = float("inf")

@@ -5,6 +5,7 @@ from contextlib import suppress
 from kisscluster.base.config import Vm
 from kisscluster.base.cpu_model import CpuFeatures, Processor, common
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.state_names import Run, Var
 from kisscluster.cluster.observe.last_good_config import as_running
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.hypervisor import kvm_cpu
@@ -22,7 +23,7 @@ def with_processor(local: LocalNode, vm: Vm, arrives: bool = False) -> Vm:
     mine = kvm_cpu.supported_features()
     if not arrives:
         return vm._replace(shown=str(mine.common(_peer_features(local))) if mine else "")
-    seen = CpuFeatures.parse(local.run.read(f"peer/local/shown/{vm.name}"))
+    seen = CpuFeatures.parse(local.run.read(Run.SHOWN.peer / vm.name))
     if not mine or not seen:
         source = local.config.peer.name if mine else "this node's KVM"
         raise Failure(Exit.UNAVAILABLE, f"{vm.name}: {source} does not report the guest's processor features")
@@ -33,11 +34,11 @@ def with_processor(local: LocalNode, vm: Vm, arrives: bool = False) -> Vm:
 
 def _peer_features(local: LocalNode) -> CpuFeatures | None:
     """Return the peer's last known CPU features, even from before this node's last boot."""
-    for name in ("peer/local/kvm", "kvm"):
+    for name in (Run.KVM.peer, Run.KEPT_KVM):
         if found := CpuFeatures.parse(local.run.read(name)):
             return found
     with suppress(OSError):
-        return CpuFeatures.parse(local.state.read("kvm"))
+        return CpuFeatures.parse(local.state.read(Var.PEER_KVM))
     return None
 
 
@@ -46,26 +47,26 @@ def cpu_mismatch(local: LocalNode, vm: Vm) -> str:
 
     `vm` comes from the current file. A running guest is checked with the configuration that it was started with.
     """
-    if local.run.has(f"local/running/{vm.name}"):
-        vm = as_running(local, vm, local.run.read(f"local/definition/{vm.name}")) or vm
+    if local.run.has(Run.RUNNING / vm.name):
+        vm = as_running(local, vm, local.run.read(Run.DEFINITION / vm.name)) or vm
     if vm.accel != "kvm" or "-cpu" in vm.extra.split():
         return ""
     if vm.cpu != "host":
         return _lost_features(local, vm.name)
     # The peer's CPU comes from a saved file, because a rebooting peer reports nothing for a while.
-    mine, theirs = (Processor.parse(local.run.read(name)) for name in ("local/processor", "processor"))
+    mine, theirs = (Processor.parse(local.run.read(name)) for name in (Run.PROCESSOR, Run.KEPT_PROCESSOR))
     if not mine.name or not theirs.name or mine == theirs:
         return ""
     level = common(mine, theirs)
     both = f"the nodes' processors differ ({mine.name}, {mine.level}; {theirs.name}, {theirs.level})"
-    if level and vm.hardware in PROTECTED and local.run.has("kvm"):
+    if level and vm.hardware in PROTECTED and local.run.has(Run.KEPT_KVM):
         return f"{both}: cpu = {level} and hardware = {PROTECTED[vm.hardware]} suit both"
     return f"{both}: cpu = {level} suits both" if level else both
 
 
 def _lost_features(local: LocalNode, name: str) -> str:
     """Detect a peer that was replaced, or has lost a microcode update, since the guest started."""
-    seen, theirs = CpuFeatures.parse(local.run.read(f"local/shown/{name}")), _peer_features(local)
+    seen, theirs = CpuFeatures.parse(local.run.read(Run.SHOWN / name)), _peer_features(local)
     missing = seen.beyond(theirs) if seen and theirs else ""
     if not missing:
         return ""

@@ -6,8 +6,6 @@ from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, vm_facts
 
-LAST_LOGGED = "lock/fence.told"  # the start of the peer's silence and the exit status that was last logged
-
 
 def fencing_helps(local: LocalNode, node: NodeFacts) -> bool:
     """A frozen disk counts even if its guest's configuration cannot be read."""

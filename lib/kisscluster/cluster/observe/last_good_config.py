@@ -13,31 +13,32 @@ from kisscluster.base.atomic_write import replace
 from kisscluster.base.config import HARDWARE, Config, Vm, load, load_vm, load_vms, vm_files, vm_names
 from kisscluster.base.config_text import contents
 from kisscluster.base.exits import Failure
-from kisscluster.base.state import State
+from kisscluster.base.state import VarState
+from kisscluster.base.state_names import Run, Var
+from kisscluster.base.state_types import VarFolder, Whose
 from kisscluster.cluster.for_tools.drill_hooks import DRILL_GUEST
 from kisscluster.cluster.observe.state_files import LocalNode
 
-GOOD, RUNNING, NODE = "good", "good/running", "good/node"
 CONF = "kisscluster.conf"
 
 
-def load_config(file: str, state: State) -> Config:
+def load_config(file: str, state: VarState) -> Config:
     """Read the file. If it has an error or the host was renamed, fall back to the last valid file or name."""
     try:
         return load(file)
     except Failure as failure:
         with suppress(OSError):
-            mine = state.read(NODE) or ""
-            copies = [file, state.path(f"{GOOD}/{CONF}")] if mine else []
+            mine = state.read(Var.GOOD_NODE) or ""
+            copies = [file, state.path(Var.GOOD / CONF)] if mine else []
             for copy in copies:
                 with suppress(Failure):
                     return load(file, copy, mine)._replace(mistake=str(failure).split("\n")[0])
         raise
 
 
-def _copies(local: LocalNode, folder: str) -> Config:
+def _copies(local: LocalNode, folder: VarFolder) -> Config:
     """Return the configuration with its guest files taken from the saved copies in `folder`."""
-    return local.config._replace(file=local.state.path(f"{folder}/{CONF}"))
+    return local.config._replace(file=local.state.path(folder / CONF))
 
 
 def good_vm(local: LocalNode, name: str) -> Vm:
@@ -46,7 +47,7 @@ def good_vm(local: LocalNode, name: str) -> Vm:
         return load_vm(local.config, name)
     except Failure:
         with suppress(Failure):
-            return load_vm(_copies(local, GOOD), name)
+            return load_vm(_copies(local, Var.GOOD), name)
         raise
 
 
@@ -57,10 +58,10 @@ def known_vms(local: LocalNode) -> tuple[list[Vm], list[str]]:
     """
     vms, errors = load_vms(local.config)
     files, run = set(vm_names(local.config)), local.run
-    there = set(run.names("peer/local/running")) - {DRILL_GUEST}  # it is removed while its node is still dead
-    for name in sorted((files | there).union(run.names("local/running")) - {vm.name for vm in vms}):
+    there = set(run.names(Run.RUNNING.peer)) - {DRILL_GUEST}  # it is removed while its node is still dead
+    for name in sorted((files | there).union(run.names(Run.RUNNING)) - {vm.name for vm in vms}):
         try:
-            vms.append(load_vm(_copies(local, GOOD), name))
+            vms.append(load_vm(_copies(local, Var.GOOD), name))
         except Failure:
             if name not in there:  # only a leftover state file exists, or the error is already reported
                 continue
@@ -77,7 +78,7 @@ def as_running(local: LocalNode, vm: Vm, edition: str | None) -> Vm | None:
         return vm
     if found := _match_edition(vm, {edition}):
         return found
-    for folder in (GOOD, RUNNING):
+    for folder in (Var.GOOD, Var.GOOD_RUNNING):
         with suppress(Failure):
             if found := _match_edition(load_vm(_copies(local, folder), vm.name), {edition}):
                 return found
@@ -93,20 +94,20 @@ def _match_edition(vm: Vm, editions: set[str | None]) -> Vm | None:
 def save_config(local: LocalNode, is_woken: Callable[[], bool] = lambda: False) -> bool:
     """Save the valid files, and set aside those that running guests still use. Return False if interrupted."""
     config, run, state = local.config, local.run, local.state
-    folders = _copies(local, GOOD), _copies(local, RUNNING)
+    folders = _copies(local, Var.GOOD), _copies(local, Var.GOOD_RUNNING)
     if not config.mistake:
-        _copy(config.file, state.path(f"{GOOD}/{CONF}"))
-        state.write(NODE, config.me.name)
+        _copy(config.file, state.path(Var.GOOD / CONF))
+        state.write(Var.GOOD_NODE, config.me.name)
     for vm in load_vms(config)[0]:
         if is_woken():  # each copy waits for the disk, and a failover must not wait for that
             return False
         file, saved, aside = (f"{one.vm_folder}/{vm.name}.conf" for one in (config, *folders))
-        used = {run.read(f"{whose}local/definition/{vm.name}") for whose in ("", "peer/")} - {vm.edition}
+        used = {run.read(Run.DEFINITION.at(whose) / vm.name) for whose in Whose} - {vm.edition}
         with suppress(Failure):
-            if _match_edition(load_vm(_copies(local, GOOD), vm.name), used):
+            if _match_edition(load_vm(_copies(local, Var.GOOD), vm.name), used):
                 _copy(saved, aside)
         _copy(file, saved)
-    needed = {*vm_names(config), *run.names("local/running"), *run.names("peer/local/running")}
+    needed = {*vm_names(config), *run.names(Run.RUNNING), *run.names(Run.RUNNING.peer)}
     for copies in folders:
         for name in set(vm_names(copies)) - needed:
             os.unlink(f"{copies.vm_folder}/{name}.conf")

@@ -5,6 +5,7 @@ from math import inf
 
 from kisscluster.base import clock
 from kisscluster.base.config import HUNG_AFTER, Vm
+from kisscluster.base.state_names import Run
 from kisscluster.cluster.decide import memory
 from kisscluster.cluster.decide.deadline import Budget, Clocks, budget
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
@@ -13,13 +14,13 @@ from kisscluster.cluster.decide.migration_order import Migrant
 from kisscluster.cluster.decide.migration_pace import Progress
 from kisscluster.cluster.decide.migration_time import duration
 from kisscluster.cluster.observe import migration_sizes
-from kisscluster.cluster.observe.state_files import DEADLINE_AGE, DEADLINES, LANLESS, LocalNode
+from kisscluster.cluster.observe.state_files import DEADLINE_AGE, LocalNode
 
 
 def time_budget(local: LocalNode, node: NodeFacts) -> Budget:
     left = inf
-    for name in local.run.names(DEADLINES):
-        file = f"{DEADLINES}/{name}"
+    for name in local.run.names(Run.DEADLINES):
+        file = Run.DEADLINES / name
         if node.me.leaving or (local.run.age(file) or 0.0) < DEADLINE_AGE:
             with suppress(ValueError):
                 left = min(left, float(local.run.read(file) or "") - clock.boottime())
@@ -28,25 +29,25 @@ def time_budget(local: LocalNode, node: NodeFacts) -> Budget:
 
 
 def lan_clock(local: LocalNode) -> LanClock:
-    return LanClock(*migration_sizes.numbers(local.run.read(LANLESS), 2))
+    return LanClock(*migration_sizes.numbers(local.run.read(Run.LANLESS), 2))
 
 
 def until_reset(local: LocalNode, node: NodeFacts) -> float:
     """Seconds until a running guest's disk has hung for hang_timeout. A reset that stays refused sets no limit."""
-    ages = [local.run.age(f"hung/{name}") or 0.0 for name in node.me.hung if local.run.has(f"local/running/{name}")]
+    ages = [local.run.age(Run.HUNG / name) or 0.0 for name in node.me.hung if local.run.has(Run.RUNNING / name)]
     if not ages or not local.config.hang_timeout:
         return inf
     left = local.config.hang_timeout - HUNG_AFTER - max(ages)
-    if local.run.read("noreset") != "":
+    if local.run.read(Run.NO_RESET) != "":
         return left if left > 0 else inf
-    return max(left, -(local.run.age("noreset") or 0.0))
+    return max(left, -(local.run.age(Run.NO_RESET) or 0.0))
 
 
 def migrants(local: LocalNode, vms: list[Vm]) -> list[Migrant]:
     """For a guest whose migration has begun, only the rest counts."""
     link, out = migration_sizes.link(local), []
     for vm in vms:
-        progress = Progress.parse(local.run.read(f"local/progress/{vm.name}"))
+        progress = Progress.parse(local.run.read(Run.PROGRESS / vm.name))
         if progress and progress.seconds:
             out.append(Migrant(vm.name, vm.order, progress.seconds))
         else:
@@ -56,7 +57,7 @@ def migrants(local: LocalNode, vms: list[Vm]) -> list[Migrant]:
 
 def without_room(local: LocalNode, vms: list[Vm], facts: list[VmFacts], leaving: set[str]) -> set[str]:
     """The `leaving` guests for which the peer has no memory, by their order. A peer before 0.4 does not report it."""
-    total = migration_sizes.numbers(local.run.read("peer/local/memory"), 1)[0]
+    total = migration_sizes.numbers(local.run.read(Run.MEMORY.peer), 1)[0]
     if not total:
         return set()
     here = {vm.name for vm in facts if vm.me.running and not vm.me.outgoing}

@@ -9,11 +9,12 @@ from math import inf
 from typing import NamedTuple
 
 from kisscluster.base.config import Vm
+from kisscluster.base.state_names import Run
+from kisscluster.base.state_types import RunFile, Whose
 from kisscluster.cluster.decide.migration_time import GIGABIT, SYNC_TIMER, Link, Weight
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.state_files import LocalNode
 
-LINK, ZSTD, SAMPLES = "link", "local/zstd", "weight"  # state files; the last is a folder
 MIN_RATIO = 0.01
 MEASUREMENT_AGE = 86400.0  # seconds
 
@@ -58,15 +59,15 @@ class Sample(NamedTuple):
         return cls(int(pid), resident, weight) if memory else None
 
 
-def _read(local: LocalNode, name: str) -> str | None:
+def _read(local: LocalNode, name: RunFile) -> str | None:
     with suppress(OSError):
         return local.run.read(name)
     return None
 
 
-def compression_speed(local: LocalNode, whose: str = "") -> float:
-    """MiB/s at which this node, or with "peer/" the peer, compresses. 0 if it does not."""
-    return numbers(_read(local, whose + ZSTD), 1)[0]
+def compression_speed(local: LocalNode, whose: Whose = Whose.MINE) -> float:
+    """MiB/s at which a node compresses. 0 if it does not."""
+    return numbers(_read(local, Run.ZSTD.at(whose)), 1)[0]
 
 
 def link(local: LocalNode) -> Link:
@@ -74,18 +75,18 @@ def link(local: LocalNode) -> Link:
 
     A measurement expires: if a bad one kept all guests from migrating, nothing would measure again.
     """
-    record = LinkRecord.parse(_read(local, LINK))
-    if record.card and (local.run.age(LINK) or 0.0) > MEASUREMENT_AGE:
+    record = LinkRecord.parse(_read(local, Run.LINK_SPEED))
+    if record.card and (local.run.age(Run.LINK_SPEED) or 0.0) > MEASUREMENT_AGE:
         record = LinkRecord(record.card)
     speed = record.measured or GIGABIT * record.card / 1000 or GIGABIT
-    version = numbers((_read(local, "local/qemu") or "").partition(".")[0], 1)[0]
-    compression = compression_speed(local) if compression_speed(local, "peer/") else 0.0
+    version = numbers((_read(local, Run.QEMU) or "").partition(".")[0], 1)[0]
+    compression = compression_speed(local) if compression_speed(local, Whose.PEERS) else 0.0
     return Link(speed, compression, SYNC_TIMER if version >= 10 else inf)
 
 
 def pid_of(local: LocalNode, name: str) -> int:
     """Of the guest's QEMU. 0 if there is none, or this user may not know."""
-    return int(numbers(_read(local, f"vm/{name}/pid"), 1)[0])
+    return int(numbers(_read(local, Run.PID.of(name)), 1)[0])
 
 
 def resident(pid: int) -> float:
@@ -95,7 +96,7 @@ def resident(pid: int) -> float:
 
 def sample(local: LocalNode, name: str) -> Sample | None:
     """The last sample, unless it is of an earlier QEMU."""
-    found = Sample.parse(_read(local, f"{SAMPLES}/{name}"))
+    found = Sample.parse(_read(local, Run.WEIGHT / name))
     return found if found and pid_of(local, name) in (0, found.pid) else None
 
 

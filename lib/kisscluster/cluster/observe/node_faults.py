@@ -6,6 +6,7 @@ from kisscluster.base import config as conf
 from kisscluster.base.exits import Failure
 from kisscluster.base.finding import Finding, finding
 from kisscluster.base.secret import heartbeat_digest, read_secret
+from kisscluster.base.state_names import Run
 from kisscluster.cluster.observe import kernel, software_raid
 from kisscluster.cluster.observe.state_files import LocalNode
 
@@ -26,7 +27,7 @@ def node_findings(local: LocalNode) -> dict[str, Finding]:
         out["space"] = kernel.why_unwritable(local.state.root, nearly=True)
     try:
         out["secret"] = secret(local.config.secret)
-        in_use = None if out["secret"] else local.run.read("works_with")
+        in_use = None if out["secret"] else local.run.read(Run.WORKS_WITH)
         if in_use is not None and in_use != heartbeat_digest(local.config, read_secret(local.config.secret)):
             out["heartbeat"] = finding("heartbeat:outdated")
     except OSError as error:

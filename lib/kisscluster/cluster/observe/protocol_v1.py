@@ -7,16 +7,20 @@ import json
 import re
 from typing import Any
 
+from kisscluster.base.state_names import Run
 from kisscluster.cluster.decide.facts import GONE, LOST, NEW, STEADY
 
 MAGIC = b"KCH1"
 MAX_BODY = 60000  # bytes per datagram
-ABSENT_FACT = "local/deadtime"  # every later release sends this fact
+ABSENT_FACT = Run.DEADTIME  # every later release sends this fact
 # Facts that protocol 1 does not use, and that might overflow the datagram.
-_UNUSED = """unready unmovable queues wrong halted definition shown kvm processor qemu resources tells age version
-confirmed conffile resfile handmade told freezing drill oldkeys usb sectors mtu mac zone store hung noreset reset
-offer zstd progress memory switch paused emptying wired offline"""
-OMITTED = tuple(f"local/{kind}" for kind in _UNUSED.split())
+OMITTED = (
+    Run.UNREADY, Run.UNMOVABLE, Run.QUEUES, Run.WRONG, Run.HALTED, Run.DEFINITION, Run.SHOWN, Run.KVM, Run.PROCESSOR,
+    Run.QEMU, Run.RESOURCES, Run.TELLS, Run.AGE, Run.VERSION, Run.CONFIRMED, Run.CONF_FILE, Run.RES_FILE, Run.HANDMADE,
+    Run.SENT_TOLD, Run.FREEZING, Run.DRILL, Run.OLD_KEYS, Run.USB, Run.SECTORS, Run.MTU, Run.MAC, Run.ZONE, Run.STORE,
+    Run.SENT_HUNG, Run.SENT_NO_RESET, Run.OLD_RESET, Run.OFFER, Run.ZSTD, Run.PROGRESS, Run.MEMORY, Run.SWITCH,
+    Run.STAYS_PAUSED, Run.EMPTYING, Run.WIRED, Run.OFFLINE,
+)
 NAME = r"[a-z][a-z0-9_]{0,14}"  # protocol 1 rejects a datagram that contains any other name
 
 
@@ -27,8 +31,8 @@ def packed(fields: dict[str, Any], facts: dict[str, str]) -> bytes:
         for fact, value in facts.items()
         if re.fullmatch(NAME, fact.rpartition("/")[2]) and not fact.startswith(OMITTED)
     }
-    if values.get("local/lan") in (LOST, GONE) and "local/fit" in values:
-        values["local/fit"] = "no"  # kc-quorum's value may be stale
+    if values.get(Run.LAN) in (LOST, GONE) and Run.FIT in values:
+        values[Run.FIT] = "no"  # kc-quorum's value may be stale
     body = json.dumps({**fields, "facts": values}, separators=(",", ":")).encode("ascii")
     if len(body) > MAX_BODY:
         raise ValueError(f"{len(body)} bytes of facts are too many for a peer of release 1")
@@ -42,13 +46,13 @@ class Peer:
 
     def translate(self, now: float, facts: dict[str, str]) -> dict[str, str]:
         """Add `local/lan` to the facts of one datagram, unless they already have it."""
-        if "local/lan" in facts or "local/fit" not in facts:
+        if Run.LAN in facts or Run.FIT not in facts:
             return facts
-        if facts["local/fit"] == "yes":
+        if facts[Run.FIT] == "yes":
             self.lost = None
-            return {**facts, "local/lan": STEADY if facts.get("local/steady") == "yes" else NEW}
+            return {**facts, Run.LAN: STEADY if facts.get(Run.STEADY) == "yes" else NEW}
         self.lost = now if self.lost is None else self.lost
-        return {**facts, "local/lan": GONE if now - self.lost >= self.lan_timeout else LOST}
+        return {**facts, Run.LAN: GONE if now - self.lost >= self.lan_timeout else LOST}
 
 
 def links(line: str) -> str:

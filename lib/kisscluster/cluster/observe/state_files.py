@@ -6,7 +6,9 @@ from typing import NamedTuple
 from kisscluster.base import clock
 from kisscluster.base.config import Config, Resource, Vm, digest
 from kisscluster.base.finding import Finding, finding
-from kisscluster.base.state import State
+from kisscluster.base.state import RunState, VarState
+from kisscluster.base.state_names import Flags, Lock, Run, Var
+from kisscluster.base.state_types import FlagName, RunFile, VarFile, Whose
 from kisscluster.cluster.decide import failing
 from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.decide.facts import LOST, STEADY, UNABLE, Copy, Links, NodeFacts, Side, VmFacts
@@ -15,70 +17,67 @@ from kisscluster.cluster.observe import kernel, protocol_v1
 
 FAILOVER_OVERDUE, NOTIFY_OVERDUE = 25, 300  # seconds; kc-notify runs less often, and waits for its hooks
 UNKNOWN = "kc-restore"  # shown if the flag `unfinished` has lost its command
-DEADLINES = "deadline"  # each file holds the CLOCK_BOOTTIME by which migrations must have ended
-LANLESS = "lanless"  # cluster/decide/lan_clock.py
 DEADLINE_AGE = 60.0  # seconds after which a deadline that is not renewed counts only during a shutdown
 
 
 class LocalNode(NamedTuple):
     """This node's /run/kisscluster, /var/lib/kisscluster and configuration."""
 
-    run: State
-    state: State
+    run: RunState
+    state: VarState
     config: Config
 
 
 def stale(local: LocalNode) -> str:
     """Why the heartbeat's files cannot be trusted now. Empty if they can."""
-    line = local.run.read("alive")
+    line = local.run.read(Run.ALIVE)
     if line is None:
         return "kc-heartbeat is not running"
     try:
         silent = clock.boottime() - float(line)
     except ValueError:
-        return f"{local.run.path('alive')} holds no time"
+        return f"{local.run.path(Run.ALIVE)} holds no time"
     if not -1 < silent < local.config.deadtime / 2:
         return kernel.why_unwritable(local.run.root).text or f"kc-heartbeat has been silent for {silent:.1f} s"
     return ""
 
 
-def failover_stalled(run: State, now: float) -> Finding:
+def failover_stalled(run: RunState, now: float) -> Finding:
     """The tick is missing, because kc-failover's units are stopped or masked."""
     reason = _overdue(run, now, "kc-failover", FAILOVER_OVERDUE)
     return finding("idle:stalled", reason=reason) if reason else Finding()
 
 
-def notify_stalled(run: State, now: float) -> Finding:
+def notify_stalled(run: RunState, now: float) -> Finding:
     reason = _overdue(run, now, "kc-notify", NOTIFY_OVERDUE)
     return finding("notify:stalled", reason=reason) if reason else Finding()
 
 
-def _overdue(run: State, now: float, command: str, limit: int) -> str:
+def _overdue(run: RunState, now: float, command: str, limit: int) -> str:
     try:
-        last_run = float(run.read(f"last/{command}") or now)
+        last_run = float(run.read(Run.LAST_RUN / command) or now)
     except ValueError:
-        return f"may not be running ({run.path(f'last/{command}')} holds no time)"
+        return f"may not be running ({run.path(Run.LAST_RUN / command)} holds no time)"
     return f"has not run for {limit} s" if now - last_run > limit else ""
 
 
-def changed_at(state: State, name: str) -> str:
+def changed_at(state: VarState, name: VarFile) -> str:
     """When a state file last changed, formatted for display. Empty if it does not exist."""
     age = state.age(name)
     return "" if age is None else clock.format_time(clock.wall() - age)
 
 
-def read_flag(local: LocalNode, name: str) -> Flag:
+def read_flag(local: LocalNode, name: FlagName) -> Flag:
     """The newest value of a flag on either node. One that was set here survives reboots."""
-    sources = [local.run.read(f"local/{name}"), local.state.read(f"words/{name}"), local.run.read(f"peer/local/{name}")]
-    return max(Flag.parse(line) for line in sources)
+    return max(read_own_flag(local, name), Flag.parse(local.run.read(Run.LOCAL.peer / name)))
 
 
-def read_own_flag(local: LocalNode, name: str) -> Flag:
+def read_own_flag(local: LocalNode, name: FlagName) -> Flag:
     """A flag that concerns only this node."""
-    return max(Flag.parse(local.run.read(f"local/{name}")), Flag.parse(local.state.read(f"words/{name}")))
+    return max(Flag.parse(local.run.read(Run.LOCAL / name)), Flag.parse(local.state.read(Var.WORDS / name)))
 
 
-def failure_flags(local: LocalNode) -> tuple[str, str]:
+def failure_flags(local: LocalNode) -> tuple[FlagName, FlagName]:
     """The names of the flags with this node's failures, and with the peer's."""
     return failing.FLAGS[local.config.second], failing.FLAGS[not local.config.second]
 
@@ -86,77 +85,78 @@ def failure_flags(local: LocalNode) -> tuple[str, str]:
 def node_facts(local: LocalNode) -> NodeFacts:
     run, config = local.run, local.config
     why = stale(local)
-    links = Links.parse(protocol_v1.links(run.read("links") or ""))
+    links = Links.parse(protocol_v1.links(run.read(Run.LINKS) or ""))
     if links is None:
-        why = why or f"{run.path('links')} is missing or not readable as facts"
+        why = why or f"{run.path(Run.LINKS)} is missing or not readable as facts"
         links = Links(False, False, False, False, lan=LOST)
-    hung, peer_hung = tuple(run.names("hung")), tuple(run.names("peer/local/hung"))
+    hung, peer_hung = tuple(run.names(Run.HUNG)), tuple(run.names(Run.SENT_HUNG.peer))
     fails, peer_fails = (read_flag(local, name) for name in failure_flags(local))
-    standby, peer_standby = read_own_flag(local, "standby"), Flag.parse(run.read("peer/local/standby"))
+    standby, peer_standby = read_own_flag(local, Flags.STANDBY), Flag.parse(run.read(Run.LOCAL.peer / Flags.STANDBY))
     return NodeFacts(
         stale=why,
         links=links,
         me=Side(
             lan=links.lan,
             standby=standby.yes,
-            leaving=run.has("local/leaving"),
+            leaving=run.has(Run.LEAVING),
             config=digest(config),
-            unable=_unable(local, "") or bool(hung),
+            unable=_unable(local, Whose.MINE) or bool(hung),
             hung=hung,
             # A peer before 0.5 knows no record, and sends the guests back
-            failing=fails.yes and run.has(f"peer/local/{failure_flags(local)[0]}"),
+            failing=fails.yes and run.has(Run.LOCAL.peer / failure_flags(local)[0]),
             needed=failing.suspends_standby(standby, peer_fails, bool(peer_hung)),
         ),
         peer=Side(
-            lan=run.read("peer/local/lan") or "",
+            lan=run.read(Run.LAN.peer) or "",
             standby=peer_standby.yes,
-            leaving=run.has("peer/local/leaving"),
-            config=run.read("peer/local/config") or "",
-            unable=_unable(local, "peer/") or bool(peer_hung),
+            leaving=run.has(Run.LEAVING.peer),
+            config=run.read(Run.CONFIG.peer) or "",
+            unable=_unable(local, Whose.PEERS) or bool(peer_hung),
             hung=peer_hung,
             failing=peer_fails.yes,
             # A peer before 0.5 stays in standby, and so unfit
-            needed=failing.suspends_standby(peer_standby, fails, bool(hung)) and run.read("peer/local/fit") == "yes",
+            needed=failing.suspends_standby(peer_standby, fails, bool(hung)) and run.read(Run.FIT.peer) == "yes",
         ),
-        maintenance=read_flag(local, "maintenance").yes,
-        on_battery=run.has(f"{DEADLINES}/power"),
+        maintenance=read_flag(local, Flags.MAINTENANCE).yes,
+        on_battery=run.has(Run.POWER_DEADLINE),
         fence=bool(config.peer.fence),
         me_fence=bool(config.me.fence),
         proven=is_proven(local),
-        unreachable=links.silence > 0 and run.read("local/unreachable") == str(links.silence),
+        unreachable=links.silence > 0 and run.read(Run.UNREACHABLE) == str(links.silence),
         failback=config.failback if peer_steady_for(local) >= config.failback_after else "",
         missing=config.missing == config.peer.name and not has_met(local, links),
-        lost_alone=links.lan == LOST and run.has("peer/local/switch"),
+        lost_alone=links.lan == LOST and run.has(Run.SWITCH.peer),
     )
 
 
-def hung_disks(run: State, folder: str) -> str:
-    """The names of the disks that hang. `folder` is empty or `peer/local/`."""
-    lines = [run.read(f"{folder}hung/{name}") or "" for name in run.names(f"{folder}hung")]
+def hung_disks(run: RunState, whose: Whose) -> str:
+    """The names of the disks that hang."""
+    folder = Run.SENT_HUNG.peer if whose else Run.HUNG
+    lines = [run.read(folder / name) or "" for name in run.names(folder)]
     return ", ".join(sorted({disk for line in lines for disk in line.split(", ") if disk}))
 
 
 def has_met(local: LocalNode, links: Links) -> bool:
     """This node has heard the peer, now or ever. A heartbeat with another secret also shows that the peer exists."""
     now = links.storage or links.production or not links.secret
-    return now or local.run.has("peer/boot") or local.state.has("met")
+    return now or local.run.has(Run.PEER_BOOT) or local.state.has(Var.MET)
 
 
-def _unable(local: LocalNode, whose: str) -> bool:
+def _unable(local: LocalNode, whose: Whose) -> bool:
     """The node has been unable to start any guest for at least `deadtime`."""
-    ages = [local.run.age(f"{whose}local/wrong/{name}") for name in UNABLE]
+    ages = [local.run.age(Run.WRONG.at(whose) / name) for name in UNABLE]
     return any(age is not None and age >= local.config.deadtime for age in ages)
 
 
 def peer_steady_for(local: LocalNode) -> float:
     """Seconds since the peer's LAN became steady, or its links, standby or problems last changed. -1 if not steady."""
     run = local.run
-    steady = _since(local, "peer/local/lan", STEADY)
-    others = [run.age(name) for name in ("peer/local/standby", "peer/local/wrong", "peer/local/hung")]
-    return min(run.age("links") or -1.0, steady, *(age for age in others if age is not None))
+    steady = _since(local, Run.LAN.peer, STEADY)
+    others = [run.age(name) for name in (Run.LOCAL.peer / Flags.STANDBY, Run.WRONG.peer, Run.SENT_HUNG.peer)]
+    return min(run.age(Run.LINKS) or -1.0, steady, *(age for age in others if age is not None))
 
 
-def _since(local: LocalNode, name: str, value: str) -> float:
+def _since(local: LocalNode, name: RunFile, value: str) -> float:
     """Seconds for which a state file has had this value, or -1."""
     age = local.run.age(name)
     return age if age is not None and local.run.read(name) == value else -1.0
@@ -164,34 +164,34 @@ def _since(local: LocalNode, name: str, value: str) -> float:
 
 def peer_start(local: LocalNode) -> str:
     """The ID of the last heard run of the peer's kc-heartbeat. A fencing proof is valid for that run only."""
-    return local.run.read("peer/boot") or "never-heard"
+    return local.run.read(Run.PEER_BOOT) or "never-heard"
 
 
 def is_proven(local: LocalNode) -> bool:
-    return local.run.read("local/proven") == peer_start(local)
+    return local.run.read(Run.PROVEN) == peer_start(local)
 
 
-def _copy(run: State, whose: str, name: str, ahead: bool) -> Copy:
-    """One node's facts about a guest. `whose` is empty or `peer/`."""
-    tried, _, missed = (run.read(f"{whose}local/missed/{name}") or "").partition(": ")
+def _copy(run: RunState, whose: Whose, name: str, ahead: bool) -> Copy:
+    """One node's facts about a guest."""
+    tried, _, missed = (run.read(Run.MISSED.at(whose) / name) or "").partition(": ")
     return Copy(
-        drbd=Drbd.parse(run.read(f"{whose}drbd/{name}")),
-        even=run.has(f"{whose}even/{name}"),
-        yields=run.has(f"{whose}yields/{name}"),
-        claim=run.has(f"{whose}claim/{name}"),
+        drbd=Drbd.parse(run.read(Run.DRBD.at(whose) / name)),
+        even=run.has(Run.EVEN.at(whose) / name),
+        yields=run.has(Run.YIELDS.at(whose) / name),
+        claim=run.has(Run.CLAIM.at(whose) / name),
         ahead=ahead,
-        running=run.has(f"{whose}local/running/{name}"),
-        failed=run.has(f"{whose}local/failed/{name}"),
-        off=run.has(f"{whose}local/off/{name}"),
-        outgoing=run.read(f"{whose}local/outgoing/{name}") or "",
-        incoming=run.read(f"{whose}local/incoming/{name}") or "",
+        running=run.has(Run.RUNNING.at(whose) / name),
+        failed=run.has(Run.FAILED.at(whose) / name),
+        off=run.has(Run.OFF.at(whose) / name),
+        outgoing=run.read(Run.OUTGOING.at(whose) / name) or "",
+        incoming=run.read(Run.INCOMING.at(whose) / name) or "",
         tried=tried,
         missed=missed,
-        moved_away=run.has(f"{whose}local/kept/{name}"),
-        unready=run.has(f"{whose}local/unready/{name}"),
-        offline=run.has(f"{whose}local/offline/{name}"),
-        stays=run.has(f"{whose}local/unmovable/{name}"),
-        snapshot=run.has(f"peer/local/snapshot/{name}" if whose else f"snapshot/{name}"),
+        moved_away=run.has(Run.MOVED_AWAY.at(whose) / name),
+        unready=run.has(Run.UNREADY.at(whose) / name),
+        offline=run.has(Run.OFFLINE.at(whose) / name),
+        stays=run.has(Run.UNMOVABLE.at(whose) / name),
+        snapshot=run.has(Run.SENT_SNAPSHOT.peer / name if whose else Run.SNAPSHOT / name),
     )
 
 
@@ -203,14 +203,14 @@ def vm_facts(local: LocalNode, name: str, home: str, disks: dict[str, Drbd] | No
     """
     run, state = local.run, local.state
     mine = (kernel.read() if disks is None else disks).get(name)
-    me = _copy(run, "", name, state.has(f"ahead/{name}"))
-    peer_drbd = run.read(f"peer/drbd/{name}")
-    peer = _copy(run, "peer/", name, run.has(f"peer/ahead/{name}"))
-    if run.read(f"peer/drbd/{name}") != peer_drbd:
+    me = _copy(run, Whose.MINE, name, state.has(Var.AHEAD / name))
+    peer_drbd = run.read(Run.DRBD.peer / name)
+    peer = _copy(run, Whose.PEERS, name, run.has(Run.PEER_AHEAD / name))
+    if run.read(Run.DRBD.peer / name) != peer_drbd:
         peer = peer._replace(drbd=None)  # kc-heartbeat writes this file after the markers, and removes it first
     if me.drbd != mine:
         peer = peer._replace(drbd=None, even=False, yields=False, claim=False, ahead=False)
-    begun = read_flag(local, f"unfinished/{name}")
+    begun = read_flag(local, Flags.UNFINISHED / name)
     by, _, command = begun.text.partition(" ")
     unfinished = command.removesuffix(NOT_BEGUN) or UNKNOWN
     return VmFacts(
@@ -218,16 +218,16 @@ def vm_facts(local: LocalNode, name: str, home: str, disks: dict[str, Drbd] | No
         home == local.config.me.name,
         me._replace(drbd=mine),
         peer,
-        stopped=read_flag(local, f"stopped/{name}").yes,
+        stopped=read_flag(local, Flags.STOPPED / name).yes,
         unfinished=unfinished if begun.yes else "",
         untouched=begun.yes and command.endswith(NOT_BEGUN),
         begun_there=begun.yes and by == local.config.peer.name,
-        rewriting=begun.yes and run.locked(f"lock/{name}:rewrite"),
-        pending=run.has(f"pending/{name}"),
-        split=state.has(f"split-brain/{name}"),
+        rewriting=begun.yes and run.locked(Lock.REWRITE.of(name)),
+        pending=run.has(Run.PENDING / name),
+        split=state.has(Var.SPLIT_BRAIN / name),
         # A user who cannot check the locks leaves a frozen disk to the handler
-        handler=run.locked(f"lock/fence-{name}") is not False or run.locked(f"lock/asked:{name}") is not False,
-        drbd_age=(run.age(f"drbd/{name}") or 0.0) if me.drbd == mine else 0.0,
+        handler=run.locked(Lock.HANDLER.of(name)) is not False or run.locked(Lock.HANDLER_ASKED.of(name)) is not False,
+        drbd_age=(run.age(Run.DRBD / name) or 0.0) if me.drbd == mine else 0.0,
     )
 
 

@@ -5,11 +5,11 @@ from typing import NamedTuple
 
 from kisscluster.base.finding import Finding, finding
 from kisscluster.base.state import State, system_path
+from kisscluster.base.state_names import Run
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.state_files import LocalNode
 
 NET = "/sys/class/net"
-WIRED = "local/wired"  # the bridges that have had a card since the boot
 
 
 class Uplinks(NamedTuple):
@@ -33,7 +33,7 @@ def read(local: LocalNode, bridges: set[str], lan: Callable[[], str]) -> Uplinks
 
     `lan` returns the interface that has the production address.
     """
-    out = Uplinks(bridges.intersection(local.run.names(WIRED)), {}, set())
+    out = Uplinks(bridges.intersection(local.run.names(Run.WIRED)), {}, set())
     existing = bridges.intersection(kernel.bridges())  # a rehearsal reports the others
     for bridge in sorted(existing):
         if _has_hardware(bridge):
@@ -41,7 +41,7 @@ def read(local: LocalNode, bridges: set[str], lan: Callable[[], str]) -> Uplinks
         cards = _cards(bridge)
         if cards and _works(bridge):
             out.spare.update(filter(_has_lost_signal, cards))
-        elif bridge in out.wired or local.run.has(f"peer/{WIRED}/{bridge}") or bridge == lan():
+        elif bridge in out.wired or local.run.has(Run.WIRED.peer / bridge) or bridge == lan():
             if not cards:
                 out.dead[bridge] = "has lost its network card"
             elif not _is_lan_lost(lan(), cards):

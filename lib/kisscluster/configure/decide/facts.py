@@ -7,8 +7,6 @@ from kisscluster.base.definition_text import MIB, POOL
 from kisscluster.hypervisor.hardware import FIRMWARE_VOLUME
 
 OWN_TAG, NEW_TAG = "kisscluster", "kisscluster_new"  # of a logical volume; the end of a new one is not zeroed yet
-IMPORT = "import."  # state file, followed by the guest's name: its disks are not filled yet
-REGISTER = "register"  # a folder of state files: see register.py
 
 
 def pool_of(path: str) -> str:

@@ -11,10 +11,11 @@ from kisscluster.base.cpu_levels import LEVELS
 from kisscluster.base.cpu_model import Processor, common
 from kisscluster.base.definition_text import MIB
 from kisscluster.base.exits import Failure
+from kisscluster.base.state_names import Var
 from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.configure.decide import conf_text, resource_text
 from kisscluster.configure.decide.definitions import EXTRA_SIZE, Definition
-from kisscluster.configure.decide.facts import IMPORT, NEW_TAG, Data, Node, Resource, Volume
+from kisscluster.configure.decide.facts import NEW_TAG, Data, Node, Resource, Volume
 from kisscluster.configure.decide.numbers import Record
 from kisscluster.hypervisor.hardware import EXTRA_VOLUMES
 from kisscluster.hypervisor.machine_types import MACHINES, PORTABLE
@@ -127,7 +128,7 @@ class Guest:
     @property
     def half_filled(self) -> bool:
         """The mark is set on both nodes before a disk is created, and removed only when all images are copied."""
-        is_marked = any(IMPORT + self.name in node.marks for node in self.nodes)
+        is_marked = any(Var.IMPORT.of(self.name) in node.marks for node in self.nodes)
         return is_marked and not self.exists and 0 not in self.blank
 
     @property

@@ -8,9 +8,10 @@ from itertools import product
 from kisscluster.base.config import VM, Vm
 from kisscluster.base.config_parser import stated
 from kisscluster.base.exits import Failure
+from kisscluster.base.state_names import Flags, Var
 from kisscluster.configure.decide import conf_text, resource_text
 from kisscluster.configure.decide.definitions import ABSOLUTE, IMAGE_KEYS, OWN_KEYS, Definition, Error
-from kisscluster.configure.decide.facts import IMPORT, OWN_TAG, Data, Image, Node, Volume, pool_of
+from kisscluster.configure.decide.facts import OWN_TAG, Data, Image, Node, Volume, pool_of
 from kisscluster.configure.decide.guest import CREATION_KEYS, Guest, is_alone, managed, parsed, with_metadata
 from kisscluster.configure.decide.stages import COPY_MARKS
 from kisscluster.hypervisor.hardware import EXTRA_VOLUMES, identity
@@ -110,7 +111,7 @@ def _of_images(guest: Guest) -> Iterator[Error]:
             yield definition.error(f"key {key}, no value: {ABSOLUTE}, or remove the key", key)
     if guest.half_filled and (guest.old_name or not guest.fills):
         remedy = REMOVE_FIRST if definition.copies else f"name the image with the key import, or {REMOVE_FIRST}"
-        mark = f"If they are whole, remove /var/lib/kisscluster/{IMPORT}{guest.name} on both nodes"
+        mark = f"If they are whole, remove /var/lib/kisscluster/{Var.IMPORT}{guest.name} on both nodes"
         yield definition.error(f"its disks may hold only part of an image: {remedy}. {mark}")
     elif definition.copies and not guest.fills and not _has_its_images(guest):
         why = f"its disks exist, and are never overwritten: remove the key, or {REMOVE_FIRST}"
@@ -170,10 +171,10 @@ def _of_rename(guest: Guest, old: str) -> Iterator[str]:
         state = guest.state(node)
         is_marked = any(kind + old in node.marks for kind in COPY_MARKS)
         in_sync = state is not None and state.even and not is_marked
-        half_imported = IMPORT + old in node.marks and not guest.exists
+        half_imported = Var.IMPORT.of(old) in node.marks and not guest.exists
         if old in node.running:
             yield _stop_first(old, node)
-        elif f"unfinished/{old}" in node.flags or half_imported:
+        elif Flags.UNFINISHED / old in node.flags or half_imported:
             yield f"{old} cannot be renamed while its disks are half written: finish that under the old name"
         elif not begun and not in_sync:
             yield f"{old} cannot be renamed until both copies of its disks are in sync: see kc-status"

@@ -14,8 +14,9 @@ from urllib.parse import quote
 from uuid import NAMESPACE_OID, uuid5
 
 from kisscluster.base.config_parser import stated
+from kisscluster.base.state_names import Flags, Var
 from kisscluster.configure.decide.definitions import Error
-from kisscluster.configure.decide.facts import REGISTER, Node
+from kisscluster.configure.decide.facts import Node
 from kisscluster.configure.decide.guest import Guest
 from kisscluster.configure.decide.numbers import Ledger
 from kisscluster.configure.decide.steps import Mark, Step
@@ -88,20 +89,21 @@ class Register:
         if "deletion" in guest.record.kept:
             return not Deletion.parse(guest.record.kept["deletion"]).done
         flags = {flag for node in self.nodes for flag in node.flags}
-        was_stopped = f"stopped/{guest.name}" in flags and f"unfinished/{guest.name}" not in flags
+        was_stopped = Flags.STOPPED / guest.name in flags and Flags.UNFINISHED / guest.name not in flags
         return was_stopped and guest.name in self.ledger.entries
 
     def check_identity(self, guest: Guest) -> Iterator[Error]:
         """With an earlier guest's UUID, this one would own that guest's backups, and delete them night by night."""
         asked = identity(str(guest.definition.values.get("identity", "")))
         own = [one for one in (*self._current(guest), self._owner(guest)) if one]
-        is_being_restored = any(f"unfinished/{guest.name}" in node.flags for node in self.nodes)
+        is_being_restored = any(Flags.UNFINISHED / guest.name in node.flags for node in self.nodes)
         changes = own and _has_disks(guest) and asked not in map(identity, own) and not is_being_restored
         if changes and (earlier := self.files.get(f"uuid.{asked}")):
             why = f"this is the UUID of an earlier {earlier}, but the disks are another guest's: expected {own[0]}. "
             why += "To take over that UUID with its backups, delete "
             why += "that guest's definition, and " if earlier != guest.name else ""
-            yield guest.definition.wrong("identity", f"{why}/var/lib/kisscluster/{REGISTER}/uuid.{asked} on both nodes")
+            file = f"/var/lib/kisscluster/{Var.REGISTER}/uuid.{asked}"
+            yield guest.definition.wrong("identity", f"{why}{file} on both nodes")
 
     def identify(self, guest: Guest) -> None:
         """The identity belongs to the disks. New disks get one that no guest has had. Call this before `guest.conf`."""
@@ -157,12 +159,12 @@ class Register:
     def close(self, guest: Guest, _node: Node) -> Iterator[Step]:
         """The stage after both nodes have deleted the disks."""
         if number := self.deleting.get(guest.name):
-            yield Mark(f"{REGISTER}/deletion.{guest.name}", True, f"{guest.name} {Deletion(number)}")
+            yield Mark(Var.REGISTER / f"deletion.{guest.name}", True, f"{guest.name} {Deletion(number)}")
 
     def steps(self) -> list[Step]:
         """These come before all others. They also fill the register of a replaced node."""
         return [
-            Mark(f"{REGISTER}/{key}", True, text, guest=text.split()[0], node=node.name)
+            Mark(Var.REGISTER / key, True, text, guest=text.split()[0], node=node.name)
             for node in self.nodes
             for key, text in self.files.items()
             if node.register.get(key) != text

@@ -10,19 +10,20 @@ from itertools import accumulate
 
 from kisscluster.backup.api import COMPARISON_RECORDS, DISK_RECORDS, LAST_BACKUP_RECORDS
 from kisscluster.base.definition_text import size_text
+from kisscluster.base.state_names import Flags, Var
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK
 from kisscluster.configure.decide import conf_text, steps
-from kisscluster.configure.decide.facts import IMPORT, NEW_TAG, Data, Node, Volume
+from kisscluster.configure.decide.facts import NEW_TAG, Data, Node, Volume
 from kisscluster.configure.decide.guest import Guest, is_alone, managed, parsed, with_metadata
 from kisscluster.configure.decide.steps import Step
 from kisscluster.hypervisor.hardware import volume_name
 
 Stage = Callable[[Guest, Node], Iterable[Step]]
 # Prefixes of state files. The first ones record which copy is newer.
-COPY_MARKS = ("ahead/", "split-brain/")
-REMOVED_WITH_DISKS = (*COPY_MARKS, IMPORT, *DISK_RECORDS)
+COPY_MARKS = (Var.AHEAD.prefix, Var.SPLIT_BRAIN.prefix)
+REMOVED_WITH_DISKS = (*COPY_MARKS, Var.IMPORT, *DISK_RECORDS)
 # Without them a comparison would count as the first one, and a domain controller would think that it was restored.
-MOVED_BY_RENAME = (*COMPARISON_RECORDS, *LAST_BACKUP_RECORDS, "words/generation/")
+MOVED_BY_RENAME = (*COMPARISON_RECORDS, *LAST_BACKUP_RECORDS, Var.WORDS.folder(Flags.GENERATION).prefix)
 
 
 def take(stage: Stage, guest: Guest) -> list[Step]:
@@ -35,15 +36,15 @@ def _unmark(node: Node, prefixes: Iterable[str], name: str) -> list[Step]:
 
 def mark(guest: Guest, node: Node) -> Iterator[Step]:
     """An outdated mark could make a later run overwrite what the guest has written."""
-    marked, state = IMPORT + guest.name in node.marks, guest.state(node)
+    marked, state = Var.IMPORT.of(guest.name) in node.marks, guest.state(node)
     left_primary = state is not None and state.primary and guest.name not in node.running
     if marked and left_primary:
         yield steps.Demote()
     wanted = (marked and not guest.exists) if guest.definition.absent else guest.fills
     if marked != wanted:
-        yield steps.Mark(IMPORT + guest.name, wanted)
+        yield steps.Mark(Var.IMPORT.of(guest.name), wanted)
     if guest.old_name:
-        yield from _unmark(node, [IMPORT], guest.old_name)
+        yield from _unmark(node, [Var.IMPORT], guest.old_name)
 
 
 def release(guest: Guest, node: Node) -> Iterator[Step]:
@@ -72,8 +73,8 @@ def forget_disks(guest: Guest, node: Node) -> Iterator[Step]:
     """Without its numbers, no disk of the guest was removed."""
     if guest.definition.values.get("remove_disks") and guest.volumes:
         yield from _unmark(node, REMOVED_WITH_DISKS, guest.name)
-        if f"unfinished/{guest.name}" in node.flags:
-            yield steps.ClearFlag(f"unfinished/{guest.name}")
+        if Flags.UNFINISHED / guest.name in node.flags:
+            yield steps.ClearFlag(Flags.UNFINISHED / guest.name)
 
 
 def attach(guest: Guest, node: Node) -> Iterator[Step]:
@@ -167,13 +168,13 @@ def pieces(guest: Guest) -> list[steps.CopyPiece]:
 
 def _starts(guest: Guest) -> bool:
     """It is new under this name. kc-restore keeps a guest down until it has written the disks."""
-    new = not any(guest.name in node.confs or f"unfinished/{guest.name}" in node.flags for node in guest.nodes)
+    new = not any(guest.name in node.confs or Flags.UNFINISHED / guest.name in node.flags for node in guest.nodes)
     return new and not is_alone(guest.nodes)
 
 
 def finish(guest: Guest, node: Node) -> Iterator[Step]:
     if guest.fills:
-        yield steps.Mark(IMPORT + guest.name, False)
+        yield steps.Mark(Var.IMPORT.of(guest.name), False)
     if _starts(guest):
         yield steps.Permit()
 

@@ -10,6 +10,8 @@ from typing import NamedTuple
 
 from kisscluster.base.node_names import Names
 from kisscluster.base.state import printable
+from kisscluster.base.state_names import Run
+from kisscluster.base.state_types import RunFolder
 from kisscluster.cluster.decide import plan as plans
 from kisscluster.cluster.decide.migrate import DECLINED, MOVED, STAYS
 from kisscluster.cluster.decide.quorum import ALL, HOLD, HOME, NONE
@@ -60,7 +62,7 @@ KERNEL = [
     (r".*\bdisk\( \w+ -> Failed \).*", "the disk here has failed"),
 ]
 # state files below peer/ that are shown if the peer cannot be reached
-PEER_TEXTS = {"local/running": "runs", "local/failed": "failed too often", "local/off": "has switched itself off"}
+PEER_TEXTS = {Run.RUNNING: "runs", Run.FAILED: "failed too often", Run.OFF: "has switched itself off"}
 
 
 class Event(NamedTuple):
@@ -223,5 +225,5 @@ def peer_state_event(names: Names, name: str, value: str, time: float) -> Event:
     """The event for a state file that an unreachable peer sent last."""
     folder, _, vm = name.rpartition("/")
     kind, _, why = value.partition(" ")
-    text = PEER_TEXTS.get(folder) or f"{DECISIONS.get(kind, kind)}: {why}"
+    text = PEER_TEXTS.get(RunFolder(folder)) or f"{DECISIONS.get(kind, kind)}: {why}"
     return Event(time, names.me, one_line(vm if folder else ""), one_line(f"{names.put(text)} (heard here)"))

@@ -2,22 +2,28 @@
 
 from collections.abc import Iterable
 from contextlib import suppress
+from typing import Any
 
 from kisscluster.base import clock
 from kisscluster.base.cli import Call, error_text
-from kisscluster.base.state import as_value
+from kisscluster.base.state import Files, as_value
+from kisscluster.base.state_names import Run, Var
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.monitoring.notify.due_messages import MIN_DURATION, Sent
 from kisscluster.monitoring.status.cluster_status import Overview
 
 
+def _places(local: LocalNode, key: str) -> list[tuple[Files[Any, Any], str]]:
+    return [(local.run, Run.TOLD / key), (local.state, Var.TOLD / key)]
+
+
 def read_sent(local: LocalNode) -> dict[str, Sent]:
     """By key. An unreadable record counts as not sent."""
     out = {}
-    for name in {*local.run.names("told"), *local.state.names("told")}:
-        for state in (local.run, local.state):
+    for name in {*local.run.names(Run.TOLD), *local.state.names(Var.TOLD)}:
+        for state, file in _places(local, name):
             with suppress(OSError):
-                if found := Sent.parse(state.read(f"told/{name}")):
+                if found := Sent.parse(state.read(file)):
                     out[name] = found
                     break
     return out
@@ -26,15 +32,15 @@ def read_sent(local: LocalNode) -> dict[str, Sent]:
 def remember(call: Call, local: LocalNode, key: str, sent: Sent) -> None:
     """Write the record to both folders. One is enough, so a full disk does not cause repeated notifications."""
     with suppress(OSError):
-        call.remove(local.run, f"news/{key}")
+        call.remove(local.run, Run.NEWS / key)
     line, failed = str(sent._replace(text=as_value(sent.text))), []
-    for state in (local.run, local.state):
+    for state, file in _places(local, key):
         try:
-            call.write(state, f"told/{key}", line)  # no fsync: a failover may need the disk
+            call.write(state, file, line)
         except OSError as error:
             failed.append(error)
             with suppress(OSError):
-                call.remove(state, f"told/{key}")  # or the old record would count
+                call.remove(state, file)  # or the old record would count
     if len(failed) == 2:
         call.log(f"this notification will be repeated: {error_text(failed[0])}")
 
@@ -42,20 +48,20 @@ def remember(call: Call, local: LocalNode, key: str, sent: Sent) -> None:
 def forget(call: Call, local: LocalNode, key: str) -> None:
     """The record in /run is removed last, so it overrides one in /var/lib that cannot be removed."""
     with suppress(OSError):
-        for state in (local.state, local.run):
-            call.remove(state, f"told/{key}")
+        for state, file in reversed(_places(local, key)):
+            call.remove(state, file)
 
 
 def watch(call: Call, local: LocalNode, seen: Overview, changing: Iterable[str]) -> dict[str, float]:
     """Seconds for which each change has lasted. If that cannot be recorded, it counts as long enough."""
     out = {}
-    for key in set(local.run.names("news")) - set(changing):
+    for key in set(local.run.names(Run.NEWS)) - set(changing):
         with suppress(OSError):
-            call.remove(local.run, f"news/{key}")
+            call.remove(local.run, Run.NEWS / key)
     for key in changing:
         try:
-            call.write(local.run, f"news/{key}", "")
-            out[key] = local.run.age(f"news/{key}") or 0.0
+            call.write(local.run, Run.NEWS / key, "")
+            out[key] = local.run.age(Run.NEWS / key) or 0.0
         except OSError:
             out[key] = float(MIN_DURATION)
         silence = seen.node.links.silence

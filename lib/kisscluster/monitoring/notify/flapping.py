@@ -8,6 +8,7 @@ from kisscluster.base import clock
 from kisscluster.base.alarm_catalogue import Level
 from kisscluster.base.cli import Call
 from kisscluster.base.finding import finding
+from kisscluster.base.state_names import Run
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.monitoring.notify import link_counters
 from kisscluster.monitoring.notify.alarms import Alarm
@@ -20,7 +21,7 @@ CABLES = {"storage": "the storage cable lost its signal", "production": "the LAN
 
 
 def read_series(local: LocalNode) -> dict[str, Series]:
-    found = {key: Series.parse(local.run.read(f"series/{key}")) for key in local.run.names("series")}
+    found = {key: Series.parse(local.run.read(Run.SERIES / key)) for key in local.run.names(Run.SERIES)}
     return {key: one for key, one in found.items() if one}
 
 
@@ -48,7 +49,7 @@ def count(call: Call, local: LocalNode, seen: Overview, now: Mapping[str, Alarm]
         old = series.get(key) or Series(number)
         series[key] = old.counted(number, moment, judged or key.startswith("down."))._replace(text=text)
     by_itself = {key for key, _, _ in counted}
-    peers = local.run.read(f"peer/local/wrong/{TOPIC}") or ""
+    peers = local.run.read(Run.WRONG.peer / TOPIC) or ""
     explained = OF_LINKS if any(text in peers for text in CABLES.values()) else ()
     for key, one in now.items():
         if one.level == Level.CRITICAL and one.topic != TOPIC and key not in by_itself:
@@ -64,7 +65,7 @@ def publish(call: Call, local: LocalNode, series: Mapping[str, Series], reported
     moment = int(clock.wall())
     with suppress(OSError):  # counting starts again, and kc-status reports the folder
         for key, one in series.items():
-            call.write_or_remove(local.run, f"series/{key}", "" if one.over(moment) else str(one))
+            call.write_or_remove(local.run, Run.SERIES / key, "" if one.over(moment) else str(one))
         news = [one for key, one in series.items() if key not in reported]
         counts = describe(news, moment, lambda since: clock.format_time(since, "%H:%M"))
-        call.write_or_remove(local.run, f"local/wrong/{TOPIC}", str(finding("restless:flapping", counts=counts)))
+        call.write_or_remove(local.run, Run.WRONG / TOPIC, str(finding("restless:flapping", counts=counts)))

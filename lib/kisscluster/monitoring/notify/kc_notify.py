@@ -13,6 +13,7 @@ from kisscluster.base.finding import finding
 from kisscluster.base.node_names import quoted
 from kisscluster.base.run import Completed
 from kisscluster.base.state import as_value
+from kisscluster.base.state_names import Lock, Run
 from kisscluster.cluster.commands.arguments import load_node
 from kisscluster.cluster.commands.wakeups import note_run
 from kisscluster.cluster.observe.last_good_config import known_vms
@@ -28,7 +29,7 @@ from kisscluster.monitoring.notify.hooks import Notification, call_all
 from kisscluster.monitoring.notify.message import ALL_RUN, Message, compose, messages, sample_message
 from kisscluster.monitoring.status.cluster_status import Overview, look
 
-FAILED, SENT_DIR = "local/wrong/notify", "local/told"
+FAILED = Run.WRONG / "notify"
 OF_GUESTS = ("both.", "bridged.", "down.", "frozen.", "halted.", "uplink.")
 CONFIGURED = ("config.", "resources.")  # expected while kc-configure is running
 
@@ -134,11 +135,11 @@ def tidy(call: Call, local: LocalNode) -> None:
         if one.over(int(clock.wall())):
             forget(call, local, key)
     with suppress(OSError):  # kc-status reports an unwritable folder
-        call.write_folder(local.run, SENT_DIR, due_messages.list_sent(sent))
+        call.write_folder(local.run, Run.SENT_TOLD, due_messages.list_sent(sent))
         if not any(one.owed for one in sent.values()):
             call.remove(local.run, FAILED)
-        if not local.run.has("local/tells"):
-            call.write(local.run, "local/tells", str(int(clock.wall())))
+        if not local.run.has(Run.TELLS):
+            call.write(local.run, Run.TELLS, str(int(clock.wall())))
     note_run(call, "kc-notify")
 
 
@@ -149,22 +150,22 @@ def check_firewall(call: Call, local: LocalNode) -> None:
     found = judge_firewall.findings(local.config, vms, rules)
     for topic in judge_firewall.TOPICS:
         with suppress(OSError):
-            call.write_or_remove(local.run, f"local/wrong/{topic}", str(found.get(topic, "")))
+            call.write_or_remove(local.run, Run.WRONG / topic, str(found.get(topic, "")))
 
 
 def uptimes(local: LocalNode) -> tuple[float, float]:
     """Seconds for which each kc-notify has run. A peer sends its start time; an older release sends only `yes`."""
     run = local.run
-    since, heard = run.read("peer/local/tells") or "", run.age("peer/local/tells") or 0.0
+    since, heard = run.read(Run.TELLS.peer) or "", run.age(Run.TELLS.peer) or 0.0
     peers = max(0.0, clock.wall() - int(since)) if since.isdecimal() else heard
-    if run.has("peer/local/wrong/notify"):  # its hooks fail, or its kc-notify has stalled
+    if run.has(Run.WRONG.peer / "notify"):  # its hooks fail, or its kc-notify has stalled
         peers = 0.0
-    return run.age("local/tells") or 0.0, peers
+    return run.age(Run.TELLS) or 0.0, peers
 
 
 def sent_by_peer(local: LocalNode) -> dict[str, str] | None:
     """The alarms that the peer has reported, and when. None if it sends no list."""
-    found = {name: local.run.read(f"peer/{SENT_DIR}/{name}") or "" for name in local.run.names(f"peer/{SENT_DIR}")}
+    found = {name: local.run.read(Run.SENT_TOLD.peer / name) or "" for name in local.run.names(Run.SENT_TOLD.peer)}
     return found if LISTS in found else None
 
 
@@ -172,7 +173,7 @@ def work(call: Call) -> int:
     local = load_node(call)
     if call.options.test:
         return test(call, local)
-    with call.locked("lock/notify", 0):
+    with call.locked(Lock.NOTIFY, 0):
         check_firewall(call, local)
         config, seen, moment = local.config, look(local), int(clock.wall())
         now = alarms_of(seen.problems, seen.node, config.me.name, config.peer.name)
@@ -180,13 +181,13 @@ def work(call: Call) -> int:
         series = flapping.count(call, local, seen, now)
         flapping_keys = {key for key, one in series.items() if one.is_flapping(moment)}
         changing = changed(now, sent, seen.node, flapping_keys) + repeated(now, sent, moment)
-        if local.run.locked("lock/configure"):
+        if local.run.locked(Lock.CONFIGURE):
             changing = [key for key in changing if not key.startswith(CONFIGURED)]
         mine, peers = uptimes(local)
         duty = on_duty(seen.node, config.second, mine, peers)
         ages = watch(call, local, seen, changing)
         waits = due_messages.goes_second(seen.node, config.second, mine, peers)
-        ages |= dict.fromkeys(due_messages.held_back(now, ages, local.run.age("links") or 0.0, waits), 0.0)
+        ages |= dict.fromkeys(due_messages.held_back(now, ages, local.run.age(Run.LINKS) or 0.0, waits), 0.0)
         news = due(now, sent, ages, moment, duty, peers if seen.node.alive else 0.0, sent_by_peer(local))
         found = [with_context(seen, local, message) for message in messages(news, now)]
         open_ = {key for key, one in {**sent, **news}.items() if not one.until}

@@ -16,6 +16,7 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.finding import DISK_REMEDIES, LATE, Finding, finding
 from kisscluster.base.node_names import quoted
 from kisscluster.base.state import as_value
+from kisscluster.base.state_names import Lock, Run
 from kisscluster.base.systemd import unit
 from kisscluster.cluster.act import drbd
 from kisscluster.cluster.commands.arguments import edited_vm, load_node
@@ -25,7 +26,6 @@ from kisscluster.cluster.decide.drbd_state import FAILED_DISK, Drbd
 from kisscluster.cluster.decide.plan import busy
 from kisscluster.cluster.decide.start_order import Capacity, Guest
 from kisscluster.cluster.for_tools import fence_check
-from kisscluster.cluster.for_tools.hooks import REHEARSING
 from kisscluster.cluster.for_tools.rehearsal_inputs import RETRY_INTERVAL, fingerprint, was_unready
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.capacity import node_capacity
@@ -73,7 +73,7 @@ def stage(call: Call, local: LocalNode) -> tuple[list[Vm], list[str], Stage]:
     masks = "list-unit-files --plain --no-legend --state=masked,masked-runtime kc-*".split()
     masked = {line.split()[0] for line in call.runner.query("systemctl", *masks).stdout.splitlines() if line.strip()}
     addresses = [word for word in output.split() if re.fullmatch(r"[0-9a-f.:]+/\d+", word)]
-    ports = {name: tuple(filter(None, (local.run.read(f"listens/{name}") or "").split(", "))) for name in names}
+    ports = {name: tuple(filter(None, (local.run.read(Run.LISTENS / name) or "").split(", "))) for name in names}
     room, disks, bridges = node_capacity(local), kernel.read(), kernel.bridges()
     return vms, errors, Stage(addresses, hidden, unfit, files, room, names, masked, disks, bridges, ports)
 
@@ -176,8 +176,8 @@ def rehearse(call: Call, local: LocalNode, vm: Vm, shared: Stage) -> tuple[Findi
     if found or not tried.ports:
         return found, tried
     others = {name: shared.ports[name] for name in shared.order[: shared.order.index(vm.name)]}
-    if not local.run.has(f"local/running/{vm.name}"):
-        guests = {port for name in local.run.names("local/running") for port in shared.ports.get(name, ())}
+    if not local.run.has(Run.RUNNING / vm.name):
+        guests = {port for name in local.run.names(Run.RUNNING) for port in shared.ports.get(name, ())}
         others["another program on this node"] = tuple(port for port in listening() if port not in guests)
     return port_conflict(tried.ports, others), tried
 
@@ -185,26 +185,26 @@ def rehearse(call: Call, local: LocalNode, vm: Vm, shared: Stage) -> tuple[Findi
 def note(call: Call, local: LocalNode, name: str, found: Finding, tried: Trial = NOTHING) -> None:
     """Record the result for kc-status on both nodes, and for later rehearsals."""
     ports = as_value(", ".join(tried.ports))
-    results = {"local/unready": str(found), "local/unmovable": as_value(tried.stays), "listens": ports}
-    before = Finding.parse(local.run.read(f"local/unready/{name}"))
+    results = {Run.UNREADY: str(found), Run.UNMOVABLE: as_value(tried.stays), Run.LISTENS: ports}
+    before = Finding.parse(local.run.read(Run.UNREADY / name))
     is_repaired = before and before.remedy != LATE and not found
-    if is_repaired and local.run.has(f"local/failed/{name}"):
-        last = local.run.age(f"retried/{name}")
+    if is_repaired and local.run.has(Run.FAILED / name):
+        last = local.run.age(Run.RETRIED / name)
         if last is not None and last < RETRY_INTERVAL:
             return  # no rehearsal shows why it fails, so it would be restarted and reported endlessly
-        if call.runner.announce(shlex.join(["touch", local.run.path(f"retried/{name}")])):
-            local.run.touch(f"retried/{name}")
+        if call.runner.announce(shlex.join(["touch", local.run.path(Run.RETRIED / name)])):
+            local.run.touch(Run.RETRIED / name)
         call.log(f"{name}: what kept it from starting is gone")
         clear_failure(call, local, name)
         call.wake("failover")
     for folder, text in results.items():
-        call.write_or_remove(local.run, f"{folder}/{name}", text)
+        call.write_or_remove(local.run, folder / name, text)
 
 
 def rehearse_one(call: Call, local: LocalNode, vm: Vm, shared: Stage) -> bool:
     found, tried = rehearse(call, local, vm, shared)
     if tried.version:
-        call.write(local.run, "local/qemu", as_value(tried.version))
+        call.write(local.run, Run.QEMU, as_value(tried.version))
     tried = tried._replace(stays=quoted(tried.stays) if tried.stays else cpu_mismatch(local, vm))
     note(call, local, vm.name, found, tried)
     if found:
@@ -212,7 +212,7 @@ def rehearse_one(call: Call, local: LocalNode, vm: Vm, shared: Stage) -> bool:
     if tried.stays:
         call.log(f"{vm.name}: it cannot migrate live: {tried.stays}")
     device = usb.obstacle(vm)
-    call.write_or_remove(local.run, f"local/usb/{vm.name}", str(device))
+    call.write_or_remove(local.run, Run.USB / vm.name, str(device))
     if device:
         call.log(f"{vm.name}: {device.text}")
     if not tried.whole:
@@ -222,7 +222,7 @@ def rehearse_one(call: Call, local: LocalNode, vm: Vm, shared: Stage) -> bool:
 
 def node_fault(call: Call, local: LocalNode, vms: list[Vm], shared: Stage) -> Finding:
     """If no guest could start, find out whether the node is at fault. Guests without a disk here do not count."""
-    results = [Finding.parse(local.run.read(f"local/unready/{vm.name}")) for vm in vms]
+    results = [Finding.parse(local.run.read(Run.UNREADY / vm.name)) for vm in vms]
     reasons = [one for one in results if one.remedy not in DISK_REMEDIES]
     if not reasons or not all(reasons):
         return Finding()
@@ -243,7 +243,7 @@ def resources_digest(dumped: dict[str, str], names: list[str]) -> str:
 
 
 def record_fault(call: Call, local: LocalNode, topic: str, found: Finding) -> None:
-    if call.write_or_remove(local.run, f"local/wrong/{topic}", str(found)) and found:
+    if call.write_or_remove(local.run, Run.WRONG / topic, str(found)) and found:
         call.log(found.text)
 
 
@@ -252,7 +252,7 @@ def check_node(call: Call, local: LocalNode) -> None:
     record_fault(call, local, "kernel", drbd_module.unfit_next(call.runner))
     dumped = options(call.runner.query("drbdadm", "dump").stdout)
     if digest := resources_digest(dumped, vm_names(local.config)):
-        call.write(local.run, "local/resources", digest)
+        call.write(local.run, Run.RESOURCES, digest)
     traits.publish_machine(call, local, known_vms(local)[0], dumped)
 
 
@@ -260,7 +260,7 @@ def rehearse_all(call: Call, local: LocalNode) -> int:
     """Rehearse all guests in their start order, but never during a failover."""
     # Taken first, so that any later change causes another rehearsal
     fingerprints = {unready: fingerprint(local.config, local.run, unready) for unready in (False, True)}
-    call.remove(local.run, "rehearsed")  # an interrupted rehearsal leaves old results, and must be repeated
+    call.remove(local.run, Run.REHEARSED)  # an interrupted rehearsal leaves old results, and must be repeated
     check_node(call, local)
     before = vm_names(local.config)
     vms, errors, shared = stage(call, local)
@@ -276,7 +276,7 @@ def rehearse_all(call: Call, local: LocalNode) -> int:
     if OTHER_FILES in shared.refused:
         note(call, local, OTHER_FILES, shared.refused[OTHER_FILES])
     for vm in vms:
-        if busy(local.run.read("plan") or ""):
+        if busy(local.run.read(Run.PLAN) or ""):
             call.log("guests are starting or moving: the rehearsal is repeated afterwards", journal.DEBUG)
             return Exit.AGAIN
         try:
@@ -284,18 +284,18 @@ def rehearse_all(call: Call, local: LocalNode) -> int:
                 good.append(vm.name)
         except Failure as failure:
             if failure.status != Exit.TIMEOUT:  # no trial can run here: wait for a change
-                call.write(local.run, "rehearsed", fingerprints[was_unready(local)])
+                call.write(local.run, Run.REHEARSED, fingerprints[was_unready(local)])
                 raise
             note(call, local, vm.name, finding("unready:late", error=failure))
     record_fault(call, local, "qemu", node_fault(call, local, vms, shared))
-    for folder in ("local/unready", "local/unmovable", "local/usb", "listens", "retried"):
+    for folder in (Run.UNREADY, Run.UNMOVABLE, Run.USB, Run.LISTENS, Run.RETRIED):
         for name in set(local.run.names(folder)) - {*names, *shared.refused}:
-            call.remove(local.run, f"{folder}/{name}")
+            call.remove(local.run, folder / name)
     traits.publish_stores(call, local, vms)
     # Written last, so that an interrupted rehearsal starts again
     unready = was_unready(local)
     if fingerprints[unready] == fingerprint(local.config, local.run, unready):  # a change may be undone again
-        call.write(local.run, "rehearsed", fingerprints[unready])
+        call.write(local.run, Run.REHEARSED, fingerprints[unready])
     return answer(call, good, [name for name in names if name not in good])
 
 
@@ -307,7 +307,7 @@ def answer(call: Call, good: list[str], bad: list[str]) -> int:
 def work(call: Call) -> int:
     local = load_node(call)
     if call.options.vm is None:
-        with nullcontext() if call.dry else call.run.lock(REHEARSING):
+        with nullcontext() if call.dry else call.run.lock(Lock.REHEARSING):
             return rehearse_all(call, local)
     vm = edited_vm(call, local)
     vms, errors, shared = stage(call, local)

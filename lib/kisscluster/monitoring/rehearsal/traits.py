@@ -15,6 +15,8 @@ from kisscluster.base import clock
 from kisscluster.base.cli import Call
 from kisscluster.base.config import Vm
 from kisscluster.base.state import as_value, is_vm_name, system_path
+from kisscluster.base.state_names import Run
+from kisscluster.base.state_types import RunFolder, Whose
 from kisscluster.cluster.for_tools.file_digests import PAIR
 from kisscluster.cluster.heartbeat import ethernet
 from kisscluster.cluster.observe import kernel
@@ -32,12 +34,12 @@ def publish_machine(call: Call, local: LocalNode, vms: list[Vm], drbd_options: M
         found = BACKING_DISK.fullmatch(key)
         if found and found[1] in disks and (found[2] or local.config.me.name).split(".")[0] == local.config.me.name:
             disks[found[1]].append(path)
-    _publish(call, "sectors", {name: _sectors(paths) for name, paths in disks.items()})
-    _publish(call, "mtu", {bridge: kernel.mtu(bridge) or UNKNOWN for vm in vms for bridge in vm.bridge})
-    _publish(call, "zone", {PAIR: _time_zone()})
+    _publish(call, Run.SECTORS, {name: _sectors(paths) for name, paths in disks.items()})
+    _publish(call, Run.MTU, {bridge: kernel.mtu(bridge) or UNKNOWN for vm in vms for bridge in vm.bridge})
+    _publish(call, Run.ZONE, {PAIR: _time_zone()})
     lan = ethernet.interfaces().get(local.config.me.production, "")
-    _publish(call, "mac", {PAIR: kernel.mac(lan) or UNKNOWN})
-    call.write(local.run, "local/memory", str(room.measure(vms)))
+    _publish(call, Run.MAC, {PAIR: kernel.mac(lan) or UNKNOWN})
+    call.write(local.run, Run.MEMORY, str(room.measure(vms)))
 
 
 def publish_stores(call: Call, local: LocalNode, vms: list[Vm]) -> None:
@@ -45,21 +47,20 @@ def publish_stores(call: Call, local: LocalNode, vms: list[Vm]) -> None:
     stores = {vm.name: policy_of(local.config, vm).store for vm in vms}
     one_guest = {store: name for name, store in stores.items()}
     access = {store: _access(call, local, store, name) for store, name in one_guest.items()}
-    _publish(call, "store", {name: access[store] for name, store in stores.items()})
+    _publish(call, Run.STORE, {name: access[store] for name, store in stores.items()})
 
 
-def value(local: LocalNode, whose: str, trait: str, subject: str) -> str:
-    """`whose` is empty or `peer/`."""
-    folder = f"{whose}local/{trait}"
-    return local.run.read(f"{folder}/{subject}") or local.run.read(f"{folder}/{PAIR}") or UNKNOWN
+def value(local: LocalNode, whose: Whose, trait: RunFolder, subject: str) -> str:
+    folder = trait.at(whose)
+    return local.run.read(folder / subject) or local.run.read(folder / PAIR) or UNKNOWN
 
 
-def _publish(call: Call, trait: str, values: Mapping[str, str]) -> None:
+def _publish(call: Call, trait: RunFolder, values: Mapping[str, str]) -> None:
     common = next((text for text, _ in Counter(values.values()).most_common(1)), UNKNOWN)
     files = {subject: text for subject, text in values.items() if text != common and is_vm_name(subject)}
     if files or common != UNKNOWN:
         files[PAIR] = common
-    call.write_folder(call.run, f"local/{trait}", {name: as_value(text) for name, text in files.items()})
+    call.write_folder(call.run, trait, {name: as_value(text) for name, text in files.items()})
 
 
 def _sectors(paths: list[str]) -> str:
@@ -90,8 +91,8 @@ def _access(call: Call, local: LocalNode, store: str, guest: str) -> str:
     """While both nodes agree, a server is asked only once a day: each login wakes its disks."""
     if not store:
         return UNKNOWN
-    file = f"reached/{zlib.crc32(store.encode()):08x}"
-    last, theirs = local.run.read(file) or "", value(local, "peer/", "store", guest).split()[0]
+    file = Run.REACHED / f"{zlib.crc32(store.encode()):08x}"
+    last, theirs = local.run.read(file) or "", value(local, Whose.PEERS, Run.STORE, guest).split()[0]
     recent = last and (local.run.age(file) or 0) < DAY and theirs in (UNKNOWN, last.split()[0])
     if recent and not store.startswith("/"):
         return last

@@ -6,9 +6,10 @@ from kisscluster.base.config import vm_names
 from kisscluster.base.node_names import ME, PEER
 from kisscluster.base.problem import Problem, problem
 from kisscluster.base.state import is_vm_name
+from kisscluster.base.state_names import Run
 from kisscluster.cluster.decide.facts import NodeFacts
 from kisscluster.cluster.for_tools.drill_hooks import DRILL_GUEST
-from kisscluster.cluster.for_tools.file_digests import CONFIG, FOLDERS, HANDMADE, PAIR
+from kisscluster.cluster.for_tools.file_digests import CONFIG, FOLDERS, PAIR
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.monitoring.notify.alarms import names
@@ -19,11 +20,11 @@ def find_absent(local: LocalNode, node: NodeFacts) -> tuple[set[str], list[Probl
     if not node.conflict:
         return set(), []
     run, config = local.run, local.config
-    mine, listed = set(vm_names(config)), set(run.names(f"peer/{FOLDERS[CONFIG]}"))
-    theirs = {*listed, *run.names("peer/local/running")} - {PAIR}  # a peer older than 0.3 lists no files
-    sides = [(ME, mine, theirs - set(kernel.read()), run.names(f"peer/{HANDMADE}"), config.peer.name)]
+    mine, listed = set(vm_names(config)), set(run.names(FOLDERS[CONFIG].peer))
+    theirs = {*listed, *run.names(Run.RUNNING.peer)} - {PAIR}  # a peer older than 0.3 lists no files
+    sides = [(ME, mine, theirs - set(kernel.read()), run.names(Run.HANDMADE.peer), config.peer.name)]
     if node.alive and listed:
-        sides.append((PEER, theirs, mine - set(run.names("peer/drbd")), run.names(HANDMADE), config.me.name))
+        sides.append((PEER, theirs, mine - set(run.names(Run.DRBD.peer)), run.names(Run.HANDMADE), config.me.name))
     absent, found = set[str](), []
     for side, has, needs, undefined, source in sides:
         if vms := sorted(filter(is_vm_name, needs - has - {DRILL_GUEST})):

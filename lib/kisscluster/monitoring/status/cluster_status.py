@@ -18,6 +18,7 @@ from kisscluster.base import clock
 from kisscluster.base.config import Vm, vm_names
 from kisscluster.base.finding import DISK_REMEDIES
 from kisscluster.base.problem import Problem, problem
+from kisscluster.base.state_names import Flags, Run, Var
 from kisscluster.cluster.decide.facts import NodeFacts
 from kisscluster.cluster.decide.quorum import Decision, decide
 from kisscluster.cluster.for_tools import snapshots
@@ -25,7 +26,7 @@ from kisscluster.cluster.for_tools.drill_hooks import DRILL_GUEST
 from kisscluster.cluster.observe import kernel, resync, state_files
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, failover_stalled, read_flag, vm_facts
-from kisscluster.drill.api import ARMED, NOTE, PROGRESS, RESULT, Record, phase_of
+from kisscluster.drill.api import ARMED, Record, phase_of
 from kisscluster.guests.api import deleted_definitions
 from kisscluster.monitoring import drbd_module
 from kisscluster.monitoring.notify.alarms import without_consequences
@@ -86,7 +87,7 @@ def config_problems(local: LocalNode, errors: list[str]) -> Iterator[Problem]:
 def look(local: LocalNode) -> Overview:
     config = local.config
     vms, errors = known_vms(local)
-    vms = [vm for vm in vms if vm.name != DRILL_GUEST or not local.state.has(NOTE)]
+    vms = [vm for vm in vms if vm.name != DRILL_GUEST or not local.state.has(Var.DRILL)]
     node = state_files.node_facts(local)
     decision = decide(node)
     power = power_supply.reports(local, node)
@@ -131,11 +132,11 @@ def look(local: LocalNode) -> Overview:
 
 def with_drill(local: LocalNode, seen: Overview) -> Overview:
     """A node that a drill has reset counts as rebooting, so that kc-notify reports no death."""
-    record, node = Record.of(read_flag(local, RESULT)), seen.node
+    record, node = Record.of(read_flag(local, Flags.DRILLED)), seen.node
     if record.reason:
         there = "" if record.node == local.config.me.name else record.node
         seen.problems.append(problem("drill:failed", there=there, node=record.node, reason=record.reason))
-    if progress := local.run.read(PROGRESS):
+    if progress := local.run.read(Run.DRILL):
         seen.remarks.append(problem("drill:running"))
         found = during_drill.explained(seen.problems, peer_resets=phase_of(progress)[1] == ARMED)
         seen = seen._replace(problems=named(local, found))
@@ -152,7 +153,7 @@ def add_guests(local: LocalNode, seen: Overview, diskless: set[str], absent: set
     configured = vm_names(local.config)
     for name, conf in seen.defined.items():
         facts = vm_facts(local, name, conf.node, disks)
-        pending = local.run.read(f"pending/{name}") or stalled or why_unstarted(local, node, facts)
+        pending = local.run.read(Run.PENDING / name) or stalled or why_unstarted(local, node, facts)
         found = problems.vm_problems(node, facts, pending)
         # A new disk, a disk that hangs, or a kernel without DRBD already has a line of its own
         explained = set() if has_drbd else {"resource"}

@@ -8,6 +8,8 @@ from kisscluster import VERSION
 from kisscluster.base.config import Vm
 from kisscluster.base.node_names import ME, PEER, quoted
 from kisscluster.base.problem import Problem, problem
+from kisscluster.base.state_names import Run
+from kisscluster.base.state_types import RunFolder, Whose
 from kisscluster.cluster.decide.facts import NodeFacts
 from kisscluster.cluster.for_tools.file_digests import CONFIG, PAIR, RESOURCES
 from kisscluster.cluster.observe.state_files import LocalNode
@@ -16,7 +18,6 @@ from kisscluster.monitoring.rehearsal import traits
 from kisscluster.monitoring.rehearsal.traits import REACHED, UNKNOWN
 from kisscluster.monitoring.status import peer_problems
 from kisscluster.monitoring.status.differing_files import unexplained
-from kisscluster.power.api import REPORT
 
 
 class Pair(NamedTuple):
@@ -41,14 +42,17 @@ class Trait(NamedTuple):
     patience: float = 0.0  # seconds after either heartbeat has started in which the nodes may differ
 
 
-def _measured(trait: str, subjects: Callable[[list[Vm]], list[str]]) -> Callable[[Pair], Values]:
+def _measured(trait: RunFolder, subjects: Callable[[list[Vm]], list[str]]) -> Callable[[Pair], Values]:
     """A trait of rehearsal/traits.py."""
 
     def values(pair: Pair) -> Values:
-        if not pair.local.run.names(f"peer/local/{trait}"):
+        if not pair.local.run.names(trait.peer):
             return {}
         return {
-            subject: (traits.value(pair.local, "", trait, subject), traits.value(pair.local, "peer/", trait, subject))
+            subject: (
+                traits.value(pair.local, Whose.MINE, trait, subject),
+                traits.value(pair.local, Whose.PEERS, trait, subject),
+            )
             for subject in subjects(pair.vms)
         }
 
@@ -64,7 +68,7 @@ def _bridges(vms: list[Vm]) -> list[str]:
 
 
 def _versions(pair: Pair) -> Values:
-    return {PAIR: (VERSION, pair.local.run.read("peer/local/version") or peer_problems.OLD)}
+    return {PAIR: (VERSION, pair.local.run.read(Run.VERSION.peer) or peer_problems.OLD)}
 
 
 def _digests(pair: Pair) -> Values:
@@ -72,14 +76,14 @@ def _digests(pair: Pair) -> Values:
 
 
 def _resources(pair: Pair) -> Values:
-    mine, theirs = (pair.local.run.read(f"{whose}local/resources") or UNKNOWN for whose in ("", "peer/"))
+    mine, theirs = (pair.local.run.read(Run.RESOURCES.at(whose)) or UNKNOWN for whose in Whose)
     return {PAIR: (mine, theirs)}
 
 
 def _has_ups(pair: Pair) -> Values:
-    if pair.local.run.read("peer/local/version") in (None, "0.2"):  # before kc-power
+    if pair.local.run.read(Run.VERSION.peer) in (None, "0.2"):  # before kc-power
         return {}
-    mine, theirs = ("yes" if pair.local.run.has(whose + REPORT) else "no" for whose in ("", "peer/"))
+    mine, theirs = ("yes" if pair.local.run.has(Run.UPS.at(whose)) else "no" for whose in Whose)
     return {PAIR: (mine, theirs)}
 
 
@@ -118,10 +122,10 @@ TRAITS = (
     Trait(_digests, lambda pair, _: unexplained(pair.local, CONFIG, pair.absent)),
     # DRBD reads its files at the next boot, too late for a warning
     Trait(_resources, lambda pair, _: unexplained(pair.local, RESOURCES, pair.absent)),
-    Trait(_measured("sectors", _guests), _sectors),
-    Trait(_measured("mtu", _bridges), _mtu),
-    Trait(_measured("zone", lambda _: [PAIR]), _zone),
-    Trait(_measured("store", _guests), _store),
+    Trait(_measured(Run.SECTORS, _guests), _sectors),
+    Trait(_measured(Run.MTU, _bridges), _mtu),
+    Trait(_measured(Run.ZONE, lambda _: [PAIR]), _zone),
+    Trait(_measured(Run.STORE, _guests), _store),
     Trait(_has_ups, _ups, patience=60),  # kc-power needs a moment after a boot
 )
 
@@ -130,7 +134,7 @@ def find_differences(pair: Pair) -> Iterator[Problem]:
     """A value that either node does not know, or a release that does not report it, is no difference."""
     if not pair.node.alive or pair.node.stale:
         return
-    together = pair.local.run.age("peer/boot") or 0.0
+    together = pair.local.run.age(Run.PEER_BOOT) or 0.0
     for trait in TRAITS:
         if together < trait.patience:
             continue
@@ -145,7 +149,7 @@ def find_differences(pair: Pair) -> Iterator[Problem]:
 
 def find_same_mac(local: LocalNode, node: NodeFacts) -> list[Problem]:
     """The one trait that must differ. systemd derives a bridge's address from /etc/machine-id."""
-    mine, theirs = (traits.value(local, whose, "mac", PAIR) for whose in ("", "peer/"))
+    mine, theirs = (traits.value(local, whose, Run.MAC, PAIR) for whose in Whose)
     is_same = node.alive and not node.stale and mine == theirs != UNKNOWN
     return [problem("production:same_mac", mac=mine)] if is_same else []
 
@@ -153,5 +157,5 @@ def find_same_mac(local: LocalNode, node: NodeFacts) -> list[Problem]:
 def find_utc_clocks(local: LocalNode, vms: list[Vm]) -> list[Problem]:
     """A guest with `clock = localtime` gets the node's local time. On nodes in UTC that is rarely the site's."""
     guests = tuple(vm.name for vm in vms if vm.clock == "localtime")
-    in_utc = guests and traits.value(local, "", "zone", PAIR).endswith("UTC")
+    in_utc = guests and traits.value(local, Whose.MINE, Run.ZONE, PAIR).endswith("UTC")
     return [problem("clock:utc", names(guests))] if in_utc else []

@@ -8,6 +8,7 @@ from typing import NamedTuple
 from kisscluster.base.config import Config
 from kisscluster.base.finding import Finding
 from kisscluster.base.problem import Problem, problem
+from kisscluster.base.state_names import Run
 from kisscluster.cluster.for_tools.file_digests import CONFIG, FOLDERS, PAIR, RESOURCES, own_files, path_of
 from kisscluster.cluster.observe.state_files import LocalNode
 
@@ -70,9 +71,9 @@ def unexplained(local: LocalNode, topic: str, absent: Collection[str]) -> Proble
 
 def differences(local: LocalNode, topic: str, ignored: Collection[str] = ()) -> list[Difference]:
     """The files that differ, kisscluster.conf first."""
-    folder = f"peer/{FOLDERS[topic]}"
+    folder = FOLDERS[topic].peer
     theirs = {
-        name: DIGEST_AND_TIME.fullmatch(local.run.read(f"{folder}/{name}") or "") for name in local.run.names(folder)
+        name: DIGEST_AND_TIME.fullmatch(local.run.read(folder / name) or "") for name in local.run.names(folder)
     }
     mine = {name: DIGEST_AND_TIME.fullmatch(line) for name, line in own_files(local, topic).items()} if theirs else {}
     out = []
@@ -82,8 +83,8 @@ def differences(local: LocalNode, topic: str, ignored: Collection[str] = ()) -> 
             continue
         newer = int(here[2]) >= int(there[2]) if here and there else bool(here)
         made = topic == CONFIG and os.path.exists(f"{local.config.definitions}/vm/{name}.yml")
-        fault = "local/wrong/config" if name == PAIR else f"local/unready/{name}"
-        remedy = Finding.parse(local.run.read(fault if newer else f"peer/{fault}")).remedy
+        fault = Run.WRONG / "config" if name == PAIR else Run.UNREADY / name
+        remedy = Finding.parse(local.run.read(fault if newer else fault.peer)).remedy
         invalid = remedy == ("edit" if topic == CONFIG else "syntax")
         vm = name if topic == RESOURCES else ""
         out.append(Difference(path_of(local, topic, name), newer, made, vm, invalid))

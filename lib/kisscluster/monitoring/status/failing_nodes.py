@@ -3,6 +3,8 @@
 from kisscluster.base import clock
 from kisscluster.base.node_names import ME, PEER
 from kisscluster.base.problem import Problem, problem
+from kisscluster.base.state_names import Run
+from kisscluster.base.state_types import Whose
 from kisscluster.cluster.decide.facts import NodeFacts
 from kisscluster.cluster.decide.failing import Death
 from kisscluster.cluster.observe.state_files import LocalNode, failure_flags, read_flag
@@ -11,7 +13,7 @@ from kisscluster.cluster.observe.state_files import LocalNode, failure_flags, re
 def find_failing(local: LocalNode, node: NodeFacts) -> list[Problem]:
     config, found = local.config, []
     mine, peers = failure_flags(local)
-    peer_is_old = node.alive and not local.run.has(f"peer/local/{peers}")  # this node then ends its record
+    peer_is_old = node.alive and not local.run.has(Run.LOCAL.peer / peers)  # this node then ends its record
     nodes = (mine, config.me.name, ME, ""), (peers, config.peer.name, PEER, "" if peer_is_old else PEER)
     for flag_name, about, name, there in nodes:
         if (flag := read_flag(local, flag_name)).yes:
@@ -24,8 +26,9 @@ def find_failing(local: LocalNode, node: NodeFacts) -> list[Problem]:
 def _find_old_resets(local: LocalNode) -> list[Problem]:
     """Version 0.4 keeps its own record of its peer's reset, and sends the guests back all the same."""
     config, found = local.config, []
-    for whose, about, name, there in (("", config.peer.name, PEER, PEER), ("peer/", config.me.name, ME, "")):
-        when, _, disks = (local.run.read(f"{whose}local/reset") or "").partition(" ")
+    sides = ((Whose.MINE, config.peer.name, PEER, PEER), (Whose.PEERS, config.me.name, ME, ""))
+    for whose, about, name, there in sides:
+        when, _, disks = (local.run.read(Run.OLD_RESET.at(whose)) or "").partition(" ")
         if when.isdecimal() and len(when) <= 11:
             found.append(problem("reset:old", about, there, node=name, time=clock.format_time(int(when)), disks=disks))
     return found

@@ -6,6 +6,7 @@ from kisscluster.backup.api import never_booted
 from kisscluster.base import clock
 from kisscluster.base.config import Vm
 from kisscluster.base.problem import Problem
+from kisscluster.base.state_names import Var
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.migrate import TOO_BUSY
 from kisscluster.cluster.decide.quorum import link_faults
@@ -28,7 +29,7 @@ def differs(local: LocalNode, vm: VmFacts, lacking: int | None) -> str:
         return ""
     if not vm.me.drbd.connected and not vm.me.ahead:
         lacking = None
-    same = changed_at(local.state, f"same/{vm.name}")
+    same = changed_at(local.state, Var.SAME / vm.name)
     parts = [f"since {same}" if same else "", f"{lacking} MiB" if lacking else ""]
     return ", ".join(filter(None, parts))
 

@@ -4,6 +4,8 @@ from typing import TYPE_CHECKING
 
 from kisscluster.base.node_names import PEER
 from kisscluster.base.problem import Problem, problem
+from kisscluster.base.state_names import Run
+from kisscluster.base.state_types import Whose
 from kisscluster.cluster.decide.facts import SILENT, NodeFacts, VmFacts
 from kisscluster.cluster.observe.state_files import LocalNode
 
@@ -15,15 +17,15 @@ def _progress(local: LocalNode, node: NodeFacts, vm: VmFacts) -> "Progress | Non
     from kisscluster.cluster.decide.migration_pace import Progress  # an idle node does not need it
 
     if vm.me.outgoing:
-        return Progress.parse(local.run.read(f"local/progress/{vm.name}"))
-    return Progress.parse(local.run.read(f"peer/local/progress/{vm.name}")) if node.alive else None
+        return Progress.parse(local.run.read(Run.PROGRESS / vm.name))
+    return Progress.parse(local.run.read(Run.PROGRESS.peer / vm.name)) if node.alive else None
 
 
 def remark(local: LocalNode, node: NodeFacts, vm: VmFacts) -> str:
-    sender = "" if vm.me.outgoing else "peer/"
-    if vm.moving and local.run.read(f"{sender}local/halted/{vm.name}") == SILENT:
+    sender = Whose.MINE if vm.me.outgoing else Whose.PEERS
+    if vm.moving and local.run.read(Run.HALTED.at(sender) / vm.name) == SILENT:
         return "its migration hangs"  # the last rate is no longer true
-    if vm.me.outgoing and (own := local.run.read(f"migration/{vm.name}")):
+    if vm.me.outgoing and (own := local.run.read(Run.MIGRATION / vm.name)):
         return own
     if not vm.moving:
         return ""

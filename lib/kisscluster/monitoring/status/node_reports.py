@@ -10,6 +10,8 @@ from kisscluster.base.config import Vm, vm_names
 from kisscluster.base.finding import DISK_REMEDIES, Finding, finding
 from kisscluster.base.node_names import PEER
 from kisscluster.base.problem import Problem, problem
+from kisscluster.base.state_names import Flags, Run
+from kisscluster.base.state_types import RunFolder
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.quorum import HOLD, decide
 from kisscluster.cluster.decide.safety_rules import belongs_here
@@ -29,7 +31,7 @@ SLOW_START = 20.0  # seconds
 
 
 def standing_remarks(local: LocalNode, node: NodeFacts, vms: list[Vm]) -> list[Problem]:
-    cards = {network: local.run.read(f"peer/card/{network}") or "" for network in ("production", "storage")}
+    cards = {network: local.run.read(Run.PEER_CARD / network) or "" for network in ("production", "storage")}
     found = unmovable(local, node) + fences(local, node) + peer_problems.cards(cards)
     found += find_utc_clocks(local, vms) + (find_failing(local, node) if node.alive else [])
     found += old_keys(local, node) + lost_usb_devices(local, node)
@@ -38,21 +40,21 @@ def standing_remarks(local: LocalNode, node: NodeFacts, vms: list[Vm]) -> list[P
     return found
 
 
-def from_both(local: LocalNode, node: NodeFacts, folder: str) -> list[tuple[str, str, str]]:
-    """Each file of local/FOLDER: its name, its text on this node, and its text on a peer that is alive."""
-    mine, theirs = f"local/{folder}", f"peer/local/{folder}"
+def from_both(local: LocalNode, node: NodeFacts, folder: RunFolder) -> list[tuple[str, str, str]]:
+    """Each file of the folder: its name, its text on this node, and its text on a peer that is alive."""
+    mine, theirs = folder, folder.peer
     names = {*local.run.names(mine), *(local.run.names(theirs) if node.alive else ())}
     out = []
     for name in sorted(names):
-        here = local.run.read(f"{mine}/{name}")
-        there = local.run.read(f"{theirs}/{name}") if node.alive else None
+        here = local.run.read(mine / name)
+        there = local.run.read(theirs / name) if node.alive else None
         out.append((name, here or "", there or ""))
     return out
 
 
 def of_nodes(local: LocalNode, node: NodeFacts) -> list[Problem]:
     """The faults that each node has found in itself."""
-    items, config = from_both(local, node, "wrong"), local.config
+    items, config = from_both(local, node, Run.WRONG), local.config
     mine = {topic: Finding.parse(line) for topic, line, _ in items if line and topic != "config"}
     now = {"config": config_error(config)}  # checked now, without waiting for the tick
     if not (node.links.secret or node.stale):
@@ -72,9 +74,9 @@ def of_nodes(local: LocalNode, node: NodeFacts) -> list[Problem]:
 def of_peer(local: LocalNode, node: NodeFacts) -> Iterator[Problem]:
     """Problems of the peer's machine that only this node can see."""
     run, peer = local.run, local.config.peer
-    machines = run.read("peer/duplicates")
+    machines = run.read(Run.PEER_DUPLICATES)
     if not machines and node.alive:
-        machines = run.read("peer/local/duplicates")
+        machines = run.read(Run.DUPLICATES.peer)
     if machines and node.links.member and not node.stale:
         secret = shlex.quote(local.config.secret)
         yield peer_problems.duplicates(machines, secret, peer.name, peer.storage, node.links.storage_ip)
@@ -94,7 +96,7 @@ def renewed(local: LocalNode, node: NodeFacts) -> bool:
 
 def find_unready(local: LocalNode, node: NodeFacts, readable: set[str]) -> dict[str, tuple[Finding, Finding]]:
     """Why this node and the peer could not start a guest, without reasons that have a line of their own."""
-    nodes = {topic: line for topic, *line in from_both(local, node, "wrong")}
+    nodes = {topic: line for topic, *line in from_both(local, node, Run.WRONG)}
     here, there = (Finding.parse(line).text.partition(": ")[2] for line in nodes.get("qemu", ("", "")))
 
     def own_reason(line: str, node_reason: str) -> Finding:
@@ -102,7 +104,7 @@ def find_unready(local: LocalNode, node: NodeFacts, readable: set[str]) -> dict[
         return Finding() if found.text == node_reason else found
 
     out = {}
-    for name, mine, theirs in from_both(local, node, "unready"):
+    for name, mine, theirs in from_both(local, node, Run.UNREADY):
         if name == DRILL_GUEST and name not in readable:
             continue
         is_known_here = name in readable or name == readiness.OTHER_FILES
@@ -110,7 +112,7 @@ def find_unready(local: LocalNode, node: NodeFacts, readable: set[str]) -> dict[
         if not any(both):
             continue
         lacks_disk = any(one.remedy in DISK_REMEDIES for one in both)
-        if lacks_disk or not read_flag(local, f"stopped/{name}").yes:
+        if lacks_disk or not read_flag(local, Flags.STOPPED / name).yes:
             out[name] = both
     return out
 
@@ -118,7 +120,7 @@ def find_unready(local: LocalNode, node: NodeFacts, readable: set[str]) -> dict[
 def find_halted(local: LocalNode, node: NodeFacts) -> list[Problem]:
     return [
         readiness.describe_halted(name, state, there)
-        for name, mine, theirs in from_both(local, node, "halted")
+        for name, mine, theirs in from_both(local, node, Run.HALTED)
         for state, there in ((mine, ""), (theirs, PEER))
         if state and name not in waiting_guests(local, node)  # its QEMU hangs with the disk, and cannot be killed
     ]
@@ -126,13 +128,13 @@ def find_halted(local: LocalNode, node: NodeFacts) -> list[Problem]:
 
 def why_unstarted(local: LocalNode, node: NodeFacts, vm: VmFacts) -> str:
     """For a guest that runs nowhere and waits for nothing here: why it is not about to start, or ""."""
-    if (local.run.age(f"unstarted/{vm.name}") or 0.0) > SLOW_START:
+    if (local.run.age(Run.UNSTARTED / vm.name) or 0.0) > SLOW_START:
         return f"systemd does not start it: see systemctl status kc-vm@{vm.name}"
     decision = decide(node).kind
     if not node.alive or decision == HOLD or vm.moving or belongs_here(decision, node, vm):
         return ""
-    files = f"peer/{FOLDERS[CONFIG]}"
-    if node.conflict and not local.run.has(f"{files}/{vm.name}") and local.run.names(files):
+    files = FOLDERS[CONFIG].peer
+    if node.conflict and not local.run.has(files / vm.name) and local.run.names(files):
         return f"it belongs on the peer, which lacks {local.config.vm_folder}/{vm.name}.conf"
     return "the peer has not started it yet: see kc-status there"
 
@@ -140,26 +142,26 @@ def why_unstarted(local: LocalNode, node: NodeFacts, vm: VmFacts) -> str:
 def find_outdated(local: LocalNode, node: NodeFacts, vms: list[Vm]) -> set[str]:
     """The guests that run with an older configuration than a start would use now."""
     now = {vm.name: vm.edition for vm in vms}
-    items = [(name, {mine, theirs} - {""}) for name, mine, theirs in from_both(local, node, "definition")]
+    items = [(name, {mine, theirs} - {""}) for name, mine, theirs in from_both(local, node, Run.DEFINITION)]
     return {name for name, editions in items if name in now and editions - {now[name]}}
 
 
 def unmovable(local: LocalNode, node: NodeFacts) -> list[Problem]:
     names: dict[str, list[str]] = {}
-    for name, mine, theirs in from_both(local, node, "unmovable") + from_both(local, node, "queues"):
+    for name, mine, theirs in from_both(local, node, Run.UNMOVABLE) + from_both(local, node, Run.QUEUES):
         names.setdefault(mine or theirs, []).append(name)
     return [problem("unmovable:restart", ", ".join(vms), reason=reason) for reason, vms in names.items()]
 
 
 def old_keys(local: LocalNode, node: NodeFacts) -> list[Problem]:
-    names = [name for name, _, _ in from_both(local, node, "oldkeys")]
+    names = [name for name, _, _ in from_both(local, node, Run.OLD_KEYS)]
     return [problem("keys:old", ", ".join(names))] if names else []
 
 
 def lost_usb_devices(local: LocalNode, node: NodeFacts) -> list[Problem]:
     return [
         problem("usb:lost", name, node=where.name, reason=reason)
-        for name, mine, theirs in from_both(local, node, "usb")
+        for name, mine, theirs in from_both(local, node, Run.USB)
         for where, reason in ((local.config.me, mine), (local.config.peer, theirs))
         if reason
     ]
@@ -169,7 +171,7 @@ def fences(local: LocalNode, node: NodeFacts) -> list[Problem]:
     """Remarks on fence_timeout. It is asked for only once the peer knows the key: an older one rejects the file."""
     config = local.config
     if config.fence_timeout is None and (config.me.fence or config.peer.fence):
-        known = local.run.read("peer/local/version")
+        known = local.run.read(Run.VERSION.peer)
         return [problem("fences:no_timeout", file=config.file)] if known else []
     waits_for_fencing = node.fence and node.silent_machine and not node.dead
     if config.fence_timeout and waits_for_fencing:

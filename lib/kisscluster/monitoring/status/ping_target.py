@@ -5,6 +5,7 @@ from collections.abc import Collection
 from kisscluster.base.config import Vm
 from kisscluster.base.problem import Problem, problem
 from kisscluster.base.state import system_path
+from kisscluster.base.state_names import Run
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.state_files import LocalNode
 
@@ -19,7 +20,7 @@ def find_inner_ping(local: LocalNode, vms: list[Vm], own: Collection[str] = ()) 
     neighbours = {row[0]: row[3] for row in rows if len(row) == 6 and int(row[2], 16) & 2}
     owners = {mac: f"the guest {vm.name}" for vm in vms for mac in vm.mac}
     for network in ("production", "storage"):
-        if card := local.run.read(f"peer/card/{network}"):
+        if card := local.run.read(Run.PEER_CARD / network):
             owners[card.split()[0]] = "the peer"
     owner = "this node" if config.ping in own else owners.get(neighbours.get(config.ping, ""), "")
     if not owner:

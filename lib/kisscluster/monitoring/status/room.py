@@ -6,6 +6,7 @@ from typing import NamedTuple
 from kisscluster.base.config import Config, Vm
 from kisscluster.base.node_names import ME, PEER
 from kisscluster.base.problem import Problem, problem
+from kisscluster.base.state_names import Flags, Run
 from kisscluster.cluster.decide import memory
 from kisscluster.cluster.decide.facts import NodeFacts
 from kisscluster.cluster.decide.plan import TAKE, WAIT, Action
@@ -65,16 +66,16 @@ def load_of(size: Size, config: Config, vms: list[Vm], running: list[str]) -> Lo
 
 
 def wanted(local: LocalNode, vms: list[Vm]) -> list[Vm]:
-    return [vm for vm in vms if not read_flag(local, f"stopped/{vm.name}").yes]
+    return [vm for vm in vms if not read_flag(local, Flags.STOPPED / vm.name).yes]
 
 
 def loads(local: LocalNode, node: NodeFacts, vms: list[Vm]) -> dict[str, Load]:
     """For ME and PEER, if that node's memory is known. A peer before 0.4 does not report it."""
     run = local.run
-    sizes = {ME: Size.parse(run.read("local/memory"))._replace(total=kernel.memory())}
+    sizes = {ME: Size.parse(run.read(Run.MEMORY))._replace(total=kernel.memory())}
     if not node.missing:
-        sizes[PEER] = Size.parse(run.read("peer/local/memory") or run.read("memory"))
-    running = {ME: run.names("local/running"), PEER: run.names("peer/local/running") if node.alive else []}
+        sizes[PEER] = Size.parse(run.read(Run.MEMORY.peer) or run.read(Run.KEPT_MEMORY))
+    running = {ME: run.names(Run.RUNNING), PEER: run.names(Run.RUNNING.peer) if node.alive else []}
     return {side: load_of(size, local.config, vms, running[side]) for side, size in sizes.items() if size.total}
 
 

@@ -6,6 +6,7 @@ import pytest
 
 from kisscluster.backup.nightly import job_history, jobs
 from kisscluster.base.config import load_vm
+from kisscluster.base.state_names import Var
 from kisscluster.cluster.observe.state_files import LocalNode
 from tests.cli.node import FakeNode
 from tests.cli.situations import call_and_node
@@ -21,7 +22,7 @@ def local(node: FakeNode) -> LocalNode:
 
 
 def record(local: LocalNode, kind: str, days_ago: float, text: str = "") -> None:
-    local.state.write(f"past/{kind}/web1", f"{time.time() - days_ago * DAY:.0f} {text}".rstrip())
+    local.state.write(Var.PAST.folder(kind) / "web1", f"{time.time() - days_ago * DAY:.0f} {text}".rstrip())
 
 
 def test_backup_recorded_with_a_future_date_does_not_count_as_a_success(local: LocalNode) -> None:

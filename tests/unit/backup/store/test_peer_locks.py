@@ -25,7 +25,7 @@ def test_peers_old_restic_lock_may_be_removed_only_if_the_peer_is_dead_or_has_st
     lock = {"time": datetime.fromtimestamp(clock.wall() - 7200, UTC).isoformat(), "hostname": "node2.example", "pid": 9}
     monkeypatch.setattr(own, "run", lambda words: Completed(0, locks[0] if "list" in words else json.dumps(lock), ""))
     assert not own._may_unlock()
-    node.facts({f"{peer_locks.SEEN}/{locks[0]}": str(clock.boottime() - 1900)})
+    node.facts({f"repository-locks/{locks[0]}": str(clock.boottime() - 1900)})
     assert own._may_unlock(), "it was not refreshed for half an hour"
     locks[0] = "b" * 64
     assert not own._may_unlock()

@@ -4,6 +4,7 @@ from typing import Any
 
 import pytest
 
+from kisscluster.base.state_names import Var
 from kisscluster.cluster.commands import kc_failover, kc_quorum
 from kisscluster.cluster.decide.plan import AHEAD, MIRRORED, Action
 from kisscluster.cluster.observe.state_files import LocalNode
@@ -32,7 +33,7 @@ def test_failover_rereads_drbds_state_before_it_marks_or_unmarks_a_disk_as_newer
         local: LocalNode, monkeypatch: pytest.MonkeyPatch, verb: str, mark: bool, line: str) -> None:
     """The disk's state may have changed since kc-heartbeat read it ("New facts only")."""
     if mark:
-        local.state.write("ahead/web1", "")
+        local.state.write(Var.AHEAD / "web1", "")
     set_kernel_state(monkeypatch, line)
     kc_failover.update_marks(call_for(local, monkeypatch), local, Action(verb, "web1", ""), WEB1)
-    assert local.state.has("ahead/web1") == mark
+    assert local.state.has(Var.AHEAD / "web1") == mark

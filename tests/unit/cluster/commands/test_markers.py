@@ -2,6 +2,8 @@
 
 import pytest
 
+from kisscluster.base.state_names import Var
+from kisscluster.base.state_types import RunFile
 from kisscluster.cluster.commands import markers
 from kisscluster.cluster.decide.facts import Links
 from kisscluster.cluster.observe.state_files import LocalNode
@@ -17,6 +19,6 @@ def test_disk_is_not_left_marked_as_newer_if_it_reconnected_while_the_mark_was_w
     facts = {"drbd/web1": line, "peer/drbd/web1": "WFConnection Secondary/Unknown UpToDate/DUnknown r",
              "peer/yields/web1": "", "alive": "100.000", "links": str(Links())}
     for name, value in facts.items():
-        local.run.write(name, value)
+        local.run.write(RunFile(name), value)
     set_kernel_state(monkeypatch, line)
-    assert markers.mark_ahead(call_for(local, monkeypatch), local, WEB1) == local.state.has("ahead/web1") == stays
+    assert markers.mark_ahead(call_for(local, monkeypatch), local, WEB1) == local.state.has(Var.AHEAD / "web1") == stays

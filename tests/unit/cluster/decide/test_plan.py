@@ -23,7 +23,7 @@ HUNG = {"hung": ("web1",), "unable": True}
 
 def verbs(facts: NodeFacts, guest: VmFacts) -> list[str]:
     actions = plan(decide(facts), facts, [guest], max_freeze=6)
-    return [f"{action.verb} {action.mark.rpartition('/')[2]}".strip() for action in actions]
+    return [f"{action.verb} {(action.mark or '').rpartition('/')[2]}".strip() for action in actions]
 
 
 @pytest.mark.parametrize(("facts", "guest", "expected"), [

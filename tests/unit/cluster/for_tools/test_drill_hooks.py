@@ -6,19 +6,19 @@ from pathlib import Path
 from unittest.mock import Mock
 
 from kisscluster.base.state import State
+from kisscluster.base.state_names import Var
 from kisscluster.cluster.commands.kc_failover import plan_guests
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.plan import LEAVE, START, STOP, Action
 from kisscluster.cluster.decide.quorum import decide
 from kisscluster.cluster.for_tools.drill_hooks import DRILL_GUEST
-from kisscluster.drill.api import NOTE
 from tests.unit.facts import APART, DEAD, EVEN, PEER_PRIMARY, PRIMARY, copy, node, vm
 
 
 def plan_in_drill(folder: Path, facts: NodeFacts, guest: VmFacts) -> list[Action]:
     """The drill's guest comes first: it must not change the plan of the real guest, which has the same facts."""
     local = Mock(state=State(str(folder)), config=Mock(deadtime=3))
-    local.state.write(NOTE, "begins")
+    local.state.write(Var.DRILL, "begins")
     return plan_guests(local, decide(facts), facts, [guest._replace(name=DRILL_GUEST), guest])
 
 

@@ -4,6 +4,7 @@ import pytest
 
 from kisscluster.base import clock
 from kisscluster.base.exits import Failure
+from kisscluster.base.state_names import Var
 from kisscluster.cluster.for_tools import snapshots
 from tests.unit import facts as f
 from tests.unit.files_node import FilesNode
@@ -14,9 +15,9 @@ def test_snapshot_is_shown_with_its_size_and_is_unusable_once_its_service_has_en
         return snapshots.summary(snapshots.read(node1.run, node1.local.state, "web1"))
 
     assert shown() == {}
-    node1.local.state.write("snapshot/web1", f"{clock.wall():.0f} kept /var/tmp")
+    node1.local.state.write(Var.SNAPSHOT / "web1", f"{clock.wall():.0f} kept /var/tmp")
     node1.facts({"snapshot/web1": str((1 << 20) + 1)})
-    with node1.run.lock(snapshots.lock("web1")):
+    with node1.run.lock("lock/web1:snapshot"):
         assert (shown()["mib"], shown()["void"]) == (2, "")
     assert shown()["void"]
 

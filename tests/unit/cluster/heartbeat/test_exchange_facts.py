@@ -84,10 +84,10 @@ def test_release_of_a_disk_is_withdrawn_if_it_is_marked_as_newer_at_the_same_mom
     """kc-fence-peer writes `ahead` between the first check and the write of `yields` ("Mark first, check second")."""
     write = node.run.write
 
-    def slow(name: str, text: str, durable: bool = False) -> bool:
+    def slow(name: str, text: str) -> bool:
         if name == "yields/web1":
             node.state.write("ahead/web1", "")
-        return write(name, text, durable)
+        return write(name, text)
     node.kernel["web1"] = APART
     monkeypatch.setattr(node.run, "write", slow)
     for _ in range(3):
@@ -135,10 +135,10 @@ def test_heartbeat_does_not_renew_its_timestamp_if_a_state_file_could_not_be_wri
     """/run is full for a moment. The old `links` must not look current."""
     write = State.write
 
-    def full(state: State, name: str, text: str, durable: bool = False) -> bool:
+    def full(state: State, name: str, text: str) -> bool:
         if name == "links":
             raise OSError(28, "No space left on device")
-        return write(state, name, text, durable)
+        return write(state, name, text)
     alive = node.run.read("alive")
     monkeypatch.setattr(State, "write", full)
     node.now += 10

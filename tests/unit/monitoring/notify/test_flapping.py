@@ -9,6 +9,7 @@ import pytest
 from kisscluster.base.alarm_catalogue import Level
 from kisscluster.base.cli import Call
 from kisscluster.base.run import Completed
+from kisscluster.base.state_names import Run
 from kisscluster.cluster.decide.facts import NodeFacts
 from kisscluster.monitoring.notify import flapping, link_counters
 from kisscluster.monitoring.notify.alarms import Alarm
@@ -36,7 +37,7 @@ class Watcher:
         """One run of kc-notify. Returns the problem that it publishes."""
         series = flapping.count(self.call, self.local, mock.Mock(node=facts), {one.key: one for one in alarms})
         flapping.publish(self.call, self.local, series, {reported})
-        return self.local.run.read("local/wrong/restless") or ""
+        return self.local.run.read(Run.WRONG / "restless") or ""
 
 
 @pytest.fixture

@@ -5,6 +5,8 @@ from pathlib import Path
 import pytest
 
 from kisscluster.base.node_names import PEER
+from kisscluster.base.state_names import Run
+from kisscluster.base.state_types import RunFile
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.monitoring.status.hung_disks import find_hung, waiting_guests
 from tests.unit.facts import DEAD, node
@@ -18,7 +20,7 @@ def local(tmp_path: Path) -> LocalNode:
     """web1 runs here, and web2 on the peer."""
     found = local_node(tmp_path)
     for name in ("local/running/web1", "peer/local/running/web2"):
-        found.run.write(name, "")
+        found.run.write(RunFile(name), "")
     return found
 
 
@@ -28,15 +30,15 @@ def test_guest_is_shown_as_waiting_for_a_hung_disk_only_if_it_runs_on_that_disks
 
 
 def test_hung_disk_is_reported_with_its_guests_and_the_time_until_the_node_resets_itself(local: LocalNode) -> None:
-    local.run.write("hung/web1", "sda")
+    local.run.write(Run.HUNG / "web1", "sda")
     [found] = find_hung(local, node(me=HUNG))
     assert (found.about, found.there) == ("node1", "")
     assert "disk sda hangs; waiting guests: web1; this node resets itself when that has lasted 120 s" in found.text
 
 
 def test_peers_reason_for_not_resetting_itself_is_shown_from_this_nodes_point_of_view(local: LocalNode) -> None:
-    local.run.write("peer/local/hung/web2", "sdb")
-    local.run.write("peer/local/noreset", "the peer could not take over")
+    local.run.write(Run.SENT_HUNG.peer / "web2", "sdb")
+    local.run.write(Run.SENT_NO_RESET.peer, "the peer could not take over")
     [found] = find_hung(local, node(peer=HUNG))
     assert (found.about, found.there) == ("node2", PEER)
     assert found.text.endswith("the peer does not reset itself as long as this node could not take over")

@@ -22,8 +22,8 @@ from kisscluster.cluster.commands.flags import clear_failure, renew_generation, 
 from kisscluster.cluster.commands.markers import claim
 from kisscluster.cluster.commands.stopping import power_off, stop_duration, wait_until_stopped
 from kisscluster.cluster.decide.operator_flags import NOT_BEGUN, Flag
-from kisscluster.cluster.decide.promote import CLAIM, DONE, GO, GO_ALONE, STALE_COPY, verdict
-from kisscluster.cluster.for_tools.overwrite_rules import objection
+from kisscluster.cluster.decide.promote import Promotion, verdict
+from kisscluster.cluster.for_tools.overwrite_rules import refusal
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.state_files import UNKNOWN, LocalNode, facts_of, read_flag
 
@@ -93,7 +93,7 @@ def prepare(call: Call, local: LocalNode, vm: Vm, command: str, now: bool) -> No
 
 def check_allowed(local: LocalNode, vm: Vm) -> None:
     node, facts = facts_of(local, vm)
-    if why := objection(node, facts):
+    if why := refusal(node, facts):
         temporary = node.stale or facts.moving or facts.rewriting
         raise Failure(Exit.AGAIN if temporary else Exit.UNSAFE, f"{vm.name}: {local.config.names.put(why)}")
 
@@ -153,20 +153,20 @@ def promote_disk(call: Call, local: LocalNode, vm: Vm) -> None:
             node, facts = facts_of(local, vm)
             found = verdict(node, facts._replace(unfinished=""))
             why, status = found.reason, drbd.REFUSED
-            if found.kind == DONE:  # left primary by a killed command
+            if found.kind == Promotion.DONE:  # left primary by a killed command
                 status = drbd.REFUSED if demote(call, vm.name, end).status else 0
                 why = "its disk is still in use on this node"
-            elif found.kind in (GO, GO_ALONE):
+            elif found.kind in (Promotion.GO, Promotion.GO_ALONE):
                 before = call.runner.timeout
                 call.runner.timeout = PROMOTE_TIMEOUT
-                status = promote_once(call, local, vm, found.kind == GO_ALONE)
+                status = promote_once(call, local, vm, found.kind == Promotion.GO_ALONE)
                 call.runner.timeout = before
                 if status == 0:
                     call.remove(local.run, Run.CLAIM / vm.name)
                     return
-            elif found.kind == CLAIM:
+            elif found.kind == Promotion.CLAIM:
                 claim(call, local, vm)
-            may_succeed_later = found.kind != STALE_COPY and status in (0, drbd.REFUSED, Exit.AGAIN)
+            may_succeed_later = found.kind != Promotion.STALE_COPY and status in (0, drbd.REFUSED, Exit.AGAIN)
             if not may_succeed_later or clock.monotonic() > end:
                 raise Failure(Exit.UNSAFE, f"{vm.name}: nothing was changed: {local.config.names.put(why)}")
             clock.sleep(POLL_INTERVAL)

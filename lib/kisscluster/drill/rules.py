@@ -4,7 +4,7 @@ from typing import NamedTuple
 
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.cluster.decide.facts import STEADY, NodeFacts, VmFacts
-from kisscluster.cluster.decide.quorum import ALL, decide, link_faults
+from kisscluster.cluster.decide.quorum import Share, decide, link_faults
 
 # The steps of a failover, in their order
 DETECTION, VOTES, FENCING, PROMOTION = "detection", "votes", "fencing", "promotion"
@@ -115,7 +115,7 @@ def _before_promotion(seen: Sight) -> Stuck:
         return Stuck(FENCING, f"the fence command on this node ended with {seen.fence_status}", error=True)
     if decision.fence:
         return Stuck(FENCING, "kc-fence.service on this node did not start, or the fence command did not end")
-    if decision.kind != ALL:
+    if decision.kind != Share.ALL:
         return Stuck(VOTES, decision.reason)
     if seen.pending:
         return Stuck(PROMOTION, seen.pending, error=True)

@@ -21,7 +21,7 @@ NUMBERS |= {"hostaddr": ("devnum", 10)}  # QEMU's property: its file in sysfs, a
 SELECTORS = (*NUMBERS, "hostport", "hostdevice")
 
 
-def obstacle(vm: Vm, fatal: bool = False) -> Finding:
+def refusal(vm: Vm, fatal: bool = False) -> Finding:
     """Why the guest would run here without one of its USB devices, or (`fatal`) would not start."""
     for wanted in _wanted(vm.extra):
         is_opened_at_start = "hostdevice" in wanted or wanted.keys() == {"hostbus", "hostaddr"}

@@ -39,7 +39,7 @@ def refusal(source: Source) -> str:
 
 def file_refusal(source: Source) -> str:
     """The part of `refusal` that needs no qemu-img."""
-    return next(filter(None, _objections(source)), "")
+    return next(filter(None, _refusals(source)), "")
 
 
 def max_file_size(size: int) -> int:
@@ -67,7 +67,7 @@ def raw_device(file: File) -> str:
     return f"maps a device of the old host (RDM), and holds no data: {remedy}"
 
 
-def _objections(source: Source) -> Iterator[str]:
+def _refusals(source: Source) -> Iterator[str]:
     """The most basic cause comes first."""
     top = source.top
     yield _unusable(top, "it")

@@ -18,7 +18,7 @@ from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import DEADLINE_AGE, LocalNode, facts_of_all, read_own_flag
 from kisscluster.power import nut, rules, ups_status
 from kisscluster.power.api import power_on, read_report
-from kisscluster.power.rules import Facts, Report, Step
+from kisscluster.power.rules import Facts, Reaction, Report, Step
 from kisscluster.power.ups_status import Ups, Upsmon
 
 OURS = "battery"  # the text of a standby flag that kc-power has set
@@ -98,7 +98,7 @@ def observe(call: Call, local: LocalNode, ups: Ups) -> Facts:
     me = periodic_report(call, ups, peer)
     me = me._replace(wakes=record_wake(call, local, me, node), room=False)
     vms: list[VmFacts] = []
-    obstacle, too_slow = "", False
+    refusal, too_slow = "", False
     if me.cut or peer.cut:
         # imported late: this command runs every ten seconds, and cuts are rare
         from kisscluster.cluster.commands.migrate_queue import running_here
@@ -113,7 +113,7 @@ def observe(call: Call, local: LocalNode, ups: Ups) -> Facts:
         unreadable = running - {vm.name for vm in vms}
         with_more_queues = running & set(call.run.names(Run.QUEUES))  # than the peer's QEMU would have
         stuck = unreadable | with_more_queues
-        obstacle = f"{min(stuck)}: it cannot be live-migrated" if stuck else "".join(errors[:1])
+        refusal = f"{min(stuck)}: it cannot be live-migrated" if stuck else "".join(errors[:1])
         seconds = [guest.seconds for guest in migrants(local, running_here(local, guests))]
         # without a runtime, only each single migration has a limit
         needed = sum(seconds) if ups.runtime else max(seconds, default=0.0)
@@ -128,7 +128,7 @@ def observe(call: Call, local: LocalNode, ups: Ups) -> Facts:
         delay=config.battery_delay,
         second=config.second,
         our_standby=is_our_standby(local),
-        obstacle=obstacle,
+        refusal=refusal,
         words=ups.words,
         too_slow=too_slow,
     )
@@ -198,18 +198,18 @@ def shut_down(call: Call) -> None:
 
 def act(call: Call, local: LocalNode, step: Step) -> str:
     """Return why upsmon or the peer's power_on failed, or ""."""
-    if step.action in (rules.STANDBY, rules.RESUME):
-        on = step.action == rules.STANDBY
+    if step.action in (Reaction.STANDBY, Reaction.RESUME):
+        on = step.action == Reaction.STANDBY
         set_flag(call, local, Flags.STANDBY, on, OURS if on else "")
         retry_migrations(call, local)
-    elif step.action == rules.POWER_OFF:
+    elif step.action == Reaction.POWER_OFF:
         systemctl(call, "poweroff")
-    elif step.action == rules.SHUT_DOWN:
+    elif step.action == Reaction.SHUT_DOWN:
         shut_down(call)
-    elif step.action == rules.FORCE:
+    elif step.action == Reaction.FORCE:
         done = call.runner.do("upsmon", "-c", "fsd")
         return f"upsmon -c fsd: {done.message}" if done.status else ""
-    elif step.action == rules.WAKE:
+    elif step.action == Reaction.WAKE:
         return power_on(call, local.config, call.timeout)
     return ""
 
@@ -230,7 +230,7 @@ def forget(call: Call, local: LocalNode) -> int:
     for note in (Var.POWER_HOLD, Var.POWER_WAKE):
         call.remove(call.state, note)
     reason = f"the last SHUTDOWNCMD in {nut.UPSMON_CONF}, if any, does not call kc-power"
-    call.answer(power="none", action=rules.NOTHING, reason=reason, status="")
+    call.answer(power="none", action=Reaction.NOTHING, reason=reason, status="")
     return Exit.NO
 
 
@@ -253,7 +253,7 @@ def run_once(call: Call) -> int:
     call.write_or_remove(call.run, Run.UPS_UNMONITORED, as_value(unmonitored))
     call.write_or_remove(call.run, Run.UPS_ALARM, as_value(ups.alarm) if "alarm" in facts.me.faults else "")
     error = error or ups.mistake
-    action = "" if step.action == rules.NOTHING else step.action
+    action = "" if step.action == Reaction.NOTHING else step.action
     log_change(call, facts.me.state, action, step.reason, error, f"the UPS reports {status}" if facts.me.faults else "")
     reason = call.named(error or step.reason or unmonitored)
     call.answer(power=facts.me.state, action=step.action, reason=reason, status=status)
@@ -292,7 +292,7 @@ def answer_upsmon(call: Call) -> int:
         ups = None
     if ups is None:
         if not call.dry:
-            call.syslog(f"{SENTENCES[rules.LOW]}: {rules.SHUT_DOWN}: upsmon asks for it")
+            call.syslog(f"{SENTENCES[rules.LOW]}: {Reaction.SHUT_DOWN}: upsmon asks for it")
         shut_down(call)
         return Exit.OK
     if not call.dry:

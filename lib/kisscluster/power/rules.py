@@ -1,5 +1,6 @@
 """Decide what a node does about a power cut. See docs/power.md."""
 
+from enum import StrEnum
 from typing import NamedTuple
 
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
@@ -7,8 +8,6 @@ from kisscluster.cluster.decide.migrate import refusal
 
 MAINS, BATTERY, LOW, UNKNOWN = STATES = ("mains", "battery", "low", "unknown")
 PRIMARY, SECONDARY = "primary", "secondary"  # as in upsmon.conf(5): the primary has the UPS's cable
-NOTHING, STANDBY, RESUME, POWER_OFF, SHUT_DOWN, WAKE = "nothing", "standby", "resume", "poweroff", "shutdown", "wake"
-FORCE = "force"
 FAULTS = ("worn", "weak", "alarm", "overload", "off", "discharging")  # of the UPS: see ups_status.faults
 OFF_DELAY = 20.0  # seconds from the command until a UPS cuts its outlets, if it reports none: NUT's default
 MARGIN = 10.0  # seconds added to that delay
@@ -19,6 +18,16 @@ NODE_STOP = 30.0  # seconds from the end of the last guest to that of the node
 BLIND_MIGRATIONS = 300.0  # seconds for migrations on a battery of unknown runtime
 QUICK_MIGRATIONS = 30.0  # seconds; a migration that short is no slower than a shutdown
 PEER_DELAY = 15.0  # seconds until the peer has reported a cut that hits both nodes: kc-power.timer, and a margin
+
+
+class Reaction(StrEnum):
+    NOTHING = "nothing"
+    STANDBY = "standby"
+    RESUME = "resume"
+    POWER_OFF = "poweroff"
+    SHUT_DOWN = "shutdown"
+    WAKE = "wake"
+    FORCE = "force"
 
 
 class Report(NamedTuple):
@@ -71,13 +80,13 @@ class Facts(NamedTuple):
     delay: float  # battery_delay
     second: bool  # the second node in kisscluster.conf
     our_standby: bool  # kc-power has set it, and no administrator
-    obstacle: str = ""  # one that `vms` does not show
+    refusal: str = ""  # one that `vms` does not show
     words: frozenset[str] = frozenset()  # of ups.status, which is all that upsmon reads
     too_slow: bool = False  # the battery would not outlast the migrations of all guests
 
 
 class Step(NamedTuple):
-    action: str
+    action: Reaction
     reason: str
 
 
@@ -125,46 +134,48 @@ def decide(facts: Facts) -> Step:
         return _at_low_battery(facts)
     if me.lost_on_battery and not facts.words:
         late = facts.lasted >= DEADTIME + UPSMON_LIMIT
-        return Step(SHUT_DOWN, "it was on battery, and upsmon has not reacted") if late else Step(NOTHING, "")
+        if late:
+            return Step(Reaction.SHUT_DOWN, "it was on battery, and upsmon has not reacted")
+        return Step(Reaction.NOTHING, "")
     if node.stale or node.me.leaving:
-        return Step(NOTHING, "")
+        return Step(Reaction.NOTHING, "")
     if me.state == BATTERY:
         return _on_battery(facts)
     if facts.our_standby:
-        return Step(RESUME, "this node is not on battery any more")
+        return Step(Reaction.RESUME, "this node is not on battery any more")
     may_wake = me.wakes and not node.maintenance
     if may_wake and not node.alive and is_back(me.state, facts.lasted, facts.off_delay):
-        return Step(WAKE, "the power is back, and the peer is silent")
-    return Step(NOTHING, "")
+        return Step(Reaction.WAKE, "the power is back, and the peer is silent")
+    return Step(Reaction.NOTHING, "")
 
 
 def _at_low_battery(facts: Facts) -> Step:
     if facts.lasted >= UPSMON_LIMIT:
-        return Step(SHUT_DOWN, "upsmon has not reacted")
+        return Step(Reaction.SHUT_DOWN, "upsmon has not reacted")
     # Only a shutdown through the primary's upsmon reaches other machines, and makes the UPS cut its outlets
     upsmon_sees_no_need = "OB" in facts.words and not facts.words & {"LB", "FSD"}
     if facts.me.role == PRIMARY and upsmon_sees_no_need:
-        return Step(FORCE, "less is left than battery.runtime.low or battery.charge.low")
-    return Step(NOTHING, "")
+        return Step(Reaction.FORCE, "less is left than battery.runtime.low or battery.charge.low")
+    return Step(Reaction.NOTHING, "")
 
 
 def _on_battery(facts: Facts) -> Step:
     node = facts.node
     peer_may_follow = facts.peer.state == MAINS and facts.lasted < PEER_DELAY
     if facts.lasted < facts.delay or peer_may_follow:
-        return Step(NOTHING, "")
+        return Step(Reaction.NOTHING, "")
     if why := _no_gain(facts):
-        return Step(RESUME if facts.our_standby else NOTHING, why)
+        return Step(Reaction.RESUME if facts.our_standby else Reaction.NOTHING, why)
     if node.maintenance:
-        return Step(NOTHING, "maintenance is on")
-    if why := _obstacle(facts):  # in standby, this node could not take over after a second fault
-        return Step(RESUME if facts.our_standby else NOTHING, why)
+        return Step(Reaction.NOTHING, "maintenance is on")
+    if why := _standby_refusal(facts):  # in standby, this node could not take over after a second fault
+        return Step(Reaction.RESUME if facts.our_standby else Reaction.NOTHING, why)
     if not node.me.standby:
-        return Step(STANDBY, f"battery_delay ({facts.delay:g} s) has passed")
+        return Step(Reaction.STANDBY, f"battery_delay ({facts.delay:g} s) has passed")
     # With a UPS of its own it stays on: that keeps the second copies, and costs the peer's battery nothing
     if _saves_battery(facts) and all(map(_has_left, facts.vms)):
-        return Step(POWER_OFF, "all guests have left, and the peer needs the battery")
-    return Step(NOTHING, "")
+        return Step(Reaction.POWER_OFF, "all guests have left, and the peer needs the battery")
+    return Step(Reaction.NOTHING, "")
 
 
 def _saves_battery(facts: Facts) -> bool:
@@ -183,7 +194,7 @@ def _no_gain(facts: Facts) -> str:
     return "" if facts.peer.state == MAINS else "the peer has no mains power either"
 
 
-def _obstacle(facts: Facts) -> str:
+def _standby_refusal(facts: Facts) -> str:
     """Why not every guest can run on the peer without a restart, or ""."""
     node = facts.node
     if not node.peer.fit:
@@ -201,7 +212,7 @@ def _obstacle(facts: Facts) -> str:
             why = "it cannot be live-migrated" if vm.me.stays else refusal(node, vm)
             if why:
                 return f"{vm.name}: {why}"
-    return facts.obstacle
+    return facts.refusal
 
 
 def _has_left(vm: VmFacts) -> bool:

@@ -1,13 +1,20 @@
 """The choices between a guest's two copies that only an administrator can make, and what each one loses."""
 
+from enum import StrEnum
 from typing import NamedTuple
 
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.monitoring.api import vm_problems
 
-SPLIT, OLDER, STALE = "split", "older", "stale"
-KINDS = {"split:both": SPLIT, "split:disputed": OLDER}  # by the key in the catalogue
-KINDS |= dict.fromkeys(("down:old_copy", "down:newest_failed", "frozen:old_copy"), STALE)
+
+class Dispute(StrEnum):
+    SPLIT = "split"  # both copies were written to
+    OLDER = "older"  # DRBD takes the copy that continued alone for the older one
+    STALE = "stale"  # this copy may lack what the peer wrote
+
+
+KINDS = {"split:both": Dispute.SPLIT, "split:disputed": Dispute.OLDER}  # by the key in the catalogue
+KINDS |= dict.fromkeys(("down:old_copy", "down:newest_failed", "frozen:old_copy"), Dispute.STALE)
 FORCED = ("Outdated", "Inconsistent")
 
 
@@ -36,13 +43,13 @@ def question(node: NodeFacts, vm: VmFacts) -> str:
     return next((KINDS[item.key] for item in vm_problems(node, vm, "") if item.key in KINDS), "")
 
 
-def objection(kind: str, node: NodeFacts, vm: VmFacts, keep_mine: bool) -> str:
+def refusal(kind: Dispute, node: NodeFacts, vm: VmFacts, keep_mine: bool) -> str:
     """Why the chosen copy cannot be kept, if so."""
-    if kind == STALE and not keep_mine:
+    if kind == Dispute.STALE and not keep_mine:
         return "to keep the peer's copy, just switch it on"
-    if kind in (SPLIT, OLDER) and not node.alive:
+    if kind in (Dispute.SPLIT, Dispute.OLDER) and not node.alive:
         return "both nodes must be on for that"
-    if kind == OLDER and keep_mine == vm.me.ahead:
+    if kind == Dispute.OLDER and keep_mine == vm.me.ahead:
         return "DRBD knows the other copy as the newer one: only that can stay"
     return ""
 
@@ -52,16 +59,17 @@ def must_force(vm: VmFacts) -> bool:
     return vm.me.disk in FORCED
 
 
-def describe_copies(name: str, kind: str, sides: tuple[Side, Side], alive: bool) -> list[str]:
+def describe_copies(name: str, kind: Dispute, sides: tuple[Side, Side], alive: bool) -> list[str]:
     """Describe both copies and the commands to choose from. This node comes first; `alive` is about the peer."""
     me, other = sides
     heads = {
-        SPLIT: "both copies were written to while the nodes did not reach each other",
-        OLDER: f"{me.node if me.mib else other.node} continued alone, but DRBD reports its copy as the older one",
-        STALE: f"the copy here may lack what {other.node} wrote{f' since {me.since}' if me.since else ' last'}",
+        Dispute.SPLIT: "both copies were written to while the nodes did not reach each other",
+        Dispute.OLDER: f"{me.node if me.mib else other.node} continued alone, "
+        "but DRBD reports its copy as the older one",
+        Dispute.STALE: f"the copy here may lack what {other.node} wrote{f' since {me.since}' if me.since else ' last'}",
     }
     out = [f"{name}: {heads[kind]}"]
-    if kind == STALE:
+    if kind == Dispute.STALE:
         out.append(f"  {'Repair the disk of' if alive else 'Switch on'} {other.node}, and nothing is lost.")
         out.append(f"  Or lose what it wrote alone, and start {name} here:")
         return [*out, f"    kc-resolve {name} --keep {me.node}"]

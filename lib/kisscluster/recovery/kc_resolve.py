@@ -23,7 +23,7 @@ from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, changed_at, facts_of_all
-from kisscluster.recovery.choices import SPLIT, STALE, Side, describe_copies, must_force, objection, question
+from kisscluster.recovery.choices import Dispute, Side, describe_copies, must_force, question, refusal
 from kisscluster.toolkit.peer_ssh import ask_peer
 
 TRIES = 3
@@ -35,7 +35,7 @@ class Case(NamedTuple):
     vm: Vm
     node: NodeFacts
     facts: VmFacts
-    kind: str
+    kind: Dispute
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -58,7 +58,7 @@ def cases(call: Call, local: LocalNode) -> list[Case]:
         called_by_peer = call.options.here and call.options.keep
         is_apart = node.alive and not facts.connected
         if not kind and called_by_peer and is_apart:
-            kind = SPLIT  # this node may not have noticed the split brain
+            kind = Dispute.SPLIT  # this node may not have noticed the split brain
         out.append(Case(vm, node, facts, kind))
     return [case for case in out if case.kind]
 
@@ -166,13 +166,13 @@ def apply_choice(call: Call, local: LocalNode, found: list[Case]) -> int:
     me, other = local.config.me.name, local.config.peer
     mine = call.options.keep == me
     for case in found:
-        if why := objection(case.kind, case.node, case.facts, mine):
+        if why := refusal(case.kind, case.node, case.facts, mine):
             raise Failure(Exit.UNSAFE, f"{case.vm.name}: {why}")
     names = [case.vm.name for case in found]
     if not (call.options.yes or call.dry):
         confirm(f"{', '.join(names)}: what {other.name if mine else me} wrote alone will be lost")
     for case in found:
-        if case.kind == STALE:
+        if case.kind == Dispute.STALE:
             accept_loss(call, local, case)
         elif mine:
             offer_copy(call, local, case.vm)
@@ -181,7 +181,7 @@ def apply_choice(call: Call, local: LocalNode, found: list[Case]) -> int:
     call.wake("failover")
     if not call.options.here:
         call.note_typed()
-    both = [case.vm.name for case in found if case.kind != STALE]
+    both = [case.vm.name for case in found if case.kind != Dispute.STALE]
     if both and not (call.options.here or call.dry):
         args = ["--yes", "--keep", call.options.keep, *both]
         ended = there(call, local, *args)

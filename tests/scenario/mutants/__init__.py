@@ -19,11 +19,11 @@ from typing import Any
 from kisscluster.base.state_names import Run, Var
 from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.decide.facts import GONE, LOST, NEW, STEADY, Copy, Links, NodeFacts
-from kisscluster.cluster.decide.fence_peer import REFUSED, STONITHED, UNREACHABLE, WAIT
+from kisscluster.cluster.decide.fence_peer import DrbdAnswer, Step
 from kisscluster.cluster.decide.operator_flags import Flag
-from kisscluster.cluster.decide.plan import LEAVE, STOP
-from kisscluster.cluster.decide.promote import CLAIM, GO, GO_ALONE
-from kisscluster.cluster.decide.quorum import NONE
+from kisscluster.cluster.decide.plan import Verb
+from kisscluster.cluster.decide.promote import Promotion
+from kisscluster.cluster.decide.quorum import Share
 from kisscluster.cluster.decide.safety_rules import may_go_alone
 from kisscluster.cluster.observe.state_files import LocalNode
 
@@ -142,7 +142,7 @@ MUTANTS = [
         "cluster.heartbeat.liveness.Liveness.trace": becomes(lambda heart, now: heart.alive(now) or heart.drbd_connected)}),
     Mutant("03-no-quorum-stops-guests", "without quorum guests are stopped", {
         "cluster.decide.quorum.decide": answers(lambda found, _: (
-            found if found.quorum or found.stale else found._replace(kind=NONE))),
+            found if found.quorum or found.stale else found._replace(kind=Share.NONE))),
         "cluster.decide.safety_rules.may_give_up": becomes(lambda node, vm: not node.alive or (vm.me.same and node.peer.fit))}),
     Mutant("04-lost-is-gone", "a LAN that is lost for a moment counts as gone", {
         "cluster.heartbeat.liveness.Liveness.lan": answers(lambda lan, *_: GONE if lan == LOST else lan)}),
@@ -170,8 +170,8 @@ MUTANTS = [
     Mutant("15-old-reports-count", "a report from before the event counts", {
         "cluster.heartbeat.liveness.Liveness.knows": becomes(lambda heart, vm: heart.peer_boot != "")}),
     Mutant("16-promotion-waits-in-the-kernel", "drbdadm primary is called and its handler waits", {
-        "cluster.decide.promote.verdict": answers(lambda found, *_: found._replace(kind=GO) if found.kind == CLAIM else found),
-        "cluster.decide.fence_peer.answer": answers(lambda code, *_: WAIT if code == REFUSED else code)}),
+        "cluster.decide.promote.verdict": answers(lambda found, *_: found._replace(kind=Promotion.GO) if found.kind == Promotion.CLAIM else found),
+        "cluster.decide.fence_peer.answer": answers(lambda code, *_: Step.WAIT if code == DrbdAnswer.REFUSED else code)}),
     Mutant("17-the-newest-copy-is-outdated", "a copy is outdated only because the peer is primary", {
         "cluster.decide.safety_rules.outdate_refusal": hears(lambda node, vm: (
             node, vm._replace(me=vm.me._replace(ahead=False, yields=True))))}),
@@ -179,7 +179,7 @@ MUTANTS = [
         "cluster.decide.plan.plan": hears(lambda decision, node, vms, patience: (decision, node, vms, 1e9))}),
     Mutant("19-ahead-needs-no-claim", "a node that is ahead starts without a new report from its living peer", {
         "cluster.decide.promote._disconnected": answers(lambda found, node, vm, _: (
-            found._replace(kind=GO_ALONE) if found.kind == CLAIM and may_go_alone(node, vm) else found))}),
+            found._replace(kind=Promotion.GO_ALONE) if found.kind == Promotion.CLAIM and may_go_alone(node, vm) else found))}),
     Mutant("20-yield-to-a-failed-disk", "a node yields to a primary whose disk has failed, and is not ahead of it", {
         "cluster.decide.sync_marks.next_yields": hears(lambda before, me, peer, known, gives_way: (
             before, me, peer._replace(drbd=peer.drbd and peer.drbd._replace(disk="UpToDate")), known, gives_way)),
@@ -206,7 +206,7 @@ MUTANTS = [
     Mutant("30-outdate-without-disconnecting", "outdate without disconnecting first, its exit status believed", {
         "cluster.act.drbd.outdate": becomes(lambda runner, name: runner.do("drbdadm", "outdate", name).status == 0)}),
     Mutant("31-seven-for-a-consistent-copy", "a copy that is only Consistent is promoted by a death", {
-        "cluster.decide.fence_peer.permission": answers(lambda code, *_: STONITHED if code == UNREACHABLE else code),
+        "cluster.decide.fence_peer.permission": answers(lambda code, *_: DrbdAnswer.STONITHED if code == DrbdAnswer.UNREACHABLE else code),
         "cluster.decide.safety_rules.by_death": becomes(lambda node, vm: node.dead and not vm.me.yields)}),
     Mutant("32-a-deaf-guest-is-never-stopped", "a stop waits for ever if the guest ignores the power button", {
         "cluster.commands.kc_vm_stop.shutdown_timeout": becomes(lambda call, vm: 1e9)}),
@@ -217,7 +217,7 @@ MUTANTS = [
         "cluster.decide.safety_rules.may_give_up": becomes(lambda node, vm: vm.connected and node.alive and node.peer.fit)}),
     Mutant("35-shut-down-instead-of-moved", "a guest that must leave is shut down, though it could migrate", {
         "cluster.decide.plan.how_to_move": answers(lambda how, decision, *_: (
-            STOP if how == LEAVE else how))}),
+            Verb.STOP if how == Verb.LEAVE else how))}),
     Mutant("36-the-mark-of-a-killed-program-stays", "ahead stays if its writer is killed before the second check", {
         "cluster.decide.safety_rules.both_ahead": NO}),
     Mutant("37-the-last-good-copy-is-not-marked", "the last good copy is not marked when the peer's disk fails", {

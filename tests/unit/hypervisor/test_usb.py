@@ -27,27 +27,27 @@ def dongle(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return file
 
 
-def obstacle(selectors: str) -> str:
+def refusal(selectors: str) -> str:
     """QEMU cannot start without a device that is named by its address or its file."""
     vm = VM._replace(extra=f"-device usb-tablet -device usb-host,{selectors},id=dongle")
     fatal = "hostaddr" in selectors or "hostdevice" in selectors
-    assert not usb.obstacle(vm, not fatal)
-    return usb.obstacle(vm, fatal).text
+    assert not usb.refusal(vm, not fatal)
+    return usb.refusal(vm, fatal).text
 
 
 @pytest.mark.parametrize("selectors", ["vendorid=0x0529,productid=0x0001", "vendorid=0X529", "vendorid=1321",
                                        "hostbus=1,hostport=2.1", "hostbus=1,hostaddr=12", f"hostdevice={FILE}"])
 def test_usb_device_is_found_by_qemus_selectors_and_checked_for_permissions(dongle: Path, selectors: str) -> None:
-    assert obstacle(selectors) == ""
+    assert refusal(selectors) == ""
     dongle.chmod(0o664)  # udev's default
-    assert obstacle(selectors) == f"QEMU's user may not open {FILE}"
+    assert refusal(selectors) == f"QEMU's user may not open {FILE}"
 
 
 @pytest.mark.usefixtures("dongle")
 @pytest.mark.parametrize("selectors", ["vendorid=0x0529,productid=0x0002", "vendorid=0529", "hostbus=1,hostport=2",
                                        "hostbus=1,hostaddr=012", "hostdevice=/dev/dongle"])
 def test_usb_device_that_is_not_plugged_in_is_reported(selectors: str) -> None:
-    assert obstacle(selectors) == f"no USB device with {selectors} is plugged in"
+    assert refusal(selectors) == f"no USB device with {selectors} is plugged in"
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="needs root, to give a file away")
@@ -55,4 +55,4 @@ def test_usb_device_of_the_group_kvm_counts_as_usable_by_qemu(dongle: Path, monk
     monkeypatch.setattr(grp, "getgrnam", lambda name: grp.struct_group((name, "x", 104, [])))
     os.chown(dongle, 0, 104)
     dongle.chmod(0o660)
-    assert obstacle("vendorid=0x0529") == ""
+    assert refusal("vendorid=0x0529") == ""

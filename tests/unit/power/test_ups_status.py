@@ -8,7 +8,7 @@ import pytest
 
 from kisscluster.cluster.decide.facts import NodeFacts
 from kisscluster.power import rules
-from kisscluster.power.rules import BATTERY, LOW, MAINS, PRIMARY, SECONDARY, Facts, Report
+from kisscluster.power.rules import BATTERY, LOW, MAINS, PRIMARY, SECONDARY, Facts, Reaction, Report
 from kisscluster.power.ups_status import Ups, Upsmon, faults, obeys, own_state
 
 FLAGS = "OL OB LB HB RB CHRG DISCHRG BYPASS CAL OFF OVER TRIM BOOST FSD ALARM".split()
@@ -33,7 +33,7 @@ def outcome(role: str, readings: list[frozenset[str]], upsmon: Upsmon, peer: Rep
     for flags in readings:
         me = me.updated(own_state(Ups(role, flags), upsmon, me, peer), role, 0.0)
     step = rules.decide(Facts(me, peer, NodeFacts(), [], 3600, 20, 120, False, False, words=readings[-1]))
-    return obeys(me, Ups(role, readings[-1]), upsmon), step.action in (rules.SHUT_DOWN, rules.FORCE)
+    return obeys(me, Ups(role, readings[-1]), upsmon), step.action in (Reaction.SHUT_DOWN, Reaction.FORCE)
 
 
 @pytest.mark.parametrize("role", [PRIMARY, SECONDARY])

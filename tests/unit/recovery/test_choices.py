@@ -5,7 +5,14 @@ from __future__ import annotations
 import pytest
 
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
-from kisscluster.recovery.choices import OLDER, SPLIT, STALE, Side, describe_copies, must_force, objection, question
+from kisscluster.recovery.choices import (
+    Dispute,
+    Side,
+    describe_copies,
+    must_force,
+    question,
+    refusal,
+)
 from tests.unit import facts as f
 from tests.unit.facts import copy, node, vm
 
@@ -14,11 +21,11 @@ OLD_VM = vm(f.OUTDATED, ahead=True)
 
 
 @pytest.mark.parametrize(("facts", "guest", "kind"), [
-    (node(), SPLIT_VM, SPLIT),
-    (node(), vm(f.ALONE, copy(f.ALONE, ahead=True), running=True, ahead=True), SPLIT),
-    (node(), OLD_VM, OLDER),
-    (node(f.DEAD), vm(f.OUTDATED), STALE),
-    (node(f.DEAD), vm(f.CONSISTENT), STALE),
+    (node(), SPLIT_VM, Dispute.SPLIT),
+    (node(), vm(f.ALONE, copy(f.ALONE, ahead=True), running=True, ahead=True), Dispute.SPLIT),
+    (node(), OLD_VM, Dispute.OLDER),
+    (node(f.DEAD), vm(f.OUTDATED), Dispute.STALE),
+    (node(f.DEAD), vm(f.CONSISTENT), Dispute.STALE),
     (node(f.SILENT), vm(f.CONSISTENT), ""),       # it may run there: the peer must first be confirmed off
     (node(), vm(), ""),
 ])
@@ -28,14 +35,15 @@ def test_resolve_distinguishes_a_split_brain_an_older_copy_and_a_stale_copy_whos
 
 
 @pytest.mark.parametrize(("kind", "facts", "guest", "keep_mine", "why"), [
-    (SPLIT, node(), SPLIT_VM, True, ""), (SPLIT, node(), SPLIT_VM, False, ""),
-    (SPLIT, node(f.DEAD), SPLIT_VM, False, "must be on"),    # the only copy at hand is not thrown away
-    (OLDER, node(), OLD_VM, False, ""), (OLDER, node(), OLD_VM, True, "the newer one"),
-    (STALE, node(f.DEAD), vm(f.OUTDATED), True, ""), (STALE, node(f.DEAD), vm(f.OUTDATED), False, "switch it on"),
+    (Dispute.SPLIT, node(), SPLIT_VM, True, ""), (Dispute.SPLIT, node(), SPLIT_VM, False, ""),
+    (Dispute.SPLIT, node(f.DEAD), SPLIT_VM, False, "must be on"),    # the only copy at hand is not thrown away
+    (Dispute.OLDER, node(), OLD_VM, False, ""), (Dispute.OLDER, node(), OLD_VM, True, "the newer one"),
+    (Dispute.STALE, node(f.DEAD), vm(f.OUTDATED), True, ""),
+    (Dispute.STALE, node(f.DEAD), vm(f.OUTDATED), False, "switch it on"),
 ])
 def test_resolve_refuses_an_unsafe_choice_of_the_disk_to_keep(
         kind: str, facts: NodeFacts, guest: VmFacts, keep_mine: bool, why: str) -> None:
-    text = objection(kind, facts, guest, keep_mine)
+    text = refusal(kind, facts, guest, keep_mine)
     assert why in text and bool(why) == bool(text)
 
 
@@ -46,9 +54,9 @@ def test_resolve_forces_the_promotion_only_of_a_disk_in_drbds_state_outdated(lin
 
 def test_resolve_describes_both_nodes_disks_and_the_possible_choices() -> None:
     sides = Side("node1", "2026-12-21 03:12", 120, running=True), Side("node2", "2026-12-21 03:13", 4)
-    text = "\n".join(describe_copies("web1", SPLIT, sides, alive=True))
+    text = "\n".join(describe_copies("web1", Dispute.SPLIT, sides, alive=True))
     assert "node1: has 120 MiB that the other copy lacks, since 2026-12-21 03:12; its guest runs" in text
     assert "node2: has 4 MiB" in text and "--keep node1" in text and "--keep node2" in text
-    text = "\n".join(describe_copies("web1", STALE, (sides[1], Side("node1", reached=False)), alive=False))
+    text = "\n".join(describe_copies("web1", Dispute.STALE, (sides[1], Side("node1", reached=False)), alive=False))
     assert "may lack what node1 wrote since 2026-12-21 03:13" in text
     assert "Switch on node1, and nothing is lost" in text and "--keep node2" in text and "--keep node1" not in text

@@ -91,7 +91,7 @@ def over(node: NodeFacts, vm: VmFacts) -> str:
     return unheard(node) if vm.me.running and vm.primary else "it no longer runs here"
 
 
-def hindrance(node: NodeFacts, vm: VmFacts, disks: dict[str, Drbd], plan: str) -> str:
+def refusal_for_now(node: NodeFacts, vm: VmFacts, disks: dict[str, Drbd], plan: str) -> str:
     """Why the comparison must wait, if so. `disks` covers all guests; `plan` is kc-failover's."""
     if node.maintenance:
         return "maintenance is on"

@@ -59,7 +59,7 @@ class Comparison:
         self.compared, self.copied = compared_before(local, vm.name), 0
         self.begun = False
 
-    def hindrance(self) -> str:
+    def refusal_for_now(self) -> str:
         """Return why the comparison has to wait, or "". Raise Failure if it has to end."""
         node, facts = facts_of(self.local, self.vm)
         why = compare_rules.over(node, facts)
@@ -68,13 +68,13 @@ class Comparison:
         if why:
             result = "not compared to the end" if self.begun else "not compared"
             raise Failure(Exit.AGAIN, f"{self.vm.name}: {result}: {why}")
-        return compare_rules.hindrance(node, facts, kernel.read(), self.call.run.read(Run.PLAN) or "")
+        return compare_rules.refusal_for_now(node, facts, kernel.read(), self.call.run.read(Run.PLAN) or "")
 
     def pause(self, seconds: float) -> None:
         """A pause can take minutes, so keep checking whether the comparison has to end."""
         end = clock.monotonic() + seconds
         while (left := end - clock.monotonic()) > 0:
-            self.hindrance()
+            self.refusal_for_now()
             clock.sleep(min(left, WAIT_INTERVAL))
 
     def minor(self, volume: int) -> int:
@@ -124,13 +124,13 @@ class Comparison:
         ended = Completed(0, "", "") if self.ready else drbd.verify_alg(self.call.runner, name, ALGORITHM)
         if not ended.status:
             ended = drbd.verify(self.call.runner, name, part.volume, part.start, part.end)
-        if ended.status and not self.hindrance():
+        if ended.status and not self.refusal_for_now():
             raise Failure(Exit.UNAVAILABLE, f"{name}: drbdadm: {ended.message}")
         logged = ""
         while kernel.is_verifying(minor):
             clock.sleep(POLL_INTERVAL)
             logged += self.log.read()  # read often: the kernel keeps only the last lines
-            if hindered := hindered or self.hindrance():
+            if hindered := hindered or self.refusal_for_now():
                 self.halt(part.volume)
         self.end_portion()
         undo.note(CLEAN)
@@ -155,7 +155,7 @@ class Comparison:
         size, interruptions = FIRST_PORTION, 0
         pause = (100 - self.call.options.share) / self.call.options.share
         while parts:
-            while self.hindrance():
+            while self.refusal_for_now():
                 clock.sleep(WAIT_INTERVAL)
             part = parts[0]._replace(end=min(parts[0].end, parts[0].start + size))
             begun = clock.monotonic()
@@ -185,12 +185,12 @@ class Comparison:
         The peer's copy is inconsistent during a resync. Copying portion by portion limits that to about a minute.
         """
         name = self.vm.name
-        while differing and self.hindrance():
+        while differing and self.refusal_for_now():
             clock.sleep(WAIT_INTERVAL)
         if differing and kernel.out_of_sync().get(name):
             copy_marked(self.call, self.local, self.vm)
             while not is_repaired(name):
-                self.hindrance()
+                self.refusal_for_now()
                 clock.sleep(POLL_INTERVAL)
         self.copied += sum(one.blocks for one in differing)
         self.compared[part.volume] = part.end
@@ -245,7 +245,7 @@ def run(call: Call, local: LocalNode, vm: Vm) -> int:
         # a release 1 heartbeat treats copies under comparison as unequal, which would block a failover
         raise Failure(Exit.UNAVAILABLE, f"{vm.name}: not compared: upgrade {local.config.peer.name} first")
     comparison = Comparison(call, local, vm)
-    if why := comparison.hindrance():
+    if why := comparison.refusal_for_now():
         raise Failure(Exit.AGAIN, f"{vm.name}: not compared: {why}")
     if call.dry:
         for part in disks(vm.name):

@@ -17,7 +17,7 @@ from kisscluster.cluster.commands.markers import claim
 from kisscluster.cluster.commands.wakeups import consume_wakeup, note_run
 from kisscluster.cluster.decide import plan as plans
 from kisscluster.cluster.decide.facts import GONE, NodeFacts, VmFacts
-from kisscluster.cluster.decide.plan import Action, plan
+from kisscluster.cluster.decide.plan import Action, Verb, plan
 from kisscluster.cluster.decide.quorum import Decision, decide, exit_status
 from kisscluster.cluster.decide.safety_rules import both_ahead, is_mirrored, only_copy
 from kisscluster.cluster.decide.start_order import TURN, Guest, in_turn
@@ -29,13 +29,13 @@ from kisscluster.cluster.observe.last_good_config import cache_config, known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of, facts_of_all, vm_facts
 
 UNITS = {
-    plans.START: ("start", "vm"),
-    plans.STOP: ("stop", "vm"),
-    plans.DEMOTE: ("start", "demote"),
-    plans.OUTDATE: ("start", "outdate"),
-    plans.ADJUST: ("start", "adjust"),
-    plans.MIGRATE: ("start", "migrate"),
-    plans.TAKE: ("start", "migrate"),
+    Verb.START: ("start", "vm"),
+    Verb.STOP: ("stop", "vm"),
+    Verb.DEMOTE: ("start", "demote"),
+    Verb.OUTDATE: ("start", "outdate"),
+    Verb.ADJUST: ("start", "adjust"),
+    Verb.MIGRATE: ("start", "migrate"),
+    Verb.TAKE: ("start", "migrate"),
 }
 
 # seconds, while the node shuts down: between two passes, the same during a long migration or a fault, and for one pass
@@ -51,26 +51,26 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 
 def update_marks(call: Call, local: LocalNode, action: Action, vm: Vm) -> None:
     """Carry out an action that changes only state files."""
-    if action.verb in (plans.ASK, plans.WAIT):
+    if action.verb in (Verb.ASK, Verb.WAIT):
         if action.claims:
             claim(call, local, vm)
-        if call.write(local.run, Run.PENDING / vm.name, action.reason) and action.verb == plans.WAIT:
+        if call.write(local.run, Run.PENDING / vm.name, action.reason) and action.verb == Verb.WAIT:
             call.log(f"{vm.name}: {action.reason}")
-    elif action.verb == plans.SEND:
+    elif action.verb == Verb.SEND:
         request_migration(call, local, vm.name, planned=True)
-    elif action.verb == plans.DROP and action.mark:
+    elif action.verb == Verb.DROP and action.mark:
         call.remove(local.run, action.mark / vm.name)
-    elif action.verb == plans.AHEAD:
+    elif action.verb == Verb.AHEAD:
         if only_copy(*facts_of(local, vm)):  # it may have been demoted since the plan was made
             fresh = markers.set_ahead(call, local, vm.name)
             drop_obsolete_ahead(call, local, vm, fresh)  # the copies may be in sync again by now
-    elif action.verb == plans.MIRRORED:
+    elif action.verb == Verb.MIRRORED:
         drop_obsolete_ahead(call, local, vm)
-    elif action.verb == plans.IDLE:
+    elif action.verb == Verb.IDLE:
         clear_running(call, local, vm.name)
-    elif action.verb == plans.STARTED:
+    elif action.verb == Verb.STARTED:
         clear_failure(call, local, vm.name)
-    elif action.verb == plans.RESOLVED:
+    elif action.verb == Verb.RESOLVED:
         call.remove(local.state, Var.SPLIT_BRAIN / vm.name)
 
 
@@ -111,7 +111,7 @@ def record_starts(call: Call, local: LocalNode, actions: list[Action], guests: l
     """Record when each start was queued and whether other guests wait. The start order is computed from this."""
     if call.dry:
         return  # a dry run shows actions on guests, not bookkeeping
-    starts = {action.vm for action in actions if action.verb == plans.START}
+    starts = {action.vm for action in actions if action.verb == Verb.START}
     old = running | starts
     with suppress(OSError):
         for name in local.run.names(Run.BEGUN):
@@ -129,7 +129,7 @@ def record_starts(call: Call, local: LocalNode, actions: list[Action], guests: l
 def record_leaving(call: Call, local: LocalNode, node: NodeFacts, actions: list[Action]) -> None:
     """Request the restarts from kc-migrate@VM, and make a reset wait for the guests that can still leave."""
     restarts = {action.vm for action in actions if action.mark == Run.RESTART}
-    steps = (plans.SEND, plans.MIGRATE, plans.RETRY, plans.LATE, plans.STOP)
+    steps = (Verb.SEND, Verb.MIGRATE, Verb.RETRY, Verb.LATE, Verb.STOP)
     delays_reset = node.me.hung and any(action.verb in steps and action.vm not in node.me.hung for action in actions)
     with suppress(OSError):
         for name in restarts | set(local.run.names(Run.RESTART)):
@@ -142,7 +142,7 @@ def jobs(actions: list[Action]) -> dict[str, list[str]]:
     out: dict[str, list[str]] = {"stop": [], "start": []}
     for action in actions:
         if action.verb in UNITS:
-            verb, kind = UNITS[plans.MIGRATE if action.mark == Run.RESTART else action.verb]
+            verb, kind = UNITS[Verb.MIGRATE if action.mark == Run.RESTART else action.verb]
             out[verb].append(unit(kind, action.vm))
     return out
 
@@ -153,7 +153,7 @@ def log_plan(call: Call, local: LocalNode, summary: str, actions: list[Action]) 
         if call.dry or not local.run.write(Run.PLAN, summary):
             return
     for action in actions:
-        if action.verb != plans.WAIT:  # update_marks logs these once
+        if action.verb != Verb.WAIT:  # update_marks logs these once
             # the peer answers a claim within a second; otherwise another message follows
             level = journal.DEBUG if action.claims else 0
             call.log(f"{action.verb} {action.vm}: {action.reason}", level)
@@ -201,7 +201,7 @@ def plan_with_migrations(
     local: LocalNode, decision: Decision, node: NodeFacts, vms: list[Vm], facts: list[VmFacts]
 ) -> list[Action]:
     actions = plan_guests(local, decision, node, facts)
-    leaving = {action.vm for action in actions if action.verb in (plans.LEAVE, plans.SEND, plans.STOP)}
+    leaving = {action.vm for action in actions if action.verb in (Verb.LEAVE, Verb.SEND, Verb.STOP)}
     if not leaving and not any(vm.me.missed for vm in facts):
         return actions
     from kisscluster.cluster.commands.migrate_queue import retries, schedule  # a failover need not wait for these
@@ -231,7 +231,7 @@ def run_once(call: Call) -> int:
         actions = plan_with_migrations(local, decision, node, vms, facts)
         record_leaving(call, local, node, actions)
         guests: list[Guest] = []
-        if any(action.verb in (plans.START, plans.TAKE) for action in actions):
+        if any(action.verb in (Verb.START, Verb.TAKE) for action in actions):
             here = [fact.me.running or bool(fact.me.incoming) for fact in facts]
             guests = [guest(local, vm, is_here) for vm, is_here in zip(vms, here, strict=True)]
             actions = in_turn(actions, guests, node_capacity(local))

@@ -13,15 +13,16 @@ from kisscluster.cluster.act.reset import reset
 from kisscluster.cluster.commands.arguments import checked_vm_name, load_node, vm_or_unknown
 from kisscluster.cluster.commands.markers import claim, mark_ahead
 from kisscluster.cluster.decide import fence_peer
+from kisscluster.cluster.decide.fence_peer import DrbdAnswer, Step
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of
 
 LOCK_TIMEOUT = 5.0  # seconds for an earlier handler of the same resource to exit
 REASONS = {
-    fence_peer.OUTDATED: "the peer's copy is behind ours",
-    fence_peer.UNREACHABLE: "the peer is dead and both copies were the same",
-    fence_peer.STONITHED: "the peer was proven off",
-    fence_peer.REFUSED: "not permitted",
+    DrbdAnswer.OUTDATED: "the peer's copy is behind ours",
+    DrbdAnswer.UNREACHABLE: "the peer is dead and both copies were the same",
+    DrbdAnswer.STONITHED: "the peer was proven off",
+    DrbdAnswer.REFUSED: "not permitted",
 }
 
 
@@ -35,25 +36,25 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     )
 
 
-def answer_now(call: Call, local: LocalNode, vm: Resource, promoting: bool) -> int:
-    """Read the facts once. Return an exit code for DRBD, or fence_peer.WAIT."""
+def answer_now(call: Call, local: LocalNode, vm: Resource, promoting: bool) -> DrbdAnswer | Step:
+    """Read the facts once, and do what they call for."""
     node, before = facts_of(local, vm)
     code = fence_peer.answer(node, before, promoting)
-    if code == fence_peer.RESET:
+    if code == Step.RESET:
         call.syslog(f"{vm.name}: the peer continued without this node: resetting it")
         reset(call.runner, lambda: kernel.is_frozen(vm.name))
-        return fence_peer.WAIT
-    if code in REASONS and code != fence_peer.REFUSED:
+        return Step.WAIT
+    if isinstance(code, DrbdAnswer) and code != DrbdAnswer.REFUSED:
         if not mark_ahead(call, local, vm):
-            return fence_peer.REFUSED if promoting else fence_peer.WAIT
+            return DrbdAnswer.REFUSED if promoting else Step.WAIT
         why = "this copy was already ahead" if before.me.ahead else REASONS[code]
         call.syslog(f"{vm.name}: continues without the other copy: {why} (answer {code})")
-    if code == fence_peer.WAIT:
+    if code == Step.WAIT:
         claim(call, local, vm)
     return code
 
 
-def until_answered(call: Call, local: LocalNode, vm: Resource, promoting: bool) -> int:
+def until_answered(call: Call, local: LocalNode, vm: Resource, promoting: bool) -> DrbdAnswer:
     """A frozen primary waits without a time limit: the kernel asks only once, and a wrong answer loses data."""
     last_error = ""
     while True:
@@ -63,9 +64,9 @@ def until_answered(call: Call, local: LocalNode, vm: Resource, promoting: bool) 
             if last_error != error_text(error):
                 last_error = error_text(error)
                 call.syslog(f"{vm.name}: {last_error}")
-            code = fence_peer.REFUSED if promoting else fence_peer.WAIT
-        if code != fence_peer.WAIT or call.dry:
-            return fence_peer.REFUSED if code in (fence_peer.WAIT, fence_peer.OVER) else code
+            code = DrbdAnswer.REFUSED if promoting else Step.WAIT
+        if code != Step.WAIT or call.dry:
+            return DrbdAnswer.REFUSED if isinstance(code, Step) else code
         clock.sleep(POLL_INTERVAL)
 
 

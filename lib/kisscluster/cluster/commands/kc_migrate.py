@@ -11,13 +11,13 @@ from kisscluster.base.systemd import enqueue, unit
 from kisscluster.cluster.commands.arguments import for_unit, load_node, named_vm, not_here, unit_option, vm_argument
 from kisscluster.cluster.commands.flags import request_migration
 from kisscluster.cluster.commands.migrate_common import DONE_TIMEOUT, READY_TIMEOUT, Move
-from kisscluster.cluster.commands.migrate_queue import WAIT, time_to_wait
+from kisscluster.cluster.commands.migrate_queue import DEFAULT_TIMEOUT, time_to_wait
 from kisscluster.cluster.commands.migrate_receive import receive
 from kisscluster.cluster.commands.migrate_restart import restart_on_peer
 from kisscluster.cluster.commands.migrate_send import send
 from kisscluster.cluster.decide.migrate import LEFT, refusal
 from kisscluster.cluster.decide.migration_time import LONG_PAUSE, SHORT_PAUSE
-from kisscluster.cluster.decide.quorum import HOME, decide
+from kisscluster.cluster.decide.quorum import Share, decide
 from kisscluster.cluster.observe import disk_holders
 from kisscluster.cluster.observe.cpu_compatibility import cpu_mismatch
 
@@ -44,7 +44,7 @@ def request_and_follow(move: Move) -> int:
         call.log(f"{move.name}: the migration ends its snapshot")
     call.note_typed()
     request_migration(call, move.local, move.name)
-    if (move.facts.at_home or move.node.peer.failing) and decide(move.node).kind == HOME:
+    if (move.facts.at_home or move.node.peer.failing) and decide(move.node).kind == Share.HOME:
         move.note(Run.MOVED_AWAY, "")
     enqueue(call.runner, "start", [unit("migrate", move.name)])
     if call.dry or call.options.no_wait:
@@ -90,4 +90,4 @@ def work(call: Call) -> int:
     return send(move) if move.facts.me.outgoing else receive(move)
 
 
-main = Command("kc-migrate", "Live-migrate a guest to the peer.", work, arguments, timeout=WAIT)
+main = Command("kc-migrate", "Live-migrate a guest to the peer.", work, arguments, timeout=DEFAULT_TIMEOUT)

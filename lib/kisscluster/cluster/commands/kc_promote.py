@@ -9,20 +9,19 @@ from kisscluster.cluster.act import drbd
 from kisscluster.cluster.commands.arguments import load_node, named_vm, vm_argument
 from kisscluster.cluster.commands.disk_role import PROMOTE_TIMEOUT, promote_once
 from kisscluster.cluster.commands.markers import request_promotion
-from kisscluster.cluster.decide import promote
-from kisscluster.cluster.decide.promote import Verdict, verdict
+from kisscluster.cluster.decide.promote import Promotion, Verdict, verdict
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of
 
 RETRY_DELAY = 0.3  # seconds for the kernel to notice that the peer is gone (docs/drbd.md, "Detection")
 RETRY_DELAY_AWAY = 0.7  # longer away from home, or two nodes could refuse each other forever ("Not in step")
-VERDICT_EXITS = {promote.REFUSE: Exit.NO, promote.STALE_COPY: Exit.UNSAFE}
+VERDICT_EXITS = {Promotion.REFUSE: Exit.NO, Promotion.STALE_COPY: Exit.UNSAFE}
 DRBD_EXITS = {drbd.NO_GOOD_COPY: Exit.UNSAFE, drbd.REFUSED: Exit.NO, Exit.AGAIN: Exit.AGAIN, Exit.TIMEOUT: Exit.TIMEOUT}
 
 
 def refuse(call: Call, local: LocalNode, vm: Vm, found: Verdict) -> int:
     """Report the reason. If the peer can resolve it, claim the disk; the next tick tries again."""
     node, facts = facts_of(local, vm)
-    if request_promotion(call, local, vm).kind == promote.STALE_COPY and node.dead:
+    if request_promotion(call, local, vm).kind == Promotion.STALE_COPY and node.dead:
         call.log(f"{vm.name}: it may lack what the peer wrote: kc-resolve {vm.name}")
     call.answer(vm=vm.name, promoted=False, reason=found.reason)
     if found.kind in VERDICT_EXITS:
@@ -39,18 +38,18 @@ def work(call: Call) -> int:
     with call.locked(Lock.GUEST.of(vm.name)):
         while True:
             found = verdict(*facts_of(local, vm))
-            if found.kind not in (promote.DONE, promote.GO, promote.GO_ALONE):
+            if found.kind not in (Promotion.DONE, Promotion.GO, Promotion.GO_ALONE):
                 return refuse(call, local, vm, found)
             status = 0
-            if found.kind != promote.DONE:
-                status = promote_once(call, local, vm, found.kind == promote.GO_ALONE)
+            if found.kind != Promotion.DONE:
+                status = promote_once(call, local, vm, found.kind == Promotion.GO_ALONE)
             if status == 0:
                 for mark in (Run.CLAIM, Run.PENDING):
                     call.remove(local.run, mark / vm.name)
                 call.answer(vm=vm.name, promoted=True, reason=found.reason)
                 return Exit.OK
             is_away = vm.node != local.config.me.name
-            pause = RETRY_DELAY_AWAY if found.kind == promote.GO and is_away else RETRY_DELAY
+            pause = RETRY_DELAY_AWAY if found.kind == Promotion.GO and is_away else RETRY_DELAY
             if status not in (drbd.REFUSED, Exit.AGAIN) or clock.monotonic() + pause > end:
                 call.write(local.run, Run.PENDING / vm.name, f"DRBD refuses its disk: drbdadm answered {status}")
                 return DRBD_EXITS.get(status, Exit.UNAVAILABLE)

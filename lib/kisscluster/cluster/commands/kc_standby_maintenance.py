@@ -11,7 +11,7 @@ from kisscluster.base.state_types import FlagName
 from kisscluster.cluster.commands.arguments import load_node
 from kisscluster.cluster.commands.failure_record import forget_failures
 from kisscluster.cluster.commands.flags import await_peer, is_confirmed, retry_migrations, set_flag
-from kisscluster.cluster.commands.migrate_queue import WAIT, forecast, time_to_wait
+from kisscluster.cluster.commands.migrate_queue import DEFAULT_TIMEOUT, forecast, time_to_wait
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, read_flag, read_own_flag
@@ -74,5 +74,5 @@ def work(call: Call, name: FlagName) -> int:
 
 STANDBY = "Move all guests off this node and keep them away."
 MAINTENANCE = "Suspend all automatic actions on both nodes."
-standby = Command("kc-standby", STANDBY, lambda call: work(call, Flags.STANDBY), arguments, timeout=WAIT)
+standby = Command("kc-standby", STANDBY, lambda call: work(call, Flags.STANDBY), arguments, timeout=DEFAULT_TIMEOUT)
 maintenance = Command("kc-maintenance", MAINTENANCE, lambda call: work(call, Flags.MAINTENANCE), arguments)

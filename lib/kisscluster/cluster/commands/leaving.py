@@ -13,8 +13,8 @@ from kisscluster.cluster.commands.arguments import load_node, named_vm
 from kisscluster.cluster.commands.migrate_queue import attempts, running_here, shutdown_allows
 from kisscluster.cluster.decide.deadline import OLD_FAULT, how_to_leave, may_pass, patience, rarely_passes
 from kisscluster.cluster.decide.migrate import refusal
-from kisscluster.cluster.decide.plan import RETRY
-from kisscluster.cluster.decide.quorum import NONE, decide
+from kisscluster.cluster.decide.plan import Verb
+from kisscluster.cluster.decide.quorum import Share, decide
 from kisscluster.cluster.decide.safety_rules import awaits_failover, leaves_behind
 from kisscluster.cluster.observe import protocol_v1, resync
 from kisscluster.cluster.observe.last_good_config import known_vms
@@ -56,13 +56,13 @@ class Wait:
             self.has_begun, self.was_dead, self.since = True, False, clock.monotonic()
             return True
         with suppress(OSError, Failure):
-            self.reason = next(iter(self._obstacles(load_node(self.call))), "")
+            self.reason = next(iter(self._refusals(load_node(self.call))), "")
         if self.reason and not before:
             self.call.log(f"the shutdown waits for {self.reason}")
         waited = clock.monotonic() - self.since
         return bool(self.reason) and waited < patience(self.has_begun, run.has(Run.POWER_DEADLINE))
 
-    def _obstacles(self, local: LocalNode) -> list[str]:
+    def _refusals(self, local: LocalNode) -> list[str]:
         vms, now, found = running_here(local, known_vms(local)[0]), clock.monotonic(), []
         resyncs = resync.read([vm.name for vm in vms])
         for vm, node, facts in facts_of_all(local, vms):
@@ -79,9 +79,9 @@ class Wait:
             self.has_begun |= facts.connected and not facts.me.same
             if why := refusal(node, facts):
                 found.append(f"{vm.name}: {why}")
-            elif decision.kind != NONE or (time.hurry and not time.restart):
+            elif decision.kind != Share.NONE or (time.hurry and not time.restart):
                 found.append(f"{vm.name}: this node has a fault that may pass: see kc-status")
-            elif how_to_leave(node, facts, tried, time, True) == RETRY:
+            elif how_to_leave(node, facts, tried, time, True) == Verb.RETRY:
                 found.append(f"{vm.name}: {facts.me.missed or 'it may be shutting down'}")
         return found
 

@@ -4,6 +4,7 @@ from kisscluster.base.cli import Call
 from kisscluster.base.config import Resource, Vm
 from kisscluster.base.state_names import Run, Var
 from kisscluster.cluster.decide import promote
+from kisscluster.cluster.decide.promote import Promotion
 from kisscluster.cluster.decide.safety_rules import may_keep_ahead
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of
@@ -51,10 +52,10 @@ def request_promotion(call: Call, local: LocalNode, vm: Vm) -> promote.Verdict:
     """Record why the disk cannot become primary here. Claim it if the peer only has to yield."""
     node, facts = facts_of(local, vm)
     found = promote.verdict(node, facts)
-    if found.kind == promote.CLAIM:
+    if found.kind == Promotion.CLAIM:
         claim(call, local, vm)
     elif not facts.frozen:
         call.remove(local.run, Run.CLAIM / vm.name)
-    if found.kind in (promote.CLAIM, promote.STALE_COPY, promote.WAIT):
+    if found.kind in (Promotion.CLAIM, Promotion.STALE_COPY, Promotion.WAIT):
         call.write(local.run, Run.PENDING / vm.name, found.reason)
     return found

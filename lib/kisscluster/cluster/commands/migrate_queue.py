@@ -16,37 +16,37 @@ from kisscluster.cluster.decide.migrate import TOO_BUSY, refusal
 from kisscluster.cluster.decide.migration_order import BRIEF, arrivals, free_slots, in_time, is_sending
 from kisscluster.cluster.decide.migration_pace import MAX_SLOWED, is_quieter
 from kisscluster.cluster.decide.migration_time import slowed_time
-from kisscluster.cluster.decide.plan import DROP, LATE, LEAVE, SEND, STOP, Action
-from kisscluster.cluster.decide.quorum import HOME, NONE
+from kisscluster.cluster.decide.plan import Action, Verb
+from kisscluster.cluster.decide.quorum import Share
 from kisscluster.cluster.observe import disk_holders, migration_sizes, state_files
 from kisscluster.cluster.observe.migration_queue import lan_clock, migrants, time_budget, without_room
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of_all
 
-WAIT = 3600  # seconds: the default of --timeout for commands that wait for migrations
+DEFAULT_TIMEOUT = 3600  # seconds: the default of --timeout for commands that wait for migrations
 
 
 def schedule(
     local: LocalNode, node: NodeFacts, vms: list[Vm], facts: list[VmFacts], actions: list[Action]
 ) -> list[Action]:
     """Choose the step of each guest that must leave, and keep only those migrations that may begin now."""
-    moves = {action.vm: action for action in actions if action.verb in (LEAVE, SEND)}
+    moves = {action.vm: action for action in actions if action.verb in (Verb.LEAVE, Verb.SEND)}
     known, time = {vm.name: vm for vm in facts}, time_budget(local, node)
     tried = {vm.name: attempts(local, vm, known[vm.name]) for vm in vms if vm.name in moves}
 
     def step(name: str, fits: bool) -> str:
         if local.run.has(Run.STOPPING / name):
             return ""
-        if moves[name].verb == LEAVE:
+        if moves[name].verb == Verb.LEAVE:
             return how_to_leave(node, known[name], tried[name], time, fits)
         failback_waits = local.run.has(Run.BACKUP / name) or tried[name].pressed
-        return "" if failback_waits else SEND if fits else LATE
+        return "" if failback_waits else Verb.SEND if fits else Verb.LATE
 
     stuck = {name for name in known if is_stuck(local, node, name)}
     running = migrants(local, [vm for vm in vms if vm.name not in stuck and uses_link(local, known[vm.name])])
-    waiting = migrants(local, [vm for vm in vms if vm.name in moves and step(vm.name, True) == SEND])
+    waiting = migrants(local, [vm for vm in vms if vm.name in moves and step(vm.name, True) == Verb.SEND])
     now, late = in_time(waiting, running, free_slots([vm for vm in facts if vm.name not in stuck]), time)
-    out = [action for action in actions if action.verb not in (LEAVE, SEND)]
-    out += [moves[name]._replace(verb=SEND) for name in now]
+    out = [action for action in actions if action.verb not in (Verb.LEAVE, Verb.SEND)]
+    out += [moves[name]._replace(verb=Verb.SEND) for name in now]
     for name, action in moves.items():
         verb, why = step(name, name not in late), action.reason
         if name in late:
@@ -54,8 +54,8 @@ def schedule(
         elif known[name].me.missed:
             why += f"; live migration failed: {known[name].me.missed}"
         # A shutdown is never taken back, and a QEMU that does not answer occupies kc-migrate@VM
-        is_revocable = verb == STOP and not node.me.leaving and not known[name].moving
-        if verb not in ("", SEND):
+        is_revocable = verb == Verb.STOP and not node.me.leaving and not known[name].moving
+        if verb not in ("", Verb.SEND):
             out.append(Action(verb, name, why, mark=Run.RESTART if is_revocable else None))
     return out
 
@@ -75,7 +75,7 @@ def attempts(local: LocalNode, vm: Vm, facts: VmFacts) -> Attempts:
     """Failures count only while local/missed holds their reason, and never those of a failback."""
     pressed = seconds_pressed(local, vm) > 0
     broke = not facts.moving and (local.run.read(Run.MIGRATION / vm.name) or "").startswith("failed")
-    if not facts.me.missed or (facts.me.tried != NONE and not facts.moving):
+    if not facts.me.missed or (facts.me.tried != Share.NONE and not facts.moving):
         return Attempts(pressed=pressed, broke=broke)
     held = facts.me.missed.startswith(disk_holders.HELD) and bool(disk_holders.refusal(vm.name))
     waited = local.run.age(Run.MISSED / vm.name) or inf  # 0: the clock was set back
@@ -102,7 +102,7 @@ def retries(local: LocalNode, vms: list[Vm], facts: list[VmFacts]) -> list[Actio
     """The failbacks that get another try: the guest is quieter, or only a passing fault was in the way."""
     out = []
     for vm, fact in zip(vms, facts, strict=True):
-        if fact.me.tried != HOME or fact.moving:
+        if fact.me.tried != Share.HOME or fact.moving:
             continue
         waited = local.run.age(Run.MISSED / vm.name) or 0.0
         if fact.me.missed == TOO_BUSY:
@@ -112,7 +112,7 @@ def retries(local: LocalNode, vms: list[Vm], facts: list[VmFacts]) -> list[Actio
             was_disturbed = local.run.read(Run.FAILURES / vm.name) == "0"
             again = was_disturbed and waited >= local.config.failback_after and not disk_holders.refusal(vm.name)
         if again:
-            out.append(Action(DROP, vm.name, "its failback is tried again", mark=Run.MISSED))
+            out.append(Action(Verb.DROP, vm.name, "its failback is tried again", mark=Run.MISSED))
     return out
 
 
@@ -128,9 +128,9 @@ def shutdown_allows(vms: list[Vm]) -> float:
 
 def time_to_wait(call: Call, local: LocalNode, vms: list[Vm]) -> float:
     """The default of --timeout grows with the guests."""
-    if call.timeout != WAIT:
+    if call.timeout != DEFAULT_TIMEOUT:
         return call.timeout
-    return max(WAIT, 2 * sum(guest.seconds for guest in migrants(local, running_here(local, vms))))
+    return max(DEFAULT_TIMEOUT, 2 * sum(guest.seconds for guest in migrants(local, running_here(local, vms))))
 
 
 class Forecast(NamedTuple):

@@ -12,7 +12,7 @@ from kisscluster.cluster.commands.migrate_queue import attempts, seconds_pressed
 from kisscluster.cluster.commands.stopping import BUTTON_INTERVAL, ask_agent, power_off, send_command
 from kisscluster.cluster.decide.deadline import how_to_leave
 from kisscluster.cluster.decide.migrate import STAYS
-from kisscluster.cluster.decide.plan import LEAVE, STOP, how_to_move
+from kisscluster.cluster.decide.plan import Verb, how_to_move
 from kisscluster.cluster.decide.quorum import decide
 from kisscluster.cluster.observe import disk_holders
 from kisscluster.cluster.observe.migration_queue import time_budget
@@ -22,10 +22,10 @@ from kisscluster.hypervisor import qemu
 def reason_holds(move: Move) -> bool:
     move.refresh()
     how = how_to_move(decide(move.node), move.node, move.facts)
-    if how == LEAVE:
+    if how == Verb.LEAVE:
         tried, time = attempts(move.local, move.vm, move.facts), time_budget(move.local, move.node)
         how = how_to_leave(move.node, move.facts, tried, time, False)
-    return how == STOP and not move.interrupted
+    return how == Verb.STOP and not move.interrupted
 
 
 def restart_on_peer(move: Move) -> int:

@@ -17,7 +17,7 @@ from kisscluster.cluster.decide.migration_pace import (
     time_left,
 )
 from kisscluster.cluster.decide.migration_time import duration, slowed_time
-from kisscluster.cluster.decide.quorum import HOME, NONE, decide
+from kisscluster.cluster.decide.quorum import Share, decide
 from kisscluster.cluster.observe import migration_sizes
 from kisscluster.cluster.observe.migration_queue import time_budget
 
@@ -42,12 +42,12 @@ class Steering:
         return DONE_TIMEOUT + max(self.move.vm.memory / MIN_SPEED, 2 * expected)
 
     def is_needed(self) -> bool:
-        return not self.move.call.run.has(Run.PLANNED / self.move.name) or decide(self.move.node).kind == NONE
+        return not self.move.call.run.has(Run.PLANNED / self.move.name) or decide(self.move.node).kind == Share.NONE
 
     def is_needless(self) -> bool:
         """The standby has ended, or the LAN is steady again, and the guest is still at home."""
         move = self.move
-        may_stay = move.facts.at_home and move.node.links.steady and decide(move.node).kind == HOME
+        may_stay = move.facts.at_home and move.node.links.steady and decide(move.node).kind == Share.HOME
         return may_stay and not move.node.me.failing and move.call.run.has(Run.PLANNED / move.name)
 
     def refusal(self) -> str:

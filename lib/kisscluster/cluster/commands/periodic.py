@@ -10,7 +10,7 @@ from kisscluster.base.state_names import Run, Var
 from kisscluster.base.systemd import enqueue, unit
 from kisscluster.cluster.act.drbd import WRAPPER
 from kisscluster.cluster.commands.wakeups import failover_pending
-from kisscluster.cluster.decide.plan import START, busy
+from kisscluster.cluster.decide.plan import Verb, busy
 from kisscluster.cluster.for_tools import drill_hooks, hooks
 from kisscluster.cluster.observe import kernel, last_good_config, uplinks
 from kisscluster.cluster.observe.node_faults import OF_OTHERS, node_findings
@@ -84,7 +84,7 @@ def watch_starts(call: Call, local: LocalNode) -> None:
     If kc-vm-failed@ has itself failed, systemd refuses the guest while nothing marks it as failed.
     """
     steps = [entry.partition(":") for entry in (local.run.read(Run.PLAN) or "").split(",")]
-    starting = {name for verb, _, name in steps if verb == START}
+    starting = {name for verb, _, name in steps if verb == Verb.START}
     overdue = {name for name in starting if (local.run.age(Run.UNSTARTED / name) or 0.0) > START_OVERDUE}
     if overdue:
         enqueue(call.runner, "reset-failed", [unit("vm", name) for name in sorted(overdue)])

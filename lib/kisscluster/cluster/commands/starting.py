@@ -11,7 +11,7 @@ from kisscluster.base.state_names import Flags, Run
 from kisscluster.base.systemd import unit, wait_for
 from kisscluster.cluster.commands.flags import await_peer, clear_failure, set_flag
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
-from kisscluster.cluster.decide.quorum import HOLD, decide
+from kisscluster.cluster.decide.quorum import Share, decide
 from kisscluster.cluster.decide.safety_rules import belongs_here, is_overwritten, preferred_here
 from kisscluster.cluster.for_tools import empty_disk
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of
@@ -77,7 +77,7 @@ def start_guest(call: Call, local: LocalNode, vm: Vm) -> int:
     await_peer(call, local, Flags.STOPPED / vm.name, False)
     node, facts = facts_of(local, vm)
     decision = decide(node).kind
-    here = preferred_here(node, facts) if decision == HOLD else belongs_here(decision, node, facts)
+    here = preferred_here(node, facts) if decision == Share.HOLD else belongs_here(decision, node, facts)
     is_for_peer = facts.peer.running or facts.moving or not here
     if node.alive and is_for_peer and not facts.me.running:
         return wait_for_peer_start(call, local, vm)

@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK
 from kisscluster.cluster.decide.facts import GONE, NodeFacts, VmFacts
-from kisscluster.cluster.decide.plan import LATE, RETRY, SEND, STOP
+from kisscluster.cluster.decide.plan import Verb
 
 TOLERANCE = 1.25  # a forecast may be too long by this factor
 # A guest without a LAN is restarted only after PATIENCE, because the LAN may return. It migrates if that is at most
@@ -62,22 +62,22 @@ def budget(node: NodeFacts, clocks: Clocks) -> Budget:
     return Budget(min(clocks.end, by_fault), restart, restart or shutdown_is_first, by_fault < inf, last_try)
 
 
-def how_to_leave(node: NodeFacts, vm: VmFacts, tried: Attempts, time: Budget, fits: bool) -> str:
+def how_to_leave(node: NodeFacts, vm: VmFacts, tried: Attempts, time: Budget, fits: bool) -> Verb:
     """The next step of a guest that must leave, and that the peer can take. `fits`: its migration would end in time.
 
     SEND: migrate. RETRY: migrate later. LATE: it cannot, and runs here until the deadline. STOP: restart it there.
     """
     if tried.held:
-        return RETRY
+        return Verb.RETRY
     cannot_migrate = vm.me.stays or tried.failures >= ATTEMPTS or (time.last_try and tried.broke)
     if time.restart and (cannot_migrate or tried.failures or tried.pressed or not fits):
-        return STOP
+        return Verb.STOP
     if cannot_migrate:
-        return STOP if node.me.asked else LATE
+        return Verb.STOP if node.me.asked else Verb.LATE
     only_a_disk_hangs = node.me.hung and not (node.me.asked or node.me.lan == GONE or time.restart)
     if not fits or (vm.me.snapshot and only_a_disk_hangs):
-        return LATE
-    return RETRY if vm.moving or tried.pressed or tried.waited < PAUSES[tried.failures] else SEND
+        return Verb.LATE
+    return Verb.RETRY if vm.moving or tried.pressed or tried.waited < PAUSES[tried.failures] else Verb.SEND
 
 
 def may_pass(node: NodeFacts, vm: VmFacts, was_dead: bool) -> bool:

@@ -1,24 +1,39 @@
 """The answer of kc-fence-peer to DRBD. It is computed repeatedly until there is one."""
 
+from enum import Enum, IntEnum, auto
+
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.safety_rules import may_go_alone, overtaken, peer_yielded
 
-WAIT, RESET, OVER, REFUSED = -1, -2, -3, 1
-OUTDATED, UNREACHABLE, STONITHED = 4, 5, 7
+
+class DrbdAnswer(IntEnum):
+    """The exit codes of DRBD's handler fence-peer (docs/drbd.md, "Fencing")."""
+
+    REFUSED = 1
+    OUTDATED = 4
+    UNREACHABLE = 5
+    STONITHED = 7
 
 
-def answer(node: NodeFacts, vm: VmFacts, promoting: bool) -> int:
-    """An exit code for DRBD's fence-peer (docs/drbd.md, "Fencing"), or WAIT, RESET, OVER for a frozen primary."""
+class Step(Enum):
+    """What the handler of a frozen primary does if it has no answer."""
+
+    WAIT = auto()
+    RESET = auto()
+    OVER = auto()  # the disk is no longer frozen
+
+
+def answer(node: NodeFacts, vm: VmFacts, promoting: bool) -> DrbdAnswer | Step:
     if not promoting and vm.me.drbd is not None and not vm.frozen:
-        return OVER
+        return Step.OVER
     if overtaken(node, vm):
-        return REFUSED if promoting else RESET
+        return DrbdAnswer.REFUSED if promoting else Step.RESET
     if may_go_alone(node, vm):
         return permission(node, vm)
-    return REFUSED if promoting else WAIT
+    return DrbdAnswer.REFUSED if promoting else Step.WAIT
 
 
-def permission(node: NodeFacts, vm: VmFacts) -> int:
+def permission(node: NodeFacts, vm: VmFacts) -> DrbdAnswer:
     """The exit code that lets DRBD continue alone.
 
     The peer's death never promotes a copy that is only Consistent, as after a reboot (docs/drbd.md, "Fencing"). Such a
@@ -27,5 +42,5 @@ def permission(node: NodeFacts, vm: VmFacts) -> int:
     consistent = vm.me.disk == "Consistent"
     ahead_after_reboot = consistent and vm.me.ahead
     if peer_yielded(node, vm) or ahead_after_reboot:
-        return OUTDATED
-    return STONITHED if node.proven and not consistent else UNREACHABLE
+        return DrbdAnswer.OUTDATED
+    return DrbdAnswer.STONITHED if node.proven and not consistent else DrbdAnswer.UNREACHABLE

@@ -6,7 +6,7 @@ The reset permits no write. The peer sees a dead node, and takes over by the usu
 from typing import NamedTuple
 
 from kisscluster.cluster.decide.facts import Copy, NodeFacts, VmFacts
-from kisscluster.cluster.decide.quorum import ALL
+from kisscluster.cluster.decide.quorum import Share
 
 WHOLE = ("UpToDate", "Consistent", "Outdated")  # disk states of a copy that could be used, if only by force
 # Seconds. Linux tries a SCSI request six times, and some controllers' drivers give each attempt 90 seconds
@@ -23,7 +23,7 @@ class Raid(NamedTuple):
 class Successor(NamedTuple):
     """What the peer reports about a failover."""
 
-    decision: str = ALL  # `all` confirms that it knows of the hang, and that its kc-failover works
+    decision: str = Share.ALL  # `all` confirms that it knows of the hang, and that its kc-failover works
     has_quorum: bool = True  # it would still have it without this node
     can_fence: bool = True  # or it does not have to
 
@@ -59,7 +59,7 @@ def _pair_refusal(node: NodeFacts, peer: Successor) -> str:
         return "a disk of the peer hangs too"
     if node.conflict:
         return "the nodes' configuration differs"
-    if not node.peer.fit or peer.decision != ALL:
+    if not node.peer.fit or peer.decision != Share.ALL:
         return "the peer is not ready to take over"
     if not peer.has_quorum:
         return "the peer does not reach the ping address"

@@ -6,7 +6,7 @@ The sender reports `go`. It then reports `gone` once its guest has stopped perma
 """
 
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
-from kisscluster.cluster.decide.quorum import HOME, NONE, Decision
+from kisscluster.cluster.decide.quorum import Decision, Share
 from kisscluster.cluster.decide.safety_rules import may_give_up, stays_for_network
 
 SENDING, LEFT, OVER = "go", "gone", "over"
@@ -23,9 +23,9 @@ def should_move(decision: Decision, node: NodeFacts, vm: VmFacts) -> bool:
     """True if the cluster itself has a reason to move this guest to the peer."""
     flees = node.me.failing and node.failback != "restart"  # after a stop it would boot at home again
     stays = (vm.at_home and not flees) or vm.peer.moved_away or vm.me.snapshot or node.peer.failing
-    pair_is_healthy = decision.kind == HOME and not decision.alarm
+    pair_is_healthy = decision.kind == Share.HOME and not decision.alarm
     failback_is_due = pair_is_healthy and not stays and node.failback not in ("", "manual")
-    return decision.kind == NONE or failback_is_due
+    return decision.kind == Share.NONE or failback_is_due
 
 
 def refusal(node: NodeFacts, vm: VmFacts) -> str:

@@ -1,13 +1,14 @@
 """Turn a decision and the facts into a list of actions for the guests."""
 
+from enum import StrEnum
 from typing import NamedTuple
 
 from kisscluster.base.state_names import Run
 from kisscluster.base.state_types import RunFolder
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.migrate import LEFT, SENDING, in_progress, offered, should_move
-from kisscluster.cluster.decide.promote import CLAIM, may_promote, verdict
-from kisscluster.cluster.decide.quorum import HOLD, NONE, Decision
+from kisscluster.cluster.decide.promote import Promotion, may_promote, verdict
+from kisscluster.cluster.decide.quorum import Decision, Share
 from kisscluster.cluster.decide.safety_rules import (
     belongs_here,
     both_ahead,
@@ -18,31 +19,50 @@ from kisscluster.cluster.decide.safety_rules import (
     outdate_refusal,
 )
 
-START, STOP, DEMOTE, OUTDATE, ADJUST, MIGRATE = "start", "stop", "demote", "outdate", "adjust", "migrate"
-SEND, TAKE, ASK, WAIT, DROP, LATE = "send", "take", "ask", "wait", "drop", "late"
-AHEAD, MIRRORED, RESOLVED, IDLE, STARTED = "ahead", "mirrored", "mended", "idle", "started"
-LEAVE, RETRY = "leave", "retry"
 FAILBACK = "its home node is healthy again"
 FAILING = "this node keeps failing"
 
 
+class Verb(StrEnum):
+    """What an action does. The words stand in the file `plan`, the journal and kc-failover's output."""
+
+    # Queue a systemd job
+    START = "start"
+    STOP = "stop"
+    DEMOTE = "demote"
+    OUTDATE = "outdate"
+    ADJUST = "adjust"
+    MIGRATE = "migrate"
+    TAKE = "take"
+    # Record what the guest waits for
+    ASK = "ask"
+    WAIT = "wait"
+    # For a guest that must leave
+    LEAVE = "leave"  # deadline.py turns this into a stop, or into one of the next three
+    SEND = "send"  # request a migration
+    LATE = "late"  # nothing yet
+    RETRY = "retry"  # nothing yet
+    # Change state files
+    AHEAD = "ahead"  # set that marker
+    MIRRORED = "mirrored"  # remove `ahead`, after a second check
+    IDLE = "idle"  # remove `running`, after a second check
+    RESOLVED = "mended"  # remove `split-brain`
+    STARTED = "started"  # remove `failed` and `off`
+    DROP = "drop"  # remove the guest's file in the folder `Action.mark`
+
+
+BUSY = (Verb.START, Verb.STOP, Verb.MIGRATE, Verb.SEND, Verb.TAKE)
+
+
 def busy(summary: str) -> bool:
     """True if the summary in the file `plan` starts, stops or moves a guest."""
-    return any(entry.partition(":")[0] in (START, STOP, MIGRATE, SEND, TAKE) for entry in summary.split(","))
+    return any(entry.partition(":")[0] in BUSY for entry in summary.split(","))
 
 
 class Action(NamedTuple):
-    """One step for one guest, with its reason.
+    """One step for one guest, with its reason."""
 
-    start, stop, demote, outdate, adjust, migrate, take: queue a systemd job. ask, wait: record what the guest waits
-    for. send: request a migration. late, retry: nothing yet. leave: deadline.py chooses among these and stop.
-    ahead: set that marker. drop: remove the state file `mark`.
-
-    After a second check, mirrored removes `ahead` and idle removes `running`. mended removes `split-brain`; started
-    removes `failed` and `off`.
-    """
-
-    verb: str
+    verb: Verb
     vm: str
     reason: str
     claims: bool = False  # the peer only has to yield
@@ -56,7 +76,7 @@ def plan(decision: Decision, node: NodeFacts, vms: list[VmFacts], max_freeze: fl
         out += _bookkeeping(decision, node, vm)
         out += _storage(decision, node, vm, max_freeze)
         if why := in_progress(node, vm):
-            out.append(Action(MIGRATE, vm.name, why))
+            out.append(Action(Verb.MIGRATE, vm.name, why))
         out += _guest(decision, node, vm)
     return out
 
@@ -65,33 +85,33 @@ def _bookkeeping(decision: Decision, node: NodeFacts, vm: VmFacts) -> list[Actio
     mine = vm.me.drbd
     out = []
     if only_copy(node, vm) and not vm.me.ahead:
-        out.append(Action(AHEAD, vm.name, "its writes reach only the copy on this node"))
+        out.append(Action(Verb.AHEAD, vm.name, "its writes reach only the copy on this node"))
     if vm.me.ahead and is_mirrored(node, vm):
         why = "both copies are the same again" if vm.me.same else "this copy is being resynced from the peer's"
-        out.append(Action(MIRRORED, vm.name, why))
+        out.append(Action(Verb.MIRRORED, vm.name, why))
     elif both_ahead(vm):
-        out.append(Action(MIRRORED, vm.name, "the peer is ahead, and this copy may not be"))
+        out.append(Action(Verb.MIRRORED, vm.name, "the peer is ahead, and this copy may not be"))
     if vm.split and vm.me.same and vm.peer.same:
-        out.append(Action(RESOLVED, vm.name, "both copies are the same again"))
-    waits = decision.kind == HOLD and node.alive  # a peer that returns gets a new attempt
+        out.append(Action(Verb.RESOLVED, vm.name, "both copies are the same again"))
+    waits = decision.kind == Share.HOLD and node.alive  # a peer that returns gets a new attempt
     still_applies = vm.me.running and vm.me.tried == decision.kind and should_move(decision, node, vm)
     if vm.me.tried and not (waits or vm.moving or still_applies):
-        out.append(Action(DROP, vm.name, "the reason for its migration is gone", mark=Run.MISSED))
+        out.append(Action(Verb.DROP, vm.name, "the reason for its migration is gone", mark=Run.MISSED))
     runs_here = vm.me.running and vm.primary and not vm.moving
     if vm.me.moved_away and runs_here:
-        out.append(Action(DROP, vm.name, "it is at home", mark=Run.MOVED_AWAY))
+        out.append(Action(Verb.DROP, vm.name, "it is at home", mark=Run.MOVED_AWAY))
     ended_here = vm.me.failed or vm.me.off
     runs_on_peer = node.alive and vm.peer.running
     if ended_here and runs_on_peer:
-        out.append(Action(STARTED, vm.name, "it was started on the peer"))
+        out.append(Action(Verb.STARTED, vm.name, "it was started on the peer"))
     if vm.me.running and mine is not None and not mine.primary:
-        out.append(Action(IDLE, vm.name, "nothing runs on a secondary disk"))
-    start_needs_claim = wanted(decision, node, vm) and verdict(node, vm).kind == CLAIM
+        out.append(Action(Verb.IDLE, vm.name, "nothing runs on a secondary disk"))
+    start_needs_claim = wanted(decision, node, vm) and verdict(node, vm).kind == Promotion.CLAIM
     needs_claim = vm.frozen or vm.rewriting or vm.handler or start_needs_claim
     if vm.me.claim and not needs_claim:
-        out.append(Action(DROP, vm.name, "the claim is no longer needed", mark=Run.CLAIM))
+        out.append(Action(Verb.DROP, vm.name, "the claim is no longer needed", mark=Run.CLAIM))
     if vm.pending and (vm.primary or not wanted(decision, node, vm)):
-        out.append(Action(DROP, vm.name, "it is no longer waiting", mark=Run.PENDING))
+        out.append(Action(Verb.DROP, vm.name, "it is no longer waiting", mark=Run.PENDING))
     return out
 
 
@@ -105,20 +125,20 @@ def _storage(decision: Decision, node: NodeFacts, vm: VmFacts, max_freeze: float
     if node.stale or vm.name in node.me.hung:  # drbdadm would wait for that disk, and block the other guests' calls
         return []
     if vm.deaf and vm.drbd_age >= max_freeze:
-        return [Action(ADJUST, vm.name, "frozen, and no fence handler is running")]
+        return [Action(Verb.ADJUST, vm.name, "frozen, and no fence handler is running")]
     if node.maintenance:
         return []
     if mine is None:
-        return [Action(ADJUST, vm.name, "its DRBD resource is not up here")]
+        return [Action(Verb.ADJUST, vm.name, "its DRBD resource is not up here")]
     is_left_behind = node.me.leaving and not vm.primary  # the shutdown disconnects it on purpose
     if mine.connection == "StandAlone" and may_reconnect(node, vm) and not is_left_behind:
-        return [Action(ADJUST, vm.name, "StandAlone, and the peer is alive")]
+        return [Action(Verb.ADJUST, vm.name, "StandAlone, and the peer is alive")]
     looks_good = mine.disk in ("UpToDate", "Consistent")
     peer_has_reported = vm.peer.drbd is not None
     if looks_good and peer_has_reported and not outdate_refusal(node, vm):
-        return [Action(OUTDATE, vm.name, "this node has yielded, and the peer continues without this copy")]
+        return [Action(Verb.OUTDATE, vm.name, "this node has yielded, and the peer continues without this copy")]
     if orphan(decision, node, vm):
-        return [Action(DEMOTE, vm.name, "primary here, and nothing runs on it")]
+        return [Action(Verb.DEMOTE, vm.name, "primary here, and nothing runs on it")]
     return []
 
 
@@ -131,8 +151,8 @@ def orphan(decision: Decision, node: NodeFacts, vm: VmFacts) -> bool:
 def awaits_guest(decision: Decision, node: NodeFacts, vm: VmFacts) -> bool:
     """True if a guest is about to start on this primary disk. During hold, a start that has begun is completed."""
     runs_on_peer = node.alive and vm.peer.running
-    leaves = decision.kind == NONE or runs_on_peer or how_to_move(decision, node, vm) == STOP
-    return not vm.down and (decision.kind == HOLD or not leaves)
+    leaves = decision.kind == Share.NONE or runs_on_peer or how_to_move(decision, node, vm) == Verb.STOP
+    return not vm.down and (decision.kind == Share.HOLD or not leaves)
 
 
 def may_reconnect(node: NodeFacts, vm: VmFacts) -> bool:
@@ -145,46 +165,46 @@ def _guest(decision: Decision, node: NodeFacts, vm: VmFacts) -> list[Action]:
     if vm.me.running:
         return _running(decision, node, vm) if vm.primary else []  # local/running may be a leftover
     if offered(node, vm):
-        return [Action(TAKE, vm.name, "live migration from the peer")]
+        return [Action(Verb.TAKE, vm.name, "live migration from the peer")]
     migrates = vm.me.incoming or vm.me.outgoing
     disk_unusable = vm.frozen or vm.me.drbd is None
     if migrates or vm.down or disk_unusable:
         return []
     if vm.primary:
-        return [Action(START, vm.name, "its disk is primary here")] if awaits_guest(decision, node, vm) else []
+        return [Action(Verb.START, vm.name, "its disk is primary here")] if awaits_guest(decision, node, vm) else []
     peer_has_it = node.alive and (vm.peer_primary or vm.peer.off)
     if not wanted(decision, node, vm) or node.stale or peer_has_it:
         return []
     if may_promote(node, vm):
-        return [Action(START, vm.name, f"it belongs here: {decision.reason}")]
+        return [Action(Verb.START, vm.name, f"it belongs here: {decision.reason}")]
     found = verdict(node, vm)
-    return [Action(ASK, vm.name, found.reason, found.kind == CLAIM)]
+    return [Action(Verb.ASK, vm.name, found.reason, found.kind == Promotion.CLAIM)]
 
 
-def how_to_move(decision: Decision, node: NodeFacts, vm: VmFacts) -> str:
-    """How a guest that runs here moves to the peer now: LEAVE, a failback by SEND or STOP, or "" (it stays)."""
+def how_to_move(decision: Decision, node: NodeFacts, vm: VmFacts) -> Verb | None:
+    """How a guest that runs here moves to the peer now: LEAVE, a failback by SEND or STOP, or None (it stays)."""
     other_migration_step = vm.moving and vm.me.outgoing != SENDING
     if not should_move(decision, node, vm) or not may_give_up(node, vm) or other_migration_step or vm.frozen:
-        return ""
-    if decision.kind == NONE:
-        return LEAVE
+        return None
+    if decision.kind == Share.NONE:
+        return Verb.LEAVE
     if not vm.peer.same or vm.me.tried == decision.kind:
-        return ""
+        return None
     if node.failback == "restart":
-        return STOP
-    return "" if vm.me.stays or vm.moving else SEND
+        return Verb.STOP
+    return None if vm.me.stays or vm.moving else Verb.SEND
 
 
 def _running(decision: Decision, node: NodeFacts, vm: VmFacts) -> list[Action]:
     if vm.stopped:
-        return [Action(STOP, vm.name, "an administrator stopped it")]
+        return [Action(Verb.STOP, vm.name, "an administrator stopped it")]
     if vm.unfinished:
-        return [Action(STOP, vm.name, "its disks are to be overwritten")]
+        return [Action(Verb.STOP, vm.name, "its disks are to be overwritten")]
     being_sent = vm.me.outgoing == SENDING and not vm.me.missed
     if being_sent or vm.me.outgoing == LEFT or vm.peer.outgoing:
         return []  # kc-migrate makes sure that it ends on one of the nodes
     if must_end(node, vm):
-        return [Action(STOP, vm.name, "it runs on both nodes, and the peer is its home")]
+        return [Action(Verb.STOP, vm.name, "it runs on both nodes, and the peer is its home")]
     how = how_to_move(decision, node, vm)
-    why = decision.reason if decision.kind == NONE else FAILING if vm.at_home else FAILBACK
-    return [Action(how, vm.name, why, mark=Run.RESTART if how == STOP else None)] if how else []
+    why = decision.reason if decision.kind == Share.NONE else FAILING if vm.at_home else FAILBACK
+    return [Action(how, vm.name, why, mark=Run.RESTART if how == Verb.STOP else None)] if how else []

@@ -1,5 +1,6 @@
 """Decide from the current facts whether this node may become primary for a guest."""
 
+from enum import StrEnum
 from typing import NamedTuple
 
 from kisscluster.base import decision_reasons as reasons
@@ -9,13 +10,21 @@ from kisscluster.cluster.decide.migrate import SENDING
 from kisscluster.cluster.decide.quorum import DUPLICATE
 from kisscluster.cluster.decide.safety_rules import may_go_alone, only_by_failure
 
-DONE, REFUSE, GO, GO_ALONE = "done", "refuse", "go", "go-alone"
-CLAIM, STALE_COPY, WAIT = "claim", "stale-copy", "wait"
 UNFINISHED = "its disks are being overwritten, or are partly overwritten"
 
 
+class Promotion(StrEnum):
+    DONE = "done"
+    GO = "go"
+    GO_ALONE = "go-alone"  # after writing `ahead`
+    CLAIM = "claim"  # the peer has to yield first
+    WAIT = "wait"
+    STALE_COPY = "stale-copy"
+    REFUSE = "refuse"
+
+
 class Verdict(NamedTuple):
-    kind: str
+    kind: Promotion
     reason: str
 
 
@@ -23,49 +32,49 @@ def verdict(node: NodeFacts, vm: VmFacts) -> Verdict:
     """The first matching rule applies. Only GO and GO_ALONE lead to `drbdadm primary`."""
     drbd = vm.me.drbd
     if vm.unfinished:
-        return Verdict(WAIT, UNFINISHED)
+        return Verdict(Promotion.WAIT, UNFINISHED)
     if vm.primary:
-        return Verdict(DONE, "already primary here")
+        return Verdict(Promotion.DONE, "already primary here")
     if node.stale or node.links.starting:
-        return Verdict(WAIT, node.stale or reasons.STARTING)
+        return Verdict(Promotion.WAIT, node.stale or reasons.STARTING)
     if not node.links.member:
-        return Verdict(WAIT, DUPLICATE)
+        return Verdict(Promotion.WAIT, DUPLICATE)
     if drbd is None:
-        return Verdict(WAIT, "its DRBD disk is not up on this node")
+        return Verdict(Promotion.WAIT, "its DRBD disk is not up on this node")
     return _connected(vm) if drbd.connected else _disconnected(node, vm, drbd.disk)
 
 
 def _connected(vm: VmFacts) -> Verdict:
     if vm.peer_primary:
         if vm.me.incoming and vm.peer.outgoing == SENDING:
-            return Verdict(GO, "live migration from the peer")
-        return Verdict(REFUSE, "the peer uses its disk")
+            return Verdict(Promotion.GO, "live migration from the peer")
+        return Verdict(Promotion.REFUSE, "the peer uses its disk")
     if only_by_failure(vm):
         why = "data that the other copy lacks" if vm.peer.drbd is not None else "data that may be newer"
-        return Verdict(WAIT, f"a disk failed with {why}")
-    return Verdict(GO, "connected, the peer is secondary")
+        return Verdict(Promotion.WAIT, f"a disk failed with {why}")
+    return Verdict(Promotion.GO, "connected, the peer is secondary")
 
 
 def _disconnected(node: NodeFacts, vm: VmFacts, disk: str) -> Verdict:
     """A living peer must have reported since the last change here: it may be primary, or also ahead."""
     if disk not in ("UpToDate", "Consistent"):
         state = "has failed" if disk in FAILED_DISK else "lacks what the peer wrote last"
-        return Verdict(STALE_COPY, f"its disk on this node {state}")
+        return Verdict(Promotion.STALE_COPY, f"its disk on this node {state}")
     if vm.peer_primary and node.alive:
-        return Verdict(REFUSE, "the disks are not connected, and the peer uses its own")
+        return Verdict(Promotion.REFUSE, "the disks are not connected, and the peer uses its own")
     heard = not node.alive or vm.peer.yields or vm.peer.drbd is not None
     if heard and may_go_alone(node, vm):
-        return Verdict(GO_ALONE, "the disks are not connected, and the other copy cannot be newer")
+        return Verdict(Promotion.GO_ALONE, "the disks are not connected, and the other copy cannot be newer")
     if vm.peer.ahead:
-        return Verdict(WAIT, "the disks are not connected, and the peer continued without this copy")
-    return Verdict(CLAIM, f"the disks are not connected{_why_not(node, vm)}")
+        return Verdict(Promotion.WAIT, "the disks are not connected, and the peer continued without this copy")
+    return Verdict(Promotion.CLAIM, f"the disks are not connected{_alone_refusal(node, vm)}")
 
 
 def may_promote(node: NodeFacts, vm: VmFacts) -> bool:
-    return verdict(node, vm).kind in (DONE, GO, GO_ALONE)
+    return verdict(node, vm).kind in (Promotion.DONE, Promotion.GO, Promotion.GO_ALONE)
 
 
-def _why_not(node: NodeFacts, vm: VmFacts) -> str:
+def _alone_refusal(node: NodeFacts, vm: VmFacts) -> str:
     """Name the condition of safety_rules.peer_yielded or safety_rules.by_death that is not met."""
     if node.alive:
         return "; asked the peer not to use its own"

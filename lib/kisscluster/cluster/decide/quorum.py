@@ -1,5 +1,6 @@
 """Decide where guests belong: the first row that fits of the table in docs/how-it-works.md."""
 
+from enum import StrEnum
 from typing import NamedTuple
 
 from kisscluster.base import decision_reasons as reasons
@@ -7,7 +8,6 @@ from kisscluster.base.exits import Exit
 from kisscluster.base.node_names import NETWORK_NAMES
 from kisscluster.cluster.decide.facts import GONE, NEW, STEADY, Links, NodeFacts, Side
 
-ALL, HOME, NONE, HOLD = "all", "home", "none", "hold"
 DUPLICATE = reasons.DUPLICATE
 MISSING = "the peer is not installed yet: nothing is mirrored"
 # The facts that --what-if and the scenarios can set
@@ -17,8 +17,17 @@ FACTS = {**dict.fromkeys(UP_DOWN, ("up", "down")), **dict.fromkeys(YES_NO, ("yes
 HEALTHY = dict.fromkeys(YES_NO[2:-1], "no")
 
 
+class Share(StrEnum):
+    """Which guests belong on this node. Compare a peer's word with these: another version may know more words."""
+
+    ALL = "all"
+    HOME = "home"
+    NONE = "none"
+    HOLD = "hold"
+
+
 class Decision(NamedTuple):
-    kind: str  # all, home, none or hold
+    kind: Share
     reason: str
     alarm: str = ""  # a key of base/alarm_catalogue.py; for "unfit" and "links" kc-status works the keys out
     fence: bool = False
@@ -43,15 +52,15 @@ def decide(facts: NodeFacts) -> Decision:
     """Count the votes of this node, the peer and the ping address."""
     links = facts.links
     if facts.stale or links.starting:
-        return Decision(HOLD, facts.stale or reasons.STARTING, "facts:starting", quorum=False)
+        return Decision(Share.HOLD, facts.stale or reasons.STARTING, "facts:starting", quorum=False)
     if facts.maintenance:
-        return Decision(HOLD, "maintenance is on")
+        return Decision(Share.HOLD, "maintenance is on")
     if not links.member:
-        return Decision(HOLD, DUPLICATE, "duplicate:replaced", quorum=False)
+        return Decision(Share.HOLD, DUPLICATE, "duplicate:replaced", quorum=False)
     if facts.missing:
-        return Decision(ALL, MISSING)
+        return Decision(Share.ALL, MISSING)
     if not facts.alive and not links.ping:
-        return Decision(HOLD, reasons.ALONE, "peer:alone", quorum=False)
+        return Decision(Share.HOLD, reasons.ALONE, "peer:alone", quorum=False)
     if not facts.alive:
         return _peer_silent(facts)
     return _peer_alive(facts)
@@ -62,10 +71,10 @@ def _peer_silent(facts: NodeFacts) -> Decision:
         how = "it was proven off" if facts.proven else "no sign of life on any path, and the ping address answers"
         if facts.fence and not facts.proven:
             how += ", and its fence command keeps failing"
-        return Decision(ALL, f"the peer is dead: {how}", "peer:dead")
+        return Decision(Share.ALL, f"the peer is dead: {how}", "peer:dead")
     if facts.silent_machine:
-        return Decision(HOLD, reasons.UNCONFIRMED, "peer:unconfirmed", fence=True)
-    return Decision(HOME, reasons.PEER_UNHEARD, "peer:silent")
+        return Decision(Share.HOLD, reasons.UNCONFIRMED, "peer:unconfirmed", fence=True)
+    return Decision(Share.HOME, reasons.PEER_UNHEARD, "peer:silent")
 
 
 def _peer_alive(facts: NodeFacts) -> Decision:
@@ -73,16 +82,16 @@ def _peer_alive(facts: NodeFacts) -> Decision:
     me, peer = facts.me, facts.peer
     can_take_all = me.fit and me.lan == STEADY
     if can_take_all and peer.unfit:
-        return Decision(ALL, f"the peer {unfit(peer)}", "unfit")
+        return Decision(Share.ALL, f"the peer {unfit(peer)}", "unfit")
     cannot_serve = me.unfit or facts.lost_alone
     peer_can_take_all = peer.fit and (peer.lan == STEADY or me.asked)
     if cannot_serve and peer_can_take_all:
-        return Decision(NONE, f"this node {unfit(me)}", "" if me.asked else "unfit")
+        return Decision(Share.NONE, f"this node {unfit(me)}", "" if me.asked else "unfit")
     if not me.fit and not peer.unfit:
         why = f"this node {unfit(me)}: the peer has not reported yet whether it could run the guests"
-        return Decision(HOLD, why, "unfit")
+        return Decision(Share.HOLD, why, "unfit")
     faults = "; ".join(reason for _, _, reason in link_faults(facts))
-    return Decision(HOME, faults, "links") if faults else Decision(HOME, "both nodes are healthy")
+    return Decision(Share.HOME, faults, "links") if faults else Decision(Share.HOME, "both nodes are healthy")
 
 
 def unfit(side: Side) -> str:

@@ -3,7 +3,7 @@
 from kisscluster.cluster.decide import sync_marks
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK
 from kisscluster.cluster.decide.facts import GONE, NodeFacts, VmFacts
-from kisscluster.cluster.decide.quorum import ALL, HOLD, NONE
+from kisscluster.cluster.decide.quorum import Share
 
 
 def may_give_up(node: NodeFacts, vm: VmFacts) -> bool:
@@ -171,15 +171,15 @@ def preferred_here(node: NodeFacts, vm: VmFacts) -> bool:
     return mine if mine != peers else vm.at_home
 
 
-def belongs_here(decision: str, node: NodeFacts, vm: VmFacts) -> bool:
+def belongs_here(decision: Share, node: NodeFacts, vm: VmFacts) -> bool:
     """True if the guest should run here under this decision. A sole good copy beats home ("The good copy first").
 
     If the peer is unfit, a guest that runs nowhere does not wait until this node's LAN is steady.
     """
-    if decision in (NONE, HOLD):
+    if decision in (Share.NONE, Share.HOLD):
         return False
     only_fit_node = node.alive and node.me.fit and node.peer.unfit
-    if decision == ALL or only_fit_node:
+    if decision == Share.ALL or only_fit_node:
         return True
     drbd = vm.me.drbd
     if drbd is not None and drbd.connected:

@@ -3,7 +3,7 @@
 from typing import NamedTuple
 
 from kisscluster.cluster.decide.memory import least
-from kisscluster.cluster.decide.plan import START, TAKE, WAIT, Action
+from kisscluster.cluster.decide.plan import Action, Verb
 
 MAX_GUESTS = 500  # per pair
 START_TIMEOUT = 20.0  # seconds after which other guests stop waiting for a start
@@ -39,13 +39,13 @@ class Guest(NamedTuple):
 
 def in_turn(actions: list[Action], guests: list[Guest], room: Capacity) -> list[Action]:
     """Replace the starts that have to wait with WAIT actions. `guests`: all guests, sorted by order."""
-    verbs = {action.vm: action.verb for action in actions if action.verb in (START, TAKE)}
+    verbs = {action.vm: action.verb for action in actions if action.verb in (Verb.START, Verb.TAKE)}
     why = _waiting([guest for guest in guests if guest.name in verbs], guests, room, verbs)
-    late = {action: Action(WAIT, action.vm, why[action.vm]) for action in actions if action.vm in why}
-    return [late.get(action, action) if action.verb in (START, TAKE) else action for action in actions]
+    late = {action: Action(Verb.WAIT, action.vm, why[action.vm]) for action in actions if action.vm in why}
+    return [late.get(action, action) if action.verb in (Verb.START, Verb.TAKE) else action for action in actions]
 
 
-def _waiting(wanted: list[Guest], guests: list[Guest], room: Capacity, verbs: dict[str, str]) -> dict[str, str]:
+def _waiting(wanted: list[Guest], guests: list[Guest], room: Capacity, verbs: dict[str, Verb]) -> dict[str, str]:
     """Map each guest that must wait to the reason. A start that was already queued is always queued again.
 
     An incoming migration needs memory, but does not wait for other starts.
@@ -62,7 +62,7 @@ def _waiting(wanted: list[Guest], guests: list[Guest], room: Capacity, verbs: di
             left = f"{max(0, room.memory - used)} of {room.memory}"
             out[guest.name] = f"this node has no memory for it: it needs {guest.need} MiB, {left} are left"
             continue
-        if verbs[guest.name] == START:
+        if verbs[guest.name] == Verb.START:
             if busy >= room.slots or any(_holds(other, guest, room) for other in before):
                 out[guest.name] = TURN
             else:

@@ -5,7 +5,7 @@ from kisscluster.base.state import VarState
 from kisscluster.base.state_names import Run, Var
 from kisscluster.base.systemd import enqueue
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
-from kisscluster.cluster.decide.quorum import HOLD, Decision
+from kisscluster.cluster.decide.quorum import Decision, Share
 from kisscluster.cluster.observe.state_files import LocalNode
 
 DRILL_GUEST = "kc-drill"  # outside a drill, an administrator's guest may have this name
@@ -24,7 +24,7 @@ def decision_for(state: VarState, decision: Decision, node: NodeFacts, vm: VmFac
         return decision
     if vm.me.drbd is None:
         return None
-    return decision._replace(kind=HOLD) if node.alive else decision
+    return decision._replace(kind=Share.HOLD) if node.alive else decision
 
 
 def start_unit(call: Call, local: LocalNode) -> None:

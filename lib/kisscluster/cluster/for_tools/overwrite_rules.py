@@ -7,7 +7,7 @@ from kisscluster.cluster.decide.safety_rules import is_overwritten
 from kisscluster.cluster.for_tools.snapshot_state import ROLLBACK, VOID, SnapshotState
 
 
-def objection(node: NodeFacts, vm: VmFacts) -> str:
+def refusal(node: NodeFacts, vm: VmFacts) -> str:
     """Why the disks must not be overwritten, or "". A running guest is no obstacle: it is stopped first."""
     drbd = vm.me.drbd
     if node.stale or drbd is None:

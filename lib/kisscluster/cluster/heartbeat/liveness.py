@@ -6,7 +6,7 @@ from bisect import bisect_right
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
-from kisscluster.base.state_names import Run
+from kisscluster.base.state_names import Run, Var
 from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.decide.facts import GONE, LOST, NEW, STEADY, Links
 from kisscluster.cluster.heartbeat.peer_identity import NETWORKS, Arrived, Identity
@@ -214,8 +214,8 @@ class Liveness:
             return
         for name, _ in set(local.items()) ^ set(self.local.items()):
             kind, _, vm = name.partition("/")
-            ahead_was_removed = kind == "ahead" and name not in local
-            if kind in ("drbd", "claim", "even", "yields") or ahead_was_removed:
+            ahead_was_removed = kind == Var.AHEAD and name not in local
+            if kind in (Run.DRBD, Run.CLAIM, Run.EVEN, Run.YIELDS) or ahead_was_removed:
                 self.since[vm] = self.seq + 1
             elif name == Run.LEAVING:  # leaving depends on the peer's markers, so require fresh reports
                 guests = [about(fact) for fact in local if fact.startswith(Run.DRBD.prefix)]

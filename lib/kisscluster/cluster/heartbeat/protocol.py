@@ -13,6 +13,7 @@ from functools import lru_cache
 from typing import Any
 
 from kisscluster.base.state import VM_NAME
+from kisscluster.base.state_names import Run
 from kisscluster.cluster.observe import protocol_v1
 
 MAGIC = b"KCH2"
@@ -52,7 +53,7 @@ class Payload:
 def about(fact: str) -> str:
     """Return the guest that a fact is about, or "" for the node itself."""
     kind, _, rest = fact.partition("/")
-    return rest.partition("/")[2] if kind == "local" else rest
+    return rest.partition("/")[2] if kind == Run.LOCAL else rest
 
 
 def slices(facts: Facts) -> list[tuple[str, str, Facts]]:

@@ -12,9 +12,9 @@ from kisscluster.base.node_names import Names
 from kisscluster.base.state import printable
 from kisscluster.base.state_names import Run
 from kisscluster.base.state_types import RunFolder
-from kisscluster.cluster.decide import plan as plans
 from kisscluster.cluster.decide.migrate import DECLINED, MOVED, STAYS
-from kisscluster.cluster.decide.quorum import ALL, HOLD, HOME, NONE
+from kisscluster.cluster.decide.plan import Verb
+from kisscluster.cluster.decide.quorum import Share
 from kisscluster.cluster.for_tools.drill_hooks import DRILL_GUEST
 
 Entry = Mapping[str, str]  # a journal entry's fields
@@ -31,22 +31,22 @@ ABOUT = re.compile(r"([A-Za-z][A-Za-z0-9._-]{0,47}): (.*)")
 GUEST = re.compile(r"kc-vm(?:-failed)?@(.+)\.service")
 DISK = re.compile(r"(?:block |drbd )+(?:[^ ]* )?(?:drbd(\d+)|([^ :]+)): (.*)")
 
-DECISIONS = {
-    ALL: "all guests belong here",
-    HOME: "each guest belongs on its home node",
-    NONE: "no guest belongs here",
-    HOLD: "nothing is changed here",
+DECISIONS: dict[str, str] = {
+    Share.ALL: "all guests belong here",
+    Share.HOME: "each guest belongs on its home node",
+    Share.NONE: "no guest belongs here",
+    Share.HOLD: "nothing is changed here",
 }
 ACTIONS = {
-    plans.START: "is started: ",
-    plans.STOP: "is shut down: ",
-    plans.SEND: "is to move to the peer: ",
-    plans.LATE: "stays for now: ",
-    plans.TAKE: "is to move here: ",
-    plans.ASK: "waits: ",
-    plans.AHEAD: "",
-    plans.MIRRORED: "",
-    plans.RESOLVED: "",
+    Verb.START: "is started: ",
+    Verb.STOP: "is shut down: ",
+    Verb.SEND: "is to move to the peer: ",
+    Verb.LATE: "stays for now: ",
+    Verb.TAKE: "is to move here: ",
+    Verb.ASK: "waits: ",
+    Verb.AHEAD: "",
+    Verb.MIRRORED: "",
+    Verb.RESOLVED: "",
     MOVED: "has moved ",
     STAYS: "stays here: ",
     DECLINED: "does not move here: ",
@@ -132,7 +132,7 @@ class Node:
     def _command(self, program: str, text: str) -> tuple[str, str]:
         if match := re.fullmatch(r"decision: (\w+): (.*)", text):
             fresh, self.fresh = self.fresh, False
-            is_first_hold = fresh and match[1] == HOLD
+            is_first_hold = fresh and match[1] == Share.HOLD
             is_due_to_drill = self.drilling and match[2] == DIFFERS  # one node defines the drill's guest first
             if is_first_hold or is_due_to_drill:
                 return "", ""
@@ -146,9 +146,9 @@ class Node:
         return vm, text
 
     def _action(self, verb: str, vm: str, why: str) -> str:
-        if verb in (plans.TAKE, MOVED, DECLINED):
+        if verb in (Verb.TAKE, MOVED, DECLINED):
             self.moving.add(vm)
-        elif verb in (plans.START, STAYS):
+        elif verb in (Verb.START, STAYS):
             self.moving.discard(vm)
         return ACTIONS[verb] + why if verb in ACTIONS else ""
 

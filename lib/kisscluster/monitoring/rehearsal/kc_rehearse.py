@@ -96,7 +96,7 @@ def missing_copy(call: Call, vm: Vm, state: Drbd | None) -> Finding:
     return finding("disk:answers") if answers else Finding()
 
 
-def obstacle(call: Call, vm: Vm, shared: Stage) -> Finding:
+def refusal(call: Call, vm: Vm, shared: Stage) -> Finding:
     """The first check that a start would fail before it runs QEMU."""
     if found := shared.unfit or shared.refused.get(vm.name):
         return found
@@ -150,7 +150,7 @@ def attempted(call: Call, local: LocalNode, vm: Vm, shared: Stage) -> tuple[Find
     if not tried.why:
         if not tried.whole and (gone := missing_device(vm.extra)):
             return finding("unready:device", path=gone), tried
-        return usb.obstacle(vm, fatal=True), tried
+        return usb.refusal(vm, fatal=True), tried
     missing = lacking(vm, vm.extra if tried.whole else "")
     return missing or finding("unready:error", error=quoted(tried.why)), tried
 
@@ -169,7 +169,7 @@ def port_conflict(ports: tuple[str, ...], others: dict[str, tuple[str, ...]]) ->
 
 def rehearse(call: Call, local: LocalNode, vm: Vm, shared: Stage) -> tuple[Finding, Trial]:
     """The first reason why the guest could not run here, and the result of the trial start."""
-    if found := obstacle(call, vm, shared):
+    if found := refusal(call, vm, shared):
         return found, Trial()
     found, tried = attempted(call, local, vm, shared)
     shared.ports[vm.name] = tried.ports
@@ -211,7 +211,7 @@ def rehearse_one(call: Call, local: LocalNode, vm: Vm, shared: Stage) -> bool:
         call.log(f"{vm.name}: {found.text}")
     if tried.stays:
         call.log(f"{vm.name}: it cannot migrate live: {tried.stays}")
-    device = usb.obstacle(vm)
+    device = usb.refusal(vm)
     call.write_or_remove(local.run, Run.USB / vm.name, str(device))
     if device:
         call.log(f"{vm.name}: {device.text}")

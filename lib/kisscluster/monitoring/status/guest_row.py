@@ -34,7 +34,7 @@ def differs(local: LocalNode, vm: VmFacts, lacking: int | None) -> str:
     return ", ".join(filter(None, parts))
 
 
-def obstacle(local: LocalNode, node: NodeFacts, conf: Vm, vm: VmFacts) -> str:
+def failback_refusal(local: LocalNode, node: NodeFacts, conf: Vm, vm: VmFacts) -> str:
     """What must happen before the guest can move to its home node, even by hand, or ""."""
     home = node.me if vm.at_home else node.peer
     home_copy, running_copy = (vm.me, vm.peer) if vm.at_home else (vm.peer, vm.me)
@@ -76,7 +76,7 @@ def away(local: LocalNode, node: NodeFacts, conf: Vm, vm: VmFacts) -> str:
     running_copy = vm.peer if vm.at_home else vm.me
     if running_copy.snapshot:
         return "stays until its snapshot ends"
-    when = obstacle(local, node, conf, vm)
+    when = failback_refusal(local, node, conf, vm)
     command = f"kc-vm-stop {vm.name} && kc-vm-start {vm.name}" if running_copy.stays else f"kc-migrate {vm.name}"
     by_hand = f"to bring it home {when}: {command}" if when else f"to bring it home: {command}"
     needs_migration = local.config.failback != "restart"

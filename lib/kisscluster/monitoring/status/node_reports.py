@@ -13,7 +13,7 @@ from kisscluster.base.problem import Problem, problem
 from kisscluster.base.state_names import Flags, Run
 from kisscluster.base.state_types import RunFolder
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
-from kisscluster.cluster.decide.quorum import HOLD, decide
+from kisscluster.cluster.decide.quorum import Share, decide
 from kisscluster.cluster.decide.safety_rules import belongs_here
 from kisscluster.cluster.for_tools.drill_hooks import DRILL_GUEST
 from kisscluster.cluster.for_tools.file_digests import CONFIG, FOLDERS
@@ -131,7 +131,7 @@ def why_unstarted(local: LocalNode, node: NodeFacts, vm: VmFacts) -> str:
     if (local.run.age(Run.UNSTARTED / vm.name) or 0.0) > SLOW_START:
         return f"systemd does not start it: see systemctl status kc-vm@{vm.name}"
     decision = decide(node).kind
-    if not node.alive or decision == HOLD or vm.moving or belongs_here(decision, node, vm):
+    if not node.alive or decision == Share.HOLD or vm.moving or belongs_here(decision, node, vm):
         return ""
     files = FOLDERS[CONFIG].peer
     if node.conflict and not local.run.has(files / vm.name) and local.run.names(files):

@@ -6,7 +6,7 @@ from kisscluster.cluster.decide.drbd_state import FAILED_DISK, Drbd
 from kisscluster.cluster.decide.facts import NEW, STEADY, NodeFacts, Side, VmFacts
 from kisscluster.cluster.decide.migrate import TOO_BUSY
 from kisscluster.cluster.decide.promote import may_promote
-from kisscluster.cluster.decide.quorum import ALL, DUPLICATE, HOLD, Decision, decide, link_faults
+from kisscluster.cluster.decide.quorum import DUPLICATE, Decision, Share, decide, link_faults
 from kisscluster.cluster.decide.safety_rules import is_overwritten, may_go_alone, only_by_failure, running_where
 from kisscluster.cluster.for_tools.snapshot_state import ACTIVE, ROLLBACK, SEALED, SnapshotState
 
@@ -45,8 +45,9 @@ def _of_decision(node: NodeFacts, decision: Decision) -> list[Problem]:
             if key != "config:differs"  # differences.py names the files
         ]
     if decision.alarm == "unfit":
-        effect = ": the peer has not reported yet whether it could run the guests" if decision.kind == HOLD else ""
-        return [_unfit(node.peer, PEER) if decision.kind == ALL else _unfit(node.me, ME, effect)]
+        holds = decision.kind == Share.HOLD
+        effect = ": the peer has not reported yet whether it could run the guests" if holds else ""
+        return [_unfit(node.peer, PEER) if decision.kind == Share.ALL else _unfit(node.me, ME, effect)]
     there = PEER if decision.alarm == "peer:silent" else ""
     return [problem(decision.alarm, there=there, reason=decision.reason)] if decision.alarm else []
 

@@ -9,7 +9,7 @@ from kisscluster.base.problem import Problem, problem
 from kisscluster.base.state_names import Flags, Run
 from kisscluster.cluster.decide import memory
 from kisscluster.cluster.decide.facts import NodeFacts
-from kisscluster.cluster.decide.plan import TAKE, WAIT, Action
+from kisscluster.cluster.decide.plan import Action, Verb
 from kisscluster.cluster.decide.start_order import Capacity, Guest, in_turn, too_small
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.state_files import LocalNode, read_flag
@@ -57,9 +57,9 @@ def measure(vms: list[Vm]) -> Size:
 def load_of(size: Size, config: Config, vms: list[Vm], running: list[str]) -> Load:
     """The guests that are `running` on the node keep their memory. The others get the rest, by their order."""
     guests = [Guest(vm.name, vm.order, vm.memory, vm.name in running) for vm in vms]
-    arrivals = [Action(TAKE, guest.name, "") for guest in guests if not guest.running]
+    arrivals = [Action(Verb.TAKE, guest.name, "") for guest in guests if not guest.running]
     actions = in_turn(arrivals, guests, Capacity(memory.for_starts(size.total, config.reserve)))
-    down = tuple(action.vm for action in actions if action.verb == WAIT)
+    down = tuple(action.vm for action in actions if action.verb == Verb.WAIT)
     need = sum(memory.most(vm.memory, vm.cpus) for vm in vms)
     restic = any((vm.backup or config.backup).startswith("restic:") for vm in vms)
     return Load(need, memory.for_certain(size.total, config.reserve, size.disks, restic), down)

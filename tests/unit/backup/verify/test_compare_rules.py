@@ -36,7 +36,7 @@ def test_differing_blocks_are_read_from_the_kernel_log() -> None:
 ])
 def test_disk_comparison_waits_for_migrations_resyncs_and_guest_starts(
         node: NodeFacts, vm: VmFacts, disks: dict[str, Drbd], plan: str, why: str) -> None:
-    assert compare_rules.hindrance(node, vm, disks, plan) == why
+    assert compare_rules.refusal_for_now(node, vm, disks, plan) == why
 
 
 def test_disk_comparison_ends_when_the_guest_stops() -> None:

@@ -6,7 +6,7 @@ import pytest
 
 from kisscluster.base.state_names import Var
 from kisscluster.cluster.commands import kc_failover, kc_quorum
-from kisscluster.cluster.decide.plan import AHEAD, MIRRORED, Action
+from kisscluster.cluster.decide.plan import Action, Verb
 from kisscluster.cluster.observe.state_files import LocalNode
 from tests.unit.cluster.local_node import CONTINUED, WEB1, RecordingState, call_for, set_kernel_state
 from tests.unit.facts import EVEN
@@ -27,7 +27,7 @@ def test_failover_and_quorum_remove_their_trigger_files_before_they_read_the_sta
     assert last < local.run.did.index("read alive") and last < local.run.did.index("read links")
 
 
-@pytest.mark.parametrize(("verb", "mark", "line"), [(AHEAD, False, EVEN), (MIRRORED, True, CONTINUED)],
+@pytest.mark.parametrize(("verb", "mark", "line"), [(Verb.AHEAD, False, EVEN), (Verb.MIRRORED, True, CONTINUED)],
                          ids=["ahead", "mirrored"])
 def test_failover_rereads_drbds_state_before_it_marks_or_unmarks_a_disk_as_newer(
         local: LocalNode, monkeypatch: pytest.MonkeyPatch, verb: str, mark: bool, line: str) -> None:

@@ -4,7 +4,7 @@ import pytest
 
 from kisscluster.cluster.act.drbd import REFUSED
 from kisscluster.cluster.commands import kc_promote
-from kisscluster.cluster.decide.promote import GO, Verdict
+from kisscluster.cluster.decide.promote import Promotion, Verdict
 from kisscluster.cluster.observe.state_files import LocalNode
 from tests.unit.cluster.local_node import WEB1, call_for
 
@@ -15,7 +15,7 @@ def test_refused_promotion_is_retried_sooner_on_the_guests_home_node_than_on_the
     """Otherwise they could refuse each other for ever ("Not in step")."""
     pauses: list[float] = []
     monkeypatch.setattr(kc_promote, "named_vm", lambda *_: WEB1._replace(node=home))
-    monkeypatch.setattr(kc_promote, "verdict", lambda *_: Verdict(GO, ""))
+    monkeypatch.setattr(kc_promote, "verdict", lambda *_: Verdict(Promotion.GO, ""))
     monkeypatch.setattr(kc_promote, "promote_once", lambda *_: REFUSED)
     monkeypatch.setattr("time.sleep", pauses.append)
     monkeypatch.setattr("time.monotonic", lambda: float(len(pauses)) * pause)

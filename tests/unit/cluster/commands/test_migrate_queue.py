@@ -4,7 +4,7 @@ import pytest
 
 from kisscluster.cluster.commands.migrate_queue import forecast, retries, schedule
 from kisscluster.cluster.decide.facts import NodeFacts
-from kisscluster.cluster.decide.plan import FAILBACK, LEAVE, SEND, Action, how_to_move
+from kisscluster.cluster.decide.plan import FAILBACK, Action, Verb, how_to_move
 from kisscluster.cluster.decide.quorum import decide
 from tests.unit import facts as f
 from tests.unit.files_node import FilesNode
@@ -16,8 +16,8 @@ from tests.unit.files_node import FilesNode
 def test_guest_does_not_migrate_while_it_shuts_down_nor_fail_back_during_its_backup(
         node1: FilesNode, file: str, reason: str, begins: bool) -> None:
     node1.facts({file: ""})
-    send = Action(SEND, "web1", reason)
-    wish = send if reason == FAILBACK else send._replace(verb=LEAVE)
+    send = Action(Verb.SEND, "web1", reason)
+    wish = send if reason == FAILBACK else send._replace(verb=Verb.LEAVE)
     plan = schedule(node1.local, f.node(), [node1.guest("web1")], [f.vm(f.PRIMARY, running=True)], [wish])
     assert (send in plan) is begins
 
@@ -33,7 +33,7 @@ def test_forecast_names_a_guest_that_is_too_large_to_migrate_during_a_reboot(
 
 def step(node1: FilesNode, node: NodeFacts, gib: int) -> str:
     guest, facts = node1.guest("web1", gib << 10), f.vm(f.PRIMARY, running=True)
-    [action] = schedule(node1.local, node, [guest], [facts], [Action(LEAVE, "web1", "")])
+    [action] = schedule(node1.local, node, [guest], [facts], [Action(Verb.LEAVE, "web1", "")])
     return action.verb
 
 

@@ -2,9 +2,8 @@
 
 import pytest
 
-from kisscluster.cluster.decide import fence_peer
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
-from kisscluster.cluster.decide.fence_peer import answer
+from kisscluster.cluster.decide.fence_peer import Step, answer
 from tests.unit import facts as f
 from tests.unit.facts import copy, node, vm
 
@@ -13,14 +12,14 @@ from tests.unit.facts import copy, node, vm
     (node(), vm(f.FROZEN, copy(yields=True)), False, 4),
     (node(f.DEAD), vm(f.FROZEN, even=True), False, 5),
     (node(f.DEAD, fence=True, proven=True), vm(f.FROZEN, even=True), False, 7),
-    (node(), vm(f.FROZEN), False, fence_peer.WAIT),
-    (node(f.ISOLATED), vm(f.FROZEN, even=True), False, fence_peer.WAIT),
-    (node(), vm(f.FROZEN, copy(ahead=True)), False, fence_peer.RESET),
-    (node()._replace(stale="silent"), vm(f.FROZEN, copy(ahead=True)), False, fence_peer.WAIT),  # a stale report
-    (node(f.ISOLATED), vm(f.FROZEN, copy(ahead=True)), False, fence_peer.WAIT),      # the peer must be heard now
+    (node(), vm(f.FROZEN), False, Step.WAIT),
+    (node(f.ISOLATED), vm(f.FROZEN, even=True), False, Step.WAIT),
+    (node(), vm(f.FROZEN, copy(ahead=True)), False, Step.RESET),
+    (node()._replace(stale="silent"), vm(f.FROZEN, copy(ahead=True)), False, Step.WAIT),  # a stale report
+    (node(f.ISOLATED), vm(f.FROZEN, copy(ahead=True)), False, Step.WAIT),      # the peer must be heard now
     (node(), vm(f.FROZEN, copy(ahead=True), ahead=True), False, 5),
-    (node(), vm(f.ALONE), False, fence_peer.OVER),
-    (node(), vm(f.PRIMARY), False, fence_peer.OVER),
+    (node(), vm(f.ALONE), False, Step.OVER),
+    (node(), vm(f.PRIMARY), False, Step.OVER),
     (node(f.DEAD), vm(f.APART, even=True), True, 5),
     (node(), vm(f.APART, copy(ahead=True)), True, 1),
     (node(), vm(f.APART), True, 1),

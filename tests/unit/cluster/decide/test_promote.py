@@ -6,9 +6,8 @@ from itertools import product
 
 import pytest
 
-from kisscluster.cluster.decide import promote
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
-from kisscluster.cluster.decide.promote import may_promote, verdict
+from kisscluster.cluster.decide.promote import Promotion, may_promote, verdict
 from tests.unit import facts as f
 from tests.unit.facts import APART, CONSISTENT, DEAD, ISOLATED, OUTDATED, SILENT, copy, node, vm
 
@@ -18,29 +17,29 @@ BLANK = "WFConnection Secondary/Unknown Inconsistent/DUnknown r"
 
 
 @pytest.mark.parametrize(("facts", "guest", "kind"), [
-    (node(), vm(f.PRIMARY), promote.DONE),
-    (node(), vm(), promote.GO),
-    (node(), vm(f.PEER_PRIMARY), promote.REFUSE),
-    (node(), vm(f.EVEN, copy("WFConnection Primary/Unknown UpToDate/DUnknown s")), promote.REFUSE),
-    (node(stale="dead"), vm(), promote.WAIT),
-    (node(), vm(None), promote.WAIT),
-    (node(f.DEAD), vm(f.OUTDATED, even=True), promote.STALE_COPY),
-    (node(f.DEAD), vm("WFConnection Secondary/Unknown Inconsistent/DUnknown r", ahead=True), promote.STALE_COPY),
-    (node(f.DEAD), vm(f.APART, even=True), promote.GO_ALONE),
-    (node(), vm(f.APART), promote.CLAIM),
-    (node(), vm(f.APART, copy(f.FROZEN)), promote.REFUSE),
-    (node(), vm(f.APART, copy(f.APART, ahead=True)), promote.WAIT),
-    (node(f.DEAD), vm(f.APART), promote.CLAIM),
-    (node(), vm(f.APART, ahead=True), promote.CLAIM),                      # what the living peer does is not known
-    (node(), vm(f.APART, copy(f.APART), ahead=True), promote.GO_ALONE),
-    (node(), vm(f.APART, copy(f.ALONE, ahead=True), ahead=True), promote.REFUSE),
+    (node(), vm(f.PRIMARY), Promotion.DONE),
+    (node(), vm(), Promotion.GO),
+    (node(), vm(f.PEER_PRIMARY), Promotion.REFUSE),
+    (node(), vm(f.EVEN, copy("WFConnection Primary/Unknown UpToDate/DUnknown s")), Promotion.REFUSE),
+    (node(stale="dead"), vm(), Promotion.WAIT),
+    (node(), vm(None), Promotion.WAIT),
+    (node(f.DEAD), vm(f.OUTDATED, even=True), Promotion.STALE_COPY),
+    (node(f.DEAD), vm("WFConnection Secondary/Unknown Inconsistent/DUnknown r", ahead=True), Promotion.STALE_COPY),
+    (node(f.DEAD), vm(f.APART, even=True), Promotion.GO_ALONE),
+    (node(), vm(f.APART), Promotion.CLAIM),
+    (node(), vm(f.APART, copy(f.FROZEN)), Promotion.REFUSE),
+    (node(), vm(f.APART, copy(f.APART, ahead=True)), Promotion.WAIT),
+    (node(f.DEAD), vm(f.APART), Promotion.CLAIM),
+    (node(), vm(f.APART, ahead=True), Promotion.CLAIM),                      # what the living peer does is not known
+    (node(), vm(f.APART, copy(f.APART), ahead=True), Promotion.GO_ALONE),
+    (node(), vm(f.APART, copy(f.ALONE, ahead=True), ahead=True), Promotion.REFUSE),
     # beside a failed disk the kernel compares nothing: a copy of last week is UpToDate there
-    (node(), vm(PEER_FAILED, copy(FAILED, ahead=True)), promote.WAIT),
-    (node(), vm(PEER_FAILED), promote.WAIT),  # the peer has not reported yet whether it is ahead
-    (node(), vm(PEER_FAILED, copy(FAILED)), promote.GO),                   # it failed while both were the same
-    (node(), vm(PEER_FAILED, copy(FAILED, ahead=True), ahead=True), promote.GO),
-    (node(), vm(FAILED, copy(PEER_FAILED), ahead=True), promote.WAIT),
-    (node(), vm(FAILED, copy(PEER_FAILED, ahead=True)), promote.GO),
+    (node(), vm(PEER_FAILED, copy(FAILED, ahead=True)), Promotion.WAIT),
+    (node(), vm(PEER_FAILED), Promotion.WAIT),  # the peer has not reported yet whether it is ahead
+    (node(), vm(PEER_FAILED, copy(FAILED)), Promotion.GO),                   # it failed while both were the same
+    (node(), vm(PEER_FAILED, copy(FAILED, ahead=True), ahead=True), Promotion.GO),
+    (node(), vm(FAILED, copy(PEER_FAILED), ahead=True), Promotion.WAIT),
+    (node(), vm(FAILED, copy(PEER_FAILED, ahead=True)), Promotion.GO),
 ])
 def test_promotion_proceeds_waits_or_is_refused_according_to_both_disks_and_whether_the_peer_is_dead(
         facts: NodeFacts, guest: VmFacts, kind: str) -> None:

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from kisscluster.cluster.decide.facts import Links
-from kisscluster.cluster.decide.quorum import ALL, HOLD, MISSING, Decision, decide, what_if
+from kisscluster.cluster.decide.quorum import MISSING, Decision, Share, decide, what_if
 from tests.unit.facts import DEAD, ISOLATED, SILENT, node
 
 
@@ -112,10 +112,10 @@ def test_error_for_an_invalid_what_if_argument_names_a_valid_value_or_the_unknow
 @pytest.mark.parametrize("fence", [False, True])
 def test_node_whose_peer_is_not_installed_runs_all_guests_without_alarm_or_fencing(links: Links, fence: bool) -> None:
     facts = node(links, missing=True, fence=fence, proven=True)
-    assert decide(facts) == Decision(ALL, MISSING)
+    assert decide(facts) == Decision(Share.ALL, MISSING)
     assert not facts.dead and not facts.silent_machine
 
 
 def test_single_node_starts_no_guest_in_maintenance_or_with_a_stale_heartbeat() -> None:
     for facts in (node(DEAD, maintenance=True), node(DEAD, stale="no"), node(DEAD._replace(starting=True))):
-        assert decide(facts._replace(missing=True)).kind == HOLD
+        assert decide(facts._replace(missing=True)).kind == Share.HOLD

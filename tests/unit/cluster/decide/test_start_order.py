@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from kisscluster.cluster.decide.plan import START, STOP, TAKE, WAIT, Action
+from kisscluster.cluster.decide.plan import Action, Verb
 from kisscluster.cluster.decide.start_order import MAX_GUESTS, START_TIMEOUT, TURN, Capacity, Guest, in_turn, too_small
 
 WIDE = Capacity(slots=9)
@@ -20,8 +20,8 @@ def guests(*orders: int, **changes: Any) -> list[Guest]:
 
 def starts(found: list[Guest], room: Capacity, wanted: str = "abcdefghi") -> str:
     """The names of those that start now."""
-    actions = [Action(START, guest.name, "why") for guest in found if not guest.running and guest.name in wanted]
-    return "".join(action.vm for action in in_turn(actions, found, room) if action.verb == START)
+    actions = [Action(Verb.START, guest.name, "why") for guest in found if not guest.running and guest.name in wanted]
+    return "".join(action.vm for action in in_turn(actions, found, room) if action.verb == Verb.START)
 
 
 def test_start_queue_does_not_delay_a_single_guest() -> None:
@@ -72,11 +72,12 @@ def test_small_guest_starts_although_an_earlier_one_does_not_fit() -> None:
 
 def test_delayed_start_names_lack_of_memory_or_the_queue_as_its_reason() -> None:
     found = guests(1, 2, 3, b={"memory": 136})
-    actions = [Action(STOP, "z", "an administrator stopped it"), *(Action(START, name, "why") for name in "abc")]
+    actions = [Action(Verb.STOP, "z", "an administrator stopped it")]
+    actions += [Action(Verb.START, name, "why") for name in "abc"]
     assert in_turn(actions, found, Capacity(memory=250, slots=1)) == [
         actions[0], actions[1],
-        Action(WAIT, "b", "this node has no memory for it: it needs 200 MiB, 150 of 250 are left"),
-        Action(WAIT, "c", TURN)]
+        Action(Verb.WAIT, "b", "this node has no memory for it: it needs 200 MiB, 150 of 250 are left"),
+        Action(Verb.WAIT, "c", TURN)]
 
 
 def test_node_with_too_little_memory_or_too_many_guests_is_reported() -> None:
@@ -89,7 +90,7 @@ def test_node_with_too_little_memory_or_too_many_guests_is_reported() -> None:
 
 
 def test_incoming_migration_needs_free_memory_but_does_not_wait_for_starting_guests() -> None:
-    actions = [Action(TAKE, "a", "why"), Action(START, "b", "why"), Action(TAKE, "c", "why")]
+    actions = [Action(Verb.TAKE, "a", "why"), Action(Verb.START, "b", "why"), Action(Verb.TAKE, "c", "why")]
     found = in_turn(actions, guests(1, 1, 1), Capacity(memory=250, slots=0))
-    assert [action.verb for action in found] == [TAKE, WAIT, WAIT]
+    assert [action.verb for action in found] == [Verb.TAKE, Verb.WAIT, Verb.WAIT]
     assert found[1].reason == TURN and "no memory" in found[2].reason

@@ -9,7 +9,7 @@ from kisscluster.base.state import State
 from kisscluster.base.state_names import Var
 from kisscluster.cluster.commands.kc_failover import plan_guests
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
-from kisscluster.cluster.decide.plan import LEAVE, START, STOP, Action
+from kisscluster.cluster.decide.plan import Action, Verb
 from kisscluster.cluster.decide.quorum import decide
 from kisscluster.cluster.for_tools.drill_hooks import DRILL_GUEST
 from tests.unit.facts import APART, DEAD, EVEN, PEER_PRIMARY, PRIMARY, copy, node, vm
@@ -25,14 +25,16 @@ def plan_in_drill(folder: Path, facts: NodeFacts, guest: VmFacts) -> list[Action
 def drill_verbs(folder: Path, facts: NodeFacts, guest: VmFacts) -> list[set[str]]:
     """For a real guest, and for the drill's."""
     actions = plan_in_drill(folder, facts, guest)
-    return [{one.verb for one in actions if one.vm == name} & {LEAVE, START, STOP} for name in ("web1", DRILL_GUEST)]
+    return [{one.verb for one in actions if one.vm == name} & {Verb.LEAVE, Verb.START, Verb.STOP}
+            for name in ("web1", DRILL_GUEST)]
 
 
 def test_drill_guest_moves_only_when_its_node_is_dead(tmp_path: Path) -> None:
     running = vm(PRIMARY, copy(PEER_PRIMARY), running=True)
-    assert drill_verbs(tmp_path, node(me={"standby": True}), running) == [{LEAVE}, set()]
-    assert drill_verbs(tmp_path, node(peer={"standby": True}), vm(EVEN, copy(EVEN), at_home=False)) == [{START}, set()]
-    assert drill_verbs(tmp_path, node(DEAD), vm(APART, at_home=False, even=True)) == [{START}, {START}]
+    assert drill_verbs(tmp_path, node(me={"standby": True}), running) == [{Verb.LEAVE}, set()]
+    assert drill_verbs(tmp_path, node(peer={"standby": True}), vm(EVEN, copy(EVEN), at_home=False)) == [
+        {Verb.START}, set()]
+    assert drill_verbs(tmp_path, node(DEAD), vm(APART, at_home=False, even=True)) == [{Verb.START}, {Verb.START}]
 
 
 def test_failover_brings_up_the_disk_of_a_real_guest_but_not_that_of_the_drills_guest(tmp_path: Path) -> None:

@@ -3,7 +3,7 @@
 import pytest
 
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
-from kisscluster.cluster.for_tools.overwrite_rules import objection
+from kisscluster.cluster.for_tools.overwrite_rules import refusal
 from tests.unit import facts as f
 from tests.unit.facts import copy, node, vm
 
@@ -11,7 +11,7 @@ from tests.unit.facts import copy, node, vm
 @pytest.mark.parametrize(("facts", "guest"), [
     (node(), vm(f.PRIMARY, running=True)), (node(), vm(f.PEER_PRIMARY)), (node(f.DEAD), vm(f.CONSISTENT))])
 def test_restore_may_overwrite_an_up_to_date_disk_even_if_its_guest_runs(facts: NodeFacts, guest: VmFacts) -> None:
-    assert objection(facts, guest) == ""
+    assert refusal(facts, guest) == ""
 
 
 @pytest.mark.parametrize(("guest", "why"), [
@@ -20,4 +20,4 @@ def test_restore_may_overwrite_an_up_to_date_disk_even_if_its_guest_runs(facts: 
     (vm(f.OUTDATED), "Outdated"), (vm(f.APART, copy(ahead=True)), "the newer copy")])
 def test_restore_may_not_overwrite_a_disk_that_is_down_migrating_frozen_diverged_or_not_up_to_date(
         guest: VmFacts, why: str) -> None:
-    assert why in objection(node(), guest)
+    assert why in refusal(node(), guest)

@@ -1,1 +1,1 @@
-"""The work of the playbook `vms`: look at each node, plan once, and take the steps on each node."""
+"""kc-configure and its playbook `vms`: look at each node, plan once, and take the steps on each node."""

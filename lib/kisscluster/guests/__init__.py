@@ -1,1 +1,1 @@
-"""Everyday work on guests: apply their definitions, open a console, use QEMU's monitor."""
+"""Everyday work on guests: open a console, use QEMU's monitor."""

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from kisscluster.base.config import load
-from kisscluster.guests.playbook import time_limit
+from kisscluster.configure.command.playbook import time_limit
 from tests.cli.configure_pair import WRITE_NUMBERS, ConfigurePair, set_outcome
 from tests.cli.node import put, within
 

@@ -27,7 +27,6 @@ from kisscluster.cluster.observe import kernel, resync, state_files
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, failover_stalled, read_flag, vm_facts
 from kisscluster.drill.api import ARMED, Record, phase_of
-from kisscluster.guests.api import deleted_definitions
 from kisscluster.monitoring import drbd_module
 from kisscluster.monitoring.notify.alarms import without_consequences
 from kisscluster.monitoring.status import during_drill, migrations, power_supply, problems, readiness
@@ -46,6 +45,7 @@ from kisscluster.monitoring.status.node_reports import (
 )
 from kisscluster.monitoring.status.ping_target import find_inner_ping
 from kisscluster.monitoring.status.room import find_shortage
+from kisscluster.toolkit.deleted_definitions import deleted_definitions
 
 LINKS = ("storage", "production", "ping", "trace")
 DONE = {"compared": COMPARE, "booted": PROVE}  # the keys of kc-status --json

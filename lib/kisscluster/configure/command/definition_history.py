@@ -12,8 +12,8 @@ from kisscluster.base.run import Completed
 from kisscluster.base.ssh import SSH, STREAM
 from kisscluster.base.state import system_path
 from kisscluster.base.state_names import Var
-from kisscluster.guests.locked_peer import Peer
-from kisscluster.guests.playbook import Outcome
+from kisscluster.configure.command.locked_peer import Peer
+from kisscluster.configure.command.playbook import Outcome
 
 HEAD = "refs/heads/main"
 

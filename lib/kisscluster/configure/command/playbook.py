@@ -19,7 +19,7 @@ from kisscluster.base.ssh import SSH, STREAM
 from kisscluster.base.state import system_path
 from kisscluster.base.state_names import Run
 from kisscluster.cluster.observe.state_files import LocalNode
-from kisscluster.guests.locked_peer import Peer
+from kisscluster.configure.command.locked_peer import Peer
 
 PLAYBOOK = "kisscluster.pair.vms"
 YAML_OUTPUT = "ANSIBLE_CALLBACK_RESULT_FORMAT=yaml"  # prints each error on its own line

@@ -12,10 +12,10 @@ from kisscluster.cluster.commands.arguments import load_node
 from kisscluster.cluster.for_tools.rehearsal_inputs import expected_fingerprint
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.state_files import LocalNode
-from kisscluster.guests.definition_history import Git
-from kisscluster.guests.deleted_definitions import deleted_definitions
-from kisscluster.guests.locked_peer import Peer, connect_peer
-from kisscluster.guests.playbook import TIMEOUT, Outcome, borrow_collection, run_playbook
+from kisscluster.configure.command.definition_history import Git
+from kisscluster.configure.command.locked_peer import Peer, connect_peer
+from kisscluster.configure.command.playbook import TIMEOUT, Outcome, borrow_collection, run_playbook
+from kisscluster.toolkit.deleted_definitions import deleted_definitions
 
 MAX_POLLS = 50  # 0.2 seconds apart
 

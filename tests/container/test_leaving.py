@@ -47,6 +47,30 @@ def test_reboot_waits_for_the_peers_lan_while_root_can_log_in_and_restarts_no_gu
 
 
 @pytest.mark.hours
+def test_reboot_starts_its_killed_heartbeat_again_and_restarts_no_guest(cluster):
+    boots = cluster.boots("node1")
+    begin_slow_migration(cluster, "systemctl reboot")
+    stop_waits = "systemctl is-active kc-heartbeat && systemctl list-jobs kc-heartbeat.service | grep 'stop *waiting'"
+    for count in (1, 2):
+        cluster.run("node1", "systemctl kill --signal=KILL kc-heartbeat")
+        again = f"test $(journalctl -b -t kc-leave | grep -c 'starting it again') = {count} && {stop_waits}"
+        cluster.wait(lambda again=again: not cluster.run("node1", again, check=False).returncode, 30, "it runs again")
+    migration.narrow(cluster, 0)
+    assert_runs_with_its_memory(cluster, "node2")
+    cluster.wait(lambda: cluster.boots("node1") > boots, PATIENCE, "node1 has booted")
+
+
+@pytest.mark.hours
+def test_guest_that_crashes_during_a_reboot_boots_on_the_peer_while_another_still_migrates(cluster):
+    cluster.run("node2", "kc-migrate web2", PATIENCE)
+    migration.fill(cluster, "node1", "web2", 32, migration.RANDOM)
+    begin_slow_migration(cluster, "systemctl reboot")
+    cluster.run("node1", "systemctl kill --signal=KILL kc-vm@web2")
+    cluster.wait(lambda: runs(cluster, "web2", "node2"), PATIENCE, "web2 has booted on node2")
+    assert runs(cluster, VM, "node1")
+
+
+@pytest.mark.hours
 def test_guest_keeps_running_while_another_program_holds_its_disk_open(cluster):
     cluster.spoiled = True
     assert_guest_waits_for_its_disk(cluster)

@@ -322,4 +322,10 @@ MUTANTS = [
         "cluster.commands.migrate_queue.is_stuck": NO}),
     Mutant("92-a-discarded-guest-is-given-up", "the sender ends a guest that the receiver has discarded", {
         "cluster.commands.migrate_send.take_back": becomes(lambda move, why: "")}),
+    Mutant("93-a-shutdown-restarts-no-heartbeat", "guests are shut down because kc-heartbeat has died once", {
+        "cluster.commands.leaving.restart_heartbeat": becomes(lambda call: None)}),
+    Mutant("94-a-passing-fault-blames-the-guest", "a failback is never repeated if the peer noticed a fault first", {
+        "cluster.commands.migrate_send.passing_fault": becomes(lambda move: "")}),
+    Mutant("95-the-receiver-awaits-no-report", "an arrived guest is discarded while `gone` is on its way", {
+        "cluster.decide.migrate.report_may_be_late": NO}),
 ]

@@ -124,10 +124,9 @@ class NoHarm:
         hangs_itself = truth.qemu_hangs[machine.name, vm].seconds(MEMORY) >= PASSING
         if is_closed(machine) and (hangs_itself or len(self.kills[vm]) >= ATTEMPTS):  # Exception "unmovable"
             return ""
-        if machine.units.target_stopping:
+        if machine.units.target_stopping:  # Exception "shutdown"
             hopeless = truth.closed[machine.peer].lately or self._seemed_dead(machine.peer)
             hopeless |= any(side.broken for side in guest.side.mirror.sides.values())
-            hopeless |= machine.units.heartbeat is None  # Exception "shutdown"
             if hopeless or not self._could_migrate(guest, machine.units.leaves_at + SHUTDOWN - self.world.now):
                 return ""
         stranded, hangs = truth.stranded[machine.name], truth.disk_hangs[machine.name]

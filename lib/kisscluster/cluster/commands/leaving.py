@@ -7,6 +7,7 @@ from kisscluster.base.cli import Call
 from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Failure
+from kisscluster.base.systemd import enqueue
 from kisscluster.cluster.act import drbd
 from kisscluster.cluster.commands.arguments import load_node, named_vm
 from kisscluster.cluster.commands.migrate_queue import attempts, running_here, shutdown_allows
@@ -24,6 +25,8 @@ from kisscluster.hypervisor import qemu
 DEADLINE = f"{DEADLINES}/leave"  # exists while guests migrate
 AHEAD_TIMEOUT, AHEAD_INTERVAL = 5.0, 0.2  # seconds for the peer to set `ahead` on the disks that it will have alone
 FAILOVER_TIMEOUT = 30.0  # seconds; the peer starts a few guests at a time, and may have no memory for this one
+HEARTBEAT = "kc-heartbeat.service"
+HEARTBEAT_LATE = 2.0  # seconds without a sign of life, after which systemd is asked about it
 
 
 def set_deadline(call: Call) -> float:
@@ -37,6 +40,23 @@ def set_deadline(call: Call) -> float:
     return seconds
 
 
+def heartbeat_age(call: Call) -> float:
+    """Seconds since its last sign of life. 0 if it has never run."""
+    try:
+        return clock.boottime() - float(call.run.read("alive") or "")
+    except ValueError:
+        return 0.0
+
+
+def restart_heartbeat(call: Call) -> None:
+    """No guest can migrate without kc-heartbeat, and systemd restarts nothing during a shutdown."""
+    if call.runner.query("systemctl", "--quiet", "is-failed", HEARTBEAT).status:
+        return
+    call.log("kc-heartbeat has failed: starting it again")
+    call.runner.do("systemctl", "--job-mode=ignore-dependencies", "start", HEARTBEAT)
+    enqueue(call.runner, "stop", [HEARTBEAT])  # this job waits for the guests, like the shutdown's own
+
+
 class Wait:
     """A shutdown waits for its migrations, and for whatever keeps a guest from migrating and may pass."""
 
@@ -48,9 +68,11 @@ class Wait:
 
     def continues(self) -> bool:
         run, before, self.reason = self.call.run, self.reason, ""
-        with suppress(ValueError):
-            if clock.boottime() - float(run.read("alive") or "") > OLD_FAULT:
-                return False  # without kc-heartbeat not even a cancelled migration ends
+        age = heartbeat_age(self.call)
+        if age > OLD_FAULT:
+            return False  # without kc-heartbeat not even a cancelled migration ends
+        if age > HEARTBEAT_LATE:
+            restart_heartbeat(self.call)
         if {*run.names("local/outgoing"), *run.names("local/incoming")} - set(run.names("hung")):
             self.doubted.clear()
             self.has_begun, self.was_dead, self.since = True, False, clock.monotonic()

@@ -19,6 +19,7 @@ from kisscluster.cluster.decide.migrate import (
     awaits_demotion,
     handed_over,
     port_of,
+    report_may_be_late,
 )
 from kisscluster.cluster.for_tools import thaw
 from kisscluster.cluster.observe import kernel
@@ -101,9 +102,7 @@ def await_handover(move: Move) -> str:
         if handed_over(move.facts) and state in ("paused", "running"):
             adopt(move)
             return ""
-        only_heartbeat_is_silent = move.facts.me.same and not move.node.alive
-        is_deaf = move.node.stale or move.node.links.starting or only_heartbeat_is_silent
-        may_have_missed_gone = state == "paused" and is_deaf
+        may_have_missed_gone = state == "paused" and report_may_be_late(move.node, move.facts)
         if move.facts.peer.outgoing != LEFT and not may_have_missed_gone:
             end = 0.0
             why = move.abort_reason(arrived=state == "paused")

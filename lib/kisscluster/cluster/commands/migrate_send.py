@@ -145,7 +145,7 @@ def send_memory(move: Move, steering: Steering) -> str:
             return why or "its QEMU ended"
         is_idle = info is not None and not under_way
         if is_idle and (begun or why):
-            return why or qemu_reports(info or {})
+            return why or passing_fault(move) or qemu_reports(info or {})
         if clock.monotonic() > end and why:
             why += "; its QEMU does not answer"
             move.missed(why, 0 if why.startswith(PASSING) else ATTEMPTS)  # it may only wait for a frozen disk
@@ -176,6 +176,12 @@ def send_memory(move: Move, steering: Steering) -> str:
                     return why
                 begun = True
                 end = clock.monotonic() + steering.time_limit()
+
+
+def passing_fault(move: Move) -> str:
+    """The peer may notice a fault first, and end its QEMU. Our QEMU's failure then says nothing about the guest."""
+    why = move.abort_reason()
+    return why if why.startswith(PASSING) else ""
 
 
 def peer_listens(move: Move) -> bool:

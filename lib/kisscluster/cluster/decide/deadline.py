@@ -93,7 +93,7 @@ def may_pass(node: NodeFacts, vm: VmFacts, was_dead: bool) -> bool:
 
 
 def rarely_passes(node: NodeFacts, vm: VmFacts, held: bool, resync_fits: bool) -> bool:
-    """A shutdown gives such a fault only OLD_FAULT. systemd restarts no kc-heartbeat during a shutdown."""
+    """A shutdown gives such a fault only OLD_FAULT."""
     return bool(node.stale) or node.peer.unable or vm.name in node.me.hung or held or not resync_fits
 
 

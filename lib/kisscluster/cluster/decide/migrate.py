@@ -88,6 +88,15 @@ def handed_over(vm: VmFacts) -> bool:
     return vm.peer.outgoing == LEFT and only_writer
 
 
+def report_may_be_late(node: NodeFacts, vm: VmFacts) -> bool:
+    """The sender may have reported `gone` unheard. A guest that has arrived then has its only memory here."""
+    if node.stale or node.links.starting:
+        return True
+    if vm.me.same:
+        return not node.alive
+    return vm.peer.outgoing == SENDING and not node.dead
+
+
 def awaits_demotion(vm: VmFacts) -> bool:
     """The guest's memory is only here, and it can continue as soon as the peer's disk is closed."""
     return vm.peer.outgoing == LEFT and vm.me.same and vm.peer_primary and not vm.down

@@ -121,7 +121,8 @@ class Deadlines:
             apart = machine.var.peek(f"ahead/{vm}") is not None and (not peer.on or asked)
             home = decision == "all" or node == world.home(vm)
             # A node cannot demote a disk that hangs. hangs.py demands its reset.
-            crashed = peer.on and peer.units.leaving and bool(world.harm.kills[vm])  # Exception "shutdown"
+            # Exception "shutdown"
+            crashed = peer.on and peer.units.leaving and peer.units.vm[vm].state == "auto-restart"
             peer_keeps_disk = peer.on and (side.peer.backing.hangs or crashed) and drbd.peer_role == "Primary"
             mirrored_at_home = drbd.even and home and not peer_keeps_disk
             ahead_alone = not drbd.connected and apart and drbd.disk in GOOD

@@ -38,7 +38,8 @@ class Service:
             for node, machine in world.machines.items():
                 neglected = self.neglected[node, vm]
                 neglected.note(machine in hosts and self.wanted[vm].holds and self._should_leave(machine, vm))
-                if neglected.holds and neglected.seconds(WINDOW) > LEFT and world.harm.strict:
+                answered = 0 < world.truth.disk_hangs[node].lasted < LEFT  # Exception "slow disk"
+                if neglected.holds and neglected.seconds(WINDOW) > LEFT and world.harm.strict and not answered:
                     world.violated(f"{vm} is left on {node}, where it cannot serve, though the peer could run it")
         if world.now >= self.asked + ASKED:
             self._ask()

@@ -198,7 +198,7 @@ def playbooks() -> dict[str, list[str]]:
 
 
 def loaded(path: Path) -> ModuleType:
-    spec = importlib.util.spec_from_file_location(path.stem, path)
+    spec = importlib.util.spec_from_file_location(f"plugins.modules.{path.stem}", path)
     assert spec and spec.loader
     module = importlib.util.module_from_spec(spec)
     spec.loader.exec_module(module)
@@ -207,7 +207,9 @@ def loaded(path: Path) -> ModuleType:
 
 def modules() -> dict[str, ModuleType]:
     """The collection's modules, whether Ansible is installed or not."""
-    with mock.patch.dict(sys.modules, {"ansible.module_utils.basic": mock.MagicMock()}):
+    plugins = ModuleType("plugins")  # for their relative imports
+    plugins.__path__ = [str(COLLECTION / "plugins")]
+    with mock.patch.dict(sys.modules, {"ansible.module_utils.basic": mock.MagicMock(), "plugins": plugins}):
         return {path.stem: loaded(path) for path in sorted(COLLECTION.glob("plugins/modules/*.py"))}
 
 

@@ -12,7 +12,7 @@ from kisscluster.backup.snapshot.kc_rollback import write_back
 from kisscluster.base.cli import Call
 from kisscluster.base.exits import Failure
 from kisscluster.cluster.for_tools import snapshot_control
-from tests.cli.node import FakeNode, put
+from tests.cli.node import FakeNode, put, status, until
 from tests.cli.qemu_guest import Guest
 
 PROC_LINE = "cs:Connected ro:Primary/Secondary ds:UpToDate/UpToDate C r-----\n    ns:0 nr:0 dw:{} dr:0 lo:0 oos:0"
@@ -81,13 +81,17 @@ class DrbdGuest(Guest):
 def drbd_guest(node: FakeNode) -> Iterator[DrbdGuest]:
     """End the guest and its snapshot's keeper afterwards."""
     guest = DrbdGuest(node)
-    yield guest
-    guest.process.kill()
-    guest.process.wait()
-    with suppress(FileNotFoundError, ProcessLookupError):  # another process may have its pid by now
-        pid = int((node.base / "keeper").read_text())
-        if str(node.run).encode() in Path(f"/proc/{pid}/cmdline").read_bytes():
-            os.kill(pid, signal.SIGTERM)
+    try:
+        yield guest
+    finally:
+        guest.process.kill()
+        guest.process.wait()
+        with suppress(FileNotFoundError, ProcessLookupError):  # another process may have its pid by now
+            pid = int((node.base / "keeper").read_text())
+            if str(node.run).encode() in Path(f"/proc/{pid}/cmdline").read_bytes():
+                os.kill(pid, signal.SIGTERM)
+                os.kill(pid, signal.SIGCONT)  # a test may have suspended it
+                until(lambda: not status(pid))  # it writes to the node's folder until it has ended
 
 
 def take_snapshot(node: FakeNode, *more: str) -> None:

@@ -118,8 +118,8 @@ def test_linter_recognises_a_multiplication_by_a_boolean(source: str, is_refused
 
 
 def test_no_code_multiplies_by_a_boolean() -> None:
-    """Write `text if condition else ""`. tests/released stays as it was released."""
-    tests = [path for path in ROOT.glob("tests/**/*.py") if not path.is_relative_to(ROOT / "tests/released")]
+    """Write `text if condition else ""`."""
+    tests = ROOT.glob("tests/**/*.py")
     assert not [f"{path.relative_to(ROOT)}:{line}" for path in [*MODULES, *PLUGINS, *tests]
                 for line in products_with_truth_values(text(path))]
 

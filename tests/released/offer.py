@@ -1,7 +1,4 @@
-"""All that a script, a configuration or a playbook may rely on, as this tree has it.
-
-    PYTHONPATH=lib:. python3 -m tests.released.offer     writes it down in released.yml, when a release is made
-"""
+"""All that a script, a configuration or a playbook may rely on, as this tree has it."""
 
 from __future__ import annotations
 
@@ -13,7 +10,7 @@ import sys
 import tempfile
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 from types import ModuleType
 from typing import Any
@@ -21,7 +18,6 @@ from unittest import mock
 
 import pytest
 
-from kisscluster import VERSION
 from kisscluster.base.config import derived_mac, load, load_vms
 from kisscluster.base.exits import Exit
 from kisscluster.cluster.decide.quorum import FACTS
@@ -33,17 +29,12 @@ from kisscluster.hypervisor.qemu import command
 from tests.cli.doctor_node import DoctorNode as Patient
 from tests.cli.node import FakeNode
 from tests.lint.project import COMMANDS, ROOT, UNITS, text
-from tests.released.commands import as_a_line, offered
+from tests.released.commands import offered
 from tests.unit.configure.planned import confs, empty_nodes
 
 yaml: Any = pytest.importorskip("yaml")  # as Ansible has it
-FILE = Path(__file__).parent / "released.yml"
 SAMPLES = Path(__file__).parent / "samples"
 COLLECTION = ROOT / "ansible"
-
-
-def version() -> str:
-    return VERSION
 
 
 def exits() -> dict[str, int]:
@@ -109,9 +100,9 @@ def configuration(folder: Path) -> dict[str, Any]:
     return {**pair, "nodes": {**pair["nodes"], "me": config.me.name}, "vms": plain(vms)}
 
 
-def handlers() -> dict[str, Any]:
+def handlers(samples: Path) -> dict[str, Any]:
     """What DRBD calls and touches by the definition of a guest's disk that people have copied."""
-    definition = (SAMPLES / "web1.res").read_text()
+    definition = (samples / "web1.res").read_text()
     made = re.findall(r"^d (\S+)", text("debian/kisscluster.tmpfiles"), re.M)
     waited = re.findall(r"^PathExists=(.*)", "\n".join(text(unit) for unit in UNITS), re.M)
     commands = [f"/usr/bin/{command}" for command in COMMANDS]
@@ -119,14 +110,14 @@ def handlers() -> dict[str, Any]:
     known = {"is a command": commands, "a unit waits for it": waited}
     return {
         path: [what for what, names in known.items() if path in names]
-        + ["its folder is made at boot"] * (str(Path(path).parent) in made)
+        + (["its folder is made at boot"] if str(Path(path).parent) in made else [])
         for path in paths
     }
 
 
-def doctor() -> dict[str, list[str]]:
+def doctor(samples: Path) -> dict[str, list[str]]:
     """What kc-doctor finds wrong with that definition."""
-    web1 = (SAMPLES / "web1.res").read_text().replace("protocol C;", "net { protocol C; }")
+    web1 = (samples / "web1.res").read_text().replace("protocol C;", "net { protocol C; }")
     with tempfile.TemporaryDirectory() as folder:
         node = Patient(Path(folder))
         node.dump(f"common {{\n}}\n{web1}{web1.replace('web1', 'web2')}")
@@ -134,7 +125,7 @@ def doctor() -> dict[str, list[str]]:
 
 
 def units() -> dict[str, list[str]]:
-    return {unit.name: ["can be enabled"] * ("[Install]" in text(unit)) for unit in UNITS}
+    return {unit.name: ["can be enabled"] if "[Install]" in text(unit) else [] for unit in UNITS}
 
 
 def guests() -> dict[str, Any]:
@@ -146,11 +137,11 @@ def guests() -> dict[str, Any]:
 SEEN = ("-machine", "-cpu", "-smp", "-m", "-uuid", "-rtc", "-boot", "-device", "-serial", "-action")
 
 
-def machines() -> dict[str, str]:
+def machines(samples: Path) -> dict[str, str]:
     """What guests see of theirs: Windows is licensed to it, and one that runs must still find it after a move."""
     out = {}
     with mock.patch.dict("os.environ", KC_NODE="node1"):
-        for folder in (path.parent for path in SAMPLES.glob("*/kisscluster.conf")):
+        for folder in (path.parent for path in samples.glob("*/kisscluster.conf")):
             for vm in load_vms(load(f"{folder}/kisscluster.conf"))[0]:
                 words = command(vm, "/run/kisscluster", Volumes(["/dev/drbd0", "/dev/drbd1"]))
                 pairs = zip(words, words[1:], strict=False)
@@ -160,7 +151,7 @@ def machines() -> dict[str, str]:
 
 def heartbeat(sample: Path) -> dict[str, Any]:
     """What is heard from a node that has not been upgraded yet."""
-    heard = unseal((SAMPLES / "secret").read_bytes().strip(), bytes.fromhex(sample.read_text()))
+    heard = unseal((sample.parent / "secret").read_bytes().strip(), bytes.fromhex(sample.read_text()))
     assert heard, f"{sample.name} is not understood any more"
     names = ("cluster", "node", "network", "boot", "seq", "heard", "facts")
     return {name: getattr(heard, name) for name in names}
@@ -221,9 +212,9 @@ def module(name: str) -> dict[str, Any]:
     return variables(called.call_args.kwargs.get("argument_spec") or called.call_args.args[0])
 
 
-def definitions() -> dict[str, Any]:
+def definitions(samples: Path) -> dict[str, Any]:
     """What is made of the guests' definitions that a pair keeps in git: its ports and minors stay."""
-    folder = SAMPLES / "definitions"
+    folder = samples / "definitions"
     request = Request({str(path.relative_to(folder)): path.read_text("latin-1") for path in folder.rglob("*.yml")})
     nodes = empty_nodes(request)
     nodes[1].hardware = list(range(1, 9))  # a peer with 0.4: web1 is new, and gets the newest that both nodes have
@@ -235,29 +226,22 @@ def definitions() -> dict[str, Any]:
     return {"numbers": numbers, "conf": {name: text.splitlines() for name, text in confs(made).items()}}
 
 
-# each by the name under which it stands in released.yml
-WHOLE = (version, exits, what_if, state, kept, handlers, doctor, units, guests, machines, roles, playbooks,
-         definitions, as_a_line, conffiles)
-PARTS: dict[str, Callable[[], Any]] = {
-    **{find.__name__: find for find in WHOLE},
-    **{command: partial(offered, command) for command in COMMANDS},
-    "module settings": partial(module, "settings"),  # the module guests is private to the role vms
-    **{f"configuration {path.parent.name}": partial(configuration, path.parent) for path in SAMPLES.glob("*/*.conf")},
-    **{f"heartbeat {path.stem}": partial(heartbeat, path) for path in SAMPLES.glob("*.hex")},
+# These parts read no sample, so the records share their results
+COMMON: dict[str, Callable[[], Any]] = {
+    **{one.__name__: cache(one) for one in (exits, what_if, state, kept, units, guests, roles, playbooks, conffiles)},
+    **{command: cache(partial(offered, command)) for command in COMMANDS},
+    **{f"module {path.stem}": cache(partial(module, path.stem)) for path in COLLECTION.glob("plugins/modules/*.py")},
 }
 
 
-def released() -> dict[str, Any]:
-    """What was written down."""
-    found: dict[str, Any] = yaml.safe_load(FILE.read_text())
-    return found
+def parts(samples: Path) -> dict[str, Callable[[], Any]]:
+    """Each part of the interface, by its name in the records."""
+    return {
+        **COMMON,
+        **{find.__name__: partial(find, samples) for find in (handlers, doctor, machines, definitions)},
+        **{f"configuration {one.parent.name}": partial(configuration, one.parent) for one in samples.glob("*/*.conf")},
+        **{f"heartbeat {one.stem}": partial(heartbeat, one) for one in samples.glob("*.hex")},
+    }
 
 
-def main() -> None:
-    """Through JSON, since YAML would refer to what is there already."""
-    found = json.loads(json.dumps({name: find() for name, find in PARTS.items()}))
-    FILE.write_text(yaml.safe_dump(found, default_flow_style=None, width=118))
-
-
-if __name__ == "__main__":
-    main()
+PARTS = parts(SAMPLES)  # record.py reads this name in every release

@@ -21,7 +21,7 @@ export REPOSITORY = build/repository
 packages = $(shell cat tests/packages tests/demo/packages)
 version  = $(shell sed -n '1s/.*(\(.*\)).*/\1/p' debian/changelog)
 sources  = CHANGELOG.md CONTRIBUTING.md COPYING Makefile README.md SECURITY.md \
-           ansible bin completions debian docs drbd etc lib man setup.py systemd
+           ansible bin completions debian docs drbd etc lib libexec man setup.py systemd
 # runs a module of tests/ as a program
 module   = PYTHONPATH=lib:. $(PYTHON) -m
 

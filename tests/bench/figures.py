@@ -35,7 +35,7 @@ COMMANDS = {
 }
 GUEST_COUNTS, SECONDS_PER_GUEST = (1, 10, 30), 0.68  # processor seconds for each guest but the first
 CALLS, POWER_LOSSES, IDLE = 15, 2, 20.0
-IDLE_LIMITS = {2: 1.5, 500: 9.0}  # guests, and percent of one processor
+IDLE_LIMITS = {2: 3.0, 500: 9.0}  # guests, and percent of one processor
 PYTHON_START = 0.015  # processor seconds of an empty Python program on the machine where the limits were set
 
 

@@ -49,7 +49,8 @@ def idle(count: int) -> dict[str, float]:
             if not timer.is_symlink():
                 found = re.search(r"^OnUnitInactiveSec=(\d+)s$", timer.read_text(), re.M)
                 assert found, timer
-                out[timer.stem] = _spent(nodes["node1"], timer.stem) / int(found[1])
+                for program in ("kc-quorum", timer.stem) if timer.stem == "kc-failover" else (timer.stem,):
+                    out[program] = _spent(nodes["node1"], program) / int(found[1])
         before = process_seconds(beating["node1"])
         time.sleep(SPAN)                                  # the span that is measured
         return {"kc-heartbeat": (process_seconds(beating["node1"]) - before) / SPAN, **out}
@@ -93,7 +94,7 @@ def _heartbeat(stack: ExitStack, name: str, node: FakeNode) -> int:
 
 def _spent(node: FakeNode, command: str) -> float:
     """Seconds of a processor for a call that finds nothing to do; the median, because these machines are noisy."""
-    for name in (command, "kc-quorum", "kc-failover"):    # the first runs have work to do
+    for name in (command, "kc-quorum", "kc-failover", "kc-housekeeping"):    # the first runs have work to do
         _call(node, name)
     with mock.patch.dict(os.environ, _environment(node, "node1")):
         place = LocalNode(State(str(node.run)), State(str(node.lib)), load(str(node.etc / "kisscluster.conf")))

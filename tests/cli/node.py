@@ -210,7 +210,7 @@ class FakeNode:
 
     def argv(self, command: str, *arguments: str) -> list[str]:
         places = ["--config", str(self.etc / "kisscluster.conf"), "--run-dir", str(self.run)]
-        return [str(BIN / command), *places, *arguments]
+        return [str(program_path(command)), *places, *arguments]
 
     def unit(self, command: str, *arguments: str) -> list[str]:
         """The command line as systemd would start it."""
@@ -230,11 +230,17 @@ class FakeNode:
             err.seek(0)
             return subprocess.CompletedProcess(argv, status, out.read().decode(), err.read().decode())
 
+    def tick(self) -> subprocess.CompletedProcess[str]:
+        """Run the housekeeping and kc-quorum. Return the result of kc-quorum."""
+        done = self.call("kc-housekeeping")
+        assert ": bug: " not in done.stderr, done.stderr
+        return self.call("kc-quorum")
+
     def settle(self) -> None:
         """Run the tick until it has nothing left to do, and has cached the configuration."""
-        for _ in range(3):
+        for _ in range(2):
             self.facts({"wake/failover": None})  # as kc-failover does
-            done = self.call("kc-quorum")
+            done = self.tick()
             assert done.returncode == 0, done.stderr
 
     def called(self) -> list[str]:
@@ -247,6 +253,10 @@ class FakeNode:
         """The text of every state and configuration file, to check that a dry run changes nothing."""
         found = [path for root in (self.run, self.lib, self.etc) for path in root.rglob("*") if path.is_file()]
         return {str(path): path.read_text() for path in found if path.name != "alive"}
+
+
+def program_path(name: str) -> Path:
+    return BIN.with_name("libexec") / name if name == "kc-housekeeping" else BIN / name
 
 
 def within(seconds: float) -> tuple[str, str]:

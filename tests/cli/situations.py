@@ -30,7 +30,7 @@ def make_old(fact: Path) -> None:
 
 
 def rehearsal_calls(node: FakeNode) -> list[str]:
-    node.call("kc-quorum")
+    node.tick()
     return [line for line in node.called() if "kc-rehearse" in line]
 
 

@@ -29,7 +29,7 @@ def test_kc_rehearse_reports_a_fence_command_that_needs_a_missing_file(node: Fak
     command = "scp -p node2:/etc/kisscluster/board /etc/kisscluster/board"
     line = "! pair: node2's fence command would fail: it needs /etc/kisscluster/board, which is not there [fence]"
     assert f"{line}\n    {command}\n" in output
-    node.call("kc-quorum")
+    node.tick()
     assert (node.run / "local/wrong/fence").exists(), "the tick leaves it alone"
     node.called()
     board = node.base / "root/etc/kisscluster/board"
@@ -49,7 +49,7 @@ def test_kc_rehearse_reports_a_new_kernel_with_the_wrong_drbd_version_before_it_
     modinfo.write_text(f"#!/bin/sh\ntest \"$*\" = '-k {kernel} -F version drbd' && echo 9.3.3\n")
     modinfo.chmod(0o755)
     node.call("kc-rehearse")
-    node.call("kc-quorum")
+    node.tick()
     output = node.call("kc-status").stdout
     line = f"after a reboot node1 cannot start any guest: the kernel {kernel} has DRBD 9.3.3, and guests need 8.4"
     command = f"apt remove linux-image-{kernel} && apt-mark hold linux-image-amd64"

@@ -33,7 +33,7 @@ PREPARE = (f"mkdir -p /etc/qemu; printf %s '{HOOK}' > /etc/qemu/fsfreeze-hook; c
            "systemctl daemon-reload; systemctl restart agent")
 # The containers share the host's memory, so this plays a shortage: the kernel kills the job, and for a while no
 # command of ours gets the memory to start
-STARVED = ("kc-failover.service", "kc-thaw@.service")
+STARVED = ("kc-failover.service", "kc-housekeeping.service", "kc-thaw@.service")
 SHORTAGE = "/run/systemd/system/{}.d/shortage.conf"
 READER = "(while :; do cat /dev/sd?; echo 1 > /proc/sys/vm/drop_caches; done > /dev/null &)"
 PAUSES = """import sys, time

@@ -24,6 +24,10 @@ from tests.lab.net import ip, mac
 from tests.lab.pair import INTERFACES, NETWORKS, NODES, PRODUCTION, VMS, other
 
 DEADTIME = 3.0
+CHAIN = {"kc-heartbeat": "the peer is silent\n", "kc-quorum": "kc-quorum: decision: all: ",
+         "kc-failover": "kc-failover: start {vm}: ", "kc-promote": "kc-promote: {vm}: ",
+         "kc-vm-start": "kc-vm-start: {vm}: "}
+QUORUM = "/run/systemd/system/kc-quorum.service"
 
 
 def is_even(pair: ContainerPair, node: str, vm: str) -> bool:
@@ -113,16 +117,74 @@ def test_guest_moves_to_the_peer_when_its_node_loses_the_lan(cluster: ContainerP
     assert_ran_at_home(cluster, "web2", start, MAX_PAUSE)
 
 
+def break_quorum(pair: ContainerPair, node: str, how: str) -> None:
+    """systemd sends only SIGCONT to the unkillable one, and tries that after two seconds."""
+    hanging = "ExecStart=\nExecStart=/usr/bin/flock /run/kisscluster/lock/quorum sleep 100\n"
+    settings = {"failing": "ExecStart=\nExecStart=/usr/bin/false\n", "hanging": hanging,
+                "unkillable": f"{hanging}RuntimeMaxSec=2s\nKillSignal=SIGCONT\nFinalKillSignal=SIGCONT\n"}
+    if how == "masked":
+        pair.run(node, "systemctl mask --runtime kc-quorum.service")
+    else:
+        pair.write(node, f"{QUORUM}.d/broken.conf", f"[Service]\n{settings[how]}")
+        pair.run(node, "systemctl daemon-reload")
+
+
+def mend_quorum(pair: ContainerPair, node: str) -> None:
+    pair.run(node, f"rm -rf {QUORUM} {QUORUM}.d; systemctl daemon-reload; systemctl restart kc-quorum.service")
+
+
+def wait_for_lull(pair: ContainerPair, node: str) -> None:
+    """Wait for the end of a periodic run. One that is under way at the peer's death may act before the count."""
+    last = "cd /run/kisscluster; find links peer drbd -follow -newermt '-3 seconds'; cat last/kc-failover"
+    seen = [pair.run(node, last, check=False).stdout.split()]
+
+    def has_run_calmly() -> bool:
+        seen.append(pair.run(node, last, check=False).stdout.split())
+        return len(seen[-1]) == 1 and seen[-1] != seen[-2][-1:]
+    pair.wait(has_run_calmly, 30, f"{node} is calm")
+
+
+@pytest.mark.hours  # CI has one that hangs in the next test, and a masked one in the simulator
+@pytest.mark.parametrize("how", ["masked", "failing", "unkillable"])
+def test_guests_fail_over_with_a_broken_kc_quorum(cluster: ContainerPair, how: str) -> None:
+    cluster.spoiled = True
+    break_quorum(cluster, "node2", how)
+    cluster.run("node2", "systemctl start kc-failover.service")
+    start = time.monotonic()
+    cluster.power_off("node1")
+    cluster.wait(wrote_since(cluster, "web1", start, "node2"), 15, "web1 runs on node2")
+    print(f"{how}: first dot after {cluster.dots('web1').after(start, 'node2')[0].time - start:.2f} s")
+    assert_no_write_lost(cluster, "web1", "node2")
+
+
+def chain_in_journal(pair: ContainerPair, node: str, vm: str, since: float) -> list[str]:
+    """The programs that have logged their part in the guest's failover, in the order of their first such line."""
+    log = pair.run(node, f"journalctl --sync; journalctl -q -o cat --since @{since:.3f}").stdout
+    places = {program: log.find(line.format(vm=vm)) for program, line in CHAIN.items()}
+    return sorted((program for program in CHAIN if places[program] >= 0), key=places.__getitem__)
+
+
 def test_guests_fail_over_when_either_node_loses_power(
         cluster: ContainerPair, record_property: Callable[[str, object], None]) -> None:
-    """They boot on the peer after about `deadtime`. The node then returns and resyncs."""
+    """They boot on the peer after about `deadtime`. The node then returns and resyncs.
+
+    During the second failover kc-quorum hangs.
+    """
     for victim, vm in (("node1", "web1"), ("node2", "web2")):
-        survivor, start = other(victim), time.monotonic()
+        survivor, hangs = other(victim), victim == "node2"
+        if hangs:
+            break_quorum(cluster, survivor, "hanging")
+        else:
+            wait_for_lull(cluster, survivor)
+        start, since = time.monotonic(), time.time()
         cluster.power_off(victim)
         cluster.wait(wrote_since(cluster, vm, start, survivor), 15, f"{vm} runs on {survivor}")
         took = cluster.dots(vm).after(start, survivor)[0].time - start
         print(f"power loss of {victim}: first dot after {took:.2f} s (deadtime {DEADTIME} s)")
         record_property(f"first_dot_after_{victim}", round(took, 2))
+        expected = [program for program in CHAIN if not (hangs and program == "kc-quorum")]
+        assert chain_in_journal(cluster, survivor, vm, since) == expected
+        mend_quorum(cluster, survivor)
         for name in VMS:
             cluster.wait(wrote_since(cluster, name, time.monotonic() + 0.5, survivor), 5, f"{name} keeps running")
             assert_no_write_lost(cluster, name, survivor)

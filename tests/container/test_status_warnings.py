@@ -115,7 +115,8 @@ def runs_on(pair: ContainerPair, vm: str) -> str:
 def rehearse(pair: ContainerPair) -> None:
     """Do now what the next ticks would do: save a copy of the configuration, and rehearse all guests."""
     for node in NODES:
-        pair.run(node, "for tick in 1 2 3; do kc-quorum -q; done; kc-rehearse -q; test -e /run/kisscluster/kept")
+        pair.run(node, "kc-quorum -q; /usr/libexec/kisscluster/kc-housekeeping")
+        pair.run(node, "kc-rehearse -q; test -e /run/kisscluster/kept")
 
 
 def status_text(pair: ContainerPair, node: str) -> str:

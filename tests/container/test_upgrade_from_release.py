@@ -24,6 +24,7 @@ pytestmark = pytest.mark.long(minutes=4)
 
 SOON = 30.0  # seconds
 GUESTS = ("web1", "web2")
+HOUSEKEEPING = ("kc-housekeeping.path", "kc-housekeeping.timer")
 TICK = ("kc-failover.path", "kc-failover.timer")
 # The guest's hardware. After a change its system may ask for a new licence, or rename its network card
 MACHINE = r"-(?:uuid|smp|m|rtc|drive|cpu) \S+|-machine [\w.-]+|-device \S+|mac=[\w:]+"
@@ -83,7 +84,7 @@ def units(pair: ContainerPair, node: str) -> set[str]:
 
 def assert_one_failover_timer(pair: ContainerPair, node: str) -> None:
     """None of the release's timers and paths is left, but their names still work in scripts."""
-    assert units(pair, node) == {*TICK, "kc-night.timer", "kc-notify.timer"}
+    assert units(pair, node) == {*TICK, *HOUSEKEEPING, "kc-night.timer", "kc-notify.timer"}
     for one in TICK:
         for name in (one, one.replace("failover", "quorum")):
             pair.run(node, f"systemctl stop {name} && ! systemctl is-active {one}")
@@ -94,8 +95,10 @@ def assert_one_failover_timer(pair: ContainerPair, node: str) -> None:
             pair.run(node, f"rm -f /run/kisscluster/last/{name}")
             # A start would join a tick that has already written the file. A tick that begins now cancels the stop.
             pair.run(node, f"until systemctl stop {name}.service; do :; done")
-            pair.run(node, f"systemctl {verb} {name}.service && test -e /run/kisscluster/last/{name}")
-    assert units(pair, node) == {*TICK, "kc-night.timer", "kc-notify.timer"}
+            pair.run(node, f"systemctl {verb} {name}.service")
+            pair.run(node, "while systemctl -q is-active kc-quorum; do sleep 0.1; done")  # on a busy machine
+            pair.run(node, f"test -e /run/kisscluster/last/{name}")
+    assert units(pair, node) == {*TICK, *HOUSEKEEPING, "kc-night.timer", "kc-notify.timer"}
 
 
 def wait_until_ready(pair: ContainerPair) -> None:

@@ -182,7 +182,8 @@ class Commands:
             os.nice = lambda _: 0  # beside other tests, a nice process may wait for minutes
             clock.sleep, journal.log = self._sleep, self._log
             places = ["--config", f"{root}/etc/kisscluster/kisscluster.conf", "--run-dir", f"{root}/run"]
-            sys.argv = [str(BIN / argv[0]), *places, *argv[1:]]
+            folder = BIN.with_name("libexec") if argv[0] == "kc-housekeeping" else BIN
+            sys.argv = [str(folder / argv[0]), *places, *argv[1:]]
             runpy.run_path(sys.argv[0], run_name="__main__")
         except SystemExit as end:
             status = int(end.code or 0)

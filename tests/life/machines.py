@@ -63,8 +63,8 @@ class Machines(Pair):
             file = node.etc / "kisscluster.conf"
             others = [line for line in file.read_text().splitlines() if line.partition(" ")[0] not in keys]
             put(file, "\n".join([*(f"{key} = {value}" for key, value in keys.items() if value), *others]))
-            for _ in range(2):  # a tick that changes a fact leaves its other work to the next
-                self.commands.run(node.name, ["kc-quorum"])
+            for program in ("kc-quorum", "kc-housekeeping"):
+                self.commands.run(node.name, [program])
 
     def git(self, *words: str) -> str:
         return subprocess.run(["git", "-C", self.folder, *words], capture_output=True, text=True).stdout.strip()

@@ -126,7 +126,7 @@ def upgrade_and_remove(machine: Machine) -> None:
     assert [call for call in upgraded if "restart" in call] == ["try-restart kc-heartbeat.service"]
     # the version before may end its own tick, which the next one begins anew
     stopped = {unit for call in upgraded if call.startswith("stop ") for unit in call.split()[1:]}
-    assert stopped <= {"kc-quorum.service", "kc-failover.service"}
+    assert stopped <= {"kc-quorum.service", "kc-failover.service", "kc-housekeeping.service"}
     assert not re.search("kc-(vm|promote|leave)", " ".join(upgraded))
     removed = " ".join(on_a_node_that_runs(machine, "dpkg -r kisscluster"))
     assert "stop kisscluster.target" in removed and not re.search("kc-(vm|promote|leave)", removed)
@@ -214,7 +214,7 @@ def test_purging_the_package_leaves_no_file(machine: Machine) -> None:
 
 
 def test_package_downgrade_points_drbds_usermode_helper_back_to_drbdadm(deb: Path) -> None:
-    """To a version without it, though a kc-quorum names it once more after prerm, whose last call is py3clean."""
+    """To a version without it, though a tick names it once more after prerm, whose last call is py3clean."""
     machine = Machine(root("trixie", deb), deb, package.released())
     try:
         machine.run("dpkg -i /tmp/new.deb && mkdir /tmp/bin && cd /tmp/bin && "

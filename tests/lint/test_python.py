@@ -203,3 +203,8 @@ def test_each_script_in_bin_only_starts_its_python_module(command: str) -> None:
     assert head == "#!/usr/bin/python3 -IS" and len(lines) == 5
     (module,) = re.findall(r'^run\("([\w.]+\.kc_\w+)"', lines[-1])
     assert (LIB / f"{module.replace('.', '/')}.py").exists()
+
+
+def test_no_module_imports_the_module_of_a_command() -> None:
+    """Commands talk by exit codes and state files. What they share has a module of its own."""
+    assert not [f"{path.name}: {name}" for path in MODULES for name in own_imports(path) if ".kc_" in name]

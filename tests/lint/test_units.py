@@ -47,6 +47,7 @@ def test_main_systemd_units_exist() -> None:
 def test_systemd_analyze_verify_passes(tmp_path: Path) -> None:
     for unit in UNITS:
         source = text(unit).replace("/usr/bin/kc-", f"{ROOT}/bin/kc-")
+        source = source.replace("/usr/libexec/kisscluster/", f"{ROOT}/libexec/")
         (tmp_path / unit.name).write_text(source, encoding="utf-8")
     copies = sorted(tmp_path.iterdir())
     output = lint(tool("systemd-analyze"), "verify", "--man=no", *copies).splitlines()
@@ -110,7 +111,7 @@ def test_each_oneshot_service_has_a_timeout(unit: Path) -> None:
 
 def test_path_unit_triggers_kc_failover_and_pauses_after_a_failed_run() -> None:
     """PathChanged= loses changes while its service runs, a start limit stops it (docs/platform.md, "Path units")."""
-    (unit,) = (unit for unit in OWN if unit.suffix == ".path")
+    unit = ROOT / "systemd/kc-failover.path"
     flags = {f"/run/kisscluster/{folder}/{name}" for folder in ("wake", "heartbeat") for name in ("failover", "quorum")}
     assert set(values(unit, "PathExists")) == flags
     assert not re.search(r"^(PathChanged|PathModified)=", text(unit), re.M)
@@ -133,7 +134,7 @@ def test_only_the_guests_systemd_unit_has_a_start_limit(unit: Path) -> None:
 def test_services_log_without_systemds_blocking_journal_stream(unit: Path) -> None:
     """systemd waits for a journal that hangs, so commands find it by themselves (base/journal.py)."""
     assert [*values(unit, "StandardOutput"), *values(unit, "StandardError")] in (["null"], ["null", "null"])
-    assert ("/usr/bin/kc-" in text(unit)) == bool(LOGS_AS.search(text(unit)))
+    assert bool(re.search(r"/usr/\S+/kc-", text(unit))) == bool(LOGS_AS.search(text(unit)))
 
 
 def test_kc_log_knows_the_journal_identifier_of_every_systemd_unit() -> None:

@@ -208,9 +208,9 @@ def test_dead_node_counts_as_dead_although_another_machine_has_its_ip_address(he
 
 def test_other_machine_with_a_dead_nodes_address_is_still_ignored_after_a_heartbeat_restart(
         healthy: HeartbeatPair) -> None:
-    """kc-quorum saves the peer's MAC address."""
+    """kc-housekeeping saves the peer's MAC address."""
     kept, address = healthy.base / "node2/lib/card/production", f"{PRODUCTION['node1']}/24"
-    wait(lambda: healthy.run("node2", "kc-quorum") and kept.exists(), 10, "it is kept")
+    wait(lambda: healthy.run("node2", "../libexec/kc-housekeeping") and kept.exists(), 10, "it is kept")
     healthy.net.run("ip", "address", "add", address, "dev", "prod")
     try:
         cut_off(healthy, "node1")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 import traceback
+from dataclasses import replace
 
 import pytest
 
@@ -66,6 +67,17 @@ def test_failover_starts_twelve_guests_within_five_simulated_seconds_of_the_powe
     world.machines["node1"].off("power loss")
     world.run(5)  # of which kc-heartbeat waits for 3
     assert set(world.machines["node2"].guests) == set(names), world.story()
+
+
+@pytest.mark.parametrize(("fault", "seconds"), [("power off node1", 4), ("hang disk node1 web1", 75)])
+def test_guest_fails_over_while_kc_quorum_is_masked(fault: str, seconds: int) -> None:
+    """A node whose disk hangs resets itself only after its peer has published a decision."""
+    (scenario,) = (one for one in load_all("simulator") if one.name == "disk-hangs-in-maintenance")
+    world = healthy_pair(scenario)
+    for machine in world.machines.values():
+        machine.units.quorum_masked = True
+    steps = (parse_step(fault), parse_step(f"within {seconds} web1 runs on node2"))
+    Play(replace(scenario, steps=steps), world).run()
 
 
 def test_search_draws_every_verb_of_the_language() -> None:

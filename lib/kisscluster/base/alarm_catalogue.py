@@ -57,8 +57,9 @@ POWER_CYCLE = "kc-vm-stop --now {vm} && kc-vm-start {vm}"
 RELOAD_NM = " > /etc/NetworkManager/conf.d/kisscluster-{what}.conf && systemctl reload NetworkManager"
 # linux-image-amd64 would install that kernel again
 REMOVE_KERNEL = "apt remove linux-image-{what} && apt-mark hold linux-image-amd64"
-# kc-quorum's units are aliases of kc-failover's, except on a node with an older release
+# kc-quorum's path and timer are aliases of kc-failover's, except on a node with an older release
 UNITS = "kisscluster.target kc-{{quorum,failover}}.{{path,timer,service}}"
+TICK = "kc-quorum.service kc-housekeeping.{{path,timer,service}}"
 
 ALARMS = {
     # The pair
@@ -212,6 +213,8 @@ ALARMS = {
         "scp -p {secret} {peer}:{secret} && ssh {peer} " + RESTART, "", "ours"),
     "idle:stalled": Row(CRITICAL, "kc-failover {reason} on this node",  # "has not run for 25 s"
         f"systemctl unmask {UNITS}; systemctl start {UNITS}", "no guest is started or moved there", "idle"),
+    "tick:stalled": Row(WARNING, "{program} {reason} on this node", f"systemctl unmask {TICK}; systemctl start {TICK}",
+        "guests still fail over, but other problems may go unnoticed", "tick"),
     "notify:stalled": Row(WARNING, "kc-notify {reason}: this node sends no notifications",
         "systemctl unmask kc-notify.{{timer,service}}; systemctl start kc-notify.timer", "", "mute"),
     "notify:failed": Row(WARNING, "{error}", "kc-notify --test", "", "notify"),  # "PROGRAM failed: ..."

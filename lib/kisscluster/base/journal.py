@@ -8,6 +8,8 @@ if TYPE_CHECKING:
     from socket import socket as Socket
 
 WARNING, NOTICE, DEBUG = 4, 5, 7
+# With these lines, the journal shows every program of a failover. kc-log has better ones, and leaves them out.
+PEER_SILENT, PROMOTED, STARTING_QEMU = "the peer is silent", "its disk is now primary", "starting its QEMU"
 DAEMON = 3 << 3  # syslog(3)
 
 

@@ -56,10 +56,10 @@ class Run:
     WAKE = RunFolder("wake").by("cli daemon DRBD")
     HEARTBEAT = RunFolder("heartbeat").by("state")  # kc-heartbeat's own folder
     LAST_RUN = RunFolder("last").by("wakeups")
-    DECISION = RunFile("decision").by("kc_quorum")
-    LOCAL = RunFolder("local").by("flags kc_quorum failure_record")  # see Flags
-    FIT = RunFile("local/fit").by("kc_quorum")
-    STEADY = RunFile("local/steady").by("kc_quorum")
+    DECISION = RunFile("decision").by("votes")
+    LOCAL = RunFolder("local").by("flags votes failure_record")  # see Flags
+    FIT = RunFile("local/fit").by("votes")
+    STEADY = RunFile("local/steady").by("votes")
     LEAVING = RunFile("local/leaving").by("systemd lead")
     PLAN = RunFile("plan").by("kc_failover")
     BEGUN = RunFolder("begun").by("kc_failover")
@@ -119,7 +119,7 @@ class Run:
     WEIGHING = RunFile("weighing").by("weighing")
 
     # This node's configuration, hardware and faults
-    CONFIG = RunFile("local/config").by("kc_quorum")
+    CONFIG = RunFile("local/config").by("votes")
     CONFIG_CACHE = RunFile("understood").by("config_cache")
     CONFIG_SAVED = RunFile("kept").by("periodic")
     CONF_FILE = RunFolder("local/conffile").by("file_digests")
@@ -223,6 +223,7 @@ class Lock:
     NOTIFY = RunFile("lock/notify")
     POWER = RunFile("lock/power")
     QUORUM = RunFile("lock/quorum")
+    HOUSEKEEPING = RunFile("lock/housekeeping")
     PROVING = RunFile("proving")
     REHEARSING = RunFile("rehearsing")
 
@@ -238,7 +239,7 @@ class Var:
     SAME = VarFolder("same").by("periodic")
 
     # The pair
-    WORDS = VarFolder("words").by("flags kc_quorum failure_record", durable=True)  # see Flags
+    WORDS = VarFolder("words").by("flags votes failure_record", durable=True)  # see Flags
     PEER_CARD = VarFolder("card").by("periodic")
     PEER_KVM = VarFile("kvm").by("periodic")
     MET = VarFile("met").by("periodic")

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 from kisscluster.base.config import Vm
 from kisscluster.base.config_text import contents
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.journal import STARTING_QEMU
 from kisscluster.base.run import Completed, Runner
 from kisscluster.base.state import RunState, system_path
 from kisscluster.base.state_names import Run
@@ -214,5 +215,6 @@ def last_error(runner: Runner, unit: str, since: float) -> str:
     """Return the unit's last error from the journal. QEMU's own lines take priority."""
     runner.query("journalctl", "--sync")
     log = runner.query("journalctl", "-q", "-o", "cat", "-n", "30", f"--since=@{int(since)}", f"_SYSTEMD_UNIT={unit}")
-    own = "\n".join(line for line in log.stdout.splitlines() if line.startswith("qemu-system-"))
-    return (complaints(own) or complaints(log.stdout) or [""])[-1]
+    lines = [line for line in log.stdout.splitlines() if not line.endswith(STARTING_QEMU)]
+    own = "\n".join(line for line in lines if line.startswith("qemu-system-"))
+    return (complaints(own) or complaints("\n".join(lines)) or [""])[-1]

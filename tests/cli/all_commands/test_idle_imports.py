@@ -15,7 +15,8 @@ FOR_MIGRATIONS = {"kisscluster.cluster.decide.migration_pace", "kisscluster.clus
     ("kc-power", {"kisscluster.hypervisor", "kisscluster.cluster.decide.plan"}),
     ("kc-status", {"datetime", "subprocess"}),
     ("kc-check", {"datetime", "subprocess"}),
-    ("kc-quorum", {"kisscluster.hypervisor.multicast"}),
+    ("kc-quorum", {"kisscluster.hypervisor", "subprocess"}),
+    ("kc-housekeeping", {"kisscluster.hypervisor.multicast"}),
 ])
 def test_periodic_commands_on_an_idle_node_import_no_needless_modules(
         node: FakeNode, command: str, needless: set[str]) -> None:

@@ -45,7 +45,7 @@ def test_commands_use_the_last_good_copy_of_a_broken_kisscluster_conf(
     file.unlink() if text is None else file.write_text(text)
     now = local_node(node)
     assert now.config._replace(mistake="") == before.config and str(file) in now.config.mistake
-    assert node.call("kc-quorum").stdout.startswith("decision=home")
+    assert node.tick().stdout.startswith("decision=home")
     assert (node.run / "local/wrong/config").read_text().startswith(f"the configuration is wrong: {file}: ")
     output = node.call("kc-status").stdout
     mend = f"scp -p node2:{file} {file}" if text is None else f"editor {file}"
@@ -166,12 +166,13 @@ def test_full_disk_does_not_destroy_the_last_good_copy_of_a_configuration(
     assert [file.name for file in kept.parent.iterdir()] == ["web1.conf"] and kept.read_text() == before
 
 
-def test_saving_copies_of_the_configuration_is_put_off_while_a_failover_is_pending(node: FakeNode) -> None:
+def test_saving_copies_of_the_configuration_is_put_off_while_guests_start(node: FakeNode) -> None:
     """Each copy waits for the disk, and together they would delay the failover."""
     node.settle()
-    node.facts({"kept": None, "wake/failover": ""})
+    node.facts({"kept": None, "plan": "start:web1"})
     (node.lib / "good/vm/web2.conf").unlink()
-    assert node.call("kc-quorum").returncode == 0
+    assert node.tick().returncode == 0
     assert not (node.run / "kept").exists() and not (node.lib / "good/vm/web2.conf").exists()
+    node.facts({"plan": "none"})
     node.settle()
     assert (node.run / "kept").exists() and (node.lib / "good/vm/web2.conf").exists()

@@ -19,7 +19,7 @@ sys.addaudithook(note)
 sys.argv[:] = sys.argv[1:]
 runpy.run_path(sys.argv[0], run_name="__main__")
 """
-COMMANDS = ["kc-quorum", "kc-failover", "kc-status", "kc-doctor"]
+COMMANDS = ["kc-quorum", "kc-housekeeping", "kc-failover", "kc-status", "kc-doctor"]
 MORE_COMMANDS = ["kc-metrics", "kc-check", "kc-notify", "kc-rehearse", "kc-list", "kc-resolve", "kc-standby on",
                  "kc-failover --leave -n", "kc-resolve --json *"]  # *: the name of each guest
 
@@ -46,5 +46,5 @@ def count_opens(base: Path, guests: int, command: str) -> Counter[str]:
     *COMMANDS, *(pytest.param(command, marks=pytest.mark.long(minutes=1)) for command in MORE_COMMANDS)])
 def test_shared_files_are_read_no_more_often_for_twenty_guests_than_for_two(command: str, tmp_path: Path) -> None:
     few, many = (count_opens(tmp_path / str(guests), guests, command) for guests in (2, 20))
-    assert few["proc"] and few["etc/vm/web1.conf"], "the log works"
+    assert (few["proc"] or command == "kc-quorum") and few["etc/vm/web1.conf"], "the log works"
     assert {path: times for path, times in many.items() if times > few.get(path, max(few.values()))} == {}

@@ -215,7 +215,7 @@ def test_invalid_guest_names_in_state_files_from_the_peer_are_ignored(node: Shar
     """Root stores flags under these names, and prints them in commands that the administrator will type."""
     node.heartbeat("run.write('peer/local/stopped/web2', 'yes 1')", "run.write('peer/local/stopped/\\x1b[2J', 'yes 1')")
     node.heartbeat("run.write('peer/local/unready/web1', 'no')", "run.write('peer/local/unready/x;reboot;', 'no')")
-    assert node.call("kc-quorum").returncode == 0
+    assert node.tick().returncode == 0
     assert [path.name for path in (node.lib / "words/stopped").iterdir()] == ["web2"]
     shown = node.call("kc-status").stdout
     assert "web1: could not start on node2" in shown and "reboot" not in shown
@@ -227,7 +227,7 @@ def test_root_follows_no_symlink_and_waits_for_no_pipe_planted_by_the_heartbeat(
     own = node.run / "heartbeat"
     for name in ("failover", "quorum"):
         node.heartbeat("import os", f"os.symlink({str(victim)!r}, {str(own / name)!r})")
-    assert node.call("kc-quorum").returncode == node.call("kc-failover").returncode == 0
+    assert node.tick().returncode == node.call("kc-failover").returncode == 0
     assert victim.read_text() == "home of a secret\n" and not list(own.glob("[fq]*"))
     links = str(own / "links")
     node.heartbeat("import os", f"os.unlink({links!r})", f"os.symlink({str(victim)!r}, {links!r})")

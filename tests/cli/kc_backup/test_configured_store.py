@@ -34,7 +34,7 @@ def test_backup_fails_with_the_reason_if_the_backup_store_is_unset_or_unreachabl
 def test_backup_and_restore_report_an_error_in_kisscluster_conf_and_not_an_unset_backup_store(
         node: FakeNode, guest: Guest, target: Path) -> None:
     """The last good copy of the file has no line `backup`, but that is not the cause."""
-    assert node.call("kc-quorum").returncode == 0  # it saves a good copy of the file
+    assert node.tick().returncode == 0  # it saves a good copy of the file
     conf = node.etc / "kisscluster.conf"
     conf.write_text(f"backup = {target}\nbackup_at = 25:00\n{conf.read_text()}")
     for command in ("kc-backup", "kc-restore"):

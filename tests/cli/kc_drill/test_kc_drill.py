@@ -72,12 +72,12 @@ def test_periodic_check_cleans_up_an_interrupted_drill_after_a_boot(node: FakeNo
         put(file, HEADER)
     put(node.lib / "drill", "begins")
     put(node.lib / "words/standby", standby)
-    node.call("kc-quorum")
+    node.tick()
     assert "systemctl --no-block start kc-drill.service" in node.called()
     assert [node.call("kc-drill", option).returncode for option in ("--direct", "--ended")] == [0, 0]
     assert not any(file.exists() for file in [*left, node.lib / "drill"])
     assert (node.lib / "words/standby").read_text() == f"{after}\n"
-    node.call("kc-quorum")
+    node.tick()
     assert "systemctl --no-block start kc-drill.service" not in node.called()
 
 
@@ -116,7 +116,7 @@ def test_peer_is_switched_on_only_once_if_the_cleanup_of_a_drill_fails_repeatedl
 def test_periodic_check_repeats_a_drill_cleanup_that_was_killed(node: FakeNode, age: int) -> None:
     node.facts({"local/drill": "0a0b armed"})
     os.utime(node.run / "local/drill", (time.time() - age,) * 2)
-    node.call("kc-quorum")
+    node.tick()
     assert ("systemctl --no-block start kc-drill.service" in node.called()) == bool(age)
 
 

@@ -82,10 +82,10 @@ def test_changed_time_zone_or_mtu_makes_the_periodic_check_run_kc_rehearse_again
     node.settle()
     node.call("kc-rehearse")
     node.called()
-    node.call("kc-quorum")
+    node.tick()
     assert not [line for line in node.called() if "kc-rehearse" in line]
     node.zone("Asia/Tokyo") if change == "zone" else put(node.root / "sys/class/net/br0/mtu", "9000")
-    node.call("kc-quorum")
+    node.tick()
     assert [line for line in node.called() if "kc-rehearse" in line]
 
 

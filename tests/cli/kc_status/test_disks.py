@@ -77,13 +77,13 @@ def test_degraded_software_raid_is_a_warning_on_both_nodes(node: FakeNode) -> No
     node.call("kc-keygen")
     samples, mdstat = Path(__file__).parents[2] / "samples/mdstat", node.base / "root/proc/mdstat"
     put(mdstat, (samples / "failed").read_text())
-    node.call("kc-quorum")
+    node.tick()
     done, command = node.call("kc-status"), "[raid]\n    cat /proc/mdstat; mdadm --detail /dev/md0\n"
     assert done.returncode == 1 and "a software RAID is degraded: md0; replace the" in done.stdout
     assert command in done.stdout and node.call("kc-check").stdout.startswith("WARNING - node1: a software RAID")
     published = (node.run / "local/wrong/raid").read_text().strip()
     put(mdstat, (samples / "replaced").read_text())
-    node.call("kc-quorum")
+    node.tick()
     assert node.call("kc-status").returncode == 0
     node.facts({"peer/local/wrong/raid": published})
     done = node.call("kc-status")
@@ -93,12 +93,12 @@ def test_degraded_software_raid_is_a_warning_on_both_nodes(node: FakeNode) -> No
 def test_status_shows_since_when_a_disk_is_not_mirrored(node: FakeNode) -> None:
     """The tick records the time every minute while both copies are equal."""
     for _ in range(2):  # the first run only records the decision
-        assert node.call("kc-quorum").returncode == 0
+        assert node.tick().returncode == 0
     mark = node.lib / "same/web1"
     assert mark.exists()
     os.utime(mark, (1_700_000_000, 1_700_000_000))
     node.drbd("web1", "WFConnection Secondary/Unknown Outdated/DUnknown r")
-    node.call("kc-quorum")
+    node.tick()
     assert mark.stat().st_mtime == 1_700_000_000
     line = next(line for line in node.call("kc-status").stdout.splitlines() if line.startswith("  web1"))
     assert "not mirrored (since 2023-11-1" in line

@@ -16,8 +16,8 @@ def test_status_names_the_file_that_the_home_node_lacks(node: FakeNode) -> None:
 def test_start_that_systemd_keeps_refusing_is_reported_and_gets_a_new_attempt(node: FakeNode) -> None:
     """kc-vm-failed@ has timed out, so the guest has reached its start limit without being marked as failed."""
     def is_reset() -> bool:
-        node.facts({"wake/quorum": ""})
         node.call("kc-failover")
+        node.call("kc-housekeeping")
         return "systemctl --no-block reset-failed kc-vm@web1.service" in node.called()
     assert not is_reset() and "not running: it is about to start" in node.call("kc-status").stdout
     for file in node.run.glob("*/web1"):

@@ -48,7 +48,7 @@ def test_booting_guest_gets_the_processor_features_that_both_nodes_have(node: Fa
     node.facts({"peer/local/kvm": str(THEIRS)})
     assert start(node) == "family=25,model=1,stepping=1,stibp=on,ssbd=on"
     for _ in "12":
-        node.call("kc-quorum")
+        node.tick()
     assert (node.run / "local/kvm").read_text() == f"{MINE}\n"
     node.facts({"peer/local/kvm": None, "kvm": None})
     assert start(node) == "family=25,model=1,stepping=1,stibp=on,ssbd=on"
@@ -93,7 +93,7 @@ def test_guest_with_the_host_processor_cannot_migrate_between_different_processo
     cpuinfo.write_text("vendor_id : GenuineIntel\nmodel name : New\nflags : fpu vme\n\n")
     node.facts({"peer/local/processor": "Old, x86-64-v3, GenuineIntel 12345678"})
     for _ in "12":
-        node.call("kc-quorum")
+        node.tick()
     node.facts({"peer/local/processor": None})
 
     def why(line: str = "") -> str:

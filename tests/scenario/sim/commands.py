@@ -25,6 +25,7 @@ from kisscluster.cluster.commands import (
     kc_failover,
     kc_fence,
     kc_fence_peer,
+    kc_housekeeping,
     kc_migrate,
     kc_outdate,
     kc_promote,
@@ -44,7 +45,8 @@ if TYPE_CHECKING:
 PROGRAMS = {command.program: command for command in (
     kc_adjust.main, kc_demote.main, kc_failover.main, kc_fence.main, kc_fence_peer.main, kc_migrate.main,
     kc_outdate.main, kc_promote.main, kc_quorum.main, kc_resolve.main, kc_status.main, kc_vm_start.main,
-    kc_vm_stop.main, kc_standby_maintenance.maintenance, kc_standby_maintenance.standby, kc_power.main)}
+    kc_vm_stop.main, kc_standby_maintenance.maintenance, kc_standby_maintenance.standby, kc_power.main,
+    kc_housekeeping.main)}
 
 
 class Bug(AssertionError):

@@ -89,7 +89,7 @@ class Deadlines:
 
     def _wakes(self, machine: Machine) -> None:
         """What changes wakes kc-failover at once: a wake-up is not lost, whatever runs when it comes."""
-        idle = self._well(machine.name) and machine.units.target and "kc-failover" not in machine.units.running
+        idle = self._well(machine.name) and machine.units.target and not machine.units.acting
         late = "kc-failover" if idle and machine.woken else ""
         self._bound(self.idle, f"{machine.name} woken", WOKEN, late, "and does not look:")
 

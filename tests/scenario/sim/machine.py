@@ -21,7 +21,7 @@ from tests.scenario.sim.clock import Clock, Life, Task, end, hang, wake
 from tests.scenario.sim.disks import Side
 from tests.scenario.sim.guests import Guest
 from tests.scenario.sim.state_in_memory import StateInMemory
-from tests.scenario.sim.units import FLAGS, Units
+from tests.scenario.sim.units import FLAGS, HOUSEKEEPING, Units
 
 if TYPE_CHECKING:
     from tests.scenario.sim.world import World
@@ -177,6 +177,8 @@ class Machine:
             self.links.append((self.clock.now, self.run.peek(name) or ""))
         if name in FLAGS:
             self.units.flagged()
+        elif name == HOUSEKEEPING and self.run.peek(name) is not None:
+            self.units.keep_house()
 
     def _woken(self, name: str) -> None:
         self.woken |= name in FLAGS

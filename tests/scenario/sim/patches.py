@@ -163,7 +163,7 @@ PATCHES: dict[ModuleType, dict[str, Any]] = {
     sockets: {"attached": lambda path: False},
     weighing: {"queue_samples": queue_samples},
     hooks: {"start_rehearsal_if_due": lambda call, place: None},
-    last_good_config: {"save_config": lambda place, is_woken: True},  # it would write to the real /var
+    last_good_config: {"save_config": lambda place, is_busy: True},  # it would write to the real /var
     disk_requests: {"outstanding": lambda: here().outstanding(),
                     "guests": lambda: dict(enumerate(here().world.mirrors))},
     link_speed: {"card_speed": lambda address: here().world.card if here().world.loads else 0, "measure": measure,
@@ -181,7 +181,7 @@ PATCHES: dict[ModuleType, dict[str, Any]] = {
     kc_failover: {"fill_missing_cache": lambda call, place: None},  # it would write to the real /run
     migrate_common: {"on_signal": on_signal},
     # what a node has against itself is no part of these stories
-    periodic: {"publish_problems": lambda call, place: None},
+    periodic: {"publish_problems": lambda call, place: None, "config_digest": digest},
 }
 _replaced: list[tuple[ModuleType, str, object]] = []
 

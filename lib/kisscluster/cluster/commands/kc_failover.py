@@ -14,7 +14,7 @@ from kisscluster.cluster.commands import markers
 from kisscluster.cluster.commands.arguments import is_typed, load_node, unit_option
 from kisscluster.cluster.commands.flags import clear_failure, request_migration
 from kisscluster.cluster.commands.markers import claim
-from kisscluster.cluster.commands.wakeups import consume_wakeup, note_run
+from kisscluster.cluster.commands.wakeups import QUORUM_OVERDUE, consume_wakeup, is_woken, note_run, since_run
 from kisscluster.cluster.decide import plan as plans
 from kisscluster.cluster.decide.facts import GONE, NodeFacts, VmFacts
 from kisscluster.cluster.decide.plan import Action, Verb, plan
@@ -41,8 +41,7 @@ UNITS = {
 # seconds, while the node shuts down: between two passes, the same during a long migration or a fault, and for one pass
 LEAVE_INTERVAL, LEAVE_LONG_INTERVAL, LEAVE_PASS_TIMEOUT = 0.2, 1.0, 10.0
 CANCEL_TIME = 60.0  # seconds after the deadline in which both nodes end a migration, so that the guest can boot there
-QUORUM_LOCK_TIMEOUT = 1.0  # seconds: enough to set a flag; a longer holder of the lock must not delay a failover
-MAX_DECISION_AGE = 15.0  # seconds after which the decision is recorded even if urgent work keeps arriving
+LEAVE_TICK, LEAVE_TICK_INTERVAL = "kc-leave-tick.service", 10.0
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -159,32 +158,27 @@ def log_plan(call: Call, local: LocalNode, summary: str, actions: list[Action]) 
             call.log(f"{action.verb} {action.vm}: {action.reason}", level)
 
 
-def is_calm(call: Call) -> bool:
-    """Consume the wake-up files. True if there is time for work that is not urgent."""
-    urgent, asked = consume_wakeup(call, "failover"), consume_wakeup(call, "quorum")
-    age = call.run.age(Run.LAST_RUN / "kc-quorum")
-    is_overdue = age is None or age > MAX_DECISION_AGE
-    is_tick = not urgent and not call.options.leave  # a shutdown makes several passes a second
-    return asked or is_tick or is_overdue
+def begin_run(call: Call) -> None:
+    """Consume the wake-up files, and record the run.
 
-
-def record_decision(call: Call, local: LocalNode) -> None:
-    """Do the work of kc-quorum. A failure, such as a full disk, must not delay the next run."""
-    from kisscluster.cluster.commands.kc_quorum import record  # imported late: a failover need not wait for it
-
-    try:
-        with call.locked(Lock.QUORUM, QUORUM_LOCK_TIMEOUT):
-            record(call, local)
-    except (OSError, Failure) as error:
-        call.log(error_text(error))
+    If kc-quorum has just run, its file is new, and stays to start the chain again. Otherwise it would do so for ever.
+    """
+    consume_wakeup(call, "failover")
+    has_counted = since_run(call, "kc-quorum") < min(since_run(call, "kc-failover"), QUORUM_OVERDUE)
+    if not (has_counted or call.options.leave):
+        consume_wakeup(call, "quorum")
+    for command in state_files.TICK_PROGRAMS:
+        if not call.run.has(Run.LAST_RUN / command):
+            note_run(call, command)  # so that it also becomes overdue if it has not run since the boot
+    note_run(call, "kc-failover")
 
 
 def fill_missing_cache(call: Call, local: LocalNode) -> None:
-    """A boot empties the cache, and kc-quorum fills it only once the node is calm. Every start would parse again."""
+    """A boot empties the cache, and kc-housekeeping fills it only on a calm node. Every start would parse again."""
     if call.dry or call.run.has(Run.CONFIG_CACHE):
         return
-    with suppress(OSError, Failure), call.locked(Lock.QUORUM, 0):  # the commands also work without the cache
-        if not call.run.has(Run.CONFIG_CACHE):  # kc-quorum may have just written a newer one
+    with suppress(OSError, Failure), call.locked(Lock.HOUSEKEEPING, 0):  # the commands also work without the cache
+        if not call.run.has(Run.CONFIG_CACHE):  # kc-housekeeping may have just written a newer one
             cache_config(local)
 
 
@@ -215,8 +209,7 @@ def plan_with_migrations(
 
 def run_once(call: Call) -> int:
     with call.locked(Lock.FAILOVER):
-        calm = is_calm(call)
-        note_run(call, "kc-failover")
+        begin_run(call)
         local = load_node(call)
         vms, errors = known_vms(local)
         node = state_files.node_facts(local)
@@ -248,8 +241,6 @@ def run_once(call: Call) -> int:
         update_all_marks(call, local, actions, vms)
         record_starts(call, local, actions, guests, {fact.name for fact in facts if fact.me.running})
         fill_missing_cache(call, local)
-        if calm and not call.dry:
-            record_decision(call, local)
     call.answer(decision=decision.kind, actions=summary)
     if call.dry and not actions:
         call.log(f"nothing to do: {decision.kind}: {decision.reason}")
@@ -270,7 +261,7 @@ def leave(call: Call) -> int:
 
     end = clock.monotonic() + set_deadline(call) + CANCEL_TIME
     call.timeout = call.runner.timeout = LEAVE_PASS_TIMEOUT
-    wait, idle = Wait(call), 0
+    wait, idle, ticked = Wait(call), 0, clock.monotonic()
     # two idle passes: a migration or a fault that ends during a pass lets the next guest begin
     while idle < 2 and clock.monotonic() < end:
         with suppress(Failure):  # one unreadable configuration must not keep other guests here
@@ -278,6 +269,9 @@ def leave(call: Call) -> int:
         if call.dry:
             idle = 1
             break
+        if clock.monotonic() - ticked > (LEAVE_LONG_INTERVAL if is_woken(call, "quorum") else LEAVE_TICK_INTERVAL):
+            ticked = clock.monotonic()
+            enqueue(call.runner, "start", [LEAVE_TICK])
         idle = 0 if wait.continues() else idle + 1
         clock.sleep(LEAVE_LONG_INTERVAL if wait.reason or call.run.names(Run.PROGRESS) else LEAVE_INTERVAL)
     call.remove(call.run, Run.LEAVE_DEADLINE)

@@ -1,7 +1,7 @@
 """kc-promote: make this node DRBD primary for a guest, if that is safe."""
 
-from kisscluster.base import clock
-from kisscluster.base.cli import Call, Command
+from kisscluster.base import clock, journal
+from kisscluster.base.cli import Call, Command, read_by_journal
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit
 from kisscluster.base.state_names import Lock, Run
@@ -44,6 +44,8 @@ def work(call: Call) -> int:
             if found.kind != Promotion.DONE:
                 status = promote_once(call, local, vm, found.kind == Promotion.GO_ALONE)
             if status == 0:
+                if read_by_journal():
+                    call.log(f"{vm.name}: {journal.PROMOTED}")
                 for mark in (Run.CLAIM, Run.PENDING):
                     call.remove(local.run, mark / vm.name)
                 call.answer(vm=vm.name, promoted=True, reason=found.reason)

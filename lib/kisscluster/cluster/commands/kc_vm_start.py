@@ -5,8 +5,8 @@ import os
 import shlex
 from contextlib import suppress
 
-from kisscluster.base import clock
-from kisscluster.base.cli import Call, Command, error_text
+from kisscluster.base import clock, journal
+from kisscluster.base.cli import Call, Command, error_text, read_by_journal
 from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.config import SECURE, Vm
 from kisscluster.base.exits import Exit, Failure, is_out_of_resources
@@ -112,6 +112,8 @@ def exec_qemu(call: Call, local: LocalNode, vm: Vm) -> int:
         if incoming is None and hooks.has_snapshot(call, vm.name):
             socket = hooks.attach_snapshot(call, vm.name, len(volumes.disks))
             command = qemu.command(vm, call.run.root, volumes._replace(snap_to=socket))
+        if read_by_journal():
+            call.log(f"{vm.name}: {journal.STARTING_QEMU}")
         os.dup2(2, 1)
         os.execvpe(command[0], command, environment())
     return Exit.OK

@@ -1,20 +1,25 @@
-"""The housekeeping of kc-quorum: keep this node ready, and publish its problems."""
+"""The jobs of kc-housekeeping: keep this node ready, and publish its problems."""
 
 import os
 from contextlib import suppress
+from math import inf
 
 from kisscluster.base.cli import Call
+from kisscluster.base.config import digest as config_digest
 from kisscluster.base.config_cache import parser_digest
 from kisscluster.base.state import State, as_value
-from kisscluster.base.state_names import Run, Var
+from kisscluster.base.state_names import Lock, Run, Var
 from kisscluster.base.systemd import enqueue, unit
 from kisscluster.cluster.act.drbd import WRAPPER
-from kisscluster.cluster.commands.wakeups import failover_pending
+from kisscluster.cluster.commands import weighing
+from kisscluster.cluster.commands.arguments import load_node
+from kisscluster.cluster.commands.wakeups import QUORUM_OVERDUE, since_run
 from kisscluster.cluster.decide.plan import Verb, busy
 from kisscluster.cluster.for_tools import drill_hooks, hooks
 from kisscluster.cluster.observe import kernel, last_good_config, uplinks
 from kisscluster.cluster.observe.node_faults import OF_OTHERS, node_findings
 from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.hypervisor import kvm_cpu
 
 PLAIN_DRBDADM = "/sbin/drbdadm"
 SYNC_RECORD_INTERVAL = 60.0  # seconds between two records that the copies are in sync
@@ -48,7 +53,7 @@ def lan_interface(local: LocalNode) -> str:
 
 
 def publish_problems(call: Call, local: LocalNode) -> None:
-    """Call this before the decision: a node that cannot start any guest is not fit."""
+    """A problem that keeps every guest from starting makes this node unfit, once it has lasted for `deadtime`."""
     vms = [vm for vm in last_good_config.known_vms(local)[0] if vm.name != drill_hooks.DRILL_GUEST]
     networks = uplinks.read(local, {bridge for vm in vms for bridge in vm.bridge}, lambda: lan_interface(local))
     found = node_findings(local) | networks.findings
@@ -91,24 +96,24 @@ def watch_starts(call: Call, local: LocalNode) -> None:
     call.write_folder(local.run, Run.UNSTARTED, dict.fromkeys(starting - overdue, "yes"))
 
 
-def watch_guests(call: Call, local: LocalNode) -> None:
-    """Call this after every decision, whatever else the node is doing."""
-    from kisscluster.cluster.commands import running_guests  # imported late: a failover waits for the decision
+def stand_in_for_quorum(call: Call, local: LocalNode) -> None:
+    """A peer whose disk hangs resets itself only if our decision lets it. That must not depend on kc-quorum.service."""
+    if QUORUM_OVERDUE < since_run(call, "kc-quorum") < inf:
+        from kisscluster.cluster.commands.votes import publish_decision  # a healthy node never needs it
 
-    if not call.dry:
-        hooks.thaw_abandoned_guests(call, local)
-        running_guests.check_guests(call, local)
-        watch_starts(call, local)
+        with call.locked(Lock.QUORUM, 0):
+            publish_decision(call, load_node(call))
 
 
-def maintain_node(call: Call, local: LocalNode, digest: str) -> None:
-    """The work that can wait until no guest starts or moves. `digest`: of the configuration."""
-    if call.dry or busy(local.run.read(Run.PLAN) or "") or local.run.has(Run.LEAVING):
+def is_busy(local: LocalNode) -> bool:
+    return busy(local.run.read(Run.PLAN) or "") or local.run.has(Run.LEAVING)
+
+
+def maintain_node(call: Call, local: LocalNode) -> None:
+    """The work that can wait until no guest starts or moves. A failover may begin meanwhile."""
+    if is_busy(local):
         return
-    # imported late: a failover waits for the decision
-    from kisscluster.cluster.commands import weighing
-    from kisscluster.hypervisor import kvm_cpu
-
+    digest = config_digest(local.config)
     if not local.run.has(Run.WRONG / "state"):  # do not recreate a folder that is missing or not mounted
         record_in_sync(local)
         save_peer_facts(call, local)
@@ -126,6 +131,7 @@ def maintain_node(call: Call, local: LocalNode, digest: str) -> None:
     version = f"{digest} {parser_digest()}"
     if local.run.read(Run.CONFIG_SAVED) != version and not local.run.has(Run.WRONG / "state"):
         with suppress(OSError):  # the next tick reports it
-            if last_good_config.save_config(local, lambda: failover_pending(call)):
+            if last_good_config.save_config(local, lambda: is_busy(local)):
                 call.write(local.run, Run.CONFIG_SAVED, version)
-    hooks.start_rehearsal_if_due(call, local)
+    if not is_busy(local):
+        hooks.start_rehearsal_if_due(call, local)

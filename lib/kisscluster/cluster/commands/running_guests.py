@@ -1,4 +1,4 @@
-"""The tick checks that running guests answer, are in their bridges, and would be accepted by the peer's QEMU."""
+"""Check that running guests answer, are in their bridges, and would be accepted by the peer's QEMU."""
 
 import re
 
@@ -32,7 +32,7 @@ def check_guests(call: Call, local: LocalNode) -> None:
     for folder in (Run.HALTED, Run.QUEUES, Run.SILENT, Run.WATCHED):
         for name in set(local.run.names(folder)) - set(waited):
             call.remove(local.run, folder / name)
-    # a failover must not wait for the answer of a QEMU that it has just started
+    # a QEMU that starts or migrates needs its monitor for other commands
     least = BUSY_INTERVAL if busy(local.run.read(Run.PLAN) or "") else 0.0
     due = sorted((name for name in waited if waited[name] >= least), key=lambda name: -waited[name])
     taps, bridged = kernel.interfaces_with("tun_flags"), set(kernel.interfaces_with("master"))

@@ -1,10 +1,13 @@
-"""The wake-up files that start kc-failover, and the record of a periodic command's last run."""
+"""The wake-up files that the path units watch, and the record of a periodic command's last run."""
 
 from contextlib import suppress
+from math import inf
 
 from kisscluster.base import clock
 from kisscluster.base.cli import Call
 from kisscluster.base.state_names import Run
+
+QUORUM_OVERDUE = 15.0  # seconds; more than a tick
 
 
 def consume_wakeup(call: Call, name: str) -> bool:
@@ -14,13 +17,21 @@ def consume_wakeup(call: Call, name: str) -> bool:
     return by_command or by_heartbeat
 
 
-def failover_pending(call: Call) -> bool:
-    """True if a run of kc-failover is waiting for the current one to end."""
-    return call.run.has(Run.WAKE / "failover") or call.run.has(Run.HEARTBEAT / "failover")
+def is_woken(call: Call, name: str) -> bool:
+    return call.run.has(Run.WAKE / name) or call.run.has(Run.HEARTBEAT / name)
+
+
+def since_run(call: Call, command: str) -> float:
+    """Seconds since the command's last recorded run; infinite if there is none."""
+    try:
+        last = float(call.run.read(Run.LAST_RUN / command) or "")
+    except ValueError:
+        return inf
+    return clock.boottime() - last
 
 
 def note_run(call: Call, command: str) -> None:
-    """Record the time for `state_files.failover_stalled`. A full /run has an alarm of its own."""
+    """Record the time for the alarms `idle` and `tick`. A full /run has an alarm of its own."""
     if not call.dry:
         with suppress(OSError):
-            call.run.write(Run.LAST_RUN / command, f"{clock.boottime():.1f}")
+            call.run.write(Run.LAST_RUN / command, f"{clock.boottime():.3f}")

@@ -33,7 +33,7 @@ def is_left_changed(run: RunState, name: str) -> bool:
 
 
 def hand_over(call: Call, name: str) -> None:
-    """Start the unit if it has work. The tick does not wait for an agent itself: a failover would wait for the tick."""
+    """Start the unit if it has work. The tick does not wait for an agent itself: its other jobs would wait too."""
     if is_abandoned(call.run, name) or is_left_changed(call.run, name):
         enqueue(call.runner, "start", [unit("thaw", name)])
 

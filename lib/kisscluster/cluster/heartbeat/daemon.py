@@ -10,7 +10,7 @@ from math import inf
 
 import kisscluster.base.alarm_catalogue  # noqa: F401 - now, because the disk may be dead when it is needed
 from kisscluster import VERSION
-from kisscluster.base import clock
+from kisscluster.base import clock, journal
 from kisscluster.base.config import Config
 from kisscluster.base.finding import finding
 from kisscluster.base.sd_notify import notify
@@ -28,7 +28,7 @@ from kisscluster.cluster.heartbeat.ping import Pinger
 from kisscluster.cluster.heartbeat.protocol import Payload, about
 from kisscluster.cluster.heartbeat.sockets import REAL, System
 from kisscluster.cluster.observe import kernel
-from kisscluster.cluster.observe.state_files import failover_stalled, notify_stalled
+from kisscluster.cluster.observe.state_files import failover_stalled, notify_stalled, tick_stalled
 
 MAX_DATAGRAMS = 2000  # per loop, so that a flood cannot keep us from sending
 MAX_REPLIES = 50
@@ -144,6 +144,8 @@ class Daemon:
         changed = self.exchange.publish(now, self.liveness, self.local, self.disks.facts)
         if changed:
             self.news, self.look = now, now + LULL  # continuous changes are left to the tick
+        if "links" in changed and self.liveness.peer_boot and not self.liveness.alive(now):
+            self._log(journal.PEER_SILENT)
         urgent = any(name.startswith(URGENT) or "/Diskless" in self.local.get(name, "") for name in changed)
         if urgent or self._marks_lag(now, changed):
             self._wake("failover")
@@ -249,6 +251,8 @@ class Daemon:
             faults[Run.WRONG / "run"] = str(finding("run:unwritable", self.run_dir.root))
         elif why := failover_stalled(self.run_dir, now):
             faults[Run.WRONG / "idle"] = str(why)
+        elif why := tick_stalled(self.run_dir, now):
+            faults[Run.WRONG / "tick"] = str(why)
         if why := notify_stalled(self.run_dir, now):
             faults[Run.WRONG / "notify"] = str(why)
         if not self.liveness.alive(now):

@@ -61,7 +61,7 @@ class FactExchange:
             run.remove(name)  # stale from the previous run; even/ and yields/ remain valid
 
     def cards(self) -> dict[str, Card]:
-        """Load the peer's NICs as kc-quorum saved them. Unreadable entries are learned again."""
+        """Load the peer's NICs as kc-housekeeping saved them. Unreadable entries are learned again."""
         out = {network: Card() for network in NETWORKS}
         with suppress(OSError):
             out |= {network: Card.parse(self.state.read(Var.PEER_CARD / network)) for network in NETWORKS}

@@ -1,6 +1,6 @@
 """A NIC of the peer: its MAC, and whether it answers ARP while the machine is off.
 
-Intel AMT and some management boards do that, with the host's addresses. kc-quorum saves the result across reboots.
+Intel AMT and some management boards do that, with the host's addresses. The tick saves the result across reboots.
 """
 
 from __future__ import annotations

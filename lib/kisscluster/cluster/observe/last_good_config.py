@@ -91,7 +91,7 @@ def _match_edition(vm: Vm, editions: set[str | None]) -> Vm | None:
     return next((one for one in candidates if one.edition in editions), None)
 
 
-def save_config(local: LocalNode, is_woken: Callable[[], bool] = lambda: False) -> bool:
+def save_config(local: LocalNode, is_busy: Callable[[], bool] = lambda: False) -> bool:
     """Save the valid files, and set aside those that running guests still use. Return False if interrupted."""
     config, run, state = local.config, local.run, local.state
     folders = _copies(local, Var.GOOD), _copies(local, Var.GOOD_RUNNING)
@@ -99,7 +99,7 @@ def save_config(local: LocalNode, is_woken: Callable[[], bool] = lambda: False) 
         _copy(config.file, state.path(Var.GOOD / CONF))
         state.write(Var.GOOD_NODE, config.me.name)
     for vm in load_vms(config)[0]:
-        if is_woken():  # each copy waits for the disk, and a failover must not wait for that
+        if is_busy():  # each copy syncs the disk on which a failover must store `ahead`
             return False
         file, saved, aside = (f"{one.vm_folder}/{vm.name}.conf" for one in (config, *folders))
         used = {run.read(Run.DEFINITION.at(whose) / vm.name) for whose in Whose} - {vm.edition}

@@ -16,6 +16,7 @@ from kisscluster.cluster.decide.operator_flags import NOT_BEGUN, Flag
 from kisscluster.cluster.observe import kernel, protocol_v1
 
 FAILOVER_OVERDUE, NOTIFY_OVERDUE = 25, 300  # seconds; kc-notify runs less often, and waits for its hooks
+TICK_PROGRAMS, TICK_OVERDUE = ("kc-quorum", "kc-housekeeping"), 90  # seconds; one run may hang until it is killed
 UNKNOWN = "kc-restore"  # shown if the flag `unfinished` has lost its command
 DEADLINE_AGE = 60.0  # seconds after which a deadline that is not renewed counts only during a shutdown
 
@@ -46,6 +47,14 @@ def failover_stalled(run: RunState, now: float) -> Finding:
     """The tick is missing, because kc-failover's units are stopped or masked."""
     reason = _overdue(run, now, "kc-failover", FAILOVER_OVERDUE)
     return finding("idle:stalled", reason=reason) if reason else Finding()
+
+
+def tick_stalled(run: RunState, now: float) -> Finding:
+    """kc-failover runs, but another program of the tick is masked, fails or hangs."""
+    for program in TICK_PROGRAMS:
+        if (reason := _overdue(run, now, program, TICK_OVERDUE)) and not failover_stalled(run, now):
+            return finding("tick:stalled", program=program, reason=reason)
+    return Finding()
 
 
 def notify_stalled(run: RunState, now: float) -> Finding:

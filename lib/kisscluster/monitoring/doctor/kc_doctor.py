@@ -29,8 +29,8 @@ from kisscluster.monitoring.doctor.read_setup import read_setup
 from kisscluster.monitoring.doctor.try_stores import try_stores
 from kisscluster.monitoring.status.cluster_status import named
 from kisscluster.monitoring.status.differences import find_same_mac
-from kisscluster.monitoring.status.kc_status import show_problems
 from kisscluster.monitoring.status.ping_target import find_inner_ping
+from kisscluster.monitoring.status.problem_list import show_problems
 from kisscluster.monitoring.status.room import find_shortage, spare_memory
 from kisscluster.toolkit.peer_ssh import ask_peer
 

@@ -8,6 +8,7 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
+from kisscluster.base.journal import PEER_SILENT, PROMOTED, STARTING_QEMU
 from kisscluster.base.node_names import Names
 from kisscluster.base.state import printable
 from kisscluster.base.state_names import Run
@@ -113,6 +114,8 @@ class Node:
             return self._kernel(text)
         if entry.get("_PID") == "1":
             return self._systemd(entry.get("MESSAGE_ID", ""), entry.get("UNIT", ""), entry.get("UNIT_RESULT", ""))
+        if text == PEER_SILENT or text.endswith((PROMOTED, STARTING_QEMU)):
+            return "", ""
         if guest := GUEST.fullmatch(unit):  # ignore its identifier, which QEMU could forge
             return guest[1], self._guest(text, guest[1])
         program = entry.get("SYSLOG_IDENTIFIER", "")

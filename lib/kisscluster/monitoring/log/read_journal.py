@@ -17,7 +17,7 @@ CUT = "kc-log: time was up"
 IDENTIFIERS = (
     "kc-adjust kc-backup kc-compare kc-demote kc-failover kc-fence kc-fence-peer kc-heartbeat kc-leave kc-migrate "
     "kc-night kc-notify kc-outdate kc-power kc-promote kc-prove kc-quorum kc-rehearse kc-snapshot kc-typed kc-vm "
-    "kc-drill"
+    "kc-drill kc-housekeeping"
 ).split()
 FIELDS = "MESSAGE MESSAGE_ID PRIORITY SYSLOG_IDENTIFIER UNIT UNIT_RESULT _PID _SYSTEMD_UNIT _TRANSPORT _UID".split()
 BOOT = re.compile(r"([0-9a-f]{32}) +\w+ ([-\d]+ [:\d]+) UTC\W+\w+ ([-\d]+ [:\d]+) UTC")

@@ -32,6 +32,7 @@ TOPICS = {
     "notify": Topic(own=True, without_peer=True, after=("facts", "run")),
     "hung": Topic(at_once=True),
     "idle": Topic(own=True, after=("hung",)),
+    "tick": Topic(own=True, after=("hung",)),
     "reset": Topic(group="peer"),
     "storage": Topic(until=("resync",), group="links"),
     "peer": Topic(without_peer=True, until=("resync",)),

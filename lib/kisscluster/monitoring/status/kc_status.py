@@ -11,6 +11,7 @@ from kisscluster.drill.api import ago
 from kisscluster.monitoring.notify.alarms import names
 from kisscluster.monitoring.status.cluster_status import gather
 from kisscluster.monitoring.status.guest_row import Facts
+from kisscluster.monitoring.status.problem_list import show_problems
 
 
 def peer_state(facts: Facts) -> str:
@@ -62,17 +63,6 @@ def longest_ago(rows: list[Facts], what: str) -> str:
         return ""
     oldest = min(done, key=lambda row: int(row[what]))
     return f"{len(done)} of {len(rows)} guests; oldest: {oldest['name']}, {clock.format_time(oldest[what], '%Y-%m-%d')}"
-
-
-def show_problems(items: list[Facts]) -> None:
-    """Guests with the same problem share a line, followed by a command for each."""
-    groups: dict[str, list[Facts]] = {}
-    for item in clean(items):
-        groups.setdefault(f"{item['text']} [{item['topic']}]", []).append(item)
-    for text, same in groups.items():
-        print(f"{paint('!', 31)} {', '.join(item['about'] for item in same)}: {text}")
-        for command in dict.fromkeys(item["command"] for item in same if item["command"]):
-            print(f"    {command}")
 
 
 def _remark(row: Facts) -> str:

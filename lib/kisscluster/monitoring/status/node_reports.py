@@ -19,7 +19,7 @@ from kisscluster.cluster.for_tools.drill_hooks import DRILL_GUEST
 from kisscluster.cluster.for_tools.file_digests import CONFIG, FOLDERS
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.node_faults import config_error
-from kisscluster.cluster.observe.state_files import LocalNode, failover_stalled, notify_stalled, read_flag
+from kisscluster.cluster.observe.state_files import LocalNode, failover_stalled, notify_stalled, read_flag, tick_stalled
 from kisscluster.monitoring import drbd_module
 from kisscluster.monitoring.status import peer_problems, readiness
 from kisscluster.monitoring.status.differences import find_utc_clocks
@@ -63,6 +63,7 @@ def of_nodes(local: LocalNode, node: NodeFacts) -> list[Problem]:
         now["qemu"] = unfit
     if not node.stale:
         now["idle"] = failover_stalled(local.run, clock.boottime())
+        now["tick"] = tick_stalled(local.run, clock.boottime())
         now["notify"] = notify_stalled(local.run, clock.boottime())
     mine |= {topic: found for topic, found in now.items() if found}
     theirs = {topic: Finding.parse(line) for topic, _, line in items if line}

@@ -1,4 +1,4 @@
-"""kc-quorum finds a guest's bridge that leads nowhere, and no guest moves there by choice."""
+"""kc-housekeeping finds a guest's bridge that leads nowhere, and no guest moves there by choice."""
 
 import pytest
 
@@ -29,7 +29,7 @@ def signal(node: FakeNode, carrier: str, *cards: str) -> None:
 
 
 def status(node: FakeNode) -> str:
-    assert node.call("kc-quorum").stdout.startswith("decision=home")
+    assert node.tick().stdout.startswith("decision=home")
     return node.call("kc-status").stdout
 
 

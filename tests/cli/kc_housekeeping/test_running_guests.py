@@ -1,4 +1,4 @@
-"""What kc-quorum's periodic run checks and repairs for each running guest."""
+"""What kc-housekeeping checks and repairs for each running guest."""
 
 import os
 import socket
@@ -17,22 +17,22 @@ def test_periodic_check_reports_a_paused_guest_and_puts_its_tap_back_into_the_br
     for folder in ("br0/bridge", "web1.0/tun_flags", "other/tun_flags"):
         (interfaces / folder).mkdir(parents=True)
     node.facts({"local/running/web1": ""})
-    node.call("kc-quorum")
+    node.call("kc-housekeeping")
     node.called()
     put_back = "ip link set dev web1.0 master br0 up"
     with node.qemu(status="prelaunch"):
-        node.call("kc-quorum")
+        node.call("kc-housekeeping")
     assert "QEMU reports prelaunch [halted]" in node.call("kc-status").stdout, "it was reset while it was paused"
     node.called()
     with node.qemu(status="paused"):
-        node.call("kc-quorum")
+        node.call("kc-housekeeping")
     assert [line for line in node.called() if line.startswith("ip ")] == [put_back]
     output = node.call("kc-status").stdout
     assert "! web1: the guest is halted, QEMU reports paused [halted]\n    kc-monitor web1 qmp cont\n" in output
     (interfaces / "web1.0/master").mkdir()
     node.facts({"peer/local/halted/web2": "io-error"})
     with node.qemu():
-        node.call("kc-quorum")
+        node.call("kc-housekeeping")
     assert put_back not in node.called()
     output = node.call("kc-status").stdout
     assert "web1: the guest is halted" not in output
@@ -51,7 +51,7 @@ def test_periodic_check_brings_a_guests_interface_up_again_except_in_maintenance
     def called(flags: str) -> list[str]:
         (interfaces / "web1.0/flags").write_text(f"{flags}\n")
         with node.qemu():
-            node.call("kc-quorum")
+            node.call("kc-housekeeping")
         return [line for line in node.called() if line.startswith("ip ")]
     called("0x1002")
     assert called("0x1002") == []
@@ -72,18 +72,18 @@ def test_periodic_check_reports_a_qemu_that_has_long_stopped_answering(
         put(node.run / "vm/web1/pid", str(process.pid))
         listener.bind(str(node.run / "vm/web1/qmp"))
         listener.listen()
-        node.call("kc-quorum")
-        node.call("kc-quorum")
+        node.call("kc-housekeeping")
+        node.call("kc-housekeeping")
         assert "hangs" not in node.call("kc-status").stdout, "it may be busy"
         make_old(node.run / "silent/web1")
-        node.call("kc-quorum")
+        node.call("kc-housekeeping")
         process.kill()
     output = node.call("kc-status").stdout
     again = "kc-vm-stop --now web1 && kc-vm-start web1"
     assert f"! web1: its QEMU hangs; the command cuts its power [halted]\n    {again}" in output
     (node.run / "vm/web1/qmp").unlink()
     with node.qemu():
-        node.call("kc-quorum")
+        node.call("kc-housekeeping")
     assert "hangs" not in node.call("kc-status").stdout
 
 
@@ -94,11 +94,11 @@ def test_periodic_check_reports_virtio_queues_that_the_peers_qemu_would_refuse(n
     def is_reported(size: int) -> bool:
         with node.qemu(x_query_virtio=[{"path": "/machine/a"}, {"path": "/machine/b"}],
                        qom_get="virtio-blk-device", x_query_virtio_queue_status={"vring-num": size}):
-            node.call("kc-quorum")
+            node.call("kc-housekeeping")
         line = "! web1: cannot migrate live, so a planned move restarts it: QEMU 11.1.2 on node2 "
         return f"{line}refuses" in node.call("kc-status").stdout
 
-    node.call("kc-quorum")
+    node.call("kc-housekeeping")
     assert is_reported(1024) and not is_reported(256)
     node.facts({"peer/local/qemu": "7.2.22"})
     assert not is_reported(1024)
@@ -129,18 +129,18 @@ def migrate(node: FakeNode, moving: str) -> None:
 def test_paused_guest_is_reported_during_a_migration(node: FakeNode, moving: str) -> None:
     migrate(node, moving)
     with node.qemu(status="paused"):
-        node.call("kc-quorum")
+        node.call("kc-housekeeping")
     assert "! web1: the guest is halted, QEMU reports paused" in node.call("kc-status").stdout
 
 
 def test_last_step_of_a_migration_is_reported_only_if_it_lasts(node: FakeNode) -> None:
     migrate(node, "web1")
     with node.qemu(status="finish-migrate"):
-        node.call("kc-quorum")
+        node.call("kc-housekeeping")
         assert "[halted]" not in node.call("kc-status").stdout
         make_old(node.run / "silent/web1")
         node.facts({"watched/web1": None})
-        node.call("kc-quorum")
+        node.call("kc-housekeeping")
     output = node.call("kc-status").stdout
     assert "! web1: its QEMU hangs" in output and "110 MiB/s" not in output
 

@@ -1,4 +1,4 @@
-"""kc-quorum --weigh, and the tick's measurements for the time of a migration."""
+"""kc-housekeeping --weigh, and the tick's measurements for the time of a migration."""
 
 import os
 import subprocess
@@ -65,7 +65,7 @@ def test_measured_link_speed_is_discarded_when_the_network_cards_speed_changes(n
 
 @pytest.mark.usefixtures("guest")
 def test_sample_of_a_guests_memory_gives_size_use_and_compression_ratio(node: FakeNode) -> None:
-    with node.started("kc-quorum", "--weigh"):
+    with node.started("kc-housekeeping", "--weigh"):
         until(lambda: (found := sample(node)) and found.weight.ratio < 1)
     found = sample(node)
     assert found and found.weight[:3] == pytest.approx((64, 32, 0.5), rel=0.1)

@@ -1,4 +1,4 @@
-"""When kc-quorum's tick starts a rehearsal."""
+"""When kc-housekeeping starts a rehearsal."""
 
 import os
 from collections.abc import Callable
@@ -14,14 +14,13 @@ from tests.cli.node import FakeNode, put, until
 from tests.cli.situations import rehearsal_calls
 
 
-def test_quorum_runs_kc_rehearse_once_after_a_change_of_disk_package_bridge_kvm_or_configuration(
+def test_tick_runs_kc_rehearse_once_after_a_change_of_disk_package_bridge_kvm_or_configuration(
         node: FakeNode) -> None:
     """It waits until no guest is starting, and rehearses each change only once."""
     root, begins = node.base / "root", ["systemctl --no-block start kc-rehearse.service"]
     for folder in ("etc/drbd.d", "var/lib/dpkg", "sys/class/net/br0/bridge", "dev"):
         (root / folder).mkdir(parents=True)
     vm = node.etc / "vm/web1.conf"
-    node.call("kc-quorum")  # the first run only records the decision
     node.called()
     changes: list[Callable[[], object]] = [
         lambda: (root / "etc/drbd.d/web1.res").write_text("resource web1 { volume 0 { disk /dev/new; } }"),
@@ -62,7 +61,7 @@ def test_rehearsal_is_not_repeated_if_only_the_timestamp_of_dev_kvm_changes(node
     put(kvm, "")
     node.answer("drbdadm", "sh-resources", f"touch {kvm}")
     node.call("kc-rehearse")
-    node.call("kc-quorum")
+    node.call("kc-housekeeping")
     node.call("kc-rehearse")
     assert rehearsal_calls(node) == []
 
@@ -75,7 +74,6 @@ def test_rehearsal_is_repeated_if_a_configuration_changes_during_it(node: FakeNo
     node.answer("drbdadm", "sh-resources", f"cp {node.base}/good {file}")  # after the definitions were read
     (node.base / "good").write_text(good)
     node.call("kc-rehearse")
-    node.call("kc-quorum")  # the first run only records the decision
     node.called()
     assert file.read_text() == good
     assert rehearsal_calls(node)
@@ -84,7 +82,7 @@ def test_rehearsal_is_repeated_if_a_configuration_changes_during_it(node: FakeNo
 def test_rehearsal_is_repeated_if_a_disk_fails_during_it_and_is_repaired(node: FakeNode) -> None:
     """The state is then the same as at the start of the rehearsal, but the result is out of date."""
     node.call("kc-rehearse")
-    node.call("kc-quorum")
+    node.call("kc-housekeeping")
     node.call("kc-rehearse")
     assert rehearsal_calls(node) == []
     fail = f"sed -i '0,/ds:UpToDate/s//ds:Diskless/' {node.base}/proc"
@@ -98,7 +96,7 @@ def test_rehearsal_is_repeated_if_a_disk_fails_during_it_and_is_repaired(node: F
 def test_killed_rehearsal_is_repeated(node: FakeNode) -> None:
     """kc-failover kills it. Otherwise a corrected error would be reported for another five minutes."""
     node.call("kc-rehearse")
-    node.call("kc-quorum")
+    node.call("kc-housekeeping")
     node.call("kc-rehearse")
     assert rehearsal_calls(node) == []
     node.answer("drbdadm", "sh-resources", "kill -KILL $PPID")

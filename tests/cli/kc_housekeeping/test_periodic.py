@@ -1,4 +1,4 @@
-"""The housekeeping of kc-quorum's periodic run."""
+"""The small jobs of kc-housekeeping."""
 
 import fcntl
 from pathlib import Path
@@ -28,6 +28,5 @@ def test_periodic_check_saves_on_disk_that_the_peer_has_been_heard(tmp_path: Pat
 
 def test_periodic_check_saves_the_peers_mac_address_on_disk(node: FakeNode) -> None:
     node.facts({"peer/card/production": "52:54:00:00:00:01 always"})
-    for _ in range(2):  # the first run only records the decision
-        node.call("kc-quorum")
+    node.call("kc-housekeeping")
     assert (node.lib / "card/production").read_text() == "52:54:00:00:00:01 always\n"

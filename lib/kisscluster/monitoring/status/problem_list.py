@@ -1,0 +1,15 @@
+"""The list of problems that kc-status and kc-doctor print."""
+
+from kisscluster.base.terminal import clean, paint
+from kisscluster.monitoring.status.guest_row import Facts
+
+
+def show_problems(items: list[Facts]) -> None:
+    """Guests with the same problem share a line, followed by a command for each."""
+    groups: dict[str, list[Facts]] = {}
+    for item in clean(items):
+        groups.setdefault(f"{item['text']} [{item['topic']}]", []).append(item)
+    for text, same in groups.items():
+        print(f"{paint('!', 31)} {', '.join(item['about'] for item in same)}: {text}")
+        for command in dict.fromkeys(item["command"] for item in same if item["command"]):
+            print(f"    {command}")

@@ -1,0 +1,49 @@
+"""kc-housekeeping runs beside kc-quorum and kc-failover, and none of them depends on another."""
+
+import pytest
+
+from kisscluster.base.state import RunState
+from kisscluster.base.state_names import Lock
+from tests.cli.node import FakeNode
+
+
+@pytest.mark.parametrize("command", ["kc-quorum", "kc-failover"])
+def test_commands_of_the_chain_do_no_housekeeping(node: FakeNode, command: str) -> None:
+    node.facts({"local/halted/web2": "paused"})
+    assert node.call(command).returncode == 0
+    assert (node.run / "local/halted/web2").exists()
+    assert (node.run / "decision").exists() == (command == "kc-quorum")
+
+
+def test_housekeeping_does_not_wait_for_a_failover(node: FakeNode) -> None:
+    node.facts({"local/halted/web2": "paused"})
+    run = RunState(str(node.run))
+    with run.lock(Lock.FAILOVER), run.lock(Lock.QUORUM):
+        assert node.call("kc-housekeeping").returncode == 0
+    assert not (node.run / "local/halted/web2").exists()
+
+
+def test_failover_waits_neither_for_the_housekeeping_nor_for_kc_quorum(node: FakeNode) -> None:
+    run = RunState(str(node.run))
+    with run.lock(Lock.HOUSEKEEPING), run.lock(Lock.QUORUM):
+        assert node.call("kc-failover", "--timeout", "9999").returncode == 0
+    assert "systemctl --no-block start kc-vm@web1.service" in node.called()
+
+
+def test_job_that_fails_does_not_stop_the_later_ones(node: FakeNode) -> None:
+    node.facts({"local/wrong/raid/folder": "", "local/halted/web2": "paused"})
+    done = node.call("kc-housekeeping")
+    assert done.returncode == 69 and "local/wrong/raid" in done.stderr
+    assert not (node.run / "local/halted/web2").exists()
+
+
+@pytest.mark.parametrize("program", ["kc-quorum", "kc-housekeeping"])
+def test_program_of_the_tick_that_has_not_run_since_the_boot_is_reported(node: FakeNode, program: str) -> None:
+    node.call("kc-failover")
+    assert "[tick]" not in node.call("kc-status").stdout
+    node.facts({f"last/{program}": str(float((node.run / "last" / program).read_text()) - 100)})
+    node.call("kc-failover")
+    shown = node.call("kc-status").stdout
+    assert f"{program} has not run for 90 s on node1" in shown and "[tick]\n    systemctl unmask " in shown
+    node.call(program)
+    assert "[tick]" not in node.call("kc-status").stdout

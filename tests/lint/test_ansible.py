@@ -56,6 +56,30 @@ def test_python_functions_that_released_ansible_collections_import_still_exist(m
         assert callable(getattr(importlib.import_module(f"kisscluster.{module}"), name))
 
 
+def test_ansible_doc_and_the_readme_mark_each_plugin_as_internal_or_deprecated(collection: Path) -> None:
+    rows = re.findall(r"^\| (stable|deprecated|internal) \| (.*?) \|", text("ansible/README.md"), re.M)
+    in_readme = {name: status for status, names in rows for name in re.findall(r"`(\w+)`", names)}
+    shown = {path.stem: "undocumented" for path in collection.glob("plugins/action/*.py")}
+    for folder in {path.name for path in collection.glob("plugins/*")} - {"action", "module_utils"}:
+        command = [tool("ansible-doc"), "--list", "--json", "-t", folder.removesuffix("s"), "kisscluster.pair"]
+        listed = subprocess.check_output(command, env=os.environ | surroundings(collection))
+        for name, summary in json.loads(listed).items():
+            status = re.search(r"\((internal|deprecated)\)$", summary)
+            shown[name.rpartition(".")[2]] = status[1] if status else "stable"
+    assert shown == in_readme
+    assert [name for name, status in shown.items() if status == "stable"] == ["settings"]
+
+
+@pytest.mark.parametrize("path", ["lib/kisscluster/__init__.py", "docs/code.md", "ansible/README.md"])
+def test_python_library_is_marked_as_internal(path: str) -> None:
+    assert re.search(r"library[^.]* internal", text(path))
+
+
+def test_only_deprecated_ansible_modules_use_the_code_of_release_0_3() -> None:
+    users = [path for path in COLLECTION.glob("plugins/**/*.py") if re.search(r"from \S*\.deprecated", text(path))]
+    assert users and all("\ndeprecated:" in text(path) for path in users)
+
+
 def test_ansible_lint_passes(collection: Path) -> None:
     command = [tool("ansible-lint"), "--offline", "--nocolor", "-q"]
     environment = surroundings(collection) | {"PATH": f"{ROOT}/build/venv/bin:/usr/bin:/bin"}

@@ -5,8 +5,8 @@ from __future__ import annotations
 DOCUMENTATION = """
 name: brief
 type: stdout
-short_description: Print only errors
-description: kc-configure uses this callback unless it is called with -v.
+short_description: Print only errors (internal)
+description: Internal to kc-configure, which uses this callback unless it is called with -v.
 author: KISScluster maintainers
 """
 

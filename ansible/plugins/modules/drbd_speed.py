@@ -5,8 +5,9 @@ from __future__ import annotations
 
 DOCUMENTATION = r"""
 module: drbd_speed
-short_description: Add the options for speed to DRBD's common options
+short_description: Add the options for speed to DRBD's common options (internal)
 description:
+  - Internal to the roles of this collection. Do not use it in your own playbooks.
   - Adds al-extents and max-buffers to the section common, unless it has them. Every other byte of the file stays.
   - Leaves a file without that section alone, because DRBD refuses all its files if another one has the section, too.
   - Does not apply the options.

@@ -5,9 +5,10 @@ from __future__ import annotations
 
 DOCUMENTATION = r"""
 module: guests
-short_description: One stage of the role vms
+short_description: One stage of the role vms (internal)
 description:
-  - Only for the role C(kisscluster.pair.vms), whose tasks show the arguments of each stage.
+  - Internal to the roles of this collection. Do not use it in your own playbooks.
+  - The tasks of the role C(kisscluster.pair.vms) show the arguments of each stage.
   - The planner and its steps belong to the package kisscluster. This plugin carries their data between the nodes.
 options:
   verb: {description: What the node does., type: str, required: true, choices: [look, plan, take]}

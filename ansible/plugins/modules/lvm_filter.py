@@ -5,8 +5,9 @@ from __future__ import annotations
 
 DOCUMENTATION = r"""
 module: lvm_filter
-short_description: Keep LVM out of the guests' disks
+short_description: Keep LVM out of the guests' disks (internal)
 description:
+  - Internal to the roles of this collection. Do not use it in your own playbooks.
   - Puts rules for DRBD's devices at the start of the node's own global_filter, or else writes one to lvmlocal.conf.
   - Removes a filter for DRBD alone that hides the node's own. If LVM would then miss a physical volume, it only warns.
 options:

@@ -7,7 +7,7 @@ DOCUMENTATION = r"""
 module: network
 short_description: Set up the networks of a node (internal)
 description:
-  - Internal to the roles of this collection. Its options may change in any release.
+  - Internal to the roles of this collection. Do not use it in your own playbooks.
   - Keeps what works now, or changes nothing. If the new network does not work, the node puts the old one back.
 options:
   request:

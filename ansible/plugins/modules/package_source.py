@@ -5,8 +5,9 @@ from __future__ import annotations
 
 DOCUMENTATION = r"""
 module: package_source
-short_description: Add KISScluster's apt repository, and report the versions of the package
+short_description: Add KISScluster's apt repository, and report the versions of the package (internal)
 description:
+  - Internal to the roles of this collection. Do not use it in your own playbooks.
   - Tries the repository and its key in a temporary folder first, so a wrong value never replaces a source that works.
   - Fails if the repository does not answer, also if it was added by hand. apt itself would use its old list.
 options:

@@ -204,6 +204,23 @@ def test_an_upgrade_keeps_an_edited_configuration_without_asking(commit: str, de
         machine.close()
 
 
+@pytest.mark.parametrize(("version", "is_accepted"), [("0.3", True), ("0.4", False)])
+def test_only_an_upgrade_from_before_0_4_accepts_an_overcommit(
+        deb: Path, tmp_path: Path, version: str, is_accepted: bool) -> None:
+    machine = Machine(root("trixie", deb), deb, package.newer(tmp_path, version))
+    node, stored = "KC_NODE=node1 KC_MEMINFO=/tmp/meminfo", "find /etc/kisscluster -type f -exec cksum {} + | sort"
+    try:
+        machine.run(f"dpkg -i /tmp/old.deb && echo '{text('tests/released/samples/plain/kisscluster.conf')}' > {CONF}")
+        machine.run("printf 'node = node1\\nmemory = 8G\\ncpus = 1\\nbridge = br0\\n' > /etc/kisscluster/vm/web1.conf")
+        machine.run("echo 'MemTotal: 4194304 kB' > /tmp/meminfo")
+        before = machine.run(stored)
+        assert ("overcommit accepted" in machine.run(f"{node} dpkg -i /tmp/new.deb")) == is_accepted
+        assert ("cannot hold all guests" not in machine.run(f"{node} kc-doctor", expect=1)) == is_accepted
+        assert machine.run(stored) == before
+    finally:
+        machine.close()
+
+
 def test_purging_the_package_leaves_no_file(machine: Machine) -> None:
     before = machine.files()
     machine.run("dpkg -i /tmp/new.deb && dpkg -i /tmp/new.deb")

@@ -147,7 +147,7 @@ class Run:
     USB = RunFolder("local/usb").by("kc_rehearse")
     LISTENS = RunFolder("listens").by("kc_rehearse")
     RETRIED = RunFolder("retried").by("kc_rehearse")
-    MEMORY = RunFile("local/memory").by("traits")
+    MEMORY = RunFile("local/memory").by("traits accept_overcommit")
     MAC = RunFolder("local/mac").by("traits")
     MTU = RunFolder("local/mtu").by("traits")
     SECTORS = RunFolder("local/sectors").by("traits")
@@ -257,6 +257,10 @@ class Var:
     STORE_MOUNTS = VarFile("store-mounts").by("mounts")  # like fstab(5): the mounts on which a store has been
     SNAPSHOT = VarFolder("snapshot").by("kc_snapshot snapshot_service", durable=True)
     SCREEN = VarFolder("screen").by("boot_screens")
+
+    # The lack of memory that an upgrade from 0.3 or older has found
+    ACCEPTED_GUESTS = VarFolder("overcommit/guests").by("accept_overcommit", durable=True)  # MiB and processors
+    ACCEPTED_MEMORY = VarFile("overcommit/memory").by("accept_overcommit", durable=True)  # this node's MiB for guests
 
     # The other tools
     TOLD = VarFolder("told").by("alarm_state")  # not durable: a failover may need the disk

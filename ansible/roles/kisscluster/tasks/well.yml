@@ -44,4 +44,4 @@
 - name: Show the problems that kc-status lists
   ansible.builtin.debug:
     msg: "{{ kisscluster_status.stdout_lines + kisscluster_status.stderr_lines }}"
-  when: kisscluster_status.rc != 0
+  when: kisscluster_status.rc != 0 or 'accepted at the upgrade' in kisscluster_status.stdout

@@ -7,6 +7,7 @@
   environment:
     DEBIAN_FRONTEND: noninteractive
     DEBIAN_PRIORITY: critical
+  register: upgrade_by_apt
   changed_when: true
   when: upgrade_packages | length > 0
 
@@ -14,7 +15,13 @@
   ansible.builtin.apt:
     deb: /var/cache/kisscluster.deb
     install_recommends: false
+  register: upgrade_by_dpkg
   when: upgrade_has_deb | bool
+
+- name: Report an overcommit that the package has accepted
+  ansible.builtin.debug:
+    msg: "{{ upgrade_accepted }}"
+  when: upgrade_accepted | length > 0
 
 # Debian 12 does not have it. Without it, kc-status warns of each guest that needs it.
 - name: Install Microsoft's Secure Boot keys of 2023 where Debian offers them

@@ -31,6 +31,9 @@ upgrade_has_deb: "{{ (ansible_check_mode and upgrade_copied | default({}) is cha
 upgrade_has_work: >-
   {{ upgrade_reboot == 'always' or upgrade_packages | length > 0 or upgrade_has_deb | bool or upgrade_due.rc == 0 }}
 upgrade_reboots: "{{ upgrade_reboot == 'always' or upgrade_due.rc == 0 }}"
+upgrade_accepted: >-
+  {{ (upgrade_by_apt.stdout_lines | default([]) + upgrade_by_dpkg.stdout_lines | default([]))
+     | select('search', 'overcommit accepted') | list }}
 
 # The result of the kc-drill that knows the outcome
 upgrade_drilled: "{{ upgrade_drill_ended if upgrade_drill_begun.rc == 0 else upgrade_drill_begun }}"

@@ -39,7 +39,7 @@ def publish_machine(call: Call, local: LocalNode, vms: list[Vm], drbd_options: M
     _publish(call, Run.ZONE, {PAIR: _time_zone()})
     lan = ethernet.interfaces().get(local.config.me.production, "")
     _publish(call, Run.MAC, {PAIR: kernel.mac(lan) or UNKNOWN})
-    call.write(local.run, Run.MEMORY, str(room.measure(vms)))
+    call.write(local.run, Run.MEMORY, str(room.measure(local, vms)))
 
 
 def publish_stores(call: Call, local: LocalNode, vms: list[Vm]) -> None:

@@ -6,33 +6,37 @@ from typing import NamedTuple
 from kisscluster.base.config import Config, Vm
 from kisscluster.base.node_names import ME, PEER
 from kisscluster.base.problem import Problem, problem
-from kisscluster.base.state_names import Flags, Run
+from kisscluster.base.state_names import Flags, Run, Var
 from kisscluster.cluster.decide import memory
 from kisscluster.cluster.decide.facts import NodeFacts
 from kisscluster.cluster.decide.plan import Action, Verb
 from kisscluster.cluster.decide.start_order import Capacity, Guest, in_turn, too_small
 from kisscluster.cluster.observe import kernel
+from kisscluster.cluster.observe.migration_sizes import numbers
 from kisscluster.cluster.observe.state_files import LocalNode, read_flag
 from kisscluster.monitoring.notify.alarms import names
 
 ACCEPT = "stop a guest, give one less memory, or set accept_overcommit = yes in kisscluster.conf on both nodes"
 OLDER_PEER = ", once both have version 0.4 or later"  # an older one would refuse the whole file
 ACCEPTED = "accepted by accept_overcommit"
+INHERITED = "accepted at the upgrade"  # the role kisscluster looks for these words
+SAME_MEMORY = 0.99  # another kernel, or the bitmap of larger disks, leaves a node a little less
 
 
 class Size(NamedTuple):
-    """A node's memory, and the disks that it mirrors, in MiB. The state file local/memory holds both."""
+    """A node's memory, and the disks that it mirrors, in MiB. The state file local/memory holds them."""
 
     total: int = 0
     disks: int = 0
+    accepted: int = 0  # what it had for guests when an upgrade accepted that as too little
 
     @classmethod
     def parse(cls, line: str | None) -> "Size":
-        words = (line or "").split()[:2]
-        return cls(*map(int, words)) if len(words) == 2 and all(map(str.isdecimal, words)) else cls()
+        words = (line or "").split()[:3]
+        return cls(*map(int, words)) if len(words) >= 2 and all(map(str.isdecimal, words)) else cls()
 
     def __str__(self) -> str:
-        return f"{self.total} {self.disks}"
+        return f"{self.total} {self.disks}" + (f" {self.accepted}" if self.accepted else "")
 
 
 class Load(NamedTuple):
@@ -41,6 +45,7 @@ class Load(NamedTuple):
     need: int
     has: int
     down: tuple[str, ...]  # the guests that it would not start
+    accepted: int  # as in Size
 
 
 def disk_sizes(name: str) -> dict[int, int]:
@@ -50,8 +55,13 @@ def disk_sizes(name: str) -> dict[int, int]:
     return {}
 
 
-def measure(vms: list[Vm]) -> Size:
-    return Size(kernel.memory(), sum(sum(disk_sizes(vm.name).values()) for vm in vms) >> 20)
+def _own_size(local: LocalNode, disks: int) -> Size:
+    (accepted,) = numbers(local.state.read(Var.ACCEPTED_MEMORY), 1)
+    return Size(kernel.memory(), disks, int(accepted))
+
+
+def measure(local: LocalNode, vms: list[Vm]) -> Size:
+    return _own_size(local, sum(sum(disk_sizes(vm.name).values()) for vm in vms) >> 20)
 
 
 def load_of(size: Size, config: Config, vms: list[Vm], running: list[str]) -> Load:
@@ -62,7 +72,7 @@ def load_of(size: Size, config: Config, vms: list[Vm], running: list[str]) -> Lo
     down = tuple(action.vm for action in actions if action.verb == Verb.WAIT)
     need = sum(memory.most(vm.memory, vm.cpus) for vm in vms)
     restic = any((vm.backup or config.backup).startswith("restic:") for vm in vms)
-    return Load(need, memory.for_certain(size.total, config.reserve, size.disks, restic), down)
+    return Load(need, memory.for_certain(size.total, config.reserve, size.disks, restic), down, size.accepted)
 
 
 def wanted(local: LocalNode, vms: list[Vm]) -> list[Vm]:
@@ -72,7 +82,7 @@ def wanted(local: LocalNode, vms: list[Vm]) -> list[Vm]:
 def loads(local: LocalNode, node: NodeFacts, vms: list[Vm]) -> dict[str, Load]:
     """For ME and PEER, if that node's memory is known. A peer before 0.4 does not report it."""
     run = local.run
-    sizes = {ME: Size.parse(run.read(Run.MEMORY))._replace(total=kernel.memory())}
+    sizes = {ME: _own_size(local, Size.parse(run.read(Run.MEMORY)).disks)}
     if not node.missing:
         sizes[PEER] = Size.parse(run.read(Run.MEMORY.peer) or run.read(Run.KEPT_MEMORY))
     running = {ME: run.names(Run.RUNNING), PEER: run.names(Run.RUNNING.peer) if node.alive else []}
@@ -85,17 +95,34 @@ def _describe(side: str, load: Load) -> Problem:
     return problem("room:tight", node=side, need=load.need, has=load.has)
 
 
+def _is_inherited(local: LocalNode, load: Load, vms: list[Vm]) -> bool:
+    """Has the lack not grown since accept_overcommit.py recorded it?"""
+
+    def has_grown(vm: Vm) -> bool:
+        mib, cpus = numbers(local.state.read(Var.ACCEPTED_GUESTS / vm.name), 2)
+        return not mib or memory.most(vm.memory, vm.cpus) > memory.most(int(mib), int(cpus))
+
+    return 0 < load.accepted * SAME_MEMORY <= load.has and not any(map(has_grown, vms))
+
+
 def find_shortage(local: LocalNode, node: NodeFacts, vms: list[Vm]) -> tuple[list[Problem], list[Problem]]:
     """The problems, and the remarks."""
     vms = wanted(local, vms)
     known = loads(local, node, vms)
-    short = [_describe(side, load) for side, load in known.items() if load.need > load.has]
-    guests = [Guest(vm.name, vm.order, vm.memory) for vm in vms]
-    remarks = [problem("room:too_many", reason=reason) for reason in too_small(guests, Capacity())]
-    if local.config.accept_overcommit == "yes":
-        return [], [item._replace(advice=ACCEPTED) for item in short] + remarks
     advice = ACCEPT if PEER in known or node.missing else ACCEPT + OLDER_PEER
-    return [item._replace(advice=advice) for item in short], remarks
+    problems, remarks = [], []
+    for side, load in known.items():
+        if load.need <= load.has:
+            continue
+        lack = _describe(side, load)
+        if local.config.accept_overcommit == "yes":
+            remarks.append(lack._replace(advice=ACCEPTED))
+        elif _is_inherited(local, load, vms):
+            remarks.append(lack._replace(advice=INHERITED))
+        else:
+            problems.append(lack._replace(advice=advice))
+    guests = [Guest(vm.name, vm.order, vm.memory) for vm in vms]
+    return problems, remarks + [problem("room:too_many", reason=reason) for reason in too_small(guests, Capacity())]
 
 
 def spare_memory(local: LocalNode, node: NodeFacts, vms: list[Vm]) -> dict[str, int]:

@@ -11,6 +11,7 @@ from tests.cli.drbd_states import PRIMARY
 from tests.cli.node import BIN, FakeNode
 
 BY_HAND = (BIN.parent / "docs/install-by-hand.md").read_text()
+SPEED = "disk { al-extents 6433; } net { max-buffers 8000; }"
 SYSTEMCTL_SHOW = """case "$*" in
 *kisscluster.target) echo enabled;;
 *drbd.service) echo disabled;;
@@ -24,7 +25,7 @@ def dump() -> str:
     found = re.search(r"^    (resource web1 {.*?^    })", BY_HAND, re.S | re.M)
     assert found
     web1 = re.sub(r"^\s*protocol C;", "net { protocol C; }", found[1], flags=re.M)
-    return f"# /etc/drbd.conf\ncommon {{\n}}\n\n{web1}\n" + web1.replace("web1", "web2")
+    return f"# /etc/drbd.conf\ncommon {{\n{SPEED}\n}}\n\n{web1}\n" + web1.replace("web1", "web2")
 
 
 def interfaces() -> list[dict[str, object]]:

@@ -2,7 +2,8 @@
 
 import pytest
 
-from tests.cli.doctor_node import DoctorNode, dump
+from tests.cli.doctor_node import SPEED, DoctorNode, dump
+from tests.lab import drbd_common
 
 
 def test_doctor_reports_drbd_options_as_unknown_if_drbdadm_cannot_see_the_running_resource(doctor: DoctorNode) -> None:
@@ -48,4 +49,15 @@ def test_doctor_accepts_changed_drbd_options_during_a_migration(doctor: DoctorNo
 
 def test_doctor_does_not_report_a_disconnected_resource_as_having_wrong_options(doctor: DoctorNode) -> None:
     doctor.answer("drbdadm", "-d", "echo drbdsetup-84 connect web1 ipv4:10.0.0.1:7790 --ping-int=1")
+    doctor.expect(0)
+
+
+def test_doctor_names_the_options_for_speed_that_the_playbook_of_0_3_removes(doctor: DoctorNode) -> None:
+    resources = dump().replace(SPEED, "")
+    doctor.dump(drbd_common.of_version_0_3() + resources)
+    done = doctor.call("kc-doctor")
+    assert done.returncode == 0 and "al-extents is not set" in done.stderr and "max-buffers is not set" in done.stderr
+    doctor.dump(drbd_common.installed() + resources)
+    doctor.expect(0)
+    doctor.dump(resources.replace("handlers {", "disk { al-extents 257; } net { max-buffers 2048; } handlers {"))
     doctor.expect(0)

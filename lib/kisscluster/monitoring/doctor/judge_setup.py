@@ -50,6 +50,7 @@ ENDS = re.compile(
 DEFAULTS = """
 net { protocol C; allow-two-primaries no; ping-timeout 5; after-sb-1pri disconnect; after-sb-2pri disconnect; }
 disk { on-io-error detach; }"""
+FOR_SPEED = {"disk al-extents": "random writes", "net max-buffers": "resyncs"}  # what is slow without each
 
 
 class Setup(NamedTuple):
@@ -97,6 +98,19 @@ def findings(config: Config, vms: list[Vm], facts: Setup) -> Iterator[Problem]:
         else:
             file, text = f"/etc/drbd.d/{vm.name}.res", "there is no DRBD resource of that name"
             yield Problem("setup", vm.name, text, f"scp {peer}:{file} {file}")
+
+
+def missing_speed_options(vms: list[Vm], facts: Setup) -> Iterator[str]:
+    """These are no findings: the pair is safe without them, and releases up to 0.3 did not set them."""
+    settings = options(facts.dump or "")
+    resources = {option.split(" ")[1] for option in settings if option.startswith("resource ")}
+    names = resources & {vm.name for vm in vms}
+    for option, slow in FOR_SPEED.items():
+        if f"common {option}" not in settings and any(f"resource {name} {option}" not in settings for name in names):
+            yield (
+                f"DRBD's {option} is not set in /etc/drbd.d/global_common.conf, so {slow} are slow: run the playbook "
+                "install of version 0.4 or later, or see /usr/share/doc/kisscluster/performance.md"
+            )
 
 
 def ssh_problem(config: Config, why: str) -> Problem:

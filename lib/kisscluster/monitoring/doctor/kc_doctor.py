@@ -126,6 +126,8 @@ def work(call: Call) -> int:
         unknown.append("libvirt")
     unknown += no_lvm + no_ssh + untried + unasked
     show(call, me, found, unknown, forecast(local, vms))
+    for remark in judge_setup.missing_speed_options(vms, facts):
+        call.log(remark)
     if found:
         return Exit.NO
     return Exit.CANNOT_TELL if unknown else Exit.OK

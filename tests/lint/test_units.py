@@ -178,18 +178,6 @@ def test_each_directory_created_at_boot_is_documented_and_has_a_known_owner() ->
     assert owners == {"root", "_kisscluster"}
 
 
-def test_every_state_file_that_the_code_uses_is_in_the_man_page() -> None:
-    """What the code calls local/fit or lock/quorum stands in kisscluster-state(5)."""
-    page = text("man/kisscluster-state.5")
-    named = {
-        name
-        for path in [*LIB.rglob("*.py"), *UNITS]
-        for name in re.findall(r"(?<![\w-])((?:local|lock|words|wake)/[a-z]{3,})", text(path))
-    }
-    assert len(named) > 10
-    assert not {name for name in named if name not in page and not name.startswith("wake/")}
-
-
 @pytest.mark.parametrize(("mark", "word", "failed"), [
     ("", "", True), ("incoming", "16010 ready", False), ("outgoing", "go", True), ("outgoing", "gone", False),
     ("outgoing", "over", True),

@@ -4,7 +4,7 @@
     local.run.has(Run.RUNNING.peer / "web1")    /run/kisscluster/peer/local/running/web1
     call.locked(Lock.BACKUP.of("web1"))         /run/kisscluster/lock/web1:backup
 
-kisscluster-state(5) says what the files hold. Their paths are stored and sent to the peer, so they never change.
+kisscluster-state(5) says what the files hold. Scripts and a peer of another version rely on the paths.
 """
 
 from kisscluster.base.state_types import (
@@ -20,7 +20,7 @@ from kisscluster.base.state_types import (
 
 
 class Run:
-    """Below /run/kisscluster, which a reboot clears. Heartbeats carry what is below local/ to the peer."""
+    """Below /run/kisscluster, which a reboot clears. Heartbeats carry local/ to the peer, except for STOPPING."""
 
     # What kc-heartbeat has observed
     ALIVE = RunFile("alive").by("exchange_facts")
@@ -109,7 +109,7 @@ class Run:
     RESTART = RunFolder("restart").by("kc_failover")  # requests a stop that is taken back if its reason passes
     PRESSED = RunFolder("pressed").by("migrate_restart")  # for how many seconds the guest was asked to shut down
     EMPTYING = RunFile("local/emptying").by("kc_failover")
-    LANLESS = RunFile("lanless").by("kc_failover")  # see cluster/decide/lan_clock.py
+    LANLESS = RunFile("lanless").by("migrate_queue")  # see cluster/decide/lan_clock.py
     DEADLINES = RunFolder("deadline")  # the next two: the CLOCK_BOOTTIME by which migrations must end
     LEAVE_DEADLINE = RunFile("deadline/leave").by("leaving")  # exists while guests migrate
     POWER_DEADLINE = RunFile("deadline/power").by("kc_power")

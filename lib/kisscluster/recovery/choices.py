@@ -38,9 +38,9 @@ class Side(NamedTuple):
         return f"{self.node}: {wrote}{since}{runs}"
 
 
-def question(node: NodeFacts, vm: VmFacts) -> str:
-    """SPLIT, OLDER or STALE. Empty if there is nothing to decide."""
-    return next((KINDS[item.key] for item in vm_problems(node, vm, "") if item.key in KINDS), "")
+def question(node: NodeFacts, vm: VmFacts) -> Dispute | None:
+    """None if there is nothing to decide."""
+    return next((KINDS[item.key] for item in vm_problems(node, vm, "") if item.key in KINDS), None)
 
 
 def refusal(kind: Dispute, node: NodeFacts, vm: VmFacts, keep_mine: bool) -> str:

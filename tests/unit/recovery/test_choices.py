@@ -26,11 +26,11 @@ OLD_VM = vm(f.OUTDATED, ahead=True)
     (node(), OLD_VM, Dispute.OLDER),
     (node(f.DEAD), vm(f.OUTDATED), Dispute.STALE),
     (node(f.DEAD), vm(f.CONSISTENT), Dispute.STALE),
-    (node(f.SILENT), vm(f.CONSISTENT), ""),       # it may run there: the peer must first be confirmed off
-    (node(), vm(), ""),
+    (node(f.SILENT), vm(f.CONSISTENT), None),     # it may run there: the peer must first be confirmed off
+    (node(), vm(), None),
 ])
 def test_resolve_distinguishes_a_split_brain_an_older_copy_and_a_stale_copy_whose_peer_is_dead(
-        facts: NodeFacts, guest: VmFacts, kind: str) -> None:
+        facts: NodeFacts, guest: VmFacts, kind: Dispute | None) -> None:
     assert question(facts, guest) == kind
 
 
@@ -42,7 +42,7 @@ def test_resolve_distinguishes_a_split_brain_an_older_copy_and_a_stale_copy_whos
     (Dispute.STALE, node(f.DEAD), vm(f.OUTDATED), False, "switch it on"),
 ])
 def test_resolve_refuses_an_unsafe_choice_of_the_disk_to_keep(
-        kind: str, facts: NodeFacts, guest: VmFacts, keep_mine: bool, why: str) -> None:
+        kind: Dispute, facts: NodeFacts, guest: VmFacts, keep_mine: bool, why: str) -> None:
     text = refusal(kind, facts, guest, keep_mine)
     assert why in text and bool(why) == bool(text)
 

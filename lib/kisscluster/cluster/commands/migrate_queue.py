@@ -33,13 +33,13 @@ def schedule(
     known, time = {vm.name: vm for vm in facts}, time_budget(local, node)
     tried = {vm.name: attempts(local, vm, known[vm.name]) for vm in vms if vm.name in moves}
 
-    def step(name: str, fits: bool) -> str:
+    def step(name: str, fits: bool) -> Verb | None:
         if local.run.has(Run.STOPPING / name):
-            return ""
+            return None
         if moves[name].verb == Verb.LEAVE:
             return how_to_leave(node, known[name], tried[name], time, fits)
         failback_waits = local.run.has(Run.BACKUP / name) or tried[name].pressed
-        return "" if failback_waits else Verb.SEND if fits else Verb.LATE
+        return None if failback_waits else Verb.SEND if fits else Verb.LATE
 
     stuck = {name for name in known if is_stuck(local, node, name)}
     running = migrants(local, [vm for vm in vms if vm.name not in stuck and uses_link(local, known[vm.name])])
@@ -55,7 +55,7 @@ def schedule(
             why += f"; live migration failed: {known[name].me.missed}"
         # A shutdown is never taken back, and a QEMU that does not answer occupies kc-migrate@VM
         is_revocable = verb == Verb.STOP and not node.me.leaving and not known[name].moving
-        if verb not in ("", Verb.SEND):
+        if verb and verb != Verb.SEND:
             out.append(Action(verb, name, why, mark=Run.RESTART if is_revocable else None))
     return out
 

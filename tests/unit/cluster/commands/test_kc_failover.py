@@ -35,5 +35,5 @@ def test_failover_rereads_drbds_state_before_it_marks_or_unmarks_a_disk_as_newer
     if mark:
         local.state.write(Var.AHEAD / "web1", "")
     set_kernel_state(monkeypatch, line)
-    kc_failover.update_marks(call_for(local, monkeypatch), local, Action(verb, "web1", ""), WEB1)
+    kc_failover.update_marks(call_for(local, monkeypatch), local, Action(Verb(verb), "web1", ""), WEB1)
     assert local.state.has(Var.AHEAD / "web1") == mark

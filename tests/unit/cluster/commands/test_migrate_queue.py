@@ -54,7 +54,7 @@ def test_broken_migrations_are_repeated_for_three_minutes_without_a_lan(
 def test_failback_by_a_restart_pauses_for_a_held_disk_and_is_tried_again(node1: FilesNode) -> None:
     node, missed = f.node(failback="restart"), "its disk is held open by dd"
     vm = f.vm(f.PRIMARY, f.copy(f.PEER_PRIMARY), at_home=False, running=True, tried="home", missed=missed)
-    assert how_to_move(decide(node), node, vm) == ""
+    assert how_to_move(decide(node), node, vm) is None
     node1.facts({"failures/web1": "0", "local/missed/web1": f"home: {missed}"})
     node1.make_old("local/missed/web1", 3600)
     assert retries(node1.local, [node1.guest("web1")], [vm])

@@ -22,7 +22,7 @@ def plan_in_drill(folder: Path, facts: NodeFacts, guest: VmFacts) -> list[Action
     return plan_guests(local, decide(facts), facts, [guest._replace(name=DRILL_GUEST), guest])
 
 
-def drill_verbs(folder: Path, facts: NodeFacts, guest: VmFacts) -> list[set[str]]:
+def drill_verbs(folder: Path, facts: NodeFacts, guest: VmFacts) -> list[set[Verb]]:
     """For a real guest, and for the drill's."""
     actions = plan_in_drill(folder, facts, guest)
     return [{one.verb for one in actions if one.vm == name} & {Verb.LEAVE, Verb.START, Verb.STOP}

@@ -1,0 +1,131 @@
+"""The catalogue of state files agrees with the code, the units and kisscluster-state(5)."""
+
+import ast
+import re
+from collections.abc import Iterator
+from functools import cache
+from pathlib import Path
+
+from kisscluster.base.state_names import Flags, Lock, Run, Var
+from kisscluster.base.state_types import Folder, Name, RunFolder, VarPrefix
+from kisscluster.cluster.heartbeat.exchange_facts import FOLDERS
+from tests.lint.project import MODULES, ROOT, lint, text, tool
+
+NAMES = {f"{group.__name__}.{key}": name for group in (Run, Lock, Var, Flags)
+         for key, name in vars(group).items() if isinstance(name, Name)}
+CODE = [path for path in MODULES if path.stem not in ("state_names", "state_types")]
+NAME = r"\b(?:Run|Lock|Var|Flags)\.[A-Z_]+"
+# Each file in these folders has its own entry
+SHARED = {"Run.LOCAL", "Run.PEER", "Run.DEADLINES", "Lock.FOLDER", "Var.WORDS", "Var.TOP"}
+WRITING = {"write", "_write", "write_or_remove", "write_folder", "touch", "flag", "note"}
+OTHER_WRITERS = {"DRBD", "QEMU", "systemd"}
+MISTAKES = [
+    'call.run.has(Run.RUNING / "web1")',
+    'call.run.has("local/running/web1")',
+    "call.run.has(Run.RUNNING)",
+    'call.run.has(Var.AHEAD / "web1")',
+    'call.write(call.state, "ahead/web1", "")',
+    "call.remove(call.state, Run.PLAN)",
+    "call.locked(Lock.GUEST)",
+]
+
+
+@cache
+def nodes(path: Path) -> list[ast.AST]:
+    return list(ast.walk(ast.parse(text(path))))
+
+
+def calls(path: Path, methods: set[str]) -> Iterator[str]:
+    """The catalogue's name with which each call of one of these methods begins."""
+    for node in nodes(path):
+        if isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute) and node.func.attr in methods:
+            yield from [found[0] for argument in node.args if (found := re.match(NAME, ast.unparse(argument)))][:1]
+
+
+def covers(key: str, path: str) -> bool:
+    """Is `path`, relative to either directory, this entry or one of its files?"""
+    name = NAMES[key]
+    pattern = re.escape(name).replace(r"\{\}", r"(VM|%i|\$\w+)")
+    if key.startswith("Flags."):
+        pattern = f"(local|words)/{pattern}"
+    if isinstance(name, Folder):
+        pattern += r"(/\.*)?" if key in SHARED else "(/.*)?"
+    return bool(re.fullmatch(f"(peer/)?{pattern}{'VM' if isinstance(name, VarPrefix) else ''}", path))
+
+
+def unknown(paths: set[str]) -> set[str]:
+    return {path for path in paths if not any(covers(key, path) for key in NAMES)}
+
+
+def documented() -> set[str]:
+    """The heads of the page's items, and the lists in brackets of the files that may change."""
+    page = text("man/kisscluster-state.5")
+    lists = re.findall(r"(?m)^\.It Pa (.*)", page)
+    lists += re.findall(r"\((.*?)\)", page.partition("may change in any release")[2].partition("\n.S")[0])
+    paths = {path.strip().removeprefix("/var/lib/kisscluster/") for line in lists for path in line.split(",")}
+    return {path for path in paths if " " not in path}
+
+
+def test_the_man_page_names_every_state_file() -> None:
+    """Or the folder that holds it."""
+    paths = documented()
+    paths |= {name.format("VM") for name in NAMES.values() if f"{Path(name.format('VM')).parent}/" in paths}
+    assert not [NAMES[key] for key in NAMES.keys() - SHARED if not any(covers(key, path) for path in paths)]
+
+
+def test_the_man_page_names_no_other_file() -> None:
+    assert not unknown(documented())
+
+
+def test_units_handlers_and_roles_use_only_state_files_of_the_catalogue() -> None:
+    places = ("systemd/*", "drbd/*", "debian/*.tmpfiles", "ansible/roles/*/*/*", "lib/*/cluster/decide/drbd_config.py")
+    files = [file for place in places for file in ROOT.glob(place) if file.is_file()]
+    path = r"/(?:run|var/lib)/kisscluster/((?:[\w./%$-]|:\$)+)"
+    paths = {found.rstrip(".") for file in files for found in re.findall(path, text(file))}
+    assert "wake/failover" in paths
+    assert not unknown(paths - {"power"})  # the folder of power/hold
+
+
+def test_the_code_uses_every_name() -> None:
+    assert {key for path in CODE for key in re.findall(NAME, text(path))} == NAMES.keys()
+
+
+def test_no_module_spells_out_the_path_of_a_state_file() -> None:
+    """mypy cannot see this in the facts of a heartbeat, whose keys are any text."""
+    starts = tuple(folder.prefix for folder in (Run.LOCAL, Run.PEER, Lock.FOLDER, Var.WORDS, Var.AHEAD, Run.DRBD,
+                                                Run.EVEN, Run.YIELDS, Run.CLAIM))
+    assert not [f"{path.name}: {node.value}" for path in CODE for node in nodes(path)
+                if isinstance(node, ast.Constant) and str(node.value).startswith(starts)]
+
+
+def test_a_module_that_writes_a_state_file_is_listed_as_its_writer() -> None:
+    assert not {(key, path.stem) for path in CODE for key in calls(path, WRITING)
+                if path.stem not in NAMES[key].writers.split()}
+
+
+def test_each_listed_writer_uses_the_name() -> None:
+    """kc-heartbeat copies whole groups of facts to files without naming each."""
+    used = {(key, path.stem) for path in CODE for key in re.findall(NAME, text(path))}
+    listed = {(key, writer) for key, name in NAMES.items() for writer in name.writers.split()}
+    assert not {(key, writer) for key, writer in listed - used if writer not in {*OTHER_WRITERS, "exchange_facts"}}
+
+
+def test_only_markers_changes_ahead() -> None:
+    """Who else builds the file's name only checks for it, so the name cannot reach a write by way of a variable."""
+    assert [path.stem for path in CODE if "Var.AHEAD" in calls(path, {*WRITING, "remove"})] == ["markers"]
+    builders = {path.stem for path in CODE if re.search(r"(?<!\.has\()Var\.AHEAD /", text(path))}
+    assert builders == {"markers", "exchange_facts"}  # the latter as the key of a fact
+
+
+def test_heartbeats_carry_the_folders_below_local() -> None:
+    """kc-heartbeat makes up two of them itself, and the peer has no use for local/stopping."""
+    folders = {name for name in NAMES.values() if isinstance(name, RunFolder) and name.startswith(Run.LOCAL.prefix)}
+    assert folders - set(FOLDERS) == {Run.SENT_HUNG, Run.SENT_SNAPSHOT, Run.STOPPING}
+
+
+def test_mypy_refuses_a_misspelt_name_a_bare_string_and_a_name_of_the_wrong_kind() -> None:
+    right = ["from kisscluster.base.cli import Call", "from kisscluster.base.state_names import Lock, Run, Var",
+             "call: Call", 'call.run.has(Run.RUNNING / "web1")', 'call.write(call.state, Var.AHEAD / "web1", "")']
+    lines = [*right, *MISTAKES]
+    report = lint(tool("mypy"), "--python-executable=/usr/bin/python3", "-c", "\n".join(lines))
+    assert {lines[int(number) - 1] for number in re.findall(r"<string>:(\d+): error", report)} == set(MISTAKES)

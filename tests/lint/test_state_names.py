@@ -94,7 +94,7 @@ def test_no_module_spells_out_the_path_of_a_state_file() -> None:
     """mypy cannot see this in the facts of a heartbeat, whose keys are any text."""
     starts = tuple(folder.prefix for folder in (Run.LOCAL, Run.PEER, Lock.FOLDER, Var.WORDS, Var.AHEAD, Run.DRBD,
                                                 Run.EVEN, Run.YIELDS, Run.CLAIM))
-    assert not [f"{path.name}: {node.value}" for path in CODE for node in nodes(path)
+    assert not [f"{path.name}: {node.value!r}" for path in CODE for node in nodes(path)
                 if isinstance(node, ast.Constant) and str(node.value).startswith(starts)]
 
 

@@ -1,7 +1,16 @@
 """The types of the names in state_names.py. Each is its relative path as a str, so heartbeats carry it as it is."""
 
+from collections.abc import Callable
 from enum import StrEnum
-from typing import Self
+from functools import cached_property, lru_cache
+from typing import Self, TypeVar, cast
+
+Method = TypeVar("Method", bound=Callable[..., str])
+
+
+def _cached(method: Method) -> Method:
+    """kc-heartbeat and the simulator build the same names in every round. The limit is for names from the peer."""
+    return cast(Method, lru_cache(maxsize=4096)(method))
 
 
 class Whose(StrEnum):
@@ -24,17 +33,17 @@ class Name(str):
 
 
 class RunName(Name):
-    @property
+    @cached_property
     def peer(self) -> Self:
         """The peer's, as of its last heartbeat."""
         return type(self)("peer/" + self)
 
     def at(self, whose: Whose) -> Self:
-        return type(self)(whose + self) if whose else self
+        return self.peer if whose else self
 
 
 class Folder(Name):
-    @property
+    @cached_property
     def prefix(self) -> str:
         """What the names of its files begin with."""
         return self + "/"
@@ -45,6 +54,7 @@ class RunFile(RunName):
 
 
 class RunFolder(RunName, Folder):
+    @_cached
     def __truediv__(self, name: str) -> RunFile:
         return RunFile(self + "/" + name)
 
@@ -55,6 +65,7 @@ class RunFolder(RunName, Folder):
 class RunPattern(Name):
     """Files whose names hold a guest's name in place of {}."""
 
+    @_cached
     def of(self, vm: str) -> RunFile:
         return RunFile(self.format(vm))
 
@@ -87,6 +98,7 @@ class FlagName(Name):
 
 
 class FlagFolder(Folder):
+    @_cached
     def __truediv__(self, vm: str) -> FlagName:
         return FlagName(self + "/" + vm)
 

@@ -59,8 +59,9 @@ def cases(call: Call, local: LocalNode) -> list[Case]:
         is_apart = node.alive and not facts.connected
         if not kind and called_by_peer and is_apart:
             kind = Dispute.SPLIT  # this node may not have noticed the split brain
-        out.append(Case(vm, node, facts, kind))
-    return [case for case in out if case.kind]
+        if kind:
+            out.append(Case(vm, node, facts, kind))
+    return out
 
 
 def side(local: LocalNode, name: str, lacking: int | None) -> Side:

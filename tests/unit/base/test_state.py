@@ -88,7 +88,7 @@ def test_full_disk_error_names_the_file(state: State, monkeypatch: pytest.Monkey
 def test_only_a_durable_write_syncs_the_state_file_before_its_rename_and_the_folder_after_it(
         state: State, monkeypatch: pytest.MonkeyPatch) -> None:
     synced = []
-    monkeypatch.setattr(os, "fsync", lambda fd: synced.append((os.readlink(f"/proc/self/fd/{fd}"), state.has("ahead"))))
+    monkeypatch.setattr(os, "fsync", lambda fd: synced.append((os.readlink(f"/proc/self/fd/{fd}"), state.has("drill"))))
     state.write(Var.DRILL, "")
     (file, named), (folder, named_then) = synced
     assert os.path.dirname(file) == folder == state.root and (named, named_then) == (False, True)

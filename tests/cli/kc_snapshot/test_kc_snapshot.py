@@ -111,7 +111,7 @@ def test_second_snapshot_is_refused_until_the_first_is_deleted(node: FakeNode, g
 
 
 @needs_root
-@pytest.mark.parametrize(("failback", "move"), [("migrate", "outgoing/web1"), ("restart", "stop kc-vm@web1")])
+@pytest.mark.parametrize(("failback", "move"), [("migrate", "outgoing/web1"), ("restart", "restart/web1")])
 def test_guest_returns_to_its_home_node_only_after_its_snapshot_is_deleted(
         node: FakeNode, guest: DrbdGuest, failback: str, move: str) -> None:
     """A standby moves it anyway."""

@@ -122,7 +122,8 @@ class NoHarm:
         if machine.config.failback == "restart" and self.world.home(vm) == machine.peer:
             return ""
         hangs_itself = truth.qemu_hangs[machine.name, vm].seconds(MEMORY) >= PASSING
-        if is_closed(machine) and (hangs_itself or len(self.kills[vm]) >= ATTEMPTS):  # Exception "unmovable"
+        is_unmovable = hangs_itself or len(self.kills[vm]) >= ATTEMPTS
+        if is_unmovable and truth.closed[machine.name].lately:  # Exception "unmovable"
             return ""
         if machine.units.target_stopping:  # Exception "shutdown"
             hopeless = truth.closed[machine.peer].lately or self._seemed_dead(machine.peer)

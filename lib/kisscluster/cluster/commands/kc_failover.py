@@ -14,7 +14,14 @@ from kisscluster.cluster.commands import markers
 from kisscluster.cluster.commands.arguments import is_typed, load_node, unit_option
 from kisscluster.cluster.commands.flags import clear_failure, request_migration
 from kisscluster.cluster.commands.markers import claim
-from kisscluster.cluster.commands.wakeups import QUORUM_OVERDUE, consume_wakeup, is_woken, note_run, since_run
+from kisscluster.cluster.commands.wakeups import (
+    QUORUM_OVERDUE,
+    consume_wakeup,
+    expect_runs,
+    is_woken,
+    note_run,
+    since_run,
+)
 from kisscluster.cluster.decide import plan as plans
 from kisscluster.cluster.decide.facts import GONE, NodeFacts, VmFacts
 from kisscluster.cluster.decide.plan import Action, Verb, plan
@@ -159,7 +166,7 @@ def log_plan(call: Call, local: LocalNode, summary: str, actions: list[Action]) 
 
 
 def begin_run(call: Call) -> None:
-    """Consume the wake-up files, and record the run.
+    """Consume the wake-up files.
 
     If kc-quorum has just run, its file is new, and stays to start the chain again. Otherwise it would do so for ever.
     """
@@ -167,10 +174,7 @@ def begin_run(call: Call) -> None:
     has_counted = since_run(call, "kc-quorum") < min(since_run(call, "kc-failover"), QUORUM_OVERDUE)
     if not (has_counted or call.options.leave):
         consume_wakeup(call, "quorum")
-    for command in state_files.TICK_PROGRAMS:
-        if not call.run.has(Run.LAST_RUN / command):
-            note_run(call, command)  # so that it also becomes overdue if it has not run since the boot
-    note_run(call, "kc-failover")
+    expect_runs(call)
 
 
 def fill_missing_cache(call: Call, local: LocalNode) -> None:
@@ -236,6 +240,7 @@ def run_once(call: Call) -> int:
         if decision.fence and fencing_helps(local, node):
             queue["start"].append("kc-fence.service")
         ended = [enqueue(call.runner, verb, units) for verb, units in queue.items()]
+        note_run(call, "kc-failover")  # only now: a peer whose disk hangs relies on a kc-failover that gets this far
 
         log_plan(call, local, summary, actions)
         update_all_marks(call, local, actions, vms)

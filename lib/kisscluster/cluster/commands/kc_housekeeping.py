@@ -28,7 +28,7 @@ def run_jobs(call: Call) -> int:
             job(call, local)
         except (OSError, Failure) as error:
             call.log(error_text(error))
-            status = Exit.UNAVAILABLE
+            status = Exit.AGAIN
     return status
 
 

@@ -7,7 +7,7 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state_names import Lock
 from kisscluster.cluster.commands.arguments import is_typed, load_node, unit_option
 from kisscluster.cluster.commands.votes import publish_decision
-from kisscluster.cluster.commands.wakeups import consume_wakeup, note_run
+from kisscluster.cluster.commands.wakeups import consume_wakeup, expect_runs, note_run
 from kisscluster.cluster.decide.quorum import Decision, decide, exit_status, what_if
 
 
@@ -42,6 +42,7 @@ def work(call: Call) -> int:
         return take_samples(call, load_node(call))
     with call.locked(Lock.QUORUM):
         is_asked = consume_wakeup(call, "quorum") or is_typed(call)
+        expect_runs(call)
         decision = publish_decision(call, load_node(call))
         note_run(call, "kc-quorum")
     if is_asked and not call.dry:  # not during a failover, which only the file `failover` announces

@@ -18,7 +18,7 @@ from kisscluster.cluster.decide.plan import Verb, busy
 from kisscluster.cluster.for_tools import drill_hooks, hooks
 from kisscluster.cluster.observe import kernel, last_good_config, uplinks
 from kisscluster.cluster.observe.node_faults import OF_OTHERS, node_findings
-from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.cluster.observe.state_files import LocalNode, node_facts
 from kisscluster.hypervisor import kvm_cpu
 
 PLAIN_DRBDADM = "/sbin/drbdadm"
@@ -99,10 +99,12 @@ def watch_starts(call: Call, local: LocalNode) -> None:
 def stand_in_for_quorum(call: Call, local: LocalNode) -> None:
     """A peer whose disk hangs resets itself only if our decision lets it. That must not depend on kc-quorum.service."""
     if QUORUM_OVERDUE < since_run(call, "kc-quorum") < inf:
-        from kisscluster.cluster.commands.votes import publish_decision  # a healthy node never needs it
+        from kisscluster.cluster.commands import votes  # a healthy node never needs it
 
+        local = load_node(call)
+        votes.write_decision(call, local, node_facts(local))  # first: a kc-quorum that hangs holds the lock
         with call.locked(Lock.QUORUM, 0):
-            publish_decision(call, load_node(call))
+            votes.publish_decision(call, local)
 
 
 def is_busy(local: LocalNode) -> bool:

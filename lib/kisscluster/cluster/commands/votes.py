@@ -44,15 +44,22 @@ def publish_state(call: Call, local: LocalNode, facts: NodeFacts) -> bool:
     return changed
 
 
-def publish_decision(call: Call, local: LocalNode) -> Decision:
-    """The caller holds lock/quorum."""
-    changed = merge_flags(call, local)
-    facts = state_files.node_facts(local)
-    changed |= publish_state(call, local, facts)
-    record_failures(call, local, facts)
+def write_decision(call: Call, local: LocalNode, facts: NodeFacts) -> Decision:
     decision = decide(facts)
     if call.write(local.run, Run.DECISION, str(decision)):
         call.log(f"decision: {decision.kind}: {decision.reason}")
+    return decision
+
+
+def publish_decision(call: Call, local: LocalNode) -> Decision:
+    """The caller holds lock/quorum."""
+    changed = merge_flags(call, local)
+    if changed and not call.dry:  # a flag that arrives during a slow sync starts no new count
+        merge_flags(call, local)
+    facts = state_files.node_facts(local)
+    changed |= publish_state(call, local, facts)
+    record_failures(call, local, facts)
+    decision = write_decision(call, local, facts)
     if changed:
         call.wake("failover")
     return decision

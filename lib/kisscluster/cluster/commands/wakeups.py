@@ -6,6 +6,7 @@ from math import inf
 from kisscluster.base import clock
 from kisscluster.base.cli import Call
 from kisscluster.base.state_names import Run
+from kisscluster.cluster.observe.state_files import TICK_PROGRAMS
 
 QUORUM_OVERDUE = 15.0  # seconds; more than a tick
 
@@ -35,3 +36,10 @@ def note_run(call: Call, command: str) -> None:
     if not call.dry:
         with suppress(OSError):
             call.run.write(Run.LAST_RUN / command, f"{clock.boottime():.3f}")
+
+
+def expect_runs(call: Call) -> None:
+    """Let a program of the tick also become overdue if it has not run since the boot."""
+    for command in ("kc-failover", *TICK_PROGRAMS):
+        if not call.run.has(Run.LAST_RUN / command):
+            note_run(call, command)

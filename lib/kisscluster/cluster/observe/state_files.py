@@ -44,7 +44,7 @@ def stale(local: LocalNode) -> str:
 
 
 def failover_stalled(run: RunState, now: float) -> Finding:
-    """The tick is missing, because kc-failover's units are stopped or masked."""
+    """The tick is missing, because kc-failover fails, or its units are stopped or masked."""
     reason = _overdue(run, now, "kc-failover", FAILOVER_OVERDUE)
     return finding("idle:stalled", reason=reason) if reason else Finding()
 
@@ -67,7 +67,7 @@ def _overdue(run: RunState, now: float, command: str, limit: int) -> str:
         last_run = float(run.read(Run.LAST_RUN / command) or now)
     except ValueError:
         return f"may not be running ({run.path(Run.LAST_RUN / command)} holds no time)"
-    return f"has not run for {limit} s" if now - last_run > limit else ""
+    return f"has not run to its end for {limit} s" if now - last_run > limit else ""
 
 
 def changed_at(state: VarState, name: VarFile) -> str:

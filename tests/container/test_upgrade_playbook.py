@@ -75,6 +75,30 @@ def test_upgrade_from_a_release_keeps_guests_and_configuration(commit: str, tmp_
         pair.close()
 
 
+@pytest.mark.hours
+def test_upgrade_from_0_3_accepts_and_reports_an_overcommit_but_no_larger_one(tmp_path: Path) -> None:
+    """Each node has room for one guest, so web2 is stopped during the upgrade."""
+    with closing(ContainerPair(package.released("08077b03"))) as pair:
+        make_healthy(pair)
+        pair.run("node2", "kc-vm-stop web2", timeout=60)
+        for node in NODES:
+            reserve = (int(pair.run(node, "grep MemTotal /proc/meminfo").stdout.split()[1]) >> 10) - 150
+            pair.run(node, f"sed -i '1i reserve = {reserve}' {setup.CONFIG} && systemctl restart kc-heartbeat")
+        control = prepare_for_upgrade(pair, tmp_path)
+        control.wait_until_healthy(HEALTH_TIME)
+        files = {node: stored_files(pair, node) for node in NODES}
+        assert upgrade(control, upgrade_deb=str(package.deb())).count("overcommit accepted") == 2
+        for node in NODES:
+            del files[node][drbd_common.PATH[1:]]
+            assert files[node].items() <= stored_files(pair, node).items()
+        pair.run("node2", "kc-vm-start web2", timeout=60)
+        control.wait_until_healthy(HEALTH_TIME)
+        for node in NODES:
+            assert pair.run(node, "kc-status").stdout.count("accepted at the upgrade") == 2
+        pair.run("node1", "sed -i 's/^memory *=.*/memory = 80/' /etc/kisscluster/vm/web2.conf")
+        assert "set accept_overcommit" in pair.run("node1", "kc-status", check=False).stdout
+
+
 @pytest.fixture(scope="module")
 def old_control(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlMachine]:
     """Both nodes run 0.3."""

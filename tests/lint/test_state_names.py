@@ -27,6 +27,7 @@ MISTAKES = [
     'call.write(call.state, "ahead/web1", "")',
     "call.remove(call.state, Run.PLAN)",
     "call.locked(Lock.GUEST)",
+    'call.wake("failvoer")',
 ]
 
 

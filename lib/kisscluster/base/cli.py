@@ -18,7 +18,7 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.node_names import Names
 from kisscluster.base.run import Runner
 from kisscluster.base.state import File, Files, RunState, State, VarState, printable, state_folder
-from kisscluster.base.state_names import Run
+from kisscluster.base.state_names import Run, Wakeup
 from kisscluster.base.state_types import RunFile, RunFolder
 
 Work = Callable[["Call"], int]
@@ -119,7 +119,7 @@ class Call:
         """Take an exclusive lock, except in a dry run."""
         return nullcontext() if self.dry else self.run.lock(name, self.timeout if timeout is None else timeout)
 
-    def wake(self, name: str) -> None:
+    def wake(self, name: Wakeup) -> None:
         """Trigger the path unit that watches wake/NAME."""
         flag = Run.WAKE / name
         if not self.run.has(flag) and self.runner.announce(shlex.join(["touch", self.run.path(flag)])):

@@ -7,6 +7,8 @@
 kisscluster-state(5) says what the files hold. Scripts and a peer of another version rely on the paths.
 """
 
+from typing import Literal
+
 from kisscluster.base.state_types import (
     FlagFolder,
     FlagName,
@@ -17,6 +19,8 @@ from kisscluster.base.state_types import (
     VarFolder,
     VarPrefix,
 )
+
+Wakeup = Literal["failover", "quorum", "housekeeping"]  # the files of Run.WAKE
 
 
 class Run:

@@ -5,13 +5,13 @@ from math import inf
 
 from kisscluster.base import clock
 from kisscluster.base.cli import Call
-from kisscluster.base.state_names import Run
+from kisscluster.base.state_names import Run, Wakeup
 from kisscluster.cluster.observe.state_files import TICK_PROGRAMS
 
 QUORUM_OVERDUE = 15.0  # seconds; more than a tick
 
 
-def consume_wakeup(call: Call, name: str) -> bool:
+def consume_wakeup(call: Call, name: Wakeup) -> bool:
     """Remove the wake-up file; True if it existed. Call this before reading facts, so that no change is missed."""
     by_command = call.remove(call.run, Run.WAKE / name)
     by_heartbeat = call.remove(call.run, Run.HEARTBEAT / name)

@@ -15,7 +15,7 @@ from kisscluster.base.config import Config
 from kisscluster.base.finding import finding
 from kisscluster.base.sd_notify import notify
 from kisscluster.base.state import RunState, VarState
-from kisscluster.base.state_names import Flags, Run
+from kisscluster.base.state_names import Flags, Run, Wakeup
 from kisscluster.base.state_types import Whose
 from kisscluster.cluster.decide.facts import LOST
 from kisscluster.cluster.decide.sync_marks import ahead_lags
@@ -310,7 +310,7 @@ class Daemon:
             self.watched[source] = number
             self.selector.register(number, selectors.EVENT_READ, source)
 
-    def _wake(self, *commands: str) -> None:
+    def _wake(self, *commands: Wakeup) -> None:
         try:
             for command in commands:
                 self.run_dir.flag(Run.WAKE / command)

@@ -3,6 +3,7 @@
 import pytest
 
 from kisscluster.cluster.decide.facts import Links, NodeFacts, VmFacts
+from kisscluster.cluster.decide.quorum import Share
 from kisscluster.cluster.decide.safety_rules import (
     belongs_here,
     both_ahead,
@@ -76,7 +77,7 @@ def test_node_hands_a_guest_over_only_if_the_peer_can_run_it(facts: NodeFacts, g
 ])
 def test_guests_node_is_chosen_by_the_quorum_decision_and_by_the_up_to_date_disk(
         kind: str, guest: VmFacts, expected: bool) -> None:
-    assert belongs_here(kind, node(), guest) is expected
+    assert belongs_here(Share(kind), node(), guest) is expected
 
 
 @pytest.mark.parametrize(("facts", "expected"), [
@@ -85,8 +86,8 @@ def test_guests_node_is_chosen_by_the_quorum_decision_and_by_the_up_to_date_disk
     (node(f.NO_LAN, peer={"lan": "gone"}), False), (node(f.SILENT, peer={"lan": "gone"}), False),
 ])
 def test_guest_that_runs_nowhere_starts_here_if_its_home_node_cannot_run_it(facts: NodeFacts, expected: bool) -> None:
-    assert belongs_here("home", facts, vm(at_home=False)) is expected
-    assert not belongs_here("none", facts, vm(at_home=False))
+    assert belongs_here(Share.HOME, facts, vm(at_home=False)) is expected
+    assert not belongs_here(Share.NONE, facts, vm(at_home=False))
 
 
 @pytest.mark.parametrize(("guest", "expected"), [

@@ -13,6 +13,7 @@ from pathlib import Path
 from tempfile import TemporaryFile
 from unittest.mock import patch
 
+from kisscluster.base.cli import NO_REASON
 from kisscluster.cluster.commands import running_guests
 from kisscluster.cluster.decide.facts import Links
 from tests.cli import forked
@@ -228,7 +229,9 @@ class FakeNode:
             status = forked.run(argv, {**self.environment(), **environment}, out, err, self.beat)
             out.seek(0)
             err.seek(0)
-            return subprocess.CompletedProcess(argv, status, out.read().decode(), err.read().decode())
+            done = subprocess.CompletedProcess(argv, status, out.read().decode(), err.read().decode())
+        assert NO_REASON not in done.stderr, done  # so every test of a failure checks that -q would show its reason
+        return done
 
     def tick(self) -> subprocess.CompletedProcess[str]:
         """Run the housekeeping and kc-quorum. Return the result of kc-quorum."""

@@ -161,7 +161,8 @@ def test_failing_fence_command_is_still_retried_after_an_hour_if_no_fence_timeou
         (node.base / "tries").write_text("\n" * (tries - 1))
         with journal.open("a") as stream:
             stat = os.fstat(stream.fileno())
-            environment = {**node.environment(), "JOURNAL_STREAM": f"{stat.st_dev}:{stat.st_ino}"}
+            environment = {**node.environment(), "JOURNAL_STREAM": f"{stat.st_dev}:{stat.st_ino}",
+                           "JOURNAL_AS": "kc-fence kc-fence.service"}
             with node.beating():
                 assert subprocess.run(node.argv("kc-fence"), env=environment, stderr=stream).returncode == 1
         assert journal.read_text().count("the fence command ended with") == lines

@@ -31,7 +31,7 @@ def read_status(pair: ContainerPair) -> tuple[bool, list[Problem]]:
     for node in filter(pair.is_on, NODES):
         done = pair.run(node, "kc-status --json", check=False)
         is_healthy &= done.returncode == 0
-        for item in json.loads(done.stdout)["problems"] if done.stdout else ():
+        for item in json.loads(done.stdout).get("problems", ()) if done.stdout else ():
             there = re.search(r"type on (\S+)$", item["text"])
             problems.append(Problem(there[1] if there else node, f"{item['about']}: {item['text']}", item["command"]))
     return is_healthy, problems

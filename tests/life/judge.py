@@ -160,8 +160,9 @@ class Judge:
 
     def check_status(self, node: str) -> None:
         done = self.pair.commands.run(node, ["kc-status", "--json"])
-        self.expect(done.stdout, "the status is shown", f"kc-status on {node} fails: {done.text}")
-        for row in json.loads(done.stdout)["vms"] if done.stdout else ():
+        shown = json.loads(done.stdout or "{}")
+        self.expect("vms" in shown, "the status is shown", f"kc-status on {node} fails: {done.text}")
+        for row in shown.get("vms", ()):
             guest = self.named()[row["name"]]
             self.expect(guest.backups_in(self.store) or not row["backup"], "what the status counts can be restored",
                         f"kc-status on {node} counts a backup of {guest}, and the store has none")

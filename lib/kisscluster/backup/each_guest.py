@@ -30,9 +30,10 @@ class Results:
 
     def run(self, name: str, work: Callable[[Call], int | None]) -> None:
         """A signal ends the whole command."""
+        call = GuestCall(self.call, name, self.answers)
         try:
-            if status := work(GuestCall(self.call, name, self.answers)):
-                self.failed[name] = f"{name}: exit status {status:d}"
+            if status := work(call):
+                self.failed[name] = "\n".join(call.errors) or f"{name}: exit status {status:d}"
         except (Failure, OSError) as failure:
             self.call.draw("")
             self.failed[name] = error_text(failure)

@@ -1,5 +1,6 @@
 """The command-line frame of all commands: common options, output, and an exit status for every failure.
 
+It keeps the contract of kisscluster(7), "What a script can rely on".
 Rarely needed modules are imported where they are used, because a failover waits for four commands in a row.
 """
 
@@ -10,7 +11,7 @@ import shlex
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext, suppress
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, NoReturn
 
 from kisscluster import VERSION
 from kisscluster.base import journal
@@ -23,6 +24,7 @@ from kisscluster.base.state_types import RunFile, RunFolder
 
 Work = Callable[["Call"], int]
 MAX_LINE_LENGTH = 4000  # characters; another program's error output can be megabytes long
+NO_REASON = "bug: it has failed without a reason"
 
 
 class Call:
@@ -41,20 +43,41 @@ class Call:
         self.dry: bool = options.dry_run
         self.timeout: float = options.timeout
         self.runner = Runner(self.dry, options.verbose, self.timeout)
+        self.errors: list[str] = []
+        self.result: Mapping[str, object] | None = None  # for --json; printed when the command ends
+        self.prints_data = False  # stdout carries a guest's data, to which no result may be added
 
     def answer(self, **facts: object) -> None:
-        """Print the result as one line `key=value ...` or as one JSON object. A dry run prints only commands."""
-        if self.options.quiet or self.dry:
+        """Give the result, as one line `key=value ...` or for --json. A dry run prints only commands."""
+        if self.dry:
             return
         if self.options.json:
-            print(json.dumps(facts))
-        else:
+            self.result = facts
+        elif not self.options.quiet:
             print(" ".join(f"{key}={shlex.quote(_format_value(value))}" for key, value in facts.items()))
 
     def log(self, line: str, level: int = 0) -> None:
-        """Print to stderr. `level` overrides the unit's journal priority (sd-daemon(3))."""
+        """Print a remark, which -q hides. `level` overrides the unit's journal priority (sd-daemon(3))."""
         if not self.options.quiet:
-            _print_stderr(self.program, self.named(line), f"<{level}>" if level and read_by_journal() else "")
+            _print_stderr(self.program, self.named(line), level)
+
+    def explain(self, line: str) -> None:
+        """In a dry run, print a reason that the real run has in its result or in the journal."""
+        if self.dry:
+            self.log(line)
+
+    def error(self, line: str, level: int = 0) -> None:
+        """Print an error, also with -q, and continue. A retry that fails in the same way is not printed again."""
+        if self.errors[-1:] != [line]:
+            self.errors.append(line)
+            _print_stderr(self.program, self.named(line), level)
+
+    def refuse(self, line: str) -> None:
+        """An error that is routine for our own units: they retry at every tick, and kc-status shows the reason."""
+        if journal.OWN_UNIT not in self.environment:
+            self.error(line)
+        elif line not in self.errors:
+            self.errors.append(line)
 
     def draw(self, text: str) -> None:
         """Update the progress line on a terminal."""
@@ -132,9 +155,10 @@ def read_by_journal() -> bool:
     return os.environ.get("JOURNAL_STREAM") == f"{stderr.st_dev}:{stderr.st_ino}"
 
 
-def _print_stderr(program: str, line: str, prefix: str = "") -> None:
+def _print_stderr(program: str, line: str, level: int = 0) -> None:
     """Ignore write errors: a restarting journal or a closed terminal must not stop the command."""
     with suppress(OSError):
+        prefix = f"<{level}>" if level and read_by_journal() else ""
         print(f"{prefix}{program}: {printable(line[:MAX_LINE_LENGTH])}", file=sys.stderr, flush=True)
 
 
@@ -177,6 +201,11 @@ class Parser(argparse.ArgumentParser):
             return self.parse_known_intermixed_args(args, namespace)
         return super().parse_known_args(args, namespace)
 
+    def error(self, message: str) -> NoReturn:
+        if "--json" in sys.argv and {"-n", "--dry-run"}.isdisjoint(sys.argv):
+            print(json.dumps({"error": message}))
+        super().error(message)
+
 
 class Command(NamedTuple):
     """One executable in bin/."""
@@ -187,6 +216,7 @@ class Command(NamedTuple):
     arguments: Callable[[argparse.ArgumentParser], object] | None = None
     timeout: float = 30
     status: Callable[[int], int] = int  # maps our exit status for callers that expect other codes
+    answers: tuple[int, ...] = ()  # exit statuses that answer a question, and so need no error
 
     def parser(self) -> argparse.ArgumentParser:
         out = Parser(
@@ -215,14 +245,34 @@ class Command(NamedTuple):
         """Parse the arguments, run the command, and map every outcome to an exit status."""
         open_streams()
         os.umask(0o022)  # kc-heartbeat must be able to read root's files, whatever root's umask is
-        status = _work(self.program, self.parser().parse_args(), self.work)
+        call = Call(self.program, self.parser().parse_args())
         try:
-            sys.stdout.flush()
-        except OSError:
-            # A result that the caller never received must not count as success.
-            os.dup2(os.open(os.devnull, os.O_WRONLY), 1)
-            status = status or Exit.UNAVAILABLE
+            status = _work(call, self.work)
+        except KeyboardInterrupt:  # launch.py prints that, and ends by the signal
+            _print_result(call, [*call.errors, "interrupted"])
+            raise
+        if status and status not in self.answers and not call.errors:
+            call.error(NO_REASON)
+        if not _print_result(call, call.errors if status else []):
+            status = status or Exit.UNAVAILABLE  # a result that the caller never received is no success
         return self.status(status)
+
+
+def _print_result(call: Call, errors: list[str]) -> bool:
+    """Print the object of --json, and flush stdout. Return False if that fails."""
+    result = dict(call.result or {})
+    if errors:
+        result["error"] = "\n".join(call.named(line[:MAX_LINE_LENGTH]) for line in errors)
+    has_result = call.result is not None or not (call.dry or call.prints_data)
+    try:
+        if call.options.json and has_result:
+            print(json.dumps(result))
+        sys.stdout.flush()
+    except OSError as error:
+        os.dup2(os.open(os.devnull, os.O_WRONLY), 1)
+        call.error(f"standard output: {error_text(error)}")
+        return False
+    return True
 
 
 def error_text(error: Exception) -> str:
@@ -232,24 +282,23 @@ def error_text(error: Exception) -> str:
     return ": ".join(str(part) for part in (error.filename, error.strerror or error) if part is not None)
 
 
-def _work(program: str, options: argparse.Namespace, work: Work) -> int:
-    call = Call(program, options)
+def _work(call: Call, work: Work) -> int:
     try:
         return work(call)
     except Failure as failure:
-        for line in call.named(str(failure)).split("\n"):
-            _print_stderr(program, line)
+        for line in str(failure).split("\n"):
+            call.error(line)
         return failure.status
     except PermissionError as error:
-        _print_stderr(program, f"{error_text(error)}: are you root?")
+        call.error(f"{error_text(error)}: are you root?")
         return Exit.PERMISSION
     except OSError as error:
-        _print_stderr(program, error_text(error))
+        call.error(error_text(error))
         return Exit.UNAVAILABLE
     except Exception as error:
-        if options.verbose:
+        if call.options.verbose:
             import traceback
 
             traceback.print_exc()
-        _print_stderr(program, f"bug: {type(error).__name__}: {error} (-v shows where)")
+        call.error(f"bug: {type(error).__name__}: {error} (-v shows where)")
         return Exit.BUG

@@ -11,6 +11,7 @@ WARNING, NOTICE, DEBUG = 4, 5, 7
 # With these lines, the journal shows every program of a failover. kc-log has better ones, and leaves them out.
 PEER_SILENT, PROMOTED, STARTING_QEMU = "the peer is silent", "its disk is now primary", "starting its QEMU"
 DAEMON = 3 << 3  # syslog(3)
+OWN_UNIT = "JOURNAL_AS"  # only our units set this variable, and no program that we run inherits it
 
 
 def _connect(path: str, is_stream: bool) -> "Socket":
@@ -35,7 +36,7 @@ def redirect_stderr() -> None:
     With StandardError=journal, systemd would wait for the journal before starting us
     (docs/platform.md, "A journal that hangs"). A stderr that a drop-in has redirected is left alone.
     """
-    identifier, _, unit = os.environ.pop("JOURNAL_AS", "").partition(" ")
+    identifier, _, unit = os.environ.get(OWN_UNIT, "").partition(" ")
     if not identifier or os.fstat(2).st_rdev != os.stat(os.devnull).st_rdev:
         return
     with suppress(OSError), _stream(identifier, unit) as stream:

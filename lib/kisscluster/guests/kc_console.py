@@ -72,6 +72,7 @@ def attach(call: Call, path: str) -> tuple[Exit, str]:
         earlier = console_log.read(call.run, call.options.vm)  # at once: all later output comes through the socket
         accepted(guest, path, min(2.0, call.timeout))
         call.log(f"attached to {call.options.vm}; leave with Ctrl-]")
+        call.prints_data = True
         guest.setblocking(False)
         try:
             write(1, console_log.last_lines(earlier).encode())
@@ -94,7 +95,8 @@ def work(call: Call) -> int:
         status, why = attach(call, path)
     if sys.stderr.isatty():
         call.log("")
-    call.log(f"{call.options.vm}: {why}")
+    report = call.error if status else call.log
+    report(f"{call.options.vm}: {why}")
     return status
 
 

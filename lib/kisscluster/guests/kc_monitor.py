@@ -152,7 +152,8 @@ def qmp(call: Call, monitor: Monitor, command: str, given: dict[str, object]) ->
     answer = monitor.request(command, given)
     if command == "cont" and not call.dry:
         correct_clock(call, monitor)
-    if not call.options.quiet and not call.dry:
+    if (call.options.json or not call.options.quiet) and not call.dry:
+        call.prints_data = True
         print(json.dumps(answer, indent=None if call.options.json else 2))
 
 

@@ -121,8 +121,10 @@ def work(call: Call) -> int:
     for warning in found.warnings:
         call.log(f"{file}: {warning}")
     name, text = found.name, found.text()
-    if not call.options.quiet:
-        print(json.dumps({"name": name, "definition": text}) if call.options.json else text.rstrip("\n"))
+    if call.options.json:
+        call.result = {"name": name, "definition": text}
+    elif not call.options.quiet:
+        print(text.rstrip("\n"))
     return Exit.OK
 
 

@@ -160,7 +160,7 @@ def logging_errors(call: Call) -> Iterator[None]:
     try:
         yield
     except (OSError, Failure) as error:
-        call.log(error_text(error))
+        call.error(error_text(error))
 
 
 def time_for_migrations(local: LocalNode, runtime: float) -> float:
@@ -216,6 +216,7 @@ def act(call: Call, local: LocalNode, step: Step) -> str:
 
 def log_change(call: Call, state: str, *parts: str) -> None:
     line = ": ".join(filter(None, (SENTENCES[state], *parts)))
+    call.explain(line)
     with suppress(OSError):
         if not call.dry and call.run.write(Run.POWER_LOGGED, line.encode("ascii", "replace").decode()[:MAX_LOGGED]):
             call.log(line)
@@ -230,6 +231,7 @@ def forget(call: Call, local: LocalNode) -> int:
     for note in (Var.POWER_HOLD, Var.POWER_WAKE):
         call.remove(call.state, note)
     reason = f"the last SHUTDOWNCMD in {nut.UPSMON_CONF}, if any, does not call kc-power"
+    call.refuse(reason)
     call.answer(power="none", action=Reaction.NOTHING, reason=reason, status="")
     return Exit.NO
 
@@ -256,6 +258,8 @@ def run_once(call: Call) -> int:
     action = "" if step.action == Reaction.NOTHING else step.action
     log_change(call, facts.me.state, action, step.reason, error, f"the UPS reports {status}" if facts.me.faults else "")
     reason = call.named(error or step.reason or unmonitored)
+    if error:
+        call.refuse(error)
     call.answer(power=facts.me.state, action=step.action, reason=reason, status=status)
     return Exit.UNAVAILABLE if error else Exit.OK
 
@@ -288,15 +292,14 @@ def answer_upsmon(call: Call) -> int:
     try:
         ups = false_alarm(call)
     except Exception as error:  # no failed check may prevent a shutdown
-        call.log(error_text(error))
+        call.error(error_text(error))
         ups = None
+    report = call.explain if call.dry else call.syslog
     if ups is None:
-        if not call.dry:
-            call.syslog(f"{SENTENCES[rules.LOW]}: {Reaction.SHUT_DOWN}: upsmon asks for it")
+        report(f"{SENTENCES[rules.LOW]}: {Reaction.SHUT_DOWN}: upsmon asks for it")
         shut_down(call)
         return Exit.OK
-    if not call.dry:
-        call.syslog("no shutdown: the UPS has reported no power cut, and nobody has typed `upsmon -c fsd`")
+    report("no shutdown: the UPS has reported no power cut, and nobody has typed `upsmon -c fsd`")
     # Only a restart of upsd ends the FSD that a primary has set. A new upsmon removes its POWERDOWNFLAG.
     units = [nut.SERVER_UNIT, nut.MONITOR_UNIT] if ups.role == rules.PRIMARY else [nut.MONITOR_UNIT]
     systemctl(call, "try-restart", *units)

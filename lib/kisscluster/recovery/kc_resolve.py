@@ -99,7 +99,7 @@ def print_copies(call: Call, local: LocalNode, found: list[Case]) -> None:
     lacking = kernel.out_of_sync()
     mine = {name: side(local, name, lacking.get(name)) for name in names}
     if call.options.json:
-        print(json.dumps({name: one._asdict() for name, one in mine.items()}))
+        call.result = {name: one._asdict() for name, one in mine.items()}
         return
     theirs = peer_sides(call, local, names)
     for case in found:
@@ -159,7 +159,8 @@ def accept_loss(call: Call, local: LocalNode, case: Case) -> None:
             clear_ahead(call, local, name)
             raise Failure(Exit.UNAVAILABLE, f"{name}: drbdadm primary: {ended.status}: {ended.message}")
     clear_failure(call, local, name)
-    wait_for(call.runner, "start", unit("vm", name))
+    if (started := wait_for(call.runner, "start", unit("vm", name))).status:
+        call.error(f"{name}: its copy is kept, but it did not start: {started.message}")
 
 
 def apply_choice(call: Call, local: LocalNode, found: list[Case]) -> int:
@@ -209,4 +210,6 @@ def work(call: Call) -> int:
     return Exit.NO if found else Exit.OK
 
 
-main = Command("kc-resolve", "Choose which of a guest's two copies to keep.", work, arguments, timeout=300)
+main = Command(
+    "kc-resolve", "Choose which of a guest's two copies to keep.", work, arguments, timeout=300, answers=(Exit.NO,)
+)

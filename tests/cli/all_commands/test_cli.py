@@ -1,6 +1,5 @@
 """What all commands share: their options, their output streams, and their errors."""
 
-import json
 import subprocess
 
 import pytest
@@ -72,13 +71,6 @@ def test_dry_run_of_any_command_changes_no_file(command: str, node: FakeNode) ->
     assert done.returncode in (0, 1, 69, 75, 107, 112) or command == "kc-check", done
     assert node.snapshot() == before
     assert command in ("kc-doctor", "kc-notify", "kc-rehearse") or node.called() == []  # they run only queries
-
-
-@pytest.mark.parametrize("command", [name for name in COMMANDS if name not in ("kc-heartbeat", "kc-vm-start")])
-def test_json_option_prints_one_object_or_nothing(command: str, node: FakeNode) -> None:
-    done = node.call(command, "--json", "--timeout", "1", *ARGUMENTS.get(command, []))
-    if done.stdout:
-        assert isinstance(json.loads(done.stdout), dict)
 
 
 @pytest.mark.parametrize("command", ["kc-quorum", "kc-status", "kc-failover", "kc-doctor"])

@@ -102,6 +102,12 @@ def test_dry_run_of_configure_prints_the_pushes_and_changes_nothing(pair: Config
     assert [line.split("core")[0].split()[0] for line in done.stdout.splitlines() if "push" in line] == ["git", "git"]
 
 
+def test_quiet_configure_shows_the_output_of_a_failed_playbook(pair: ConfigurePair) -> None:
+    pair.set_playbook("echo a task has failed; exit 2")
+    done = pair.call("kc-configure", "-q")
+    assert done.returncode == 1 and "a task has failed" in done.stderr
+
+
 def test_dry_run_of_configure_does_not_repeat_the_errors_of_the_last_run(pair: ConfigurePair) -> None:
     set_outcome(pair, 2, refused=["vm/web1.yml"], told=["vm/web1.yml: key cpus: missing"])
     assert pair.call("kc-configure").returncode == 1 and pair.call("kc-configure", "--dry-run").returncode == 0

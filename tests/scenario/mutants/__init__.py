@@ -204,7 +204,7 @@ MUTANTS = [
     Mutant("29-missing-permits-writes", "a node whose peer is marked as missing uses any copy", {
         "cluster.decide.safety_rules.may_go_alone": answers(lambda may, node, vm: may or node.missing)}),
     Mutant("30-outdate-without-disconnecting", "outdate without disconnecting first, its exit status believed", {
-        "cluster.act.drbd.outdate": becomes(lambda runner, name: runner.do("drbdadm", "outdate", name).status == 0)}),
+        "cluster.act.drbd.outdate": becomes(lambda runner, name: "failed" if runner.do("drbdadm", "outdate", name).status else "")}),
     Mutant("31-seven-for-a-consistent-copy", "a copy that is only Consistent is promoted by a death", {
         "cluster.decide.fence_peer.permission": answers(lambda code, *_: DrbdAnswer.STONITHED if code == DrbdAnswer.UNREACHABLE else code),
         "cluster.decide.safety_rules.by_death": becomes(lambda node, vm: node.dead and not vm.me.yields)}),

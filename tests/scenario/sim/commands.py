@@ -108,6 +108,12 @@ class SimCall(Call):
     def log(self, line: str, level: int = 0) -> None:
         here().note(f"{self.program}: {line}")
 
+    def error(self, line: str, level: int = 0) -> None:
+        self.log(line)
+
+    def refuse(self, line: str) -> None:
+        """A timeline shows what a unit's journal would hold."""
+
     def syslog(self, line: str, level: int = 0) -> None:
         self.log(line)
 

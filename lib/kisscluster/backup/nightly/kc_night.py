@@ -157,7 +157,7 @@ def run_task(call: Call, local: LocalNode, task: Task) -> bool:
         why = done.stderr.strip().rpartition("\n")[2] or f"exit status {done.status}"
         why = why.removeprefix(f"{command}: ").removeprefix(f"{task.vm}: ")
         job_history.write_all(call, local, {f"{task.kind}.failed/{vm}": why for vm in concerned(local, task)})
-        call.log(f"{task.vm}: {command}: {why}", journal.WARNING)
+        call.error(f"{task.vm}: {command}: {why}", journal.WARNING)
     return not done.status
 
 
@@ -171,7 +171,7 @@ def save_pair(call: Call, local: LocalNode) -> None:
     line = ["kc-backup", "--config", call.config_file, "--run-dir", call.run.root, "--pair"]
     if (done := call.runner.do(*line, timeout=PAIR_TIMEOUT)).status:
         why = done.stderr.strip().rpartition("\n")[2].removeprefix("kc-backup: ")
-        call.log(why, journal.WARNING)
+        call.error(why, journal.WARNING)
         with suppress(OSError):
             first = job_history.Record.parse(local.state.read(Var.PAIR_FAILED)) or now
             call.write(local.state, Var.PAIR_FAILED, str(first._replace(text=why)))
@@ -179,6 +179,7 @@ def save_pair(call: Call, local: LocalNode) -> None:
 
 def work(call: Call) -> int:
     if call.options.exchange:
+        call.prints_data = True
         print(job_history.answer_sync(call, load_node(call), sys.stdin.read(MAX_EXCHANGE_LENGTH)), end="")
         return Exit.OK
     done = 0

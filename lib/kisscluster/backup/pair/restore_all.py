@@ -137,7 +137,9 @@ def restore_all(call: Call, local: LocalNode) -> int:
     steps = plan(found, pair)
     ask(call, found, pair.backup, steps)
     if call.dry:
-        return Exit.UNAVAILABLE if any(step.is_missed for step in steps) else Exit.OK
+        if missed := [f"{step.guest.name} {step.text}" for step in steps if step.is_missed]:
+            raise Failure(Exit.UNAVAILABLE, "\n".join(missed))
+        return Exit.OK
     results, name = Results(call), pair.backup.name.removesuffix(".tar.zst")
     archive = local.state.path(Var.RESTORED / f"{name}.tar.gz")
     with call.locked(Lock.PAIR_RESTORE, 0):

@@ -1,6 +1,5 @@
 """kc-restore without an argument: list the backups with their age and size."""
 
-import json
 from typing import NamedTuple
 
 from kisscluster.backup.catalogue import Backup, Guest
@@ -78,7 +77,7 @@ def gather(call: Call, local: LocalNode) -> tuple[list[Row], bool]:
         rows += rows_of(found, current)
         errors += found.errors
     for line in errors:
-        call.log(line)
+        call.error(line)
     return sorted(rows, key=lambda row: row.vm), not errors
 
 
@@ -91,7 +90,7 @@ def age_text(seconds: int) -> str:
 def list_backups(call: Call, local: LocalNode) -> int:
     rows, complete = gather(call, local)
     if call.options.json:
-        print(json.dumps({"backups": [row._asdict() for row in rows]}))
+        call.result = {"backups": [row._asdict() for row in rows]}
     elif not call.options.quiet:
         table = [("VM", "BACKUP", "AGE", "SIZE", "WHERE", "")]
         for row in rows:

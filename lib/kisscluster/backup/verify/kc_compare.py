@@ -268,7 +268,7 @@ def run(call: Call, local: LocalNode, vm: Vm) -> int:
     copied = f", and {comparison.copied} blocks of new disks copied" if comparison.copied else ""
     note(call, local, vm, blocks, f"compared{copied}")
     if blocks:
-        call.log(f"{vm.name}: its two copies differ: {compare_rules.result(blocks)}")
+        call.error(f"{vm.name}: its two copies differ: {compare_rules.result(blocks)}")
     call.answer(vm=vm.name, same=not blocks, differing=blocks)
     return Exit.NO if blocks else Exit.OK
 

@@ -284,7 +284,7 @@ def report(test: BootTest, backup: str, took: float, sign: str, why: str) -> int
         job_history.write(call, local, kind, vm, text)
     journal.log("kc-prove", f"{vm}: {line}", journal.NOTICE)
     if not sign:
-        call.log(f"{vm}: {line}")
+        call.error(f"{vm}: {line}")
     call.answer(vm=vm, booted=bool(sign), seconds=round(took), picture=path)
     return Exit.OK if sign else Exit.NO
 

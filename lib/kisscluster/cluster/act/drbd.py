@@ -80,17 +80,24 @@ def verify(runner: Runner, name: str, volume: int, start: int, end: int) -> Comp
     return _do(runner, "--", f"--start={start}s", f"--stop={end}s", "verify", f"{name}/{volume}")
 
 
-def outdate(runner: Runner, name: str) -> bool:
-    """Mark our copy as outdated. `outdate` alone does nothing while connected (docs/drbd.md, "Outdating")."""
+def outdate(runner: Runner, name: str) -> str:
+    """Mark our copy as outdated. Return the error, or "".
+
+    `outdate` alone does nothing while connected (docs/drbd.md, "Outdating").
+    """
     _do(runner, "disconnect", "--force", name)
-    _do(runner, "outdate", name)
+    marked = _do(runner, "outdate", name)
     disks = _do(runner, "dstate", name)
     connect(runner, name)
     if runner.dry:
-        return True
+        return ""
     states = disks.stdout.split()
     all_outdated = bool(states) and all(state.startswith("Outdated") for state in states)
-    return disks.status == 0 and all_outdated
+    if disks.status == 0 and all_outdated:
+        return ""
+    if marked.status:
+        return f"drbdadm outdate: {marked.status}: {marked.message}"
+    return f"drbdadm dstate: {disks.message!r}: expected Outdated"
 
 
 def disconnect_from_primary(runner: Runner, name: str) -> Completed:

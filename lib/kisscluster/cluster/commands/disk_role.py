@@ -1,6 +1,5 @@
 """Make a guest's disk primary or secondary. The caller holds the guest's lock."""
 
-
 from kisscluster.base import clock
 from kisscluster.base.cli import Call
 from kisscluster.base.clock import POLL_INTERVAL
@@ -19,11 +18,12 @@ def promote_once(call: Call, local: LocalNode, vm: Vm, alone: bool) -> int:
     """Run `drbdadm primary` once. Return its exit status, or 75 if the second check forbids it."""
     fresh = alone and not local.state.has(Var.AHEAD / vm.name)
     if alone and not mark_ahead(call, local, vm):
+        call.refuse(f"{vm.name}: not promoted: the state of the pair has just changed")
         return Exit.AGAIN
     ended = drbd.primary(call.runner, vm.name)
     if ended.status:
         why = "no good copy of its disk is reachable: " if ended.status == drbd.NO_GOOD_COPY else ""
-        call.log(f"{vm.name}: {why}drbdadm primary: {ended.status}: {ended.message}")
+        call.error(f"{vm.name}: {why}drbdadm primary: {ended.status}: {ended.message}")
     if fresh and ended.status in (drbd.REFUSED, drbd.NO_GOOD_COPY, drbd.NOT_UP):
         # a definite refusal: nothing was written, so this copy is not ahead
         clear_ahead(call, local, vm.name)

@@ -73,7 +73,7 @@ def work(call: Call) -> int:
             # the kernel calls no handler for a failed disk
             reset_node(call, vm.name)
         if mine is not None and mine.connection == "StandAlone" and not may_reconnect(node, facts):
-            call.log(f"{vm.name}: its disk must not be connected to the other copy now: see kc-status")
+            call.error(f"{vm.name}: its disk must not be connected to the other copy now: see kc-status")
             return Exit.UNSAFE
         if mine is None and facts.me.ahead and not drbd.has_diverged(call.runner, vm.name):
             # power failed between the marker and the first write: the peer must not think that it was overtaken
@@ -81,7 +81,7 @@ def work(call: Call) -> int:
             markers.drop_ahead(call, local, vm.name)
         ended = drbd.adjust(call.runner, vm.name, fire_again=facts.deaf)
         if ended.status:
-            call.log(f"{vm.name}: drbdadm adjust: {ended.status}: {ended.message}")
+            call.error(f"{vm.name}: drbdadm adjust: {ended.status}: {ended.message}")
         # twice: a single refusal may come from a fault of the storage link that removes the address
         if behind and all(kernel_refuses(call, vm.name) for _ in range(2)):
             node, facts = wait_for_peer_report(local, vm)

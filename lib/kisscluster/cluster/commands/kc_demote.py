@@ -32,12 +32,13 @@ def work(call: Call) -> int:
     end = clock.monotonic() + call.timeout
     with call.locked(Lock.GUEST.of(name)):
         if call.options.orphan and not is_orphan(call):
+            call.refuse(f"{name}: not demoted: its disk is not an unused primary")
             call.answer(vm=name, demoted=False)
             return Exit.NO
         ended = demote(call, name, end)
         is_down = ended.status == drbd.NOT_UP and name not in kernel.read()
         if ended.status and not is_down:
-            call.log(f"{name}: drbdadm secondary: {ended.status}: {ended.message}")
+            call.error(f"{name}: drbdadm secondary: {ended.status}: {ended.message}")
             call.answer(vm=name, demoted=False)
             return Exit.TIMEOUT if ended.status in (drbd.REFUSED, Exit.TIMEOUT) else Exit.UNAVAILABLE
         is_leaving = call.run.has(Run.LEAVING)

@@ -4,7 +4,7 @@ import argparse
 from contextlib import nullcontext, suppress
 
 from kisscluster.base import clock
-from kisscluster.base.cli import Call, Command, read_by_journal
+from kisscluster.base.cli import Call, Command
 from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import Completed
@@ -78,7 +78,7 @@ def run_fence_command(call: Call, local: LocalNode, begun: NodeFacts) -> bool:
         ended = call.runner.shell(command, "fence", min(call.timeout, max(left, MIN_COMMAND_TIMEOUT)))
         if ended.status == 0:
             return True
-        report_failure(call, local, ended, f"{facts.links.silence} {ended.status}", tried or read_by_journal())
+        report_failure(call, local, ended, f"{facts.links.silence} {ended.status}")
         tried = True
         if not limit:
             return False
@@ -86,19 +86,19 @@ def run_fence_command(call: Call, local: LocalNode, begun: NodeFacts) -> bool:
     return False
 
 
-def report_failure(call: Call, local: LocalNode, ended: Completed, record: str, skip_repeat: bool) -> None:
-    """With `skip_repeat`, the same status is logged once."""
-    old = local.run.read(Run.FENCE_LOGGED) if skip_repeat else None
+def report_failure(call: Call, local: LocalNode, ended: Completed, record: str) -> None:
+    """The unit logs the same status once."""
+    old = local.run.read(Run.FENCE_LOGGED)
     result = keep_output(local.run, Run.FENCE_OUTPUT, ended)
     with suppress(OSError):
         local.run.write(Run.FENCE_LOGGED, record)
-    if record != old:
-        call.log(f"the fence command {result}")
+    report = call.refuse if record == old else call.error
+    report(f"the fence command {result}")
 
 
 def leave_to_votes(call: Call, local: LocalNode, facts: NodeFacts) -> None:
     """A power loss also takes the management board down. This applies only to the peer's current silence."""
-    call.log(f"{local.config.peer.name}'s fence command keeps failing: the votes decide")
+    call.error(f"{local.config.peer.name}'s fence command keeps failing: the votes decide")
     call.write(local.run, Run.UNREACHABLE, str(facts.links.silence))
     call.wake("failover")
 
@@ -136,6 +136,8 @@ def work(call: Call) -> int:
             elif run_fence_command(call, local, facts):
                 record_proof(call, local, before)
         proven = call.dry or is_proven(local)
+    if not proven:
+        call.refuse(f"{peer} is not proven off")
     call.answer(peer=peer, proven=proven)
     return Exit.OK if proven else Exit.NO
 

@@ -75,7 +75,8 @@ def work(call: Call) -> int:
     try:
         local = load_node(call)
         vm = vm_or_unknown(call)
-        mine = facts_of(local, vm)[1].me.drbd
+        node, facts = facts_of(local, vm)
+        mine = facts.me.drbd
         promoting = mine is None or not mine.primary
         with call.locked(Lock.HANDLER.of(name), LOCK_TIMEOUT):
             is_connected = mine is not None and mine.connected
@@ -88,6 +89,12 @@ def work(call: Call) -> int:
     except Failure as failure:
         call.syslog(f"{name}: {failure}")
         raise
+    if code == DrbdAnswer.REFUSED:
+        is_asked = promoting or (call.dry and facts.frozen)  # a real run waits for as long as the writes are frozen
+        doubt = node.stale or "the peer may use its copy, or have newer data"
+        call.refuse(f"{name}: {REASONS[code]}: {doubt if is_asked else 'its writes are not frozen'}")
+    else:
+        call.explain(f"{name}: {REASONS[code]}")
     call.answer(vm=name, answer=code, reason=REASONS[code])
     return code
 
@@ -99,4 +106,4 @@ def for_drbd(code: int) -> int:
 
 
 PURPOSE = "Decide for DRBD whether a guest's disk may continue without the peer."
-main = Command("kc-fence-peer", PURPOSE, work, arguments, status=for_drbd)
+main = Command("kc-fence-peer", PURPOSE, work, arguments, status=for_drbd, answers=tuple(DrbdAnswer))

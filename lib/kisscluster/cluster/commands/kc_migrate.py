@@ -46,7 +46,8 @@ def request_and_follow(move: Move) -> int:
     request_migration(call, move.local, move.name)
     if (move.facts.at_home or move.node.peer.failing) and decide(move.node).kind == Share.HOME:
         move.note(Run.MOVED_AWAY, "")
-    enqueue(call.runner, "start", [unit("migrate", move.name)])
+    if (queued := enqueue(call.runner, "start", [unit("migrate", move.name)])).status:
+        call.error(f"{move.name}: systemctl: {queued.message}")  # the request stands, and the tick tries again
     if call.dry or call.options.no_wait:
         return Exit.OK
     follow(move)
@@ -75,7 +76,12 @@ def follow(move: Move) -> None:
     unnoticed = 2 * POLL_INTERVAL  # the sender asks QEMU, and this command reads the sender's file
     pause = (resumed or clock.monotonic()) - handed + last_step + unnoticed
     outcome = f"was paused for at most {pause:.1f} s" if handed and move.facts.peer.running else progress
-    move.call.log(f"{move.name}: {outcome}")
+    if move.facts.peer.running:
+        move.call.log(f"{move.name}: {outcome}")
+    elif move.facts.me.outgoing:
+        move.call.error(f"{move.name}: the migration has not ended in time, and continues: see kc-status")
+    else:
+        move.call.error(f"{move.name}: {outcome or 'it does not run on the peer: see kc-status'}")
 
 
 def work(call: Call) -> int:

@@ -21,7 +21,7 @@ def work(call: Call) -> int:
         if node.stale:
             raise Failure(Exit.AGAIN, f"{vm.name}: {node.stale}")
         if why := outdate_refusal(node, facts):
-            call.log(f"{vm.name}: refused: {why}")
+            call.error(f"{vm.name}: refused: {why}")
             call.answer(vm=vm.name, outdated=False)
             return Exit.UNSAFE
         if facts.peer.drbd is None:
@@ -29,9 +29,10 @@ def work(call: Call) -> int:
         if any(disk_requests.guests().get(minor) == vm.name for minor in disk_requests.outstanding()):
             # If the disk hangs, `drbdadm disconnect` would block every DRBD command, and so every migration
             raise Failure(Exit.AGAIN, f"{vm.name}: its disk on this node has unfinished requests")
-        done = drbd.outdate(call.runner, vm.name)
-        call.answer(vm=vm.name, outdated=done)
-        return Exit.OK if done else Exit.UNAVAILABLE
+        if error := drbd.outdate(call.runner, vm.name):
+            call.refuse(f"{vm.name}: {error}")
+        call.answer(vm=vm.name, outdated=not error)
+        return Exit.UNAVAILABLE if error else Exit.OK
 
 
 main = Command("kc-outdate", "Mark this node's copy of a guest's disk as outdated.", work, vm_argument)

@@ -21,8 +21,9 @@ DRBD_EXITS = {drbd.NO_GOOD_COPY: Exit.UNSAFE, drbd.REFUSED: Exit.NO, Exit.AGAIN:
 def refuse(call: Call, local: LocalNode, vm: Vm, found: Verdict) -> int:
     """Report the reason. If the peer can resolve it, claim the disk; the next tick tries again."""
     node, facts = facts_of(local, vm)
+    call.refuse(f"{vm.name}: {found.reason}")
     if request_promotion(call, local, vm).kind == Promotion.STALE_COPY and node.dead:
-        call.log(f"{vm.name}: it may lack what the peer wrote: kc-resolve {vm.name}")
+        call.error(f"{vm.name}: it may lack what the peer wrote: kc-resolve {vm.name}")
     call.answer(vm=vm.name, promoted=False, reason=found.reason)
     if found.kind in VERDICT_EXITS:
         return VERDICT_EXITS[found.kind]
@@ -48,12 +49,15 @@ def work(call: Call) -> int:
                     call.log(f"{vm.name}: {journal.PROMOTED}")
                 for mark in (Run.CLAIM, Run.PENDING):
                     call.remove(local.run, mark / vm.name)
+                call.explain(f"{vm.name}: {found.reason}")
                 call.answer(vm=vm.name, promoted=True, reason=found.reason)
                 return Exit.OK
             is_away = vm.node != local.config.me.name
             pause = RETRY_DELAY_AWAY if found.kind == Promotion.GO and is_away else RETRY_DELAY
             if status not in (drbd.REFUSED, Exit.AGAIN) or clock.monotonic() + pause > end:
-                call.write(local.run, Run.PENDING / vm.name, f"DRBD refuses its disk: drbdadm answered {status}")
+                reason = f"DRBD refuses its disk: drbdadm answered {status}"
+                call.write(local.run, Run.PENDING / vm.name, reason)
+                call.answer(vm=vm.name, promoted=False, reason=reason)
                 return DRBD_EXITS.get(status, Exit.UNAVAILABLE)
             clock.sleep(pause)
 

@@ -74,5 +74,14 @@ def work(call: Call, name: FlagName) -> int:
 
 STANDBY = "Move all guests off this node and keep them away."
 MAINTENANCE = "Suspend all automatic actions on both nodes."
-standby = Command("kc-standby", STANDBY, lambda call: work(call, Flags.STANDBY), arguments, timeout=DEFAULT_TIMEOUT)
-maintenance = Command("kc-maintenance", MAINTENANCE, lambda call: work(call, Flags.MAINTENANCE), arguments)
+standby = Command(
+    "kc-standby",
+    STANDBY,
+    lambda call: work(call, Flags.STANDBY),
+    arguments,
+    timeout=DEFAULT_TIMEOUT,
+    answers=(Exit.NO,),
+)
+maintenance = Command(
+    "kc-maintenance", MAINTENANCE, lambda call: work(call, Flags.MAINTENANCE), arguments, answers=(Exit.NO,)
+)

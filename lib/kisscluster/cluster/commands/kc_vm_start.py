@@ -146,6 +146,7 @@ def exec_with_retry(call: Call, local: LocalNode, vm: Vm) -> int:
             logged = why
         clock.sleep(RETRY_INTERVAL)
         if not keeps_trying(local, vm):
+            call.refuse(f"{vm.name}: not started: {why}")
             return Exit.AGAIN
 
 
@@ -161,6 +162,7 @@ def work(call: Call) -> int:
     if for_unit(call, "direct"):
         vm = named_vm(call, local)
         if read_flag(local, Flags.UNFINISHED / vm.name).yes:  # the disk may have been promoted before the flag
+            call.refuse(f"{vm.name}: not started: a restore or rollback of its disks is unfinished")
             return Exit.AGAIN
         return exec_with_retry(call, local, vm)
     vm = edited_vm(call, local)

@@ -26,10 +26,10 @@ from kisscluster.cluster.commands.arguments import (
 from kisscluster.cluster.commands.flags import await_peer, clear_failure, set_flag
 from kisscluster.cluster.commands.stopping import (
     BUTTON_INTERVAL,
-    KILL_TIMEOUT,
     STOP_MARGIN,
     ask_agent,
     cut_power,
+    kill,
     power_off,
     send_command,
     stop_duration,
@@ -79,8 +79,7 @@ def end_qemu(call: Call, vm: Resource) -> int:
     if process.gone(0):
         return Exit.OK
     if call.run.has(Run.INCOMING / vm.name) and not call.run.has(Run.RUNNING / vm.name):
-        process.kill()  # it never ran here; `quit` would flush a disk that may be frozen
-        return Exit.OK if process.gone(KILL_TIMEOUT) else Exit.TIMEOUT
+        return kill(call, vm.name, process)  # it never ran here; `quit` would flush a disk that may be frozen
     timeout = shutdown_timeout(call, vm)
     notify(f"EXTEND_TIMEOUT_USEC={int((timeout + STOP_MARGIN) * 1e6)}")
     end = clock.monotonic() + timeout
@@ -143,7 +142,7 @@ def stop_guest(call: Call, local: LocalNode, vm: Vm) -> int:
     try:
         edited_vm(call, local)  # report an error in the file now, not at the next start
     except Failure as failure:
-        call.log(f"{vm.name} will not start again until this is fixed: {failure}")
+        call.error(f"{vm.name} will not start again until this is fixed: {failure}")
     node, facts = facts_of(local, vm)
     if call.options.now and facts.may_run_there and not facts.me.running:
         raise not_here(call, local, facts)
@@ -153,6 +152,7 @@ def stop_guest(call: Call, local: LocalNode, vm: Vm) -> int:
         power_off(call, vm.name)
     await_peer(call, local, Flags.STOPPED / vm.name, True)
     if not wait_until_stopped(call, local, vm, node, facts, call.timeout):
+        call.refuse(f"{vm.name} has not stopped within {call.timeout:g} s: see kc-status")
         return Exit.TIMEOUT
     clear_failure(call, local, vm.name)
     call.log(f"{vm.name} stays stopped until: kc-vm-start {vm.name}")

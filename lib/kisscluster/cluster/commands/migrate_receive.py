@@ -37,9 +37,10 @@ def receive(move: Move) -> int:
         if move.facts.me.running:
             return Exit.OK
         if move.facts.peer.outgoing != SENDING:  # the guest has just moved there, or the peer reports the reason
+            move.call.refuse(f"{move.name}: the peer does not send it")
             return Exit.NO
         if why := abort_reason(move.node, move.facts):
-            move.call.log(f"{DECLINED} {move.name}: {why}", journal.DEBUG)  # or it has just moved there
+            move.call.error(f"{DECLINED} {move.name}: {why}", journal.DEBUG)  # or it has just moved there
             return Exit.NO
         move.note(Run.INCOMING, str(move.own_port()))
     if not move.facts.me.running and (why := await_handover(move)):

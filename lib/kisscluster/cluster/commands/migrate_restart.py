@@ -52,5 +52,5 @@ def restart_on_peer(move: Move) -> int:
         is_first = False
         if process.gone(min(BUTTON_INTERVAL, timeout - pressed)):
             return Exit.OK
-    call.log(f"{STAYS} {name}: a restart on the peer would not help now")
+    call.error(f"{STAYS} {name}: a restart on the peer would not help now")
     return Exit.NO

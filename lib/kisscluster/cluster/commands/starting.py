@@ -11,6 +11,7 @@ from kisscluster.base.state_names import Flags, Run
 from kisscluster.base.systemd import unit, wait_for
 from kisscluster.cluster.commands.flags import await_peer, clear_failure, set_flag
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
+from kisscluster.cluster.decide.promote import may_promote, verdict
 from kisscluster.cluster.decide.quorum import Share, decide
 from kisscluster.cluster.decide.safety_rules import belongs_here, is_overwritten, preferred_here
 from kisscluster.cluster.for_tools import empty_disk
@@ -42,10 +43,10 @@ def wait_for_peer_start(call: Call, local: LocalNode, vm: Vm) -> int:
     while not call.dry and not (facts := facts_of(local, vm)[1]).peer.running:
         if facts.peer.failed or facts.peer.off:
             there = local.config.peer.name
-            call.log(f"{vm.name} ended on {there}; to start it, type: {call.typed_on(there)}")
+            call.error(f"{vm.name} ended on {there}; to start it, type: {call.typed_on(there)}")
             return Exit.NO
         if clock.monotonic() > end:
-            call.log(f"{vm.name} has not started on {local.config.peer.name} yet: see kc-status")
+            call.error(f"{vm.name} has not started on {local.config.peer.name} yet: see kc-status")
             return Exit.TIMEOUT
         clock.sleep(POLL_INTERVAL)
     empty_disk.report_empty_disk_on_peer(call, local.config, vm.name)
@@ -80,7 +81,10 @@ def start_guest(call: Call, local: LocalNode, vm: Vm) -> int:
     here = preferred_here(node, facts) if decision == Share.HOLD else belongs_here(decision, node, facts)
     is_for_peer = facts.peer.running or facts.moving or not here
     if node.alive and is_for_peer and not facts.me.running:
+        call.explain(f"{vm.name}: it {'runs' if facts.peer.running else 'belongs'} on the peer")
         return wait_for_peer_start(call, local, vm)
+    if not (facts.unfinished or may_promote(node, facts)):
+        call.explain(f"{vm.name}: it cannot start now: {verdict(node, facts).reason}")
     name = unit("vm", vm.name)
     ended = wait_for(call.runner, "start", name)
     if ended.status == 0 and (call.dry or came_up(call, vm.name)):
@@ -92,6 +96,6 @@ def start_guest(call: Call, local: LocalNode, vm: Vm) -> int:
         call.answer(vm=vm.name, running=local.config.me.name)
         return Exit.OK
     why = local.run.read(Run.PENDING / vm.name)
-    call.log(f"{vm.name}: {why or qemu.last_error(call.runner, name, begun) or ended.message or 'its QEMU ended'}")
+    call.error(f"{vm.name}: {why or qemu.last_error(call.runner, name, begun) or ended.message or 'its QEMU ended'}")
     call.answer(vm=vm.name, running="no")
     return Exit.AGAIN if why else Exit.UNAVAILABLE

@@ -35,10 +35,15 @@ def ask_agent(call: Call, name: str) -> bool:
 def cut_power(call: Call, name: str, process: qemu.Process) -> int:
     """End QEMU without notifying the guest. Return 124 if QEMU survives."""
     send_command(call, name, "quit")
-    if process.gone(QUIT_TIMEOUT):
-        return Exit.OK
+    return Exit.OK if process.gone(QUIT_TIMEOUT) else kill(call, name, process)
+
+
+def kill(call: Call, name: str, process: qemu.Process) -> int:
     process.kill()
-    return Exit.OK if process.gone(KILL_TIMEOUT) else Exit.TIMEOUT
+    if process.gone(KILL_TIMEOUT):
+        return Exit.OK
+    call.refuse(f"{name}: its QEMU has survived SIGKILL: it may be waiting for its disk")
+    return Exit.TIMEOUT
 
 
 def power_off(call: Call, name: str) -> None:
@@ -69,7 +74,7 @@ def wait_until_stopped(call: Call, local: LocalNode, vm: Vm, node: NodeFacts, fa
     if facts.me.running:
         done = wait_for(call.runner, "stop", unit("vm", vm.name), timeout)
         if done.status:
-            call.log(f"{vm.name}: {done.message}")
+            call.error(f"{vm.name}: {done.message}")
     node, facts = facts_of(local, vm)
     end = clock.monotonic() + timeout
     while not call.dry and may_still_run(node, facts, silent):

@@ -73,9 +73,9 @@ def borrow_collection(call: Call, local: LocalNode, peer: Peer | None, folder: s
     return [f"ANSIBLE_COLLECTIONS_PATH={folder}", *([BRIEF] if brief else [])]
 
 
-def wait_for_ansible(argv: list[str], limit: float, out: int) -> int:
+def wait_for_ansible(argv: list[str], limit: float) -> int:
     """Return its status. Killed at once, it would leave workers behind that continue to copy."""
-    with Running([*WITH_US, *argv], group=False, out=out) as ansible:
+    with Running([*WITH_US, *argv], group=False, out=2) as ansible:
         try:
             return ansible.result().status if ansible.ended(limit) else Exit.TIMEOUT
         finally:
@@ -102,11 +102,11 @@ def run_playbook(call: Call, config: Config, peer: Peer | None, environment: lis
     if call.options.check:
         argv += ["--check", "--diff"]
     if not call.options.verbose:
-        argv = ["sh", "-c", 'exec "$@" 2>"$0"', call.run.path(Run.PLAYBOOK_LOG), *argv]
-    out = os.open(os.devnull, os.O_WRONLY | os.O_CLOEXEC) if call.options.quiet else 2
+        script = 'exec "$@" >"$0" 2>&1' if call.options.quiet else 'exec "$@" 2>"$0"'  # a failure shows the log's end
+        argv = ["sh", "-c", script, call.run.path(Run.PLAYBOOK_LOG), *argv]
     status = 0
     if call.runner.announce(shlex.join(argv)):
-        status = wait_for_ansible(argv, time_limit(call, config), out)
+        status = wait_for_ansible(argv, time_limit(call, config))
     exits = {127: Exit.UNAVAILABLE, 4: Exit.UNAVAILABLE, 124: Exit.TIMEOUT}
     if call.run.has(Run.PLAYBOOK_REPORT) and not call.dry:
         with open(call.run.path(Run.PLAYBOOK_REPORT), encoding="utf-8") as stream:

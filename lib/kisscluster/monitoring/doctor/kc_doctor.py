@@ -1,6 +1,5 @@
 """kc-doctor: check this node's setup, and print a fix for each finding."""
 
-import json
 import os
 import shlex
 from collections.abc import Iterator
@@ -83,7 +82,7 @@ def find_cut_off(local: LocalNode) -> Iterator[Problem]:
 def show(call: Call, node: str, found: list[Problem], unknown: list[str], leaving: Forecast) -> None:
     if call.options.json:
         emptying = {"seconds": round(leaving.seconds), "restarted": leaving.restarted}
-        print(json.dumps({"findings": [item.shown() for item in found], "unknown": unknown, "emptying": emptying}))
+        call.result = {"findings": [item.shown() for item in found], "unknown": unknown, "emptying": emptying}
     elif not call.options.quiet:
         show_problems([item.shown() for item in found])
         print("".join(f"? {node}: not known: {name}\n" for name in unknown), end="")
@@ -133,4 +132,10 @@ def work(call: Call) -> int:
     return Exit.CANNOT_TELL if unknown else Exit.OK
 
 
-main = Command("kc-doctor", "Check this node's setup and print a fix for each finding.", work, timeout=10)
+main = Command(
+    "kc-doctor",
+    "Check this node's setup and print a fix for each finding.",
+    work,
+    timeout=10,
+    answers=(Exit.NO, Exit.CANNOT_TELL),
+)

@@ -73,12 +73,13 @@ def test(call: Call, local: LocalNode) -> int:
     failed = [name for name, ended in ends.items() if ended.status]
     for name, ended in ends.items():
         if text := describe_result(ended):
-            call.log(f"{name}: {text}")
+            report = call.error if ended.status else call.log
+            report(f"{name}: {text}")
     with suppress(OSError):
         for name in sorted(set(os.listdir(folder(local))) - set(names)):
             call.log(f"{folder(local)}/{name} is not run: it is not executable, or run-parts(8) rejects its name")
     if not names:
-        call.log(f"{folder(local)} holds no program: no notification is sent")
+        call.error(f"{folder(local)} holds no program: no notification is sent")
     call.answer(done=" ".join(name for name in names if name not in failed), failed=" ".join(failed))
     return Exit.OK if names and not failed else Exit.UNAVAILABLE
 
@@ -121,7 +122,7 @@ def send(call: Call, local: LocalNode, batch: list[Message], news: dict[str, Sen
             itself = key == f"notify.{local.config.me.name}"  # the alarm about a failed hook is not retried
             remember(call, local, key, news[key]._replace(owed=() if itself else tuple(failed)))
     for text in reasons:
-        call.log(text, Level.WARNING)
+        call.error(text, Level.WARNING)
     if reasons and not local.run.has(FAILED):  # a changed text would restart the peer's failback timer
         with suppress(OSError):
             call.write(local.run, FAILED, str(finding("notify:failed", error=next(iter(reasons)))))

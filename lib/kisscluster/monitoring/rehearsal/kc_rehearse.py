@@ -208,7 +208,7 @@ def rehearse_one(call: Call, local: LocalNode, vm: Vm, shared: Stage) -> bool:
     tried = tried._replace(stays=quoted(tried.stays) if tried.stays else cpu_mismatch(local, vm))
     note(call, local, vm.name, found, tried)
     if found:
-        call.log(f"{vm.name}: {found.text}")
+        call.error(f"{vm.name}: {found.text}")
     if tried.stays:
         call.log(f"{vm.name}: it cannot migrate live: {tried.stays}")
     device = usb.refusal(vm)
@@ -268,16 +268,18 @@ def rehearse_all(call: Call, local: LocalNode) -> int:
     lasting = set(before) & set(vm_names(local.config))
     names, good = sorted(lasting | set(shared.order)), []
     for line in errors:
-        call.log(line)
+        call.error(line)
     for name in set(names) - set(shared.order):
         file = f"{local.config.vm_folder}/{name}.conf"
         error = next((line for line in errors if line.startswith(file)), "its definition cannot be read")
+        if error not in errors:
+            call.refuse(f"{name}: {error}")
         note(call, local, name, finding("unready:definition", error=error))
     if OTHER_FILES in shared.refused:
         note(call, local, OTHER_FILES, shared.refused[OTHER_FILES])
     for vm in vms:
         if busy(local.run.read(Run.PLAN) or ""):
-            call.log("guests are starting or moving: the rehearsal is repeated afterwards", journal.DEBUG)
+            call.error("guests are starting or moving: the rehearsal is repeated afterwards", journal.DEBUG)
             return Exit.AGAIN
         try:
             if rehearse_one(call, local, vm, shared):
@@ -286,6 +288,7 @@ def rehearse_all(call: Call, local: LocalNode) -> int:
             if failure.status != Exit.TIMEOUT:  # no trial can run here: wait for a change
                 call.write(local.run, Run.REHEARSED, fingerprints[was_unready(local)])
                 raise
+            call.refuse(f"{vm.name}: {failure}")
             note(call, local, vm.name, finding("unready:late", error=failure))
     record_fault(call, local, "qemu", node_fault(call, local, vms, shared))
     for folder in (Run.UNREADY, Run.UNMOVABLE, Run.USB, Run.LISTENS, Run.RETRIED):

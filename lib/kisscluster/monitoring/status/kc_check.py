@@ -1,6 +1,5 @@
 """kc-check: one line and an exit status for Nagios, Icinga and their like."""
 
-import json
 import sys
 
 from kisscluster.base.alarm_catalogue import Level
@@ -23,15 +22,14 @@ def print_state(call: Call, status: int, text: str, numbers: dict[str, tuple[int
     text = text.replace("|", "/")  # a | starts the performance data
     if call.options.json:
         values = {name: value for name, (value, _) in numbers.items()}
-        line = json.dumps({"status": STATUS_NAMES[status], "text": text, **values})
-    else:
+        call.result = {"status": STATUS_NAMES[status], "text": text, **values}
+    elif not call.options.quiet:
         shown = [
             f"{name}={value};;;0;{'' if maximum is None else maximum}" for name, (value, maximum) in numbers.items()
         ]
         line = f"{STATUS_NAMES[status]} - {text}"
         if shown:
             line += f" | {' '.join(shown)}"
-    if not call.options.quiet:
         print(line)
     return status
 
@@ -54,6 +52,8 @@ def work(call: Call) -> int:
     except Exception as error:  # the monitoring system reads only stdout
         known = isinstance(error, Failure | OSError)
         text = error_text(error).replace("\n", "; ") if known else f"bug: {type(error).__name__}: {error}"
+        if call.options.quiet or call.options.json:  # otherwise Icinga would show it before the line
+            call.error(text)
         return print_state(call, UNKNOWN, as_value(text), {})
     levels = [one.level for one in found.values()]
     unseen = any(one.topic == UNSEEN for one in found.values())
@@ -73,10 +73,11 @@ def work(call: Call) -> int:
 
 
 def main() -> int:
+    purpose = "Report the health of the pair in one line, for Nagios and Icinga."
     try:
-        status = Command("kc-check", "Report the health of the pair in one line, for Nagios and Icinga.", work)()
+        status = Command("kc-check", purpose, work, answers=(WARNING, CRITICAL, UNKNOWN))()
     except SystemExit as end:
-        if end.code:
+        if end.code and "--json" not in sys.argv:
             print("UNKNOWN - wrong usage")
         sys.stdout.flush()
         return UNKNOWN  # also for --help: left in a check, a 0 would look like OK

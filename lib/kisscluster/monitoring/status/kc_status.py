@@ -91,12 +91,12 @@ def _snapshot(since: str = "", until: str = "", mib: int = 0, void: str = "") ->
 def work(call: Call) -> int:
     facts = gather(load_node(call))
     if call.options.json:
-        import json
-
-        print(json.dumps(facts))
+        call.result = facts
     elif not call.options.quiet:
         print_screen(facts)
     return Exit.OK if facts["healthy"] else Exit.NO
 
 
-main = Command("kc-status", "Show the pair, its guests and its problems; exit 0 if there are none.", work)
+main = Command(
+    "kc-status", "Show the pair, its guests and its problems; exit 0 if there are none.", work, answers=(Exit.NO,)
+)

@@ -88,7 +88,7 @@ def test_configure_prints_one_line_for_each_changed_guest_and_does_not_expand_ji
     define(pair, "web1", "node: node1\nmemory: 64\n")
     define(pair, "erp", "node: node1\nextra: -smbios 'type=1,serial={{ 1/0 }}{% x'\n")
     assert pair.run("node1", "kc-configure", timeout=600).stderr.splitlines() == [
-        "erp: created, runs on node1", "web1: memory 32M -> 64M, applies at the next start"]
+        "erp: created, runs on node1", "web1: memory 32M -> 64M (waiting for the next start: memory)"]
     assert "serial={{ 1/0 }}{% x" in pair.read("node2", "/etc/kisscluster/vm/erp.conf")
     define(pair, "erp", "node: node1\nclock: '{{ 1/0 }}'\n")
     assert pair.run("node1", "kc-configure", timeout=600, check=False).stderr == (

@@ -164,7 +164,7 @@ def create_and_change_a_guest(control: ControlMachine) -> None:
     assert log.splitlines()[-1] == "a guest from elsewhere"
     assert configure(pair, "node1").splitlines() == first.splitlines()[:1]
     define(pair, "node2", 33)
-    assert "web3: memory 32M -> 33M, applies at the next start\n" in configure(pair, "node2")
+    assert "web3: memory 32M -> 33M (waiting for the next start: memory)\n" in configure(pair, "node2")
     assert memory_settings(pair) == ["33", "33"]
     pair.run("node1", f"cd {DEFINITIONS} && echo '# why' >> defaults.yml && git commit -qam why && git push -q")
     assert [pair.run(node, f"git -C {REPOSITORY} log -1 --format=%s").stdout for node in NODES] == ["why\n"] * 2

@@ -99,7 +99,7 @@ def grow_guest(cluster: ContainerPair, play: Play, definitions: Path) -> None:
     write(definitions, "web3", f"node: node1\ndisks: [5M]\nmemory: 33\nimport: {IMAGE}\n")
     done = play()
     assert_succeeded(done)
-    assert "\nweb3: disk 0 grown to 5M, memory 32M -> 33M, applies at the next start\n" in done.stdout
+    assert "\nweb3: disk 0 grown to 5M, memory 32M -> 33M (waiting for the next start: memory)\n" in done.stdout
     assert size_seen(cluster, "node1", "web3") >= 5 << 20
     before = counter(cluster, "node2", "web3")
     cluster.wait(lambda: counter(cluster, "node2", "web3") > before, 5, "web3 keeps writing")

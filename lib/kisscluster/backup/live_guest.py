@@ -137,7 +137,7 @@ class LiveGuest:
             return str(failure)
 
     def log_not_frozen(self, why: str) -> None:
-        self.call.log(f"{self.vm.name}: not frozen, so its disks are saved as after a power loss: {why}")
+        self.call.log(f"{self.vm.name}: not frozen (at_rest=no), so its disks are saved as after a power loss: {why}")
 
     def freeze(self) -> bool:
         """Return False if the agent refuses. Raise Failure if it does not answer."""
@@ -161,7 +161,8 @@ class LiveGuest:
             done = agent.Thawed(True, str(failure))
         why = done.complaint if done.was_frozen else "it was thawed too early"
         if frozen and why:
-            thaw.report(self.call, f"{self.vm.name}: the copy is kept, but may be as after a power loss: {why}")
+            kept = "the copy is kept, but may be as after a power loss (at_rest=no)"
+            thaw.report(self.call, f"{self.vm.name}: {kept}: {why}")
         return frozen and not why
 
 

@@ -8,7 +8,7 @@ from typing import Annotated, NamedTuple
 
 from kisscluster.base import config_cache
 from kisscluster.base.config_cache import Keys, Values
-from kisscluster.base.config_text import SECRET, contents, mistake
+from kisscluster.base.config_text import SECRET, contents, mistake, short
 from kisscluster.base.cpu_levels import LEVELS
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.node_names import Names
@@ -239,7 +239,7 @@ def load(file: str, copy: str = "", mine: str = "") -> Config:
         _fail([mistake(file, "", "missing", found["missing"], f"{first.name} or {second.name}")])
     mine = mine or hostname()
     if mine not in (first.name, second.name):
-        _fail([mistake(file, "nodes", "this host's name", mine, f"{first.name} or {second.name}")])
+        _fail([f"{file}: this host's name is {mine!r}: expected {first.name} or {second.name}, as in section nodes"])
     me, peer = (first, second) if mine == first.name else (second, first)
     values = {key: found[key] for key in CLUSTER} | {key: tuple(found[key]) for key in ("backup_at", "backup_keep")}
     return Config(file=file, nodes=(first, second), me=me, peer=peer, **values)
@@ -250,11 +250,12 @@ def _node_errors(file: str, nodes: Values) -> list[str]:
     expected = "a node's section, [[NAME]]"
     out = [mistake(file, "nodes", name, SECRET, expected) for name in nodes if name not in sections]
     if len(sections) != 2:
-        out.append(mistake(file, "nodes", "nodes", ", ".join(sections), "exactly two nodes"))
+        found = short(repr(", ".join(sections))) if sections else "no node"
+        out.append(f"{file}: section nodes has {found}: expected exactly two nodes, each in a section [[HOSTNAME]]")
     for name in sections:
         letters = name.isascii() and name.replace("-", "").isalnum()
         if not letters or name.strip("-") != name or len(name) > 63:
-            out.append(mistake(file, "nodes", "node", name, "a host name without its domain"))
+            out.append(f"{file}: section nodes has the node {short(repr(name))}: expected a host name without a domain")
     return out
 
 

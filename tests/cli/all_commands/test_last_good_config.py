@@ -59,7 +59,7 @@ def test_last_good_configuration_is_used_after_the_host_name_has_changed(node: F
     with mock.patch.dict(os.environ, KC_NODE="localhost"):
         now = local_node(node)
     assert now.config._replace(mistake="") == before.config
-    assert "this host's name, value 'localhost': expected node1 or node2" in now.config.mistake
+    assert "this host's name is 'localhost': expected node1 or node2" in now.config.mistake
 
 
 def test_broken_kisscluster_conf_is_an_error_without_a_good_copy(node: FakeNode) -> None:

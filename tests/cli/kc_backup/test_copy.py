@@ -32,7 +32,7 @@ def test_backup_holds_the_disks_as_of_its_start_while_the_guest_keeps_writing(
             guest.io(number, "write -P 2 1M 4M")
         out, err = process.communicate(timeout=120)
     assert process.returncode == 0, err
-    assert "as after a power loss" in err and "at_rest=no" in out
+    assert "not frozen (at_rest=no), so its disks are saved as after a power loss" in err and "at_rest=no" in out
     [made] = target.iterdir()
     assert str(made) in out and made.name.startswith("web1_20")
     for number in (0, 1):

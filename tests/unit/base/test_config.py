@@ -53,6 +53,7 @@ def test_minimal_kisscluster_conf_gets_the_defaults_and_identifies_this_node(tmp
     ("storage = 10.0.0.2", "storage = 10.0.0.256", ["section nodes/node2", "key storage", "'10.0.0.256'"]),
     ("storage = 10.0.0.2", "storage = 127.0.0.1", ["section nodes/node2", "key storage"]),
     ("storage = 10.0.0.2", "storage = 10.0.0.2\n[[node3]]\nproduction=192.0.2.13\nstorage=10.0.0.3", ["exactly two"]),
+    ("[nodes]", "[nodes]\n[others]", ["section nodes has no node: expected exactly two nodes", "[[HOSTNAME]]"]),
     ("[[node2]]", "[[node_2]]", ["section nodes", "'node_2'", "host name"]),
     ("ping = 192.0.2.1", "ping = 192.0.2.1\nbackup = srv", ["key backup,", "'srv'", "a folder such as /srv/backup"]),
     ("ping = 192.0.2.1", "ping = 192.0.2.1\nbackup = -oProxyCommand=x:/srv", ["key backup,", "a remote folder"]),

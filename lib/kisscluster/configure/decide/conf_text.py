@@ -48,6 +48,11 @@ def changes(old: Vm, new: Vm) -> list[str]:
     return ["extra changed" if key == "extra" else words[key] for key in keys]
 
 
+def needing_restart(old: Vm, new: Vm) -> list[str]:
+    """The changed keys that a running guest does not get."""
+    return [key for key in VM if old._replace(**{key: getattr(new, key)}).edition != old.edition]
+
+
 def _shown(vm: Vm, key: str) -> str:
     value = getattr(vm, key)
     if key == "memory":

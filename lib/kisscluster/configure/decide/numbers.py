@@ -141,8 +141,8 @@ class Ledger:
             elif old in self.chosen:
                 yield one.wrong("was", f"vm/{old}.yml still exists: rename the file with git mv")
             elif one.name in records or self.found(one.name):
-                why = f"there is, or was, another guest {one.name}: expected a name that was never used"
-                yield one.wrong("was", why)
+                why = f"{old} cannot be renamed to {one.name}, because that name is or was in use"
+                yield one.wrong("was", f"{why}: choose a new name, or remove the key to leave {one.name} as it is")
             elif old not in records and (not self.found(old) or old in taken):
                 yield one.wrong("was", "no guest of that name is known")
             else:

@@ -197,8 +197,8 @@ def _define_words(guest: Guest, node: Node) -> str:
     words = ", ".join(conf_text.changes(old, new) if old else ()) or "configuration rewritten"
     if any(one.confs.get(guest.name) != node.confs[guest.name] for one in guest.nodes):
         return f"{words} on {node.name}"
-    needs_restart = old is not None and old.edition != new.edition
-    return f"{words}, applies at the next start" if guest.runs and needs_restart else words
+    waiting = ", ".join(conf_text.needing_restart(old, new)) if old and guest.runs else ""
+    return f"{words} (waiting for the next start: {waiting})" if waiting else words
 
 
 def start(guest: Guest, node: Node) -> Iterator[Step]:

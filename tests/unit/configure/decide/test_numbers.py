@@ -224,7 +224,7 @@ def test_new_guest_gets_a_numbered_volume_name_if_a_renamed_guest_still_uses_the
     [
         ({"shop": "web1", "web1": ""}, "web1.yml still exists"),
         ({"shop": "web9"}, "no guest of that name is known"),
-        ({"db": "web1"}, "there is, or was, another guest db"),
+        ({"db": "web1"}, "web1 cannot be renamed to db, because that name is or was in use"),
         ({"a": "db", "db": "a"}, "still exists"),
         ({"shop": "web1", "shop2": "web1"}, "shop2.yml: key was, value 'web1': no guest of that name"),
     ],

@@ -33,7 +33,8 @@ def test_unchanged_guests_cause_no_step_and_the_program_calls_do_not_grow_with_t
 @pytest.mark.parametrize(
     ("name", "keys", "line"),
     [
-        ("web1", {"memory": "4G"}, "web1: memory 2G -> 4G, applies at the next start"),
+        ("web1", {"memory": "4G"}, "web1: memory 2G -> 4G (waiting for the next start: memory)"),
+        ("web1", {"cpus": 2, "order": 7}, "web1: cpus 1 -> 2, order 50 -> 7 (waiting for the next start: cpus)"),
         ("web2", {"memory": 4096, "cpus": 2}, "web2: memory 2G -> 4G, cpus 1 -> 2"),
         ("web1", {"node": "node2", "stop_timeout": 60}, "web1: home node node1 -> node2, stop_timeout 120 -> 60"),
         (
@@ -68,7 +69,7 @@ def test_check_mode_reports_the_changes_and_applies_none(web: Pair) -> None:
     web.define("web1", memory="4G", disks=["2M"])
     web.define("web3")
     assert web.run(check=True).lines == [
-        "web1: disk 0 grown to 2M, memory 2G -> 4G, applies at the next start (not applied: only a check)",
+        "web1: disk 0 grown to 2M, memory 2G -> 4G (waiting for the next start: memory) (not applied: only a check)",
         "web3: created (not applied: only a check)",
     ]
     assert web.numbers() == before and "2G" in web.node1.conf("web1") and "web3" not in web.node1.up
@@ -139,7 +140,7 @@ def test_changes_that_need_both_nodes_wait_while_one_is_unreachable_but_a_memory
     web.define("web2", state="absent")
     web.define("web3")
     done = web.run(nodes=["node1"])
-    assert done.lines == ["web1: memory 2G -> 4G, applies at the next start"] and web.numbers() == before
+    assert done.lines == ["web1: memory 2G -> 4G (waiting for the next start: memory)"] and web.numbers() == before
     assert [note.partition(",")[0] for note in done.notes] == [f"web{n}: only node1 is reachable" for n in "123"]
     assert [kind(step) for (step,) in done.rounds] == ["Define"]
 

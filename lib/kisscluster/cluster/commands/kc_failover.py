@@ -4,7 +4,7 @@ import argparse
 from contextlib import suppress
 
 from kisscluster.base import clock, journal
-from kisscluster.base.cli import Call, Command, error_text, read_by_journal
+from kisscluster.base.cli import Call, Command, error_text
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state_names import Lock, Run, Var
@@ -12,6 +12,7 @@ from kisscluster.base.systemd import enqueue, unit
 from kisscluster.cluster.act import drbd
 from kisscluster.cluster.commands import markers
 from kisscluster.cluster.commands.arguments import is_typed, load_node, unit_option
+from kisscluster.cluster.commands.decision_report import report_decision
 from kisscluster.cluster.commands.flags import clear_failure, request_migration
 from kisscluster.cluster.commands.markers import claim
 from kisscluster.cluster.commands.wakeups import (
@@ -60,7 +61,7 @@ def update_marks(call: Call, local: LocalNode, action: Action, vm: Vm) -> None:
     if action.verb in (Verb.ASK, Verb.WAIT):
         if action.claims:
             claim(call, local, vm)
-        if call.write(local.run, Run.PENDING / vm.name, action.reason) and action.verb == Verb.WAIT:
+        if call.write(local.run, Run.PENDING / vm.name, action.reason) and action.verb == Verb.WAIT and not call.dry:
             call.log(f"{vm.name}: {action.reason}")
     elif action.verb == Verb.SEND:
         request_migration(call, local, vm.name, planned=True)
@@ -110,7 +111,7 @@ def update_all_marks(call: Call, local: LocalNode, actions: list[Action], vms: l
         try:
             update_marks(call, local, action, named[action.vm])
         except (OSError, Failure) as error:
-            call.log(f"{action.vm}: {action.verb}: {error_text(error)}")
+            call.error(f"{action.vm}: {action.verb}: {error_text(error)}")
 
 
 def record_starts(call: Call, local: LocalNode, actions: list[Action], guests: list[Guest], running: set[str]) -> None:
@@ -154,12 +155,12 @@ def jobs(actions: list[Action]) -> dict[str, list[str]]:
 
 
 def log_plan(call: Call, local: LocalNode, summary: str, actions: list[Action]) -> None:
-    """Log every action with its reason, unless the plan is the same as in the last run."""
+    """Log every action with its reason. A real run does not repeat the plan of the last run."""
     with suppress(OSError):
-        if call.dry or not local.run.write(Run.PLAN, summary):
+        if not call.dry and not local.run.write(Run.PLAN, summary):
             return
     for action in actions:
-        if action.verb != Verb.WAIT:  # update_marks logs these once
+        if call.dry or action.verb != Verb.WAIT:  # update_marks logs these once
             # the peer answers a claim within a second; otherwise another message follows
             level = journal.DEBUG if action.claims else 0
             call.log(f"{action.verb} {action.vm}: {action.reason}", level)
@@ -242,22 +243,21 @@ def run_once(call: Call) -> int:
         ended = [enqueue(call.runner, verb, units) for verb, units in queue.items()]
         note_run(call, "kc-failover")  # only now: a peer whose disk hangs relies on a kc-failover that gets this far
 
+        report_decision(call, decision)
         log_plan(call, local, summary, actions)
         update_all_marks(call, local, actions, vms)
         record_starts(call, local, actions, guests, {fact.name for fact in facts if fact.me.running})
         fill_missing_cache(call, local)
     call.answer(decision=decision.kind, actions=summary)
-    if call.dry and not actions:
-        call.log(f"nothing to do: {decision.kind}: {decision.reason}")
+    if not actions and not any(queue.values()):
+        call.explain("nothing to do")
+    if failed := [end for end in ended if end.status]:
+        call.error(f"systemctl: {failed[0].message}")
+    for line in "\n".join(errors).splitlines():
+        call.refuse(line)  # kc-rehearse logs them once
     if errors:
-        if read_by_journal():  # kc-rehearse logs these errors; do not repeat them on every run
-            return Exit.CONFIG
-        raise Failure(Exit.CONFIG, "\n".join(errors))
-    for end in ended:
-        if end.status:
-            call.log(f"systemctl: {end.message}")
-            return Exit.UNAVAILABLE
-    return exit_status(decision)
+        return Exit.CONFIG
+    return Exit.UNAVAILABLE if failed else exit_status(decision)
 
 
 def leave(call: Call) -> int:
@@ -282,6 +282,8 @@ def leave(call: Call) -> int:
     call.remove(call.run, Run.LEAVE_DEADLINE)
     local = load_node(call)
     disconnect_disks(call, local, known_vms(local)[0])
+    if not idle:
+        call.refuse("the guests have not left this node in time")
     return Exit.OK if idle else Exit.TIMEOUT
 
 

@@ -27,7 +27,7 @@ def run_jobs(call: Call) -> int:
         try:
             job(call, local)
         except (OSError, Failure) as error:
-            call.log(error_text(error))
+            call.error(error_text(error))
             status = Exit.AGAIN
     return status
 

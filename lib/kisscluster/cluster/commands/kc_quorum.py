@@ -6,6 +6,7 @@ from kisscluster.base.cli import Call, Command
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state_names import Lock
 from kisscluster.cluster.commands.arguments import is_typed, load_node, unit_option
+from kisscluster.cluster.commands.decision_report import report_decision
 from kisscluster.cluster.commands.votes import publish_decision
 from kisscluster.cluster.commands.wakeups import consume_wakeup, expect_runs, note_run
 from kisscluster.cluster.decide.quorum import Decision, decide, exit_status, what_if
@@ -34,6 +35,7 @@ def work(call: Call) -> int:
     if call.options.what_if is not None:
         decision = decide_what_if(call.options.what_if)
         call.dry = False
+        report_decision(call, decision)
         call.answer(decision=decision.kind, reason=decision.reason)
         return exit_status(decision)
     if call.options.weigh:  # released; kc-weigh.service runs kc-housekeeping

@@ -4,6 +4,7 @@ from kisscluster.base.cli import Call
 from kisscluster.base.state import is_vm_name
 from kisscluster.base.state_names import Flags, Run, Var
 from kisscluster.base.state_types import FlagName
+from kisscluster.cluster.commands.decision_report import report_decision
 from kisscluster.cluster.commands.failure_record import record_failures
 from kisscluster.cluster.decide.facts import NodeFacts
 from kisscluster.cluster.decide.operator_flags import Flag
@@ -46,8 +47,7 @@ def publish_state(call: Call, local: LocalNode, facts: NodeFacts) -> bool:
 
 def write_decision(call: Call, local: LocalNode, facts: NodeFacts) -> Decision:
     decision = decide(facts)
-    if call.write(local.run, Run.DECISION, str(decision)):
-        call.log(f"decision: {decision.kind}: {decision.reason}")
+    report_decision(call, decision, is_new=call.write(local.run, Run.DECISION, str(decision)))
     return decision
 
 

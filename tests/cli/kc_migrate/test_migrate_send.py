@@ -167,5 +167,5 @@ def test_guest_stays_on_the_sender_when_the_migration_fails_or_is_cancelled(node
 
 def test_migrate_with_the_direct_option_prints_nothing_if_the_guest_has_already_left(node: FakeNode) -> None:
     """The tick may start the unit once more at the end of a migration."""
-    done = node.call("kc-migrate", "--direct", "web1")
+    done = node.call("kc-migrate", "--direct", "web1", JOURNAL_AS="kc-migrate kc-migrate@web1.service")
     assert (done.returncode, done.stdout, done.stderr, node.called()) == (1, "", "", [])

@@ -122,3 +122,14 @@ def test_fingerprint_of_a_rehearsals_inputs_changes_if_the_qemu_binary_was_brief
         until(lambda: written_now(node) > known)  # file times advance only with the kernel's tick
         qemu.rename(qemu.with_name("away")).rename(qemu)
         assert fingerprint(config, run, False) != before
+
+
+def test_no_rehearsal_begins_right_after_a_boot_or_before_a_drill_is_cleaned_up(node: FakeNode) -> None:
+    begins, links = "systemctl --no-block start kc-rehearse.service", (node.run / "links").read_text().strip()
+    node.facts({"links": links.replace("starting=no", "starting=yes")})
+    assert begins not in rehearsal_calls(node)
+    node.facts({"links": links})
+    put(node.lib / "drill", "")
+    assert begins not in rehearsal_calls(node)
+    (node.lib / "drill").unlink()
+    assert begins in rehearsal_calls(node)

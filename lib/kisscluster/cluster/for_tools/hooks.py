@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from kisscluster.base.cli import Call
 from kisscluster.base.exits import Failure
-from kisscluster.base.state_names import Lock, Run
+from kisscluster.base.state_names import Lock, Run, Var
 from kisscluster.base.systemd import SANDBOX_SCOPE, enqueue
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.state_files import LocalNode
@@ -104,5 +104,10 @@ def publish_file_digests(call: Call, local: LocalNode, digest: str) -> None:
 def start_rehearsal_if_due(call: Call, local: LocalNode) -> None:
     from kisscluster.cluster.for_tools.rehearsal_inputs import expected_fingerprint
 
-    if local.run.read(Run.REHEARSED) != expected_fingerprint(local) and not local.run.has(Run.DRILL):
+    if local.run.has(Run.DRILL) or local.state.has(Var.DRILL):  # its guest may be half removed
+        return
+    if local.run.read(Run.REHEARSED) == expected_fingerprint(local):
+        return
+    node = state_files.node_facts(local)
+    if node.stale or not node.links.starting:  # after a boot the guests come first
         enqueue(call.runner, "start", [REHEARSAL_UNIT])

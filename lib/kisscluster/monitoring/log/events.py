@@ -6,6 +6,7 @@ hold lines of older releases: match keywords, not sentences.
 
 import re
 from collections.abc import Iterable, Mapping
+from math import inf
 from typing import NamedTuple
 
 from kisscluster.base.journal import PEER_SILENT, PROMOTED, STARTING_QEMU
@@ -27,6 +28,7 @@ SHUTDOWN = "multi-user.target"  # stops first when a node shuts down
 DRILL_UNIT, DIFFERS = "kc-drill.service", "the nodes' configuration differs"
 
 REPEAT_WINDOW = 300.0  # seconds within which an identical line counts as a repetition
+DRILL_CLEANUP = 15.0  # seconds by which the peer may remove the drill's guest later
 MAX_LINE_LENGTH = 300
 ABOUT = re.compile(r"([A-Za-z][A-Za-z0-9._-]{0,47}): (.*)")
 GUEST = re.compile(r"kc-vm(?:-failed)?@(.+)\.service")
@@ -105,10 +107,11 @@ class Node:
         self.disks = disks  # the guest of each DRBD minor
         self.moving: set[str] = set()  # guests whose QEMU is about to start or end here for a migration
         self.fresh = False  # the heartbeat has started since the last decision
-        self.drilling = False
+        self.time, self.drill_ends = 0.0, -inf  # of the current entry; when both nodes have cleaned up
 
     def event(self, entry: Entry) -> tuple[str, str]:
         """Return the guest and the text. An empty text means that the entry is of no interest."""
+        self.time = int(entry["__REALTIME_TIMESTAMP"]) / 1e6
         text, unit = entry.get("MESSAGE", ""), entry.get("_SYSTEMD_UNIT", "")
         if entry.get("_TRANSPORT") == "kernel":
             return self._kernel(text)
@@ -136,7 +139,7 @@ class Node:
         if match := re.fullmatch(r"decision: (\w+): (.*)", text):
             fresh, self.fresh = self.fresh, False
             is_first_hold = fresh and match[1] == Share.HOLD
-            is_due_to_drill = self.drilling and match[2] == DIFFERS  # one node defines the drill's guest first
+            is_due_to_drill = self.time < self.drill_ends and match[2] == DIFFERS  # only one node has its guest
             if is_first_hold or is_due_to_drill:
                 return "", ""
             return "", f"{DECISIONS.get(match[1], match[1])}: {match[2]}"
@@ -159,7 +162,7 @@ class Node:
         guest = GUEST.fullmatch(unit)
         self.fresh |= what == STARTED and unit == "kc-heartbeat.service"
         if unit == DRILL_UNIT:
-            self.drilling = what == STARTED
+            self.drill_ends = inf if what == STARTED else self.time + DRILL_CLEANUP
         if guest is None:
             ours_failed = what == FAILED and re.match(r"kc-[a-z-]+\.", unit)
             return "", f"{unit} failed: {result}" if ours_failed else ""

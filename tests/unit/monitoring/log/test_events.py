@@ -174,11 +174,16 @@ def test_timeline_is_sorted_and_filtered_by_guest_and_time() -> None:
 
 
 def test_log_omits_that_the_nodes_configurations_differ_while_a_drill_runs() -> None:
-    """Each node defines the drill's guest at its own time."""
+    """Each node defines and removes the drill's guest at its own time."""
     differs = logged("kc-failover", "kc-failover: decision: home: the nodes' configuration differs")
     begins, ends = (by_systemd(number, "kc-drill.service") for number in (STARTED, ENDED))
-    assert shown(begins, differs, ends) == []
-    assert len(shown(begins, ends, differs)) == 1
+    assert shown(begins, differs, ends, differs) == []
+    assert len(shown(begins, ends, {**differs, "__REALTIME_TIMESTAMP": "20000000"})) == 1
+
+
+def test_log_omits_the_lines_that_only_show_the_steps_of_a_failover() -> None:
+    assert not shown(logged("kc-heartbeat", "the peer is silent"), by_guest("kc-vm-start: web1: starting its QEMU"),
+                     logged("kc-promote", "kc-promote: web1: its disk is now primary"))
 
 
 def test_log_keeps_the_drills_own_messages_apart_from_those_about_its_test_guest() -> None:

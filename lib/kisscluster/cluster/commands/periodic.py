@@ -16,9 +16,9 @@ from kisscluster.cluster.commands.arguments import load_node
 from kisscluster.cluster.commands.wakeups import QUORUM_OVERDUE, since_run
 from kisscluster.cluster.decide.plan import Verb, busy
 from kisscluster.cluster.for_tools import drill_hooks, hooks
-from kisscluster.cluster.observe import kernel, last_good_config, uplinks
+from kisscluster.cluster.observe import kernel, last_good_config, state_files, uplinks
 from kisscluster.cluster.observe.node_faults import OF_OTHERS, node_findings
-from kisscluster.cluster.observe.state_files import LocalNode, node_facts
+from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.hypervisor import kvm_cpu
 
 PLAIN_DRBDADM = "/sbin/drbdadm"
@@ -102,7 +102,7 @@ def stand_in_for_quorum(call: Call, local: LocalNode) -> None:
         from kisscluster.cluster.commands import votes  # a healthy node never needs it
 
         local = load_node(call)
-        votes.write_decision(call, local, node_facts(local))  # first: a kc-quorum that hangs holds the lock
+        votes.write_decision(call, local, state_files.node_facts(local))  # first: a hanging kc-quorum holds the lock
         with call.locked(Lock.QUORUM, 0):
             votes.publish_decision(call, local)
 

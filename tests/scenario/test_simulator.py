@@ -76,7 +76,7 @@ def test_guest_fails_over_while_kc_quorum_is_masked(fault: str, seconds: int) ->
     world = healthy_pair(scenario)
     for machine in world.machines.values():
         machine.units.quorum_masked = True
-    steps = (parse_step(fault), parse_step(f"within {seconds} web1 runs on node2"))
+    steps = [parse_step(fault), parse_step(f"within {seconds} web1 runs on node2")]
     Play(replace(scenario, steps=steps), world).run()
 
 

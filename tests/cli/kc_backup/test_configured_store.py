@@ -36,7 +36,7 @@ def test_backup_and_restore_report_an_error_in_kisscluster_conf_and_not_an_unset
     """The last good copy of the file has no line `backup`, but that is not the cause."""
     assert node.tick().returncode == 0  # it saves a good copy of the file
     conf = node.etc / "kisscluster.conf"
-    conf.write_text(f"backup = {target}\nbackup_at = 25:00\n{conf.read_text()}")
+    conf.write_text(f"backup = '{target}'\nbackup_at = 25:00\n{conf.read_text()}")
     for command in ("kc-backup", "kc-restore"):
         done = node.call(command, "web1")
         assert done.returncode == 78 and "key backup_at, value '25:00'" in done.stderr, done.stderr

@@ -16,7 +16,7 @@ from kisscluster.cluster.for_tools.snapshot_state import ACTIVE, SnapshotState
 from kisscluster.cluster.observe import software_raid
 from kisscluster.drill.api import Record
 from kisscluster.monitoring.status import peer_problems
-from kisscluster.monitoring.status.kc_status import show_problems
+from kisscluster.monitoring.status.problem_list import show_problems
 from kisscluster.monitoring.status.problems import HALF_FENCED, void_snapshot
 from tests.lint.project import ROOT, tool
 

@@ -27,6 +27,11 @@ def test_stopped_guest_is_backed_up_without_a_start_or_a_promotion(pair: SmallPa
 
 
 @pytest.mark.clock(None)
+def test_backup_of_a_stopped_guest_explains_its_at_rest(pair: SmallPair) -> None:
+    done = pair.node.call("kc-backup", "web1")
+    assert "at_rest=no" in done.stdout and "not frozen (at_rest=no), because it is stopped" in done.stderr
+
+
 def test_night_backs_up_a_stopped_guest_and_the_pair(pair: SmallPair, store: Path) -> None:
     pair.configure(f"backup_at = {time.strftime('%H:%M')}")
     pair.must("kc-night")

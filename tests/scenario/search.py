@@ -15,6 +15,7 @@ import sys
 import time
 from collections import Counter
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import asdict, replace
 from itertools import pairwise
 from typing import cast
@@ -145,6 +146,8 @@ def parallel(options: argparse.Namespace, report: Callable[[Found], bool]) -> in
                 words = line.decode().split(maxsplit=1)
                 if words[0] == "runs":
                     runs += int(words[1])
+                elif words[0] == "crashed":
+                    raise SystemExit("the search has crashed, and proves nothing")
                 elif not report(Found(**json.loads(words[1]))):
                     break
     finally:
@@ -187,6 +190,8 @@ def _worker(options: argparse.Namespace, number: int, pipe: tuple[int, int]) -> 
         import traceback
 
         traceback.print_exc()
+        with suppress(OSError):
+            os.write(write, b"crashed\n")
         os._exit(1)
 
 

@@ -55,6 +55,8 @@ class HeartbeatPair:
 
     def command(self, node: str, name: str, *arguments: str) -> list[str]:
         home, folder = self.base / node, self.bins.get(node, BIN)
+        if name == "kc-housekeeping":
+            folder = folder.with_name("libexec")
         return ["nsenter", f"--net=/run/netns/{self.net.prefix}{node}", "--", *REAL_TIME, str(folder / name),
                 "--config", str(home / "etc/kisscluster.conf"), "--run-dir", str(home / "run"), *arguments]
 

@@ -43,7 +43,7 @@ def others(beside: Net, tmp_path: Path, heartbeats: HeartbeatPair) -> Iterator[H
     heartbeats.start()
     heartbeats.settled()
     for node in NODES:
-        wait(lambda node=node: heartbeats.run(node, "kc-quorum") and  # type: ignore[misc]
+        wait(lambda node=node: heartbeats.run(node, "kc-housekeeping") and  # type: ignore[misc]
              (heartbeats.base / node / "lib/card/production").exists(), 10, "the peer's cards are kept")
     ip("link", "set", "up0", "up", netns=heartbeats.net.netns)
     out = HeartbeatPair(tmp_path / "others", beside, heartbeats.secret)

@@ -72,3 +72,13 @@ def test_damaged_record_accepts_nothing(node: FakeNode, file: str) -> None:
     upgrade(node)
     (node.lib / "overcommit" / file).write_text("inf inf")
     assert call(node, "kc-status").returncode == 1
+
+
+@pytest.mark.parametrize(("meanwhile", "is_accepted"), [(64 * GIB, True), (128 * GIB, False)])
+def test_acceptance_ends_once_the_node_has_had_enough_memory(node: FakeNode, meanwhile: int, is_accepted: bool) -> None:
+    set_up_site(node, 64 * GIB, None, *GUESTS)
+    upgrade(node)
+    set_up_site(node, meanwhile, None, *GUESTS)
+    call(node, "kc-rehearse")
+    set_up_site(node, 64 * GIB, None, *GUESTS)
+    assert memory_problems(node)[0].endswith("accepted at the upgrade") == is_accepted

@@ -22,6 +22,7 @@ from kisscluster.cluster.heartbeat import ethernet
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.monitoring.status import room
+from kisscluster.monitoring.status.accept_overcommit import end_acceptance
 
 UNKNOWN, REACHED, UNREACHED = "-", "yes", "no"
 DAY, STORE_TIMEOUT = 86400, 60.0  # seconds; a sleeping disk has to spin up
@@ -39,6 +40,7 @@ def publish_machine(call: Call, local: LocalNode, vms: list[Vm], drbd_options: M
     _publish(call, Run.ZONE, {PAIR: _time_zone()})
     lan = ethernet.interfaces().get(local.config.me.production, "")
     _publish(call, Run.MAC, {PAIR: kernel.mac(lan) or UNKNOWN})
+    end_acceptance(call, local, vms)
     call.write(local.run, Run.MEMORY, str(room.measure(local, vms)))
 
 

@@ -5,11 +5,19 @@ would also hide a larger lack.
 """
 
 from kisscluster.base.cli import Call, Command
-from kisscluster.base.config import load_vms
+from kisscluster.base.config import Vm, load_vms
 from kisscluster.base.exits import Exit
 from kisscluster.base.state_names import Run, Var
 from kisscluster.cluster.commands.arguments import load_node
+from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.monitoring.status import room
+
+
+def end_acceptance(call: Call, local: LocalNode, vms: list[Vm]) -> None:
+    """A node that has gained enough memory must warn if it loses that again."""
+    load = room.load_of(room.measure(local, vms), local.config, vms, [])
+    if load.need <= load.has and load.accepted < load.has * room.SAME_MEMORY:
+        call.remove(local.state, Var.ACCEPTED_MEMORY)
 
 
 def work(call: Call) -> int:

@@ -58,8 +58,9 @@ def request_and_follow(move: Move) -> int:
 def follow(move: Move) -> None:
     """Show the progress until the migration ends or --timeout expires. A signal cancels the migration."""
     end = clock.monotonic() + time_to_wait(move.call, move.local, [move.vm])
-    handed, resumed, progress = 0.0, 0.0, ""
+    handed, resumed = 0.0, 0.0
     move.refresh()
+    progress = move.local.run.read(Run.MIGRATION / move.name) or ""  # it may have failed already
     while move.facts.me.outgoing and clock.monotonic() < end:
         move.refresh()
         progress = move.local.run.read(Run.MIGRATION / move.name) or ""

@@ -81,11 +81,12 @@ bench: $(DEPS)      ## measure failover time and resource use
 	$(module) tests.bench
 
 # builds from a copy, so that the checkout stays clean; needs no compiler
-deb:         ## build the Debian package in build/deb
+deb:         ## build the Debian package in build/deb; kisscluster.deb is always the last one built
 	rm -rf "$(DEB_DIR)/src"
 	mkdir -p "$(DEB_DIR)/src"
 	tar -c --exclude=__pycache__ $(sources) | tar -x -C "$(DEB_DIR)/src"
 	cd "$(DEB_DIR)/src" && dpkg-buildpackage --build=binary --no-sign --ignore-builtin-builddeps
+	ln -f "$(DEB_DIR)/kisscluster_$(version)_all.deb" "$(DEB_DIR)/kisscluster.deb"
 	@echo "$(DEB_DIR)/kisscluster_$(version)_all.deb"
 
 # the first line refuses a wrong key before the build

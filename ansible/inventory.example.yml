@@ -48,7 +48,7 @@ kisscluster:
     # The ping address: one on the LAN that always answers, normally the switch; never a node or a guest
     kisscluster_ping: 192.0.2.1
     # The package file, here next to the inventory. If empty, the nodes' package sources are used.
-    kisscluster_deb: "{{ inventory_dir }}/kisscluster_0.5_all.deb"
+    kisscluster_deb: "{{ inventory_dir }}/kisscluster.deb"
     # Instead of that file: an apt repository and its public key. See docs/repository.md.
     # kisscluster_repository: http://apt.example.org/kisscluster
     # kisscluster_repository_key: "{{ inventory_dir }}/kisscluster.asc"

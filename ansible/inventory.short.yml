@@ -14,6 +14,6 @@ kisscluster:
     kisscluster_cluster: demo             # the pair's name
     kisscluster_ping: 192.0.2.1           # the switch or the router
     kisscluster_network: ifupdown
-    kisscluster_deb: "{{ inventory_dir }}/build/deb/kisscluster_0.5_all.deb"
+    kisscluster_deb: "{{ inventory_dir }}/build/deb/kisscluster.deb"
     ansible_user: root
     ansible_python_interpreter: /usr/bin/python3

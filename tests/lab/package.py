@@ -27,7 +27,7 @@ def deb() -> Path:
     files = sources()
     key = build.digest_files(build.CHECKOUT, files)
     directory = build.cached("deb", key, _build)
-    return next(directory.glob("*.deb"))
+    return next(directory.glob("kisscluster_*.deb"))
 
 
 def _build(work: Path) -> None:
@@ -43,7 +43,7 @@ def released(commit: str = RELEASED[0]) -> Path:
         command = ["make", "deb", "DEB_DIR=deb"]  # old Makefiles do not quote a path
         run_logged(command, work / "log", f"the package released as {commit}", cwd=history.extract(commit, work))
 
-    return next((build.cached("released", commit, make) / "deb").glob("*.deb"))
+    return next((build.cached("released", commit, make) / "deb").glob("kisscluster_*.deb"))
 
 
 def newer(top: Path, version: str) -> Path:

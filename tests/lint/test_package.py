@@ -20,13 +20,13 @@ def deb() -> Path:
     return package.deb()
 
 
-def test_package_version_is_the_same_in_the_changelogs_the_code_and_the_documents() -> None:
+def test_package_version_is_the_same_in_the_changelogs_and_the_code_and_in_no_documented_file_name() -> None:
     version = re.match(r"kisscluster \((\S+)\)", text("debian/changelog"))
     assert version and f'VERSION = "{version[1]}"' in text("lib/kisscluster/__init__.py")
     assert re.findall(r"^## (.*)", text("CHANGELOG.md"), re.M)[0] == version[1]
     pages = [ROOT / "README.md", ROOT / "ansible/inventory.example.yml", *ROOT.glob("docs/*.md")]
     named = {name for page in pages for name in re.findall(r"kisscluster_([\d.]+)_all\.deb", page.read_text())}
-    assert named == {version[1]}, "the commands in the documents name a package that is not built"
+    assert not named, "write kisscluster.deb, which no release outdates"
 
 
 @pytest.mark.parametrize("name", ["COPYING", "ansible/COPYING"])
@@ -60,7 +60,8 @@ def test_build_is_reproducible(deb: Path, tmp_path: Path) -> None:
         os.umask(old)
     if package.deb() != deb:
         pytest.skip("somebody edits the sources")
-    (again,) = tmp_path.glob("*.deb")
+    (again,) = tmp_path.glob("kisscluster_*.deb")
+    assert again.samefile(tmp_path / "kisscluster.deb"), "the manual uses this name"
     first, second = (hashlib.sha256(path.read_bytes()).hexdigest() for path in (deb, again))
     assert first == second
 

@@ -78,9 +78,9 @@ class DrbdGuest(Guest):
 
 
 @contextmanager
-def drbd_guest(node: FakeNode) -> Iterator[DrbdGuest]:
+def drbd_guest(node: FakeNode, kind: type[DrbdGuest] = DrbdGuest) -> Iterator[DrbdGuest]:
     """End the guest and its snapshot's keeper afterwards."""
-    guest = DrbdGuest(node)
+    guest = kind(node)
     try:
         yield guest
     finally:

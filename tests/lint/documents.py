@@ -11,8 +11,11 @@ from tests.lint.project import PAGES, ROOT, section, text
 INSIDE = "code data-safety demo drbd failures how-it-works performance platform testing".split()
 PROSE = ["README.md", "ansible/README.md"]
 PROSE += sorted(f"docs/{page.name}" for page in (ROOT / "docs").glob("*.md") if page.stem not in INSIDE)
+SCRIPT = re.compile(r"^```sh\n(#!.*?)^```", re.M | re.S)
 MESSAGE = re.compile(r" *kc-[a-z-]+: ")
-DOCUMENTS = [*PROSE, *(f"man/{page.name}" for page in PAGES)]
+# The examples of these pages are shell scripts, which tests/cli/pages runs
+SCRIPTED = [page.name for page in PAGES if page.name not in ("kisscluster.conf.5", "kisscluster-vm.5")]
+DOCUMENTS = [*PROSE, *(f"man/{page.name}" for page in PAGES if page.name not in SCRIPTED)]
 
 
 def typed(document: str) -> list[list[str]]:
@@ -21,7 +24,7 @@ def typed(document: str) -> list[list[str]]:
         shown = re.sub(r"^\.Dl ", "", section(ROOT / document, "EXAMPLES"), flags=re.M).replace(r"\(aq", "'")
         lines = shown.replace(r"\(dq", '"').splitlines()
     else:
-        source = text(document)
+        source = re.sub(SCRIPT, "", text(document))
         lines = re.findall(r"^ {4,}(.*)", source, re.M) + re.findall(r"`([^`\n]+)`", source)
     parts = [part for line in lines if not line.startswith((".", "#")) for part in re.split(r"&&|\|\||[|;&]", line)]
     commands = [part for part in parts if re.match(r" *(kc-[a-z]|ansible-playbook )", part)]
@@ -33,3 +36,16 @@ def block(document: str, first: str) -> str:
     found = re.search(rf"^( *){first}.*\n((?:\1.*\n| *\n)*)", text(document), re.M)
     assert found, f"{document}: no line {first!r}"
     return found[0]
+
+
+def scripts(document: str) -> list[str]:
+    """The whole shell scripts of a Markdown page."""
+    return SCRIPT.findall(text(document))
+
+
+def examples(page: str) -> list[str]:
+    """The examples of a manual page, as `man` shows them."""
+    source = section(ROOT / "man" / page, "EXAMPLES")
+    for escape, character in {r"\(aq": "'", r"\(dq": '"', r"\(ha": "^", r"\(ti": "~", r"\&": "", r"\e": "\\"}.items():
+        source = source.replace(escape, character)
+    return [line or lines for line, lines in re.findall(r"^\.Dl (.*\n)|^\.Bd .*\n((?:.*\n)*?)\.Ed", source, re.M)]

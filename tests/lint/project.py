@@ -64,3 +64,9 @@ def section(page: Path, title: str) -> str:
     """One section of a manual page's source, without its heading; empty where there is none."""
     found = re.search(rf"^\.Sh {title}\n(.*?)(?=^\.Sh |\Z)", text(page), re.M | re.S)
     return found[1] if found else ""
+
+
+def source_of(command: str) -> str:
+    """The text of the module that a script of bin/ starts."""
+    (module,) = re.findall(r'^run\("([\w.]+)"', text(f"bin/{command}"), re.M)
+    return text(LIB / f"{module.replace('.', '/')}.py")

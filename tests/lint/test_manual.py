@@ -10,9 +10,12 @@ import pytest
 
 from kisscluster.base import config
 from kisscluster.base.exits import Exit
+from kisscluster.cluster.decide.plan import Verb
 from kisscluster.cluster.decide.quorum import FACTS
 from kisscluster.configure.decide.definitions import OWN_KEYS
-from tests.lint.project import COMMANDS, MODULES, PAGES, ROOT, lint, section, text, tool
+from tests.lint.documents import SCRIPTED, examples
+from tests.lint.project import COMMANDS, MODULES, PAGES, ROOT, lint, section, source_of, text, tool
+from tests.released.commands import parser
 
 OVERVIEWS = ["kisscluster.7", "kisscluster.conf.5", "kisscluster-vm.5", "kisscluster-state.5"]
 ORDER = [
@@ -20,14 +23,15 @@ ORDER = [
     "SYNOPSIS",
     "DESCRIPTION",
     "OPTIONS",
+    "OUTPUT",
     "ENVIRONMENT",
     "FILES",
     "EXIT STATUS",
     "EXAMPLES",
     "SEE ALSO",
 ]
-OPTIONAL = {"ENVIRONMENT", "FILES"}
-# what `man` shows of a line of .Dl on a terminal of 80 columns; the rest would be pasted as a line of its own
+OPTIONAL = {"ENVIRONMENT"}
+# what `man` shows of a line of an example on a terminal of 80 columns; the rest would be pasted as a line of its own
 WIDTH = 67
 
 each_page = pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
@@ -60,6 +64,7 @@ def test_man_pages_are_exactly_the_overviews_and_one_for_each_command() -> None:
 @each_page
 def test_man_page_examples_fit_on_one_terminal_line(page: Path) -> None:
     lines = [re.sub(r"\\\(..|\\e", "x", line) for line in re.findall(r"^\.Dl (.*)$", text(page), re.M)]
+    lines += "".join(examples(page.name)).splitlines() if page.name in SCRIPTED else []
     assert not [line for line in lines if len(line) > WIDTH]
 
 
@@ -118,6 +123,40 @@ def test_man_page_lists_only_defined_exit_statuses_unless_the_command_uses_drbds
         assert {Exit.OK, Exit.USAGE, Exit.BUG} <= numbers
 
 
+@each_command
+def test_man_page_explains_each_exit_status_itself_and_when_the_command_returns(command: str) -> None:
+    source = section(man(command), "EXIT STATUS")
+    rows = re.findall(r"^\.It (\d+)\n(.*?)(?=^\.It|^\.El)", source, re.M | re.S)
+    assert not [number for number, meaning in rows if not meaning or ".Xr kisscluster 7" in meaning]
+    assert "returns" in source.partition(".Bl")[0]
+
+
+@pytest.mark.parametrize("command", sorted(set(COMMANDS) - {"kc-check", "kc-fence-peer"}))
+def test_man_page_lists_each_exit_status_that_the_commands_module_names(command: str) -> None:
+    named = {Exit[name] for name in re.findall(r"\bExit\.([A-Z_]+)", source_of(command))}
+    of_all = {Exit.UNAVAILABLE, Exit.PERMISSION}  # base/cli.py makes these of any OSError
+    assert not [code for code in named | of_all if f".It {code:d}\n" not in section(man(command), "EXIT STATUS")]
+
+
+@each_command
+def test_man_page_gives_the_real_default_of_the_timeout(command: str) -> None:
+    for entry in re.findall(r"^\.It Fl -timeout.*?(?=^\.It|^\.El)", section(man(command), "OPTIONS"), re.M | re.S):
+        assert re.search(rf"Default: {parser(command).get_default('timeout'):g}\b", entry)
+
+
+@each_command
+def test_state_files_in_a_man_page_are_in_the_page_on_state_files(command: str) -> None:
+    names = re.findall(r"/(?:run|var/lib)/kisscluster/(\S+)", section(man(command), "FILES"))
+    folders = {re.sub(r"^peer/(?=local)|(?<=past/).*|VM.*", "", name) for name in names}
+    assert not [name for name in folders if name not in text("man/kisscluster-state.5")]
+
+
+def test_man_page_of_kc_failover_lists_exactly_the_verbs_that_it_prints() -> None:
+    heads = re.findall(r"^\.It Cm (.*)", section(man("kc-failover"), "DESCRIPTION"), re.M)
+    printed = {verb.value for verb in Verb} - {"leave"}  # that one becomes send, retry, late or stop
+    assert {verb for head in heads for verb in head.split(" , ")} == printed
+
+
 def test_overview_man_page_lists_every_exit_status() -> None:
     rows = re.findall(r"^\.It (\d+)\n\w", section(ROOT / "man/kisscluster.7", "EXIT STATUS"), re.M)
     assert [int(number) for number in rows] == list(Exit)
@@ -160,4 +199,5 @@ def test_documented_kc_environment_variables_match_those_in_the_code() -> None:
     assert used
     assert used >= {name for page in PAGES for name in re.findall(r"\bKC_[A-Z_]+", text(page))}
     given = set(re.findall(r"\bKC_[A-Z_]+", section(man("kc-notify"), "DESCRIPTION")))  # to others, and read by none
-    assert used - given == set(re.findall(r"\bKC_[A-Z_]+", text("docs/testing.md"))) - {"KC_LAB_DIR", "KC_CLOCK"}
+    for name in used - given:
+        assert [page.name for page in PAGES if name in text(page)] == ["kisscluster.7"], name

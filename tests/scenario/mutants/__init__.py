@@ -329,4 +329,6 @@ MUTANTS = [
         "cluster.commands.migrate_send.passing_fault": becomes(lambda move: "")}),
     Mutant("95-the-receiver-awaits-no-report", "an arrived guest is discarded while `gone` is on its way", {
         "cluster.decide.migrate.report_may_be_late": NO}),
+    Mutant("96-gone-ends-with-the-connection", "a pulled storage cable withdraws `gone` before it is heard", {
+        "cluster.decide.migrate.may_await_report": answers(lambda right, node, vm: right and vm.connected)}),
 ]

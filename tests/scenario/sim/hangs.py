@@ -69,7 +69,8 @@ class Hangs:
         """The disk is the pair's only fault."""
         world, peer = self.world, self.world.machines[machine.peer]
         timeout = machine.config.hang_timeout
-        in_use = [side for side in machine.sides() if (drbd := side.drbd()) and drbd.primary]
+        wanted = [side for side in machine.sides() if world.service.wanted[side.mirror.name].holds]
+        in_use = [side for side in wanted if (drbd := side.drbd()) and drbd.primary]
         waits = any(side.backing.waited > 2 * timeout for side in in_use)
         heart = machine.units.heartbeat
         beats = machine.daemon is not None and heart is not None and not (heart.paused or machine.life.hung)

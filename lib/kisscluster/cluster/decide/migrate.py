@@ -12,6 +12,7 @@ from kisscluster.cluster.decide.safety_rules import may_give_up, stays_for_netwo
 SENDING, LEFT, OVER = "go", "gone", "over"
 MOVED, STAYS, DECLINED = "moved", "stays", "declined"  # kc-log matches these keywords in the journal
 FIRST_PORT, PORTS = 16000, 16000  # below the kernel's ephemeral ports
+REPORT_TIME = 60.0  # seconds for which a receiver waits for `gone`
 NO = "no:"  # follows the port if the receiver refuses, and precedes the reason
 # Faults of the pair. They are no sign that the guest cannot migrate.
 SILENT, APART = "the peer is silent", "the disks are not connected any more"
@@ -102,12 +103,18 @@ def awaits_demotion(vm: VmFacts) -> bool:
     return vm.peer.outgoing == LEFT and vm.me.same and vm.peer_primary and not vm.down
 
 
+def may_await_report(node: NodeFacts, vm: VmFacts) -> bool:
+    """The receiver may not have heard `gone` yet. Without it, it would throw the guest's memory away."""
+    if node.links.starting:
+        return True
+    return not node.alive and (vm.connected or (not node.dead and vm.drbd_age < REPORT_TIME))
+
+
 def settled(node: NodeFacts, vm: VmFacts) -> bool:
     """True once the other side is done, so that two primaries can be forbidden again."""
     both_primary = vm.primary and vm.me.drbd is not None and vm.me.drbd.peer_role == "Primary"
     peer_receives = node.alive and vm.peer.incoming
-    # Without `gone`, a peer that has not heard it yet would throw the guest's memory away
-    is_unheard = vm.me.outgoing == LEFT and vm.connected and (node.links.starting or not node.alive)
+    is_unheard = vm.me.outgoing == LEFT and may_await_report(node, vm)
     return not (node.stale or both_primary or peer_receives or is_unheard)
 
 

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext
 
 from kisscluster.backup.api import forget_compared
-from kisscluster.base import clock
+from kisscluster.base import clock, journal
 from kisscluster.base.atomic_write import replace
 from kisscluster.base.cleanup import Undo
 from kisscluster.base.cli import Call
@@ -23,7 +23,7 @@ from kisscluster.cluster.commands.flags import clear_failure, set_flag
 from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.state_files import LocalNode
-from kisscluster.configure import disks
+from kisscluster.configure import disks, zeroing
 from kisscluster.configure.decide import resource_text, steps
 from kisscluster.configure.decide.progress import progress
 from kisscluster.configure.disks import change
@@ -76,10 +76,9 @@ class Actor:
             case steps.Release():
                 self._release(step)
             case steps.CreateDisk():
-                disks.create(call, step.path, step.size, step.begun)
-                self.created.add(step.path)
+                self._create(step)
             case steps.EnlargeDisk():
-                disks.enlarge(call, step.path, step.size)
+                self._enlarge(step)
             case steps.RemoveDisk():
                 disks.remove(call, step.path)
             case steps.Attach():
@@ -99,6 +98,21 @@ class Actor:
             case steps.AwaitStart():
                 return self._await_start(step)
         return step.words
+
+    def _create(self, step: steps.CreateDisk) -> None:
+        if not disks.create(self.call, step.path, step.size, step.begun, self.begun + zeroing.TIMEOUT):
+            self._announce_old_data(step, step.path)
+        self.created.add(step.path)
+
+    def _enlarge(self, step: steps.EnlargeDisk) -> None:
+        if not disks.enlarge(self.call, step.path, step.size, self.begun + zeroing.TIMEOUT) and not step.thin:
+            self._announce_old_data(step, f"the new space of {step.path}")
+
+    def _announce_old_data(self, step: steps.Step, space: str) -> None:
+        """Also in the journal: a round continues when its caller has died, and no later run repeats this."""
+        line = f"{step.guest}: {step.node} cannot zero {space} quickly, so the guest may read old data there"
+        journal.log("kc-configure", line, journal.WARNING)
+        self.progress.append(f"{line}: see kc-configure(8)")
 
     def _demote(self, name: str) -> None:
         demote(self.call, name, clock.monotonic() + DRBD_TIMEOUT).checked(f"drbdadm secondary {name}")

@@ -74,30 +74,42 @@ def _clear_end(path: str, start: int) -> None:
         os.fsync(stream.fileno())
 
 
-def create(call: Call, path: str, size: int, begun: bool) -> None:
-    """A logical volume gets its final tag last, so that the next run recognises an unfinished one."""
+def _clear(call: Call, path: str, start: int, deadline: float) -> bool:
+    """Return whether everything from `start` on is zeroed."""
+    end = _length(path)
+    reached = zero_if_cheap(call, path, start, end, deadline)
+    _clear_end(path, start)
+    return reached >= end - CLEARED
+
+
+def create(call: Call, path: str, size: int, begun: bool, deadline: float) -> bool:
+    """Return whether the disk is zeroed; `deadline` limits the time for that.
+
+    A logical volume gets its final tag last, so that the next run recognises an unfinished one.
+    """
     if not _is_device(path):
         if os.path.lexists(system_path(path)):
             raise Failure(Exit.UNSAFE, f"{path} exists already, and is not a guest's disk")
         change(call, "truncate", f"--size={size}", system_path(path))
-        return
+        return True
     _, _, group, name = path.split("/")
     if not begun:
         options = ["--yes", "--wipesignatures=y", f"--addtag={NEW_TAG}", f"--size={size}b", f"--name={name}"]
         change(call, "lvcreate", *options, group)
-    zero_if_cheap(call, path, 0, _length(path))
-    _clear_end(path, 0)
+    is_zeroed = _clear(call, path, 0, deadline)
     change(call, "lvchange", f"--deltag={NEW_TAG}", f"--addtag={OWN_TAG}", f"{group}/{name}")
+    return is_zeroed
 
 
-def enlarge(call: Call, path: str, size: int) -> None:
+def enlarge(call: Call, path: str, size: int, deadline: float) -> bool:
+    """Return whether the new space is zeroed."""
     before = _length(path)
     if before < size and _is_device(path):
         change(call, "lvextend", f"--size={size}b", path.removeprefix("/dev/"))
-        zero_if_cheap(call, path, before, _length(path))
-        _clear_end(path, before)
-    elif before < size:
+        return _clear(call, path, before, deadline)
+    if before < size:
         change(call, "truncate", f"--size={size}", system_path(path))
+    return True
 
 
 def remove(call: Call, path: str) -> None:

@@ -3,10 +3,12 @@
 import os
 from contextlib import suppress
 
+from kisscluster.base import clock
 from kisscluster.base.cli import Call
 from kisscluster.base.state import system_path
 
-TIMEOUT = 600.0  # seconds; a terabyte can take an SSD minutes
+TIMEOUT = 600.0  # seconds for all volumes of a round; a terabyte can take an SSD minutes
+PIECE = 4 << 30  # bytes. A request cannot be aborted, and some devices do write the zeroes
 
 
 def can_unmap(device: str) -> bool:
@@ -18,10 +20,16 @@ def can_unmap(device: str) -> bool:
     return False
 
 
-def zero_if_cheap(call: Call, path: str, start: int, end: int) -> None:
-    """Unlike a TRIM, a punched hole is sure to read as zeroes. The kernel refuses it if it would have to write them."""
+def zero_if_cheap(call: Call, path: str, start: int, end: int, deadline: float) -> int:
+    """Return the offset up to which the range is zeroed. `deadline` is on the monotonic clock.
+
+    Unlike a TRIM, a punched hole is sure to read as zeroes. The kernel refuses it if it would have to write them.
+    """
     device = system_path(path)
-    if start < end and can_unmap(device):
-        call.runner.do(
-            "fallocate", "--punch-hole", f"--offset={start}", f"--length={end - start}", device, timeout=TIMEOUT
-        )
+    while start < end and can_unmap(device) and clock.monotonic() < deadline:
+        length = min(PIECE, end - start)
+        piece = (f"--offset={start}", f"--length={length}")
+        if call.runner.do("fallocate", "--punch-hole", *piece, device, timeout=TIMEOUT).status:
+            break
+        start += length
+    return start

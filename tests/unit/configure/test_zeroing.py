@@ -3,14 +3,16 @@
 import os
 import subprocess
 from collections.abc import Iterator
+from math import inf
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
-from kisscluster.base.run import Runner
-from kisscluster.configure import disks
+from kisscluster.base import clock
+from kisscluster.base.run import Completed, Runner
+from kisscluster.configure import disks, zeroing
 from tests.plugins.needs import require
 
 MIB = 1 << 20
@@ -44,7 +46,7 @@ def volume(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.M
 @pytest.mark.parametrize(("volume", "left"), [("tmpfs", 0), ("ramfs", SIZE - disks.CLEARED)], indirect=["volume"])
 def test_new_volume_is_zeroed_completely_if_the_device_can_unmap_and_otherwise_only_in_part(
         volume: Path, left: int) -> None:
-    disks.create(CALL, "/dev/vg0/web1", SIZE, begun=False)
+    assert disks.create(CALL, "/dev/vg0/web1", SIZE, begun=False, deadline=inf) == (left == 0)
     assert SIZE - volume.read_bytes().count(0) == left
 
 
@@ -53,5 +55,21 @@ def test_enlarged_volume_keeps_its_data_and_its_new_space_is_zeroed(
         volume: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     lengths = iter([8 * MIB])
     monkeypatch.setattr(disks, "_length", lambda _: next(lengths, SIZE))
-    disks.enlarge(CALL, "/dev/vg0/web1", SIZE)
+    assert disks.enlarge(CALL, "/dev/vg0/web1", SIZE, inf)
     assert volume.read_bytes() == (b"old " * (2 * MIB)).ljust(SIZE, b"\0")
+
+
+@pytest.mark.parametrize(("status", "zeroed"), [(0, 120e9), (1, 0)], ids=["writes the zeroes", "has only TRIM"])
+def test_zeroing_of_2_tb_gives_up_within_minutes_and_returns_how_far_it_came(
+        monkeypatch: pytest.MonkeyPatch, status: int, zeroed: float) -> None:
+    seconds = [0.0]
+
+    def fallocate(*argv: str, timeout: float) -> Completed:
+        seconds.append(int(argv[3].removeprefix("--length=")) / 200e6)
+        return Completed(status, "", "")
+
+    monkeypatch.setattr(zeroing, "can_unmap", lambda _: True)
+    monkeypatch.setattr(clock, "monotonic", lambda: sum(seconds))
+    monkeypatch.setattr(CALL.runner, "do", fallocate)
+    reached = zeroing.zero_if_cheap(CALL, "/dev/vg0/web1", 0, 2 * 10**12, zeroing.TIMEOUT)
+    assert reached == pytest.approx(zeroed, rel=0.05) and sum(seconds) < 11 * 60

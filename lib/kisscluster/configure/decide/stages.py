@@ -101,7 +101,7 @@ def attach(guest: Guest, node: Node) -> Iterator[Step]:
         can_grow = not guest.is_fixed(node, volume) and not is_alone(guest.nodes)
         if disk and disk.size < size and can_grow:
             grows = _size_in_use(guest, volume) < guest.sizes[volume.number]  # then Grow reports it
-            yield steps.EnlargeDisk(volume.path, size, words="" if grows else _grown(guest, volume))
+            yield steps.EnlargeDisk(volume.path, size, disk.thin, words="" if grows else _grown(guest, volume))
     if _joins(guest, node):
         yield steps.Define(guest.conf, words=f"added to {node.name}")
 

@@ -63,6 +63,7 @@ class CreateDisk(Step):
 class EnlargeDisk(Step):
     path: str
     size: int
+    thin: bool = False  # its new space reads as zeroes by itself
 
 
 @dataclass

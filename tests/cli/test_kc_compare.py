@@ -4,6 +4,7 @@ from pathlib import Path
 
 import pytest
 
+from kisscluster.base.state import State
 from tests.cli.drbd_states import PRIMARY
 from tests.cli.forked import LONGEST
 from tests.cli.node import SILENCE, FakeNode
@@ -171,6 +172,87 @@ def test_compare_still_reports_differing_blocks_that_an_earlier_release_found(pa
     pair.node.facts({"../lib/past/compare/web1": "1797000000 3 blocks of 4 KiB differ"})
     assert pair.compare()[:2] == (1, "vm=web1 same=no differing=3\n")
     assert "drbdadm disconnect web1" not in pair.node.called()
+
+
+def interrupt_at(pair: Comparison, start: int, volume: int = 0) -> None:
+    """Run a comparison that fails at this portion. A difference that was added is still found."""
+    answers = {file: file.read_text() for file in (pair.node.base / "answers").iterdir()}
+    for file, script in answers.items():
+        file.write_text(f'test "$2 $5" != "--start={start}s web1/{volume}" || exit 11\n{script}')
+    assert pair.compare()[0] == 69
+    for file, script in answers.items():
+        file.write_text(script)
+    pair.node.called()
+
+
+def starts(pair: Comparison) -> list[str]:
+    """Run a comparison that finds no difference, and return where its portions began."""
+    assert pair.compare()[:2] == (0, "vm=web1 same=yes differing=0\n")
+    calls = [line.split() for line in pair.node.called() if " verify " in line]
+    return [f"{words[5].removeprefix('web1/')}:{words[2].removeprefix('--start=')}" for words in calls]
+
+
+@pytest.mark.parametrize("compared", ["", f"0:{SECTORS}"])
+def test_interrupted_comparison_continues_and_the_next_begins_anew(pair: Comparison, compared: str) -> None:
+    pair.set_compared(compared)
+    interrupt_at(pair, 131072)
+    assert not pair.record()
+    assert starts(pair) == ["0:131072s"]
+    assert starts(pair) == ["0:0s", "0:131072s"]
+
+
+def test_continued_comparison_includes_space_that_was_added_before_and_behind_its_place(pair: Comparison) -> None:
+    def set_sizes(sectors: dict[int, int]) -> None:
+        pair.node.volumes("web1", {volume: size * 512 for volume, size in sectors.items()}, 21)
+        proc = pair.node.base / "proc"
+        proc.write_text(proc.read_text().replace("ro:Secondary/", "ro:Primary/"))
+        pair.node.facts({"drbd/web1": PRIMARY})
+
+    pair.kernel_logs("for minor in 21 22 23; do echo \"6,1,1,-;block drbd$minor: Online verify done\"; done")
+    set_sizes({0: 80, 2: 80, 10: 80})
+    pair.set_compared("0:80 2:80 10:80")
+    interrupt_at(pair, 0, volume=2)
+    set_sizes({0: 160, 2: 80, 10: 160})
+    interrupt_at(pair, 0, volume=2)
+    assert pair.record("compare.once") == "0:160 2:80 10:160"
+    assert starts(pair) == ["2:0s", "10:0s"]
+
+
+@pytest.mark.parametrize("place", ["1797000000 0", "1797000000 0 -8 0", "9" * 30 + " 0 8 0"])
+def test_comparison_begins_anew_if_its_place_is_damaged(pair: Comparison, place: str) -> None:
+    pair.node.facts({"../lib/past/compare.place/web1": f"1797000000 {place}"})
+    assert starts(pair) == ["0:0s", "0:131072s"]
+
+
+def test_difference_is_an_alarm_before_the_end_and_counts_in_the_continued_comparison(pair: Comparison) -> None:
+    add_difference(pair)
+    interrupt_at(pair, 131072)
+    assert "3 blocks of 4 KiB differ" in pair.node.call("kc-status").stdout
+    code, answer, err = pair.compare()
+    assert (code, answer) == (1, "vm=web1 same=no differing=3\n") and "continuing the comparison" in err
+
+
+def test_repair_between_two_runs_keeps_the_place_and_clears_the_count(pair: Comparison) -> None:
+    add_difference(pair)
+    interrupt_at(pair, 131072)
+    assert pair.compare("--mend")[0] == 0
+    assert starts(pair) == ["0:131072s"]
+
+
+def test_repair_during_a_run_clears_the_count(pair: Comparison) -> None:
+    repair = f"echo 1797000000 the same > {pair.node.lib}/past/compare/web1"
+    pair.kernel_logs(f"case $2 in --start=131072s) {repair};; *) echo '3,1,1,-;{BAD}';; esac; echo '6,1,1,-;{DONE}'")
+    assert pair.compare()[:2] == (0, "vm=web1 same=yes differing=0\n")
+
+
+def test_repair_does_not_disconnect_while_a_portion_is_compared(pair: Comparison) -> None:
+    lock = "lock/compare:portion"
+    pair.kernel_logs(f"flock -n {pair.node.run / lock} true || echo '6,1,1,-;{DONE}'")
+    assert starts(pair), "each portion holds the lock"
+    pair.node.drbd("web1", PRIMARY, oos=12)
+    with State(str(pair.node.run)).lock(lock, 0):
+        assert pair.compare("--mend", "--timeout", "0.1")[0] == 75
+    assert not pair.node.called()
 
 
 def test_block_that_is_equal_when_compared_again_is_not_reported(pair: Comparison) -> None:

@@ -25,15 +25,16 @@ def test_kc_night_backs_up_each_running_local_guest_once(night: Night) -> None:
 def test_kc_night_makes_no_backup_if_no_backup_store_is_configured(night: Night) -> None:
     night.node.configure()
     before = night.node.snapshot()
-    assert night.run() == [] and not (night.node.lib / "past").exists()
+    assert night.run() == []
+    new = {name for name in {*night.node.snapshot()} - {*before} if "/past/compare.since/" not in name}
     names = ("lock/night", "exchanged", "tried/compare/web1", "tried/compare/web3")
-    assert {*night.node.snapshot()} - {*before} <= {str(night.node.run / name) for name in names}
+    assert new <= {str(night.node.run / name) for name in names}
 
 
-def test_kc_night_compares_the_two_copies_of_a_guests_disks_once_a_month(night: Night) -> None:
+def test_kc_night_compares_the_two_copies_of_a_guests_disks_every_three_weeks(night: Night) -> None:
     """The comparison follows the backups, and waits while the peer runs one."""
-    night.record("compare", "web1", 29 * DAY, "the same")
-    night.record("compare", "web3", 31 * DAY, "the same")
+    night.record("compare", "web1", 20 * DAY, "the same")
+    night.record("compare", "web3", 22 * DAY, "the same")
     night.node.facts({"peer/local/comparing": "web2"})
     assert night.run() == ["web1", "web3"]
     assert night.proven.read_text() == "prove web1\nprove web3\n"

@@ -1,7 +1,8 @@
 """What other tools may import: the records of the nightly jobs, which jobs are overdue, and a try of the stores."""
 
+from kisscluster.backup.nightly.comparisons import COMPARE, forget_compared
+from kisscluster.backup.nightly.job_history import last_success
 from kisscluster.backup.nightly.jobs import (
-    COMPARE,
     COMPARISON_RECORDS,
     DISK_RECORDS,
     LAST_BACKUP_RECORDS,
@@ -11,8 +12,6 @@ from kisscluster.backup.nightly.jobs import (
     find_overdue,
     find_unproven,
     find_unsaved_pair,
-    forget_compared,
-    last_success,
     never_booted,
 )
 from kisscluster.backup.retention import policy_of

@@ -324,6 +324,8 @@ ALARMS = {
     "split:disputed": Row(CRITICAL, "DRBD and KISScluster disagree about which copy is newer", *CHOOSE),
     "unequal:blocks": Row(CRITICAL, "its two copies are not the same, {result}: after a failover it would read other "
         "data there", "kc-compare --mend {vm}", "the command copies these blocks from the copy that is in use"),
+    "uncompared:overdue": Row(WARNING, "its two copies were not compared to the end for over a month; {reason}",
+        "kc-compare --share 100 {vm}", "the command compares without pauses, which slows the guest's disk"),
     "frozen:waiting": Row(CRITICAL, "its writes are frozen: they continue once a good copy of its disk is reached"),
     "frozen:no_disk": Row(CRITICAL, "its writes are frozen: its disk on this node has failed", "",
         "switch the peer on: its copy is needed"),

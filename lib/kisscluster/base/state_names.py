@@ -218,6 +218,7 @@ class Lock:
     PAIR_BACKUP = RunFile("lock/_pair:backup")
     PAIR_RESTORE = RunFile("lock/_pair:restore")
     COMPARE = RunFile("lock/compare")
+    VERIFY = RunFile("lock/compare:portion")  # one portion of a comparison, or a repair
     CONFIGURE = RunFile("lock/configure")
     CONFIGURE_ROUND = RunFile("lock/configure:round")
     DRILL = RunFile("lock/drill")
@@ -252,7 +253,7 @@ class Var:
     GOOD_NODE = VarFile("good/node").by("last_good_config")
 
     # Backups, snapshots and nightly jobs
-    PAST = VarFolder("past").by("job_history jobs", durable=True)  # a folder for each kind of record
+    PAST = VarFolder("past").by("comparisons job_history", durable=True)  # a folder for each kind of record
     PAIR_SAVED = VarFile("pair.saved").by("save", durable=True)  # when, and a digest of the guests
     PAIR_FAILED = VarFile("pair.failed").by("kc_night")  # since when the pair cannot be saved, and why
     RESTORED = VarFolder("restored").by("restore_all")

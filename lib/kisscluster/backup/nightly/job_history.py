@@ -56,6 +56,16 @@ def read(local: LocalNode, kind: str, vm: str) -> Record | None:
     return None
 
 
+def last_success(local: LocalNode, kind: str, name: str) -> int:
+    """Seconds since 1970, or 0."""
+    return moment(read(local, kind, name))
+
+
+def moment(found: Record | None) -> int:
+    """The time of a record. One from a wrong clock counts as 0."""
+    return found.when if found and is_plausible(found.when, clock.wall()) else 0
+
+
 def write(call: Call, local: LocalNode, kind: str, vm: str, text: str = "") -> None:
     """Record a job with the current time. An unreachable peer gets the record later."""
     write_all(call, local, {f"{kind}/{vm}": text})

@@ -5,7 +5,9 @@ import shlex
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 
-from kisscluster.backup.nightly import job_history, last_backup
+from kisscluster.backup.nightly import comparisons, job_history, last_backup
+from kisscluster.backup.nightly.comparisons import COMPARE
+from kisscluster.backup.nightly.job_history import last_success, moment
 from kisscluster.backup.nightly.last_backup import DETAILS, NONE
 from kisscluster.backup.nightly.schedule import MAX_DURATION, MAX_MISSED, START_WINDOW, Task, is_expected
 from kisscluster.backup.retention import policy_of
@@ -19,18 +21,17 @@ from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.safety_rules import running_where
 from kisscluster.cluster.observe.state_files import LocalNode
 
-BACKUP, COMPARE, PROVE = last_backup.BACKUP, "compare", "prove"
+BACKUP, PROVE = last_backup.BACKUP, "prove"
 PRUNE, PRUNE_WANTED = "prune", "prune.wanted"  # when its store was pruned; since when that is necessary
 PRUNE_HELD = "prune.held"  # a node, and why it keeps the guest's surplus backups
 PRUNE_PERIODS = "prune.periods"  # the `backup_keep` of the last deletion
 PRUNE_REFUSED = "prune.refused"  # yes, if the store only adds
-COMPARED = "compare.once"  # how much of its disks has ever been compared
 PROVE_BAD = "prove.bad"  # when it last did not boot from its backup
 PROVE_READ = "prove.read"  # when its newest backup was last read whole; a text is the reason why that failed
 PROVE_LONG = "prove.long"  # when the next backup last cut off a long read
 PROOFS = (PROVE, PROVE_BAD, PROVE_READ, PROVE_LONG)
 # Folders of state files. Their records describe a guest's disks, and not its name.
-COMPARISON_RECORDS = tuple(Var.PAST.folder(kind).prefix for kind in (COMPARE, COMPARED))
+COMPARISON_RECORDS = tuple(Var.PAST.folder(kind).prefix for kind in comparisons.KINDS)
 DISK_RECORDS = (*COMPARISON_RECORDS, *(Var.PAST.folder(kind).prefix for kind in PROOFS))
 LAST_BACKUP_RECORDS = tuple(Var.PAST.folder(kind).prefix for kind in (BACKUP, DETAILS, PRUNE_PERIODS))
 DAY, MONTH, WEEK = 86400.0, 30 * 86400.0, 7 * 86400.0
@@ -46,13 +47,6 @@ def task(local: LocalNode, kind: str, vm: Vm, at: tuple[str, ...]) -> Task:
     times = clock.recent_times(at, clock.wall(), DAYS)
     good, failed, since = (last_success(local, f"{kind}{end}", vm.name) for end in ("", ".failed", ".since"))
     return Task(kind, vm.name, times, good, failed, tried.when if tried else 0, since or _known_since(local, vm))
-
-
-def forget_compared(local: LocalNode, name: str, volumes: list[int]) -> None:
-    """An earlier comparison of a volume with the same number does not apply to a new one."""
-    if record := job_history.read(local, COMPARED, name):
-        kept = [part for part in record.text.split() if part.partition(":")[0] not in map(str, volumes)]
-        local.state.write(Var.PAST.folder(COMPARED) / name, str(record._replace(text=" ".join(kept))))
 
 
 def _known_since(local: LocalNode, vm: Vm) -> float:
@@ -88,7 +82,7 @@ def read_interval(local: LocalNode) -> float:
 
 
 def proofs(local: LocalNode, vms: Iterable[Vm]) -> Iterator[tuple[Vm, Task]]:
-    """The jobs that follow the backups: a boot test, and a monthly comparison.
+    """The jobs that follow the backups: a boot test, and a comparison.
 
     A failed run also counts as a turn, or a job that always fails would starve the others.
     """
@@ -112,9 +106,14 @@ def _boot_test(local: LocalNode, vm: Vm, at: tuple[str, ...]) -> Task:
 
 
 def _comparison(local: LocalNode, vm: Vm, at: tuple[str, ...]) -> Task:
-    found = task(local, COMPARE, vm, at)
-    wanted = found.good < clock.wall() - MONTH
-    return found._replace(times=found.times if wanted else (), good=max(found.good, found.failed))
+    """It begins at night. One that is unfinished or late runs at any hour: backups can fill every night."""
+    found, due = task(local, COMPARE, vm, at), comparisons.due_at(local, vm.name)
+    found = found._replace(good=max(found.good, found.failed))
+    if comparisons.progress(local, vm.name):
+        return found._replace(window=DAY, unfinished=True)
+    if clock.wall() > max(due, found.since) + DAY:
+        return found._replace(window=DAY)
+    return found if clock.wall() > due else found._replace(times=())
 
 
 def prunings(local: LocalNode, vms: Sequence[Vm]) -> Iterator[tuple[Vm, Task]]:
@@ -151,16 +150,6 @@ def tasks(local: LocalNode, vms: Iterable[Vm]) -> Iterator[tuple[Vm, Task]]:
     yield from proofs(local, found)
 
 
-def last_success(local: LocalNode, kind: str, name: str) -> int:
-    """Seconds since 1970, or 0."""
-    return _moment(job_history.read(local, kind, name))
-
-
-def _moment(found: job_history.Record | None) -> int:
-    """The time of a record. One from a wrong clock counts as 0."""
-    return found.when if found and job_history.is_plausible(found.when, clock.wall()) else 0
-
-
 def unreadable(local: LocalNode, vm: Vm) -> str:
     """Why kc-prove could not read the guest's newest backup, or ""."""
     found = job_history.read(local, PROVE_READ, vm.name)
@@ -182,9 +171,9 @@ def is_too_long_to_read(local: LocalNode, vm: Vm) -> bool:
 
 
 def find_unproven(local: LocalNode, node: NodeFacts, conf: Vm, vm: VmFacts, lacking: int) -> list[Problem]:
-    """Copies that differ, and a backup that is unreadable or no longer boots. `lacking` is DRBD's out-of-sync count."""
+    """Copies that differ or are not compared, and a bad backup. `lacking` is DRBD's out-of-sync count."""
     here = running_where(node, vm) != "peer"
-    there, out = "" if here else PEER, []
+    there, out = "" if here else PEER, comparisons.find_uncompared(local, node, vm)
     compared = job_history.read(local, COMPARE, vm.name)
     may_differ = lacking > 0 and vm.me.same  # DRBD has marked blocks, and no resync will copy them
     if compared and may_differ:
@@ -194,7 +183,7 @@ def find_unproven(local: LocalNode, node: NodeFacts, conf: Vm, vm: VmFacts, lack
     if is_too_long_to_read(local, conf):
         out.append(problem("unbootable:unread", vm.name, there))
     good, bad = (job_history.read(local, kind, vm.name) for kind in (PROVE, PROVE_BAD))
-    fails_now = policy_of(local.config, conf).store and _moment(bad) > _moment(good)
+    fails_now = policy_of(local.config, conf).store and moment(bad) > moment(good)
     if good and bad and fails_now:
         out.append(problem("unbootable:newest", vm.name, there, reason=bad.text))
     return out
@@ -232,7 +221,7 @@ def find_ended(local: LocalNode, vm: Vm) -> list[Problem]:
 def find_unpruned(local: LocalNode, vm: Vm) -> list[Problem]:
     since = unpruned_since(local, vm.name)
     failed = job_history.read(local, f"{PRUNE}.failed", vm.name) if since else None
-    if not failed or _moment(failed) < since + MAX_UNPRUNED:
+    if not failed or moment(failed) < since + MAX_UNPRUNED:
         return []
     return [problem("backup:unpruned", vm.name, since=clock.format_time(since), reason=failed.text)]
 

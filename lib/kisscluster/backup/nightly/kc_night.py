@@ -7,9 +7,9 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 
 from kisscluster.backup.nightly import job_history
+from kisscluster.backup.nightly.comparisons import COMPARE, changed_expectation
 from kisscluster.backup.nightly.jobs import (
     BACKUP,
-    COMPARE,
     PROVE,
     PROVE_LONG,
     PRUNE,
@@ -17,7 +17,7 @@ from kisscluster.backup.nightly.jobs import (
     on_since,
     tasks,
 )
-from kisscluster.backup.nightly.schedule import Task, due, is_expected, may_work
+from kisscluster.backup.nightly.schedule import UNWANTED, Task, due, is_expected, may_work
 from kisscluster.backup.pair import save
 from kisscluster.backup.pruning import is_backing_up, is_restoring
 from kisscluster.backup.retention import policy_of
@@ -46,7 +46,6 @@ COMMANDS = {
     COMPARE: "kc-compare",
 }
 PAIR_TIMEOUT = 900.0
-UNWANTED = "no"  # in KIND.since: the guest is not expected to run
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -66,6 +65,8 @@ def note_expected(call: Call, local: LocalNode) -> None:
         pair_was_off = not text and task.good < on <= clock.wall()
         if has_changed or pair_was_off:
             new[f"{task.kind}.since/{vm.name}"] = text
+    for _, node, facts in facts_of_all(local, known_vms(local)[0]):
+        new |= changed_expectation(local, node, facts)
     job_history.write_all(call, local, new)
 
 
@@ -157,7 +158,8 @@ def run_task(call: Call, local: LocalNode, task: Task) -> bool:
         why = done.stderr.strip().rpartition("\n")[2] or f"exit status {done.status}"
         why = why.removeprefix(f"{command}: ").removeprefix(f"{task.vm}: ")
         job_history.write_all(call, local, {f"{task.kind}.failed/{vm}": why for vm in concerned(local, task)})
-        call.error(f"{task.vm}: {command}: {why}", journal.WARNING)
+        if not (was_cut_off and task.kind == COMPARE):  # that one continues later
+            call.error(f"{task.vm}: {command}: {why}", journal.WARNING)
     return not done.status
 
 

@@ -11,6 +11,7 @@ MAX_DURATION = 12 * 3600  # seconds that a job may take, unless it has failed
 RETRY_DELAY = 3600  # seconds until a failed job is retried
 MAX_MISSED = 2  # one missed night is not a problem
 SETTLE_TIME = 600  # seconds after the peer's last heartbeat; by then its guests have booted here
+UNWANTED = "no"  # in KIND.since: the guest is not expected to run
 
 
 class Task(NamedTuple):
@@ -29,11 +30,12 @@ class Task(NamedTuple):
     since: float = 0
     rank: int = 0  # the lower rank runs first
     window: float = START_WINDOW
+    unfinished: bool = False  # it continues, even if it has had its turn since its last time
 
     def is_due(self, now: float) -> bool:
         last = self.times[-1] if self.times else 0.0
         waits = any(0 <= now - begun < RETRY_DELAY for begun in (self.failed, self.tried))  # the clock may be set back
-        return self.good < last and now - last < self.window and not waits
+        return (self.unfinished or self.good < last) and now - last < self.window and not waits
 
     def is_overdue(self, now: float) -> bool:
         begin = max(self.good, self.since)

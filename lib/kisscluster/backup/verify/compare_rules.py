@@ -30,6 +30,35 @@ class Portion(NamedTuple):
         return -(-(self.end - self.start) // SECTORS)
 
 
+class Progress(NamedTuple):
+    """How far a comparison has come. It takes the volumes in the order of their numbers."""
+
+    begun: int  # seconds since 1970
+    volume: int = 0
+    sector: int = 0
+    differing: int = 0  # blocks
+
+    @classmethod
+    def parse(cls, text: str) -> "Progress | None":
+        return cls(*map(int, text.split())) if re.fullmatch(r"[0-9]{1,11}( [0-9]+){3}", text) else None
+
+    def __str__(self) -> str:
+        return " ".join(map(str, self))
+
+    def after(self, part: Portion) -> "Progress":
+        volume, sector = max((self.volume, self.sector), (part.volume, part.end))
+        return self._replace(volume=volume, sector=sector)
+
+    def rest(self, parts: Iterable[Portion]) -> list[Portion]:
+        """What is still to be compared of these parts."""
+        start = self.sector // SECTORS * SECTORS
+        return [
+            part._replace(start=max(part.start, start)) if part.volume == self.volume else part
+            for part in sorted(parts)
+            if (part.volume, part.end) > (self.volume, self.sector)
+        ]
+
+
 class LogReport(NamedTuple):
     """The kernel log's report on one portion."""
 

@@ -3,13 +3,12 @@
 import argparse
 import os
 import shlex
-from collections.abc import Callable
+from collections.abc import Iterator
 
-from kisscluster.backup.nightly import job_history
-from kisscluster.backup.nightly.jobs import COMPARE, COMPARED
 from kisscluster.backup.verify import compare_rules
+from kisscluster.backup.verify.compare_record import CompareRecord, note_result
 from kisscluster.backup.verify.compare_rules import LogReport, Portion
-from kisscluster.base import clock, journal
+from kisscluster.base import clock
 from kisscluster.base.cleanup import Undo
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.config import Vm
@@ -34,7 +33,7 @@ RECHECK_DELAY = 60.0  # seconds for a guest to rewrite a page that it changed du
 MAX_INTERRUPTIONS = 10  # portions in a row
 LOCK_TIMEOUT, SSH_TIMEOUT, DRBDADM_TIMEOUT = 5.0, 15.0, 60.0
 SETTING, CLEAN = "s", "c"  # steps for Undo: verify-alg may be set, or is not
-Judge = Callable[[Portion, list[Portion]], list[Portion]]
+PORTION_TIMEOUT = 300.0  # seconds for which a repair waits for a running portion
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -56,8 +55,8 @@ class Comparison:
         self.end = clock.monotonic() + call.timeout
         self.log = kernel.Log()
         self.ready = drbd.has_verify_alg(call.runner, vm.name)
-        self.compared, self.copied = compared_before(local, vm.name), 0
         self.begun = False
+        self.copying = 0.0  # seconds; they count as work of the last portion
 
     def refusal_for_now(self) -> str:
         """Return why the comparison has to wait, or "". Raise Failure if it has to end."""
@@ -148,9 +147,8 @@ class Comparison:
                     raise
             clock.sleep(POLL_INTERVAL)
 
-    def compare_all(self, parts: list[Portion], undo: Undo, judge: Judge | None = None) -> list[Portion]:
-        """Compare portion by portion, with pauses, and return the differences. `judge` filters those of a portion."""
-        found: list[Portion] = []
+    def portions(self, parts: list[Portion], undo: Undo) -> Iterator[tuple[Portion, list[Portion]]]:
+        """Compare portion by portion, with pauses. Yield each with its differences."""
         whole = sum(part.blocks for part in parts)
         size, interruptions = FIRST_PORTION, 0
         pause = (100 - self.call.options.share) / self.call.options.share
@@ -158,73 +156,60 @@ class Comparison:
             while self.refusal_for_now():
                 clock.sleep(WAIT_INTERVAL)
             part = parts[0]._replace(end=min(parts[0].end, parts[0].start + size))
-            begun = clock.monotonic()
-            outcome = self.portion(part, undo)
-            differing = judge(part, outcome.differing) if judge and outcome.whole else outcome.differing
+            with self.call.locked(Lock.VERIFY):
+                begun = clock.monotonic()
+                outcome = self.portion(part, undo)
             took = clock.monotonic() - begun
             interruptions = 0 if outcome.whole else interruptions + 1
             if interruptions > MAX_INTERRUPTIONS:
                 raise Failure(Exit.UNAVAILABLE, f"{self.vm.name}: not compared: DRBD does not finish: see dmesg")
             if outcome.whole:
-                found += differing
+                yield part, outcome.differing
+                took += self.copying
+                self.copying = 0.0
                 rest = parts[0]._replace(start=part.end)
                 parts = [rest, *parts[1:]] if rest.start < rest.end else parts[1:]
                 size = compare_rules.next_size(part.end - part.start, took)
             left = sum(one.blocks for one in parts)
             self.call.draw(f"{self.vm.name}: {100 - left * 100 // max(1, whole)} % compared")
             self.pause(took * pause if parts else 0)
-        return found
 
-    def is_known_to_differ(self) -> bool:
-        found = job_history.read(self.local, COMPARE, self.vm.name)
-        return bool(found and found.text != compare_rules.result(0) and kernel.out_of_sync().get(self.vm.name))
-
-    def make_equal(self, part: Portion, differing: list[Portion]) -> list[Portion]:
+    def make_equal(self) -> None:
         """Copy the differences of a new disk without reporting them: each node has different old data there.
 
         The peer's copy is inconsistent during a resync. Copying portion by portion limits that to about a minute.
         """
         name = self.vm.name
-        while differing and self.refusal_for_now():
+        while self.refusal_for_now():
             clock.sleep(WAIT_INTERVAL)
-        if differing and kernel.out_of_sync().get(name):
+        if kernel.out_of_sync().get(name):
+            begun = clock.monotonic()
             copy_marked(self.call, self.local, self.vm)
             while not is_repaired(name):
                 self.refusal_for_now()
                 clock.sleep(POLL_INTERVAL)
-        self.copied += sum(one.blocks for one in differing)
-        self.compared[part.volume] = part.end
-        self.record_progress()
-        return []
+            self.copying = clock.monotonic() - begun
 
-    def record_progress(self) -> None:
-        text = " ".join(f"{volume}:{end}" for volume, end in sorted(self.compared.items()))
-        job_history.write_here(self.call, self.local, f"{COMPARED}/{self.vm.name}", text)
-
-    def differing(self, undo: Undo) -> int:
-        """Count the differing blocks. Check them twice: a page that changed during a write is soon rewritten."""
-        new, old = compare_rules.new_and_old(disks(self.vm.name), self.compared)
-        if self.is_known_to_differ():  # a resync would also overwrite the difference that is yet to be examined
-            old = old or new  # without a record the difference may be anywhere
-        else:
-            self.compare_all(new, undo, self.make_equal)
-        found = self.compare_all(old, undo)
+    def confirmed(self, found: list[Portion], undo: Undo) -> list[Portion]:
+        """Check differences a second time: a page that changed during a write is soon rewritten."""
         places = compare_rules.again(found)
-        if len(places) < compare_rules.MANY:
-            if places and self.call.options.share < 100:
-                self.pause(RECHECK_DELAY)
-            found = self.compare_all(places, undo)
-        return sum(part.blocks for part in found)
+        if not 0 < len(places) < compare_rules.MANY:
+            return found
+        if self.call.options.share < 100:
+            self.pause(RECHECK_DELAY)
+        return [one for _, differing in self.portions(places, undo) for one in differing]
+
+    def compare_rest(self, record: CompareRecord, undo: Undo) -> None:
+        for part, found in self.portions(record.new, undo):
+            if found:
+                self.make_equal()
+            record.add_new(part, sum(one.blocks for one in found))
+        for part, found in self.portions(record.old, undo):
+            record.add_old(part, sum(one.blocks for one in self.confirmed(found, undo)))
 
 
 def disks(name: str) -> list[Portion]:
     return [Portion(volume, 0, size // 512) for volume, size in kernel.sizes(name).items()]
-
-
-def compared_before(local: LocalNode, name: str) -> dict[int, int]:
-    """Sectors of each volume. A result without this record covers none: disks may have been added since."""
-    found = job_history.read(local, COMPARED, name)
-    return compare_rules.parse_compared(found.text) if found else {}
 
 
 def lock_pair(call: Call, local: LocalNode, name: str) -> None:
@@ -262,20 +247,16 @@ def run(call: Call, local: LocalNode, vm: Vm) -> int:
         lock_pair(call, local, vm.name)
         if not comparison.ready and (on_peer := comparison.unset_on_peer()).status:
             raise Failure(Exit.UNAVAILABLE, f"{vm.name}: not compared: ssh {local.config.peer.name}: {on_peer.message}")
-        blocks = comparison.differing(undo)
+        record = CompareRecord(call, local, vm.name, disks(vm.name))
+        if record.earlier:
+            call.log(f"{vm.name}: continuing the comparison that began {clock.format_time(record.earlier.begun)}")
+        comparison.compare_rest(record, undo)
+        blocks = record.finish()
     call.draw("")
-    comparison.record_progress()
-    copied = f", and {comparison.copied} blocks of new disks copied" if comparison.copied else ""
-    note(call, local, vm, blocks, f"compared{copied}")
     if blocks:
         call.error(f"{vm.name}: its two copies differ: {compare_rules.result(blocks)}")
     call.answer(vm=vm.name, same=not blocks, differing=blocks)
     return Exit.NO if blocks else Exit.OK
-
-
-def note(call: Call, local: LocalNode, vm: Vm, blocks: int, done: str) -> None:
-    job_history.write(call, local, COMPARE, vm.name, compare_rules.result(blocks))
-    journal.log("kc-compare", f"{vm.name}: its copies were {done}: {compare_rules.result(blocks)}", journal.NOTICE)
 
 
 def copy_marked(call: Call, local: LocalNode, vm: Vm) -> None:
@@ -303,7 +284,7 @@ def repair(call: Call, local: LocalNode, vm: Vm) -> int:
             raise Failure(Exit.TIMEOUT, f"{vm.name}: its copies still differ: see kc-status")
         clock.sleep(POLL_INTERVAL)
     if not call.dry:
-        note(call, local, vm, 0, "repaired")
+        note_result(call, local, vm.name, 0, "repaired")
     call.answer(vm=vm.name, same=True, differing=0)
     return Exit.OK
 
@@ -320,7 +301,11 @@ def work(call: Call) -> int:
     _, facts = facts_of(local, vm)
     if not facts.me.running:
         raise not_here(call, local, facts)
-    return repair(call, local, vm) if call.options.mend else run(call, local, vm)
+    if not call.options.mend:
+        return run(call, local, vm)
+    # during a portion the peer has a verify-alg, with which it would refuse the reconnect
+    with call.locked(Lock.VERIFY, min(PORTION_TIMEOUT, call.timeout)):
+        return repair(call, local, vm)
 
 
 main = Command("kc-compare", "Compare the two copies of a guest's disks.", work, arguments, timeout=86400)

@@ -9,12 +9,12 @@ from contextlib import closing, contextmanager, nullcontext, suppress
 from os.path import basename
 
 from kisscluster.backup.nightly import job_history, last_backup
+from kisscluster.backup.nightly.job_history import last_success
 from kisscluster.backup.nightly.jobs import (
     BACKUP,
     PROVE,
     PROVE_BAD,
     PROVE_READ,
-    last_success,
     read_interval,
     unreadable,
 )

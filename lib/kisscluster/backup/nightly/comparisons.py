@@ -1,0 +1,86 @@
+"""The records of a guest's comparisons: where one continues, when the next is due, and when it is overdue."""
+
+from kisscluster.backup.nightly import job_history
+from kisscluster.backup.nightly.job_history import Record, last_success
+from kisscluster.backup.nightly.schedule import UNWANTED, is_expected
+from kisscluster.backup.verify.compare_rules import Progress
+from kisscluster.base import clock
+from kisscluster.base.node_names import PEER
+from kisscluster.base.problem import Problem, problem
+from kisscluster.base.state_names import Var
+from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
+from kisscluster.cluster.decide.safety_rules import running_where
+from kisscluster.cluster.observe.state_files import LocalNode
+
+COMPARE = "compare"  # the last result: of a whole comparison, of a part that differs, or of a repair
+COMPARED = "compare.once"  # how much of its disks has ever been compared
+PLACE = "compare.place"  # the Progress of an unfinished comparison, or FINISHED
+WHOLE = "compare.whole"  # when a comparison last reached the end; the text is when that one began
+SINCE = "compare.since"  # since when comparisons are expected, unless the text is UNWANTED
+KINDS = (COMPARE, COMPARED, PLACE, WHOLE, SINCE)
+FINISHED = "finished"  # a removed record would come back from the peer
+DAY = 86400
+MONTH = 31 * DAY
+INTERVAL = 21 * DAY  # between two beginnings; the rest of the month is for waiting, as 2 TB take up to a week
+REST = 7 * DAY  # after an end, so that a huge guest cannot keep the peer's guests waiting for ever
+
+
+def progress(local: LocalNode, name: str) -> Progress | None:
+    found = job_history.read(local, PLACE, name)
+    return Progress.parse(found.text) if found else None
+
+
+def due_at(local: LocalNode, name: str) -> int:
+    """When the next comparison should begin."""
+    whole = job_history.read(local, WHOLE, name)
+    if whole is None:  # up to 0.4 there was only the result
+        return last_success(local, COMPARE, name) + INTERVAL
+    ended = job_history.moment(whole)
+    begun = min(ended, int(whole.text)) if whole.text.isdecimal() else 0
+    return max(begun + INTERVAL, ended + REST)
+
+
+def last_end(local: LocalNode, name: str) -> int:
+    """A peer with 0.4 records only the result. During a comparison, that covers only a part."""
+    result = 0 if progress(local, name) else last_success(local, COMPARE, name)
+    return max(result, last_success(local, WHOLE, name))
+
+
+def changed_expectation(local: LocalNode, node: NodeFacts, vm: VmFacts) -> dict[str, str]:
+    """The record SINCE, if it has to be written.
+
+    The month restarts only once between two comparisons, or a guest that is off every night would never be overdue.
+    """
+    text = "" if is_expected(vm) and not node.missing else UNWANTED
+    old = job_history.read(local, SINCE, vm.name)
+    if old and job_history.moment(old):
+        has_restarted = old.text != UNWANTED and old.when > last_end(local, vm.name)
+        if old.text == text or has_restarted:
+            return {}
+    return {f"{SINCE}/{vm.name}": text}
+
+
+def find_uncompared(local: LocalNode, node: NodeFacts, vm: VmFacts) -> list[Problem]:
+    at, since = running_where(node, vm), job_history.read(local, SINCE, vm.name)
+    if at == "nowhere" or node.missing or since is None or since.text == UNWANTED:
+        return []
+    begin = max(since.when, last_end(local, vm.name))
+    if clock.wall() - begin <= MONTH:
+        return []
+    failed = job_history.read(local, f"{COMPARE}.failed", vm.name)
+    if failed and failed.when > begin:
+        why = f"the last try ended: {failed.text.removeprefix('not compared: ')}"
+    else:
+        why = "the comparison is unfinished" if progress(local, vm.name) else "no comparison was started"
+    return [problem("uncompared:overdue", vm.name, PEER if at == "peer" else "", reason=why)]
+
+
+def forget_compared(local: LocalNode, name: str, volumes: list[int]) -> None:
+    """An earlier comparison of a volume with the same number does not apply to a new one."""
+    if record := job_history.read(local, COMPARED, name):
+        kept = [part for part in record.text.split() if part.partition(":")[0] not in map(str, volumes)]
+        local.state.write(Var.PAST.folder(COMPARED) / name, str(record._replace(text=" ".join(kept))))
+    if 0 in volumes:  # a new guest, perhaps with a retired one's name
+        for kind, text in ((PLACE, FINISHED), (SINCE, UNWANTED)):
+            if job_history.read(local, kind, name):
+                local.state.write(Var.PAST.folder(kind) / name, str(Record(int(clock.wall()), text)))

@@ -100,7 +100,8 @@ class Actor:
         return step.words
 
     def _create(self, step: steps.CreateDisk) -> None:
-        if not disks.create(self.call, step.path, step.size, step.begun, self.begun + zeroing.TIMEOUT):
+        is_zeroed = disks.create(self.call, step.path, step.size, step.begun, self.begun + zeroing.TIMEOUT)
+        if not is_zeroed and not step.resynced:
             self._announce_old_data(step, step.path)
         self.created.add(step.path)
 

@@ -8,8 +8,8 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import environment
 from kisscluster.base.state import system_path
 from kisscluster.cluster.observe import kernel
+from kisscluster.configure import zeroing
 from kisscluster.configure.decide.facts import NEW_TAG, OWN_TAG, Disk, Node, pool_of
-from kisscluster.configure.zeroing import zero_if_cheap
 
 CLEARED = 16 << 20  # bytes; covers all of a firmware or TPM volume, which must look unused
 LISTING = ("--noheadings", "--nosuffix", "--units=b", "--separator=|", "-o")
@@ -75,11 +75,16 @@ def _clear_end(path: str, start: int) -> None:
 
 
 def _clear(call: Call, path: str, start: int, deadline: float) -> bool:
-    """Return whether everything from `start` on is zeroed."""
+    """Return whether everything from `start` on is zeroed.
+
+    The end comes first: the rest can take minutes, and at a reconnect a running DRBD moves its meta-data there.
+    """
     end = _length(path)
-    reached = zero_if_cheap(call, path, start, end, deadline)
+    last = max(start, end - zeroing.PIECE)
     _clear_end(path, start)
-    return reached >= end - CLEARED
+    if zeroing.zero_if_cheap(call, path, last, end, deadline) < end - CLEARED:
+        return False
+    return zeroing.zero_if_cheap(call, path, start, last, deadline) == last
 
 
 def create(call: Call, path: str, size: int, begun: bool, deadline: float) -> bool:

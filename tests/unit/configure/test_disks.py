@@ -22,3 +22,11 @@ def test_space_that_keeps_old_data_is_announced_for_each_node_unless_it_is_thin(
     pair.node1.thin.add("/dev/vg0/a")
     pair.define("a", disks=["35M", "1M"])
     assert pair.apply()[:-1] == [f"a: node2 cannot zero the new space of /dev/vg0/a {effect}"]
+
+
+def test_replaced_disk_is_not_announced_because_the_resync_overwrites_its_old_data(pair: Pair) -> None:
+    pair.define("a", disks=["17M"])
+    pair.apply()
+    pair.node1.lose("/dev/vg0/a")
+    pair.node1.diskless.add("a")
+    assert pair.apply() == ["a: new copy on node1, DRBD fills it"]

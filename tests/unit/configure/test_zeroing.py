@@ -73,3 +73,23 @@ def test_zeroing_of_2_tb_gives_up_within_minutes_and_returns_how_far_it_came(
     monkeypatch.setattr(CALL.runner, "do", fallocate)
     reached = zeroing.zero_if_cheap(CALL, "/dev/vg0/web1", 0, 2 * 10**12, zeroing.TIMEOUT)
     assert reached == pytest.approx(zeroed, rel=0.05) and sum(seconds) < 11 * 60
+
+
+@pytest.mark.parametrize("volume", ["tmpfs"], indirect=True)
+def test_metadata_that_drbd_moves_to_the_new_end_during_a_long_zeroing_survive(
+        volume: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    run, lengths, moves = CALL.runner.do, iter([8 * MIB]), iter([b"DRBD"])
+
+    def reconnect_after_first_piece(*argv: str, timeout: float) -> Any:
+        done = run(*argv, timeout=timeout)
+        with volume.open("r+b") as stream:
+            stream.seek(SIZE - 4)
+            stream.write(next(moves, b""))
+        return done
+
+    monkeypatch.setattr(zeroing, "PIECE", 20 * MIB)
+    monkeypatch.setattr(disks, "_length", lambda _: next(lengths, SIZE))
+    monkeypatch.setattr(CALL.runner, "do", reconnect_after_first_piece)
+    assert disks.enlarge(CALL, "/dev/vg0/web1", SIZE, inf)
+    new_space = volume.read_bytes()[8 * MIB:]
+    assert (new_space[-4:], new_space.count(0)) == (b"DRBD", len(new_space) - 4)

@@ -84,7 +84,9 @@ def attach(guest: Guest, node: Node) -> Iterator[Step]:
     wanted = [(one, node.disks.get(one.path), with_metadata(guest.sizes[one.number])) for one in guest.volumes]
     for volume, disk, size in wanted:
         if not disk or NEW_TAG in disk.tags:
-            yield steps.CreateDisk(volume.path, size, begun=bool(disk))
+            has_data = not all(guest.is_empty(one, volume) for one in guest.nodes)
+            resynced = has_data and _size_in_use(guest, volume) >= guest.sizes[volume.number]
+            yield steps.CreateDisk(volume.path, size, begun=bool(disk), resynced=resynced)
     text = "" if guest.keeps_resource(node) else guest.resource_text(node)
     if found and found.text == text:
         text = ""

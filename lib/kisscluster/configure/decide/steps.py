@@ -57,6 +57,7 @@ class CreateDisk(Step):
     path: str
     size: int
     begun: bool = False
+    resynced: bool = False  # DRBD will overwrite all of it with the other copy
 
 
 @dataclass

@@ -179,7 +179,7 @@ def interrupt_at(pair: Comparison, start: int, volume: int = 0) -> None:
     answers = {file: file.read_text() for file in (pair.node.base / "answers").iterdir()}
     for file, script in answers.items():
         file.write_text(f'test "$2 $5" != "--start={start}s web1/{volume}" || exit 11\n{script}')
-    assert pair.compare()[0] == 69
+    assert pair.compare("--nightly")[0] == 69
     for file, script in answers.items():
         file.write_text(script)
     pair.node.called()
@@ -187,7 +187,7 @@ def interrupt_at(pair: Comparison, start: int, volume: int = 0) -> None:
 
 def starts(pair: Comparison) -> list[str]:
     """Run a comparison that finds no difference, and return where its portions began."""
-    assert pair.compare()[:2] == (0, "vm=web1 same=yes differing=0\n")
+    assert pair.compare("--nightly")[:2] == (0, "vm=web1 same=yes differing=0\n")
     calls = [line.split() for line in pair.node.called() if " verify " in line]
     return [f"{words[5].removeprefix('web1/')}:{words[2].removeprefix('--start=')}" for words in calls]
 
@@ -228,8 +228,29 @@ def test_difference_is_an_alarm_before_the_end_and_counts_in_the_continued_compa
     add_difference(pair)
     interrupt_at(pair, 131072)
     assert "3 blocks of 4 KiB differ" in pair.node.call("kc-status").stdout
-    code, answer, err = pair.compare()
+    code, answer, err = pair.compare("--nightly")
     assert (code, answer) == (1, "vm=web1 same=no differing=3\n") and "continuing the comparison" in err
+
+
+def test_typed_comparison_finds_damage_in_the_part_that_an_interrupted_one_has_passed(pair: Comparison) -> None:
+    interrupt_at(pair, 131072)
+    add_difference(pair)
+    assert pair.compare()[:2] == (1, "vm=web1 same=no differing=3\n")
+
+
+def test_continued_comparison_keeps_a_difference_that_a_peer_with_0_4_has_found_meanwhile(pair: Comparison) -> None:
+    add_difference(pair)
+    pair.node.drbd("web1", PRIMARY, oos=12)
+    pair.node.facts({"../lib/past/compare.place/web1": "1797000100 1797000000 0 131072 0",
+                     "../lib/past/compare/web1": "1797090000 3 blocks of 4 KiB differ"})
+    assert pair.compare("--nightly")[:2] == (1, "vm=web1 same=no differing=3\n")
+
+
+def test_copies_are_not_called_equal_before_new_space_that_waited_for_a_repair_is_compared(pair: Comparison) -> None:
+    pair.set_compared("0:131072")
+    pair.node.drbd("web1", PRIMARY, oos=12)
+    pair.node.facts({"../lib/past/compare/web1": "1797000000 3 blocks of 4 KiB differ"})
+    assert starts(pair) == ["0:0s", "0:131072s"]
 
 
 def test_repair_between_two_runs_keeps_the_place_and_clears_the_count(pair: Comparison) -> None:

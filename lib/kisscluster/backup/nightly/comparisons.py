@@ -41,9 +41,9 @@ def due_at(local: LocalNode, name: str) -> int:
 
 
 def last_end(local: LocalNode, name: str) -> int:
-    """A peer with 0.4 records only the result. During a comparison, that covers only a part."""
+    """A peer with 0.4 records only the result. That may also come from a repair, or cover only a part."""
     result = 0 if progress(local, name) else last_success(local, COMPARE, name)
-    return max(result, last_success(local, WHOLE, name))
+    return last_success(local, WHOLE, name) or result
 
 
 def changed_expectation(local: LocalNode, node: NodeFacts, vm: VmFacts) -> dict[str, str]:

@@ -43,7 +43,7 @@ COMMANDS = {
     BACKUP: "kc-backup --nightly",
     PRUNE: "kc-backup --prune --nightly",
     PROVE: "kc-prove",
-    COMPARE: "kc-compare",
+    COMPARE: "kc-compare --nightly",
 }
 PAIR_TIMEOUT = 900.0
 

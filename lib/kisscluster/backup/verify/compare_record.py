@@ -1,6 +1,6 @@
 """What a running comparison stores after each portion, so that either node can continue it."""
 
-from kisscluster.backup.nightly import comparisons, job_history
+from kisscluster.backup.nightly import job_history
 from kisscluster.backup.nightly.comparisons import COMPARE, COMPARED, FINISHED, PLACE, WHOLE
 from kisscluster.backup.verify import compare_rules
 from kisscluster.backup.verify.compare_rules import EQUAL, Portion, Progress
@@ -25,15 +25,25 @@ class CompareRecord:
         # a result without this record covers nothing: disks may have been added since
         once = job_history.read(local, COMPARED, name)
         self.compared = compare_rules.parse_compared(once.text) if once else {}
-        self.earlier = comparisons.progress(local, name)
+        self.earlier = self._to_continue()
+        self.postponed: list[Portion] = []  # new space, for when no difference is left
         self.progress = self.earlier or Progress(int(clock.wall()))
         new, old = compare_rules.new_and_old(sorted(disks), self.compared)
         if self.result and self.result.text != EQUAL and kernel.out_of_sync().get(name):
             # Copying new space would also overwrite that difference. Without a record it may be anywhere.
-            new, old = [], old or new
+            new, old, self.postponed = ([], old, new) if old else ([], new, [])
         else:  # any resync has repaired what was found
             self.progress = self.progress._replace(differing=0)
         self.new, self.old = new, self.progress.rest(old)
+
+    def _to_continue(self) -> Progress | None:
+        """A typed command answers for the copies as they are now, so it begins anew."""
+        place = job_history.read(self.local, PLACE, self.name)
+        if not place or not self.call.options.nightly:
+            return None
+        if self.result and self.result.text != EQUAL and self.result.when > place.when:
+            return None  # the place does not count that difference: a peer with 0.4 may have found it
+        return Progress.parse(place.text)
 
     def add_new(self, part: Portion, copied: int) -> None:
         self.copied += copied

@@ -18,7 +18,7 @@ from kisscluster.base.signals import fail_by_signals
 from kisscluster.base.state_names import Lock, Run
 from kisscluster.cluster.act import drbd
 from kisscluster.cluster.commands import markers
-from kisscluster.cluster.commands.arguments import load_node, named_vm, not_here, vm_argument
+from kisscluster.cluster.commands.arguments import load_node, named_vm, not_here, unit_option, vm_argument
 from kisscluster.cluster.commands.markers import clear_ahead
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of
@@ -41,6 +41,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     share = f"share of the time spent comparing (default {DEFAULT_SHARE})"
     parser.add_argument("--share", type=_percent, default=DEFAULT_SHARE, metavar="PERCENT", help=share)
     parser.add_argument("--mend", action="store_true", help="repair differing blocks from the primary copy")
+    unit_option(parser, "--nightly")
 
 
 def _percent(text: str) -> int:
@@ -199,13 +200,18 @@ class Comparison:
             self.pause(RECHECK_DELAY)
         return [one for _, differing in self.portions(places, undo) for one in differing]
 
-    def compare_rest(self, record: CompareRecord, undo: Undo) -> None:
-        for part, found in self.portions(record.new, undo):
+    def compare_new(self, parts: list[Portion], record: CompareRecord, undo: Undo) -> None:
+        for part, found in self.portions(parts, undo):
             if found:
                 self.make_equal()
             record.add_new(part, sum(one.blocks for one in found))
+
+    def compare_rest(self, record: CompareRecord, undo: Undo) -> None:
+        self.compare_new(record.new, record, undo)
         for part, found in self.portions(record.old, undo):
             record.add_old(part, sum(one.blocks for one in self.confirmed(found, undo)))
+        if not record.progress.differing:
+            self.compare_new(record.postponed, record, undo)
 
 
 def disks(name: str) -> list[Portion]:

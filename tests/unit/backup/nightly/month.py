@@ -58,7 +58,7 @@ class Month:
         patch.setattr(kernel, "sizes", lambda name: {0: self.sizes[name] * 512})
         patch.setattr(kernel, "out_of_sync", lambda: {"web1": len(self.marked)})
         patch.setattr(kc_night, "load_node", lambda _: self.local)
-        patch.setattr(kc_night, "run_preemptible", lambda _call, _local, task, _line: self._run(task))
+        patch.setattr(kc_night, "run_preemptible", lambda _call, _local, task, line: self._run(task, line))
         patch.setattr(kc_compare.Comparison, "portion", lambda one, part, _: self._verify(one.vm.name, part))
         patch.setattr(kc_compare.Comparison, "unset_on_peer", lambda _: Completed(0, "", ""))
         patch.setattr("os.fsync", lambda _: None)
@@ -66,8 +66,9 @@ class Month:
                             (kc_compare, "fail_by_signals"), (kc_compare.Comparison, "refusal_for_now")):
             patch.setattr(owner, name, lambda *_: "")
 
-    def _run(self, task: Task) -> Completed:
+    def _run(self, task: Task, line: list[str]) -> Completed:
         self.task = task
+        self.call.options.nightly = "--nightly" in line
         if task.kind == "backup":
             self.now += self.backup_time
             job_history.write(self.call, self.local, "backup", task.vm, f"/srv/backup/{task.vm}")

@@ -55,7 +55,9 @@ def test_running_guest_without_a_whole_comparison_for_a_month_is_a_warning(night
     night.record("compare", "web1", DAY, "the same")  # a repair of the first part
     found = warnings(night)
     assert list(found) == ["web1", "web2"] and "ssh node2: refused" in found["web1"]
-    night.record("compare", "web2", DAY, "the same")  # all that a peer with 0.4 records
+    night.record("compare", "web2", DAY, "the same")
+    assert list(warnings(night)) == ["web1", "web2"], "a repair is no comparison"
+    (night.node.lib / "past/compare.whole/web2").unlink()  # a peer with 0.4 records only the result
     assert list(warnings(night)) == ["web1"]
 
 

@@ -114,8 +114,8 @@ def missing(module: AnsibleModule, file: str) -> str:
 
     if not (name := ConfigObj(file, interpolation=False).get("missing")):
         return ""
-    _, output, why = module.run_command(["kc-status", "--json", "--config", file])
-    if not output:
+    status, output, why = module.run_command(["kc-status", "--json", "--config", file])
+    if status > 1 or not output:
         module.fail_json(f"kc-status: {why.strip()}")
     return str(name) if json.loads(output).get("peer_missing") else ""
 

@@ -43,7 +43,7 @@ CASES = [
     Case("kc-compare", "", [s.comparable], out="equal\n"),
     Case("kc-compare", "", [s.away], 2, "not compared\n"),
     Case("kc-configure", "sed", [s.definitions], after="grep -q 4096 peer/etc/definitions/vm/web1.yml"),
-    Case("kc-configure", "sed", [s.definitions, s.refused], 1, after="grep -q 128 etc/definitions/vm/web1.yml"),
+    Case("kc-configure", "sed", [s.definitions, s.refused], 1, after="grep -q 4096 etc/definitions/vm/web1.yml"),
     Case("kc-configure", "HEAD", [s.definitions], after="grep -q 64 peer/etc/definitions/vm/web1.yml"),
     Case("kc-console", "ssh", calls="ssh -t node1 kc-console web1"),
     Case("kc-console", "sleep", [s.console, s.patient_sleep], after="grep -q login: console.log"),

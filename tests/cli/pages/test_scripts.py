@@ -24,6 +24,14 @@ def test_update_guest_keeps_a_good_update_and_rolls_a_failed_one_back(shell: She
     assert shell.running() == ["web1"] and not (shell.node.lib / "snapshot/web1").exists()
 
 
+@needs_root
+def test_update_guest_rolls_nothing_back_if_ssh_itself_fails(shell: Shell) -> None:
+    shell.start_qemu()
+    shell.node.answer("ssh", "web1", "exit 255")
+    done = shell.run(UPDATE, "web1", "true")
+    assert done.status == 1 and "stop" not in done.calls and (shell.node.lib / "snapshot/web1").exists()
+
+
 def test_update_guest_updates_nothing_without_a_snapshot(shell: Shell) -> None:
     done = shell.run(UPDATE, "web2", "true")
     assert done.status == 1 and "node2" in done.err and "ssh" not in done.calls

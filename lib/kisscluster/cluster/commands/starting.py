@@ -83,8 +83,8 @@ def start_guest(call: Call, local: LocalNode, vm: Vm) -> int:
     if node.alive and is_for_peer and not facts.me.running:
         call.explain(f"{vm.name}: it {'runs' if facts.peer.running else 'belongs'} on the peer")
         return wait_for_peer_start(call, local, vm)
-    if not (facts.unfinished or may_promote(node, facts)):
-        call.explain(f"{vm.name}: it cannot start now: {verdict(node, facts).reason}")
+    if call.dry and not (facts.unfinished or may_promote(node, facts)):
+        call.error(f"{vm.name}: it cannot start now: {verdict(node, facts).reason}")
     name = unit("vm", vm.name)
     ended = wait_for(call.runner, "start", name)
     if ended.status == 0 and (call.dry or came_up(call, vm.name)):

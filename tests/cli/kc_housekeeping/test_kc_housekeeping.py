@@ -10,7 +10,7 @@ from tests.cli.node import FakeNode
 @pytest.mark.parametrize("command", ["kc-quorum", "kc-failover"])
 def test_commands_of_the_chain_do_no_housekeeping(node: FakeNode, command: str) -> None:
     node.facts({"local/halted/web2": "paused"})
-    assert node.call(command).returncode == 0
+    assert [node.call(command).returncode for _ in range(3)] == [0, 0, 0]  # also when nothing is new
     assert (node.run / "local/halted/web2").exists()
     assert (node.run / "decision").exists() == (command == "kc-quorum")
 

@@ -1,5 +1,7 @@
 """kc-maintenance sets and clears the flag that suspends automatic actions."""
 
+import subprocess
+
 import pytest
 
 from tests.cli.node import DEAD, FakeNode, until
@@ -60,3 +62,10 @@ def test_repeated_maintenance_off_retries_no_failed_migration(node: FakeNode) ->
     node.facts({"local/missed/web1": "home: QEMU failed"})
     assert node.call("kc-maintenance", "off").returncode == 0
     assert (node.run / "local/missed/web1").exists()
+
+
+def test_maintenance_wait_does_not_blame_the_peer_for_this_nodes_stopped_heartbeat(node: FakeNode) -> None:
+    (node.run / "alive").unlink()
+    argv = node.argv("kc-maintenance", "--wait", "--timeout", "0.2", "on")
+    done = subprocess.run(argv, env=node.environment(), capture_output=True, text=True, check=False)
+    assert done.returncode == 124 and "kc-heartbeat is not running" in done.stderr

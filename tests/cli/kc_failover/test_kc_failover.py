@@ -206,7 +206,7 @@ def test_dry_run_of_failover_reports_a_stale_heartbeat(node: FakeNode) -> None:
     (node.run / "alive").unlink()
     argv = node.argv("kc-failover", "-n")
     done = subprocess.run(argv, env=node.environment(), capture_output=True, text=True, check=False)
-    assert (done.returncode, done.stdout) == (75, "") and "kc-heartbeat" in done.stderr
+    assert (done.returncode, done.stdout) == (75, "") and "kc-heartbeat" in done.stderr.splitlines()[-1]
 
 
 def test_dry_run_of_failover_prints_the_same_commands_with_and_without_the_leave_option(node: FakeNode) -> None:

@@ -39,7 +39,7 @@ class NamedNode(FakeNode):
         theirs = State(str(peer.run))
         shutil.rmtree(self.run / "peer/local")
         self.facts({"peer/local/lan": "steady"})
-        for folder in ("drbd", "local", *(f"local/{name}" for name in FOLDERS)):
+        for folder in ("drbd", "local", *FOLDERS):
             names = [f"{folder}/{name}" for name in theirs.names(folder) if (peer.run / folder / name).is_file()]
             self.facts({f"peer/{name}": theirs.read(name) for name in names})
 

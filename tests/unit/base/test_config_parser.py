@@ -31,7 +31,8 @@ def test_all_wrong_values_of_a_configuration_are_reported_at_once(tmp_path: Path
         load_text(tmp_path, text.replace("10.0.0.2", "x").replace("192.0.2.12", "10.0.0.1"))
     lines = error_text(raised).split("\n")
     assert [line.partition(", key ")[2].partition(",")[0] for line in lines] == [
-        "cluster", "storage", "node", "production", "deadtime"], lines
+        "cluster", "storage", "", "production", "deadtime"], lines
+    assert "section nodes has the node 'node_2'" in lines[2]
 
 
 def test_all_syntax_errors_of_a_configuration_are_reported_at_once(tmp_path: Path) -> None:

@@ -249,7 +249,7 @@ def run_once(call: Call) -> int:
         record_starts(call, local, actions, guests, {fact.name for fact in facts if fact.me.running})
         fill_missing_cache(call, local)
     call.answer(decision=decision.kind, actions=summary)
-    if not actions and not any(queue.values()):
+    if not (actions or any(queue.values()) or exit_status(decision)):
         call.explain("nothing to do")
     if failed := [end for end in ended if end.status]:
         call.error(f"systemctl: {failed[0].message}")

@@ -25,7 +25,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 def still_pending(local: LocalNode, name: FlagName, on: bool) -> str:
     """What --wait still waits for: guests on a node in standby, or the peer's copy of the maintenance flag."""
     if name == Flags.MAINTENANCE:
-        return "" if is_confirmed(local, name, on) else "the peer has not confirmed it"
+        return "" if is_confirmed(local, name, on) else state_files.stale(local) or "the peer has not confirmed it"
     here = {vm for kind in (Run.RUNNING, Run.OUTGOING, Run.INCOMING) for vm in local.run.names(kind)}
     return f"still here: {', '.join(sorted(here))}; see kc-status" if on and here else ""
 

@@ -204,7 +204,8 @@ def test_an_upgrade_keeps_an_edited_configuration_without_asking(commit: str, de
         machine.close()
 
 
-@pytest.mark.parametrize(("version", "is_accepted"), [("0.3", True), ("0.4", False)])
+@pytest.mark.parametrize(("version", "is_accepted"), [
+    ("0.3", True), pytest.param("0.4", False, marks=pytest.mark.hours)])
 def test_only_an_upgrade_from_before_0_4_accepts_an_overcommit(
         deb: Path, tmp_path: Path, version: str, is_accepted: bool) -> None:
     machine = Machine(root("trixie", deb), deb, package.newer(tmp_path, version))
@@ -275,6 +276,7 @@ def test_package_removal_is_refused_while_a_guests_disk_is_primary(machine: Mach
     machine.run(f"sed -i s,Primary/Secondary,Secondary/Primary, /tmp/drbd; {REMOVE}")
 
 
+@pytest.mark.hours
 def test_package_removal_is_not_blocked_by_drbd_resources_that_are_not_ours(machine: Machine) -> None:
     machine.run("dpkg -i /tmp/new.deb")
     disk(machine, "backup")

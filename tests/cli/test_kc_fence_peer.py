@@ -8,6 +8,7 @@ import pytest
 from kisscluster.monitoring.doctor.judge_setup import ENDS
 from tests.cli.drbd_states import DISCONNECTED, FROZEN, PRIMARY
 from tests.cli.node import DEAD, DRBDADM_WRAPPER, HEALTHY, ISOLATED, FakeNode, put, until
+from tests.lab import drbd_common, setup
 
 REBOOT = r"notify-pri-on-incon-degr.sh\;\ echo\ b\ \>\ /proc/sysrq-trigger\ \;\ reboot\ -f"
 DRBDADM = """\
@@ -109,6 +110,17 @@ def test_drbd_handler_that_would_reboot_or_halt_the_node_is_not_run(
     environment = {"KC_ROOT": str(tmp_path), "PATH": "/usr/bin:/bin", "HANDLER": line, "PLAIN": plain}
     done = subprocess.run([DRBDADM_WRAPPER, handler, "web1/0"], env=environment, check=False)
     assert (done.returncode, (tmp_path / "ran").exists()) == (status, status == 5)
+
+
+def test_wrapper_keeps_only_the_secret_of_a_broken_common_file(tmp_path: Path) -> None:
+    """The stub of drbdadm prints the configuration that it accepts."""
+    put(tmp_path / "sbin/drbdadm", '#!/bin/sh\ntest "$1" = -c && grep -zv oops')
+    (tmp_path / "sbin/drbdadm").chmod(0o755)
+    put(tmp_path / "etc/drbd.d/web1.res", setup.drbd_resource("web1", "/dev/vg0/web1"))
+    put(tmp_path / "etc/drbd.d/global_common.conf", drbd_common.with_secret("sesame") + "oops")
+    environment = {"KC_ROOT": str(tmp_path), "PATH": "/usr/bin:/bin"}
+    words = subprocess.check_output([DRBDADM_WRAPPER, "connect", "web1"], env=environment, text=True).split()
+    assert 'common { net { cram-hmac-alg sha256; shared-secret "sesame"; } }' in " ".join(words)
 
 
 def test_fence_handler_exits_with_1_and_keeps_a_new_disk_marked_as_newer_while_a_single_node_sets_it_up(

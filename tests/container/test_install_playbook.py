@@ -11,9 +11,10 @@ from pathlib import Path
 
 import pytest
 
+from kisscluster.cluster.decide.drbd_config import options
 from tests.container.definitions import DEFAULTS, DEFINITIONS, configure
 from tests.container.preparation import NOT_IN_CONTAINERS
-from tests.lab import container_root
+from tests.lab import container_root, drbd_common
 from tests.lab.container import ContainerPair
 from tests.lab.control_machine import DEBIAN_13, ControlMachine, changed, recap
 from tests.lab.pair import NODES, PRODUCTION, STORAGE, Pair
@@ -74,7 +75,15 @@ def test_install_playbook_sets_up_two_bare_machines_with_one_secret_and_ssh_betw
         assert "\nfence_timeout = 30\n" in conf and "\nhardware = 9\n" in conf
     secrets = {pair.read(node, "/etc/kisscluster/secret") for node in NODES}
     assert len(secrets) == 1 and secrets.pop().strip() not in output
+    assert drbd_secret(bare) not in output
     assert_ssh_between_nodes(bare)
+
+
+def drbd_secret(control: ControlMachine) -> str:
+    """Both nodes must have it, in a private file."""
+    read = f"test $(stat -c %a {drbd_common.PATH}) = 600 && cat {drbd_common.PATH}"
+    (secret,) = {options(control.pair.run(node, read).stdout)["common net shared-secret"] for node in NODES}
+    return secret
 
 
 def test_ssh_copy_id_works_on_an_installed_node(control: ControlMachine) -> None:
@@ -97,13 +106,13 @@ def assert_ssh_between_nodes(control: ControlMachine) -> None:
 def test_replacement_machine_gets_the_secret_and_settings_of_its_peer(control: ControlMachine) -> None:
     pair = control.pair
     assert isinstance(pair, ContainerPair)
-    secret = pair.read("node1", "/etc/kisscluster/secret")
+    secret, of_drbd = pair.read("node1", "/etc/kisscluster/secret"), drbd_secret(control)
     pair.run("node1", f"sed -i '1i backup = nas:/srv/backup\\nbackup_at = 03:00, 14:00' {CONFIG}")
     pair.nodes["node2"].renew()
     pair.power_on("node2")
     control.authorise_key("node2")
     control.play(program=DEBIAN_13)
-    assert pair.read("node2", "/etc/kisscluster/secret") == secret
+    assert pair.read("node2", "/etc/kisscluster/secret") == secret and drbd_secret(control) == of_drbd
     for node in NODES:
         assert '\nbackup   = "nas:/srv/backup"\nbackup_at = 03:00, 14:00\n' in pair.read(node, CONFIG)
     assert_ssh_between_nodes(control)

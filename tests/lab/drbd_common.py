@@ -15,5 +15,9 @@ def installed(cable: int = 125, **variables: object) -> str:
     return str(environment.from_string(TEMPLATE.read_text()).render(kisscluster_cable=cable, **variables))
 
 
+def with_secret(secret: str) -> str:
+    return installed(kisscluster_authentication=["cram-hmac-alg sha256;", f'shared-secret "{secret}";'])
+
+
 def of_version_0_3(cable: int = 125) -> str:
     return re.sub(r"(?m)^ *(al-extents|max-buffers) \d+;\n", "", installed(cable))

@@ -73,6 +73,7 @@ def disk_options(document: str) -> list[str]:
     source = re.sub(r"(c-max-rate|c-min-rate|c-fill-target|al-extents|max-buffers) .*?;", "", source)
     if document == COMMON:  # holds for thin volumes, too, which must not have it
         source = source.replace("on-io-error detach;", f"on-io-error detach; {OF_ITS_DISK}")
+        source = source.replace("{ line }", "")  # the secret
     found = re.search(r"protocol C;(.*?)(?:volume [0{]|^}$)", source, re.S | re.M)
     assert found
     return found[1].split()

@@ -103,6 +103,7 @@ def write(module: AnsibleModule, file: Path, text: str) -> None:
     """One error in this file would stop every call of drbdadm, so drbdadm reads the new text first."""
     draft = file.with_name(f".{file.name}.new")
     module.add_cleanup_file(str(draft))
+    draft.touch(0o600)  # the file may hold DRBD's secret; atomic_move restores its mode
     with draft.open("wb") as stream:
         stream.write(text.encode("latin-1"))
         stream.flush()

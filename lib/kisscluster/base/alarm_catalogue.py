@@ -132,6 +132,9 @@ ALARMS = {
     "config:differs": Row(WARNING, reasons.CONFIG_DIFFERS + "{files}", "{commands}", "{advice}"),
     "resources:differ": Row(WARNING, "the nodes' files in /etc/drbd.d differ: a guest may stay down after the next "
         "boot{files}", "{commands}", "{advice}"),
+    "resources:secret": Row(WARNING, "the nodes have different secrets for DRBD, or only one has a secret: no disk can "
+        "connect again", "editor /etc/drbd.d/global_common.conf",
+        "give both the same cram-hmac-alg and shared-secret, then type kc-adjust for each guest"),
     "sectors:differ": Row(CRITICAL, "the disks of {guests} have sectors of {mine} bytes on this node, and of {theirs} "
         "on the peer: the two copies can differ unnoticed", "lsblk --output NAME,LOG-SEC",
         "give both nodes the same sector size: see /usr/share/doc/kisscluster/trouble.md"),
@@ -233,6 +236,9 @@ ALARMS = {
     "firewall:firewalld": Row(WARNING, FIREWALL,
         "firewall-cmd --permanent --zone=trusted --add-source={what} && firewall-cmd --reload", "", "firewalld"),
     "firewall:ufw": Row(WARNING, FIREWALL, "ufw allow from {what}", "", "ufw"),
+    "firewall:firewalld_link": Row(WARNING, FIREWALL,
+        "firewall-cmd --permanent --zone=trusted --change-interface={what} && firewall-cmd --reload", "", "zonelink"),
+    "firewall:ufw_link": Row(WARNING, FIREWALL, "ufw allow in on {what}", "", "ufwlink"),
     "firewall:nft": Row(WARNING, FIREWALL, "editor /etc/nftables.conf && systemctl reload nftables.service", "", "nft"),
     "kernel:next": Row(WARNING, "after a reboot this node cannot start any guest: " + NO_DRBD, REMOVE_KERNEL, "",
         "kernel"),

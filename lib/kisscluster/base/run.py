@@ -2,6 +2,7 @@
 
 import errno
 import os
+import re
 import shlex
 import signal
 import sys
@@ -30,7 +31,9 @@ class Completed(NamedTuple):
 
     @property
     def message(self) -> str:
-        return " ".join(self.stderr.split()) or " ".join(self.stdout.split())
+        text = " ".join(self.stderr.split()) or " ".join(self.stdout.split())
+        # drbdadm quotes the command line of a drbdsetup that has failed
+        return re.sub(r"(?<=--shared-secret=)[^\s']+", "...", text)
 
     def checked(self, what: str, on_timeout: Exit = Exit.UNAVAILABLE) -> str:
         """The output of a program that has succeeded. Otherwise raises a Failure that begins with `what`."""

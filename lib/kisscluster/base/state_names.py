@@ -152,6 +152,7 @@ class Run:
     LISTENS = RunFolder("listens").by("kc_rehearse")
     RETRIED = RunFolder("retried").by("kc_rehearse")
     MEMORY = RunFile("local/memory").by("traits accept_overcommit")
+    AUTH = RunFolder("local/auth").by("traits")
     MAC = RunFolder("local/mac").by("traits")
     MTU = RunFolder("local/mtu").by("traits")
     SECTORS = RunFolder("local/sectors").by("traits")

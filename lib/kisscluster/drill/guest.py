@@ -17,6 +17,7 @@ from kisscluster.base.state import State, system_path
 from kisscluster.base.state_names import Flags, Run, Var
 from kisscluster.base.systemd import enqueue, unit
 from kisscluster.cluster.act import drbd
+from kisscluster.cluster.act.ports import close_ports
 from kisscluster.cluster.commands import markers
 from kisscluster.cluster.commands.flags import set_flag
 from kisscluster.cluster.decide.migrate import FIRST_PORT, PORTS
@@ -101,6 +102,7 @@ def make_disk(call: Call, local: LocalNode) -> None:
     text = RESOURCE.format(name=NAME, minor=MINOR, port=PORT, disk=device, nodes=local.config.nodes)
     replace(resource_file(), (HEADER + text).encode(), synced=True)
     must(call, "drbdadm", "create-md", "--force", NAME)
+    close_ports(call.runner, local.config)
     must(call, "drbdadm", "adjust", NAME)
 
 

@@ -23,7 +23,7 @@ def test_doctor_changes_nothing_and_runs_only_queries(doctor: DoctorNode) -> Non
     before = doctor.snapshot()
     doctor.expect(0)
     assert doctor.snapshot() == before
-    queries = ("systemctl show ", "timedatectl show ", "ip -json ", "ping ", "drbdadm dump",
+    queries = ("systemctl show ", "timedatectl show ", "ip -json ", "ip route get ", "ping ", "drbdadm dump",
              "drbdadm -d adjust ", "nft --stateless --terse list ")
     assert [line for line in doctor.called() if not line.startswith(queries)] == []
 

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from kisscluster.cluster.heartbeat import ethernet
-from tests.cli.machine_pair import MachinePair
+from tests.cli.machine_pair import DUMP, MachinePair
 from tests.cli.node import put
 
 
@@ -61,3 +61,13 @@ def test_status_and_doctor_name_a_mac_address_that_both_nodes_have_instead_of_bl
         [(text, _)] = pair.problems("production")
         assert cause in text
     assert "both nodes have the MAC address" in pair.one.call("kc-doctor").stdout
+
+
+@pytest.mark.parametrize("theirs", ["sesame", "other", ""])
+def test_status_reports_different_drbd_secrets_while_the_disks_are_still_connected(
+        pair: MachinePair, theirs: str) -> None:
+    for machine, secret in ((pair.one, "sesame"), (pair.two, theirs)):
+        common = f"common {{ net {{ cram-hmac-alg sha256; shared-secret {secret}; }} }}" if secret else ""
+        machine.answer("drbdadm", "dump", f"echo '{common}'; {DUMP}")
+    assert ("different secrets for DRBD" in str(pair.problems("resources"))) == (theirs != "sesame")
+    assert "sesame" not in str([path.read_bytes() for path in (pair.one.run / "local/auth").iterdir()])

@@ -126,3 +126,8 @@ def test_failed_program_raises_an_error_with_its_message_or_its_exit_status(
 
 def test_successful_program_gives_its_stdout_despite_a_warning_on_stderr() -> None:
     assert Completed(0, "vg0\n", "a warning").checked("vgs") == "vg0\n"
+
+
+def test_message_hides_the_secret_that_a_failed_drbdadm_prints() -> None:
+    line = "Command 'drbdsetup-84 connect web1 --shared-secret={} --protocol=C' terminated with exit code 10"
+    assert Completed(1, "", line.format("sesame")).message == line.format("...")

@@ -282,7 +282,10 @@ class Node:
 
 
 REAL_RUN = programs.run
-QUERIES = re.compile(r"drbdadm (dump-xml|get-gi|dump-md)|drbdmeta|lvs|vgs|systemctl list|qemu-system|.*query-named")
+QUERIES = re.compile(
+    r"drbdadm (dump-xml|get-gi|dump-md)|drbdmeta|lvs|vgs|systemctl list|qemu-system|.*query-named"
+    r"|ip route get|nft "  # nft changes nothing that a later run reads
+)
 
 
 class Pair:

@@ -41,6 +41,11 @@ PLAIN_ROUTE = {"dst", "gateway", "dev", "protocol", "scope", "prefsrc", "metric"
 PLAIN_PROTOCOLS = ("boot", "static", "dhcp", "kernel")
 
 
+def foreign(rules: str) -> str:
+    """Without KISScluster's own table, which follows a changed interface. The lines keep their numbers."""
+    return re.sub(r"(?ms)^table inet kisscluster \{.*?^\}", lambda ours: "\n" * ours[0].count("\n"), rules)
+
+
 def output(*command: str, check: bool = False) -> str:
     """Empty if the program is not installed."""
     if not check and not shutil.which(command[0], path=ENVIRONMENT["PATH"]):
@@ -65,7 +70,7 @@ def machine() -> Machine:
     managed = networkd_files(found) if NETWORKD in active else {}
     connected = profiles() if NETWORK_MANAGER in active else {}
     files = [*expand(FILES), *read, *(path for paths in managed.values() for path in paths), *connected.values()]
-    rules = texts(expand(RULES)) | {f"The output of `{line}`": output(*line.split()) for line in FIREWALLS}
+    rules = texts(expand(RULES)) | {f"The output of `{line}`": foreign(output(*line.split())) for line in FIREWALLS}
     return Machine(
         found, texts(files), read, managed, connected, rules, {name: sysctls(name) for name in found},
         resolver(RESOLVED in active),

@@ -15,13 +15,17 @@
   changed_when: false
   check_mode: true
 
+- name: Choose DRBD's secret
+  ansible.builtin.import_tasks: drbd_secret.yml
+
 - name: Write DRBD's global and common options
   ansible.builtin.template:
     src: global_common.conf.j2
     dest: /etc/drbd.d/global_common.conf
-    mode: "0644"
+    mode: "{{ '0600' if kisscluster_authentication else '0644' }}"
     # the tools of DRBD 8.4, whatever module is loaded
     validate: /lib/drbd/drbdadm-84 -c %s dump
+  diff: false # it would show the secret
   notify: Apply DRBD's options
 
 # drbd.service would bring up all disks by itself. It is not stopped, because that would take disks from running guests.

@@ -9,6 +9,7 @@ from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit
 from kisscluster.base.state_names import Lock
 from kisscluster.cluster.act import drbd
+from kisscluster.cluster.act.ports import close_ports
 from kisscluster.cluster.act.reset import reset
 from kisscluster.cluster.commands import markers
 from kisscluster.cluster.commands.arguments import checked_vm_name, load_node, named_vm, vm_argument
@@ -79,6 +80,8 @@ def work(call: Call) -> int:
             # power failed between the marker and the first write: the peer must not think that it was overtaken
             call.log(f"{vm.name}: no write followed the marker ahead: removing it")
             markers.drop_ahead(call, local, vm.name)
+        if not facts.deaf:  # frozen writes must not wait for it
+            close_ports(call.runner, local.config)
         ended = drbd.adjust(call.runner, vm.name, fire_again=facts.deaf)
         if ended.status:
             call.error(f"{vm.name}: drbdadm adjust: {ended.status}: {ended.message}")

@@ -22,7 +22,7 @@ def run_jobs(call: Call) -> int:
     jobs = [periodic.publish_problems, drill_hooks.start_unit]
     if not call.dry:
         jobs += [hooks.thaw_abandoned_guests, running_guests.check_guests, periodic.watch_starts]
-        jobs += [periodic.maintain_node, periodic.stand_in_for_quorum]
+        jobs += [periodic.maintain_node, periodic.stand_in_for_quorum, periodic.keep_ports_closed]
     for job in jobs:
         try:
             job(call, local)

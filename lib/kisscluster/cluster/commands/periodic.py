@@ -7,10 +7,12 @@ from math import inf
 from kisscluster.base.cli import Call
 from kisscluster.base.config import digest as config_digest
 from kisscluster.base.config_cache import parser_digest
+from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import State, as_value
 from kisscluster.base.state_names import Lock, Run, Var
 from kisscluster.base.systemd import enqueue, unit
 from kisscluster.cluster.act.drbd import WRAPPER
+from kisscluster.cluster.act.ports import close_ports
 from kisscluster.cluster.commands import weighing
 from kisscluster.cluster.commands.arguments import load_node
 from kisscluster.cluster.commands.wakeups import QUORUM_OVERDUE, since_run
@@ -44,6 +46,12 @@ def set_usermode_helper(call: Call) -> None:
     with suppress(OSError):
         if not call.dry and State("").read(file) == PLAIN_DRBDADM and os.access(WRAPPER, os.X_OK):
             call.runner.put(file, WRAPPER)
+
+
+def keep_ports_closed(call: Call, local: LocalNode) -> None:
+    """A reload of the administrator's firewall may remove our table."""
+    if error := close_ports(call.runner, local.config):
+        raise Failure(Exit.UNAVAILABLE, f"cannot close the ports of DRBD and of migrations to the LAN: {error}")
 
 
 def lan_interface(local: LocalNode) -> str:

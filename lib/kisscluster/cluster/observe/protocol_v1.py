@@ -19,7 +19,7 @@ OMITTED = (
     Run.QEMU, Run.RESOURCES, Run.TELLS, Run.AGE, Run.VERSION, Run.CONFIRMED, Run.CONF_FILE, Run.RES_FILE, Run.HANDMADE,
     Run.SENT_TOLD, Run.FREEZING, Run.DRILL, Run.OLD_KEYS, Run.USB, Run.SECTORS, Run.MTU, Run.MAC, Run.ZONE, Run.STORE,
     Run.SENT_HUNG, Run.SENT_NO_RESET, Run.OLD_RESET, Run.OFFER, Run.ZSTD, Run.PROGRESS, Run.MEMORY, Run.SWITCH,
-    Run.STAYS_PAUSED, Run.EMPTYING, Run.WIRED, Run.OFFLINE,
+    Run.AUTH, Run.STAYS_PAUSED, Run.EMPTYING, Run.WIRED, Run.OFFLINE,
 )
 NAME = r"[a-z][a-z0-9_]{0,14}"  # protocol 1 rejects a datagram that contains any other name
 

@@ -54,6 +54,8 @@ class Firewall(NamedTuple):
     bridged: bool  # they also apply to bridged packets
     storage: str  # the interface of the storage link
     ports: tuple[int, ...]  # that the peer must reach there
+    ours: str = ""  # KISScluster's own table, which `rules` lacks
+    dedicated: bool = False  # `storage` leads to the peer and not to the LAN, so a firewall may trust it
 
 
 def findings(config: Config, vms: list[Vm], seen: Firewall) -> dict[str, Finding]:
@@ -66,12 +68,12 @@ def findings(config: Config, vms: list[Vm], seen: Firewall) -> dict[str, Finding
     peer = {**NEW, "in": seen.storage, "kind": "local", "from": config.peer.storage, "to": config.me.storage}
     if closed := [port for port in seen.ports if drops(tables, "input", {**peer, "port": str(port)})]:
         if "table inet firewalld " in rules:
-            key = "firewall:firewalld"
+            key = "firewall:firewalld_link" if seen.dedicated else "firewall:firewalld"
         elif "chain ufw-" in rules:
-            key = "firewall:ufw"
+            key = "firewall:ufw_link" if seen.dedicated else "firewall:ufw"
         else:
             key = "firewall:nft"
-        out["firewall"] = finding(key, config.peer.storage, port=closed[0])
+        out["firewall"] = finding(key, seen.storage if seen.dedicated else config.peer.storage, port=closed[0])
     return out
 
 

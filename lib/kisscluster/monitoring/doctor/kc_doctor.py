@@ -18,7 +18,7 @@ from kisscluster.cluster.decide.drbd_config import options
 from kisscluster.cluster.for_tools.fence_check import faults
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.state_files import LocalNode
-from kisscluster.monitoring.doctor import judge_firewall, judge_setup, lvm_filter
+from kisscluster.monitoring.doctor import judge_firewall, judge_setup, lvm_filter, open_mirror
 from kisscluster.monitoring.doctor.carrier import address_lost
 from kisscluster.monitoring.doctor.deprecations import find_deprecations
 from kisscluster.monitoring.doctor.libvirt_guests import conflicts
@@ -113,6 +113,8 @@ def work(call: Call) -> int:
     found += [
         Problem(topic, me, fault.text, fault.command(file, peer), advice=fault.advice) for topic, fault in results
     ]
+    found += open_mirror.find_open_ports(call.runner, local.config, rules)
+    found += open_mirror.find_public_secrets(me)
     bad_lvm, no_lvm = check_lvm(call, me, facts.dump or "")
     lost_ssh, no_ssh = reaches(call, local)
     bad_stores, untried = try_stores(local, call.timeout)
@@ -125,7 +127,7 @@ def work(call: Call) -> int:
         unknown.append("libvirt")
     unknown += no_lvm + no_ssh + untried + unasked
     show(call, me, found, unknown, forecast(local, vms))
-    for remark in judge_setup.missing_speed_options(vms, facts):
+    for remark in (*judge_setup.missing_speed_options(vms, facts), *open_mirror.remarks(call.runner, local.config)):
         call.log(remark)
     if found:
         return Exit.NO

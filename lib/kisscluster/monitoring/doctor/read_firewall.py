@@ -6,7 +6,9 @@ from contextlib import suppress
 from kisscluster.base.config import Config
 from kisscluster.base.run import Runner
 from kisscluster.base.state import State, system_path
+from kisscluster.cluster.act.ports import read_routes
 from kisscluster.cluster.decide.migrate import FIRST_PORT, PORTS
+from kisscluster.cluster.decide.port_rules import TABLE
 from kisscluster.cluster.observe import kernel
 from kisscluster.monitoring.doctor.judge_firewall import Firewall
 
@@ -18,20 +20,23 @@ def read_firewall(config: Config, runner: Runner, interfaces: dict[str, str] | N
     """`interfaces` maps this node's addresses to interfaces, if the caller already knows them."""
     root = State(system_path(""))
     listing = runner.query("nft", "--stateless", "--terse", "list", "ruleset")
-    rules = {0: listing.stdout, 127: ""}.get(listing.status)  # without nft there are hardly ever rules
+    ours = "".join(re.findall(rf"(?ms)^table {TABLE} \{{.*?^\}}\n", listing.stdout))
+    rules = {0: listing.stdout.replace(ours, ""), 127: ""}.get(listing.status)  # without nft there are rarely rules
     with suppress(OSError):
         if rules is not None and root.read("proc/net/ip_tables_names"):
             old = runner.query("sh", "-c", LEGACY)
             rules = None if old.status else rules + _listed(old.stdout)
     if not rules:
-        return Firewall(rules, False, "", ())
+        return Firewall(rules, False, "", (), ours)
     if interfaces is None:
         from kisscluster.cluster.heartbeat import ethernet
 
         interfaces = ethernet.interfaces()
     bridged = root.read("proc/sys/net/bridge/bridge-nf-call-iptables") == "1"
     storage = interfaces.get(config.me.storage, "")
-    return Firewall(rules, bridged, storage, tuple(_ports(root)) if storage else ())
+    routes = read_routes(runner, config)
+    dedicated = storage == routes.storage and routes.production not in ("", storage)
+    return Firewall(rules, bridged, storage, tuple(_ports(root)) if storage else (), ours, dedicated)
 
 
 def _ports(root: State) -> list[int]:

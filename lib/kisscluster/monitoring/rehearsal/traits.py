@@ -37,6 +37,7 @@ def publish_machine(call: Call, local: LocalNode, vms: list[Vm], drbd_options: M
             disks[found[1]].append(path)
     _publish(call, Run.SECTORS, {name: _sectors(paths) for name, paths in disks.items()})
     _publish(call, Run.MTU, {bridge: kernel.mtu(bridge) or UNKNOWN for vm in vms for bridge in vm.bridge})
+    _publish(call, Run.AUTH, {PAIR: _authentication(drbd_options)})
     _publish(call, Run.ZONE, {PAIR: _time_zone()})
     lan = ethernet.interfaces().get(local.config.me.production, "")
     _publish(call, Run.MAC, {PAIR: kernel.mac(lan) or UNKNOWN})
@@ -70,6 +71,14 @@ def _sectors(paths: list[str]) -> str:
     if not sizes or not all(sizes):
         return UNKNOWN
     return str(sizes[0]) if len(set(sizes)) == 1 else "/".join(map(str, sizes))
+
+
+def _authentication(drbd_options: Mapping[str, str]) -> str:
+    """Heartbeats are public, so the digest is too short to confirm a guessed secret."""
+    if not drbd_options:
+        return UNKNOWN
+    algorithm, secret = (drbd_options.get(f"common net {option}") for option in ("cram-hmac-alg", "shared-secret"))
+    return f"{zlib.crc32(f'{algorithm} {secret}'.encode()) & 0xFFFF:04x}" if algorithm else "none"
 
 
 def _time_zone() -> str:

@@ -122,6 +122,7 @@ TRAITS = (
     Trait(_digests, lambda pair, _: unexplained(pair.local, CONFIG, pair.absent)),
     # DRBD reads its files at the next boot, too late for a warning
     Trait(_resources, lambda pair, _: unexplained(pair.local, RESOURCES, pair.absent)),
+    Trait(_measured(Run.AUTH, lambda _: [PAIR]), lambda *_: problem("resources:secret")),
     Trait(_measured(Run.SECTORS, _guests), _sectors),
     Trait(_measured(Run.MTU, _bridges), _mtu),
     Trait(_measured(Run.ZONE, lambda _: [PAIR]), _zone),

@@ -1,0 +1,68 @@
+"""Which secret an installation gives DRBD. Ansible runs the role's tasks on two folders."""
+
+import os
+import re
+import subprocess
+from base64 import b64decode
+from pathlib import Path
+
+import pytest
+
+from kisscluster.cluster.decide.drbd_config import options
+from tests.cli.node import put
+from tests.lab import drbd_common
+from tests.lint.project import ROOT, tool
+
+pytestmark = pytest.mark.long(minutes=1)
+
+NEW = "a new secret"
+# What each node has, and the secret that all must have afterwards
+PAIRS = {
+    "new": (["", ""], NEW),
+    "one_machine": ([""], NEW),
+    "interrupted": (["", "sesame"], "sesame"),
+    "replaced_first_node": (["", "disks sesame"], "sesame"),
+    "used_machine_joins": (["former", "disks sesame"], "sesame"),
+    "existing": (["disks", "disks"], None),
+    "existing_with_a_used_machine": (["former", "disks"], None),
+}
+PLAY = """\
+- hosts: {pair}
+  gather_facts: false
+  vars: {{kisscluster_installed: "{{{{ ansible_play_hosts }}}}", kisscluster_cable: 125, kisscluster_common: {{}}}}
+  tasks:
+    - import_tasks: tasks.yml
+    - debug: {{msg: "{{{{ lookup('template', '{template}') | b64encode }}}} for {pair}."}}
+"""
+
+
+def test_only_a_pair_without_disks_gets_a_new_secret_and_both_nodes_get_the_same(tmp_path: Path) -> None:
+    tasks, own = (ROOT / "ansible/roles/kisscluster/tasks/drbd_secret.yml").read_text(), "{{ inventory_hostname }}"
+    put(tmp_path / "tasks.yml", tasks.replace("/etc/drbd.d", f"{tmp_path}/{own}").replace("/proc/drbd", "/dev/null"))
+    put(tmp_path / "play.yml", "".join(PLAY.format(pair=pair, template=drbd_common.TEMPLATE) for pair in PAIRS))
+    hosts = []
+    for pair, (nodes, _) in PAIRS.items():
+        hosts.append(f"[{pair}]")
+        for number, has in enumerate(nodes):
+            hosts.append(f"{pair}{number}")
+            secret = has.removeprefix("disks").strip()
+            text = drbd_common.with_secret(secret) if secret else '# shared-secret "example";'
+            put(tmp_path / hosts[-1] / "global_common.conf", text)
+            if "disks" in has:
+                put(tmp_path / hosts[-1] / "web1.res", "resource web1 {}")
+    put(tmp_path / "hosts", "\n".join(hosts))
+    arguments = ["-v", "-i", "hosts", "-c", "local", "-e", "ansible_python_interpreter=/usr/bin/python3", "play.yml"]
+    done = subprocess.run([tool("ansible-playbook"), *arguments], cwd=tmp_path, capture_output=True, text=True,
+                          stdin=subprocess.DEVNULL, env=os.environ | {"HOME": str(tmp_path), "LC_ALL": "C.UTF-8"})
+    assert done.returncode == 0 and "shared-secret" not in done.stdout, done.stdout + done.stderr
+    generated = set()
+    for pair, (nodes, expected) in PAIRS.items():
+        files = re.findall(rf'"(\S+) for {pair}\.', done.stdout)
+        assert files == files[:1] * len(nodes), pair
+        found = options(b64decode(files[0]).decode())
+        assert found.get("common net cram-hmac-alg") == (expected and "sha256"), pair
+        if expected == NEW:
+            generated.add(found["common net shared-secret"])
+        else:
+            assert found.get("common net shared-secret") == expected, pair
+    assert [len(secret) for secret in generated] == [48, 48]

@@ -79,6 +79,7 @@ def by_qemu(pair: ContainerPair, node: str, vm: str) -> float:
     line = pair.run(node, f"cat /proc/$(cat /run/kisscluster/vm/{vm}/pid)/cmdline").stdout
     words = line.replace("/run/kisscluster/vm", "/run/bare").replace("ifname=", "ifname=bare").split("\0")[:-1]
     words = ["driver=null-co,node-name=disk0" if "node-name=disk0" in word else word for word in words]
+    pair.run(node, f"systemctl set-property --runtime kc-vm@{vm} IPAddressAllow={STORAGE[there]}")
     begun = time.monotonic()
     pair.run(there, f"mkdir -p /run/bare/{vm} && systemd-run --unit=bare {shlex.join(words)} -S -incoming {uri}")
     wait(lambda: status(pair, there, vm, "/run/bare") == "inmigrate", 30, "the bare QEMU listens", 0.02)

@@ -54,6 +54,7 @@ class DoctorNode(FakeNode):
         self.dump(dump())
         self.drbd("web1", PRIMARY)
         self.facts({"peer/local/config": self.digest(), "local/running/web1": ""})
+        self.facts({"confined/web1": "folder=yes files=yes network=yes memory=yes peer=yes"})
 
     def ssh(self, script: str) -> None:
         """Set what ssh to the peer does."""

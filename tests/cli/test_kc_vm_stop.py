@@ -196,3 +196,9 @@ def test_vm_stop_kills_a_qemu_that_waits_for_an_incoming_migration(node: FakeNod
     with fake_qemu(node, receiver) as fake:
         assert node.call("kc-vm-stop", "--direct", "web1").returncode == 0
         assert fake.process.wait(60) == -9 and fake.asked == []
+
+
+@pytest.mark.parametrize("digits", [30, 1 << 20])
+def test_huge_number_in_qemus_pid_file_counts_as_no_process(node: FakeNode, digits: int) -> None:
+    put(node.run / "vm/web1/pid", "9" * digits)
+    assert node.call("kc-vm-stop", "--direct", "web1").returncode == 0

@@ -98,7 +98,7 @@ class Node:
                 "systemd-nspawn", "-q", "-D", str(self.root), "--register=no", "--keep-unit", "-M", self.name,
                 f"--network-namespace-path={netns}", f"--bind={self.base}/lab:/lab", "--console=pipe",
                 "--timezone=off", "--resolv-conf=off", "--link-journal=no",
-                "--capability=CAP_IPC_LOCK,CAP_NET_ADMIN", "/lab/init"]
+                "--capability=CAP_IPC_LOCK,CAP_NET_ADMIN", "--system-call-filter=bpf", "/lab/init"]
             environment = {**os.environ, "SYSTEMD_NSPAWN_UNIFIED_HIERARCHY": "1"}
             with (self.base / "console").open("ab") as log:
                 self.process = isolate.spawn(command, log, lambda: self._join("nspawn"), environment)

@@ -60,7 +60,7 @@ class LiveGuest:
             block_filters.detach_backup(self.qmp)
 
     def remove_socket(self) -> None:
-        with suppress(FileNotFoundError):
+        with suppress(FileNotFoundError, IsADirectoryError):  # QEMU can put anything there
             os.unlink(self.socket)
 
     def resume(self) -> None:

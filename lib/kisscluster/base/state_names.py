@@ -83,6 +83,7 @@ class Run:
     # Guests
     VM = RunFolder("vm").by("qemu")  # a folder for each guest, with QEMU's sockets
     PID = RunPattern("vm/{}/pid").by("QEMU")
+    CONFINED = RunFolder("confined").by("confine")
     CONSOLE = RunFolder("console").by("QEMU")
     RUNNING = RunFolder("local/running").by("kc_vm_start migrate_receive")
     DEFINITION = RunFolder("local/definition").by("kc_vm_start")

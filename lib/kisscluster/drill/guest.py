@@ -50,6 +50,7 @@ resource {name} {{
 """
 RUN_FILES = (
     Run.RUNNING, Run.FAILED, Run.OFF, Run.UNREADY, Run.UNMOVABLE, Run.DEFINITION, Run.CLAIM, Run.PENDING, Run.BEGUN,
+    Run.CONFINED,
 )
 
 

@@ -14,7 +14,7 @@ from kisscluster.cluster.heartbeat import ethernet
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.drill import guest
-from kisscluster.hypervisor import qemu
+from kisscluster.hypervisor import qemu, sockets
 
 EVERY_TYPE, ARP, ECHO = 0x0003, b"\x08\x06", b"\x88\xb6"  # ECHO is reserved for local experiments
 BROADCAST, MIN_FRAME = b"\xff" * 6, 60
@@ -121,7 +121,7 @@ class Probe(ExitStack):
         with suppress(OSError), ExitStack() as stack:
             sender = stack.enter_context(socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK))
             listener = stack.enter_context(_listen(qemu.tap(DRILL_GUEST, index), EVERY_TYPE))
-            sender.connect(guest.card_socket(self.local, index))
+            sockets.connect(sender, guest.card_socket(self.local, index))
             self.links[bridge] = sender, listener
             self.enter_context(stack.pop_all())
 

@@ -4,14 +4,12 @@ A priority that cannot be set is no error: the pause or migration matters more t
 """
 
 import os
-import socket
-import struct
 from contextlib import suppress
 
 from kisscluster.hypervisor.json_lines import Refused
 from kisscluster.hypervisor.qmp import Qmp
+from kisscluster.hypervisor.sockets import listener_of
 
-CREDENTIALS = struct.Struct("iII")  # pid, uid, gid
 REALTIME = os.SCHED_RR | os.SCHED_RESET_ON_FORK
 
 
@@ -33,7 +31,7 @@ def reset_priority(qmp: Qmp) -> None:
 
 
 def _threads(qmp: Qmp) -> list[int]:
-    pid = CREDENTIALS.unpack(qmp.socket.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, CREDENTIALS.size))[0]
+    pid, _ = listener_of(qmp.socket)
     try:
         return [int(name) for name in os.listdir(f"/proc/{pid}/task")]
     except OSError:

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
 USER = os.environ.get("KC_VM_USER", "_kisscluster-vm")
 FIRST_USER, USERS = 1_900_000_000, 1 << 27
 AIO_MAX_NR = 1 << 20  # AIO events: 1,024 per disk and per QEMU
+SNAPSHOT_SOCKET = "saved"  # in the guest's folder
 MAX_TAP_MTU = 65521
 INCOMING = ["-S", "-incoming", "defer"]  # QEMU waits for `migrate-incoming`, then for the memory, then for `cont`
 
@@ -94,7 +95,7 @@ class Process:
                 self.pid = pid
             else:
                 self.close()
-        except (OSError, ValueError):
+        except (OSError, ValueError, OverflowError):  # QEMU can write anything there
             self.close()
 
     def gone(self, seconds: float) -> bool:

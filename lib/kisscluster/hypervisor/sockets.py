@@ -3,6 +3,7 @@
 import os
 import re
 import socket
+import struct
 from typing import NamedTuple
 
 from kisscluster.base import clock
@@ -10,6 +11,7 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import run
 
 POLL_INTERVAL = 0.1
+CREDENTIALS = struct.Struct("iII")  # pid, uid, gid
 ROW = re.compile(r"(\S+) (\d+)\s+\S+ (\d+)(?:\s+users:\(\((.*)\)\))?")
 
 
@@ -22,12 +24,30 @@ class Row(NamedTuple):
     users: str
 
 
+def listener_of(connection: socket.socket) -> tuple[int, int]:
+    """The process and the user at the other end."""
+    pid, user, _ = CREDENTIALS.unpack(connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, CREDENTIALS.size))
+    return pid, user
+
+
+def connect(client: socket.socket, path: str) -> None:
+    """QEMU owns the folder, and could lead us to another guest. So follow no link, and accept only that owner."""
+    fd = os.open(path, os.O_PATH | os.O_NOFOLLOW)
+    try:
+        client.connect(f"/proc/self/fd/{fd}")
+    finally:
+        os.close(fd)
+    user, owner = listener_of(client)[1], os.stat(os.path.dirname(path)).st_uid
+    if user != owner:
+        raise ConnectionError(0, f"user {user} answers: expected user {owner}, who owns the folder")
+
+
 def open_connection(path: str, timeout: float) -> socket.socket:
     """Raises Failure PERMISSION, or UNAVAILABLE if nothing listens."""
     out = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_CLOEXEC)
     out.settimeout(timeout)
     try:
-        out.connect(path)
+        connect(out, path)
     except OSError as error:
         out.close()
         denied = isinstance(error, PermissionError)

@@ -13,7 +13,7 @@ def too_long(qmp: Qmp) -> bool:
     """Does every device have the maximum queue size, even one that allows only 8 entries?"""
     try:
         paths = [device.get("path") for device in qmp.items("x-query-virtio")]
-        own = [path for path in paths if qmp.request("qom-get", {"path": path, "property": "type"}) in SAFE_DEVICES]
+        own = [one for one in paths if str(qmp.request("qom-get", {"path": one, "property": "type"})) in SAFE_DEVICES]
         queues = [qmp.execute("x-query-virtio-queue-status", path=path, queue=0) for path in own]
     except Failure:  # these are debugging commands, which another release may lack
         return False

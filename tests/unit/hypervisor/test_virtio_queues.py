@@ -32,3 +32,10 @@ def test_virtio_queues_of_vhost_user_devices_are_not_queried() -> None:
     assert too_long(guest)
     assert guest.asked == [("disk", 0)]
     assert not too_long(Guest("share"))  # type: ignore[arg-type]
+
+
+def test_device_type_that_is_no_text_is_ignored() -> None:
+    """An exception would end the checks of all other guests."""
+    guest: Any = Guest("disk")
+    guest.request = lambda *_: []
+    assert not too_long(guest)

@@ -108,7 +108,7 @@ class Service:
         for disk in self.disks:
             os.close(disk.fd)
         for path in (control_socket(self.call, self.name), data_socket(self.call, self.name)):
-            with suppress(FileNotFoundError):
+            with suppress(FileNotFoundError, IsADirectoryError):  # QEMU can put anything there
                 os.unlink(path)
         self.call.run.remove(Run.SNAPSHOT / self.name)
         if self.state.phase == ACTIVE:

@@ -13,6 +13,7 @@ from kisscluster.base.exits import Exit, Failure, is_out_of_resources
 from kisscluster.base.run import environment
 from kisscluster.base.state import system_path
 from kisscluster.base.state_names import Flags, Run
+from kisscluster.cluster.commands import confine
 from kisscluster.cluster.commands.arguments import edited_vm, for_unit, load_node, named_vm, unit_option, vm_argument
 from kisscluster.cluster.commands.starting import (
     start_guest,
@@ -93,6 +94,7 @@ def exec_qemu(call: Call, local: LocalNode, vm: Vm) -> int:
         command += qemu.INCOMING
     elif not call.dry:
         wait_for_peer_secondary(call, vm.name)
+    limits = confine.limit(call, vm, "" if incoming is None else local.config.peer.storage)
     qemu.prepare(call.runner, vm, call.run.root, devices)
     if devices:
         if not call.dry:  # first: a full /run causes a retry, which would start a second swtpm
@@ -115,7 +117,8 @@ def exec_qemu(call: Call, local: LocalNode, vm: Vm) -> int:
         if read_by_journal():
             call.log(f"{vm.name}: {journal.STARTING_QEMU}")
         os.dup2(2, 1)
-        os.execvpe(command[0], command, environment())
+        with confine.hiding_files(call, vm, limits):
+            os.execvpe(command[0], command, environment())
     return Exit.OK
 
 

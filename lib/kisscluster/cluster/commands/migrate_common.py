@@ -15,6 +15,7 @@ from kisscluster.base.state_names import Run
 from kisscluster.base.state_types import RunFolder
 from kisscluster.base.systemd import enqueue, unit
 from kisscluster.cluster.act import drbd
+from kisscluster.cluster.commands import confine
 from kisscluster.cluster.decide.compression import Method
 from kisscluster.cluster.decide.migrate import FIRST_PORT, PORTS, abort_reason
 from kisscluster.cluster.decide.quorum import decide
@@ -101,6 +102,8 @@ class Move:
     def close(self, mark: RunFolder) -> int:
         """The state file is removed last."""
         self.tidy_up()
+        with confine.optional(self.call, self.name):
+            confine.admit_peer(self.call, self.name, "")
         self.call.remove(self.local.run, Run.STAYS_PAUSED / self.name)
         self.call.remove(self.local.run, mark / self.name)
         self.call.wake("failover")

@@ -11,7 +11,7 @@ from kisscluster.base.node_names import quoted
 from kisscluster.base.state import as_value
 from kisscluster.base.state_names import Lock, Run
 from kisscluster.cluster.act import drbd
-from kisscluster.cluster.commands import migrate_method
+from kisscluster.cluster.commands import confine, migrate_method
 from kisscluster.cluster.commands.flags import request_migration
 from kisscluster.cluster.commands.migrate_common import (
     CANCEL_TIMEOUT,
@@ -210,6 +210,10 @@ def begin(move: Move) -> str:
     # Without a pause, pvscsi may still hold a finished request, and QEMU aborts (docs/platform.md, "Migration").
     if running.disk == "pvscsi":
         names.append("pause-before-switchover")
+    try:
+        confine.admit_peer(move.call, move.name, move.local.config.peer.storage)
+    except Failure as failure:
+        return f"its QEMU may not reach the peer: {quoted(as_value(str(failure)))}"
     try:
         migrate_method.obey(move, method_of(move.facts.peer.incoming) or Method())
         with move.connect() as qmp:

@@ -20,7 +20,7 @@ def control_socket(call: Call, name: str) -> str:
 
 def data_socket(call: Call, name: str) -> str:
     """The socket to which the guest's QEMU sends the blocks that it overwrites."""
-    return f"{qemu.folder(call.run.root, name)}/saved"
+    return f"{qemu.folder(call.run.root, name)}/{qemu.SNAPSHOT_SOCKET}"
 
 
 def ask(path: str, request: str, seconds: float = REQUEST_TIMEOUT) -> None:

@@ -18,7 +18,7 @@ from kisscluster.cluster.decide.drbd_config import options
 from kisscluster.cluster.for_tools.fence_check import faults
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.state_files import LocalNode
-from kisscluster.monitoring.doctor import judge_firewall, judge_setup, lvm_filter, open_mirror
+from kisscluster.monitoring.doctor import judge_firewall, judge_setup, lvm_filter, open_mirror, unconfined
 from kisscluster.monitoring.doctor.carrier import address_lost
 from kisscluster.monitoring.doctor.deprecations import find_deprecations
 from kisscluster.monitoring.doctor.libvirt_guests import conflicts
@@ -127,7 +127,8 @@ def work(call: Call) -> int:
         unknown.append("libvirt")
     unknown += no_lvm + no_ssh + untried + unasked
     show(call, me, found, unknown, forecast(local, vms))
-    for remark in (*judge_setup.missing_speed_options(vms, facts), *open_mirror.remarks(call.runner, local.config)):
+    left_open = [*open_mirror.remarks(call.runner, local.config), *unconfined.remarks(local)]
+    for remark in (*judge_setup.missing_speed_options(vms, facts), *left_open):
         call.log(remark)
     if found:
         return Exit.NO

@@ -1,0 +1,55 @@
+"""Name what the QEMUs on this node can reach beyond their guests' disks and taps."""
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from kisscluster.base.state_names import Run
+from kisscluster.cluster.decide.confinement import FILES, FOLDER, LIMITS, MEMORY, NETWORK, PEER, Record, parse
+from kisscluster.cluster.observe.state_files import LocalNode
+
+REACHES = {
+    FOLDER: "all space of /run/kisscluster",
+    FILES: "the node's public sockets and temporary folders",
+    NETWORK: "the node's networks",
+    MEMORY: "all memory",
+    PEER: "the peer's storage address",
+}
+NOT_MOUNTED = "a mount was not possible; see its unit's journal"
+FAILED = {
+    FOLDER: NOT_MOUNTED,
+    FILES: NOT_MOUNTED,
+    NETWORK: "IPAddressDeny= had no effect; the kernel may lack BPF for cgroups",
+    MEMORY: "MemoryMax= had no effect; the kernel may lack the memory controller",
+}
+REMEDY = "that ends when it migrates or restarts"
+
+
+class Gap(NamedTuple):
+    limits: tuple[str, ...]
+    reason: str
+
+
+def gaps(record: Record, migrates: bool) -> Iterator[Gap]:
+    if not record:
+        yield Gap(LIMITS, f"an older version has started it; {REMEDY}")
+        return
+    if left_out := tuple(limit for limit in LIMITS if limit not in record):
+        yield Gap(left_out, "it has an `extra`" if MEMORY in left_out else "its `vnc` is not `socket`")
+    yield from (Gap((limit,), why) for limit, why in FAILED.items() if record.get(limit) is False)
+    if record.get(NETWORK) and not record.get(PEER) and not migrates:
+        yield Gap((PEER,), f"its last migration has left that open; {REMEDY}")
+
+
+def find_gaps(local: LocalNode) -> dict[Gap, list[str]]:
+    """The running guests that have each gap."""
+    found: dict[Gap, list[str]] = {}
+    for name in local.run.names(Run.RUNNING):
+        migrates = local.run.has(Run.OUTGOING / name) or local.run.has(Run.INCOMING / name)
+        for gap in gaps(parse(local.run.read(Run.CONFINED / name)), migrates):
+            found.setdefault(gap, []).append(name)
+    return found
+
+
+def remarks(local: LocalNode) -> Iterator[str]:
+    for gap, names in find_gaps(local).items():
+        yield f"{', '.join(names)}: QEMU can use {', '.join(REACHES[limit] for limit in gap.limits)}: {gap.reason}"

@@ -1,0 +1,26 @@
+"""kc-doctor names what a guest's QEMU can reach."""
+
+import pytest
+
+from tests.cli.doctor_node import DoctorNode
+
+MIGRATING = "folder=yes files=yes network=yes memory=yes peer=no"
+
+
+@pytest.mark.parametrize(("record", "remark"), [
+    (None, "the node's networks, all memory: an older version has started it"),
+    ("folder=yes", "use the node's public sockets and temporary folders, the node's networks, all memory: it has an"),
+    ("folder=yes files=yes memory=yes", "use the node's networks: its `vnc` is not `socket`"),
+    ("folder=yes files=yes network=no memory=yes peer=yes", "use the node's networks: IPAddressDeny= had no effect"),
+    ("folder=no files=yes network=yes memory=yes peer=yes", "use all space of /run/kisscluster: a mount"),
+    (MIGRATING, "use node2's storage address: its last migration")])
+def test_doctor_names_what_stays_open_and_why(doctor: DoctorNode, record: str | None, remark: str) -> None:
+    doctor.facts({"confined/web1": record})
+    done = doctor.call("kc-doctor")
+    (line,) = done.stderr.splitlines()
+    assert done.returncode == 0 and "web1: QEMU can use" in line and remark in line
+
+
+def test_doctor_expects_a_migrating_guest_to_reach_the_peer(doctor: DoctorNode) -> None:
+    doctor.facts({"confined/web1": MIGRATING, "local/outgoing/web1": "go"})
+    doctor.expect(0)

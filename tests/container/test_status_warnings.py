@@ -152,6 +152,7 @@ def test_guest_migrates_with_the_settings_it_started_with_after_its_configuratio
     cluster.wait(lambda: has_no_problem(cluster), SOON, "both are healthy again")
 
 
+@pytest.mark.hours  # cli/kc_housekeeping/test_running_guests.py runs in CI
 def test_guests_tap_device_is_put_back_after_it_was_removed_from_its_bridge(cluster: ContainerPair) -> None:
     """`systemctl restart networking` creates the bridge anew, without its ports."""
     master = "readlink /sys/class/net/web1.0/master"

@@ -9,6 +9,7 @@ from tests.cli.printing_guest import DEFINITION, printing_disk
 SYSTEMD_RUN = '#!/bin/sh\nwhile [ "$1" != unshare ]; do shift; done\nexec "$@"\n'
 SETPRIV = """#!/bin/sh
 while :; do case $1 in --pdeathsig) shift 2 ;; --) shift; break ;; -*) shift ;; *) break ;; esac; done
+for word; do case $word in */box/vm/*/pid) chown root "${word%/pid}" ;; esac; done  # as QEMU stays root
 exec "$@"
 """
 # beside other tests, an idle-priority process may wait for minutes

@@ -54,8 +54,12 @@ def test_killed_boot_test_is_not_recorded_as_a_failed_boot(backup: Backup, numbe
     own = f"{backup.node.run}/box/vm/mail/qmp"
     with ThreadPoolExecutor() as pool:
         ended = pool.submit(backup.prove)
-        until(lambda: Path(own).exists())
-        found = subprocess.run(["pgrep", "-f", f"^qemu-system.*{own}"], capture_output=True, text=True, check=True)
+        search = ["pgrep", "-f", f"^qemu-system.*{own}"]
+        until(lambda: not subprocess.run(search, capture_output=True, check=False).returncode)
+        found = subprocess.run(search, capture_output=True, text=True, check=True)
+        inside = Path(f"/proc/{int(found.stdout)}/root{own}")
+        until(inside.exists)
+        assert os.statvfs(inside).f_files == 64, "it could fill the folder of the state files"
         assert Path(f"/proc/{int(found.stdout)}/oom_score_adj").read_text() == "500\n", "guests have -500"
         os.kill(int(found.stdout), number)
         status, _, err = ended.result()

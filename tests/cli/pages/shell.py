@@ -75,7 +75,8 @@ class Shell(ExitStack):
         guest = self.enter_context(drbd_guest(self.node, QuietGuest))
         self.enter_context(self.node.qemu("next"))
         start = self.node.base / "answers/systemctl.start"
-        unit = UNIT.format(base=self.node.base, action=f"ln -sf next {guest.where}/qmp; touch", role="Primary")
+        action = f"ln -f {guest.where}/next {guest.where}/qmp; touch"
+        unit = UNIT.format(base=self.node.base, action=action, role="Primary")
         start.write_text(start.read_text() + unit)
         return guest
 

@@ -24,12 +24,13 @@ from kisscluster.base.state_names import Run
 from kisscluster.base.systemd import SANDBOX_SCOPE as SCOPE
 from kisscluster.cluster.decide.memory import most
 from kisscluster.hypervisor import agent, firmware, hardware, qemu
+from kisscluster.hypervisor.guest_mounts import BOUNDS
 from kisscluster.hypervisor.hardware import OVERLAY, Volumes
 from kisscluster.hypervisor.qmp import Qmp
 from kisscluster.hypervisor.screenshot import LARGEST, Picture, picture
 from kisscluster.hypervisor.sockets import open_connection
 
-NO_NETWORK = ("unshare", "--net", "--", *SHELL)
+UNSHARE = ("unshare", "--net", "--mount", "--propagation=slave", "--", *SHELL)
 TIMEOUT = 10.0  # seconds for QEMU and systemctl
 CACHE = 448  # MiB for the throwaway disks: unlike a guest's real disks, they go through the page cache
 MAX_WRITTEN = 4 << 30  # bytes that the guest may write to its disks
@@ -80,17 +81,20 @@ class Sandbox:
         qemu.prepare(self.call.runner, self.vm._replace(bridge=(), mac=()), self.run_dir, files)
         self.begun = clock.monotonic()
         self.program = self.opened.enter_context(Running(self.scope(), self.script(volumes)))
+        self.sockets = f"/proc/{self.program.pid}/root{self.where}"  # only its namespace has the mount
         self.console = self._attach()
 
     def scope(self) -> list[str]:
         limits = [f"MemoryMax={memory_limit(self.vm)}M", "CPUWeight=1", "IOWeight=1"]
         args = [arg for limit in limits for arg in ("-p", limit)]
-        return ["systemd-run", "--scope", "--quiet", "--collect", f"--unit={SCOPE}", *args, *NO_NETWORK]
+        return ["systemd-run", "--scope", "--quiet", "--collect", f"--unit={SCOPE}", *args, *UNSHARE]
 
     def script(self, volumes: Volumes) -> str:
         state = f"backend-uri=file://{volumes.tpm}"
         tpm = [shlex.join(firmware.tpm(self.vm, self.where, state))] if volumes.tpm else []
-        return "\n".join(["set -e", *tpm, f"exec {shlex.join([*self._limits(), *self._qemu(volumes)])}"])
+        user = qemu.user(self.vm)
+        bound = shlex.join(["mount", "-t", "tmpfs", "-o", f"{BOUNDS},uid={user},gid={user}", "tmpfs", self.where])
+        return "\n".join(["set -e", bound, *tpm, f"exec {shlex.join([*self._limits(), *self._qemu(volumes)])}"])
 
     def _limits(self) -> list[str]:
         """Give QEMU the lowest CPU and I/O priority, and make it the OOM killer's first choice."""
@@ -137,7 +141,7 @@ class Sandbox:
         end = clock.monotonic() + OPEN_TIMEOUT
         while True:
             with suppress(Failure):
-                found = self.opened.enter_context(open_connection(f"{self.where}/serial", TIMEOUT))
+                found = self.opened.enter_context(open_connection(f"{self.sockets}/serial", TIMEOUT))
                 found.setblocking(False)
                 return found
             why = self.ended()
@@ -162,12 +166,12 @@ class Sandbox:
         return why
 
     def qmp(self) -> Qmp:
-        return Qmp(f"{self.where}/qmp", TIMEOUT)
+        return Qmp(f"{self.sockets}/qmp", TIMEOUT)
 
     def agent_answers(self) -> bool:
         with suppress(Failure):
-            if agent.listens(self.where):
-                with agent.Agent(self.where):
+            if agent.listens(self.sockets):
+                with agent.Agent(self.sockets):
                     return True
         return False
 
@@ -192,11 +196,10 @@ class Sandbox:
         return ran / 1e9, waited / 1e9
 
     def screenshot(self) -> Picture | None:
-        file = f"{self.where}/screen"
         with self.qmp() as qmp:
-            qmp.execute("screendump", filename=file)
+            qmp.execute("screendump", filename=f"{self.where}/screen")
         try:
-            fd = os.open(file, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)
+            fd = os.open(f"{self.sockets}/screen", os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)
         except OSError:
             return None
         with open(fd, "rb") as stream:

@@ -52,11 +52,10 @@ def test_guests_migrate_both_ways_during_and_after_an_upgrade_and_a_downgrade() 
             pair.run("node1", "systemctl daemon-reload")
             assert reached(pair, "node1", "web1") == open_on_node1
             finish(pair, sender, "web1")
+            assert sender == "node1" or not reached(pair, "node1", "web1")
 
         begin_slowly(pair, "node2", "web1")
         finish(pair, "node2", "web1")
-        assert not reached(pair, "node1", "web1")
-
         pair.run("node1", "dpkg -i /root/old.deb", timeout=60)
         assert pair.run("node1", "systemctl show -P MemoryMax kc-vm@web1").stdout == "infinity\n"
         begin_slowly(pair, "node1", "web1")

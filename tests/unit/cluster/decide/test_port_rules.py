@@ -10,7 +10,7 @@ RESOURCE = "resource {name} {{ {device}; on a {{ address ipv4 10.0.0.1:{port}; }
 @pytest.mark.parametrize("device", ["device minor 7", "device /dev/drbd7", 'device "/dev/drbd_web1" minor 16007'])
 def test_ports_of_a_guest_are_found_in_each_spelling(device: str) -> None:
     found = find_ports([RESOURCE.format(name='"web1"', device=device, port=7790)], ["web1"])
-    assert (found.addresses, found.mirrors, found.migrations) == ({"10.0.0.1"}, {7790}, {16007})
+    assert found.addresses == {"10.0.0.1"} and found.mirrors == {7790} and found.migrations == {16007}
 
 
 def test_foreign_resources_comments_and_impossible_ports_are_left_out() -> None:
@@ -21,4 +21,4 @@ def test_foreign_resources_comments_and_impossible_ports_are_left_out() -> None:
         RESOURCE.format(name="web1", device="device minor 3", port=77930),
     ]
     found = find_ports(["".join(texts)], ["web1"])
-    assert (found.mirrors, found.migrations) == ({7790}, {16003})
+    assert found.mirrors == {7790} and found.migrations == {16003}

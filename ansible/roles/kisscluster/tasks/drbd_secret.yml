@@ -1,7 +1,7 @@
 ---
 # Nodes with different secrets cannot connect, and no change reaches both at the same moment. So a pair keeps what its nodes
 # with disks have, even if that is no secret. Only a pair without disks gets a new one.
-- name: Look for DRBD's secret and for its disks
+- name: Look for DRBD's secret and for its disks # noqa: risky-shell-pipe
   ansible.builtin.shell: |
     set -e
     cd /etc/drbd.d || exit 0

@@ -1,5 +1,6 @@
 """Guests move between 0.4, which confines no QEMU, and this checkout."""
 
+from collections.abc import Iterator
 from contextlib import closing
 
 import pytest
@@ -10,10 +11,22 @@ from tests.container.preparation import copy_package
 from tests.lab import migration, package, setup
 from tests.lab.container import ContainerPair
 from tests.lab.memory_mark import mark, marked
-from tests.lab.pair import VMS, other
+from tests.lab.pair import NODES, VMS, other
 
 pytestmark = [pytest.mark.long(minutes=4), pytest.mark.hours]
-MEMORY = 64
+MEMORY, RELEASE = 64, "db285af2"
+
+
+@pytest.fixture
+def pair() -> Iterator[ContainerPair]:
+    with closing(ContainerPair(package.released(RELEASE))) as made:
+        make_healthy(made, {**setup.GUESTS, "memory": MEMORY})
+        copy_package(made, "node1", path="/root/new.deb")
+        copy_package(made, "node1", package.released(RELEASE), "/root/old.deb")
+        for vm, guest in VMS.items():
+            mark(made, guest.home, vm)
+            migration.fill(made, guest.home, vm, MEMORY, migration.RANDOM)
+        yield made
 
 
 def begin_slowly(pair: ContainerPair, node: str, vm: str) -> None:
@@ -24,39 +37,36 @@ def begin_slowly(pair: ContainerPair, node: str, vm: str) -> None:
     pair.wait(lambda: migration.sent(pair, node) > before + 2, 60, "its memory is on the way")
 
 
-def finish(pair: ContainerPair, node: str, vm: str) -> None:
-    assert runs(pair, vm, node), "the migration was over too soon"
+def finish(pair: ContainerPair, vm: str) -> str:
+    """Let the migration end. Return the node on which the guest continues."""
     migration.narrow(pair, 0)
-    over = f"test ! -e /run/kisscluster/local/incoming/{vm}"
-    pair.wait(lambda: runs(pair, vm, other(node)) and not pair.run(other(node), over, check=False).returncode, 60, over)
-    assert marked(pair, other(node), vm), f"{vm} has booted"
+    moving = f"find /run/kisscluster/local/incoming /run/kisscluster/local/outgoing -name {vm}"
+    pair.wait(lambda: not any(pair.run(node, moving).stdout for node in NODES), 60, "the migration has ended")
+    running = f"test -e /run/kisscluster/local/running/{vm}"
+
+    def hosts() -> list[str]:
+        return [node for node in NODES if not pair.run(node, running, check=False).returncode]
+
+    pair.wait(lambda: [runs(pair, vm, node) for node in hosts()] == [True], 30, f"{vm} runs on one node")
+    (node,) = hosts()
+    assert marked(pair, node, vm), f"{vm} has booted"
+    return node
 
 
-def test_guests_migrate_both_ways_during_and_after_an_upgrade_and_a_downgrade() -> None:
-    release = package.released("db285af2")
-    with closing(ContainerPair(release)) as pair:
-        make_healthy(pair, {**setup.GUESTS, "memory": MEMORY})
-        copy_package(pair, "node1", path="/root/new.deb")
-        copy_package(pair, "node1", release, "/root/old.deb")
-        for vm, guest in VMS.items():
-            mark(pair, guest.home, vm)
-            migration.fill(pair, guest.home, vm, MEMORY, migration.RANDOM)
+def test_guests_migrate_both_ways_after_an_upgrade_and_after_a_downgrade(pair: ContainerPair) -> None:
+    begin_slowly(pair, "node2", "web2")
+    pair.run("node1", "dpkg -i /root/new.deb", timeout=60)
+    finish(pair, "web2")  # on either node: the heartbeat's restart can cancel a migration
+    assert "an older version has started it" in pair.run("node1", "kc-doctor", check=False).stderr
 
-        begin_slowly(pair, "node2", "web2")
-        pair.run("node1", "dpkg -i /root/new.deb && systemctl daemon-reload", timeout=60)
-        finish(pair, "node2", "web2")
-        assert "web1, web2: QEMU can use all space" in pair.run("node1", "kc-doctor", check=False).stderr
+    for turn, sender in enumerate(("node1", "node2", "node1", "node2")):
+        begin_slowly(pair, sender, "web1")
+        pair.run("node1", "systemctl daemon-reload")
+        assert reached(pair, "node1", "web1") == ({"peer"} if turn else EVERYTHING)
+        assert finish(pair, "web1") == other(sender)
+        assert sender == "node1" or not reached(pair, "node1", "web1")
 
-        for sender, open_on_node1 in (("node1", EVERYTHING), ("node2", {"peer"}), ("node1", {"peer"})):
-            begin_slowly(pair, sender, "web1")
-            pair.run("node1", "systemctl daemon-reload")
-            assert reached(pair, "node1", "web1") == open_on_node1
-            finish(pair, sender, "web1")
-            assert sender == "node1" or not reached(pair, "node1", "web1")
-
-        begin_slowly(pair, "node2", "web1")
-        finish(pair, "node2", "web1")
-        pair.run("node1", "dpkg -i /root/old.deb", timeout=60)
-        assert pair.run("node1", "systemctl show -P MemoryMax kc-vm@web1").stdout == "infinity\n"
-        begin_slowly(pair, "node1", "web1")
-        finish(pair, "node1", "web1")
+    pair.run("node1", "dpkg -i /root/old.deb", timeout=60)
+    assert pair.run("node1", "systemctl show -P MemoryMax kc-vm@web1").stdout == "infinity\n"
+    begin_slowly(pair, "node1", "web1")
+    assert finish(pair, "web1") == "node2"

@@ -70,3 +70,11 @@ def test_killed_boot_test_is_not_recorded_as_a_failed_boot(backup: Backup, numbe
 def test_boot_test_gives_the_guest_an_empty_disk_for_one_that_the_backup_skipped(backup: Backup) -> None:
     (backup.folder / "mail.yml").write_text(DEFINITION.replace("disks: [3M]", "disks: [3M, 2T]\nbackup_skip: [1]"))
     assert "disk1" in backup.prove("-n")[1] and backup.prove()[0] == 0
+
+
+@pytest.mark.needs("namespaces")
+def test_other_users_cannot_enter_the_folders_of_a_boot_test(backup: Backup) -> None:
+    base = backup.node.base
+    (base / "bin/chrt").write_text(f"#!/bin/sh\nstat -c %a {backup.node.run}/box {base}/scratch/* > {base}/modes\n")
+    backup.prove()
+    assert (base / "modes").read_text().split() == ["710", "710"]

@@ -91,7 +91,8 @@ class Folder:
         self.put(name, _made_by(make))
         made = Image(self.files[name], f"{self.part}/{name}", QCOW2)
         with made.running(["sh", "-c", SERVE, "sh", *serve], writes=True) as server:
-            until_open(server, ["qemu-img", "info", f"nbd+unix:///disk?socket={path}"], "qemu-nbd")
+            # The guest's QEMU could answer in the server's place, so root must not parse a format
+            until_open(server, ["qemu-img", "info", "-fraw", f"nbd+unix:///disk?socket={path}"], "qemu-nbd")
 
             def finish(progress: Progress) -> None:
                 server.end()

@@ -5,6 +5,7 @@ so even code that escapes from QEMU cannot reach them. QEMU's user owns nothing 
 """
 
 import os
+import pwd
 import resource
 import shlex
 import shutil
@@ -41,6 +42,12 @@ def memory_limit(vm: Vm) -> int:
     return most(vm.memory, vm.cpus) + CACHE
 
 
+def _admit_only(user: str, folder: str) -> None:
+    """Let that user's group pass. The folder stays root's, so QEMU cannot replace a file in it."""
+    os.chown(folder, -1, int(user) if user.isdecimal() else pwd.getpwnam(user).pw_gid)
+    os.chmod(folder, 0o710)
+
+
 class Sandbox:
     """A context manager. `scratch`: the folder for what the guest writes.
 
@@ -73,8 +80,8 @@ class Sandbox:
         self.opened.callback(run, ["systemctl", "stop", SCOPE], TIMEOUT)
         shutil.rmtree(self.run_dir, ignore_errors=True)  # left by a killed kc-prove
         os.makedirs(f"{self.run_dir}/vm")
-        for path in (self.run_dir, f"{self.run_dir}/vm", self.folder):
-            os.chmod(path, 0o711)
+        for path in (self.run_dir, self.folder):  # they alone protect the sockets and files in them
+            _admit_only(qemu.user(self.vm), path)
         disks = [self._overlay(one) if one in self.images else self._empty(one) for one in range(len(self.sizes))]
         volumes = Volumes(disks, self._copy(FIRMWARE), self._copy(TPM))
         files = [path for path in (*disks, volumes.variables, volumes.tpm) if path]

@@ -26,6 +26,7 @@ kisscluster:
       kisscluster_disks:
         - /dev/disk/by-id/nvme-EXAMPLE_1
       # The fence command, which the peer runs to switch this node off (exit 0: it is off). Set it for both nodes or neither.
+      # Every user can read it, so put its password into kisscluster_passwords.
       # kisscluster_fence: ""
       # The command that the peer runs to switch this node on, for example after a power cut
       # kisscluster_power_on: ""
@@ -70,10 +71,14 @@ kisscluster:
     #                                     # A new pair gets 30. That risks a split brain: see docs/fencing.md
     # kisscluster_backup: /srv/backup     # store for nightly backups: see docs/backup.md; default: none
     # kisscluster_backup_password: "..."  # for a restic repository; keep a copy outside the nodes
+    # kisscluster_restic_env: ""          # lines NAME=VALUE with the login of restic's server
     # kisscluster_backup_at: ["02:00"]    # times of the backups, in quotes
     # kisscluster_backups: 14             # how many backups of each guest are kept
     # kisscluster_backup_keep: [8 weeks, 12 months]  # also the last one of each
     # kisscluster_prove_every: 7          # days between two boot tests, which read a whole backup
+
+    # Files in /etc/kisscluster/passwords, for fence commands and hooks. See docs/passwords.md.
+    # kisscluster_passwords: {}           # such as {board: "..."}
 
     # What configures the networks: networkd, ifupdown, or leave if you have set up the bridge and the addresses yourself
     kisscluster_network: ifupdown

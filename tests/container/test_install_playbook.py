@@ -66,9 +66,13 @@ def test_dry_run_of_the_install_playbook_on_bare_machines_changes_nothing(bare: 
 
 
 def test_install_playbook_sets_up_two_bare_machines_with_one_secret_and_ssh_between_them(bare: ControlMachine) -> None:
-    output = bare.play("--diff")
+    passwords = {"kisscluster_passwords": {"board": "0Xk29 #'"}, "kisscluster_restic_env": "A='Xk29'"}
+    output = bare.play("--diff", variables=passwords)
+    assert "Xk29" not in output
     pair = bare.pair
     for node in NODES:
+        show = "cd /etc/kisscluster; stat -c %a passwords restic.env; cat passwords/board restic.env"
+        assert pair.run(node, show).stdout == "700\n600\n0Xk29 #'\nA='Xk29'\n"
         assert pair.run(node, "systemctl is-enabled kisscluster.target").stdout == "enabled\n"
         assert pair.run(node, "systemctl is-enabled drbd.service", check=False).stdout != "enabled\n"
         conf = pair.read(node, "/etc/kisscluster/kisscluster.conf")

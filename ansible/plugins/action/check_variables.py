@@ -21,7 +21,8 @@ from ansible.plugins.action import ActionBase
 Options = Mapping[str, Mapping[str, Any]]
 ROLES = Path(__file__).parents[2] / "roles"
 PASSWORD = "kisscluster_backup_password"
-SECRET = {PASSWORD, "kisscluster_fence", "kisscluster_power_on", "kisscluster_backup", "kisscluster_repository"}
+SECRET = {PASSWORD, "kisscluster_fence", "kisscluster_power_on", "kisscluster_backup", "kisscluster_repository",
+          "kisscluster_restic_env"}
 NUMBERS = {"kisscluster_hardware", "kisscluster_fence_timeout"}  # strings only so that they can be ""
 ALIKE = 0.85  # backups_keep and backup_keep are, storage_net and storage_mtu are not
 NOTHING, TRUTH, NUMBER = "empty, or a comment after #", "true or false", "a number"
@@ -76,9 +77,24 @@ def means_none(name: str, value: object, option: Mapping[str, Any]) -> bool:
     return is_optional and (value is None if name == "kisscluster_fence" else not value)
 
 
+def judge_passwords(name: str, value: object) -> Iterator[Remark]:
+    """No key is shown: without a blank after its colon, it includes the password."""
+    if not isinstance(value, dict):
+        yield Remark(f'{name}: expected a mapping, such as {{board: "..."}}.', stops=True)
+        return
+    for number, (file, password) in enumerate(value.items(), 1):
+        if not re.fullmatch(r"\w[\w.-]*", str(file)):
+            yield Remark(f"{name}: entry {number}: expected a name of letters, digits, _, . and -.", stops=True)
+        elif kind_of(password) or not password:
+            yield Remark(f"{name}: entry {number}: YAML reads the value as {kind_of(password) or 'empty'}:"
+                         " expected the password in quotes.", stops=True)
+
+
 def judge_value(name: str, value: object, option: Mapping[str, Any]) -> Iterator[Remark]:
     kind = kind_of(value)
-    if name == PASSWORD and kind:
+    if name == "kisscluster_passwords":
+        yield from judge_passwords(name, value)
+    elif name == PASSWORD and kind:
         # A number may be the right password of an installed pair. tasks/backup.yml refuses it as a new one.
         yield Remark(f"{name}: YAML reads the value as {kind}: expected the password in quotes. If the nodes have"
                      " /etc/kisscluster/backup.password, only the text in that file opens the backups.",

@@ -299,3 +299,11 @@ def test_vm_stop_does_not_hang_on_a_pipe_in_place_of_qemus_pid_file(node: Shared
     (node.run / "vm/web1").mkdir()
     os.mkfifo(node.run / "vm/web1/pid")
     assert node.call("kc-vm-stop", "--direct", "web1").returncode == 0
+
+
+def test_doctor_without_root_does_not_call_a_private_password_file_missing(node: SharedNode) -> None:
+    node.configure(fence="true /etc/kisscluster/passwords/board /etc/kisscluster/gone")
+    (node.base / "root/etc/kisscluster/passwords").mkdir(0o700, parents=True)
+    (node.base / "root/etc/kisscluster/passwords/board").touch()
+    output = node.as_anybody("kc-doctor").stdout
+    assert "needs /etc/kisscluster/gone" in output and "board" not in output

@@ -120,3 +120,9 @@ def test_configure_completes_a_git_repository_that_an_interrupted_git_init_left(
     for folder in (pair.bare, pair.peer_bare):
         (folder / "refs").mkdir(parents=True)
     assert pair.call("kc-configure").returncode == 0 and len(pair.heads()) == 1
+
+
+def test_history_is_closed_to_other_users_on_both_nodes(pair: ConfigurePair) -> None:
+    assert pair.call("kc-configure").returncode == 0
+    histories = (pair.bare, pair.work / ".git", pair.peer_bare, pair.peer_work / ".git")
+    assert [path.stat().st_mode & 0o007 for path in histories] == [0] * 4

@@ -82,7 +82,8 @@ def fence_command(tmp_path: Path, port: int, monkeypatch: pytest.MonkeyPatch) ->
     (tmp_path / "kisscluster.conf").write_text(page_configuration())
     (tmp_path / "password").write_text(PASSWORD + "\n")
     out = load(str(tmp_path / "kisscluster.conf")).peer.fence
-    changes = {"-H 192.0.2.22 ": f"-H 127.0.0.1 -p {port} -C 3 ", "/etc/kisscluster/board": str(tmp_path / "password")}
+    changes = {"-H 192.0.2.22 ": f"-H 127.0.0.1 -p {port} -C 3 ",
+               "/etc/kisscluster/passwords/board": str(tmp_path / "password")}
     for old, new in changes.items():
         assert out.count(old) == 1
         out = out.replace(old, new)

@@ -35,7 +35,8 @@ def remarks(line: str) -> list[Any]:
 @pytest.mark.parametrize("line", [
     "backup_password:", "backup_password: #Xk29", "backup_password: [Xk29]", "backup_password: {Xk29}",
     "backup_password: no", "backup_password: 2020-01-29", "fence: [ipmi, Xk29]", "fence: no", "cluster:", "hardware:",
-    "backup: yes", "backup_at: [14:00]", "backup_at: 14:00"])
+    "backup: yes", "backup_at: [14:00]", "backup_at: 14:00", "passwords:", "passwords: Xk29", "passwords: {board: 29}",
+    "passwords: {board:Xk29}", "passwords: {board: ''}", "passwords: {../secret: Xk29}", "restic_env: {A: Xk29}"])
 def test_value_that_is_no_text_is_refused_without_showing_a_password(line: str) -> None:
     ((text, stops),) = remarks(line)
     assert stops and text.startswith(f"kisscluster_{line.partition(':')[0]}: ") and "29" not in text

@@ -23,6 +23,8 @@ kisscluster_battery_delay: "{{ kisscluster_current.battery_delay | default(120) 
 kisscluster_hardware: ""
 kisscluster_backup: "{{ kisscluster_current.backup | default('') }}"
 kisscluster_backup_password: ""
+kisscluster_restic_env: ""
+kisscluster_passwords: {}
 kisscluster_backup_at: "{{ kisscluster_current.backup_at | default(['02:00']) }}"
 kisscluster_backups: "{{ kisscluster_current.backups | default(14) }}"
 kisscluster_prove_every: "{{ kisscluster_current.prove_every | default(7) }}"

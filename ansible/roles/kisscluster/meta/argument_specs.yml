@@ -113,6 +113,16 @@ argument_specs:
         default: ""
         no_log: true
         description: The password of a restic repository. If empty, the nodes keep the one that they have.
+      kisscluster_restic_env:
+        type: str
+        default: ""
+        no_log: true
+        description: The text of /etc/kisscluster/restic.env, with the login of restic's server. If empty, the nodes keep their file.
+      kisscluster_passwords:
+        type: dict
+        default: {}
+        no_log: true
+        description: Passwords for fence commands and hooks, by name. Each becomes /etc/kisscluster/passwords/NAME, which only root can read.
       kisscluster_backup_at:
         type: list
         elements: str

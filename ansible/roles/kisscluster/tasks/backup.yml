@@ -8,9 +8,9 @@
   no_log: true
 
 - name: Set up restic
-  when: kisscluster_passwords | length > 0 or kisscluster_backup | string is match('restic:')
+  when: kisscluster_restic_passwords | length > 0 or kisscluster_backup | string is match('restic:')
   vars:
-    kisscluster_passwords: >-
+    kisscluster_restic_passwords: >-
       {{ ([kisscluster_backup_password | string]
           + kisscluster_installed | map('extract', hostvars, 'kisscluster_had_password')
             | map(attribute='content', default='') | map('b64decode') | list)
@@ -23,7 +23,7 @@
           kisscluster_backup_password is missing: expected the password of the restic repository.
           Keep a copy outside the two nodes: without it, no backup can be restored.
       when:
-        - kisscluster_passwords | length == 0
+        - kisscluster_restic_passwords | length == 0
         - not (kisscluster_backup is match('restic:/') and kisscluster_backup == kisscluster_current.backup | default(''))
 
     # YAML reads 0123 as 83, so the owner's copy would not open the backups
@@ -39,14 +39,14 @@
         msg: >-
           kisscluster_backup_password and the nodes' /etc/kisscluster/backup.password differ: expected one password.
           Only one of them may open the backups. Find out which, and move the wrong files away.
-      when: kisscluster_passwords | length > 1
+      when: kisscluster_restic_passwords | length > 1
 
     - name: Install the password of the backups
       ansible.builtin.copy:
         dest: /etc/kisscluster/backup.password
-        content: "{{ kisscluster_passwords[0] }}\n"
+        content: "{{ kisscluster_restic_passwords[0] }}\n"
         mode: "0600"
-      when: kisscluster_passwords | length == 1
+      when: kisscluster_restic_passwords | length == 1
       no_log: true
 
     - name: Install restic
@@ -54,5 +54,5 @@
         name: restic
         install_recommends: false
       when:
-        - kisscluster_passwords | length == 1
+        - kisscluster_restic_passwords | length == 1
         - kisscluster_apt.stat.exists or not ansible_check_mode

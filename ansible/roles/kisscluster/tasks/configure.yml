@@ -53,6 +53,9 @@
   vars:
     kisscluster_confs: "{{ kisscluster_installed | map('extract', hostvars, 'kisscluster_read') | sort(attribute='modified') }}"
 
+- name: Write the passwords
+  ansible.builtin.import_tasks: passwords.yml
+
 - name: Prepare the backups
   ansible.builtin.import_tasks: backup.yml
 

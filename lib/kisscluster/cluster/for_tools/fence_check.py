@@ -37,8 +37,17 @@ def faults(config: Config) -> Iterator[Finding]:
     if first and first not in tools and not _runs(first):
         yield finding("fence:program", node=peer, path=first)
     for file in files(config):
-        if file != first and file.startswith(CONFIG_DIR) and not os.path.exists(system_path(file)):
+        if file != first and file.startswith(CONFIG_DIR) and _is_missing(system_path(file)):
             yield finding("fence:file", file, node=peer)
+
+
+def _is_missing(file: str) -> bool:
+    """Only root can see into the folder of the passwords."""
+    try:
+        os.stat(file)
+    except OSError as error:
+        return not isinstance(error, PermissionError)
+    return False
 
 
 def _runs(program: str) -> bool:

@@ -16,6 +16,7 @@ from kisscluster.configure.command.locked_peer import Peer
 from kisscluster.configure.command.playbook import Outcome
 
 HEAD = "refs/heads/main"
+CLOSE = "chmod o="  # a history keeps a password that was taken out of a definition
 
 
 class Git:
@@ -76,6 +77,7 @@ class Git:
         for path, args in ((self.bare, ["--bare", self.bare]), (f"{self.work}/.git", [self.work])):
             if not os.path.exists(f"{path}/HEAD"):  # the folder alone may be left by a killed `git init`
                 self.run("init", "git", "init", "--quiet", "--initial-branch=main", *args)
+            self.run("chmod", *CLOSE.split(), path)
         if not self.has("config", "user.email"):  # a manual merge needs it
             self.do("config", "user.name", "root")
             self.do("config", "user.email", f"root@{self.node}")
@@ -164,12 +166,13 @@ class Git:
         """Push to both nodes, and update the peer's working copy unless it has conflicting changes."""
         if self.peer:
             init = f"git init --quiet --bare --initial-branch=main {self.bare}"
-            self.run("ssh", *self.peer.ssh(f"{self.unlock()}; test -e {self.bare}/HEAD || {init}"))
+            prepare = f"test -e {self.bare}/HEAD || {init} && {CLOSE} {self.bare}"
+            self.run("ssh", *self.peer.ssh(f"{self.unlock()}; {prepare}"))
         for url in self.remotes.values():
             self.do("push", "--quiet", url, f"HEAD:{HEAD}")
         if self.peer:
             pull = f"git -c advice.diverging=no -C {self.work} pull -q --ff-only {self.bare} main"
-            clone = f"git clone -q {self.bare} {self.work}"
+            clone = f"git clone -q {self.bare} {self.work} && {CLOSE} {self.work}/.git"
             done = self.call.runner.do(*self.peer.ssh(f"if test -d {self.work}/.git; then {pull}; else {clone}; fi"))
             if done.status:
                 self.call.log(f"{self.peer.name}: {self.work} was not updated; run kc-configure there: {done.message}")

@@ -22,6 +22,7 @@ from kisscluster.monitoring.doctor import judge_firewall, judge_setup, lvm_filte
 from kisscluster.monitoring.doctor.carrier import address_lost
 from kisscluster.monitoring.doctor.deprecations import find_deprecations
 from kisscluster.monitoring.doctor.libvirt_guests import conflicts
+from kisscluster.monitoring.doctor.passwords import find_public_passwords
 from kisscluster.monitoring.doctor.read_firewall import read_firewall
 from kisscluster.monitoring.doctor.read_libvirt import is_closed, others
 from kisscluster.monitoring.doctor.read_setup import read_setup
@@ -99,6 +100,7 @@ def work(call: Call) -> int:
     facts = read_setup(local, vms, state_files.node_facts(local), call.runner)
     found = [Problem("config", "configuration", line) for line in [local.config.mistake, *errors] if line]
     found += find_cut_off(local)
+    found += find_public_passwords(local.config)
     found += judge_setup.findings(local.config, vms, facts)
     shortage, remarks = find_shortage(local, state_files.node_facts(local), vms)
     found += shortage + [item for item in remarks if item.key == "room:too_many"]

@@ -95,7 +95,8 @@ def create(call: Call, path: str, size: int, begun: bool, deadline: float) -> bo
     if not _is_device(path):
         if os.path.lexists(system_path(path)):
             raise Failure(Exit.UNSAFE, f"{path} exists already, and is not a guest's disk")
-        change(call, "truncate", f"--size={size}", system_path(path))
+        with open(os.open(system_path(path), os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as stream:
+            stream.truncate(size)
         return True
     _, _, group, name = path.split("/")
     if not begun:

@@ -9,6 +9,7 @@ from kisscluster.base.cli import Call
 from kisscluster.base.config import vm_names
 from kisscluster.base.definition_yaml import read_text
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.permissions import is_public
 from kisscluster.base.state import system_path
 from kisscluster.base.state_names import Flags, Run, Var
 from kisscluster.base.state_types import VarFolder
@@ -156,7 +157,8 @@ def examine(name: str, copy: Copy) -> Image:
     if why := images.refusal(source) or _machine_state_error(copy, source.size, source.top.head):
         return Image(why)
     pieces = images.pieces(source, f"{kernel.by_res()}/{name}/{copy.volume}")
-    return Image("", source.size, [(piece.argv, piece.size) for piece in pieces], _looks_like(copy))
+    public = any(is_public(file.path) for file in source.files)
+    return Image("", source.size, [(piece.argv, piece.size) for piece in pieces], _looks_like(copy), public)
 
 
 def _looks_like(copy: Copy) -> str:

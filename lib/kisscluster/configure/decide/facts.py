@@ -98,6 +98,7 @@ class Image:
     size: int = 0
     pieces: list[tuple[list[str], int]] = field(default_factory=list)  # the commands that copy it, each with its bytes
     looks_like: str = ""  # the format of a file that is to be copied as raw, if its content suggests another
+    public: bool = False  # every user of the node can read it
 
 
 @dataclass

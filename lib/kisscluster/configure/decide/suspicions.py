@@ -13,6 +13,9 @@ def of_guest(guest: Guest) -> Iterator[str]:
             why = f"it looks like {image.looks_like}, but is copied as raw. "
             why += f"If the guest cannot read it, import it again with format: {image.looks_like}"
             yield guest.definition.wrong(copy.key, why, copy.file).line
+        if image and image.public:
+            why = "every user of the node can read it. If it has private data, keep it in a folder of mode 700"
+            yield guest.definition.wrong(copy.key, why, copy.file).line
 
 
 def _inserted_disk(guest: Guest) -> Iterator[str]:

@@ -9,13 +9,14 @@ import os
 import shutil
 import subprocess
 import time
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 
 from tests.lab import build, isolate, net, package, pair, setup, speed
+from tests.lab.forgetting import ForgettingDisks
 from tests.lab.pair import NETWORKS, NODES, VMS, Dots, Network
 from tests.lab.progress import LabError, report_progress
 from tests.lab.virtual_image import base, root_disk, run
@@ -47,8 +48,13 @@ class VirtualPair:
     boot_seconds = BOOT
 
     def __init__(self, snapshot: Path | None = None, deb: Path | None = None, more: Sequence[str] = (),
-                 slower: int = 1) -> None:
-        """`slower`: how many times slower the nodes' clocks run. Only emulated clocks can."""
+                 slower: int = 1, forgets: int | None = None) -> None:
+        """`slower`: how many times slower the nodes' clocks run. Only emulated clocks can.
+
+        `forgets`: a seed. With it, a power loss costs each disk some of its unflushed writes. Not for a snapshot.
+        """
+        self.forgets, self.caches = forgets, dict[str, ForgettingDisks]()
+        self.forgotten: Counter[str] = Counter()  # blocks, by disk
         self.base = base(more)
         self.slower, self.created = slower if accelerator(self.base) == "tcg" else 1, time.monotonic()
         self.slowdown = max(1.0, speed.slowdown())
@@ -59,6 +65,7 @@ class VirtualPair:
         isolate.on_exit(self.close)
         net.ip("link", "set", "prod", "address", SWITCH_MAC, netns=self.net.netns)
         self.printed: dict[str, Dots] = defaultdict(Dots)
+        self.reports: dict[str, list[str]] = defaultdict(list)  # by guest: what it printed between its dots
         self.before: dict[str, int] = json.loads((snapshot / DOTS).read_text()) if snapshot else dict.fromkeys(VMS, 0)
         self.taps = {node: {network: self.net.plug_tap(node, network) for network in NETWORKS} for node in self.nodes}
         self.machines: dict[str, Qemu] = {}
@@ -89,7 +96,10 @@ class VirtualPair:
         directory.mkdir()
         frozen = self.snapshot / node if self.snapshot else None
         below, kind = (frozen / "root.qcow2", "qcow2") if frozen else (self.roots[node], "raw")
-        run("qemu-img", "create", "-q", "-f", "qcow2", "-b", below, "-F", kind, directory / "root.qcow2")
+        if self.forgets is None:
+            run("qemu-img", "create", "-q", "-f", "qcow2", "-b", below, "-F", kind, directory / "root.qcow2")
+        else:
+            run("cp", "--sparse=always", below, directory / "root.raw")
         for name in self.disks:
             if frozen:
                 shutil.copy(frozen / f"{name}.raw", directory)
@@ -98,19 +108,24 @@ class VirtualPair:
 
     def _start(self, node: str, restore: bool = False) -> None:
         directory = self.directory / node
-        disks = [directory / "root.qcow2", *(directory / f"{name}.raw" for name in self.disks)]
-        command = self._machine(node) + devices(node, NODES.index(node) + 1, directory, disks, self.taps[node])
+        disks = [*directory.glob("root.*"), *(directory / f"{name}.raw" for name in self.disks)]
+        address: Callable[[Path], str] = str
+        if self.forgets is not None:
+            self.caches[node] = ForgettingDisks(disks, f"{self.forgets} {node} {self.started[node]}")
+            address = self.caches[node].address
+        command = self._machine(node) + devices(node, NODES.index(node) + 1, directory, disks, self.taps[node], address)
         command[:0] = slow_clock(self.slower, time.monotonic() - self.created)
         if restore and self.snapshot:
             command += ["-S", "-incoming", f"exec:cat {self.snapshot / node / STATE}"]
-        self.machines[node] = Qemu(node, directory, self.net.enter(*command), self._dots_of(node))
+        self.machines[node] = Qemu(node, directory, self.net.enter(*command), partial(self._note_dots, node))
         self.started[node] += 1
         for network in NETWORKS:
             if (node, network) in self.unplugged:
                 self.cable(node, network, False)
 
-    def _dots_of(self, node: str) -> Callable[[str, int], None]:
-        return lambda vm, count: self.printed[vm].add(node, count)
+    def _note_dots(self, node: str, vm: str, count: int, report: str) -> None:
+        self.reports[vm].append(report)
+        self.printed[vm].add(node, count)
 
     def _settle(self) -> None:
         """Let both nodes run at the same moment, and wait until both answer."""
@@ -156,12 +171,17 @@ class VirtualPair:
         """Read a file inside a node."""
         return self.run(node, f"cat {path}").stdout
 
-    def power_off(self, node: str) -> None:
-        """Pull the plug."""
-        qemu = self.machines.pop(node)
-        qemu.kill()
-        self.paused.discard(node)
-        self.started[node] += qemu.resets
+    def power_off(self, node: str, *more: str) -> None:
+        """Pull the plug, of all these nodes at the same moment."""
+        machines = {name: self.machines.pop(name) for name in (node, *more)}
+        for qemu in machines.values():
+            qemu.process.kill()
+        for name, qemu in machines.items():
+            qemu.kill()
+            self.paused.discard(name)
+            self.started[name] += qemu.resets
+            if name in self.caches:
+                self.forgotten.update(self.caches.pop(name).lose_power())
 
     def power_on(self, node: str) -> None:
         """Boot again; returns when commands can be run."""
@@ -276,6 +296,8 @@ class VirtualPair:
     def close(self) -> None:
         """Leave nothing behind."""
         isolate.forget(self.close)
+        while self.caches:
+            self.caches.popitem()[1].close()
         for node in list(self.machines):
             self.power_off(node)
         for taps in self.taps.values():
@@ -315,19 +337,19 @@ ExecStart=/usr/bin/python3 {REHEARSAL}
 """
 
 
-def make_volumes(nodes: VirtualPair) -> None:
+def make_volumes(nodes: VirtualPair, guest: bytes = b"", mebibytes: int = GUEST_MIB) -> None:
     """Create each guest's logical volume as the playbook `vms` does, and put the guest on it."""
     lines = [f"vgcreate vg0 {' '.join(PHYSICAL.values())}"]
     for vm in VMS:
-        sector = base64.b64encode(setup.guest(TICKS)).decode()
-        lines += [f"lvcreate --yes --wipesignatures=y --addtag=kisscluster --size={GUEST_MIB}m --name={vm} vg0 "
+        sector = base64.b64encode(guest or setup.guest(TICKS)).decode()
+        lines += [f"lvcreate --yes --wipesignatures=y --addtag=kisscluster --size={mebibytes}m --name={vm} vg0 "
                   f"{PHYSICAL[vm]}", f"echo {sector} | base64 -d | dd of={DISKS[vm]} conv=fsync status=none"]
     nodes.both(" && ".join(lines), BOOT)
 
 
-def write_config(nodes: VirtualPair, **changes: object) -> None:
+def write_config(nodes: VirtualPair, guest: Mapping[str, object] = {}, /, **changes: object) -> None:
     """Write the configuration for scenarios. No rehearsal runs on that pair."""
-    setup.write_config(nodes, DISKS, setup.KVM_GUESTS, **changes)
+    setup.write_config(nodes, DISKS, {**setup.KVM_GUESTS, **guest}, **changes)
     for node in NODES:
         nodes.write(node, "/etc/systemd/system/kc-rehearse.service.d/lab.conf", REHEARSED)
         nodes.write(node, REHEARSAL, Path(__file__).with_name("virtual_rehearsal.py").read_text())
@@ -439,13 +461,13 @@ def is_steady(nodes: VirtualPair, node: str) -> bool:
 
 @contextlib.contextmanager
 def booted_pair(deb: Path | None, more: Sequence[str] = (), report: Callable[[str], object] = report_progress,
-                slower: int = 1) -> Iterator[VirtualPair]:
+                slower: int = 1, forgets: int | None = None) -> Iterator[VirtualPair]:
     """Both nodes booted from nothing. They have the guests' volumes, and no configuration.
 
     `report` gets the nodes' story if something fails.
     """
     started = time.monotonic()
-    nodes = VirtualPair(deb=deb, more=more, slower=slower)
+    nodes = VirtualPair(deb=deb, more=more, slower=slower, forgets=forgets)
     try:
         _forget_old(nodes.roots[NODES[0]].parent)
         for node in NODES:

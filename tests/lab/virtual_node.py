@@ -6,6 +6,7 @@ import errno
 import itertools
 import json
 import os
+import re
 import socket
 import subprocess
 import threading
@@ -21,6 +22,7 @@ from tests.lab.pair import NETWORKS, Network, wait
 from tests.lab.progress import LabError
 from tests.lab.virtual_image import PROBED, Base
 
+OnDots = Callable[[str, int, str], None]  # the guest, how many dots, and the text before the last one
 MEMORY = 1024
 # Two emulated CPUs cost half as much again. They may also crash when the kernel patches its own code, as it does when
 # its last KVM guest ends (QEMU 7.2: "Oops: int3").
@@ -115,7 +117,7 @@ class Channel:
 class Qemu:
     """A running node. It dies with this process."""
 
-    def __init__(self, name: str, directory: Path, command: Sequence[str], on_dots: Callable[[str, int], None]) -> None:
+    def __init__(self, name: str, directory: Path, command: Sequence[str], on_dots: OnDots) -> None:
         self.name, self.on_dots = name, on_dots
         self.pending: dict[str, Future[dict[str, Any]]] = {}
         self.numbers = itertools.count()
@@ -180,9 +182,8 @@ class Qemu:
             future.set_result(message)
 
     def _dots_line(self, line: str) -> None:
-        vm, _, count = line.partition(" ")
-        if count.strip().isdigit():
-            self.on_dots(vm, int(count))
+        if found := re.fullmatch(r"(\S+) (\d+) ((?:[0-9a-f]{2})*)\n", line):
+            self.on_dots(found[1], int(found[2]), bytes.fromhex(found[3]).decode(errors="replace"))
 
     def _ask(self, channel: Channel, message: dict[str, Any], timeout: float) -> dict[str, Any]:
         name = f"{'qmp' if channel is self.qmp_channel else 'run'}-{next(self.numbers)}"
@@ -265,7 +266,8 @@ def direct_boot(name: str, number: int, base: Base) -> list[str]:
             "-append", CMDLINE.format(name=name, machine=number)]
 
 
-def devices(name: str, number: int, directory: Path, disks: Sequence[Path], taps: Mapping[Network, str]) -> list[str]:
+def devices(name: str, number: int, directory: Path, disks: Sequence[Path], taps: Mapping[Network, str],
+            address: Callable[[Path], str] = str) -> list[str]:
     """QEMU's arguments for one node; its state in memory fits only the same arguments."""
     words = ["-name", name, "-serial", f"file:{directory / 'console.log'}",
              "-qmp", f"unix:{directory / 'qmp.sock'},server=on,wait=off", "-device", "virtio-serial-pci"]
@@ -275,9 +277,10 @@ def devices(name: str, number: int, directory: Path, disks: Sequence[Path], taps
     words += ["-chardev", f"socket,id=shell,path={directory / 'shell.sock'},server=on,wait=off",
               "-device", "virtconsole,chardev=shell"]
     for position, disk in enumerate(disks):
+        source = f"file={address(disk)},format={disk.suffix[1:]}"
         # the names are for fail_disk
         nodes = f"node-name={disk.stem},file.node-name={disk.stem}-file"
-        words += ["-drive", f"file={disk},format={disk.suffix[1:]},if=none,id=disk{position},discard=unmap,{nodes}",
+        words += ["-drive", f"{source},if=none,id=disk{position},discard=unmap,{nodes}",
                   "-device", f"virtio-blk-pci,drive=disk{position},serial={disk.stem}"]
     for network in NETWORKS:
         mac = f"52:54:00:00:{NETWORK_BYTE[network]:02}:{number:02}"

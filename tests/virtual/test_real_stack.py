@@ -37,6 +37,7 @@ class Acts:
         """Boot, power loss and resync."""
         story.play(self.narrator)
         assert [self.nodes.boots(node) for node in NODES] == [2, 1]
+        assert self.nodes.forgotten["web1"], "the guest never flushes, so its node's disk has lost writes"
         assert ["\n!" in screen for screen in self.narrator.screens] == [False, True, False], "only the fault has a `!`"
 
     def stack(self) -> None:
@@ -149,7 +150,7 @@ class Acts:
 
 
 def test_kvm_guests_survive_power_loss_migration_restore_and_hang_on_real_drbd() -> None:
-    with virtual.booted_pair(package.deb(), slower=real.clock_factor()) as nodes:
+    with virtual.booted_pair(package.deb(), slower=real.clock_factor(), forgets=1) as nodes:
         acts = Acts(real.prepare(nodes, failback="manual"))
         checks = (acts.stack, acts.flags, acts.rehearsal)
         for act in (acts.demo, *checks, acts.migration, acts.backup_and_restore, acts.hang):

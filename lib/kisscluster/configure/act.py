@@ -17,7 +17,7 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import State, system_path
 from kisscluster.base.state_names import Flags, Lock, Run, Var, planned_file
 from kisscluster.base.state_types import FlagName
-from kisscluster.cluster.commands import markers
+from kisscluster.cluster.commands import cut_resync, markers
 from kisscluster.cluster.commands.disk_role import demote
 from kisscluster.cluster.commands.flags import clear_failure, set_flag
 from kisscluster.cluster.decide.drbd_state import Drbd
@@ -150,6 +150,8 @@ class Actor:
             change(call, "drbdadm", "--", "--force", "--peer-max-bio-size=1M", "create-md", part)
         if step.reconnect:
             self._down(name)
+        if name not in kernel.read():
+            cut_resync.begin_anew(call, name).checked(f"drbdadm invalidate {name}")
         change(call, "drbdadm", "adjust", name)
         self.local.run.remove(note)
 

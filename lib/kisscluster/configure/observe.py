@@ -12,8 +12,7 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import system_path
 from kisscluster.base.state_names import Flags, Run, Var
 from kisscluster.base.state_types import VarFolder
-from kisscluster.cluster.decide.drbd_state import Drbd
-from kisscluster.cluster.decide.first_copy import JUST_CREATED
+from kisscluster.cluster.decide.drbd_state import JUST_CREATED, Drbd
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.configure import disks

@@ -1,5 +1,6 @@
 """Wrappers for drbdadm. Its exit codes are explained in docs/drbd.md, "Exit codes"."""
 
+import re
 from collections.abc import Callable
 
 from kisscluster.base.run import Completed, Runner
@@ -105,14 +106,30 @@ def disconnect_from_primary(runner: Runner, name: str) -> Completed:
     return _do(runner, "disconnect", name)
 
 
+def invalidate(runner: Runner, volume: str) -> Completed:
+    """Make the next resync copy all of a volume. If that is detached, one write to its meta-data does so."""
+    return _do(runner, "invalidate", volume)
+
+
+def volumes(runner: Runner, name: str) -> list[str]:
+    """Such as web1/0. Raise Failure if the resource's file cannot be read."""
+    text = _call(runner, runner.query, "dump", name).checked(f"{name}: drbdadm dump")
+    return [f"{name}/{number}" for number in sorted(set(re.findall(r"(?m)^\s*volume (\d+) ", text))) or ["0"]]
+
+
+def generation(runner: Runner, name: str) -> Completed:
+    """The identifiers and flags of each volume, one line each."""
+    return _call(runner, runner.query, "get-gi", name)
+
+
 def lacks_metadata(runner: Runner, name: str) -> bool:
     """Without metadata, get-gi exits with 1 and prints nothing."""
-    ended = _call(runner, runner.query, "get-gi", name)
+    ended = generation(runner, name)
     return ended.status == 1 and not ended.message
 
 
 def metadata_readable(runner: Runner, name: str) -> bool:
-    return _call(runner, runner.query, "get-gi", name).status == 0
+    return generation(runner, name).status == 0
 
 
 def backing_disks(runner: Runner, name: str) -> list[str]:
@@ -121,7 +138,7 @@ def backing_disks(runner: Runner, name: str) -> list[str]:
 
 def identifiers(runner: Runner, name: str) -> list[tuple[int, int]]:
     """The first two fields of get-gi for each volume. Empty unless all of them are known."""
-    result = _call(runner, runner.query, "get-gi", name)
+    result = generation(runner, name)
     try:
         fields = [line.split(":") for line in result.stdout.split()]
         return [] if result.status else [(int(current, 16), int(shared, 16)) for current, shared, *_ in fields]

@@ -7,10 +7,11 @@ from kisscluster.base.cli import Call, Command
 from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit
+from kisscluster.base.run import Completed
 from kisscluster.base.state_names import Lock
 from kisscluster.cluster.act import drbd
 from kisscluster.cluster.act.reset import reset
-from kisscluster.cluster.commands import markers
+from kisscluster.cluster.commands import cut_resync, markers
 from kisscluster.cluster.commands.arguments import checked_vm_name, load_node, named_vm, vm_argument
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
@@ -57,6 +58,14 @@ def reset_node(call: Call, name: str) -> None:
     reset(call.runner, lambda: kernel.is_frozen(name))
 
 
+def adjust(call: Call, name: str, facts: VmFacts) -> Completed:
+    attaches = facts.me.drbd is None or facts.me.drbd.disk in FAILED_DISK
+    if attaches and (ended := cut_resync.begin_anew(call, name)).status:
+        drbd.connect(call.runner, name)  # a guest can still use the peer's copy
+        return ended
+    return drbd.adjust(call.runner, name, fire_again=facts.deaf)
+
+
 def work(call: Call) -> int:
     local = load_node(call)
     if call.options.first_copy:
@@ -79,7 +88,7 @@ def work(call: Call) -> int:
             # power failed between the marker and the first write: the peer must not think that it was overtaken
             call.log(f"{vm.name}: no write followed the marker ahead: removing it")
             markers.drop_ahead(call, local, vm.name)
-        ended = drbd.adjust(call.runner, vm.name, fire_again=facts.deaf)
+        ended = adjust(call, vm.name, facts)
         if ended.status:
             call.error(f"{vm.name}: drbdadm adjust: {ended.status}: {ended.message}")
         # twice: a single refusal may come from a fault of the storage link that removes the address

@@ -12,6 +12,7 @@ CONNECTIONS = (
 ROLES = ("Primary", "Secondary", "Unknown")
 DISKS = "Diskless Attaching Failed Negotiating Inconsistent Outdated DUnknown Consistent UpToDate".split()
 FAILED_DISK = ("Diskless", "Failed")
+JUST_CREATED = 4  # the identifier of a volume that has never held data (docs/drbd.md, "Identifiers")
 
 
 class Drbd(NamedTuple):
@@ -90,3 +91,14 @@ class Drbd(NamedTuple):
         peer_disk_failed = self.connected and self.disk == "UpToDate" and self.peer_disk in FAILED_DISK
         in_use = "Primary" in (self.role, self.peer_role)
         return self.running_alone or (peer_disk_failed and in_use)
+
+
+def was_cut_in_resync(generation: str) -> bool:
+    """True if a detached volume was last receiving a resync. `generation` is its line of `drbdadm get-gi`.
+
+    When a connection ends, DRBD flushes the disk and clears the flag `connected` (docs/drbd.md, "Identifiers").
+    """
+    match generation.split(":"):
+        case [current, _, _, _, consistent, _, _, connected, *_]:
+            return current != f"{JUST_CREATED:016X}" and consistent == "0" and connected == "1"
+    return False

@@ -1,9 +1,8 @@
 """Whether a disk may be declared the only copy of a guest's data ("Missing permits no write")."""
 
-from kisscluster.cluster.decide.drbd_state import FAILED_DISK, Drbd
+from kisscluster.cluster.decide.drbd_state import FAILED_DISK, JUST_CREATED, Drbd
 from kisscluster.cluster.decide.facts import NodeFacts
 
-JUST_CREATED = 4  # the identifier of a volume that has never held data (docs/drbd.md, "Identifiers")
 Volume = tuple[int, int]  # DRBD's current identifier, and the last one that it shared with the peer
 
 

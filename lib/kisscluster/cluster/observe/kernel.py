@@ -186,11 +186,21 @@ def mac(interface: str) -> str:
     return text_of(system_path(f"/sys/class/net/{interface}/address")).strip()
 
 
-def sector_size(device: str) -> int:
-    """Bytes of a block device's logical sector, or 0 for anything else. A partition has that of its disk."""
+def _queue_setting(device: str, name: str) -> str:
+    """Empty for anything but a block device. A partition has the settings of its disk."""
     folder = system_path(f"/sys/class/block/{os.path.basename(os.path.realpath(system_path(device)))}")
-    sizes = [text_of(f"{place}/queue/logical_block_size") for place in (folder, f"{folder}/..")]
-    return int(sizes[0] or sizes[1] or 0) if device.startswith("/dev/") else 0
+    text = text_of(f"{folder}/queue/{name}") or text_of(f"{folder}/../queue/{name}")
+    return text.strip() if device.startswith("/dev/") else ""
+
+
+def sector_size(device: str) -> int:
+    """Bytes of a block device's logical sector, or 0 for anything else."""
+    return int(_queue_setting(device, "logical_block_size") or 0)
+
+
+def writes_through(device: str) -> bool:
+    """True if Linux knows of no volatile cache in or below the device."""
+    return _queue_setting(device, "write_cache") == "write through"
 
 
 def why_unwritable(folder: str, nearly: bool = False) -> Finding:

@@ -13,6 +13,7 @@ SUDO    = $(if $(filter 0,$(shell id -u)),,sudo)
 DEB_DIR = build/deb
 DEPS    = build/deps.stamp
 SECONDS = 600
+CUTS    = 60
 # for `make repository`; exported, so that the shell gets them with blanks and quotes
 export KEY =
 export DEB =
@@ -28,7 +29,7 @@ module   = PYTHONPATH=lib:. $(PYTHON) -m
 export PATH := $(CURDIR)/$(VENV)/bin:$(PATH):/usr/sbin:/sbin
 export PYTHONDONTWRITEBYTECODE = 1
 
-.PHONY: help deps test test-long worlds scenarios scenarios-page mutants golden search life demo bench deb repository clean
+.PHONY: help deps test test-long worlds scenarios scenarios-page mutants golden search life cuts demo bench deb repository clean
 
 help:        ## list the targets
 	@sed -n 's/^\([a-z-]*\):.*## /make \1\t/p' Makefile | expand -t 21
@@ -73,6 +74,9 @@ search: $(DEPS)     ## simulate random faults for SECONDS=600, and check the saf
 
 life: $(DEPS)       ## play random lives of a site for SECONDS=600, from SEED=NUMBER, and check its backups and disks
 	$(module) tests.life --seconds $(SECONDS) $(if $(SEED),--seed $(SEED))
+
+cuts: $(DEPS)       ## cut the power of virtual nodes CUTS=60 times, by SEED=NUMBER, and check every block
+	$(module) tests.cuts --cuts $(CUTS) $(if $(SEED),--seed $(SEED))
 
 demo:               ## cut the power of a node, and watch its guest boot on the peer
 	@tests/demo/run

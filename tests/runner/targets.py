@@ -34,7 +34,7 @@ def short() -> list[Part]:
             Part("life", ["tests/life"], SHORT, NICE),
             *shares("commands", files("cli"), 6),
             *shares("unit", files("unit"), 3),
-            Part("tools", ["tests/bench", "tests/demo", "tests/plugins", "tests/runner"], SHORT, NICE)]
+            Part("tools", ["tests/bench", "tests/cuts", "tests/demo", "tests/plugins", "tests/runner"], SHORT, NICE)]
 
 
 def long() -> list[Part]:

@@ -4,9 +4,9 @@
 # After a flush it prints the first and the next number in hexadecimal, and a dot. It stops at a disk error.
 .code16
 .globl _start
-.set TABLE, 0x1000         # a legacy virtqueue of 256 entries
-.set AVAILABLE, 0x2000
-.set USED, 0x3000
+.set QUEUE, 0x10000        # a legacy virtqueue of 256 to 1024 entries, in memory that is still zero; fs points there
+.set AVAILABLE, 0          # its two rings follow at gs
+.set USED, 0x1000
 .set HEADERS, 0x4000       # of eight writes and the flush; each is followed by its status
 .set FLUSH, HEADERS + 8 * 32
 .set DATA, 0x8000
@@ -18,9 +18,6 @@ _start:
   mov $0x7c00,%sp
   cld
   sti
-  mov $TABLE,%di
-  mov $0x2000,%cx
-  rep stosw
   rdtsc
   shr $2,%eax
   mov %eax,first
@@ -43,17 +40,24 @@ _start:
   mov $0x200,%eax
   out %eax,%dx
   lea 8(%bp),%dx
-  mov $TABLE >> 12,%ax
+  mov $QUEUE >> 12,%ax
   out %eax,%dx
   lea 18(%bp),%dx          # ready
   mov $7,%al
   out %al,%dx
-  incw AVAILABLE           # no interrupts
+  lea 12(%bp),%dx
+  in %dx,%ax
+  add %ax,mask
+  mov $QUEUE >> 4,%cx
+  mov %cx,%fs
+  add %cx,%ax
+  mov %ax,%gs
+  incw %gs:AVAILABLE       # no interrupts
 
 round:
   mov $HEADERS,%si
   mov $DATA,%di
-  mov $TABLE,%bx
+  xor %bx,%bx
 write:
   movb $1,(%si)
   mov $stride,%eax
@@ -108,36 +112,37 @@ stop:
 header:                    # begin the request at si, with the descriptor at bx
   mov %bx,%ax
   shr $4,%ax
-  movzbl queued,%ecx
-  mov %al,AVAILABLE + 4(,%ecx,2)
+  movzwl queued,%ecx
+  and mask,%cx
+  mov %ax,%gs:AVAILABLE + 4(,%ecx,2)
   incw queued
   mov %si,%ax
   mov $16,%cx
 descriptor:                # cx bytes at ax; another descriptor follows
-  mov %ax,(%bx)
-  mov %cx,8(%bx)
-  movb $1,12(%bx)
+  mov %ax,%fs:(%bx)
+  mov %cx,%fs:8(%bx)
+  movb $1,%fs:12(%bx)
   add $16,%bx
   mov %bx,%ax
   shr $4,%ax
-  mov %al,-2(%bx)
+  mov %al,%fs:-2(%bx)
   ret
 status:                    # end the request
   lea 16(%si),%ax
   mov $1,%cx
   call descriptor
-  movb $2,-4(%bx)
+  movb $2,%fs:-4(%bx)
   add $32,%si
   ret
 complete:                  # hand the requests over, and wait for all of them
   mov queued,%cx
-  mov %cx,AVAILABLE + 2
+  mov %cx,%gs:AVAILABLE + 2
   lea 16(%bp),%dx
   xor %ax,%ax
   out %ax,%dx
 busy:
   hlt
-  cmp %cx,USED + 2
+  cmp %cx,%gs:USED + 2
   jne busy
   ret
 print:                     # ebx
@@ -157,5 +162,6 @@ send:
 first: .long 0
 next: .long 0
 queued: .word 0
+mask: .word -1
 .org 510
 .word 0xaa55

@@ -16,7 +16,8 @@ from kisscluster.monitoring.status import room
 def end_acceptance(call: Call, local: LocalNode, vms: list[Vm]) -> None:
     """A node that has gained enough memory must warn if it loses that again."""
     load = room.load_of(room.measure(local, vms), local.config, vms, [])
-    if load.need <= load.has and load.accepted < load.has * room.SAME_MEMORY:
+    memory = load.has
+    if load.need <= memory and load.accepted < memory * room.SAME_MEMORY:
         call.remove(local.state, Var.ACCEPTED_MEMORY)
 
 

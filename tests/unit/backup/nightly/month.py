@@ -47,7 +47,7 @@ class Month:
         for key, value in {**node.environment(), "KC_KMSG": "/dev/null"}.items():
             patch.setenv(key, value)
         self.call, self.local = call_and_node(node)
-        vars(self.call.options).update(exchange=False, share=kc_compare.DEFAULT_SHARE, quiet=True)
+        vars(self.call.options).update(exchange=False, share=kc_compare.DEFAULT_SHARE, quiet=True, json=False)
         self._replace_system(patch, float((node.run / "alive").read_text()))
 
     def _replace_system(self, patch: pytest.MonkeyPatch, heartbeat: float) -> None:

@@ -22,7 +22,7 @@ class ConfigurePair(FakeNode):
 
     def __init__(self, base: Path) -> None:
         super().__init__(base)
-        for program, text in (("ssh", PEER_SSH), ("ansible-playbook", STUB)):
+        for program, text in (("ssh", PEER_SSH), ("ansible-playbook", STUB), ("sync", "#!/bin/sh\n")):
             stub = base / "bin" / program
             stub.write_text(text.format(base=base, log=self.log, answers=base / "answers"))
             stub.chmod(0o755)

@@ -34,12 +34,17 @@ def read_folder(folder: Path) -> Result:
 
 
 def write(file: str, text: str, mode: int = 0o644) -> None:
-    """Atomically: a lost number could be allocated twice."""
+    """Atomically, and synced: a lost number could be allocated twice."""
     with open(f"{file}.new", "w", encoding="utf-8", opener=lambda path, flags: os.open(path, flags, mode)) as stream:
         stream.write(text)
         stream.flush()
         os.fsync(stream.fileno())
     os.rename(f"{file}.new", file)
+    folder = os.open(Path(file).parent, os.O_RDONLY)
+    try:
+        os.fsync(folder)
+    finally:
+        os.close(folder)
 
 
 def merged(results: list[Result], key: str) -> list[tuple[str, str]]:

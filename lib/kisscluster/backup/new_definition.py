@@ -9,7 +9,7 @@ from contextlib import suppress
 from kisscluster.backup.store import saved_definition
 from kisscluster.backup.store.saved_definition import ALWAYS_SAVED, NAMES, Saved
 from kisscluster.backup.store.writer import DEFAULTS
-from kisscluster.base.atomic_write import replace
+from kisscluster.base.atomic_write import store
 from kisscluster.base.cli import Call
 from kisscluster.base.config import Config
 from kisscluster.base.definition_text import NUMBERS, POOL, yaml_value
@@ -82,7 +82,6 @@ class NewDefinition:
         """`defaults`: those of the backup; only a pair without any definition gets them."""
         folder, nodes = os.path.dirname(self.file), [node.name for node in self.config.nodes]
         was_retired = is_retired(self.file)
-        os.makedirs(folder, exist_ok=True)
         if defaults and not (os.path.exists(self.defaults) or glob.glob(f"{glob.escape(folder)}/*")):
             common = saved_definition.read_keys(f"{origin}/{DEFAULTS}", "", defaults)
             _write(call, self.defaults, common, saved_definition.defaults(common, origin, nodes))
@@ -108,7 +107,7 @@ class NewDefinition:
         if dropped or any(key not in stated for key in added):
             text = WITH_VALUE.sub(lambda found: re.sub(r"(?m)^(?=.)", "# ", found[0]), old.rstrip() + "\n")
             text += "".join(f"{key}: {yaml_value(value)}\n" for key, value in added.items())
-            replace(self.file, text.encode(), synced=True)
+            store(self.file, text.encode())
         if dropped:
             call.log(
                 f"{self.file}: the disks come from the backup, so these keys are now comments: {', '.join(dropped)}"
@@ -116,6 +115,6 @@ class NewDefinition:
 
 
 def _write(call: Call, file: str, saved: Saved, text: str) -> None:
-    replace(file, text.encode(), synced=True)
+    store(file, text.encode())
     if saved.refused:
         call.log(f"not accepted from the backup: {', '.join(saved.refused)}; see the comment in {file}")

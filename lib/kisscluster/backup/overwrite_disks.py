@@ -26,6 +26,7 @@ from kisscluster.cluster.decide.promote import Promotion, verdict
 from kisscluster.cluster.for_tools.overwrite_rules import refusal
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.state_files import UNKNOWN, LocalNode, facts_of, read_flag
+from kisscluster.toolkit.flushing import flush_both_copies
 
 FLAG_TIMEOUT = 30.0  # seconds for the peer to store the flag
 ROLE_TIMEOUT = 40.0  # seconds for the disk to become primary, or secondary again
@@ -47,6 +48,8 @@ def rewriting(call: Call, local: LocalNode, vm: Vm, command: str, now: bool = Fa
                 for path in () if call.dry else devices.values():
                     held.callback(os.close, os.open(path, os.O_RDWR | os.O_CLOEXEC))
                 yield devices
+                if not call.dry:
+                    flush_both_copies(devices.values())
         except Failure as failure:
             advice = f"{vm.name} stays down until this command succeeds: {command}"
             raise Failure(failure.status, f"{failure}\n{advice}") from None
@@ -59,7 +62,8 @@ def rewriting(call: Call, local: LocalNode, vm: Vm, command: str, now: bool = Fa
         clear_failure(call, local, vm.name)
         finished = set_flag(call, local, Flags.UNFINISHED / vm.name, False)
     # If this node died before the peer knows, the guest would not fail over
-    wait_for_peer(call, local, lambda: peers_flag(local, vm.name) >= finished, local.config.deadtime)
+    if not wait_for_peer(call, local, lambda: peers_flag(local, vm.name) >= finished, FLAG_TIMEOUT):
+        call.log(f"warning: {local.config.peer.name} has not recorded yet that the disks of {vm.name} are complete")
 
 
 def prepare(call: Call, local: LocalNode, vm: Vm, command: str, now: bool) -> None:

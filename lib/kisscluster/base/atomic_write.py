@@ -26,3 +26,32 @@ def replace(path: str, content: bytes, mode: int = 0o644, like: str = "", synced
         with suppress(OSError):
             os.unlink(temporary)
         raise
+
+
+def store(path: str, content: bytes, mode: int = 0o644, like: str = "") -> None:
+    """Replace the file so that it survives a power loss. Its name is part of the folder, which needs its own sync."""
+    folder = os.path.dirname(os.path.abspath(path))
+    make_folder(folder)
+    replace(path, content, mode, like, synced=True)
+    sync(folder)
+
+
+def make_folder(folder: str) -> None:
+    """Create the folder and its parents so that they survive a power loss."""
+    if not os.path.isdir(folder):
+        parent = os.path.dirname(os.path.abspath(folder))
+        make_folder(parent)
+        os.makedirs(folder, exist_ok=True)
+        sync(parent)
+
+
+def sync(path: str) -> None:
+    """Make the entries of a folder, or all completed writes to a device, survive a power loss."""
+    fd = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
+    try:
+        os.fsync(fd)
+    except OSError as error:
+        error.filename = path
+        raise
+    finally:
+        os.close(fd)

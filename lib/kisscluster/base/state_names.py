@@ -256,9 +256,9 @@ class Var:
     PAST = VarFolder("past").by("comparisons job_history", durable=True)  # a folder for each kind of record
     PAIR_SAVED = VarFile("pair.saved").by("save", durable=True)  # when, and a digest of the guests
     PAIR_FAILED = VarFile("pair.failed").by("kc_night")  # since when the pair cannot be saved, and why
-    RESTORED = VarFolder("restored").by("restore_all")
+    RESTORED = VarFolder("restored").by("restore_all", durable=True)
     RESTORE_BEGUN = VarFile("restored/begun").by("restore_all", durable=True)  # the saved pair, until all are back
-    RESTORE_AWAITED = VarFile("restored/guests.yml").by("restore_all")  # its list of guests
+    RESTORE_AWAITED = VarFile("restored/guests.yml").by("restore_all", durable=True)  # its list of guests
     STORE_MOUNTS = VarFile("store-mounts").by("mounts")  # like fstab(5): the mounts on which a store has been
     SNAPSHOT = VarFolder("snapshot").by("kc_snapshot snapshot_service", durable=True)
     SCREEN = VarFolder("screen").by("boot_screens")

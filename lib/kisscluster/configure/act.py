@@ -8,7 +8,7 @@ from contextlib import contextmanager, nullcontext
 
 from kisscluster.backup.api import forget_compared
 from kisscluster.base import clock, journal
-from kisscluster.base.atomic_write import replace
+from kisscluster.base.atomic_write import store, sync
 from kisscluster.base.cleanup import Undo
 from kisscluster.base.cli import Call
 from kisscluster.base.clock import POLL_INTERVAL
@@ -28,6 +28,7 @@ from kisscluster.configure.decide import resource_text, steps
 from kisscluster.configure.decide.progress import progress
 from kisscluster.configure.disks import change
 from kisscluster.hypervisor.hardware import volume_name
+from kisscluster.toolkit.flushing import flush_both_copies
 
 PIECE_TIMEOUT = 86400.0  # seconds; a piece is a hundredth of a large image, and may come from a slow USB disk
 DRBD_TIMEOUT, CONNECT_TIMEOUT, REPORT_TIMEOUT, START_TIMEOUT = 60.0, 15.0, 3.0, 40.0
@@ -69,6 +70,7 @@ class Actor:
                 state.remove(planned_file(step.name))
             case steps.MoveMark():
                 os.rename(state.path(planned_file(step.old)), state.path(planned_file(step.new)))
+                sync(os.path.dirname(state.path(planned_file(step.new))))
             case steps.ClearFlag():
                 set_flag(call, self.local, FlagName(step.name), False)
             case steps.Demote():
@@ -128,19 +130,21 @@ class Actor:
     def _release(self, step: steps.Release) -> None:
         file = system_path(resource_text.FILE.format(step.name))
         if State(self.local.config.vm_folder).remove(f"{step.name}.conf"):
-            State.sync(self.local.config.vm_folder)
+            sync(self.local.config.vm_folder)
         if os.path.exists(file):
             change(self.call, "drbdadm", "down", step.name)
             if step.save:
                 shutil.copy(file, f"{file}.removed")
+                sync(f"{file}.removed")
             os.unlink(file)
+            sync(os.path.dirname(file))
 
     def _attach(self, step: steps.Attach) -> None:
         call, name, note = self.call, step.guest, Run.CONFIGURE / steps.note(step.guest)
         self.local.run.write(note, "")
         if step.text:  # an error in one file makes drbdadm fail for all guests
             call.runner.do("/lib/drbd/drbdadm-84", "-c", "-", "dump", given=step.text).checked("its DRBD resource")
-            replace(system_path(resource_text.FILE.format(name)), step.text.encode(), synced=True)
+            store(system_path(resource_text.FILE.format(name)), step.text.encode())
         forget_compared(self.local, name, step.blank)
         for volume in step.new:
             part = f"{name}/{volume.number}"
@@ -244,6 +248,7 @@ class Actor:
             done = self.call.runner.do(*step.argv, timeout=PIECE_TIMEOUT)
             if done.status:
                 raise Failure(Exit.UNAVAILABLE, done.message or f"the copy ended with status {done.status}")
+            flush_both_copies(kernel.volumes(step.guest))
         if step.done < step.total:
             speed = step.size / max(clock.monotonic() - self.begun, 0.001)
             self.progress.append(progress(step.guest, step.done, step.total, speed))
@@ -254,10 +259,7 @@ class Actor:
         clear_failure(self.call, self.local, name)
 
     def _define(self, step: steps.Define) -> None:
-        folder = self.local.config.vm_folder
-        os.makedirs(folder, exist_ok=True)
-        replace(f"{folder}/{step.guest}.conf", step.text.encode(), synced=True)
-        State.sync(folder)
+        store(f"{self.local.config.vm_folder}/{step.guest}.conf", step.text.encode())
         self.call.wake("quorum")
 
     def _await_start(self, step: steps.AwaitStart) -> str:

@@ -3,6 +3,7 @@
 import os
 import shutil
 
+from kisscluster.base.atomic_write import sync
 from kisscluster.base.cli import Call
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import environment
@@ -13,6 +14,7 @@ from kisscluster.configure.decide.facts import NEW_TAG, OWN_TAG, Disk, Node, poo
 
 CLEARED = 16 << 20  # bytes; covers all of a firmware or TPM volume, which must look unused
 LISTING = ("--noheadings", "--nosuffix", "--units=b", "--separator=|", "-o")
+GROUP_COLUMNS = "vg_name,vg_extent_size,vg_free,pv_name"
 
 
 def output(call: Call, *argv: str) -> str:
@@ -28,18 +30,23 @@ def has_lvm() -> bool:
     return bool(shutil.which("lvs", path=environment()["PATH"]))
 
 
+def _rows(call: Call, program: str, columns: str) -> list[list[str]]:
+    return [line.strip().split("|") for line in output(call, program, *LISTING, columns).splitlines() if line.strip()]
+
+
+def _flush_group(call: Call, group: str) -> None:
+    """LVM's records may still be in a disk's cache. A volume that exists flushes them with its own writes."""
+    for name, _, _, device in _rows(call, "vgs", GROUP_COLUMNS):
+        if name == group and os.path.exists(system_path(device)):  # LVM also lists a missing disk
+            sync(system_path(device))
+
+
 def add_volumes(call: Call, node: Node) -> None:
     """Add all logical volumes and volume groups to the facts."""
-
-    def rows(program: str, columns: str) -> list[list[str]]:
-        return [
-            line.strip().split("|") for line in output(call, program, *LISTING, columns).splitlines() if line.strip()
-        ]
-
     if has_lvm():
-        for path, size, extent, tags, pool in rows("lvs", "lv_path,lv_size,vg_extent_size,lv_tags,pool_lv"):
+        for path, size, extent, tags, pool in _rows(call, "lvs", "lv_path,lv_size,vg_extent_size,lv_tags,pool_lv"):
             node.disks[path] = Disk(int(size), int(extent), tags.split(","), thin=bool(pool))
-        for name, extent, free, device in rows("vgs", "vg_name,vg_extent_size,vg_free,pv_name"):
+        for name, extent, free, device in _rows(call, "vgs", GROUP_COLUMNS):
             node.extents[name], node.room[name] = int(extent), int(free)
             node.sectors[name] = max(node.sectors.get(name, 0), kernel.sector_size(device))
 
@@ -84,7 +91,9 @@ def _clear(call: Call, path: str, start: int, deadline: float) -> bool:
     _clear_end(path, start)
     if zeroing.zero_if_cheap(call, path, last, end, deadline) < end - CLEARED:
         return False
-    return zeroing.zero_if_cheap(call, path, start, last, deadline) == last
+    reached = zeroing.zero_if_cheap(call, path, start, last, deadline)
+    sync(system_path(path))
+    return reached == last
 
 
 def create(call: Call, path: str, size: int, begun: bool, deadline: float) -> bool:
@@ -120,5 +129,7 @@ def enlarge(call: Call, path: str, size: int, deadline: float) -> bool:
 def remove(call: Call, path: str) -> None:
     if _is_device(path):
         change(call, "lvremove", "--yes", path.removeprefix("/dev/"))
+        _flush_group(call, path.split("/")[2])
     else:
         change(call, "rm", "--", system_path(path))
+        sync(os.path.dirname(system_path(path)))

@@ -1,5 +1,6 @@
 """kc-configure keeps the definitions in git, on both nodes."""
 
+import shutil
 import subprocess
 from pathlib import Path
 
@@ -120,3 +121,20 @@ def test_configure_completes_a_git_repository_that_an_interrupted_git_init_left(
     for folder in (pair.bare, pair.peer_bare):
         (folder / "refs").mkdir(parents=True)
     assert pair.call("kc-configure").returncode == 0 and len(pair.heads()) == 1
+
+
+def test_definitions_and_their_history_survive_a_power_loss_of_both_nodes(pair: ConfigurePair) -> None:
+    (pair.base / "bin/sync").write_text('#!/bin/sh\nrm -rf "$2.synced"; cp -a "$2" "$2.synced"\n')
+    pair.set_playbook(f"test -s {pair.work}.synced/vm/web1.yml || exit 1")
+    assert pair.call("kc-configure").returncode == 0
+    for folder in (pair.work, pair.bare, pair.peer_work, pair.peer_bare):
+        shutil.rmtree(folder)
+        Path(f"{folder}.synced").rename(folder)
+        assert pair.git(folder, "show", "HEAD:vm/web1.yml") == "memory: 64"
+        assert pair.git(folder, "config", "core.fsync") == "all"
+
+
+def test_configure_fails_if_the_peer_cannot_sync(pair: ConfigurePair) -> None:
+    (pair.base / "bin/sync").write_text('#!/bin/sh\ncase $2 in */peer/*) echo "sync: I/O error" >&2; exit 1; esac\n')
+    done = pair.call("kc-configure")
+    assert done.returncode == 69 and "node2: sync: I/O error" in done.stderr

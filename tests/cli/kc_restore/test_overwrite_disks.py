@@ -191,6 +191,19 @@ def test_restore_exits_only_after_the_peer_knows_that_the_disks_are_complete(nod
     assert (node.run / "peer/local/unfinished/web1").read_text().startswith("no")
 
 
+def test_restore_warns_if_the_peer_does_not_record_that_the_disks_are_complete(node: FakeNode, overwrite: str) -> None:
+    module = "sys.modules[rewriting.__module__]"
+    silent = f"{module}.FLAG_TIMEOUT = 0; {module}.peers_flag = lambda *_: {module}.Flag()"
+    done = node.call(overwrite, "web1", KC_MEANWHILE=silent)
+    assert done.returncode == 0 and "warning: node2 has not recorded yet" in done.stderr
+
+
+def test_guest_stays_down_if_its_overwritten_disks_cannot_be_flushed(node: FakeNode, overwrite: str) -> None:
+    unflushable = "import os; os.unlink(real := os.path.realpath(path)); os.symlink('/dev/null', real)"
+    done = node.call(overwrite, "web1", KC_MEANWHILE=unflushable)
+    assert done.returncode and "web1/0: Invalid argument" in done.stderr and flag(node).startswith("yes")
+
+
 def test_restore_overwrites_nothing_if_the_peer_begins_to_restore_the_same_guest(
         node: FakeNode, overwrite: str) -> None:
     """The flag stays set, because the peer's run needs it."""

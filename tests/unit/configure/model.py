@@ -296,6 +296,7 @@ class Pair:
         self.node1, self.node2 = self.nodes
         self.cable, self.race = True, False
         self.before_change: Callable[[Node, str], None] = lambda node, what: None
+        self.fsync: Callable[[int], None] = lambda fd: None
         self.broken: dict[str, Completed] = {}  # by the beginning of a command line
 
     def define(self, name: str, text: str = "", /, **keys: object) -> None:
@@ -367,7 +368,7 @@ class Pair:
             patch.setattr(programs, "run", run)
             patch.setattr(os, "rename", watched(os.rename))
             patch.setattr(os, "unlink", watched(os.unlink))
-            patch.setattr(os, "fsync", lambda _: None)
+            patch.setattr(os, "fsync", self.fsync)
             patch.setattr(disks, "has_lvm", lambda: True)
             patch.setattr(act, "Undo", undo)
             for timeout in (

@@ -18,7 +18,7 @@ from kisscluster.backup.store.contents import Contents, guests
 from kisscluster.backup.store.find_backup import check_newest, choose, definition_of, offering
 from kisscluster.backup.store.label import pair_name
 from kisscluster.base import clock
-from kisscluster.base.atomic_write import replace
+from kisscluster.base.atomic_write import store
 from kisscluster.base.cli import Call, error_text
 from kisscluster.base.config import vm_names
 from kisscluster.base.confirmation import confirm
@@ -144,8 +144,8 @@ def restore_all(call: Call, local: LocalNode) -> int:
     archive = local.state.path(Var.RESTORED / f"{name}.tar.gz")
     with call.locked(Lock.PAIR_RESTORE, 0):
         local.state.write(Var.RESTORE_BEGUN, pair.backup.name)
-        replace(archive, pair.archive, mode=0o600)
-        replace(local.state.path(Var.RESTORE_AWAITED), render(pair.backup.name, pair.guests))
+        store(archive, pair.archive, mode=0o600)
+        store(local.state.path(Var.RESTORE_AWAITED), render(pair.backup.name, pair.guests))
         for step in steps:
             if step.history or step.is_missed:
                 results.run(step.guest.name, partial(take, found=found, step=step))

@@ -3,13 +3,14 @@
 import argparse
 import os
 import shutil
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 
 from kisscluster.backup.overwrite_disks import rewriting, warn_without_generation
 from kisscluster.backup.snapshot import snapshot_service
 from kisscluster.backup.snapshot.old_blocks import BLOCK_SIZE
 from kisscluster.backup.store.write_image import write
 from kisscluster.base import clock
+from kisscluster.base.atomic_write import sync
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.config import Vm
 from kisscluster.base.confirmation import confirm
@@ -51,7 +52,7 @@ def saved_ranges(folder: str, number: int, size: int) -> list[tuple[int, int]]:
 
 
 def write_back(call: Call, name: str, folder: str, devices: dict[int, str]) -> int:
-    """Return the number of bytes written. They are on both copies by then."""
+    """Return the number of bytes written."""
     numbers = sorted(int(file) for file in os.listdir(folder) if file.isdecimal())
     if missing := [number for number in numbers if number not in devices]:
         raise Failure(Exit.CONFIG, f"{name}: its DRBD resource has no volume {missing[0]}")
@@ -62,7 +63,6 @@ def write_back(call: Call, name: str, folder: str, devices: dict[int, str]) -> i
                 write(device.fileno(), os.pread(saved.fileno(), length, offset), offset)
                 done += length
                 call.draw(f"{name}: {done >> 20} MiB")
-            os.fsync(device.fileno())
     call.draw("")
     return done
 
@@ -125,6 +125,8 @@ def work(call: Call) -> int:
     if call.dry:
         return Exit.OK
     shutil.rmtree(snapshot_service.sealed_folder(snapshot.text, vm.name), ignore_errors=True)
+    with suppress(OSError):  # or a power loss brings back files that nothing would delete
+        sync(snapshot.text)
     call.remove(call.state, Var.SNAPSHOT / vm.name)
     call.answer(vm=vm.name, back_to=when, mib=-(-done >> 20))
     return Exit.OK

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 
 from kisscluster.backup.store import untrusted
-from kisscluster.base.atomic_write import replace
+from kisscluster.base.atomic_write import replace, sync
 from kisscluster.base.config_text import as_text, contents
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import Completed, run
@@ -38,6 +38,7 @@ def remember(folder: str) -> None:
         points = (re.sub(r"[ \t\n\\]", lambda found: f"\\{ord(found[0]):03o}", one) for one in sorted(above | known))
         with suppress(OSError):  # a full system disk must not prevent a backup
             replace(_seen_file(), os.fsencode("".join(f"none {point} auto\n" for point in points)), synced=True)
+            sync(state_folder())
 
 
 def _probe(folder: str, timeout: float) -> Completed:

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from kisscluster.base import config_cache
-from kisscluster.base.atomic_write import replace
+from kisscluster.base.atomic_write import store
 from kisscluster.base.config import HARDWARE, Config, Vm, load, load_vm, load_vms, vm_files, vm_names
 from kisscluster.base.config_text import contents
 from kisscluster.base.exits import Failure
@@ -126,5 +126,4 @@ def _copy(file: str, copy: str) -> None:
     with suppress(FileNotFoundError):
         if contents(copy) == text and os.stat(copy).st_mode == os.stat(file).st_mode:
             return
-    os.makedirs(os.path.dirname(copy), exist_ok=True)
-    replace(copy, text, like=file, synced=True)
+    store(copy, text, like=file)

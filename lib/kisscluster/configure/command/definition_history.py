@@ -68,6 +68,19 @@ class Git:
         found = f"locks=$(find {folders} -name '*.lock' 2>/dev/null)"
         return f'{found}; test -z "$locks" || {{ {running}; test $? -ne 1; }} || {free}'
 
+    def enable_fsync(self) -> str:
+        """A shell command for either node. By default, a power loss can leave git with a branch of empty objects."""
+        files, key = shlex.join([f"{self.work}/.git/config", f"{self.bare}/config"]), 'git config -f "$file" core.fsync'
+        return f'for file in {files}; do test ! -e "$file" || {key} >/dev/null || {key} all; done'
+
+    def sync(self, on_peer: bool = False) -> None:
+        """Put both repositories on stable storage. Neither an editor nor git syncs a working copy."""
+        folders = shlex.join([self.work, self.bare])
+        line = f'for folder in {folders}; do test ! -e "$folder" || sync --file-system "$folder" || exit; done'
+        self.run(self.node, "/bin/sh", "-c", line)
+        if on_peer and self.peer:
+            self.run(self.peer.name, *self.peer.ssh(line))
+
     def has_history(self) -> bool:
         return self.peer_has_repository or os.path.exists(self.bare) or os.path.exists(f"{self.work}/.git")
 
@@ -76,6 +89,7 @@ class Git:
         for path, args in ((self.bare, ["--bare", self.bare]), (f"{self.work}/.git", [self.work])):
             if not os.path.exists(f"{path}/HEAD"):  # the folder alone may be left by a killed `git init`
                 self.run("init", "git", "init", "--quiet", "--initial-branch=main", *args)
+        self.run("config", "/bin/sh", "-c", self.enable_fsync())
         if not self.has("config", "user.email"):  # a manual merge needs it
             self.do("config", "user.name", "root")
             self.do("config", "user.email", f"root@{self.node}")
@@ -164,12 +178,13 @@ class Git:
         """Push to both nodes, and update the peer's working copy unless it has conflicting changes."""
         if self.peer:
             init = f"git init --quiet --bare --initial-branch=main {self.bare}"
-            self.run("ssh", *self.peer.ssh(f"{self.unlock()}; test -e {self.bare}/HEAD || {init}"))
+            create = f"test -e {self.bare}/HEAD || {init} || exit"
+            self.run("ssh", *self.peer.ssh(f"{self.unlock()}; {create}; {self.enable_fsync()}"))
         for url in self.remotes.values():
             self.do("push", "--quiet", url, f"HEAD:{HEAD}")
         if self.peer:
             pull = f"git -c advice.diverging=no -C {self.work} pull -q --ff-only {self.bare} main"
-            clone = f"git clone -q {self.bare} {self.work}"
+            clone = f"git clone -q -c core.fsync=all {self.bare} {self.work}"
             done = self.call.runner.do(*self.peer.ssh(f"if test -d {self.work}/.git; then {pull}; else {clone}; fi"))
             if done.status:
                 self.call.log(f"{self.peer.name}: {self.work} was not updated; run kc-configure there: {done.message}")

@@ -47,6 +47,7 @@ def record(call: Call, local: LocalNode, git: Git, outcome: Outcome) -> None:
         git.prepare(local.config)
         git.commit(call.options.message, call.options.vms, outcome)
         git.push()
+        git.sync(on_peer=True)
     except Failure as failure:
         raise Failure(failure.status, "\n".join([*outcome.told, str(failure)])) from None
     if git.peer and state_files.node_facts(local).alive:
@@ -70,6 +71,8 @@ def work(call: Call) -> int:
         for file in [f"{git.work}/vm/{vm}.yml" for vm in call.options.vms]:
             if not os.path.exists(file):
                 raise Failure(Exit.USAGE, f"{file}: not found: expected the definition of a guest")
+        if not check:
+            git.sync()  # or a power loss could leave a new guest without its definition
         with TemporaryDirectory(prefix="kc-configure.") as folder:
             outcome = run_playbook(call, local.config, peer, borrow_collection(call, local, peer, folder))
         for note in outcome.notes:

@@ -58,9 +58,11 @@ def test_upgrade_from_a_release_keeps_guests_and_configuration(commit: str, tmp_
         common = {node: drbd_config.options(pair.read(node, drbd_common.PATH)) for node in NODES}
         for vm, settings in VMS.items():
             mark(pair, settings.home, vm)
-        assert "no drill is possible" in upgrade(control, upgrade_deb=str(package.deb()), upgrade_drill=True)
+        assert "no drill is possible" in upgrade(control, upgrade_deb=str(package.deb()), upgrade_drill=True,
+                                                 kisscluster_resync_checksums="always")
         for node, extents in zip(NODES, ("6433", "3389"), strict=True):
-            speed = {"common disk al-extents": extents, "common net max-buffers": "6400"}
+            speed = {"common disk al-extents": extents, "common net max-buffers": "6400",
+                     "common net csums-alg": "sha256"}
             assert drbd_config.options(pair.read(node, drbd_common.PATH)) == common[node] | speed
             del files[node][drbd_common.PATH[1:]]
             assert version(control, node, "kisscluster") == VERSION

@@ -15,5 +15,10 @@ def installed(cable: int = 125, **variables: object) -> str:
     return str(environment.from_string(TEMPLATE.read_text()).render(kisscluster_cable=cable, **variables))
 
 
+def with_checksums(cable: int = 125) -> str:
+    """As on nodes with SSDs. Without checksums, the file is that of version 0.4."""
+    return installed(cable, kisscluster_with_checksums=["sha256"])
+
+
 def of_version_0_3(cable: int = 125) -> str:
     return re.sub(r"(?m)^ *(al-extents|max-buffers) \d+;\n", "", installed(cable))

@@ -70,7 +70,7 @@ def disk_options(document: str) -> list[str]:
     if document == OF_A_VM:
         return OPTIONS.split()
     source = re.sub(r"{%.*?%}", "", text(document)).replace("{{", "{").replace("}}", "}")
-    source = re.sub(r"(c-max-rate|c-min-rate|c-fill-target|al-extents|max-buffers) .*?;", "", source)
+    source = re.sub(r"(c-max-rate|c-min-rate|c-fill-target|al-extents|max-buffers|csums-alg) .*?;", "", source)
     if document == COMMON:  # holds for thin volumes, too, which must not have it
         source = source.replace("on-io-error detach;", f"on-io-error detach; {OF_ITS_DISK}")
     found = re.search(r"protocol C;(.*?)(?:volume [0{]|^}$)", source, re.S | re.M)

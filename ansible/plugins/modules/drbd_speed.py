@@ -30,6 +30,10 @@ al_extents:
   description: The value that the section common had before, or empty.
   type: str
   returned: success
+csums_alg:
+  description: Likewise.
+  type: str
+  returned: success
 skipped_because:
   description: Why the options cannot be added, or empty.
   type: str
@@ -119,14 +123,15 @@ def main() -> None:
     try:
         before = file.read_bytes().decode("latin-1") if file.exists() else ""  # keeps comments of any encoding
         common = read_common(before)
+        kept = {key.replace("-", "_"): common.options.get(key, "") for key in ("al-extents", "csums-alg")}
         if "common" not in common.bodies:
-            module.exit_json(changed=False, al_extents="", skipped_because=f"{file} has no section common")
+            module.exit_json(changed=False, skipped_because=f"{file} has no section common", **kept)
         after = with_speed(before)
         if after != before and not module.check_mode:
             write(module, file, after)
     except OSError as error:
         module.fail_json(msg=f"{file}: {error}")
-    module.exit_json(changed=after != before, al_extents=common.options.get("al-extents", ""), skipped_because="")
+    module.exit_json(changed=after != before, skipped_because="", **kept)
 
 
 if __name__ == "__main__":

@@ -158,7 +158,7 @@ PATCHES: dict[ModuleType, dict[str, Any]] = {
     config: {"hostname": lambda: here().name},
     kernel: {"read": lambda: here().kernel(), "memory": lambda: here().memory, "processors": lambda: PROCESSORS,
              "why_unwritable": lambda folder, nearly=False: Finding(), "drbd_version": lambda: "8.4.11",
-             "processor": lambda: None, "interfaces_with": lambda file: []},
+             "processor": lambda: None, "interfaces_with": lambda file: [], "past_log": lambda: ""},
     kvm_cpu: {"supported_features": lambda: None},
     sockets: {"attached": lambda path: False},
     weighing: {"queue_samples": queue_samples},

@@ -81,7 +81,7 @@ def test_drbds_common_file_is_rewritten_only_once_and_only_if_drbdadm_accepts_th
     assert run(link, check_mode=True)["changed"] and "Parse error" in run(link, refusal="Parse error")["msg"]
     assert file.read_bytes() == text
     assert run(link)["changed"] and link.is_symlink() and file.read_bytes().startswith(b"# K\xf6ln\n")
-    assert run(link) == {"changed": False, "al_extents": "6433", "skipped_because": ""}
+    assert run(link) == {"changed": False, "al_extents": "6433", "csums_alg": "", "skipped_because": ""}
 
 
 def test_speed_options_are_not_added_if_drbds_file_has_no_common_section(tmp_path: Path) -> None:

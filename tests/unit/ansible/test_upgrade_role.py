@@ -26,6 +26,7 @@ ROLE = ROOT / "ansible/roles/upgrade"
 JINJA = jinja2.NativeEnvironment()
 JINJA.tests["match"] = lambda text, form: bool(re.match(form, text))
 JINJA.tests["search"] = lambda text, form: bool(re.search(form, text))
+JINJA.tests |= {"any": any, "all": all}
 JINJA.filters |= {"from_json": json.loads, "bool": lambda value: str(value).lower() in ("true", "yes")}
 KEPT = SnapshotState(1798000000, ACTIVE, "/var/lib/kisscluster")
 VOID = KEPT.void("the guest moved to the other node")
@@ -181,3 +182,14 @@ def test_upgrade_refuses_a_kernel_without_drbd_8_4(tmp_path: Path, version: str 
         brought = output("download", "Get the DRBD version of the downloaded kernel")
         assert brought == version
         assert holds("download", "Check that the new kernel has DRBD 8.4", upgrade_brought={"stdout": brought}) is good
+
+
+@pytest.mark.parametrize(("choice", "enabled", "faster", "wanted"), [
+    ("auto", 0, 2, True), ("auto", 0, 1, False), ("auto", 1, 0, True), ("never", 2, 2, False), ("always", 0, 0, True)])
+def test_resyncs_get_checksums_if_both_nodes_gain_or_one_has_them(
+        choice: str, enabled: int, faster: int, wanted: bool) -> None:
+    """`enabled` and `faster` count nodes."""
+    given = upgrade_task("../../kisscluster/tasks/checksums", "Change the checksums of resyncs")["vars"]
+    found = {"kisscluster_hashing": {"results": [{"enabled": n < enabled, "faster": n < faster} for n in (0, 1)]}}
+    found["kisscluster_hashed"] = JINJA.from_string(given["kisscluster_hashed"]).render(found)
+    assert JINJA.from_string(given["kisscluster_hash"]).render(found, kisscluster_resync_checksums=choice) is wanted

@@ -43,6 +43,7 @@ kisscluster_dns: []
 kisscluster_bridges: []
 
 kisscluster_volume_group: vg0
+kisscluster_resync_checksums: auto
 kisscluster_accel: kvm
 kisscluster_watchdog: 30
 kisscluster_panic: 10

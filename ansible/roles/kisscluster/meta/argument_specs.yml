@@ -200,6 +200,11 @@ argument_specs:
         elements: str
         default: []
         description: The empty disks or partitions that become the volume group.
+      kisscluster_resync_checksums:
+        type: str
+        default: auto
+        choices: [auto, always, never]
+        description: Whether a resync sends only the blocks whose checksums differ. With auto, that is turned on where it is faster.
       kisscluster_accel:
         type: str
         default: kvm

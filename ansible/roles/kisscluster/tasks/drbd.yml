@@ -8,7 +8,7 @@
   failed_when: false
   check_mode: false
 
-- name: Read the size of DRBD's activity log, which an installation keeps
+- name: Read the options of DRBD that an installation keeps
   kisscluster.pair.drbd_speed:
     path: /etc/drbd.d/global_common.conf
   register: kisscluster_common
@@ -23,6 +23,12 @@
     # the tools of DRBD 8.4, whatever module is loaded
     validate: /lib/drbd/drbdadm-84 -c %s dump
   notify: Apply DRBD's options
+
+- name: Use checksums for resyncs where they are faster
+  ansible.builtin.import_tasks: checksums.yml
+  when:
+    - kisscluster_absent | length == 0
+    - inventory_hostname == ansible_play_batch | first
 
 # drbd.service would bring up all disks by itself. It is not stopped, because that would take disks from running guests.
 - name: Disable drbd.service

@@ -12,3 +12,5 @@
   when:
     - upgrade_has_work | bool
     - not ansible_check_mode
+- name: Use checksums for resyncs where they are faster, once both nodes are upgraded
+  ansible.builtin.import_tasks: ../../kisscluster/tasks/checksums.yml

@@ -12,6 +12,7 @@ from kisscluster.cluster.act import drbd
 from kisscluster.cluster.act.reset import reset
 from kisscluster.cluster.commands import markers
 from kisscluster.cluster.commands.arguments import checked_vm_name, load_node, named_vm, vm_argument
+from kisscluster.cluster.commands.resync_checksums import agree_with_peer
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.plan import may_reconnect
@@ -72,9 +73,11 @@ def work(call: Call) -> int:
         if behind and facts.peer_primary:
             # the kernel calls no handler for a failed disk
             reset_node(call, vm.name)
-        if mine is not None and mine.connection == "StandAlone" and not may_reconnect(node, facts):
-            call.error(f"{vm.name}: its disk must not be connected to the other copy now: see kc-status")
-            return Exit.UNSAFE
+        if mine is not None and mine.connection == "StandAlone":
+            if not may_reconnect(node, facts):
+                call.error(f"{vm.name}: its disk must not be connected to the other copy now: see kc-status")
+                return Exit.UNSAFE
+            agree_with_peer(call, vm.name)
         if mine is None and facts.me.ahead and not drbd.has_diverged(call.runner, vm.name):
             # power failed between the marker and the first write: the peer must not think that it was overtaken
             call.log(f"{vm.name}: no write followed the marker ahead: removing it")

@@ -105,11 +105,11 @@ def is_verifying(minor: int) -> bool:
 
 
 class Log:
-    """The kernel's log from now on. Raises OSError if it cannot be read."""
+    """The kernel's log from now on, or with SEEK_SET all of it. Raises OSError if it cannot be read."""
 
-    def __init__(self) -> None:
+    def __init__(self, start: int = os.SEEK_END) -> None:
         self.file = os.open(os.environ.get("KC_KMSG", "/dev/kmsg"), os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
-        os.lseek(self.file, 0, os.SEEK_END)
+        os.lseek(self.file, 0, start)
 
     def read(self) -> str:
         parts = []
@@ -124,6 +124,18 @@ class Log:
                 break
             parts.append(found)
         return b"".join(parts).decode("utf-8", "replace")
+
+
+def past_log() -> str:
+    """All that the kernel's log still holds. Empty if it cannot be read."""
+    try:
+        log = Log(os.SEEK_SET)
+        try:
+            return log.read()
+        finally:
+            os.close(log.file)
+    except OSError:
+        return ""
 
 
 def written(name: str) -> dict[int, int]:

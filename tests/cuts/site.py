@@ -101,12 +101,12 @@ class Site:
 
 @contextlib.contextmanager
 def running_site(seed: int, plant: str = "true") -> Iterator[Site]:
-    """`plant`: a command for both nodes, before DRBD and the cluster start."""
+    """With an odd seed, resyncs use checksums. `plant`: a command for both nodes, before DRBD and the cluster start."""
     nodes = CutPair(deb=package.deb(), more=PACKAGES, slower=max(2, real.clock_factor()), forgets=seed)
     try:
         for node in NODES:
             nodes.booted(node)
-            nodes.write(node, drbd_common.PATH, drbd_common.installed())
+            nodes.write(node, drbd_common.PATH, drbd_common.installed(kisscluster_with_checksums=seed % 2))
         guest = setup.boot_sector("numbering_guest.s", blocks=judge.BLOCKS, stride=judge.STRIDE, ticks=TICKS)
         virtual.make_volumes(nodes, guest, VOLUME_MIB)
         virtual.write_config(nodes, {"disk": "virtio"}, **real.settings(DEADTIME), failback="manual")

@@ -22,6 +22,8 @@ def test_each_deliberate_bug_is_detected_by_replaying_its_recorded_fault_sequenc
     assert bad.returncode == 1 and "nothing is broken" not in bad.stdout, bad.stdout + bad.stderr
     assert "Traceback" not in bad.stderr, f"the replay itself failed:\n{bad.stderr}"
     assert not re.search("TypeError|AttributeError|NameError", bad.stdout), f"the mutant is wrong:\n{bad.stdout}"
+    for finding in re.findall("^# must report: (.*)$", file.read_text(), re.MULTILINE):
+        assert finding in bad.stdout
     if "\npace: " in file.read_text():  # all others are tests of their own
         good = inside(None, [REPLAY, str(file)], LATE)
         assert good.returncode == 0, good.stdout + good.stderr

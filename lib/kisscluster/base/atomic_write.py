@@ -38,7 +38,7 @@ def store(path: str, content: bytes, mode: int = 0o644, like: str = "") -> None:
 
 def make_folder(folder: str) -> None:
     """Create the folder and its parents so that they survive a power loss."""
-    if not os.path.isdir(folder):
+    if not os.path.lexists(folder):
         parent = os.path.dirname(os.path.abspath(folder))
         make_folder(parent)
         os.makedirs(folder, exist_ok=True)

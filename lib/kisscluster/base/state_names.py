@@ -245,12 +245,12 @@ class Var:
 
     # The pair
     WORDS = VarFolder("words").by("flags votes failure_record", durable=True)  # see Flags
-    PEER_CARD = VarFolder("card").by("periodic")
-    PEER_KVM = VarFile("kvm").by("periodic")
-    MET = VarFile("met").by("periodic")
+    PEER_CARD = VarFolder("card").by("periodic", durable=True)
+    PEER_KVM = VarFile("kvm").by("periodic", durable=True)
+    MET = VarFile("met").by("periodic", durable=True)
     GOOD = VarFolder("good").by("last_good_config", durable=True)
     GOOD_RUNNING = VarFolder("good/running").by("last_good_config", durable=True)
-    GOOD_NODE = VarFile("good/node").by("last_good_config")
+    GOOD_NODE = VarFile("good/node").by("last_good_config", durable=True)
 
     # Backups, snapshots and nightly jobs
     PAST = VarFolder("past").by("comparisons job_history", durable=True)  # a folder for each kind of record

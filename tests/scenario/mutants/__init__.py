@@ -17,6 +17,7 @@ from types import ModuleType
 from typing import Any
 
 from kisscluster.base.state_names import Run, Var
+from kisscluster.base.state_types import VarFolder
 from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.decide.facts import GONE, LOST, NEW, STEADY, Copy, Links, NodeFacts
 from kisscluster.cluster.decide.fence_peer import DrbdAnswer, Step
@@ -331,4 +332,9 @@ MUTANTS = [
         "cluster.decide.migrate.report_may_be_late": NO}),
     Mutant("96-gone-ends-with-the-connection", "a pulled storage cable withdraws `gone` before it is heard", {
         "cluster.decide.migrate.may_await_report": answers(lambda right, node, vm: right and vm.connected)}),
+    Mutant("97-ahead-without-a-sync", "a power loss takes `ahead` from the newest copy", {
+        "base.state_names.Var.AHEAD": lambda right: VarFolder(right).by(right.writers)}),
+    Mutant("98-a-visible-mark-counts-as-synced", "a handler relies on the `ahead` of one that was killed", {
+        "cluster.commands.markers.set_ahead": becomes(
+            lambda call, local, name: call.write(local.state, Var.AHEAD / name, ""))}),
 ]

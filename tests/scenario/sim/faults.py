@@ -261,7 +261,7 @@ def _reboot(world: World, node: str) -> None:
 
 
 def _rebooted(machine: Machine) -> None:
-    machine.off("has shut down")
+    machine.halt()
     machine.boot()
 
 
@@ -302,6 +302,9 @@ def _by_hand(world: World, machine: Machine, argv: tuple[str, ...]) -> int:
     """The other programs that an administrator types, as kc-status suggests them."""
     world.truth.disturbed()
     world.harm.command(argv)
+    if argv[0] == "sync":
+        machine.var.sync_all()
+        return 0
     if argv[0] in ("rm", "touch"):
         for path in argv[1:]:
             if not path.startswith("-"):

@@ -21,6 +21,7 @@ from tests.scenario.sim.clock import Clock, Life, Task, end, hang, wake
 from tests.scenario.sim.disks import Side
 from tests.scenario.sim.guests import Guest
 from tests.scenario.sim.state_in_memory import StateInMemory
+from tests.scenario.sim.state_on_disk import StateOnDisk
 from tests.scenario.sim.units import FLAGS, HOUSEKEEPING, Units
 
 if TYPE_CHECKING:
@@ -51,7 +52,7 @@ class Machine:
         self.upsmon_conf: str = ""
         self.resets = 0
         self.looks = 0
-        self.var = StateInMemory("/var/lib/kisscluster", self.wall, self.clock.sleep, self._var_changed)
+        self.var = StateOnDisk(self.wall, lambda: self.now, self.clock.sleep, self._var_changed)
         self.var.writable = self._wait_for_system_disk
         self.life = Life()
         self.life.over = True
@@ -97,10 +98,17 @@ class Machine:
             return
         self.log(why)
         end(self.clock, self.life)
+        for name in self.var.lose_power():
+            self.note(f"loses the unsynced change of /var/{name}")
         self.system_disk_hangs, self.drbd_waits_for = False, None
         for side in self.sides():
             side.gone()
         self.world.rechecked()
+
+    def halt(self) -> None:
+        """The end of a clean shutdown."""
+        self.var.sync_all()
+        self.off("has shut down")
 
     def reset(self) -> None:
         """Called by the process that resets this machine."""

@@ -187,7 +187,7 @@ class PoweredMachine(Machine):
         self.clock.after(0, None, self._gone, how)
 
     def _gone(self, how: str) -> None:
-        self.off("has shut down")
+        self.halt()
         if how == "reboot":
             self.switch_on()
 

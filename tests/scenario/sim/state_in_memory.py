@@ -7,9 +7,9 @@ from contextlib import contextmanager
 
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import State
-from kisscluster.base.state_types import is_durable
 
 Moment = Callable[[], float]
+Entry = tuple[str, float]  # a file's text, and when it was changed
 
 
 class StateInMemory(State):
@@ -18,14 +18,13 @@ class StateInMemory(State):
     def __init__(self, root: str, clock: Moment, sleep: Callable[[float], None],
                  changed: Callable[[str], None]) -> None:
         super().__init__(root)
-        self.folders: dict[str, dict[str, tuple[str, float]]] = {}
+        self.folders: dict[str, dict[str, Entry]] = {}
         self.clock, self.pause_for, self.changed = clock, sleep, changed
         self.locks: dict[str, object] = {}
         self.full = False
         self.pause: Callable[[str], None] = lambda name: None
         self.writable: Callable[[], None] = lambda: None  # returns once its disk answers
         self.flagged: Callable[[str], None] = lambda name: None
-        self.sync_seconds = 0.0
 
     def read(self, name: str) -> str | None:
         found = self.peek(name)
@@ -61,27 +60,22 @@ class StateInMemory(State):
         self.writable()
         self.pause(name)
         self._set(name, text)
-        if self.sync_seconds and is_durable(name):
-            self.pause_for(self.sync_seconds)
         return True
 
     def touch(self, name: str) -> None:
-        folder, _, base = name.rpartition("/")
         if (text := self.peek(name)) is None:
             self.write(name, "")
         else:
-            self.folders[folder][base] = (text, self.clock())
+            self._put(name, (text, self.clock()))
 
     def remove(self, name: str) -> bool:
         if self.peek(name) is not None:
             self.writable()
         self.pause(name)
-        folder, _, base = name.rpartition("/")
-        if self.folders.get(folder, {}).pop(base, None) is None:
+        if self.peek(name) is None:
             return False
+        self._put(name, None)
         self.changed(name)
-        if self.sync_seconds and is_durable(name):
-            self.pause_for(self.sync_seconds)
         return True
 
     def flag(self, name: str) -> None:
@@ -97,9 +91,16 @@ class StateInMemory(State):
             raise OSError(28, "No space left on device", self.path(name))
 
     def _set(self, name: str, text: str) -> None:
-        folder, _, base = name.rpartition("/")
-        self.folders.setdefault(folder, {})[base] = (text, self.clock())
+        self._put(name, (text, self.clock()))
         self.changed(name)
+
+    def _put(self, name: str, entry: Entry | None) -> None:
+        """Every change passes through here. None removes the file."""
+        folder, _, base = name.rpartition("/")
+        if entry:
+            self.folders.setdefault(folder, {})[base] = entry
+        else:
+            self.folders[folder].pop(base, None)
 
     def locked(self, name: str) -> bool:
         return name in self.locks

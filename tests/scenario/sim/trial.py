@@ -100,6 +100,8 @@ def disturb(world: World, seed: int, lag: float) -> None:
     """From here on everything takes as long as it likes; `lag` 0 is the nominal pace."""
     rng = world.rng
     rng.seed(seed)
+    for name, machine in world.machines.items():
+        machine.var.chance = random.Random(f"{seed} {name}")
     pace = world.pace
     world.deadlines.strict = world.harm.strict = lag == 0  # Exception "slow machine"
     if lag > 0:

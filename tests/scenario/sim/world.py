@@ -150,6 +150,8 @@ class World:
 
     def start_clock(self) -> None:
         self.run(6.0 - self.clock.now % 5.0)
+        for machine in self.machines.values():
+            machine.var.sync_all()  # the pair has been running for long
         self.lines.clear()
         self.events.clear()
         self.started = self.clock.now

@@ -96,6 +96,17 @@ def test_only_a_durable_write_syncs_the_state_file_before_its_rename_and_the_fol
     assert len(synced) == 2
 
 
+@pytest.mark.parametrize(("age", "is_synced"), [(0, True), (3600, False)])
+def test_marker_of_another_process_is_synced_unless_it_is_old(
+        state: State, monkeypatch: pytest.MonkeyPatch, age: int, is_synced: bool) -> None:
+    synced: list[str] = []
+    state.write("ahead/web1", "")
+    monkeypatch.setattr(state, "age", lambda _: age)
+    monkeypatch.setattr(os, "fsync", lambda fd: synced.append(os.readlink(f"/proc/self/fd/{fd}")))
+    state.make_durable(Var.AHEAD / "web1")
+    assert synced == ([state.path("ahead")] if is_synced else [])
+
+
 def test_durable_write_is_undone_if_the_sync_fails(
         state: State, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Otherwise a second attempt would find the marker, and continue although it was never synced."""

@@ -23,6 +23,7 @@ def test_a_name_is_its_relative_path(name, path):
     (Var.AHEAD / "web1", True), (Var.SPLIT_BRAIN / "web1", True), (Var.WORDS / Flags.STANDBY, True),
     (Var.PAST.folder("backup") / "web1", True), (Var.SNAPSHOT / "web1", True), (Var.IMPORT.of("web1"), True),
     (Var.POWER_HOLD, True), (Var.POWER_WAKE, True), (Var.DRILL, True), (planned_file("of/a-later-version"), True),
+    (Var.MET, True), (Var.PEER_CARD / "storage", True), (Var.PEER_KVM, True), (Var.GOOD_NODE, True),
     (Run.SNAPSHOT / "web1", False), (Var.TOLD / "peer.node2", False), (Var.SAME / "web1", False),
 ])
 def test_only_what_must_survive_a_power_loss_waits_for_the_disk(name, is_synced, tmp_path, monkeypatch):

@@ -15,7 +15,10 @@ def set_ahead(call: Call, local: LocalNode, name: str) -> bool:
 
     This permits no write: before a promotion, use `mark_ahead`.
     """
-    return call.write(local.state, Var.AHEAD / name, "")
+    fresh = call.write(local.state, Var.AHEAD / name, "")
+    if not fresh:
+        local.state.make_durable(Var.AHEAD / name)
+    return fresh
 
 
 def drop_ahead(call: Call, local: LocalNode, name: str) -> None:

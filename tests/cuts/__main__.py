@@ -23,7 +23,8 @@ def main() -> None:
             trial, began = next(plan), time.monotonic()
             print(f"{cutter.cuts.total() + 1:3} {trial}", end="", flush=True)
             cutter.play(trial)
-            print(f": passed in {time.monotonic() - began:.0f} s", flush=True)
+            print(f": passed in {time.monotonic() - began:.0f} s; so far {dict(cutter.cuts)}", flush=True)
+        assert site.nodes.forgotten.total(), "no disk has forgotten anything, so the cuts prove nothing"
         print(f"No finding. Cuts: {dict(cutter.cuts)}. Forgotten blocks: {dict(site.nodes.forgotten)}.")
 
 

@@ -15,7 +15,8 @@ from tests.cuts.site import PATIENCE, POOL, VOLUME_MIB, Finding, Site
 from tests.lab.pair import NODES, VMS, other
 
 STORE = "/var/backups/guests"
-CONSISTENT_FLAG = (VOLUME_MIB << 20) - judge.BLOCK + 59  # the lowest bit of this byte of DRBD's meta-data
+FLAGS = (VOLUME_MIB << 20) - judge.BLOCK + 59  # the place of a byte of DRBD's meta-data
+CONSISTENT, PRIMARY = 1, 2  # its bits
 NEW_GUEST = """\
 {{node: {node}, memory: 32, cpus: 1, bridge: br0, stop_timeout: 1, pool: {pool}, disks: [1M],
  import: {{file: /run/image, format: raw}}}}
@@ -40,11 +41,19 @@ class Cutter:
         self.switch_on()
         self.site.check()
 
-    def cut(self, victims: Sequence[str], moment: str) -> None:
+    def cut(self, vm: str, victims: Sequence[str], moment: str) -> None:
         self.nodes.power_off(*victims)
-        self.cuts[moment] += 1
-        for node in victims:
+        shared_flags = self.flags(NODES[0], vm) & self.flags(NODES[1], vm)
+        missed = {"resync": shared_flags & CONSISTENT, "migration": not shared_flags & PRIMARY}
+        self.cuts["service" if missed.get(moment) else moment] += 1
+        for node in NODES:
             self.site.check_kernel(node)
+            for guest in VMS:
+                if node not in victims and moment != "resync" and self.nodes.reports[guest]:
+                    self.site.check_flushed(node, guest)
+
+    def flags(self, node: str, vm: str) -> int:
+        return self.site.copy(node, vm, FLAGS, 1)[0]
 
     def switch_on(self) -> None:
         for node in NODES:
@@ -57,16 +66,16 @@ class Cutter:
 
     def in_service(self, vm: str, victims: Sequence[str]) -> None:
         self.pass_up_to(1)
-        self.cut(victims, "service")
+        self.cut(vm, victims, "service")
 
     def in_migration(self, vm: str, victims: Sequence[str]) -> None:
         """While both disks are primary: before the guest has changed its node, or at its first flush there."""
         site, source = self.site, self.site.place(vm)
         site.run(source, f"systemd-run --no-block --collect kc-migrate --timeout {PATIENCE} {vm}")
         site.wait(lambda: "Primary/Primary" in site.text(source, "/proc/drbd"), "two primaries", 0.2)
-        end = time.monotonic() + self.chance.random() * 5 * self.nodes.slower
+        end = time.monotonic() + self.chance.random() * 4 * self.nodes.slower
         site.wait(lambda: time.monotonic() > end or site.place(vm) != source, "the moment", 0.01)
-        self.cut(victims, "migration")
+        self.cut(vm, victims, "migration")
 
     def in_resync(self, vm: str, target: str, victim: ResyncVictim) -> None:
         """The target is off. The cut comes when it has received one of the blocks that it has missed."""
@@ -74,16 +83,13 @@ class Cutter:
         self.switch_on()
         self.nodes.cable(target, "storage", False)  # so it can boot while the guests continue without it
         site.wait_for_flushes(*VMS)
-        for guest in VMS:
-            site.check_flushed(source, guest)
         site.wait(lambda: len(site.differences(vm)) >= 50, f"{target} misses writes")
         missed = sorted(site.differences(vm))
         start = self.chance.choice(missed[len(missed) // 10:len(missed) * 2 // 3]) * judge.BLOCK
         old = site.copy(target, vm, start, judge.BLOCK)
         self.nodes.cable(target, "storage", True)
         site.wait(lambda: site.copy(target, vm, start, judge.BLOCK) != old, "the resync", 0.005)
-        is_over = site.copy(target, vm, CONSISTENT_FLAG, 1)[0] & 1
-        self.cut({"target": [target], "source": [source], "both": NODES}[victim], "service" if is_over else "resync")
+        self.cut(vm, {"target": [target], "source": [source], "both": NODES}[victim], "resync")
 
     def after_configure(self, vm: str, victims: Sequence[str]) -> None:
         """A new guest's image, definition and commit must be on both nodes."""
@@ -95,7 +101,7 @@ class Cutter:
         for last in self.new_guests[-1:]:
             self.nodes.write(node, f"{DEFINITIONS}/vm/{last}.yml", "state: absent\nremove_disks: true\n")
         site.run(node, "kc-configure")
-        self.cut(victims, "configure")
+        self.cut(vm, victims, "configure")
         self.new_guests.append(name)
         self.switch_on()
         site.wait_until_mirrored(name)
@@ -113,11 +119,11 @@ class Cutter:
         saved = site.run(node, f"qemu-img convert {STORE}/{vm}_*/disk0.qcow2 /run/raw && md5sum /run/raw").split()[0]
         site.wait_for_flushes(vm)
         site.run(node, f"kc-vm-stop --now --timeout {PATIENCE} {vm} && kc-restore --yes {STORE}/{vm}_*")
-        self.cut(victims, "restore")
+        self.nodes.reports[vm].clear()
+        self.cut(vm, victims, "restore")
         self.switch_on()
         site.wait_until_mirrored(vm)
         for each in NODES:
             if hashlib.md5(site.copy(each, vm)).hexdigest() != saved:
                 raise Finding(f"kc-restore has restored {vm}, but the copy on {each} differs from the backup")
-        self.nodes.reports[vm].clear()
         site.run(VMS[vm].home, f"kc-vm-start --timeout {PATIENCE} {vm}")

@@ -22,17 +22,19 @@ class Trial(NamedTuple):
         return f"{self.moment}: {self.victim}" + (f", then resync: {self.in_resync}" if self.in_resync else "")
 
 
-# 20 cuts, 7 of them during a resync
+# 30 cuts, 12 of them during a resync
 DECK = [
-    Trial("service", "primary", "target"),
+    *2 * [Trial("service", "primary", "target")],
     Trial("service", "primary", "source"),
-    Trial("service", "secondary", "target"),
+    *3 * [Trial("service", "secondary", "target")],
+    Trial("service", "secondary", "source"),
     Trial("service", "secondary", "both"),
     Trial("service", "primary", "both"),
     Trial("service", "primary"),
     Trial("service", "secondary"),
     Trial("service", "both"),
     Trial("migration", "primary", "target"),
+    Trial("migration", "secondary", "target"),
     Trial("migration", "secondary", "source"),
     Trial("migration", "both"),
     Trial("configure", "both"),

@@ -20,6 +20,7 @@ PATIENCE = 600.0  # seconds
 PACKAGES = ("ansible-core", "git")  # for kc-configure
 POOL = "vg1"  # for new guests
 DEADTIME = 4
+SLOWER = 4  # at least; the nodes' periodic work would otherwise take a third of the time
 
 
 class CutPair(VirtualPair):
@@ -102,7 +103,7 @@ class Site:
 @contextlib.contextmanager
 def running_site(seed: int, plant: str = "true") -> Iterator[Site]:
     """With an odd seed, resyncs use checksums. `plant`: a command for both nodes, before DRBD and the cluster start."""
-    nodes = CutPair(deb=package.deb(), more=PACKAGES, slower=max(2, real.clock_factor()), forgets=seed)
+    nodes = CutPair(deb=package.deb(), more=PACKAGES, slower=max(SLOWER, real.clock_factor()), forgets=seed)
     try:
         for node in NODES:
             nodes.booted(node)
@@ -110,7 +111,7 @@ def running_site(seed: int, plant: str = "true") -> Iterator[Site]:
         guest = setup.boot_sector("numbering_guest.s", blocks=judge.BLOCKS, stride=judge.STRIDE, ticks=TICKS)
         virtual.make_volumes(nodes, guest, VOLUME_MIB)
         virtual.write_config(nodes, {"disk": "virtio"}, **real.settings(DEADTIME), failback="manual")
-        nodes.both(f"vgcreate -s 1M {POOL} /dev/vdd && {plant}", PATIENCE)
+        nodes.both(f"vgcreate -s 1M {POOL} /dev/vdd && sync /dev/vdd && {plant}", PATIENCE)  # LVM does not flush
         virtual.mirror(nodes)
         nodes.both("systemctl enable --now --no-block kisscluster.target && sync", PATIENCE)
         site = Site(nodes)

@@ -154,8 +154,7 @@ class Actor:
             change(call, "drbdadm", "--", "--force", "--peer-max-bio-size=1M", "create-md", part)
         if step.reconnect:
             self._down(name)
-        if name not in kernel.read():
-            cut_resync.begin_anew(call, name).checked(f"drbdadm invalidate {name}")
+        cut_resync.begin_anew(call, name).checked(f"drbdadm invalidate {name}")
         change(call, "drbdadm", "adjust", name)
         self.local.run.remove(note)
 

@@ -47,6 +47,14 @@ def test_attached_disk_is_left_alone(node: FakeNode) -> None:
     assert changes(node) == [ADJUST]
 
 
+def test_failed_volume_is_attached_while_another_is_resynced(node: FakeNode) -> None:
+    has_volumes(node, f"echo {COMPLETE}", f"echo {CUT}", "Connected Secondary/Primary Diskless/UpToDate r")
+    (node.base / "by-res/web1/7").symlink_to("/dev/drbd77")
+    with (node.base / "proc").open("a") as proc:
+        proc.write("\n77: cs:SyncTarget ro:Secondary/Primary ds:Inconsistent/UpToDate C r-----\n")
+    assert changes(node) == [ADJUST]
+
+
 @pytest.mark.parametrize(("cache", "expected"), [("write through", [ADJUST]), ("write back", [ANEW, ADJUST])])
 def test_resync_continues_on_a_disk_without_a_volatile_cache(node: FakeNode, cache: str, expected: list[str]) -> None:
     has_volumes(node, f"echo {COMPLETE}", f"echo {CUT}")

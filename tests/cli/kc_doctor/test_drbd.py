@@ -22,12 +22,12 @@ def test_doctor_reports_a_kernel_without_drbd_8_4(version: str | None, doctor: D
 def test_doctor_reports_a_drbd_resource_that_is_misconfigured_missing_or_down(doctor: DoctorNode) -> None:
     doctor.dump(dump().replace("fencing resource-and-stonith", "fencing dont-care", 1))
     output = doctor.expect(1, "web1: DRBD's disk fencing is dont-care: expected resource-and-stonith")
-    assert "editor /etc/drbd.d/web1.res && drbdadm adjust web1" in output and "web2" not in output
+    assert "editor /etc/drbd.d/web1.res && kc-adjust web1" in output and "web2" not in output
     doctor.dump(dump().partition("resource web2")[0])
     doctor.expect(1, "web2: there is no DRBD resource of that name")
     doctor.dump(dump())
     (doctor.base / "by-res/web2/0").unlink()
-    assert "drbdadm adjust web2" in doctor.expect(1, "web2: its DRBD resource is not up")
+    assert "kc-adjust web2" in doctor.expect(1, "web2: its DRBD resource is not up")
 
 
 def test_doctor_reports_a_drbd_handler_that_would_reboot_or_halt_the_node(doctor: DoctorNode) -> None:

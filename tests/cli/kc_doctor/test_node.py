@@ -39,7 +39,7 @@ def test_doctor_changes_nothing_and_runs_only_queries(doctor: DoctorNode) -> Non
     ("timedatectl", "show", "echo no", "clock is not synchronised", "timedatectl set-ntp true"),
     ("ping", "-q", 'test "$5" != -Mdo || exit 1', "packets of 9000 bytes", "ping -Mdo -s8972 10.0.0.2"),
     ("drbdadm", "-d", "echo drbdsetup-84 disk-options 10 --set-defaults", "web1: the kernel's DRBD options",
-     "drbdadm adjust web1"),
+     "kc-adjust web1"),
 ])
 def test_doctor_reports_a_wrong_system_setting_with_the_command_that_fixes_it(
         program: str, verb: str, script: str, message: str, command: str, doctor: DoctorNode) -> None:

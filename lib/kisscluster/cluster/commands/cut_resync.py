@@ -4,7 +4,7 @@ from kisscluster.base.cli import Call
 from kisscluster.base.exits import Exit
 from kisscluster.base.run import Completed
 from kisscluster.cluster.act import drbd
-from kisscluster.cluster.decide.drbd_state import was_cut_in_resync
+from kisscluster.cluster.decide.drbd_state import FAILED_DISK, was_cut_in_resync
 from kisscluster.cluster.observe import kernel
 
 DONE = Completed(0, "", "")
@@ -12,6 +12,8 @@ DONE = Completed(0, "", "")
 
 def begin_anew(call: Call, name: str) -> Completed:
     """Call this before the disks are attached, which erases the evidence. Attach them only after a status of 0."""
+    if (state := kernel.read().get(name)) and state.disk not in FAILED_DISK:
+        return DONE
     found = drbd.generation(call.runner, name)
     if found.status == Exit.TIMEOUT:
         return found
@@ -19,7 +21,7 @@ def begin_anew(call: Call, name: str) -> Completed:
         return DONE
     # One by one: drbdadm stops at a volume that fails, and a complete volume may be the only good one
     for volume in drbd.volumes(call.runner, name):
-        if (ended := _begin_volume_anew(call, volume)).status:
+        if not kernel.is_attached(volume) and (ended := _begin_volume_anew(call, volume)).status:
             return ended
     return DONE
 

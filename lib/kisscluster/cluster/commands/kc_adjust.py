@@ -60,8 +60,7 @@ def reset_node(call: Call, name: str) -> None:
 
 
 def adjust(call: Call, name: str, facts: VmFacts) -> Completed:
-    attaches = facts.me.drbd is None or facts.me.drbd.disk in FAILED_DISK
-    if attaches and (ended := cut_resync.begin_anew(call, name)).status:
+    if (ended := cut_resync.begin_anew(call, name)).status:
         drbd.connect(call.runner, name)  # a guest can still use the peer's copy
         return ended
     return drbd.adjust(call.runner, name, fire_again=facts.deaf)

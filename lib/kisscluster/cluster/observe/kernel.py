@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from kisscluster.base.finding import Finding, finding
 from kisscluster.base.state import State, system_path
-from kisscluster.cluster.decide.drbd_state import Drbd
+from kisscluster.cluster.decide.drbd_state import FAILED_DISK, Drbd
 
 if TYPE_CHECKING:
     from kisscluster.base.cpu_model import Processor
@@ -79,6 +79,13 @@ def read() -> dict[str, Drbd]:
     return {
         name: Drbd.worst([devices[one] for one in numbers]) for name, numbers in named if set(numbers) <= devices.keys()
     }
+
+
+def is_attached(volume: str) -> bool:
+    """`volume`: such as web1/0."""
+    device = os.path.basename(os.path.realpath(f"{by_res()}/{volume}"))
+    states = parse(text_of(proc_drbd())).items()
+    return any(device == f"drbd{minor}" and state.disk not in FAILED_DISK for minor, state in states)
 
 
 def _counter(what: str) -> dict[int, int]:

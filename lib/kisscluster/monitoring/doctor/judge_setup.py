@@ -153,7 +153,7 @@ def _handler(me: str, section: str, handler: str) -> Problem:
 
 def _disk(config: Config, name: str, facts: Setup, settings: dict[str, str]) -> Iterator[Problem]:
     """`settings` holds the options in DRBD's files."""
-    file, adjust = f"/etc/drbd.d/{name}.res", f"drbdadm adjust {name}"
+    file, adjust = f"/etc/drbd.d/{name}.res", f"kc-adjust {name}"
     defaults, storage = options(DEFAULTS), {f"on {node.name} address": node.storage for node in config.nodes}
     for option, want in {**storage, **defaults, **WANTED}.items():
         common = settings.get(f"common {option}", defaults.get(option, "not set"))

@@ -100,7 +100,7 @@ class Cutter:
         self.nodes.write(node, f"{DEFINITIONS}/vm/{name}.yml", definition)
         for last in self.new_guests[-1:]:
             self.nodes.write(node, f"{DEFINITIONS}/vm/{last}.yml", "state: absent\nremove_disks: true\n")
-        site.run(node, "kc-configure")
+        self.nodes.run(node, "kc-configure", 4 * PATIENCE)  # Ansible takes minutes on an emulated node
         self.cut(vm, victims, "configure")
         self.new_guests.append(name)
         self.switch_on()

@@ -210,6 +210,18 @@ def virtual() -> Iterator[Figure]:
         yield Figure(f"virtual pair, power loss of {victim}", seconds, DEADTIME + 15 * slow(), "s")
 
 
+def resyncs() -> Iterator[Figure]:
+    """The resync after a crash on the kernel's DRBD, beside that with the options of 0.4."""
+    from tests.bench.resync_time import measure
+
+    old, new, scattered = measure()
+    remark = f"{new.mib:.1f} and {old.mib:.1f} MiB"
+    yield Figure("resync after a crash, bytes", new.mib / old.mib * 100, 5, "% of 0.4", remark)
+    for name, run, limit in (("time", new, 1 / 3), ("scattered changes", scattered, 1.1)):
+        remark = f"{run.seconds:.1f} and {old.seconds:.1f} s; {run.mib:.1f} MiB"
+        yield Figure(f"resync after a crash, {name}", run.seconds / old.seconds, limit, "times 0.4", remark)
+
+
 def others(world: str) -> Iterator[Figure]:
     """Compare with Pacemaker. Its figure is the limit, or twice that under tcg, where a program's start takes seconds.
 
@@ -226,7 +238,7 @@ def others(world: str) -> Iterator[Figure]:
 PARTS: dict[str, Callable[[], Iterator[Figure]]] = {
     "commands": commands, "work": work, "heartbeat": heartbeat, "idle": idle_nodes, "containers": containers,
     "guests": guests, "configure": configure, "night": night, "backups": backups,
-    "migrations": migrations, "sample": sample, "pauses": pauses,
+    "migrations": migrations, "sample": sample, "pauses": pauses, "resyncs": resyncs,
     "crowds": crowds, "others": lambda: others("container"), "virtual": virtual,
     "virtual-others": lambda: others("virtual")}
 

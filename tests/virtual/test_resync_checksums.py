@@ -1,0 +1,112 @@
+"""The kernel's DRBD connects and resyncs, whichever node has checksums, and also beside version 0.4."""
+
+from __future__ import annotations
+
+import base64
+import json
+from collections.abc import Iterator
+from contextlib import closing
+from typing import Any
+
+import pytest
+
+from tests.lab import build, drbd_common, package, virtual
+from tests.lab.pair import NODES, VMS, wait
+from tests.lab.virtual import VirtualPair
+
+SLOW = 400  # seconds
+MODULE = build.CHECKOUT / "ansible/plugins/modules/drbd_checksums.py"
+# These nodes have no Ansible
+ANSIBLE = """\
+import json, shutil, subprocess, sys
+class AnsibleModule:
+    check_mode, get_bin_path = False, staticmethod(shutil.which)
+    def __init__(self, **_): self.params = dict(enabled=json.loads(sys.argv[1]), volume_group="vg0")
+    def exit_json(self, **result): sys.exit(print(json.dumps(result)))
+    def run_command(self, words): return 0, subprocess.run(words, stdout=subprocess.PIPE, text=True).stdout
+"""
+
+
+class Pair(VirtualPair):
+    """The cluster runs, and its guests are stopped."""
+
+    boot_seconds = SLOW
+
+    def module(self, node: str, enabled: bool | None = None) -> Any:
+        self.write(node, "/run/module/ansible/module_utils/basic.py", ANSIBLE)
+        self.write(node, "/run/module/main.py", MODULE.read_text())
+        return json.loads(self.run(node, f"python3 /run/module/main.py {json.dumps(enabled)}", SLOW).stdout)
+
+    def give(self, *holders: str) -> None:
+        """Only these nodes have checksums in their file. The cluster has to connect the disks anew."""
+        self.both("systemctl stop kc-failover.path kc-failover.timer; drbdadm disconnect --force all; true", SLOW)
+        for node in NODES:
+            text = drbd_common.with_checksums() if node in holders else drbd_common.installed()
+            self.write(node, drbd_common.PATH, text)
+        self.both("drbdadm disconnect --force all; systemctl start kc-failover.path kc-failover.timer", SLOW)
+
+    def in_sync(self) -> None:
+        wait(lambda: all(virtual.all_up_to_date(self, node) for node in NODES), SLOW, "two good copies", 3)
+
+    def resyncs_with_checksums(self, target: str) -> bool:
+        """Also checks that `adjust` succeeds during that resync."""
+        self.in_sync()
+        assert self.both("drbdadm -d adjust all", SLOW) == ["", ""]
+        self.run(target, "dmesg --clear; drbdadm pause-sync web1 && drbdadm invalidate web1", SLOW)
+        self.both("until grep -q PausedSync /proc/drbd; do sleep 1; done; drbdadm adjust all", SLOW)
+        self.run(target, "drbdadm resume-sync web1", SLOW)
+        self.in_sync()
+        return "had equal checksums" in self.run(target, "dmesg").stdout
+
+
+@pytest.fixture(scope="module")
+def pair() -> Iterator[Pair]:
+    with closing(Pair(deb=package.deb())) as made:
+        for node in NODES:
+            made.booted(node)
+            made.write(node, drbd_common.PATH, drbd_common.installed())
+        virtual.make_volumes(made)
+        virtual.write_config(made, deadtime=30, interval=3)
+        made.both("sed -i 's/ping-int 1;.*/ping-int 10; ping-timeout 100; timeout 90; connect-int 10;/' "
+                  "/etc/drbd.d/*.res")  # a busy machine must cause no reconnect
+        virtual.mirror(made)
+        made.both("".join(f"kc-vm-stop --timeout 1 {vm}; " for vm in VMS) + "true", SLOW)
+        made.both("systemctl enable --now kisscluster.target && sync", SLOW)
+        yield made
+
+
+def test_playbooks_turn_checksums_on_and_off_without_a_disconnect(pair: Pair) -> None:
+    for rotational in (1, 0):
+        pair.run("node1", f"echo {rotational} | tee /sys/block/dm-*/queue/rotational")
+        assert pair.module("node1") == {"changed": False, "enabled": False, "faster": not rotational, "obstacle": ""}
+    for enabled in (True, False):
+        pair.run("node1", "dmesg --clear")
+        assert all(pair.module(node, enabled)["changed"] for node in NODES)
+        assert pair.resyncs_with_checksums("node2") == enabled
+        assert "Handshake" not in pair.run("node1", "dmesg").stdout
+
+
+def test_disks_connect_after_a_power_loss_between_the_two_nodes_changes(pair: Pair) -> None:
+    assert pair.module("node1", True)["changed"]
+    pair.power_off("node2")
+    pair.power_on("node2")
+    pair.booted("node2")
+    pair.in_sync()
+    assert "Different csums-alg" in "".join(pair.both("dmesg"))
+    pair.resyncs_with_checksums("node2")
+
+
+@pytest.fixture(scope="module")
+def mixed(pair: Pair) -> Pair:
+    """node2 is downgraded to 0.4."""
+    pair.write("node2", "/run/old", base64.b64encode(package.released("db285af2").read_bytes()).decode())
+    pair.run("node2", "base64 -d /run/old > /run/old.deb && dpkg -i /run/old.deb", SLOW)
+    assert "0.5" in pair.module("node2")["obstacle"]
+    return pair
+
+
+@pytest.mark.parametrize("holder", NODES)
+def test_node_follows_a_peer_with_version_0_4(mixed: Pair, holder: str) -> None:
+    mixed.give(holder)
+    for target in NODES:
+        assert mixed.resyncs_with_checksums(target) == (holder == "node2")

@@ -110,3 +110,16 @@ def test_node_follows_a_peer_with_version_0_4(mixed: Pair, holder: str) -> None:
     mixed.give(holder)
     for target in NODES:
         assert mixed.resyncs_with_checksums(target) == (holder == "node2")
+
+
+def test_remedy_for_an_unreadable_block_resyncs_without_checksums(pair: Pair) -> None:
+    """The commands are those of docs/trouble.md."""
+    pair.give(*NODES)
+    pair.in_sync()
+    pair.run("node1", "drbdadm detach web1 && drbdadm create-md --force web1 && dmesg --clear", SLOW)
+    pair.run("node1", "drbdadm net-options --csums-alg= web1 && drbdadm attach web1", SLOW)
+    pair.in_sync()
+    log = pair.run("node1", "dmesg").stdout
+    assert "Resync done" in log and "had equal checksums" not in log
+    pair.run("node1", "kc-adjust web1", SLOW)
+    assert pair.resyncs_with_checksums("node1")

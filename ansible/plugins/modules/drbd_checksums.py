@@ -72,8 +72,8 @@ def obstacle(settings: dict[str, str], common_file: dict[str, str], proc_drbd: s
         return "DRBD's files have a csums-alg of your own"
     if len({host for key in settings for host in re.findall(r"^resource \S+ on (\S+)", key)}) > 2:
         return "DRBD also mirrors to a third machine"
-    if re.search(r"cs:\w*(Sync|BitMap|Verify)|Primary/Primary", proc_drbd):
-        return "a resync, comparison or migration is running"
+    if re.search(r"cs:\w*(Sync|BitMap)|Primary/Primary", proc_drbd):
+        return "a resync or migration is running: run the playbook again afterwards"
     return ""
 
 

@@ -20,7 +20,7 @@ def test_checksums_need_ssds_and_a_slow_link(rate: str, flags: str, rotational: 
 
 
 @pytest.mark.parametrize(("more", "state", "reason"), [
-    ("", "cs:Connected", ""), ("", "cs:WFConnection", ""), ("", "cs:PausedSyncT", "resync"),
+    ("", "cs:Connected", ""), ("", "cs:VerifyS", ""), ("", "cs:WFConnection", ""), ("", "cs:PausedSyncT", "resync"),
     ("", "cs:Connected ro:Primary/Primary", "migration"), ("resource b { net { csums-alg md5; } }", "", "your own"),
     ("resource b { on far { address 3; } }", "", "third machine")])
 def test_setting_stays_while_a_change_could_disturb_a_mirror(more: str, state: str, reason: str) -> None:

@@ -7,10 +7,11 @@
   ansible.builtin.import_tasks: look.yml
 - name: Download the packages
   ansible.builtin.import_tasks: download.yml
+- name: Use checksums for resyncs where they are faster, also if nothing needs an upgrade
+  ansible.builtin.import_tasks: ../../kisscluster/tasks/checksums.yml
+  when: not upgrade_has_work | bool
 - name: Empty, upgrade and reboot the node
   ansible.builtin.include_tasks: node.yml
   when:
     - upgrade_has_work | bool
     - not ansible_check_mode
-- name: Use checksums for resyncs where they are faster, once both nodes are upgraded
-  ansible.builtin.import_tasks: ../../kisscluster/tasks/checksums.yml

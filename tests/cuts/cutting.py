@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import random
+import re
 import time
 from collections import Counter
 from collections.abc import Sequence
@@ -14,6 +15,7 @@ from tests.cuts.plan import ResyncVictim, Trial
 from tests.cuts.site import PATIENCE, POOL, VOLUME_MIB, Finding, Site
 from tests.lab.pair import NODES, VMS, other
 
+ALONE = re.compile(r"ro:Primary/Unknown ds:UpToDate/Outdated")
 STORE = "/var/backups/guests"
 FLAGS = (VOLUME_MIB << 20) - judge.BLOCK + 59  # the place of a byte of DRBD's meta-data
 CONSISTENT, PRIMARY = 1, 2  # its bits
@@ -80,8 +82,9 @@ class Cutter:
     def in_resync(self, vm: str, target: str, victim: ResyncVictim) -> None:
         """The target is off. The cut comes when it has received one of the blocks that it has missed."""
         site, source = self.site, other(target)
+        site.wait(lambda: len(ALONE.findall(site.text(source, "/proc/drbd"))) == len(VMS), f"{source} takes over")
         self.switch_on()
-        self.nodes.cable(target, "storage", False)  # so it can boot while the guests continue without it
+        self.nodes.cable(target, "storage", False)  # the resync must wait until the guests have written enough
         site.wait_for_flushes(*VMS)
         site.wait(lambda: len(site.differences(vm)) >= 50, f"{target} misses writes")
         missed = sorted(site.differences(vm))

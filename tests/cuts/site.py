@@ -20,7 +20,7 @@ PATIENCE = 600.0  # seconds
 PACKAGES = ("ansible-core", "git")  # for kc-configure
 POOL = "vg1"  # for new guests
 DEADTIME = 4
-SLOWER = 4  # at least; the nodes' periodic work would otherwise take a third of the time
+SLOWER = 3  # at least; the nodes' periodic work would otherwise take a third of the time
 
 
 class CutPair(VirtualPair):

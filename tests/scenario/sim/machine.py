@@ -245,8 +245,10 @@ class Machine:
         self.world.between(argv[0])
         self.world.action(self)
         if argv[0] == "drbdadm":
-            self.clock.sleep(self.world.pace.tool())
             side = self.world.mirrors[argv[-1]].sides[self.name]
+            # At a boot, get-gi and adjust share the time of one call: scenarios aim at races of hundredths
+            if argv[1] != "adjust" or side.drbd():
+                self.clock.sleep(self.world.pace.tool())
             # The kernel changes the role before it writes the meta-data, unless another command holds its lock
             acts_first = argv[1] == "primary" and side.backing.hangs and self.drbd_waits_for is None
             early = self._drbdadm(*argv[1:]) if acts_first else None

@@ -19,5 +19,10 @@ def with_secret(secret: str) -> str:
     return installed(kisscluster_authentication=["cram-hmac-alg sha256;", f'shared-secret "{secret}";'])
 
 
+def with_checksums(cable: int = 125) -> str:
+    """As on nodes with SSDs. Without checksums, the file is that of version 0.4."""
+    return installed(cable, kisscluster_with_checksums=["sha256"])
+
+
 def of_version_0_3(cable: int = 125) -> str:
     return re.sub(r"(?m)^ *(al-extents|max-buffers) \d+;\n", "", installed(cable))

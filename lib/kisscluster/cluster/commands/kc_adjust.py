@@ -7,12 +7,14 @@ from kisscluster.base.cli import Call, Command
 from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit
+from kisscluster.base.run import Completed
 from kisscluster.base.state_names import Lock
 from kisscluster.cluster.act import drbd
 from kisscluster.cluster.act.ports import close_ports
 from kisscluster.cluster.act.reset import reset
-from kisscluster.cluster.commands import markers
+from kisscluster.cluster.commands import cut_resync, markers
 from kisscluster.cluster.commands.arguments import checked_vm_name, load_node, named_vm, vm_argument
+from kisscluster.cluster.commands.resync_checksums import agree_with_peer
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.plan import may_reconnect
@@ -58,6 +60,13 @@ def reset_node(call: Call, name: str) -> None:
     reset(call.runner, lambda: kernel.is_frozen(name))
 
 
+def adjust(call: Call, name: str, facts: VmFacts) -> Completed:
+    if (ended := cut_resync.begin_anew(call, name)).status:
+        drbd.connect(call.runner, name)  # a guest can still use the peer's copy
+        return ended
+    return drbd.adjust(call.runner, name, fire_again=facts.deaf)
+
+
 def work(call: Call) -> int:
     local = load_node(call)
     if call.options.first_copy:
@@ -73,16 +82,18 @@ def work(call: Call) -> int:
         if behind and facts.peer_primary:
             # the kernel calls no handler for a failed disk
             reset_node(call, vm.name)
-        if mine is not None and mine.connection == "StandAlone" and not may_reconnect(node, facts):
-            call.error(f"{vm.name}: its disk must not be connected to the other copy now: see kc-status")
-            return Exit.UNSAFE
+        if mine is not None and mine.connection == "StandAlone":
+            if not may_reconnect(node, facts):
+                call.error(f"{vm.name}: its disk must not be connected to the other copy now: see kc-status")
+                return Exit.UNSAFE
+            agree_with_peer(call, vm.name)
         if mine is None and facts.me.ahead and not drbd.has_diverged(call.runner, vm.name):
             # power failed between the marker and the first write: the peer must not think that it was overtaken
             call.log(f"{vm.name}: no write followed the marker ahead: removing it")
             markers.drop_ahead(call, local, vm.name)
         if not facts.deaf:  # frozen writes must not wait for it
             close_ports(call.runner, local.config)
-        ended = drbd.adjust(call.runner, vm.name, fire_again=facts.deaf)
+        ended = adjust(call, vm.name, facts)
         if ended.status:
             call.error(f"{vm.name}: drbdadm adjust: {ended.status}: {ended.message}")
         # twice: a single refusal may come from a fault of the storage link that removes the address

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from kisscluster.base.finding import Finding, finding
 from kisscluster.base.state import State, system_path
-from kisscluster.cluster.decide.drbd_state import Drbd
+from kisscluster.cluster.decide.drbd_state import FAILED_DISK, Drbd
 
 if TYPE_CHECKING:
     from kisscluster.base.cpu_model import Processor
@@ -81,6 +81,13 @@ def read() -> dict[str, Drbd]:
     }
 
 
+def is_attached(volume: str) -> bool:
+    """`volume`: such as web1/0."""
+    device = os.path.basename(os.path.realpath(f"{by_res()}/{volume}"))
+    states = parse(text_of(proc_drbd())).items()
+    return any(device == f"drbd{minor}" and state.disk not in FAILED_DISK for minor, state in states)
+
+
 def _counter(what: str) -> dict[int, int]:
     """A counter of /proc/drbd in KiB, by minor."""
     minor, out = 0, dict[int, int]()
@@ -105,11 +112,11 @@ def is_verifying(minor: int) -> bool:
 
 
 class Log:
-    """The kernel's log from now on. Raises OSError if it cannot be read."""
+    """The kernel's log from now on, or with SEEK_SET all of it. Raises OSError if it cannot be read."""
 
-    def __init__(self) -> None:
+    def __init__(self, start: int = os.SEEK_END) -> None:
         self.file = os.open(os.environ.get("KC_KMSG", "/dev/kmsg"), os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
-        os.lseek(self.file, 0, os.SEEK_END)
+        os.lseek(self.file, 0, start)
 
     def read(self) -> str:
         parts = []
@@ -124,6 +131,18 @@ class Log:
                 break
             parts.append(found)
         return b"".join(parts).decode("utf-8", "replace")
+
+
+def past_log() -> str:
+    """All that the kernel's log still holds. Empty if it cannot be read."""
+    try:
+        log = Log(os.SEEK_SET)
+        try:
+            return log.read()
+        finally:
+            os.close(log.file)
+    except OSError:
+        return ""
 
 
 def written(name: str) -> dict[int, int]:
@@ -186,11 +205,21 @@ def mac(interface: str) -> str:
     return text_of(system_path(f"/sys/class/net/{interface}/address")).strip()
 
 
-def sector_size(device: str) -> int:
-    """Bytes of a block device's logical sector, or 0 for anything else. A partition has that of its disk."""
+def _queue_setting(device: str, name: str) -> str:
+    """Empty for anything but a block device. A partition has the settings of its disk."""
     folder = system_path(f"/sys/class/block/{os.path.basename(os.path.realpath(system_path(device)))}")
-    sizes = [text_of(f"{place}/queue/logical_block_size") for place in (folder, f"{folder}/..")]
-    return int(sizes[0] or sizes[1] or 0) if device.startswith("/dev/") else 0
+    text = text_of(f"{folder}/queue/{name}") or text_of(f"{folder}/../queue/{name}")
+    return text.strip() if device.startswith("/dev/") else ""
+
+
+def sector_size(device: str) -> int:
+    """Bytes of a block device's logical sector, or 0 for anything else."""
+    return int(_queue_setting(device, "logical_block_size") or 0)
+
+
+def writes_through(device: str) -> bool:
+    """True if Linux knows of no volatile cache in or below the device."""
+    return _queue_setting(device, "write_cache") == "write through"
 
 
 def why_unwritable(folder: str, nearly: bool = False) -> Finding:

@@ -107,6 +107,7 @@ def write(module: AnsibleModule, file: Path, text: str) -> None:
     """One error in this file would stop every call of drbdadm, so drbdadm reads the new text first."""
     draft = file.with_name(f".{file.name}.new")
     module.add_cleanup_file(str(draft))
+    draft.unlink(missing_ok=True)  # an older one may be public
     draft.touch(0o600)  # the file may hold DRBD's secret; atomic_move restores its mode
     with draft.open("wb") as stream:
         stream.write(text.encode("latin-1"))
@@ -114,6 +115,8 @@ def write(module: AnsibleModule, file: Path, text: str) -> None:
         os.fsync(stream.fileno())
     status, _, errors = module.run_command([DRBDADM, "-c", str(draft), "dump"])
     if status:
+        if secret := read_common(text).options.get("shared-secret"):
+            errors = errors.replace(secret, "...")
         module.fail_json(msg=f"{file} is unchanged, because drbdadm refuses it with the new options: {errors.strip()}")
     module.atomic_move(str(draft), str(file))
 

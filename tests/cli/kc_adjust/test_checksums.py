@@ -47,3 +47,10 @@ def test_node_still_connects_if_it_cannot_change_the_file(node: FakeNode, file: 
     file.mkdir()
     assert "global_common.conf failed: Is a directory" in adjust(node, ONLY_HERE)
     assert node.called() == ["drbdadm adjust web1"]
+
+
+def test_changed_file_keeps_drbds_secret_private(node: FakeNode, file: Path) -> None:
+    file.touch(0o600)
+    file.write_text('common { net { csums-alg sha256; shared-secret "sesame"; } }')
+    assert "sesame" not in adjust(node, ONLY_HERE, "-v")
+    assert file.read_text() == 'common { net { shared-secret "sesame"; } }' and file.stat().st_mode & 0o777 == 0o600

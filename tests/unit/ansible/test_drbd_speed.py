@@ -91,3 +91,12 @@ def test_speed_options_are_not_added_if_drbds_file_has_no_common_section(tmp_pat
     file.write_text("global { usage-count no; }\n")
     assert run(file)["skipped_because"] == f"{file} has no section common"
     assert file.read_text() == "global { usage-count no; }\n"
+
+
+def test_neither_the_draft_nor_an_error_shows_drbds_secret(tmp_path: Path) -> None:
+    file, draft = tmp_path / "file", tmp_path / ".file.new"
+    file.write_text('common { net { shared-secret "sesame"; } }')
+    draft.touch(0o644)
+    message = run(file, refusal="Parse error: got 'sesame'")["msg"]
+    assert "Parse error" in message and "sesame" not in message
+    assert draft.stat().st_mode & 0o777 == 0o600

@@ -36,8 +36,19 @@ def test_guest_that_fills_its_folder_does_not_keep_another_from_failing_over(clu
     elsewhere = "find /run /tmp /var/tmp /dev/shm -type d -writable"
     assert set(as_qemu(cluster, "node1", "web1", elsewhere).stdout.split()) == {FOLDER, "/run/kisscluster/console"}
     assert not reached(cluster, "node1", "web2")
+    assert as_qemu(cluster, "node1", "web2", "ls -d /proc/1 /proc/self").stdout == "/proc/self\n"
     restart(cluster)
     cluster.run("node1", f"test ! -e {FOLDER}/big")
+
+
+@pytest.mark.hours
+def test_guest_arrives_from_another_address_of_the_peer_and_then_has_no_network(cluster: ContainerPair) -> None:
+    cluster.spoiled = True
+    cluster.run("node1", "ip address add 10.0.0.11/24 dev stor && ip route add 10.0.0.2 dev stor src 10.0.0.11")
+    cluster.wait(lambda: ready(cluster), 60, "both nodes are ready")
+    cluster.run("node1", "kc-migrate web1", timeout=60)
+    cluster.wait(lambda: runs(cluster, "web1", "node2"), 30, "web1 has arrived")
+    assert not reached(cluster, "node2", "web1")
 
 
 @pytest.mark.hours

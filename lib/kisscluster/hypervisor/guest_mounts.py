@@ -15,7 +15,7 @@ BOUNDS = "size=16M,nr_inodes=64,mode=0750,nosuid,nodev,noexec,nosymfollow"
 # Where any user may write, our own files, and the sockets of the node's services
 COVERED = ("/tmp", "/var/tmp", "/dev/shm", "/dev/mqueue", "/etc/kisscluster", "/var/lib/kisscluster", "/run")
 TIMEOUT = 2.0  # seconds; a failover waits
-MS_BIND, MNT_DETACH = 4096, 2
+MS_RDONLY, MS_BIND, MNT_DETACH = 1, 4096, 2
 
 
 def clear(where: str, extra: str) -> None:
@@ -53,17 +53,18 @@ def bound(runner: Runner, where: str, extra: str) -> None:
 
 @contextmanager
 def covered(kept: list[str]) -> Iterator[None]:
-    """Meanwhile COVERED is empty in this mount namespace, except for the folders `kept`.
+    """Meanwhile COVERED is empty in this mount namespace, except for the folders `kept`, and /proc hides other users.
 
-    These are system calls, because nine runs of mount(8) would delay a failover.
+    These are system calls, because ten runs of mount(8) would delay a failover.
     """
     if os.path.samefile("/proc/self/ns/mnt", "/proc/1/ns/mnt"):
         raise Failure(Exit.UNAVAILABLE, "its unit has no mount namespace")
     libc = ctypes.CDLL(None, use_errno=True)
     with ExitStack() as undo:
 
-        def mount(source: str, target: str, flags: int = 0) -> None:
-            if libc.mount(source.encode(), target.encode(), b"tmpfs", ctypes.c_ulong(flags), b"mode=0755,size=4k"):
+        def mount(source: str, target: str, flags: int = 0, options: bytes = b"mode=0755,size=4k") -> None:
+            kind = source.encode()  # a bind mount ignores it
+            if libc.mount(source.encode(), target.encode(), kind, ctypes.c_ulong(flags), options):
                 raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()), target)
             undo.callback(libc.umount2, target.encode(), MNT_DETACH)
 
@@ -77,4 +78,5 @@ def covered(kept: list[str]) -> Iterator[None]:
         for folder, fd in sources.items():
             os.makedirs(folder, exist_ok=True)
             mount(f"/proc/self/fd/{fd}", folder, MS_BIND)
+        mount("proc", "/proc", MS_RDONLY, b"hidepid=invisible")  # drbdsetup has DRBD's secret on its command line
         yield

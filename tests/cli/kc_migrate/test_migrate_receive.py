@@ -27,6 +27,37 @@ def test_migrated_guest_resumes_only_after_the_sender_confirms_and_demotes_its_d
     assert (node.run / "local/running/web1").exists() and not (node.run / "local/incoming/web1").exists()
 
 
+def test_receiver_admits_any_address_of_the_sender_but_runs_the_guest_only_without_network(node: FakeNode) -> None:
+    allowed, seen = node.base / "allowed", {}
+
+    def answer(command: str, fake: FakeQemu) -> Any:
+        seen[command] = allowed.read_text().strip()
+        return receiver(command, fake)
+    allowed.touch()
+    node.drbd("web1", BOTH_PRIMARY)
+    node.facts({"peer/local/outgoing/web1": "go", "local/incoming/web1": "16010", "confined/web1": "network=yes"})
+    node.answer("systemctl", "set-property", f'[ "$4" != IPAddressAllow= ] || exit 1; echo "$4" > {allowed}')
+    with fake_qemu(node, answer), node.started("kc-migrate", "--direct", "web1") as process:
+        until(lambda: report(node))
+        assert seen["migrate-incoming"] == "IPAddressAllow=any"
+        node.facts({"peer/local/outgoing/web1": "gone"})
+        node.drbd("web1", PRIMARY)
+        assert process.wait(30) == 75 and "cont" not in seen
+        node.answer("systemctl", "set-property", f'echo "$4" > {allowed}')
+        assert node.call("kc-migrate", "--direct", "web1").returncode == 0
+    assert seen["cont"] == "IPAddressAllow="
+
+
+def test_receiver_that_cannot_open_its_filter_declines_the_migration(node: FakeNode) -> None:
+    node.drbd("web1", BOTH_PRIMARY)
+    node.facts({"peer/local/outgoing/web1": "go", "local/incoming/web1": "16010", "confined/web1": "network=yes"})
+    node.answer("systemctl", "set-property", "exit 1")
+    allow_demotion(node)
+    with fake_qemu(node, receiver), node.started("kc-migrate", "--direct", "web1"):
+        until(lambda: report(node))
+        assert report(node)[0] == "no:" and "set-property:" in report(node)
+
+
 def test_migration_receiver_reports_a_port_in_use_to_the_sender(node: FakeNode) -> None:
     def answer(command: str, fake: FakeQemu) -> Any:
         return ValueError("Address already in use") if command == "migrate-incoming" else receiver(command, fake)

@@ -2,6 +2,8 @@
 
 import os
 import socket
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -9,8 +11,16 @@ import pytest
 from kisscluster.base.exits import Failure
 from kisscluster.base.run import Runner
 from kisscluster.hypervisor import guest_mounts
+from tests.cli.marks import needs_root
+from tests.lint.project import LIB
 
 DRY = Runner(True, False, 60)
+AS_QEMU = """
+import os, sys
+from kisscluster.hypervisor.guest_mounts import covered
+with covered([]):
+    os.execvp("setpriv", ["setpriv", "--reuid=1900000007", "--regid=1900000007", "--clear-groups", *sys.argv[1:]])
+"""
 
 
 def test_clearing_a_folder_removes_everything_and_follows_no_link(tmp_path: Path) -> None:
@@ -36,3 +46,12 @@ def test_mount_that_does_not_reach_the_unit_is_undone(tmp_path: Path, capsys: py
     with pytest.raises(Failure, match="does not inherit"):
         guest_mounts.bound(DRY, str(tmp_path), "")
     assert [line.split()[0] for line in capsys.readouterr().out.splitlines()] == ["mount", "umount"]
+
+
+@needs_root
+def test_qemu_sees_no_command_line_of_another_user() -> None:
+    node = ["unshare", "--pid", "--fork", "--mount-proc", "timeout", "60"]  # its process 1 is root's
+    unit = ["unshare", "--mount", sys.executable, "-c", AS_QEMU]
+    done = subprocess.run([*node, *unit, "ls", "/proc/1/cmdline", "/proc/self/cmdline"], cwd=LIB.parent,
+                          capture_output=True, text=True)
+    assert done.stdout == "/proc/self/cmdline\n", done.stderr

@@ -18,11 +18,19 @@ from kisscluster.cluster.decide.confinement import FILES, FOLDER, MEMORY, NETWOR
 from kisscluster.cluster.observe import kernel
 from kisscluster.hypervisor import guest_mounts, qemu
 
-START_TIMEOUT, MIGRATION_TIMEOUT = 2.0, 10.0  # seconds for systemd to answer
+SHORT_TIMEOUT, TIMEOUT = 2.0, 10.0  # seconds for systemd to answer; short if a guest waits for a limit that is optional
+
+
+class OldLimits(Failure):
+    """The guest cannot start until the limits of its last start are replaced."""
 
 
 def own_cgroup() -> str:
     return kernel.text_of("/proc/self/cgroup").rpartition("0::")[2].strip()
+
+
+def memory_max() -> str:
+    return kernel.text_of(f"/sys/fs/cgroup{own_cgroup()}/memory.max").strip()
 
 
 def is_filtered() -> bool:
@@ -58,8 +66,8 @@ def optional(call: Call, name: str) -> Iterator[None]:
         call.log(f"{name}: its QEMU is not fully confined: {error_text(error)}")
 
 
-def limit(call: Call, vm: Vm, peer: str) -> Record:
-    """Bound the guest's folder, network and memory, if we run in its unit. `peer`: from where the guest arrives."""
+def limit(call: Call, vm: Vm, arrives: bool) -> Record:
+    """Bound the guest's folder, network and memory, if we run in its unit. Raises OldLimits."""
     if call.dry or os.path.basename(own_cgroup()) != unit("vm", vm.name):
         return {}
     record = dict.fromkeys(confinement.wanted(vm), False)
@@ -69,16 +77,20 @@ def limit(call: Call, vm: Vm, peer: str) -> Record:
         guest_mounts.bound(call.runner, qemu.folder(call.run.root, vm.name), vm.extra)
         record[FOLDER] = True
     earlier: Record = {}
+    too_tight = False
     with optional(call, vm.name):
         earlier = dict.fromkeys(read_record(call, vm.name), False)
+        too_tight = confinement.is_too_tight(vm, earlier, memory_max())
         write_record(call, vm.name, earlier | record)  # first: only a recorded limit is ever lifted
-        if properties := confinement.properties(vm, earlier, peer):
-            set_properties(call, vm.name, properties, MIGRATION_TIMEOUT if peer else START_TIMEOUT)
-        earlier = {}
+        if properties := confinement.properties(vm, earlier):
+            set_properties(call, vm.name, properties, TIMEOUT if arrives or too_tight else SHORT_TIMEOUT)
+        earlier, too_tight = {}, False
         if MEMORY in record:
-            record[MEMORY] = kernel.text_of(f"/sys/fs/cgroup{own_cgroup()}/memory.max").strip().isdecimal()
+            record[MEMORY] = memory_max().isdecimal()
         if NETWORK in record:
-            record |= {NETWORK: is_filtered(), PEER: not peer}
+            record |= {NETWORK: is_filtered(), PEER: True}
+    if too_tight:
+        raise OldLimits(Exit.UNAVAILABLE, f"{unit('vm', vm.name)} still has the tighter limits of its last start")
     return earlier | record
 
 
@@ -105,6 +117,23 @@ def admit_peer(call: Call, name: str, address: str) -> None:
     if NETWORK in record:
         with suppress(OSError):
             write_record(call, name, record | {PEER: False})
-        set_properties(call, name, [f"IPAddressAllow={address}"], MIGRATION_TIMEOUT)
+        set_properties(call, name, [f"IPAddressAllow={address}"], TIMEOUT)
         with suppress(OSError):
             write_record(call, name, record | {PEER: not address})
+
+
+def admit_sender(call: Call, name: str) -> None:
+    """The sending QEMU cannot choose its source address, so a paused receiver admits any. Raises Failure.
+
+    The node's table of nftables still guards the port.
+    """
+    admit_peer(call, name, "any")
+
+
+def close_before_resume(call: Call, name: str) -> None:
+    """Undo admit_sender(), if the filter works. Raises Failure AGAIN; the tick then starts the receiver again."""
+    if read_record(call, name).get(NETWORK):
+        try:
+            admit_peer(call, name, "")
+        except Failure as failure:
+            raise Failure(Exit.AGAIN, f"{name}: it stays paused while its QEMU has the network: {failure}") from None

@@ -94,7 +94,7 @@ def exec_qemu(call: Call, local: LocalNode, vm: Vm) -> int:
         command += qemu.INCOMING
     elif not call.dry:
         wait_for_peer_secondary(call, vm.name)
-    limits = confine.limit(call, vm, "" if incoming is None else local.config.peer.storage)
+    limits = confine.limit(call, vm, incoming is not None)
     qemu.prepare(call.runner, vm, call.run.root, devices)
     if devices:
         if not call.dry:  # first: a full /run causes a retry, which would start a second swtpm
@@ -142,7 +142,8 @@ def exec_with_retry(call: Call, local: LocalNode, vm: Vm) -> int:
             return exec_qemu(call, local, vm)
         except (OSError, Failure) as error:
             why = error_text(error)
-            if call.dry or not is_out_of_resources(why) or call.run.has(Run.INCOMING / vm.name):
+            may_pass = is_out_of_resources(why) or isinstance(error, confine.OldLimits)
+            if call.dry or not may_pass or call.run.has(Run.INCOMING / vm.name):
                 raise
         if why != logged:
             call.log(f"{vm.name}: its start is delayed: {why}")

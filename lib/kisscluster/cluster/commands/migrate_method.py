@@ -7,7 +7,7 @@ from kisscluster.base import clock, link_speed
 from kisscluster.base.exits import Failure
 from kisscluster.base.state_names import Run
 from kisscluster.base.state_types import Whose
-from kisscluster.cluster.commands import weighing
+from kisscluster.cluster.commands import confine, weighing
 from kisscluster.cluster.commands.migrate_common import Move
 from kisscluster.cluster.decide.compression import NO_OFFER, TINY, Method, choose
 from kisscluster.cluster.decide.migrate import port_of
@@ -79,6 +79,11 @@ def listen(move: Move, port: int) -> str:
         return ""
     if "socket-address" not in info and "status" not in info:
         wanted = method or answer_offer(move)
+        try:
+            confine.admit_sender(move.call, move.name)
+        except Failure as failure:
+            move.start_error = str(failure)
+            return f"its QEMU cannot listen: {failure}"
         try:
             with move.connect() as qmp:
                 method = wanted._replace(compressed=wanted.compressed and multifd.prepare(qmp))

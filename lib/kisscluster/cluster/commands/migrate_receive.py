@@ -9,7 +9,7 @@ from kisscluster.base.state import as_value
 from kisscluster.base.state_names import Run
 from kisscluster.base.systemd import enqueue, unit, wait_for
 from kisscluster.cluster.act import drbd
-from kisscluster.cluster.commands import migrate_method
+from kisscluster.cluster.commands import confine, migrate_method
 from kisscluster.cluster.commands.migrate_common import CANCEL_TIMEOUT, DONE_TIMEOUT, Move, end_process
 from kisscluster.cluster.decide.migrate import (
     DECLINED,
@@ -48,7 +48,9 @@ def receive(move: Move) -> int:
         abort_receive(move)
         if move.start_error:
             decline(move, why)
-    elif move.state() == "paused" and not move.call.run.has(Run.STAYS_PAUSED.peer / move.name):
+        return move.close(Run.INCOMING)
+    confine.close_before_resume(move.call, move.name)
+    if move.state() == "paused" and not move.call.run.has(Run.STAYS_PAUSED.peer / move.name):
         move.qmp("cont")
         for interface in qemu.own_interfaces(move.name, kernel.interfaces_with("tun_flags")):
             multicast.ask(interface, move.local.config.me.production)

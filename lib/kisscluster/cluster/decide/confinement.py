@@ -25,11 +25,11 @@ def memory_limit(memory: int) -> int:
     return memory + memory // 2 + SPARE_MEMORY
 
 
-def properties(vm: Vm, earlier: Record, peer: str) -> list[str]:
-    """The settings for the guest's unit, which still has those of an `earlier` start. `peer`: if the guest arrives."""
+def properties(vm: Vm, earlier: Record) -> list[str]:
+    """The settings for the guest's unit, which still has those of an `earlier` start."""
     out = []
     if NETWORK in wanted(vm):
-        out += ["IPAddressDeny=any", f"IPAddressAllow={peer}"]
+        out += ["IPAddressDeny=any", "IPAddressAllow="]
     elif NETWORK in earlier:
         out.append("IPAddressDeny=")
     if MEMORY in wanted(vm):
@@ -37,6 +37,15 @@ def properties(vm: Vm, earlier: Record, peer: str) -> list[str]:
     elif MEMORY in earlier:
         out.append("MemoryMax=infinity")
     return out
+
+
+def is_too_tight(vm: Vm, earlier: Record, memory_max: str) -> bool:
+    """Would a limit of an `earlier` start harm the guest as it is now? `memory_max`: of its cgroup, in bytes."""
+    if NETWORK in earlier and NETWORK not in wanted(vm):
+        return True
+    if MEMORY not in earlier or not memory_max.isdecimal():
+        return False
+    return MEMORY not in wanted(vm) or int(memory_max) < memory_limit(vm.memory) << 20
 
 
 def parse(text: str | None) -> Record:

@@ -13,16 +13,15 @@ def guest(vnc: str = "", extra: str = "") -> Any:
     return SimpleNamespace(vnc=vnc, extra=extra, memory=4096)
 
 
-@pytest.mark.parametrize(("vm", "earlier", "peer", "expected"), [
-    (guest(), "", "", "IPAddressDeny=any IPAddressAllow= MemoryMax=8192M"),
-    (guest("socket"), "", "10.0.0.2", "IPAddressDeny=any IPAddressAllow=10.0.0.2 MemoryMax=8192M"),
-    (guest("127.0.0.1:1"), "", "10.0.0.2", "MemoryMax=8192M"),
-    (guest("127.0.0.1:1"), "network=yes memory=yes", "", "IPAddressDeny= MemoryMax=8192M"),
-    (guest(extra="-m 64G"), "network=no memory=no", "", "IPAddressDeny= MemoryMax=infinity"),
-    (guest(extra="-m 64G"), "folder=yes", "", "")])
-def test_start_sets_the_limits_that_suit_the_guest_and_lifts_only_ours(
-        vm: Any, earlier: str, peer: str, expected: str) -> None:
-    assert properties(vm, parse(earlier), peer) == expected.split()
+@pytest.mark.parametrize(("vm", "earlier", "expected"), [
+    (guest(), "", "IPAddressDeny=any IPAddressAllow= MemoryMax=8192M"),
+    (guest("socket"), "", "IPAddressDeny=any IPAddressAllow= MemoryMax=8192M"),
+    (guest("127.0.0.1:1"), "", "MemoryMax=8192M"),
+    (guest("127.0.0.1:1"), "network=yes memory=yes", "IPAddressDeny= MemoryMax=8192M"),
+    (guest(extra="-m 64G"), "network=no memory=no", "IPAddressDeny= MemoryMax=infinity"),
+    (guest(extra="-m 64G"), "folder=yes", "")])
+def test_start_sets_the_limits_that_suit_the_guest_and_lifts_only_ours(vm: Any, earlier: str, expected: str) -> None:
+    assert properties(vm, parse(earlier)) == expected.split()
 
 
 @pytest.mark.parametrize(("vnc", "hidden"), [(":1", True), ("unix:/run/displays/web1", False), ("node1:1", False)])

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 import secrets
+import shutil
 import statistics
 import subprocess
 import sys
@@ -15,18 +16,20 @@ from tempfile import TemporaryDirectory
 from unittest import mock
 
 from kisscluster.base.config import load
+from kisscluster.base.run import SYSTEM_PATH
 from kisscluster.base.state import State
 from kisscluster.cluster.for_tools.rehearsal_inputs import expected_fingerprint
 from kisscluster.cluster.observe.state_files import LocalNode
 from tests.bench.processor_time import process_seconds
 from tests.cli.node import FakeNode, put
 from tests.lab.net import Net
-from tests.lab.pair import NODES, wait
-from tests.lab.setup import kisscluster_conf
+from tests.lab.pair import NODES, STORAGE, wait
+from tests.lab.setup import RESOURCE, kisscluster_conf
 
 UNITS = Path(__file__).resolve().parents[2] / "systemd"
 SPAN, CALLS = 20.0, 9
 NULL = [(os.POSIX_SPAWN_OPEN, number, os.devnull, os.O_RDWR, 0) for number in range(3)]
+IN_NODE1 = "nsenter", "--net=/run/netns/node1", "--"
 QUERIES = "nft --stateless --terse list", "systemctl show"  # by each kc-notify
 
 
@@ -51,6 +54,7 @@ def idle(count: int) -> dict[str, float]:
                 assert found, timer
                 for program in ("kc-quorum", timer.stem) if timer.stem == "kc-failover" else (timer.stem,):
                     out[program] = _spent(nodes["node1"], program) / int(found[1])
+        assert b"kisscluster" in subprocess.check_output([*IN_NODE1, f"{base}/node1/real/nft", "list", "tables"])
         before = process_seconds(beating["node1"])
         time.sleep(SPAN)                                  # the span that is measured
         return {"kc-heartbeat": (process_seconds(beating["node1"]) - before) / SPAN, **out}
@@ -68,6 +72,9 @@ def _node(base: Path, name: str, count: int, secret: str) -> FakeNode:
     for index in range(1, count + 1):
         vm = f"web{index}"
         put(node.etc / f"vm/{vm}.conf", f"node = {NODES[(index + 1) % 2]}\nmemory = 64\ncpus = 1\nbridge = br0")
+        resource = RESOURCE.format(vm=vm, disk=f"/dev/vg0/{vm}", minor=10 + index, port=7790 + index,
+                                   address1=STORAGE["node1"], address2=STORAGE["node2"])
+        put(base / f"root/etc/drbd.d/{vm}.res", resource)
         roles = "Primary/Secondary" if vm in here else "Secondary/Primary"
         text += f"{10 + index:4}: cs:Connected ro:{roles} ds:UpToDate/UpToDate C r-----\n"
         text += "    ns:0 nr:0 dw:0 dr:0 al:0 bm:0 lo:0 pe:0 ua:0 ap:0 ep:1 wo:f oos:0\n"
@@ -75,6 +82,9 @@ def _node(base: Path, name: str, count: int, secret: str) -> FakeNode:
         link = node.base / "by-res" / vm / "0"
         link.unlink(missing_ok=True)
         link.symlink_to(f"../../../drbd{10 + index}")
+    (base / "real").mkdir()
+    for program in ("ip", "nft"):
+        (base / "real" / program).symlink_to(shutil.which(program, path=SYSTEM_PATH) or program)
     node.facts({f"local/running/{vm}": "" for vm in here})
     put(node.base / "proc", f"version: 8.4.11 (api:1/proto:86-101)\n{text}")
     return node
@@ -108,8 +118,11 @@ def _spent(node: FakeNode, command: str) -> float:
 
 
 def _call(node: FakeNode, command: str) -> float:
-    argv = node.argv(command)
-    used = os.wait4(os.posix_spawn(argv[0], argv, _environment(node, "node1"), file_actions=NULL), 0)[2]
+    argv, environment = node.argv(command), _environment(node, "node1")
+    if command == "kc-housekeeping":  # it checks the closed ports, which costs more than a stub would
+        argv = [*IN_NODE1, *argv]
+        environment["PATH"] = f"{node.base}/real:{environment['PATH']}"
+    used = os.wait4(os.posix_spawnp(argv[0], argv, environment, file_actions=NULL), 0)[2]
     return used.ru_utime + used.ru_stime
 
 

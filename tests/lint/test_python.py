@@ -21,7 +21,7 @@ OPEN_TO_TOOLS = ["observe", "decide", "for_tools"]  # parts of cluster/
 ACTING_FOR_TOOLS = {
     "act.drbd", "act.reset", "commands.arguments", "commands.disk_role", "commands.flags", "commands.leaving",
     "commands.markers", "commands.migrate_queue", "commands.starting", "commands.stopping", "commands.wakeups",
-    "act.ports", "commands.cut_resync", "heartbeat.ethernet",
+    "commands.closed_ports", "commands.cut_resync", "heartbeat.ethernet",
 }
 PURE_RULES = [LIB / f"cluster/for_tools/{name}.py" for name in ("overwrite_rules", "snapshot_state")]
 PLUGINS = sorted(ROOT.glob("ansible/plugins/**/*.py"))

@@ -57,9 +57,9 @@ class Site:
     def shell(self, machine: str, script: str) -> str:
         return subprocess.check_output(["ip", "netns", "exec", f"ports-{machine}", "sh", "-ec", script], text=True)
 
-    def listen(self, address: str) -> None:
+    def listen(self, address: str, machine: str = "node1") -> None:
         for port in (*OURS, FOREIGN):
-            server = self.stack.enter_context(socket_in("ports-node1", address))
+            server = self.stack.enter_context(socket_in(f"ports-{machine}", address))
             server.bind((address, port))
             server.listen()
 
@@ -105,6 +105,28 @@ def test_machine_on_the_lan_gains_nothing_by_an_address_of_the_dead_peer(site: S
         site.shell("switch", f"ip address add {address}/32 dev prod")
         assert connects("switch", FOREIGN, source="192.0.2.12")
         assert reached("ports-switch", MINE, OURS, SILENCE, address) == {}
+
+
+def test_machine_behind_the_nat_of_a_node_does_not_reach_the_ports_of_the_peer(site: Site) -> None:
+    site.listen(PEER, "node2")
+    site.shell("switch", f"ip route add {PEER} via 192.0.2.11")
+    site.shell("node1", "sysctl -q net.ipv4.ip_forward=1; nft 'add table ip nat;"
+                        "add chain ip nat out { type nat hook postrouting priority 100; masquerade; }'")
+    assert connects("switch", *OURS, to=PEER)
+    site.call("kc-housekeeping")
+    assert connects("switch", FOREIGN, to=PEER) and connects("node1", *OURS, to=PEER)
+    assert reached("ports-switch", PEER, OURS, SILENCE) == {}
+
+
+def test_guests_on_a_filtered_bridge_may_use_the_addresses_and_ports_of_the_nodes(site: Site) -> None:
+    """The switch and node2 play the guests."""
+    site.shell("node1", "ip link add br7 up type bridge nf_call_iptables 1")
+    for guest, own, other in (("switch", "10.0.0.7", PEER), ("node2", PEER, "10.0.0.7")):
+        site.shell("node1", f"ip link add to-{guest} up master br7 type veth peer name guest netns ports-{guest}")
+        site.shell(guest, f"ip link set guest up; ip address add {own} peer {other} dev guest")
+    site.listen(PEER, "node2")
+    site.call("kc-housekeeping")
+    assert connects("switch", *OURS, to=PEER)
 
 
 def test_renamed_card_does_not_part_the_nodes_even_before_the_next_tick(site: Site) -> None:

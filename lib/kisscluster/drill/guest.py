@@ -17,8 +17,8 @@ from kisscluster.base.state import State, system_path
 from kisscluster.base.state_names import Flags, Run, Var
 from kisscluster.base.systemd import enqueue, unit
 from kisscluster.cluster.act import drbd
-from kisscluster.cluster.act.ports import close_ports
 from kisscluster.cluster.commands import markers
+from kisscluster.cluster.commands.closed_ports import close_ports
 from kisscluster.cluster.commands.flags import set_flag
 from kisscluster.cluster.decide.migrate import FIRST_PORT, PORTS
 from kisscluster.cluster.for_tools.drill_hooks import DRILL_GUEST as NAME

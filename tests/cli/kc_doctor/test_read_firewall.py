@@ -39,8 +39,9 @@ def test_doctor_reads_legacy_iptables_rules(doctor: DoctorNode) -> None:
     doctor.expect(112, "? node1: not known: firewall")
 
 
-def test_suggested_rule_names_the_storage_interface_unless_that_leads_to_the_lan(doctor: DoctorNode) -> None:
+def test_suggested_rule_names_the_storage_interface_unless_others_reach_it(doctor: DoctorNode) -> None:
     doctor.answer("nft", "--stateless", f"cat {BIN.parent}/tests/samples/firewall/ufw.nft")
-    for lan, rule in (("br0", "in on enp3s0"), ("enp3s0", "from 10.0.0.2")):
-        doctor.answer("ip", "route", f'case $3 in 10.*) echo "$3 dev enp3s0 src";; *) echo "$3 dev {lan} src";; esac')
+    cases = ("", "br0", "in on enp3s0"), ("", "enp3s0", "from 10.0.0.2"), ("via 10.1.0.1", "br0", "from 10.0.0.2")
+    for via, lan, rule in cases:
+        doctor.answer("ip", "route", f"case $3 in 10.*) echo $3 {via} dev enp3s0 src;; *) echo $3 dev {lan} src;; esac")
         assert f"    ufw allow {rule}\n" in doctor.call("kc-doctor").stdout

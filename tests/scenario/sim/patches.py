@@ -18,7 +18,7 @@ from kisscluster.base.cli import Call
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.finding import Finding
 from kisscluster.base.state_names import Run
-from kisscluster.cluster.commands import kc_failover, migrate_common, periodic, weighing
+from kisscluster.cluster.commands import confine, kc_failover, migrate_common, periodic, weighing
 from kisscluster.cluster.decide.facts import NodeFacts
 from kisscluster.cluster.for_tools import empty_disk, hooks
 from kisscluster.cluster.observe import (
@@ -27,6 +27,7 @@ from kisscluster.cluster.observe import (
     kernel,
     last_good_config,
     migration_sizes,
+    ports,
     state_files,
 )
 from kisscluster.cluster.observe.migration_sizes import Sample
@@ -179,6 +180,9 @@ PATCHES: dict[ModuleType, dict[str, Any]] = {
     multicast: {"ask": lambda interface, address: None},
     nut: {"configuration": lambda: here().upsmon_conf},
     kc_failover: {"fill_missing_cache": lambda call, place: None},  # it would write to the real /run
+    # Nothing is filtered here. A further look or call would move the recorded faults off their races.
+    confine: {"read_record": lambda call, name: {}},
+    ports: {"wanted_table": lambda runner, config: ""},
     migrate_common: {"on_signal": on_signal},
     # what a node has against itself is no part of these stories
     periodic: {"publish_problems": lambda call, place: None, "config_digest": digest},

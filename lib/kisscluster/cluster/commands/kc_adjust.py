@@ -10,10 +10,10 @@ from kisscluster.base.exits import Exit
 from kisscluster.base.run import Completed
 from kisscluster.base.state_names import Lock
 from kisscluster.cluster.act import drbd
-from kisscluster.cluster.act.ports import close_ports
 from kisscluster.cluster.act.reset import reset
 from kisscluster.cluster.commands import cut_resync, markers
 from kisscluster.cluster.commands.arguments import checked_vm_name, load_node, named_vm, vm_argument
+from kisscluster.cluster.commands.closed_ports import close_ports
 from kisscluster.cluster.commands.resync_checksums import agree_with_peer
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts

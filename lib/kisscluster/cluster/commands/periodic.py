@@ -12,9 +12,9 @@ from kisscluster.base.state import State, as_value
 from kisscluster.base.state_names import Lock, Run, Var
 from kisscluster.base.systemd import enqueue, unit
 from kisscluster.cluster.act.drbd import WRAPPER
-from kisscluster.cluster.act.ports import close_ports
 from kisscluster.cluster.commands import weighing
 from kisscluster.cluster.commands.arguments import load_node
+from kisscluster.cluster.commands.closed_ports import close_ports
 from kisscluster.cluster.commands.wakeups import QUORUM_OVERDUE, since_run
 from kisscluster.cluster.decide.plan import Verb, busy
 from kisscluster.cluster.for_tools import drill_hooks, hooks

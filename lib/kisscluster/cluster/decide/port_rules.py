@@ -14,8 +14,9 @@ from kisscluster.cluster.decide.migrate import FIRST_PORT, PORTS
 
 TABLE = "inet kisscluster"
 PEOPLE = "1000-65534"  # the ids of ordinary users; no guest's QEMU has one
-ENDPOINT = r"\b(?:address|floating)\s+(?:ipv[46]\s+)?\[?([\da-fA-F:.]+?)\]?:(\d{1,5})\s*[;{]"
-MINOR = r'\bdevice\s+(?:"?/dev/drbd|[^;]*\bminor\s+)(\d+)'
+# Each tick searches all files. A pattern that begins with \b would take several times as long.
+ENDPOINT = r"(?:address|floating)\s+(?:ipv[46]\s+)?\[?([\da-fA-F:.]+?)\]?:(\d{1,5})\s*[;{]"
+MINOR = r'device\s+(?:"?/dev/drbd|[^;]*\bminor\s+)(\d+)'
 
 
 class Ports(NamedTuple):
@@ -29,6 +30,7 @@ class Routes(NamedTuple):
 
     storage: str
     production: str
+    routed: bool  # the storage link leads through a router
 
     @property
     def shared(self) -> bool:
@@ -37,7 +39,7 @@ class Routes(NamedTuple):
 
 def find_ports(files: Iterable[str], guests: Collection[str]) -> Ports:
     """`files`: the texts of DRBD's configuration. They are searched, not parsed: a syntax error must open no port."""
-    parts = [part for text in files for part in re.split(r"\bresource\s+", re.sub(r"#.*", "", text))[1:]]
+    parts = [part for text in files for part in re.split(r"resource(?<!\wresource)\s+", re.sub(r"#.*", "", text))[1:]]
     # A new guest has its resource before its configuration
     ours = "".join(part for part in parts if _name(part) in guests or "kc-fence-peer" in part)
     endpoints = re.findall(ENDPOINT, ours)
@@ -62,14 +64,21 @@ def table(config: Config, ports: Ports, routes: Routes) -> str:
         incoming.append(f"ip saddr {config.peer.production} tcp dport {migrations} accept")
     elif routes.storage:
         incoming.append(f'iifname "{routes.storage}" tcp dport {migrations} fib saddr . iif oif exists accept')
-    incoming += [f"{ip} daddr {nodes} tcp dport {every} {ip} saddr != {nodes} drop" for ip, nodes in families]
+    strangers = [f"{ip} daddr {nodes} tcp dport {every} {ip} saddr != {nodes} drop" for ip, nodes in families]
+    incoming += strangers
+
+    # NAT would give a stranger this node's address. With br_netfilter, bridged packets pass this hook too, and guests
+    # on another bridge may have the same addresses as the nodes.
+    to_peer = f'oifname "{routes.storage}" ' if routes.storage else ""
+    forwarded = ["type filter hook forward priority filter; policy accept;", *(to_peer + rule for rule in strangers)]
 
     # DRBD's own sockets belong to no user
     outgoing = ["type filter hook output priority filter; policy accept;"]
     for ip, nodes in families:
         outgoing.append(f"{ip} daddr {nodes} tcp dport {mirrors} meta skuid != 0 reject with tcp reset")
     outgoing.append(f"ip daddr {families[0][1]} tcp dport {migrations} meta skuid {PEOPLE} reject with tcp reset")
-    return f"table {TABLE} {{\n{_chain('input', incoming)}{_chain('output', outgoing)}}}\n"
+    chains = _chain("input", incoming) + _chain("forward", forwarded) + _chain("output", outgoing)
+    return f"table {TABLE} {{\n{chains}}}\n"
 
 
 def covers(one: str, other: str) -> bool:

@@ -9,8 +9,8 @@ from kisscluster.base.config import Config
 from kisscluster.base.problem import Problem
 from kisscluster.base.run import Runner
 from kisscluster.base.state import system_path
-from kisscluster.cluster.act import ports
 from kisscluster.cluster.decide.port_rules import TABLE, covers
+from kisscluster.cluster.observe import ports
 from kisscluster.monitoring.doctor.judge_firewall import Firewall
 
 OPEN = f"the ports of DRBD and of migrations are open to the LAN: nft's table {TABLE} is missing or incomplete"

@@ -6,10 +6,10 @@ from contextlib import suppress
 from kisscluster.base.config import Config
 from kisscluster.base.run import Runner
 from kisscluster.base.state import State, system_path
-from kisscluster.cluster.act.ports import read_routes
 from kisscluster.cluster.decide.migrate import FIRST_PORT, PORTS
 from kisscluster.cluster.decide.port_rules import TABLE
 from kisscluster.cluster.observe import kernel
+from kisscluster.cluster.observe.ports import read_routes
 from kisscluster.monitoring.doctor.judge_firewall import Firewall
 
 # nft does not list the rules of legacy iptables
@@ -35,7 +35,7 @@ def read_firewall(config: Config, runner: Runner, interfaces: dict[str, str] | N
     bridged = root.read("proc/sys/net/bridge/bridge-nf-call-iptables") == "1"
     storage = interfaces.get(config.me.storage, "")
     routes = read_routes(runner, config)
-    dedicated = storage == routes.storage and routes.production not in ("", storage)
+    dedicated = storage == routes.storage and not routes.routed and routes.production not in ("", storage)
     return Firewall(rules, bridged, storage, tuple(_ports(root)) if storage else (), ours, dedicated)
 
 

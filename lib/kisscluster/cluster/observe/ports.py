@@ -1,4 +1,4 @@
-"""Keep the table of decide/port_rules.py loaded. No other table is touched."""
+"""Read the ports and routes from which decide/port_rules.py makes its table."""
 
 import re
 from collections.abc import Iterable, Iterator
@@ -8,7 +8,7 @@ from kisscluster.base.config import Config, vm_names
 from kisscluster.base.run import Runner
 from kisscluster.base.state import State, system_path
 from kisscluster.cluster.decide import port_rules
-from kisscluster.cluster.decide.port_rules import TABLE, Routes, covers
+from kisscluster.cluster.decide.port_rules import Routes
 from kisscluster.cluster.observe import kernel
 
 
@@ -20,11 +20,13 @@ def drbd_files() -> dict[str, str]:
 
 
 def read_routes(runner: Runner, config: Config) -> Routes:
-    def interface(address: str) -> str:
-        found = re.search(r' dev ([^\s"]+) ', runner.query("ip", "route", "get", address).stdout)
+    def interface(route: str) -> str:
+        found = re.search(r' dev ([^\s"]+) ', route)
         return found[1] if found else ""
 
-    return Routes(interface(config.peer.storage), interface(config.peer.production))
+    storage = runner.query("ip", "route", "get", config.peer.storage).stdout
+    production = runner.query("ip", "route", "get", config.peer.production).stdout
+    return Routes(interface(storage), interface(production), " via " in storage)
 
 
 def wanted_table(runner: Runner, config: Config) -> str:
@@ -34,22 +36,6 @@ def wanted_table(runner: Runner, config: Config) -> str:
         return ""
     ports = ports._replace(addresses=frozenset(_valid(ports.addresses)))
     return port_rules.table(config, ports, read_routes(runner, config))
-
-
-def close_ports(runner: Runner, config: Config) -> str:
-    """Load the table if it is missing or outdated. Return the error, or "".
-
-    An error must not keep a disk down. The housekeeping tries again, and reports it.
-    """
-    wanted = wanted_table(runner, config)
-    if not wanted:
-        return ""
-    loaded = runner.query("nft", "list", "table", *TABLE.split()).stdout
-    if covers(loaded, wanted) and covers(wanted, loaded):
-        return ""
-    # One transaction, so no port is open in between. `delete` alone fails if the table is missing.
-    ended = runner.do("nft", "-f", "-", given=f"add table {TABLE}\ndelete table {TABLE}\n{wanted}")
-    return f"nft: {ended.status}: {ended.message}" if ended.status else ""
 
 
 def _valid(addresses: Iterable[str]) -> Iterator[str]:

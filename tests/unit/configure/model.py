@@ -180,6 +180,8 @@ class Node:
         path = self.volumes(name)[int(number or 0)][1]
         if verb in ("get-gi", "dump-md"):
             return self.metadata(verb, path)
+        if verb in ("sh-dev", "dump"):
+            return Completed(0, "", "")
         if verb == "create-md":
             assert self.ids.get(path, FRESH) == FRESH, f"{path} on {self.name} holds data"
             self.ids[path] = FRESH
@@ -282,7 +284,7 @@ class Node:
 
 
 REAL_RUN = programs.run
-QUERIES = re.compile(r"drbdadm (dump-xml|get-gi|dump-md)|drbdmeta|lvs|vgs|systemctl list|qemu-system|.*query-named")
+QUERIES = re.compile(r"drbdadm (dump|get-gi|sh-dev)|drbdmeta|lvs|vgs|systemctl list|qemu-system|.*query-named")
 
 
 class Pair:

@@ -20,7 +20,6 @@ PATIENCE = 600.0  # seconds
 PACKAGES = ("ansible-core", "git")  # for kc-configure
 POOL = "vg1"  # for new guests
 DEADTIME = 4
-SLOWER = 3  # at least; the nodes' periodic work would otherwise take a third of the time
 
 
 class CutPair(VirtualPair):
@@ -103,7 +102,7 @@ class Site:
 @contextlib.contextmanager
 def running_site(seed: int, plant: str = "true") -> Iterator[Site]:
     """With an odd seed, resyncs use checksums. `plant`: a command for both nodes, before DRBD and the cluster start."""
-    nodes = CutPair(deb=package.deb(), more=PACKAGES, slower=max(SLOWER, real.clock_factor()), forgets=seed)
+    nodes = CutPair(deb=package.deb(), more=PACKAGES, slower=real.clock_factor(), forgets=seed)
     try:
         for node in NODES:
             nodes.booted(node)

@@ -19,8 +19,8 @@ PATIENCE = 120.0  # seconds without an event, and for one command, on a quick an
 DEADTIME, LONGEST_DEADTIME = 3, 60  # the default and the limit in kisscluster.conf(5)
 COMMANDS_PER_DEADTIME = 5
 PROBE = "kc-status --help"  # its duration is that of a command's start
-# At speed.REFERENCE. With a true clock, an idle node with two guests is busy three quarters of the time.
-CLOCK_FACTOR = 2
+# At speed.REFERENCE. With a true clock, an idle node with two guests would be busy all the time.
+CLOCK_FACTOR = 4
 # web1 has its node's processor, and web2 a level and Windows' clock
 GUESTS: dict[str, dict[str, object]] = {"web1": {}, "web2": {"clock": "localtime", "cpu": "x86-64-v2"}}
 ZONE = "Europe/Berlin"  # in UTC, kc-status would warn about Windows' clock

@@ -50,7 +50,7 @@ $(DEPS): tests/packages tests/demo/packages Makefile
 test: $(DEPS)       ## after each change: linters, unit tests, commands, scenarios, real faults on two containers
 	@$(module) tests.runner short
 
-test-long: $(DEPS)  ## a laboratory test of each feature, and one of KVM on the real DRBD
+test-long: $(DEPS)  ## laboratory tests of the features, and one of KVM on the real DRBD
 	@$(module) tests.runner long
 
 worlds: $(DEPS)     ## takes hours: the remaining tests; continues after an interruption, unless AFRESH=1

@@ -59,7 +59,7 @@ def play(pair: ContainerPair, definitions: Path, tmp_path: Path) -> Callable[[],
     return run
 
 
-@pytest.mark.long(minutes=7)
+@pytest.mark.hours
 def test_guest_with_uefi_and_tpm_is_imported_backed_up_and_migrated(
         pair: ContainerPair, serial: Serial, definitions: Path, play: Callable[[], None]) -> None:
     """The steps of the next test that need only one boot."""

@@ -94,7 +94,7 @@ def installation(tmp_path: Path) -> Iterator[Installation]:
         yield Installation(pair, tmp_path)
 
 
-@pytest.mark.long(minutes=9)
+@pytest.mark.hours
 def test_pair_grows_from_one_machine_and_survives_power_losses_before_during_and_after_the_resync(
         installation: Installation) -> None:
     for stage in (first_machine, power_loss_alone, second_machine, power_loss_in_the_resync, failover):

@@ -62,8 +62,10 @@ def reset_node(call: Call, name: str) -> None:
 def adjust(call: Call, name: str, facts: VmFacts) -> Completed:
     if (ended := cut_resync.begin_anew(call, name)).status:
         drbd.connect(call.runner, name)  # a guest can still use the peer's copy
-        return ended
-    return drbd.adjust(call.runner, name, fire_again=facts.deaf)
+        call.error(f"{name}: not attached: the check for a cut resync failed: {ended.status}: {ended.message}")
+    elif (ended := drbd.adjust(call.runner, name, fire_again=facts.deaf)).status:
+        call.error(f"{name}: drbdadm adjust: {ended.status}: {ended.message}")
+    return ended
 
 
 def work(call: Call) -> int:
@@ -91,8 +93,6 @@ def work(call: Call) -> int:
             call.log(f"{vm.name}: no write followed the marker ahead: removing it")
             markers.drop_ahead(call, local, vm.name)
         ended = adjust(call, vm.name, facts)
-        if ended.status:
-            call.error(f"{vm.name}: drbdadm adjust: {ended.status}: {ended.message}")
         # twice: a single refusal may come from a fault of the storage link that removes the address
         if behind and all(kernel_refuses(call, vm.name) for _ in range(2)):
             node, facts = wait_for_peer_report(local, vm)

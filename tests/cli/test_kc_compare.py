@@ -120,11 +120,12 @@ def add_difference(pair: Comparison, first: int = 0) -> None:
     pair.node.answer("drbdadm", "connect", f"cat {proc.parent}/same > {proc}")
 
 
-def test_first_comparison_of_a_new_disk_repairs_differences_without_reporting_them(pair: Comparison) -> None:
+def test_first_comparison_of_a_new_disk_repairs_differences_without_an_alarm(pair: Comparison) -> None:
     """Unused blocks hold different old data on each node. They are copied right after their portion."""
     pair.set_compared("")
     add_difference(pair)
-    assert pair.compare() == (0, "vm=web1 same=yes differing=0\n", "")
+    note = "kc-compare: web1: 3 blocks differed in their first comparison, and were copied to node2\n"
+    assert pair.compare() == (0, "vm=web1 same=yes differing=0\n", note)
     assert (pair.record(), pair.record("compare.once")) == ("the same", f"0:{SECTORS}")
     called = [line for line in pair.node.called() if line.startswith("drbdadm") and "net-options" not in line]
     assert called == [f"drbdadm -- --start=0s --stop={1 << 17}s verify web1/0", "drbdadm disconnect web1",
@@ -258,6 +259,13 @@ def test_repair_between_two_runs_keeps_the_place_and_clears_the_count(pair: Comp
     interrupt_at(pair, 131072)
     assert pair.compare("--mend")[0] == 0
     assert starts(pair) == ["0:131072s"]
+
+
+def test_repair_of_a_part_does_not_pass_for_a_whole_comparison(pair: Comparison) -> None:
+    add_difference(pair)
+    interrupt_at(pair, 131072)
+    assert "the comparison is unfinished" in pair.compare("--mend")[2]
+    assert "the copies of 1 of" not in pair.node.call("kc-status").stdout
 
 
 def test_repair_during_a_run_clears_the_count(pair: Comparison) -> None:

@@ -1,6 +1,6 @@
 """What other tools may import: the records of the nightly jobs, which jobs are overdue, and a try of the stores."""
 
-from kisscluster.backup.nightly.comparisons import COMPARE, forget_compared
+from kisscluster.backup.nightly.comparisons import forget_compared, last_compared
 from kisscluster.backup.nightly.job_history import last_success
 from kisscluster.backup.nightly.jobs import (
     COMPARISON_RECORDS,
@@ -17,8 +17,8 @@ from kisscluster.backup.nightly.jobs import (
 from kisscluster.backup.retention import policy_of
 from kisscluster.cluster.observe.state_files import LocalNode
 
-__all__ = ["COMPARE", "COMPARISON_RECORDS", "DISK_RECORDS", "LAST_BACKUP_RECORDS", "PROVE", "UNTESTED"]
-__all__ += ["find_overdue", "find_unproven", "forget_compared", "last_success", "never_booted"]
+__all__ = ["COMPARISON_RECORDS", "DISK_RECORDS", "LAST_BACKUP_RECORDS", "PROVE", "UNTESTED"]
+__all__ += ["find_overdue", "find_unproven", "forget_compared", "last_compared", "last_success", "never_booted"]
 __all__ += ["backed_up", "exposed_files", "find_unsaved_pair", "policy_of", "store_problem", "store_problems"]
 
 

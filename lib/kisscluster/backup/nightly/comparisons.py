@@ -40,7 +40,7 @@ def due_at(local: LocalNode, name: str) -> int:
     return max(begun + INTERVAL, ended + REST)
 
 
-def last_end(local: LocalNode, name: str) -> int:
+def last_compared(local: LocalNode, name: str) -> int:
     """A peer with 0.4 records only the result. That may also come from a repair, or cover only a part."""
     result = 0 if progress(local, name) else last_success(local, COMPARE, name)
     return last_success(local, WHOLE, name) or result
@@ -54,7 +54,7 @@ def changed_expectation(local: LocalNode, node: NodeFacts, vm: VmFacts) -> dict[
     text = "" if is_expected(vm) and not node.missing else UNWANTED
     old = job_history.read(local, SINCE, vm.name)
     if old and job_history.moment(old):
-        has_restarted = old.text != UNWANTED and old.when > last_end(local, vm.name)
+        has_restarted = old.text != UNWANTED and old.when > last_compared(local, vm.name)
         if old.text == text or has_restarted:
             return {}
     return {f"{SINCE}/{vm.name}": text}
@@ -64,7 +64,7 @@ def find_uncompared(local: LocalNode, node: NodeFacts, vm: VmFacts) -> list[Prob
     at, since = running_where(node, vm), job_history.read(local, SINCE, vm.name)
     if at == "nowhere" or node.missing or since is None or since.text == UNWANTED:
         return []
-    begin = max(since.when, last_end(local, vm.name))
+    begin = max(since.when, last_compared(local, vm.name))
     if clock.wall() - begin <= MONTH:
         return []
     failed = job_history.read(local, f"{COMPARE}.failed", vm.name)

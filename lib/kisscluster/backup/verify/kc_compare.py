@@ -5,6 +5,7 @@ import os
 import shlex
 from collections.abc import Iterator
 
+from kisscluster.backup.nightly import comparisons
 from kisscluster.backup.verify import compare_rules
 from kisscluster.backup.verify.compare_record import CompareRecord, note_result
 from kisscluster.backup.verify.compare_rules import LogReport, Portion
@@ -259,6 +260,8 @@ def run(call: Call, local: LocalNode, vm: Vm) -> int:
         comparison.compare_rest(record, undo)
         blocks = record.finish()
     call.draw("")
+    if record.copied:
+        call.log(f"{vm.name}: {record.copied} blocks differed in their first comparison, and were copied to the peer")
     if blocks:
         call.error(f"{vm.name}: its two copies differ: {compare_rules.result(blocks)}")
     call.answer(vm=vm.name, same=not blocks, differing=blocks)
@@ -291,6 +294,8 @@ def repair(call: Call, local: LocalNode, vm: Vm) -> int:
         clock.sleep(POLL_INTERVAL)
     if not call.dry:
         note_result(call, local, vm.name, 0, "repaired")
+    if comparisons.progress(local, vm.name):
+        call.log(f"{vm.name}: the comparison is unfinished, and may find more differences")
     call.answer(vm=vm.name, same=True, differing=0)
     return Exit.OK
 

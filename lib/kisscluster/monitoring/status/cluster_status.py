@@ -6,12 +6,12 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from kisscluster.backup.api import (
-    COMPARE,
     PROVE,
     backed_up,
     find_overdue,
     find_unproven,
     find_unsaved_pair,
+    last_compared,
     last_success,
 )
 from kisscluster.base import clock
@@ -48,7 +48,6 @@ from kisscluster.monitoring.status.room import find_shortage
 from kisscluster.toolkit.deleted_definitions import deleted_definitions
 
 LINKS = ("storage", "production", "ping", "trace")
-DONE = {"compared": COMPARE, "booted": PROVE}  # the keys of kc-status --json
 
 
 def named(local: LocalNode, found: list[Problem]) -> list[Problem]:
@@ -169,7 +168,8 @@ def add_guests(local: LocalNode, seen: Overview, diskless: set[str], absent: set
         summary = snapshots.summary(snapshot)
         seen.remarks.extend(problems.void_snapshot(name, snapshot, str(summary.get("since")), facts.unfinished))
         row = vm_row(local, node, conf, facts, found, lacking.get(name))
-        done = {"backup": backed_up(local, conf)} | {key: last_success(local, task, name) for key, task in DONE.items()}
+        done = {"backup": backed_up(local, conf), "compared": last_compared(local, name),
+                "booted": last_success(local, PROVE, name)}
         seen.vms.append(row | {"older": name in outdated, "snapshot": summary} | done)
         if name in absent:
             found = [item for item in found if not is_explained_by_absence(item, name in configured)]

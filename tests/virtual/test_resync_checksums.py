@@ -116,10 +116,10 @@ def test_remedy_for_an_unreadable_block_resyncs_without_checksums(pair: Pair) ->
     """The commands are those of docs/trouble.md."""
     pair.give(*NODES)
     pair.in_sync()
-    pair.run("node1", "drbdadm detach web1 && drbdadm create-md --force web1 && dmesg --clear", SLOW)
-    pair.run("node1", "drbdadm net-options --csums-alg= web1 && drbdadm attach web1", SLOW)
+    pair.run("node1", "drbdadm detach web1 && dmesg --clear", SLOW)
+    pair.run("node1", "drbdadm invalidate web1/0 && drbdadm net-options --csums-alg= web1 && drbdadm attach web1", SLOW)
     pair.in_sync()
     log = pair.run("node1", "dmesg").stdout
-    assert "Resync done" in log and "had equal checksums" not in log
+    assert "will sync 4056 KB" in log and "Resync done" in log and "had equal checksums" not in log
     pair.run("node1", "kc-adjust web1", SLOW)
     assert pair.resyncs_with_checksums("node1")

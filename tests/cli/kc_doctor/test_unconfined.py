@@ -13,7 +13,7 @@ MIGRATING = "folder=yes files=yes network=yes memory=yes peer=no"
     ("folder=yes files=yes memory=yes", "use the node's networks: its `vnc` is not `socket`"),
     ("folder=yes files=yes network=no memory=yes peer=yes", "use the node's networks: IPAddressDeny= had no effect"),
     ("folder=no files=yes network=yes memory=yes peer=yes", "use all space of /run/kisscluster: a mount"),
-    (MIGRATING, "use node2's storage address: its last migration")])
+    (MIGRATING, "use the node's networks: its last migration")])
 def test_doctor_names_what_stays_open_and_why(doctor: DoctorNode, record: str | None, remark: str) -> None:
     doctor.facts({"confined/web1": record})
     done = doctor.call("kc-doctor")

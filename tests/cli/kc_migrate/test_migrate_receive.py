@@ -27,7 +27,9 @@ def test_migrated_guest_resumes_only_after_the_sender_confirms_and_demotes_its_d
     assert (node.run / "local/running/web1").exists() and not (node.run / "local/incoming/web1").exists()
 
 
-def test_receiver_admits_any_address_of_the_sender_but_runs_the_guest_only_without_network(node: FakeNode) -> None:
+@pytest.mark.parametrize(("closing", "at_resume", "closed"), [(":", "", "yes"), ("exit 1", "any", "no")])
+def test_receiver_closes_its_filter_before_the_guest_resumes_and_records_a_failure(
+        node: FakeNode, closing: str, at_resume: str, closed: str) -> None:
     allowed, seen = node.base / "allowed", {}
 
     def answer(command: str, fake: FakeQemu) -> Any:
@@ -36,16 +38,15 @@ def test_receiver_admits_any_address_of_the_sender_but_runs_the_guest_only_witho
     allowed.touch()
     node.drbd("web1", BOTH_PRIMARY)
     node.facts({"peer/local/outgoing/web1": "go", "local/incoming/web1": "16010", "confined/web1": "network=yes"})
-    node.answer("systemctl", "set-property", f'[ "$4" != IPAddressAllow= ] || exit 1; echo "$4" > {allowed}')
+    node.answer("systemctl", "set-property", f'[ "$4" != IPAddressAllow= ] || {closing}; echo "$4" > {allowed}')
     with fake_qemu(node, answer), node.started("kc-migrate", "--direct", "web1") as process:
         until(lambda: report(node))
         assert seen["migrate-incoming"] == "IPAddressAllow=any"
         node.facts({"peer/local/outgoing/web1": "gone"})
         node.drbd("web1", PRIMARY)
-        assert process.wait(30) == 75 and "cont" not in seen
-        node.answer("systemctl", "set-property", f'echo "$4" > {allowed}')
-        assert node.call("kc-migrate", "--direct", "web1").returncode == 0
-    assert seen["cont"] == "IPAddressAllow="
+        assert process.wait(30) == 0
+    assert seen["cont"] == f"IPAddressAllow={at_resume}"
+    assert f"peer={closed}" in (node.run / "confined/web1").read_text()
 
 
 def test_receiver_that_cannot_open_its_filter_declines_the_migration(node: FakeNode) -> None:

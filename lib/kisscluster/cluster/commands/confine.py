@@ -111,13 +111,13 @@ def hiding_files(call: Call, vm: Vm, record: Record) -> Iterator[None]:
         yield
 
 
-def admit_peer(call: Call, name: str, address: str) -> None:
+def admit_peer(call: Call, name: str, address: str, timeout: float = TIMEOUT) -> None:
     """Let the guest's QEMU reach `address`, or with "" none. Raises Failure."""
     record = read_record(call, name)
     if NETWORK in record:
         with suppress(OSError):
             write_record(call, name, record | {PEER: False})
-        set_properties(call, name, [f"IPAddressAllow={address}"], TIMEOUT)
+        set_properties(call, name, [f"IPAddressAllow={address}"], timeout)
         with suppress(OSError):
             write_record(call, name, record | {PEER: not address})
 
@@ -131,9 +131,6 @@ def admit_sender(call: Call, name: str) -> None:
 
 
 def close_before_resume(call: Call, name: str) -> None:
-    """Undo admit_sender(), if the filter works. Raises Failure AGAIN; the tick then starts the receiver again."""
-    if read_record(call, name).get(NETWORK):
-        try:
-            admit_peer(call, name, "")
-        except Failure as failure:
-            raise Failure(Exit.AGAIN, f"{name}: it stays paused while its QEMU has the network: {failure}") from None
+    """Undo admit_sender(). The guest is paused, so this waits only briefly; the end of the migration tries again."""
+    with optional(call, name):
+        admit_peer(call, name, "", SHORT_TIMEOUT)

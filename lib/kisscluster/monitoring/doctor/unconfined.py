@@ -12,7 +12,6 @@ REACHES = {
     FILES: "the node's public sockets and temporary folders",
     NETWORK: "the node's networks",
     MEMORY: "all memory",
-    PEER: "the peer's storage address",
 }
 NOT_MOUNTED = "a mount was not possible; see its unit's journal"
 FAILED = {
@@ -37,7 +36,7 @@ def gaps(record: Record, migrates: bool) -> Iterator[Gap]:
         yield Gap(left_out, "it has an `extra`" if MEMORY in left_out else "its `vnc` is not `socket`")
     yield from (Gap((limit,), why) for limit, why in FAILED.items() if record.get(limit) is False)
     if record.get(NETWORK) and not record.get(PEER) and not migrates:
-        yield Gap((PEER,), f"its last migration has left that open; {REMEDY}")
+        yield Gap((NETWORK,), f"its last migration has left the filter open; {REMEDY}")
 
 
 def find_gaps(local: LocalNode) -> dict[Gap, list[str]]:

@@ -37,7 +37,7 @@ class Site:
     def run(self, node: str, command: str) -> str:
         return self.nodes.run(node, command, PATIENCE).stdout
 
-    def wait(self, predicate: Callable[[], object], what: str, every: float = 0.5) -> None:
+    def wait(self, predicate: Callable[[], object], what: str, every: float = 1.5) -> None:
         pair.wait(predicate, PATIENCE, what, every, speed.slowdown)
 
     def text(self, node: str, path: str) -> str:
@@ -112,6 +112,7 @@ def running_site(seed: int, plant: str = "true") -> Iterator[Site]:
         virtual.write_config(nodes, {"disk": "virtio"}, **real.settings(DEADTIME), failback="manual")
         nodes.both(f"vgcreate -s 1M {POOL} /dev/vdd && sync /dev/vdd && {plant}", PATIENCE)  # LVM does not flush
         virtual.mirror(nodes)
+        nodes.both("systemctl mask --no-reload kc-notify.timer kc-night.timer", PATIENCE)  # they slow each recovery
         nodes.both("systemctl enable --now --no-block kisscluster.target && sync", PATIENCE)
         site = Site(nodes)
         site.check()

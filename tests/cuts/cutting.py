@@ -75,7 +75,7 @@ class Cutter:
         site, source = self.site, self.site.place(vm)
         site.run(source, f"systemd-run --no-block --collect kc-migrate --timeout {PATIENCE} {vm}")
         site.wait(lambda: "Primary/Primary" in site.text(source, "/proc/drbd"), "two primaries", 0.2)
-        end = time.monotonic() + self.chance.random() * 4 * self.nodes.slower
+        end = time.monotonic() + self.chance.random() * 2 * self.nodes.slower
         site.wait(lambda: time.monotonic() > end or site.place(vm) != source, "the moment", 0.01)
         self.cut(vm, victims, "migration")
 

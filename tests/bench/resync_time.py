@@ -13,13 +13,14 @@ from tests.lab.pair import NODES, STORAGE
 from tests.lab.virtual import VirtualPair
 
 DISKS, MIB = 6, 16  # of each resource
+BLOCKS = MIB * 256 - 10  # of 4 KiB, without DRBD's meta-data
 CABLE = 1  # MiB/s: an emulated processor hashes about ten times as much, as a real one does at 1 Gbit/s
 SLOW = 600  # seconds
 FOR_SPEED = re.compile(r"common (disk|net) (al-extents|c-.*|csums-.*|max-buffers)")
 WRITER = f"""\
 import mmap, os, random, sys
 random.seed(1)
-blocks, data = {MIB} * 256, mmap.mmap(-1, 4096)
+blocks, data = {BLOCKS}, mmap.mmap(-1, 4096)
 for device in sys.argv[2:]:
     disk, count = os.open(device, os.O_WRONLY | os.O_DIRECT), round(blocks / 100)
     start = random.randrange(blocks - count)
@@ -64,7 +65,7 @@ class Pair(VirtualPair):
     boot_seconds = SLOW
 
     def divide_disk(self, node: str) -> None:
-        size = (MIB << 20) + 80 * 512  # with DRBD's meta-data
+        size = MIB << 20
         self.run(node, f"modprobe -a drbd loop && for n in $(seq 0 {3 * DISKS - 1}); do "
                        f"losetup -o $((n * {size})) --sizelimit {size} /dev/loop$n /dev/vdb || exit; done", SLOW)
 
@@ -117,9 +118,10 @@ class Pair(VirtualPair):
         self.run("node1", f"drbdadm connect {case.name}", SLOW)
         self.until("cs:Connected.*UpToDate/UpToDate", DISKS)
         sent, log = self.traffic() - before, self.run("node2", "dmesg").stdout
-        assert log.count(f"will sync {MIB << 10} KB") == log.count("Began resync") == DISKS, log
+        assert log.count(f"will sync {BLOCKS * 4} KB") == log.count("Began resync") == DISKS, log
         times = [float(time) for time in re.findall(r"\[ *([\d.]+)\].*(?:Began resync|Resync done)", log)]
-        sums = "; ".join(f"dd if=/dev/loop{minor} bs=1M count={MIB} iflag=direct | md5sum" for minor in case.minors)
+        data = f"bs=1M count={BLOCKS * 4}K iflag=direct,count_bytes"
+        sums = "; ".join(f"dd if=/dev/loop{minor} {data} | md5sum" for minor in case.minors)
         assert len(set(self.both(sums, SLOW))) == 1, f"{case.name}: the copies differ"
         for node in NODES:
             self.run(node, f"drbdadm down {case.name}", SLOW)

@@ -16,6 +16,7 @@ OPTIONS = """\
     before-resync-target "test ! -e /var/lib/kisscluster/ahead/$DRBD_RESOURCE";
   }
 """
+BAD_SIZE = "at this size, DRBD can leave the last 256 KiB out of a resync"
 
 
 def options(text: str) -> dict[str, str]:
@@ -46,3 +47,9 @@ def may_trim(found: dict[str, str], name: str, node: str, volume: str) -> bool:
     sections = (f"on {node} volume {volume} ", f"on {node} ", "")
     keys = (f"resource {name} {section}{ZEROES}" for section in sections)
     return next((found[key] for key in keys if key in found), "yes") != "no"
+
+
+def is_bad_size(size: int) -> bool:
+    """`size`: the bytes of a DRBD device. See docs/drbd.md, "A size to avoid"."""
+    blocks = -(-size // 4096)
+    return blocks > 0 and blocks % 64 == 0

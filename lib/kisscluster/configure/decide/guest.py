@@ -55,6 +55,12 @@ def with_metadata(size: int) -> int:
     return -(-(size + blocks * 4096 + (36 << 10)) // MIB) * MIB
 
 
+def without_metadata(size: int) -> int:
+    """Bytes of the DRBD device on a disk of `size`."""
+    blocks = -(-size // (128 << 20))
+    return size - blocks * 4096 - (36 << 10)
+
+
 @dataclass
 class Guest:
     definition: Definition

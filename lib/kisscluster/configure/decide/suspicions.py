@@ -2,17 +2,25 @@
 
 from collections.abc import Iterator
 
-from kisscluster.configure.decide.guest import Guest, with_metadata
+from kisscluster.cluster.decide.drbd_config import BAD_SIZE, is_bad_size
+from kisscluster.configure.decide.guest import Guest, with_metadata, without_metadata
 
 
 def of_guest(guest: Guest) -> Iterator[str]:
     yield from _inserted_disk(guest)
+    yield from _bad_sizes(guest)
     for copy in guest.definition.copies if guest.fills else ():
         image = guest.home.images.get(f"{guest.name}/{copy.volume}")
         if image and image.looks_like:
             why = f"it looks like {image.looks_like}, but is copied as raw. "
             why += f"If the guest cannot read it, import it again with format: {image.looks_like}"
             yield guest.definition.wrong(copy.key, why, copy.file).line
+
+
+def _bad_sizes(guest: Guest) -> Iterator[str]:
+    for number, size in guest.definition.sizes.items():
+        if is_bad_size(without_metadata(with_metadata(size))):
+            yield guest.definition.wrong("disks", f"disk {number}: {BAD_SIZE}. Give it {(size >> 30) + 1}G").line
 
 
 def _inserted_disk(guest: Guest) -> Iterator[str]:

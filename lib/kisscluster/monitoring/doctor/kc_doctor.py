@@ -21,6 +21,7 @@ from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.monitoring.doctor import judge_firewall, judge_setup, lvm_filter
 from kisscluster.monitoring.doctor.carrier import address_lost
 from kisscluster.monitoring.doctor.deprecations import find_deprecations
+from kisscluster.monitoring.doctor.disk_sizes import find_bad_sizes
 from kisscluster.monitoring.doctor.libvirt_guests import conflicts
 from kisscluster.monitoring.doctor.read_firewall import read_firewall
 from kisscluster.monitoring.doctor.read_libvirt import is_closed, others
@@ -100,6 +101,7 @@ def work(call: Call) -> int:
     found = [Problem("config", "configuration", line) for line in [local.config.mistake, *errors] if line]
     found += find_cut_off(local)
     found += judge_setup.findings(local.config, vms, facts)
+    found += find_bad_sizes(vms)
     shortage, remarks = find_shortage(local, state_files.node_facts(local), vms)
     found += shortage + [item for item in remarks if item.key == "room:too_many"]
     found += find_same_mac(local, state_files.node_facts(local))

@@ -21,3 +21,11 @@ def test_image_of_another_format_that_is_named_raw_causes_a_warning(pair: Pair, 
     subprocess.run(["qemu-img", "convert", "-O", content, pair.image("shop"), file], check=True)
     pair.define("shop", f"import: [{{file: {file}, format: raw}}]\ndisks: [4M]\n")
     assert [f"looks like {content}" in note for note in pair.run().notes] == [True] * warnings
+
+
+@pytest.mark.parametrize(("size", "warnings"), [("6911M", 0), ("6912M", 1), ("7039M", 1), ("7G", 0)])
+def test_size_at_which_drbd_forgets_changes_causes_a_warning(pair: Pair, size: str, warnings: int) -> None:
+    for node in pair.nodes:
+        node.free = 8 << 30
+    pair.define("db", disks=[size])
+    assert ["last 256 KiB" in note and "7G" in note for note in pair.run(check=True).notes] == [True] * warnings

@@ -2,11 +2,13 @@
 
 from collections.abc import Iterator
 
-from kisscluster.configure.decide.guest import Guest, with_metadata
+from kisscluster.cluster.decide.drbd_config import BAD_SIZE, is_bad_size
+from kisscluster.configure.decide.guest import Guest, with_metadata, without_metadata
 
 
 def of_guest(guest: Guest) -> Iterator[str]:
     yield from _inserted_disk(guest)
+    yield from _bad_sizes(guest)
     for copy in guest.definition.copies if guest.fills else ():
         image = guest.home.images.get(f"{guest.name}/{copy.volume}")
         if image and image.looks_like:
@@ -16,6 +18,12 @@ def of_guest(guest: Guest) -> Iterator[str]:
         if image and image.public:
             why = "every user of the node can read it. If it has private data, keep it in a folder of mode 700"
             yield guest.definition.wrong(copy.key, why, copy.file).line
+
+
+def _bad_sizes(guest: Guest) -> Iterator[str]:
+    for number, size in guest.definition.sizes.items():
+        if is_bad_size(without_metadata(with_metadata(size))):
+            yield guest.definition.wrong("disks", f"disk {number}: {BAD_SIZE}. Give it {(size >> 30) + 1}G").line
 
 
 def _inserted_disk(guest: Guest) -> Iterator[str]:

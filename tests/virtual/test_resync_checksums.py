@@ -117,7 +117,8 @@ def test_remedy_for_an_unreadable_block_resyncs_without_checksums(pair: Pair) ->
     pair.give(*NODES)
     pair.in_sync()
     pair.run("node1", "drbdadm detach web1 && dmesg --clear", SLOW)
-    pair.run("node1", "drbdadm invalidate web1/0 && drbdadm net-options --csums-alg= web1 && drbdadm attach web1", SLOW)
+    pair.run("node1", "drbdadm dstate web1/0 | grep -qx Diskless/UpToDate && drbdadm invalidate web1/0", SLOW)
+    pair.run("node1", "drbdadm net-options --csums-alg= web1 && drbdadm attach web1/0", SLOW)
     pair.in_sync()
     log = pair.run("node1", "dmesg").stdout
     assert "will sync 4056 KB" in log and "Resync done" in log and "had equal checksums" not in log

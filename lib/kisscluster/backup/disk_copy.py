@@ -14,6 +14,8 @@ from kisscluster.base import clock
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.scratch import leaves_room
+from kisscluster.base.state_names import Run
+from kisscluster.cluster.decide import confinement
 from kisscluster.cluster.for_tools import thaw
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.last_good_config import known_vms
@@ -42,6 +44,16 @@ class DiskCopy(LiveGuest):
                     total += sum(size for disk, size in kernel.sizes(vm.name).items() if disk not in vm.backup_skip)
         return total
 
+    @cached_property
+    def scratch(self) -> str:
+        """What QEMU writes to a tmpfs counts towards its memory limit, at which the kernel would kill it."""
+        folder: str = self.call.options.scratch
+        if confinement.MEMORY in confinement.parse(self.local.run.read(Run.CONFINED / self.vm.name)):
+            kind = self.call.runner.query("stat", "--file-system", "--format=%T", "--", folder).stdout.strip()
+            if kind in ("tmpfs", "ramfs"):
+                return self.local.state.root
+        return folder
+
     @contextmanager
     def opened(self) -> Iterator[None]:
         """Within this context, a QEMU has the disks open."""
@@ -53,9 +65,10 @@ class DiskCopy(LiveGuest):
 
     def capture(self) -> tuple[list[Disk], dict[int, bytes], bool]:
         """Fix the instant of the backup. Return the disks, the extra volumes, and whether the guest was frozen."""
+        scratch = self.scratch  # before the guest is paused
 
         def attach(guest: PausedGuest, disks: list[Disk]) -> None:
-            block_filters.attach_backup(guest, chosen(self.vm, disks), self.call.options.scratch)
+            block_filters.attach_backup(guest, chosen(self.vm, disks), scratch)
 
         every, frozen = self.begin(attach, thaw.COPYING)
         return every, read_extra_volumes(self.vm), frozen
@@ -74,11 +87,11 @@ class DiskCopy(LiveGuest):
                 receiver.wait(POLL_INTERVAL)
                 done, ended, error = self.poll(disk)
                 self.call.draw(f"{self.vm.name}: {(before + done) * 100 // max(1, total)} % of {total >> 20} MiB")
-                if folder := nearly_full(self.local.state.root, target.where, self.call.options.scratch):
+                if folder := nearly_full(self.local.state.root, target.where, self.scratch):
                     raise Failure(Exit.UNAVAILABLE, f"{folder}: almost full: the rest is reserved for this node")
             if error:
                 here = f"{self.call.options.target or os.path.dirname(target.made)}: {error}"
-                raise Failure(Exit.UNAVAILABLE, explain_lost(self.call.options.scratch) if error == LOST else here)
+                raise Failure(Exit.UNAVAILABLE, explain_lost(self.scratch) if error == LOST else here)
             receiver.finish(self.check_abort)
             with self.qmp() as qmp:
                 block_filters.finish_copy(qmp, disk)

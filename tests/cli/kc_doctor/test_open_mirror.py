@@ -17,11 +17,16 @@ def test_doctor_reports_a_drbd_secret_that_other_users_can_read(doctor: DoctorNo
     doctor.put(file, "# cram-hmac-alg shared-secret after-sb-0pri\n")
     (doctor.base / "root" / file).chmod(0o644)
     doctor.expect(0)
-    doctor.put(file, 'common { net { shared-secret "sesame"; } }\n')
+    doctor.put(file, 'common { net { cram-hmac-alg sha256; shared-secret "sesame"; } }\n')
     output = doctor.expect(1, "other users can read DRBD's secret")
     assert f"chmod 600 /{file}" in output and "sesame" not in output
     (doctor.base / "root" / file).chmod(0o600)
     doctor.expect(0)
+
+
+def test_doctor_reports_a_drbd_secret_that_has_no_effect(doctor: DoctorNode) -> None:
+    doctor.put("etc/drbd.d/global_common.conf", '# cram-hmac-alg\ncommon { net { shared-secret "sesame"; } }\n')
+    doctor.expect(1, "cram-hmac-alg is missing")
 
 
 def test_storage_link_on_the_lans_interface_is_a_remark(doctor: DoctorNode) -> None:

@@ -56,6 +56,13 @@ def test_command_without_a_password_is_not_named(doctor: DoctorNode, command: st
     assert named(doctor) == []
 
 
+def test_editors_copy_and_a_fence_agents_public_file_are_named(doctor: DoctorNode) -> None:
+    (doctor.etc / "kisscluster.conf.bak").write_text("fence = ipmitool -P Xk29\n")
+    doctor.put("etc/board", "Xk29")
+    set_command(doctor, "fence_ipmilan --password-script='cat /etc/board'")
+    assert sorted(named(doctor)) == ["board", "kisscluster.conf.bak, line 1"]
+
+
 def test_shipped_hooks_and_the_manuals_examples_have_no_public_password(doctor: DoctorNode) -> None:
     hooks = shutil.copytree(ROOT / "etc/kisscluster/notify.d", doctor.etc / "notify.d")
     shutil.copy(ROOT / "etc/kisscluster/kisscluster.conf", hooks)

@@ -119,6 +119,7 @@ def work(call: Call) -> int:
     ]
     found += open_mirror.find_open_ports(call.runner, local.config, rules)
     found += open_mirror.find_public_secrets(me)
+    found += open_mirror.find_unused_secret(me)
     bad_lvm, no_lvm = check_lvm(call, me, facts.dump or "")
     lost_ssh, no_ssh = reaches(call, local)
     bad_stores, untried = try_stores(local, call.timeout)

@@ -28,7 +28,14 @@ def find_public_secrets(me: str) -> Iterator[Problem]:
     for path, text in ports.drbd_files().items():
         if re.search(r"(?m)^[^#\n]*\bshared-secret\s", text) and os.stat(system_path(path)).st_mode & 0o044:
             fix = f"chmod 600 {shlex.quote(path)}"
-            yield Problem("setup", me, f"other users can read DRBD's secret in {path}", fix)
+            yield Problem("setup", me, f"other users can read DRBD's secret in {path}", fix, advice="then change it")
+
+
+def find_unused_secret(me: str) -> Iterator[Problem]:
+    text = re.sub(r"#.*", "", "\n".join(ports.drbd_files().values()))
+    if "shared-secret" in text and "cram-hmac-alg" not in text:
+        advice = 'add it on both nodes: see networks.md, "The secret of DRBD"'
+        yield Problem("setup", me, "DRBD ignores its shared-secret, because cram-hmac-alg is missing", advice=advice)
 
 
 def remarks(runner: Runner, config: Config) -> list[str]:

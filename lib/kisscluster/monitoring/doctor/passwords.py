@@ -32,7 +32,7 @@ PASSWORDS = (
         r"\s(?:-[a-zA-Z]*u|--user) *\S+:\S|(?i:authorization):|https?://\S*(?:hooks?\b\S*/|/bot\d+:)\w",
     ),
 )
-PASSWORD_FILE = rf"""(?:(?<!test)(?<!\[) -f| -K|--netrc-file|(?i:pass\w*)="?\$\(cat) +["']?({PATH})"""
+PASSWORD_FILE = rf"""(?:(?<!test)(?<!\[) -f| -K|--netrc-file|(?i:pass[\w-]*)=["']?(?:\$\()?cat) +["']?({PATH})"""
 
 
 def lines_with_password(text: str) -> list[int]:
@@ -57,7 +57,8 @@ def find_public_passwords(config: Config) -> Iterator[Problem]:
     stored = {*glob.glob(f"{etc}/passwords/*"), *map(system_path, re.findall(PASSWORD_FILE, commands))}
     for file in filter(is_public, sorted(stored)):
         yield problem("setup:password_file", config.me.name, file=shlex.quote(file))
-    settings = [config.file, *vm_files(config), *glob.glob(f"{definitions}/**/*.yml", recursive=True)]
+    copies = glob.glob(f"{glob.escape(config.file)}?*")  # an editor's, or dpkg's
+    settings = [config.file, *copies, *vm_files(config), *glob.glob(f"{definitions}/**/*.yml", recursive=True)]
     for file in filter(is_public, sorted({*settings, *scripts, system_path(APT_SOURCE)} - stored)):
         if lines := lines_with_password(_text(file)):
             yield problem("setup:password", config.me.name, file=shlex.quote(file), lines=", ".join(map(str, lines)))

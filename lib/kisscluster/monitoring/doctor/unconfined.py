@@ -9,7 +9,7 @@ from kisscluster.cluster.observe.state_files import LocalNode
 
 REACHES = {
     FOLDER: "all space of /run/kisscluster",
-    FILES: "the node's public sockets and temporary folders",
+    FILES: "the node's public sockets and /dev/shm",
     NETWORK: "the node's networks",
     MEMORY: "all memory",
 }
@@ -20,7 +20,8 @@ FAILED = {
     NETWORK: "IPAddressDeny= had no effect; the kernel may lack BPF for cgroups",
     MEMORY: "MemoryMax= had no effect; the kernel may lack the memory controller",
 }
-REMEDY = "that ends when it migrates or restarts"
+OPEN_DISPLAY = "its `vnc` is not `socket`, so whoever reaches that address can also connect to its display"
+REMEDY = "it gets its limits when it migrates or restarts"
 
 
 class Gap(NamedTuple):
@@ -33,7 +34,7 @@ def gaps(record: Record, migrates: bool) -> Iterator[Gap]:
         yield Gap(LIMITS, f"an older version has started it; {REMEDY}")
         return
     if left_out := tuple(limit for limit in LIMITS if limit not in record):
-        yield Gap(left_out, "it has an `extra`" if MEMORY in left_out else "its `vnc` is not `socket`")
+        yield Gap(left_out, "it has an `extra`" if MEMORY in left_out else OPEN_DISPLAY)
     yield from (Gap((limit,), why) for limit, why in FAILED.items() if record.get(limit) is False)
     if record.get(NETWORK) and not record.get(PEER) and not migrates:
         yield Gap((NETWORK,), f"its last migration has left the filter open; {REMEDY}")

@@ -13,7 +13,7 @@ from tests.lab.container import ContainerPair
 from tests.lab.memory_mark import mark, marked
 from tests.lab.pair import NODES, VMS, other
 
-pytestmark = [pytest.mark.long(minutes=4), pytest.mark.hours]
+pytestmark = pytest.mark.hours
 MEMORY, RELEASE = 64, "db285af2"
 
 
@@ -61,7 +61,7 @@ def test_guests_migrate_both_ways_after_an_upgrade_and_after_a_downgrade(pair: C
 
     for turn, sender in enumerate(("node1", "node2", "node1", "node2")):
         begin_slowly(pair, sender, "web1")
-        pair.run("node1", "systemctl daemon-reload")
+        pair.run("node1", "systemctl daemon-reload && systemctl daemon-reexec")
         if sender == "node1":  # the receiver runs none of the guest's code yet
             assert reached(pair, "node1", "web1") == ({"peer"} if turn else EVERYTHING)
         assert finish(pair, "web1") == other(sender)

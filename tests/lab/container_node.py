@@ -92,6 +92,7 @@ class Node:
             self.sysrq.write_text("")  # a node may repeat its request until it is dead
             netns = self.net.plug_veth(self.name)
             for group in self.groups:
+                container_root.remove_cgroup(group / "nspawn")  # a unit's packet filter must not outlast the power
                 for part in ("nspawn", "run"):
                     (group / part).mkdir(parents=True, exist_ok=True)
             command = [

@@ -64,6 +64,14 @@ def test_paused_or_powered_off_container_answers_nothing_and_keeps_its_files(lab
     assert lab.read("node2", "/var/kept") == "kept\n"
 
 
+def test_power_loss_removes_the_packet_filter_of_a_unit(lab: ContainerPair) -> None:
+    start = "systemd-run --unit=filtered --slice=lab-filtered"
+    lab.run("node2", f"{start} -p IPAddressDeny=any sleep infinity")
+    lab.power_off("node2")
+    lab.power_on("node2")
+    assert lab.run("node2", f"{start} --wait ping -c 1 -W 5 127.0.0.1", check=False).returncode == 0
+
+
 def test_reset_inside_a_container_reboots_the_node_and_not_the_host(lab: ContainerPair) -> None:
     for command in ("echo b > $KC_SYSRQ", "systemctl reboot --force --force"):
         boots = lab.nodes["node2"].boots

@@ -31,7 +31,7 @@ def properties(vm: Vm, earlier: Record) -> list[str]:
     if NETWORK in wanted(vm):
         out += ["IPAddressDeny=any", "IPAddressAllow="]
     elif NETWORK in earlier:
-        out.append("IPAddressDeny=")
+        out.append("IPAddressAllow=any")  # an empty IPAddressDeny= would leave the filter attached
     if MEMORY in wanted(vm):
         out.append(f"MemoryMax={memory_limit(vm.memory)}M")
     elif MEMORY in earlier:

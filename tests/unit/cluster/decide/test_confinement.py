@@ -17,8 +17,8 @@ def guest(vnc: str = "", extra: str = "") -> Any:
     (guest(), "", "IPAddressDeny=any IPAddressAllow= MemoryMax=8192M"),
     (guest("socket"), "", "IPAddressDeny=any IPAddressAllow= MemoryMax=8192M"),
     (guest("127.0.0.1:1"), "", "MemoryMax=8192M"),
-    (guest("127.0.0.1:1"), "network=yes memory=yes", "IPAddressDeny= MemoryMax=8192M"),
-    (guest(extra="-m 64G"), "network=no memory=no", "IPAddressDeny= MemoryMax=infinity"),
+    (guest("127.0.0.1:1"), "network=yes memory=yes", "IPAddressAllow=any MemoryMax=8192M"),
+    (guest(extra="-m 64G"), "network=no memory=no", "IPAddressAllow=any MemoryMax=infinity"),
     (guest(extra="-m 64G"), "folder=yes", "")])
 def test_start_sets_the_limits_that_suit_the_guest_and_lifts_only_ours(vm: Any, earlier: str, expected: str) -> None:
     assert properties(vm, parse(earlier)) == expected.split()

@@ -21,7 +21,7 @@ RECIPES = dict(re.findall(r"(?m)^- (\S+): `(.*?)`", (ROOT / "docs/networks.md").
 # Each trusts the whole LAN, so only our rules keep it out. {} is the manual's recipe.
 FIREWALLS = {
     "firewalld": "systemctl start firewalld && firewall-cmd --permanent --zone=trusted --add-interface=br0 && {}",
-    "ufw": "ufw allow in on br0 && {} && ufw logging off && ufw --force enable",
+    "ufw": "ufw allow in on br0 && ufw default allow routed && {} && ufw logging off && ufw --force enable",
     "/etc/nftables.conf": "sed -i '/hook input/a policy drop; {}; iifname br0 accept' /etc/nftables.conf"
                           " && systemctl restart nftables",
 }

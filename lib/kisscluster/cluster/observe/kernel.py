@@ -169,13 +169,17 @@ def volumes(name: str) -> list[str]:
     return [f"{by_res()}/{name}/{volume}" for volume in sorted(found, key=int)]
 
 
+def device_size(device: str) -> int:
+    """Bytes of a block device such as drbd10, or 0. They are read from sysfs, because only a primary can be opened."""
+    return int(text_of(system_path(f"/sys/class/block/{device}/size")) or 0) * 512
+
+
 def sizes(name: str) -> dict[int, int]:
-    """Bytes by volume. They are read from sysfs, because only a primary can be opened."""
+    """Bytes by volume."""
     out = {}
     for path in volumes(name):
         device = os.path.realpath(path)
-        sectors = text_of(f"/sys/class/block/{os.path.basename(device)}/size")
-        out[int(os.path.basename(path))] = int(sectors) * 512 if sectors else os.stat(device).st_size
+        out[int(os.path.basename(path))] = device_size(os.path.basename(device)) or os.stat(device).st_size
     return out
 
 

@@ -4,7 +4,6 @@ from collections.abc import Iterator
 
 from kisscluster.base.config import Vm
 from kisscluster.base.problem import Problem
-from kisscluster.base.state import system_path
 from kisscluster.cluster.decide.drbd_config import BAD_SIZE, is_bad_size
 from kisscluster.cluster.observe import kernel
 
@@ -13,7 +12,6 @@ def find_bad_sizes(vms: list[Vm]) -> Iterator[Problem]:
     minors = kernel.minors(kernel.by_res())
     for vm in vms:
         for minor in sorted(minors.get(vm.name, [])):
-            sectors = kernel.text_of(system_path(f"/sys/class/block/drbd{minor}/size"))
-            if is_bad_size(int(sectors or 0) * 512):
+            if is_bad_size(kernel.device_size(f"drbd{minor}")):
                 advice = 'see drbd.md, "A size to avoid"'
                 yield Problem("setup", vm.name, f"/dev/drbd{minor}: {BAD_SIZE}", advice=advice)

@@ -21,6 +21,8 @@ from kisscluster.hypervisor.hardware import EXTRA_VOLUMES
 from kisscluster.hypervisor.machine_types import MACHINES, PORTABLE
 
 CREATION_KEYS = ("hardware", "cpu")  # chosen when a guest is created, and kept even if the nodes change
+# DRBD's meta-data in bytes: its fixed part, a block of its bitmap, and the data that such a block covers
+FIXED_METADATA, BITMAP_BLOCK, BITMAP_SPAN = 36 << 10, 4096, 128 << 20
 
 
 def is_alone(nodes: Sequence[Node]) -> bool:
@@ -51,14 +53,14 @@ def managed(name: str, node: Node) -> Vm | None:
 
 def with_metadata(size: int) -> int:
     """Bytes that a disk needs so that `size` remains after DRBD's meta-data (docs/drbd.md, "Meta-data")."""
-    blocks = size // (128 << 20) + size // (4 << 40) + 2
-    return -(-(size + blocks * 4096 + (36 << 10)) // MIB) * MIB
+    blocks = size // BITMAP_SPAN + size // (4 << 40) + 2
+    return -(-(size + blocks * BITMAP_BLOCK + FIXED_METADATA) // MIB) * MIB
 
 
 def without_metadata(size: int) -> int:
     """Bytes of the DRBD device on a disk of `size`."""
-    blocks = -(-size // (128 << 20))
-    return size - blocks * 4096 - (36 << 10)
+    blocks = -(-size // BITMAP_SPAN)
+    return size - blocks * BITMAP_BLOCK - FIXED_METADATA
 
 
 @dataclass

@@ -42,8 +42,9 @@ def due_at(local: LocalNode, name: str) -> int:
 
 def last_compared(local: LocalNode, name: str) -> int:
     """A peer with 0.4 records only the result. That may also come from a repair, or cover only a part."""
-    result = 0 if progress(local, name) else last_success(local, COMPARE, name)
-    return last_success(local, WHOLE, name) or result
+    if whole := last_success(local, WHOLE, name):
+        return whole
+    return 0 if progress(local, name) else last_success(local, COMPARE, name)
 
 
 def changed_expectation(local: LocalNode, node: NodeFacts, vm: VmFacts) -> dict[str, str]:

@@ -86,6 +86,17 @@ class Acts:
             assert marked(self.nodes, facts.home, vm), f"{vm} has booted"
         assert not self.stage.lost_writes()
 
+    def limits(self) -> None:
+        """Debian's kernel enforces every limit, and no guest has met that on memory. Containers may lack it."""
+        for vm in VMS:
+            node = self.place(vm)
+            group = "/sys/fs/cgroup" + self.run(node, f"systemctl show -P ControlGroup kc-vm@{vm}").strip()
+            peak, limit = map(int, self.run(node, f"cat {group}/memory.peak {group}/memory.max").split())
+            print(f"{vm} has used up to {peak >> 20} of {limit >> 20} MiB")
+            assert 0 < peak < limit
+            record = self.nodes.read(node, f"/run/kisscluster/confined/{vm}").split()
+            assert {"folder=yes", "files=yes", "network=yes", "memory=yes"} <= set(record)
+
     def backup_and_restore(self) -> None:
         """The backup of a running guest holds one moment, and the restore puts that on both copies."""
         vm, node = WINDOWS, self.place(WINDOWS)
@@ -153,7 +164,7 @@ def test_kvm_guests_survive_power_loss_migration_restore_and_hang_on_real_drbd()
     with virtual.booted_pair(package.deb(), slower=real.clock_factor(), forgets=1) as nodes:
         acts = Acts(real.prepare(nodes, failback="manual"))
         checks = (acts.stack, acts.flags, acts.rehearsal)
-        for act in (acts.demo, *checks, acts.migration, acts.backup_and_restore, acts.hang):
+        for act in (acts.demo, *checks, acts.migration, acts.backup_and_restore, acts.limits, acts.hang):
             began = time.monotonic()
             act()
             print(f"{act.__name__}: passed in {time.monotonic() - began:.0f} s", flush=True)

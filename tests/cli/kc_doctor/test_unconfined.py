@@ -1,5 +1,7 @@
 """kc-doctor names what a guest's QEMU can reach."""
 
+import os
+
 import pytest
 
 from tests.cli.doctor_node import DoctorNode
@@ -24,3 +26,13 @@ def test_doctor_names_what_stays_open_and_why(doctor: DoctorNode, record: str | 
 def test_doctor_expects_a_migrating_guest_to_reach_the_peer(doctor: DoctorNode) -> None:
     doctor.facts({"confined/web1": MIGRATING, "local/outgoing/web1": "go"})
     doctor.expect(0)
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can give a folder to another user")
+@pytest.mark.parametrize(("user", "is_named"), [(988, True), (989, False)])
+def test_doctor_names_guests_that_share_a_user(doctor: DoctorNode, user: int, is_named: bool) -> None:
+    doctor.facts({"local/running/web2": ""})
+    for name, owner in (("web1", 988), ("web2", user)):
+        (doctor.run / "vm" / name).mkdir(parents=True, exist_ok=True)
+        os.chown(doctor.run / "vm" / name, owner, -1)
+    assert ("web1, web2: their QEMUs share a user" in doctor.call("kc-doctor").stderr) == is_named

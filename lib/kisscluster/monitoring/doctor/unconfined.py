@@ -1,11 +1,14 @@
 """Name what the QEMUs on this node can reach beyond their guests' disks and taps."""
 
+import os
 from collections.abc import Iterator
+from contextlib import suppress
 from typing import NamedTuple
 
 from kisscluster.base.state_names import Run
 from kisscluster.cluster.decide.confinement import FILES, FOLDER, LIMITS, MEMORY, NETWORK, PEER, Record, parse
 from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.hypervisor import qemu
 
 REACHES = {
     FOLDER: "all space of /run/kisscluster",
@@ -22,6 +25,7 @@ FAILED = {
 }
 OPEN_DISPLAY = "its `vnc` is not `socket`, so whoever reaches that address can also connect to its display"
 REMEDY = "it gets its limits when it migrates or restarts"
+SHARED_USER = "their QEMUs share a user, and so reach each other's disks; with `hardware` 2 or later each has its own"
 
 
 class Gap(NamedTuple):
@@ -50,6 +54,17 @@ def find_gaps(local: LocalNode) -> dict[Gap, list[str]]:
     return found
 
 
+def find_shared_users(local: LocalNode) -> list[list[str]]:
+    """Groups of running guests. A folder's owner is the user of its QEMU, whatever the definition says by now."""
+    by_user: dict[int, list[str]] = {}
+    for name in local.run.names(Run.RUNNING):
+        with suppress(OSError):
+            by_user.setdefault(os.stat(qemu.folder(local.run.root, name)).st_uid, []).append(name)
+    return [names for names in by_user.values() if len(names) > 1]
+
+
 def remarks(local: LocalNode) -> Iterator[str]:
     for gap, names in find_gaps(local).items():
         yield f"{', '.join(names)}: QEMU can use {', '.join(REACHES[limit] for limit in gap.limits)}: {gap.reason}"
+    for names in find_shared_users(local):
+        yield f"{', '.join(names)}: {SHARED_USER}"

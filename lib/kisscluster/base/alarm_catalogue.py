@@ -41,6 +41,7 @@ FETCH, HOSTNAME = ("scp -p {peer}:{what} {what}", "", "file"), ("hostnamectl hos
 FULL = ("df -h {what}; df -i {what}; "
         "find $(findmnt -no TARGET -T {what}) -xdev -type f -printf '%k KiB %p\\n' | sort -n | tail",
         "free some space: the largest files are shown last", "full")
+OWN_LINK = "the command suits only a direct cable, or a VLAN of the two nodes; otherwise see networks.md"
 CONFIRM = "kc-fence --confirm", "type kc-fence --confirm only once the peer is off for sure, and stays off"
 CHOOSE = "kc-resolve {vm}", "choose the copy to keep: the command shows both, and what each choice loses"
 ACCEPT = "kc-resolve {vm}", "switch the peer on, or accept the loss of what it wrote"
@@ -237,8 +238,9 @@ ALARMS = {
         "firewall-cmd --permanent --zone=trusted --add-source={what} && firewall-cmd --reload", "", "firewalld"),
     "firewall:ufw": Row(WARNING, FIREWALL, "ufw allow from {what}", "", "ufw"),
     "firewall:firewalld_link": Row(WARNING, FIREWALL,
-        "firewall-cmd --permanent --zone=trusted --change-interface={what} && firewall-cmd --reload", "", "zonelink"),
-    "firewall:ufw_link": Row(WARNING, FIREWALL, "ufw allow in on {what}", "", "ufwlink"),
+        "firewall-cmd --permanent --zone=trusted --change-interface={what} && firewall-cmd --reload",
+        OWN_LINK, "zonelink"),
+    "firewall:ufw_link": Row(WARNING, FIREWALL, "ufw allow in on {what}", OWN_LINK, "ufwlink"),
     "firewall:nft": Row(WARNING, FIREWALL, "editor /etc/nftables.conf && systemctl reload nftables.service", "", "nft"),
     "kernel:next": Row(WARNING, "after a reboot this node cannot start any guest: " + NO_DRBD, REMOVE_KERNEL, "",
         "kernel"),

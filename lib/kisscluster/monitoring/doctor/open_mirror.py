@@ -14,7 +14,7 @@ from kisscluster.cluster.observe import ports
 from kisscluster.monitoring.doctor.judge_firewall import Firewall
 
 OPEN = f"the ports of DRBD and of migrations are open to the LAN: nft's table {TABLE} is missing or incomplete"
-RELOAD = "systemctl restart kc-housekeeping.service; journalctl -n 5 -t kc-housekeeping"
+RELOAD = "systemctl restart kc-housekeeping.service; journalctl -n 5 -q -t kc-housekeeping; nft list tables"
 SHARED = "the storage link shares the LAN's interface, so a machine that takes the peer's address can connect to DRBD"
 
 

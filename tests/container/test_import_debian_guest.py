@@ -125,13 +125,17 @@ def rename(pair: ContainerPair, serial: Serial, definitions: Path, play: Callabl
     serial.wait(f"^has {last + 3}$", "node1", since)
 
 
-def back_up_while_writing(pair: ContainerPair, serial: Serial) -> int:
-    """Return the last row that was committed before the backup."""
+def wait_for_agent(pair: ContainerPair, node: str, vm: str) -> None:
     def listens() -> bool:
-        ports = json.loads(pair.run("node1", f"kc-monitor {serial.name} qmp query-chardev").stdout)
+        ports = json.loads(pair.run(node, f"kc-monitor {vm} qmp query-chardev").stdout)
         return any(port["label"] == "agent" and port["frontend-open"] for port in ports)
 
     pair.wait(listens, BOOT, "its agent has started, too")
+
+
+def back_up_while_writing(pair: ContainerPair, serial: Serial) -> int:
+    """Return the last row that was committed before the backup."""
+    wait_for_agent(pair, "node1", serial.name)
     last = serial.committed
     done = pair.run("node1", f"kc-backup {serial.name} {IMAGES}", timeout=300)
     assert "at_rest=yes" in done.stdout, done.stderr
@@ -153,6 +157,7 @@ def back_up_and_boot_a_copy(pair: ContainerPair, serial: Serial, definitions: Pa
         assert int(copy.wait(r"^finds ok (\d+)$", "node2")[1]) >= last > 0
         assert copy.wait("firmware keeps .*", "node2")[0] == serial.wait("firmware keeps .*", "node1")[0]
         copy.wait(r"^has \d+$", "node2")
+        wait_for_agent(pair, "node2", "copy")
         pair.run("node2", "kc-vm-stop copy", timeout=220)
         assert "ending it" not in pair.run("node2", "journalctl -u kc-vm@copy").stdout
     finally:

@@ -59,7 +59,7 @@ def new_disk(pair: ContainerPair) -> None:
 
 
 def new_switch(pair: ContainerPair) -> None:
-    pair.net.run("ip", "address", "add", "192.0.2.2/24", "dev", "prod")
+    pair.net.run("ip", "address", "replace", "192.0.2.2/24", "dev", "prod")  # two tests share the switch
 
 
 # Physical work, by the section and the number of the block that follows it

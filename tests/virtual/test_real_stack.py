@@ -91,7 +91,7 @@ class Acts:
         for vm in VMS:
             node = self.place(vm)
             group = "/sys/fs/cgroup" + self.run(node, f"systemctl show -P ControlGroup kc-vm@{vm}").strip()
-            peak, limit = map(int, self.run(node, f"cat {group}/memory.peak {group}/memory.max").split())
+            peak, limit = map(int, self.run(node, f"cd '{group}' && cat memory.peak memory.max").split())
             print(f"{vm} has used up to {peak >> 20} of {limit >> 20} MiB")
             assert 0 < peak < limit
             record = self.nodes.read(node, f"/run/kisscluster/confined/{vm}").split()

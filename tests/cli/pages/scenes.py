@@ -208,6 +208,17 @@ def monitor(shell: Shell) -> None:
     shell.enter_context(shell.node.qemu("monitor"))
 
 
+def screen(shell: Shell) -> None:
+    conf = shell.node.etc / "vm/web1.conf"
+    conf.write_text(f"{conf.read_text()}vnc = socket\n")
+    qemu(shell)
+
+
+def own_user(shell: Shell) -> None:
+    as_root(shell)
+    shutil.chown(vm_folder(shell.node), 60042)
+
+
 def agent(shell: Shell) -> None:
     conf, mac = shell.node.etc / "vm/web1.conf", "52:54:00:12:34:56"
     conf.write_text(f"{conf.read_text()}mac = {mac}\n")

@@ -84,6 +84,8 @@ CASES = [
     Case("kc-monitor", "query-status", [s.qemu], out="running\n"),
     Case("kc-monitor", "sendkey", [s.qemu], out='""\n'),
     Case("kc-monitor", "set_link", [s.monitor]),
+    Case("kc-monitor", "screendump", [s.screen], after="head -c 2 run/vm/web1/screen.ppm | grep -q P6"),
+    Case("kc-monitor", "install", [s.own_user], after="stat -c %u:%a srv/dump | grep -qx 60042:700"),
     Case("kc-night", "-n", [s.full_store], out=".*kc-backup --nightly .* web1\n"),
     Case("kc-night", "grep", [s.full_store], out=r"done=.*/web1:\d+ no backup: .*No space left on device\n"),
     Case("kc-notify", "", [s.hooks], out="done=logbook failed=''\n", after="grep -q '^test: .' srv/alarms.log"),

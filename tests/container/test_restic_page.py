@@ -166,8 +166,8 @@ def test_append_only_restic_backups_cannot_be_deleted_from_a_node_and_are_restor
     assert wrong.returncode and "wrong password" in wrong.stderr
     for vm, node in GUESTS.items():
         assert re.search(r"Remove\(<snapshot/.*403 Forbidden", place.refusal(node, f"forget {names[vm][-8:]}"))
-        # the forced command runs instead, and may greet in binary
-        pair.run(node, "ssh -n restic@vault rm -r pair > /dev/null", 60, check=False)
+        # the forced command runs instead
+        pair.run(node, "ssh -n restic@vault rm -r pair", 60, check=False)
         for line in ("echo rm pair/config | sftp -b - restic@vault", "scp /etc/hostname restic@vault:pair/config"):
             assert pair.run(node, f"timeout 5 sh -c '{line}'", 60, check=False).returncode
         assert "Permission denied" in pair.run(node, "ssh -n -oBatchMode=yes root@vault true", 60, check=False).stderr

@@ -210,8 +210,8 @@ class Node:
         line = ["nsenter", "-t", str(self.leader), "-a", "--", "/bin/sh", "-c", command]
         environment = {**container_root.ENVIRONMENT, "HOME": "/root", "LC_ALL": "C.UTF-8", "TERM": "dumb"}
         with subprocess.Popen(line, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True,
-                              env=environment, start_new_session=True, preexec_fn=lambda: self._join("run")
-                              ) as process:
+                              errors="replace", env=environment, start_new_session=True,
+                              preexec_fn=lambda: self._join("run")) as process:
             try:
                 try:
                     out, err = process.communicate(stdin, timeout)

@@ -26,6 +26,11 @@ OPTIONS = [
     "--dpkgopt=path-exclude=/usr/share/doc/*",
     "--dpkgopt=path-exclude=/usr/share/locale/*",
 ]
+# An interrupted build is thrown away, so only the nodes' dpkg needs to sync
+UNSYNCED = [
+    "--dpkgopt=force-unsafe-io",
+    '--customize-hook=sed -i /force-unsafe-io/d "$1/etc/dpkg/dpkg.cfg.d/99mmdebstrap"',
+]
 # What a laboratory's node never needs costs seconds of every boot under tcg.
 MASKED = (
     "getty@.service serial-getty@.service console-getty.service container-getty@.service getty.target "
@@ -105,7 +110,7 @@ def base(more: Sequence[str] = ()) -> Base:
 
 def _build_base(work: Path, packages: Sequence[str]) -> None:
     made, root = Base(work), work / "root"
-    command = ["mmdebstrap", *OPTIONS, f"--include={','.join(packages)}", SUITE, str(made.root)]
+    command = ["mmdebstrap", *OPTIONS, *UNSYNCED, f"--include={','.join(packages)}", SUITE, str(made.root)]
     run_logged(command, work / "log", "Debian root with a kernel")
     root.mkdir()
     run("tar", "-C", root, "-xf", made.root, "--wildcards", "./boot/vmlinuz*", "./usr/lib/modules", "./usr/bin")

@@ -12,12 +12,13 @@ from collections.abc import Iterator
 
 from tests.lab import host
 from tests.runner import targets, worlds
-from tests.runner.part import LOGS, Part
+from tests.runner.part import LOGS, Lane, Part
 from tests.runner.result import Outcome
 
 TARGETS = {"short": targets.short, "long": targets.long, "worlds": worlds.remaining}
 # For two processors. Most parts wait for their nodes, but the limits of the laboratories allow only so much load.
-AT_ONCE = {"short": 7, "long": 4, "worlds": 2}
+# An idle pair takes a third of a slow processor, so more pairs at once only make each of them live longer.
+AT_ONCE = {"short": 7, "long": 2, "worlds": 2}
 MINUTE, LOOK = 60.0, 0.2
 UNSTEADY = 3  # more of them fail the run
 SLOWEST = 10
@@ -26,9 +27,11 @@ INTERRUPTED = 130  # the exit status
 
 
 def has_room(part: Part, running: list[Part], at_once: int) -> bool:
-    if not running:
-        return True
-    return len(running) < at_once and not any(one.alone for one in (part, *running))
+    rivals = [one for one in (part, *running) if one.lane is not Lane.SPARE]
+    if len(rivals) > 1 and any(one.alone for one in rivals):
+        return False
+    places = at_once if part.lane is Lane.MAIN else 1
+    return sum(one.lane is part.lane for one in running) < places
 
 
 def play(parts: list[Part], at_once: int = 1) -> None:
@@ -38,9 +41,11 @@ def play(parts: list[Part], at_once: int = 1) -> None:
     try:
         while waiting or running:
             running = [part for part in running if not part.is_over()]
-            while waiting and has_room(waiting[0], running, at_once):
-                running.append(waiting.pop(0))
-                running[-1].start()
+            for part in list(waiting):
+                if has_room(part, running, at_once):
+                    waiting.remove(part)
+                    running.append(part)
+                    part.start()
             if time.monotonic() - began >= shown:
                 shown += MINUTE
                 show(time.monotonic() - began, running, waiting)

@@ -8,6 +8,7 @@ import signal
 import subprocess
 import time
 from contextlib import suppress
+from enum import Enum, auto
 from pathlib import Path
 from typing import Any
 
@@ -20,12 +21,16 @@ PR_SET_PDEATHSIG = 1
 NOTHING_RAN = 5  # pytest's exit status
 HANGS = 60 * 60  # seconds without an event: twice what the longest test takes on a slow machine
 TIDIES = 60  # seconds for its laboratories
+SPARE_NICE = 10  # about a tenth of another session's share
 _libc = ctypes.CDLL(None)
 
 
-def _end_with_parent() -> None:
-    signal.signal(signal.SIGINT, signal.SIG_DFL)  # a shell's `make test &` ignores it
-    _libc.prctl(PR_SET_PDEATHSIG, signal.SIGINT, 0, 0, 0)
+class Lane(Enum):
+    """Parts queue in lanes. Only the main lane runs several at once."""
+
+    MAIN = auto()
+    SIDE = auto()
+    SPARE = auto()  # it has a low priority, so it may run beside a part that runs alone
 
 
 def name_of(file: str) -> str:
@@ -42,7 +47,8 @@ class Part:
         self.process: subprocess.Popen[bytes] | None = None
         self.began = self.ended = self.heard = 0.0
         self.reported = 0  # bytes
-        self.alone = False  # no other part may run beside it
+        self.lane = Lane.MAIN
+        self.alone = False  # only the spare lane may run beside it
         self.hangs = HANGS
         self.interrupted = False
 
@@ -58,7 +64,15 @@ class Part:
         apart: dict[str, Any] = {"process_group": 0} if self.nice else {"start_new_session": True}
         with self.log.open("wb") as log:
             self.process = subprocess.Popen(words, cwd=ROOT, env=environment, stdin=subprocess.DEVNULL, stdout=log,
-                                            stderr=log, preexec_fn=_end_with_parent, **apart)
+                                            stderr=log, preexec_fn=self._prepare_child, **apart)
+
+    def _prepare_child(self) -> None:
+        signal.signal(signal.SIGINT, signal.SIG_DFL)  # a shell's `make test &` ignores it
+        _libc.prctl(PR_SET_PDEATHSIG, signal.SIGINT, 0, 0, 0)
+        if self.lane is Lane.SPARE:
+            os.nice(SPARE_NICE)
+            with suppress(OSError):  # not every kernel shares by session
+                Path("/proc/self/autogroup").write_text(str(SPARE_NICE))
 
     def is_over(self) -> bool:
         assert self.process

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import re
 
-from tests.runner.part import ROOT, Part, name_of
+from tests.runner.part import ROOT, Lane, Part, name_of
 
 SHORT, LONG = "not long and not hours", "long and not hours"
 NICE = 5
+# By folder, for the long tests without a pair. Those of the spare lane mostly compute
+LANES = {"cli": Lane.SIDE, "unit": Lane.SIDE, "lint": Lane.SPARE, "scenario": Lane.SPARE}
 
 
 def files(folder: str) -> list[str]:
@@ -43,8 +45,12 @@ def long() -> list[Part]:
     for file in files("*"):
         if minutes := re.findall(r"mark\.long\(minutes=(\d+)\)", (ROOT / file).read_text()):
             found[file] = sum(map(int, minutes))
-    parts = [Part(name_of(file), [file], LONG) for file in sorted(found, key=lambda file: -found[file])]
+    # The linters have time limits. They go first, because the virtual machines leave them more than containers do
+    order = sorted(found, key=lambda file: (not file.startswith("tests/lint/"), -found[file]))
+    parts = [Part(name_of(file), [file], LONG) for file in order]
     for part in parts:
-        # two emulated machines fill two processors, and adapt their clocks only to the load at their start
-        part.alone = part.tests[0].startswith("tests/virtual/")
+        folder = part.tests[0].split("/")[1]
+        part.lane = LANES.get(folder, Lane.MAIN)
+        # two emulated machines need two processors, and adapt their clocks only to the load at their start
+        part.alone = folder == "virtual"
     return parts

@@ -76,10 +76,25 @@ def test_last_lines_of_a_run_show_the_values_of_an_assert_that_failed_in_a_helpe
     ("container", ["container"], True),
     ("container", ["container", "container"], False),
 ])
-def test_runner_starts_no_other_test_beside_tests_on_virtual_machines(
+def test_runner_starts_no_other_laboratory_beside_tests_on_virtual_machines(
         next_one: str, running: list[str], begins: bool) -> None:
     first, *others = (worlds.Recorded(f"tests/{folder}/test_it.py", []) for folder in (next_one, *running))
     assert runner.has_room(first, list(others), 2) == begins
+
+
+@pytest.mark.parametrize(("next_one", "running", "begins"), [
+    ("scenario", ["virtual"], True),
+    ("virtual", ["scenario"], True),
+    ("lint", ["virtual", "scenario"], False),
+    ("cli", ["virtual", "scenario"], False),
+    ("container", ["container", "cli", "scenario"], True),
+    ("container", ["container", "container"], False),
+    ("cli", ["container", "container", "scenario"], True),
+    ("unit", ["cli"], False),
+])
+def test_long_tests_without_a_pair_take_no_place_of_a_pair(next_one: str, running: list[str], begins: bool) -> None:
+    by_folder = {one.name.partition("-")[0]: one for one in runner.TARGETS["long"]()}
+    assert runner.has_room(by_folder[next_one], [by_folder[folder] for folder in running], 2) == begins
 
 
 def test_runner_turns_the_path_of_a_nested_test_file_into_a_log_name_without_slashes() -> None:

@@ -34,6 +34,20 @@ def has_room(part: Part, running: list[Part], at_once: int) -> bool:
     return sum(one.lane is part.lane for one in running) < places
 
 
+def advance(waiting: list[Part], running: list[Part], at_once: int) -> None:
+    """Start the parts that have room. When none waits for the main lane, the others use it."""
+    if waiting and all(part.lane is not Lane.MAIN for part in waiting):
+        waiting[0].lane = Lane.MAIN
+    for part in list(waiting):
+        if has_room(part, running, at_once):
+            waiting.remove(part)
+            running.append(part)
+            part.start()
+    for part in running:
+        if part.lane is Lane.SPARE:
+            part.give_way(any(one.alone for one in running))
+
+
 def play(parts: list[Part], at_once: int = 1) -> None:
     """All of them, some at once; a line a minute shows what runs."""
     waiting, began, shown = list(parts), time.monotonic(), 0.0
@@ -41,11 +55,7 @@ def play(parts: list[Part], at_once: int = 1) -> None:
     try:
         while waiting or running:
             running = [part for part in running if not part.is_over()]
-            for part in list(waiting):
-                if has_room(part, running, at_once):
-                    waiting.remove(part)
-                    running.append(part)
-                    part.start()
+            advance(waiting, running, at_once)
             if time.monotonic() - began >= shown:
                 shown += MINUTE
                 show(time.monotonic() - began, running, waiting)

@@ -21,7 +21,7 @@ PR_SET_PDEATHSIG = 1
 NOTHING_RAN = 5  # pytest's exit status
 HANGS = 60 * 60  # seconds without an event: twice what the longest test takes on a slow machine
 TIDIES = 60  # seconds for its laboratories
-SPARE_NICE = 10  # about a tenth of another session's share
+GIVING_WAY = 10  # a nice value: about a tenth of another session's share
 _libc = ctypes.CDLL(None)
 
 
@@ -30,7 +30,12 @@ class Lane(Enum):
 
     MAIN = auto()
     SIDE = auto()
-    SPARE = auto()  # it has a low priority, so it may run beside a part that runs alone
+    SPARE = auto()  # it also runs beside a part that runs alone, and gives way to that
+
+
+def _end_with_parent() -> None:
+    signal.signal(signal.SIGINT, signal.SIG_DFL)  # a shell's `make test &` ignores it
+    _libc.prctl(PR_SET_PDEATHSIG, signal.SIGINT, 0, 0, 0)
 
 
 def name_of(file: str) -> str:
@@ -64,15 +69,14 @@ class Part:
         apart: dict[str, Any] = {"process_group": 0} if self.nice else {"start_new_session": True}
         with self.log.open("wb") as log:
             self.process = subprocess.Popen(words, cwd=ROOT, env=environment, stdin=subprocess.DEVNULL, stdout=log,
-                                            stderr=log, preexec_fn=self._prepare_child, **apart)
+                                            stderr=log, preexec_fn=_end_with_parent, **apart)
 
-    def _prepare_child(self) -> None:
-        signal.signal(signal.SIGINT, signal.SIG_DFL)  # a shell's `make test &` ignores it
-        _libc.prctl(PR_SET_PDEATHSIG, signal.SIGINT, 0, 0, 0)
-        if self.lane is Lane.SPARE:
-            os.nice(SPARE_NICE)
+    def give_way(self, wanted: bool) -> None:
+        """Lower or restore the priority of its session, if it has its own."""
+        assert self.process
+        if not self.nice:
             with suppress(OSError):  # not every kernel shares by session
-                Path("/proc/self/autogroup").write_text(str(SPARE_NICE))
+                Path(f"/proc/{self.process.pid}/autogroup").write_text(str(GIVING_WAY if wanted else 0))
 
     def is_over(self) -> bool:
         assert self.process

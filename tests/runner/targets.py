@@ -45,9 +45,7 @@ def long() -> list[Part]:
     for file in files("*"):
         if minutes := re.findall(r"mark\.long\(minutes=(\d+)\)", (ROOT / file).read_text()):
             found[file] = sum(map(int, minutes))
-    # The linters have time limits. They go first, because the virtual machines leave them more than containers do
-    order = sorted(found, key=lambda file: (not file.startswith("tests/lint/"), -found[file]))
-    parts = [Part(name_of(file), [file], LONG) for file in order]
+    parts = [Part(name_of(file), [file], LONG) for file in sorted(found, key=lambda file: -found[file])]
     for part in parts:
         folder = part.tests[0].split("/")[1]
         part.lane = LANES.get(folder, Lane.MAIN)

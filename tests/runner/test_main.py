@@ -97,5 +97,24 @@ def test_long_tests_without_a_pair_take_no_place_of_a_pair(next_one: str, runnin
     assert runner.has_room(by_folder[next_one], [by_folder[folder] for folder in running], 2) == begins
 
 
+def test_spare_lane_gives_way_only_to_the_virtual_machines(monkeypatch: pytest.MonkeyPatch) -> None:
+    gives_way: list[bool] = []
+    monkeypatch.setattr(part.Part, "start", lambda _: None)
+    monkeypatch.setattr(part.Part, "give_way", lambda _, wanted: gives_way.append(wanted))
+    waiting, running = runner.TARGETS["long"](), list[part.Part]()
+    runner.advance(waiting, running, 2)
+    assert len(running) == 2 and running.pop(0).alone
+    runner.advance(waiting, running, 2)
+    assert len(running) == 4 and gives_way == [True, False]
+
+
+def test_last_parts_use_the_free_places_of_the_main_lane(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(part.Part, "start", lambda _: None)
+    waiting, running = [one for one in runner.TARGETS["long"]() if one.lane is part.Lane.SIDE], list[part.Part]()
+    for _ in range(5):
+        runner.advance(waiting, running, 2)
+    assert len(running) == 3
+
+
 def test_runner_turns_the_path_of_a_nested_test_file_into_a_log_name_without_slashes() -> None:
     assert name_of("tests/unit/configure/test_act.py") == "unit-configure-act"

@@ -15,7 +15,7 @@ from tests.lab.net import ip, mac
 from tests.lab.pair import NODES, PRODUCTION, VMS, Network, other, wait
 from tests.lab.setup import CONFIG, SECRET
 
-pytestmark = pytest.mark.long(minutes=2)
+pytestmark = pytest.mark.hours  # CI has net/test_duplicate_nodes
 
 COPIES = {"node1": "192.0.2.21", "node2": "192.0.2.22"}
 NAMED = 60  # seconds until both nodes name the others
@@ -69,8 +69,7 @@ def readdress(copies: ContainerPair, monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.setitem(PRODUCTION, node, COPIES[node])
 
 
-@pytest.mark.parametrize(("on", "victim"), [pytest.param(("node2",), "node2", marks=pytest.mark.hours),
-                                            (NODES, "node1")])
+@pytest.mark.parametrize(("on", "victim"), [(("node2",), "node2"), (NODES, "node1")])
 def test_failover_works_beside_machines_with_the_same_names_and_secret(
         cluster: ContainerPair, copies: ContainerPair, on: tuple[str, ...], victim: str,
         monkeypatch: pytest.MonkeyPatch) -> None:

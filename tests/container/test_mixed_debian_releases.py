@@ -9,7 +9,7 @@ from contextlib import closing
 import pytest
 
 from tests.container.checks import MAX_PAUSE
-from tests.container.conftest import connected, healthy, make_healthy, recovered, runs
+from tests.container.conftest import connected, healthy, make_healthy, recovered, runs, sample
 from tests.lab import package, setup
 from tests.lab.container import ContainerPair
 from tests.lab.memory_mark import mark, marked
@@ -76,7 +76,7 @@ def test_migration_between_qemu_versions_succeeds_or_is_refused_but_never_reboot
     assert mixed.dots(vm).longest_pause(began) < MAX_PAUSE * slowness()
 
 
-@pytest.mark.parametrize("vm", VMS)
+@pytest.mark.parametrize("vm", sample(VMS, "web1"))
 def test_guest_fails_over_between_debian_releases(mixed: ContainerPair, vm: str) -> None:
     home, there = VMS[vm].home, other(VMS[vm].home)
     mixed.power_off(home)

@@ -15,7 +15,7 @@ from tests.lab import setup
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES, other
 
-pytestmark = pytest.mark.long(minutes=5)
+pytestmark = pytest.mark.long(minutes=2)
 
 KEPT = 3
 OWN = "/srv/own"  # web3's store; like STORE it is on node1, which both nodes reach by ssh
@@ -41,7 +41,16 @@ def pair(containers: ContainerPair) -> ContainerPair:
     return containers
 
 
-@pytest.mark.parametrize(("nights", "stopped", "fails"), [(6, 4, 5), pytest.param(30, 12, 20, marks=pytest.mark.hours)])
+def test_one_night_backs_up_each_guest_to_its_store(pair: ContainerPair) -> None:
+    calendar = Calendar(pair)
+    for day, hour in ((0, 20), (1, 2.1), (1, 3.2)):
+        calendar.at(day, hour, RUN_NIGHT)
+    assert stored_backups(pair, STORE) == [("web1", calendar.name(1)), ("web2", calendar.name(1))]
+    assert stored_backups(pair, OWN) == [("web3", calendar.name(1))]
+
+
+@pytest.mark.hours  # CI has the retention and the alarms in cli/ and life/
+@pytest.mark.parametrize(("nights", "stopped", "fails"), [(6, 4, 5), (30, 12, 20)])
 def test_nightly_backups_keep_the_newest_and_report_a_failure_once(
         pair: ContainerPair, nights: int, stopped: int, fails: int) -> None:
     """web1 migrates every other day, and web2 is stopped on one day. From some night on, web3's backups fail."""

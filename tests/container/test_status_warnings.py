@@ -190,7 +190,8 @@ def test_kc_vm_start_fails_with_the_reason_if_qemu_cannot_start(cluster: Contain
     cluster.wait(lambda: has_no_problem(cluster), SOON, "both are healthy again")
 
 
-@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.hours) for seed in (1, 2))])
+@pytest.mark.hours  # CI has the warnings above, and failovers beside mistakes in test_pair_faults
+@pytest.mark.parametrize("seed", range(3))
 def test_kc_status_predicts_whether_a_failover_succeeds_after_a_random_misconfiguration(
         cluster: ContainerPair, seed: int) -> None:
     """It must warn before a failover that fails, and must not warn before one that works."""

@@ -54,6 +54,17 @@ def test_switch_counts_as_up_only_after_two_different_pings_are_answered_since_t
     assert liveness.ping_up(pair.now + 0.02)
 
 
+def test_late_answers_to_pings_from_before_the_peer_fell_silent_do_not_count(pair: TwoNodes) -> None:
+    """This node may have lost its own cables since it sent them."""
+    liveness = pair.nodes["node2"]
+    while liveness.silent_since is None:
+        pair.now += 0.1
+        liveness.loop(pair.now, {})
+    for earlier in (0.02, 0.01):
+        liveness.answered("switch", liveness.silent_since - earlier)
+    assert not liveness.ping_up(pair.now)
+
+
 def test_node_that_was_paused_regains_contact_only_by_fresh_heartbeats_not_queued_ones(pair: TwoNodes) -> None:
     pair.step(2, stalled="node1")
     late = [payload for payload in pair.wire if payload.node == "node2"][-8:]

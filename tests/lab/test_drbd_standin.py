@@ -95,6 +95,24 @@ def test_fake_drbd_freezes_writes_after_a_lost_link_until_the_fence_handler_answ
     assert lab.counter("node2", "web1") >= len(lab.dots("web1"))
 
 
+def test_fake_drbd_does_not_replay_the_writes_of_one_resync_at_the_next(lab: ContainerPair) -> None:
+    """A primary whose disk returns is the target of a resync while its guest writes."""
+    start_guest(lab, "node1")
+    assert [drbd(lab, "node1", verb) for verb in ("detach", "attach")] == [0, 0]
+    wait_for_state(lab, "node1", "Connected Primary/Secondary UpToDate/UpToDate")
+    lab.run("node1", "pkill qemu")
+    lab.wait(lambda: drbd(lab, "node1", "secondary") == 0, 5, "the guest has ended")
+    start_guest(lab, "node2")
+    set_fence_handler(lab, "node2", "exit 5")
+    assert drbd(lab, "node1", "disconnect") == 0
+    lab.wait(lambda: lab.counter("node2", "web1") > lab.counter("node1", "web1"), 5, "node2 is ahead")
+    lab.run("node2", "pkill qemu")
+    lab.wait(lambda: drbd(lab, "node2", "secondary") == 0, 5, "the guest has ended")
+    assert drbd(lab, "node1", "connect") == 0
+    wait_for_state(lab, "node1", "Connected Secondary/Secondary UpToDate/UpToDate")
+    assert lab.counter("node1", "web1") == lab.counter("node2", "web1")
+
+
 def test_fake_drbd_promotes_the_survivor_of_a_power_loss_and_later_resyncs_its_peer(lab: ContainerPair) -> None:
     """The first try finds that the peer is dead, and the second succeeds."""
     start_guest(lab, "node1")

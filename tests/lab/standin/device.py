@@ -65,7 +65,7 @@ class Device:
         self.waiting: list[Callable[[], None]] = []
         self.unacknowledged: dict[int, tuple[int, bytes, Answer]] = {}
         self.remote_reads: dict[int, tuple[int, int, Answer]] = {}
-        self.newer: list[tuple[int, bytes]] = []  # written here before the peer's image came
+        self.newer: list[tuple[int, bytes]] = []  # written here during this resync; the peer's image may lack them
         self.sequence = 0
         self.consent: asyncio.Future[bool | None] | None = None
         self.tasks: set[asyncio.Task[None]] = set()
@@ -192,6 +192,7 @@ class Device:
         effects = self.state.meet(peer)
         if self.state.linked:
             self.link, self._told = link, {}
+            self.newer = [(offset, data) for offset, data, _ in self.unacknowledged.values()]
             self.spawn(self._serve(link))
             for sequence, (offset, data, _) in self.unacknowledged.items():
                 link.send({"is": "write", "sequence": sequence, "offset": offset}, data)
@@ -238,8 +239,6 @@ class Device:
         for offset, written in self.newer:
             if offset >> SHIFT == index:
                 self.backing.write(offset, written)
-        if index == len(self.backing.sizes) - 1:
-            self.newer = []
 
     def _take_attach(self, _message: Message, _data: bytes) -> None:
         self.settle(self.state.peer_attached())
@@ -247,6 +246,7 @@ class Device:
             self.spawn(self._resync(self.link))
 
     def _take_synced(self, message: Message, _data: bytes) -> None:
+        self.newer = []
         self._send({"is": "insync"})
         self.settle(self.state.synced(message["current"]))
 

@@ -11,7 +11,7 @@ from pathlib import Path
 from tests.lab import build, history
 from tests.lab.progress import run_logged
 
-RELEASED = ("26c90a7", "f08fbe7", "8ce1793", "08077b03", "db285af2")  # 0.1, 0.1, 0.2, 0.3, 0.4
+RELEASED = ("26c90a7", "f08fbe7", "8ce1793", "08077b03", "db285af2", "2974fc89")  # 0.1 twice, then 0.2 to 0.5
 OUTSIDE = ("tests/", ".ci/", ".gitignore", "pyproject.toml")
 
 

@@ -50,7 +50,8 @@ def surroundings(collection: Path) -> dict[str, str]:
 @pytest.mark.parametrize(("module", "names"), [
     ("base.config", "load load_vm load_vms"), ("base.exits", "Failure"), ("act.hardware", "identity newest"),
     ("see.kernel", "processor"), ("cluster.commands.resync_checksums", "switch"),
-    ("cluster.decide.drbd_config", "options"), ("cluster.observe.kernel", "proc_drbd text_of")])
+    ("cluster.decide.drbd_config", "options"), ("cluster.observe.kernel", "proc_drbd text_of"),
+    ("configure.api", "serve")])
 def test_python_functions_that_released_ansible_collections_import_still_exist(module: str, names: str) -> None:
     """They do without what they miss: a new guest would silently get the oldest hardware."""
     for name in names.split():

@@ -25,12 +25,15 @@ from tests.released.scenes import SCENES
 RECORDS = Path(__file__).parent / "records"
 # Runs in the release's tree, because only its own offer.py knows the names in its lib/.
 # Until 0.4, that file left out some modules, and had the output of some commands.
+# A module without main() only documents an action plugin.
 PRINT_INTERFACE = """
 import json
 from tests.released import commands, offer
 commands.WORDS = {}
-parts = {name: find() for name, find in offer.PARTS.items() if name not in ("version", "as_a_line")}
-print(json.dumps(parts | {f"module {name}": offer.module(name) for name in offer.modules()}))
+parts = {name: find() for name, find in offer.PARTS.items()
+         if name.split()[0] not in ("version", "as_a_line", "module")}
+modules = [name for name, module in offer.modules().items() if hasattr(module, "main")]
+print(json.dumps(parts | {f"module {name}": offer.module(name) for name in modules}))
 """
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -11,7 +12,7 @@ import pytest
 from kisscluster import VERSION
 from tests.lab import history
 from tests.lab.package import RELEASED
-from tests.lint.project import COMMANDS, ROOT
+from tests.lint.project import COMMANDS, ROOT, text
 from tests.released.offer import parts, yaml
 from tests.released.outputs import output
 from tests.released.record import RECORDS, is_newer
@@ -100,8 +101,8 @@ def test_every_command_has_a_scene_in_which_it_succeeds() -> None:
 def test_every_release_has_a_record_with_all_its_commands_and_modules() -> None:
     assert set(RECORDED) == set(RELEASED)
     for commit, record in RECORDED.items():
-        commands, modules = (history.git("ls-tree", "--name-only", f"{commit}:{folder}").decode().split()
-                             for folder in ("bin", "ansible/plugins/modules"))
+        commands = history.git("ls-tree", "--name-only", f"{commit}:bin").decode().split()
+        modules = history.git("grep", "-l", "^def main", commit, "ansible/plugins/modules").decode().split()
         assert {command for command, scenes in record["outputs"].items() if scenes} == set(commands), commit
         assert {*commands, *(f"module {Path(file).stem}" for file in modules)} <= set(record["interface"]), commit
 
@@ -114,6 +115,13 @@ def test_every_record_is_as_it_was_first_committed() -> None:
     for path, blob in first.items():
         is_same = (ROOT / path).exists() and (ROOT / path).read_bytes() == history.git("show", blob)
         assert is_same, f"a record is never changed; mend the product, and type: git show {blob} > {path}"
+
+
+def test_manual_promises_no_internal_state_file_that_is_newer_than_0_5() -> None:
+    """The next record would keep it for good. Name it under "All other files" instead."""
+    heads = re.findall(r"^\.It Pa (.*)", text("man/kisscluster-state.5").partition(".Ss Internal files")[2], re.M)
+    promised = {name for head in heads for name in head.split(" , ")}
+    assert promised and promised <= set().union(*RECORDED["2974fc89"]["interface"]["state"].values())
 
 
 def test_the_version_is_higher() -> None:

@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Any, TypedDict
 
-RELEASE = "0.5"  # of this collection; an installed collection has no galaxy.yml
+RELEASE = "0.6"  # of this collection; an installed collection has no galaxy.yml
 Nodes = Mapping[str, Mapping[str, Any]]
 
 

@@ -26,9 +26,9 @@ GUESTS: dict[str, dict[str, object]] = {"web1": {}, "web2": {"clock": "localtime
 ZONE = "Europe/Berlin"  # in UTC, kc-status would warn about Windows' clock
 
 
-def clock_factor() -> int:
+def clock_factor(suite: str = virtual_image.SUITE) -> int:
     """How many times slower the nodes' clocks must run, so that periodic work leaves them most of their time."""
-    virtual_image.base()  # its build takes minutes, in which the load may change
+    virtual_image.base(suite=suite)  # its build takes minutes, in which the load may change
     return max(1, round(CLOCK_FACTOR * speed.slowdown()))
 
 
@@ -56,7 +56,7 @@ def prepare(nodes: VirtualPair, **changes: object) -> RealStage:
     print("Configuring both nodes, and mirroring the guests' disks", flush=True)
     nodes.both(f"ln -sf /usr/share/zoneinfo/{ZONE} /etc/localtime", PATIENCE)
     common = {**setup.KVM_GUESTS, "disk": "scsi"}
-    setup.write_config(nodes, virtual.DISKS, common, GUESTS, **settings(deadtime), **changes)
+    setup.write_config(nodes, virtual.DISKS, common, GUESTS, **settings(deadtime) | changes)
     virtual.mirror(nodes)
     return RealStage(nodes)
 

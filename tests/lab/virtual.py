@@ -19,7 +19,7 @@ from tests.lab import build, isolate, net, package, pair, setup, speed
 from tests.lab.forgetting import ForgettingDisks
 from tests.lab.pair import NETWORKS, NODES, VMS, Dots, Network
 from tests.lab.progress import LabError, report_progress
-from tests.lab.virtual_image import base, root_disk, run
+from tests.lab.virtual_image import SUITE, base, root_disk, run
 from tests.lab.virtual_node import CMDLINE, Qemu, accelerator, devices, direct_boot, machine, slow_clock
 
 GUEST_MIB = 4
@@ -48,14 +48,14 @@ class VirtualPair:
     boot_seconds = BOOT
 
     def __init__(self, snapshot: Path | None = None, deb: Path | None = None, more: Sequence[str] = (),
-                 slower: int = 1, forgets: int | None = None) -> None:
+                 slower: int = 1, forgets: int | None = None, suite: str = SUITE) -> None:
         """`slower`: how many times slower the nodes' clocks run. Only emulated clocks can.
 
         `forgets`: a seed. With it, a power loss costs each disk some of its unflushed writes. Not for a snapshot.
         """
         self.forgets, self.caches = forgets, dict[str, ForgettingDisks]()
         self.forgotten: Counter[str] = Counter()  # blocks, by disk
-        self.base = base(more)
+        self.base = base(more, suite)
         self.slower, self.created = slower if accelerator(self.base) == "tcg" else 1, time.monotonic()
         self.slowdown = max(1.0, speed.slowdown())
         self.snapshot = snapshot
@@ -461,13 +461,13 @@ def is_steady(nodes: VirtualPair, node: str) -> bool:
 
 @contextlib.contextmanager
 def booted_pair(deb: Path | None, more: Sequence[str] = (), report: Callable[[str], object] = report_progress,
-                slower: int = 1, forgets: int | None = None) -> Iterator[VirtualPair]:
+                slower: int = 1, forgets: int | None = None, suite: str = SUITE) -> Iterator[VirtualPair]:
     """Both nodes booted from nothing. They have the guests' volumes, and no configuration.
 
     `report` gets the nodes' story if something fails.
     """
     started = time.monotonic()
-    nodes = VirtualPair(deb=deb, more=more, slower=slower, forgets=forgets)
+    nodes = VirtualPair(deb=deb, more=more, slower=slower, forgets=forgets, suite=suite)
     try:
         _forget_old(nodes.roots[NODES[0]].parent)
         for node in NODES:

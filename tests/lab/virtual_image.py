@@ -56,6 +56,7 @@ BARE_MASKED = (
     "e2scrub_reap.service systemd-networkd-wait-online.service"
 ).split()
 MODULES = "crc32c_generic ext4 virtio_blk virtio_net dm-mod drbd bridge tun vhost_net kvm-amd kvm-intel".split()
+FIRST_MODULES = {"bookworm": ["virtio_pci", "virtio_console"]}  # later kernels have them built in
 # The KVM module for the other make of processor refuses to load.
 LOAD = """#!/busybox sh
 /busybox mount -t devtmpfs dev /dev
@@ -101,21 +102,21 @@ class Base:
         return self.path / "root.tar"
 
 
-def base(more: Sequence[str] = ()) -> Base:
+def base(more: Sequence[str] = (), suite: str = SUITE) -> Base:
     """Build it, or find it built; more: packages beside those of every node."""
-    packages = [*PACKAGES, *more]
-    key = build.digest(SUITE, *packages, *OPTIONS, *MODULES, INIT, PROBE)
-    return Base(build.cached("virtual-base", key, lambda work: _build_base(work, packages)))
+    packages, modules = [*PACKAGES, *more], [*FIRST_MODULES.get(suite, []), *MODULES]
+    key = build.digest(suite, *packages, *OPTIONS, *modules, INIT, PROBE)
+    return Base(build.cached("virtual-base", key, lambda work: _build_base(work, suite, packages, modules)))
 
 
-def _build_base(work: Path, packages: Sequence[str]) -> None:
+def _build_base(work: Path, suite: str, packages: Sequence[str], modules: Sequence[str]) -> None:
     made, root = Base(work), work / "root"
-    command = ["mmdebstrap", *OPTIONS, *UNSYNCED, f"--include={','.join(packages)}", SUITE, str(made.root)]
+    command = ["mmdebstrap", *OPTIONS, *UNSYNCED, f"--include={','.join(packages)}", suite, str(made.root)]
     run_logged(command, work / "log", "Debian root with a kernel")
     root.mkdir()
     run("tar", "-C", root, "-xf", made.root, "--wildcards", "./boot/vmlinuz*", "./usr/lib/modules", "./usr/bin")
     made.kernel.write_bytes(_kernel(next((root / "boot").glob("vmlinuz-*"))))
-    made.initrd.write_bytes(initrd(root, MODULES, probe=PROBE, init=INIT))
+    made.initrd.write_bytes(initrd(root, modules, probe=PROBE, init=INIT))
     shutil.rmtree(root)
 
 
@@ -124,7 +125,7 @@ def _kernel(bzimage: Path) -> bytes:
     data = bzimage.read_bytes()
     start, length = struct.unpack_from("<II", data, 0x248)
     start += ((data[0x1F1] or 4) + 1) * 512
-    return run("zstd", "-dc", data=data[start : start + length - 4])
+    return run("zstd", "-dc", data=data[start : start + length - 4])  # it also reads Debian 12's xz
 
 
 def _module_files(root: Path, modules: Sequence[str]) -> list[Path]:
@@ -169,7 +170,8 @@ def root_disk(debian: Base, deb: Path | None) -> Path:
             for link in (root / "etc/systemd/system").glob(f"*.wants/{name}"):
                 link.unlink()
         _trust_each_other(root)
-        (root / "usr/lib/systemd/system-generators/systemd-ssh-generator").unlink()  # it looks for a vsock, slowly
+        # It looks for a vsock, slowly. Debian 12 has none.
+        (root / "usr/lib/systemd/system-generators/systemd-ssh-generator").unlink(missing_ok=True)
         if deb:
             shutil.copy(deb, root / "tmp/package.deb")
             run("chroot", root, "env", "DEBIAN_FRONTEND=noninteractive", "dpkg", "-i", "/tmp/package.deb")

@@ -7,6 +7,7 @@ import time
 
 import pytest
 
+from kisscluster.base.config import HARDWARE
 from tests.demo import real, story
 from tests.demo.real import PATIENCE, RealStage
 from tests.demo.story import Narrator
@@ -14,7 +15,7 @@ from tests.lab import package, setup, virtual
 from tests.lab.memory_mark import mark, marked
 from tests.lab.pair import NODES, VMS, other
 
-pytestmark = pytest.mark.long(minutes=30)
+pytestmark = pytest.mark.long
 WINDOWS = "web2"  # it has Windows' clock and a CPU level
 STORE = "/var/backups/guests"
 
@@ -160,9 +161,15 @@ class Acts:
         assert not self.stage.lost_writes()
 
 
-def test_kvm_guests_survive_power_loss_migration_restore_and_hang_on_real_drbd() -> None:
-    with virtual.booted_pair(package.deb(), slower=real.clock_factor(), forgets=1) as nodes:
-        acts = Acts(real.prepare(nodes, failback="manual"))
+@pytest.mark.parametrize(("suite", "kernel", "hardware"), [
+    pytest.param("trixie", "6.12.", HARDWARE, id="debian13"),
+    pytest.param("bookworm", "6.1.", 9, id="debian12", marks=pytest.mark.hours),  # 9 is the newest for QEMU 7.2
+])
+def test_kvm_guests_survive_power_loss_migration_restore_and_hang_on_real_drbd(
+        suite: str, kernel: str, hardware: int) -> None:
+    with virtual.booted_pair(package.deb(), slower=real.clock_factor(suite), forgets=1, suite=suite) as nodes:
+        assert all(release.startswith(kernel) for release in nodes.both("uname -r"))
+        acts = Acts(real.prepare(nodes, failback="manual", hardware=hardware))
         checks = (acts.stack, acts.flags, acts.rehearsal)
         for act in (acts.demo, *checks, acts.migration, acts.backup_and_restore, acts.limits, acts.hang):
             began = time.monotonic()

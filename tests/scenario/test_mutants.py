@@ -3,31 +3,50 @@
 from __future__ import annotations
 
 import re
+import signal
+from contextlib import redirect_stdout
+from io import StringIO
+from pathlib import Path
 
 import pytest
 
-from tests.scenario.mutants import FOUND, MUTANTS, ROOT, RULES, Mutant
+from tests.scenario.mutants import FOUND, MUTANTS, ROOT, RULES, Mutant, replay
 from tests.scenario.mutants.find import inside
+from tests.scenario.sim.forks import apart
 
-REPLAY = "tests.scenario.mutants.replay"
 LATE = 600  # seconds, for a slow and busy machine
 SAFETY = ROOT / "docs/data-safety.md"
 ON_THE_KERNEL = "A cut resync begins anew"  # tests/virtual/test_power_cuts.py plants its bug
 
 
-@pytest.mark.long(minutes=3)
+def replayed(file: Path, mutant: Mutant | None) -> tuple[int, str]:
+    """The status and output of a replay. A fork saves the imports, but a unit test needs a pytest of its own."""
+    def in_fork() -> tuple[int, str]:
+        signal.alarm(LATE)
+        if mutant:
+            mutant.plant()
+        with redirect_stdout(StringIO()) as output:
+            return replay.main([str(file)]), output.getvalue()
+
+    if not re.search("^test: ", file.read_text(), re.MULTILINE):
+        return apart(in_fork)
+    done = inside(mutant, [replay.__name__, str(file)], LATE)
+    assert "Traceback" not in done.stderr, f"the replay itself failed:\n{done.stderr}"
+    return done.returncode, done.stdout
+
+
+@pytest.mark.long
 @pytest.mark.parametrize("mutant", MUTANTS, ids=lambda mutant: mutant.name)
 def test_each_deliberate_bug_is_detected_by_replaying_its_recorded_fault_sequence(mutant: Mutant) -> None:
     file = FOUND / f"{mutant.name}.txt"
-    bad = inside(mutant, [REPLAY, str(file)], LATE)
-    assert bad.returncode == 1 and "nothing is broken" not in bad.stdout, bad.stdout + bad.stderr
-    assert "Traceback" not in bad.stderr, f"the replay itself failed:\n{bad.stderr}"
-    assert not re.search("TypeError|AttributeError|NameError", bad.stdout), f"the mutant is wrong:\n{bad.stdout}"
+    status, output = replayed(file, mutant)
+    assert status == 1 and "nothing is broken" not in output, output
+    assert not re.search("TypeError|AttributeError|NameError", output), f"the mutant is wrong:\n{output}"
     for finding in re.findall("^# must report: (.*)$", file.read_text(), re.MULTILINE):
-        assert finding in bad.stdout
+        assert finding in output
     if "\npace: " in file.read_text():  # all others are tests of their own
-        good = inside(None, [REPLAY, str(file)], LATE)
-        assert good.returncode == 0, good.stdout + good.stderr
+        status, output = replayed(file, None)
+        assert status == 0, output
 
 
 def test_every_safety_rule_has_a_deliberate_bug_in_the_mutation_tests() -> None:

@@ -50,9 +50,9 @@ def _passes(test: str) -> bool:
     return status == pytest.ExitCode.OK
 
 
-def main() -> int:
+def main(files: list[str]) -> int:
     ended = 0
-    for name in sys.argv[1:]:
+    for name in files:
         if match := re.search("^scenario: (.*)$", Path(name).read_text(), re.MULTILINE):
             ended |= not _holds(match[1])
             continue
@@ -67,4 +67,4 @@ def main() -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(main(sys.argv[1:]))

@@ -116,6 +116,8 @@ def _equip(work: Path, system: Path, sources: list[Path]) -> None:
     shutil.copy2(Path(__file__).with_name("__init__.py"), root / STANDIN / "tests/lab/__init__.py")
     for program in ("drbdadm", "drbdmeta"):
         shutil.move(root / STANDIN / "tests/lab/standin" / program, _replace(root / "usr/sbin" / program))
+    # otherwise each boot would compile the stand-in
+    subprocess.run(["unshare", f"--root={root}", "/usr/bin/python3", "-Im", "compileall", "-q", STANDIN], check=True)
     wants = _replace(root / "etc/systemd/system/basic.target.wants/lab-drbd.service")
     wants.symlink_to("/etc/systemd/system/lab-drbd.service")
     (root / "var/log/journal").mkdir(exist_ok=True)

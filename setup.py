@@ -1,4 +1,4 @@
-"""Install the modules and the kc- commands; debian/rules is the only caller."""
+"""Install the modules and the kc- commands: for debian/rules, and for `pip install -e '.[test]'`."""
 
 import re
 from glob import glob
@@ -8,6 +8,10 @@ from setuptools import find_packages, setup
 
 entry = re.match(r"kisscluster \(([^)]+)\)", Path("debian/changelog").read_text(encoding="utf-8"))
 assert entry, "debian/changelog does not begin with kisscluster (VERSION)"
+
+TEST_LIBRARIES = ["greenlet", "hypothesis", "prometheus-client", "psycopg2-binary", "pytest", "pytest-xdist"]
+pinned = Path("tests/packages/pypi")  # the package is built without tests/
+linters = re.findall(r"^\w.*", pinned.read_text(encoding="utf-8"), re.M) if pinned.exists() else []
 
 setup(
     name="kisscluster",
@@ -29,5 +33,6 @@ setup(
     packages=find_packages("lib"),
     scripts=sorted(glob("bin/kc-*")),
     install_requires=["configobj", "icmplib", "PyYAML"],
+    extras_require={"test": [*TEST_LIBRARIES, *linters]},
     python_requires=">=3.11",
 )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import atexit
+import gc
 import json
 import os
 import signal
@@ -17,7 +18,7 @@ RUNNER = os.getppid()
 
 # A failed assert in a helper module shows its values too. The simulator is left out: its messages are its findings
 pytest.register_assert_rewrite("tests.cli", "tests.container", "tests.lab", "tests.net", "tests.unit", "tests.virtual")
-pytest_plugins = ["tests.plugins.fake_clock", "tests.plugins.needs", "tests.plugins.short_set"]
+pytest_plugins = [f"tests.plugins.{name}" for name in ("fake_clock", "needs", "scratch", "selection")]
 
 
 @atexit.register  # before the laboratories register, so it runs after their tidying
@@ -41,7 +42,13 @@ def _write(**event: Any) -> None:
             file.write(json.dumps(event) + "\n")
 
 
+def pytest_sessionstart() -> None:
+    gc.disable()  # collecting the tests creates a million objects, which all stay
+
+
 def pytest_collection_finish(session: pytest.Session) -> None:
+    gc.freeze()
+    gc.enable()
     _write(planned=len(session.items))
 
 

@@ -48,7 +48,7 @@ def crowd(count: int) -> Iterator[ContainerPair]:
     finally:
         for table, before in kept:
             table.clear()
-            table.update(before)  # type: ignore[arg-type]
+            table.update(before)
 
 
 def crowd_failover_seconds(count: int) -> float:

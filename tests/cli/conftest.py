@@ -15,10 +15,10 @@ from kisscluster.cluster.for_tools import rehearsal_inputs
 from tests.cli.bad_images import SECRET
 from tests.cli.drbd_states import PRIMARY_ALONE
 from tests.cli.missing_peer import mark_missing
-from tests.cli.node import SILENCE, STUB, FakeNode, is_root
+from tests.cli.node import SILENCE, STUB, FakeNode
 from tests.cli.qemu_guest import MIB
 from tests.cli.stores import SetClock, Site
-from tests.plugins.needs import require
+from tests.lab.host import require
 
 
 @pytest.fixture(autouse=True)
@@ -47,8 +47,7 @@ def node(tmp_path: Path) -> FakeNode:
 @pytest.fixture
 def site(node: FakeNode, kind: str) -> Iterator[Site]:
     """A guest and a store, for tests with the parameter `kind`."""
-    if not is_root():
-        pytest.skip("needs root")
+    require("root")
     with closing(Site(node, kind)) as found:
         yield found
 

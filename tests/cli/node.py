@@ -18,6 +18,7 @@ from kisscluster.cluster.commands import running_guests
 from kisscluster.cluster.decide.facts import Links
 from tests.cli import forked
 from tests.cli.drbd_states import BOTH_SECONDARY
+from tests.lab.host import require
 from tests.lab.pair import slowness
 from tests.unit.hypervisor.fake_qemu import serving_qmp
 
@@ -181,7 +182,7 @@ class FakeNode:
             for mark in (self.run / "local/unfinished").glob("[!.]*"):
                 self.facts({f"peer/local/unfinished/{mark.name}": mark.read_text().strip()})
 
-        self.beat = echo  # type: ignore[method-assign, assignment]
+        self.beat = echo
 
     def ahead(self, vm: str) -> Path:
         return self.lib / "ahead" / vm
@@ -210,6 +211,11 @@ class FakeNode:
                 "KC_USERMODE_HELPER": str(self.base / "helper"), "KC_ROOT": str(self.base / "root")}
 
     def argv(self, command: str, *arguments: str) -> list[str]:
+        """For a Python of its own."""
+        require("libraries")
+        return self._argv(command, *arguments)
+
+    def _argv(self, command: str, *arguments: str) -> list[str]:
         places = ["--config", str(self.etc / "kisscluster.conf"), "--run-dir", str(self.run)]
         return [str(program_path(command)), *places, *arguments]
 
@@ -222,7 +228,7 @@ class FakeNode:
 
         The heartbeat beats meanwhile, because a busy machine may take seconds for a short command.
         """
-        argv = self.argv(command, *arguments)
+        argv = self._argv(command, *arguments)
         self.confirms = command in ("kc-vm-start", "kc-vm-stop", "kc-restore")
         self.confirms |= command == "kc-maintenance" and {"--wait", "-w", "-n", "status"}.isdisjoint(arguments)
         with TemporaryFile() as out, TemporaryFile() as err:

@@ -11,6 +11,7 @@ from kisscluster.hypervisor import qemu
 from kisscluster.hypervisor.hardware import Volumes, arguments
 from kisscluster.hypervisor.qmp import Qmp
 from tests.cli.node import FakeNode, until
+from tests.lab.host import require
 
 MIB = 1 << 20
 SIZES = (64 * MIB - 36864, 8 * MIB + 512)  # DRBD's metadata leaves sizes that are no whole clusters
@@ -28,6 +29,7 @@ class Guest:
     more: tuple[str, ...] = ()  # arguments of its QEMU
 
     def __init__(self, node: FakeNode) -> None:
+        require("qemu-system-x86_64", "qemu-img")
         self.node, self.where = node, Path(qemu.folder(str(node.run), "web1"))
         self.where.mkdir(parents=True)
         (node.base / "bin/setpriv").unlink()  # use the real one

@@ -10,6 +10,8 @@ from tests.cli.forked import LONGEST
 from tests.cli.node import SILENCE, FakeNode
 from tests.lab.pair import slowness
 
+pytestmark = pytest.mark.long
+
 SECTORS = (96 << 20) // 512
 DONE = "drbd web1/0 drbd11: Online verify done (total 1 sec; paused 0 sec; 4 K/sec)"
 BAD = "drbd web1/0 drbd11: Out of sync: start=800, size=24 (sectors)"

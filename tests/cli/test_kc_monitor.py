@@ -3,7 +3,6 @@
 import json
 import os
 import shlex
-import shutil
 import signal
 import socket
 import subprocess
@@ -14,8 +13,11 @@ import pytest
 from tests.cli import iso
 from tests.cli.node import DEAD, FakeNode
 from tests.cli.serial_guest import TIMEOUT, VM, qemu_command, vm_folder
+from tests.lab.host import require
 from tests.lab.pair import wait
 from tests.unit.hypervisor.fake_qemu import reply_to
+
+pytestmark = pytest.mark.long
 
 Answer = Callable[[str, subprocess.Popen[bytes]], list[dict[str, object]]]
 DONE: dict[str, object] = {"return": {}}
@@ -25,8 +27,7 @@ RESET: dict[str, object] = {"event": "RESET"}
 @pytest.fixture
 def guest(node: FakeNode) -> Iterator[FakeNode]:
     """node1 with web1 in a real QEMU. Its disk prints D."""
-    if not shutil.which("qemu-system-x86_64"):
-        pytest.skip("no QEMU")
+    require("qemu-system-x86_64")
     disk = node.base / "disk"
     disk.write_bytes(iso.sector("D").ljust(1 << 20, b"\0"))
     vm_folder(node)

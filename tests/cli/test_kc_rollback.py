@@ -16,7 +16,7 @@ from tests.cli.marks import needs_root
 from tests.cli.node import FakeNode, put, until
 from tests.cli.qemu_guest import MIB
 
-pytestmark = needs_root
+pytestmark = [pytest.mark.long, needs_root]
 
 
 @pytest.fixture

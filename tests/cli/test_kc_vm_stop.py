@@ -38,6 +38,7 @@ def test_vm_stop_waits_for_a_silent_peer_that_may_still_run_the_guest(node: Fake
         assert process.wait(60) == 0
 
 
+@pytest.mark.needs("libraries")
 def test_stop_now_kills_a_guest_whose_normal_shutdown_is_still_waiting(node: FakeNode) -> None:
     (node.run / "vm/web1").mkdir(parents=True)
     (node.base / "kc-web1").symlink_to("/bin/sleep")

@@ -22,7 +22,7 @@ def wait_for_decision(pair: ContainerPair, prefix: str) -> None:
     The file lags by seconds, so a new pair still shows the `hold` of its start. Give the reason with every `hold`.
     """
     for node in NODES:
-        pair.wait(lambda node=node: state_file(pair, node, "decision").startswith(prefix), 15, f"{node}: {prefix}")  # type: ignore[misc]
+        pair.wait(lambda node=node: state_file(pair, node, "decision").startswith(prefix), 15, f"{node}: {prefix}")
 
 
 def wrote_since(pair: ContainerPair, vm: str, moment: float, node: str) -> Callable[[], object]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Generator, Iterable, Iterator, Mapping
+from collections.abc import Collection, Generator, Iterable, Iterator, Mapping
 from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any
@@ -20,11 +20,12 @@ RECOVERY = 6.0  # seconds; a new pair takes eight
 HANDLER = ". /etc/fence-answer"
 
 
-def sample(cases: Iterable[str], *in_ci: str) -> list[Any]:
-    """Parameters of a long test. CI runs the named cases, and `make worlds` runs the others."""
-    names = list(cases)
-    assert set(in_ci) <= set(names), f"no such case: {set(in_ci) - set(names)}"
-    return [name if name in in_ci else pytest.param(name, marks=pytest.mark.hours) for name in names]
+def sample(cases: Iterable[str], *chosen: str, hours: Collection[str] = ()) -> list[Any]:
+    """Parameters. The test's own target runs the chosen ones, `make worlds` those in `hours`, and none the others."""
+    marks = dict.fromkeys(cases, [pytest.mark.by_name])
+    assert not (unknown := {*chosen, *hours} - marks.keys()), f"no such case: {unknown}"
+    marks |= dict.fromkeys(hours, [pytest.mark.hours]) | dict.fromkeys(chosen, [])
+    return [pytest.param(name, marks=marks[name]) for name in marks]
 
 
 @pytest.fixture(scope="session")

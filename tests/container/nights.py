@@ -58,7 +58,7 @@ class Calendar:
         for hour in (first, first + 0.05):
             for node in NODES:
                 self.at(day, hour, "kc-notify", [node])
-                self.pair.wait(lambda node=node: self.sent(node) == self.sent(other(node), "peer/"),  # type: ignore[misc]
+                self.pair.wait(lambda node=node: self.sent(node) == self.sent(other(node), "peer/"),
                                20, f"the peer knows what {node} has sent")
 
     def sent(self, node: str, of: str = "") -> str:

@@ -45,7 +45,7 @@ def wait_for_mirrored_writes(pair: ContainerPair) -> None:
     """Wait until every guest writes, and all disks are mirrored."""
     moment = time.monotonic()
     for vm in VMS:
-        pair.wait(lambda vm=vm: pair.dots(vm).after(moment), REPORT_TIME, f"{vm} writes")  # type: ignore[misc]
+        pair.wait(lambda vm=vm: pair.dots(vm).after(moment), REPORT_TIME, f"{vm} writes")
     wait(lambda: connected(pair), REPORT_TIME, "all disks are mirrored")
 
 

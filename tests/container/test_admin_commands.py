@@ -6,8 +6,6 @@ import json
 import shlex
 import time
 
-import pytest
-
 from tests.container.checks import (
     MAX_PAUSE,
     assert_ran_at_home,
@@ -103,7 +101,6 @@ def test_crashed_qemu_is_restarted_but_left_down_after_repeated_crashes(cluster:
     cluster.wait(wrote_since(cluster, "web1", start, "node1"), 10, "web1 runs again")
 
 
-@pytest.mark.long(minutes=1)
 def test_guest_at_systemds_start_limit_is_reported_as_failed_on_a_slow_node(cluster: ContainerPair) -> None:
     """Each run of kc-vm-failed@ outlasts RestartSec=, so systemd could merge the last one with the one before."""
     cluster.spoiled = True

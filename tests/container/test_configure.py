@@ -15,8 +15,6 @@ from tests.lab import container_root
 from tests.lab.container import DISK_MEBIBYTES, ContainerPair
 from tests.lab.pair import NODES, VMS
 
-pytestmark = pytest.mark.long(minutes=2)
-
 WEB1, MAC = identity("web1"), config.derived_mac("web1", 0)
 # For each key: wrong values as they stand in a file, and a part of the error message
 WRONG: dict[str, list[tuple[str, str]]] = {
@@ -120,7 +118,7 @@ exec /usr/bin/qemu-img "$@"
 AT_A_TERMINAL = "systemd-run --unit=typed -p StandardError=file:/run/typed -p KillMode=process kc-configure cut"
 
 
-@pytest.mark.hours
+@pytest.mark.by_name
 def test_ctrl_c_during_an_import_prints_one_line_and_leaves_no_disk_primary(pair: ContainerPair) -> None:
     pair.run("node1", IMAGE)
     pair.write("node1", "/usr/local/bin/qemu-img", ENDLESS_COPY, mode=0o755)
@@ -136,7 +134,7 @@ def test_ctrl_c_during_an_import_prints_one_line_and_leaves_no_disk_primary(pair
     assert "/cut deleted" in configure(pair, "node1", "cut")
 
 
-@pytest.mark.hours
+@pytest.mark.by_name
 def test_configure_check_reports_an_empty_guest_yml_file_and_more_than_500_guests(pair: ContainerPair) -> None:
     pair.run("node1", f"cd {DEFINITIONS} && mv defaults.yml /root && touch vm/blank.yml")
     lines = pair.run("node1", "kc-configure --check blank", timeout=600, check=False).stderr.splitlines()
@@ -148,7 +146,7 @@ def test_configure_check_reports_an_empty_guest_yml_file_and_more_than_500_guest
     assert done.returncode == 1 and done.stderr.endswith("expected at most 500 guests\n")
 
 
-@pytest.mark.hours
+@pytest.mark.by_name
 def test_wrong_value_of_any_key_is_refused_before_anything_is_written(pair: ContainerPair) -> None:
     """All wrong files exist at once. Each run's reported files are removed, until none is left."""
     assert set(WRONG) == {*config.VM, *OWN_KEYS}, "a key that is new needs a value that is wrong"
@@ -169,7 +167,7 @@ def test_wrong_value_of_any_key_is_refused_before_anything_is_written(pair: Cont
     assert not files and written_state(pair) == before
 
 
-@pytest.mark.hours
+@pytest.mark.by_name
 def test_rename_is_refused_if_the_old_name_is_not_given_or_the_guest_runs(pair: ContainerPair) -> None:
     """Otherwise it would become a new guest with empty disks."""
     before = written_state(pair)
@@ -184,7 +182,7 @@ def test_rename_is_refused_if_the_old_name_is_not_given_or_the_guest_runs(pair: 
     pair.run("node1", f"cd {DEFINITIONS} && rm vm/shop.yml && git checkout vm/web1.yml")
 
 
-@pytest.mark.hours
+@pytest.mark.by_name
 def test_invalid_yml_file_of_one_guest_does_not_keep_others_from_being_configured(pair: ContainerPair) -> None:
     """It reaches the peer only once it is corrected. Names on the command line limit the run to those guests."""
     define(pair, "bad", "node: node1\nclock: local\n")
@@ -214,7 +212,7 @@ exec /usr/bin/qemu-img "$@"
 """
 
 
-@pytest.mark.hours
+@pytest.mark.by_name
 def test_failed_import_does_not_block_other_guests(pair: ContainerPair) -> None:
     """The guest does not start before its disk is complete. Both nodes have its definition, so either can finish it."""
     image, program = "/root/amiss.qcow2", "/usr/local/bin/qemu-img"
@@ -232,7 +230,7 @@ def test_failed_import_does_not_block_other_guests(pair: ContainerPair) -> None:
         pair.run(node, f"test -e /etc/kisscluster/vm/amiss.conf && git -C {DEFINITIONS} diff --quiet HEAD")
 
 
-@pytest.mark.hours
+@pytest.mark.by_name
 def test_configure_changes_existing_guests_but_postpones_new_ones_while_the_peer_is_off(pair: ContainerPair) -> None:
     """A wrong definition is still reported."""
     pair.power_off("node2")
@@ -275,7 +273,7 @@ def by_hand(pair: ContainerPair) -> ContainerPair:
             pair.run(node, f"mkdir -p /dev/vg0 && truncate -s 4M {keys['disk']} && truncate -s 1M /dev/vg0/db-meta")
             pair.write(node, f"/etc/drbd.d/{vm}.res", RESOURCE.format(vm=vm, **keys))
             pair.run(node, f"drbdadm create-md --force {vm}/0 && drbdadm adjust {vm}")
-        pair.wait(lambda vm=vm: "Connected" in pair.run("node1", f"drbdadm cstate {vm}").stdout, 10, "connected")  # type: ignore[misc]
+        pair.wait(lambda vm=vm: "Connected" in pair.run("node1", f"drbdadm cstate {vm}").stdout, 10, "connected")
         pair.run("node1", f"drbdadm new-current-uuid --clear-bitmap {vm}/0")
     return pair
 

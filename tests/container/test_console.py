@@ -10,7 +10,6 @@ from tests.lab.container import ContainerPair
 from tests.lab.container_root import DISKS
 from tests.lab.pair import NODES
 
-pytestmark = pytest.mark.long(minutes=1)
 LOG = "/proc/$(cat /run/kisscluster/vm/web1/pid)/root/run/kisscluster/console/output"
 
 

@@ -38,7 +38,6 @@ def pair() -> Iterator[ContainerPair]:
         pair.close()
 
 
-@pytest.mark.long(minutes=1)
 def test_guest_fails_over_and_migrates_home_with_default_settings(pair: ContainerPair) -> None:
     assert "\nAllowSuspend=no\n" in pair.run("node1", "systemd-analyze cat-config systemd/sleep.conf").stdout
     lost = time.monotonic()
@@ -55,7 +54,6 @@ def test_guest_fails_over_and_migrates_home_with_default_settings(pair: Containe
     assert all(runs(pair, vm, VMS[vm].home) for vm in VMS)
 
 
-@pytest.mark.long(minutes=1)
 def test_shipped_timer_runs_kc_night_within_eleven_minutes(lab: ContainerPair) -> None:
     lab.spoiled = True  # the next test gets the laboratory's timer again
     for node in NODES:

@@ -15,7 +15,7 @@ import pytest
 
 from tests.bench.container_failover import failover_seconds
 from tests.container.checks import assert_no_write_lost
-from tests.container.conftest import connected, make_healthy, ready
+from tests.container.conftest import connected, make_healthy, ready, sample
 from tests.container.preparation import drop_in
 from tests.container.upgrades import boots, prepare_for_upgrade, upgrade, version
 from tests.lab import fence_device, net, setup
@@ -105,7 +105,7 @@ def assert_guests_undisturbed(pair: ContainerPair, start: float) -> float:
     return pause
 
 
-@pytest.mark.hours
+@pytest.mark.by_name
 def test_drill_resets_one_node_reports_the_failover_time_and_leaves_the_pair_as_it_was(pair: ContainerPair) -> None:
     configure(pair, failback_after=3)
     for vm, settings in VMS.items():
@@ -128,7 +128,6 @@ def test_drill_resets_one_node_reports_the_failover_time_and_leaves_the_pair_as_
     assert abs(seconds - benched) < 1.0 * slowness()
 
 
-@pytest.mark.long(minutes=2)
 def test_drill_passes_with_fencing_and_a_second_network(pair: ContainerPair) -> None:
     configure(pair, FENCES)
     empty_node1(pair)
@@ -142,7 +141,7 @@ def test_drill_passes_with_fencing_and_a_second_network(pair: ContainerPair) -> 
     print(f"{done.stdout.strip()}; real guests paused {assert_guests_undisturbed(pair, start):.2f} s")
 
 
-@pytest.mark.hours
+@pytest.mark.by_name
 def test_status_and_log_show_no_fault_for_a_passing_drill(pair: ContainerPair) -> None:
     since = f"@{time.time():.0f}"
     pair.run("node1", "kc-drill --yes --no-wait", timeout=TIMEOUT)
@@ -157,7 +156,7 @@ def test_status_and_log_show_no_fault_for_a_passing_drill(pair: ContainerPair) -
     assert set(re.findall("^    (.*)", status, re.M)) == {"kc-drill --wait"}
 
 
-@pytest.mark.hours
+@pytest.mark.by_name
 def test_drill_waits_for_a_bridge_with_spanning_tree(pair: ContainerPair) -> None:
     """A new port forwards after 30 seconds, and so does the tap of each guest."""
     empty_node1(pair)
@@ -168,7 +167,7 @@ def test_drill_waits_for_a_bridge_with_spanning_tree(pair: ContainerPair) -> Non
     assert 30 < json.loads(pair.run("node2", "kc-drill --wait --json").stdout)["seconds"] < 30 + 15 * slowness()
 
 
-@pytest.mark.hours
+@pytest.mark.by_name
 def test_drill_is_inconclusive_if_the_reset_node_is_back_before_a_failover_is_due(pair: ContainerPair) -> None:
     pair.nodes["node1"].firmware = 0.0
     done = drill(pair)
@@ -176,7 +175,7 @@ def test_drill_is_inconclusive_if_the_reset_node_is_back_before_a_failover_is_du
     pair.wait(lambda: is_clean(pair) and ready(pair), 60, "nothing is left, and there is no alarm")
 
 
-@pytest.mark.hours
+@pytest.mark.by_name
 @pytest.mark.parametrize(("node", "phase"), [("node1", "resets"), ("node2", "ready")])
 def test_killed_drill_leaves_nothing_behind(pair: ContainerPair, node: str, phase: str) -> None:
     """In the phase `resets` the real disks are disconnected. node2 is slowed, so that it does not confirm at once."""
@@ -227,7 +226,7 @@ FAULTS = {
 
 
 @pytest.mark.hours
-@pytest.mark.parametrize("name", FAULTS)
+@pytest.mark.parametrize("name", sample(FAULTS, "wrong fence password", "blocked bridge port"))
 def test_drill_of_a_pair_with_a_hidden_fault_fails_and_names_the_step_that_failed(
         pair: ContainerPair, name: str) -> None:
     fault = FAULTS[name]
@@ -260,7 +259,7 @@ def test_drill_of_a_pair_with_a_hidden_fault_fails_and_names_the_step_that_faile
     print(f"{name}: {done.stderr.strip()}; real guests paused {pause:.2f} s")
 
 
-@pytest.mark.hours
+@pytest.mark.by_name
 def test_drill_adds_at_most_a_minute_to_the_upgrade_playbook(pair: ContainerPair, tmp_path: Path) -> None:
     """The playbook runs a drill when asked, and from then on by default."""
     control, seconds = prepare_for_upgrade(pair, tmp_path), list[float]()
@@ -277,7 +276,7 @@ def test_drill_adds_at_most_a_minute_to_the_upgrade_playbook(pair: ContainerPair
     assert seconds[1] - seconds[0] < 60
 
 
-@pytest.mark.hours
+@pytest.mark.by_name
 def test_upgrade_playbook_stops_after_a_failed_drill(pair: ContainerPair, tmp_path: Path) -> None:
     configure(pair, {**FENCES, "node1": "false"}, fence_timeout=5)
     control = prepare_for_upgrade(pair, tmp_path)

@@ -83,13 +83,13 @@ def test_failover_works_beside_machines_with_the_same_names_and_secret(
             copies.cable(node, "storage", on == NODES)
             copies.power_on(node)
     for node in NODES:
-        wait(lambda node=node: all(other_mac(name, "production") in status(cluster, node) for name in on),  # type: ignore[misc]
+        wait(lambda node=node: all(other_mac(name, "production") in status(cluster, node) for name in on),
              NAMED, f"{node} names the others", 0.5)
     for node in on:
-        wait(lambda node=node: "another machine holds" in status(copies, node),  # type: ignore[misc]
+        wait(lambda node=node: "another machine holds" in status(copies, node),
              NAMED, f"the other {node} knows that its place is taken", 0.5)
     for node, boot in zip(NODES, boots, strict=True):
-        wait(lambda node=node: state_file(cluster, node, "links").startswith(UP), 10, f"all links of {node}")  # type: ignore[misc]
+        wait(lambda node=node: state_file(cluster, node, "links").startswith(UP), 10, f"all links of {node}")
         assert state_file(cluster, node, "peer/boot") == boot
     survivor, died = other(victim), time.monotonic()
     cluster.power_off(victim)

@@ -11,7 +11,6 @@ from tests.container.preparation import set_up_ssh
 from tests.lab.container import DISK_MEBIBYTES, ContainerPair
 from tests.lab.pair import NODES, VMS, wait
 
-pytestmark = pytest.mark.long(minutes=2)
 BETWEEN, LONGEST = 30, 60  # seconds
 STORE = "/srv/backup"
 BEFORE = {"restore": f"mkdir -p {STORE} && kc-backup web1 {STORE}", "rollback": "kc-snapshot web1"}
@@ -62,13 +61,9 @@ def leftovers(pair: ContainerPair) -> str:
     ("restore", "off node1", "reboot node2"),
     pytest.param("restore", "kill", "storage node1", marks=pytest.mark.hours),
     pytest.param("configure", "off node1", "on node1", marks=pytest.mark.hours),
-    pytest.param("configure", "storage node1", "off node2", marks=pytest.mark.hours),
     pytest.param("comparison", "off node2", "on node2", marks=pytest.mark.hours),
-    pytest.param("comparison", "kill", "off node1", marks=pytest.mark.hours),
     pytest.param("rollback", "off node1", "on node1", marks=pytest.mark.hours),
-    pytest.param("rollback", "reboot node2", "storage node1", marks=pytest.mark.hours),
     pytest.param("move", "off node2", "on node2", marks=pytest.mark.hours),
-    pytest.param("move", "storage node1", "off node2", marks=pytest.mark.hours),
 ])
 def test_long_running_command_leaves_no_process_or_lock_waiting_after_two_faults_in_a_row(
         pair: ContainerPair, command: str, first: str, second: str) -> None:

@@ -11,8 +11,6 @@ from tests.lab import setup
 from tests.lab.container import DISKS, ContainerPair
 from tests.lab.pair import NODES, PRODUCTION, SWITCH
 
-pytestmark = pytest.mark.long(minutes=2)
-
 TOPICS = {"bridged", "firewall"}
 # A network namespace on the bridge plays a guest
 GUEST = """

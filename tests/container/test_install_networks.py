@@ -20,8 +20,6 @@ from tests.lab.office_lan import BASICS, FILES, assert_is_a_node, assert_works, 
 from tests.lab.pair import NODES, PRODUCTION, SWITCH
 from tests.lab.starting_networks import STARTS, Start
 
-pytestmark = pytest.mark.long(minutes=2)
-
 MODES = ("networkd", "ifupdown")
 PACKAGES = "bridge-utils dhcpcd-base ethtool netplan.io network-manager systemd-resolved".split()
 SOON = 40  # seconds; dhcpcd takes ten
@@ -97,7 +95,7 @@ def assert_works_now_and_after_a_boot(pair: ContainerPair, before: set[str]) -> 
 
 
 @pytest.mark.parametrize("case", sample((f"{name}: {mode}" for name in STARTS for mode in MODES),
-                                        "installer dhcp: ifupdown"))
+                                        "installer dhcp: ifupdown", hours=["installer static: networkd"]))
 def test_installation_keeps_what_worked_or_changes_nothing(pair: ContainerPair, play: NetworkPlay, case: str) -> None:
     name, mode = case.split(": ")
     before = begin_with(pair, STARTS[name])
@@ -111,7 +109,7 @@ def test_installation_keeps_what_worked_or_changes_nothing(pair: ContainerPair, 
         assert_works_now_and_after_a_boot(pair, before)
 
 
-@pytest.mark.hours
+@pytest.mark.by_name
 def test_installed_node_changes_its_mode_and_back_with_the_ansible_of_debian_12(
         pair: ContainerPair, play: NetworkPlay) -> None:
     before = begin_with(pair, STARTS["prefix, route, alias and mtu"])
@@ -123,7 +121,7 @@ def test_installed_node_changes_its_mode_and_back_with_the_ansible_of_debian_12(
         assert_works_now_and_after_a_boot(pair, before)
 
 
-@pytest.mark.hours
+@pytest.mark.by_name
 @pytest.mark.parametrize("playbook", ["install", "upgrade"])
 @pytest.mark.parametrize(("name", "mode"), [("installer static", "networkd"), ("interfaces.d", "ifupdown")])
 def test_node_that_version_0_4_installed_has_its_lan_after_a_playbook_and_a_boot(
@@ -174,7 +172,7 @@ def test_switch_over_to_the_wrong_card_undoes_itself(pair: ContainerPair, play: 
     assert "br0" not in pair.run("node1", "ls /sys/class/net").stdout.split()
 
 
-@pytest.mark.hours
+@pytest.mark.by_name
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.parametrize("fault", ["power", "connection"])
 def test_old_network_returns_after_the_loss_of_power_or_connection_in_a_wrong_switch_over(

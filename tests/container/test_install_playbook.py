@@ -8,6 +8,7 @@ import sys
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
+from unittest import mock
 
 import pytest
 
@@ -19,8 +20,6 @@ from tests.lab.container import ContainerPair
 from tests.lab.control_machine import DEBIAN_13, ControlMachine, changed, recap
 from tests.lab.pair import NODES, PRODUCTION, STORAGE, Pair
 from tests.lab.setup import CONFIG
-
-pytestmark = pytest.mark.long(minutes=4)
 
 
 @pytest.fixture(scope="module")
@@ -57,7 +56,7 @@ def control(machines: ControlMachine, request: pytest.FixtureRequest) -> Control
     return machines
 
 
-@pytest.mark.hours  # the next test runs the same tasks
+@pytest.mark.by_name  # the next test runs the same tasks
 def test_dry_run_of_the_install_playbook_on_bare_machines_changes_nothing(bare: ControlMachine) -> None:
     listing = "find /etc /root /usr -type f ! -path '*/.ansible/*' -exec ls -ld {} + | cksum"
     before = [bare.pair.run(node, listing).stdout for node in NODES]
@@ -67,7 +66,8 @@ def test_dry_run_of_the_install_playbook_on_bare_machines_changes_nothing(bare: 
 
 def test_install_playbook_sets_up_two_bare_machines_with_one_secret_and_ssh_between_them(bare: ControlMachine) -> None:
     passwords = {"kisscluster_passwords": {"board": "0Xk29 #'"}, "kisscluster_restic_env": "A='Xk29'"}
-    output = bare.play("--diff", variables=passwords)
+    with mock.patch.object(bare, "mitogen", False):  # this installation runs with Ansible's defaults
+        output = bare.play("--diff", variables=passwords)
     assert "Xk29" not in output
     pair = bare.pair
     for node in NODES:
@@ -148,7 +148,7 @@ def memory_settings(pair: Pair, name: str = "web3") -> list[str]:
     return [pair.run(node, command).stdout.strip() for node in NODES]
 
 
-@pytest.mark.hours
+@pytest.mark.by_name
 def test_kc_configure_keeps_the_guest_definitions_equal_on_both_nodes(control: ControlMachine) -> None:
     create_and_change_a_guest(control)
     change_while_the_peer_is_off(control)
@@ -226,7 +226,7 @@ def counter(pair: Pair, node: str) -> int:
     return int(pair.run(node, f"od -An -tu4 -j512 -N4 {container_root.DISKS}/web3").stdout)
 
 
-@pytest.mark.hours
+@pytest.mark.by_name
 def test_install_playbook_previews_and_applies_a_changed_setting_and_refuses_an_invalid_one(
         control: ControlMachine) -> None:
     output = control.play("--check", "--diff", variables={"kisscluster_settle": 4})
@@ -238,7 +238,7 @@ def test_install_playbook_previews_and_applies_a_changed_setting_and_refuses_an_
     assert "settle   = 4" in control.pair.read("node1", CONFIG)
 
 
-@pytest.mark.hours
+@pytest.mark.by_name
 def test_install_playbook_adds_no_fence_timeout_to_an_old_configuration_unless_asked(control: ControlMachine) -> None:
     """Without `fence_timeout` the fence command must succeed. An installation must not weaken that silently."""
     conf = "/etc/kisscluster/kisscluster.conf"
@@ -275,7 +275,7 @@ NETWORKS: dict[str, object] = {"kisscluster_production_interface": "prod", "kiss
 VLAN = "ip link add link stor name probe type vlan id 9 && ip link delete probe"  # not every kernel can
 
 
-@pytest.mark.hours
+@pytest.mark.by_name
 @pytest.mark.parametrize("manager", ["networkd", "ifupdown"])
 def test_install_playbook_moves_addresses_to_a_bridge_without_losing_its_connection(
         control: ControlMachine, manager: str) -> None:
@@ -335,7 +335,7 @@ REFUSED: dict[str, tuple[dict[str, object], str]] = {
 }
 
 
-@pytest.mark.hours
+@pytest.mark.by_name
 @pytest.mark.parametrize("name", REFUSED)
 def test_unsuitable_machine_is_refused_before_anything_is_changed(control: ControlMachine, name: str) -> None:
     variables, why = REFUSED[name]
@@ -346,7 +346,7 @@ def test_unsuitable_machine_is_refused_before_anything_is_changed(control: Contr
     assert_refused(control.play(variables=variables, expect=2), why)
 
 
-@pytest.mark.hours
+@pytest.mark.by_name
 def test_install_playbook_refuses_to_run_on_only_one_node(control: ControlMachine) -> None:
     assert_refused(control.play("--limit", "node1", expect=2), "exactly two hosts")
 

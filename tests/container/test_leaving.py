@@ -14,8 +14,6 @@ from tests.lab.held_disk import PATIENCE, VM, assert_guest_waits_for_its_disk, a
 from tests.lab.memory_mark import mark, marked, monitor
 from tests.lab.pair import NODES, VMS, other
 
-pytestmark = pytest.mark.long(minutes=1)
-
 
 def wait_for_file(pair, name, text=""):
     found = f"grep -q '{text}' /run/kisscluster/{name}"
@@ -46,7 +44,7 @@ def test_reboot_waits_for_the_peers_lan_while_root_can_log_in_and_restarts_no_gu
     assert_runs_with_its_memory(cluster, "node2")
 
 
-@pytest.mark.hours
+@pytest.mark.by_name
 def test_reboot_starts_its_killed_heartbeat_again_and_restarts_no_guest(cluster):
     boots = cluster.boots("node1")
     begin_slow_migration(cluster, "systemctl reboot")
@@ -70,13 +68,13 @@ def test_guest_that_crashes_during_a_reboot_boots_on_the_peer_while_another_stil
     assert runs(cluster, VM, "node1")
 
 
-@pytest.mark.hours
+@pytest.mark.by_name
 def test_guest_keeps_running_while_another_program_holds_its_disk_open(cluster):
     cluster.spoiled = True
     assert_guest_waits_for_its_disk(cluster)
 
 
-@pytest.mark.hours
+@pytest.mark.by_name
 def test_guest_stays_if_its_disk_is_opened_during_the_migration_and_migrates_afterwards(cluster):
     begin_slow_migration(cluster, "kc-standby on")
     hold_disk(cluster)
@@ -98,7 +96,7 @@ def test_paused_guest_stays_paused_on_its_way_there_and_back(cluster):
     assert_runs_with_its_memory(cluster, "node1")
 
 
-@pytest.mark.hours
+@pytest.mark.by_name
 def test_restart_of_a_guest_that_cannot_migrate_ends_with_the_standby_and_continues_with_the_next(containers):
     pair = containers
     make_healthy(pair, {**setup.GUESTS, "stop_timeout": 15, "extra": '"-device nvme,serial=1"'})

@@ -15,8 +15,6 @@ from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES, other
 from tests.scenario.sim.transfer import Hardware, Load, steered
 
-pytestmark = pytest.mark.long(minutes=2)
-
 VM, CONF = "web1", "/etc/kisscluster/vm/web1.conf"
 PATIENCE = 60.0  # seconds
 MBIT, USED, TICKS = 32, 24, 18.2  # the link; the busy guest's MiB; its timer ticks in a second
@@ -98,7 +96,7 @@ def test_busy_guest_migrates_unthrottled_in_the_time_that_the_simulator_predicts
         wait_for_arrival(pair, other(node))
 
 
-@pytest.mark.hours
+@pytest.mark.by_name
 @pytest.mark.parametrize("node", NODES)
 def test_migration_throttles_a_busy_guest_at_the_times_that_the_simulator_predicts(pair, node):
     start_busy_guest(pair, 50, USED)
@@ -125,7 +123,7 @@ def start_large_guest(pair, mbit):
     return migration.digest(pair, "node1", VM, 128)
 
 
-@pytest.mark.hours
+@pytest.mark.by_name
 def test_reboot_waits_for_a_migration_of_more_than_five_minutes(pair):
     memory = start_large_guest(pair, 3)
     pair.run("node1", "systemctl reboot", check=False)

@@ -12,8 +12,6 @@ from tests.lab import migration, package, setup
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES, other
 
-pytestmark = pytest.mark.long(minutes=1)
-
 VM, MEMORY = "web1", 128
 GUESTS = {**setup.GUESTS, "memory": MEMORY}
 PATIENCE = 60.0  # seconds
@@ -30,7 +28,7 @@ def pair(nodes: ContainerPair) -> ContainerPair:
     """A healthy pair with a guest whose memory is in use, and a storage link of 200 Mbit/s."""
     make_healthy(nodes, GUESTS)
     for node in NODES:
-        nodes.wait(lambda node=node: nodes.nodes[node].inside("/run/kisscluster/peer/local/zstd"), PATIENCE, "zstd")  # type: ignore[misc]
+        nodes.wait(lambda node=node: nodes.nodes[node].inside("/run/kisscluster/peer/local/zstd"), PATIENCE, "zstd")
     migration.fill(nodes, "node1", VM, MEMORY)
     migration.narrow(nodes, 200)
     return nodes
@@ -51,7 +49,7 @@ def test_first_migration_over_a_slow_link_is_compressed(pair: ContainerPair) -> 
     assert 10 < float(pair.read("node1", "/run/kisscluster/link").split()[1]) < 25
 
 
-@pytest.mark.hours
+@pytest.mark.by_name
 def test_migration_over_a_fast_link_is_uncompressed_even_after_a_compressed_one(pair: ContainerPair) -> None:
     for node in NODES:
         migration.narrow(pair, 200)
@@ -61,7 +59,7 @@ def test_migration_over_a_fast_link_is_uncompressed_even_after_a_compressed_one(
         assert migrate(pair, node) > 0.9
 
 
-@pytest.mark.hours
+@pytest.mark.by_name
 @pytest.mark.parametrize("victim", ["receiving QEMU", "sender", "receiver"])
 def test_migration_completes_although_its_sender_receiver_or_receiving_qemu_is_killed(
         pair: ContainerPair, victim: str) -> None:

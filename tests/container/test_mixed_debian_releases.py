@@ -15,15 +15,12 @@ from tests.lab.container import ContainerPair
 from tests.lab.memory_mark import mark, marked
 from tests.lab.pair import NODES, VMS, other, slowness
 
-pytestmark = pytest.mark.long(minutes=5)
-
 NEW = "trixie", "10.0"  # Debian, QEMU
 OTHERS = {"bookworm": ("bookworm", "7.2"), "trixie-backports": ("trixie", "11."), "testing": ("forky", "11.")}
-LONG = [pytest.param(suite, marks=pytest.mark.hours) for suite in ("trixie-backports", "testing")]
 PATIENCE = 30.0  # seconds
 
 
-@pytest.fixture(scope="module", params=["bookworm", *LONG])
+@pytest.fixture(scope="module", params=sample(OTHERS, "bookworm", hours=["testing"]))
 def nodes(request: pytest.FixtureRequest) -> Iterator[ContainerPair]:
     with closing(ContainerPair(package.deb(), suites={"node2": request.param})) as pair:
         yield pair
@@ -76,7 +73,7 @@ def test_migration_between_qemu_versions_succeeds_or_is_refused_but_never_reboot
     assert mixed.dots(vm).longest_pause(began) < MAX_PAUSE * slowness()
 
 
-@pytest.mark.parametrize("vm", sample(VMS, "web1"))
+@pytest.mark.parametrize("vm", sample(VMS, "web1", hours=["web2"]))
 def test_guest_fails_over_between_debian_releases(mixed: ContainerPair, vm: str) -> None:
     home, there = VMS[vm].home, other(VMS[vm].home)
     mixed.power_off(home)

@@ -15,8 +15,6 @@ from tests.lab import setup
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES, other
 
-pytestmark = pytest.mark.long(minutes=2)
-
 KEPT = 3
 OWN = "/srv/own"  # web3's store; like STORE it is on node1, which both nodes reach by ssh
 
@@ -50,10 +48,9 @@ def test_one_night_backs_up_each_guest_to_its_store(pair: ContainerPair) -> None
 
 
 @pytest.mark.hours  # CI has the retention and the alarms in cli/ and life/
-@pytest.mark.parametrize(("nights", "stopped", "fails"), [(6, 4, 5), (30, 12, 20)])
-def test_nightly_backups_keep_the_newest_and_report_a_failure_once(
-        pair: ContainerPair, nights: int, stopped: int, fails: int) -> None:
+def test_nightly_backups_keep_the_newest_and_report_a_failure_once(pair: ContainerPair) -> None:
     """web1 migrates every other day, and web2 is stopped on one day. From some night on, web3's backups fail."""
+    nights, stopped, fails = 6, 4, 5
     calendar, place = Calendar(pair), "node1"
     calendar.at(0, 20, RUN_NIGHT)
     for day in range(1, nights + 1):

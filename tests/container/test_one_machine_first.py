@@ -17,7 +17,7 @@ from tests.container.definitions import DEFAULTS, DEFINITIONS
 from tests.container.preparation import NOT_IN_CONTAINERS, set_up_ssh
 from tests.lab import build, container_root, manual_steps, setup
 from tests.lab.container import DISKS, ContainerPair
-from tests.lab.control_machine import DEBIAN_13, ControlMachine, changed, mitogen_environment
+from tests.lab.control_machine import DEBIAN_13, ControlMachine, changed
 from tests.lab.pair import NODES, PRODUCTION, STORAGE, VMS
 
 PAGE = (build.CHECKOUT / "docs/weekend.md").read_text()
@@ -33,7 +33,7 @@ class Installation(ControlMachine):
 
     def __init__(self, pair: ContainerPair, top: Path) -> None:
         settings = {"kisscluster_network": "leave", "kisscluster_backup": "/srv/backup", **NOT_IN_CONTAINERS}
-        super().__init__(pair, top, settings, environment=mitogen_environment())
+        super().__init__(pair, top, settings)
         self.lab = pair
         self.typed: list[str] = []
 
@@ -184,7 +184,7 @@ def failover(installation: Installation) -> None:
     installation.assert_has_writes("node2", {vm: installation.lab.acknowledged(vm) for vm in VMS})
 
 
-@pytest.mark.hours
+@pytest.mark.by_name
 def test_pair_grows_from_one_machine_without_ansible(containers: ContainerPair) -> None:
     """docs/install-by-hand.md, "One machine first". The guests' disks hold their data already, and `missing` stays."""
     pair = containers
@@ -233,7 +233,7 @@ def create_and_remove_a_third_guest(pair: ContainerPair) -> None:
     assert pair.run("node1", "ls /etc/kisscluster/vm /var/lib/kisscluster/ahead").stdout.count("web") == 2 * len(VMS)
 
 
-@pytest.mark.hours
+@pytest.mark.by_name
 def test_kc_configure_repeats_a_failed_disk_import_once_the_guests_home_node_joins_the_pair(
         containers: ContainerPair) -> None:
     pair = containers

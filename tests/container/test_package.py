@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import time
 
-import pytest
-
 from tests.container.checks import MAX_PAUSE, assert_ran_at_home, state_file, wait_for_decision
 from tests.container.preparation import copy_package
 from tests.lab.container import ContainerPair
@@ -22,14 +20,13 @@ systemctl start kc-heartbeat
 """
 
 
-@pytest.mark.long(minutes=1)
 def test_package_upgrade_restarts_the_heartbeat_and_no_guest(cluster: ContainerPair) -> None:
     """The nodes begin with the first release's folders, which kc-heartbeat shared with root."""
     start = time.monotonic()
     for node in NODES:
         copy_package(cluster, node)
         cluster.run(node, FIRST_RELEASE_FOLDERS)
-        cluster.wait(lambda node=node: "starting=no" in state_file(cluster, node, "links"), 8, "it has started")  # type: ignore[misc]
+        cluster.wait(lambda node=node: "starting=no" in state_file(cluster, node, "links"), 8, "it has started")
         cluster.run(node, "cd /run/kisscluster && test ! -L links -a ! -e heartbeat && kc-quorum")
         before = cluster.run(node, HEARTBEAT_PID).stdout
         cluster.run(node, "systemctl stop kc-notify.timer")  # the first release lacks it

@@ -66,6 +66,7 @@ def test_failure_of_the_lan_switch_moves_no_guest(cluster: ContainerPair) -> Non
         assert_ran_at_home(cluster, vm, start, MAX_PAUSE)
 
 
+@pytest.mark.hours  # CI has the switch's failure above
 def test_ping_address_that_stops_answering_moves_no_guest(cluster: ContainerPair) -> None:
     start = time.monotonic()
     cluster.net.ping_address(False)
@@ -87,10 +88,10 @@ def test_guests_stay_at_home_without_the_storage_link_and_resync_afterwards(clus
         assert cluster.run(VMS[vm].home, f"test -e /var/lib/kisscluster/ahead/{vm}", check=False).returncode == 0
     cluster.cable("node1", "storage", True)
     for vm in VMS:
-        cluster.wait(lambda vm=vm: "Connected" in state_file(cluster, "node1", f"drbd/{vm}")  # type: ignore[misc]
+        cluster.wait(lambda vm=vm: "Connected" in state_file(cluster, "node1", f"drbd/{vm}")
                      and state_file(cluster, "node1", f"drbd/{vm}").endswith("UpToDate/UpToDate r"),
                      10, f"{vm} in sync")
-        cluster.wait(lambda vm=vm: cluster.run(  # type: ignore[misc]
+        cluster.wait(lambda vm=vm: cluster.run(
             VMS[vm].home, f"test -e /var/lib/kisscluster/ahead/{vm}", check=False).returncode, 8, "no copy is ahead")
         assert_no_write_lost(cluster, vm, other(VMS[vm].home))
 
@@ -190,7 +191,7 @@ def test_guests_fail_over_when_either_node_loses_power(
             assert_no_write_lost(cluster, name, survivor)
         cluster.power_on(victim)
         for name in VMS:
-            cluster.wait(lambda name=name, victim=victim: is_even(cluster, victim, name), 20, "resync")  # type: ignore[misc]
+            cluster.wait(lambda name=name, victim=victim: is_even(cluster, victim, name), 20, "resync")
         moved = time.monotonic()
     for vm in VMS:
         cluster.wait(wrote_since(cluster, vm, moved + 0.5, "node1"), 5, f"{vm} stays where it is")
@@ -212,7 +213,6 @@ def card_answers(pair: ContainerPair, node: str) -> Iterator[None]:
         ip("netns", "delete", netns)
 
 
-@pytest.mark.long(minutes=1)
 def test_network_card_that_answers_for_a_dead_node_blocks_only_the_first_failover(cluster: ContainerPair) -> None:
     """kc-status asks for a confirmation. After that, node2 remembers that this card always answers."""
     kept = "/var/lib/kisscluster/card/production"
@@ -237,12 +237,11 @@ def test_network_card_that_answers_for_a_dead_node_blocks_only_the_first_failove
             cluster.run("node2", "systemctl restart kc-heartbeat.service")
         cluster.power_on("node1")
         for name in VMS:
-            cluster.wait(lambda name=name: is_even(cluster, "node1", name), 30, "resync")  # type: ignore[misc]
+            cluster.wait(lambda name=name: is_even(cluster, "node1", name), 30, "resync")
         cluster.run("node2", "kc-migrate web1", timeout=60)
         cluster.wait(wrote_since(cluster, "web1", time.monotonic(), "node1"), 15, "web1 is at home")
 
 
-@pytest.mark.long(minutes=1)
 def test_unprivileged_user_cannot_block_a_failover_with_locks(cluster: ContainerPair) -> None:
     """The user locks every readable state file, and tries the lock files by name."""
     home, survivor = VMS["web1"].home, other(VMS["web1"].home)
@@ -290,7 +289,6 @@ def test_isolated_node_freezes_its_guest_and_resets_itself_on_reconnection(clust
     assert_no_write_lost(cluster, "web1", "node2")
 
 
-@pytest.mark.long(minutes=1)
 def test_stale_copy_is_not_started_after_the_node_with_the_newer_one_dies(cluster: ContainerPair) -> None:
     """kc-status explains how to accept the loss.
 
@@ -317,10 +315,9 @@ def test_stale_copy_is_not_started_after_the_node_with_the_newer_one_dies(cluste
 def wait_for_status(pair: ContainerPair, text: str) -> None:
     """Wait until kc-status prints that text on both nodes."""
     for node in NODES:
-        pair.wait(lambda node=node: text in pair.run(node, "kc-status", check=False).stdout, 15, f"{node}: {text}")  # type: ignore[misc]
+        pair.wait(lambda node=node: text in pair.run(node, "kc-status", check=False).stdout, 15, f"{node}: {text}")
 
 
-@pytest.mark.long(minutes=1)
 def test_syntax_error_in_one_drbd_file_does_not_block_the_failover_of_other_guests(cluster: ContainerPair) -> None:
     """drbdadm reads all files before it acts. Both nodes report the error beforehand."""
     cluster.run("node2", "sed -i 's/protocol C;/protocol C/' /etc/drbd.d/web2.res")
@@ -333,7 +330,7 @@ def test_syntax_error_in_one_drbd_file_does_not_block_the_failover_of_other_gues
     cluster.wait(wrote_since(cluster, "web2", time.monotonic(), "node2"), 8, "web2 runs once its file is fixed")
 
 
-@pytest.mark.long(minutes=1)
+@pytest.mark.hours  # CI has the test above, and this name in lab/test_drbd_standin
 def test_host_name_with_a_domain_does_not_block_a_failover(cluster: ContainerPair) -> None:
     """DRBD compares the whole host name with the names in its files."""
     cluster.run("node1", "hostname node1.example.com")

@@ -126,7 +126,6 @@ def judge(containers: ContainerPair) -> Judge:
     return made
 
 
-@pytest.mark.long(minutes=2)
 def test_users_and_guests_reach_nothing_of_another_guest_during_any_operation(judge: Judge) -> None:
     pair = judge.pair
     (pair.nodes["node1"].root / "root/mail.raw").write_bytes(printing_disk(f"{MARK} login: ") + MARK.encode() * 512)

@@ -29,8 +29,6 @@ from tests.lab.control_machine import ControlMachine
 from tests.lab.manual_steps import BY_HAND, CONTROL_MACHINE, EACH_GUEST, WITH_ANSIBLE, Step
 from tests.lab.pair import NODES, PRODUCTION, STORAGE, VMS, slowness
 
-pytestmark = pytest.mark.long(minutes=1)
-
 # This kernel has no LVM; tests/virtual/test_lvm_instructions.py does the same with a real one
 LVM = {
     "vgcreate": "exit 0",
@@ -88,7 +86,7 @@ def control(containers: ContainerPair, tmp_path_factory: pytest.TempPathFactory)
 
 
 @pytest.mark.hours
-@pytest.mark.parametrize("name", WITH_ANSIBLE)
+@pytest.mark.parametrize("name", sample(WITH_ANSIBLE, "A machine"))
 def test_manuals_procedures_for_replacing_hardware_with_ansible_leave_a_healthy_pair(
         pair: ContainerPair, control: ControlMachine, name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """pair.yml is changed as the page prescribes."""
@@ -106,7 +104,7 @@ def define(pair: ContainerPair) -> None:
     pair.run("node1", "kc-configure", timeout=300)
 
 
-@pytest.mark.parametrize("name", sample(BY_HAND, "A machine"))
+@pytest.mark.parametrize("name", sample(BY_HAND, "A machine", hours=["A disk"]))
 def test_manuals_procedures_for_replacing_hardware_by_hand_leave_a_healthy_pair(
         pair: ContainerPair, name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     play(pair, name, BY_HAND[name], monkeypatch)
@@ -160,7 +158,7 @@ def shut_down(pair: ContainerPair, name: str) -> None:
     node.firmware = 0.0
 
 
-@pytest.mark.hours
+@pytest.mark.by_name
 def test_disk_failure_and_replacement_send_one_alarm_and_one_recovery_notification(
         pair: ContainerPair, control: ControlMachine) -> None:
     """One reports the failure, and one the recovery. Each step takes the administrator ten minutes."""

@@ -16,7 +16,6 @@ from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES
 from tests.scenario import language, real
 
-pytestmark = pytest.mark.hours
 PAIRS = 3
 Outcome = tuple[BaseException | None, str]
 

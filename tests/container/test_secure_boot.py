@@ -80,7 +80,6 @@ def type_recipe(pair: ContainerPair, heading: str) -> str:
     return pair.run("node1", "bash -e /root/typed", timeout=TIMEOUT).stderr
 
 
-@pytest.mark.long(minutes=1)
 def test_new_uefi_variables_hold_the_secure_boot_keys_of_2023(pair: ContainerPair) -> None:
     for node in NODES:
         found = keys(pair, node)
@@ -89,7 +88,6 @@ def test_new_uefi_variables_hold_the_secure_boot_keys_of_2023(pair: ContainerPai
     assert " mtu 9000 " in pair.run("node1", "ip link show win11.0").stdout
 
 
-@pytest.mark.long(minutes=1)
 def test_missing_usb_device_is_reported_for_each_node(pair: ContainerPair) -> None:
     def is_shown() -> bool:
         status = pair.run("node1", "kc-status", check=False).stdout

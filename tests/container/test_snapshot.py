@@ -4,14 +4,11 @@ from __future__ import annotations
 
 import json
 
-import pytest
-
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES
 from tests.lab.rollback import check_migration_voids_snapshot, check_rollback, wait_for_writes
 
 
-@pytest.mark.long(minutes=1)
 def test_kc_rollback_restores_the_disks_and_a_migration_invalidates_the_guests_snapshot(cluster: ContainerPair) -> None:
     assert check_rollback(cluster) < 20
     check_migration_voids_snapshot(cluster)
@@ -23,7 +20,6 @@ def generation(pair: ContainerPair, node: str) -> str:
     return str(json.loads(pair.run(node, "kc-monitor web1 qmp query-vm-generation-id", 60).stdout)["guid"])
 
 
-@pytest.mark.long(minutes=1)
 def test_vm_generation_id_changes_with_a_rollback_but_not_with_a_restart_or_failover(cluster: ContainerPair) -> None:
     """Away from home, the guest restarts on the node that has its snapshot."""
     pair = cluster

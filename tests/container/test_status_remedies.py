@@ -30,8 +30,6 @@ from tests.lab.container import DISK_MEBIBYTES, DISKS, ContainerPair
 from tests.lab.pair import NODES, VMS, other, slowness, wait
 from tests.scenario.faults import RUN, fill, free
 
-pytestmark = pytest.mark.long(minutes=3)
-
 LINES = 12  # of a command's output are shown when a test fails
 
 
@@ -131,7 +129,7 @@ FAULTS = {
 }
 
 
-@pytest.mark.parametrize("name", sample(FAULTS, "guest", "secret"))
+@pytest.mark.parametrize("name", sample(FAULTS, "secret", hours=["guest"]))
 def test_suggested_commands_repair_a_misconfigured_node(pair: ContainerPair, name: str) -> None:
     fault, before = FAULTS[name], missing_writes(pair)
     pair.run(fault.node, fault.typed)
@@ -151,7 +149,7 @@ def test_suggested_commands_resolve_a_split_brain_of_all_guests(pair: ContainerP
     pair.cable("node1", "storage", False)
     for vm in VMS:
         for node in NODES:
-            pair.wait(lambda vm=vm, node=node: pair.dots(vm).after(moment + 1, node), REPORT_TIME, f"{vm} on {node}")  # type: ignore[misc]
+            pair.wait(lambda vm=vm, node=node: pair.dots(vm).after(moment + 1, node), REPORT_TIME, f"{vm} on {node}")
     pair.net.part("production", False)
     pair.cable("node1", "storage", True)
     Operator(pair).until_healthy()
@@ -195,7 +193,7 @@ def test_root_gets_a_mail_about_a_dead_node(containers: ContainerPair) -> None:
     Operator(pair).until_healthy()
 
 
-@pytest.mark.hours  # test_replace_page replaces a machine too
+@pytest.mark.by_name  # test_replace_page replaces a machine too
 def test_suggested_commands_bring_a_replacement_machine_into_the_pair(pair: ContainerPair) -> None:
     """The new machine has the package, kisscluster.conf and the secret. Its disks are empty."""
     replace_node2(pair, "/etc/environment", "/usr/local/bin/editor", setup.CONFIG, setup.SECRET)

@@ -15,8 +15,6 @@ from tests.lab import setup
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES
 
-pytestmark = pytest.mark.long(minutes=3)
-
 SOON = 30  # seconds until both nodes report a mistake, or its repair
 # Left out of the power loss test: a running guest has its display already, a power loss ends the mount, and after
 # the other mistakes nothing tries a start
@@ -100,7 +98,7 @@ def test_both_nodes_report_an_administrators_mistake_until_it_is_undone(cluster:
         cluster.run(node, mistake.typed)
     try:
         for node in NODES:
-            cluster.wait(lambda node=node: mistake.reported in problems(cluster, node), SOON, f"{node} reports it")  # type: ignore[misc]
+            cluster.wait(lambda node=node: mistake.reported in problems(cluster, node), SOON, f"{node} reports it")
     finally:
         for node in where:
             cluster.run(node, mistake.undo)
@@ -131,19 +129,19 @@ def test_guest_migrates_with_the_settings_it_started_with_after_its_configuratio
         cluster: ContainerPair) -> None:
     """The edit applies at the next start, and kc-status reports that."""
     for node in NODES:  # shortly after the first start, each saves a copy of the configuration
-        cluster.wait(lambda node=node: cluster.run(node, "test -e /run/kisscluster/kept", check=False).returncode == 0,  # type: ignore[misc]
+        cluster.wait(lambda node=node: cluster.run(node, "test -e /run/kisscluster/kept", check=False).returncode == 0,
                      SOON, f"{node} has kept it")
     typed, undo = edit("web1", "cpus = 2")
     for node in NODES:
         cluster.run(node, typed.replace("echo", "sed -i /^cpus/d /etc/kisscluster/vm/web1.conf; echo"))
     try:
         for node in NODES:
-            cluster.wait(lambda node=node: "older definition" in status_text(cluster, node), SOON, f"{node} reports it")  # type: ignore[misc]
+            cluster.wait(lambda node=node: "older definition" in status_text(cluster, node), SOON, f"{node} reports it")
         cluster.wait(lambda: has_no_problem(cluster), SOON, "that is no problem")
         here = runs_on(cluster, "web1")
         for node in (here, *(one for one in NODES if one != here)):
             # at once, or when the other node has ended its part of the last move
-            cluster.wait(lambda node=node: migrates(cluster, node, "web1"), SOON, f"it leaves {node}")  # type: ignore[misc]
+            cluster.wait(lambda node=node: migrates(cluster, node, "web1"), SOON, f"it leaves {node}")
         asked = cluster.run(here, "kc-monitor web1 qmp query-cpus-fast").stdout
         assert asked.count("cpu-index") == 1, asked
     finally:
@@ -190,7 +188,7 @@ def test_kc_vm_start_fails_with_the_reason_if_qemu_cannot_start(cluster: Contain
     cluster.wait(lambda: has_no_problem(cluster), SOON, "both are healthy again")
 
 
-@pytest.mark.hours  # CI has the warnings above, and failovers beside mistakes in test_pair_faults
+@pytest.mark.by_name  # CI has the warnings above, and failovers beside mistakes in test_pair_faults
 @pytest.mark.parametrize("seed", range(3))
 def test_kc_status_predicts_whether_a_failover_succeeds_after_a_random_misconfiguration(
         cluster: ContainerPair, seed: int) -> None:

@@ -20,8 +20,6 @@ from tests.lab.memory_mark import mark, marked
 from tests.lab.pair import NODES, VMS, other, slowness
 from tests.lab.setup import CONFIG
 
-pytestmark = pytest.mark.long(minutes=4)
-
 SOON = 30.0  # seconds
 GUESTS = ("web1", "web2")
 HOUSEKEEPING = ("kc-housekeeping.path", "kc-housekeeping.timer")
@@ -31,7 +29,7 @@ MACHINE = r"-(?:uuid|smp|m|rtc|drive|cpu) \S+|-machine [\w.-]+|-device \S+|mac=[
 
 
 # test_upgrade_playbook upgrades from the last release in CI
-@pytest.fixture(scope="module", params=sample(package.RELEASED, package.RELEASED[0]))
+@pytest.fixture(scope="module", params=sample(package.RELEASED, package.RELEASED[0], hours=package.RELEASED[1:]))
 def release(request: pytest.FixtureRequest) -> Path:
     """The release's package."""
     return package.released(request.param)
@@ -128,7 +126,7 @@ def test_upgrade_of_one_node_after_the_other_keeps_guests_and_files(released: Co
     pair.run("node2", "kc-standby off")
     for node in NODES:
         assert files[node].items() <= stored_files(pair, node).items()
-        pair.wait(lambda node=node: not pair.run(node, "kc-status -q", check=False).returncode, SOON, node)  # type: ignore[misc]
+        pair.wait(lambda node=node: not pair.run(node, "kc-status -q", check=False).returncode, SOON, node)
         assert reports_stopped_guest(pair, node)
     pair.wait(lambda: not pair.run("node1", "kc-migrate web2", 60, check=False).returncode, SOON, "web2 goes home")
     for vm in GUESTS:
@@ -138,7 +136,7 @@ def test_upgrade_of_one_node_after_the_other_keeps_guests_and_files(released: Co
     for vm in GUESTS:
         pair.run("node1", shlex.join(["kc-vm-stop", vm]), timeout=60)
         pair.run("node1", shlex.join(["kc-vm-start", vm]), timeout=60)
-        pair.wait(lambda vm=vm: runs(pair, vm, VMS[vm].home), SOON, f"{vm} runs at home")  # type: ignore[misc]
+        pair.wait(lambda vm=vm: runs(pair, vm, VMS[vm].home), SOON, f"{vm} runs at home")
         assert hardware(pair, vm, VMS[vm].home) == machines[vm], "it finds another machine when it boots"
 
 
@@ -157,13 +155,13 @@ def fail_over_and_back(pair: ContainerPair, victim: str) -> None:
         assert_no_write_lost(pair, vm, VMS[vm].home)
 
 
-@pytest.mark.hours  # CI has the same faults in test_pair_faults
+@pytest.mark.by_name  # CI has the same faults in test_pair_faults
 @pytest.mark.parametrize("victim", NODES)
 def test_guests_fail_over_after_a_package_upgrade_from_a_release(upgraded: ContainerPair, victim: str) -> None:
     fail_over_and_back(upgraded, victim)
 
 
-@pytest.mark.hours  # lint/test_package_life downgrades too
+@pytest.mark.by_name  # lint/test_package_life downgrades too
 def test_downgrade_and_second_upgrade_keep_guests_and_files(upgraded: ContainerPair, release: Path) -> None:
     """While the versions differ, each node loses power once."""
     pair = upgraded
@@ -193,5 +191,5 @@ def test_downgrade_and_second_upgrade_keep_guests_and_files(upgraded: ContainerP
     for node in NODES:
         assert files[node].items() <= stored_files(pair, node).items()
     for vm in GUESTS:
-        pair.wait(lambda vm=vm: runs(pair, vm, VMS[vm].home), SOON, f"{vm} runs at home")  # type: ignore[misc]
+        pair.wait(lambda vm=vm: runs(pair, vm, VMS[vm].home), SOON, f"{vm} runs at home")
         assert_no_write_lost(pair, vm, other(VMS[vm].home))

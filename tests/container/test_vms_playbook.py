@@ -17,8 +17,6 @@ from tests.lab.ansible_by_nsenter import Ansible, changes
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES
 
-pytestmark = pytest.mark.long(minutes=8)
-
 # the containers have no qemu-img; the guest of one sector is raw
 QEMU_IMG = """#!/bin/sh
 case $1 in
@@ -36,7 +34,7 @@ def play(cluster: ContainerPair, definitions: Path, tmp_path: Path) -> Iterator[
     write(definitions, "web1", "node: node1\ndisks: [1M]\n")
 
     def run(*options: str, **more: object) -> CompletedProcess[str]:
-        return ansible.play("vms", *options, vms_definitions=str(definitions), **more)  # type: ignore[arg-type]
+        return ansible.play("vms", *options, vms_definitions=str(definitions), **more)
 
     yield run
 
@@ -63,7 +61,7 @@ def size_seen(pair: ContainerPair, node: str, vm: str) -> int:
     return next(int(node["image"]["virtual-size"]) for node in nodes if node.get("node-name") == "disk0")
 
 
-@pytest.mark.hours  # the next test adopts web1 too
+@pytest.mark.by_name  # the next test adopts web1 too
 def test_vms_playbook_adopts_a_hand_configured_guest_without_moving_it(
         cluster: ContainerPair, play: Play, definitions: Path) -> None:
     start = time.monotonic()
@@ -88,7 +86,7 @@ def test_vms_playbook_imports_enlarges_renames_and_removes_a_guest(
     cluster.nodes["node1"].root.joinpath(IMAGE.lstrip("/")).write_bytes(setup.guest_disk(1))
     assert_succeeded(play())
     for node in NODES:
-        cluster.wait(lambda node=node: counter(cluster, node, "web3") > 5, 20, f"web3 counts on {node}")  # type: ignore[misc]
+        cluster.wait(lambda node=node: counter(cluster, node, "web3") > 5, 20, f"web3 counts on {node}")
     grow_guest(cluster, play, definitions)
     rename_guest(cluster, play, definitions)
     remove_guest(cluster, play, definitions)
@@ -153,7 +151,7 @@ def remove_guest(cluster: ContainerPair, play: Play, definitions: Path) -> None:
         cluster.run(node, f"test ! -e {container_root.DISKS}/web3")
 
 
-@pytest.mark.hours  # test_one_machine_first runs the playbook on one node too
+@pytest.mark.by_name  # test_one_machine_first runs the playbook on one node too
 def test_vms_playbook_postpones_a_new_guest_but_applies_changes_while_the_peer_is_off(
         cluster: ContainerPair, play: Play, definitions: Path) -> None:
     cluster.power_off("node2")
@@ -185,5 +183,5 @@ def test_replacement_machine_gets_the_disks_while_the_guests_keep_running(
     assert_succeeded(play())
     for vm in ("web1", "web2"):
         count = counter(cluster, "node1", vm)
-        cluster.wait(lambda vm=vm, count=count: counter(cluster, "node2", vm) > count, 60, f"{vm} is mirrored")  # type: ignore[misc]
+        cluster.wait(lambda vm=vm, count=count: counter(cluster, "node2", vm) > count, 60, f"{vm} is mirrored")
     assert cluster.run("node1", "systemctl show -P MainPID kc-vm@web1 kc-vm@web2").stdout == started

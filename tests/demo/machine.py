@@ -20,8 +20,6 @@ def obstacle() -> str:
         return f"this machine is {platform.machine()}, not x86_64"
     if reason := host.obstacle("networks"):
         return reason
-    if not (build.CHECKOUT / ".git").exists():
-        return "this folder is not a git clone"
     if _available_memory() < MEMORY << 30:
         return f"this machine has less than {MEMORY} GiB of free memory"
     if shutil.disk_usage(build.lab_dir()).free < DISK << 30:

@@ -21,6 +21,7 @@ DEMO = "env PYTHONPATH=lib:. /usr/bin/python3 -B -m tests.demo"
 NO_TUN = "test ! -d /dev/net || mount -t tmpfs none /dev/net"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("command", "reason"), [
     pytest.param("unshare --map-user=65534 --map-group=65534 make demo", "you are not root", marks=needs_namespaces)
     if os.geteuid() == 0 else ("make demo", "you are not root"),

@@ -11,20 +11,18 @@ from pathlib import Path
 from tests.lab import container_root
 from tests.lab.build import CHECKOUT
 from tests.lab.container import ContainerPair
+from tests.lab.control_machine import mitogen_environment
+from tests.lab.host import tool
 from tests.lab.pair import NODES
 
-# ssh's last arguments are the host and the command. A file with the host's name holds its PID for nsenter
+# The host follows ssh's options, and the command follows the host.
+# A file with the host's name holds its PID for nsenter
 SSH = """\
 #!/bin/bash
-node=${{@: -2:1}} command=${{@: -1}}
+until [[ $1 == node? ]]; do shift || exit 255; done
+node=$1 command=${{*:2}}
 test -e "{base}/$node" || exec sh -c 'echo "$0: unreachable" >&2; exit 255' "$node"
 exec env -i {environment} nsenter -t "$(cat "{base}/$node")" -a -- /bin/sh -c "$command"
-"""
-# sftp's last argument is [host], and its input is: `put 'from' 'to'`
-SFTP = """\
-#!/bin/bash
-node=${{@: -1}} && read -r line && eval "set -- $line" && test "$1 $#" = "put 3" || exit 1
-exec "{base}/ssh" "${{node:1:-1}}" "cat > '$3'" < "$2"
 """
 
 
@@ -39,9 +37,8 @@ class Ansible:
         (base / "ansible.cfg").write_text("")  # Ansible's defaults
         environment = {**container_root.ENVIRONMENT, "HOME": "/root", "LC_ALL": "C.UTF-8"}
         assignments = " ".join(f"{key}={shlex.quote(value)}" for key, value in environment.items())
-        for name, text in (("ssh", SSH), ("sftp", SFTP)):
-            (base / name).write_text(text.format(base=base, environment=assignments))
-            (base / name).chmod(0o755)
+        (base / "ssh").write_text(SSH.format(base=base, environment=assignments))
+        (base / "ssh").chmod(0o755)
 
     def inventory(self, nodes: tuple[str, ...] = NODES) -> Path:
         """Write an inventory of these nodes, and return its path."""
@@ -49,8 +46,7 @@ class Ansible:
             (self.base / node).unlink(missing_ok=True)
             if self.pair.is_on(node):
                 (self.base / node).write_text(str(self.pair.nodes[node].leader))
-        programs = {f"ansible_{name}_executable": str(self.base / name) for name in ("ssh", "sftp")}
-        settings = {**programs, "ansible_python_interpreter": "/usr/bin/python3"}
+        settings = {"ansible_ssh_executable": str(self.base / "ssh"), "ansible_python_interpreter": "/usr/bin/python3"}
         file = self.base / "inventory.json"
         file.write_text(json.dumps({"kisscluster": {"hosts": dict.fromkeys(nodes, {}), "vars": settings}}))
         return file
@@ -58,12 +54,12 @@ class Ansible:
     def play(self, playbook: str, *options: str, nodes: tuple[str, ...] = NODES, program: str = "ansible-playbook",
              **variables: str) -> subprocess.CompletedProcess[str]:
         """Run a playbook of the collection."""
-        command = [program, "-i", str(self.inventory(nodes)), f"kisscluster.pair.{playbook}", *options]
+        command = [tool(program), "-i", str(self.inventory(nodes)), f"kisscluster.pair.{playbook}", *options]
         for key, value in variables.items():
             command += ["-e", f"{key}={value}"]
         environment = {**os.environ, "ANSIBLE_COLLECTIONS_PATH": str(self.base / "collections"),
                        "ANSIBLE_CONFIG": str(self.base / "ansible.cfg"), "ANSIBLE_HOME": str(self.base / "home"),
-                       "ANSIBLE_NOCOLOR": "1", "PYTHONPATH": ""}
+                       "ANSIBLE_NOCOLOR": "1", "PYTHONPATH": "", **mitogen_environment()}
         return subprocess.run(command, env=environment, capture_output=True, text=True, timeout=2700)
 
 

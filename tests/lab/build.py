@@ -11,6 +11,7 @@ import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 from tests.lab.progress import report_progress
 
@@ -24,10 +25,21 @@ def lab_dir() -> Path:
     return directory
 
 
+def git(*arguments: str) -> bytes:
+    """The checkout may belong to another user than the one that runs the tests."""
+    return subprocess.check_output(["git", "-c", "safe.directory=*", *arguments], cwd=CHECKOUT)
+
+
 def source_names() -> list[str]:
     """Every path of the checkout that git knows or would add. A file may have been deleted."""
-    command = ["git", "-c", "safe.directory=*", "ls-files", "-z", "-co", "--exclude-standard"]
-    return subprocess.run(command, cwd=CHECKOUT, capture_output=True, text=True, check=True).stdout.split("\0")[:-1]
+    listing = ["ls-files", "-z", "--cached", "--others", "--exclude-standard"]
+    if (CHECKOUT / ".git").exists():
+        names = git(*listing)
+    else:  # an unpacked archive
+        with TemporaryDirectory() as empty:
+            git("init", "--quiet", "--bare", empty)
+            names = git(f"--git-dir={empty}", "--work-tree=.", *listing)
+    return os.fsdecode(names).split("\0")[:-1]
 
 
 def digest(*parts: str | bytes) -> str:

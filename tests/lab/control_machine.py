@@ -13,7 +13,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from tests.lab import build, package, setup
+from tests.lab import build, host, package, setup
 from tests.lab.pair import NODES, PRODUCTION, STORAGE, SWITCH, Pair
 
 DEBIAN_12, DEBIAN_13 = "/usr/bin/ansible-playbook", "ansible-playbook"  # of the host, and what make deps installs
@@ -31,23 +31,32 @@ SETTINGS: dict[str, object] = {
 
 
 def mitogen_environment() -> dict[str, str]:
-    """Variables that keep one Python process on each node. A new one for each task takes seconds under tcg."""
-    program = shutil.which(DEBIAN_13)
-    plugins = Path(program).parents[1].glob("lib/*/site-packages/ansible_mitogen/plugins/strategy") if program else []
-    return {"ANSIBLE_STRATEGY": "mitogen_linear", "ANSIBLE_STRATEGY_PLUGINS": str(next(iter(plugins))),
-            "ANSIBLE_TIMEOUT": "120"}
+    """Variables that keep one Python process on each node. A new one for each task takes most of a run's time."""
+    venv = Path(host.tool(DEBIAN_13)).parents[1]
+    installed = next(venv.glob("lib/*/site-packages/ansible_mitogen"), None)
+    if not installed:
+        raise host.Unavailable("mitogen is not installed; type: make deps")
+
+    def copy(work: Path) -> None:
+        """The plugin puts its folder on Python's path. There Debian's Ansible must not find the venv's libraries."""
+        for name in ("mitogen", "ansible_mitogen"):
+            shutil.copytree(installed.with_name(name), work / name)
+
+    folder = build.cached("mitogen", build.digest((installed.parent / "mitogen/__init__.py").read_bytes()), copy)
+    return {"ANSIBLE_STRATEGY": "mitogen_linear", "ANSIBLE_TIMEOUT": "120",
+            "ANSIBLE_STRATEGY_PLUGINS": str(folder / "ansible_mitogen/plugins/strategy")}
 
 
 class ControlMachine:
     """This checkout's collection, an ssh key that both nodes accept, and their inventory.
 
-    `environment`: further variables for ansible-playbook.
+    `mitogen`: without it, Ansible runs with its defaults.
     """
 
     def __init__(self, pair: Pair, top: Path, settings: Mapping[str, object], hosts: Mapping[str, object] = {},
-                 environment: Mapping[str, str] = {}, nodes: tuple[str, ...] = NODES) -> None:
+                 mitogen: bool = True, nodes: tuple[str, ...] = NODES) -> None:
         self.pair, self.top, self.settings, self.hosts = pair, top, settings, hosts
-        self.environment = environment
+        self.mitogen = mitogen
         self.key = top / "key"
         (top / "ansible.cfg").write_text("")
         shutil.copytree(build.CHECKOUT / "ansible", top / COLLECTION)
@@ -120,7 +129,8 @@ class ControlMachine:
         """Run a command in the switch's namespace. All its processes end with it."""
         command = self.pair.net.enter("unshare", "--pid", "--fork", "--kill-child", *words)
         environment = {
-            **os.environ, **self.environment, "ANSIBLE_COLLECTIONS_PATH": str(self.top), "HOME": str(self.top),
+            **os.environ, **(mitogen_environment() if self.mitogen else {}), "PATH": host.TOOL_PATH,
+            "ANSIBLE_COLLECTIONS_PATH": str(self.top), "HOME": str(self.top),
             "ANSIBLE_CONFIG": str(self.top / "ansible.cfg"), "ANSIBLE_PRIVATE_KEY_FILE": str(self.key),
             "ANSIBLE_HOST_KEY_CHECKING": "0", "ANSIBLE_NOCOLOR": "1", "PYTHONPATH": ""}
         done = subprocess.run(command, env=environment, cwd=self.top, capture_output=True, text=True, timeout=timeout)

@@ -5,12 +5,21 @@ from __future__ import annotations
 import subprocess
 from pathlib import Path
 
-from tests.lab.build import CHECKOUT
+from tests.lab import build
+from tests.lab.host import Unavailable
+
+FIRST_RELEASE = "26c90a7"
 
 
 def git(*arguments: str) -> bytes:
-    """The checkout may belong to another user than the one that runs the tests."""
-    return subprocess.check_output(["git", "-c", "safe.directory=*", *arguments], cwd=CHECKOUT)
+    """Raises Unavailable without the whole history."""
+    if not (build.CHECKOUT / ".git").exists():
+        raise Unavailable("this folder has no history of the releases; get the sources with git clone")
+    if build.git("rev-parse", "--is-shallow-repository").strip() == b"true":
+        raise Unavailable("this clone lacks the history of the releases; type: git fetch --unshallow")
+    if not build.git("rev-list", "--ignore-missing", "--max-count=1", FIRST_RELEASE):
+        raise Unavailable("this repository has another history than the releases; get the sources with git clone")
+    return build.git(*arguments)
 
 
 def extract(tree: str, folder: Path, *paths: str) -> Path:

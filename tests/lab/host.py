@@ -1,10 +1,21 @@
-"""Find out what this machine permits, before a laboratory fails half-way."""
+"""Find out what this machine has and permits, before a test fails half-way."""
 
 from __future__ import annotations
 
 import functools
 import os
+import shutil
 import subprocess
+import sys
+from pathlib import Path
+
+from tests.lab.build import CHECKOUT
+
+SYSTEM_PATH = "/usr/sbin:/usr/bin:/sbin:/bin"
+# The programs from PyPI are in build/venv, or beside the Python that pip has installed the tests' extra for
+TOOL_PATH = f"{CHECKOUT}/build/venv/bin:{Path(sys.executable).parent}:{os.environ.get('PATH', '')}:{SYSTEM_PATH}"
+# A script of bin/ finds no library in a venv, unless it runs in a fork of pytest
+LIBRARIES = [Path("/usr/lib/python3/dist-packages", name) for name in ("configobj", "icmplib", "yaml")]
 
 # Each script runs in namespaces of its own, and leaves nothing behind.
 NAMESPACES = {
@@ -21,7 +32,31 @@ CONTAINERS = NETWORKS | {
     "mount -t tmpfs lab /run; cd /run; mkdir a b; mount -t overlay -o lowerdir=a:b lab a":
         "this machine permits no overlay mounts",
 }
-NEEDS = {"namespaces": NAMESPACES, "networks": NETWORKS, "containers": CONTAINERS}
+NEEDS = {"root": {}, "namespaces": NAMESPACES, "networks": NETWORKS, "containers": CONTAINERS}
+
+
+class Unavailable(RuntimeError):
+    """This machine or checkout lacks something. The text names the remedy, and pytest skips the test."""
+
+
+def require(*needs: str) -> None:
+    """Each is a key of NEEDS, "libraries", or a program. A test has the mark `needs` instead."""
+    for need in needs:
+        if need == "libraries":
+            if not all(library.exists() for library in LIBRARIES):
+                raise Unavailable("bin/ needs Debian's configobj, icmplib and yaml; type: make deps-test")
+        elif need not in NEEDS:
+            tool(need)
+        elif reason := obstacle(need):
+            raise Unavailable(f"{reason}; run the tests as root, on a real or virtual machine")
+
+
+@functools.cache
+def tool(name: str) -> str:
+    """The path of a program."""
+    if path := shutil.which(name, path=TOOL_PATH):
+        return path
+    raise Unavailable(f"{name} is not installed; type: make deps")
 
 
 def obstacle(need: str) -> str:
@@ -34,4 +69,4 @@ def obstacle(need: str) -> str:
 @functools.cache
 def _works(script: str) -> bool:
     command = ["unshare", "--mount", "--net", "sh", "-ec", script]
-    return subprocess.run(command, env={"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"}, capture_output=True).returncode == 0
+    return subprocess.run(command, env={"PATH": SYSTEM_PATH}, capture_output=True).returncode == 0

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from tests.lab import history
-from tests.lab.control_machine import COLLECTION, DEBIAN_13, ControlMachine, mitogen_environment
+from tests.lab.control_machine import COLLECTION, DEBIAN_13, ControlMachine
 from tests.lab.pair import SWITCH, Pair
 
 NETWORK = {"import_role": {"name": "kisscluster.pair.kisscluster", "tasks_from": "network"}}
@@ -42,5 +42,5 @@ class NetworkPlay:
     def _run(self, play: Mapping[str, object], words: list[str], expect: int) -> str:
         (self.top / "play.yml").write_text(json.dumps([{"hosts": self.nodes, "gather_facts": False, **play}]))
         (self.top / "pair.yml").write_text(json.dumps(self.control.inventory("")))
-        self.control.environment = mitogen_environment() if words[0] == DEBIAN_13 else {}
+        self.control.mitogen = words[0] == DEBIAN_13  # the others also test ssh's own connection
         return self.control.run([*words, "-i", "pair.yml", "play.yml"], expect, 900)

@@ -8,7 +8,7 @@ import subprocess
 from functools import cache
 from pathlib import Path
 
-from tests.lab import build, history
+from tests.lab import build, history, host
 from tests.lab.progress import run_logged
 
 RELEASED = ("26c90a7", "f08fbe7", "8ce1793", "08077b03", "db285af2", "2974fc89")  # 0.1 twice, then 0.2 to 0.5
@@ -40,7 +40,8 @@ def released(commit: str = RELEASED[0]) -> Path:
     """The package of a release, out of this checkout's history."""
 
     def make(work: Path) -> None:
-        command = ["make", "deb", "DEB_DIR=deb"]  # old Makefiles do not quote a path
+        # Old Makefiles do not quote a path, and build with the first Python that they find
+        command = ["env", f"PATH={host.SYSTEM_PATH}", "make", "deb", "DEB_DIR=deb"]
         run_logged(command, work / "log", f"the package released as {commit}", cwd=history.extract(commit, work))
 
     return next((build.cached("released", commit, make) / "deb").glob("kisscluster_*.deb"))

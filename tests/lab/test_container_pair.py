@@ -15,7 +15,6 @@ from tests.lab.container import ContainerPair
 from tests.lab.container_root import cgroup_roots
 from tests.lab.pair import PRODUCTION, STORAGE, SWITCH, wait
 
-pytestmark = pytest.mark.long(minutes=1)
 OTHER_LAB = """
 from tests.lab.container import ContainerPair
 pair = ContainerPair(None)
@@ -76,7 +75,7 @@ def test_reset_inside_a_container_reboots_the_node_and_not_the_host(lab: Contain
     for command in ("echo b > $KC_SYSRQ", "systemctl reboot --force --force"):
         boots = lab.nodes["node2"].boots
         lab.run("node2", command, check=False)
-        lab.wait(lambda before=boots: lab.nodes["node2"].boots > before, 10, command)  # type: ignore[misc]
+        lab.wait(lambda before=boots: lab.nodes["node2"].boots > before, 10, command)
     guarded = lab.run("node2", "test ! -e /proc/sysrq-trigger || test /proc/sysrq-trigger -ef /lab/sysrq", check=False)
     assert guarded.returncode == 0
 

@@ -12,7 +12,6 @@ from tests.lab.container import ContainerPair
 from tests.lab.pair import slowness
 from tests.lab.standin.config import DRBDADM
 
-pytestmark = pytest.mark.long(minutes=2)
 DEVICE = "/dev/drbd/by-res/web1/0"
 QEMU = (
     "mkdir -p /run/kisscluster/vm/web1; exec setsid qemu-system-x86_64 -m 32 -accel tcg -display none -nodefaults"

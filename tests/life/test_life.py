@@ -9,7 +9,7 @@ from tests.lab.build import CHECKOUT
 from tests.life.stories import story
 from tests.life.user import User
 
-SEEDS = (1, 2)
+SEEDS = (1, pytest.param(2, marks=pytest.mark.hours))
 FINDINGS: dict[str, str] = {
     "a wrong clock brings back no retired guest":
         "create erp; create db; nights 1; retire db; wrong_clock -2; nights 1; lose_both_nodes",

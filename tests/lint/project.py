@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import os
 import re
-import shutil
 import subprocess
+from functools import cache
 from pathlib import Path
 
-import pytest
-
 from tests.lab.build import source_names
+from tests.lab.host import require
 
 ROOT = Path(__file__).resolve().parents[2]
 LIB = ROOT / "lib/kisscluster"
@@ -23,18 +22,6 @@ MODULES = sorted(LIB.rglob("*.py"))
 def files() -> list[Path]:
     """Every file that git knows or would add."""
     return [ROOT / name for name in source_names() if (ROOT / name).is_file()]
-
-
-def tool(name: str) -> str:
-    """The path of a linter; its absence skips the test on a desk and fails it in CI."""
-    path = os.pathsep.join([str(ROOT / "build/venv/bin"), os.environ.get("PATH", os.defpath), "/usr/sbin", "/sbin"])
-    found = shutil.which(name, path=path)
-    if not found:
-        message = f"{name} is not installed: make deps"
-        if os.environ.get("CI"):
-            pytest.fail(message)
-        pytest.skip(message)
-    return found
 
 
 def lint(*command: str | Path, **environment: str) -> str:
@@ -53,6 +40,12 @@ def lint(*command: str | Path, **environment: str) -> str:
     if done.returncode and not done.stdout.strip():
         return f"{command[0]}: exit status {done.returncode}"
     return done.stdout
+
+
+@cache
+def help_of(command: str) -> str:
+    require("libraries")
+    return lint(ROOT / "bin" / command, "--help")
 
 
 def text(path: str | Path) -> str:

@@ -14,7 +14,8 @@ from typing import Any
 
 import pytest
 
-from tests.lint.project import ROOT, files, lint, text, tool
+from tests.lab.host import tool
+from tests.lint.project import ROOT, files, lint, text
 
 COLLECTION = ROOT / "ansible"
 ROLES = sorted(path.name for path in (COLLECTION / "roles").iterdir())
@@ -58,6 +59,7 @@ def test_python_functions_that_released_ansible_collections_import_still_exist(m
         assert callable(getattr(importlib.import_module(f"kisscluster.{module}"), name))
 
 
+@pytest.mark.long
 def test_ansible_doc_and_the_readme_mark_each_plugin_as_internal_or_deprecated(collection: Path) -> None:
     rows = re.findall(r"^\| (stable|deprecated|internal) \| (.*?) \|", text("ansible/README.md"), re.M)
     in_readme = {name: status for status, names in rows for name in re.findall(r"`(\w+)`", names)}
@@ -84,7 +86,7 @@ def test_only_deprecated_ansible_modules_use_the_code_of_release_0_3() -> None:
 
 def test_ansible_lint_passes(collection: Path) -> None:
     command = [tool("ansible-lint"), "--offline", "--nocolor", "-q"]
-    environment = surroundings(collection) | {"PATH": f"{ROOT}/build/venv/bin:/usr/bin:/bin"}
+    environment = surroundings(collection) | {"PATH": f"{Path(command[0]).parent}:/usr/bin:/bin"}
     done = subprocess.run(command, cwd=collection, env=environment, capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
 
@@ -92,14 +94,13 @@ def test_ansible_lint_passes(collection: Path) -> None:
 @pytest.mark.parametrize("playbook", sorted(path.stem for path in (COLLECTION / "playbooks").glob("*.yml")))
 def test_each_playbook_passes_the_syntax_check_of_debians_ansible(collection: Path, playbook: str) -> None:
     """ansible-lint runs the same check with the newer Ansible."""
-    if not DEBIAN.exists():
-        pytest.skip("ansible-core is not installed: make deps")
+    tool(str(DEBIAN))
     example = collection / "inventory.example.yml"
     output = lint(DEBIAN, "--syntax-check", "-i", example, f"kisscluster.pair.{playbook}", **surroundings(collection))
     assert output.splitlines()[-1] == f"playbook: {collection}/playbooks/{playbook}.yml"
 
 
-@pytest.mark.long(minutes=1)
+@pytest.mark.long
 @pytest.mark.parametrize("playbook", ["install", "upgrade", "vms"])
 @pytest.mark.parametrize("text", ["kisscluster:\n\thosts:\n", "cluster: {hosts: {node1: {}}}"], ids=["tab", "group"])
 def test_playbooks_refuse_an_ansible_inventory_without_nodes(

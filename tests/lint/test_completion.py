@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.lint.project import COMMANDS, ROOT, lint, text
+from tests.lint.project import COMMANDS, ROOT, help_of, text
 
 each_command = pytest.mark.parametrize("command", COMMANDS)
 
@@ -33,13 +33,13 @@ def test_each_command_has_tab_completion(command: str) -> None:
 
 @each_command
 def test_tab_completion_offers_exactly_the_options_that_help_lists(command: str, tmp_path: Path) -> None:
-    usage = lint(ROOT / "bin" / command, "--help")
+    usage = help_of(command)
     assert set(complete(tmp_path, command, "--")) == set(re.findall(r"(?<![\w-])--[a-z][a-z-]*", usage))
 
 
 @each_command
 def test_completion_offers_guests_if_the_command_takes_one(command: str, tmp_path: Path) -> None:
-    wants = bool(re.search(r"\bVM\b", lint(ROOT / "bin" / command, "--help").split("\n\n")[0]))
+    wants = bool(re.search(r"\bVM\b", help_of(command).split("\n\n")[0]))
     assert ("web1" in complete(tmp_path, command, "w")) == wants
 
 

@@ -14,8 +14,9 @@ from kisscluster.base.config import load, load_vm
 from kisscluster.base.exits import Failure
 from kisscluster.cluster.decide.drbd_config import OPTIONS
 from tests.lab import container_root
+from tests.lab.host import tool
 from tests.lint.documents import DOCUMENTS, block, typed
-from tests.lint.project import ROOT, text, tool
+from tests.lint.project import ROOT, text
 
 
 @pytest.fixture(autouse=True)
@@ -101,7 +102,7 @@ for sys.argv in json.load(sys.stdin):
 """
 
 
-@pytest.mark.long(minutes=1)
+@pytest.mark.long
 @pytest.mark.needs("namespaces")
 def test_documented_command_lines_parse_with_the_newest_python() -> None:
     """test_documents.py asks the oldest."""

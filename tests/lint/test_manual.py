@@ -13,8 +13,9 @@ from kisscluster.base.exits import Exit
 from kisscluster.cluster.decide.plan import Verb
 from kisscluster.cluster.decide.quorum import FACTS
 from kisscluster.configure.decide.definitions import OWN_KEYS
+from tests.lab.host import tool
 from tests.lint.documents import SCRIPTED, examples
-from tests.lint.project import COMMANDS, MODULES, PAGES, ROOT, lint, section, source_of, text, tool
+from tests.lint.project import COMMANDS, MODULES, PAGES, ROOT, help_of, lint, section, source_of, text
 from tests.released.commands import parser
 
 OVERVIEWS = ["kisscluster.7", "kisscluster.conf.5", "kisscluster-vm.5", "kisscluster-state.5"]
@@ -106,7 +107,7 @@ def test_man_page_sections_are_in_the_standard_order(command: str) -> None:
 
 @each_command
 def test_help_and_man_page_list_the_same_options(command: str) -> None:
-    usage = lint(ROOT / "bin" / command, "--help")
+    usage = help_of(command)
     assert usage.lower().startswith("usage:"), usage
     shared = documented_options(ROOT / "man/kisscluster.7", "OPTIONS OF ALL COMMANDS")
     assert shown_options(usage) == documented_options(man(command)) | shared

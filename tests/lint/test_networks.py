@@ -11,7 +11,7 @@ from tests.lab import build
 from tests.lab.progress import run_logged
 from tests.lint.documents import block
 
-pytestmark = pytest.mark.long(minutes=1)
+pytestmark = pytest.mark.long
 
 
 @pytest.fixture(scope="module")

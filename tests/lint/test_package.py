@@ -11,7 +11,8 @@ from pathlib import Path
 import pytest
 
 from tests.lab import package
-from tests.lint.project import COMMANDS, ROOT, lint, text, tool
+from tests.lab.host import tool
+from tests.lint.project import COMMANDS, ROOT, lint, text
 
 
 @pytest.fixture(scope="module")
@@ -37,13 +38,13 @@ def test_sources_and_ansible_collection_contain_the_same_complete_gpl_2_text(nam
     assert "END OF TERMS AND CONDITIONS" in licence and licence == text("COPYING")
 
 
-@pytest.mark.long(minutes=1)
+@pytest.mark.long
 def test_lintian_passes(deb: Path) -> None:
     """Also its pedantic remarks: what is not mended stands in debian/kisscluster.lintian-overrides, with the reason."""
     assert lint(tool("lintian"), "--allow-root", "--tag-display-limit=0", "--pedantic", "--display-info", deb) == ""
 
 
-@pytest.mark.long(minutes=1)
+@pytest.mark.long
 def test_build_is_reproducible(deb: Path, tmp_path: Path) -> None:
     """Again, in another directory, at another time, under another umask and locale."""
     old = os.umask(0o027)
@@ -66,6 +67,7 @@ def test_build_is_reproducible(deb: Path, tmp_path: Path) -> None:
     assert first == second
 
 
+@pytest.mark.long
 def test_package_has_all_python_modules_systemd_units_commands_and_their_man_pages(deb: Path) -> None:
     listed = subprocess.run(["dpkg", "-c", deb], capture_output=True, text=True, check=True).stdout
     paths = {line.split()[5].removeprefix("./") for line in listed.splitlines()}

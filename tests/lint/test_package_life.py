@@ -10,16 +10,17 @@ from pathlib import Path
 import pytest
 
 from tests.lab import build, package
+from tests.lab.host import require, tool
 from tests.lab.progress import run_logged
-from tests.lint.project import ROOT, text, tool
-from tests.plugins.needs import require
+from tests.lint.project import ROOT, text
 
-pytestmark = pytest.mark.long(minutes=4)
+pytestmark = pytest.mark.long
 
 # CI installs the package on Debian 12 in container/test_mixed_debian_releases
 RELEASES = [pytest.param("bookworm", marks=pytest.mark.hours), "trixie"]
 OPTIONS = [
     "--variant=minbase",
+    "--dpkgopt=force-unsafe-io",  # every copy of the root is thrown away
     "--aptopt=Apt::Install-Recommends false",
     "--dpkgopt=path-exclude=/usr/share/doc/*",
     "--dpkgopt=path-exclude=/usr/share/locale/*",

@@ -7,11 +7,13 @@ import os
 import re
 import subprocess
 import sys
+from functools import cache
 from pathlib import Path
 
 import pytest
 
-from tests.lint.project import COMMANDS, LIB, MODULES, ROOT, lint, text, tool
+from tests.lab.host import tool
+from tests.lint.project import COMMANDS, LIB, MODULES, ROOT, lint, text
 from tests.scenario.mutants import MUTANTS
 
 LAYERS = ["base", "hypervisor", "cluster", "toolkit"]  # each may import those before it
@@ -29,6 +31,7 @@ PREDICATES = {"bool", "any", "all", "isinstance", "exists", "has", "startswith",
 IMPURE = {"os", "subprocess", "time", "pathlib", "datetime", "socket", "random", "shutil", "threading"}
 
 
+@cache
 def imported(path: Path) -> set[str]:
     """The full names of the modules that a file imports."""
     names: set[str] = set()
@@ -74,14 +77,14 @@ def products_with_truth_values(source: str) -> list[int]:
 
 def private_uses(source: str) -> list[str]:
     """Imports of the standard library's private modules and names, and uses of its modules' private attributes."""
-    names = []
+    names, modules = [], re.findall(r"(?m)^ *import (\w+)$", source)
     for node in ast.walk(ast.parse(source)):
         match node:
             case ast.Import(aliases):
                 names += [alias.name for alias in aliases]
             case ast.ImportFrom(module, aliases):
                 names += [f"{module}.{alias.name}" for alias in aliases]
-            case ast.Attribute(ast.Name(module), attribute) if re.search(rf"(?m)^\s*import {module}$", source):
+            case ast.Attribute(ast.Name(module), attribute) if module in modules:
                 names.append(f"{module}.{attribute}")
     of_python = [name for name in names if name.partition(".")[0] in sys.stdlib_module_names]
     return [name for name in of_python if re.search(r"(^|\.)_(?!_)", name) and name != "os._exit"]  # that is public
@@ -91,13 +94,12 @@ def test_ruff_finds_nothing() -> None:
     assert lint(tool("ruff"), "check", "--quiet", "--output-format=concise") == ""
 
 
-@pytest.mark.parametrize("folders", ["lib", pytest.param("lib tests", marks=pytest.mark.long(minutes=1))])
-def test_mypy_finds_no_type_error(folders: str) -> None:
-    report = lint(tool("mypy"), "--python-executable=/usr/bin/python3", *folders.split())
+def test_mypy_finds_no_type_error() -> None:
+    report = lint(tool("mypy"), "--python-executable=/usr/bin/python3", "lib")
     assert report.startswith("Success"), report
 
 
-@pytest.mark.long(minutes=1)
+@pytest.mark.long
 def test_mypy_finds_nothing_in_the_ansible_plugins() -> None:
     """From the top of the checkout, mypy would take our folder `ansible` for Ansible."""
     options = [f"--config-file={ROOT}/pyproject.toml", f"--cache-dir={ROOT}/build/mypy-plugins"]

@@ -14,8 +14,11 @@ from pathlib import Path
 import pytest
 
 from kisscluster import VERSION
+from tests.lab.host import tool
 from tests.lab.repository import MAKE, Publisher
-from tests.lint.project import ROOT, tool
+from tests.lint.project import ROOT
+
+pytestmark = pytest.mark.long
 
 
 def tiny_deb(folder: Path, version: str, content: str = "first", name: str = "kisscluster") -> Path:

@@ -7,8 +7,9 @@ from pathlib import Path
 
 import pytest
 
+from tests.lab.host import tool
 from tests.lint.documents import PROSE, SCRIPTED, examples, scripts
-from tests.lint.project import ROOT, files, lint, tool
+from tests.lint.project import ROOT, files, lint
 
 SHEBANG = re.compile(rb"#!\s*/\S*(?:/|/env )(?:ba|da)?sh\b")
 

@@ -9,7 +9,8 @@ from pathlib import Path
 from kisscluster.base.state_names import Flags, Lock, Run, Var
 from kisscluster.base.state_types import Folder, Name, RunFolder, VarPrefix
 from kisscluster.cluster.heartbeat.exchange_facts import FOLDERS
-from tests.lint.project import MODULES, ROOT, lint, text, tool
+from tests.lab.host import tool
+from tests.lint.project import MODULES, ROOT, lint, text
 
 NAMES = {f"{group.__name__}.{key}": name for group in (Run, Lock, Var, Flags)
          for key, name in vars(group).items() if isinstance(name, Name)}

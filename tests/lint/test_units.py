@@ -12,7 +12,8 @@ import pytest
 
 from kisscluster.backup.nightly.job_history import EXCHANGE
 from kisscluster.monitoring.log.read_journal import IDENTIFIERS
-from tests.lint.project import COMMANDS, LIB, PAGES, ROOT, UNITS, lint, section, text, tool
+from tests.lab.host import tool
+from tests.lint.project import COMMANDS, LIB, PAGES, ROOT, UNITS, help_of, lint, section, text
 
 NAMES = {unit.name for unit in UNITS}
 OWN = [unit for unit in UNITS if not unit.is_symlink()]  # the others are names that units had before
@@ -78,7 +79,7 @@ def test_options_meant_for_systemd_units_are_in_the_man_page_but_hidden_from_hel
     lines = re.findall(rf"^(?:Exec.*/usr/bin/)?{command} (--[a-z].*)", "\n".join([*map(text, UNITS), EXCHANGE]), re.M)
     options = {word for line in lines for word in re.findall(r"--[a-z-]+", line)} - {"--timeout"}
     page = text(f"man/{command}.8")
-    assert options.isdisjoint(re.findall(r"--[a-z-]+", lint(ROOT / "bin" / command, "--help")))
+    assert options.isdisjoint(re.findall(r"--[a-z-]+", help_of(command)))
     assert not [word for word in options if word[1:] in section(ROOT / f"man/{command}.8", "SYNOPSIS")]
     assert not [word for word in options if f".It Fl {word[1:]}" not in page], "the page must describe it"
 

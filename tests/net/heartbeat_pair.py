@@ -109,7 +109,7 @@ class HeartbeatPair:
         """Wait until both nodes report all links as up and steady."""
         pair = "storage=up production=up ping=up trace=up unbroken=yes steady=yes starting=no storage_ip=up"
         for node in NODES:
-            wait(lambda node=node: (self.read(node, "links") or "").startswith(pair), 10,  # type: ignore[misc]
+            wait(lambda node=node: (self.read(node, "links") or "").startswith(pair), 10,
                  f"healthy links on {node}")
 
     def close(self) -> None:

@@ -43,7 +43,7 @@ def others(beside: Net, tmp_path: Path, heartbeats: HeartbeatPair) -> Iterator[H
     heartbeats.start()
     heartbeats.settled()
     for node in NODES:
-        wait(lambda node=node: heartbeats.run(node, "kc-housekeeping") and  # type: ignore[misc]
+        wait(lambda node=node: heartbeats.run(node, "kc-housekeeping") and
              (heartbeats.base / node / "lib/card/production").exists(), 10, "the peer's cards are kept")
     ip("link", "set", "up0", "up", netns=heartbeats.net.netns)
     out = HeartbeatPair(tmp_path / "others", beside, heartbeats.secret)
@@ -107,7 +107,7 @@ def test_clones_of_both_nodes_are_reported_and_get_no_quorum(heartbeats: Heartbe
     others.start()
     for node in NODES:
         wait(partial(reports, heartbeats, node, *map(mac, NODES)), 10, f"{node} names them")
-        wait(lambda node=node: others.fact(node, "member") == "no", 10, "no node")  # type: ignore[misc]
-        wait(lambda node=node: others.fact(node, "starting") == "no", 10, "listened")  # type: ignore[misc]
+        wait(lambda node=node: others.fact(node, "member") == "no", 10, "no node")
+        wait(lambda node=node: others.fact(node, "starting") == "no", 10, "listened")
         assert others.run(node, "kc-quorum").stdout.startswith("decision=hold")
     assert hear_each_other(heartbeats)

@@ -1,6 +1,5 @@
 """Two real kc-heartbeats, and a /proc/drbd in which a request never ends."""
 
-import pytest
 
 from tests.lab.pair import NODES, wait
 from tests.net.heartbeat_pair import HeartbeatPair
@@ -8,7 +7,6 @@ from tests.net.heartbeat_pair import HeartbeatPair
 LINE = " 10: cs:Connected ro:{} ds:UpToDate/UpToDate C r-----\n    ns:0 nr:0 dw:8 dr:4 al:1 bm:0 lo:{} pe:0 oos:0\n"
 
 
-@pytest.mark.long(minutes=1)
 def test_node_with_a_hung_disk_is_reported_and_resets_itself_once_its_peer_agrees(heartbeats: HeartbeatPair) -> None:
     for node in NODES:
         config = heartbeats.base / node / "etc/kisscluster.conf"

@@ -19,8 +19,8 @@ from tests.cli.node import DEAD, ISOLATED, FakeNode, put
 from tests.cli.serial_guest import TIMEOUT, vm_folder
 from tests.cli.situations import make_healthy
 from tests.cli.stores import Site
+from tests.lab.host import require
 from tests.lint.project import ROOT
-from tests.plugins.needs import require
 
 
 def program(node: FakeNode, name: str, script: str) -> None:

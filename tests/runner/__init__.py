@@ -1,1 +1,1 @@
-"""What `make test`, `make test-long` and `make worlds` start: several pytests side by side, and one report."""
+"""What `make test-long` and `make worlds` start: a pytest for each laboratory, a few side by side, and one report."""

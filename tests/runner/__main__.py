@@ -1,4 +1,4 @@
-"""Run the tests of a make target: `python3 -m tests.runner short`, `long` or `worlds`."""
+"""Run the tests of a make target: `python3 -m tests.runner long` or `worlds`."""
 
 from __future__ import annotations
 
@@ -15,10 +15,10 @@ from tests.runner import targets, worlds
 from tests.runner.part import LOGS, Lane, Part
 from tests.runner.result import Outcome
 
-TARGETS = {"short": targets.short, "long": targets.long, "worlds": worlds.remaining}
+TARGETS = {"long": targets.long, "worlds": worlds.remaining}
 # For two processors. Most parts wait for their nodes, but the limits of the laboratories allow only so much load.
 # An idle pair takes a third of a slow processor, so more pairs at once only make each of them live longer.
-AT_ONCE = {"short": 7, "long": 2, "worlds": 2}
+AT_ONCE = 2
 MINUTE, LOOK = 60.0, 0.2
 UNSTEADY = 3  # more of them fail the run
 SLOWEST = 10
@@ -30,7 +30,7 @@ def has_room(part: Part, running: list[Part], at_once: int) -> bool:
     rivals = [one for one in (part, *running) if one.lane is not Lane.SPARE]
     if len(rivals) > 1 and any(one.alone for one in rivals):
         return False
-    places = at_once if part.lane is Lane.MAIN else 1
+    places = 1 if part.lane is Lane.SPARE else at_once
     return sum(one.lane is part.lane for one in running) < places
 
 
@@ -143,7 +143,7 @@ def run(target: str) -> int:
         return 0
     if reason := host.obstacle("containers"):  # they need the most
         print(f"Some tests cannot run, because {reason}. They are listed at the end.", flush=True)
-    play(parts, AT_ONCE[target])
+    play(parts, AT_ONCE)
     unsteady: list[Outcome] = []
     if os.environ.get("CI") and target != "worlds":
         failed = [test for part in parts for test in part.result.failed() if test.is_laboratory]

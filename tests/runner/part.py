@@ -6,17 +6,17 @@ import ctypes
 import os
 import signal
 import subprocess
+import sys
 import time
 from contextlib import suppress
 from enum import Enum, auto
 from pathlib import Path
-from typing import Any
 
 from tests.runner import result
 
 ROOT = Path(__file__).resolve().parents[2]
 LOGS = ROOT / "build/test"
-PYTEST = ["/usr/bin/python3", "-m", "pytest"]
+PYTEST = [sys.executable, "-m", "pytest"]
 PR_SET_PDEATHSIG = 1
 NOTHING_RAN = 5  # pytest's exit status
 HANGS = 60 * 60  # seconds without an event: twice what the longest test takes on a slow machine
@@ -26,7 +26,7 @@ _libc = ctypes.CDLL(None)
 
 
 class Lane(Enum):
-    """Parts queue in lanes. Only the main lane runs several at once."""
+    """Parts queue in lanes. The main lane is for the pairs, and the spare lane has only one place."""
 
     MAIN = auto()
     SIDE = auto()
@@ -39,44 +39,52 @@ def _end_with_parent() -> None:
 
 
 def name_of(file: str) -> str:
-    """tests/container/test_pair_faults.py gives container-pair. It is also the name of a file."""
+    """tests/container/test_pair_faults.py gives container-pair_faults. It is also the name of a file."""
     return file.removeprefix("tests/").removesuffix(".py").replace("/test_", "-").replace("/", "-")
 
 
-class Part:
-    """Some tests that run one after the other; `nice` ones leave the processors to the others."""
+def collect(marked: str) -> dict[str, list[str]]:
+    """The names of the tests with these marks, by file."""
+    command = [*PYTEST, "--collect-only", "--quiet", "-m", marked, "tests"]
+    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True)
+    if done.returncode:
+        raise SystemExit(f"{done.stdout[-3000:]}{done.stderr}pytest cannot list the tests: exit {done.returncode}")
+    tests: dict[str, list[str]] = {}
+    for name in done.stdout.partition("\n\n")[0].splitlines():
+        tests.setdefault(name.partition("::")[0], []).append(name)
+    return tests
 
-    def __init__(self, name: str, tests: list[str], marked: str = "", nice: int = 0) -> None:
-        self.name, self.tests, self.marked, self.nice = name, tests, marked, nice
+
+class Part:
+    """Some tests that run one after the other. Only the spare lane runs beside a part that is `alone`."""
+
+    def __init__(self, name: str, tests: list[str], marked: str = "", lane: Lane = Lane.MAIN,
+                 alone: bool = False) -> None:
+        self.name, self.tests, self.marked, self.lane, self.alone = name, tests, marked, lane, alone
         self.log, self.events = LOGS / f"{name}.log", LOGS / f"{name}.events"
         self.process: subprocess.Popen[bytes] | None = None
         self.began = self.ended = self.heard = 0.0
         self.reported = 0  # bytes
-        self.lane = Lane.MAIN
-        self.alone = False  # only the spare lane may run beside it
         self.hangs = HANGS
         self.interrupted = False
 
     def start(self) -> None:
         self.events.unlink(missing_ok=True)
-        words = ["nice", "-n", str(self.nice), *PYTEST, "-m", self.marked, *self.tests]
+        words = [*PYTEST, "-m", self.marked, *self.tests]
         # make's own variables would reach the make that builds the package in a test
         environment = {key: value for key, value in os.environ.items() if key not in ("MAKEFLAGS", "MAKELEVEL")}
         environment["KC_EVENTS"] = str(self.events)
         self.began = self.heard = time.monotonic()
-        # Linux shares the processors by session, and every service of a container has its own. So a laboratory gets a
-        # session too, and the nice parts share ours.
-        apart: dict[str, Any] = {"process_group": 0} if self.nice else {"start_new_session": True}
+        # Linux shares the processors by session, and every service of a container has its own. So each part gets one.
         with self.log.open("wb") as log:
             self.process = subprocess.Popen(words, cwd=ROOT, env=environment, stdin=subprocess.DEVNULL, stdout=log,
-                                            stderr=log, preexec_fn=_end_with_parent, **apart)
+                                            stderr=log, preexec_fn=_end_with_parent, start_new_session=True)
 
     def give_way(self, wanted: bool) -> None:
-        """Lower or restore the priority of its session, if it has its own."""
+        """Lower or restore the priority of its session."""
         assert self.process
-        if not self.nice:
-            with suppress(OSError):  # not every kernel shares by session
-                Path(f"/proc/{self.process.pid}/autogroup").write_text(str(GIVING_WAY if wanted else 0))
+        with suppress(OSError):  # not every kernel shares by session
+            Path(f"/proc/{self.process.pid}/autogroup").write_text(str(GIVING_WAY if wanted else 0))
 
     def is_over(self) -> bool:
         assert self.process

@@ -1,17 +1,19 @@
-"""The verdict of make test: what fails the run, and what CI tries once more."""
+"""The verdict of make test-long: what fails the run, and what CI tries once more."""
 
 from __future__ import annotations
 
-import shutil
 from pathlib import Path
 
 import pytest
 
 from tests.cli.node import status, until
+from tests.plugins import toy_checkout
 from tests.runner import __main__ as runner
-from tests.runner import part, worlds
+from tests.runner import part, targets, worlds
 from tests.runner.part import name_of
 
+FILES = [f"tests/{name}.py" for name in ("cli/test_a", "container/test_a", "container/test_b", "lint/test_a",
+                                         "net/test_a", "scenario/test_a", "unit/test_a", "virtual/test_a")]
 TESTS = """\
 import os, subprocess, pytest
 
@@ -27,13 +29,11 @@ def test_it(number):
 
 @pytest.fixture
 def tests_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """An empty tests/ that the target `short` runs as one part."""
-    (tmp_path / "tests").mkdir()
-    shutil.copy(part.ROOT / "tests/conftest.py", tmp_path / "tests")
-    monkeypatch.setenv("PYTHONPATH", str(part.ROOT))  # for its plugins
+    """An empty tests/ that the target `long` runs as one part."""
+    toy_checkout.create(tmp_path)
     for name in ("ROOT", "LOGS"):
         monkeypatch.setattr(part, name, tmp_path)
-    monkeypatch.setitem(runner.TARGETS, "short", lambda: [part.Part("one", ["tests"])])
+    monkeypatch.setitem(runner.TARGETS, "long", lambda: [part.Part("one", ["tests"])])
     monkeypatch.setattr("signal.signal", lambda *_: None)
     return tmp_path / "tests"
 
@@ -53,7 +53,7 @@ def test_runner_retries_only_laboratory_tests_only_in_ci_and_only_if_few_have_fa
     (tests_folder / folder / "test_it.py").write_text(TESTS.format(count=count, heals=heals))
     monkeypatch.setenv("CI", ci)
     passes = last.endswith(" 0 failed")
-    assert runner.main("short") == (0 if passes else 1)
+    assert runner.main("long") == (0 if passes else 1)
     out = capsys.readouterr().out
     assert out.endswith(f"\n{last}, 0 skipped\n") and "the first failure" in out and ("unsteady tests" in out) == passes
     until(lambda: not any(status(int(pid)) for pid in (tests_folder.parent / "left").read_text().split()))
@@ -65,7 +65,7 @@ def test_last_lines_of_a_run_show_the_values_of_an_assert_that_failed_in_a_helpe
     folder.mkdir()
     (folder / "checks.py").write_text("def at_home(node): assert node == 'node1'\n")
     (folder / "test_it.py").write_text("from tests.container.checks import at_home\ndef test_it(): at_home('node2')\n")
-    assert runner.main("short") == 1
+    assert runner.main("long") == 1
     assert "assert 'node2' == 'node1'" in capsys.readouterr().out.rpartition("\nfailed\n")[2]
 
 
@@ -90,10 +90,10 @@ def test_runner_starts_no_other_laboratory_beside_tests_on_virtual_machines(
     ("container", ["container", "cli", "scenario"], True),
     ("container", ["container", "container"], False),
     ("cli", ["container", "container", "scenario"], True),
-    ("unit", ["cli"], False),
+    ("unit", ["cli", "net"], False),
 ])
 def test_long_tests_without_a_pair_take_no_place_of_a_pair(next_one: str, running: list[str], begins: bool) -> None:
-    by_folder = {one.name.partition("-")[0]: one for one in runner.TARGETS["long"]()}
+    by_folder = {one.name.partition("-")[0]: one for one in targets.parts(FILES)}
     assert runner.has_room(by_folder[next_one], [by_folder[folder] for folder in running], 2) == begins
 
 
@@ -101,16 +101,16 @@ def test_spare_lane_gives_way_only_to_the_virtual_machines(monkeypatch: pytest.M
     gives_way: list[bool] = []
     monkeypatch.setattr(part.Part, "start", lambda _: None)
     monkeypatch.setattr(part.Part, "give_way", lambda _, wanted: gives_way.append(wanted))
-    waiting, running = runner.TARGETS["long"](), list[part.Part]()
+    waiting, running = targets.parts(FILES), list[part.Part]()
     runner.advance(waiting, running, 2)
     assert len(running) == 2 and running.pop(0).alone
     runner.advance(waiting, running, 2)
-    assert len(running) == 4 and gives_way == [True, False]
+    assert len(running) == 5 and gives_way == [True, False]
 
 
 def test_last_parts_use_the_free_places_of_the_main_lane(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(part.Part, "start", lambda _: None)
-    waiting, running = [one for one in runner.TARGETS["long"]() if one.lane is part.Lane.SIDE], list[part.Part]()
+    waiting, running = [one for one in targets.parts(FILES) if one.lane is part.Lane.SIDE], list[part.Part]()
     for _ in range(5):
         runner.advance(waiting, running, 2)
     assert len(running) == 3

@@ -3,18 +3,17 @@
 from __future__ import annotations
 
 import os
-import shutil
 import signal
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 
 from tests.cli.node import status, until
+from tests.plugins import toy_checkout
 from tests.runner import worlds
-from tests.runner.part import ROOT
 
-COPIED = ("pyproject.toml", "tests/conftest.py", "tests/lab/build.py", "tests/lab/host.py", "tests/lab/progress.py")
 TESTS = """\
 import os, subprocess, time, pytest
 
@@ -44,18 +43,12 @@ def test_of_another_target():
 class Checkout:
     def __init__(self, top: Path) -> None:
         self.top, self.build = top, top / "build"
-        for folder in ("tests/runner", "tests/plugins"):
-            shutil.copytree(ROOT / folder, top / folder, ignore=shutil.ignore_patterns("test_*.py"))
-        for name in COPIED:
-            self.write(name, (ROOT / name).read_text())
-        self.write("tests/plugins/needs.py", "")  # these tests only stand in the folders of laboratories
-        self.write(".gitignore", "build\n")
+        toy_checkout.create(top)
         self.write("build/ran", "")
         subprocess.run(["git", "init", "--quiet", top], check=True)
 
     def write(self, name: str, text: str) -> None:
-        (self.top / name).parent.mkdir(parents=True, exist_ok=True)
-        (self.top / name).write_text(text)
+        toy_checkout.write(self.top / name, text)
 
     def add(self, file: str, *names: str) -> None:
         self.write(file, TESTS.format(names=names))
@@ -63,7 +56,7 @@ class Checkout:
     def start(self, *options: str) -> subprocess.Popen[str]:
         self.write("build/ran", "")
         environment = {**os.environ, "PYTHONPATH": ".", "PYTHONDONTWRITEBYTECODE": "1"}
-        return subprocess.Popen(["/usr/bin/python3", "-m", "tests.runner", "worlds", *options], cwd=self.top,
+        return subprocess.Popen([sys.executable, "-m", "tests.runner", "worlds", *options], cwd=self.top,
                                 env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
 
     def run(self, *options: str, expect: int = 0) -> list[str]:
@@ -105,6 +98,9 @@ def test_make_worlds_repeats_only_failed_tests_unless_the_sources_change_or_afre
     assert checkout.run() == ["a"]
     assert checkout.run() == [] and checkout.output.startswith("2 of 2 tests have passed")
     assert checkout.run("--afresh") == ["a", "b"]
+    for page in ("README.md", "docs/new.md", "man/kc-new.8"):
+        checkout.write(page, "")
+    assert checkout.run() == []
     checkout.write("lib/new.py", "")
     assert checkout.run() == ["a", "b"]
 

@@ -6,14 +6,14 @@ The events of earlier runs are the only record. Each pytest writes them as it go
 from __future__ import annotations
 
 import shutil
-import subprocess
 import time
 from pathlib import Path
 
 from tests.lab import build
 from tests.runner import part, result
 
-HOURS = "hours"
+HOURS = "hours and not by_name"
+PAGES = ("docs/", "man/", "debian/NEWS")
 HANGS = 4 * 3600  # seconds; a single test may take an hour
 # These miss their limits beside other parts: they keep both processors busy, or boot guests at the lowest priority
 ALONE = ("tests/virtual/", "tests/container/test_scenarios.py", "tests/container/test_prove_debian.py")
@@ -27,8 +27,9 @@ def records() -> Path:
 
 
 def record() -> Path:
-    """The folder for the sources as they are now: all that git knows or would add."""
-    return records() / build.digest_files(part.ROOT, [part.ROOT / name for name in build.source_names()])
+    """The folder for the sources as they are now: all that git knows or would add, except the pages."""
+    names = [name for name in build.source_names() if not name.startswith(PAGES) and not name.endswith(".md")]
+    return records() / build.digest_files(part.ROOT, [part.ROOT / name for name in names])
 
 
 class Recorded(part.Part):
@@ -58,22 +59,10 @@ def passed() -> set[str]:
     return {name for name, test in last.items() if test.outcome == "passed"}
 
 
-def collect() -> dict[str, list[str]]:
-    """The names of all tests of this target, by file."""
-    command = [*part.PYTEST, "--collect-only", "--quiet", "-m", HOURS, "tests"]
-    done = subprocess.run(command, cwd=part.ROOT, capture_output=True, text=True)
-    if done.returncode:
-        raise SystemExit(f"{done.stdout[-3000:]}{done.stderr}pytest cannot list the tests: exit {done.returncode}")
-    found: dict[str, list[str]] = {}
-    for name in done.stdout.partition("\n\n")[0].splitlines():
-        found.setdefault(name.partition("::")[0], []).append(name)
-    return found
-
-
 def remaining() -> list[part.Part]:
     """A part for each file. Those that run alone come last."""
     known, parts, total, count = passed(), [], 0, 0
-    for file, tests in collect().items():
+    for file, tests in part.collect(HOURS).items():
         left = [test for test in tests if test not in known]
         if left and file in WHOLE:
             left = tests

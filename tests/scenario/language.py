@@ -168,7 +168,7 @@ class Scenario:
         return tuple(self.header.get(key, "") for key in SETUP)
 
     def daily(self, world: str) -> bool:
-        """Does `pytest -m daily` play it there?"""
+        """Does `make worlds` play it there?"""
         return self.header.get("daily") in ("yes", world)
 
     def settings(self, key: str) -> dict[str, str]:

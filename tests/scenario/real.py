@@ -195,8 +195,9 @@ def run(scenario: Scenario, pair: Pair, world: str) -> str:
 
 
 def marked(world: str) -> list[Any]:
-    """For pytest.mark.parametrize: the scenarios of a world."""
-    return [pytest.param(scenario, id=scenario.name, marks=[pytest.mark.daily] if scenario.daily(world) else [])
+    """For pytest.mark.parametrize: the scenarios of a world. `make worlds` plays the daily ones."""
+    mark = pytest.mark
+    return [pytest.param(scenario, id=scenario.name, marks=mark.hours if scenario.daily(world) else mark.by_name)
             for scenario in load_all(world)]
 
 

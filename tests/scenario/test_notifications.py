@@ -28,12 +28,14 @@ from tests.scenario.sim.machine import Machine
 from tests.scenario.sim.trial import one
 from tests.scenario.sim.world import World
 
+pytestmark = pytest.mark.long
+
 FIRST, AGAIN = {"node1": 5.0, "node2": 22.0}, 40.0  # seconds: kc-notify.timer
 SETTINGS = {"settle": "10", "failback_after": "60"}
 
 
 def long(*values: str):
-    return pytest.param(*values, marks=pytest.mark.long(minutes=1))
+    return pytest.param(*values, marks=pytest.mark.long)
 
 
 class Received(NamedTuple):
@@ -165,7 +167,6 @@ def test_a_fault_and_its_repair_send_one_notification_each(begin: str, end: str,
     assert all(len(line) < WIDTH + 2 for one in wrong + well for line in [one.subject, *one.text.splitlines()])
 
 
-@pytest.mark.long(minutes=1)
 @pytest.mark.parametrize(("begin", "end", "times", "on", "off", "subject"), [
     ("unplug node1 storage", "plug node1 storage", 12, 3.0, 12.0, "node1: the storage cable lost its signal"),
     ("unplug node2 production", "plug node2 production", 12, 3.0, 12.0, "node2: the LAN's cable lost its signal"),
@@ -185,7 +186,7 @@ def test_a_flapping_fault_sends_one_notification_when_it_begins_and_one_when_it_
 @pytest.mark.parametrize(("delay", "again", "times", "booted"), [
     pytest.param(31.0, AGAIN, 10, False, id="idle"), pytest.param(1.0, 54.0, 10, False, id="busy"),
     pytest.param(1.0, 54.0, 10, True, id="booted"),
-    pytest.param(1.0, 45.0, 40, False, id="lasting", marks=pytest.mark.long(minutes=1))])
+    pytest.param(1.0, 45.0, 40, False, id="lasting", marks=pytest.mark.long)])
 def test_loose_lan_plug_causes_one_notification(delay: float, again: float, times: int, booted: bool) -> None:
     """A busy node may look only while the plug is out. Nodes that have booted together look at the same time."""
     def loose() -> list[Received]:
@@ -208,7 +209,6 @@ def test_loose_lan_plug_causes_one_notification(delay: float, again: float, time
     assert len(subjects) == 1 and "node1: the LAN's cable lost its signal" in subjects[0], "\n".join(subjects)
 
 
-@pytest.mark.long(minutes=1)
 def test_a_rebooted_node_does_not_repeat_its_peers_notification() -> None:
     def days() -> list[Received]:
         pair = quiet_pair()

@@ -19,16 +19,12 @@ from tests.scenario.sim.play import Failed, Play, healthy_pair, seen
 from tests.scenario.sim.trial import Found
 from tests.scenario.timeline import timeline
 
-QUICK = 55.0  # simulated seconds; longer scenarios wait for make test-long
 PAIRS: dict[tuple[str, ...], simulated.World] = {}
 
 
-def duration(scenario: Scenario) -> float:
-    return float(scenario.timeline.splitlines()[-1].split()[0]) if scenario.timeline else 0.0
-
-
 def case(scenario: Scenario):
-    marks = [pytest.mark.long(minutes=1)] if duration(scenario) > QUICK else []
+    """`make test` plays the main faults."""
+    marks = [] if "daily" in scenario.header else [pytest.mark.long]
     return pytest.param(scenario, id=scenario.name, marks=marks)
 
 

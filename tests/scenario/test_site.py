@@ -14,6 +14,8 @@ from tests.scenario.sim.site import reference_site
 from tests.scenario.sim.transfer import Hardware
 from tests.scenario.sim.world import World
 
+pytestmark = pytest.mark.long
+
 USUAL = Hardware()
 # An older peer takes only plain migrations, and Debian 12's QEMU is the slowest to throttle
 SLOWEST = Hardware(compression=0, qemu=7)
@@ -56,7 +58,6 @@ def expected(world, node):
     return world.inside(node, lambda call: forecast(load_node(call), known_vms(load_node(call))[0]))
 
 
-@pytest.mark.long(minutes=1)
 @on_all_hardware
 def test_node_reboot_migrates_its_guests_without_a_restart_in_about_the_forecast_time(hardware):
     world = site(hardware)
@@ -182,13 +183,12 @@ def story_of_restart(world, fault, node, target):
     return world.story() if world.harm.boots else ""
 
 
-@pytest.mark.long(minutes=1)
 def test_storage_cable_that_is_pulled_briefly_during_a_reboot_restarts_no_guest():
     world, target = begin_move("reboot")
     assert not story_of_restart(world, "storage cable", "node1", target)
 
 
-@pytest.mark.hours
+@pytest.mark.by_name
 @pytest.mark.parametrize("fault", PASSING)
 @pytest.mark.parametrize("move", ["reboot", "standby", "failback"])
 def test_passing_fault_at_ten_moments_of_a_planned_move_restarts_no_guest(move, fault):

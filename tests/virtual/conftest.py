@@ -50,13 +50,6 @@ class SharedPair:
         self.pair = None
 
 
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """An emulated machine takes a minute for what a container does in a second, so CI runs only what is `long`."""
-    for item in items:
-        if item.path.parent == Path(__file__).parent and not item.get_closest_marker("long"):
-            item.add_marker(pytest.mark.hours)
-
-
 @pytest.fixture(scope="session")
 def shared() -> Iterator[SharedPair]:
     """Builds the snapshot of a healthy pair, or finds it in the cache."""

@@ -2,6 +2,8 @@
 
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
+
 from tests.lab import drbd_common, package, setup, virtual
 from tests.lab.pair import NODES, PRODUCTION, STORAGE, has_all_writes, other, wait
 from tests.lab.probe import reached
@@ -82,6 +84,7 @@ def after_a_flush(pair: VirtualPair) -> None:
     pair.wait(lambda: virtual.counts(pair, "web1", "node2"), 90, "web1 has failed over")
 
 
+@pytest.mark.hours
 def test_lan_connects_to_no_port_of_drbd_or_of_a_migration() -> None:
     with virtual.booted_pair(package.deb()) as pair:
         virtual.write_config(pair, **setup.SLOW)

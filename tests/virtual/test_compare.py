@@ -23,6 +23,7 @@ def copies(pair: VirtualPair) -> list[str]:
     return pair.both(f"dd if={DISK} bs=4k skip={PLACE} count=3 iflag=direct status=none | md5sum")
 
 
+@pytest.mark.hours
 def test_kc_compare_finds_a_corrupted_disk_copy_and_repairs_it_from_the_one_in_use(shared: SharedPair) -> None:
     pair = shared.take()
     shared.spoiled = True

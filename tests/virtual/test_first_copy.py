@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from functools import partial
 
+import pytest
+
 from tests.lab import package, setup, virtual
 from tests.lab.pair import VMS
 from tests.lab.virtual import VirtualPair
@@ -23,6 +25,7 @@ def wait_until_all_run_on(nodes: VirtualPair, node: str) -> None:
         assert nodes.counter(node, vm) >= acknowledged > 0
 
 
+@pytest.mark.hours
 def test_single_node_survives_a_power_loss_and_later_mirrors_to_a_new_peer() -> None:
     with virtual.booted_pair(package.deb()) as nodes:
         virtual.write_config(nodes, missing="node2", **setup.SLOW)

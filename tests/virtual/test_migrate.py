@@ -29,8 +29,8 @@ def test_guest_migrates_twenty_times_without_a_reboot_or_a_lost_write(shared: Sh
         done = pair.run(node, f"kc-migrate {VM}", MOVE)
         pauses += REPORTED_PAUSE.findall(done.stderr)
         node, moved = other(node), time.monotonic()
-        pair.wait(lambda since=moved, there=node: dots.after(since, there), 10, f"{VM} counts on {node}")  # type: ignore[misc]
-        pair.wait(lambda there=node: is_secondary(pair, other(there)), 10, f"{VM} is Secondary where it was")  # type: ignore[misc]
+        pair.wait(lambda since=moved, there=node: dots.after(since, there), 10, f"{VM} counts on {node}")
+        pair.wait(lambda there=node: is_secondary(pair, other(there)), 10, f"{VM} is Secondary where it was")
     pause, slow = dots.longest_pause(began), command_seconds(pair, node)
     print(f"{TIMES} moves in {time.monotonic() - began:.0f} s; longest pause {pause:.1f} s; reported: {pauses}")
     assert len(pauses) == TIMES

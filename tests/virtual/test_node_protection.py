@@ -10,6 +10,8 @@ from tests.lab import package
 from tests.lab.virtual import VirtualPair
 from tests.released.offer import modules
 
+pytestmark = pytest.mark.hours
+
 TIMEOUT = 300.0  # seconds
 RESOURCE = """resource web1 {
   volume 0 { device minor 10; disk /dev/vg0/web1; meta-disk internal; }

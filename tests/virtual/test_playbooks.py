@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.lab import package, virtual
-from tests.lab.control_machine import DEBIAN_13, ControlMachine, changed, mitogen_environment
+from tests.lab.control_machine import DEBIAN_13, ControlMachine, changed
 from tests.lab.manual_steps import BY_HAND, CONTROL_MACHINE, EACH_GUEST, WITH_ANSIBLE, Step
 from tests.lab.memory_mark import mark, marked
 from tests.lab.pair import NODES, other
@@ -30,7 +30,7 @@ def control(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlMachine
     top = tmp_path_factory.mktemp("install")
     pair = BarePair()
     try:
-        yield ControlMachine(pair, top, SETTINGS, HOSTS, mitogen_environment())
+        yield ControlMachine(pair, top, SETTINGS, HOSTS)
     finally:
         pair.close()
 

@@ -29,6 +29,7 @@ def test_planted_fault_loses_a_flushed_block(name: str) -> None:
     print(finding.value)
 
 
+@pytest.mark.hours
 def test_copy_that_loses_power_during_its_resync_gets_all_blocks() -> None:
     with running_site(1) as site:
         cutter = Cutter(site, 1)

@@ -75,6 +75,7 @@ def pair() -> Iterator[Pair]:
         yield made
 
 
+@pytest.mark.hours
 def test_playbooks_turn_checksums_on_and_off_without_a_disconnect(pair: Pair) -> None:
     for rotational in (1, 0):
         pair.run("node1", f"echo {rotational} | tee /sys/block/dm-*/queue/rotational")

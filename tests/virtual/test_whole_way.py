@@ -9,6 +9,8 @@ import subprocess
 import time
 from collections.abc import Callable
 
+import pytest
+
 from tests.demo.real import clock_factor
 from tests.lab import database_clients, speed, stock_guest, virtual
 from tests.lab.database_clients import Client
@@ -144,6 +146,7 @@ class Way:
         print(f"all {len(confirmed)} confirmed rows are there, and amcheck finds no damage")
 
 
+@pytest.mark.hours
 def test_database_installed_by_the_manual_keeps_every_confirmed_row() -> None:
     stock_guest.image()  # its build would starve running nodes
     slower = max(CLOCK_FACTOR, clock_factor())

@@ -16,6 +16,7 @@ def test_test_suite_finds_at_least_15_commands_to_check() -> None:
     assert len(COMMANDS) >= 15
 
 
+@pytest.mark.needs("libraries")
 @pytest.mark.parametrize("command", COMMANDS)
 def test_every_command_prints_help_and_version_and_rejects_wrong_options(command: str, node: FakeNode) -> None:
     """The first call has an interpreter of its own, so it also shows that the script finds all its modules."""

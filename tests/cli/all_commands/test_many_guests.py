@@ -8,6 +8,8 @@ import pytest
 
 from tests.cli.node import STUB, FakeNode
 
+pytestmark = pytest.mark.long
+
 # runs a command, and logs each file that it opens and each folder that it lists
 LOG_OPENS = """
 import os, runpy, sys
@@ -19,9 +21,9 @@ sys.addaudithook(note)
 sys.argv[:] = sys.argv[1:]
 runpy.run_path(sys.argv[0], run_name="__main__")
 """
-COMMANDS = ["kc-quorum", "kc-housekeeping", "kc-failover", "kc-status", "kc-doctor"]
-MORE_COMMANDS = ["kc-metrics", "kc-check", "kc-notify", "kc-rehearse", "kc-list", "kc-resolve", "kc-standby on",
-                 "kc-failover --leave -n", "kc-resolve --json *"]  # *: the name of each guest
+COMMANDS = ["kc-quorum", "kc-housekeeping", "kc-failover", "kc-status", "kc-doctor",
+            "kc-metrics", "kc-check", "kc-notify", "kc-rehearse", "kc-list", "kc-resolve", "kc-standby on",
+            "kc-failover --leave -n", "kc-resolve --json *"]  # *: the name of each guest
 
 
 def count_opens(base: Path, guests: int, command: str) -> Counter[str]:
@@ -42,8 +44,7 @@ def count_opens(base: Path, guests: int, command: str) -> Counter[str]:
     return Counter(path for path in paths if path == "proc" or path.startswith("etc/vm") or (base / path).is_dir())
 
 
-@pytest.mark.parametrize("command", [
-    *COMMANDS, *(pytest.param(command, marks=pytest.mark.long(minutes=1)) for command in MORE_COMMANDS)])
+@pytest.mark.parametrize("command", COMMANDS)
 def test_shared_files_are_read_no_more_often_for_twenty_guests_than_for_two(command: str, tmp_path: Path) -> None:
     few, many = (count_opens(tmp_path / str(guests), guests, command) for guests in (2, 20))
     assert (few["proc"] or command == "kc-quorum") and few["etc/vm/web1.conf"], "the log works"

@@ -15,10 +15,10 @@ import pytest
 
 from kisscluster.monitoring.status.kc_check import STATUS_NAMES
 from tests.cli.drbd_states import BOTH_SECONDARY, FROZEN
-from tests.cli.node import BIN, HEALTHY, FakeNode, is_root
+from tests.cli.node import BIN, HEALTHY, FakeNode
 from tests.cli.situations import make_healthy
 
-pytestmark = pytest.mark.skipif(not is_root() or not shutil.which("systemd-tmpfiles"), reason="needs root and systemd")
+pytestmark = [pytest.mark.long, pytest.mark.needs("root", "systemd-tmpfiles")]
 ROOT = BIN.parent
 TMPFILES = ROOT / "debian/kisscluster.tmpfiles"
 HEARTBEAT, ANYBODY = "nobody", "daemon"  # users that every Debian has; the first stands for _kisscluster

@@ -16,11 +16,10 @@ from tests.cli.marks import needs_root
 from tests.cli.node import FakeNode, until
 from tests.cli.qemu_guest import MIB, BusyGuest, Guest, bytes_in_image, children, is_copying, start_backup
 
-pytestmark = needs_root
+pytestmark = [pytest.mark.long, needs_root]
 yaml: Any = pytest.importorskip("yaml")  # Ansible reads definitions with it
 
 
-@pytest.mark.long(minutes=1)
 @pytest.mark.parametrize("guest_type", [BusyGuest])
 def test_backup_holds_the_disks_as_of_its_start_while_the_guest_keeps_writing(
         node: FakeNode, guest: Guest, target: Path) -> None:
@@ -134,7 +133,6 @@ def test_guest_with_a_memory_limit_saves_no_blocks_in_a_tmpfs(node: FakeNode, gu
         subprocess.run(["umount", "--lazy", memory], check=True)
 
 
-@pytest.mark.long(minutes=1)
 @pytest.mark.parametrize("scratch", [False, True])
 @pytest.mark.needs("namespaces")
 def test_backup_stops_before_it_fills_the_file_system_that_holds_the_nodes_state_files(

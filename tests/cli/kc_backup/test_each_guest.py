@@ -10,7 +10,7 @@ from tests.cli.drbd_states import SECONDARY
 from tests.cli.marks import needs_root
 from tests.cli.small_pair import SmallPair
 
-pytestmark = needs_root
+pytestmark = [pytest.mark.needs("qemu-system-x86_64"), needs_root]
 
 
 def add_peers_guest(pair: SmallPair, answer: str) -> None:

@@ -23,7 +23,7 @@ from tests.cli.marks import needs_root
 from tests.cli.node import FakeNode, status, until
 from tests.cli.qemu_guest import HALT, children, is_copying, start_backup
 
-pytestmark = [needs_root, pytest.mark.long(minutes=1)]
+pytestmark = [needs_root, pytest.mark.long]
 UNIT = "systemctl --no-block start kc-thaw@web1.service"
 FREEZE, THAW = "guest-fsfreeze-freeze", "guest-fsfreeze-thaw"
 

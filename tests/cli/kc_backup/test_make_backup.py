@@ -11,6 +11,8 @@ import pytest
 from tests.cli.node import put
 from tests.cli.stores import Site, nights
 
+pytestmark = pytest.mark.long
+
 
 @contextmanager
 def mounted(site: Site) -> Iterator[None]:
@@ -64,7 +66,6 @@ def test_full_folder_is_usable_after_following_the_errors_advice(site: Site, fre
         site.back_up()
 
 
-@pytest.mark.long(minutes=1)
 @pytest.mark.needs("namespaces")
 @pytest.mark.parametrize("kind", ["restic", pytest.param("restic13", marks=pytest.mark.hours)])
 @pytest.mark.parametrize("free", [0, 1 << 16])

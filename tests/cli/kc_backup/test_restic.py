@@ -16,7 +16,8 @@ from tests.cli.node import until
 from tests.cli.qemu_guest import start_backup
 from tests.cli.stores import PASSWORD, Site
 
-pytestmark = pytest.mark.parametrize("kind", ["restic", pytest.param("restic13", marks=pytest.mark.hours)])
+pytestmark = [pytest.mark.long,
+              pytest.mark.parametrize("kind", ["restic", pytest.param("restic13", marks=pytest.mark.hours)])]
 OLD = "web1_2020-01-01_020000"
 
 
@@ -116,7 +117,6 @@ def test_old_backups_are_deleted_later_if_another_backup_locks_the_restic_reposi
     assert len(site.listed()) == 1
 
 
-@pytest.mark.long(minutes=1)
 def test_exclusive_restic_lock_delays_a_backup_but_not_a_restore(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
     site.back_up()
     with other_restic(site, *exclusive_command(site)) as holder:
@@ -176,8 +176,7 @@ def restic_of(pid: int) -> list[int]:
     return [int(pid_text) for pid_text in found.stdout.split()]
 
 
-@pytest.mark.long(minutes=1)
-@pytest.mark.parametrize("moments", [2, pytest.param(20, marks=pytest.mark.hours)])
+@pytest.mark.parametrize("moments", [2, pytest.param(20, marks=pytest.mark.by_name)])
 def test_killing_kc_backup_or_restic_leaves_no_truncated_backup(site: Site, moments: int) -> None:
     """The kills are spread over the time for which restic runs. At each moment, both processes are tried."""
     def begin() -> tuple[subprocess.Popen[str], int]:

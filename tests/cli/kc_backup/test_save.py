@@ -14,7 +14,7 @@ from tests.cli.node import FakeNode, put
 from tests.cli.small_pair import SmallPair
 from tests.cli.stores import Site
 
-pytestmark = needs_root
+pytestmark = [pytest.mark.needs("qemu-system-x86_64"), needs_root]
 
 
 def unpacked(data: bytes) -> dict[str, bytes]:

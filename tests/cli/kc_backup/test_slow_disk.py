@@ -88,7 +88,7 @@ def busy(node: FakeNode, verb: str, span: int, size: int) -> Iterator[SlowGuest]
         guest.process.wait()
 
 
-@pytest.mark.long(minutes=1)
+@pytest.mark.long
 def test_backup_of_a_guest_that_keeps_a_slow_disk_busy_succeeds_and_the_guest_keeps_writing(
         node: FakeNode, target: Path) -> None:
     with busy(node, "write", 128 * MIB, 128 * MIB) as guest:
@@ -106,7 +106,7 @@ def test_backup_error_blames_a_slow_disk_and_not_a_full_one_if_the_scratch_folde
     assert "too slow" in explain_lost(str(tmp_path)) and "is full" not in explain_lost(str(tmp_path))
 
 
-@pytest.mark.hours
+@pytest.mark.by_name
 @pytest.mark.parametrize(("verb", "span"), [("write", 512), ("read", 512), ("write", 16)])
 def test_guest_keeps_half_of_its_disk_speed_during_a_backup(node: FakeNode, target: Path, verb: str, span: int) -> None:
     """The figures of docs/performance.md. The first write to a block also costs a read, which halves its speed."""

@@ -12,7 +12,7 @@ from tests.cli.drbd_states import PRIMARY, SECONDARY
 from tests.cli.marks import needs_root
 from tests.cli.small_pair import SmallPair
 
-pytestmark = needs_root
+pytestmark = [pytest.mark.needs("qemu-system-x86_64"), needs_root]
 
 
 def test_stopped_guest_is_backed_up_without_a_start_or_a_promotion(pair: SmallPair) -> None:

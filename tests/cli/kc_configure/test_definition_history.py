@@ -4,7 +4,11 @@ import shutil
 import subprocess
 from pathlib import Path
 
+import pytest
+
 from tests.cli.configure_pair import ConfigurePair, set_outcome
+
+pytestmark = pytest.mark.long
 
 
 def test_configure_sets_git_push_urls_for_both_nodes_and_keeps_the_administrators_own(pair: ConfigurePair) -> None:

@@ -2,7 +2,11 @@
 
 import subprocess
 
+import pytest
+
 from tests.cli.configure_pair import ConfigurePair, set_outcome
+
+pytestmark = pytest.mark.long
 
 
 def test_deleted_definition_is_reported_with_the_command_that_restores_it(pair: ConfigurePair) -> None:

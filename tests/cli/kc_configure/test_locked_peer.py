@@ -7,6 +7,8 @@ import pytest
 from kisscluster.toolkit import peer_ssh
 from tests.cli.configure_pair import ConfigurePair
 
+pytestmark = pytest.mark.long
+
 
 def test_configure_uses_the_peers_host_name_if_ssh_does_not_know_its_addresses(pair: ConfigurePair) -> None:
     """On a pair installed by hand, the administrator has typed `ssh node2 true`, and never an address."""

@@ -11,6 +11,8 @@ from kisscluster.configure.command.playbook import time_limit
 from tests.cli.configure_pair import WRITE_NUMBERS, ConfigurePair, set_outcome
 from tests.cli.node import put, within
 
+pytestmark = pytest.mark.long
+
 
 def test_configure_runs_the_playbook_and_commits_once_and_a_second_run_commits_nothing(pair: ConfigurePair) -> None:
     done = pair.call("kc-configure")
@@ -48,7 +50,6 @@ def test_configure_prints_invalid_definitions_last_and_commits_only_the_valid_on
     assert sorted(path.name for path in (pair.peer_work / "vm").iterdir()) == ["größe.yml", "shop.yml", "web2.yml"]
 
 
-@pytest.mark.long(minutes=1)
 def test_deleted_definition_is_not_committed_while_the_playbook_refuses_another_definition(pair: ConfigurePair) -> None:
     """The refused guest may need the file: it was renamed, and its definition lacks the key `was`."""
     pair.define("web2", "memory: 64\n")
@@ -113,7 +114,6 @@ def test_dry_run_of_configure_does_not_repeat_the_errors_of_the_last_run(pair: C
     assert pair.call("kc-configure").returncode == 1 and pair.call("kc-configure", "--dry-run").returncode == 0
 
 
-@pytest.mark.long(minutes=1)
 @pytest.mark.parametrize("option", ["", "-v"])
 def test_ansible_warnings_are_shown_only_with_verbose_or_after_a_failure(pair: ConfigurePair, option: str) -> None:
     noise = "echo $ANSIBLE_STDOUT_CALLBACK changed; echo a warning >&2"
@@ -126,7 +126,6 @@ def test_ansible_warnings_are_shown_only_with_verbose_or_after_a_failure(pair: C
     assert done.returncode == 1 and "a warning\n" in done.stderr
 
 
-@pytest.mark.long(minutes=1)
 @pytest.mark.parametrize("script,status", [("exit 2", 1), ("exit 4", 69), ("exit 127", 69), ("exec sleep 600", 124)])
 def test_nothing_is_committed_if_the_playbook_fails_or_times_out(pair: ConfigurePair, script: str, status: int) -> None:
     pair.set_playbook(script)

@@ -28,7 +28,7 @@ def test_doctor_expects_a_migrating_guest_to_reach_the_peer(doctor: DoctorNode) 
     doctor.expect(0)
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="only root can give a folder to another user")
+@pytest.mark.needs("root")
 @pytest.mark.parametrize(("user", "is_named"), [(988, True), (989, False)])
 def test_doctor_names_guests_that_share_a_user(doctor: DoctorNode, user: int, is_named: bool) -> None:
     doctor.facts({"local/running/web2": ""})

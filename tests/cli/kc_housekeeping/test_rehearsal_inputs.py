@@ -13,6 +13,8 @@ from tests.cli.drbd_states import BOTH_SECONDARY
 from tests.cli.node import FakeNode, put, until
 from tests.cli.situations import rehearsal_calls
 
+pytestmark = pytest.mark.long
+
 
 def test_tick_runs_kc_rehearse_once_after_a_change_of_disk_package_bridge_kvm_or_configuration(
         node: FakeNode) -> None:

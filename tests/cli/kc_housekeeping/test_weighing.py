@@ -9,6 +9,8 @@ import pytest
 from kisscluster.cluster.observe.migration_sizes import Sample
 from tests.cli.node import FakeNode, put, until
 
+pytestmark = pytest.mark.long
+
 START = "systemctl --no-block start kc-weigh.service"
 # Of its 64 MiB, 16 are random, 16 shrink to nothing, and the rest are zeroes. It keeps rewriting 8.
 QEMU = """

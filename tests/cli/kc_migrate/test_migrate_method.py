@@ -12,7 +12,7 @@ from tests.cli.drbd_states import BOTH_PRIMARY, PRIMARY, SECONDARY
 from tests.cli.fake_qemu import FakeQemu, fake_qemu
 from tests.cli.migration import begin_migration, peer_finishes, receiver, report, sender
 from tests.cli.node import FakeNode, until
-from tests.plugins.needs import require
+from tests.lab.host import require
 
 LOCAL_IP, PEER_IP = "10.0.0.1", "10.0.0.2"  # on the storage link
 CLONE_NEWNET = 0x40000000

@@ -144,7 +144,7 @@ def test_repaired_hook_gets_no_notification_of_its_own_failure(notifier: Notifie
     notifier.program("broken", "exit 7")
     notifier.stop("web1")
     notifier.after_a_while()
-    assert len([one for one in notifier.after_a_while() if "broken failed" in one]) == 1
+    assert len([one for one in notifier.after_a_while() if "broken failed" in " ".join(one.split())]) == 1
     notifier.program("broken")
     notifier.received("broken")
     for root in (notifier.node.run, notifier.node.lib):

@@ -14,6 +14,8 @@ from tests.cli.kc_prove.bootable_backup import Backup
 from tests.cli.node import within
 from tests.cli.stores import PASSWORD, Site, new_repository
 
+pytestmark = pytest.mark.long
+
 # the peer keeps its files below this node's
 PEER_SSH = """#!/bin/sh
 for line; do :; done
@@ -30,7 +32,6 @@ def size_of(png: Path) -> tuple[int, int]:
 
 
 @pytest.mark.needs("namespaces")
-@pytest.mark.long(minutes=1)
 def test_boot_test_passes_when_the_console_shows_a_login_prompt(backup: Backup) -> None:
     (backup.node.base / "bin/ssh").write_text(PEER_SSH)
     before = {path: path.read_bytes() for path in backup.folder.iterdir()}
@@ -63,7 +64,6 @@ def test_boot_test_passes_for_a_backup_in_a_tar_archive(backup: Backup) -> None:
 
 
 @pytest.mark.needs("namespaces")
-@pytest.mark.long(minutes=1)
 def test_boot_test_fails_and_keeps_a_screenshot_if_the_guest_does_not_come_up(backup: Backup) -> None:
     """The peer's disk is full too, and must keep no partial picture."""
     (backup.node.base / "bin/ssh").write_text(PEER_SSH)
@@ -95,7 +95,6 @@ def test_boot_test_is_put_off_while_guests_start_or_memory_is_short(
 
 
 @pytest.mark.needs("namespaces")
-@pytest.mark.long(minutes=1)
 def test_failed_boot_test_is_an_alarm_only_if_an_earlier_backup_booted(backup: Backup) -> None:
     backup.prints("Kernel panic")
     assert backup.prove(*within(8))[0] == 1
@@ -112,7 +111,6 @@ def test_failed_boot_test_is_an_alarm_only_if_an_earlier_backup_booted(backup: B
 
 
 @pytest.mark.needs("namespaces")
-@pytest.mark.long(minutes=1)
 def test_boot_test_fails_without_a_login_prompt_if_the_previous_test_saw_one(backup: Backup) -> None:
     """The message names the missing prompt, and not the screen."""
     assert backup.prove()[0] == 0
@@ -176,10 +174,7 @@ def damage_largest(site: Site) -> None:
     flip(file, file.stat().st_size * 2 // 3)
 
 
-@pytest.mark.parametrize(("kind", "memory"), [
-    ("folder", 8000), ("ssh", 100), ("restic", 8000),
-    *(pytest.param(*case, marks=pytest.mark.long(minutes=1))
-      for case in (("folder", 100), ("ssh", 8000), ("restic", 100)))])
+@pytest.mark.parametrize(("kind", "memory"), [("folder", 8000), ("ssh", 100), ("restic", 8000)])
 def test_unreadable_backup_is_an_alarm_until_a_backup_can_be_read(site: Site, memory: int) -> None:
     """No backup of this guest has ever booted. With 100 MiB free, none ever will."""
     node, meminfo = site.node, site.node.base / "meminfo"

@@ -13,6 +13,8 @@ import pytest
 from tests.cli.bad_images import files, flip
 from tests.cli.stores import Site
 
+pytestmark = pytest.mark.long
+
 FOLDER = pytest.mark.parametrize("kind", ["folder"])
 
 
@@ -70,8 +72,7 @@ def restore_damaged(site: Site, rounds: int, harms: list[str], below: str = "") 
     assert refused >= rounds // 2
 
 
-@pytest.mark.long(minutes=1)
-@pytest.mark.parametrize("rounds", [12, pytest.param(100, marks=pytest.mark.hours)])
+@pytest.mark.parametrize("rounds", [12, pytest.param(100, marks=pytest.mark.by_name)])
 @pytest.mark.parametrize("kind", ["folder", "ssh", "pipe"])
 def test_randomly_damaged_backup_is_restored_exactly_or_refused(site: Site, rounds: int) -> None:
     restore_damaged(site, rounds, ["bit", "bit", "zeroes", "zeroes", "cut", "lost"])

@@ -12,6 +12,8 @@ from kisscluster.backup import overwrite_disks
 from tests.cli.drbd_states import FROZEN, PRIMARY
 from tests.cli.node import BIN, DEAD, HEALTHY, FakeNode, until
 
+pytestmark = pytest.mark.long
+
 PROGRAM = """\
 import sys
 from kisscluster.base.cli import Command
@@ -172,7 +174,7 @@ def test_half_overwritten_guest_stays_down_on_the_peer_and_after_a_power_loss(no
 def test_restore_overwrites_nothing_unless_the_peer_confirms_that_the_guest_must_stay_down(
         node: FakeNode, overwrite: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(overwrite_disks, "FLAG_TIMEOUT", 0.2)
-    node.beat = lambda: FakeNode.beat(node)  # type: ignore[method-assign, assignment, misc]
+    node.beat = lambda: FakeNode.beat(node)
     done = node.call(overwrite, "web1")
     assert done.returncode == 69 and "node2 did not confirm" in done.stderr
     assert disk(node) == "old old " and flag(node) == "no 2"
@@ -186,7 +188,7 @@ def test_restore_exits_only_after_the_peer_knows_that_the_disks_are_complete(nod
         beats.append((node.run / "local/unfinished/web1").exists() and flag(node).startswith("no"))
         FakeNode.beat(node) if 0 < sum(beats) < 4 else echo()
 
-    node.beat = late  # type: ignore[method-assign, assignment]
+    node.beat = late
     assert node.call(overwrite, "web1").returncode == 0
     assert (node.run / "peer/local/unfinished/web1").read_text().startswith("no")
 
@@ -212,7 +214,7 @@ def test_restore_overwrites_nothing_if_the_peer_begins_to_restore_the_same_guest
         if (node.run / "local/unfinished/web1").exists():
             node.facts({"peer/local/unfinished/web1": "yes 1 node2 kc-restore web1"})
 
-    node.beat = claim  # type: ignore[method-assign, assignment]
+    node.beat = claim
     done = node.call(overwrite, "web1")
     assert done.returncode == 75 and "node2 has just begun" in done.stderr
     assert disk(node) == "old old " and flag(node) == "yes 1 node1 kc-restore web1 # not begun"

@@ -6,7 +6,8 @@ import pytest
 
 from tests.cli.stores import Site
 
-pytestmark = pytest.mark.parametrize("kind", ["restic", pytest.param("restic13", marks=pytest.mark.hours)])
+pytestmark = [pytest.mark.long,
+              pytest.mark.parametrize("kind", ["restic", pytest.param("restic13", marks=pytest.mark.hours)])]
 OLD = "web1_2020-01-01_020000"
 
 

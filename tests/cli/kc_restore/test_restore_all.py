@@ -10,7 +10,7 @@ from tests.cli.marks import needs_root
 from tests.cli.node import put
 from tests.cli.small_pair import SmallPair
 
-pytestmark = [needs_root, pytest.mark.clock(None)]
+pytestmark = [pytest.mark.long, needs_root, pytest.mark.clock(None)]
 ALL = ("kc-restore", "--all", "--yes")
 DATA = {"web1": "web1", "web2": "web2"}
 
@@ -118,7 +118,6 @@ def test_saved_pair_that_has_lost_its_list_does_not_bring_back_a_retired_guest(n
     new.must(*done.stderr.rpartition(": ")[2].split(), "--dry-run")
 
 
-@pytest.mark.long(minutes=1)
 def test_second_disaster_brings_back_the_newest_backups_of_both_lost_pairs(new: SmallPair, store: Path) -> None:
     new.must(*ALL)
     new.write("web1", "work")
@@ -129,7 +128,6 @@ def test_second_disaster_brings_back_the_newest_backups_of_both_lost_pairs(new: 
     assert third.data() == {"web1": "work", "web2": "web2"}
 
 
-@pytest.mark.long(minutes=1)
 def test_rehearsal_on_a_spare_pair_leaves_the_store_unchanged(new: SmallPair, store: Path) -> None:
     new.configure("backup = no")
     before = sorted(store.rglob("*"))

@@ -10,6 +10,8 @@ from tests.cli.node import until
 from tests.cli.stores import Site
 from tests.lab import history
 
+pytestmark = pytest.mark.long
+
 
 @pytest.mark.parametrize("kind", ["folder", "ssh", "restic"])
 def test_restore_reports_a_disk_that_the_backup_skipped_and_leaves_it_unchanged(site: Site) -> None:
@@ -52,9 +54,8 @@ def test_backups_written_by_earlier_releases_are_restored(site: Site, commit: st
     assert restored.returncode == 0 and site.is_restored(), restored.stderr
 
 
-@pytest.mark.long(minutes=1)
 @pytest.mark.clock(None)
-@pytest.mark.parametrize(("kind", "commit"), [("restic", "db285af2"), *(
+@pytest.mark.parametrize(("kind", "commit"), [("restic", "db285af2"), ("folder", "2974fc89"), *(
     pytest.param(kind, commit, marks=pytest.mark.hours)
     for kind in ("folder", "ssh") for commit in ("8ce1793", "08077b03", "db285af2"))])
 def test_store_of_an_earlier_release_is_listed_restored_and_pruned(site: Site, commit: str) -> None:

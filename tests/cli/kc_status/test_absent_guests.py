@@ -15,6 +15,8 @@ from kisscluster.cluster.heartbeat.exchange_facts import FOLDERS
 from tests.cli.drbd_states import PRIMARY, PRIMARY_ALONE, SECONDARY
 from tests.cli.node import DEAD, FakeNode, put
 
+pytestmark = pytest.mark.long
+
 VMS = ("web1", "web2")
 LINE = "! pair: node2 does not have the guests yet: nothing is mirrored"
 

@@ -2,7 +2,6 @@
 
 import json
 import shlex
-import shutil
 import subprocess
 from pathlib import Path
 
@@ -42,7 +41,7 @@ def is_trimmed(argv: list[str], disk: Path) -> bool:
     return disk.read_bytes() != DATA
 
 
-@pytest.mark.skipif(not shutil.which("qemu-system-x86_64"), reason="no QEMU")
+@pytest.mark.needs("qemu-system-x86_64")
 @pytest.mark.parametrize(("resource", "trimmed"), [
     (NO, False),
     (f'handlers {{ split-brain "echo #1"; }} # a comment\n{NO}', False),

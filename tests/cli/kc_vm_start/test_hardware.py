@@ -1,6 +1,5 @@
 """The devices and processor flags that kc-vm-start gives a guest."""
 
-import shutil
 import subprocess
 
 import pytest
@@ -11,6 +10,7 @@ from kisscluster.hypervisor.hardware import Volumes
 from tests.cli.kc_vm_start.direct_start import direct_start
 from tests.cli.node import FakeNode, put
 from tests.cli.serial_guest import VM, qemu_command, vm_folder
+from tests.lab.host import require
 
 NEWEST = f"hardware = {HARDWARE}\n"
 OLD_FLAGS = ("host,hv-relaxed,hv-vapic,hv-spinlocks=0x1fff,hv-vpindex,hv-runtime,hv-synic,hv-stimer,hv-reset,hv-time,"
@@ -72,8 +72,7 @@ def test_guest_has_two_cd_drives_unless_ide_disks_need_their_ports() -> None:
 
 def test_guest_panic_makes_qemu_exit_with_an_error(node: FakeNode) -> None:
     """By default QEMU ends with 0 when its guest panics, and systemd would not start it again."""
-    if not shutil.which("qemu-system-x86_64"):
-        pytest.skip("no QEMU")
+    require("qemu-system-x86_64")
     vm_folder(node)
     disk = node.base / "disk"
     code = b"\xba\x05\x05\xb0\x01\xee\xf4\xeb\xfd"  # mov dx,505; mov al,1; out dx,al; hlt; again

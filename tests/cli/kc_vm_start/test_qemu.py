@@ -154,7 +154,7 @@ def test_qemu_may_open_as_many_files_as_the_hard_limit_allows(node: FakeNode) ->
         resource.setrlimit(resource.RLIMIT_NOFILE, limits)
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="needs root, for a network of its own")
+@pytest.mark.needs("root")
 @pytest.mark.parametrize("mtu", [1400, 9000])
 @pytest.mark.needs("networks")
 def test_tap_gets_the_mtu_of_its_bridge(node: FakeNode, mtu: int) -> None:

@@ -6,20 +6,18 @@ import threading
 from collections.abc import Callable
 from contextlib import suppress
 
-import pytest
-
 from tests.cli.configure_pair import ConfigurePair, set_outcome
 from tests.cli.doctor_node import DoctorNode
 from tests.cli.drbd_states import BOTH_SECONDARY, DISCONNECTED, FROZEN, PEER_TOOK_OVER
 from tests.cli.kc_power.ups import with_ups
 from tests.cli.kc_prove.bootable_backup import Backup
 from tests.cli.night import Night
-from tests.cli.node import DEAD, is_root, put
+from tests.cli.node import DEAD, put
 from tests.cli.pages.shell import Shell
 from tests.cli.serial_guest import vm_folder
 from tests.cli.small_pair import SmallPair
+from tests.lab.host import require
 from tests.lint.project import ROOT
-from tests.plugins.needs import require
 from tests.unit.hypervisor.fake_agent import card, reply, serving, with_sync
 
 Scene = Callable[[Shell], object]
@@ -27,8 +25,7 @@ SAMPLES = ROOT / "tests/samples"
 
 
 def as_root(_: Shell) -> None:
-    if not is_root():
-        pytest.skip("needs root")
+    require("root")
 
 
 def fails(program: str, verb: str, status: int = 1) -> Scene:

@@ -10,8 +10,11 @@ import pytest
 
 from kisscluster.base.config import load
 from kisscluster.base.run import SHELL, run
+from tests.lab.host import tool
 from tests.lab.pair import slowness
-from tests.lint.project import text, tool
+from tests.lint.project import text
+
+pytestmark = pytest.mark.long
 
 PASSWORD = "geheim"
 # IPMI 2.0 needs a guid. The power goes off a second after the request.

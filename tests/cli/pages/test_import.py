@@ -11,6 +11,8 @@ from tests.cli.pages.import_page import OLD_HOST_STUBS, page_commands
 from tests.lab.build import CHECKOUT as ROOT
 from tests.unit.configure.planned import definition_errors
 
+pytestmark = pytest.mark.needs("libraries")
+
 yaml: Any = pytest.importorskip("yaml")  # Ansible reads definitions with it
 
 

@@ -1,7 +1,6 @@
 """The commands of docs/one-file.md for each kind of store, with the real guestfish."""
 
 import re
-import shutil
 import subprocess
 from contextlib import closing
 from pathlib import Path
@@ -15,7 +14,7 @@ from tests.cli.stores import Site
 from tests.lab.build import CHECKOUT
 
 # guestfish boots a kernel, which takes a minute without KVM
-pytestmark = [pytest.mark.hours, pytest.mark.skipif(not shutil.which("guestfish"), reason="needs guestfish")]
+pytestmark = [pytest.mark.hours, pytest.mark.needs("root", "guestfish")]
 FSTAB = "/dev/sda / ext4 defaults 0 1\n"
 
 

@@ -14,6 +14,8 @@ from tests.lab.build import CHECKOUT
 from tests.lab.converted_guest import VMX
 from tests.unit.importing.samples import OVF, archive
 
+pytestmark = pytest.mark.needs("libraries", "qemu-img")
+
 yaml: Any = pytest.importorskip("yaml")  # Ansible reads definitions with it
 PRELUDE = 'scp() { cp -r "there/${2##*/}" "$3"; }; kc-configure() { :; }; kc-vm-stop() { :; }; kc-vm-start() { :; }\n'
 

@@ -32,7 +32,7 @@ class World:
     def __init__(self, options: Options = STONITH, **meta: object) -> None:
         identifiers: Iterator[int] = count(0x1000, 2)
         self.options, self.fresh = options, lambda: next(identifiers)
-        self.metas = [Meta(**{**GOOD, **meta}) for _ in range(2)]  # type: ignore[arg-type]
+        self.metas = [Meta(**{**GOOD, **meta}) for _ in range(2)]
         self.nodes = [self.attach(0), self.attach(1)]
         self.effects: list[list[Effect]] = [[], []]
 

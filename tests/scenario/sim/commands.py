@@ -98,7 +98,7 @@ class SimCall(Call):
         self.answered: dict[str, object] = {}
 
     @property
-    def environment(self) -> dict[str, str]:  # type: ignore[override]
+    def environment(self) -> dict[str, str]:
         """The search forks in the middle of a command, which then has another process id."""
         return {"SYSTEMD_EXEC_PID": str(os.getpid()), **self.given}
 

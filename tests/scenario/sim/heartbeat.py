@@ -175,9 +175,9 @@ def system(machine: Machine) -> System:
     out = System(
         selector=lambda: bell,
         socket=lambda address, port, peer: Socket(machine, machine.network_of(address)),
-        frames=lambda addresses: Frames(machine),  # type: ignore[arg-type, return-value]
-        pinger=lambda address, identity: Pinger(machine, machine.network_of(address)),  # type: ignore[arg-type, return-value]
-        arp_probe=lambda interface, address, owner: ArpProbe(machine, interface),  # type: ignore[arg-type, return-value]
+        frames=lambda addresses: Frames(machine),
+        pinger=lambda address, identity: Pinger(machine, machine.network_of(address)),
+        arp_probe=lambda interface, address, owner: ArpProbe(machine, interface),
         token=lambda size: machine.world.token(),
         began=machine.began, reset=machine.reset)
     if machine.world.unsigned:

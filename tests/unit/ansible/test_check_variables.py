@@ -7,7 +7,8 @@ from typing import Any
 
 import pytest
 
-from tests.lint.project import ROOT, tool
+from tests.lab.host import tool
+from tests.lint.project import ROOT
 from tests.released.offer import loaded
 
 yaml: Any = pytest.importorskip("yaml")
@@ -95,6 +96,7 @@ def test_error_in_the_variables_of_one_node_stops_the_run_for_both(tmp_path: Pat
     assert "Xk29" not in output
 
 
+@pytest.mark.long
 def test_upgrade_only_warns_of_the_same_errors(tmp_path: Path) -> None:
     status, output = play(tmp_path, "/usr/bin/ansible-playbook", "kisscluster.pair.upgrade", "--tags=always", "--check")
     assert status == 0 and "expected kisscluster_backup_keep" in output, output

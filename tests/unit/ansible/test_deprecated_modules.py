@@ -12,7 +12,10 @@ import pytest
 
 from plugins.module_utils.deprecated.planning import Mistakes, Plan, planned
 from tests.lab import history
-from tests.lint.project import ROOT, tool
+from tests.lab.host import tool
+from tests.lint.project import ROOT
+
+pytestmark = pytest.mark.long
 
 SAMPLE = ROOT / "tests/samples/deprecated_modules"
 MODULES = {"check", "disk", "grow", "look", "pieces", "plan", "resource"}

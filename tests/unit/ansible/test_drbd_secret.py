@@ -11,9 +11,10 @@ import pytest
 from kisscluster.cluster.decide.drbd_config import options
 from tests.cli.node import put
 from tests.lab import drbd_common
-from tests.lint.project import ROOT, tool
+from tests.lab.host import tool
+from tests.lint.project import ROOT
 
-pytestmark = pytest.mark.long(minutes=1)
+pytestmark = pytest.mark.long
 
 NEW = "a new secret"
 # What each node has, and the secret that all must have afterwards

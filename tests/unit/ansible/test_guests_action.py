@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from ansible.errors import AnsibleConnectionFailure  # type: ignore[import-not-found, unused-ignore]
+from ansible.errors import AnsibleConnectionFailure
 from tests.lab import playbook
 from tests.unit.configure.model import Pair
 

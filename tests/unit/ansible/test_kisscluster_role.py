@@ -11,7 +11,8 @@ import pytest
 from kisscluster.base.config import Config, load
 from kisscluster.base.exits import Failure
 from kisscluster.base.secret import read_secret
-from tests.lint.project import ROOT, tool
+from tests.lab.host import tool
+from tests.lint.project import ROOT
 from tests.unit.ansible.conf_file import FILE, settings
 
 jinja2: Any = pytest.importorskip("jinja2")  # as Ansible has them
@@ -200,7 +201,8 @@ LVM_PLAY = """\
 """
 
 
-@pytest.mark.parametrize(("size", "status"), [pytest.param(512, 0, marks=pytest.mark.long(minutes=1)), (4096, 2)])
+@pytest.mark.long
+@pytest.mark.parametrize(("size", "status"), [(512, 0), (4096, 2)])
 def test_installation_refuses_nodes_whose_disks_have_different_sector_sizes(
         tmp_path: Path, size: int, status: int) -> None:
     """The role checks the disks of both nodes before it changes anything. LVM and lsblk are stubs."""

@@ -18,7 +18,8 @@ from kisscluster.drill.api import Record
 from kisscluster.monitoring.status import peer_problems
 from kisscluster.monitoring.status.problem_list import show_problems
 from kisscluster.monitoring.status.problems import HALF_FENCED, void_snapshot
-from tests.lint.project import ROOT, tool
+from tests.lab.host import tool
+from tests.lint.project import ROOT
 
 jinja2: Any = pytest.importorskip("jinja2.nativetypes")  # as Ansible has them
 yaml: Any = pytest.importorskip("yaml")
@@ -85,7 +86,7 @@ def test_upgrade_continues_after_harmless_kc_status_warnings_but_not_during_a_re
     assert derived("upgrade_is_well", {}, upgrade_well=result, upgrade_harmless=harmless) is continues
 
 
-@pytest.mark.long(minutes=1)
+@pytest.mark.long
 def test_upgrade_refuses_a_guest_with_a_snapshot_and_prints_no_overlong_line(tmp_path: Path) -> None:
     """Ansible runs the role's checks on this machine, with a kc-status that reports a healthy pair."""
     status = json.dumps({"vms": [{"name": "web1", "runs_on": "node1", "snapshot": snapshots.summary(KEPT)}]})

@@ -95,7 +95,7 @@ def test_untrusted_yaml_with_an_alias_is_refused() -> None:
     ("head", "filler"),
     [
         ("\n- a", " \n"),
-        pytest.param("[", "a,", marks=pytest.mark.long(minutes=1)),
+        pytest.param("[", "a,", marks=pytest.mark.long),
         ("[", " "),
         ("['", "''"),
         ("", "["),

@@ -20,6 +20,7 @@ from kisscluster.cluster.decide.drbd_config import options
 from kisscluster.configure import act, api, disks
 from tests.cli.node import CONF
 from tests.lab import playbook
+from tests.lab.host import require
 from tests.unit.hypervisor.machine import LISTINGS
 
 MIB = 1 << 20
@@ -312,6 +313,7 @@ class Pair:
 
     def image(self, name: str, size: int = MIB) -> str:
         """A raw image whose content follows from its name."""
+        require("qemu-img")
         file = self.base / f"{name}.raw"
         file.write_bytes(
             (name.encode().ljust(510, b".") + b"\x55\xaa").ljust(size, name.encode()[:1]).replace(b".", b"\0")

@@ -110,22 +110,15 @@ def stop_at(pair: Pair, images: Images, victim: str, number: int, error: BaseExc
     return changes
 
 
-# A run is interrupted before each of its changes. `make test` takes every fourth change, `make test-long` the others.
-LONG = pytest.mark.long(minutes=2)
-
-
-@pytest.mark.parametrize(
-    ("error", "quarters"),
-    [
-        pytest.param(Died(), {1}, id="killed-sample"),
-        pytest.param(Died(), {2, 3, 0}, id="killed-rest", marks=LONG),
-        pytest.param(OSError(errno.EROFS, "Read-only file system"), {0, 1, 2, 3}, id="fails", marks=LONG),
-    ],
-)
+@pytest.mark.long
+@pytest.mark.parametrize("error", [
+    pytest.param(Died(), id="killed"),
+    pytest.param(OSError(errno.EROFS, "Read-only file system"), id="fails", marks=pytest.mark.hours),
+])
 @pytest.mark.parametrize("victim", ["node1", "node2"])
 @pytest.mark.parametrize("work", [create, import_images, grow_running, grow_and_add, rename, remove, replace_a_disk])
 def test_configure_interrupted_at_any_step_is_completed_by_the_next_run(
-    tmp_path: Path, work: Callable[[Pair], Images], victim: str, error: BaseException, quarters: set[int]
+    tmp_path: Path, work: Callable[[Pair], Images], victim: str, error: BaseException
 ) -> None:
     whole = Pair(tmp_path / "whole")
     whole.race = True
@@ -134,8 +127,6 @@ def test_configure_interrupted_at_any_step_is_completed_by_the_next_run(
     assert not whole.run().rounds
     assert changes or (work, victim) == (replace_a_disk, "node1")
     for number, what in enumerate(changes, 1):
-        if number % 4 not in quarters:
-            continue
         pair = Pair(tmp_path / str(number))
         pair.race = True
         images = work(pair)

@@ -13,7 +13,7 @@ import pytest
 from kisscluster.base import clock
 from kisscluster.base.run import Completed, Runner
 from kisscluster.configure import disks, zeroing
-from tests.plugins.needs import require
+from tests.lab.host import require
 
 MIB = 1 << 20
 SIZE = 64 * MIB
@@ -25,7 +25,7 @@ def volume(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.M
     """A used device as /dev/vg0/web1. A loop device can unmap on a tmpfs, but not on a ramfs."""
     require("namespaces")
     if not os.path.exists("/dev/loop-control"):
-        pytest.skip("needs loop devices")
+        pytest.skip("this machine has no loop devices")
     below, link = tmp_path / "below", tmp_path / "dev/vg0/web1"
     for folder in (below, link.parent):
         folder.mkdir(parents=True)

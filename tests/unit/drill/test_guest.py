@@ -5,9 +5,12 @@ from __future__ import annotations
 import subprocess
 from pathlib import Path
 
+import pytest
+
 from kisscluster.drill import guest
 
 
+@pytest.mark.needs("as")
 def test_boot_sector_of_the_drills_guest_matches_its_assembler_source(tmp_path: Path) -> None:
     source = Path(guest.__file__).with_suffix(".s")
     (line,) = [line for line in source.read_text().splitlines() if line.startswith("#   as ")]

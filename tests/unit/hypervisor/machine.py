@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shutil
 import subprocess
 
 import pytest
@@ -10,7 +9,7 @@ import pytest
 from kisscluster.base.config import Vm
 
 VM = Vm("web1", "node1", 64, 1, ("br0",), ("02:00:00:00:00:01",), 50, 120.0, "scsi", "tcg", "", "utc", "", hardware=2)
-needs_qemu = pytest.mark.skipif(not shutil.which("qemu-system-x86_64"), reason="no QEMU")
+needs_qemu = pytest.mark.needs("qemu-system-x86_64")
 
 
 def assert_qemu_starts(argv: list[str], *before: str) -> None:

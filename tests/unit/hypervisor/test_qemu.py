@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from pathlib import Path
 
 import pytest
@@ -13,7 +12,7 @@ from tests.unit.hypervisor.machine import VM, assert_qemu_starts, needs_qemu
 
 
 @needs_qemu
-@pytest.mark.skipif(os.geteuid() != 0, reason="needs root, for a network of its own")
+@pytest.mark.needs("root")
 @pytest.mark.parametrize("cpus", [1, 8])
 @pytest.mark.needs("networks")
 def test_qemu_opens_the_tap_devices_with_their_queues(cpus: int, tmp_path: Path) -> None:

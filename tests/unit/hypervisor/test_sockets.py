@@ -40,7 +40,7 @@ def test_pipe_in_place_of_a_socket_is_refused_without_waiting(tmp_path: Path) ->
         sockets.open_connection(f"{tmp_path}/qmp", 60)
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
+@pytest.mark.needs("root")
 def test_only_the_owner_of_the_folder_may_answer(tmp_path: Path) -> None:
     os.chown(tmp_path, 4711, -1)
     with (socket.create_server(f"{tmp_path}/qmp", family=socket.AF_UNIX),

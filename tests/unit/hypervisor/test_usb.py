@@ -50,7 +50,7 @@ def test_usb_device_that_is_not_plugged_in_is_reported(selectors: str) -> None:
     assert refusal(selectors) == f"no USB device with {selectors} is plugged in"
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="needs root, to give a file away")
+@pytest.mark.needs("root")
 def test_usb_device_of_the_group_kvm_counts_as_usable_by_qemu(dongle: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(grp, "getgrnam", lambda name: grp.struct_group((name, "x", 104, [])))
     os.chown(dongle, 0, 104)

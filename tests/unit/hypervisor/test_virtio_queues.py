@@ -31,7 +31,7 @@ def test_virtio_queues_of_vhost_user_devices_are_not_queried() -> None:
     guest: Any = Guest("disk", "net0", "share")
     assert too_long(guest)
     assert guest.asked == [("disk", 0)]
-    assert not too_long(Guest("share"))  # type: ignore[arg-type]
+    assert not too_long(Guest("share"))
 
 
 def test_device_type_that_is_no_text_is_ignored() -> None:

@@ -6,8 +6,7 @@ import random
 import subprocess
 from pathlib import Path
 
-import pytest
-
+from tests.lab.host import Unavailable
 from tests.unit.images.samples import MIB
 
 RAW_DISK = bytes(510) + b"\x55\xaa" + random.Random(1).randbytes(MIB) + bytes(MIB) + b"end".ljust(MIB // 2 - 512, b".")
@@ -21,5 +20,5 @@ SECOND_SNAPSHOT = "qemu-img create -q -f vmdk -b shop-000001.vmdk -F vmdk shop-0
 def shell(folder: Path, line: str) -> None:
     done = subprocess.run(["sh", "-ec", line], cwd=folder, capture_output=True, text=True)
     if done.returncode == 127:
-        pytest.skip(done.stderr)
+        raise Unavailable(f"{done.stderr.strip()}; type: make deps")
     assert done.returncode == 0, done.stderr

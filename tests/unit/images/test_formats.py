@@ -40,7 +40,7 @@ def lengths(chance: random.Random, whole: int) -> Iterator[int]:
 
 
 @pytest.mark.parametrize("sample", [
-    name if name in QUICK else pytest.param(name, marks=pytest.mark.long(minutes=1)) for name in SAMPLES])
+    name if name in QUICK else pytest.param(name, marks=pytest.mark.long) for name in SAMPLES])
 def test_truncated_image_is_refused_unless_its_copy_still_equals_the_whole_disk(tmp_path: Path, sample: str) -> None:
     image, chance = made(tmp_path, sample), random.Random(sample)
     for least in (2 * MIB, SIZE):

@@ -17,7 +17,7 @@ LOST = frozenset[str]()
 Statuses = list[frozenset[str]]
 
 
-@pytest.fixture(params=[range(1, 5), pytest.param(range(5, len(FLAGS) + 1), marks=pytest.mark.long(minutes=1))],
+@pytest.fixture(params=[range(1, 5), pytest.param(range(5, len(FLAGS) + 1), marks=pytest.mark.long)],
                 ids=["up to four flags", "more flags"])
 def statuses(request: pytest.FixtureRequest) -> Statuses:
     return [frozenset(flags) for length in request.param for flags in combinations(FLAGS, length)]

@@ -12,6 +12,7 @@ from tests.cli.situations import call_and_node
 from tests.unit.backup.nightly.month import GB, Month
 
 
+@pytest.mark.long
 def test_first_and_last_block_of_a_huge_guest_are_reported_within_a_month_and_each_at_once(
         node: FakeNode, monkeypatch: pytest.MonkeyPatch) -> None:
     month = Month(node, monkeypatch, {"web1": 1500 * GB}, backup_hours=3)
@@ -24,6 +25,7 @@ def test_first_and_last_block_of_a_huge_guest_are_reported_within_a_month_and_ea
         assert when - month.visits("web1", sector)[0] < 2 * HOUR
 
 
+@pytest.mark.long
 def test_every_block_of_2_tb_is_compared_each_month_although_backups_take_half_of_the_time(
         node: FakeNode, monkeypatch: pytest.MonkeyPatch) -> None:
     sizes = {"web1": 1500 * GB, "web3": 400 * GB, "web4": 100 * GB}

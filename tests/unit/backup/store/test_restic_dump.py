@@ -10,7 +10,7 @@ import pytest
 from kisscluster.backup.store.restic_store import Download, ResticStore
 from tests.unit.backup.store.rest_server import Server, serving
 
-pytestmark = pytest.mark.needs("containers")  # for FUSE
+pytestmark = [pytest.mark.long, pytest.mark.needs("containers")]  # for FUSE
 
 
 def data() -> bytes:

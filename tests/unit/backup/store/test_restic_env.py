@@ -9,6 +9,8 @@ from kisscluster.backup.store.restic import Restic
 from kisscluster.base.exits import Failure
 from tests.unit.backup.store.rest_server import serving
 
+pytestmark = pytest.mark.needs("restic")
+
 
 def call(etc: Path, text: bytes) -> tuple[list[str], dict[str, str]]:
     (etc / "backup.password").write_text("test")

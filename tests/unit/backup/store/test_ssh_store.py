@@ -12,6 +12,8 @@ from kisscluster.base.exits import Failure
 from tests.cli.node import until
 from tests.unit.backup.store.backup_names import MAIL, OTHERS, names
 
+pytestmark = pytest.mark.needs("zstd")
+
 
 def test_named_pipe_in_an_ssh_store_is_refused_without_waiting(folder: Path) -> None:
     os.mkfifo(folder / f"{MAIL[0]}.tar.zst")

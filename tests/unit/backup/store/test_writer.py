@@ -14,6 +14,8 @@ from kisscluster.hypervisor.block_filters import Disk
 from tests.cli.bad_images import SECRET, name_data_file
 from tests.cli.qemu_guest import MIB
 
+pytestmark = pytest.mark.needs("qemu-img")
+
 
 @pytest.fixture
 def secret(tmp_path: Path) -> Path:

@@ -13,6 +13,6 @@ def test_node_is_reset_even_if_python_can_no_longer_load_the_subprocess_module(
         monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     """kc-fence-peer may wait for hours before it runs its first program. Python cannot load a module by then."""
     monkeypatch.setenv("KC_SYSRQ", str(tmp_path / "sysrq"))
-    monkeypatch.setitem(sys.modules, "subprocess", None)  # type: ignore[misc]
+    monkeypatch.setitem(sys.modules, "subprocess", None)
     reset(Runner(dry=False, verbose=False, timeout=10), is_frozen=lambda: True)
     assert (tmp_path / "sysrq").read_text() == "b"

@@ -169,7 +169,7 @@ def disk_full(*_: object) -> bool:
 def test_heartbeat_triggers_failover_when_its_lan_fails_and_again_when_it_stays_down(pair: DaemonWithPeer) -> None:
     pair.switch = False
     receive = pair.liveness.receive
-    pair.liveness.receive = (  # type: ignore[method-assign]
+    pair.liveness.receive = (
         lambda now, network, payload, sender=b"": network == "storage" and receive(now, network, payload))
     lans = [(pair.step(), pair.liveness.lan(pair.now)) for _ in range(18)]
     woken = [lan for names, lan in lans if "failover" in names]

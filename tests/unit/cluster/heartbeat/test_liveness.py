@@ -197,7 +197,7 @@ def test_node_that_shuts_down_ignores_the_peers_earlier_reports_on_all_guests(pa
 def test_ethernet_frames_keep_the_links_up_without_ip(pair: TwoNodes) -> None:
     """So a firewall, a lost address or a wrong netmask does not part the nodes."""
     speak = pair.nodes["node1"].speak
-    pair.nodes["node1"].speak = lambda now, facts: [  # type: ignore[method-assign]
+    pair.nodes["node1"].speak = lambda now, facts: [
         payload for payload in speak(now, facts) if "frames" in payload.network]
     pair.step(4)
     for name in pair.nodes:
@@ -220,9 +220,9 @@ def test_peer_with_the_old_heartbeat_protocol_is_answered_in_that_protocol(pair:
     old = pair.start("node2", "node1", "d" * 32)
     pair.nodes["node2"] = old
     speak, receive = old.speak, old.receive
-    old.speak = lambda now, facts: [  # type: ignore[method-assign]
+    old.speak = lambda now, facts: [
         payload for payload in speak(now, facts) if payload.release == 1]
-    old.receive = lambda now, network, payload, sender=b"": (  # type: ignore[method-assign]
+    old.receive = lambda now, network, payload, sender=b"": (
         payload is not None and payload.release == 1 and receive(now, network, payload))
     pair.local = {"node1": {"drbd/web1": EVEN}, "node2": {"drbd/web1": EVEN}}
     pair.step(9)

@@ -40,7 +40,7 @@ def test_the_planner_changes_none_of_its_arguments() -> None:
 
 @pytest.mark.parametrize("more", [
     {"import": "/a"},
-    *(pytest.param(more, marks=pytest.mark.long(minutes=1))
+    *(pytest.param(more, marks=pytest.mark.long)
       for more in ({}, {"pool": "none"}, {"mac": "02:00:00:00:00:01"})),
 ], ids=str)
 def test_planning_time_grows_linearly_with_the_number_of_guests(more: dict[str, object]) -> None:

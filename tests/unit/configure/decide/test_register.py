@@ -107,6 +107,7 @@ def test_guest_that_an_older_release_deleted_is_known_by_its_stop(pair: Pair) ->
     assert create(pair, "shop") != identity("shop")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("age", range(4))
 @pytest.mark.parametrize("renamed", [False, True])
 def test_reused_name_has_its_own_uuid_with_any_older_numbers_file(pair: Pair, renamed: bool, age: int) -> None:

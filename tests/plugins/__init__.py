@@ -1,1 +1,0 @@
-"""What tests/conftest.py adds to pytest."""

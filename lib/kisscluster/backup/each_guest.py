@@ -14,6 +14,7 @@ class GuestCall(Call):
     def __init__(self, call: Call, vm: str, answers: list[object]) -> None:
         super().__init__(call.program, argparse.Namespace(**vars(call.options) | {"vm": vm}))
         self.names, self.runner.timeout, self.answers = call.names, call.runner.timeout, answers
+        self.warnings = call.warnings
 
     def answer(self, **facts: object) -> None:
         if self.options.json:

@@ -94,7 +94,7 @@ class LiveGuest:
             block_filters.detach_backup(self.qmp)
         thaw.rescue(self.call, self.vm.name, agent.TIMEOUT)
         if why := self.cannot_freeze():
-            self.log_not_frozen(why)
+            self.report_not_frozen(why)
             return self.attach_paused(attach, then), False
         with self.call.locked(Lock.FREEZE.of(self.vm.name), LOCK_TIMEOUT):
             with self.pinned():
@@ -136,15 +136,16 @@ class LiveGuest:
         except Failure as failure:
             return str(failure)
 
-    def log_not_frozen(self, why: str) -> None:
-        self.call.log(f"{self.vm.name}: not frozen (at_rest=no), so its disks are saved as after a power loss: {why}")
+    def report_not_frozen(self, why: str) -> None:
+        report = self.call.log if self.vm.freeze == "no" else self.call.warn  # what was asked for is no fallback
+        report(f"{self.vm.name}: not frozen (at_rest=no), so its disks are saved as after a power loss: {why}")
 
     def freeze(self) -> bool:
         """Return False if the agent refuses. Raise Failure if it does not answer."""
         try:
             agent.freeze(self.folder)
         except Refused as refused:
-            self.log_not_frozen(str(refused))
+            self.report_not_frozen(str(refused))
             return False
         except Failure as failure:
             advice = ": shorten its hooks, or set `freeze = no`" if failure.status == Exit.TIMEOUT else ""
@@ -162,7 +163,7 @@ class LiveGuest:
         why = done.complaint if done.was_frozen else "it was thawed too early"
         if frozen and why:
             kept = "the copy is kept, but may be as after a power loss (at_rest=no)"
-            thaw.report(self.call, f"{self.vm.name}: {kept}: {why}")
+            self.call.warn(f"{self.vm.name}: {kept}: {why}")
         return frozen and not why
 
 

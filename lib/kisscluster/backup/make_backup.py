@@ -36,7 +36,7 @@ def definition(backup: DiskCopy, target: Target, every: list[Disk], small: Itera
     skipped = tuple(disk.number for disk in every if disk not in chosen(vm, every))
     if skipped != vm.backup_skip:
         why = skip_mistake(vm.backup_skip, len(every))
-        backup.call.log(f"warning: {vm.name}: key backup_skip, value {', '.join(map(str, vm.backup_skip))}: {why}")
+        backup.call.warn(f"{vm.name}: key backup_skip, value {', '.join(map(str, vm.backup_skip))}: {why}")
     # `import` fills the disks in their order, so it ends at a gap
     files = {"import": [image(disk, target) for disk in every[: min(skipped, default=None)]]}
     files |= {EXTRA_VOLUMES[SMALL[name]].image_key: [name] for name in small}
@@ -45,7 +45,7 @@ def definition(backup: DiskCopy, target: Target, every: list[Disk], small: Itera
     sizes = [disk.size for disk in every]
     remarks = [f"# {target.label}", *([checksums.PROMISE] if target.has_checksums else [])]
     if mask(vm.extra) != vm.extra:
-        backup.call.log(f"{vm.name}: the store is not encrypted, so it gets only a part of `extra`: {mask(vm.extra)}")
+        backup.call.warn(f"{vm.name}: the store is not encrypted, so it gets only a part of `extra`: {mask(vm.extra)}")
     saved = vm._replace(backup_skip=skipped, extra=mask(vm.extra), backup=mask(vm.backup))
     return saved_definition.for_backup(saved, when, target.place, sizes, files, defaults, pool, remarks)
 

@@ -117,4 +117,4 @@ class NewDefinition:
 def _write(call: Call, file: str, saved: Saved, text: str) -> None:
     store(file, text.encode())
     if saved.refused:
-        call.log(f"not accepted from the backup: {', '.join(saved.refused)}; see the comment in {file}")
+        call.warn(f"not accepted from the backup: {', '.join(saved.refused)}; see the comment in {file}")

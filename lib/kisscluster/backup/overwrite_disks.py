@@ -63,7 +63,7 @@ def rewriting(call: Call, local: LocalNode, vm: Vm, command: str, now: bool = Fa
         finished = set_flag(call, local, Flags.UNFINISHED / vm.name, False)
     # If this node died before the peer knows, the guest would not fail over
     if not wait_for_peer(call, local, lambda: peers_flag(local, vm.name) >= finished, FLAG_TIMEOUT):
-        call.log(f"warning: {local.config.peer.name} has not recorded yet that the disks of {vm.name} are complete")
+        call.warn(f"{local.config.peer.name} has not recorded yet that the disks of {vm.name} are complete")
 
 
 def prepare(call: Call, local: LocalNode, vm: Vm, command: str, now: bool) -> None:
@@ -106,7 +106,7 @@ def warn_without_generation(call: Call, vm: Vm) -> None:
     """Call this before the user confirms. Only Windows keeps the clock in local time."""
     if vm.clock == "localtime" and not vm.has_generation:
         risk = "if it is one of several Windows domain controllers, going back in time breaks their replication"
-        call.log(f"warning: {vm.name} has no VM generation ID (hardware {vm.hardware}): {risk}; see kc-rollback(8)")
+        call.warn(f"{vm.name} has no VM generation ID (hardware {vm.hardware}): {risk}; see kc-rollback(8)")
 
 
 def storable(command: str) -> str:

@@ -143,7 +143,7 @@ class Pruning:
 
 
 def warn(call: Call, name: str, held: str) -> None:
-    call.log(f"warning: {name}: {held}; then, to delete them: kc-backup --prune {name}")
+    call.warn(f"{name}: {held}; then, to delete them: kc-backup --prune {name}")
 
 
 def after_backup(call: Call, found: Contents, store: Store, vm: Vm, guest: Guest) -> None:

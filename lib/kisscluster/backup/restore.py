@@ -82,7 +82,7 @@ class Restore:
             if absent := missing(self.saved.planned, found.sizes):
                 raise BadFile(f"{self.backup}: incomplete backup: {', '.join(absent)}: missing or short")
         for line in self.backup.warnings:
-            self.call.log(f"warning: {line}")
+            self.call.warn(f"{line}")
         return found
 
     def ask(self, vm: Vm) -> None:
@@ -244,12 +244,12 @@ def restore(job: Restore) -> None:
             adopt(call, local, good_vm(local, name), job.saved)
             note_unchanged(call, local, good_vm(local, name), job.saved)
     if (job.member or not there) and (keys := job.definition.lacking()):
-        call.log(
+        call.warn(
             f"{name} lacks its {' and '.join(keys)}: if the value in {job.file} is yours, set it and run kc-configure"
         )
     for number in job.saved.skipped:
         state = "it keeps its data" if keeps_disks else "format it in the guest"
-        call.log(f"{name}: disk {number} is not restored, because `backup_skip` left it out of the backup: {state}")
+        call.warn(f"{name}: disk {number} is not restored, because `backup_skip` left it out of the backup: {state}")
 
 
 def start(job: Restore) -> int:

@@ -80,7 +80,7 @@ def adopt(call: Call, local: LocalNode, vm: Vm, saved: Saved) -> None:
     job_history.write_records(call, local, last._replace(earlier=new.earlier).records(vm.name, now))
     if old := surplus([one for one in history if not one.protected], policy, now):
         loss = f"this pair does not keep {len(old)} of the {len(history)} backups of {vm.name}"
-        call.log(f"warning: {loss}: to keep them, set `backups` or `backup_keep` now")
+        call.warn(f"{loss}: to keep them, set `backups` or `backup_keep` now")
 
 
 def note_unchanged(call: Call, local: LocalNode, vm: Vm, saved: Saved) -> None:

@@ -7,6 +7,7 @@ Rarely needed modules are imported where they are used, because a failover waits
 import argparse
 import json
 import os
+import re
 import shlex
 import sys
 from collections.abc import Callable, Mapping, Sequence
@@ -17,13 +18,14 @@ from kisscluster import VERSION
 from kisscluster.base import journal
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.node_names import Names
-from kisscluster.base.run import Runner
+from kisscluster.base.run import Runner, run
 from kisscluster.base.state import File, Files, RunState, State, VarState, printable, state_folder
 from kisscluster.base.state_names import Run, Wakeup
 from kisscluster.base.state_types import RunFile, RunFolder
 
 Work = Callable[["Call"], int]
 MAX_LINE_LENGTH = 4000  # characters; another program's error output can be megabytes long
+JOURNAL_TIMEOUT = 2.0  # seconds for the journal to answer; it may hang
 NO_REASON = "bug: it has failed without a reason"
 
 
@@ -44,6 +46,7 @@ class Call:
         self.timeout: float = options.timeout
         self.runner = Runner(self.dry, options.verbose, self.timeout)
         self.errors: list[str] = []
+        self.warnings: list[str] = []
         self.result: Mapping[str, object] | None = None  # for --json; printed when the command ends
         self.prints_data = False  # stdout carries a guest's data, to which no result may be added
 
@@ -60,6 +63,32 @@ class Call:
         """Print a remark, which -q hides. `level` overrides the unit's journal priority (sd-daemon(3))."""
         if not self.options.quiet:
             _print_stderr(self.program, self.named(line), level)
+
+    def warn(self, line: str) -> None:
+        """Report a fallback: the work is done, but in a lesser way. It goes to stderr, --json and the journal."""
+        self._show_warning(line)
+        is_logged = read_by_journal() and not self.options.quiet
+        if not (self.dry or is_logged):
+            journal.log(self.program, printable(line[:MAX_LINE_LENGTH], ""), journal.WARNING)
+
+    def relay_warnings(self, since: float, *units: str) -> bool:
+        """Repeat the warnings of this node's units that did the work of a typed command. Return True if there are any.
+
+        This waits for the journal, so a failover must not call it.
+        """
+        if self.dry:
+            return False
+        run(["journalctl", "--sync"], JOURNAL_TIMEOUT)
+        matches = [f"--since=@{since:.3f}", *(f"--unit={name}" for name in units), f"PRIORITY={journal.WARNING}"]
+        log = run(["journalctl", "-q", "-o", "cat", *matches], JOURNAL_TIMEOUT).stdout
+        lines = re.findall(r"^kc-[a-z-]+: (.*)", log, re.M)
+        for line in dict.fromkeys(lines):
+            self._show_warning(line)
+        return bool(lines)
+
+    def _show_warning(self, line: str) -> None:
+        self.warnings.append(self.named(line[:MAX_LINE_LENGTH]))
+        self.log(line if read_by_journal() else f"warning: {line}", journal.WARNING)  # kc-log expects the guest first
 
     def explain(self, line: str) -> None:
         """In a dry run, print a reason that the real run has in its result or in the journal."""
@@ -261,6 +290,8 @@ class Command(NamedTuple):
 def _print_result(call: Call, errors: list[str]) -> bool:
     """Print the object of --json, and flush stdout. Return False if that fails."""
     result = dict(call.result or {})
+    if warnings := call.warnings + ([] if errors else [call.named(line[:MAX_LINE_LENGTH]) for line in call.errors]):
+        result["warnings"] = warnings  # with the errors that a successful command has survived
     if errors:
         result["error"] = "\n".join(call.named(line[:MAX_LINE_LENGTH]) for line in errors)
     has_result = call.result is not None or not (call.dry or call.prints_data)

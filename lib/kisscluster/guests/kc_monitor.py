@@ -163,7 +163,7 @@ def correct_clock(call: Call, monitor: Monitor) -> None:
         if late := agent.set_clock(os.path.dirname(monitor.path)):
             call.log(f"{call.options.vm}: its clock was {late:.0f} s behind and has been set")
     except Failure as failure:
-        call.log(f"{call.options.vm}: its clock may be behind: {failure}")
+        call.warn(f"{call.options.vm}: its clock may be behind: {failure}")
 
 
 def check_arguments(options: argparse.Namespace) -> None:

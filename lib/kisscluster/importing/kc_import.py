@@ -119,7 +119,7 @@ def work(call: Call) -> int:
         found.note("", "add `node:` with the name of the home node")
     look_at_images(found, call)
     for warning in found.warnings:
-        call.log(f"{file}: {warning}")
+        call.warn(f"{file}: {warning}")
     name, text = found.name, found.text()
     if call.options.json:
         call.result = {"name": name, "definition": text}

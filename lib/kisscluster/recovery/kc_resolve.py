@@ -153,7 +153,7 @@ def accept_loss(call: Call, local: LocalNode, case: Case) -> None:
         try:
             renew_generation(call, local, case.vm)  # first: kc-failover starts the guest once its disk is primary
         except (Failure, OSError) as error:
-            call.log(f"{name}: warning: it keeps its VM generation ID: {error_text(error)}")
+            call.warn(f"{name}: it keeps its VM generation ID: {error_text(error)}")
         ended = drbd.primary(call.runner, name, force=must_force(case.facts))
         if ended.status:
             clear_ahead(call, local, name)

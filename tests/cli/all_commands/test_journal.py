@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from kisscluster.base.cli import Command
 from tests.cli.drbd_states import BOTH_SECONDARY
 from tests.cli.node import FakeNode
 
@@ -112,3 +113,21 @@ def test_full_syslog_socket_does_not_block_kc_standby(node: FakeNode, dev_log: s
             while True:
                 other.send(b"x")
     assert node.call("kc-standby", "on").returncode == 0
+
+
+@pytest.mark.parametrize("options", [[], ["-q"], ["-n"]])
+def test_fallback_reaches_stderr_the_result_and_the_journal(
+        node: FakeNode, dev_log: socket.socket, monkeypatch: pytest.MonkeyPatch, options: list[str]) -> None:
+    monkeypatch.setattr(Command, "work", staticmethod(lambda call: call.warn("web1: not frozen") or 0))
+    done = node.call("kc-backup", "--json", *options)
+    assert (done.returncode, done.stderr) == (0, "" if "-q" in options else "kc-backup: warning: web1: not frozen\n")
+    if "-n" not in options:
+        assert done.stdout == '{"warnings": ["web1: not frozen"]}\n'
+        assert dev_log.recv(4096) == b"<28>kc-backup: web1: not frozen"
+    with pytest.raises(BlockingIOError):
+        dev_log.recv(4096)
+
+
+def test_result_of_a_success_lists_the_errors_that_it_survived(node: FakeNode, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(Command, "work", staticmethod(lambda call: call.error("web1: no backup") or 0))
+    assert node.call("kc-night", "--json").stdout == '{"warnings": ["web1: no backup"]}\n'

@@ -40,3 +40,10 @@ def test_all_continues_after_a_failure_and_names_each_guest_without_a_backup(pai
 @pytest.mark.parametrize("arguments", [[], ["--all", "web1"], ["--prune"]])
 def test_backup_needs_either_a_guest_or_all(pair: SmallPair, arguments: list[str]) -> None:
     assert pair.node.call("kc-backup", *arguments).returncode == 2
+
+
+def test_all_collects_the_warnings_of_both_nodes(pair: SmallPair) -> None:
+    add_peers_guest(pair, """echo '{"vm": "web2", "warnings": ["web2: not frozen"]}'""")
+    pair.create("web3", "backup_skip = 7")
+    there, here = sorted(json.loads(pair.must("kc-backup", "--all", "--json").stdout)["warnings"])
+    assert there == "web2: not frozen" and here.startswith("web3: key backup_skip, value 7")

@@ -22,7 +22,7 @@ def warnings(node: FakeNode, text: str) -> list[str]:
     file = node.base / "guest"
     file.write_text(text)
     done = node.call("kc-import", str(file))
-    found = [line.removeprefix(f"kc-import: {file}: ") for line in done.stderr.splitlines()]
+    found = [line.removeprefix(f"kc-import: warning: {file}: ") for line in done.stderr.splitlines()]
     assert done.returncode == 0 and all(f"# {line}\n" in done.stdout for line in found), done
     return [line.replace(f"{node.base}/", "") for line in found]
 

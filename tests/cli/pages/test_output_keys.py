@@ -34,7 +34,7 @@ def printed(command: str) -> set[str]:
     keys = {key.arg for call in calls if ast.unparse(call.func) == "call.answer" for key in call.keywords if key.arg}
     for scene in SCENES[command].values() if command in PLAYED else ():
         keys.update(paths(json.loads(play(command, scene, "--json"))))
-    keys.discard("error")  # of any failure
+    keys -= {"error", "warnings"}  # of any command
     if '"--all"' in source:  # backup/each_guest.py collects the answers
         keys |= {"vms", "failed", *(f"vms[].{key}" for key in keys if not key.startswith("backups"))}
     return keys

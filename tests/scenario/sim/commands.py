@@ -111,6 +111,12 @@ class SimCall(Call):
     def error(self, line: str, level: int = 0) -> None:
         self.log(line)
 
+    def warn(self, line: str) -> None:
+        self.log(line)
+
+    def relay_warnings(self, since: float, *units: str) -> bool:
+        return False
+
     def refuse(self, line: str) -> None:
         """A timeline shows what a unit's journal would hold."""
 

@@ -95,7 +95,7 @@ def _write(call: Call, local: LocalNode, name: str, record: Record) -> None:
     try:
         call.write(local.state, Var.PAST / name, str(record))
     except OSError as error:
-        call.log(f"could not record the result: {error_text(error)}")
+        call.warn(f"could not record the result: {error_text(error)}")
 
 
 def read_all(local: LocalNode) -> Records:

@@ -127,13 +127,13 @@ def report_still_stopped(call: Call, local: LocalNode, members: list[Member]) ->
     for name in (one.name for one in members if one.runs and one.name in vm_names(local.config)):
         if read_flag(local, Flags.STOPPED / name).yes and not read_flag(local, Flags.UNFINISHED / name).yes:
             advice = f"put back any key of yours that is a comment in {local.config.definitions}/vm/{name}.yml"
-            call.log(f"{name} used to run, and is stopped: {advice}, and type: kc-configure && kc-vm-start {name}")
+            call.warn(f"{name} used to run, and is stopped: {advice}, and type: kc-configure && kc-vm-start {name}")
 
 
 def restore_all(call: Call, local: LocalNode) -> int:
     found, pair = find_pair(local, call.options.backup or "")
     for line in found.errors:
-        call.log(f"warning: {line}")
+        call.warn(f"{line}")
     steps = plan(found, pair)
     ask(call, found, pair.backup, steps)
     if call.dry:
@@ -157,6 +157,6 @@ def restore_all(call: Call, local: LocalNode) -> int:
         try:
             save.save(call, local, pair.backup)
         except Failure as failure:  # the guests are back, and kc-night tries again
-            call.log(f"warning: {failure}")
+            call.warn(f"{failure}")
     report_still_stopped(call, local, pair.guests)
     return results.finish("not restored", "correct that, and type the same command again")

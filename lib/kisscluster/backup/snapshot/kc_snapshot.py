@@ -122,7 +122,7 @@ def delete_on_peer(call: Call, local: LocalNode, name: str) -> None:
     file = shlex.quote(local.state.path(Var.SNAPSHOT / name))
     done = ask_peer(local, f"test ! -e {file} || kc-snapshot --delete {name}", clock.monotonic() + PEER_TIMEOUT)
     if done.status not in (Exit.OK, Exit.NO):  # NO: its snapshot expired long ago
-        call.log(f"{name}: could not check {local.config.peer.name} for a void snapshot: {done.message}")
+        call.warn(f"{name}: could not check {local.config.peer.name} for a void snapshot: {done.message}")
 
 
 def work(call: Call) -> int:

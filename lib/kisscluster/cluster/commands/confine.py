@@ -63,7 +63,7 @@ def optional(call: Call, name: str) -> Iterator[None]:
     try:
         yield
     except (OSError, Failure) as error:
-        call.log(f"{name}: its QEMU is not fully confined: {error_text(error)}")
+        call.warn(f"{name}: its QEMU is not fully confined: {error_text(error)}")
 
 
 def limit(call: Call, vm: Vm, arrives: bool) -> Record:

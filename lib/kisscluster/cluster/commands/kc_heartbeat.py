@@ -46,7 +46,7 @@ def work(call: Call) -> int:
     # a dry run checks the file itself, so it must not fall back to the last good version
     config = load(call.config_file) if call.dry else load_config(call.config_file, call.state)
     if config.mistake:
-        call.log(f"{config.mistake}: using the last valid version")
+        call.warn(f"{config.mistake}: using the last valid version")
     credentials = os.environ.get("CREDENTIALS_DIRECTORY")
     key = read_secret(config.secret, f"{credentials}/secret" if credentials else None)
     if not call.runner.announce(f"exec kc-heartbeat --config {call.config_file} --run-dir {call.run.root}"):

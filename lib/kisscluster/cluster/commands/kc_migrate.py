@@ -41,7 +41,7 @@ def request_and_follow(move: Move) -> int:
     if why := cpu_mismatch(move.local, move.vm):
         raise Failure(Exit.NO, f"{move.name} cannot be live-migrated: {why}")
     if move.facts.me.snapshot:
-        call.log(f"{move.name}: the migration ends its snapshot")
+        call.warn(f"{move.name}: the migration ends its snapshot")
     call.note_typed()
     request_migration(call, move.local, move.name)
     if (move.facts.at_home or move.node.peer.failing) and decide(move.node).kind == Share.HOME:

@@ -39,7 +39,7 @@ def attach_snapshot(call: Call, name: str, disks: int) -> str:
     try:
         snapshot_control.ask(snapshot_control.control_socket(call, name), f"{snapshot_control.ATTACH} {disks}")
     except Failure as failure:
-        call.log(f"{name}: it starts without its snapshot: {failure}")
+        call.warn(f"{name}: it starts without its snapshot: {failure}")
         return ""
     return snapshot_control.data_socket(call, name)
 

@@ -5,8 +5,7 @@ owner holds a lock meanwhile. kc-thaw@VM.service thaws a guest whose mark has no
 A guest without the mark is never thawed: its administrator may have frozen it.
 """
 
-from kisscluster.base import journal
-from kisscluster.base.cli import Call, read_by_journal
+from kisscluster.base.cli import Call
 from kisscluster.base.exits import Failure
 from kisscluster.base.signals import Signalled
 from kisscluster.base.state import RunState
@@ -50,13 +49,6 @@ def check_marks(call: Call) -> None:
             hand_over(call, name)
 
 
-def report(call: Call, line: str) -> None:
-    """Also in the journal: kc-night drops the messages of a command that succeeds."""
-    call.log(line, journal.WARNING)
-    if not read_by_journal():
-        journal.log(call.program, line, journal.WARNING)
-
-
 def thaw(call: Call, name: str, timeout: float) -> agent.Thawed:
     """Raises Failure, and keeps the mark, unless the agent reports the guest as thawed."""
     done = agent.thaw(qemu.folder(call.run.root, name), timeout)
@@ -79,4 +71,4 @@ def rescue(call: Call, name: str, timeout: float) -> None:
     except Failure:
         return
     if done.was_frozen:
-        report(call, f"{name}: thawed: a backup or snapshot had left its file systems frozen")
+        call.warn(f"{name}: thawed: a backup or snapshot had left its file systems frozen")

@@ -189,4 +189,4 @@ class Git:
             clone = f"git clone -q -c core.fsync=all {self.bare} {self.work} && {CLOSE} {self.work}/.git"
             done = self.call.runner.do(*self.peer.ssh(f"if test -d {self.work}/.git; then {pull}; else {clone}; fi"))
             if done.status:
-                self.call.log(f"{self.peer.name}: {self.work} was not updated; run kc-configure there: {done.message}")
+                self.call.warn(f"{self.peer.name}: {self.work} was not updated; run kc-configure there: {done.message}")

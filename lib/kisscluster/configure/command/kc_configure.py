@@ -38,7 +38,7 @@ def wait_for_same_config(call: Call, local: LocalNode, peer: Peer) -> None:
     wait = f"for poll in $(seq {MAX_POLLS}); do {same} && exit; sleep 0.2; done; exit 1"
     call.runner.do("/bin/sh", "-c", reload)
     if call.runner.do(*peer.ssh(f"{reload}; {wait}")).status == 1 or call.runner.do("/bin/sh", "-c", wait).status:
-        call.log("the nodes' configuration still differs: kc-status shows in which file")
+        call.warn("the nodes' configuration still differs: kc-status shows in which file")
 
 
 def record(call: Call, local: LocalNode, git: Git, outcome: Outcome) -> None:

@@ -45,5 +45,6 @@ def connect_peer(call: Call, local: LocalNode) -> Iterator[Peer | None]:
     why = "; ".join(dict.fromkeys(" ".join(error.split()) for error in errors))
     if state_files.node_facts(local).alive:
         raise Failure(Exit.UNAVAILABLE, f"{other.name} is alive, but ssh to it fails: {why}")
-    call.log(f"{other.name} is unreachable ({why}): configuring only this node; run kc-configure again when it is back")
+    advice = "run kc-configure again when it is back"
+    call.warn(f"{other.name} is unreachable ({why}): configuring only this node; {advice}")
     yield None

@@ -10,6 +10,7 @@ from kisscluster.backup.masking import masked
 from kisscluster.backup.nightly import job_history, last_backup
 from kisscluster.backup.nightly.jobs import is_damaged
 from kisscluster.backup.nightly.last_backup import LOST, NONE, Last
+from kisscluster.backup.stopped_guest import StoppedCopy
 from kisscluster.backup.store import checksums, saved_definition
 from kisscluster.backup.store.contents import Contents, guest_of, labelled
 from kisscluster.backup.store.interface import FULL, Store
@@ -30,7 +31,9 @@ TRIES = 4  # the peer can lock the store just after we have found it free
 Mask = Callable[[str], str]
 
 
-def definition(backup: DiskCopy, target: Target, every: list[Disk], small: Iterable[str], mask: Mask) -> str:
+def definition(
+    backup: DiskCopy, target: Target, every: list[Disk], small: Iterable[str], mask: Mask, frozen: bool
+) -> str:
     vm, folder = backup.vm, backup.local.config.definitions
     when = clock.format_time(clock.wall(), "%Y-%m-%d %H:%M:%S %z")
     skipped = tuple(disk.number for disk in every if disk not in chosen(vm, every))
@@ -44,6 +47,8 @@ def definition(backup: DiskCopy, target: Target, every: list[Disk], small: Itera
     pool = read_keys(f"{folder}/vm/{vm.name}.yml").get("pool")
     sizes = [disk.size for disk in every]
     remarks = [f"# {target.label}", *([checksums.PROMISE] if target.has_checksums else [])]
+    if not frozen and not isinstance(backup, StoppedCopy):  # not in the label: restic gets that before the freeze
+        remarks.append(saved_definition.NOT_FROZEN)
     if mask(vm.extra) != vm.extra:
         backup.call.warn(f"{vm.name}: the store is not encrypted, so it gets only a part of `extra`: {mask(vm.extra)}")
     saved = vm._replace(backup_skip=skipped, extra=mask(vm.extra), backup=mask(vm.backup))
@@ -56,7 +61,7 @@ def save(backup: DiskCopy, target: Target, mask: Mask) -> bool:
     every, volumes, frozen = backup.capture()
     disks = chosen(backup.vm, every)
     small = {name: volumes[number] for name, number in SMALL.items() if number in volumes}
-    target.put(f"{backup.vm.name}.yml", definition(backup, target, every, small, mask).encode())
+    target.put(f"{backup.vm.name}.yml", definition(backup, target, every, small, mask, frozen).encode())
     if common := read_text(f"{backup.local.config.definitions}/defaults.yml"):
         target.put(DEFAULTS, mask(common).encode())
     for name, data in small.items():

@@ -218,6 +218,8 @@ def restore(job: Restore) -> None:
         raise Failure(Exit.UNSAFE, f"{job.saved.file}: key identity, value {job.saved.identity!r}: that is not {name}")
     if there and job.member and not job.interrupted:
         raise Failure(Exit.UNSAFE, f"{name} was created meanwhile, and is not overwritten")
+    if job.saved.unfrozen:
+        call.warn(f"{name}: it was not frozen for this backup, so its disks will be as after a power loss")
     if there:
         vm = good_vm(local, name)
         check_owner(local, job.chosen, job.saved, vm, call.options.name, job.interrupted)

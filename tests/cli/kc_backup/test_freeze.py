@@ -8,7 +8,7 @@ import subprocess
 import threading
 import time
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import closing, suppress
 from pathlib import Path
 from typing import IO
 
@@ -22,6 +22,7 @@ from tests.cli.drbd_guest import DrbdGuest
 from tests.cli.marks import needs_root
 from tests.cli.node import FakeNode, status, until
 from tests.cli.qemu_guest import HALT, children, is_copying, start_backup
+from tests.cli.stores import Site
 
 pytestmark = [needs_root, pytest.mark.long]
 UNIT = "systemctl --no-block start kc-thaw@web1.service"
@@ -292,3 +293,18 @@ def test_backup_and_snapshot_do_not_contact_the_guest_agent_if_freeze_is_set_to_
     assert done.returncode == 0 and "at_rest=no" in done.stdout and "`freeze = no`" in done.stderr
     assert not guest.agent.asked
     assert command == "kc-snapshot" or 'freeze: "no"\n' in next(target.glob("web1_*/web1.yml")).read_text()
+
+
+@pytest.mark.parametrize(("kind", "refuses"), [("ssh", False), ("ssh", True), ("restic", True)])
+def test_journal_and_restore_show_which_nightly_backup_was_not_frozen(node: FakeNode, kind: str, refuses: bool) -> None:
+    (node.base / "root/dev").mkdir(parents=True)
+    with closing(Site(node, kind, AgentGuest)) as site, socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as journal:
+        journal.bind(str(node.base / "root/dev/log"))
+        site.guest.agent.errors = {FREEZE: "the hook has failed"} if refuses else {}
+        site.back_up()
+        if refuses:
+            line = journal.recv(4096, socket.MSG_DONTWAIT).decode()
+            assert line.startswith("<28>kc-backup: web1: not frozen") and line.endswith("the hook has failed")
+        site.stop()
+        unconfirmed = node.call("kc-restore", "web1")
+    assert unconfirmed.returncode == 107 and ("not frozen for this backup" in unconfirmed.stderr) == refuses

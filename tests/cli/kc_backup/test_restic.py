@@ -73,7 +73,7 @@ def test_second_restic_backup_stores_only_changes_and_both_can_be_restored(site:
         site.reset_devices()
         done = site.restore(name)
         assert done.returncode == 0 and site.devices[1].read_bytes() == before, done.stderr
-    assert "warning" not in done.stderr
+    assert done.stderr.count("warning") == 1 and "not frozen" in done.stderr  # the guest has no agent
 
 
 def test_old_restic_backups_are_deleted_and_their_space_freed_unless_tagged_keep(site: Site) -> None:

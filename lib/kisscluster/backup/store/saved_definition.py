@@ -25,6 +25,7 @@ NAMES = ("import", *IMAGES)
 REFUSED = ("extra", "backup", "backup_at", "backups", "backup_keep", "backup_skip")
 TAKEN = tuple(key for key in VM if key not in REFUSED)
 DISPLAY = re.compile(r"socket|(127\.0\.0\.1|localhost|\[::1\]):\d{1,5}")  # no port on a network, no QEMU options
+NOT_FROZEN = "# The guest was running, and its file systems were not frozen."
 MIB = 1 << 20
 SMALL = 8 * MIB  # bytes of a firmware or TPM volume
 ALWAYS_SAVED = ("hardware", "cpu")  # a new guest would get other values
@@ -39,6 +40,7 @@ class Saved(NamedTuple):
     raw: dict[str, str | list[str]]
     sizes: tuple[int, ...]  # of its disks, in bytes
     label: Label | None = None
+    unfrozen: bool = False
 
     @property
     def skipped(self) -> list[int]:
@@ -148,7 +150,8 @@ def read_keys(file: str, vm: str, text: str) -> Saved:
     sizes = tuple(map(size_of, _list(raw.get("disks", []))))
     if not all(sizes):
         raise Failure(Exit.CONFIG, mistake(file, "", "disks", raw["disks"], SIZES))
-    return Saved(file, vm, when[1] if when else "the moment of its backup", raw, sizes, Label.find(text))
+    moment = when[1] if when else "the moment of its backup"
+    return Saved(file, vm, moment, raw, sizes, Label.find(text), NOT_FROZEN in text)
 
 
 def _list(value: str | list[str]) -> list[str]:

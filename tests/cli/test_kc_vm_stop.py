@@ -1,16 +1,20 @@
 """kc-vm-stop, as the administrator types it and as the guest's unit runs it."""
 
+import json
+import os
 import re
 import signal
 import socket
 import subprocess
 import threading
+import time
 from pathlib import Path
 
 import pytest
 
+from kisscluster.cluster.commands import kc_vm_stop
 from kisscluster.hypervisor.qemu import is_qemu
-from tests.cli.drbd_states import DISCONNECTED, SECONDARY
+from tests.cli.drbd_states import DISCONNECTED, PRIMARY, SECONDARY
 from tests.cli.fake_qemu import fake_qemu
 from tests.cli.migration import receiver
 from tests.cli.node import DEAD, HEALTHY, FakeNode, put, until, wait_for_polls
@@ -89,8 +93,8 @@ def test_guest_stopped_by_kc_vm_stop_is_not_started_by_kc_failover(node: FakeNod
     node.facts({"local/running/web1": ""})
     node.answer("systemctl", "stop", f"rm {node.run}/local/running/web1")
     done = node.call("kc-vm-stop", "web1")
-    assert (done.returncode, node.called()) == (0, ["systemctl stop kc-vm@web1.service",
-                                                   "systemctl --no-block reset-failed kc-vm@web1.service"])
+    assert (done.returncode, node.called()[:2]) == (0, ["systemctl stop kc-vm@web1.service",
+                                                       "systemctl --no-block reset-failed kc-vm@web1.service"])
     assert "kc-vm-start web1" in done.stderr
     assert (node.lib / "words/stopped/web1").read_text() == "yes 1\n"
     assert node.call("kc-failover").returncode == 0
@@ -107,7 +111,7 @@ def test_guest_that_powered_itself_off_stays_off_until_it_is_started(node: FakeN
     assert "kc-vm@web1" not in " ".join(node.called())
     with node.qemu():
         node.call("kc-vm-start", "web1")
-    assert node.called()[-1] == "systemctl start kc-vm@web1.service"
+    assert "systemctl start kc-vm@web1.service" in node.called()
 
 
 def test_crashed_guest_still_counts_as_running_after_kc_vm_stop_ended(node: FakeNode) -> None:
@@ -132,7 +136,7 @@ def test_vm_stop_reports_a_qemu_that_sends_malformed_answers_and_kills_it_withou
         done = node.call("kc-vm-stop", "--direct", "web1")
     assert process.wait(0) == -signal.SIGKILL
     assert done.returncode == 0
-    assert done.stderr.count("does not answer") == 2 and "ending it" in done.stderr
+    assert done.stderr.count("does not answer") == 2 and "so its power is cut" in done.stderr
 
 
 @pytest.mark.parametrize(("status", "text", "temporary"), [
@@ -203,3 +207,27 @@ def test_vm_stop_kills_a_qemu_that_waits_for_an_incoming_migration(node: FakeNod
 def test_huge_number_in_qemus_pid_file_counts_as_no_process(node: FakeNode, digits: int) -> None:
     put(node.run / "vm/web1/pid", "9" * digits)
     assert node.call("kc-vm-stop", "--direct", "web1").returncode == 0
+
+
+@pytest.mark.parametrize(("where", "seconds", "journal", "warning"), [
+    ("local", 121, "kc-vm-stop: web1: its power is cut", "web1: its power is cut"),
+    ("local", 121, "", "its power was probably cut"),
+    ("peer/local", 121, "", "its power was probably cut"),
+    ("local", 60, "kc-vm@web1.service: a warning of systemd", ""),
+    ("peer/local", 60, "", ""),
+])
+def test_stop_warns_only_if_the_power_was_cut(
+        node: FakeNode, monkeypatch: pytest.MonkeyPatch, where: str, seconds: int, journal: str, warning: str) -> None:
+    def stop(*_: object) -> bool:
+        os.utime(node.run / "local/stopped/web1", (time.time() - seconds,) * 2)
+        node.facts({f"{where}/running/web1": None})
+        return True
+
+    monkeypatch.setattr(kc_vm_stop, "wait_until_stopped", stop)
+    node.drbd("web1", PRIMARY if where == "local" else SECONDARY)
+    node.facts({f"{where}/running/web1": "", "peer/local/stopped/web1": "yes 1", "local/stopped/web1": "yes 1"})
+    node.answer("journalctl", "-q", f"echo {journal}")
+    done = node.call("kc-vm-stop", "--json", "web1")
+    assert done.returncode == 0 and warning in done.stderr
+    assert [warning in line for line in json.loads(done.stdout).get("warnings", [])] == [True] * bool(warning)
+    assert "warning" not in node.call("kc-vm-stop", "web1").stderr, "it was down already"

@@ -33,6 +33,15 @@ def test_guest_stopped_by_kc_vm_stop_stays_off_on_both_nodes(cluster: ContainerP
     cluster.wait(wrote_since(cluster, "web1", start, "node1"), 10, "web1 runs at home again")
 
 
+@pytest.mark.parametrize(("node", "text"), [("node1", "its power is cut"), ("node2", "its power was probably cut")])
+def test_kc_vm_stop_reports_a_power_cut_on_either_node(cluster: ContainerPair, node: str, text: str) -> None:
+    done = cluster.run(node, "kc-vm-stop --json web1")  # the guest ignores the power button
+    (warning,) = json.loads(done.stdout)["warnings"]
+    assert text in warning and "stop_timeout" in warning and warning in done.stderr
+    assert "its power is cut" in cluster.run("node1", "kc-log web1").stdout
+    assert "power" not in cluster.run(node, "kc-vm-start --json web1").stdout
+
+
 def test_standby_moves_the_guest_to_the_peer_and_it_stays_there_when_standby_ends(cluster: ContainerPair) -> None:
     start = time.monotonic()
     done = cluster.run("node1", "kc-standby on")

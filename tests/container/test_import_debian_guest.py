@@ -159,7 +159,7 @@ def back_up_and_boot_a_copy(pair: ContainerPair, serial: Serial, definitions: Pa
         copy.wait(r"^has \d+$", "node2")
         wait_for_agent(pair, "node2", "copy")
         pair.run("node2", "kc-vm-stop copy", timeout=220)
-        assert "ending it" not in pair.run("node2", "journalctl -u kc-vm@copy").stdout
+        assert "did not shut down" not in pair.run("node2", "journalctl -u kc-vm@copy").stdout
     finally:
         copy.close()
     assert serial.committed > last  # the original kept writing

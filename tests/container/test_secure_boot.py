@@ -107,7 +107,7 @@ def test_manuals_commands_add_the_secure_boot_keys_of_2023_to_an_old_guest_on_bo
     pair.run("node1", f"mv {CERTIFICATES}.away {CERTIFICATES}")
     assert KEYS[0] not in keys(pair, "node1")
 
-    assert "warning" not in type_recipe(pair, "Secure Boot keys of 2023")
+    assert "Secure Boot lacks" not in type_recipe(pair, "Secure Boot keys of 2023")
     pair.wait(lambda: not pair.run("node1", "kc-status -q", check=False).returncode, TIMEOUT, "the pair is healthy")
     pair.run("node1", "kc-migrate win11", timeout=TIMEOUT)
     wait_for_guest(pair, "node2")

@@ -20,7 +20,7 @@ from kisscluster.cluster.act import drbd
 from kisscluster.cluster.commands.disk_role import PROMOTE_TIMEOUT, demote, promote_once
 from kisscluster.cluster.commands.flags import clear_failure, renew_generation, set_flag
 from kisscluster.cluster.commands.markers import claim
-from kisscluster.cluster.commands.stopping import power_off, stop_duration, wait_until_stopped
+from kisscluster.cluster.commands.stopping import power_off, report_power_cut, stop_duration, wait_until_stopped
 from kisscluster.cluster.decide.operator_flags import NOT_BEGUN, Flag
 from kisscluster.cluster.decide.promote import Promotion, verdict
 from kisscluster.cluster.for_tools.overwrite_rules import refusal
@@ -78,6 +78,8 @@ def prepare(call: Call, local: LocalNode, vm: Vm, command: str, now: bool) -> No
             power_off(call, vm.name)
         if not wait_until_stopped(call, local, vm, node, facts, 2 * stop_duration(vm)):
             raise Failure(Exit.TIMEOUT, f"{vm.name}: the guest did not stop: nothing was changed")
+        if (facts.me.running or facts.peer.running) and not now:  # a disk that the backup lacks keeps its data
+            report_power_cut(call, vm, mark)
         promote_disk(call, local, vm)
         if intact:
             mine = set_flag(call, local, mark, True, text, after=mine)

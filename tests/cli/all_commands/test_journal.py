@@ -131,3 +131,10 @@ def test_fallback_reaches_stderr_the_result_and_the_journal(
 def test_result_of_a_success_lists_the_errors_that_it_survived(node: FakeNode, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Command, "work", staticmethod(lambda call: call.error("web1: no backup") or 0))
     assert node.call("kc-night", "--json").stdout == '{"warnings": ["web1: no backup"]}\n'
+
+
+@pytest.mark.parametrize("words", [["kc-vm-start", "web1"], ["kc-standby", "--wait", "on"]])
+def test_typed_command_repeats_the_warnings_of_its_units(node: FakeNode, words: list[str]) -> None:
+    node.answer("journalctl", "-q", "echo kc-vm-start: web1: a fallback")
+    with node.qemu():
+        assert '"warnings": ["web1: a fallback"]' in node.call(*words, "--json").stdout

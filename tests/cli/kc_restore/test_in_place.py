@@ -33,7 +33,7 @@ def test_restore_asks_first_then_overwrites_the_disks_and_starts_the_guest(
         done = node.call("kc-restore", "--yes", str(backup))
     assert (done.returncode, done.stdout) == (0, "vm=web1 running=node1\n"), done.stderr
     assert is_restored(disks)
-    calls = [line for line in node.called() if "web1" in line and "show" not in line]
+    calls = [line for line in node.called() if "web1" in line and "show" not in line and "journalctl" not in line]
     assert calls[:4] == ["systemctl stop kc-vm@web1.service", "systemctl stop kc-promote@web1.service",
                          "drbdadm primary web1", "drbdadm secondary web1"]
     assert calls[-1] == "systemctl start kc-vm@web1.service"

@@ -8,6 +8,7 @@ from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state_names import Flags, Run
 from kisscluster.base.state_types import FlagName
+from kisscluster.base.systemd import unit
 from kisscluster.cluster.commands.arguments import load_node
 from kisscluster.cluster.commands.failure_record import forget_failures
 from kisscluster.cluster.commands.flags import await_peer, is_confirmed, retry_migrations, set_flag
@@ -31,11 +32,14 @@ def still_pending(local: LocalNode, name: FlagName, on: bool) -> str:
 
 
 def wait(call: Call, local: LocalNode, name: FlagName, on: bool) -> None:
+    begun = clock.wall()
     end = clock.monotonic() + time_to_wait(call, local, known_vms(local)[0])
     while why := still_pending(local, name, on):
         if clock.monotonic() > end:
             raise Failure(Exit.TIMEOUT, why)
         clock.sleep(POLL_INTERVAL)
+    if name == Flags.STANDBY and on:
+        call.relay_warnings(begun, unit("vm", "*"), unit("migrate", "*"))
 
 
 def work(call: Call, name: FlagName) -> int:

@@ -4,7 +4,7 @@ import argparse
 from contextlib import suppress
 
 from kisscluster.base import clock
-from kisscluster.base.cli import Call, Command
+from kisscluster.base.cli import JOURNAL_TIMEOUT, Call, Command
 from kisscluster.base.config import Resource, Vm
 from kisscluster.base.exits import Exit, Failure, is_out_of_resources
 from kisscluster.base.node_names import quoted
@@ -30,18 +30,20 @@ from kisscluster.cluster.commands.stopping import (
     ask_agent,
     cut_power,
     kill,
+    may_still_run,
     power_off,
+    report_power_cut,
     send_command,
     stop_duration,
     wait_until_stopped,
+    warn_of_timeout,
 )
 from kisscluster.cluster.decide.safety_rules import must_end
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of
 from kisscluster.hypervisor import qemu
 
 SLOWEST_SHUTDOWN = 3600.0  # seconds after that in which a power-off is not the guest's own wish; updates take long
-# seconds: for the journal to answer (it may hang), and how far back it is searched for the last start
-JOURNAL_TIMEOUT, JOURNAL_WINDOW = 2.0, 60.0
+JOURNAL_WINDOW = 60.0  # seconds; how far back the journal is searched for the last start
 # exit statuses of kc-vm-start (something is missing) and setpriv(1) (cannot run QEMU); the first of systemd's own
 NEVER_RAN, FIRST_SYSTEMD_STATUS = (str(int(Exit.UNAVAILABLE)), "126", "127"), 200
 
@@ -90,7 +92,7 @@ def end_qemu(call: Call, vm: Resource) -> int:
         asked = False
         if process.gone(min(BUTTON_INTERVAL, end - clock.monotonic())):
             return Exit.OK
-    call.log(f"{vm.name}: did not shut down within {timeout:g} s, ending it")
+    warn_of_timeout(call, vm.name, timeout)
     return cut_power(call, vm.name, process)
 
 
@@ -155,6 +157,8 @@ def stop_guest(call: Call, local: LocalNode, vm: Vm) -> int:
         call.refuse(f"{vm.name} has not stopped within {call.timeout:g} s: see kc-status")
         return Exit.TIMEOUT
     clear_failure(call, local, vm.name)
+    if may_still_run(node, facts, False) and not call.options.now:
+        report_power_cut(call, vm, Flags.STOPPED / vm.name)
     call.log(f"{vm.name} stays stopped until: kc-vm-start {vm.name}")
     call.answer(vm=vm.name, running="no")
     return Exit.OK

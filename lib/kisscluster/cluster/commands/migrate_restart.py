@@ -9,11 +9,11 @@ from kisscluster.base.state_names import Run
 from kisscluster.base.systemd import enqueue, unit
 from kisscluster.cluster.commands.migrate_common import Move
 from kisscluster.cluster.commands.migrate_queue import attempts, seconds_pressed
-from kisscluster.cluster.commands.stopping import BUTTON_INTERVAL, ask_agent, power_off, send_command
+from kisscluster.cluster.commands.stopping import BUTTON_INTERVAL, ask_agent, power_off, send_command, warn_of_timeout
 from kisscluster.cluster.decide.deadline import how_to_leave
 from kisscluster.cluster.decide.migrate import STAYS
 from kisscluster.cluster.decide.plan import Verb, how_to_move
-from kisscluster.cluster.decide.quorum import decide
+from kisscluster.cluster.decide.quorum import Share, decide
 from kisscluster.cluster.observe import disk_holders
 from kisscluster.cluster.observe.migration_queue import time_budget
 from kisscluster.hypervisor import qemu
@@ -43,10 +43,12 @@ def restart_on_peer(move: Move) -> int:
         pressed = clock.monotonic() - begun
         move.note(Run.PRESSED, f"{max(pressed, 0.1):.1f}")
         if pressed >= timeout:
-            call.log(f"{name}: did not shut down within {timeout:g} s, ending it")
+            warn_of_timeout(call, name, timeout)
             enqueue(call.runner, "stop", [unit("vm", name)])  # or systemd would restart a QEMU that needs a kill
             power_off(call, name)
             return Exit.OK
+        if is_first and decide(move.node).kind != Share.HOME:  # `failback = restart` is no fallback
+            call.warn(f"{name}: it restarts on the peer instead of migrating live")
         if not (is_first and ask_agent(call, name)):
             send_command(call, name, "system_powerdown")
         is_first = False

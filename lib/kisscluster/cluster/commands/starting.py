@@ -92,6 +92,7 @@ def start_guest(call: Call, local: LocalNode, vm: Vm) -> int:
             call.remove(local.run, mark / vm.name)
         if local.run.has(Run.OLD_KEYS / vm.name):
             warn_of_old_keys(call, vm.name)
+        call.relay_warnings(begun, name)
         empty_disk.report_empty_disk(call, local.config, vm.name)
         call.answer(vm=vm.name, running=local.config.me.name)
         return Exit.OK

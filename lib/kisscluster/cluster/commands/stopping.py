@@ -5,6 +5,7 @@ from kisscluster.base.cli import Call
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state_names import Run
+from kisscluster.base.state_types import FlagName
 from kisscluster.base.systemd import unit, wait_for
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of
@@ -30,6 +31,25 @@ def ask_agent(call: Call, name: str) -> bool:
         return agent.shut_down(qemu.folder(call.run.root, name))
     except (Failure, OSError):
         return False  # the power button is the fallback
+
+
+def warn_of_timeout(call: Call, name: str, timeout: float) -> None:
+    advice = "; to allow more time, raise its stop_timeout" if timeout else ""
+    call.warn(f"{name}: did not shut down within {timeout:g} s, so its power is cut{advice}")
+
+
+def report_power_cut(call: Call, vm: Vm, flag: FlagName) -> None:
+    """After a typed command has stopped the guest by `flag`: warn if its unit had to cut the power.
+
+    Only the duration shows that for a guest of the peer, or without a journal. It counts from the flag, because an
+    earlier command may have begun the stop.
+    """
+    seconds = call.run.age(Run.LOCAL / flag) or 0.0
+    if call.dry or call.relay_warnings(clock.wall() - seconds, unit("vm", vm.name), unit("migrate", vm.name)):
+        return
+    if seconds >= vm.stop_timeout:
+        took = f"its stop took longer than its stop_timeout of {vm.stop_timeout:g} s"
+        call.warn(f"{vm.name}: {took}, so its power was probably cut: see kc-log {vm.name}")
 
 
 def cut_power(call: Call, name: str, process: qemu.Process) -> int:

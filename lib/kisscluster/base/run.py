@@ -20,6 +20,21 @@ SHELL = ("/bin/sh", "-c", 'eval "$(cat)"')
 WITH_US = ("setpriv", "--pdeathsig", "KILL")  # command prefix: the child is killed when we exit for any reason
 FIRST_POLL, MAX_POLL = 0.0005, 0.01  # seconds between checks for the child's exit
 MAX_OUTPUT = 16 << 20  # bytes; output is held in memory
+# ssh prints these after its banners, and restic after its own account of the failure
+CAUSES = (
+    "Host key verification failed|Permission denied|Could not resolve hostname|no such host|No route to host"
+    "|Connection (refused|timed out)|Network is unreachable|i/o timeout|x509: [a-z ]*[a-z]"
+    "|No space left on device|Disk quota exceeded|Read-only file system"
+)
+SURELY_SHOWN = 100  # characters of a message; kc-status shortens it, and puts the name of a store before it
+
+
+def cause_first(message: str) -> str:
+    """Repeat a known cause at the start of a long message, so that it is not cut off."""
+    causes = list(re.finditer(CAUSES, message, re.I)) if len(message) > SURELY_SHOWN else []
+    if not causes or causes[-1][0] in message[:SURELY_SHOWN]:
+        return message
+    return f"{causes[-1][0]}: {message}"
 
 
 class Completed(NamedTuple):
@@ -33,7 +48,7 @@ class Completed(NamedTuple):
     def message(self) -> str:
         text = " ".join(self.stderr.split()) or " ".join(self.stdout.split())
         # drbdadm quotes the command line of a drbdsetup that has failed
-        return re.sub(r"(?<=--shared-secret=)[^\s']+", "...", text)
+        return cause_first(re.sub(r"(?<=--shared-secret=)[^\s']+", "...", text))
 
     def checked(self, what: str, on_timeout: Exit = Exit.UNAVAILABLE) -> str:
         """The output of a program that has succeeded. Otherwise raises a Failure that begins with `what`."""

@@ -131,3 +131,9 @@ def test_successful_program_gives_its_stdout_despite_a_warning_on_stderr() -> No
 def test_message_hides_the_secret_that_a_failed_drbdadm_prints() -> None:
     line = "Command 'drbdsetup-84 connect web1 --shared-secret={} --protocol=C' terminated with exit code 10"
     assert Completed(1, "", line.format("sesame")).message == line.format("...")
+
+
+def test_cause_comes_before_a_long_banner() -> None:
+    banner, cause = f"{'@' * 59}\nWARNING: REMOTE HOST IDENTIFICATION HAS CHANGED!\n", "Host key verification failed"
+    assert Completed(255, "", f"{banner}{cause}.\n").message.startswith(f"{cause}: @")
+    assert Completed(255, "", f"ssh: {cause}.\n").message == f"ssh: {cause}."

@@ -23,7 +23,7 @@ from kisscluster.backup.store.write_image import copy_to_disk, zero_range
 from kisscluster.backup.store.writer import DEFAULTS, PAIR_FILES, SMALL
 from kisscluster.base.config_text import LARGEST, as_text
 from kisscluster.base.exits import Exit, Failure
-from kisscluster.base.run import WITH_US, environment
+from kisscluster.base.run import WITH_US, cause_first, environment
 from kisscluster.base.scratch import leaves_room, own_folder
 from kisscluster.base.ssh import SSH, STREAM
 from kisscluster.images.api import RAW, max_file_size
@@ -244,7 +244,7 @@ class Archive(Source):
     def _failure(self, stderr: str, why: str) -> Failure:
         lines = [line.strip() for line in stderr.splitlines() if line.strip()]
         if others := [line for line in lines if not UNPACKER.fullmatch(line)]:
-            return Failure(Exit.UNAVAILABLE, f"{self.name}: it cannot be read: {'; '.join(others)}")
+            return Failure(Exit.UNAVAILABLE, f"{self.name}: it cannot be read: {cause_first('; '.join(others))}")
         return BadFile(f"{self.name}: it is damaged or truncated" if lines else f"{self.name}: {why}")
 
     @contextmanager

@@ -17,7 +17,7 @@ from kisscluster.backup.store.interface import Locked
 from kisscluster.base import clock
 from kisscluster.base.config_text import as_text, contents
 from kisscluster.base.exits import Exit, Failure
-from kisscluster.base.run import WITH_US, Completed, environment
+from kisscluster.base.run import WITH_US, Completed, cause_first, environment
 from kisscluster.base.ssh import SSH
 from kisscluster.base.state import system_path
 
@@ -54,7 +54,8 @@ def summary(stderr: str) -> str:
         lines += [RETRY.sub("", one.strip()).removeprefix("Fatal: ") for one in line.splitlines()]
     useful = list(dict.fromkeys(line for line in lines if line and not NOISE.fullmatch(line)))
     own, of_child = [line for line in useful if not OF_CHILD.match(line)], list(filter(OF_CHILD.match, useful))
-    return "; ".join(without_password(line)[:300] for line in [*own[:3], *of_child[-2:]])
+    shown = [cause_first(without_password(line))[:300] for line in [*own[:3], *of_child[-2:]]]
+    return cause_first("; ".join(shown))
 
 
 class Process:

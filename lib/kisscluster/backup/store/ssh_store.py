@@ -17,7 +17,7 @@ from kisscluster.backup.store.mounts import mounted_script
 from kisscluster.backup.store.names import ARCHIVE, DATE, PLAIN, guest
 from kisscluster.backup.store.writer import Pipe, Target
 from kisscluster.base.exits import Exit, Failure
-from kisscluster.base.run import Completed, Running, run
+from kisscluster.base.run import Completed, Running, cause_first, run
 from kisscluster.base.ssh import SSH, STREAM, ask
 from kisscluster.hypervisor.block_filters import Disk
 
@@ -180,7 +180,7 @@ class Archive(Pipe):
         back = run(["bash", "-c", HEX, "bash", *STREAM, *ends], COMMAND_TIMEOUT, group=True)
         found = b"" if back.status else bytes.fromhex(back.stdout)
         if not found.startswith(ZSTD) or len(found) != 2 * min(END, int(sent)):
-            why = back.stderr.strip() if back.status else "does a logout script there print something?"
+            why = cause_first(back.stderr.strip()) if back.status else "does a logout script there print something?"
             raise Failure(Exit.UNAVAILABLE, f"{self.store}: the backup cannot be read back: {why}")
 
     def undo(self) -> None:

@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from tests.cli import iso
+from tests.cli.drbd_states import PRIMARY
 from tests.cli.node import DEAD, FakeNode
 from tests.cli.serial_guest import TIMEOUT, VM, qemu_command, vm_folder
 from tests.lab.host import require
@@ -175,6 +176,8 @@ def test_monitor_prints_the_error_of_a_refused_qmp_command(guest: FakeNode) -> N
 
 
 def test_dry_run_of_monitor_and_console_only_prints_a_command(node: FakeNode) -> None:
+    node.drbd("web1", PRIMARY)
+    node.facts({"local/running/web1": ""})
     done = node.call("kc-monitor", "-n", "web1", "reset")
     assert done.returncode == 0
     assert "system_reset" in done.stdout and done.stdout.startswith("printf ")

@@ -152,13 +152,13 @@ def promote_disk(call: Call, local: LocalNode, vm: Vm) -> None:
         wait_for(call.runner, "stop", unit(kind, vm.name), ROLE_TIMEOUT)
     end = clock.monotonic() + ROLE_TIMEOUT
     with call.locked(Lock.GUEST.of(vm.name)):
-        if call.dry:
-            drbd.primary(call.runner, vm.name)
-            return
         while True:
             node, facts = facts_of(local, vm)
             found = verdict(node, facts._replace(unfinished=""))
             why, status = found.reason, drbd.REFUSED
+            if call.dry and (node.alive or found.kind != Promotion.CLAIM):  # only a living peer can yield
+                drbd.primary(call.runner, vm.name)
+                return
             if found.kind == Promotion.DONE:  # left primary by a killed command
                 status = drbd.REFUSED if demote(call, vm.name, end).status else 0
                 why = "its disk is still in use on this node"
@@ -173,6 +173,6 @@ def promote_disk(call: Call, local: LocalNode, vm: Vm) -> None:
             elif found.kind == Promotion.CLAIM:
                 claim(call, local, vm)
             may_succeed_later = found.kind != Promotion.STALE_COPY and status in (0, drbd.REFUSED, Exit.AGAIN)
-            if not may_succeed_later or clock.monotonic() > end:
+            if call.dry or not may_succeed_later or clock.monotonic() > end:
                 raise Failure(Exit.UNSAFE, f"{vm.name}: nothing was changed: {local.config.names.put(why)}")
             clock.sleep(POLL_INTERVAL)

@@ -260,6 +260,8 @@ def start(job: Restore) -> int:
     if call.dry and job.name not in vm_names(local.config):
         return Exit.OK
     if not (job.is_clone or read_flag(local, Flags.STOPPED / job.name).yes):
+        if not call.runner.announce(f"kc-vm-start {job.name}"):  # its checks would see the state before the restore
+            return Exit.OK
         call.timeout = START_TIMEOUT
         return start_guest(call, local, good_vm(local, job.name))
     call.log(f"{job.name} {'would be' if call.dry else 'is'} restored, and stays stopped until: kc-vm-start {job.name}")

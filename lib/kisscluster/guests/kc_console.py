@@ -86,7 +86,7 @@ def attach(call: Call, path: str) -> tuple[Exit, str]:
 
 
 def work(call: Call) -> int:
-    with socket_of(call, "serial") as path:
+    with socket_of(call, "serial", connects=not call.dry) as path:
         if call.dry:
             call.runner.announce(f"socat -,rawer,escape=0x1d UNIX-CONNECT:{path}")
             return Exit.OK

@@ -179,7 +179,7 @@ def work(call: Call) -> int:
     action, words = call.options.action, call.options.words
     qmp_request = parse_request(words) if action == "qmp" else None
     fd = open_image(words[0]) if action in ("insert", "boot") else -1
-    with socket_of(call, "monitor") as path, closing(Monitor(call, path)) as monitor:
+    with socket_of(call, "monitor", connects=not call.dry) as path, closing(Monitor(call, path)) as monitor:
         if qmp_request:
             qmp(call, monitor, *qmp_request)
         else:

@@ -11,14 +11,17 @@ from kisscluster.hypervisor import qemu, sockets
 
 
 @contextmanager
-def socket_of(call: Call, name: str) -> Iterator[str]:
+def socket_of(call: Call, name: str, connects: bool = True) -> Iterator[str]:
     """Yield the path of a socket of the named guest. On failure, report where the guest runs or what is attached.
 
     The socket is tried before any fact is read, so the console also works while kc-heartbeat is down.
+    Unless the caller `connects`, only the facts can show that the guest does not run here.
     """
     local = load_node(call)
     vm = named_vm(call, local)
     path = f"{qemu.folder(call.run.root, vm.name)}/{name}"
+    if not connects and not (facts := facts_of(local, vm)[1]).me.running:
+        raise not_here(call, local, facts)
     try:
         yield path
     except Failure as failure:

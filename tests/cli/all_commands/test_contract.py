@@ -48,6 +48,17 @@ def stale_copy(node: FakeNode) -> None:
     node.drbd("web1", DISCONNECTED.replace("UpToDate", "Outdated"))
 
 
+def failed_on_peer(node: FakeNode) -> None:
+    (node.etc / "vm/web1.conf").write_text((node.etc / "vm/web2.conf").read_text())
+    node.facts({"peer/local/off/web1": "", "peer/local/fit": "yes"})
+
+
+def refuse_start(node: FakeNode) -> None:
+    """Play the guest's unit, which does not start when kc-promote refuses."""
+    run(node, "kc-promote")
+    node.answer("systemctl", "start", "exit 1")
+
+
 def fence_fails(node: FakeNode) -> None:
     node.links(DEAD)
     node.configure(fence="exit 9")
@@ -74,10 +85,14 @@ def run(node: FakeNode, command: str, *options: str) -> Done:
 @pytest.mark.parametrize("command", COMMANDS)
 def test_every_command_answers_and_gives_the_reason_of_a_failure(node: FakeNode, command: str, scene: Scene) -> None:
     scene(node)
+    if command == "kc-vm-start":
+        refuse_start(node)
     dry = run(node, command, "-q", "-n")
     assert dry.stderr or dry.returncode in [0, *ANSWERS.get(command, [])], dry
     real = run(node, command, "-q", "--json")
     assert "bug: " not in reason_of(command, real) + dry.stderr
+    if scene is not programs_fail and command != "kc-configure":  # its git fails without definitions
+        assert dry.returncode == real.returncode, real
     if dry.returncode and scene is not programs_fail:
         assert (dry.returncode, dry.stderr) == (real.returncode, real.stderr)
 
@@ -142,9 +157,16 @@ def test_dry_failover_prints_the_decision_and_the_reason_of_each_job(node: FakeN
     assert dry.stderr.startswith("kc-failover: decision: home: ") and dry.stderr.splitlines()[1:] == [job]
 
 
-def test_dry_start_names_what_keeps_the_disk_from_becoming_primary(node: FakeNode) -> None:
-    stale_copy(node)
-    assert "it cannot start now: its disk on node1 lacks" in run(node, "kc-vm-start", "-n").stderr
+@pytest.mark.parametrize(("scene", "status", "reason"), [
+    (stale_copy, 75, "its disk on node1 lacks"), (isolated, 75, "not connected"),
+    (peer_is_primary, 69, "node2 uses its disk"), (failed_on_peer, 1, "ended on node2"),
+])
+def test_dry_start_has_the_status_of_the_real_one(node: FakeNode, scene: Scene, status: int, reason: str) -> None:
+    scene(node)
+    dry = run(node, "kc-vm-start", "-n")
+    refuse_start(node)
+    real = run(node, "kc-vm-start")
+    assert dry.returncode == real.returncode == status and reason in dry.stderr
 
 
 @pytest.mark.parametrize("command", ["kc-promote", "kc-quorum", "kc-failover", "kc-power"])

@@ -15,8 +15,9 @@ from kisscluster.backup.store.disk_image import Progress
 from kisscluster.base import clock
 from kisscluster.base.state import State
 from kisscluster.toolkit import peer_ssh
+from tests.cli.drbd_states import DISCONNECTED
 from tests.cli.kc_restore.sample_backup import SIZES, is_restored
-from tests.cli.node import FakeNode, is_waited_for, until
+from tests.cli.node import ISOLATED, FakeNode, is_waited_for, until
 
 
 def test_restore_asks_first_then_overwrites_the_disks_and_starts_the_guest(
@@ -241,3 +242,21 @@ def test_restore_on_a_terminal_warns_of_a_missing_vm_generation_id_and_overwrite
             pass  # it has ended
         assert os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]) == status, shown
     assert is_restored(disks) == (reply == "yes")
+
+
+def test_dry_run_of_a_repeated_restore_succeeds(node: FakeNode, disks: dict[int, Path], backup: Path) -> None:
+    node.facts({"local/unfinished/web1": f"yes 2 node1 kc-restore {backup}"})
+    done = node.call("kc-restore", "-n", str(backup))
+    assert done.returncode == 0 and done.stdout.endswith("kc-vm-start web1\n"), done.stderr
+
+
+def test_dry_restore_is_refused_like_the_real_one_if_the_peer_may_use_the_disk(
+        node: FakeNode, disks: dict[int, Path], backup: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("kisscluster.backup.overwrite_disks.ROLE_TIMEOUT", 0.01)
+    node.links(ISOLATED)
+    node.facts({"drbd/web1": DISCONNECTED})
+    proc = node.base / "proc"  # node.drbd() knows only one volume
+    proc.write_text(proc.read_text().replace("Connected ro:Secondary/Secondary", "WFConnection ro:Secondary/Unknown"))
+    for option in ("-n", "--yes"):
+        done = node.call("kc-restore", option, str(backup))
+        assert done.returncode == 107 and "nothing was changed: the disks are not connected" in done.stderr

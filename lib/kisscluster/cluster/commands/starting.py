@@ -11,7 +11,7 @@ from kisscluster.base.state_names import Flags, Run
 from kisscluster.base.systemd import unit, wait_for
 from kisscluster.cluster.commands.flags import await_peer, clear_failure, set_flag
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
-from kisscluster.cluster.decide.promote import may_promote, verdict
+from kisscluster.cluster.decide.promote import Promotion, may_promote, verdict
 from kisscluster.cluster.decide.quorum import Share, decide
 from kisscluster.cluster.decide.safety_rules import belongs_here, is_overwritten, preferred_here
 from kisscluster.cluster.for_tools import empty_disk
@@ -40,11 +40,13 @@ def accept_unfinished(call: Call, local: LocalNode, node: NodeFacts, facts: VmFa
 def wait_for_peer_start(call: Call, local: LocalNode, vm: Vm) -> int:
     """The guest belongs to the peer, which sees the cleared flag within an interval and starts it."""
     end = clock.monotonic() + call.timeout
-    while not call.dry and not (facts := facts_of(local, vm)[1]).peer.running:
+    while not (facts := facts_of(local, vm)[1]).peer.running:
         if facts.peer.failed or facts.peer.off:
             there = local.config.peer.name
             call.error(f"{vm.name} ended on {there}; to start it, type: {call.typed_on(there)}")
             return Exit.NO
+        if call.dry:
+            break
         if clock.monotonic() > end:
             call.error(f"{vm.name} has not started on {local.config.peer.name} yet: see kc-status")
             return Exit.TIMEOUT
@@ -66,6 +68,14 @@ def came_up(call: Call, name: str) -> bool:
     raise Failure(Exit.TIMEOUT, f"{name}: its QEMU has started but does not answer yet")
 
 
+def check_promotion(node: NodeFacts, facts: VmFacts) -> None:
+    """For a dry run: raise the Failure with which a start ends when kc-promote refuses."""
+    if not may_promote(node, facts):
+        kind, reason = verdict(node, facts)
+        status = Exit.UNAVAILABLE if kind == Promotion.REFUSE else Exit.AGAIN  # any other start stays pending
+        raise Failure(status, f"{facts.name}: {reason}")
+
+
 def start_guest(call: Call, local: LocalNode, vm: Vm) -> int:
     """Clear whatever keeps the guest down. Then start its unit, if the guest belongs here."""
     node, facts = facts_of(local, vm)
@@ -83,10 +93,10 @@ def start_guest(call: Call, local: LocalNode, vm: Vm) -> int:
     if node.alive and is_for_peer and not facts.me.running:
         call.explain(f"{vm.name}: it {'runs' if facts.peer.running else 'belongs'} on the peer")
         return wait_for_peer_start(call, local, vm)
-    if call.dry and not (facts.unfinished or may_promote(node, facts)):
-        call.error(f"{vm.name}: it cannot start now: {verdict(node, facts).reason}")
     name = unit("vm", vm.name)
     ended = wait_for(call.runner, "start", name)
+    if call.dry:
+        check_promotion(node, facts._replace(unfinished=""))  # a real run has cleared that flag
     if ended.status == 0 and (call.dry or came_up(call, vm.name)):
         for mark in (Run.FAILED, Run.UNREADY):  # kc-vm-failed@ may have written them late, for the previous start
             call.remove(local.run, mark / vm.name)

@@ -54,12 +54,6 @@ class Notifier:
             file = root / "told/down.web1"
             file.write_text(re.sub(rf"\b{key}=\d+", f"{key}={value}", file.read_text()))
 
-    def enable_on_both(self) -> None:
-        """Both nodes have been able to notify for an hour."""
-        self.node.facts({"local/tells": "yes", "peer/local/tells": "yes", "peer/local/lan": "steady"})
-        for fact in ("local/tells", "peer/local/tells"):
-            os.utime(self.node.run / fact, (time.time() - 3600,) * 2)
-
     def after_a_while(self, *arguments: str) -> list[str]:
         """Run kc-notify twice with time between, and return what the pager received."""
         self.run()

@@ -10,7 +10,7 @@ from datetime import date, datetime, timedelta
 from tests.container.notifications import HOOK, RECEIVED
 from tests.container.preparation import drop_in
 from tests.lab.container import ContainerPair
-from tests.lab.pair import NODES, other
+from tests.lab.pair import NODES
 
 # Containers share the host's clock. So only these commands get a shifted date, also when they call each other or
 # come by ssh. Their monotonic clock is not shifted
@@ -54,15 +54,9 @@ class Calendar:
             list(pool.map(do, nodes))
 
     def notify(self, day: int, first: float = 8) -> None:
-        """Run kc-notify twice on each node in turn. Each learns what its peer has sent, as with real timers."""
+        """Run kc-notify twice on each node: a problem must last before it is sent."""
         for hour in (first, first + 0.05):
-            for node in NODES:
-                self.at(day, hour, "kc-notify", [node])
-                self.pair.wait(lambda node=node: self.sent(node) == self.sent(other(node), "peer/"),
-                               20, f"the peer knows what {node} has sent")
-
-    def sent(self, node: str, of: str = "") -> str:
-        return self.pair.run(node, f"ls /run/kisscluster/{of}local/told", check=False).stdout
+            self.at(day, hour, "kc-notify")
 
     def name(self, day: int) -> str:
         return f"{self.today + timedelta(days=day):%Y-%m-%d}"

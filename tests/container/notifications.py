@@ -7,9 +7,8 @@ from tests.lab.pair import NODES
 
 RECEIVED = "/root/heard"
 HOOK = f"#!/bin/sh\necho \"$KC_EVENT $2\" >> {RECEIVED}\n"
-# Two nodes that have just booted both send notifications. This makes it look as if they had run for an hour
-BACKDATE_DUTY = ("cd /run/kisscluster/local && then=$(($(date +%s) - 3600)) && echo $then > tells"
-                 " && touch -d @$then tells")
+# Runs kc-notify as if the node's present problems had lasted for ten minutes
+NOTIFY_LATER = "kc-notify; find /run/kisscluster/news -type f -exec touch -d '10 minutes ago' {} +; kc-notify"
 
 
 def received(pair: ContainerPair) -> list[str]:

@@ -65,7 +65,7 @@ def test_nightly_backups_keep_the_newest_and_report_a_failure_once(pair: Contain
         calendar.at(day, 2.1, RUN_NIGHT)
         calendar.at(day, 3.2, RUN_NIGHT)
         calendar.notify(day)
-        assert len(received(pair)) == (day > fails), (day, received(pair))
+        assert len(received(pair)) == (len(NODES) if day > fails else 0), (day, received(pair))
 
     newest = [("web1", calendar.name(day)) for day in range(nights - KEPT + 1, nights + 1)]
     until_its_stop = [("web2", calendar.name(day)) for day in range(stopped - KEPT + 1, stopped + 1)]
@@ -83,4 +83,4 @@ def test_nightly_backups_keep_the_newest_and_report_a_failure_once(pair: Contain
     pair.run("node1", f"umount {OWN}")
     calendar.at(nights + 1, 2.1, RUN_NIGHT)
     calendar.notify(nights + 1)
-    assert [line.split()[0] for line in received(pair)] == ["wrong", "well"]
+    assert [line.split()[0] for line in received(pair)] == ["wrong", "well"] * len(NODES)

@@ -10,7 +10,7 @@ import pytest
 
 from tests.container.conftest import make_healthy, sample
 from tests.container.definitions import DEFAULTS
-from tests.container.notifications import BACKDATE_DUTY, HOOK, RECEIVED
+from tests.container.notifications import HOOK, NOTIFY_LATER, RECEIVED
 from tests.container.preparation import NOT_IN_CONTAINERS, set_up_ssh
 from tests.container.repairs import (
     REPAIR_TIME,
@@ -132,10 +132,6 @@ def play(pair: ContainerPair, name: str, recipe: list[Step], monkeypatch: pytest
     assert_no_further_loss(pair, before)
 
 
-# Runs kc-notify as if the node's present problems had lasted for ten minutes
-NOTIFY_LATER = "kc-notify; find /run/kisscluster/news -type f -exec touch -d '10 minutes ago' {} +; kc-notify"
-
-
 def wait_for_stable_status(pair: ContainerPair) -> None:
     """Wait until the rehearsals have ended, and kc-status no longer changes."""
     tried = "test -e /run/kisscluster/rehearsed && ! systemctl is-active kc-rehearse.service"
@@ -161,7 +157,7 @@ def shut_down(pair: ContainerPair, name: str) -> None:
 @pytest.mark.by_name
 def test_disk_failure_and_replacement_send_one_alarm_and_one_recovery_notification(
         pair: ContainerPair, control: ControlMachine) -> None:
-    """One reports the failure, and one the recovery. Each step takes the administrator ten minutes."""
+    """Each node reports the failure and the recovery. Each step takes the administrator ten minutes."""
     notifications: list[str] = []
 
     def ten_minutes_later(what: str) -> None:
@@ -176,14 +172,14 @@ def test_disk_failure_and_replacement_send_one_alarm_and_one_recovery_notificati
     define(pair)
     for node in NODES:
         pair.write(node, "/etc/kisscluster/notify.d/pager", HOOK, 0o755)
-        pair.run(node, f"touch {RECEIVED}; systemctl start kc-notify.service; {BACKDATE_DUTY}")
+        pair.run(node, f"touch {RECEIVED}; systemctl start kc-notify.service")
     ten_minutes_later("healthy")
     assert notifications == []
     for vm in VMS:
         pair.fail_disk("node2", vm, True)
     pair.wait(lambda: not has_no_problem(pair), REPORT_TIME, "kc-status reports it")
     ten_minutes_later("failed")
-    assert notifications == ["wrong lab: critical: web1, web2: its disk on node2 has failed; all guests run"]
+    assert notifications == ["wrong lab: critical: web1, web2: its disk on node2 has failed; all guests run"] * 2
     standby, install, configure, back = WITH_ANSIBLE["A disk"]
     for line in standby.lines:
         type_line(pair, "node2", line)
@@ -201,4 +197,4 @@ def test_disk_failure_and_replacement_send_one_alarm_and_one_recovery_notificati
     pair.wait(lambda: has_no_problem(pair), REPORT_TIME, "the pair is healthy")
     ten_minutes_later("repaired")
     ten_minutes_later("later")
-    assert len(notifications) == 2 and notifications[1].startswith("well lab: web1, web2 recovered "), notifications
+    assert [line.partition(" recovered ")[0] for line in notifications[2:]] == ["well lab: web1, web2"] * 2

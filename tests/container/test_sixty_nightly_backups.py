@@ -117,7 +117,7 @@ def test_sixty_nights_of_backups_keep_the_newest_and_report_each_period_without_
         afternoon(pair, calendar, day, tmp_path)
 
     expected = [NO_STORE.start + 1, NO_LINE.start, NO_LINE.start + 7, NO_TIMER.start + 1]
-    assert alarms == dict.fromkeys(GUESTS, expected), received(pair)
+    assert alarms == dict.fromkeys(GUESTS, sorted(expected * len(NODES))), received(pair)
     newest = range(NIGHTS - KEPT + 1, NIGHTS + 1)
     nightly = [(vm, calendar.name(day)) for vm in GUESTS for day in newest]
     assert stored_backups(pair, STORE) == sorted(nightly + [("web1", calendar.name(BUSY_DAY))] * KEPT)

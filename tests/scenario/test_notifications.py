@@ -1,4 +1,4 @@
-"""A fault causes one notification, and its end another, however often it comes and goes.
+"""A fault causes one notification from each node, and its end another, however often it comes and goes.
 
 kc-notify runs on both nodes of the simulated pair, and the tests record what it sends.
 """
@@ -18,7 +18,6 @@ import pytest
 from kisscluster.base.finding import Finding
 from kisscluster.base.run import Completed
 from kisscluster.monitoring.notify import kc_notify, link_counters
-from kisscluster.monitoring.notify.due_messages import GRACE
 from kisscluster.monitoring.notify.hooks import Notification
 from kisscluster.monitoring.notify.wrap import WIDTH
 from tests.scenario.language import NODES
@@ -46,6 +45,7 @@ class Received(NamedTuple):
     event: str
     subject: str
     text: str
+    key: str
 
 
 class NotifyingPair:
@@ -62,7 +62,7 @@ class NotifyingPair:
         node = commands.here().name
         for note in notes.get("pager", {}).values():
             event, subject = note.words
-            self.heard.append(Received(self.world.now, node, event, subject, note.text))
+            self.heard.append(Received(self.world.now, node, event, subject, note.text, note.facts["KC_KEY"]))
         return {name: [Completed(0, "", "")] * len(its) for name, its in notes.items()}
 
     @contextmanager
@@ -110,13 +110,13 @@ class NotifyingPair:
 
 @cache
 def quiet_pair() -> NotifyingPair:
-    """Each node knows what the other one has sent."""
+    """kc-notify has run on both nodes."""
     world = World(SETTINGS)
     world.fast()
     world.begin()
     pair = NotifyingPair(world)
     with pair.listening():
-        pair.wait(GRACE + 2 * AGAIN)
+        pair.wait(3 * AGAIN)
     assert not pair.heard
     return pair
 
@@ -125,6 +125,11 @@ def heard(function: Callable[[], Any]) -> Any:
     """What the function hears in a copy of the calm pair."""
     quiet_pair()  # once, before the copies are made
     return apart(function)
+
+
+def senders(notifications: list[Received], event: str) -> list[str]:
+    assert all(one.event == event for one in notifications), notifications
+    return sorted(one.node for one in notifications)
 
 
 def play(begin: str, end: str, times: int, on: float, off: float) -> tuple[list[Received], list[Received]]:
@@ -156,46 +161,45 @@ def play(begin: str, end: str, times: int, on: float, off: float) -> tuple[list[
     long("ping address off", "ping address on", "the ping address .*; all guests run"),
     long("fail disk node1 web1", "replace disk node1 web1", "web1: its disk on node1 has failed; all guests run"),
     long("hang node2", "power off node2", "node2 is dead; all guests run"),
-    long("spoil node2 config", "mend node2 config", "node2: /etc/config: wrong; all guests run"),
+    long("spoil node2 raid", "mend node2 raid", "node2: /etc/raid: wrong; all guests run"),
 ])
 def test_a_fault_and_its_repair_send_one_notification_each(begin: str, end: str, subject: str) -> None:
     wrong, well = heard(lambda: play(begin, end, 1, 200.0, 0.0))
     print(wrong, well, sep="\n")
-    assert [one.event for one in wrong] == ["wrong"]
-    assert re.search(rf": (critical|warning): {subject}$", wrong[0].subject)
-    assert [one.event for one in well] == ([] if end.startswith("power off") else ["well"])
+    alive = [node for node in NODES if not subject.startswith(f"{node} is dead")]
+    assert senders(wrong, "wrong") == alive
+    assert all(re.search(rf": (critical|warning): {subject}$", one.subject) for one in wrong)
+    assert senders(well, "well") == ([] if end.startswith("power off") else alive)
+    assert len({one.key for one in wrong + well}) == 1
     assert all(len(line) < WIDTH + 2 for one in wrong + well for line in [one.subject, *one.text.splitlines()])
 
 
 @pytest.mark.parametrize(("begin", "end", "times", "on", "off", "subject"), [
     ("unplug node1 storage", "plug node1 storage", 12, 3.0, 12.0, "node1: the storage cable lost its signal"),
-    ("unplug node2 production", "plug node2 production", 12, 3.0, 12.0, "node2: the LAN's cable lost its signal"),
+    ("unplug node2 production", "plug node2 production", 13, 3.0, 12.0, "node2: the LAN's cable lost its signal"),
     ("ping address off", "ping address on", 10, 20.0, 40.0, "node1: the ping address .*"),
     ("power off node2", "power on node2", 5, 60.0, 120.0, "node2 is dead"),
-    ("crash node1 web1", "crash node2 db1", 7, 10.0, 50.0, "node1: web1 failed and was started again"),
+    ("crash node1 web1", "crash node1 db1", 7, 10.0, 50.0, "node1: (web1|db1) failed and was started again"),
 ])
 def test_a_flapping_fault_sends_one_notification_when_it_begins_and_one_when_it_ends(
         begin: str, end: str, times: int, on: float, off: float, subject: str) -> None:
     wrong, well = heard(lambda: play(begin, end, times, on, off))
     print(wrong, well, sep="\n")
-    assert [one.event for one in wrong] == ["wrong"]
+    assert senders(wrong, "wrong") == senders(well, "well") == list(NODES)
     assert re.search(f": critical: {subject}; all guests run$", wrong[0].subject)
-    assert [one.event for one in well] == ["well"] and not well[0].subject.endswith("it was")
+    assert not [one for one in well if one.subject.endswith("it was")]
 
 
-@pytest.mark.parametrize(("delay", "again", "times", "booted"), [
-    pytest.param(31.0, AGAIN, 10, False, id="idle"), pytest.param(1.0, 54.0, 10, False, id="busy"),
-    pytest.param(1.0, 54.0, 10, True, id="booted"),
-    pytest.param(1.0, 45.0, 40, False, id="lasting", marks=pytest.mark.long)])
-def test_loose_lan_plug_causes_one_notification(delay: float, again: float, times: int, booted: bool) -> None:
+@pytest.mark.parametrize(("delay", "again", "times"), [
+    pytest.param(31.0, AGAIN, 10, id="idle"), pytest.param(1.0, 54.0, 10, id="busy"),
+    pytest.param(1.0, 45.0, 40, id="lasting", marks=pytest.mark.long)])
+def test_loose_lan_plug_causes_one_notification(delay: float, again: float, times: int) -> None:
     """A busy node may look only while the plug is out. Nodes that have booted together look at the same time."""
     def loose() -> list[Received]:
         pair = quiet_pair()
         pair.again = again
         if again != AGAIN:
             pair.due = dict.fromkeys(NODES, pair.world.now + 9.0)
-        for machine in pair.world.machines.values() if booted else ():
-            machine.run.remove("local/tells")
         with pair.listening():
             pair.wait(delay)
             for _ in range(times):
@@ -205,11 +209,12 @@ def test_loose_lan_plug_causes_one_notification(delay: float, again: float, time
                 pair.wait(9.0)
             pair.wait(4 * again)
         return pair.heard
-    subjects = [f"{one.node}: {one.subject}" for one in apart(loose)]
-    assert len(subjects) == 1 and "node1: the LAN's cable lost its signal" in subjects[0], "\n".join(subjects)
+    wrong = apart(loose)
+    assert senders(wrong, "wrong") == list(NODES), wrong
+    assert all("node1: the LAN's cable lost its signal" in one.subject for one in wrong), wrong
 
 
-def test_a_rebooted_node_does_not_repeat_its_peers_notification() -> None:
+def test_a_rebooted_node_does_not_repeat_its_notification() -> None:
     def days() -> list[Received]:
         pair = quiet_pair()
         with pair.listening():
@@ -217,7 +222,7 @@ def test_a_rebooted_node_does_not_repeat_its_peers_notification() -> None:
                 pair.do(line)
                 pair.wait(lasts)
         return pair.heard
-    assert [one.subject.split(";")[0] for one in heard(days)] == [
+    assert [one.subject.split(";")[0] for one in heard(days) if one.node == "node2"] == [
         "lab: critical: web1: its disk on node1 has failed", "lab: warning: node1: /etc/space: wrong"]
 
 

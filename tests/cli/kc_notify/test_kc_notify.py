@@ -84,42 +84,6 @@ def test_progress_of_a_resync_repeats_no_notification(notifier: Notifier) -> Non
         assert f"resync at {percent} %" in notifier.node.call("kc-status").stdout and notifier.after_a_while() == []
 
 
-def test_node_listed_second_sends_notifications_only_if_the_first_node_cannot(notifier: Notifier) -> None:
-    """The first node in kisscluster.conf notifies as long as it reports that it can, and has a LAN."""
-    notifier.stop("web1")
-    conf = notifier.node.etc / "kisscluster.conf"
-    conf.write_text(conf.read_text().replace("node1", "first").replace("node2", "node1").replace("first", "node2"))
-    notifier.enable_on_both()
-    assert notifier.after_a_while() == []
-    notifier.node.facts({"peer/local/wrong/notify": "its mail fails"})
-    assert len([one for one in notifier.after_a_while() if "|web1|" in one]) == 1, "the peer may not have notified"
-
-
-def test_problem_that_the_peer_has_notified_is_not_notified_again(notifier: Notifier) -> None:
-    """It does not matter which node is on duty at that moment."""
-    notifier.stop("web1")
-    notifier.enable_on_both()
-    notifier.node.facts({"peer/local/told/list": "yes", "peer/local/told/down.web1": f"{time.time() - 60:.0f}"})
-    assert not [one for one in notifier.after_a_while() if "|web1|" in one]
-    notifier.stop("web2")
-    assert len([one for one in notifier.after_a_while() if "|web2|" in one]) == 1
-    names = {file.name for file in (notifier.node.run / "local/told").iterdir()}
-    assert "down.web2" in names and "down.web1" not in names
-    notifier.start()
-    notifier.after_a_while()
-    assert not (notifier.node.run / "local/told/down.web2").exists()
-
-
-def test_node_that_takes_over_notifying_from_its_peer_does_not_notify_old_problems(notifier: Notifier) -> None:
-    notifier.stop("web1")
-    notifier.enable_on_both()
-    notifier.node.links(HEALTHY.replace("lan=steady", "lan=gone"))
-    assert notifier.after_a_while() == []
-    notifier.edit_record("at", int(time.time()) - 3600)
-    notifier.node.facts({"peer/local/tells": None})
-    assert not [one for one in notifier.after_a_while() if "|web1|" in one]
-
-
 def test_failing_or_hanging_hook_blocks_no_other_and_is_retried(notifier: Notifier) -> None:
     notifier.program("broken", "echo no route >&2; exit 7")
     notifier.program("hangs", "sleep 1000 & echo $! > $0.child; wait")

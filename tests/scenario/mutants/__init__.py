@@ -316,8 +316,6 @@ MUTANTS = [
         "cluster.commands.periodic.START_OVERDUE": lambda _: inf}),
     Mutant("84-two-interruptions-are-one", "a loose plug is also reported as a lost LAN", {
         "monitoring.notify.due_messages.CALM": lambda _: 0}),
-    Mutant("85-both-nodes-notify-at-once", "nodes that have booted together both send each message", {
-        "monitoring.notify.due_messages.goes_second": NO}),
     Mutant("90-a-full-node-keeps-the-disk", "a start waits for space in /run, though the home node is back", {
         "cluster.commands.kc_vm_start.keeps_trying": answers(lambda *_: True)}),
     Mutant("91-a-stuck-migration-holds-the-link", "healthy guests wait behind one whose disk hangs", {

@@ -7,16 +7,18 @@ from contextlib import suppress
 from kisscluster.base import clock
 from kisscluster.base.alarm_catalogue import Level
 from kisscluster.base.cli import Call
-from kisscluster.base.finding import finding
+from kisscluster.base.finding import Finding, finding
 from kisscluster.base.state_names import Run
+from kisscluster.cluster.decide.facts import NodeFacts
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.monitoring.notify import link_counters
 from kisscluster.monitoring.notify.alarms import Alarm
-from kisscluster.monitoring.notify.due_messages import OF_LINKS
+from kisscluster.monitoring.notify.due_messages import OF_LINKS, Sent
 from kisscluster.monitoring.notify.flap_counter import Series, describe
 from kisscluster.monitoring.status.cluster_status import Overview
 
 TOPIC = "restless"
+MAX_KEYS = 80  # characters of the state file's line; the text needs the rest
 CABLES = {"storage": "the storage cable lost its signal", "production": "the LAN's cable lost its signal"}
 
 
@@ -40,6 +42,24 @@ def restarts(call: Call) -> Iterator[tuple[str, int, str]]:
             yield f"down.{name[1]}", int(number[1]), f"{name[1]} failed and was started again"
 
 
+def _keys(line: str | None) -> set[str]:
+    return set(filter(None, Finding.parse(line).what.split("+")))
+
+
+def published(local: LocalNode, node: NodeFacts) -> dict[str, set[str]]:
+    """For each node's alarm about flapping, the keys of the faults that it counts. Up to 0.5 a node names none."""
+    files = {local.config.me.name: Run.WRONG / TOPIC}
+    if node.alive:
+        files[local.config.peer.name] = Run.WRONG.peer / TOPIC
+    return {f"{TOPIC}.{name}": _keys(local.run.read(file)) for name, file in files.items()}
+
+
+def already_sent(restless: Mapping[str, set[str]], sent: Mapping[str, Sent]) -> set[str]:
+    """The alarms of published() that are no news, because this node has an open alarm for each of their faults."""
+    open_keys = {key for key, record in sent.items() if not record.until}
+    return {key for key, faults in restless.items() if faults and faults <= open_keys}
+
+
 def count(call: Call, local: LocalNode, seen: Overview, now: Mapping[str, Alarm]) -> dict[str, Series]:
     """Update all series. `now` holds the current alarms."""
     moment, series = int(clock.wall()), read_series(local)
@@ -49,23 +69,25 @@ def count(call: Call, local: LocalNode, seen: Overview, now: Mapping[str, Alarm]
         old = series.get(key) or Series(number)
         series[key] = old.counted(number, moment, judged or key.startswith("down."))._replace(text=text)
     by_itself = {key for key, _, _ in counted}
-    peers = local.run.read(Run.WRONG.peer / TOPIC) or ""
+    peers = (local.run.read(Run.WRONG.peer / TOPIC) or "") if seen.node.alive else ""
     explained = OF_LINKS if any(text in peers for text in CABLES.values()) else ()
     for key, one in now.items():
         if one.level == Level.CRITICAL and one.topic != TOPIC and key not in by_itself:
-            is_news = not key.startswith(explained)
-            series[key] = series.get(key, Series()).counted(1, moment, is_news)._replace(text=one.text)
+            old = series.get(key, Series())
+            peer_reports_it = key in _keys(peers) or key.startswith(explained)
+            series[key] = old.counted(1, moment, old.is_flapping(moment) or not peer_reports_it)._replace(text=one.text)
     for key in series.keys() - now.keys() - by_itself:
         series[key] = series[key].counted(0, moment)
     return series
 
 
-def publish(call: Call, local: LocalNode, series: Mapping[str, Series], reported: set[str]) -> None:
-    """Save the series and publish the problem. `reported` holds the keys of open alarms, which need no second one."""
+def publish(call: Call, local: LocalNode, series: Mapping[str, Series]) -> None:
+    """Save the series and publish the problem, also if this node has sent an alarm: the peer may have seen none."""
     moment = int(clock.wall())
     with suppress(OSError):  # counting starts again, and kc-status reports the folder
         for key, one in series.items():
             call.write_or_remove(local.run, Run.SERIES / key, "" if one.over(moment) else str(one))
-        news = [one for key, one in series.items() if key not in reported]
-        counts = describe(news, moment, lambda since: clock.format_time(since, "%H:%M"))
-        call.write_or_remove(local.run, Run.WRONG / TOPIC, str(finding("restless:flapping", counts=counts)))
+        counts = describe(series.values(), moment, lambda since: clock.format_time(since, "%H:%M"))
+        keys = "+".join(sorted(key for key, one in series.items() if one.is_flapping(moment)))
+        found = finding("restless:flapping", keys if len(keys) <= MAX_KEYS else "", counts=counts)
+        call.write_or_remove(local.run, Run.WRONG / TOPIC, str(found))

@@ -21,10 +21,10 @@ from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.monitoring.doctor import judge_firewall
 from kisscluster.monitoring.doctor.read_firewall import read_firewall
 from kisscluster.monitoring.doctor.read_setup import programs
-from kisscluster.monitoring.notify import due_messages, flapping
+from kisscluster.monitoring.notify import flapping
 from kisscluster.monitoring.notify.alarm_state import forget, read_sent, remember, watch
 from kisscluster.monitoring.notify.alarms import alarms_of, names
-from kisscluster.monitoring.notify.due_messages import ALL, LISTS, PROBLEM, Sent, changed, due, on_duty, repeated
+from kisscluster.monitoring.notify.due_messages import ALL, PROBLEM, Sent, changed, due, held_back, repeated
 from kisscluster.monitoring.notify.hooks import Notification, call_all
 from kisscluster.monitoring.notify.message import ALL_RUN, Message, compose, messages, sample_message
 from kisscluster.monitoring.status.cluster_status import Overview, look
@@ -130,13 +130,14 @@ def send(call: Call, local: LocalNode, batch: list[Message], news: dict[str, Sen
 
 
 def tidy(call: Call, local: LocalNode) -> None:
-    """Delete old records, and publish what this node has sent."""
+    """Delete old records, and publish that kc-notify runs."""
     sent = read_sent(local)
     for key, one in sent.items():
         if one.over(int(clock.wall())):
             forget(call, local, key)
     with suppress(OSError):  # kc-status reports an unwritable folder
-        call.write_folder(local.run, Run.SENT_TOLD, due_messages.list_sent(sent))
+        # A peer with 0.5 leaves to this node what the list names, and everything if there is no list
+        call.write_folder(local.run, Run.SENT_TOLD, {"list": "yes"})
         if not any(one.owed for one in sent.values()):
             call.remove(local.run, FAILED)
         if not local.run.has(Run.TELLS):
@@ -154,22 +155,6 @@ def check_firewall(call: Call, local: LocalNode) -> None:
             call.write_or_remove(local.run, Run.WRONG / topic, str(found.get(topic, "")))
 
 
-def uptimes(local: LocalNode) -> tuple[float, float]:
-    """Seconds for which each kc-notify has run. A peer sends its start time; an older release sends only `yes`."""
-    run = local.run
-    since, heard = run.read(Run.TELLS.peer) or "", run.age(Run.TELLS.peer) or 0.0
-    peers = max(0.0, clock.wall() - int(since)) if since.isdecimal() else heard
-    if run.has(Run.WRONG.peer / "notify"):  # its hooks fail, or its kc-notify has stalled
-        peers = 0.0
-    return run.age(Run.TELLS) or 0.0, peers
-
-
-def sent_by_peer(local: LocalNode) -> dict[str, str] | None:
-    """The alarms that the peer has reported, and when. None if it sends no list."""
-    found = {name: local.run.read(Run.SENT_TOLD.peer / name) or "" for name in local.run.names(Run.SENT_TOLD.peer)}
-    return found if LISTS in found else None
-
-
 def work(call: Call) -> int:
     local = load_node(call)
     if call.options.test:
@@ -180,19 +165,18 @@ def work(call: Call) -> int:
         now = alarms_of(seen.problems, seen.node, config.me.name, config.peer.name)
         sent = read_sent(local)
         series = flapping.count(call, local, seen, now)
-        flapping_keys = {key for key, one in series.items() if one.is_flapping(moment)}
+        restless = flapping.published(local, seen.node)
+        flapping_keys = {key for key, one in series.items() if one.is_flapping(moment)}.union(*restless.values())
         changing = changed(now, sent, seen.node, flapping_keys) + repeated(now, sent, moment)
+        known = flapping.already_sent(restless, sent)
+        changing = [key for key in changing if key not in known]
         if local.run.locked(Lock.CONFIGURE):
             changing = [key for key in changing if not key.startswith(CONFIGURED)]
-        mine, peers = uptimes(local)
-        duty = on_duty(seen.node, config.second, mine, peers)
         ages = watch(call, local, seen, changing)
-        waits = due_messages.goes_second(seen.node, config.second, mine, peers)
-        ages |= dict.fromkeys(due_messages.held_back(now, ages, local.run.age(Run.LINKS) or 0.0, waits), 0.0)
-        news = due(now, sent, ages, moment, duty, peers if seen.node.alive else 0.0, sent_by_peer(local))
+        ages |= dict.fromkeys(held_back(now, ages, local.run.age(Run.LINKS) or 0.0), 0.0)
+        news = due(now, sent, ages, moment)
         found = [with_context(seen, local, message) for message in messages(news, now)]
-        open_ = {key for key, one in {**sent, **news}.items() if not one.until}
-        flapping.publish(call, local, series, open_)
+        flapping.publish(call, local, series)
         delivered = send(call, local, found, news, set(changing))
         tidy(call, local)
     call.answer(told=len(found))

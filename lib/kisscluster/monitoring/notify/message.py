@@ -17,6 +17,7 @@ ALL_RUN = "all guests run"
 MAX_COMMANDS = 10  # per message; kc-status lists them all
 MIN_SUBJECT = 30  # characters of the subject that are reserved for the problem
 MAX_VARIABLE_LENGTH = 8000  # the kernel refuses a variable of more than 128 KiB
+MAX_KEYS = 1000  # for the same reason; a key has up to 100 characters
 
 
 class Message(NamedTuple):
@@ -101,6 +102,8 @@ def compose(config: Config, message: Message) -> Notification:
         "KC_EVENT": message.event,
         "KC_LEVEL": cause.level.name.lower(),
         "KC_CLUSTER": config.cluster,
+        "KC_SENDER": config.me.name,
+        "KC_KEY": " ".join(sorted(cause.keys)[:MAX_KEYS]),
         "KC_ABOUT": " ".join(cause.about)[:MAX_VARIABLE_LENGTH],
         "KC_SUBJECT": subject_of(config, message),
         "KC_SINCE": str(message.since),

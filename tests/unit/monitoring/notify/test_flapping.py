@@ -13,6 +13,7 @@ from kisscluster.base.state_names import Run
 from kisscluster.cluster.decide.facts import NodeFacts
 from kisscluster.monitoring.notify import flapping, link_counters
 from kisscluster.monitoring.notify.alarms import Alarm
+from kisscluster.monitoring.notify.due_messages import Sent
 from kisscluster.monitoring.notify.flap_counter import THRESHOLD
 from tests.unit.facts import DEAD, node
 from tests.unit.monitoring.local_node import local_node
@@ -33,10 +34,10 @@ class Watcher:
         units = f"Id=kc-vm@db.service\nNRestarts=0\n\nNRestarts={self.restarts}\nId=kc-vm@web1.service\n"
         return Completed(0, units, "")
 
-    def run(self, *alarms: Alarm, facts: NodeFacts = HEALTHY, reported: str = "") -> str:
+    def run(self, *alarms: Alarm, facts: NodeFacts = HEALTHY) -> str:
         """One run of kc-notify. Returns the problem that it publishes."""
         series = flapping.count(self.call, self.local, mock.Mock(node=facts), {one.key: one for one in alarms})
-        flapping.publish(self.call, self.local, series, {reported})
+        flapping.publish(self.call, self.local, series)
         return self.local.run.read(Run.WRONG / "restless") or ""
 
 
@@ -77,7 +78,13 @@ def test_alarm_that_comes_and_goes_counts_as_flapping_only_if_it_is_critical(
     assert ("node2 is dead: 5 times" in watcher.run()) is flaps
 
 
-def test_fault_with_an_open_alarm_is_not_also_reported_as_flapping(watcher: Watcher) -> None:
+def test_fault_with_an_open_alarm_is_published_as_flapping_but_not_sent_again(watcher: Watcher) -> None:
     watcher.run()
     watcher.restarts += THRESHOLD
-    assert watcher.run() and not watcher.run(reported="down.web1")
+    sent = {"down.web1": Sent(1, 0, 1, 1, (), Level.CRITICAL, "not running")}
+    assert watcher.run()
+    restless = flapping.published(watcher.local, HEALTHY)
+    assert flapping.already_sent(restless, sent) == {"restless.node1"} and not flapping.already_sent(restless, {})
+    watcher.losses += THRESHOLD
+    watcher.run()
+    assert not flapping.already_sent(flapping.published(watcher.local, HEALTHY), sent), "the cable is news"

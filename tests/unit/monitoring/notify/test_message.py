@@ -36,7 +36,7 @@ def config(tmp_path: Path) -> Config:
 def notification(config: Config, *found: Problem) -> Notification:
     """The notification that node1 sends about these problems while all guests run."""
     now = alarms_of([one.named(config.names) for one in found], f.node(), *NODES)
-    [message] = messages(due(now, {}, dict.fromkeys(now, float(REMINDER)), 1_790_000_000, True), now)
+    [message] = messages(due(now, {}, dict.fromkeys(now, float(REMINDER)), 1_790_000_000), now)
     return compose(config, message._replace(guests=ALL_RUN, more=("Running on node1: web1; on node2: web2",)))
 
 

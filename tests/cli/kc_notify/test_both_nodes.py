@@ -1,0 +1,112 @@
+"""Each node sends what it sees, also beside a peer that cannot send or that runs 0.5."""
+
+import os
+import shutil
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+import pytest
+
+from tests.cli.node import FakeNode, put
+from tests.cli.notifier import Notifier
+from tests.lab import history
+from tests.lab.pair import NODES, other
+
+
+class Member(Notifier):
+    """Either node. Its kc-notify has run for an hour, and is that of the checkout `release` if one is given."""
+
+    def __init__(self, folder: Path, name: str, release: Path | None = None) -> None:
+        super().__init__(FakeNode(folder / name))
+        self.name, self.release = name, release
+        since = int(time.time()) - 3600
+        put(self.node.run / "local/tells", str(since))
+        os.utime(self.node.run / "local/tells", (since, since))
+
+    def run(self, *arguments: str) -> subprocess.CompletedProcess[str]:
+        if not self.release:
+            return self.node.call("kc-notify", *arguments, KC_NODE=self.name)
+        argv = [sys.executable, str(self.release / "bin/kc-notify"), *self.node.argv("kc-notify", *arguments)[1:]]
+        with self.node.beating():
+            return subprocess.run(argv, env=self.node.environment() | {"KC_NODE": self.name}, text=True, check=True)
+
+    def hear(self, peer: "Member") -> None:
+        """Copy what the heartbeat carries of the peer's kc-notify."""
+        theirs, copy = peer.node.run / "local", self.node.run / "peer/local"
+        shutil.copy(theirs / "tells", copy)
+        for name in ("told", "wrong"):
+            shutil.rmtree(copy / name, ignore_errors=True)
+            if (theirs / name).exists():
+                shutil.copytree(theirs / name, copy / name)
+
+
+def events(mute: Member, sender: Member, seconds: int) -> list[str]:
+    """What the sender's hook gets once the present state has lasted so long. The mute node always runs first."""
+    for member, peer in ((mute, sender), (sender, mute)):
+        member.hear(peer)
+        member.run()
+        member.pass_time(seconds)
+        member.run()
+    return [message.partition("|")[0] for message in sender.received()]
+
+
+def assert_alarm_and_end_arrive(mute: Member, sender: Member, seconds: int) -> None:
+    (mute.folder / "pager").unlink()
+    for member in (mute, sender):
+        member.stop("web1")
+    assert events(mute, sender, seconds) == ["wrong"]
+    for member in (mute, sender):
+        member.start()
+    assert events(mute, sender, 130) == ["well"]
+
+
+@pytest.mark.parametrize("mute", NODES)
+def test_alarm_arrives_although_one_node_has_no_hook(tmp_path: Path, mute: str) -> None:
+    assert_alarm_and_end_arrive(Member(tmp_path, mute), Member(tmp_path, other(mute)), 40)
+
+
+@pytest.fixture(scope="module")
+def release(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return history.extract("2974fc89", tmp_path_factory.mktemp("0.5"), "bin", "lib")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("old", NODES)
+@pytest.mark.parametrize("mute", NODES)
+def test_pair_with_one_node_of_0_5_loses_no_alarm(tmp_path: Path, release: Path, old: str, mute: str) -> None:
+    """With 0.5, the second node leaves an alarm to the first for five minutes."""
+    pair = {name: Member(tmp_path, name, release if name == old else None) for name in NODES}
+    assert_alarm_and_end_arrive(pair[mute], pair[other(mute)], 310 if (mute, old) == NODES else 40)
+
+
+@pytest.mark.parametrize(("by", "messages"), [("me", 0), ("peer", 1)])
+def test_open_alarm_that_0_5_left_to_the_peer_is_sent_after_the_upgrade(
+        notifier: Notifier, by: str, messages: int) -> None:
+    notifier.stop("web1")
+    put(notifier.node.lib / "told/down.web1", f"since=1 until=0 at=40 tried=40 by={by} owed= level=3 text=not running")
+    assert len(notifier.after_a_while()) == messages
+
+
+def test_hooks_of_both_nodes_get_the_same_key_and_their_own_sender(tmp_path: Path) -> None:
+    for name, folder in (("node1", "local"), ("node2", "peer/local")):
+        member = Member(tmp_path, name)
+        member.program("pager", f'echo "$KC_SENDER: $KC_KEY" >> {tmp_path}/keys')
+        member.stop("web2", "web1")
+        member.node.facts({f"{folder}/wrong/raid": "a software RAID is degraded"})
+        member.after_a_while()
+    expected = [f"{name}: {key}" for name in NODES for key in ("down.web1 down.web2", "raid.node1")]
+    assert sorted((tmp_path / "keys").read_text().splitlines()) == expected
+
+
+def test_crashing_guest_is_reported_by_the_peer_that_never_saw_it_down(tmp_path: Path) -> None:
+    """Its own node has an open alarm for it, and so sends no second one."""
+    own, peer = (Member(tmp_path, name) for name in NODES)
+    own.node.answer("systemctl", "show", "echo Id=kc-vm@web1.service; echo NRestarts=1")
+    own.stop("web1")
+    assert len(own.after_a_while()) == 1
+    own.start()
+    own.node.answer("systemctl", "show", "echo Id=kc-vm@web1.service; echo NRestarts=6")
+    own.run()
+    assert events(own, peer, 130) == ["wrong"] and own.received() == []

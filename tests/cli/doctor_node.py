@@ -44,6 +44,8 @@ class DoctorNode(FakeNode):
         for file, text in {"dev/watchdog0": "", "dev/kvm": "", "usr/sbin/sendmail": "",
                            "meminfo": "MemTotal: 1048576 kB\n", "proc/sys/kernel/panic": "10\n"}.items():
             self.put(file, text)
+        (self.etc / "notify.d").mkdir()
+        (self.etc / "notify.d/mail").touch(0o755)
         (self.etc / "secret").write_text("0123456789abcdef" * 4)
         (self.etc / "secret").chmod(0o600)
         (base / "bin/qemu-system-x86_64").symlink_to("/bin/true")

@@ -64,7 +64,7 @@ def test_editors_copy_and_a_fence_agents_public_file_are_named(doctor: DoctorNod
 
 
 def test_shipped_hooks_and_the_manuals_examples_have_no_public_password(doctor: DoctorNode) -> None:
-    hooks = shutil.copytree(ROOT / "etc/kisscluster/notify.d", doctor.etc / "notify.d")
+    hooks = shutil.copytree(ROOT / "etc/kisscluster/notify.d", doctor.etc / "notify.d", dirs_exist_ok=True)
     shutil.copy(ROOT / "etc/kisscluster/kisscluster.conf", hooks)
     for page in ("fencing.md", "monitoring.md", "power.md", "guests.md"):
         (hooks / page).write_text("\n".join(re.findall(r"(?m)^ {4}.*", text(f"docs/{page}"))))

@@ -65,7 +65,6 @@ def test_doctor_reports_a_node_without_a_program_for_notifications(doctor: Docto
     (doctor.base / "root/usr/sbin/sendmail").unlink()
     doctor.expect(1, "notifications cannot be sent")
     folder = doctor.etc / "notify.d"
-    folder.mkdir()
     for name in ("mail", "mail.dpkg-old", "webhook.sh", "webhook"):
         (folder / name).write_text("#!/bin/sh\n")
         (folder / name).chmod(0o644 if name == "webhook" else 0o755)

@@ -22,7 +22,7 @@ def test_status_mentions_a_peer_that_is_not_installed_yet_in_one_line_without_an
         done = alone.call("kc-status")
         assert done.returncode == 0, done.stdout
         assert done.stdout.splitlines()[:2] == ["● demo: this is node1", f"  decision  all: {LINE}"]
-        assert [line.split()[-1] for line in done.stdout.splitlines()[2:]] == ["DISKS", *["UpToDate/Outdated"] * 2]
+        assert [line.split()[-1] for line in done.stdout.splitlines()[3:]] == ["DISKS", *["UpToDate/Outdated"] * 2]
     assert alone.call("kc-check").stdout.startswith(f"OK - node1 is healthy; {LINE} |")
 
 

@@ -5,16 +5,16 @@ import textwrap
 
 from tests.cli.drbd_states import PRIMARY_ALONE
 from tests.cli.node import DEAD, FakeNode
+from tests.cli.notifier import Notifier
 from tests.cli.pages.scenes import peer_dead
 from tests.cli.pages.shell import Shell
-from tests.cli.situations import make_healthy
 from tests.lint.documents import scripts
 from tests.lint.project import text
 
 
 def screens(node: FakeNode) -> list[str]:
     """Before and after node2 loses power."""
-    make_healthy(node)
+    Notifier(node)  # healthy, and with a hook
     before = node.call("kc-status").stdout
     node.links(DEAD)
     node.facts({"local/running/web2": ""})

@@ -45,3 +45,10 @@
   ansible.builtin.debug:
     msg: "{{ kisscluster_status.stdout_lines + kisscluster_status.stderr_lines }}"
   when: kisscluster_status.rc != 0 or 'accepted at the upgrade' in kisscluster_status.stdout
+
+- name: Warn of a node that cannot send alarms
+  ansible.builtin.debug:
+    msg:
+      - "{{ inventory_hostname }} CANNOT SEND ALARMS. Give it a mail server or a hook: see /usr/share/doc/kisscluster/monitoring.md."
+      - Then type kc-notify --test on each node, and check that its message arrives.
+  when: kisscluster_status.stdout is search('(?m)^  notify ')

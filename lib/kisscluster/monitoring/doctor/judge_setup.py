@@ -38,7 +38,7 @@ GOOD = {
     "watchdog": ("(?!0).+", "systemd does not use the watchdog", WATCHDOG),
     "panic": ("(?!0).+", "kernel.panic is 0", PANIC),
     "clock": ("yes", "the clock is not synchronised", "timedatectl set-ntp true"),
-    "notify": ("yes", "notifications cannot be sent: there is no mail server", "apt install postfix"),
+    "notify": ("yes", "notifications cannot be sent: there is no mail server, or no hook", "apt install postfix"),
     "drbd": ("8[.]4[.].+", "the kernel's own DRBD 8.4 is not loaded", "modprobe drbd && head -n1 /proc/drbd"),
 }
 # Numbers are maxima for a deadtime of 3 s: DRBD must not notice a dead peer later. A handler may do more

@@ -1,7 +1,6 @@
 """Read this node's setup for judge_setup.py. Nothing is changed."""
 
 import json
-import os
 from contextlib import suppress
 
 from kisscluster.base.config import Config, Vm
@@ -15,6 +14,7 @@ from kisscluster.cluster.observe.state_files import LocalNode, vm_facts
 from kisscluster.monitoring.doctor.bridges import Link, managed_twice
 from kisscluster.monitoring.doctor.judge_setup import DROP_IN, QUESTIONS, Setup
 from kisscluster.monitoring.drbd_module import NEEDED
+from kisscluster.monitoring.notify.hooks import can_notify
 from kisscluster.monitoring.status.differing_files import differences
 
 
@@ -64,7 +64,7 @@ def _settings(config: Config, runner: Runner, drbd_version: str) -> dict[str, st
         **{name: None if ended.status else ended.stdout.strip() for name, ended in results.items()},
         "panic": root.read("proc/sys/kernel/panic"),
         "drbd": drbd_version,
-        "notify": _can_notify(config, root, runner),
+        "notify": {True: "yes", False: "no", None: None}[can_notify(config)],
     }
 
 
@@ -74,17 +74,6 @@ def _links(runner: Runner) -> list[Link] | None:
     except ValueError:
         return None
     return [link for link in links if "ifname" in link]
-
-
-def programs(folder: str, runner: Runner) -> list[str]:
-    """The programs that run-parts(8) would run, in its order."""
-    return [os.path.basename(path) for path in runner.query("run-parts", "--test", folder).stdout.splitlines()]
-
-
-def _can_notify(config: Config, root: State, runner: Runner) -> str:
-    """Whether notifications can be sent, by a mail server or by the administrator's own hook."""
-    others = set(programs(f"{os.path.dirname(config.file)}/notify.d", runner)) - {"mail", "picture"}
-    return "yes" if others or root.has("usr/sbin/sendmail") else "no"
 
 
 def _mtu_lost(runner: Runner, size: int, peer: str) -> int | None:

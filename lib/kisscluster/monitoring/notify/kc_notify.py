@@ -20,12 +20,11 @@ from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.monitoring.doctor import judge_firewall
 from kisscluster.monitoring.doctor.read_firewall import read_firewall
-from kisscluster.monitoring.doctor.read_setup import programs
 from kisscluster.monitoring.notify import flapping
 from kisscluster.monitoring.notify.alarm_state import forget, read_sent, remember, watch
 from kisscluster.monitoring.notify.alarms import alarms_of, names
 from kisscluster.monitoring.notify.due_messages import ALL, PROBLEM, Sent, changed, due, held_back, repeated
-from kisscluster.monitoring.notify.hooks import Notification, call_all
+from kisscluster.monitoring.notify.hooks import Notification, call_all, hook_folder, programs
 from kisscluster.monitoring.notify.message import ALL_RUN, Message, compose, messages, sample_message
 from kisscluster.monitoring.status.cluster_status import Overview, look
 
@@ -38,10 +37,6 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--test", action="store_true", help="send a test message, and print each hook's result")
 
 
-def folder(local: LocalNode) -> str:
-    return f"{os.path.dirname(local.config.file)}/notify.d"
-
-
 def describe_result(ended: Completed) -> str:
     """Describe a hook's result. Empty if it succeeded silently."""
     output = quoted(ended.message) if ended.message else ""
@@ -51,16 +46,17 @@ def describe_result(ended: Completed) -> str:
 def deliver(call: Call, local: LocalNode, batch: list[Message]) -> list[dict[str, Completed]]:
     """Return each hook's result for each message. A hook that was deleted is not retried."""
     notes: dict[str, dict[int, Notification]] = {}
-    hooks = programs(folder(local), call.runner) if any(message.owed for message in batch) else []
+    folder = hook_folder(local.config)
+    hooks = programs(folder) if any(message.owed for message in batch) else []
     for name in hooks:
         for index, message in enumerate(batch):
             if ALL in message.owed or name in message.owed:
                 its = compose(local.config, message)
-                line = f"printf %s {shlex.quote(its.text)} | {shlex.join([f'{folder(local)}/{name}', *its.words])}"
+                line = f"printf %s {shlex.quote(its.text)} | {shlex.join([f'{folder}/{name}', *its.words])}"
                 if call.runner.announce(line):
                     notes.setdefault(name, {})[index] = its
     out: list[dict[str, Completed]] = [{} for _ in batch]
-    for name, ends in call_all(folder(local), notes, call.timeout).items():
+    for name, ends in call_all(folder, notes, call.timeout).items():
         for index, ended in zip(notes[name], ends, strict=True):
             out[index][name] = ended
     return out
@@ -68,7 +64,8 @@ def deliver(call: Call, local: LocalNode, batch: list[Message]) -> list[dict[str
 
 def test(call: Call, local: LocalNode) -> int:
     """Call every hook, and name the files that run-parts(8) skips."""
-    names = programs(folder(local), call.runner)
+    folder = hook_folder(local.config)
+    names = programs(folder)
     (ends,) = deliver(call, local, [sample_message(local.config)._replace(owed=(ALL,))])
     failed = [name for name, ended in ends.items() if ended.status]
     for name, ended in ends.items():
@@ -76,10 +73,10 @@ def test(call: Call, local: LocalNode) -> int:
             report = call.error if ended.status else call.log
             report(f"{name}: {text}")
     with suppress(OSError):
-        for name in sorted(set(os.listdir(folder(local))) - set(names)):
-            call.log(f"{folder(local)}/{name} is not run: it is not executable, or run-parts(8) rejects its name")
+        for name in sorted(set(os.listdir(folder)) - set(names)):
+            call.log(f"{folder}/{name} is not run: it is not executable, or run-parts(8) rejects its name")
     if not names:
-        call.error(f"{folder(local)} holds no program: no notification is sent")
+        call.error(f"{folder} holds no program: no notification is sent")
     call.answer(done=" ".join(name for name in names if name not in failed), failed=" ".join(failed))
     return Exit.OK if names and not failed else Exit.UNAVAILABLE
 
@@ -117,7 +114,7 @@ def send(call: Call, local: LocalNode, batch: list[Message], news: dict[str, Sen
     reasons: dict[str, None] = {}
     for message, ends in zip(batch, deliver(call, local, batch), strict=True):
         failed = {name: describe_result(ended) for name, ended in ends.items() if ended.status}
-        reasons |= {f"{folder(local)}/{name} failed: {why}": None for name, why in failed.items()}
+        reasons |= {f"{hook_folder(local.config)}/{name} failed: {why}": None for name, why in failed.items()}
         for key in message.cause.keys:
             itself = key == f"notify.{local.config.me.name}"  # the alarm about a failed hook is not retried
             remember(call, local, key, news[key]._replace(owed=() if itself else tuple(failed)))

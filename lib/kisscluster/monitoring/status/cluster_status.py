@@ -29,6 +29,7 @@ from kisscluster.cluster.observe.state_files import LocalNode, failover_stalled,
 from kisscluster.drill.api import ARMED, Record, phase_of
 from kisscluster.monitoring import drbd_module
 from kisscluster.monitoring.notify.alarms import without_consequences
+from kisscluster.monitoring.notify.hooks import can_notify
 from kisscluster.monitoring.status import during_drill, migrations, power_supply, problems, readiness
 from kisscluster.monitoring.status.absent_guests import find_absent
 from kisscluster.monitoring.status.differences import Pair, find_differences, find_same_mac
@@ -205,6 +206,7 @@ def gather(local: LocalNode) -> Facts:
         "peer_dead": node.dead,
         "peer_drilled": any(item.key == "peer:drilled" for item in listed),
         "peer_missing": node.missing,
+        "can_notify": can_notify(local.config),
         "power": seen.power,
         "drill": seen.drill._asdict(),
         "resync": resyncs.of_all(),

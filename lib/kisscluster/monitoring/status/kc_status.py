@@ -33,6 +33,8 @@ def print_screen(facts: Facts) -> None:
     ways = " ".join(f"{name}={value}" for name, value in facts["links"].items())
     if whole:
         print(f"  links     {ways or 'not known'}; {facts['votes']} of 3 votes")
+    if facts["can_notify"] is False:  # without a "!", at which the released upgrade roles would stop
+        print(f"  notify    {facts['node']} cannot send alarms: see /usr/share/doc/kisscluster/monitoring.md")
     if facts["power"]:
         print("  power    ", *(f"{name}={state}" for name, state in facts["power"].items()))
     if facts["resync"]:

@@ -11,7 +11,6 @@ from string import Formatter
 import pytest
 
 from kisscluster.base.alarm_catalogue import ALARMS, CRITICAL, REMEDIES, WARNING, Level, level_of
-from kisscluster.monitoring.notify import alarms
 from tests.lint.project import LIB, MODULES, text
 
 TOPICS = {key.partition(":")[0] for key in ALARMS}
@@ -40,7 +39,13 @@ def entries() -> list[list[str]]:
 
 def test_each_alarm_topic_has_an_entry_on_the_troubleshooting_page() -> None:
     assert sorted(sum(entries(), [])) == sorted(TOPICS)
-    assert set(alarms.TOPICS) <= TOPICS
+
+
+def test_only_the_first_row_of_a_topic_groups_it_and_names_only_known_topics() -> None:
+    first = {key.partition(":")[0]: key for key in reversed(ALARMS)}
+    for key, row in ALARMS.items():
+        if row.topic:
+            assert key in first.values() and {*row.topic.after, *row.topic.until} <= TOPICS, key
 
 
 def test_entries_of_the_troubleshooting_page_are_sorted() -> None:

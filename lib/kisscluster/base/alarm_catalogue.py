@@ -1,4 +1,5 @@
-"""Every problem that kc-status and kc-notify can show: its level, its sentence and its remedy.
+"""Every problem that kc-status and kc-notify can show: its level, sentence, remedy and grouping, and whether it
+stops an upgrade.
 
 A key is `topic:name`. The topic is released (--json, local/wrong/TOPIC) and is the heading in docs/trouble.md.
 Other modules only report a key with its parameters: by `problem()`, or by `finding()` for a state file.
@@ -18,6 +19,21 @@ class Level(IntEnum):
     NOTICE = 5  # a problem has ended
 
 
+class Topic(NamedTuple):
+    """How kc-notify groups and times the alarms of a topic. Its records name only the topic, so all rows share this."""
+
+    without_peer: bool = False  # a node can see its end without hearing the peer
+    after: tuple[str, ...] = ()  # it is hidden while one of these causes is reported
+    until: tuple[str, ...] = ()  # it has ended only once these consequences have
+    group: str = ""  # topics of one group share a notification
+    at_once: bool = False  # it has lasted a while when it appears, and little time is left to act
+    asked: bool = False  # the administrator caused it, and only needs a reminder
+    weekly: bool = False  # it is sent again each week: nobody notices it until a restore is needed
+    of_links: bool = False  # a loose plug causes these topics in turn
+    of_guests: bool = False  # guests are out of service, so the subject must not add that all run
+    configured: bool = False  # it is expected while kc-configure runs
+
+
 class Row(NamedTuple):
     """`remedy` is the released name by which a state file passes command and advice to the peer.
 
@@ -29,6 +45,9 @@ class Row(NamedTuple):
     command: str = ""
     advice: str = ""
     remedy: str = ""
+    topic: Topic | None = None  # only in a topic's first row
+    own: bool = False  # it is about this node, although kc-status prints no name; all of local/wrong/ is
+    stops_upgrade: bool = True  # false for what an upgrade fixes, or does not make worse
 
 
 CRITICAL, WARNING = Level.CRITICAL, Level.WARNING
@@ -61,13 +80,18 @@ REMOVE_KERNEL = "apt remove linux-image-{what} && apt-mark hold linux-image-amd6
 # kc-quorum's path and timer are aliases of kc-failover's, except on a node with an older release
 UNITS = "kisscluster.target kc-{{quorum,failover}}.{{path,timer,service}}"
 TICK = "kc-quorum.service kc-housekeeping.{{path,timer,service}}"
+# Topics that several rows share
+LOCAL, LINK = Topic(without_peer=True), Topic(group="links", of_links=True)
+FLAG = Topic(without_peer=True, asked=True)
+OUTAGE, MIRROR = Topic(without_peer=True, of_guests=True), Topic(after=("peer", "storage", "hung"), group="disks")
 
 ALARMS = {
     # The pair
     "facts:stale": Row(CRITICAL, "{reason}", "systemctl unmask kisscluster.target kc-heartbeat.service; "
-        f"systemctl start kisscluster.target; {RESTART}", BLIND),
-    "facts:starting": Row(CRITICAL, reasons.STARTING, "", BLIND),
-    "peer:dead": Row(CRITICAL, "{reason}", "", "switch it on: it comes back by itself"),  # "the peer is dead: ..."
+        f"systemctl start kisscluster.target; {RESTART}", BLIND, topic=LOCAL, own=True),
+    "facts:starting": Row(CRITICAL, reasons.STARTING, "", BLIND, own=True),
+    "peer:dead": Row(CRITICAL, "{reason}", "", "switch it on: it comes back by itself",  # "the peer is dead: ..."
+        topic=Topic(without_peer=True, until=("resync",))),
     "peer:unconfirmed": Row(CRITICAL, reasons.UNCONFIRMED, *CONFIRM),
     "peer:silent": Row(CRITICAL, reasons.PEER_UNHEARD, "kc-status"),
     "peer:card": Row(CRITICAL, "the peer may be off: a network card with Intel AMT or a management board answers "
@@ -77,40 +101,43 @@ ALARMS = {
     "peer:drilled": Row(CRITICAL, "the drill has reset the peer: it comes back by itself"),
     "peer:timeout": Row(CRITICAL, "if fencing fails, the votes decide {seconds:g} seconds after the last heartbeat"),
     "storage:down": Row(CRITICAL, reasons.STORAGE_DOWN, "",
-        "check the cable and the card at each end: until it is back, guests write to one node only"),
+        "check the cable and the card at each end: until it is back, guests write to one node only",
+        topic=LINK._replace(until=("resync",))),
     "production:down": Row(WARNING, reasons.LAN_DOWN, "",
-        "check the switch and its cables: if the storage link also fails, both nodes may run all guests"),
+        "check the switch and its cables: if the storage link also fails, both nodes may run all guests", topic=LINK),
     "production:same_mac": Row(WARNING, "both nodes have the MAC address {mac} on the LAN, so the switch confuses them",
         "cat /etc/machine-id; grep -rsi {mac} /etc/network /etc/systemd/network /etc/NetworkManager /etc/netplan",
         "a cloned system disk causes that: see `production` in /usr/share/doc/kisscluster/trouble.md"),
     "ping:down": Row(CRITICAL, reasons.PING_DOWN, "",
-        "repair that device, or set `ping` to one that always answers, in kisscluster.conf on both nodes"),
+        "repair that device, or set `ping` to one that always answers, in kisscluster.conf on both nodes", topic=LINK),
     "vote:inside": Row(CRITICAL, "the ping address {address} is {owner}: when its node dies, no node takes over",
         EDITOR, "name another one on both nodes{examples}"),
     "ip:blocked": Row(WARNING, reasons.NO_IP, "",
-        "compare `ip -brief address` on both nodes, then check their firewalls"),
+        "compare `ip -brief address` on both nodes, then check their firewalls", topic=LINK),
     "unfit:no_lan": Row(CRITICAL, "{node} has no LAN{effect}", "ip -brief address",
-        "check its cable and its switch port"),
+        "check its cable and its switch port",
+        topic=Topic(after=("hung", "qemu", "run", "state", "standby"), of_links=True)),
     "unfit:unknown": Row(CRITICAL, "{node} has not reported yet whether it has a LAN{effect}"),
     "unfit:unable": Row(CRITICAL, "{node} cannot start any guest{effect}"),
     "unfit:standby": Row(WARNING, "{node} is in standby{effect}", "kc-standby off"),
     "unfit:leaving": Row(WARNING, "{node} is shutting down{effect}"),
-    "standby:on": Row(WARNING, "this node is in standby", "kc-standby off"),
+    "standby:on": Row(WARNING, "this node is in standby", "kc-standby off", topic=FLAG, own=True),
     "standby:suspended": Row(WARNING, "this node is in standby, but takes the guests because the peer has failed",
-        "kc-standby off"),
+        "kc-standby off", own=True),
     "maintenance:on": Row(WARNING, "maintenance is on: neither node starts or moves a guest by itself, "
-        "not even when one dies", "kc-maintenance off"),
+        "not even when one dies", "kc-maintenance off", topic=FLAG),
     "drill:failed": Row(CRITICAL, "the drill of {node} failed: {reason}", "kc-drill",
-        "fix that and repeat the drill, or end this alarm with kc-drill --dismiss"),
+        "fix that and repeat the drill, or end this alarm with kc-drill --dismiss", topic=LOCAL),
     "drill:running": Row(CRITICAL, "a drill is running, and resets one node: the standby and the disconnected disks "
         "are part of it", "kc-drill --wait"),
     "fences:one": Row(WARNING, "only one of the nodes has a fence command: that protects nothing", "",
         "set `fence` in kisscluster.conf for both or for none"),
     "fences:no_timeout": Row(WARNING, "kisscluster.conf has no line fence_timeout: add it above [nodes], on both "
         "nodes. With 0 a dead node's guests wait until its fence command or you confirm that it is off, as now; "
-        "with 30 they wait for 30 seconds at most", EDITOR),
+        "with 30 they wait for 30 seconds at most", EDITOR, stops_upgrade=False),
     "duplicate:replaced": Row(WARNING, reasons.DUPLICATE,
-        RESTART, "switch this machine off; if it is the right one, switch the others off and then type the command"),
+        RESTART, "switch this machine off; if it is the right one, switch the others off and then type the command",
+        topic=LOCAL),
     # The peer gets the new secret first, so a failed ssh changes nothing. Only its storage address is surely its own
     "duplicate:rekey": Row(WARNING, "another machine has the names and the secret of this pair: {machines}",
         "(umask 077 && head -c 33 /dev/urandom | base64 > {secret}.new) && ssh -o HostKeyAlias={peer} {address} "
@@ -118,21 +145,24 @@ ALARMS = {
         "switch it off, or give this pair a new secret"),
     "duplicate:other": Row(WARNING, "another machine has the names and the secret of this pair: {machines}", "",
         "switch it off"),
-    # The upgrade role looks for a phrase of each of the next two rows, and of fences:no_timeout
+    # The released upgrade roles look for a phrase of each of the next two rows, and of fences:no_timeout
     "version:differs": Row(WARNING, "the nodes run different versions of KISScluster: {mine} on this node, "
         "{theirs} on the peer", "apt install ./kisscluster_{newer}_all.deb",
-        "copy that package to the node first, or take it from your repository: apt update && apt install kisscluster"),
+        "copy that package to the node first, or take it from your repository: apt update && apt install kisscluster",
+        stops_upgrade=False),
     "card:answers": Row(WARNING, "the peer's network card on the {network} answers while the peer is off: "
-        "that is no sign of life any more"),
+        "that is no sign of life any more", stops_upgrade=False),
     "room:too_small": Row(WARNING, TOO_SMALL + "; after a failover {guests} would stay down"),
-    # The upgrade role looks for a phrase of the next row
-    "room:tight": Row(WARNING, TOO_SMALL + "; a failover starts them all, but the kernel may then kill one"),
+    # The released upgrade roles look for a phrase of the next row
+    "room:tight": Row(WARNING, TOO_SMALL + "; a failover starts them all, but the kernel may then kill one",
+        stops_upgrade=False),
     "room:too_many": Row(WARNING, "{reason}"),
     "config:installed": Row(WARNING, "kisscluster.conf marks {node} as missing, but it is installed: the line is "
-        "ignored", "sed -i '/^ *missing *=/d' {file}", "type this on both nodes"),
+        "ignored", "sed -i '/^ *missing *=/d' {file}", "type this on both nodes",
+        topic=Topic(without_peer=True, configured=True)),
     "config:differs": Row(WARNING, reasons.CONFIG_DIFFERS + "{files}", "{commands}", "{advice}"),
     "resources:differ": Row(WARNING, "the nodes' files in /etc/drbd.d differ: a guest may stay down after the next "
-        "boot{files}", "{commands}", "{advice}"),
+        "boot{files}", "{commands}", "{advice}", topic=Topic(configured=True)),
     "resources:secret": Row(WARNING, "the nodes have different secrets for DRBD, or only one has a secret: no disk can "
         "connect again", "editor /etc/drbd.d/global_common.conf",
         "give both the same cram-hmac-alg and shared-secret, then type kc-adjust for each guest"),
@@ -140,73 +170,79 @@ ALARMS = {
         "on the peer: the two copies can differ unnoticed", "lsblk --output NAME,LOG-SEC",
         "give both nodes the same sector size: see /usr/share/doc/kisscluster/trouble.md"),
     "unlike:mtu": Row(WARNING, "the MTU of {bridges} is {mine} on this node, and {theirs} on the peer: a guest can "
-        "lose large packets after a failover", "ip link show type bridge", "set the same MTU on both nodes"),
+        "lose large packets after a failover", "ip link show type bridge", "set the same MTU on both nodes",
+        stops_upgrade=False),
     "unlike:zone": Row(WARNING, "the time zone is {mine} on this node, and {theirs} on the peer: a failover shifts "
         "backup times, and the clocks of guests with `clock = localtime`", "timedatectl set-timezone {zone}",
-        "set the right zone on the node that is wrong"),
+        "set the right zone on the node that is wrong", stops_upgrade=False),
     "unlike:store": Row(WARNING, "{node} cannot reach the backup store of {guests}: {reason}", "kc-rehearse",
-        "create or mount the folder, or give root there access; then the command checks again"),
+        "create or mount the folder, or give root there access; then the command checks again", stops_upgrade=False),
     "unlike:ups": Row(WARNING, "{node} has no UPS in /etc/nut/upsmon.conf: it would not shut down in a power cut", "",
-        "set NUT up on both nodes: see /usr/share/doc/kisscluster/power.md"),
+        "set NUT up on both nodes: see /usr/share/doc/kisscluster/power.md", stops_upgrade=False),
     "clock:utc": Row(WARNING, "`clock = localtime` gives it UTC at every boot, because this node is in UTC",
-        "timedatectl list-timezones", "set the guest's time zone on both nodes: timedatectl set-timezone ZONE"),
-    "power:battery": Row(WARNING, "{node} runs on battery"),
+        "timedatectl list-timezones", "set the guest's time zone on both nodes: timedatectl set-timezone ZONE",
+        stops_upgrade=False),
+    "power:battery": Row(WARNING, "{node} runs on battery", topic=LOCAL),
     "power:low": Row(WARNING, "{node}'s battery is low: it shuts down"),
     "power:off": Row(WARNING, "{node} went off during a power cut", "", "it starts again when the power is back"),
     "power:unknown": Row(WARNING, "{node} cannot read its UPS: it would not notice a power cut", "kc-power"),
     "power:unmonitored": Row(WARNING, "{node} would not be shut down by NUT: {reason}", "systemctl status nut-monitor",
-        "check its lines MONITOR, with the user and password, and SHUTDOWNCMD in /etc/nut/upsmon.conf"),
-    "power:worn": Row(WARNING, "{node}'s UPS reports a worn battery", "", "replace the battery"),
+        "check its lines MONITOR, with the user and password, and SHUTDOWNCMD in /etc/nut/upsmon.conf",
+        stops_upgrade=False),
+    "power:worn": Row(WARNING, "{node}'s UPS reports a worn battery", "", "replace the battery", stops_upgrade=False),
     "power:weak": Row(WARNING, "{node}'s UPS has a low battery on mains power: a power cut would shut the node down at "
-        "once", "", "if this lasts, replace the battery or reduce the load"),
-    "power:alarm": Row(WARNING, "{node}'s UPS reports an alarm: {reason}"),
-    "power:overload": Row(WARNING, "{node}'s UPS is overloaded: it may fail in a power cut", "", "reduce the load"),
-    "power:outlets": Row(WARNING, "{node}'s UPS reports that its outlets are off: it may not feed the node"),
+        "once", "", "if this lasts, replace the battery or reduce the load", stops_upgrade=False),
+    "power:alarm": Row(WARNING, "{node}'s UPS reports an alarm: {reason}", stops_upgrade=False),
+    "power:overload": Row(WARNING, "{node}'s UPS is overloaded: it may fail in a power cut", "", "reduce the load",
+        stops_upgrade=False),
+    "power:outlets": Row(WARNING, "{node}'s UPS reports that its outlets are off: it may not feed the node",
+        stops_upgrade=False),
     "power:discharging": Row(WARNING, "{node}'s UPS reports mains power, but its battery is discharging", "",
-        "if the power has failed, this model needs `onlinedischarge` in ups.conf"),
+        "if the power has failed, this model needs `onlinedischarge` in ups.conf", stops_upgrade=False),
     "power:waiting": Row(WARNING, "{node} starts no guest until the power is back and steady", "rm {file}",
         "to end the wait, type the command on both nodes"),
-    "unseen:file": Row(WARNING, "only root may read {file}"),
+    "unseen:file": Row(WARNING, "only root may read {file}", topic=LOCAL),
 
     # One node. The state rows and space:low also describe /run/kisscluster, under the topic run
-    "state:full": Row(CRITICAL, "{what} is full", *FULL),
+    "state:full": Row(CRITICAL, "{what} is full", *FULL, topic=LOCAL),
     "state:readonly": Row(CRITICAL, "{what} is read-only", "journalctl -kp warning -n 20; findmnt -T {what}",
         "its disk is probably failing: `mount -o remount,rw` helps only if the kernel logs no error", "readonly"),
     "state:unusable": Row(CRITICAL, "{folder} cannot be used: {error}"),
     "hung:resets": Row(CRITICAL, HANGS + "{node} resets itself when that has lasted {seconds:g} s, and {peer} takes "
-        "over", "", "to prevent the reset, type `kc-maintenance on` on {peer}"),
+        "over", "", "to prevent the reset, type `kc-maintenance on` on {peer}", topic=Topic(at_once=True)),
     "hung:stays": Row(CRITICAL, HANGS + "{node} does not reset itself as long as {reason}", "",
         "before you reset {node} or switch it off, read `hung` in /usr/share/doc/kisscluster/trouble.md"),
     "slow:disk": Row(WARNING, "{node}'s disk {disks} needs seconds for a request, which slows guests on both nodes",
         "journalctl -k -p warning", "check that disk and its controller"),
     "reset:hung": Row(WARNING, "{node} was reset or switched off at {time}, when its disk {disks} hung",
-        "kc-standby off", "check that disk and its controller: until you type the command, {node} gets no guests back"),
+        "kc-standby off", "check that disk and its controller: until you type the command, {node} gets no guests back",
+        topic=Topic(group="peer")),
     "reset:old": Row(WARNING, "{node} was reset or switched off at {time}, when its disk {disks} hung",
         "kc-standby on", "check that disk and its controller; the command keeps guests away meanwhile"),
     "reset:again": Row(WARNING, "{node} keeps failing, last at {time}",
         "kc-standby off", "find the cause: until you type the command, {node} gets no guests back"),
     "uplink:dead": Row(CRITICAL, "a network of the guests is down on this node: {bridges}",
-        "ip -brief link; bridge link", "check the card, its cable and its switch port", "uplink"),
+        "ip -brief link; bridge link", "check the card, its cable and its switch port", "uplink", topic=OUTAGE),
     "bond:degraded": Row(WARNING, "a bond or bridge of this node has no signal on {cards}", "ip -brief link",
-        "another card still works; check the cable and its switch port", "bond"),
-    "space:low": Row(WARNING, "{what} is nearly full", *FULL),
+        "another card still works; check the cable and its switch port", "bond", topic=LOCAL, stops_upgrade=False),
+    "space:low": Row(WARNING, "{what} is nearly full", *FULL, topic=LOCAL),
     "raid:degraded": Row(WARNING, "a software RAID is degraded: {arrays}",
         "cat /proc/mdstat; mdadm --detail /dev/{what}", "replace the failed disk, and add the new one with mdadm --add",
-        "raid"),
+        "raid", topic=LOCAL),
     "raid:inactive": Row(WARNING, "a software RAID has not started: {arrays}",
         "cat /proc/mdstat; mdadm --detail /dev/{what}",
         "assemble it; if it is left over on a reused disk, stop it and erase its superblock", "assemble"),
     "raid:rebuilding": Row(WARNING, "a software RAID is degraded, and is being rebuilt: {arrays}", "cat /proc/mdstat",
         "wait for the rebuild", "rebuild"),
-    "run:unwritable": Row(CRITICAL, "{what} cannot be written to: is it full?", *FULL),
+    "run:unwritable": Row(CRITICAL, "{what} cannot be written to: is it full?", *FULL, topic=LOCAL),
     "config:invalid": Row(WARNING, "the configuration is wrong: {error}", *EDIT),
     "config:missing": Row(WARNING, "the configuration is wrong: {error}", *FETCH),
     "config:hostname": Row(WARNING, "the configuration is wrong: {error}", *HOSTNAME),
     # kc-status prints these two after the word "configuration"
-    "config:guest_invalid": Row(WARNING, "a guest's file has an error: {error}", EDITOR),
-    "config:guest_missing": Row(WARNING, "a guest's file is missing: {error}", FETCH[0]),
+    "config:guest_invalid": Row(WARNING, "a guest's file has an error: {error}", EDITOR, own=True),
+    "config:guest_missing": Row(WARNING, "a guest's file is missing: {error}", FETCH[0], own=True),
     "heartbeat:outdated": Row(WARNING, "kc-heartbeat works with an older configuration or secret",
-        "ssh {peer} cat {secret} | cmp - {secret} && " + RESTART, "", "heartbeat"),
+        "ssh {peer} cat {secret} | cmp - {secret} && " + RESTART, "", "heartbeat", topic=LOCAL),
     "secret:unreadable": Row(CRITICAL, "the secret cannot be used: {error}"),
     "secret:mode": Row(CRITICAL, "the secret cannot be used: {error}", "chmod 0600 {what}", "", "mode"),
     "secret:invalid": Row(CRITICAL, "the secret cannot be used: {error}",  # a failed ssh makes no second secret
@@ -216,15 +252,18 @@ ALARMS = {
     "secret:renewed": Row(CRITICAL, "the peer uses another secret, which is older than this node's",
         "scp -p {secret} {peer}:{secret} && ssh {peer} " + RESTART, "", "ours"),
     "idle:stalled": Row(CRITICAL, "kc-failover {reason} on this node",  # "has not run to its end for 25 s"
-        f"systemctl unmask {UNITS}; systemctl start {UNITS}", "no guest is started or moved there", "idle"),
+        f"systemctl unmask {UNITS}; systemctl start {UNITS}", "no guest is started or moved there", "idle",
+        topic=Topic(after=("hung",))),
     "tick:stalled": Row(WARNING, "{program} {reason} on this node", f"systemctl unmask {TICK}; systemctl start {TICK}",
-        "guests still fail over, but other problems may go unnoticed", "tick"),
+        "guests still fail over, but other problems may go unnoticed", "tick", topic=Topic(after=("hung",))),
     "notify:stalled": Row(WARNING, "kc-notify {reason}: this node sends no notifications",
-        "systemctl unmask kc-notify.{{timer,service}}; systemctl start kc-notify.timer", "", "mute"),
+        "systemctl unmask kc-notify.{{timer,service}}; systemctl start kc-notify.timer", "", "mute",
+        topic=Topic(without_peer=True, after=("facts", "run"))),
     "notify:failed": Row(WARNING, "{error}", "kc-notify --test", "", "notify"),  # "PROGRAM failed: ..."
     # Only what would be critical if it lasted is counted. A node without its LAN cannot run the guests in a failover
     "restless:flapping": Row(CRITICAL, "{counts}", "kc-log --since '2 hours ago'",
-        "for a cable, check its plugs, then replace it; for a guest, read the output of the command", "log"),
+        "for a cable, check its plugs, then replace it; for a guest, read the output of the command", "log",
+        topic=LOCAL),
     "fence:syntax": Row(CRITICAL, NO_FENCE + "the shell does not understand it", *EDIT),
     "fence:program": Row(CRITICAL, NO_FENCE + "{path} is not there, or cannot be run", *EDIT),
     "fence:package": Row(CRITICAL, NO_FENCE + "it needs {what}, which is not there", *INSTALL),
@@ -233,9 +272,10 @@ ALARMS = {
     "bridged:cut_off": Row(CRITICAL, "this node's firewall cuts the guests on {bridge} off from the LAN",
         "echo br_netfilter > /etc/modules-load.d/kisscluster-bridge.conf"
         " && printf 'net.bridge.bridge-nf-call-%s=0\\n' iptables ip6tables > /etc/sysctl.d/kisscluster-bridge.conf"
-        " && systemctl restart systemd-sysctl.service", "", "bridged"),
+        " && systemctl restart systemd-sysctl.service", "", "bridged", topic=OUTAGE),
     "firewall:firewalld": Row(WARNING, FIREWALL,
-        "firewall-cmd --permanent --zone=trusted --add-source={what} && firewall-cmd --reload", "", "firewalld"),
+        "firewall-cmd --permanent --zone=trusted --add-source={what} && firewall-cmd --reload", "", "firewalld",
+        topic=LOCAL),
     "firewall:ufw": Row(WARNING, FIREWALL, "ufw allow from {what}", "", "ufw"),
     "firewall:firewalld_link": Row(WARNING, FIREWALL,
         "firewall-cmd --permanent --zone=trusted --change-interface={what} && firewall-cmd --reload",
@@ -243,7 +283,7 @@ ALARMS = {
     "firewall:ufw_link": Row(WARNING, FIREWALL, "ufw allow in on {what}", OWN_LINK, "ufwlink"),
     "firewall:nft": Row(WARNING, FIREWALL, "editor /etc/nftables.conf && systemctl reload nftables.service", "", "nft"),
     "kernel:next": Row(WARNING, "after a reboot this node cannot start any guest: " + NO_DRBD, REMOVE_KERNEL, "",
-        "kernel"),
+        "kernel", topic=LOCAL),
     "qemu:no_guest": Row(CRITICAL, "this node cannot start any guest: {reason}"),  # a qemu or unready row
     "qemu:module": Row(CRITICAL, "DRBD is not loaded", "modprobe drbd", "", "module"),
     "qemu:only_kernel": Row(CRITICAL, NO_DRBD),
@@ -308,7 +348,8 @@ ALARMS = {
     "unready:kvm": Row(CRITICAL, MISSING, "modprobe kvm_intel || modprobe kvm_amd; ls -l /dev/kvm",
         "if modprobe fails, switch virtualisation on in the BIOS", "kvm"),
     "disk:no_group": Row(CRITICAL, "there is no {missing}", "lsblk --fs; vgs",
-        "the command shows which disk is empty: name it in the inventory and install again, or type vgcreate", "group"),
+        "the command shows which disk is empty: name it in the inventory and install again, or type vgcreate", "group",
+        topic=Topic(until=("disk", "resync"))),  # one physical disk holds the copies of many guests
     "disk:no_volume": Row(CRITICAL, "its volume is not there",
         "lvcreate --yes --size $(ssh {peer} blockdev --getsize64 /dev/{what})b --name {what}", "", "volume"),
     "disk:blank": Row(CRITICAL, "its disk was never initialised", "drbdadm create-md {vm} && " + ADJUST, "", "blank"),
@@ -324,13 +365,13 @@ ALARMS = {
     "resource:by_hand": Row(CRITICAL, ABSENT, "for vm in {names}; do scp -p {source}:/etc/drbd.d/$vm.res /etc/drbd.d/"
         " && scp -p {source}:{folder}/$vm.conf {folder}/; done", "copy the files; kc-status then shows how to create "
         "the disks"),
-    "apart:leaving": Row(CRITICAL, "its disk is not mirrored: the two copies are not connected"),
+    "apart:leaving": Row(CRITICAL, "its disk is not mirrored: the two copies are not connected", topic=MIRROR),
     "apart:standalone": Row(CRITICAL, "its disk is not mirrored: the two copies are not connected", ADJUST),
     "apart:unreachable": Row(CRITICAL, "its disk is not mirrored: the two copies are not connected", "",
         "check the firewalls"),
     "apart:no_resync": Row(CRITICAL, "its disk is not mirrored: the copy on {node} is {state}, and no resync starts",
         ADJUST),
-    "resync:running": Row(WARNING, "its copy on {node} is being brought up to date"),
+    "resync:running": Row(WARNING, "its copy on {node} is being brought up to date", topic=MIRROR),
     "resync:verify": Row(WARNING, "the two copies of its disk are being compared"),
     "split:both": Row(CRITICAL, "split brain: both copies were written to", *CHOOSE),
     "split:disputed": Row(CRITICAL, "DRBD and KISScluster disagree about which copy is newer", *CHOOSE),
@@ -338,14 +379,15 @@ ALARMS = {
         "data there", "kc-compare --mend {vm}", "the command copies these blocks from the copy that is in use"),
     "uncompared:overdue": Row(WARNING, "its two copies were not compared to the end for over a month; {reason}",
         "kc-compare --share 100 {vm}", "the command compares without pauses, which slows the guest's disk"),
-    "frozen:waiting": Row(CRITICAL, "its writes are frozen: they continue once a good copy of its disk is reached"),
+    "frozen:waiting": Row(CRITICAL, "its writes are frozen: they continue once a good copy of its disk is reached",
+        topic=OUTAGE),
     "frozen:no_disk": Row(CRITICAL, "its writes are frozen: its disk on this node has failed", "",
         "switch the peer on: its copy is needed"),
     "frozen:peer_may_run": Row(CRITICAL, "its writes are frozen: the peer may be running it", *CONFIRM),
     "frozen:old_copy": Row(CRITICAL, "its writes are frozen: {reason}", *ACCEPT),
 
     # A guest
-    "down:pending": Row(CRITICAL, "not running: {reason}"),  # mostly from pending/VM
+    "down:pending": Row(CRITICAL, "not running: {reason}", topic=OUTAGE),  # mostly from pending/VM
     "down:no_disk": Row(CRITICAL, "not running: its disk on this node has failed", "",
         "switch the peer on: its copy is needed"),
     "down:first_copy": Row(CRITICAL, "not running: its disk was not declared the first copy",
@@ -361,8 +403,9 @@ ALARMS = {
         "run it again"),
     "unseen:restore": Row(WARNING, "not running: only root can see whether {command} is still at work"),
     "both:running": Row(CRITICAL, "runs on both nodes: its home is {home}", "systemctl stop kc-vm@{vm}",
-        "stop the other one at once: the writes of one of the two will be lost"),
-    "halted:paused": Row(CRITICAL, "the guest is halted, QEMU reports {state}", "kc-monitor {vm} qmp cont"),
+        "stop the other one at once: the writes of one of the two will be lost", topic=Topic(of_guests=True)),
+    "halted:paused": Row(CRITICAL, "the guest is halted, QEMU reports {state}", "kc-monitor {vm} qmp cont",
+        topic=Topic(of_guests=True)),
     "halted:io_error": Row(CRITICAL, "the guest is halted, QEMU reports {state}", "kc-monitor {vm} qmp cont",
         "a disk gave an error, or is full: fix that first"),
     "halted:suspended": Row(CRITICAL, "the guest is halted, QEMU reports {state}", "kc-monitor {vm} qmp system_wakeup"),
@@ -379,14 +422,16 @@ ALARMS = {
     "unmovable:restart": Row(WARNING, "cannot migrate live, so a planned move restarts it: {reason}"),
     "keys:old": Row(WARNING, "Secure Boot lacks Microsoft's keys of 2023, so an updated Windows does not boot", "",
         "add them with Debian 13's python3-virt-firmware, or switch Secure Boot off: "
-        "see /usr/share/doc/kisscluster/guests.md"),
+        "see /usr/share/doc/kisscluster/guests.md", stops_upgrade=False),
     "usb:lost": Row(WARNING, "on {node} it would lack its USB device: {reason}", "",  # one of the next two rows
-        "see /usr/share/doc/kisscluster/guests.md"),
-    "usb:absent": Row(WARNING, "no USB device with {device} is plugged in"),
-    "usb:denied": Row(WARNING, "QEMU's user may not open {path}"),
+        "see /usr/share/doc/kisscluster/guests.md", stops_upgrade=False),
+    "usb:absent": Row(WARNING, "no USB device with {device} is plugged in", stops_upgrade=False),
+    "usb:denied": Row(WARNING, "QEMU's user may not open {path}", stops_upgrade=False),
     "definition:deleted": Row(WARNING, "its definition was deleted: it gets no second copy on a new disk", "{command}"),
-    "snapshot:void": Row(WARNING, "{reason}", "kc-snapshot --delete {vm}"),  # "its snapshot of ... is void: ..."
-    "backup:overdue": Row(WARNING, "no good backup {since}: {reason}", "kc-backup {vm}"),
+    "snapshot:void": Row(WARNING, "{reason}", "kc-snapshot --delete {vm}",  # "its snapshot of ... is void: ..."
+        stops_upgrade=False),
+    "backup:overdue": Row(WARNING, "no good backup {since}: {reason}", "kc-backup {vm}",
+        topic=Topic(without_peer=True, weekly=True)),
     "backup:unusable": Row(WARNING, "it cannot use the store for backups: {reason}", "kc-restore",
         "correct that; kc-restore then lists the backups"),
     "backup:exposed": Row(WARNING, "other users have access to {file}, a secret of the backups", "chmod 600 {file}"),
@@ -397,7 +442,7 @@ ALARMS = {
     "backup:unconfigured": Row(WARNING, "no backups any more: the line `backup` is gone", EDITOR,
         "restore the line on both nodes, or write `backup = no` if that is intended"),
     "unbootable:unreadable": Row(WARNING, "its newest backup cannot be read: {reason}",
-        "kc-backup {vm} && kc-prove {vm}", "check the store; the command tests a new backup"),
+        "kc-backup {vm} && kc-prove {vm}", "check the store; the command tests a new backup", topic=Topic(weekly=True)),
     "unbootable:unread": Row(WARNING, "its backup takes too long to read between two backups, so it is not checked",
         "kc-prove {vm}", "when typed by hand, kc-prove takes as long as it needs"),
     "unbootable:newest": Row(WARNING, "it does not boot from its newest backup any more: {reason}",
@@ -406,10 +451,20 @@ ALARMS = {
 # fmt: on
 
 REMEDIES = {row.remedy: row for row in ALARMS.values() if row.remedy}
+TOPICS = {key.partition(":")[0]: row.topic for key, row in ALARMS.items() if row.topic}
+
+
+def topic_of(name: str) -> Topic:
+    """`name` is a topic, or an alarm's key such as down.web1."""
+    return TOPICS.get(name.partition(".")[0], Topic())
+
+
+def rows_of(topic: str, key: str = "") -> list[Row]:
+    """The rows that a problem may have: a state file names only the topic. A newer peer's unknown one is critical."""
+    if key:
+        return [ALARMS[key]]
+    return [row for name, row in ALARMS.items() if name.startswith(f"{topic}:")] or [Row(CRITICAL, "")]
 
 
 def level_of(topic: str, key: str = "") -> Level:
-    """A state file names only the topic, so its worst row counts. A newer peer's unknown topic is critical."""
-    if key:
-        return ALARMS[key].level
-    return min((row.level for name, row in ALARMS.items() if name.startswith(f"{topic}:")), default=CRITICAL)
+    return min(row.level for row in rows_of(topic, key))

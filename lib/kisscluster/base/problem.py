@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from kisscluster.base.alarm_catalogue import ALARMS
+from kisscluster.base.alarm_catalogue import ALARMS, rows_of
 from kisscluster.base.node_names import Names
 
 
@@ -16,6 +16,10 @@ class Problem(NamedTuple):
     there: str = ""  # PEER if the command is to be typed on the peer
     advice: str = ""
     key: str = ""  # its row in the catalogue; empty if it was read from a state file
+
+    @property
+    def stops_upgrade(self) -> bool:
+        return any(row.stops_upgrade for row in rows_of(self.topic, self.key))
 
     def named(self, names: Names) -> Problem:
         return self._replace(**{field: names.put(getattr(self, field)) for field in ("text", "there", "advice")})

@@ -1,15 +1,19 @@
 """The decisions of the role `upgrade`, by its own expressions."""
 
+import io
 import json
 import os
 import re
 import subprocess
 import sys
+from contextlib import redirect_stdout
+from functools import cache
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from kisscluster.base.alarm_catalogue import ALARMS, WARNING, Row
 from kisscluster.base.problem import Problem, problem
 from kisscluster.cluster.for_tools import snapshots
 from kisscluster.cluster.for_tools.snapshot_state import ACTIVE, SnapshotState
@@ -38,19 +42,38 @@ def upgrade_task(file: str, name: str) -> Any:
     return next(task for task in tasks if task["name"] == name)
 
 
-def refuses(name: str, **result: object) -> bool:
+def refuses(name: str, **result: Any) -> bool:
     task = upgrade_task("check", name)
-    given = {"upgrade_harmless": derived("upgrade_harmless", {}), **task.get("vars", {})}
+    given = {"upgrade_obstacles": obstacles(result.get("stdout_lines", [])), **task.get("vars", {})}
     return task["failed_when"] and bool(JINJA.compile_expression(task["when"])(item=result, **given))
+
+
+def obstacles(lines: list[str]) -> Any:
+    given = {name: derived(name, {}, upgrade_report=lines) for name in ("upgrade_harmless", "upgrade_problems")}
+    return derived("upgrade_obstacles", {}, upgrade_report=lines, **given)
+
+
+def report(found: list[Problem], is_old: bool) -> list[str]:
+    """The lines of `kc-status; kc-status --json`. `is_old`: on a node up to 0.5."""
+    items = [item.shown() if is_old else {**item.shown(), "stops_upgrade": item.stops_upgrade} for item in found]
+    with redirect_stdout(io.StringIO()) as screen:
+        show_problems(items)
+    return ["the table", *screen.getvalue().splitlines(), json.dumps({"problems": items})]
+
+
+@cache
+def role_variables(part: str) -> Any:
+    return yaml.safe_load((ROLE / f"{part}/main.yml").read_text())
 
 
 def derived(name: str, status: dict[str, object], **given: object) -> Any:
     """A variable of the role. `status`: the output of kc-status --json."""
-    defaults, templates = (yaml.safe_load((ROLE / f"{part}/main.yml").read_text()) for part in ("defaults", "vars"))
+    defaults, templates = role_variables("defaults"), role_variables("vars")
     start = JINJA.from_string(templates["upgrade_start"]).render(upgrade_before={"stdout": json.dumps(status)})
     return JINJA.from_string(templates[name]).render(defaults | templates | given, upgrade_start=start)
 
 
+@pytest.mark.parametrize("is_old", [False, True])
 @pytest.mark.parametrize(("found", "status", "begins"), [
     ([], 0, True), ([], 78, False), ([HALF_FENCED], 1, False), ([problem("peer:card")], 1, False),
     ([peer_problems.version("0.2", "0.1")], 1, True),
@@ -63,27 +86,34 @@ def derived(name: str, status: dict[str, object], **given: object) -> Any:
     ([problem("room:too_small", node="node1", need=2, has=1, guests="web1")], 0, False),  # web1 could not move
 ])
 def test_upgrade_begins_only_if_all_problems_in_kc_status_are_harmless(
-        found: list[Problem], status: int, begins: bool) -> None:
+        found: list[Problem], status: int, begins: bool, is_old: bool) -> None:
     """An upgrade that stopped half-way continues the next day."""
-    lines = [f"! {item.about}: {item.text}" for item in found]
+    lines = report(found, is_old)
     assert refuses("Refuse if kc-status lists a problem", rc=status, stdout_lines=lines) is not begins
 
 
+@pytest.mark.parametrize("is_old", [False, True])
 @pytest.mark.parametrize(("found", "status", "continues"), [
     ([], 0, True), ([], 1, False), ([], 2, False),
     ([problem("unlike:ups", node="node2"), problem("power:worn", node="node1"), problem("keys:old", "win")], 1, True),
     ([problem("unlike:ups", node="node2"), problem("resync:running", "web1", node="node1")], 1, False),
     ([problem("bond:degraded", "node1", cards="eno4")], 1, True),
     ([problem("power:battery", node="node1")], 1, False),
+    ([problem("sectors:differ", guests="web1", mine=512, theirs=4096)], 1, True),
+    ([Problem("bond", "node2", "from a state file")], 1, True), ([Problem("newer", "node2", "unknown")], 1, False),
 ])
 def test_upgrade_continues_after_harmless_kc_status_warnings_but_not_during_a_resync_or_on_battery(
-    found: list[Problem], status: int, continues: bool, capsys: pytest.CaptureFixture[str]
+    found: list[Problem], status: int, continues: bool, is_old: bool
 ) -> None:
-    show_problems([item.shown() for item in found])
-    text = f"the table\n{capsys.readouterr().out}"
-    result = {"rc": status, "stdout": text, "stdout_lines": text.splitlines()}
-    harmless = derived("upgrade_harmless", {})
-    assert derived("upgrade_is_well", {}, upgrade_well=result, upgrade_harmless=harmless) is continues
+    lines = report(found, is_old)
+    result = {"rc": status, "stdout": "\n".join(lines)}
+    assert derived("upgrade_is_well", {}, upgrade_well=result, upgrade_obstacles=obstacles(lines)) is continues
+
+
+@pytest.mark.parametrize("stops", [False, True])
+def test_row_of_a_new_warning_decides_whether_it_stops_an_upgrade(stops: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(ALARMS, "fan:stopped", Row(WARNING, "a fan has stopped", stops_upgrade=stops))
+    assert obstacles(report([problem("fan:stopped")], is_old=False)) == (["fan"] if stops else [])
 
 
 @pytest.mark.long

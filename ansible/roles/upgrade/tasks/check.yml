@@ -36,7 +36,7 @@
     quiet: true
 
 - name: Run kc-status on both nodes
-  ansible.builtin.command: kc-status
+  ansible.builtin.shell: kc-status; kc-status --json 2> /dev/null
   delegate_to: "{{ item }}"
   loop: "{{ upgrade_nodes }}"
   register: upgrade_status
@@ -44,17 +44,19 @@
   failed_when: false
   check_mode: false
 
-# Every line with ! stops the upgrade, even one that does not affect the exit status, such as an accepted lack of memory
-# that keeps a guest from moving. upgrade_harmless matches the exceptions.
+# Even a remark can stop the upgrade, such as an accepted lack of memory that keeps a guest from moving
 - name: Refuse if kc-status lists a problem
   ansible.builtin.debug:
     msg: >-
       {{ ['kc-status lists problems on ' ~ item.item ~ '. Each begins with !, and a command that fixes it may follow.',
           'A standby may be left over from an interrupted upgrade. If there is no other problem, run'
           ~ ' kc-standby off on that node, and run this playbook again.']
-         + (item.stdout_lines | default([]) + item.stderr_lines | default([])) | default([item.msg | default('')], true) }}
+         + (upgrade_report | reject('match', '[{]') | list + item.stderr_lines | default([]))
+           | default([item.msg | default('')], true) }}
   failed_when: true
-  when: item.rc not in [0, 1] or item.stdout_lines | select('match', '!') | reject('search', upgrade_harmless) | list | length > 0
+  when: item.rc not in [0, 1] or upgrade_obstacles | length > 0
+  vars:
+    upgrade_report: "{{ item.stdout_lines | default([]) }}"
   loop: "{{ upgrade_status.results }}"
   loop_control:
     label: "{{ item.item }}"

@@ -13,7 +13,7 @@
   changed_when: true
 
 - name: Wait until neither node has a problem and the LAN has settled
-  ansible.builtin.shell: grep --quiet steady=yes /run/kisscluster/links || exit 2; kc-status
+  ansible.builtin.shell: grep --quiet steady=yes /run/kisscluster/links || exit 2; kc-status; kc-status --json 2> /dev/null
   delegate_to: "{{ item }}"
   loop: "{{ upgrade_nodes }}"
   register: upgrade_well
@@ -22,8 +22,10 @@
   delay: "{{ upgrade_pause }}"
   changed_when: false
   failed_when: not upgrade_is_well | bool
+  vars:
+    upgrade_report: "{{ upgrade_well.stdout_lines }}"
 
 - name: Show the warnings that remain
   ansible.builtin.debug:
-    msg: "{{ upgrade_well.results[0].stdout_lines }}"
+    msg: "{{ upgrade_well.results[0].stdout_lines | reject('match', '[{]') | list }}"
   when: upgrade_well.results[0].stdout is search('(?m)^!')

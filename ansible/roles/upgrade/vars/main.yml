@@ -5,8 +5,7 @@ upgrade_peer: "{{ upgrade_nodes | difference([inventory_hostname]) | first | def
 upgrade_pause: 5  # seconds between retries
 upgrade_returning: "{{ upgrade_return_seconds | int // upgrade_pause }}"
 
-# The lines of kc-status that do not stop an upgrade, also in the words of older releases: what the upgrade fixes, and what
-# it does not make worse. The first upgraded node may report such a thing that the old release did not notice.
+# Only for nodes up to 0.5, whose kc-status lacks the key stops_upgrade: the lines that do not stop an upgrade
 upgrade_harmless_lines:
   - run different versions of KISScluster
   - has no line fence_timeout
@@ -16,6 +15,12 @@ upgrade_harmless_lines:
   - ' \[(bond|clock|keys|unlike|usb)\]$'
   - (UPS reports|UPS is overloaded|low battery on mains power|would not be shut down by NUT).* \[power\]$
 upgrade_harmless: "{{ upgrade_harmless_lines | join('|') }}"
+# upgrade_report holds the lines of `kc-status; kc-status --json` on one node. An obstacle is a topic, or an older node's line.
+upgrade_problems: "{{ (upgrade_report | select('match', '[{]') | first | default('{}') | from_json).get('problems', []) }}"
+upgrade_obstacles: >-
+  {{ upgrade_problems | selectattr('stops_upgrade') | map(attribute='topic') | list
+     if upgrade_problems | selectattr('stops_upgrade', 'defined') | list
+     else upgrade_report | select('match', '!') | reject('search', upgrade_harmless) | list }}
 
 upgrade_repository: "{{ kisscluster_repository | default('') }}"
 upgrade_repository_key: "{{ kisscluster_repository_key | default('') }}"
@@ -52,8 +57,7 @@ upgrade_drills: >-
 # Unlike sector sizes stop the next upgrade, but not this one: they show only once both nodes have been upgraded
 upgrade_is_well: >-
   {{ upgrade_well.rc == 0 or (upgrade_well.rc == 1 and upgrade_well.stdout is search('(?m)^!')
-     and upgrade_well.stdout_lines | select('match', '!') | reject('search', upgrade_harmless)
-         | reject('search', ' .sectors.$') | list | length == 0) }}
+     and upgrade_obstacles | reject('search', '^sectors$| .sectors.$') | list | length == 0) }}
 
 # One node's output of kc-status --json
 upgrade_view: "{{ upgrade_seen.stdout | default('{}', true) | from_json }}"

@@ -4,80 +4,47 @@ import re
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from kisscluster.base.alarm_catalogue import Level, level_of
+from kisscluster.base.alarm_catalogue import ALARMS, Level, level_of, topic_of
 from kisscluster.base.problem import Problem
 from kisscluster.cluster.decide.facts import NodeFacts
 
-
-class Topic(NamedTuple):
-    """How kc-notify relates a topic to the others."""
-
-    own: bool = False  # it is about the node that found it, although kc-status there prints "pair"
-    without_peer: bool = False  # a node can see its end without hearing the peer
-    after: tuple[str, ...] = ()  # it is hidden while one of these causes is reported
-    until: tuple[str, ...] = ()  # it has ended only once these consequences have
-    group: str = ""  # topics of one group share a notification
-    at_once: bool = False  # it has lasted a while when it appears, and little time is left to act
-
-
-CAUSES = ("peer", "storage")
-TOPICS = {
-    **dict.fromkeys("backup down drill duplicate frozen maintenance power unseen".split(), Topic(without_peer=True)),
-    **dict.fromkeys("fence qemu secret".split(), Topic(own=True)),
-    **dict.fromkeys("bridged config facts firewall heartbeat".split(), Topic(own=True, without_peer=True)),
-    **dict.fromkeys("kernel raid restless run space standby state".split(), Topic(own=True, without_peer=True)),
-    **dict.fromkeys("bond uplink".split(), Topic(own=True, without_peer=True)),
-    **dict.fromkeys("ip ping production".split(), Topic(group="links")),
-    **dict.fromkeys("apart resync".split(), Topic(after=(*CAUSES, "hung"), group="disks")),
-    "notify": Topic(own=True, without_peer=True, after=("facts", "run")),
-    "hung": Topic(at_once=True),
-    "idle": Topic(own=True, after=("hung",)),
-    "tick": Topic(own=True, after=("hung",)),
-    "reset": Topic(group="peer"),
-    "storage": Topic(until=("resync",), group="links"),
-    "peer": Topic(without_peer=True, until=("resync",)),
-    "disk": Topic(until=("disk", "resync")),  # one physical disk holds the copies of many guests
-    "unfit": Topic(after=("hung", "qemu", "run", "state", "standby")),
-}
-FLAGS = ("maintenance", "standby")
 MAX_NAMES = 10  # in one line
 
 
-def topic_of(topic: str) -> Topic:
-    return TOPICS.get(topic, Topic())
-
-
-class ShellCommand(NamedTuple):
-    line: str
-    there: bool = False  # on the peer
-
-
 class Alarm(NamedTuple):
-    """The problems of one topic for one guest, one node or the pair."""
+    """Problems that are reported together: those with one key, or after causes() those of one notification."""
 
-    topic: str
-    about: str
+    problems: tuple[Problem, ...]
     level: Level
-    text: str
-    commands: tuple[ShellCommand, ...] = ()
-    advice: tuple[str, ...] = ()
     asked: bool = False  # the administrator caused it, and only needs a reminder
 
+    @classmethod
+    def of(cls, key: str, level: Level, text: str) -> "Alarm":
+        topic, _, about = key.partition(".")
+        return cls((Problem(topic, about, text),), level)
+
     @property
-    def key(self) -> str:
-        """Its name in state files. It may contain text from the peer, so it is sanitised."""
-        return re.sub(r"[^A-Za-z0-9_.-]", "_", f"{self.topic}.{self.about}")[:100]
+    def topic(self) -> str:
+        return self.problems[0].topic
 
+    @property
+    def keys(self) -> tuple[str, ...]:
+        return tuple(dict.fromkeys(map(_key, self.problems)))
 
-class Cause(NamedTuple):
-    """The alarms of one notification. `parts` holds each text with the names that it is about."""
+    @property
+    def about(self) -> tuple[str, ...]:
+        return tuple(dict.fromkeys(item.about for item in self.problems))
 
-    level: Level
-    about: tuple[str, ...]
-    parts: tuple[tuple[tuple[str, ...], str], ...]
-    commands: tuple[ShellCommand, ...] = ()
-    keys: tuple[str, ...] = ()
-    advice: tuple[str, ...] = ()
+    @property
+    def parts(self) -> list[tuple[tuple[str, ...], str]]:
+        """Merge the names that have the same text, then the texts that have the same names."""
+        names_by_text: dict[str, dict[str, None]] = {}
+        for item in self.problems:
+            names_by_text.setdefault(item.text, {})[item.about] = None
+        texts: dict[tuple[str, ...], list[str]] = {}
+        for text, about in names_by_text.items():
+            texts.setdefault(tuple(about), []).append(text)
+        return [(about, "; ".join(found)) for about, found in texts.items()]
 
     @property
     def text(self) -> str:
@@ -85,6 +52,15 @@ class Cause(NamedTuple):
 
     def __str__(self) -> str:
         return "; ".join(_of(about, text) for about, text in self.parts)
+
+
+def _key(item: Problem) -> str:
+    """An alarm's name in state files and for hooks. It may contain text from the peer, so it is sanitised."""
+    return re.sub(r"[^A-Za-z0-9_.-]", "_", f"{item.topic}.{item.about}")[:100]
+
+
+def _merged(old: Alarm | None, new: Alarm) -> Alarm:
+    return Alarm(old.problems + new.problems, min(old.level, new.level), old.asked and new.asked) if old else new
 
 
 def names(about: tuple[str, ...]) -> str:
@@ -109,23 +85,15 @@ def alarms_of(problems: list[Problem], node: NodeFacts, me: str, peer: str) -> d
             continue
         if topic == "peer" and node.peer.standby and node.peer.leaving:
             topic, key = "unfit", "unfit:standby"  # it ran no guest, and was switched off on purpose
-        if topic_of(topic).own and about in ("pair", "configuration"):
+        is_own = not key or ALARMS[key].own
+        if is_own and about in ("pair", "configuration"):
             about = me
         elif topic == "peer":
             about = peer
-        text = item.text
-        commands: tuple[ShellCommand, ...] = (ShellCommand(item.command, bool(item.there)),) if item.command else ()
-        advice: tuple[str, ...] = (item.advice,) if item.advice else ()
+        item = item._replace(topic=topic, about=about, key=key)
         unfit_on_purpose = topic == "unfit" and meant
-        wanted = topic in FLAGS or unfit_on_purpose
-        new = Alarm(topic, about, level_of(topic, key), text, commands, advice, wanted)
-        old = out.get(new.key)
-        if old:
-            merged = old.text if text in old.text else f"{old.text}; {text}"
-            level = min(old.level, new.level)
-            commands, advice = old.commands + commands, old.advice + advice
-            new = old._replace(level=level, text=merged, commands=commands, advice=advice)
-        out[new.key] = new
+        new = Alarm((item,), level_of(topic, key), topic_of(topic).asked or unfit_on_purpose)
+        out[_key(item)] = _merged(out.get(_key(item)), new)
     return out
 
 
@@ -135,31 +103,10 @@ def without_consequences(problems: list[Problem]) -> list[Problem]:
     return [one for one in problems if topics.isdisjoint(topic_of(one.topic).after)]
 
 
-def causes(found: Iterable[Alarm]) -> list[Cause]:
-    """The worst comes first."""
-    groups: dict[str, list[Alarm]] = {}
-    for one in found:
-        groups.setdefault(topic_of(one.topic).group or one.topic, []).append(one)
-    out = [
-        Cause(
-            min(one.level for one in group),
-            tuple(dict.fromkeys(one.about for one in group)),
-            _parts(group),
-            tuple(dict.fromkeys(command for one in group for command in one.commands)),
-            tuple(one.key for one in group),
-            tuple(dict.fromkeys(advice for one in group for advice in one.advice)),
-        )
-        for group in groups.values()
-    ]
-    return sorted(out, key=lambda cause: cause.level)
-
-
-def _parts(group: list[Alarm]) -> tuple[tuple[tuple[str, ...], str], ...]:
-    """Merge the names that have the same text, then the texts that have the same names."""
-    names_by_text: dict[str, dict[str, None]] = {}
-    for one in group:
-        names_by_text.setdefault(one.text, {})[one.about] = None
-    texts: dict[tuple[str, ...], list[str]] = {}
-    for text, about in names_by_text.items():
-        texts.setdefault(tuple(about), []).append(text)
-    return tuple((about, "; ".join(found)) for about, found in texts.items())
+def causes(found: Iterable[Alarm]) -> list[Alarm]:
+    """Merge the alarms that share a notification. The worst comes first."""
+    groups: dict[str, Alarm] = {}
+    for alarm in found:
+        group = topic_of(alarm.topic).group or alarm.topic
+        groups[group] = _merged(groups.get(group), alarm)
+    return sorted(groups.values(), key=lambda cause: cause.level)

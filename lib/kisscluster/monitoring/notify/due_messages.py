@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Container, Mapping
 from typing import NamedTuple
 
-from kisscluster.base.alarm_catalogue import Level
+from kisscluster.base.alarm_catalogue import TOPICS, Level, Topic, topic_of
 from kisscluster.cluster.decide.facts import NodeFacts
-from kisscluster.monitoring.notify.alarms import TOPICS, Alarm, Topic, topic_of
+from kisscluster.monitoring.notify.alarms import Alarm
 
 PROBLEM, RECOVERY = "wrong", "well"
 ALL = "*"  # in `owed`: every hook
@@ -17,9 +17,7 @@ RECOVERY_TIME = 120  # seconds that it must be gone, so that a flapping problem 
 RETRY_INTERVAL = 300  # seconds until a failed hook is retried
 DAY = 86400  # after this the end of an alarm is no longer retried
 WEEK = 7 * DAY
-WEEKLY = ("backup", "unbootable")  # topics that are reported again: nobody notices them until a restore is needed
-OF_LINKS = ("ip.", "ping.", "production.", "storage.", "unfit.")  # the alarms that a loose plug causes in turn
-CALM = 20  # seconds without a change of the links, after which such an alarm is no longer taken for a loose plug
+CALM = 20  # seconds without a change of the links, after which their alarm is no longer taken for a loose plug
 MAX_HOLD = 300  # seconds for which it waits for that
 
 
@@ -68,7 +66,7 @@ def held_back(now: Mapping[str, Alarm], changing: Mapping[str, float], calm: flo
 
     Two runs may see two different interruptions of a link. Those are counted, and reported as flapping.
     """
-    of_links = {key for key in changing.keys() & now.keys() if key.startswith(OF_LINKS)}
+    of_links = {key for key in changing.keys() & now.keys() if topic_of(key).of_links}
     return {key for key in of_links if calm < CALM and changing[key] < MAX_HOLD}
 
 
@@ -81,14 +79,14 @@ def changed(
     old = {key for key, one in sent.items() if not one.until}
     topics = {one.topic for one in now.values()}
     quiet = {key for key in old - active if key not in restless}
-    over = {key for key in quiet if _is_over(topic_of(key.partition(".")[0]), topics, node)}
+    over = {key for key in quiet if _is_over(topic_of(key), topics, node)}
     return sorted((active - old) | over)
 
 
 def repeated(now: Mapping[str, Alarm], sent: Mapping[str, Sent], clock: int) -> list[str]:
     """The keys of the alarms that are due again. A clock that was set far back does not silence them."""
     old = {key for key, one in sent.items() if not one.until and abs(clock - one.at) >= WEEK}
-    return sorted(key for key, one in now.items() if one.topic in WEEKLY and key in old)
+    return sorted(key for key, one in now.items() if topic_of(one.topic).weekly and key in old)
 
 
 def _is_over(topic: Topic, now: set[str], node: NodeFacts) -> bool:

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 
 from kisscluster.base import clock
-from kisscluster.base.alarm_catalogue import Level
+from kisscluster.base.alarm_catalogue import Level, topic_of
 from kisscluster.base.cli import Call
 from kisscluster.base.finding import Finding, finding
 from kisscluster.base.state_names import Run
@@ -13,7 +13,7 @@ from kisscluster.cluster.decide.facts import NodeFacts
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.monitoring.notify import link_counters
 from kisscluster.monitoring.notify.alarms import Alarm
-from kisscluster.monitoring.notify.due_messages import OF_LINKS, Sent
+from kisscluster.monitoring.notify.due_messages import Sent
 from kisscluster.monitoring.notify.flap_counter import Series, describe
 from kisscluster.monitoring.status.cluster_status import Overview
 
@@ -70,11 +70,11 @@ def count(call: Call, local: LocalNode, seen: Overview, now: Mapping[str, Alarm]
         series[key] = old.counted(number, moment, judged or key.startswith("down."))._replace(text=text)
     by_itself = {key for key, _, _ in counted}
     peers = (local.run.read(Run.WRONG.peer / TOPIC) or "") if seen.node.alive else ""
-    explained = OF_LINKS if any(text in peers for text in CABLES.values()) else ()
+    peer_has_loose_plug = any(text in peers for text in CABLES.values())
     for key, one in now.items():
         if one.level == Level.CRITICAL and one.topic != TOPIC and key not in by_itself:
             old = series.get(key, Series())
-            peer_reports_it = key in _keys(peers) or key.startswith(explained)
+            peer_reports_it = key in _keys(peers) or (peer_has_loose_plug and topic_of(key).of_links)
             series[key] = old.counted(1, moment, old.is_flapping(moment) or not peer_reports_it)._replace(text=one.text)
     for key in series.keys() - now.keys() - by_itself:
         series[key] = series[key].counted(0, moment)

@@ -6,7 +6,7 @@ import shlex
 from contextlib import suppress
 
 from kisscluster.base import clock
-from kisscluster.base.alarm_catalogue import Level
+from kisscluster.base.alarm_catalogue import Level, topic_of
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.exits import Exit
 from kisscluster.base.finding import finding
@@ -29,8 +29,6 @@ from kisscluster.monitoring.notify.message import ALL_RUN, Message, compose, mes
 from kisscluster.monitoring.status.cluster_status import Overview, look
 
 FAILED = Run.WRONG / "notify"
-OF_GUESTS = ("both.", "bridged.", "down.", "frozen.", "halted.", "uplink.")
-CONFIGURED = ("config.", "resources.")  # expected while kc-configure is running
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -86,7 +84,7 @@ def with_context(seen: Overview, local: LocalNode, message: Message) -> Message:
     if message.event != PROBLEM:
         return message
     me, peer = local.config.me.name, local.config.peer.name
-    if not seen.node.stale and not any(key.startswith(OF_GUESTS) for key in message.cause.keys):
+    if not seen.node.stale and not any(topic_of(key).of_guests for key in message.cause.keys):
         waiting = {row["name"] for row in seen.vms if row["frozen"] or row["hung"]}
         lost = {row["name"] for row in seen.vms if row["runs_on"] == "-" and not row["stopped"]}
         down = tuple(row["name"] for row in seen.vms if row["name"] in waiting | lost)
@@ -168,7 +166,7 @@ def work(call: Call) -> int:
         known = flapping.already_sent(restless, sent)
         changing = [key for key in changing if key not in known]
         if local.run.locked(Lock.CONFIGURE):
-            changing = [key for key in changing if not key.startswith(CONFIGURED)]
+            changing = [key for key in changing if not topic_of(key).configured]
         ages = watch(call, local, seen, changing)
         ages |= dict.fromkeys(held_back(now, ages, local.run.age(Run.LINKS) or 0.0), 0.0)
         news = due(now, sent, ages, moment)

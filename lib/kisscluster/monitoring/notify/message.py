@@ -4,10 +4,10 @@ import re
 from typing import NamedTuple
 
 from kisscluster.base import clock
-from kisscluster.base.alarm_catalogue import Level
+from kisscluster.base.alarm_catalogue import Level, topic_of
 from kisscluster.base.config import Config
 from kisscluster.base.state import as_value
-from kisscluster.monitoring.notify.alarms import FLAGS, Alarm, Cause, ShellCommand, causes, names
+from kisscluster.monitoring.notify.alarms import Alarm, causes, names
 from kisscluster.monitoring.notify.due_messages import PROBLEM, RECOVERY, Sent
 from kisscluster.monitoring.notify.hooks import Notification
 from kisscluster.monitoring.notify.wrap import WIDTH, shortened, wrap_command, wrapped
@@ -22,7 +22,7 @@ MAX_KEYS = 1000  # for the same reason; a key has up to 100 characters
 
 class Message(NamedTuple):
     event: str
-    cause: Cause
+    cause: Alarm
     since: int
     until: int
     owed: tuple[str, ...] = ()  # the hooks that have yet to get it
@@ -47,9 +47,8 @@ def messages(news: dict[str, Sent], now: dict[str, Alarm]) -> list[Message]:
     """One message for each cause. An alarm that has ended keeps the text with which it was reported."""
     groups: dict[tuple[str, tuple[str, ...]], list[Alarm]] = {}
     for key, record in news.items():
-        topic, _, about = key.partition(".")
         one = now.get(key) if record.event == PROBLEM else None
-        groups.setdefault((record.event, record.owed), []).append(one or Alarm(topic, about, record.level, record.text))
+        groups.setdefault((record.event, record.owed), []).append(one or Alarm.of(key, record.level, record.text))
     out = []
     for (event, owed), found in groups.items():
         for cause in causes(found):
@@ -64,8 +63,8 @@ def moment(seconds: int) -> str:
 
 
 def sample_message(config: Config) -> Message:
-    now, me = int(clock.wall()), (config.me.name,)
-    return Message(TEST, Cause(Level.NOTICE, me, ((me, "this is only a test"),)), now, 0)
+    alarm = Alarm.of(f"{TEST}.{config.me.name}", Level.NOTICE, "this is only a test")
+    return Message(TEST, alarm, int(clock.wall()), 0)
 
 
 def subject_of(config: Config, message: Message) -> str:
@@ -81,10 +80,10 @@ def subject_of(config: Config, message: Message) -> str:
 
 def advice_of(message: Message) -> list[str]:
     """What to do besides the commands, and how urgent it is."""
-    out = [f"{line[0].upper()}{line[1:]}." for line in message.cause.advice]
+    advice = dict.fromkeys(item.advice for item in message.cause.problems if item.advice)
+    out = [f"{line[0].upper()}{line[1:]}." for line in advice]
     if message.event == PROBLEM and message.cause.level == Level.WARNING:
-        topics = {key.partition(".")[0] for key in message.cause.keys}
-        if topics.isdisjoint(FLAGS):
+        if not topic_of(message.cause.topic).asked:
             out.append("This can wait until morning.")
     elif message.guests == ALL_RUN:
         out.append("All guests run. If anything else fails now, some may stay down.")
@@ -94,10 +93,10 @@ def advice_of(message: Message) -> list[str]:
 def compose(config: Config, message: Message) -> Notification:
     """The hook's input, as kc-notify(8) specifies it."""
     cause = message.cause
-    commands = cause.commands[:MAX_COMMANDS]
-    is_cut = len(commands) < len(cause.commands)
+    commands = list(dict.fromkeys((item.command, bool(item.there)) for item in cause.problems if item.command))
+    is_cut = len(commands) > MAX_COMMANDS
     if message.event == PROBLEM and (is_cut or not commands):
-        commands = (*commands, ShellCommand("kc-status"))
+        commands = [*commands[:MAX_COMMANDS], ("kc-status", False)]
     facts = {
         "KC_EVENT": message.event,
         "KC_LEVEL": cause.level.name.lower(),
@@ -107,12 +106,12 @@ def compose(config: Config, message: Message) -> Notification:
         "KC_ABOUT": " ".join(cause.about)[:MAX_VARIABLE_LENGTH],
         "KC_SUBJECT": subject_of(config, message),
         "KC_SINCE": str(message.since),
-        "KC_COMMAND": "\n".join(command.line for command in commands)[:MAX_VARIABLE_LENGTH],
+        "KC_COMMAND": "\n".join(command for command, _ in commands)[:MAX_VARIABLE_LENGTH],
     }
     paragraphs = (str(message), *advice_of(message), *message.more)
     lines = [line for text in paragraphs for line in wrapped(text)]
     for there, node in ((False, config.me.name), (True, config.peer.name)):
-        typed = [line for command in commands if command.there == there for line in wrap_command(command.line)]
+        typed = [line for command, on_peer in commands if on_peer == there for line in wrap_command(command)]
         if typed:
             lines += ["", f"Commands to type on {node}:", *typed]
     lines += ["", f"Since:   {moment(message.since)}"]

@@ -211,7 +211,7 @@ def gather(local: LocalNode) -> Facts:
         "drill": seen.drill._asdict(),
         "resync": resyncs.of_all(),
         "vms": [row | {"resync": resyncs.of(row["name"])} for row in seen.vms],
-        "problems": [item.shown() for item in listed],
+        "problems": [{**item.shown(), "stops_upgrade": item.stops_upgrade} for item in listed],
     }
 
 

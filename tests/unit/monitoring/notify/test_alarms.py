@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from kisscluster.base.alarm_catalogue import Level
-from kisscluster.base.problem import Problem
+from kisscluster.base.problem import Problem, problem
 from kisscluster.cluster.decide.facts import Links, NodeFacts
 from kisscluster.monitoring.notify.alarms import causes
 from kisscluster.monitoring.status import problems
@@ -72,4 +72,12 @@ def test_alarms_of_several_guests_with_the_same_text_are_merged_into_one_message
     items = [Problem("down", f"web{number}", "not running: no bridge", f"ip {number}") for number in range(12)]
     (cause,) = causes(alarms_for(node(), *items).values())
     assert str(cause).startswith("web0, web1, ") and str(cause).endswith("web9 and 2 more: not running: no bridge")
-    assert len(cause.commands) == 12
+    assert len(cause.problems) == 12
+
+
+def test_difference_between_the_nodes_has_a_key_that_names_neither() -> None:
+    assert list(alarms_for(node(), problem("config:differs", files="", commands="", advice=""))) == ["config.pair"]
+
+
+def test_new_topic_in_a_nodes_state_file_has_the_key_that_its_peer_gives_it() -> None:
+    assert list(alarms_for(node(), Problem("fan", "pair", "a fan has stopped"))) == ["fan.node1"]

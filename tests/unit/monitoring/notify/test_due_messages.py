@@ -29,8 +29,9 @@ from tests.unit.facts import node
 from tests.unit.monitoring.notify.pair_alarms import alarms_for
 
 NOW = 1_800_000_000
-DOWN = Alarm("down", "web1", Level.CRITICAL, "not running")
-NO_BACKUP = {"backup.web1": Alarm("backup", "web1", Level.WARNING, "no good backup")}
+KEY = "down.web1"
+DOWN = Alarm.of(KEY, Level.CRITICAL, "not running")
+NO_BACKUP = {"backup.web1": Alarm.of("backup.web1", Level.WARNING, "no good backup")}
 INTERVAL = 40  # seconds between two runs of kc-notify
 Steps = list[tuple[bool, bool, bool]]  # for some minutes each: is node1 up, is node2 up, is the guest healthy?
 STEP = st.tuples(st.booleans(), st.booleans(), st.booleans())
@@ -41,10 +42,10 @@ def sent(**changes: Any) -> Sent:
 
 
 def test_alarm_or_recovery_is_not_notified_before_it_has_lasted_a_minimum_time() -> None:
-    assert due({DOWN.key: DOWN}, {}, {DOWN.key: MIN_DURATION - 1}, NOW) == {}
-    assert due({}, {DOWN.key: sent()}, {DOWN.key: RECOVERY_TIME - 1}, NOW) == {}, "it may flap"
-    news = due({DOWN.key: DOWN}, {}, {DOWN.key: 60}, NOW)
-    assert news == {DOWN.key: Sent(NOW - 60, 0, NOW, NOW, (ALL,), Level.CRITICAL, "not running")}
+    assert due({KEY: DOWN}, {}, {KEY: MIN_DURATION - 1}, NOW) == {}
+    assert due({}, {KEY: sent()}, {KEY: RECOVERY_TIME - 1}, NOW) == {}, "it may flap"
+    news = due({KEY: DOWN}, {}, {KEY: 60}, NOW)
+    assert news == {KEY: Sent(NOW - 60, 0, NOW, NOW, (ALL,), Level.CRITICAL, "not running")}
 
 
 @pytest.mark.parametrize("facts", [
@@ -83,9 +84,9 @@ def test_alarm_does_not_end_while_this_node_cannot_check_it() -> None:
 
 
 def test_return_of_a_dead_peer_is_notified_only_after_the_resync() -> None:
-    resync = Alarm("resync", "web1", Level.WARNING, "disks are SyncSource")
+    resync = Alarm.of("resync.web1", Level.WARNING, "disks are SyncSource")
     known = {"peer.node2": sent()}
-    assert changed({resync.key: resync}, known, node()) == []
+    assert changed({"resync.web1": resync}, known, node()) == []
     assert changed({}, known, node()) == ["peer.node2"]
 
 
@@ -99,8 +100,8 @@ def test_record_of_a_sent_notification_is_read_back_unchanged() -> None:
     (due_messages.RETRY_INTERVAL, True), (due_messages.RETRY_INTERVAL - 1, False), (-3600, True)])
 def test_notification_hook_that_failed_is_called_again_after_the_retry_interval(ago: int, again: bool) -> None:
     """Also where the clock was an hour ahead at that time."""
-    owed = {DOWN.key: sent(owed=("mail",), tried=NOW - ago)}
-    assert bool(due({DOWN.key: DOWN}, owed, {}, NOW)) == again
+    owed = {KEY: sent(owed=("mail",), tried=NOW - ago)}
+    assert bool(due({KEY: DOWN}, owed, {}, NOW)) == again
 
 
 def test_record_of_an_ended_alarm_expires() -> None:
@@ -112,8 +113,8 @@ def test_record_of_an_ended_alarm_expires() -> None:
 
 @pytest.mark.parametrize(("age", "again"), [(-60, False), (WEEK - 1, False), (WEEK, True), (-9 * WEEK, True)])
 def test_missing_backups_are_reported_again_each_week(age: int, again: bool) -> None:
-    old = {"backup.web1": sent(at=NOW - age), DOWN.key: sent(at=NOW - age)}
-    assert repeated({**NO_BACKUP, DOWN.key: DOWN}, old, NOW) == (["backup.web1"] if again else [])
+    old = {"backup.web1": sent(at=NOW - age), KEY: sent(at=NOW - age)}
+    assert repeated({**NO_BACKUP, KEY: DOWN}, old, NOW) == (["backup.web1"] if again else [])
     assert not repeated({}, old, NOW)
 
 
@@ -140,8 +141,8 @@ class NotifyingNode:
 
     def run(self, clock: int, peer: NotifyingNode, healthy: bool) -> None:
         facts = node() if peer.works else node(f.DEAD)
-        dead = Alarm("peer", self.other, Level.CRITICAL, "dead")
-        now = {one.key: one for one, wrong in ((DOWN, not healthy), (dead, not peer.works)) if wrong}
+        dead = Alarm.of(f"peer.{self.other}", Level.CRITICAL, "dead")
+        now = {one.keys[0]: one for one, wrong in ((DOWN, not healthy), (dead, not peer.works)) if wrong}
         changing = changed(now, self.sent, facts)
         self.news = {key: self.news.get(key, clock) for key in changing}
         ages = {key: float(clock - since) for key, since in self.news.items()}
@@ -174,7 +175,7 @@ def is_alarm_last(notifications: list[tuple[int, str, bool]], key: str) -> bool:
 @settings(max_examples=100)
 @given(st.lists(STEP, max_size=8))
 def test_lasting_fault_is_never_left_notified_as_recovered_after_any_sequence_of_node_failures(before: Steps) -> None:
-    assert is_alarm_last(play([*before, (True, True, False)]), DOWN.key)
+    assert is_alarm_last(play([*before, (True, True, False)]), KEY)
 
 
 @settings(max_examples=100)
@@ -194,7 +195,7 @@ def test_every_ended_alarm_is_notified_as_recovered_after_any_sequence_of_node_f
 @given(st.lists(STEP, max_size=8))
 def test_number_of_notifications_is_bounded_by_the_number_of_changes(before: Steps) -> None:
     notifications = play([*before, (True, True, False)])
-    for key in (DOWN.key, "peer.node1", "peer.node2"):
+    for key in (KEY, "peer.node1", "peer.node2"):
         assert len([one for one in notifications if one[1] == key]) <= 2 * (len(before) + 1)
 
 

@@ -36,7 +36,7 @@ class Watcher:
 
     def run(self, *alarms: Alarm, facts: NodeFacts = HEALTHY) -> str:
         """One run of kc-notify. Returns the problem that it publishes."""
-        series = flapping.count(self.call, self.local, mock.Mock(node=facts), {one.key: one for one in alarms})
+        series = flapping.count(self.call, self.local, mock.Mock(node=facts), {one.keys[0]: one for one in alarms})
         flapping.publish(self.call, self.local, series)
         return self.local.run.read(Run.WRONG / "restless") or ""
 
@@ -73,7 +73,7 @@ def test_carrier_losses_while_the_peer_is_dead_or_shutting_down_are_not_counted_
 def test_alarm_that_comes_and_goes_counts_as_flapping_only_if_it_is_critical(
         watcher: Watcher, level: Level, flaps: bool) -> None:
     for _ in range(THRESHOLD):
-        watcher.run(Alarm("peer", "node2", level, "node2 is dead"))
+        watcher.run(Alarm.of("peer.node2", level, "node2 is dead"))
         watcher.run()
     assert ("node2 is dead: 5 times" in watcher.run()) is flaps
 

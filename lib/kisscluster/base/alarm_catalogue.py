@@ -64,6 +64,7 @@ OWN_LINK = "the command suits only a direct cable, or a VLAN of the two nodes; o
 CONFIRM = "kc-fence --confirm", "type kc-fence --confirm only once the peer is off for sure, and stays off"
 CHOOSE = "kc-resolve {vm}", "choose the copy to keep: the command shows both, and what each choice loses"
 ACCEPT = "kc-resolve {vm}", "switch the peer on, or accept the loss of what it wrote"
+MEND = "kc-compare --mend {vm}", "the command copies these blocks from the copy that is in use"
 BLIND = "guests keep running, but this node starts none until this is fixed"
 FIREWALL = ("this node's firewall keeps the peer out: TCP port {port} is closed to it: "
             "live migration fails, or DRBD cannot reconnect after an interruption")
@@ -376,7 +377,9 @@ ALARMS = {
     "split:both": Row(CRITICAL, "split brain: both copies were written to", *CHOOSE),
     "split:disputed": Row(CRITICAL, "DRBD and KISScluster disagree about which copy is newer", *CHOOSE),
     "unequal:blocks": Row(CRITICAL, "its two copies are not the same, {result}: after a failover it would read other "
-        "data there", "kc-compare --mend {vm}", "the command copies these blocks from the copy that is in use"),
+        "data there", *MEND),
+    "unequal:few": Row(WARNING, "its two copies are not the same, {result}: swap can cause that, but so can a failing "
+        "disk", *MEND, stops_upgrade=False),
     "uncompared:overdue": Row(WARNING, "its two copies were not compared to the end for over a month; {reason}",
         "kc-compare --share 100 {vm}", "the command compares without pauses, which slows the guest's disk"),
     "frozen:waiting": Row(CRITICAL, "its writes are frozen: they continue once a good copy of its disk is reached",

@@ -14,6 +14,7 @@ SECTORS = 8  # per block of 4 KiB, the unit in which DRBD marks differences
 SMALLEST, LARGEST = 1 << 13, 1 << 25  # sectors: 4 MiB, 16 GiB
 BUSY = 30.0  # seconds that one portion should take: DRBD needs 20 of them to get up to speed
 MANY = 100  # ranges; a guest's writes in flight cannot explain this many
+FEW = 32  # blocks that are only a warning; fewer than the 64 that DRBD can leave out of a resync (docs/drbd.md)
 EQUAL = "the same"  # a stored value of past/compare/VM
 NEAR = 1 << 11  # sectors: 1 MiB
 
@@ -155,4 +156,6 @@ def unequal(name: str, text: str, here: bool) -> list[Problem]:
     """`text` is the stored result. `here` is true if the guest runs on this node."""
     if text == EQUAL:
         return []
-    return [problem("unequal:blocks", name, "" if here else PEER, result=text)]
+    blocks = text.partition(" ")[0]
+    is_few = blocks.isdecimal() and int(blocks) <= FEW
+    return [problem("unequal:few" if is_few else "unequal:blocks", name, "" if here else PEER, result=text)]

@@ -84,9 +84,14 @@ def changed(
 
 
 def repeated(now: Mapping[str, Alarm], sent: Mapping[str, Sent], clock: int) -> list[str]:
-    """The keys of the alarms that are due again. A clock that was set far back does not silence them."""
-    old = {key for key, one in sent.items() if not one.until and abs(clock - one.at) >= WEEK}
-    return sorted(key for key, one in now.items() if topic_of(one.topic).weekly and key in old)
+    """The keys of the open alarms that are due again: they have become critical, or a week has passed."""
+    out = []
+    for key, old in sent.items():
+        if key in now and not old.until:
+            is_week_over = abs(clock - old.at) >= WEEK  # a clock that was set far back does not silence it
+            if now[key].level < old.level or (topic_of(key).weekly and is_week_over):
+                out.append(key)
+    return sorted(out)
 
 
 def _is_over(topic: Topic, now: set[str], node: NodeFacts) -> bool:

@@ -1,0 +1,34 @@
+"""How serious it is that a guest's copies differ."""
+
+import json
+import time
+
+import pytest
+
+from kisscluster.backup.verify.compare_rules import result
+from tests.cli.drbd_states import PRIMARY
+from tests.cli.node import FakeNode, put
+from tests.cli.notifier import Notifier
+from tests.cli.situations import make_healthy
+
+
+def record_difference(node: FakeNode, text: str) -> None:
+    put(node.lib / "past/compare/web1", f"{time.time():.0f} {text}")
+    node.drbd("web1", PRIMARY, oos=132)
+
+
+@pytest.mark.parametrize(("text", "level"), [
+    (result(1), "WARNING"), (result(32), "WARNING"), (result(33), "CRITICAL"), ("a damaged record", "CRITICAL")])
+def test_few_differing_blocks_are_a_warning_that_stops_no_upgrade(node: FakeNode, text: str, level: str) -> None:
+    make_healthy(node)
+    record_difference(node, text)
+    assert node.call("kc-check").stdout.startswith(level)
+    (found,) = json.loads(node.call("kc-status", "--json").stdout)["problems"]
+    assert (found["topic"], found["stops_upgrade"]) == ("unequal", level == "CRITICAL")
+
+
+def test_warning_is_sent_again_when_the_comparison_finds_many_more_blocks(node: FakeNode) -> None:
+    notifier = Notifier(node)
+    for blocks, levels in ((1, ["warning"]), (5000, ["critical"]), (1, []), (6000, [])):
+        record_difference(node, result(blocks))
+        assert [message.split("|")[1] for message in notifier.after_a_while()] == levels

@@ -61,3 +61,11 @@ def test_doctor_names_the_options_for_speed_that_the_playbook_of_0_3_removes(doc
     doctor.expect(0)
     doctor.dump(resources.replace("handlers {", "disk { al-extents 257; } net { max-buffers 2048; } handlers {"))
     doctor.expect(0)
+
+
+@pytest.mark.parametrize("section", ["common { %s }", "resource web1 { %s }", "resource web1 { volume 0 { %s } }"])
+def test_doctor_reports_that_drbds_flushes_are_switched_off(section: str, doctor: DoctorNode) -> None:
+    doctor.dump(dump() + section % "disk { disk-flushes no; md-flushes no; }")
+    doctor.expect(1, "DRBD has `disk-flushes no` and `md-flushes no`: a power cut can lose confirmed writes")
+    doctor.dump(dump() + section % "disk { disk-flushes yes; md-flushes; }")
+    doctor.expect(0)

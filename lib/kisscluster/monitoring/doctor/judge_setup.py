@@ -7,7 +7,7 @@ from typing import NamedTuple
 from kisscluster.base.config import Config, Vm
 from kisscluster.base.finding import Finding
 from kisscluster.base.node_names import PEER, quoted
-from kisscluster.base.problem import Problem
+from kisscluster.base.problem import Problem, problem
 from kisscluster.cluster.decide.drbd_config import OPTIONS, ZEROES, options
 from kisscluster.cluster.for_tools.file_digests import CONFIG
 from kisscluster.monitoring.doctor.bridges import Link, judge_bridges
@@ -51,6 +51,7 @@ DEFAULTS = """
 net { protocol C; allow-two-primaries no; ping-timeout 5; after-sb-1pri disconnect; after-sb-2pri disconnect; }
 disk { on-io-error detach; }"""
 FOR_SPEED = {"disk al-extents": "random writes", "net max-buffers": "resyncs"}  # what is slow without each
+FLUSHES = ("disk-flushes", "md-flushes")
 
 
 class Setup(NamedTuple):
@@ -89,6 +90,9 @@ def findings(config: Config, vms: list[Vm], facts: Setup) -> Iterator[Problem]:
     for option, value in settings.items():
         if " handlers " in option and ENDS.search(value):
             yield _handler(me, *option.split(" handlers "))
+    switched_off = {option.rpartition(" ")[2] for option, value in settings.items() if value == "no"}  # in any section
+    if unflushed := [f"`{option} no`" for option in FLUSHES if option in switched_off]:
+        yield problem("setup:flushes", me, options=" and ".join(unflushed))
     resources = {option.split(" ")[1] for option in settings if option.startswith("resource ")}
     if facts.dump is None:
         return

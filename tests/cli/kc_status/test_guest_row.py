@@ -99,3 +99,19 @@ def test_amount_of_unmirrored_data_is_shown_only_on_the_node_with_the_newer_copy
     if alone:
         node.ahead("web1").write_text("")
     assert json.loads(node.call("kc-status", "--json").stdout)["vms"][0]["differs"] == shown
+
+
+@pytest.mark.parametrize(("connection", "roles", "migration", "runs_on"), [
+    ("Connected", "Primary/Primary", "outgoing", "node1"), ("Connected", "Primary/Primary", "incoming", "node2"),
+    ("Connected", "Secondary/Primary", "outgoing", "node2"), ("Connected", "Primary/Secondary", "incoming", "node1"),
+    ("Connected", "Primary/Secondary", "", "node1"), ("Connected", "Primary/Primary", "", "both"),
+    ("StandAlone", "Primary/Unknown", "outgoing", "both")])
+def test_guest_at_the_end_of_its_migration_is_shown_on_one_node(
+        node: FakeNode, connection: str, roles: str, migration: str, runs_on: str) -> None:
+    make_healthy(node)
+    node.drbd("web1", f"{connection} {roles} UpToDate/UpToDate r")
+    node.facts({"peer/local/running/web1": ""})
+    if migration:
+        node.facts({f"local/{migration}/web1": "go"})
+    status = json.loads(node.call("kc-status", "--json").stdout)
+    assert (status["vms"][0]["runs_on"], status["healthy"]) == (runs_on, runs_on != "both")

@@ -14,13 +14,19 @@ from kisscluster.cluster.decide.safety_rules import running_where
 from kisscluster.cluster.observe.state_files import LocalNode, changed_at, peer_steady_for
 from kisscluster.monitoring.status import migrations
 from kisscluster.monitoring.status.hung_disks import waiting_guests
+from kisscluster.monitoring.status.problems import runs_twice
 
 Facts = dict[str, Any]
 
 
 def runs_on(local: LocalNode, node: NodeFacts, vm: VmFacts) -> str:
     names = {"here": local.config.me.name, "peer": local.config.peer.name, "both": "both", "nowhere": "-"}
-    return names[running_where(node, vm)]
+    place = running_where(node, vm)
+    if place == "both" and vm.connected and not runs_twice(node, vm):
+        # At the end of a migration both nodes have a QEMU. The receiver's is paused until the sender's disk is demoted
+        is_sender = vm.me.outgoing or vm.peer.incoming
+        place = "here" if vm.primary and (is_sender or not vm.peer_primary) else "peer"
+    return names[place]
 
 
 def differs(local: LocalNode, vm: VmFacts, lacking: int | None) -> str:

@@ -78,13 +78,17 @@ def _needs_administrator(node: NodeFacts, vm: VmFacts, frozen: bool, reason: str
     return problem("frozen:old_copy" if frozen else "down:old_copy", vm.name, reason=reason)
 
 
+def runs_twice(node: NodeFacts, vm: VmFacts) -> bool:
+    """Just after a migration the peer's facts may be old. A guest that really runs twice has two primary copies."""
+    both_primary = vm.primary and vm.peer_primary
+    both_may_write = not vm.connected or both_primary
+    return running_where(node, vm) == "both" and not vm.moving and both_may_write
+
+
 def vm_problems(node: NodeFacts, vm: VmFacts, pending: str) -> list[Problem]:
     """A guest that is stopped, or away from its home node, is no problem."""
     out, place = _copies(node, vm), running_where(node, vm)
-    # Just after a migration the peer's facts may be old. A guest that really runs twice has two primary copies
-    both_primary = vm.primary and vm.peer_primary
-    both_may_write = not vm.connected or both_primary
-    if place == "both" and not vm.moving and both_may_write:
+    if runs_twice(node, vm):
         home, there = (ME, PEER) if vm.at_home else (PEER, "")
         out.append(problem("both:running", vm.name, there, home=home))
     for runs, missed, there in (("here", vm.me.missed, ""), ("peer", from_peer(vm.peer.missed), PEER)):

@@ -33,8 +33,9 @@ FIRST, AGAIN = {"node1": 5.0, "node2": 22.0}, 40.0  # seconds: kc-notify.timer
 SETTINGS = {"settle": "10", "failback_after": "60"}
 
 
-def long(*values: str):
-    return pytest.param(*values, marks=pytest.mark.long)
+def variant(*values: str):
+    """CI has a similar fault, or this one on the other node."""
+    return pytest.param(*values, marks=pytest.mark.hours)
 
 
 class Received(NamedTuple):
@@ -152,16 +153,16 @@ def play(begin: str, end: str, times: int, on: float, off: float) -> tuple[list[
 @pytest.mark.parametrize(("begin", "end", "subject"), [
     ("power off node1", "power on node1", "node1 is dead; all guests run"),
     ("unplug node1 storage", "plug node1 storage", "the storage link is down; all guests run"),
-    long("unplug node2 production", "plug node2 production", "node2 has no LAN; all guests run"),
+    ("unplug node2 production", "plug node2 production", "node2 has no LAN; all guests run"),
     ("fail disk node2 web1", "replace disk node2 web1", "web1: its disk on node2 has failed; all guests run"),
-    long("spoil node1 space", "mend node1 space", "node1: /etc/space: wrong; all guests run"),
-    long("power off node2", "power on node2", "node2 is dead; all guests run"),
-    long("unplug node1 production", "plug node1 production", "node1 has no LAN; all guests run"),
-    long("switch off", "switch on", "the ping address .*; all guests run"),
-    long("ping address off", "ping address on", "the ping address .*; all guests run"),
-    long("fail disk node1 web1", "replace disk node1 web1", "web1: its disk on node1 has failed; all guests run"),
-    long("hang node2", "power off node2", "node2 is dead; all guests run"),
-    long("spoil node2 raid", "mend node2 raid", "node2: /etc/raid: wrong; all guests run"),
+    ("spoil node1 space", "mend node1 space", "node1: /etc/space: wrong; all guests run"),
+    variant("power off node2", "power on node2", "node2 is dead; all guests run"),
+    variant("unplug node1 production", "plug node1 production", "node1 has no LAN; all guests run"),
+    ("switch off", "switch on", "the ping address .*; all guests run"),
+    variant("ping address off", "ping address on", "the ping address .*; all guests run"),
+    variant("fail disk node1 web1", "replace disk node1 web1", "web1: its disk on node1 has failed; all guests run"),
+    ("hang node2", "power off node2", "node2 is dead; all guests run"),
+    variant("spoil node2 raid", "mend node2 raid", "node2: /etc/raid: wrong; all guests run"),
 ])
 def test_a_fault_and_its_repair_send_one_notification_each(begin: str, end: str, subject: str) -> None:
     wrong, well = heard(lambda: play(begin, end, 1, 200.0, 0.0))
@@ -192,7 +193,7 @@ def test_a_flapping_fault_sends_one_notification_when_it_begins_and_one_when_it_
 
 @pytest.mark.parametrize(("delay", "again", "times"), [
     pytest.param(31.0, AGAIN, 10, id="idle"), pytest.param(1.0, 54.0, 10, id="busy"),
-    pytest.param(1.0, 45.0, 40, id="lasting", marks=pytest.mark.long)])
+    pytest.param(1.0, 45.0, 40, id="lasting")])
 def test_loose_lan_plug_causes_one_notification(delay: float, again: float, times: int) -> None:
     """A busy node may look only while the plug is out. Nodes that have booted together look at the same time."""
     def loose() -> list[Received]:
@@ -228,6 +229,6 @@ def test_a_rebooted_node_does_not_repeat_its_notification() -> None:
 
 @pytest.mark.parametrize("line", [
     "reboot node1", "type node2 kc-standby on",
-    long("reboot node2"), long("kill node1 kc-heartbeat"), long("type node1 kc-maintenance on")])
+    variant("reboot node2"), "kill node1 kc-heartbeat", "type node1 kc-maintenance on"])
 def test_planned_work_sends_no_notification(line: str) -> None:
     assert heard(lambda: play(line, "", 1, 200.0, 0.0)) == ([], [])

@@ -82,7 +82,7 @@ class Restore:
             if absent := missing(self.saved.planned, found.sizes):
                 raise BadFile(f"{self.backup}: incomplete backup: {', '.join(absent)}: missing or short")
         for line in self.backup.warnings:
-            self.call.warn(f"{line}")
+            self.call.warn(line)
         return found
 
     def ask(self, vm: Vm) -> None:

@@ -133,7 +133,7 @@ def report_still_stopped(call: Call, local: LocalNode, members: list[Member]) ->
 def restore_all(call: Call, local: LocalNode) -> int:
     found, pair = find_pair(local, call.options.backup or "")
     for line in found.errors:
-        call.warn(f"{line}")
+        call.warn(line)
     steps = plan(found, pair)
     ask(call, found, pair.backup, steps)
     if call.dry:
@@ -157,6 +157,6 @@ def restore_all(call: Call, local: LocalNode) -> int:
         try:
             save.save(call, local, pair.backup)
         except Failure as failure:  # the guests are back, and kc-night tries again
-            call.warn(f"{failure}")
+            call.warn(str(failure))
     report_still_stopped(call, local, pair.guests)
     return results.finish("not restored", "correct that, and type the same command again")

@@ -13,11 +13,11 @@ from kisscluster.monitoring.log.events import ENDED, FAILED, SHUTDOWN, STARTED, 
 
 MAX_BYTES = 8_000_000  # of the newest lines; a guest can flood the journal
 CUT = "kc-log: time was up"
-# of the units, of DRBD's handler, and of typed commands (base/cli.py, `note_typed`)
+# of the units, of DRBD's handler, and of typed commands (base/cli.py, `note_typed` and `warn`)
 IDENTIFIERS = (
     "kc-adjust kc-backup kc-compare kc-demote kc-failover kc-fence kc-fence-peer kc-heartbeat kc-leave kc-migrate "
     "kc-night kc-notify kc-outdate kc-power kc-promote kc-prove kc-quorum kc-rehearse kc-snapshot kc-typed kc-vm "
-    "kc-drill kc-housekeeping"
+    "kc-drill kc-housekeeping kc-configure kc-monitor kc-resolve kc-restore kc-rollback"
 ).split()
 FIELDS = "MESSAGE MESSAGE_ID PRIORITY SYSLOG_IDENTIFIER UNIT UNIT_RESULT _PID _SYSTEMD_UNIT _TRANSPORT _UID".split()
 BOOT = re.compile(r"([0-9a-f]{32}) +\w+ ([-\d]+ [:\d]+) UTC\W+\w+ ([-\d]+ [:\d]+) UTC")

@@ -6,6 +6,8 @@ import json
 import shlex
 import time
 
+import pytest
+
 from tests.container.checks import (
     MAX_PAUSE,
     assert_ran_at_home,

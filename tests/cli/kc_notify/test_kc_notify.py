@@ -119,6 +119,13 @@ def test_repaired_hook_gets_no_notification_of_its_own_failure(notifier: Notifie
     assert "|web1|" in message
 
 
+def test_alarm_about_the_peer_does_not_end_with_the_peers_death(notifier: Notifier) -> None:
+    notifier.node.facts({"peer/local/wrong/raid": "md0 has lost a disk"})
+    assert [message.split("|")[:3:2] for message in notifier.after_a_while()] == [["wrong", "node2"]]
+    notifier.node.links(DEAD)
+    assert {message.partition("|")[0] for message in notifier.after_a_while()} == {"wrong"}
+
+
 def test_only_executable_hooks_with_valid_names_are_run(notifier: Notifier) -> None:
     for name in ("pager~", "pager.dpkg-old", ".pager"):
         notifier.program(name)

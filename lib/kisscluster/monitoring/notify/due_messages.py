@@ -71,14 +71,14 @@ def held_back(now: Mapping[str, Alarm], changing: Mapping[str, float], calm: flo
 
 
 def changed(
-    now: Mapping[str, Alarm], sent: Mapping[str, Sent], node: NodeFacts, restless: Container[str] = ()
+    now: Mapping[str, Alarm], sent: Mapping[str, Sent], node: NodeFacts, lasting: Container[str] = ()
 ) -> list[str]:
-    """The keys of the alarms that have begun or ended. One in `restless` is flapping, and has not ended."""
+    """The keys of the alarms that have begun or ended. One in `lasting` has not ended, even if it is not seen now."""
     healing = {one for name, topic in TOPICS.items() for one in topic.until if one != name}
     active = {key for key, one in now.items() if one.topic not in healing}
     old = {key for key, one in sent.items() if not one.until}
     topics = {one.topic for one in now.values()}
-    quiet = {key for key in old - active if key not in restless}
+    quiet = {key for key in old - active if key not in lasting}
     over = {key for key in quiet if _is_over(topic_of(key), topics, node)}
     return sorted((active - old) | over)
 

@@ -162,7 +162,8 @@ def work(call: Call) -> int:
         series = flapping.count(call, local, seen, now)
         restless = flapping.published(local, seen.node)
         flapping_keys = {key for key, one in series.items() if one.is_flapping(moment)}.union(*restless.values())
-        changing = changed(now, sent, seen.node, flapping_keys) + repeated(now, sent, moment)
+        of_silent_peer = {key for key in sent if key.partition(".")[2] == config.peer.name and not seen.node.alive}
+        changing = changed(now, sent, seen.node, flapping_keys | of_silent_peer) + repeated(now, sent, moment)
         known = flapping.already_sent(restless, sent)
         changing = [key for key in changing if key not in known]
         if local.run.locked(Lock.CONFIGURE):

@@ -11,6 +11,8 @@ from kisscluster.base.state import State
 from tests.cli.night import DAY, FULL, HOUR, Night
 from tests.cli.node import DEAD, FakeNode, until
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def night(node: FakeNode) -> Night:
@@ -60,7 +62,6 @@ def test_guest_whose_disk_comparison_ran_out_of_time_is_compared_last_the_next_n
     assert night.proven.read_text().endswith("compare web3\ncompare web1\n")
 
 
-@pytest.mark.long
 def test_kc_night_aborts_a_running_disk_comparison_when_a_backup_is_due(night: Night) -> None:
     """A large disk could take days. The backup failed at first, and its retry becomes due meanwhile."""
     night.store(time.time() - 3 * HOUR)

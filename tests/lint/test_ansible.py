@@ -124,6 +124,7 @@ def test_playbook_fails_if_limited_to_a_node_that_the_inventory_marks_as_missing
         assert done.returncode == status and b"changed=1" not in done.stdout, done.stdout
 
 
+@pytest.mark.long
 def test_vms_role_names_each_node_that_lacks_the_kisscluster_package(collection: Path, tmp_path: Path) -> None:
     """Both nodes are this machine, which has no KISScluster."""
     variables = {"ansible_connection": "local", "ansible_python_interpreter": "/usr/bin/python3",

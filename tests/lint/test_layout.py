@@ -60,5 +60,6 @@ def test_each_command_has_a_file_or_a_folder_in_tests_cli() -> None:
 
 def test_no_file_imports_from_a_test_file() -> None:
     """Shared code belongs in a helper module, or in conftest.py."""
-    imports = [(str(file.relative_to(ROOT)), name) for file in TESTS.rglob("*.py") for name in imported_names(file)]
+    files = [file for file in TESTS.rglob("*.py") if re.search(r"(?<!def )\btest_", file.read_text())]
+    imports = [(str(file.relative_to(ROOT)), name) for file in files for name in imported_names(file)]
     assert not [(file, name) for file, name in imports if re.search(r"(^|\.)test_", name)]

@@ -12,7 +12,10 @@ from pathlib import Path
 import pytest
 
 TESTS = Path(__file__).resolve().parents[1]
-LONG_FOLDERS = {TESTS / name for name in ("container", "lab", "life", "net", "runner", "virtual")}
+LONG_FOLDERS = {TESTS / name for name in (
+    "container", "lab", "life", "net", "plugins", "runner", "stock", "virtual",
+    "cli/kc_backup", "cli/kc_prove", "cli/kc_restore", "cli/kc_snapshot", "cli/pages",  # most start a real QEMU
+)}
 MARKS = ("by_name", "hours", "long")  # of several, the first counts
 DESELECTED = pytest.StashKey[int]()
 

@@ -26,7 +26,7 @@ _libc = ctypes.CDLL(None)
 
 
 class Lane(Enum):
-    """Parts queue in lanes. The main lane is for the pairs, and the spare lane has only one place."""
+    """Parts queue in lanes. The main lane is for the pairs."""
 
     MAIN = auto()
     SIDE = auto()

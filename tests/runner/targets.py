@@ -9,7 +9,7 @@ from tests.runner.part import Lane, Part, collect, name_of
 LONG = "long and not hours and not by_name"
 PAIRS = ("container", "virtual")  # each file in these folders has a pair of its own
 # The others mostly wait for QEMU, or for a heartbeat
-COMPUTING = ("life", "lint", "scenario")
+COMPUTING = ("life", "lint", "scenario", "unit")
 LONGEST = ("_playbook", "cli", "stock")  # the ends of those parts' names
 
 

@@ -12,8 +12,9 @@ from tests.runner import __main__ as runner
 from tests.runner import part, targets, worlds
 from tests.runner.part import name_of
 
-FILES = [f"tests/{name}.py" for name in ("cli/test_a", "container/test_a", "container/test_b", "lint/test_a",
-                                         "net/test_a", "scenario/test_a", "unit/test_a", "virtual/test_a")]
+FILES = [f"tests/{name}.py" for name in ("cli/test_a", "container/test_a", "container/test_b", "lab/test_a",
+                                         "lint/test_a", "net/test_a", "scenario/test_a", "unit/test_a",
+                                         "virtual/test_a")]
 TESTS = """\
 import os, subprocess, pytest
 
@@ -85,12 +86,12 @@ def test_runner_starts_no_other_laboratory_beside_tests_on_virtual_machines(
 @pytest.mark.parametrize(("next_one", "running", "begins"), [
     ("scenario", ["virtual"], True),
     ("virtual", ["scenario"], True),
-    ("lint", ["virtual", "scenario"], False),
+    ("lint", ["virtual", "scenario", "unit"], False),
     ("cli", ["virtual", "scenario"], False),
     ("container", ["container", "cli", "scenario"], True),
     ("container", ["container", "container"], False),
     ("cli", ["container", "container", "scenario"], True),
-    ("unit", ["cli", "net"], False),
+    ("lab", ["cli", "net"], False),
 ])
 def test_long_tests_without_a_pair_take_no_place_of_a_pair(next_one: str, running: list[str], begins: bool) -> None:
     by_folder = {one.name.partition("-")[0]: one for one in targets.parts(FILES)}
@@ -103,9 +104,9 @@ def test_spare_lane_gives_way_only_to_the_virtual_machines(monkeypatch: pytest.M
     monkeypatch.setattr(part.Part, "give_way", lambda _, wanted: gives_way.append(wanted))
     waiting, running = targets.parts(FILES), list[part.Part]()
     runner.advance(waiting, running, 2)
-    assert len(running) == 2 and running.pop(0).alone
+    assert len(running) == 3 and running.pop(0).alone
     runner.advance(waiting, running, 2)
-    assert len(running) == 5 and gives_way == [True, False]
+    assert len(running) == 6 and gives_way == [True, True, False, False]
 
 
 def test_last_parts_use_the_free_places_of_the_main_lane(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -16,6 +16,8 @@ from tests.scenario.sim.forks import apart
 from tests.scenario.sim.machine import Machine
 from tests.scenario.sim.power import DELAY, LOW, OWN_LOAD, TIMER, PoweredWorld, Ups
 
+pytestmark = pytest.mark.long
+
 RECOVERY = 400.0  # seconds from the return of the power until all is well
 # the nodes of each UPS; is there a power_on; are there fence commands
 ONE, TWO = (NODES,), (("node1",), ("node2",))

@@ -8,6 +8,8 @@ import pytest
 
 from tests.cli.node import FakeNode
 
+pytestmark = pytest.mark.long
+
 
 def fill_cache(node: FakeNode) -> Path:
     node.settle()

@@ -81,6 +81,7 @@ def run(node: FakeNode, command: str, *options: str) -> Done:
     return node.call(command, "--timeout", "0.5", *options, *ARGUMENTS.get(command, []), SYSTEMD_EXEC_PID="")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("scene", [programs_fail, isolated, bad_configuration])
 @pytest.mark.parametrize("command", COMMANDS)
 def test_every_command_answers_and_gives_the_reason_of_a_failure(node: FakeNode, command: str, scene: Scene) -> None:
@@ -97,6 +98,7 @@ def test_every_command_answers_and_gives_the_reason_of_a_failure(node: FakeNode,
         assert (dry.returncode, dry.stderr) == (real.returncode, real.stderr)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("command", COMMANDS)
 def test_every_command_answers_after_wrong_usage_a_bug_and_ctrl_c(
         node: FakeNode, command: str, monkeypatch: pytest.MonkeyPatch) -> None:

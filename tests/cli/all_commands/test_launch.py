@@ -13,6 +13,8 @@ from tests.cli.all_commands.foreground import foreground, result
 from tests.cli.drbd_states import PRIMARY
 from tests.cli.node import BIN, FakeNode, status, until, wait_for_polls
 
+pytestmark = pytest.mark.long
+
 # Sends the signal when the script first imports the module named by the first argument.
 DURING_IMPORT = """
 import os, runpy, signal, sys

@@ -24,7 +24,6 @@ def guest_type() -> type[Guest]:
     return BusyGuest
 
 
-@pytest.mark.long
 def test_qemu_survives_repeated_attach_and_detach_of_the_backup_filter_while_the_guest_writes(
         node: FakeNode, guest: Guest, target: Path) -> None:
     over = threading.Event()

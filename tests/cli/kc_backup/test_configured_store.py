@@ -42,7 +42,6 @@ def test_backup_and_restore_report_an_error_in_kisscluster_conf_and_not_an_unset
         assert done.returncode == 78 and "key backup_at, value '25:00'" in done.stderr, done.stderr
 
 
-@pytest.mark.long
 @needs_root
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGKILL])
 def test_killed_backup_over_ssh_leaves_no_file_on_the_backup_server(

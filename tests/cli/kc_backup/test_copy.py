@@ -16,7 +16,7 @@ from tests.cli.marks import needs_root
 from tests.cli.node import FakeNode, until
 from tests.cli.qemu_guest import MIB, BusyGuest, Guest, bytes_in_image, children, is_copying, start_backup
 
-pytestmark = [pytest.mark.long, needs_root]
+pytestmark = needs_root
 yaml: Any = pytest.importorskip("yaml")  # Ansible reads definitions with it
 
 

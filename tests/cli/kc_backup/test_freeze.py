@@ -24,7 +24,7 @@ from tests.cli.node import FakeNode, status, until
 from tests.cli.qemu_guest import HALT, children, is_copying, start_backup
 from tests.cli.stores import Site
 
-pytestmark = [needs_root, pytest.mark.long]
+pytestmark = needs_root
 UNIT = "systemctl --no-block start kc-thaw@web1.service"
 FREEZE, THAW = "guest-fsfreeze-freeze", "guest-fsfreeze-thaw"
 

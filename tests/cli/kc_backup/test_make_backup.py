@@ -11,8 +11,6 @@ import pytest
 from tests.cli.node import put
 from tests.cli.stores import Site, nights
 
-pytestmark = pytest.mark.long
-
 
 @contextmanager
 def mounted(site: Site) -> Iterator[None]:

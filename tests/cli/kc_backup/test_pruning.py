@@ -14,8 +14,6 @@ from tests.cli.qemu_guest import Guest, HaltedGuest
 from tests.cli.small_pair import SmallPair
 from tests.cli.stores import SSH, SetClock, Site, nights
 
-pytestmark = pytest.mark.long
-
 yaml: Any = pytest.importorskip("yaml")  # Ansible reads definitions with it
 
 

@@ -16,8 +16,7 @@ from tests.cli.node import until
 from tests.cli.qemu_guest import start_backup
 from tests.cli.stores import PASSWORD, Site
 
-pytestmark = [pytest.mark.long,
-              pytest.mark.parametrize("kind", ["restic", pytest.param("restic13", marks=pytest.mark.hours)])]
+pytestmark = pytest.mark.parametrize("kind", ["restic", pytest.param("restic13", marks=pytest.mark.hours)])
 OLD = "web1_2020-01-01_020000"
 
 

@@ -88,7 +88,6 @@ def busy(node: FakeNode, verb: str, span: int, size: int) -> Iterator[SlowGuest]
         guest.process.wait()
 
 
-@pytest.mark.long
 def test_backup_of_a_guest_that_keeps_a_slow_disk_busy_succeeds_and_the_guest_keeps_writing(
         node: FakeNode, target: Path) -> None:
     with busy(node, "write", 128 * MIB, 128 * MIB) as guest:

@@ -12,6 +12,8 @@ import pytest
 from tests.cli.doctor_node import DoctorNode
 from tests.lint.project import ROOT, text
 
+pytestmark = pytest.mark.long
+
 BOARD = "/etc/kisscluster/passwords/board"
 
 

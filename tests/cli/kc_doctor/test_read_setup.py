@@ -9,6 +9,8 @@ import pytest
 from tests.cli.doctor_node import SYSTEMCTL_SHOW, DoctorNode, interfaces
 from tests.cli.node import HEALTHY
 
+pytestmark = pytest.mark.long
+
 
 @pytest.mark.parametrize("script", ["echo 1: lo: mtu 65536", "echo '[{}, {\"ifname\": \"lo\", \"addr_info\": [{}]}'"])
 def test_doctor_reports_the_addresses_as_unknown_if_ip_prints_no_valid_json(script: str, doctor: DoctorNode) -> None:

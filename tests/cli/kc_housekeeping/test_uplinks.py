@@ -7,6 +7,8 @@ from tests.cli.drbd_states import PRIMARY
 from tests.cli.node import FakeNode, put
 from tests.unit.facts import NO_LAN
 
+pytestmark = pytest.mark.long
+
 NET = "root/sys/class/net"
 
 

@@ -14,6 +14,8 @@ from tests.cli.migration import begin_migration, peer_finishes, receiver, report
 from tests.cli.node import FakeNode, until
 from tests.lab.host import require
 
+pytestmark = pytest.mark.long
+
 LOCAL_IP, PEER_IP = "10.0.0.1", "10.0.0.2"  # on the storage link
 CLONE_NEWNET = 0x40000000
 

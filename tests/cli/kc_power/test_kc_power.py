@@ -27,6 +27,8 @@ from tests.cli.kc_power.ups import (
 from tests.cli.node import DEAD, HEALTHY, FakeNode, put, until, within
 from tests.lab.pair import slowness
 
+pytestmark = pytest.mark.long
+
 
 def test_kc_power_does_nothing_if_nut_is_not_configured(node: FakeNode) -> None:
     assert step(node, 1)["power"] == "none" and not node.called()

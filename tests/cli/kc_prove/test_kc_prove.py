@@ -14,8 +14,6 @@ from tests.cli.kc_prove.bootable_backup import Backup
 from tests.cli.node import within
 from tests.cli.stores import PASSWORD, Site, new_repository
 
-pytestmark = pytest.mark.long
-
 # the peer keeps its files below this node's
 PEER_SSH = """#!/bin/sh
 for line; do :; done

@@ -13,8 +13,6 @@ import pytest
 from tests.cli.bad_images import files, flip
 from tests.cli.stores import Site
 
-pytestmark = pytest.mark.long
-
 FOLDER = pytest.mark.parametrize("kind", ["folder"])
 
 

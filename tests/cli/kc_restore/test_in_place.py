@@ -115,7 +115,6 @@ def test_restore_leaves_a_disk_unchanged_that_the_backups_definition_does_not_li
     assert "disk 1, 2M: unchanged" in done.stderr and disks[1].read_bytes()[:4] == b"old "
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("identity", ["", "identity: first\n"])
 def test_backup_of_a_renamed_guest_is_restored_under_the_new_name(
         node: FakeNode, disks: dict[int, Path], backup: Path, identity: str) -> None:
@@ -197,7 +196,6 @@ def test_restore_succeeds_if_ssh_to_the_peer_connects_and_hangs(
     assert not Path(f"/proc/{pid}").exists()
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("point", ["primary", "secondary"])
 def test_killed_restore_can_be_repeated(node: FakeNode, disks: dict[int, Path], backup: Path, point: str) -> None:
     """If it was killed before the first write, the guest starts again. After the last write, it stays down."""

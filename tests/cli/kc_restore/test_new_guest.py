@@ -8,8 +8,6 @@ import pytest
 from tests.cli.kc_restore.sample_backup import SIZES, is_restored
 from tests.cli.node import DEAD, FakeNode, put
 
-pytestmark = pytest.mark.long
-
 
 def test_restore_refuses_to_create_a_guest_that_is_configured_only_on_the_peer(
         node: FakeNode, disks: dict[int, Path], backup: Path, peer: Path) -> None:

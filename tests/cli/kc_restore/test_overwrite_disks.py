@@ -12,8 +12,6 @@ from kisscluster.backup import overwrite_disks
 from tests.cli.drbd_states import FROZEN, PRIMARY
 from tests.cli.node import BIN, DEAD, HEALTHY, FakeNode, until
 
-pytestmark = pytest.mark.long
-
 PROGRAM = """\
 import sys
 from kisscluster.base.cli import Command

@@ -10,8 +10,6 @@ from kisscluster.backup.store import reader
 from tests.cli.kc_restore.sample_backup import is_restored
 from tests.cli.node import FakeNode
 
-pytestmark = pytest.mark.long
-
 
 @pytest.mark.parametrize("pack", ["tar -cf {0}.tar", "tar -czf {0}.tgz", "tar -I zstd -cf {0}.tar.zst"])
 def test_restore_reads_plain_gzip_and_zstd_archives(

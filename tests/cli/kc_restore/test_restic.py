@@ -6,8 +6,7 @@ import pytest
 
 from tests.cli.stores import Site
 
-pytestmark = [pytest.mark.long,
-              pytest.mark.parametrize("kind", ["restic", pytest.param("restic13", marks=pytest.mark.hours)])]
+pytestmark = pytest.mark.parametrize("kind", ["restic", pytest.param("restic13", marks=pytest.mark.hours)])
 OLD = "web1_2020-01-01_020000"
 
 

@@ -10,7 +10,7 @@ from tests.cli.marks import needs_root
 from tests.cli.node import put
 from tests.cli.small_pair import SmallPair
 
-pytestmark = [pytest.mark.long, needs_root, pytest.mark.clock(None)]
+pytestmark = [needs_root, pytest.mark.clock(None)]
 ALL = ("kc-restore", "--all", "--yes")
 DATA = {"web1": "web1", "web2": "web2"}
 

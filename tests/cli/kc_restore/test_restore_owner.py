@@ -10,8 +10,6 @@ from tests.cli.node import FakeNode, put
 from tests.cli.qemu_guest import MIB
 from tests.cli.stores import SetClock, Site
 
-pytestmark = pytest.mark.long
-
 SSH, FOLDER = (pytest.mark.parametrize("kind", [kind]) for kind in ("ssh", "folder"))
 
 

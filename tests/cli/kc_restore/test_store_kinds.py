@@ -10,8 +10,6 @@ from tests.cli.node import until
 from tests.cli.stores import Site
 from tests.lab import history
 
-pytestmark = pytest.mark.long
-
 
 @pytest.mark.parametrize("kind", ["folder", "ssh", "restic"])
 def test_restore_reports_a_disk_that_the_backup_skipped_and_leaves_it_unchanged(site: Site) -> None:

@@ -22,8 +22,6 @@ from tests.cli.kc_restore.sample_backup import is_restored
 from tests.cli.node import FakeNode
 from tests.cli.qemu_guest import MIB
 
-pytestmark = pytest.mark.long
-
 CREATE_IMAGE = "qemu-img create -qf qcow2"
 NAMES = ["web1.yml", "a/web2.yml", "disk0.raw", "../../disk0.raw", "disk0.qcow2", "disk9.raw", "firmware.fd", ".."]
 TYPES = [tarfile.REGTYPE] * 6 + [tarfile.SYMTYPE, tarfile.LNKTYPE, tarfile.FIFOTYPE, tarfile.BLKTYPE, tarfile.DIRTYPE,

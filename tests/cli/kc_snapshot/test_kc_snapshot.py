@@ -36,7 +36,6 @@ def test_guest_starts_without_its_snapshot_if_qemu_failed_to_start_with_it_last_
         assert ("starts without its snapshot: a QEMU did not start with it" in done.stderr) != good
 
 
-@pytest.mark.long
 @needs_root
 def test_backup_of_a_guest_with_a_kc_snapshot_is_consistent_and_the_rollback_still_works(
         node: FakeNode, guest: DrbdGuest, tmp_path: Path) -> None:
@@ -110,7 +109,6 @@ def test_second_snapshot_is_refused_until_the_first_is_deleted(node: FakeNode, g
     take_snapshot(node)
 
 
-@pytest.mark.long
 @needs_root
 @pytest.mark.parametrize(("failback", "move"), [("migrate", "outgoing/web1"), ("restart", "restart/web1")])
 def test_guest_returns_to_its_home_node_only_after_its_snapshot_is_deleted(

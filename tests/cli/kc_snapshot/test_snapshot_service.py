@@ -16,8 +16,6 @@ from tests.cli.marks import needs_root
 from tests.cli.node import FakeNode, until, wait_for_polls
 from tests.cli.qemu_guest import MIB
 
-pytestmark = pytest.mark.long
-
 
 def has_unread_data(path: Path) -> bool:
     """Does this socket hold data that has not been read yet?"""

@@ -8,6 +8,8 @@ import pytest
 from tests.cli.kc_status.memory_site import GIB, call, configure, memory_problems, set_up_site
 from tests.cli.node import BIN, FakeNode
 
+pytestmark = pytest.mark.long
+
 GUESTS = ("node1", 40 * GIB, 50), ("node2", 40 * GIB, 50)
 
 

@@ -11,6 +11,8 @@ from tests.cli.machine_pair import MachinePair
 from tests.cli.node import FakeNode, put
 from tests.cli.situations import make_healthy
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def pair(tmp_path: Path) -> MachinePair:

@@ -9,6 +9,8 @@ from kisscluster.cluster.heartbeat import ethernet
 from tests.cli.machine_pair import DUMP, MachinePair
 from tests.cli.node import put
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def pair(tmp_path: Path) -> MachinePair:

@@ -10,8 +10,6 @@ from tests.cli.pages import scenes as s
 from tests.cli.pages.shell import Shell
 from tests.lint.documents import SCRIPTED, examples
 
-pytestmark = pytest.mark.long
-
 
 class Case(NamedTuple):
     page: str  # without its section

@@ -14,8 +14,6 @@ from tests.lab.host import tool
 from tests.lab.pair import slowness
 from tests.lint.project import text
 
-pytestmark = pytest.mark.long
-
 PASSWORD = "geheim"
 # IPMI 2.0 needs a guid. The power goes off a second after the request.
 BOARD = """\

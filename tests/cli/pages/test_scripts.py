@@ -8,8 +8,6 @@ from tests.cli.node import DEAD
 from tests.cli.pages.shell import Shell
 from tests.lint.documents import scripts
 
-pytestmark = pytest.mark.long
-
 UPDATE, REBOOT, HOME, MAINTENANCE, BACKUP = scripts("docs/scripts.md")
 WRITE = """kc-monitor web1 qmp human-monitor-command '{"command-line": "qemu-io -d %s \\"write -P 7 64k 4k\\""}'"""
 

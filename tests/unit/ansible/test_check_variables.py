@@ -87,6 +87,7 @@ def play(tmp_path: Path, program: str, *words: str) -> tuple[int, str]:
     return done.returncode, " ".join((done.stdout + done.stderr).split())
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("program", ["/usr/bin/ansible-playbook", "ansible-playbook"])
 def test_error_in_the_variables_of_one_node_stops_the_run_for_both(tmp_path: Path, program: str) -> None:
     status, output = play(tmp_path, program, "play.yml")

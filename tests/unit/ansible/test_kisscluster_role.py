@@ -46,6 +46,7 @@ def written(folder: Path, fence: str | None = None, before: str = "", **inventor
     return load(str(folder / "kisscluster.conf"), mine="node1")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("fence", [
     "", "true", "ipmi 'a b'", 'ipmi "a b"', """ipmi "a b" 'c, d'""", 'i="ipmi"\nuntil $i off; do sleep 1; done',
     'a """b""" c\nd "e"', "ipmi # not a comment", "ipmi %(x)s $HOME",
@@ -94,6 +95,7 @@ backups = 30
 backup_keep = 8 weeks, 1 Year"""
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("lines", [TYPED, "backup = no", "backup = /srv/backup", "backups = 30", "backup_at = 03:00",
                                    "backup_keep = 3 months"])
 @pytest.mark.parametrize("fence", [

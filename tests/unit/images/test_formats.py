@@ -17,8 +17,6 @@ from kisscluster.images.api import Content, Request, examine, pieces, read_layou
 from tests.unit.images.samples import DISK, MIB, SAMPLES, SIZE, descriptor, made, patch, sh
 
 ROUNDS = int(os.environ.get("KC_IMAGE_ROUNDS", "4"))
-# `make test` truncates these samples, and `make test-long` the others
-QUICK = {"raw", "qcow2 zlib", "qcow", "qed", "vmdk stream", "vmdk split sparse", "vdi", "vhd", "parallels"}
 
 
 def imported(image: Path, least: int = SIZE) -> bytes | str:
@@ -39,8 +37,8 @@ def lengths(chance: random.Random, whole: int) -> Iterator[int]:
         yield from (chance.randrange(whole), near - 1, whole - near)
 
 
-@pytest.mark.parametrize("sample", [
-    name if name in QUICK else pytest.param(name, marks=pytest.mark.long) for name in SAMPLES])
+@pytest.mark.long
+@pytest.mark.parametrize("sample", SAMPLES)
 def test_truncated_image_is_refused_unless_its_copy_still_equals_the_whole_disk(tmp_path: Path, sample: str) -> None:
     image, chance = made(tmp_path, sample), random.Random(sample)
     for least in (2 * MIB, SIZE):

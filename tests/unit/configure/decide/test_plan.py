@@ -38,9 +38,10 @@ def test_the_planner_changes_none_of_its_arguments() -> None:
     assert plan(request, nodes) == plan(request, nodes) and (request, nodes) == before
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("more", [
     {"import": "/a"},
-    *(pytest.param(more, marks=pytest.mark.long)
+    *(pytest.param(more, marks=pytest.mark.hours)
       for more in ({}, {"pool": "none"}, {"mac": "02:00:00:00:00:01"})),
 ], ids=str)
 def test_planning_time_grows_linearly_with_the_number_of_guests(more: dict[str, object]) -> None:

@@ -110,3 +110,16 @@ def test_crashing_guest_is_reported_by_the_peer_that_never_saw_it_down(tmp_path:
     own.node.answer("systemctl", "show", "echo Id=kc-vm@web1.service; echo NRestarts=6")
     own.run()
     assert events(own, peer, 130) == ["wrong"] and own.received() == []
+
+
+def test_many_crashing_guests_with_open_alarms_cause_no_second_message(notifier: Notifier) -> None:
+    guests = [f"web{number}" for number in range(1, 10)]
+    notifier.node.add_guests(len(guests))
+    notifier.stop(*guests)
+    units = f"for vm in {' '.join(guests)}; do echo Id=kc-vm@$vm.service; echo NRestarts=$count; echo; done"
+    notifier.node.answer("systemctl", "show", f"count=1; {units}")
+    assert notifier.after_a_while()
+    notifier.node.answer("systemctl", "show", f"count=6; {units}")
+    notifier.run()
+    assert "and 6 more" in (notifier.node.run / "local/wrong/restless").read_text()
+    assert notifier.after_a_while() == []

@@ -161,9 +161,10 @@ def work(call: Call) -> int:
         sent = read_sent(local)
         series = flapping.count(call, local, seen, now)
         restless = flapping.published(local, seen.node)
-        flapping_keys = {key for key, one in series.items() if one.is_flapping(moment)}.union(*restless.values())
+        # The published line has no room for the keys of many guests
+        restless[f"{flapping.TOPIC}.{config.me.name}"] |= {key for key in series if series[key].is_flapping(moment)}
         of_silent_peer = {key for key in sent if key.partition(".")[2] == config.peer.name and not seen.node.alive}
-        changing = changed(now, sent, seen.node, flapping_keys | of_silent_peer) + repeated(now, sent, moment)
+        changing = changed(now, sent, seen.node, of_silent_peer.union(*restless.values())) + repeated(now, sent, moment)
         known = flapping.already_sent(restless, sent)
         changing = [key for key in changing if key not in known]
         if local.run.locked(Lock.CONFIGURE):

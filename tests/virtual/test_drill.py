@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 import time
 
+import pytest
+
 from tests.lab import virtual
 from tests.lab.pair import NODES
 from tests.lab.virtual import VirtualPair
@@ -22,6 +24,7 @@ def appears(pair: VirtualPair, path: str) -> float:
     return time.monotonic()
 
 
+@pytest.mark.hours
 def test_drill_leaves_nothing_behind_and_reports_the_time_that_its_failover_took(shared: SharedPair) -> None:
     """The test times the same failover from outside. Two emulated failovers differ too much to be compared."""
     pair = shared.take()

@@ -17,6 +17,8 @@ from tests.lab.manual_steps import BY_HAND
 from tests.lab.pair import PRODUCTION
 from tests.lab.virtual_bare import BarePair
 
+pytestmark = pytest.mark.hours
+
 TIMEOUT = 60.0  # seconds
 MIB = 1 << 20
 

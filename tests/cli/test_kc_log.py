@@ -86,9 +86,9 @@ def test_log_shows_what_this_node_knows_of_an_unreachable_peer(pair: FakeNode) -
         os.utime(pair.run / "peer" / name, (1797855400, 1797855400))
     done = pair.call("kc-log", "--json", *WHEN[:2])
     why = "ssh: 10.0.0.2: no route; ssh: 192.0.2.12: no route"
-    assert done.stderr == f"kc-log: node2 is unreachable ({why}): showing what node1 knows\n"
+    assert done.stderr == f"kc-log: warning: node2 is unreachable ({why}): showing what node1 knows\n"
     result = json.loads(done.stdout)
-    assert (done.returncode, result["nodes"]) == (0, ["node1"])
+    assert (done.returncode, result["nodes"], len(result["warnings"])) == (0, ["node1"], 1)
     events = {event["text"]: event for event in result["events"] if event["node"] == "node2"}
     runs = events["runs (heard here)"]
     assert (runs["vm"], round(runs["time"])) == ("web2", 1797855400)

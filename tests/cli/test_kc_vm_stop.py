@@ -210,7 +210,7 @@ def test_huge_number_in_qemus_pid_file_counts_as_no_process(node: FakeNode, digi
 
 
 @pytest.mark.parametrize(("where", "seconds", "journal", "warning"), [
-    ("local", 121, "kc-vm-stop: web1: its power is cut", "web1: its power is cut"),
+    ("local", 121, "kc-vm-stop: web1: did not shut down within 120 s, so its power is cut", "its power is cut"),
     ("local", 121, "", "its power was probably cut"),
     ("peer/local", 121, "", "its power was probably cut"),
     ("local", 60, "kc-vm@web1.service: a warning of systemd", ""),
@@ -229,5 +229,5 @@ def test_stop_warns_only_if_the_power_was_cut(
     node.answer("journalctl", "-q", f"echo {journal}")
     done = node.call("kc-vm-stop", "--json", "web1")
     assert done.returncode == 0 and warning in done.stderr
-    assert [warning in line for line in json.loads(done.stdout).get("warnings", [])] == [True] * bool(warning)
+    assert [warning in line for line in json.loads(done.stdout).get("warnings", [])] == ([True] if warning else [])
     assert "warning" not in node.call("kc-vm-stop", "web1").stderr, "it was down already"

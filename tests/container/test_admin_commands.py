@@ -154,7 +154,7 @@ def test_hundreds_of_triggers_for_the_failover_service_leave_no_systemd_unit_fai
 
 
 HOST_FINDINGS = {"kernel.panic is 0", "the clock is not synchronised",       # the host's
-              "notifications cannot be sent: there is no mail server"}
+              "notifications cannot be sent: there is no mail server, or no hook"}
 
 
 def doctor(pair: ContainerPair, node: str, user: str = "") -> tuple[int, set[str], set[str]]:

@@ -50,7 +50,7 @@ def definition(
     if not frozen and not isinstance(backup, StoppedCopy):  # not in the label: restic gets that before the freeze
         remarks.append(saved_definition.NOT_FROZEN)
     if mask(vm.extra) != vm.extra:
-        backup.call.warn(f"{vm.name}: the store is not encrypted, so it gets only a part of `extra`: {mask(vm.extra)}")
+        backup.call.warn(f"{vm.name}: the store is not encrypted, so it gets only a part of `extra`")
     saved = vm._replace(backup_skip=skipped, extra=mask(vm.extra), backup=mask(vm.backup))
     return saved_definition.for_backup(saved, when, target.place, sizes, files, defaults, pool, remarks)
 

@@ -71,20 +71,19 @@ class Call:
         if not (self.dry or is_logged):
             journal.log(self.program, printable(line[:MAX_LINE_LENGTH], ""), journal.WARNING)
 
-    def relay_warnings(self, since: float, *units: str) -> bool:
-        """Repeat the warnings of this node's units that did the work of a typed command. Return True if there are any.
+    def relay_warnings(self, since: float, *units: str) -> None:
+        """Repeat the warnings of this node's units that did the work of a typed command.
 
         This waits for the journal, so a failover must not call it.
         """
         if self.dry:
-            return False
+            return
         run(["journalctl", "--sync"], JOURNAL_TIMEOUT)
         matches = [f"--since=@{since:.3f}", *(f"--unit={name}" for name in units), f"PRIORITY={journal.WARNING}"]
         log = run(["journalctl", "-q", "-o", "cat", *matches], JOURNAL_TIMEOUT).stdout
         lines = re.findall(r"^kc-[a-z-]+: (.*)", log, re.M)
         for line in dict.fromkeys(lines):
             self._show_warning(line)
-        return bool(lines)
 
     def _show_warning(self, line: str) -> None:
         self.warnings.append(self.named(line[:MAX_LINE_LENGTH]))

@@ -42,7 +42,7 @@ def test_configure_prints_invalid_definitions_last_and_commits_only_the_valid_on
     set_outcome(pair, 2, told=errors, notes=["a note"], **refused)
     done = pair.call("kc-configure")
     assert (done.returncode, done.stdout[:19]) == (1, "nodes='node1 node2'")
-    assert done.stderr.splitlines()[-3:] == [f"kc-configure: {line}" for line in ["a note", *errors]]
+    assert done.stderr.splitlines()[-3:] == [f"kc-configure: {line}" for line in ["warning: a note", *errors]]
     assert len(pair.heads()) == 1
     assert sorted(path.name for path in (pair.peer_work / "vm").iterdir()) == ["web1.yml", "web2.yml"]
     set_outcome(pair, 0)

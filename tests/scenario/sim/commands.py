@@ -114,8 +114,8 @@ class SimCall(Call):
     def warn(self, line: str) -> None:
         self.log(line)
 
-    def relay_warnings(self, since: float, *units: str) -> bool:
-        return False
+    def relay_warnings(self, since: float, *units: str) -> None:
+        """The timeline has the units' own lines."""
 
     def refuse(self, line: str) -> None:
         """A timeline shows what a unit's journal would hold."""

@@ -14,6 +14,7 @@ from kisscluster.hypervisor import agent, qemu
 BUTTON_INTERVAL = 10.0  # seconds; some guests miss the first press of the power button
 QUIT_TIMEOUT, KILL_TIMEOUT, CHECK_INTERVAL = 5.0, 5.0, 0.2  # seconds
 STOP_MARGIN = QUIT_TIMEOUT + KILL_TIMEOUT + 10  # seconds at most that a stop takes after stop_timeout
+TIMED_OUT = "did not shut down"
 
 
 def send_command(call: Call, name: str, command: str) -> None:
@@ -35,7 +36,7 @@ def ask_agent(call: Call, name: str) -> bool:
 
 def warn_of_timeout(call: Call, name: str, timeout: float) -> None:
     advice = "; to allow more time, raise its stop_timeout" if timeout else ""
-    call.warn(f"{name}: did not shut down within {timeout:g} s, so its power is cut{advice}")
+    call.warn(f"{name}: {TIMED_OUT} within {timeout:g} s, so its power is cut{advice}")
 
 
 def report_power_cut(call: Call, vm: Vm, flag: FlagName) -> None:
@@ -45,9 +46,9 @@ def report_power_cut(call: Call, vm: Vm, flag: FlagName) -> None:
     earlier command may have begun the stop.
     """
     seconds = call.run.age(Run.LOCAL / flag) or 0.0
-    if call.dry or call.relay_warnings(clock.wall() - seconds, unit("vm", vm.name), unit("migrate", vm.name)):
-        return
-    if seconds >= vm.stop_timeout:
+    call.relay_warnings(clock.wall() - seconds, unit("vm", vm.name), unit("migrate", vm.name))
+    is_reported = any(line.startswith(f"{vm.name}: {TIMED_OUT}") for line in call.warnings)
+    if seconds >= vm.stop_timeout and not (call.dry or is_reported):
         took = f"its stop took longer than its stop_timeout of {vm.stop_timeout:g} s"
         call.warn(f"{vm.name}: {took}, so its power was probably cut: see kc-log {vm.name}")
 

@@ -76,7 +76,7 @@ def work(call: Call) -> int:
         with TemporaryDirectory(prefix="kc-configure.") as folder:
             outcome = run_playbook(call, local.config, peer, borrow_collection(call, local, peer, folder))
         for note in outcome.notes:
-            call.log(note)
+            call.warn(note)
         if not check:
             record(call, local, git, outcome)
         head = git.query("rev-parse", "--short", "HEAD").stdout.strip()

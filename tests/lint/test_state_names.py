@@ -37,6 +37,10 @@ def nodes(path: Path) -> list[ast.AST]:
     return list(ast.walk(ast.parse(text(path))))
 
 
+def teardown_module() -> None:
+    nodes.cache_clear()  # they would slow every later fork of this pytest
+
+
 def calls(path: Path, methods: set[str]) -> Iterator[str]:
     """The catalogue's name with which each call of one of these methods begins."""
     for node in nodes(path):

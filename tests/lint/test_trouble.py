@@ -6,6 +6,7 @@ import ast
 import re
 import subprocess
 import sys
+from collections.abc import Iterator
 from string import Formatter
 
 import pytest
@@ -14,10 +15,16 @@ from kisscluster.base.alarm_catalogue import ALARMS, CRITICAL, REMEDIES, WARNING
 from tests.lint.project import LIB, MODULES, text
 
 TOPICS = {key.partition(":")[0] for key in ALARMS}
-NODES = [node for path in MODULES if path.name != "alarm_catalogue.py" for node in ast.walk(ast.parse(text(path)))]
 RELEASED_REMEDIES = """attach blank boot bridge bridged carrier drbd edit file firewalld full group heartbeat hostname
 idle kernel kvm late libvirt log masked mode module mute networkd nft notify ours package readonly resource secret
 syntax theirs ufw unmanaged virsh volume"""
+
+
+def nodes() -> Iterator[ast.AST]:
+    """Kept in memory, they would slow every later fork of this pytest."""
+    for path in MODULES:
+        if path.name != "alarm_catalogue.py":
+            yield from ast.walk(ast.parse(text(path)))
 
 
 def fields(*templates: str) -> set[str]:
@@ -53,13 +60,13 @@ def test_entries_of_the_troubleshooting_page_are_sorted() -> None:
 
 
 def test_the_code_uses_exactly_the_catalogues_alarm_keys() -> None:
-    strings = {node.value for node in NODES if isinstance(node, ast.Constant) and isinstance(node.value, str)}
+    strings = {node.value for node in nodes() if isinstance(node, ast.Constant) and isinstance(node.value, str)}
     assert {one for one in strings if re.fullmatch(rf"({'|'.join(TOPICS)}):[a-z_]+", one)} == set(ALARMS)
 
 
 def test_code_that_raises_an_alarm_fills_every_placeholder_of_its_text() -> None:
     """Of a key that is computed, only some call of the same kind is known to give them."""
-    calls = [(node.func.id, node) for node in NODES if isinstance(node, ast.Call) and isinstance(node.func, ast.Name)]
+    calls = ((node.func.id, node) for node in nodes() if isinstance(node, ast.Call) and isinstance(node.func, ast.Name))
     checked, computed = set[str](), set[str]()
     for name, call in calls:
         if name not in ("problem", "finding"):

@@ -8,7 +8,7 @@ import pytest
 
 from kisscluster.base.config import digest, load
 from tests.cli.drbd_states import PRIMARY
-from tests.cli.node import BIN, FakeNode
+from tests.cli.node import BIN, FakeNode, is_root
 
 BY_HAND = (BIN.parent / "docs/install-by-hand.md").read_text()
 SPEED = "disk { al-extents 6433; } net { max-buffers 8000; }"
@@ -99,5 +99,5 @@ class DoctorNode(FakeNode):
         assert done.returncode == status, done
         if any(parts):
             assert [line for line in done.stdout.splitlines() if all(part in line for part in parts)], done.stdout
-        assert not done.stderr
+        assert not done.stderr or (not is_root() and done.stderr == "kc-doctor: only root can see all of it\n")
         return done.stdout

@@ -96,6 +96,7 @@ def test_log_shows_what_this_node_knows_of_an_unreachable_peer(pair: FakeNode) -
     assert abs(events["has fallen silent"]["time"] - (begun - 60)) < 1 + time.time() - begun
 
 
+@pytest.mark.needs("root")
 def test_log_prints_the_warnings_of_journalctl(pair: FakeNode) -> None:
     pair.answer("journalctl", "-q", "echo 'No journal files were opened' >&2")
     done = pair.call("kc-log", *WHEN)

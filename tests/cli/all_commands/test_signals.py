@@ -16,7 +16,8 @@ def test_kc_compare_removes_its_state_file_and_exits_with_1_after_a_signal(
     node.facts({"local/running/web1": "", "peer/local/version": "0.4"})
     asked, mark = node.base / "asked", node.run / "local/comparing"
     (node.base / "bin/ssh").write_text(f"#!/bin/sh\nmkdir {asked} && exec sleep 60\n")
-    with foreground(node, node.argv("kc-compare", "web1")) as process:
+    (node.base / "kmsg").touch()
+    with foreground(node, ["env", f"KC_KMSG={node.base}/kmsg", *node.argv("kc-compare", "web1")]) as process:
         until(lambda: asked.exists() or process.poll() is not None)
         assert mark.exists(), result(process)
         wait_for_polls(process.pid)

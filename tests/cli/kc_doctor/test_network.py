@@ -13,6 +13,7 @@ def test_doctor_reports_a_configured_address_that_no_interface_has(doctor: Docto
     doctor.expect(1, "no interface has the address 192.0.2.11")
 
 
+@pytest.mark.needs("root")
 @pytest.mark.parametrize(("output", "message", "command"), [
     ("root@10.0.0.2: Permission denied (publickey).", "type on node2",
      "Match Address %s\\n    PermitRootLogin prohibit-password\\n' 192.0.2.11,10.0.0.1 > /etc/ssh/sshd_config.d/"),

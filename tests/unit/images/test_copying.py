@@ -62,6 +62,7 @@ def test_virtualbox_vhd_is_copied_whole_and_not_cut_down_to_whole_cylinders(tmp_
     assert (tmp_path / "disk").read_bytes() == DISK
 
 
+@pytest.mark.needs("root")
 @pytest.mark.parametrize(("sample", "form"), [("raw", ""), ("raw", "raw"), ("qcow2", "qcow2")])
 def test_image_on_a_block_device_is_copied_to_the_guests_disk(tmp_path: Path, sample: str, form: str) -> None:
     image = made(tmp_path, sample)

@@ -11,7 +11,6 @@ import pytest
 from kisscluster.base.exits import Failure
 from kisscluster.base.run import Runner
 from kisscluster.hypervisor import guest_mounts
-from tests.cli.marks import needs_root
 from tests.lint.project import LIB
 
 DRY = Runner(True, False, 60)
@@ -48,7 +47,7 @@ def test_mount_that_does_not_reach_the_unit_is_undone(tmp_path: Path, capsys: py
     assert [line.split()[0] for line in capsys.readouterr().out.splitlines()] == ["mount", "umount"]
 
 
-@needs_root
+@pytest.mark.needs("namespaces")
 def test_qemu_sees_no_command_line_of_another_user() -> None:
     node = ["unshare", "--pid", "--fork", "--mount-proc", "timeout", "60"]  # its process 1 is root's
     unit = ["unshare", "--mount", sys.executable, "-c", AS_QEMU]

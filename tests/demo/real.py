@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import time
 from concurrent.futures import ThreadPoolExecutor
+from statistics import median
 
 from kisscluster.base.config import HARDWARE
 from tests.demo import events
@@ -29,7 +30,7 @@ ZONE = "Europe/Berlin"  # in UTC, kc-status would warn about Windows' clock
 def clock_factor(suite: str = virtual_image.SUITE) -> int:
     """How many times slower the nodes' clocks must run, so that periodic work leaves them most of their time."""
     virtual_image.base(suite=suite)  # its build takes minutes, in which the load may change
-    return max(1, round(CLOCK_FACTOR * speed.slowdown()))
+    return max(1, round(CLOCK_FACTOR * median(speed.slowdown() for _ in range(3))))
 
 
 def deadtime_for(command: float) -> int:

@@ -8,9 +8,9 @@ from tests.runner.part import Lane, Part, collect, name_of
 
 LONG = "long and not hours and not by_name"
 PAIRS = ("container", "virtual")  # each file in these folders has a pair of its own
-# The others mostly wait for QEMU, or for a heartbeat
-COMPUTING = ("life", "lint", "scenario", "unit")
-LONGEST = ("_playbook", "cli", "stock")  # the ends of those parts' names
+# These can give way to the virtual machines. Builds and commands start sessions that keep their priority.
+COMPUTING = ("scenario", "unit")
+LONGEST = ("_playbook", "cli", "lint", "stock")  # the ends of those parts' names
 
 
 def long() -> list[Part]:

@@ -86,7 +86,7 @@ def test_runner_starts_no_other_laboratory_beside_tests_on_virtual_machines(
 @pytest.mark.parametrize(("next_one", "running", "begins"), [
     ("scenario", ["virtual"], True),
     ("virtual", ["scenario"], True),
-    ("lint", ["virtual", "scenario", "unit"], False),
+    ("lint", ["virtual"], False),
     ("cli", ["virtual", "scenario"], False),
     ("container", ["container", "cli", "scenario"], True),
     ("container", ["container", "container"], False),
@@ -114,7 +114,7 @@ def test_last_parts_use_the_free_places_of_the_main_lane(monkeypatch: pytest.Mon
     waiting, running = [one for one in targets.parts(FILES) if one.lane is part.Lane.SIDE], list[part.Part]()
     for _ in range(5):
         runner.advance(waiting, running, 2)
-    assert len(running) == 3
+    assert len(running) == 4
 
 
 def test_runner_turns_the_path_of_a_nested_test_file_into_a_log_name_without_slashes() -> None:

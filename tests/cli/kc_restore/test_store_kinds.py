@@ -36,7 +36,8 @@ def released(site: Site, commit: str, *command: str) -> bytes:
 
 @pytest.mark.hours
 @pytest.mark.parametrize(("kind", "commit"), [
-    ("folder", "f08fbe7"), ("pipe", "f08fbe7"), ("pipe", "8ce1793"), ("pipe", "08077b03"), ("pipe", "db285af2")])
+    ("folder", "f08fbe7"), ("pipe", "f08fbe7"), ("pipe", "8ce1793"), ("pipe", "08077b03"), ("pipe", "db285af2"),
+    ("folder", "2974fc89")])
 def test_backups_written_by_earlier_releases_are_restored(site: Site, commit: str) -> None:
     site.configure("hardware = 1", "vm/web1.conf")
     if commit == "f08fbe7":
@@ -53,7 +54,7 @@ def test_backups_written_by_earlier_releases_are_restored(site: Site, commit: st
 
 
 @pytest.mark.clock(None)
-@pytest.mark.parametrize(("kind", "commit"), [("restic", "db285af2"), ("folder", "2974fc89"), *(
+@pytest.mark.parametrize(("kind", "commit"), [("restic", "db285af2"), *(
     pytest.param(kind, commit, marks=pytest.mark.hours)
     for kind in ("folder", "ssh") for commit in ("8ce1793", "08077b03", "db285af2"))])
 def test_store_of_an_earlier_release_is_listed_restored_and_pruned(site: Site, commit: str) -> None:

@@ -18,7 +18,7 @@ from tests.runner.result import Outcome
 TARGETS = {"long": targets.long, "worlds": worlds.remaining}
 # For two processors. Most parts wait for their nodes, but the limits of the laboratories allow only so much load.
 # An idle pair takes a third of a slow processor, so more pairs at once only make each of them live longer.
-AT_ONCE = 2  # in each lane
+AT_ONCE = 2
 MINUTE, LOOK = 60.0, 0.2
 UNSTEADY = 3  # more of them fail the run
 SLOWEST = 10
@@ -30,7 +30,8 @@ def has_room(part: Part, running: list[Part], at_once: int) -> bool:
     rivals = [one for one in (part, *running) if one.lane is not Lane.SPARE]
     if len(rivals) > 1 and any(one.alone for one in rivals):
         return False
-    return sum(one.lane is part.lane for one in running) < at_once
+    places = 1 if part.lane is Lane.SIDE else at_once  # more load would only keep the pairs alive for longer
+    return sum(one.lane is part.lane for one in running) < places
 
 
 def advance(waiting: list[Part], running: list[Part], at_once: int) -> None:

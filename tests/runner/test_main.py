@@ -91,7 +91,7 @@ def test_runner_starts_no_other_laboratory_beside_tests_on_virtual_machines(
     ("container", ["container", "cli", "scenario"], True),
     ("container", ["container", "container"], False),
     ("cli", ["container", "container", "scenario"], True),
-    ("lab", ["cli", "net"], False),
+    ("lab", ["cli"], False),
 ])
 def test_long_tests_without_a_pair_take_no_place_of_a_pair(next_one: str, running: list[str], begins: bool) -> None:
     by_folder = {one.name.partition("-")[0]: one for one in targets.parts(FILES)}
@@ -106,7 +106,7 @@ def test_spare_lane_gives_way_only_to_the_virtual_machines(monkeypatch: pytest.M
     runner.advance(waiting, running, 2)
     assert len(running) == 3 and running.pop(0).alone
     runner.advance(waiting, running, 2)
-    assert len(running) == 6 and gives_way == [True, True, False, False]
+    assert len(running) == 5 and gives_way == [True, True, False, False]
 
 
 def test_last_parts_use_the_free_places_of_the_main_lane(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -114,7 +114,7 @@ def test_last_parts_use_the_free_places_of_the_main_lane(monkeypatch: pytest.Mon
     waiting, running = [one for one in targets.parts(FILES) if one.lane is part.Lane.SIDE], list[part.Part]()
     for _ in range(5):
         runner.advance(waiting, running, 2)
-    assert len(running) == 4
+    assert len(running) == 3
 
 
 def test_runner_turns_the_path_of_a_nested_test_file_into_a_log_name_without_slashes() -> None:

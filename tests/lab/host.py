@@ -22,17 +22,17 @@ NAMESPACES = {
     "true": "this machine permits no namespaces",
     "mount -t tmpfs lab /run": "this machine permits no mounts",
 }
-NETWORKS = NAMESPACES | {
+BRIDGES = NAMESPACES | {
     "ip tuntap add lab mode tap": "this machine has no tun device",
     "ip link add lab type bridge": "this machine's kernel has no bridges",
-    "nft add table bridge lab": "this machine's kernel has no nftables for bridges",
 }
+NETWORKS = BRIDGES | {"nft add table bridge lab": "this machine lacks nft, or its kernel has no nftables for bridges"}
 CONTAINERS = NETWORKS | {
     "mount -t tmpfs lab /run; mknod /run/fuse c 10 229; : <> /run/fuse": "this machine permits no FUSE",
     "mount -t tmpfs lab /run; cd /run; mkdir a b; mount -t overlay -o lowerdir=a:b lab a":
         "this machine permits no overlay mounts",
 }
-NEEDS = {"root": {}, "namespaces": NAMESPACES, "networks": NETWORKS, "containers": CONTAINERS}
+NEEDS = {"root": {}, "namespaces": NAMESPACES, "bridges": BRIDGES, "networks": NETWORKS, "containers": CONTAINERS}
 
 
 class Unavailable(RuntimeError):

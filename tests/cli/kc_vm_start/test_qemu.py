@@ -156,7 +156,7 @@ def test_qemu_may_open_as_many_files_as_the_hard_limit_allows(node: FakeNode) ->
 
 @pytest.mark.needs("root")
 @pytest.mark.parametrize("mtu", [1400, 9000])
-@pytest.mark.needs("networks")
+@pytest.mark.needs("bridges")
 def test_tap_gets_the_mtu_of_its_bridge(node: FakeNode, mtu: int) -> None:
     """The bridge has no MTU of its own, so it follows its smallest port."""
     put(node.base / "root/sys/class/net/br0/mtu", str(mtu))

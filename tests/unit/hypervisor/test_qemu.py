@@ -14,7 +14,7 @@ from tests.unit.hypervisor.machine import VM, assert_qemu_starts, needs_qemu
 @needs_qemu
 @pytest.mark.needs("root")
 @pytest.mark.parametrize("cpus", [1, 8])
-@pytest.mark.needs("networks")
+@pytest.mark.needs("bridges")
 def test_qemu_opens_the_tap_devices_with_their_queues(cpus: int, tmp_path: Path) -> None:
     vm = VM._replace(hardware=4, cpus=cpus, bridge=("br0", "br0"), mac=(*VM.mac, "02:00:00:00:00:02"))
     argv = arguments(vm, str(tmp_path), ["web1.0", "web1.1"], Volumes([""]))

@@ -14,8 +14,8 @@ from tempfile import TemporaryFile
 from unittest.mock import patch
 
 from kisscluster.base.cli import NO_REASON
-from kisscluster.cluster.commands import running_guests
 from kisscluster.cluster.decide.facts import Links
+from kisscluster.cluster.housekeeping import running_guests
 from tests.cli import forked
 from tests.cli.drbd_states import BOTH_SECONDARY
 from tests.lab.host import require

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kisscluster.cluster.commands import leaving
+from kisscluster.cluster.migration import leaving
 from tests.cli.drbd_states import PRIMARY
 from tests.cli.node import FakeNode
 

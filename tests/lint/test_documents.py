@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from kisscluster.base.config import CLUSTER
-from kisscluster.cluster.decide.migrate import FIRST_PORT, PORTS
+from kisscluster.cluster.decide.migration.protocol import FIRST_PORT, PORTS
 from kisscluster.cluster.decide.start_order import MAX_GUESTS
 from tests.lint.documents import DOCUMENTS, PROSE, typed
 from tests.lint.project import COMMANDS, LIB, ROOT, section, text

@@ -8,6 +8,7 @@ import re
 import subprocess
 import sys
 from functools import cache
+from graphlib import TopologicalSorter
 from pathlib import Path
 
 import pytest
@@ -19,12 +20,13 @@ from tests.scenario.mutants import MUTANTS
 LAYERS = ["base", "hypervisor", "cluster", "toolkit"]  # each may import those before it
 FOR_ANSIBLE = ["act", "see"]
 TOOLS = sorted({path.parent.name for path in LIB.glob("*/__init__.py")} - {*LAYERS, *FOR_ANSIBLE})
-OPEN_TO_TOOLS = ["observe", "decide", "for_tools"]  # parts of cluster/
+OPEN_TO_TOOLS = ["observe", "decide", "arguments", "for_tools"]  # parts of cluster/
 ACTING_FOR_TOOLS = {
-    "act.drbd", "act.reset", "commands.arguments", "commands.disk_role", "commands.flags", "commands.leaving",
-    "commands.markers", "commands.migrate_queue", "commands.starting", "commands.stopping", "commands.wakeups",
-    "commands.closed_ports", "commands.cut_resync", "heartbeat.ethernet",
+    "act.closed_ports", "act.cut_resync", "act.disk_role", "act.drbd", "act.flags", "act.markers", "act.reset",
+    "act.starting", "act.stopping", "act.wakeups", "heartbeat.ethernet", "migration.leaving", "migration.scheduling",
 }
+# Each part of cluster/ may import those before it
+CORE = ["decide", "observe", "arguments", "for_tools", "heartbeat", "act", "migration", "housekeeping", "commands"]
 PURE_RULES = [LIB / f"cluster/for_tools/{name}.py" for name in ("overwrite_rules", "snapshot_state")]
 PLUGINS = sorted(ROOT.glob("ansible/plugins/**/*.py"))
 PREDICATES = {"bool", "any", "all", "isinstance", "exists", "has", "startswith", "endswith", "isdecimal"}
@@ -162,7 +164,7 @@ def test_tools_import_only_the_open_parts_of_the_core_and_the_listed_modules_tha
     assert {name for name in used if name.split(".")[0] not in OPEN_TO_TOOLS} == ACTING_FOR_TOOLS
 
 
-@pytest.mark.parametrize("path", sorted([*LIB.glob("cluster/decide/*.py"), *PURE_RULES]), ids=lambda path: path.name)
+@pytest.mark.parametrize("path", sorted([*LIB.glob("cluster/decide/**/*.py"), *PURE_RULES]), ids=lambda path: path.name)
 def test_decision_modules_import_nothing_that_does_input_or_output(path: Path) -> None:
     assert not {name for name in imported(path) if name.split(".")[0] in IMPURE}
     others = {LIB / f"{name.replace('.', '/')}.py" for name in own_imports(path)
@@ -179,13 +181,19 @@ def test_planner_of_kc_configure_imports_nothing_that_does_input_or_output(path:
     assert all(name.startswith("cluster.decide.") for name in own_imports(path) if name.startswith("cluster."))
 
 
-@pytest.mark.parametrize(("part", "known"), [
-    ("act", ""), ("observe", "decide"), ("for_tools", "decide observe"), ("heartbeat", "decide observe")])
-def test_each_subpackage_of_cluster_imports_only_the_layers_below_it(part: str, known: str) -> None:
-    for path in LIB.glob(f"cluster/{part}/*.py"):
-        modules = own_imports(path) - {"cluster.for_tools.drill_hooks"}  # it names the drill's guest and state files
-        parts = {name.split(".")[1] for name in modules if name.startswith("cluster.")}
-        assert parts <= {part, *known.split()}, path
+def test_each_part_of_the_core_imports_only_the_parts_before_it_and_no_modules_form_a_circle() -> None:
+    graph = {".".join(path.relative_to(LIB).with_suffix("").parts): own_imports(path)
+             for path in LIB.glob("cluster/**/*.py") if path.stem != "__init__"}
+    for module, imports in graph.items():
+        known = CORE[: CORE.index(module.split(".")[1]) + 1]
+        assert not [name for name in imports & graph.keys() if name.split(".")[1] not in known], module
+    TopologicalSorter(graph).prepare()
+
+
+def test_the_folder_of_commands_holds_only_commands() -> None:
+    """And an import path of released Ansible collections."""
+    others = {path.stem for path in LIB.glob("cluster/commands/*.py") if not path.stem.startswith("kc_")}
+    assert others == {"__init__", "resync_checksums"}
 
 
 def test_only_the_base_package_imports_pythons_time_module() -> None:

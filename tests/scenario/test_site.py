@@ -4,8 +4,8 @@ from functools import partial
 
 import pytest
 
-from kisscluster.cluster.commands.arguments import load_node
-from kisscluster.cluster.commands.migrate_queue import forecast
+from kisscluster.cluster.arguments import load_node
+from kisscluster.cluster.migration.scheduling import forecast
 from kisscluster.cluster.observe.last_good_config import known_vms
 from tests.scenario.language import parse_step
 from tests.scenario.sim import faults
@@ -173,7 +173,7 @@ def story_of_restart(world, fault, node, target):
     play(world, *(step.format(node=node) if isinstance(step, str) else step for step in PASSING[fault]))
     world.run(15)
     with pytest.MonkeyPatch.context() as patch:  # the fault is over, and fewer looks save most of the test's time
-        patch.setattr("kisscluster.cluster.commands.migrate_common.POLL_INTERVAL", 0.5)
+        patch.setattr("kisscluster.cluster.migration.context.POLL_INTERVAL", 0.5)
         patch.setattr("kisscluster.cluster.commands.kc_failover.LEAVE_LONG_INTERVAL", 5.0)
         patch.setattr("kisscluster.cluster.heartbeat.daemon.MIGRATION_POLL", 0.5)
         if world.machines["node1"].units.leaving:  # the deadline could still restart the last guest

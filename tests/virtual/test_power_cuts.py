@@ -13,7 +13,7 @@ FAULTS = {
                              Trial("service", "both")),
     "drbd-without-flushes": ("sed -i 's/on-io-error/disk-flushes no; md-flushes no; &/' /etc/drbd.d/*.res",
                              Trial("service", "secondary")),
-    "resync-continues": (f"sed -i 's/return drbd.invalidate.*/return DONE/' {LIB}/cluster/commands/cut_resync.py",
+    "resync-continues": (f"sed -i 's/return drbd.invalidate.*/return DONE/' {LIB}/cluster/act/cut_resync.py",
                          IN_RESYNC),
 }
 TRIES = 5  # a cut may come just after a flush

@@ -11,7 +11,7 @@ from kisscluster.base.cli import Call, Command
 from kisscluster.base.config import vm_names
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.signals import fail_by_signals
-from kisscluster.cluster.commands.arguments import load_node
+from kisscluster.cluster.arguments import load_node
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:

@@ -17,10 +17,10 @@ from kisscluster.base.state import as_value
 from kisscluster.base.state_names import Flags, Lock, Run
 from kisscluster.base.systemd import unit, wait_for
 from kisscluster.cluster.act import drbd
-from kisscluster.cluster.commands.disk_role import PROMOTE_TIMEOUT, demote, promote_once
-from kisscluster.cluster.commands.flags import clear_failure, renew_generation, set_flag
-from kisscluster.cluster.commands.markers import claim
-from kisscluster.cluster.commands.stopping import power_off, report_power_cut, stop_duration, wait_until_stopped
+from kisscluster.cluster.act.disk_role import PROMOTE_TIMEOUT, demote, promote_once
+from kisscluster.cluster.act.flags import clear_failure, renew_generation, set_flag
+from kisscluster.cluster.act.markers import claim
+from kisscluster.cluster.act.stopping import power_off, report_power_cut, stop_duration, wait_until_stopped
 from kisscluster.cluster.decide.operator_flags import NOT_BEGUN, Flag
 from kisscluster.cluster.decide.promote import Promotion, verdict
 from kisscluster.cluster.for_tools.overwrite_rules import refusal

@@ -22,8 +22,8 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import printable
 from kisscluster.base.state_names import Flags, Lock
 from kisscluster.base.systemd import unit
-from kisscluster.cluster.commands.flags import set_flag
-from kisscluster.cluster.commands.starting import start_guest
+from kisscluster.cluster.act.flags import set_flag
+from kisscluster.cluster.act.starting import start_guest
 from kisscluster.cluster.for_tools.snapshot_state import ROLLBACK
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.last_good_config import good_vm, known_vms

@@ -15,7 +15,7 @@ from kisscluster.base.cli import Call
 from kisscluster.base.config import Vm, vm_names
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state_names import Flags
-from kisscluster.cluster.commands.arguments import checked_vm_name
+from kisscluster.cluster.arguments import checked_vm_name
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, read_flag

@@ -85,11 +85,11 @@ class Run:
     PID = RunPattern("vm/{}/pid").by("QEMU")
     CONFINED = RunFolder("confined").by("confine")
     CONSOLE = RunFolder("console").by("QEMU")
-    RUNNING = RunFolder("local/running").by("kc_vm_start migrate_receive")
+    RUNNING = RunFolder("local/running").by("kc_vm_start receive")
     DEFINITION = RunFolder("local/definition").by("kc_vm_start")
     SHOWN = RunFolder("local/shown").by("kc_vm_start")
     OLD_KEYS = RunFolder("local/oldkeys").by("kc_vm_start")
-    STOPPING = RunFolder("local/stopping").by("kc_vm_stop stopping migrate_send guest")
+    STOPPING = RunFolder("local/stopping").by("kc_vm_stop stopping send guest")
     FAILED = RunFolder("local/failed").by("kc_vm_stop")
     OFF = RunFolder("local/off").by("kc_vm_stop guest")
     HALTED = RunFolder("local/halted").by("running_guests")
@@ -97,24 +97,24 @@ class Run:
     WATCHED = RunFolder("watched").by("running_guests")
 
     # Migrations
-    OUTGOING = RunFolder("local/outgoing").by("flags migrate_send")
-    INCOMING = RunFolder("local/incoming").by("migrate_receive migrate_method")
-    MIGRATION = RunFolder("migration").by("flags migrate_send migrate_steering")
-    PROGRESS = RunFolder("local/progress").by("migrate_steering")
-    BUSY = RunFolder("busy").by("migrate_steering")
-    PLANNED = RunFolder("planned").by("flags migrate_steering")
-    MISSED = RunFolder("local/missed").by("migrate_common")
-    FAILURES = RunFolder("failures").by("migrate_common")  # how often a migration has failed in a row
+    OUTGOING = RunFolder("local/outgoing").by("flags send")
+    INCOMING = RunFolder("local/incoming").by("receive negotiation")
+    MIGRATION = RunFolder("migration").by("flags send steering")
+    PROGRESS = RunFolder("local/progress").by("steering")
+    BUSY = RunFolder("busy").by("steering")
+    PLANNED = RunFolder("planned").by("flags steering")
+    MISSED = RunFolder("local/missed").by("context")
+    FAILURES = RunFolder("failures").by("context")  # how often a migration has failed in a row
     MOVED_AWAY = RunFolder("local/kept").by("kc_migrate")
-    STAYS_PAUSED = RunFolder("local/paused").by("migrate_send")  # the receiver must not resume this guest
-    OFFER = RunFolder("local/offer").by("migrate_method")
-    METHOD = RunFolder("method").by("migrate_method")  # whether the current migration is compressed
-    PLAIN = RunFolder("plain").by("migrate_method")
+    STAYS_PAUSED = RunFolder("local/paused").by("send")  # the receiver must not resume this guest
+    OFFER = RunFolder("local/offer").by("negotiation")
+    METHOD = RunFolder("method").by("negotiation")  # whether the current migration is compressed
+    PLAIN = RunFolder("plain").by("negotiation")
     QUEUES = RunFolder("local/queues").by("running_guests")
     RESTART = RunFolder("restart").by("kc_failover")  # requests a stop that is taken back if its reason passes
-    PRESSED = RunFolder("pressed").by("migrate_restart")  # for how many seconds the guest was asked to shut down
+    PRESSED = RunFolder("pressed").by("restart")  # for how many seconds the guest was asked to shut down
     EMPTYING = RunFile("local/emptying").by("kc_failover")
-    LANLESS = RunFile("lanless").by("migrate_queue")  # see cluster/decide/lan_clock.py
+    LANLESS = RunFile("lanless").by("scheduling")  # see cluster/decide/migration/lan_clock.py
     DEADLINES = RunFolder("deadline")  # the next two: the CLOCK_BOOTTIME by which migrations must end
     LEAVE_DEADLINE = RunFile("deadline/leave").by("leaving")  # exists while guests migrate
     POWER_DEADLINE = RunFile("deadline/power").by("kc_power")
@@ -169,7 +169,7 @@ class Run:
     SERIES = RunFolder("series").by("flapping")
 
     # Backups, snapshots and nightly jobs
-    FREEZING = RunFolder("local/freezing").by("live_guest migrate_receive")  # it migrates with the guest
+    FREEZING = RunFolder("local/freezing").by("live_guest receive")  # it migrates with the guest
     BACKUP = RunFolder("backup").by("live_guest")  # what a backup has changed in the guest's QEMU
     SNAPSHOT = RunFolder("snapshot").by("snapshot_service")
     SNAPSHOT_SOCKET = RunPattern("snapshot/.{}").by("snapshot_control")

@@ -17,10 +17,10 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import State, system_path
 from kisscluster.base.state_names import Flags, Lock, Run, Var, planned_file
 from kisscluster.base.state_types import FlagName
-from kisscluster.cluster.commands import cut_resync, markers
-from kisscluster.cluster.commands.closed_ports import close_ports
-from kisscluster.cluster.commands.disk_role import demote
-from kisscluster.cluster.commands.flags import clear_failure, set_flag
+from kisscluster.cluster.act import cut_resync, markers
+from kisscluster.cluster.act.closed_ports import close_ports
+from kisscluster.cluster.act.disk_role import demote
+from kisscluster.cluster.act.flags import clear_failure, set_flag
 from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.state_files import LocalNode

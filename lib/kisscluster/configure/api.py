@@ -13,7 +13,7 @@ from kisscluster.base.definition_yaml import read_keys
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import printable
 from kisscluster.base.state_names import Lock, Var
-from kisscluster.cluster.commands.arguments import load_node
+from kisscluster.cluster.arguments import load_node
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.configure.act import Actor
 from kisscluster.configure.decide import facts, steps

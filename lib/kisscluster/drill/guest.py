@@ -16,12 +16,11 @@ from kisscluster.base.node_names import quoted
 from kisscluster.base.state import State, system_path
 from kisscluster.base.state_names import Flags, Run, Var
 from kisscluster.base.systemd import enqueue, unit
-from kisscluster.cluster.act import drbd
-from kisscluster.cluster.commands import markers
-from kisscluster.cluster.commands.closed_ports import close_ports
-from kisscluster.cluster.commands.flags import set_flag
-from kisscluster.cluster.decide.migrate import FIRST_PORT, PORTS
-from kisscluster.cluster.for_tools.drill_hooks import DRILL_GUEST as NAME
+from kisscluster.cluster.act import drbd, markers
+from kisscluster.cluster.act.closed_ports import close_ports
+from kisscluster.cluster.act.flags import set_flag
+from kisscluster.cluster.decide.facts import DRILL_GUEST as NAME
+from kisscluster.cluster.decide.migration.protocol import FIRST_PORT, PORTS
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, read_flag

@@ -10,8 +10,8 @@ from kisscluster.base.confirmation import confirm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state_names import Flags, Lock, Run, Var
 from kisscluster.base.systemd import enqueue
-from kisscluster.cluster.commands.arguments import is_typed, load_node, unit_option
-from kisscluster.cluster.commands.flags import set_flag
+from kisscluster.cluster.act.flags import set_flag
+from kisscluster.cluster.arguments import is_typed, load_node, unit_option
 from kisscluster.cluster.for_tools import drill_hooks
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.state_files import LocalNode, read_flag, read_own_flag

@@ -10,11 +10,11 @@ from kisscluster.base.state import State, system_path
 from kisscluster.base.state_names import Flags, Lock, Run, Var
 from kisscluster.base.state_types import Whose
 from kisscluster.base.systemd import unit
+from kisscluster.cluster.act.flags import set_flag
 from kisscluster.cluster.act.reset import reset
-from kisscluster.cluster.commands.flags import set_flag
-from kisscluster.cluster.commands.leaving import disconnect_disks
+from kisscluster.cluster.decide.facts import DRILL_GUEST
 from kisscluster.cluster.decide.safety_rules import leaves_behind
-from kisscluster.cluster.for_tools.drill_hooks import DRILL_GUEST
+from kisscluster.cluster.migration.leaving import disconnect_disks
 from kisscluster.cluster.observe import kernel, software_raid, state_files
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of_all, read_own_flag

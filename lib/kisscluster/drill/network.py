@@ -9,7 +9,7 @@ from typing import NamedTuple
 from kisscluster.base import clock
 from kisscluster.base.state import State, system_path
 from kisscluster.base.state_names import Run
-from kisscluster.cluster.for_tools.drill_hooks import DRILL_GUEST
+from kisscluster.cluster.decide.facts import DRILL_GUEST
 from kisscluster.cluster.heartbeat import ethernet
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.state_files import LocalNode

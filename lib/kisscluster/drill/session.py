@@ -9,7 +9,7 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.node_names import quoted
 from kisscluster.base.state import as_value
 from kisscluster.base.state_names import Flags, Lock, Run
-from kisscluster.cluster.commands.flags import set_flag
+from kisscluster.cluster.act.flags import set_flag
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.state_files import LocalNode, read_flag
 from kisscluster.drill.api import Record, phase_of

@@ -4,8 +4,8 @@ from kisscluster.base import clock
 from kisscluster.base.cli import Call
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state_names import Run, Var
+from kisscluster.cluster.decide.facts import DRILL_GUEST
 from kisscluster.cluster.decide.start_order import Guest, too_small
-from kisscluster.cluster.for_tools.drill_hooks import DRILL_GUEST
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.capacity import all_guests, node_capacity
 from kisscluster.cluster.observe.state_files import LocalNode, peer_start, vm_facts

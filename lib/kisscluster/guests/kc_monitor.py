@@ -13,7 +13,7 @@ from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.signals import ENDS
-from kisscluster.cluster.commands.arguments import vm_argument
+from kisscluster.cluster.arguments import vm_argument
 from kisscluster.hypervisor import agent
 from kisscluster.hypervisor.qmp import Qmp, request
 from kisscluster.toolkit.guest_socket import socket_of

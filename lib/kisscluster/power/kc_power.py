@@ -10,8 +10,8 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import as_value
 from kisscluster.base.state_names import Flags, Lock, Run, Var
 from kisscluster.base.state_types import Whose
-from kisscluster.cluster.commands.arguments import load_node, unit_option
-from kisscluster.cluster.commands.flags import retry_migrations, set_flag
+from kisscluster.cluster.act.flags import retry_migrations, set_flag
+from kisscluster.cluster.arguments import load_node, unit_option
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.last_good_config import known_vms
@@ -101,8 +101,8 @@ def observe(call: Call, local: LocalNode, ups: Ups) -> Facts:
     refusal, too_slow = "", False
     if me.cut or peer.cut:
         # imported late: this command runs every ten seconds, and cuts are rare
-        from kisscluster.cluster.commands.migrate_queue import running_here
         from kisscluster.cluster.decide.start_order import too_small
+        from kisscluster.cluster.migration.scheduling import running_here
         from kisscluster.cluster.observe.capacity import all_guests, node_capacity
         from kisscluster.cluster.observe.migration_queue import migrants
 
@@ -164,8 +164,8 @@ def logging_errors(call: Call) -> Iterator[None]:
 
 
 def time_for_migrations(local: LocalNode, runtime: float) -> float:
-    from kisscluster.cluster.commands.migrate_queue import running_here  # only a cut needs them
-    from kisscluster.cluster.commands.stopping import stop_duration
+    from kisscluster.cluster.act.stopping import stop_duration
+    from kisscluster.cluster.migration.scheduling import running_here  # only a cut needs them
 
     stop = max(map(stop_duration, running_here(local, known_vms(local)[0])), default=0.0)
     return rules.migration_time(runtime, stop)

@@ -4,7 +4,7 @@ from enum import StrEnum
 from typing import NamedTuple
 
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
-from kisscluster.cluster.decide.migrate import refusal
+from kisscluster.cluster.decide.migration.protocol import refusal
 
 MAINS, BATTERY, LOW, UNKNOWN = STATES = ("mains", "battery", "low", "unknown")
 PRIMARY, SECONDARY = "primary", "secondary"  # as in upsmon.conf(5): the primary has the UPS's cable

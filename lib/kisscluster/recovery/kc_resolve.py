@@ -14,11 +14,10 @@ from kisscluster.base.run import Completed
 from kisscluster.base.state import printable
 from kisscluster.base.state_names import Lock, Run, Var
 from kisscluster.base.systemd import unit, wait_for
-from kisscluster.cluster.act import drbd
-from kisscluster.cluster.commands import markers
-from kisscluster.cluster.commands.arguments import load_node
-from kisscluster.cluster.commands.flags import clear_failure, renew_generation
-from kisscluster.cluster.commands.markers import clear_ahead
+from kisscluster.cluster.act import drbd, markers
+from kisscluster.cluster.act.flags import clear_failure, renew_generation
+from kisscluster.cluster.act.markers import clear_ahead
+from kisscluster.cluster.arguments import load_node
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.last_good_config import known_vms

@@ -5,7 +5,7 @@ from contextlib import contextmanager
 
 from kisscluster.base.cli import Call
 from kisscluster.base.exits import Exit, Failure
-from kisscluster.cluster.commands.arguments import load_node, named_vm, not_here
+from kisscluster.cluster.arguments import load_node, named_vm, not_here
 from kisscluster.cluster.observe.state_files import facts_of
 from kisscluster.hypervisor import qemu, sockets
 

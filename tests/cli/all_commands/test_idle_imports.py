@@ -8,7 +8,7 @@ import pytest
 
 from tests.cli.node import FakeNode
 
-FOR_MIGRATIONS = {"kisscluster.cluster.decide.migration_pace", "kisscluster.cluster.decide.migration_order"}
+FOR_MIGRATIONS = {"kisscluster.cluster.decide.migration.pace", "kisscluster.cluster.decide.migration.order"}
 
 
 @pytest.mark.parametrize(("command", "needless"), [

@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from kisscluster.cluster.commands import running_guests
+from kisscluster.cluster.housekeeping import running_guests
 from tests.cli.node import FakeNode, put
 from tests.cli.situations import make_old
 

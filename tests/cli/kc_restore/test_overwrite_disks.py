@@ -16,7 +16,7 @@ PROGRAM = """\
 import sys
 from kisscluster.base.cli import Command
 from kisscluster.base.exits import Exit, Failure
-from kisscluster.cluster.commands.arguments import load_node, named_vm, vm_argument
+from kisscluster.cluster.arguments import load_node, named_vm, vm_argument
 from kisscluster.backup.overwrite_disks import rewriting
 
 def work(call):

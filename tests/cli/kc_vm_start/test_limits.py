@@ -4,7 +4,7 @@ from unittest import mock
 
 import pytest
 
-from kisscluster.cluster.commands import confine
+from kisscluster.cluster.act import confine
 from kisscluster.hypervisor import guest_mounts
 from tests.cli.drbd_states import PRIMARY
 from tests.cli.kc_vm_start.direct_start import direct_start

@@ -159,13 +159,13 @@ MUTANTS = [
     Mutant("09-doubt-after-a-whole-deadtime", "the doubt begins as late as a failover", {
         "cluster.heartbeat.liveness.Liveness.lapse": answers(lambda lapse, _: 4 * lapse)}),
     Mutant("10-ahead-is-written-afterwards", "the marker ahead comes after the first write", {
-        "cluster.commands.markers.mark_ahead": becomes(lambda call, place, vm: True)}),
+        "cluster.act.markers.mark_ahead": becomes(lambda call, place, vm: True)}),
     Mutant("11-ahead-stays-on-half-a-copy", "the marker ahead stays on a copy that is being overwritten", {
         "cluster.decide.sync_marks.is_mirrored": answers(lambda over, me, *_: over and me.same)}),
     Mutant("12-claim-against-a-primary", "a node claims a disk that is primary or ahead on the peer", {
         "cluster.decide.facts.VmFacts.peer_primary": answers(lambda primary, vm: primary and vm.connected)}),
     Mutant("13-ahead-without-a-second-check", "ahead is written without the second check", {
-        "cluster.commands.markers.mark_ahead": becomes(marked)}),
+        "cluster.act.markers.mark_ahead": becomes(marked)}),
     Mutant("14-the-peers-flag-always-wins", "the peer's flag wins, even with the lower counter", {
         "cluster.decide.operator_flags.Flag.__gt__": becomes(lambda flag, other: flag != Flag())}),
     Mutant("15-old-reports-count", "a report from before the event counts", {
@@ -252,45 +252,45 @@ MUTANTS = [
         "cluster.heartbeat.switch_witness.SwitchWitness.confirms": becomes(lambda witness, deadtime: (
             witness.asked <= witness.last))}),
     Mutant("51-a-restart-for-a-lost-lan", "a guest that cannot migrate is restarted before the LAN is gone", {
-        "cluster.decide.deadline.budget": answers(lambda time, node, _: time._replace(restart=node.lost_alone))}),
+        "cluster.decide.migration.deadline.budget": answers(lambda time, node, _: time._replace(restart=node.lost_alone))}),
     Mutant("52-a-migration-begins-that-cannot-end", "a reboot ignores how long a migration takes", {
-        "cluster.decide.deadline.budget": answers(lambda time, *_: time._replace(seconds=1e9))}),
+        "cluster.decide.migration.deadline.budget": answers(lambda time, *_: time._replace(seconds=1e9))}),
     Mutant("53-a-restart-for-a-brief-loss-of-the-lan", "a large guest is restarted as soon as its LAN is gone", {
-        "cluster.decide.deadline.budget": answers(lambda time, node, *_: time._replace(restart=node.me.lan == GONE))}),
+        "cluster.decide.migration.deadline.budget": answers(lambda time, node, *_: time._replace(restart=node.me.lan == GONE))}),
     Mutant("54-a-failback-crawls", "a failback slows a guest down for as long as it takes", {
-        "cluster.decide.migration_pace.give_up": hears(lambda pace, left, time, needed: (pace, left, time, True))}),
+        "cluster.decide.migration.pace.give_up": hears(lambda pace, left, time, needed: (pace, left, time, True))}),
     Mutant("55-the-heartbeat-ends-before-the-failover", "a node shuts down before its peer has booted a stopped guest", {
         "cluster.decide.safety_rules.awaits_failover": NO}),
     Mutant("56-a-shutdown-does-not-wait", "a shutdown ends at the first fault", {
-        "cluster.decide.deadline.may_pass": NO}),
+        "cluster.decide.migration.deadline.may_pass": NO}),
     Mutant("57-a-shutdown-waits-for-an-old-fault", "a fault from before a shutdown delays it for 25 minutes", {
-        "cluster.decide.deadline.OLD_FAULT": lambda seconds: inf}),
+        "cluster.decide.migration.deadline.OLD_FAULT": lambda seconds: inf}),
     Mutant("58-one-attempt", "a migration that a passing fault broke is not repeated", {
-        "cluster.commands.migrate_send.failures_after": becomes(lambda move, why: 3)}),
+        "cluster.migration.send.failures_after": becomes(lambda move, why: 3)}),
     Mutant("59-attempts-without-end", "a migration that always fails is repeated for ever", {
-        "cluster.commands.migrate_send.failures_after": answers(lambda count, *_: min(2, count))}),
+        "cluster.migration.send.failures_after": answers(lambda count, *_: min(2, count))}),
     Mutant("60-the-minute-runs-for-a-dead-switch", "time without a LAN counts while the peer has none either", {
-        "cluster.decide.lan_clock.LanClock.after": hears(lambda clock, node, now: (
+        "cluster.decide.migration.lan_clock.LanClock.after": hears(lambda clock, node, now: (
             clock, node._replace(peer=node.peer._replace(lan=STEADY)), now))}),
     Mutant("61-a-moment-of-lan-resets-the-minute", "a LAN that works for a moment counts as repaired", {
-        "cluster.decide.lan_clock.LanClock.after": answers(lambda new, _, node, now: type(new)() if node.me.lan == NEW else new)}),
+        "cluster.decide.migration.lan_clock.LanClock.after": answers(lambda new, _, node, now: type(new)() if node.me.lan == NEW else new)}),
     Mutant("62-the-power-is-cut-without-a-reason", "a restart continues after its reason has passed", {
-        "cluster.commands.migrate_restart.reason_holds": answers(lambda holds, move: True)}),
+        "cluster.migration.restart.reason_holds": answers(lambda holds, move: True)}),
     Mutant("63-a-reset-is-no-deadline", "a migration begins that the reset will cut", {
         "cluster.observe.migration_queue.until_reset": becomes(lambda place, node: inf)}),
     Mutant("64-a-held-disk-is-given-up", "a guest leaves though another program has its disk open", {
-        "cluster.decide.deadline.how_to_leave": hears(lambda node, vm, tried, time, fits: (
+        "cluster.decide.migration.deadline.how_to_leave": hears(lambda node, vm, tried, time, fits: (
             node, vm, tried._replace(held=False), time, fits))}),
     Mutant("65-arrived-memory-is-thrown-away", "the receiver does not wait until the sender's disk is closed", {
-        "cluster.decide.migrate.awaits_demotion": NO}),
+        "cluster.decide.migration.protocol.awaits_demotion": NO}),
     Mutant("66-a-paused-guest-is-resumed", "a migration resumes a guest that a person has paused", {
-        "cluster.commands.migrate_send.note_pause": becomes(lambda move: None)}),
+        "cluster.migration.send.note_pause": becomes(lambda move: None)}),
     Mutant("67-gone-is-withdrawn-unheard", "the sender ends a migration while it cannot hear the receiver", {
-        "cluster.decide.migrate.settled": hears(lambda node, vm: (node, vm._replace(me=vm.me._replace(outgoing=""))))}),
+        "cluster.decide.migration.protocol.settled": hears(lambda node, vm: (node, vm._replace(me=vm.me._replace(outgoing=""))))}),
     Mutant("70-any-frozen-disk-fences", "the peer is fenced though the proof permits nothing", {
         "cluster.decide.safety_rules.waits_for_proof": answers(lambda waits, node, vm: waits or vm.frozen)}),
     Mutant("71-fencing-from-old-facts", "kc-fence does not check again that it helps", {
-        "cluster.commands.arguments.is_typed": answers(lambda typed, call: typed or call.program == "kc-fence")}),
+        "cluster.arguments.is_typed": answers(lambda typed, call: typed or call.program == "kc-fence")}),
     Mutant("72-a-reset-before-the-raid-recovers", "a node resets itself while Linux drops a RAID's member", {
         "cluster.decide.hung_disk.raid_may_recover": NO}),
     Mutant("73-reads-hide-hung-writes", "a completed read counts for the open writes", {
@@ -300,39 +300,39 @@ MUTANTS = [
     Mutant("75-guests-return-to-a-hung-disk", "a reset for a disk counts like any first death", {
         "cluster.decide.failing.counted": hears(lambda flag, death: (flag, death._replace(disks="")))}),
     Mutant("76-guests-return-to-a-dying-node", "a failback ignores that the home node keeps failing", {
-        "cluster.decide.migrate.should_move": hears(lambda decision, node, vm: (
+        "cluster.decide.migration.protocol.should_move": hears(lambda decision, node, vm: (
             decision, node._replace(peer=node.peer._replace(failing=False)), vm))}),
     Mutant("77-standby-beside-a-hung-disk", "a node in standby leaves the guests on a disk that hangs", {
         "cluster.decide.failing.suspends_standby": hears(lambda standby, fails, hangs: (standby, fails, False))}),
     Mutant("78-standby-beside-a-failing-node", "an old standby sends the guests back to a failing node", {
         "cluster.decide.failing.suspends_standby": hears(lambda standby, fails, hangs: (standby, Flag(), hangs))}),
     Mutant("80-no-watching-during-migrations", "a QEMU is not asked while any guest moves", {
-        "cluster.commands.running_guests.BUSY_INTERVAL": lambda _: inf}),
+        "cluster.housekeeping.running_guests.BUSY_INTERVAL": lambda _: inf}),
     Mutant("81-a-flag-needs-no-confirmation", "kc-vm-stop and kc-vm-start end before the peer knows of them", {
-        "cluster.commands.flags.is_confirmed": answers(lambda *_: True)}),
+        "cluster.act.flags.is_confirmed": answers(lambda *_: True)}),
     Mutant("82-a-move-to-a-dead-network", "a standby sends a guest to where its bridge has no cable", {
         "cluster.decide.safety_rules.stays_for_network": NO}),
     Mutant("83-a-refused-start-stays-refused", "systemd's start limit keeps a guest down that is not marked as failed", {
-        "cluster.commands.periodic.START_OVERDUE": lambda _: inf}),
+        "cluster.housekeeping.periodic.START_OVERDUE": lambda _: inf}),
     Mutant("84-two-interruptions-are-one", "a loose plug is also reported as a lost LAN", {
         "monitoring.notify.due_messages.CALM": lambda _: 0}),
     Mutant("90-a-full-node-keeps-the-disk", "a start waits for space in /run, though the home node is back", {
         "cluster.commands.kc_vm_start.keeps_trying": answers(lambda *_: True)}),
     Mutant("91-a-stuck-migration-holds-the-link", "healthy guests wait behind one whose disk hangs", {
-        "cluster.commands.migrate_queue.is_stuck": NO}),
+        "cluster.migration.scheduling.is_stuck": NO}),
     Mutant("92-a-discarded-guest-is-given-up", "the sender ends a guest that the receiver has discarded", {
-        "cluster.commands.migrate_send.take_back": becomes(lambda move, why: "")}),
+        "cluster.migration.send.take_back": becomes(lambda move, why: "")}),
     Mutant("93-a-shutdown-restarts-no-heartbeat", "guests are shut down because kc-heartbeat has died once", {
-        "cluster.commands.leaving.restart_heartbeat": becomes(lambda call: None)}),
+        "cluster.migration.leaving.restart_heartbeat": becomes(lambda call: None)}),
     Mutant("94-a-passing-fault-blames-the-guest", "a failback is never repeated if the peer noticed a fault first", {
-        "cluster.commands.migrate_send.passing_fault": becomes(lambda move: "")}),
+        "cluster.migration.send.passing_fault": becomes(lambda move: "")}),
     Mutant("95-the-receiver-awaits-no-report", "an arrived guest is discarded while `gone` is on its way", {
-        "cluster.decide.migrate.report_may_be_late": NO}),
+        "cluster.decide.migration.protocol.report_may_be_late": NO}),
     Mutant("96-gone-ends-with-the-connection", "a pulled storage cable withdraws `gone` before it is heard", {
-        "cluster.decide.migrate.may_await_report": answers(lambda right, node, vm: right and vm.connected)}),
+        "cluster.decide.migration.protocol.may_await_report": answers(lambda right, node, vm: right and vm.connected)}),
     Mutant("97-ahead-without-a-sync", "a power loss takes `ahead` from the newest copy", {
         "base.state_names.Var.AHEAD": lambda right: VarFolder(right).by(right.writers)}),
     Mutant("98-a-visible-mark-counts-as-synced", "a handler relies on the `ahead` of one that was killed", {
-        "cluster.commands.markers.set_ahead": becomes(
+        "cluster.act.markers.set_ahead": becomes(
             lambda call, local, name: call.write(local.state, Var.AHEAD / name, ""))}),
 ]

@@ -18,9 +18,12 @@ from kisscluster.base.cli import Call
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.finding import Finding
 from kisscluster.base.state_names import Run
-from kisscluster.cluster.commands import confine, kc_failover, migrate_common, periodic, weighing
+from kisscluster.cluster.act import confine
+from kisscluster.cluster.commands import kc_failover
 from kisscluster.cluster.decide.facts import NodeFacts
 from kisscluster.cluster.for_tools import empty_disk, hooks
+from kisscluster.cluster.housekeeping import periodic
+from kisscluster.cluster.migration import context, weighing
 from kisscluster.cluster.observe import (
     disk_holders,
     disk_requests,
@@ -183,7 +186,7 @@ PATCHES: dict[ModuleType, dict[str, Any]] = {
     # Nothing is filtered here. A further look or call would move the recorded faults off their races.
     confine: {"read_record": lambda call, name: {}},
     ports: {"wanted_table": lambda runner, config: ""},
-    migrate_common: {"on_signal": on_signal},
+    context: {"on_signal": on_signal},
     # what a node has against itself is no part of these stories
     periodic: {"publish_problems": lambda call, place: None, "config_digest": digest},
 }

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kisscluster.cluster.commands.arguments import load_node
+from kisscluster.cluster.arguments import load_node
 from kisscluster.cluster.decide.facts import Links, NodeFacts, VmFacts
 from kisscluster.cluster.decide.safety_rules import may_go_alone
 from kisscluster.cluster.observe.state_files import node_facts, vm_facts

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 
-from kisscluster.cluster.commands.arguments import load_node
+from kisscluster.cluster.arguments import load_node
 from kisscluster.cluster.decide.facts import Links, NodeFacts
 from kisscluster.cluster.decide.quorum import FACTS, decide
 from kisscluster.cluster.observe.state_files import LocalNode, node_facts

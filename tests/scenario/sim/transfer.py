@@ -9,9 +9,9 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from typing import Any
 
-from kisscluster.cluster.decide.compression import choose
-from kisscluster.cluster.decide.migration_pace import Pace, Report, parameters
-from kisscluster.cluster.decide.migration_time import Weight
+from kisscluster.cluster.decide.migration.compression import choose
+from kisscluster.cluster.decide.migration.duration import Weight
+from kisscluster.cluster.decide.migration.pace import Pace, Report, parameters
 
 STEP = 0.1  # seconds
 MIB_PER_MBIT = 0.112  # after the headers of Ethernet, IP and TCP

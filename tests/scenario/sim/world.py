@@ -11,7 +11,7 @@ from greenlet import GreenletExit, getcurrent
 
 from kisscluster.base.exits import Exit
 from kisscluster.base.run import Completed
-from kisscluster.cluster.commands.arguments import load_node
+from kisscluster.cluster.arguments import load_node
 from kisscluster.monitoring.status import kc_status
 from kisscluster.monitoring.status.cluster_status import gather
 from tests.lab.setup import kisscluster_conf, vm_conf

@@ -30,7 +30,7 @@ from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit
 from kisscluster.base.run import Completed, Running
 from kisscluster.base.state_names import Lock, Run, Var
-from kisscluster.cluster.commands.arguments import load_node, unit_option
+from kisscluster.cluster.arguments import load_node, unit_option
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of_all, vm_facts

@@ -10,8 +10,8 @@ from kisscluster.backup.store.label import Label
 from kisscluster.backup.store.restic import without_password
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import is_uuid, is_vm_name
+from kisscluster.cluster.decide.facts import DRILL_GUEST
 from kisscluster.cluster.decide.start_order import MAX_GUESTS
-from kisscluster.cluster.for_tools.drill_hooks import DRILL_GUEST
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of_all
 

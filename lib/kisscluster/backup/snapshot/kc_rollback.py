@@ -17,7 +17,7 @@ from kisscluster.base.confirmation import confirm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.signals import Signalled, fail_by_signals
 from kisscluster.base.state_names import Var
-from kisscluster.cluster.commands.arguments import load_node, named_vm, vm_argument, where_else
+from kisscluster.cluster.arguments import load_node, named_vm, vm_argument, where_else
 from kisscluster.cluster.for_tools import snapshots as facts
 from kisscluster.cluster.for_tools.snapshot_control import SEAL, ask, control_socket
 from kisscluster.cluster.for_tools.snapshot_state import ACTIVE, ROLLBACK, VOID, SnapshotState

@@ -15,7 +15,7 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.signals import fail_by_signals
 from kisscluster.base.state_names import Lock, Var
 from kisscluster.base.systemd import unit, wait_for
-from kisscluster.cluster.commands.arguments import for_unit, load_node, named_vm, unit_option, vm_argument, where_else
+from kisscluster.cluster.arguments import for_unit, load_node, named_vm, unit_option, vm_argument, where_else
 from kisscluster.cluster.for_tools import snapshot_control
 from kisscluster.cluster.for_tools import snapshots as facts
 from kisscluster.cluster.for_tools.snapshot_state import ACTIVE, BEGUN, ROLLBACK, SEALED, SnapshotState

@@ -31,7 +31,7 @@ from kisscluster.base.config import vm_names
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.signals import Signalled
 from kisscluster.base.state import expected_name
-from kisscluster.cluster.commands.arguments import checked_vm_name
+from kisscluster.cluster.arguments import checked_vm_name
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.last_good_config import good_vm, known_vms
 from kisscluster.cluster.observe.state_files import LocalNode

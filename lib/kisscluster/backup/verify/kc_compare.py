@@ -17,10 +17,9 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import Completed
 from kisscluster.base.signals import fail_by_signals
 from kisscluster.base.state_names import Lock, Run
-from kisscluster.cluster.act import drbd
-from kisscluster.cluster.commands import markers
-from kisscluster.cluster.commands.arguments import load_node, named_vm, not_here, unit_option, vm_argument
-from kisscluster.cluster.commands.markers import clear_ahead
+from kisscluster.cluster.act import drbd, markers
+from kisscluster.cluster.act.markers import clear_ahead
+from kisscluster.cluster.arguments import load_node, named_vm, not_here, unit_option, vm_argument
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of
 from kisscluster.toolkit.peer_ssh import ask_peer

@@ -39,7 +39,7 @@ from kisscluster.base.run import SHELL
 from kisscluster.base.signals import fail_by_signals
 from kisscluster.base.state import as_value
 from kisscluster.base.state_names import Lock, Run
-from kisscluster.cluster.commands.arguments import load_node
+from kisscluster.cluster.arguments import load_node
 from kisscluster.cluster.decide.plan import busy
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.last_good_config import known_vms

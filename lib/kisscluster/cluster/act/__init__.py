@@ -1,1 +1,1 @@
-"""Calls of drbdadm, and the reset of a node."""
+"""What changes a node: its disks, markers, flags and guests. Several commands share each module."""

@@ -9,12 +9,11 @@ from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit
 from kisscluster.base.run import Completed
 from kisscluster.base.state_names import Lock
-from kisscluster.cluster.act import drbd
+from kisscluster.cluster.act import cut_resync, drbd, markers
+from kisscluster.cluster.act.closed_ports import close_ports
 from kisscluster.cluster.act.reset import reset
-from kisscluster.cluster.commands import cut_resync, markers
-from kisscluster.cluster.commands.arguments import checked_vm_name, load_node, named_vm, vm_argument
-from kisscluster.cluster.commands.closed_ports import close_ports
-from kisscluster.cluster.commands.resync_checksums import agree_with_peer
+from kisscluster.cluster.act.resync_checksums import agree_with_peer
+from kisscluster.cluster.arguments import checked_vm_name, load_node, named_vm, vm_argument
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.plan import may_reconnect
@@ -72,7 +71,7 @@ def adjust(call: Call, name: str, facts: VmFacts) -> Completed:
 def work(call: Call) -> int:
     local = load_node(call)
     if call.options.first_copy:
-        from kisscluster.cluster.commands.first_copy import declare  # a failover does not need it
+        from kisscluster.cluster.act.first_copy import declare  # a failover does not need it
 
         return declare(call, local, checked_vm_name(call.options.vm))
     vm = named_vm(call, local)

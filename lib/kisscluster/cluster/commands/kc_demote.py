@@ -7,8 +7,8 @@ from kisscluster.base.cli import Call, Command
 from kisscluster.base.exits import Exit
 from kisscluster.base.state_names import Lock, Run
 from kisscluster.cluster.act import drbd
-from kisscluster.cluster.commands.arguments import checked_vm_name, load_node, named_vm, unit_option, vm_argument
-from kisscluster.cluster.commands.disk_role import demote
+from kisscluster.cluster.act.disk_role import demote
+from kisscluster.cluster.arguments import checked_vm_name, load_node, named_vm, unit_option, vm_argument
 from kisscluster.cluster.decide.plan import orphan
 from kisscluster.cluster.decide.quorum import decide
 from kisscluster.cluster.observe import kernel
@@ -47,7 +47,7 @@ def work(call: Call) -> int:
         call.answer(vm=name, demoted=True)
         call.wake("failover")
     if is_leaving and not call.dry:
-        from kisscluster.cluster.commands.leaving import hand_over  # only a shutdown needs it
+        from kisscluster.cluster.migration.leaving import hand_over  # only a shutdown needs it
 
         hand_over(call, end - clock.monotonic())
     return Exit.OK

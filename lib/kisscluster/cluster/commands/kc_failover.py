@@ -9,13 +9,11 @@ from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state_names import Lock, Run, Var
 from kisscluster.base.systemd import enqueue, unit
-from kisscluster.cluster.act import drbd
-from kisscluster.cluster.commands import markers
-from kisscluster.cluster.commands.arguments import is_typed, load_node, unit_option
-from kisscluster.cluster.commands.decision_report import report_decision
-from kisscluster.cluster.commands.flags import clear_failure, request_migration
-from kisscluster.cluster.commands.markers import claim
-from kisscluster.cluster.commands.wakeups import (
+from kisscluster.cluster.act import drbd, markers
+from kisscluster.cluster.act.decision_report import report_decision
+from kisscluster.cluster.act.flags import clear_failure, request_migration
+from kisscluster.cluster.act.markers import claim
+from kisscluster.cluster.act.wakeups import (
     QUORUM_OVERDUE,
     consume_wakeup,
     expect_runs,
@@ -23,6 +21,7 @@ from kisscluster.cluster.commands.wakeups import (
     note_run,
     since_run,
 )
+from kisscluster.cluster.arguments import is_typed, load_node, unit_option
 from kisscluster.cluster.decide import plan as plans
 from kisscluster.cluster.decide.facts import GONE, NodeFacts, VmFacts
 from kisscluster.cluster.decide.plan import Action, Verb, plan
@@ -203,7 +202,7 @@ def plan_with_migrations(
     leaving = {action.vm for action in actions if action.verb in (Verb.LEAVE, Verb.SEND, Verb.STOP)}
     if not leaving and not any(vm.me.missed for vm in facts):
         return actions
-    from kisscluster.cluster.commands.migrate_queue import retries, schedule  # a failover need not wait for these
+    from kisscluster.cluster.migration.scheduling import retries, schedule  # a failover need not wait for these
     from kisscluster.cluster.observe.migration_queue import without_room
 
     if crowded := without_room(local, vms, facts, leaving):
@@ -223,7 +222,7 @@ def run_once(call: Call) -> int:
         facts = [vm_facts(local, vm.name, vm.node, disks) for vm in vms]
 
         if not call.dry and (node.me.lan == GONE or local.run.has(Run.LANLESS)):
-            from kisscluster.cluster.commands.migrate_queue import run_lan_clock  # a failover need not wait for it
+            from kisscluster.cluster.migration.scheduling import run_lan_clock  # a failover need not wait for it
 
             run_lan_clock(call, local, node)
         actions = plan_with_migrations(local, decision, node, vms, facts)
@@ -262,7 +261,7 @@ def run_once(call: Call) -> int:
 
 def leave(call: Call) -> int:
     """Loop until the guests have left. During a shutdown nothing wakes us, and few units can be started."""
-    from kisscluster.cluster.commands.leaving import Wait, disconnect_disks, set_deadline  # only for this
+    from kisscluster.cluster.migration.leaving import Wait, disconnect_disks, set_deadline  # only for this
 
     end = clock.monotonic() + set_deadline(call) + CANCEL_TIME
     call.timeout = call.runner.timeout = LEAVE_PASS_TIMEOUT

@@ -10,7 +10,7 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import Completed
 from kisscluster.base.secret_output import keep_output
 from kisscluster.base.state_names import Lock, Run
-from kisscluster.cluster.commands.arguments import is_typed, load_node
+from kisscluster.cluster.arguments import is_typed, load_node
 from kisscluster.cluster.decide.facts import NodeFacts
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.fencing import fencing_helps

@@ -9,9 +9,9 @@ from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.config import Resource
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state_names import Lock, Run
+from kisscluster.cluster.act.markers import claim, mark_ahead
 from kisscluster.cluster.act.reset import reset
-from kisscluster.cluster.commands.arguments import checked_vm_name, load_node, vm_or_unknown
-from kisscluster.cluster.commands.markers import claim, mark_ahead
+from kisscluster.cluster.arguments import checked_vm_name, load_node, vm_or_unknown
 from kisscluster.cluster.decide import fence_peer
 from kisscluster.cluster.decide.fence_peer import DrbdAnswer, Step
 from kisscluster.cluster.observe import kernel

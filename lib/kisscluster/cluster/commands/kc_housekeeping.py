@@ -5,10 +5,11 @@ import argparse
 from kisscluster.base.cli import Call, Command, error_text
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state_names import Lock
-from kisscluster.cluster.commands import periodic, running_guests, weighing
-from kisscluster.cluster.commands.arguments import load_node, unit_option
-from kisscluster.cluster.commands.wakeups import consume_wakeup, note_run
+from kisscluster.cluster.act.wakeups import consume_wakeup, note_run
+from kisscluster.cluster.arguments import load_node, unit_option
 from kisscluster.cluster.for_tools import drill_hooks, hooks
+from kisscluster.cluster.housekeeping import periodic, running_guests
+from kisscluster.cluster.migration import weighing
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:

@@ -8,16 +8,16 @@ from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state_names import Run
 from kisscluster.base.systemd import enqueue, unit
-from kisscluster.cluster.commands.arguments import for_unit, load_node, named_vm, not_here, unit_option, vm_argument
-from kisscluster.cluster.commands.flags import request_migration
-from kisscluster.cluster.commands.migrate_common import DONE_TIMEOUT, READY_TIMEOUT, Move
-from kisscluster.cluster.commands.migrate_queue import DEFAULT_TIMEOUT, time_to_wait
-from kisscluster.cluster.commands.migrate_receive import receive
-from kisscluster.cluster.commands.migrate_restart import restart_on_peer
-from kisscluster.cluster.commands.migrate_send import send
-from kisscluster.cluster.decide.migrate import LEFT, refusal
-from kisscluster.cluster.decide.migration_time import LONG_PAUSE, SHORT_PAUSE
+from kisscluster.cluster.act.flags import request_migration
+from kisscluster.cluster.arguments import for_unit, load_node, named_vm, not_here, unit_option, vm_argument
+from kisscluster.cluster.decide.migration.duration import LONG_PAUSE, SHORT_PAUSE
+from kisscluster.cluster.decide.migration.protocol import LEFT, refusal
 from kisscluster.cluster.decide.quorum import Share, decide
+from kisscluster.cluster.migration.context import DONE_TIMEOUT, READY_TIMEOUT, Move
+from kisscluster.cluster.migration.receive import receive
+from kisscluster.cluster.migration.restart import restart_on_peer
+from kisscluster.cluster.migration.scheduling import DEFAULT_TIMEOUT, time_to_wait
+from kisscluster.cluster.migration.send import send
 from kisscluster.cluster.observe import disk_holders
 from kisscluster.cluster.observe.cpu_compatibility import cpu_mismatch
 

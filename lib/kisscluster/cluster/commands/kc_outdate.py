@@ -4,7 +4,7 @@ from kisscluster.base.cli import Call, Command
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state_names import Lock
 from kisscluster.cluster.act import drbd
-from kisscluster.cluster.commands.arguments import load_node, named_vm, vm_argument
+from kisscluster.cluster.arguments import load_node, named_vm, vm_argument
 from kisscluster.cluster.decide.safety_rules import outdate_refusal
 from kisscluster.cluster.observe import disk_requests
 from kisscluster.cluster.observe.state_files import facts_of

@@ -6,9 +6,9 @@ from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit
 from kisscluster.base.state_names import Lock, Run
 from kisscluster.cluster.act import drbd
-from kisscluster.cluster.commands.arguments import load_node, named_vm, vm_argument
-from kisscluster.cluster.commands.disk_role import PROMOTE_TIMEOUT, promote_once
-from kisscluster.cluster.commands.markers import request_promotion
+from kisscluster.cluster.act.disk_role import PROMOTE_TIMEOUT, promote_once
+from kisscluster.cluster.act.markers import request_promotion
+from kisscluster.cluster.arguments import load_node, named_vm, vm_argument
 from kisscluster.cluster.decide.promote import Promotion, Verdict, verdict
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of
 

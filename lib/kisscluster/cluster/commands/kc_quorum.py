@@ -5,10 +5,10 @@ import argparse
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state_names import Lock
-from kisscluster.cluster.commands.arguments import is_typed, load_node, unit_option
-from kisscluster.cluster.commands.decision_report import report_decision
-from kisscluster.cluster.commands.votes import publish_decision
-from kisscluster.cluster.commands.wakeups import consume_wakeup, expect_runs, note_run
+from kisscluster.cluster.act.decision_report import report_decision
+from kisscluster.cluster.act.votes import publish_decision
+from kisscluster.cluster.act.wakeups import consume_wakeup, expect_runs, note_run
+from kisscluster.cluster.arguments import is_typed, load_node, unit_option
 from kisscluster.cluster.decide.quorum import Decision, decide, exit_status, what_if
 
 
@@ -39,7 +39,7 @@ def work(call: Call) -> int:
         call.answer(decision=decision.kind, reason=decision.reason)
         return exit_status(decision)
     if call.options.weigh:  # released; kc-weigh.service runs kc-housekeeping
-        from kisscluster.cluster.commands.weighing import take_samples
+        from kisscluster.cluster.migration.weighing import take_samples
 
         return take_samples(call, load_node(call))
     with call.locked(Lock.QUORUM):

@@ -9,10 +9,10 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state_names import Flags, Run
 from kisscluster.base.state_types import FlagName
 from kisscluster.base.systemd import unit
-from kisscluster.cluster.commands.arguments import load_node
-from kisscluster.cluster.commands.failure_record import forget_failures
-from kisscluster.cluster.commands.flags import await_peer, is_confirmed, retry_migrations, set_flag
-from kisscluster.cluster.commands.migrate_queue import DEFAULT_TIMEOUT, forecast, time_to_wait
+from kisscluster.cluster.act.failure_record import forget_failures
+from kisscluster.cluster.act.flags import await_peer, is_confirmed, retry_migrations, set_flag
+from kisscluster.cluster.arguments import load_node
+from kisscluster.cluster.migration.scheduling import DEFAULT_TIMEOUT, forecast, time_to_wait
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, read_flag, read_own_flag

@@ -13,12 +13,12 @@ from kisscluster.base.exits import Exit, Failure, is_out_of_resources
 from kisscluster.base.run import environment
 from kisscluster.base.state import system_path
 from kisscluster.base.state_names import Flags, Run
-from kisscluster.cluster.commands import confine
-from kisscluster.cluster.commands.arguments import edited_vm, for_unit, load_node, named_vm, unit_option, vm_argument
-from kisscluster.cluster.commands.starting import (
+from kisscluster.cluster.act import confine
+from kisscluster.cluster.act.starting import (
     start_guest,
     warn_of_old_keys,
 )
+from kisscluster.cluster.arguments import edited_vm, for_unit, load_node, named_vm, unit_option, vm_argument
 from kisscluster.cluster.decide.drbd_config import may_trim, options
 from kisscluster.cluster.decide.quorum import decide
 from kisscluster.cluster.for_tools import hooks

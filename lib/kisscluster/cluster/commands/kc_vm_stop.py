@@ -12,19 +12,8 @@ from kisscluster.base.sd_notify import notify
 from kisscluster.base.state import as_value
 from kisscluster.base.state_names import Flags, Run
 from kisscluster.base.systemd import unit
-from kisscluster.cluster.commands.arguments import (
-    checked_vm_name,
-    edited_vm,
-    for_unit,
-    load_node,
-    named_vm,
-    not_here,
-    unit_option,
-    vm_argument,
-    vm_or_unknown,
-)
-from kisscluster.cluster.commands.flags import await_peer, clear_failure, set_flag
-from kisscluster.cluster.commands.stopping import (
+from kisscluster.cluster.act.flags import await_peer, clear_failure, set_flag
+from kisscluster.cluster.act.stopping import (
     BUTTON_INTERVAL,
     STOP_MARGIN,
     ask_agent,
@@ -37,6 +26,17 @@ from kisscluster.cluster.commands.stopping import (
     stop_duration,
     wait_until_stopped,
     warn_of_timeout,
+)
+from kisscluster.cluster.arguments import (
+    checked_vm_name,
+    edited_vm,
+    for_unit,
+    load_node,
+    named_vm,
+    not_here,
+    unit_option,
+    vm_argument,
+    vm_or_unknown,
 )
 from kisscluster.cluster.decide.safety_rules import must_end
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of

@@ -18,6 +18,7 @@ FLAGS |= RARE
 SILENT = "silent"  # replaces QEMU's state of a guest if QEMU does not answer
 TAKEN = "taken"  # likewise, while another program occupies its monitor
 UNTHAWED = "unthawed"  # likewise: the guest runs, but a backup may have left it frozen
+DRILL_GUEST = "kc-drill"  # outside a drill, an administrator's guest may have this name
 
 
 class Links(NamedTuple):
@@ -146,7 +147,7 @@ class Copy(NamedTuple):
     running: bool = False
     failed: bool = False  # its QEMU failed too often there
     off: bool = False  # the guest powered itself off there
-    outgoing: str = ""  # when sending the guest: go, gone or over (cluster/decide/migrate.py)
+    outgoing: str = ""  # when sending the guest: go, gone or over (cluster/decide/migration/protocol.py)
     incoming: str = ""  # when receiving it: the port of its QEMU, followed by "ready" once that listens
     tried: str = ""  # the decision under which its last migration from there failed
     missed: str = ""  # why it failed

@@ -6,7 +6,7 @@ from typing import NamedTuple
 from kisscluster.base.state_names import Run
 from kisscluster.base.state_types import RunFolder
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
-from kisscluster.cluster.decide.migrate import LEFT, SENDING, in_progress, offered, should_move
+from kisscluster.cluster.decide.migration.protocol import LEFT, SENDING, in_progress, offered, should_move
 from kisscluster.cluster.decide.promote import Promotion, may_promote, verdict
 from kisscluster.cluster.decide.quorum import Decision, Share
 from kisscluster.cluster.decide.safety_rules import (

@@ -10,7 +10,7 @@ from collections.abc import Collection, Iterable
 from typing import NamedTuple
 
 from kisscluster.base.config import Config
-from kisscluster.cluster.decide.migrate import FIRST_PORT, PORTS
+from kisscluster.cluster.decide.migration.protocol import FIRST_PORT, PORTS
 
 TABLE = "inet kisscluster"
 PEOPLE = "1000-65534"  # the ids of ordinary users; no guest's QEMU has one

@@ -6,7 +6,7 @@ from typing import NamedTuple
 from kisscluster.base import decision_reasons as reasons
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
-from kisscluster.cluster.decide.migrate import SENDING
+from kisscluster.cluster.decide.migration.protocol import SENDING
 from kisscluster.cluster.decide.quorum import DUPLICATE
 from kisscluster.cluster.decide.safety_rules import may_go_alone, only_by_failure
 

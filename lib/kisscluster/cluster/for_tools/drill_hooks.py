@@ -4,11 +4,10 @@ from kisscluster.base.cli import Call
 from kisscluster.base.state import VarState
 from kisscluster.base.state_names import Run, Var
 from kisscluster.base.systemd import enqueue
-from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
+from kisscluster.cluster.decide.facts import DRILL_GUEST, NodeFacts, VmFacts
 from kisscluster.cluster.decide.quorum import Decision, Share
 from kisscluster.cluster.observe.state_files import LocalNode
 
-DRILL_GUEST = "kc-drill"  # outside a drill, an administrator's guest may have this name
 UNIT = "kc-drill.service"
 ASKS = "asks"  # the phase in which a node waits for its peer to join
 MAX_PHASE_AGE = 60.0  # seconds; the unit of an older phase may have been killed during its clean-up

@@ -16,7 +16,7 @@ from kisscluster.base.exits import Failure
 from kisscluster.base.state import VarState
 from kisscluster.base.state_names import Run, Var
 from kisscluster.base.state_types import VarFolder, Whose
-from kisscluster.cluster.for_tools.drill_hooks import DRILL_GUEST
+from kisscluster.cluster.decide.facts import DRILL_GUEST
 from kisscluster.cluster.observe.state_files import LocalNode
 
 CONF = "kisscluster.conf"

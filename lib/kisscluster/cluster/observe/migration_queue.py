@@ -1,4 +1,4 @@
-"""The guests that are to migrate and the time there is, as input for cluster/decide/migration_order.py."""
+"""The guests that are to migrate and the time there is, as input for cluster/decide/migration/order.py."""
 
 from contextlib import suppress
 from math import inf
@@ -7,12 +7,12 @@ from kisscluster.base import clock
 from kisscluster.base.config import HUNG_AFTER, Vm
 from kisscluster.base.state_names import Run
 from kisscluster.cluster.decide import memory
-from kisscluster.cluster.decide.deadline import Budget, Clocks, budget
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
-from kisscluster.cluster.decide.lan_clock import LanClock
-from kisscluster.cluster.decide.migration_order import Migrant
-from kisscluster.cluster.decide.migration_pace import Progress
-from kisscluster.cluster.decide.migration_time import duration
+from kisscluster.cluster.decide.migration.deadline import Budget, Clocks, budget
+from kisscluster.cluster.decide.migration.duration import duration
+from kisscluster.cluster.decide.migration.lan_clock import LanClock
+from kisscluster.cluster.decide.migration.order import Migrant
+from kisscluster.cluster.decide.migration.pace import Progress
 from kisscluster.cluster.observe import migration_sizes
 from kisscluster.cluster.observe.state_files import DEADLINE_AGE, LocalNode
 

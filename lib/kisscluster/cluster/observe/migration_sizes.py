@@ -1,6 +1,6 @@
-"""The speed of the storage link and the weight of a guest, as input for cluster/decide/migration_time.py.
+"""The speed of the storage link and the weight of a guest, as input for cluster/decide/migration/duration.py.
 
-Nothing here waits or raises, also for a user who is not root. cluster/commands/weighing.py writes the files.
+Nothing here waits or raises, also for a user who is not root. cluster/migration/weighing.py writes the files.
 """
 
 import os
@@ -11,7 +11,7 @@ from typing import NamedTuple
 from kisscluster.base.config import Vm
 from kisscluster.base.state_names import Run
 from kisscluster.base.state_types import RunFile, Whose
-from kisscluster.cluster.decide.migration_time import GIGABIT, SYNC_TIMER, Link, Weight
+from kisscluster.cluster.decide.migration.duration import GIGABIT, SYNC_TIMER, Link, Weight
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.state_files import LocalNode
 

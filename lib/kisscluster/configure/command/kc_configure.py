@@ -8,7 +8,7 @@ from kisscluster.base.alarm_catalogue import ALARMS
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state_names import Lock, Run
-from kisscluster.cluster.commands.arguments import load_node
+from kisscluster.cluster.arguments import load_node
 from kisscluster.cluster.for_tools.rehearsal_inputs import expected_fingerprint
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.state_files import LocalNode

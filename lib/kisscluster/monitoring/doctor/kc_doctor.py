@@ -12,10 +12,10 @@ from kisscluster.base.config_text import as_text, contents, cut_off, short
 from kisscluster.base.exits import Exit
 from kisscluster.base.finding import Finding
 from kisscluster.base.problem import Problem
-from kisscluster.cluster.commands.arguments import load_node
-from kisscluster.cluster.commands.migrate_queue import Forecast, forecast
+from kisscluster.cluster.arguments import load_node
 from kisscluster.cluster.decide.drbd_config import options
 from kisscluster.cluster.for_tools.fence_check import faults
+from kisscluster.cluster.migration.scheduling import Forecast, forecast
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.monitoring.doctor import judge_firewall, judge_setup, lvm_filter, open_mirror, unconfined

@@ -6,7 +6,7 @@ from contextlib import suppress
 from kisscluster.base.config import Config
 from kisscluster.base.run import Runner
 from kisscluster.base.state import State, system_path
-from kisscluster.cluster.decide.migrate import FIRST_PORT, PORTS
+from kisscluster.cluster.decide.migration.protocol import FIRST_PORT, PORTS
 from kisscluster.cluster.decide.port_rules import TABLE
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.ports import read_routes

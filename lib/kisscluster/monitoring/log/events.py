@@ -14,10 +14,10 @@ from kisscluster.base.node_names import Names
 from kisscluster.base.state import printable
 from kisscluster.base.state_names import Run
 from kisscluster.base.state_types import RunFolder
-from kisscluster.cluster.decide.migrate import DECLINED, MOVED, STAYS
+from kisscluster.cluster.decide.facts import DRILL_GUEST
+from kisscluster.cluster.decide.migration.protocol import DECLINED, MOVED, STAYS
 from kisscluster.cluster.decide.plan import Verb
 from kisscluster.cluster.decide.quorum import Share
-from kisscluster.cluster.for_tools.drill_hooks import DRILL_GUEST
 
 Entry = Mapping[str, str]  # a journal entry's fields
 

@@ -14,8 +14,8 @@ from kisscluster.base.node_names import quoted
 from kisscluster.base.run import Completed
 from kisscluster.base.state import as_value
 from kisscluster.base.state_names import Lock, Run
-from kisscluster.cluster.commands.arguments import load_node
-from kisscluster.cluster.commands.wakeups import note_run
+from kisscluster.cluster.act.wakeups import note_run
+from kisscluster.cluster.arguments import load_node
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.monitoring.doctor import judge_firewall

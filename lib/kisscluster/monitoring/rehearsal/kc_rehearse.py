@@ -19,8 +19,8 @@ from kisscluster.base.state import as_value
 from kisscluster.base.state_names import Lock, Run
 from kisscluster.base.systemd import unit
 from kisscluster.cluster.act import drbd
-from kisscluster.cluster.commands.arguments import edited_vm, load_node
-from kisscluster.cluster.commands.flags import clear_failure
+from kisscluster.cluster.act.flags import clear_failure
+from kisscluster.cluster.arguments import edited_vm, load_node
 from kisscluster.cluster.decide.drbd_config import options
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK, Drbd
 from kisscluster.cluster.decide.plan import busy

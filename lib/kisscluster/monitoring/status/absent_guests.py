@@ -7,8 +7,7 @@ from kisscluster.base.node_names import ME, PEER
 from kisscluster.base.problem import Problem, problem
 from kisscluster.base.state import is_vm_name
 from kisscluster.base.state_names import Run
-from kisscluster.cluster.decide.facts import NodeFacts
-from kisscluster.cluster.for_tools.drill_hooks import DRILL_GUEST
+from kisscluster.cluster.decide.facts import DRILL_GUEST, NodeFacts
 from kisscluster.cluster.for_tools.file_digests import CONFIG, FOLDERS, PAIR
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.state_files import LocalNode

@@ -8,7 +8,7 @@ from kisscluster.base.cli import Call, Command
 from kisscluster.base.config import Vm, load_vms
 from kisscluster.base.exits import Exit
 from kisscluster.base.state_names import Run, Var
-from kisscluster.cluster.commands.arguments import load_node
+from kisscluster.cluster.arguments import load_node
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.monitoring.status import room
 

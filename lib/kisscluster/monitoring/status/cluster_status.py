@@ -19,10 +19,9 @@ from kisscluster.base.config import Vm, vm_names
 from kisscluster.base.finding import DISK_REMEDIES
 from kisscluster.base.problem import Problem, problem
 from kisscluster.base.state_names import Flags, Run, Var
-from kisscluster.cluster.decide.facts import NodeFacts
+from kisscluster.cluster.decide.facts import DRILL_GUEST, NodeFacts
 from kisscluster.cluster.decide.quorum import Decision, decide
 from kisscluster.cluster.for_tools import snapshots
-from kisscluster.cluster.for_tools.drill_hooks import DRILL_GUEST
 from kisscluster.cluster.observe import kernel, resync, state_files
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, failover_stalled, read_flag, vm_facts

@@ -8,7 +8,7 @@ from kisscluster.base.config import Vm
 from kisscluster.base.problem import Problem
 from kisscluster.base.state_names import Var
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
-from kisscluster.cluster.decide.migrate import TOO_BUSY
+from kisscluster.cluster.decide.migration.protocol import TOO_BUSY
 from kisscluster.cluster.decide.quorum import link_faults
 from kisscluster.cluster.decide.safety_rules import running_where
 from kisscluster.cluster.observe.state_files import LocalNode, changed_at, peer_steady_for

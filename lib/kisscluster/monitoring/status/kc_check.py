@@ -6,7 +6,7 @@ from kisscluster.base.alarm_catalogue import Level
 from kisscluster.base.cli import Call, Command, error_text
 from kisscluster.base.exits import Failure
 from kisscluster.base.state import as_value
-from kisscluster.cluster.commands.arguments import load_node
+from kisscluster.cluster.arguments import load_node
 from kisscluster.monitoring.notify.alarms import alarms_of, causes
 from kisscluster.monitoring.status.cluster_status import Overview, look
 from kisscluster.monitoring.status.problems import UNSEEN

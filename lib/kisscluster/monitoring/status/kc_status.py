@@ -5,7 +5,7 @@ from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.exits import Exit
 from kisscluster.base.terminal import clean, paint, print_table
-from kisscluster.cluster.commands.arguments import load_node
+from kisscluster.cluster.arguments import load_node
 from kisscluster.cluster.observe import resync
 from kisscluster.drill.api import ago
 from kisscluster.monitoring.notify.alarms import names

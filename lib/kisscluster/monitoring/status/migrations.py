@@ -10,11 +10,11 @@ from kisscluster.cluster.decide.facts import SILENT, NodeFacts, VmFacts
 from kisscluster.cluster.observe.state_files import LocalNode
 
 if TYPE_CHECKING:
-    from kisscluster.cluster.decide.migration_pace import Progress
+    from kisscluster.cluster.decide.migration.pace import Progress
 
 
 def _progress(local: LocalNode, node: NodeFacts, vm: VmFacts) -> "Progress | None":
-    from kisscluster.cluster.decide.migration_pace import Progress  # an idle node does not need it
+    from kisscluster.cluster.decide.migration.pace import Progress  # an idle node does not need it
 
     if vm.me.outgoing:
         return Progress.parse(local.run.read(Run.PROGRESS / vm.name))
@@ -36,7 +36,7 @@ def remark(local: LocalNode, node: NodeFacts, vm: VmFacts) -> str:
 def find_slowed(local: LocalNode, node: NodeFacts, vm: VmFacts) -> list[Problem]:
     if not vm.moving:
         return []
-    from kisscluster.cluster.decide.migration_pace import MAX_SLOWED
+    from kisscluster.cluster.decide.migration.pace import MAX_SLOWED
 
     progress = _progress(local, node, vm)
     if progress is None or progress.slowed <= MAX_SLOWED:

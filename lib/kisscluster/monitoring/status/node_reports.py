@@ -12,10 +12,9 @@ from kisscluster.base.node_names import PEER
 from kisscluster.base.problem import Problem, problem
 from kisscluster.base.state_names import Flags, Run
 from kisscluster.base.state_types import RunFolder
-from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
+from kisscluster.cluster.decide.facts import DRILL_GUEST, NodeFacts, VmFacts
 from kisscluster.cluster.decide.quorum import Share, decide
 from kisscluster.cluster.decide.safety_rules import belongs_here
-from kisscluster.cluster.for_tools.drill_hooks import DRILL_GUEST
 from kisscluster.cluster.for_tools.file_digests import CONFIG, FOLDERS
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.node_faults import config_error

@@ -4,7 +4,7 @@ from kisscluster.base.node_names import ME, PEER, from_peer
 from kisscluster.base.problem import Problem, problem
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK, Drbd
 from kisscluster.cluster.decide.facts import NEW, STEADY, NodeFacts, Side, VmFacts
-from kisscluster.cluster.decide.migrate import TOO_BUSY
+from kisscluster.cluster.decide.migration.protocol import TOO_BUSY
 from kisscluster.cluster.decide.promote import may_promote
 from kisscluster.cluster.decide.quorum import DUPLICATE, Decision, Share, decide, link_faults
 from kisscluster.cluster.decide.safety_rules import is_overwritten, may_go_alone, only_by_failure, running_where

@@ -8,10 +8,9 @@ from unittest.mock import Mock
 from kisscluster.base.state import State
 from kisscluster.base.state_names import Var
 from kisscluster.cluster.commands.kc_failover import plan_guests
-from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
+from kisscluster.cluster.decide.facts import DRILL_GUEST, NodeFacts, VmFacts
 from kisscluster.cluster.decide.plan import Action, Verb
 from kisscluster.cluster.decide.quorum import decide
-from kisscluster.cluster.for_tools.drill_hooks import DRILL_GUEST
 from tests.unit.facts import APART, DEAD, EVEN, PEER_PRIMARY, PRIMARY, copy, node, vm
 
 

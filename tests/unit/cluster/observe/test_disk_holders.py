@@ -1,4 +1,4 @@
-"""Holders inside the kernel. cli/kc_migrate/test_migrate_send.py has the processes."""
+"""Holders inside the kernel. cli/kc_migrate/test_send.py has the processes."""
 
 import pytest
 

@@ -8,7 +8,7 @@ from typing import Any, cast
 import pytest
 
 from kisscluster.base.state import State
-from kisscluster.cluster.decide.migration_time import GIGABIT, Link, Weight
+from kisscluster.cluster.decide.migration.duration import GIGABIT, Link, Weight
 from kisscluster.cluster.observe import migration_sizes
 from kisscluster.cluster.observe.migration_sizes import LinkRecord, Sample, link, weight
 

@@ -7,7 +7,7 @@ import pytest
 
 from kisscluster.base.node_names import PEER
 from kisscluster.base.state import State
-from kisscluster.cluster.decide.migration_pace import MAX_SLOWED, Progress
+from kisscluster.cluster.decide.migration.pace import MAX_SLOWED, Progress
 from kisscluster.monitoring.status.migrations import find_slowed, remark
 from tests.unit import facts as f
 from tests.unit.facts import copy, node, vm

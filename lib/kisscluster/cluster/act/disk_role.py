@@ -1,0 +1,39 @@
+"""Make a guest's disk primary or secondary. The caller holds the guest's lock."""
+
+from kisscluster.base import clock
+from kisscluster.base.cli import Call
+from kisscluster.base.clock import POLL_INTERVAL
+from kisscluster.base.config import Vm
+from kisscluster.base.exits import Exit
+from kisscluster.base.run import Completed
+from kisscluster.base.state_names import Var
+from kisscluster.cluster.act import drbd
+from kisscluster.cluster.act.markers import clear_ahead, mark_ahead
+from kisscluster.cluster.observe.state_files import LocalNode
+
+PROMOTE_TIMEOUT = 40.0  # seconds for drbdadm and its handler; if interrupted, both would start over
+
+
+def promote_once(call: Call, local: LocalNode, vm: Vm, alone: bool) -> int:
+    """Run `drbdadm primary` once. Return its exit status, or 75 if the second check forbids it."""
+    fresh = alone and not local.state.has(Var.AHEAD / vm.name)
+    if alone and not mark_ahead(call, local, vm):
+        call.refuse(f"{vm.name}: not promoted: the state of the pair has just changed")
+        return Exit.AGAIN
+    ended = drbd.primary(call.runner, vm.name)
+    if ended.status:
+        why = "no good copy of its disk is reachable: " if ended.status == drbd.NO_GOOD_COPY else ""
+        call.error(f"{vm.name}: {why}drbdadm primary: {ended.status}: {ended.message}")
+    if fresh and ended.status in (drbd.REFUSED, drbd.NO_GOOD_COPY, drbd.NOT_UP):
+        # a definite refusal: nothing was written, so this copy is not ahead
+        clear_ahead(call, local, vm.name)
+    return ended.status
+
+
+def demote(call: Call, name: str, end: float) -> Completed:
+    """Retry `drbdadm secondary` while the disk is open. The kernel has no event for a close."""
+    while True:
+        ended = drbd.secondary(call.runner, name)
+        if ended.status != drbd.REFUSED or clock.monotonic() + POLL_INTERVAL > end:
+            return ended
+        clock.sleep(POLL_INTERVAL)

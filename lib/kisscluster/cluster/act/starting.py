@@ -1,0 +1,112 @@
+"""Start a guest at a person's request, on whichever node it belongs."""
+
+from contextlib import suppress
+
+from kisscluster.base import clock
+from kisscluster.base.cli import Call
+from kisscluster.base.clock import POLL_INTERVAL
+from kisscluster.base.config import Vm
+from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.state_names import Flags, Run
+from kisscluster.base.systemd import unit, wait_for
+from kisscluster.cluster.act.flags import await_peer, clear_failure, set_flag
+from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
+from kisscluster.cluster.decide.promote import Promotion, may_promote, verdict
+from kisscluster.cluster.decide.quorum import Share, decide
+from kisscluster.cluster.decide.safety_rules import belongs_here, is_overwritten, preferred_here
+from kisscluster.cluster.for_tools import empty_disk
+from kisscluster.cluster.observe.state_files import LocalNode, facts_of
+from kisscluster.hypervisor import qemu
+
+
+def warn_of_old_keys(call: Call, name: str) -> None:
+    from kisscluster.base.problem import problem
+
+    call.log(f"warning: {name}: {problem('keys:old', name).shown()['text']}")
+
+
+def accept_unfinished(call: Call, local: LocalNode, node: NodeFacts, facts: VmFacts) -> None:
+    """Raises Failure unless --unfinished allows a start from partly overwritten disks."""
+    if is_overwritten(node, facts) or facts.untouched:
+        raise Failure(Exit.UNSAFE, f"{facts.name}: its disks are being overwritten: it starts after that")
+    if not getattr(call.options, "unfinished", False):
+        line = facts.unfinished
+        if facts.begun_there:
+            line += f" (on {local.config.peer.name})"
+        raise Failure(Exit.UNSAFE, f"{facts.name}: its disks are partly overwritten; run this again: {line}")
+    set_flag(call, local, Flags.UNFINISHED / facts.name, False)
+
+
+def wait_for_peer_start(call: Call, local: LocalNode, vm: Vm) -> int:
+    """The guest belongs to the peer, which sees the cleared flag within an interval and starts it."""
+    end = clock.monotonic() + call.timeout
+    while not (facts := facts_of(local, vm)[1]).peer.running:
+        if facts.peer.failed or facts.peer.off:
+            there = local.config.peer.name
+            call.error(f"{vm.name} ended on {there}; to start it, type: {call.typed_on(there)}")
+            return Exit.NO
+        if call.dry:
+            break
+        if clock.monotonic() > end:
+            call.error(f"{vm.name} has not started on {local.config.peer.name} yet: see kc-status")
+            return Exit.TIMEOUT
+        clock.sleep(POLL_INTERVAL)
+    empty_disk.report_empty_disk_on_peer(call, local.config, vm.name)
+    call.answer(vm=vm.name, running=local.config.peer.name)
+    return Exit.OK
+
+
+def came_up(call: Call, name: str) -> bool:
+    """True once QEMU answers. It exits at once on a bad command line, and systemd tries three times."""
+    end = clock.monotonic() + call.timeout
+    while clock.monotonic() < end:
+        with suppress(Failure), qemu.connect(call.run.root, name, end - clock.monotonic()) as qmp:
+            return bool(qmp.execute("query-status"))
+        if call.runner.query("systemctl", "is-active", unit("vm", name)).stdout.strip() in ("inactive", "failed"):
+            return False
+        clock.sleep(POLL_INTERVAL)
+    raise Failure(Exit.TIMEOUT, f"{name}: its QEMU has started but does not answer yet")
+
+
+def check_promotion(node: NodeFacts, facts: VmFacts) -> None:
+    """For a dry run: raise the Failure with which a start ends when kc-promote refuses."""
+    if not may_promote(node, facts):
+        kind, reason = verdict(node, facts)
+        status = Exit.UNAVAILABLE if kind == Promotion.REFUSE else Exit.AGAIN  # any other start stays pending
+        raise Failure(status, f"{facts.name}: {reason}")
+
+
+def start_guest(call: Call, local: LocalNode, vm: Vm) -> int:
+    """Clear whatever keeps the guest down. Then start its unit, if the guest belongs here."""
+    node, facts = facts_of(local, vm)
+    if facts.unfinished:
+        accept_unfinished(call, local, node, facts)
+    if facts.stopped:
+        set_flag(call, local, Flags.STOPPED / vm.name, False)
+    clear_failure(call, local, vm.name)
+    begun = clock.wall()  # kc-failover may start the guest from now on
+    await_peer(call, local, Flags.STOPPED / vm.name, False)
+    node, facts = facts_of(local, vm)
+    decision = decide(node).kind
+    here = preferred_here(node, facts) if decision == Share.HOLD else belongs_here(decision, node, facts)
+    is_for_peer = facts.peer.running or facts.moving or not here
+    if node.alive and is_for_peer and not facts.me.running:
+        call.explain(f"{vm.name}: it {'runs' if facts.peer.running else 'belongs'} on the peer")
+        return wait_for_peer_start(call, local, vm)
+    name = unit("vm", vm.name)
+    ended = wait_for(call.runner, "start", name)
+    if call.dry:
+        check_promotion(node, facts._replace(unfinished=""))  # a real run has cleared that flag
+    if ended.status == 0 and (call.dry or came_up(call, vm.name)):
+        for mark in (Run.FAILED, Run.UNREADY):  # kc-vm-failed@ may have written them late, for the previous start
+            call.remove(local.run, mark / vm.name)
+        if local.run.has(Run.OLD_KEYS / vm.name):
+            warn_of_old_keys(call, vm.name)
+        call.relay_warnings(begun, name)
+        empty_disk.report_empty_disk(call, local.config, vm.name)
+        call.answer(vm=vm.name, running=local.config.me.name)
+        return Exit.OK
+    why = local.run.read(Run.PENDING / vm.name)
+    call.error(f"{vm.name}: {why or qemu.last_error(call.runner, name, begun) or ended.message or 'its QEMU ended'}")
+    call.answer(vm=vm.name, running="no")
+    return Exit.AGAIN if why else Exit.UNAVAILABLE

@@ -1,0 +1,1 @@
+"""The rules of live migration, and of guests that must leave their node."""

@@ -1,0 +1,118 @@
+"""What both sides of a live migration share: its facts, access to QEMU, and the cleanup."""
+
+import signal
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Any
+
+from kisscluster.base import clock
+from kisscluster.base.cli import Call
+from kisscluster.base.clock import POLL_INTERVAL
+from kisscluster.base.config import Vm
+from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.signals import ENDS
+from kisscluster.base.state_names import Run
+from kisscluster.base.state_types import RunFolder
+from kisscluster.base.systemd import enqueue, unit
+from kisscluster.cluster.act import confine, drbd
+from kisscluster.cluster.decide.migration.compression import Method
+from kisscluster.cluster.decide.migration.protocol import FIRST_PORT, PORTS, abort_reason
+from kisscluster.cluster.decide.quorum import decide
+from kisscluster.cluster.observe import kernel
+from kisscluster.cluster.observe.state_files import LocalNode, facts_of
+from kisscluster.hypervisor import multifd, qemu
+from kisscluster.hypervisor.qmp import Qmp
+
+QMP_TIMEOUT, CANCEL_TIMEOUT = 5.0, 20.0  # seconds for QEMU to answer, and to finish a cancellation
+READY_TIMEOUT, DONE_TIMEOUT = 90.0, 60.0  # seconds for the peer to get ready, and to finish
+MAX_REASON_LENGTH = 200  # characters; the reason travels in the heartbeat
+
+
+def on_signal(act: Callable[[], None]) -> None:
+    for number in ENDS:
+        signal.signal(number, lambda *_: act())
+
+
+class Move:
+    """This node's part in one migration."""
+
+    def __init__(self, call: Call, local: LocalNode, vm: Vm) -> None:
+        self.call, self.local, self.vm, self.name = call, local, vm, vm.name
+        self.interrupted = False
+        self.start_error = ""  # from a QEMU that did not start; a retry would not help
+        self.node, self.facts = facts_of(local, vm)
+        on_signal(lambda: setattr(self, "interrupted", True))
+
+    def refresh(self) -> None:
+        """Wait a moment, then read the facts again."""
+        clock.sleep(POLL_INTERVAL)
+        self.node, self.facts = facts_of(self.local, self.vm)
+
+    def abort_reason(self, arrived: bool = False) -> str:
+        if self.facts.me.outgoing and self.call.run.has(Run.STOPPING / self.name):
+            return "it is being shut down here"  # otherwise it would power off on the peer and stay off
+        if self.interrupted and not arrived:
+            return "it was cancelled"
+        return abort_reason(self.node, self.facts, arrived)
+
+    def note(self, folder: RunFolder, value: str) -> None:
+        self.call.write(self.local.run, folder / self.name, value)
+
+    def missed(self, why: str, failures: int = 0) -> None:
+        self.note(Run.FAILURES, str(failures))
+        self.note(Run.MISSED, f"{decide(self.node).kind}: {why[:MAX_REASON_LENGTH]}")
+
+    def method(self) -> Method | None:
+        return Method.parse(self.local.run.read(Run.METHOD / self.name))
+
+    def own_port(self) -> int:
+        return FIRST_PORT + min(kernel.minors(kernel.by_res()).get(self.name, [0])) % PORTS
+
+    def connect(self) -> Qmp:
+        return qemu.connect(self.call.run.root, self.name, QMP_TIMEOUT)
+
+    def qmp(self, command: str, **arguments: object) -> dict[str, Any] | None:
+        """Return QEMU's answer, or None. The socket serves one client at a time, so connect for each command."""
+        try:
+            with self.connect() as qmp:
+                return qmp.execute(command, **arguments)
+        except Failure as failure:
+            if failure.status == Exit.NO:
+                self.call.log(f"{self.name}: {failure}")
+            return None
+
+    def state(self) -> str:
+        return str((self.qmp("query-status") or {}).get("status", ""))
+
+    def ended(self) -> bool:
+        return qemu.Process(self.call.run, self.name).gone(0)
+
+    def tidy_up(self) -> None:
+        """Forbid two primaries, and end compression. A StandAlone resource reconnects without that option."""
+        if not drbd.two_primaries(self.call.runner, self.name, False):
+            state = kernel.read().get(self.name)
+            if state is not None and state.connection != "StandAlone":
+                raise Failure(Exit.AGAIN, f"{self.name}: two primaries are still allowed")
+        if (method := self.method()) and method.compressed and not self.ended():
+            with suppress(Failure), self.connect() as qmp:
+                multifd.switch(qmp, False)  # after a downgrade, nobody would
+        self.call.remove(self.local.run, Run.METHOD / self.name)
+
+    def close(self, mark: RunFolder) -> int:
+        """The state file is removed last."""
+        self.tidy_up()
+        with confine.optional(self.call, self.name):
+            confine.admit_peer(self.call, self.name, "")
+        self.call.remove(self.local.run, Run.STAYS_PAUSED / self.name)
+        self.call.remove(self.local.run, mark / self.name)
+        self.call.wake("failover")
+        return Exit.OK
+
+
+def end_process(move: Move, seconds: float) -> None:
+    """Kill a QEMU that will never write again, unless it exits in time. Stopping its units prevents a restart."""
+    process = qemu.Process(move.call.run, move.name)
+    if not process.gone(seconds):
+        enqueue(move.call.runner, "stop", [unit("promote", move.name)])
+        process.kill()
+        process.gone(QMP_TIMEOUT)

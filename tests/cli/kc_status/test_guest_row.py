@@ -6,7 +6,7 @@ import re
 import pytest
 
 from kisscluster.cluster.decide.facts import Links
-from kisscluster.cluster.decide.migration.protocol import TOO_BUSY
+from kisscluster.cluster.decide.migration.reasons import TOO_BUSY
 from tests.cli.drbd_states import BOTH_SECONDARY, DISCONNECTED, PRIMARY, SECONDARY
 from tests.cli.node import DEAD, FakeNode
 from tests.cli.situations import make_healthy

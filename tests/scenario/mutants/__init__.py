@@ -266,9 +266,9 @@ MUTANTS = [
     Mutant("57-a-shutdown-waits-for-an-old-fault", "a fault from before a shutdown delays it for 25 minutes", {
         "cluster.decide.migration.deadline.OLD_FAULT": lambda seconds: inf}),
     Mutant("58-one-attempt", "a migration that a passing fault broke is not repeated", {
-        "cluster.migration.send.failures_after": becomes(lambda move, why: 3)}),
+        "cluster.decide.migration.sender.failures_after": answers(lambda *_: 3)}),
     Mutant("59-attempts-without-end", "a migration that always fails is repeated for ever", {
-        "cluster.migration.send.failures_after": answers(lambda count, *_: min(2, count))}),
+        "cluster.decide.migration.sender.failures_after": answers(lambda count, *_: min(2, count))}),
     Mutant("60-the-minute-runs-for-a-dead-switch", "time without a LAN counts while the peer has none either", {
         "cluster.decide.migration.lan_clock.LanClock.after": hears(lambda clock, node, now: (
             clock, node._replace(peer=node.peer._replace(lan=STEADY)), now))}),
@@ -284,7 +284,7 @@ MUTANTS = [
     Mutant("65-arrived-memory-is-thrown-away", "the receiver does not wait until the sender's disk is closed", {
         "cluster.decide.migration.protocol.awaits_demotion": NO}),
     Mutant("66-a-paused-guest-is-resumed", "a migration resumes a guest that a person has paused", {
-        "cluster.migration.send.note_pause": becomes(lambda move: None)}),
+        "cluster.migration.send.Sender.note_pause": becomes(lambda sender: None)}),
     Mutant("67-gone-is-withdrawn-unheard", "the sender ends a migration while it cannot hear the receiver", {
         "cluster.decide.migration.protocol.settled": hears(lambda node, vm: (node, vm._replace(me=vm.me._replace(outgoing=""))))}),
     Mutant("70-any-frozen-disk-fences", "the peer is fenced though the proof permits nothing", {
@@ -321,11 +321,11 @@ MUTANTS = [
     Mutant("91-a-stuck-migration-holds-the-link", "healthy guests wait behind one whose disk hangs", {
         "cluster.migration.scheduling.is_stuck": NO}),
     Mutant("92-a-discarded-guest-is-given-up", "the sender ends a guest that the receiver has discarded", {
-        "cluster.migration.send.take_back": becomes(lambda move, why: "")}),
+        "cluster.decide.migration.sender.take_back_reason": answers(lambda *_: None)}),
     Mutant("93-a-shutdown-restarts-no-heartbeat", "guests are shut down because kc-heartbeat has died once", {
         "cluster.migration.leaving.restart_heartbeat": becomes(lambda call: None)}),
     Mutant("94-a-passing-fault-blames-the-guest", "a failback is never repeated if the peer noticed a fault first", {
-        "cluster.migration.send.passing_fault": becomes(lambda move: "")}),
+        "cluster.decide.migration.sender.passing_fault": answers(lambda *_: None)}),
     Mutant("95-the-receiver-awaits-no-report", "an arrived guest is discarded while `gone` is on its way", {
         "cluster.decide.migration.protocol.report_may_be_late": NO}),
     Mutant("96-gone-ends-with-the-connection", "a pulled storage cable withdraws `gone` before it is heard", {

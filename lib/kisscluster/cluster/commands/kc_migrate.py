@@ -11,13 +11,13 @@ from kisscluster.base.systemd import enqueue, unit
 from kisscluster.cluster.act.flags import request_migration
 from kisscluster.cluster.arguments import for_unit, load_node, named_vm, not_here, unit_option, vm_argument
 from kisscluster.cluster.decide.migration.duration import LONG_PAUSE, SHORT_PAUSE
-from kisscluster.cluster.decide.migration.protocol import LEFT, refusal
+from kisscluster.cluster.decide.migration.protocol import DONE_TIMEOUT, LEFT, READY_TIMEOUT, refusal
 from kisscluster.cluster.decide.quorum import Share, decide
-from kisscluster.cluster.migration.context import DONE_TIMEOUT, READY_TIMEOUT, Move
-from kisscluster.cluster.migration.receive import receive
+from kisscluster.cluster.migration.context import Migration
+from kisscluster.cluster.migration.receive import Receiver
 from kisscluster.cluster.migration.restart import restart_on_peer
 from kisscluster.cluster.migration.scheduling import DEFAULT_TIMEOUT, time_to_wait
-from kisscluster.cluster.migration.send import send
+from kisscluster.cluster.migration.send import Sender
 from kisscluster.cluster.observe import disk_holders
 from kisscluster.cluster.observe.cpu_compatibility import cpu_mismatch
 
@@ -29,72 +29,73 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     unit_option(how, "--direct")
 
 
-def request_and_follow(move: Move) -> int:
-    call, there = move.call, move.local.config.peer.name
-    if not move.facts.me.running:
-        raise not_here(call, move.local, move.facts)
+def request_and_follow(migration: Migration) -> int:
+    call, there = migration.call, migration.local.config.peer.name
+    if not migration.facts.me.running:
+        raise not_here(call, migration.local, migration.facts)
     arrived = clock.monotonic() + DONE_TIMEOUT
-    while move.facts.peer.outgoing == LEFT and clock.monotonic() < arrived:
-        move.refresh()  # the guest has just arrived, and the peer is about to finish its part
-    if why := refusal(move.node, move.facts) or disk_holders.refusal(move.name):
-        raise Failure(Exit.AGAIN, f"{move.name}: {why}")
-    if why := cpu_mismatch(move.local, move.vm):
-        raise Failure(Exit.NO, f"{move.name} cannot be live-migrated: {why}")
-    if move.facts.me.snapshot:
-        call.warn(f"{move.name}: the migration ends its snapshot")
+    while migration.facts.peer.outgoing == LEFT and clock.monotonic() < arrived:
+        migration.refresh()  # the guest has just arrived, and the peer is about to finish its part
+    if why := refusal(migration.node, migration.facts) or disk_holders.refusal(migration.name):
+        raise Failure(Exit.AGAIN, f"{migration.name}: {why}")
+    if why := cpu_mismatch(migration.local, migration.vm):
+        raise Failure(Exit.NO, f"{migration.name} cannot be live-migrated: {why}")
+    if migration.facts.me.snapshot:
+        call.warn(f"{migration.name}: the migration ends its snapshot")
     call.note_typed()
-    request_migration(call, move.local, move.name)
-    if (move.facts.at_home or move.node.peer.failing) and decide(move.node).kind == Share.HOME:
-        move.note(Run.MOVED_AWAY, "")
-    if (queued := enqueue(call.runner, "start", [unit("migrate", move.name)])).status:
-        call.error(f"{move.name}: systemctl: {queued.message}")  # the request stands, and the tick tries again
+    request_migration(call, migration.local, migration.name)
+    if (migration.facts.at_home or migration.node.peer.failing) and decide(migration.node).kind == Share.HOME:
+        migration.note(Run.MOVED_AWAY, "")
+    if (queued := enqueue(call.runner, "start", [unit("migrate", migration.name)])).status:
+        call.error(f"{migration.name}: systemctl: {queued.message}")  # the request stands, and the tick tries again
     if call.dry or call.options.no_wait:
         return Exit.OK
-    follow(move)
-    call.answer(vm=move.name, running=there if move.facts.peer.running else move.local.config.me.name)
-    return Exit.OK if move.facts.peer.running else Exit.NO
+    follow(migration)
+    call.answer(vm=migration.name, running=there if migration.facts.peer.running else migration.local.config.me.name)
+    return Exit.OK if migration.facts.peer.running else Exit.NO
 
 
-def follow(move: Move) -> None:
+def follow(migration: Migration) -> None:
     """Show the progress until the migration ends or --timeout expires. A signal cancels the migration."""
-    end = clock.monotonic() + time_to_wait(move.call, move.local, [move.vm])
+    end = clock.monotonic() + time_to_wait(migration.call, migration.local, [migration.vm])
     handed, resumed = 0.0, 0.0
-    move.refresh()
-    progress = move.local.run.read(Run.MIGRATION / move.name) or ""  # it may have failed already
-    while move.facts.me.outgoing and clock.monotonic() < end:
-        move.refresh()
-        progress = move.local.run.read(Run.MIGRATION / move.name) or ""
+    migration.refresh()
+    progress = migration.local.run.read(Run.MIGRATION / migration.name) or ""  # it may have failed already
+    while migration.facts.me.outgoing and clock.monotonic() < end:
+        migration.refresh()
+        progress = migration.local.run.read(Run.MIGRATION / migration.name) or ""
         if progress == "handed over" and not handed:
             handed = clock.monotonic()
-        if handed and move.facts.peer.running and not resumed:  # the old QEMU may need seconds more to end
+        if handed and migration.facts.peer.running and not resumed:  # the old QEMU may need seconds more to end
             resumed = clock.monotonic()
-        move.call.draw(progress)
-        if move.interrupted:
-            enqueue(move.call.runner, "stop", [unit("migrate", move.name)])
-            move.interrupted = False
-    move.call.draw("")
-    last_step = LONG_PAUSE if move.local.run.has(Run.BUSY / move.name) else SHORT_PAUSE
+        migration.call.draw(progress)
+        if migration.interrupted:
+            enqueue(migration.call.runner, "stop", [unit("migrate", migration.name)])
+            migration.interrupted = False
+    migration.call.draw("")
+    last_step = LONG_PAUSE if migration.local.run.has(Run.BUSY / migration.name) else SHORT_PAUSE
     unnoticed = 2 * POLL_INTERVAL  # the sender asks QEMU, and this command reads the sender's file
     pause = (resumed or clock.monotonic()) - handed + last_step + unnoticed
-    outcome = f"was paused for at most {pause:.1f} s" if handed and move.facts.peer.running else progress
-    if move.facts.peer.running:
-        move.call.log(f"{move.name}: {outcome}")
-    elif move.facts.me.outgoing:
-        move.call.error(f"{move.name}: the migration has not ended in time, and continues: see kc-status")
+    outcome = f"was paused for at most {pause:.1f} s" if handed and migration.facts.peer.running else progress
+    if migration.facts.peer.running:
+        migration.call.log(f"{migration.name}: {outcome}")
+    elif migration.facts.me.outgoing:
+        migration.call.error(f"{migration.name}: the migration has not ended in time, and continues: see kc-status")
     else:
-        move.call.error(f"{move.name}: {outcome or 'it does not run on the peer: see kc-status'}")
+        migration.call.error(f"{migration.name}: {outcome or 'it does not run on the peer: see kc-status'}")
 
 
 def work(call: Call) -> int:
     local = load_node(call)
-    move = Move(call, local, named_vm(call, local))
+    vm = named_vm(call, local)
     if not for_unit(call, "direct"):
-        return request_and_follow(move)
+        return request_and_follow(Migration(call, local, vm))
     call.runner.timeout = READY_TIMEOUT
-    is_to_restart = call.remove(call.run, Run.RESTART / move.name) and not call.dry
-    if is_to_restart and move.facts.me.running and not move.facts.moving:
-        return restart_on_peer(move)
-    return send(move) if move.facts.me.outgoing else receive(move)
+    side = Sender(call, local, vm) if local.run.has(Run.OUTGOING / vm.name) else Receiver(call, local, vm)
+    is_to_restart = call.remove(call.run, Run.RESTART / vm.name) and not call.dry
+    if is_to_restart and side.facts.me.running and not side.facts.moving:
+        return restart_on_peer(side)
+    return side.run()
 
 
 main = Command("kc-migrate", "Live-migrate a guest to the peer.", work, arguments, timeout=DEFAULT_TIMEOUT)

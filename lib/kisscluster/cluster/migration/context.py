@@ -1,9 +1,10 @@
-"""What both sides of a live migration share: its facts, access to QEMU, and the cleanup."""
+"""What both sides of a live migration share: the loop, its facts, access to QEMU, and the cleanup."""
 
 import signal
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Any
+from enum import Enum
+from typing import Any, Protocol, TypeVar
 
 from kisscluster.base import clock
 from kisscluster.base.cli import Call
@@ -16,16 +17,40 @@ from kisscluster.base.state_types import RunFolder
 from kisscluster.base.systemd import enqueue, unit
 from kisscluster.cluster.act import confine, drbd
 from kisscluster.cluster.decide.migration.compression import Method
-from kisscluster.cluster.decide.migration.protocol import FIRST_PORT, PORTS, abort_reason
+from kisscluster.cluster.decide.migration.protocol import FIRST_PORT, PORTS
+from kisscluster.cluster.decide.migration.reasons import Cause, Reason
 from kisscluster.cluster.decide.quorum import decide
-from kisscluster.cluster.observe import kernel
+from kisscluster.cluster.observe import disk_holders, kernel
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of
 from kisscluster.hypervisor import multifd, qemu
 from kisscluster.hypervisor.qmp import Qmp
 
-QMP_TIMEOUT, CANCEL_TIMEOUT = 5.0, 20.0  # seconds for QEMU to answer, and to finish a cancellation
-READY_TIMEOUT, DONE_TIMEOUT = 90.0, 60.0  # seconds for the peer to get ready, and to finish
+QMP_TIMEOUT = 5.0  # seconds for QEMU to answer
 MAX_REASON_LENGTH = 200  # characters; the reason travels in the heartbeat
+
+
+class HasPhase(Protocol):
+    @property
+    def phase(self) -> Enum: ...
+
+
+State = TypeVar("State", bound=HasPhase)
+Facts = TypeVar("Facts")
+
+
+def run_phases(
+    state: State, observe: Callable[[State], Facts], next_step: Callable[[State, Facts, float], State],
+    act: Callable[[State], None], end: Enum,
+) -> None:
+    """Each round shows `next_step` for how long the phase has lasted, whatever QEMU or the peer has answered."""
+    since = clock.monotonic()
+    while state.phase is not end:
+        facts, before = observe(state), state.phase
+        now = clock.monotonic()
+        state = next_step(state, facts, now - since)
+        if state.phase is not before:
+            since = now
+        act(state)
 
 
 def on_signal(act: Callable[[], None]) -> None:
@@ -33,13 +58,12 @@ def on_signal(act: Callable[[], None]) -> None:
         signal.signal(number, lambda *_: act())
 
 
-class Move:
+class Migration:
     """This node's part in one migration."""
 
     def __init__(self, call: Call, local: LocalNode, vm: Vm) -> None:
         self.call, self.local, self.vm, self.name = call, local, vm, vm.name
         self.interrupted = False
-        self.start_error = ""  # from a QEMU that did not start; a retry would not help
         self.node, self.facts = facts_of(local, vm)
         on_signal(lambda: setattr(self, "interrupted", True))
 
@@ -48,19 +72,16 @@ class Move:
         clock.sleep(POLL_INTERVAL)
         self.node, self.facts = facts_of(self.local, self.vm)
 
-    def abort_reason(self, arrived: bool = False) -> str:
-        if self.facts.me.outgoing and self.call.run.has(Run.STOPPING / self.name):
-            return "it is being shut down here"  # otherwise it would power off on the peer and stay off
-        if self.interrupted and not arrived:
-            return "it was cancelled"
-        return abort_reason(self.node, self.facts, arrived)
+    def held(self) -> Reason | None:
+        text = disk_holders.refusal(self.name)
+        return Reason(Cause.HELD, text) if text else None
 
     def note(self, folder: RunFolder, value: str) -> None:
         self.call.write(self.local.run, folder / self.name, value)
 
-    def missed(self, why: str, failures: int = 0) -> None:
+    def missed(self, reason: Reason, failures: int = 0) -> None:
         self.note(Run.FAILURES, str(failures))
-        self.note(Run.MISSED, f"{decide(self.node).kind}: {why[:MAX_REASON_LENGTH]}")
+        self.note(Run.MISSED, f"{decide(self.node).kind}: {reason.text[:MAX_REASON_LENGTH]}")
 
     def method(self) -> Method | None:
         return Method.parse(self.local.run.read(Run.METHOD / self.name))
@@ -98,7 +119,7 @@ class Move:
                 multifd.switch(qmp, False)  # after a downgrade, nobody would
         self.call.remove(self.local.run, Run.METHOD / self.name)
 
-    def close(self, mark: RunFolder) -> int:
+    def close(self, mark: RunFolder) -> None:
         """The state file is removed last."""
         self.tidy_up()
         with confine.optional(self.call, self.name):
@@ -106,13 +127,11 @@ class Move:
         self.call.remove(self.local.run, Run.STAYS_PAUSED / self.name)
         self.call.remove(self.local.run, mark / self.name)
         self.call.wake("failover")
-        return Exit.OK
 
-
-def end_process(move: Move, seconds: float) -> None:
-    """Kill a QEMU that will never write again, unless it exits in time. Stopping its units prevents a restart."""
-    process = qemu.Process(move.call.run, move.name)
-    if not process.gone(seconds):
-        enqueue(move.call.runner, "stop", [unit("promote", move.name)])
-        process.kill()
-        process.gone(QMP_TIMEOUT)
+    def end_qemu(self, seconds: float) -> None:
+        """Kill a QEMU that will never write again, unless it exits in time. Stopping its units prevents a restart."""
+        process = qemu.Process(self.call.run, self.name)
+        if not process.gone(seconds):
+            enqueue(self.call.runner, "stop", [unit("promote", self.name)])
+            process.kill()
+            process.gone(QMP_TIMEOUT)

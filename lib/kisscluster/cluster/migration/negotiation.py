@@ -10,8 +10,9 @@ from kisscluster.base.state_types import Whose
 from kisscluster.cluster.act import confine
 from kisscluster.cluster.decide.migration.compression import NO_OFFER, TINY, Method, choose
 from kisscluster.cluster.decide.migration.protocol import port_of
+from kisscluster.cluster.decide.migration.reasons import Cause, Reason
 from kisscluster.cluster.migration import weighing
-from kisscluster.cluster.migration.context import Move
+from kisscluster.cluster.migration.context import Migration
 from kisscluster.cluster.observe import migration_sizes
 from kisscluster.hypervisor import multifd
 from kisscluster.hypervisor.json_lines import Refused
@@ -20,81 +21,79 @@ OFFER_INTERVALS = 4  # heartbeats for which the receiver waits for an offer
 
 
 @contextmanager
-def offering(move: Move) -> Iterator[None]:
+def offering(migration: Migration) -> Iterator[None]:
     """Offer compression meanwhile, with the port on which the peer can measure the link."""
-    if move.vm.memory < TINY:
+    if migration.vm.memory < TINY:
         yield
         return
-    config = move.local.config
+    config = migration.local.config
     able = False
-    if migration_sizes.compression_speed(move.local) and not move.local.run.has(Run.PLAIN / move.name):
-        with suppress(Failure), move.connect() as qmp:
+    if migration_sizes.compression_speed(migration.local) and not migration.local.run.has(Run.PLAIN / migration.name):
+        with suppress(Failure), migration.connect() as qmp:
             able = multifd.prepare(qmp)
     with ExitStack() as stack:
-        port = move.own_port()
+        port = migration.own_port()
         able = able and stack.enter_context(link_speed.serving(config.me.storage, port, config.peer.storage))
-        stack.callback(move.call.remove, move.local.run, Run.OFFER / move.name)
-        move.note(Run.OFFER, str(port) if able else NO_OFFER)
+        stack.callback(migration.call.remove, migration.local.run, Run.OFFER / migration.name)
+        migration.note(Run.OFFER, str(port) if able else NO_OFFER)
         yield
 
 
-def obey(move: Move, method: Method) -> None:
+def obey(migration: Migration, method: Method) -> None:
     """Set the sending QEMU to what the peer's expects. Raises Failure if it cannot."""
-    move.note(Run.METHOD, str(method))
-    weighing.record_speed(move.call, move.local, method.speed, Run.OUTGOING)
-    with move.connect() as qmp:
+    migration.note(Run.METHOD, str(method))
+    weighing.record_speed(migration.call, migration.local, method.speed, Run.OUTGOING)
+    with migration.connect() as qmp:
         multifd.switch(qmp, method.compressed and multifd.prepare(qmp))
         multifd.expect_speed(qmp, method.speed if method.compressed else 0)
 
 
-def fall_back(move: Move, broke: bool) -> bool:
-    """True if a compressed attempt `broke`. The next attempt is then plain, even if kc-failover requests it."""
-    method = move.method()
-    again = broke and method is not None and method.compressed
-    move.call.write_or_remove(move.local.run, Run.PLAIN / move.name, "yes" if again else "")
+def fall_back(migration: Migration, reason: Reason | None) -> bool:
+    """True if compression may have broken this attempt. The next one is then plain, even if kc-failover requests it."""
+    method = migration.method()
+    again = bool(reason and reason.blames_compression and method and method.compressed)
+    migration.call.write_or_remove(migration.local.run, Run.PLAIN / migration.name, "yes" if again else "")
     return again
 
 
-def answer_offer(move: Move) -> Method:
+def answer_offer(migration: Migration) -> Method:
     """Measure the link and choose, if the peer offers compression."""
-    config, speed = move.local.config, migration_sizes.compression_speed(move.local, Whose.PEERS)
-    if move.vm.memory < TINY or not speed or not migration_sizes.compression_speed(move.local):
+    config, speed = migration.local.config, migration_sizes.compression_speed(migration.local, Whose.PEERS)
+    if migration.vm.memory < TINY or not speed or not migration_sizes.compression_speed(migration.local):
         return Method()
     end = clock.monotonic() + OFFER_INTERVALS * config.interval
-    while not (offer := move.local.run.read(Run.OFFER.peer / move.name)) and clock.monotonic() < end:
-        move.refresh()
+    while not (offer := migration.local.run.read(Run.OFFER.peer / migration.name)) and clock.monotonic() < end:
+        migration.refresh()
     if not (port := port_of(offer or "")[0]):
         return Method()
     measured = link_speed.measure(config.peer.storage, port, config.me.storage)
-    weighing.record_speed(move.call, move.local, measured, Run.INCOMING)
-    return choose(measured or migration_sizes.link(move.local).speed, speed)
+    weighing.record_speed(migration.call, migration.local, measured, Run.INCOMING)
+    return choose(measured or migration_sizes.link(migration.local).speed, speed)
 
 
-def listen(move: Move, port: int) -> str:
-    """Make the waiting QEMU listen, and report that. Return why it cannot, or "".
+def listen(migration: Migration, port: int) -> Reason | None:
+    """Make the waiting QEMU listen, and report that. Return why it cannot.
 
     The choice is stored first: the peer may have read it, so it must survive a restart of this command or of QEMU.
     """
-    method = move.method()
-    if (info := move.qmp("query-migrate")) is None:
-        return ""
+    method = migration.method()
+    if (info := migration.qmp("query-migrate")) is None:
+        return None
     if "socket-address" not in info and "status" not in info:
-        wanted = method or answer_offer(move)
+        wanted = method or answer_offer(migration)
         try:
-            confine.admit_sender(move.call, move.name)
+            confine.admit_sender(migration.call, migration.name)
         except Failure as failure:
-            move.start_error = str(failure)
-            return f"its QEMU cannot listen: {failure}"
+            return Reason(Cause.START, f"its QEMU cannot listen: {failure}")
         try:
-            with move.connect() as qmp:
+            with migration.connect() as qmp:
                 method = wanted._replace(compressed=wanted.compressed and multifd.prepare(qmp))
-                move.note(Run.METHOD, str(method))
+                migration.note(Run.METHOD, str(method))
                 multifd.switch(qmp, method.compressed)
-                qmp.execute("migrate-incoming", uri=f"tcp:{move.local.config.me.storage}:{port}")
+                qmp.execute("migrate-incoming", uri=f"tcp:{migration.local.config.me.storage}:{port}")
         except Refused as refused:
-            move.start_error = str(refused)
-            return f"its QEMU cannot listen: {refused}"
+            return Reason(Cause.START, f"its QEMU cannot listen: {refused}")
         except Failure:  # the next round shows how far it got
-            return ""
-    move.note(Run.INCOMING, f"{port} {method or Method()}")
-    return ""
+            return None
+    migration.note(Run.INCOMING, f"{port} {method or Method()}")
+    return None

@@ -12,42 +12,41 @@ from kisscluster.cluster.decide.migration.deadline import how_to_leave
 from kisscluster.cluster.decide.migration.protocol import STAYS
 from kisscluster.cluster.decide.plan import Verb, how_to_move
 from kisscluster.cluster.decide.quorum import Share, decide
-from kisscluster.cluster.migration.context import Move
+from kisscluster.cluster.migration.context import Migration
 from kisscluster.cluster.migration.scheduling import attempts, seconds_pressed
-from kisscluster.cluster.observe import disk_holders
 from kisscluster.cluster.observe.migration_queue import time_budget
 from kisscluster.hypervisor import qemu
 
 
-def reason_holds(move: Move) -> bool:
-    move.refresh()
-    how = how_to_move(decide(move.node), move.node, move.facts)
+def reason_holds(migration: Migration) -> bool:
+    migration.refresh()
+    how = how_to_move(decide(migration.node), migration.node, migration.facts)
     if how == Verb.LEAVE:
-        tried, time = attempts(move.local, move.vm, move.facts), time_budget(move.local, move.node)
-        how = how_to_leave(move.node, move.facts, tried, time, False)
-    return how == Verb.STOP and not move.interrupted
+        tried = attempts(migration.local, migration.vm, migration.facts)
+        how = how_to_leave(migration.node, migration.facts, tried, time_budget(migration.local, migration.node), False)
+    return how == Verb.STOP and not migration.interrupted
 
 
-def restart_on_peer(move: Move) -> int:
+def restart_on_peer(migration: Migration) -> int:
     """After an interruption, the guest gets the rest of its stop_timeout."""
-    call, name, timeout = move.call, move.name, move.vm.stop_timeout
+    call, name, timeout = migration.call, migration.name, migration.vm.stop_timeout
     process = qemu.Process(call.run, name)
-    begun = clock.monotonic() - seconds_pressed(move.local, move.vm)
+    begun = clock.monotonic() - seconds_pressed(migration.local, migration.vm)
     is_first = True
-    while reason_holds(move):
+    while reason_holds(migration):
         if process.gone(0):
             return Exit.OK
-        if why := disk_holders.refusal(name):
-            move.missed(why)
+        if reason := migration.held():
+            migration.missed(reason)
             break
         pressed = clock.monotonic() - begun
-        move.note(Run.PRESSED, f"{max(pressed, 0.1):.1f}")
+        migration.note(Run.PRESSED, f"{max(pressed, 0.1):.1f}")
         if pressed >= timeout:
             warn_of_timeout(call, name, timeout)
             enqueue(call.runner, "stop", [unit("vm", name)])  # or systemd would restart a QEMU that needs a kill
             power_off(call, name)
             return Exit.OK
-        if is_first and decide(move.node).kind != Share.HOME:  # `failback = restart` is no fallback
+        if is_first and decide(migration.node).kind != Share.HOME:  # `failback = restart` is no fallback
             call.warn(f"{name}: it restarts on the peer instead of migrating live")
         if not (is_first and ask_agent(call, name)):
             send_command(call, name, "system_powerdown")

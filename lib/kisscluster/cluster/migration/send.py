@@ -1,11 +1,13 @@
-"""The sending side of a migration."""
+"""Take the sender's steps in a live migration. decide/migration/sender.py chooses them."""
 
 from collections.abc import Callable
-from contextlib import closing, suppress
+from contextlib import ExitStack, suppress
 from typing import Any
 
 from kisscluster.base import clock
+from kisscluster.base.cli import Call
 from kisscluster.base.clock import POLL_INTERVAL
+from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.node_names import quoted
 from kisscluster.base.state import as_value
@@ -13,256 +15,237 @@ from kisscluster.base.state_names import Lock, Run
 from kisscluster.cluster.act import confine, drbd
 from kisscluster.cluster.act.flags import request_migration
 from kisscluster.cluster.decide.migration.compression import Method, method_of
-from kisscluster.cluster.decide.migration.deadline import ATTEMPTS
-from kisscluster.cluster.decide.migration.pace import TOO_FAST
 from kisscluster.cluster.decide.migration.protocol import (
-    APART,
+    DONE_TIMEOUT,
     LEFT,
     MOVED,
     OVER,
     SENDING,
-    SILENT,
     STAYS,
-    TOO_BUSY,
-    UNFIT,
     port_of,
-    settled,
     should_move,
+)
+from kisscluster.cluster.decide.migration.reasons import QEMU_ERROR, Cause, Reason
+from kisscluster.cluster.decide.migration.sender import (
+    FINISHING,
+    SENT,
+    SWITCHOVER,
+    TRANSFERRING,
+    Facts,
+    Phase,
+    State,
+    Step,
+    failures_after,
+    next_step,
 )
 from kisscluster.cluster.decide.quorum import decide
 from kisscluster.cluster.for_tools import hooks
 from kisscluster.cluster.migration import negotiation
-from kisscluster.cluster.migration.context import (
-    CANCEL_TIMEOUT,
-    DONE_TIMEOUT,
-    QMP_TIMEOUT,
-    READY_TIMEOUT,
-    Move,
-    end_process,
-)
+from kisscluster.cluster.migration.context import QMP_TIMEOUT, Migration, run_phases
 from kisscluster.cluster.migration.scheduling import failures
-from kisscluster.cluster.migration.steering import NEEDLESS, Steering
+from kisscluster.cluster.migration.steering import Steering
 from kisscluster.cluster.observe import disk_holders
 from kisscluster.cluster.observe.cpu_compatibility import cpu_mismatch
 from kisscluster.cluster.observe.last_good_config import as_running
+from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.hypervisor import io_threads, multifd, qemu
 from kisscluster.hypervisor.qmp import Qmp
 
-SENT = ("finish-migrate", "postmigrate")  # states of query-status
-PAUSED = "pre-switchover"  # the guest is stopped, and QEMU waits before it sends the devices' state
 FREE_SPEED = 2000.0  # MiB/s at which an ending QEMU returns its memory, at least
-BROKE = ("QEMU reports", "it took too long")  # beginnings of the reasons for which compression may be to blame
-PASSING = (APART, SILENT, UNFIT, NEEDLESS, TOO_BUSY, "kc-heartbeat", disk_holders.HELD)  # likewise
-ENDED = ("completed", "failed", "cancelled")
+PAUSED_POLL = POLL_INTERVAL / 5  # seconds, while the guest runs on neither node
 
 
-def send(move: Move) -> int:
-    """Run the migration from request to cleanup. If this process is killed, the tick starts it again."""
-    again = False
-    with move.call.locked(Lock.GUEST.of(move.name), DONE_TIMEOUT):
-        if move.facts.me.outgoing == SENDING:
-            with negotiation.offering(move), closing(Steering(move)) as steering:
-                why = send_memory(move, steering)
-            if why:
-                attempt(move, io_threads.reset_priority)
-                steering.restore()
-            again = negotiation.fall_back(move, why.startswith(BROKE))
-            if again:
-                why += "; it is tried again without compression"
-            move.note(Run.MIGRATION, f"failed: {why}" if why else "handed over")
-            if why and not again and should_move(decide(move.node), move.node, move.facts):
-                move.missed(why, failures_after(move, why))
-            move.call.log(f"{STAYS} {move.name}: {why}" if why else f"{MOVED} {move.name}: to the peer while running")
-            move.note(Run.OUTGOING, OVER if why else LEFT)
-        end_guest(move)
-    end = clock.monotonic() + DONE_TIMEOUT
-    while clock.monotonic() < end:
-        move.refresh()
-        if settled(move.node, move.facts):
-            by_hand = not should_move(decide(move.node), move.node, move.facts)  # otherwise kc-failover asks again
-            return send_again(move) if again and by_hand else move.close(Run.OUTGOING)
-    raise Failure(Exit.AGAIN, f"{move.name}: the peer has not finished its part of the migration")
+class Sender(Migration):
+    """One attempt, from the request to the cleanup. If this process is killed, kc-failover starts it again."""
+
+    def __init__(self, call: Call, local: LocalNode, vm: Vm) -> None:
+        super().__init__(call, local, vm)
+        self.steering = Steering(self)
+        self.lock, self.transfer = ExitStack(), ExitStack()  # held until the release, and until the report
+        self.statistics: dict[str, Any] = {}  # QEMU's last answer to query-migrate
+        self.refusal: Reason | None = None
+        self.verdict: Reason | None = None
+        self.retry_plain = False
+
+    def run(self) -> int:
+        with self.lock, self.transfer:
+            self.lock.enter_context(self.call.locked(Lock.GUEST.of(self.name), DONE_TIMEOUT))
+            run_phases(self.first_state(), self.observe, next_step, self.act, Phase.ENDED)
+        return Exit.OK
+
+    def first_state(self) -> State:
+        if self.facts.me.outgoing != SENDING:
+            return State(Step.WAIT, Phase.RELEASING)
+        self.transfer.enter_context(negotiation.offering(self))
+        self.transfer.callback(self.steering.close)
+        reason = self.steering.refusal() or self.held() or self.cpu_mismatch()
+        return State(Step.WAIT, Phase.CANCELLING if reason else Phase.WAITING, reason)
+
+    def observe(self, state: State) -> Facts:
+        if self.refusal and state.step is Step.BEGIN:
+            return Facts(self.node, self.facts, refusal=self.refusal)
+        if state.phase is Phase.SETTLING:
+            self.lock.close()
+            self.refresh()
+            return Facts(self.node, self.facts)
+        if state.phase in TRANSFERRING:
+            self.refresh()
+            return self.observe_transfer()
+        if (guest := self.state()) == FINISHING:
+            clock.sleep(PAUSED_POLL)
+        return Facts(self.node, self.facts, guest=guest, ended=self.ended())
+
+    def observe_transfer(self) -> Facts:
+        answer = self.qmp("query-migrate")
+        self.statistics = answer or {}
+        transfer = "" if answer is None else str(answer.get("status") or "none")
+        guest = self.state() if transfer == "completed" else ""
+        error = self.statistics.get("error-desc")
+        return Facts(
+            self.node, self.facts, transfer, guest,
+            error=qemu_error(quoted(as_value(str(error))) if error else transfer),
+            ended=self.ended(),
+            interrupted=self.interrupted,
+            stopping=self.call.run.has(Run.STOPPING / self.name),
+            stays_paused=self.call.run.has(Run.STAYS_PAUSED / self.name),
+            held=self.held() if guest in SENT else None,  # it reads all of /proc
+            verdict=self.verdict,
+            time_limit=self.steering.time_limit(),
+        )
+
+    def act(self, state: State) -> None:
+        match state.step:
+            case Step.BEGIN:
+                self.refusal = self.cpu_mismatch() or self.begin()
+            case Step.STEER:
+                self.note_pause()
+                self.verdict = self.steering.follow(self.statistics)
+            case Step.SWITCH_OVER:
+                self.note_pause()
+                self.qmp("migrate-continue", state=SWITCHOVER)
+            case Step.CANCEL:
+                self.cancel()
+            case Step.RESUME:
+                self.qmp("cont")
+            case Step.REPORT:
+                self.report(state.reason)
+            case Step.RELEASE:
+                self.release()
+            case Step.CLOSE:
+                self.close_or_retry()
+            case Step.GIVE_UP | Step.POSTPONE:
+                if state.step is Step.GIVE_UP and state.reason:
+                    self.missed(state.reason, failures_after(state.reason, 0, will_recur=True))
+                raise Failure(Exit.AGAIN, f"{self.name}: {state.reason}")
+
+    def cpu_mismatch(self) -> Reason | None:
+        text = cpu_mismatch(self.local, self.vm)
+        return Reason(Cause.PERMANENT, text) if text else None
+
+    def begin(self) -> Reason | None:
+        """Start to send, or return why the guest must stay.
+
+        With return-path, QEMU reports `completed` only when the peer has everything; otherwise the guest continues.
+        """
+        self.steering.apply()
+        if text := hooks.end_backup_and_snapshot(self.call, self.name, self.connect):
+            return Reason(Cause.OTHER, text)
+        running = as_running(self.local, self.vm, self.call.run.read(Run.DEFINITION / self.name)) or self.vm
+        names = ["return-path", "auto-converge"]
+        # Without a pause, pvscsi may still hold a finished request, and QEMU aborts (docs/platform.md, "Migration").
+        if running.disk == "pvscsi":
+            names.append("pause-before-switchover")
+        address, incoming = self.local.config.peer.storage, self.facts.peer.incoming
+        try:
+            confine.admit_peer(self.call, self.name, address)
+        except Failure as failure:
+            return Reason(Cause.OTHER, f"its QEMU may not reach the peer: {quoted(as_value(str(failure)))}")
+        try:
+            negotiation.obey(self, method_of(incoming) or Method())
+            capabilities = [{"capability": name, "state": True} for name in names]
+            with self.connect() as qmp:
+                qmp.execute("migrate-set-capabilities", capabilities=capabilities)
+        except Failure as failure:
+            return qemu_error(quoted(as_value(str(failure))))
+        self.qmp("migrate-set-parameters", **{"max-bandwidth": 1 << 40})
+        self.note_pause()
+        self.attempt(io_threads.raise_priority)  # QEMU itself decides when it pauses the guest
+        self.qmp("migrate", uri=f"tcp:{address}:{port_of(incoming)[0]}")
+        return None
+
+    def note_pause(self) -> None:
+        """The last step pauses every guest, so the receiver cannot see that a person had paused this one."""
+        if (state := self.state()) in ("running", "paused"):
+            value = "yes" if state == "paused" else ""
+            with suppress(OSError):
+                self.call.write_or_remove(self.local.run, Run.STAYS_PAUSED / self.name, value)
+
+    def cancel(self) -> None:
+        self.qmp("migrate_cancel")
+        if self.statistics.get("status") == "cancelling":
+            self.attempt(multifd.disconnect)
+
+    def attempt(self, change: Callable[[Qmp], None]) -> None:
+        with suppress(Failure), self.connect() as qmp:
+            change(qmp)
+
+    def should_move(self) -> bool:
+        return should_move(decide(self.node), self.node, self.facts)
+
+    def report(self, reason: Reason | None) -> None:
+        """After `gone`, the guest never resumes here."""
+        self.transfer.close()
+        self.retry_plain = negotiation.fall_back(self, reason)
+        if not reason:
+            self.note(Run.MIGRATION, "handed over")
+            self.call.log(f"{MOVED} {self.name}: to the peer while running")
+            self.note(Run.OUTGOING, LEFT)
+            return
+        self.attempt(io_threads.reset_priority)
+        self.steering.restore()
+        if self.retry_plain:
+            reason = reason.extended("it is tried again without compression")
+        self.note(Run.MIGRATION, f"failed: {reason}")
+        if self.should_move() and not self.retry_plain:
+            will_recur = self.call.run.has(Run.QUEUES / self.name) or bool(self.cpu_mismatch())
+            self.missed(reason, failures_after(reason, failures(self.local, self.name), will_recur))
+        self.call.log(f"{STAYS} {self.name}: {reason}")
+        self.note(Run.OUTGOING, OVER)
+
+    def release(self) -> None:
+        """End the QEMU of a guest that was sent. Its unit must not mistake this for a power-off by the guest."""
+        self.note(Run.OUTGOING, LEFT)
+        self.note(Run.STOPPING, "")
+        self.qmp("quit")
+        # The peer waits for the demotion. QEMU closes its disks first, and then takes seconds to free its memory.
+        if self.demote():
+            self.end_qemu(QMP_TIMEOUT + self.vm.memory / FREE_SPEED)
+            return
+        self.end_qemu(0)
+        if not self.demote():  # kc-promote@ and kc-failover try again
+            why = disk_holders.refusal(self.name) or "its disk is still open"
+            self.note(Run.MIGRATION, f"paused on the peer: {why}")
+            self.call.log(f"{self.name}: it stays paused on the peer while {why}")
+
+    def demote(self) -> bool:
+        """DRBD refuses while QEMU or swtpm has a volume open."""
+        end = clock.monotonic() + QMP_TIMEOUT
+        qemu.Process(self.call.run, self.name).gone(PAUSED_POLL)
+        while drbd.secondary(self.call.runner, self.name).status == drbd.REFUSED:
+            if clock.monotonic() > end:
+                return False
+            clock.sleep(PAUSED_POLL)
+        return True
+
+    def close_or_retry(self) -> None:
+        """kc-failover repeats only the migrations that it wants itself."""
+        if not self.retry_plain or self.should_move() or self.interrupted:
+            self.close(Run.OUTGOING)
+            return
+        self.tidy_up()
+        request_migration(self.call, self.local, self.name)
+        Sender(self.call, self.local, self.vm).run()
 
 
-def failures_after(move: Move, why: str) -> int:
-    """A reason that passes begins a new count. One that is certain to return ends the attempts."""
-    if why.startswith(PASSING):
-        return 0
-    if why == TOO_FAST or move.call.run.has(Run.QUEUES / move.name) or cpu_mismatch(move.local, move.vm):
-        return ATTEMPTS
-    return failures(move.local, move.name) + 1
-
-
-def take_back(move: Move, why: str) -> str:
-    """Resume the guest here if it might not continue on the peer. That is safe until `gone` is reported.
-
-    `why`: the migration was being cancelled. After a fault between the nodes, the peer discards what it has received.
-    """
-    broke = why if why in (APART, SILENT) else move.facts.me.missed
-    why = broke or disk_holders.refusal(move.name)
-    if not why or move.call.run.has(Run.STAYS_PAUSED / move.name):
-        return ""
-    final_state(move)
-    move.qmp("cont")
-    if not (state := move.state()) and not move.ended():
-        raise Failure(Exit.AGAIN, f"{move.name}: {why}; its QEMU does not answer")
-    return "" if state in SENT else why
-
-
-def note_pause(move: Move) -> None:
-    """The last step pauses every guest, so the receiver cannot see that a person had paused this one."""
-    if (state := move.state()) in ("running", "paused"):
-        with suppress(OSError):
-            move.call.write_or_remove(move.local.run, Run.STAYS_PAUSED / move.name, "yes" if state == "paused" else "")
-
-
-def send_again(move: Move) -> int:
-    move.tidy_up()
-    request_migration(move.call, move.local, move.name)
-    move.refresh()
-    return send(move)
-
-
-def send_memory(move: Move, steering: Steering) -> str:
-    """Send the memory. Return why the guest stays, or "" once the peer has it all: it never resumes here then.
-
-    Raises Failure AGAIN if QEMU does not answer, so that the outcome is unknown.
-    """
-    begun = False
-    why = steering.refusal() or disk_holders.refusal(move.name)
-    end = clock.monotonic() + READY_TIMEOUT
-    while True:
-        move.refresh()
-        info = move.qmp("query-migrate")
-        status = (info or {}).get("status", "none")
-        under_way = status not in ("none", *ENDED)
-        if status == "completed":
-            if (state := move.state()) in SENT:
-                return take_back(move, why)
-            if not state:  # otherwise `completed` refers to its earlier arrival here
-                info = None
-        if move.ended():
-            return why or "its QEMU ended"
-        is_idle = info is not None and not under_way
-        if is_idle and (begun or why):
-            return why or passing_fault(move) or qemu_reports(info or {})
-        if clock.monotonic() > end and why:
-            why += "; its QEMU does not answer"
-            move.missed(why, 0 if why.startswith(PASSING) else ATTEMPTS)  # it may only wait for a frozen disk
-            raise Failure(Exit.AGAIN, f"{move.name}: {why}")
-        if not why:
-            why = move.abort_reason()
-            if not why and clock.monotonic() > end:
-                why = "it took too long"
-            if why:
-                end = clock.monotonic() + CANCEL_TIMEOUT
-        if why:
-            cancel(move, status)
-        elif under_way:
-            if not begun:  # this process was restarted
-                begun = True
-                end = clock.monotonic() + steering.time_limit()
-            note_pause(move)
-            if status == PAUSED:
-                move.qmp("migrate-continue", state=PAUSED)
-            elif why := steering.follow(info or {}):
-                end = clock.monotonic() + CANCEL_TIMEOUT
-        elif is_idle:
-            if why := cpu_mismatch(move.local, move.vm):
-                return why
-            if peer_listens(move):
-                steering.apply()
-                if why := hooks.end_backup_and_snapshot(move.call, move.name, move.connect) or begin(move):
-                    return why
-                begun = True
-                end = clock.monotonic() + steering.time_limit()
-
-
-def passing_fault(move: Move) -> str:
-    """The peer may notice a fault first, and end its QEMU. Our QEMU's failure then says nothing about the guest."""
-    why = move.abort_reason()
-    return why if why.startswith(PASSING) else ""
-
-
-def peer_listens(move: Move) -> bool:
-    port, _ = port_of(move.facts.peer.incoming)
-    return port != 0 and method_of(move.facts.peer.incoming) is not None
-
-
-def qemu_reports(info: dict[str, Any]) -> str:
-    error = info.get("error-desc")
-    return f"QEMU reports {quoted(as_value(str(error))) if error else info.get('status', 'none')}"
-
-
-def cancel(move: Move, status: object) -> None:
-    move.qmp("migrate_cancel")
-    if status == "cancelling":
-        attempt(move, multifd.disconnect)
-
-
-def begin(move: Move) -> str:
-    """Start to send. Return why the guest must stay, or "".
-
-    With return-path, QEMU reports `completed` only when the peer has everything; otherwise the guest continues.
-    """
-    running = as_running(move.local, move.vm, move.call.run.read(Run.DEFINITION / move.name)) or move.vm
-    names = ["return-path", "auto-converge"]
-    # Without a pause, pvscsi may still hold a finished request, and QEMU aborts (docs/platform.md, "Migration").
-    if running.disk == "pvscsi":
-        names.append("pause-before-switchover")
-    try:
-        confine.admit_peer(move.call, move.name, move.local.config.peer.storage)
-    except Failure as failure:
-        return f"its QEMU may not reach the peer: {quoted(as_value(str(failure)))}"
-    try:
-        negotiation.obey(move, method_of(move.facts.peer.incoming) or Method())
-        with move.connect() as qmp:
-            qmp.execute("migrate-set-capabilities", capabilities=[{"capability": one, "state": True} for one in names])
-    except Failure as failure:
-        return f"QEMU reports {quoted(as_value(str(failure)))}"
-    move.qmp("migrate-set-parameters", **{"max-bandwidth": 1 << 40})
-    note_pause(move)
-    attempt(move, io_threads.raise_priority)  # QEMU itself decides when it pauses the guest
-    move.qmp("migrate", uri=f"tcp:{move.local.config.peer.storage}:{port_of(move.facts.peer.incoming)[0]}")
-    return ""
-
-
-def attempt(move: Move, change: Callable[[Qmp], None]) -> None:
-    with suppress(Failure), move.connect() as qmp:
-        change(qmp)
-
-
-def final_state(move: Move) -> str:
-    end = clock.monotonic() + DONE_TIMEOUT
-    while (state := move.state()) == "finish-migrate" and clock.monotonic() < end:
-        clock.sleep(POLL_INTERVAL / 5)
-    return state
-
-
-def end_guest(move: Move) -> None:
-    """End the QEMU of a guest that was sent. Its unit must not mistake this for a power-off by the guest."""
-    if final_state(move) != "postmigrate":
-        return
-    move.note(Run.OUTGOING, LEFT)
-    move.note(Run.STOPPING, "")
-    move.qmp("quit")
-    # The peer waits for the demotion. QEMU closes its disks first, and then takes seconds to free its memory.
-    if demote(move):
-        end_process(move, QMP_TIMEOUT + move.vm.memory / FREE_SPEED)
-    else:
-        end_process(move, 0)
-        if not demote(move):  # kc-promote@ and the tick try again
-            why = disk_holders.refusal(move.name) or "its disk is still open"
-            move.note(Run.MIGRATION, f"paused on the peer: {why}")
-            move.call.log(f"{move.name}: it stays paused on the peer while {why}")
-
-
-def demote(move: Move) -> bool:
-    """DRBD refuses while QEMU or swtpm has a volume open."""
-    end = clock.monotonic() + QMP_TIMEOUT
-    qemu.Process(move.call.run, move.name).gone(POLL_INTERVAL / 5)
-    while drbd.secondary(move.call.runner, move.name).status == drbd.REFUSED:
-        if clock.monotonic() > end:
-            return False
-        clock.sleep(POLL_INTERVAL / 5)
-    return True
+def qemu_error(detail: str) -> Reason:
+    return QEMU_ERROR._replace(text=f"{QEMU_ERROR} {detail}")

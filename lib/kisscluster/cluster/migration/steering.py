@@ -15,15 +15,15 @@ from kisscluster.cluster.decide.migration.pace import (
     parameters,
     time_left,
 )
-from kisscluster.cluster.decide.migration.protocol import TOO_BUSY
+from kisscluster.cluster.decide.migration.protocol import DONE_TIMEOUT
+from kisscluster.cluster.decide.migration.reasons import NEEDLESS, TOO_BUSY, Reason
 from kisscluster.cluster.decide.quorum import Share, decide
-from kisscluster.cluster.migration.context import DONE_TIMEOUT, Move
+from kisscluster.cluster.migration.context import Migration
 from kisscluster.cluster.observe import migration_sizes
 from kisscluster.cluster.observe.migration_queue import time_budget
 
 MIN_SPEED = 10.0  # MiB/s that any working storage link carries
 MAX_NEEDLESS = 60.0  # seconds; a shorter migration may as well end
-NEEDLESS = "it no longer has to leave"
 QEMU_THROTTLE = {"cpu-throttle-initial": 20, "cpu-throttle-increment": 10, "max-cpu-throttle": 99}  # its defaults
 PUBLISH_INTERVAL = 5.0  # seconds; the first time takes twice as long, so that a brief migration publishes nothing
 
@@ -31,40 +31,44 @@ PUBLISH_INTERVAL = 5.0  # seconds; the first time takes twice as long, so that a
 class Steering:
     """Follows one migration. After a restart of kc-migrate it continues from QEMU's counters."""
 
-    def __init__(self, move: Move) -> None:
-        self.move, self.pace, self.published = move, Pace(), PUBLISH_INTERVAL
+    def __init__(self, migration: Migration) -> None:
+        self.migration, self.local, self.name = migration, migration.local, migration.name
+        self.pace, self.published = Pace(), PUBLISH_INTERVAL
         self.applied: dict[str, int] = {}
-        self.link, self.weight = migration_sizes.link(move.local), migration_sizes.weight(move.local, move.vm)
+        self.link, self.weight = migration_sizes.link(self.local), migration_sizes.weight(self.local, migration.vm)
 
     def time_limit(self) -> float:
         """Seconds after which QEMU counts as stuck."""
-        expected = duration(migration_sizes.link(self.move.local), self.weight)
-        return DONE_TIMEOUT + max(self.move.vm.memory / MIN_SPEED, 2 * expected)
+        expected = duration(migration_sizes.link(self.local), self.weight)
+        return DONE_TIMEOUT + max(self.migration.vm.memory / MIN_SPEED, 2 * expected)
+
+    def is_planned(self) -> bool:
+        """kc-failover has requested it, and not a person."""
+        return self.local.run.has(Run.PLANNED / self.name)
 
     def is_needed(self) -> bool:
-        return not self.move.call.run.has(Run.PLANNED / self.move.name) or decide(self.move.node).kind == Share.NONE
+        return not self.is_planned() or decide(self.migration.node).kind == Share.NONE
 
     def is_needless(self) -> bool:
         """The standby has ended, or the LAN is steady again, and the guest is still at home."""
-        move = self.move
-        may_stay = move.facts.at_home and move.node.links.steady and decide(move.node).kind == Share.HOME
-        return may_stay and not move.node.me.failing and move.call.run.has(Run.PLANNED / move.name)
+        node = self.migration.node
+        may_stay = self.migration.facts.at_home and node.links.steady and decide(node).kind == Share.HOME
+        return may_stay and not node.me.failing and self.is_planned()
 
-    def refusal(self) -> str:
+    def refusal(self) -> Reason | None:
         """A failback that would be given up does not even begin."""
         slowed = slowed_time(self.link, self.weight)
-        return TOO_BUSY if slowed > MAX_SLOWED and not self.is_needed() else ""
+        return TOO_BUSY if slowed > MAX_SLOWED and not self.is_needed() else None
 
     def apply(self) -> None:
         """Call this before the migration begins, too: QEMU keeps the parameters of an earlier attempt."""
         wanted = parameters(self.pace)
-        if wanted != self.applied and self.move.qmp("migrate-set-parameters", **wanted) is not None:
+        if wanted != self.applied and self.migration.qmp("migrate-set-parameters", **wanted) is not None:
             self.applied = wanted
 
-    def follow(self, info: dict[str, Any]) -> str:
-        """Take QEMU's report. Return why the migration must be given up, or ""."""
-        move = self.move
-        pace, time = self.pace.after(Report.parse(info)), time_budget(move.local, move.node)
+    def follow(self, info: dict[str, Any]) -> Reason | None:
+        """Take QEMU's report. Return why the migration must be given up."""
+        pace, time = self.pace.after(Report.parse(info)), time_budget(self.local, self.migration.node)
         left = time_left(pace, self.weight, self.link.timer)
         pace = pace.judged(left, time)
         self.pace = pace
@@ -78,21 +82,21 @@ class Steering:
     def restore(self) -> None:
         """For a guest that stays. An older release would keep our limit for its own migrations."""
         if self.applied:
-            self.move.qmp("migrate-set-parameters", **QEMU_THROTTLE)
+            self.migration.qmp("migrate-set-parameters", **QEMU_THROTTLE)
 
     def show(self, progress: Progress) -> None:
         with suppress(OSError):  # a full /run must not leave the guest throttled and unwatched
-            self.move.note(Run.MIGRATION, progress.sentence)
+            self.migration.note(Run.MIGRATION, progress.sentence)
             if self.pace.now.seconds >= self.published + PUBLISH_INTERVAL:
                 self.published = self.pace.now.seconds
-                self.weight = migration_sizes.weight(self.move.local, self.move.vm)  # it may have been sampled since
-                self.move.note(Run.PROGRESS, str(progress))
+                self.weight = migration_sizes.weight(self.local, self.migration.vm)  # it may have been sampled since
+                self.migration.note(Run.PROGRESS, str(progress))
 
     def close(self) -> None:
         """Note the pause for kc-migrate's report, and how busy the guest is for the next try of a failback."""
-        move = self.move
-        move.call.remove(move.local.run, Run.PROGRESS / move.name)
+        call = self.migration.call
+        call.remove(self.local.run, Run.PROGRESS / self.name)
         with suppress(OSError):
-            move.call.write_or_remove(move.local.run, Run.BUSY / move.name, "yes" if self.pace.is_busy else "")
-            if move.call.run.has(Run.PLANNED / move.name):
-                move.note(Run.PLANNED, f"{migration_sizes.weight(move.local, move.vm).rate:.0f}")
+            call.write_or_remove(self.local.run, Run.BUSY / self.name, "yes" if self.pace.is_busy else "")
+            if self.is_planned():
+                self.migration.note(Run.PLANNED, f"{migration_sizes.weight(self.local, self.migration.vm).rate:.0f}")

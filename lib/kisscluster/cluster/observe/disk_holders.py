@@ -5,9 +5,9 @@ from collections.abc import Iterator
 from contextlib import suppress
 
 from kisscluster.base.state import as_value, system_path
+from kisscluster.cluster.decide.migration.reasons import HELD
 from kisscluster.cluster.observe import kernel
 
-HELD = "its disk is held open by"
 # Beginnings of process names. QEMU (kc-VM), swtpm and our commands end with the guest; udev only takes a look.
 HARMLESS = ("kc-", "swtpm", "(udev-worker)", "systemd-udevd")
 

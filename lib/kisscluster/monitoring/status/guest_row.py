@@ -8,7 +8,7 @@ from kisscluster.base.config import Vm
 from kisscluster.base.problem import Problem
 from kisscluster.base.state_names import Var
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
-from kisscluster.cluster.decide.migration.protocol import TOO_BUSY
+from kisscluster.cluster.decide.migration.reasons import TOO_BUSY
 from kisscluster.cluster.decide.quorum import link_faults
 from kisscluster.cluster.decide.safety_rules import running_where
 from kisscluster.cluster.observe.state_files import LocalNode, changed_at, peer_steady_for
@@ -92,11 +92,11 @@ def away(local: LocalNode, node: NodeFacts, conf: Vm, vm: VmFacts) -> str:
         return by_hand
     if needs_migration and running_copy.stays:
         return f"cannot migrate live; {by_hand}"
-    if needs_migration and running_copy.missed not in ("", TOO_BUSY):
+    if needs_migration and running_copy.missed not in ("", TOO_BUSY.text):
         return f"its migration failed; {by_hand}"
     if when:
         return f"goes home {when}"
-    is_busy = running_copy.missed == TOO_BUSY
+    is_busy = running_copy.missed == TOO_BUSY.text
     when = failback_time(local, node, conf, is_busy)
     if is_busy:
         return f"too busy to migrate, goes home {when}; to move it now, slowed down: {command}"

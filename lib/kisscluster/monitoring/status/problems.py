@@ -4,7 +4,7 @@ from kisscluster.base.node_names import ME, PEER, from_peer
 from kisscluster.base.problem import Problem, problem
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK, Drbd
 from kisscluster.cluster.decide.facts import NEW, STEADY, NodeFacts, Side, VmFacts
-from kisscluster.cluster.decide.migration.protocol import TOO_BUSY
+from kisscluster.cluster.decide.migration.reasons import TOO_BUSY
 from kisscluster.cluster.decide.promote import may_promote
 from kisscluster.cluster.decide.quorum import DUPLICATE, Decision, Share, decide, link_faults
 from kisscluster.cluster.decide.safety_rules import is_overwritten, may_go_alone, only_by_failure, running_where
@@ -92,7 +92,7 @@ def vm_problems(node: NodeFacts, vm: VmFacts, pending: str) -> list[Problem]:
         home, there = (ME, PEER) if vm.at_home else (PEER, "")
         out.append(problem("both:running", vm.name, there, home=home))
     for runs, missed, there in (("here", vm.me.missed, ""), ("peer", from_peer(vm.peer.missed), PEER)):
-        if place == runs and missed not in ("", TOO_BUSY):  # that guest's row explains it
+        if place == runs and missed not in ("", TOO_BUSY.text):  # that guest's row explains it
             out.append(problem("unmoved:failed", vm.name, there, reason=missed))
     if place != "nowhere" or node.stale:
         return out

@@ -4,7 +4,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from kisscluster.cluster.migration.steering import NEEDLESS, Steering
+from kisscluster.cluster.decide.migration.reasons import NEEDLESS, Reason
+from kisscluster.cluster.migration.steering import Steering
 from tests.unit import facts as f
 from tests.unit.files_node import FilesNode
 
@@ -24,9 +25,9 @@ def report(seconds: int) -> dict[str, object]:
 
 
 @pytest.mark.parametrize(("by_hand", "standby", "why"), [
-    (False, False, NEEDLESS), (False, True, ""), (True, False, "")])
+    (False, False, NEEDLESS), (False, True, None), (True, False, None)])
 def test_long_automatic_migration_is_cancelled_when_the_standby_has_ended(
-        node1: FilesNode, by_hand: bool, standby: bool, why: str) -> None:
+        node1: FilesNode, by_hand: bool, standby: bool, why: Reason | None) -> None:
     if not by_hand:
         node1.facts({"planned/web1": "0"})
     assert Steering(migration(node1, standby)).follow(report(5)) == why
@@ -44,4 +45,4 @@ def test_migration_parameters_are_sent_to_qemu_again_only_until_it_accepts_them(
 def test_migration_continues_if_the_sender_cannot_record_its_progress_in_a_full_run_directory(node1: FilesNode) -> None:
     move = migration(node1)
     move.note.side_effect = OSError(28, "No space left on device")
-    assert Steering(move).follow(report(5)) == "" and move.note.called
+    assert Steering(move).follow(report(5)) is None and move.note.called

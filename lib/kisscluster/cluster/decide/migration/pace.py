@@ -18,7 +18,7 @@ from kisscluster.cluster.decide.migration.duration import (
     next_throttle,
     sending_time,
 )
-from kisscluster.cluster.decide.migration.protocol import TOO_BUSY
+from kisscluster.cluster.decide.migration.reasons import TOO_BUSY, Cause, Reason
 
 PAGES = 256  # in a MiB
 SMOOTHING = 2.0  # the speed is an average over about this time
@@ -27,7 +27,7 @@ MIN_SPEED = 0.01
 HEAVY = 50  # percent of throttle
 MAX_SLOWED = 55.0  # for a migration that nobody needs now; giving up takes a moment more
 MAX_CRAWL = 60.0  # at the highest throttle without progress
-TOO_FAST = f"it changes its memory too fast, even when it is slowed down by {MAX_THROTTLE} %"
+TOO_FAST = Reason(Cause.PERMANENT, f"it changes its memory too fast, even when it is slowed down by {MAX_THROTTLE} %")
 MIN_RETRY, MAX_RETRY = 3600.0, 12 * 3600.0
 
 
@@ -129,18 +129,18 @@ def time_left(pace: Pace, weight: Weight, timer: float = inf) -> float:
     return rest + sending_time(changed, Link(speed, timer=timer), seen, now.throttle, stalled=int(pace.stalled))
 
 
-def give_up(pace: Pace, left: float, time: Budget, needed: bool) -> str:
-    """Why the migration must end, or "". `left`: the forecast. `needed`: it is not only a failback."""
+def give_up(pace: Pace, left: float, time: Budget, needed: bool) -> Reason | None:
+    """Why the migration must end. `left`: the forecast. `needed`: it is not only a failback."""
     slowed_too_long = pace.now.throttle >= HEAVY and pace.slowed + left > MAX_SLOWED
     if slowed_too_long and not needed:
         return TOO_BUSY
     if pace.crawled > MAX_CRAWL:
         return TOO_FAST
     if time.binding and time.seconds <= 0:
-        return "no time is left"
+        return Reason(Cause.OTHER, "no time is left")
     if time.binding and pace.now.seconds - pace.fitted >= MAX_OVERDUE:
-        return f"it would take {about(left)} more, and only {about(time.seconds)} are left"
-    return ""
+        return Reason(Cause.OTHER, f"it would take {about(left)} more, and only {about(time.seconds)} are left")
+    return None
 
 
 def is_quieter(before: float, rate: float, waited: float) -> bool:

@@ -6,18 +6,16 @@ The sender reports `go`. It then reports `gone` once its guest has stopped perma
 """
 
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
+from kisscluster.cluster.decide.migration.reasons import DISCONNECTED, PEER_SILENT, STALE, UNFIT, Cause, Reason
 from kisscluster.cluster.decide.quorum import Decision, Share
 from kisscluster.cluster.decide.safety_rules import may_give_up, stays_for_network
 
 SENDING, LEFT, OVER = "go", "gone", "over"
 MOVED, STAYS, DECLINED = "moved", "stays", "declined"  # kc-log matches these keywords in the journal
 FIRST_PORT, PORTS = 16000, 16000  # below the kernel's ephemeral ports
-REPORT_TIME = 60.0  # seconds for which a receiver waits for `gone`
+# Seconds: for the receiver to get ready, for a cancellation, and for the other side to finish its part
+READY_TIMEOUT, CANCEL_TIMEOUT, DONE_TIMEOUT = 90.0, 20.0, 60.0
 NO = "no:"  # follows the port if the receiver refuses, and precedes the reason
-# Faults of the pair. They are no sign that the guest cannot migrate.
-SILENT, APART = "the peer is silent", "the disks are not connected any more"
-UNFIT = "the target node cannot run it now"
-TOO_BUSY = "it is too busy to migrate without being slowed down"
 
 
 def should_move(decision: Decision, node: NodeFacts, vm: VmFacts) -> bool:
@@ -48,26 +46,28 @@ def refusal(node: NodeFacts, vm: VmFacts) -> str:
     return "its disks are not the same on both nodes" if node.peer.fit else "the peer cannot run it now"
 
 
-def abort_reason(node: NodeFacts, vm: VmFacts, arrived: bool = False) -> str:
-    """Why either side must abort a running migration, or "".
+def abort_reason(node: NodeFacts, vm: VmFacts, arrived: bool = False) -> Reason | None:
+    """Why either side must abort a running migration.
 
     Once the guest has `arrived`, its memory may exist only here. Then only the disks or the peer's state can abort it.
     """
-    if node.stale or not node.alive:
-        return node.stale or SILENT
+    if node.stale:
+        return STALE._replace(text=node.stale)
+    if not node.alive:
+        return PEER_SILENT
     if not vm.me.same or vm.frozen:
-        return APART
+        return DISCONNECTED
     if not arrived:
         if vm.stopped or vm.unfinished:
-            return "an administrator stopped it"
-        if vm.me.outgoing and (why := declined(vm.peer.incoming)):
-            return why
+            return Reason(Cause.OTHER, "an administrator stopped it")
+        if vm.me.outgoing and (reason := declined(vm.peer.incoming)):
+            return reason
         target = node.peer if vm.me.outgoing else node.me
         if not target.fit or (vm.me.outgoing and stays_for_network(node, vm)):
             return UNFIT
     if not vm.me.outgoing and vm.peer.outgoing != SENDING:
-        return "the peer cancelled the migration"
-    return ""
+        return Reason(Cause.OTHER, "the peer cancelled the migration")
+    return None
 
 
 def port_of(incoming: str) -> tuple[int, bool]:
@@ -77,9 +77,9 @@ def port_of(incoming: str) -> tuple[int, bool]:
     return int(port) if is_valid else 0, state == "ready"
 
 
-def declined(incoming: str) -> str:
-    """The peer's reason for refusing the guest, or ""."""
-    return incoming.partition(f" {NO} ")[2]
+def declined(incoming: str) -> Reason | None:
+    """The peer's reason for refusing the guest."""
+    return Reason.parse(incoming.partition(f" {NO} ")[2])
 
 
 def handed_over(vm: VmFacts) -> bool:
@@ -107,7 +107,7 @@ def may_await_report(node: NodeFacts, vm: VmFacts) -> bool:
     """The receiver may not have heard `gone` yet. Without it, it would throw the guest's memory away."""
     if node.links.starting:
         return True
-    return not node.alive and (vm.connected or (not node.dead and vm.drbd_age < REPORT_TIME))
+    return not node.alive and (vm.connected or (not node.dead and vm.drbd_age < DONE_TIMEOUT))
 
 
 def settled(node: NodeFacts, vm: VmFacts) -> bool:

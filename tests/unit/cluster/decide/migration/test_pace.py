@@ -15,7 +15,7 @@ from kisscluster.cluster.decide.migration.pace import (
     parameters,
     time_left,
 )
-from kisscluster.cluster.decide.migration.protocol import TOO_BUSY
+from kisscluster.cluster.decide.migration.reasons import TOO_BUSY
 from tests.scenario.sim.site import DATABASE, GIB, LARGE, SMALL_DATABASE
 from tests.scenario.sim.transfer import Hardware, Load, steered
 
@@ -70,7 +70,7 @@ def test_a_failback_that_slows_the_guest_only_briefly_continues():
 def test_migration_is_given_up_if_no_throttle_slows_the_guest_enough():
     load = Load(GIB, GIB, rate=50_000, hot=GIB)
     why, pace = first_reason(load, PLAIN[1], load.weight())
-    assert "99 %" in why and pace.now.seconds < 200
+    assert "99 %" in str(why) and pace.now.seconds < 200
 
 
 @pytest.mark.parametrize(("seconds", "given_up"), [(100, True), (160, False)])

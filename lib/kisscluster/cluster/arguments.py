@@ -56,15 +56,30 @@ def checked_vm_name(name: str) -> str:
     return name
 
 
-def load_node(call: Call) -> LocalNode:
+def load_node(call: Call, shows_errors: bool = False) -> LocalNode:
+    """`shows_errors`: the command reports an invalid kisscluster.conf itself."""
     load_cache(call.run.root)
     config = load_config(call.config_file, call.state)
     call.names = None if read_by_journal() else config.names
+    if config.mistake and not shows_errors:
+        _warn_of_last_valid_version(call, config.mistake)
     return LocalNode(call.run, call.state, config)
 
 
+def _warn_of_last_valid_version(call: Call, error: str) -> None:
+    """The units would repeat it every few seconds, and kc-status reports it."""
+    line = f"{error}: using the last valid version"
+    if is_typed(call) and call.named(line) not in call.warnings:
+        call.warn(line)
+
+
 def named_vm(call: Call, local: LocalNode) -> Vm:
-    return good_vm(local, checked_vm_name(call.options.vm))
+    try:
+        return edited_vm(call, local)
+    except Failure as failure:
+        vm = good_vm(local, checked_vm_name(call.options.vm))
+        _warn_of_last_valid_version(call, str(failure).split("\n")[0])
+        return vm
 
 
 def edited_vm(call: Call, local: LocalNode) -> Vm:

@@ -79,7 +79,7 @@ def serve(
     options = {"config": config, "run_dir": run, "dry_run": False, "verbose": False, "quiet": True, "timeout": TIMEOUT}
     call = Call("kc-configure", argparse.Namespace(**options))
     try:
-        local = load_node(call)
+        local = load_node(call, shows_errors=True)
         if local.config.mistake:
             raise Failure(Exit.CONFIG, local.config.mistake)
         # A round continues when its caller has died. The next run waits, and plans from what the round has left.

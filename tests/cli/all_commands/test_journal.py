@@ -1,5 +1,6 @@
 """How commands write to the journal, and that a full journal blocks none of them."""
 
+import json
 import socket
 import subprocess
 from collections.abc import Iterator
@@ -138,3 +139,17 @@ def test_typed_command_repeats_the_warnings_of_its_units(node: FakeNode, words: 
     node.answer("journalctl", "-q", "echo kc-vm-start: web1: a fallback")
     with node.qemu():
         assert '"warnings": ["web1: a fallback"]' in node.call(*words, "--json").stdout
+
+
+@pytest.mark.parametrize("file", ["kisscluster.conf", "vm/web1.conf"])
+def test_typed_command_warns_once_if_it_uses_the_last_valid_version_of_a_file(node: FakeNode, file: str) -> None:
+    node.drbd("web1", BOTH_SECONDARY)
+    node.settle()
+    path = node.etc / file
+    path.write_text(f"bakup = /srv/new\n{path.read_text()}")
+    assert "last valid" not in node.call("kc-outdate", "web1").stderr, "a unit does not warn"
+    done = node.call("kc-vm-stop", "--json", "web1", SYSTEMD_EXEC_PID="")
+    (warning,) = [line for line in json.loads(done.stdout)["warnings"] if line.endswith("using the last valid version")]
+    assert done.returncode == 0 and "bakup" in warning
+    status = node.call("kc-status", "--json", SYSTEMD_EXEC_PID="")
+    assert "warnings" not in json.loads(status.stdout), "it shows the error as a problem"

@@ -55,7 +55,7 @@ def record(call: Call, local: LocalNode, git: Git, outcome: Outcome) -> None:
 
 
 def work(call: Call) -> int:
-    local = load_node(call)
+    local = load_node(call, shows_errors=True)
     if local.config.mistake:
         raise Failure(Exit.CONFIG, local.config.mistake)
     check = call.options.check

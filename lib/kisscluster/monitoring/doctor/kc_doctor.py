@@ -96,7 +96,7 @@ def show(call: Call, node: str, found: list[Problem], unknown: list[str], leavin
 
 
 def work(call: Call) -> int:
-    local = load_node(call)
+    local = load_node(call, shows_errors=True)
     vms, errors = load_vms(local.config)
     facts = read_setup(local, vms, state_files.node_facts(local), call.runner)
     found = [Problem("config", "configuration", line) for line in [local.config.mistake, *errors] if line]

@@ -151,7 +151,7 @@ def check_firewall(call: Call, local: LocalNode) -> None:
 
 
 def work(call: Call) -> int:
-    local = load_node(call)
+    local = load_node(call, shows_errors=True)
     if call.options.test:
         return test(call, local)
     with call.locked(Lock.NOTIFY, 0):

@@ -44,7 +44,7 @@ def numbers(seen: Overview, found: list[Level]) -> dict[str, tuple[int, int | No
 
 def work(call: Call) -> int:
     try:
-        local = load_node(call)
+        local = load_node(call, shows_errors=True)
         seen = look(local)
         me, peer = local.config.me.name, local.config.peer.name
         found = alarms_of(seen.problems, seen.node, me, peer)

@@ -91,7 +91,7 @@ def _snapshot(since: str = "", until: str = "", mib: int = 0, void: str = "") ->
 
 
 def work(call: Call) -> int:
-    facts = gather(load_node(call))
+    facts = gather(load_node(call, shows_errors=True))
     if call.options.json:
         call.result = facts
     elif not call.options.quiet:

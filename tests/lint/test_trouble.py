@@ -11,7 +11,7 @@ from string import Formatter
 
 import pytest
 
-from kisscluster.base.alarm_catalogue import ALARMS, CRITICAL, REMEDIES, WARNING, Level, level_of
+from kisscluster.base.alarm_catalogue import ALARMS, CRITICAL, REMEDIES, WARNING, Level, level_of, rows_of
 from tests.lint.project import LIB, MODULES, text
 
 TOPICS = {key.partition(":")[0] for key in ALARMS}
@@ -80,6 +80,8 @@ def test_code_that_raises_an_alarm_fills_every_placeholder_of_its_text() -> None
             assert fields(*texts) <= given, key
             assert name == "problem" or row.remedy or not row.command, f"{key}: a state file would lose its command"
             assert name == "problem" or fields(row.command) & {"what"} <= given, key
+            stops = any(other.stops_upgrade for other in rows_of(key.partition(":")[0]))
+            assert name == "problem" or row.stops_upgrade == stops, f"{key}: a state file names only the topic"
             checked.add(key)
     assert len(checked) > 80
     assert not [key for key in ALARMS.keys() - checked if not fields(ALARMS[key].text) <= computed]

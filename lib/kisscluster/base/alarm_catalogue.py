@@ -466,10 +466,14 @@ def topic_of(name: str) -> Topic:
 
 
 def rows_of(topic: str, key: str = "") -> list[Row]:
-    """The rows that a problem may have: a state file names only the topic. A newer peer's unknown one is critical."""
+    """The rows that a problem may have: a state file names only the topic.
+
+    A newer peer's unknown one is critical. An upgrade asks that peer too, which knows whether it must stop.
+    """
     if key:
         return [ALARMS[key]]
-    return [row for name, row in ALARMS.items() if name.startswith(f"{topic}:")] or [Row(CRITICAL, "")]
+    rows = [row for name, row in ALARMS.items() if name.startswith(f"{topic}:")]
+    return rows or [Row(CRITICAL, "", stops_upgrade=False)]
 
 
 def level_of(topic: str, key: str = "") -> Level:

@@ -12,6 +12,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import yaml
+from jinja2.nativetypes import NativeEnvironment
 
 from kisscluster.base.alarm_catalogue import ALARMS, WARNING, Row
 from kisscluster.base.problem import Problem, problem
@@ -25,10 +27,8 @@ from kisscluster.monitoring.status.problems import HALF_FENCED, void_snapshot
 from tests.lab.host import tool
 from tests.lint.project import ROOT
 
-jinja2: Any = pytest.importorskip("jinja2.nativetypes")  # as Ansible has them
-yaml: Any = pytest.importorskip("yaml")
 ROLE = ROOT / "ansible/roles/upgrade"
-JINJA = jinja2.NativeEnvironment()
+JINJA = NativeEnvironment()
 JINJA.tests["match"] = lambda text, form: bool(re.match(form, text))
 JINJA.tests["search"] = lambda text, form: bool(re.search(form, text))
 JINJA.tests |= {"any": any, "all": all}
@@ -100,7 +100,7 @@ def test_upgrade_begins_only_if_all_problems_in_kc_status_are_harmless(
     ([problem("bond:degraded", "node1", cards="eno4")], 1, True),
     ([problem("power:battery", node="node1")], 1, False),
     ([problem("sectors:differ", guests="web1", mine=512, theirs=4096)], 1, True),
-    ([Problem("bond", "node2", "from a state file")], 1, True), ([Problem("newer", "node2", "unknown")], 1, False),
+    ([Problem("bond", "node2", "from a state file")], 1, True),
 ])
 def test_upgrade_continues_after_harmless_kc_status_warnings_but_not_during_a_resync_or_on_battery(
     found: list[Problem], status: int, continues: bool, is_old: bool
@@ -142,6 +142,10 @@ def test_upgrade_keeps_the_installed_package_version_if_no_newer_one_was_chosen(
     template = yaml.safe_load((ROLE / "vars/main.yml").read_text())["upgrade_version"]
     facts = {"upgrade_choice": {"version": chosen}, "upgrade_versions": {"installed": "0.3+site1"}}
     assert JINJA.from_string(f"kisscluster={template}").render(facts) == f"kisscluster={version}"
+
+
+def test_unknown_warning_of_an_upgraded_peer_is_left_to_that_peer() -> None:
+    assert not obstacles(report([Problem("newer", "node2", "unknown")], False))
 
 
 def test_upgrade_considers_only_guest_snapshots_that_can_still_be_rolled_back() -> None:

@@ -27,6 +27,13 @@ def test_few_differing_blocks_are_a_warning_that_stops_no_upgrade(node: FakeNode
     assert (found["topic"], found["stops_upgrade"]) == ("unequal", level == "CRITICAL")
 
 
+def test_many_blocks_that_drbd_has_marked_since_the_comparison_are_critical(node: FakeNode) -> None:
+    make_healthy(node)
+    record_difference(node, result(1))
+    node.drbd("web1", PRIMARY, oos=4 << 20)
+    assert node.call("kc-check").stdout.startswith("CRITICAL")
+
+
 def test_warning_is_sent_again_when_the_comparison_finds_many_more_blocks(node: FakeNode) -> None:
     notifier = Notifier(node)
     for blocks, levels in ((1, ["warning"]), (5000, ["critical"]), (1, []), (6000, [])):

@@ -177,7 +177,7 @@ def find_unproven(local: LocalNode, node: NodeFacts, conf: Vm, vm: VmFacts, lack
     compared = job_history.read(local, COMPARE, vm.name)
     may_differ = lacking > 0 and vm.me.same  # DRBD has marked blocks, and no resync will copy them
     if compared and may_differ:
-        out += unequal(vm.name, compared.text, here)
+        out += unequal(vm.name, compared.text, lacking, here)
     if why := unreadable(local, conf):
         return [*out, problem("unbootable:unreadable", vm.name, there, reason=why)]
     if is_too_long_to_read(local, conf):

@@ -152,10 +152,10 @@ def result(blocks: int) -> str:
     return "1 block of 4 KiB differs" if blocks == 1 else f"{blocks} blocks of 4 KiB differ"
 
 
-def unequal(name: str, text: str, here: bool) -> list[Problem]:
-    """`text` is the stored result. `here` is true if the guest runs on this node."""
+def unequal(name: str, text: str, marked: int, here: bool) -> list[Problem]:
+    """`text` is the stored result, and `marked` DRBD's own count in MiB. `here`: the guest runs on this node."""
     if text == EQUAL:
         return []
     blocks = text.partition(" ")[0]
-    is_few = blocks.isdecimal() and int(blocks) <= FEW
+    is_few = blocks.isdecimal() and int(blocks) <= FEW and marked <= 1
     return [problem("unequal:few" if is_few else "unequal:blocks", name, "" if here else PEER, result=text)]

@@ -80,6 +80,6 @@ def test_disk_comparison_separates_new_disks_and_added_disk_space_from_ranges_co
 
 
 def test_differing_blocks_are_reported_with_the_repair_command() -> None:
-    assert compare_rules.unequal("web1", compare_rules.result(0), True) == []
-    found = compare_rules.unequal("web1", compare_rules.result(1), False)[0]
+    assert compare_rules.unequal("web1", compare_rules.result(0), 0, True) == []
+    found = compare_rules.unequal("web1", compare_rules.result(1), 1, False)[0]
     assert "1 block of 4 KiB differ" in found.text and (found.command, found.there) == ("kc-compare --mend web1", PEER)

@@ -29,7 +29,7 @@ help:        ## list the targets
 deps: deps-lab ## install what all tests need, from Debian and PyPI; the lists are in tests/packages
 	@tests/packages/install worlds
 
-deps-lab: deps-test
+deps-lab: deps-test ## the same without the kernel that `make worlds` needs
 	@tests/packages/install deb demo test-long
 
 # the copy of the list records what the venv has

@@ -3,9 +3,8 @@
 import shutil
 import subprocess
 from pathlib import Path
-from typing import Any
 
-import pytest
+from prometheus_client import parser
 
 from tests.cli.busy_process import busy_guest
 from tests.cli.drbd_states import DISCONNECTED, PRIMARY_ALONE
@@ -17,7 +16,6 @@ PREFIX = "kisscluster_"
 
 def samples(text: str) -> dict[str, float]:
     """Parse the text with Prometheus' own parser. Every family must have its help and its type."""
-    parser: Any = pytest.importorskip("prometheus_client.parser")
     families = list(parser.text_string_to_metric_families(text))
     assert families and all(one.documentation and one.type in ("gauge", "counter") and one.samples for one in families)
     found = [sample for family in families for sample in family.samples]

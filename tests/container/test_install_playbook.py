@@ -13,6 +13,7 @@ from unittest import mock
 import pytest
 
 from kisscluster.cluster.decide.drbd_config import options
+from tests.container.conftest import sample
 from tests.container.definitions import DEFAULTS, DEFINITIONS, configure
 from tests.container.preparation import NOT_IN_CONTAINERS
 from tests.lab import container_root, drbd_common
@@ -56,7 +57,7 @@ def control(machines: ControlMachine, request: pytest.FixtureRequest) -> Control
     return machines
 
 
-@pytest.mark.by_name  # the next test runs the same tasks
+@pytest.mark.hours
 def test_dry_run_of_the_install_playbook_on_bare_machines_changes_nothing(bare: ControlMachine) -> None:
     listing = "find /etc /root /usr -type f ! -path '*/.ansible/*' -exec ls -ld {} + | cksum"
     before = [bare.pair.run(node, listing).stdout for node in NODES]
@@ -335,8 +336,8 @@ REFUSED: dict[str, tuple[dict[str, object], str]] = {
 }
 
 
-@pytest.mark.by_name
-@pytest.mark.parametrize("name", REFUSED)
+@pytest.mark.hours
+@pytest.mark.parametrize("name", sample(REFUSED, "full disk"))
 def test_unsuitable_machine_is_refused_before_anything_is_changed(control: ControlMachine, name: str) -> None:
     variables, why = REFUSED[name]
     if name == "no virtualisation" and re.search(r"\b(vmx|svm)\b", Path("/proc/cpuinfo").read_text()):

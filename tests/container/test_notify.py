@@ -58,7 +58,7 @@ def pair(cluster: ContainerPair) -> Iterator[ContainerPair]:
                           "rm -f /run/kisscluster/told/* /var/lib/kisscluster/told/*; kc-notify")
 
 
-@pytest.mark.parametrize("case", sample(CASES, "node1-none", hours=CASES))
+@pytest.mark.parametrize("case", sample(CASES, "node1-none", hours=["node2-hangs"]))
 def test_peer_reports_the_failed_disk_of_a_mute_node_and_its_repair(pair: ContainerPair, case: str) -> None:
     mute = MuteNode(pair, case)
     pair.fail_disk(mute.name, mute.guest, True)
@@ -71,7 +71,7 @@ def test_peer_reports_the_failed_disk_of_a_mute_node_and_its_repair(pair: Contai
 
 
 @pytest.mark.hours
-@pytest.mark.parametrize("case", CASES)
+@pytest.mark.parametrize("case", sample(CASES, "node2-swallows"))
 def test_peer_reports_the_failed_backups_of_a_mute_node_and_their_end(containers: ContainerPair, case: str) -> None:
     """Each node has a store of its own, and the mute node's is read-only for two nights."""
     pair, calendar = containers, Calendar(containers)

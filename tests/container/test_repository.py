@@ -100,7 +100,6 @@ def assert_fails_over(pair: ContainerPair, vm: str) -> None:
     assert_no_write_lost(pair, vm, survivor)
 
 
-@pytest.mark.hours  # CI upgrades by apt in test_upgrade_from_release
 @pytest.mark.parametrize("pair", ["bookworm"], indirect=True)
 def test_apt_upgrade_on_both_nodes_at_once_disturbs_no_guest(pair: ContainerPair) -> None:
     """On Debian 12, where apt would keep the package back for a new recommendation that it cannot install."""

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
-from typing import Any
 
 import pytest
+import yaml
 
 from kisscluster import VERSION
 from tests.container.conftest import make_healthy
@@ -19,7 +19,6 @@ from tests.lab.pair import NODES, VMS
 from tests.lab.repository import Publisher, installed, page_lines, prepare, served
 
 pytestmark = pytest.mark.hours
-yaml: Any = pytest.importorskip("yaml")
 
 NEWER = "99.0"
 SETTINGS = {

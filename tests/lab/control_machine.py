@@ -35,7 +35,7 @@ def mitogen_environment() -> dict[str, str]:
     venv = Path(host.tool(DEBIAN_13)).parents[1]
     installed = next(venv.glob("lib/*/site-packages/ansible_mitogen"), None)
     if not installed:
-        raise host.Unavailable("mitogen is not installed; type: make deps")
+        raise host.Unavailable("mitogen is not installed; type: make deps-test")
 
     def copy(work: Path) -> None:
         """The plugin puts its folder on Python's path. There Debian's Ansible must not find the venv's libraries."""

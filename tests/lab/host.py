@@ -56,7 +56,7 @@ def tool(name: str) -> str:
     """The path of a program."""
     if path := shutil.which(name, path=TOOL_PATH):
         return path
-    raise Unavailable(f"{name} is not installed; type: make deps")
+    raise Unavailable(f"{name} is not installed; type: make {'deps' if name == 'guestfish' else 'deps-lab'}")
 
 
 def obstacle(need: str) -> str:

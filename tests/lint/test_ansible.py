@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import yaml
 
 from tests.lab.host import tool
 from tests.lint.project import ROOT, files, lint, text
@@ -152,7 +153,6 @@ def names_of_results(tasks: list[dict[str, Any]], conditional: bool = False) -> 
 @pytest.mark.parametrize("role", ROLES)
 def test_no_skipped_ansible_task_overwrites_a_registered_result(role: str) -> None:
     """A task that is skipped registers that it was, in place of what was there."""
-    yaml = pytest.importorskip("yaml")
     files = (COLLECTION / "roles" / role / "tasks").glob("*.yml")
     found = [item for path in files for item in names_of_results(yaml.safe_load(path.read_text()))]
     names = [name for name, _ in found]
@@ -171,7 +171,6 @@ def mappings(data: object) -> Iterator[dict[str, Any]]:
 
 def test_no_registered_result_or_fact_hides_another_ansible_variable() -> None:
     """Results and facts last for the whole run, and take precedence over the variables of a task or a role."""
-    yaml = pytest.importorskip("yaml")
     lasting, hidden = set(), set()
     for path in COLLECTION.rglob("*.yml"):
         document = yaml.safe_load(path.read_text())

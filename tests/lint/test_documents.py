@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 import shlex
 from functools import cache
-from typing import Any
 
 import pytest
+import yaml
 
 from kisscluster.base.config import CLUSTER
 from kisscluster.cluster.decide.migration.protocol import FIRST_PORT, PORTS
@@ -17,7 +17,6 @@ from tests.lint.project import COMMANDS, LIB, ROOT, section, text
 from tests.released.commands import parser
 from tests.unit.configure.planned import confs, planned
 
-yaml: Any = pytest.importorskip("yaml")  # what Ansible reads definitions with
 LINKING = ["README.md", *(f"docs/{page.name}" for page in (ROOT / "docs").glob("*.md"))]
 PLAYBOOKS = {f"kisscluster.pair.{path.stem}" for path in (ROOT / "ansible/playbooks").glob("*.yml")}
 OF_ANSIBLE = {"-i", "-e", "--check", "--diff", "--limit"}

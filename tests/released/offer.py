@@ -16,7 +16,7 @@ from types import ModuleType
 from typing import Any
 from unittest import mock
 
-import pytest
+import yaml
 
 from kisscluster.base.config import derived_mac, load, load_vms
 from kisscluster.base.exits import Exit
@@ -32,7 +32,6 @@ from tests.lint.project import COMMANDS, ROOT, UNITS, text
 from tests.released.commands import offered
 from tests.unit.configure.planned import confs, empty_nodes
 
-yaml: Any = pytest.importorskip("yaml")  # as Ansible has it
 SAMPLES = Path(__file__).parent / "samples"
 COLLECTION = ROOT / "ansible"
 

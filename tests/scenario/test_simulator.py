@@ -47,7 +47,7 @@ def played(scenario: Scenario) -> str:
     return str(lines)
 
 
-@pytest.mark.parametrize("scenario", map(case, load_all("simulator")))
+@pytest.mark.parametrize("scenario", [case(scenario) for scenario in load_all("simulator")])
 def test_failure_scenario_passes_in_the_simulator_and_matches_its_recorded_timeline(scenario: Scenario) -> None:
     """After an intended change of the timeline, run `make golden`."""
     assert played(scenario) == scenario.timeline.rstrip("\n")

@@ -78,6 +78,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
         yield Site(nodes, tmp_path_factory.mktemp("site") / "definitions")
 
 
+@pytest.mark.hours
 def test_configure_enlarges_renames_and_removes_guests_on_real_drbd_and_lvm(site: Site) -> None:
     for name in "abc":
         site.define(name, IMPORT)

@@ -77,7 +77,7 @@ def test_node_that_version_0_4_installed_has_its_lan_after_the_upgrades_mend(tmp
         assert_works_after_boots(pair, {"answers at 192.0.2.11", "routes default via 192.0.2.1"}, 1, LAN_CARD)
 
 
-@pytest.mark.parametrize("mode", MODES)
+@pytest.mark.parametrize("mode", [pytest.param(MODES[0], marks=pytest.mark.hours), *MODES[1:]])
 def test_bond_is_refused_untouched_and_a_vlan_is_kept(tmp_path: Path, mode: str) -> None:
     with closing(StockPair(13, ["node1"])) as pair:
         play = NetworkPlay(pair, tmp_path)

@@ -5,9 +5,9 @@ import os
 import signal
 import subprocess
 from pathlib import Path
-from typing import Any
 
 import pytest
+import yaml
 
 from kisscluster.backup.store.disk_image import Image
 from kisscluster.hypervisor import block_filters
@@ -17,7 +17,6 @@ from tests.cli.node import FakeNode, until
 from tests.cli.qemu_guest import MIB, BusyGuest, Guest, bytes_in_image, children, is_copying, start_backup
 
 pytestmark = needs_root
-yaml: Any = pytest.importorskip("yaml")  # Ansible reads definitions with it
 
 
 @pytest.mark.parametrize("guest_type", [BusyGuest])

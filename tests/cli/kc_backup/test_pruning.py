@@ -3,9 +3,9 @@
 import subprocess
 import time
 from pathlib import Path
-from typing import Any
 
 import pytest
+import yaml
 
 from kisscluster.base.state import State
 from tests.cli.marks import needs_root
@@ -13,8 +13,6 @@ from tests.cli.node import FakeNode, put
 from tests.cli.qemu_guest import Guest, HaltedGuest
 from tests.cli.small_pair import SmallPair
 from tests.cli.stores import SSH, SetClock, Site, nights
-
-yaml: Any = pytest.importorskip("yaml")  # Ansible reads definitions with it
 
 
 @pytest.fixture

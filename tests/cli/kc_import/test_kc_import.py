@@ -6,11 +6,11 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import yaml
 
 from tests.cli.node import BIN, FakeNode
 from tests.unit.configure.planned import confs, planned
 
-yaml: Any = pytest.importorskip("yaml")  # Ansible reads definitions with it
 SAMPLES = BIN.parent / "tests/samples"
 XML = (SAMPLES / "libvirt.xml").read_text()
 CONF = (SAMPLES / "proxmox.conf").read_text()

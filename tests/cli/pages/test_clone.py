@@ -3,16 +3,14 @@
 import re
 import subprocess
 from pathlib import Path
-from typing import Any
 
-import pytest
+import yaml
 
 from kisscluster.backup.store import saved_definition
 from kisscluster.base.config import Vm
 from tests.lab.build import CHECKOUT
 from tests.unit.configure.planned import confs, planned
 
-yaml: Any = pytest.importorskip("yaml")  # Ansible reads definitions with it
 MAIL = Vm(name="mail", node="node1", memory=2048, cpus=2, bridge=("br0",), mac=("52:54:00:12:34:56",), order=50,
           stop_timeout=120.0, disk="scsi", accel="kvm", vnc="socket", clock="utc", extra="",
           identity="4dea22b3-1d52-48f3-a516-782e98ab3fa0")

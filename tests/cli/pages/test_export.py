@@ -2,16 +2,15 @@
 
 import subprocess
 from pathlib import Path
-from typing import Any
 
 import pytest
+import yaml
 
 from tests.cli.node import BIN
 from tests.cli.pages.export_page import ROWS, apply_change, page_commands
 
 pytestmark = pytest.mark.needs("libraries")
 
-yaml: Any = pytest.importorskip("yaml")  # Ansible reads definitions with it
 # Writes its options in the format of Proxmox's guest file
 QM = """#!/bin/sh
 test "$1" = create || exit 0

@@ -5,6 +5,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import yaml
 
 from tests.cli.node import BIN
 from tests.cli.pages.import_page import OLD_HOST_STUBS, page_commands
@@ -12,8 +13,6 @@ from tests.lab.build import CHECKOUT as ROOT
 from tests.unit.configure.planned import definition_errors
 
 pytestmark = pytest.mark.needs("libraries")
-
-yaml: Any = pytest.importorskip("yaml")  # Ansible reads definitions with it
 
 
 def run_section(tmp_path: Path, section: str, how: str = "-ec", **places: str) -> dict[str, Any]:

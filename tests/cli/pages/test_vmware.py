@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import yaml
 
 from tests.cli.node import BIN
 from tests.cli.pages.vmware_page import page_commands
@@ -16,7 +17,6 @@ from tests.unit.importing.samples import OVF, archive
 
 pytestmark = pytest.mark.needs("libraries", "qemu-img")
 
-yaml: Any = pytest.importorskip("yaml")  # Ansible reads definitions with it
 PRELUDE = 'scp() { cp -r "there/${2##*/}" "$3"; }; kc-configure() { :; }; kc-vm-stop() { :; }; kc-vm-start() { :; }\n'
 
 

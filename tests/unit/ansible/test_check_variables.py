@@ -6,12 +6,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import yaml
 
 from tests.lab.host import tool
 from tests.lint.project import ROOT
 from tests.released.offer import loaded
 
-yaml: Any = pytest.importorskip("yaml")
 CHECK = loaded(ROOT / "ansible/plugins/action/check_variables.py")
 OPTIONS = CHECK.known_options()
 INVENTORY = """\

@@ -7,7 +7,6 @@ from kisscluster.cluster.decide.drbd_config import options
 from tests.lab.drbd_common import installed, with_checksums
 from tests.released.offer import modules
 
-pytest.importorskip("jinja2")
 MODULE = modules()["drbd_checksums"]
 
 

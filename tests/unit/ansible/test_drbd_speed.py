@@ -12,7 +12,6 @@ from kisscluster.cluster.decide.drbd_config import options
 from tests.lab.drbd_common import installed, of_version_0_3
 from tests.released.offer import modules
 
-pytest.importorskip("jinja2")
 SPEED = modules()["drbd_speed"]
 EXTENTS, BUFFERS = "common disk al-extents", "common net max-buffers"
 DEBIAN = """\

@@ -6,7 +6,9 @@ import subprocess
 from pathlib import Path
 from typing import Any
 
+import jinja2
 import pytest
+import yaml
 
 from kisscluster.base.config import Config, load
 from kisscluster.base.exits import Failure
@@ -15,8 +17,6 @@ from tests.lab.host import tool
 from tests.lint.project import ROOT
 from tests.unit.ansible.conf_file import FILE, settings
 
-jinja2: Any = pytest.importorskip("jinja2")  # as Ansible has them
-yaml: Any = pytest.importorskip("yaml")
 ROLE = ROOT / "ansible/roles/kisscluster"
 LVM_VARIABLES = ('{"kisscluster_installed": ["node1", "node2"], "kisscluster_volume_group": "vg0", '
                  '"kisscluster_disks": []}')

@@ -20,5 +20,5 @@ SECOND_SNAPSHOT = "qemu-img create -q -f vmdk -b shop-000001.vmdk -F vmdk shop-0
 def shell(folder: Path, line: str) -> None:
     done = subprocess.run(["sh", "-ec", line], cwd=folder, capture_output=True, text=True)
     if done.returncode == 127:
-        raise Unavailable(f"{done.stderr.strip()}; type: make deps")
+        raise Unavailable(f"{done.stderr.strip()}; type: make deps-test")
     assert done.returncode == 0, done.stderr

@@ -4,13 +4,12 @@ from __future__ import annotations
 
 from typing import Any
 
-import pytest
+import yaml
 
 from kisscluster.importing import kc_import, proxmox
 from kisscluster.importing.draft import Draft
 from tests.unit.configure.planned import definition_errors
 
-yaml: Any = pytest.importorskip("yaml")  # what Ansible reads definitions with
 MAC = "52:54:00:aa:00:01"
 DISK = "<disk type='file'><source file='/i/a.img'/><target dev='vda' bus='virtio'/></disk>"
 

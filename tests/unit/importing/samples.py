@@ -7,12 +7,11 @@ import tarfile
 from pathlib import Path
 from typing import Any
 
-import pytest
+import yaml
 
 from kisscluster.importing import kc_import
 from tests.lab.build import CHECKOUT
 
-yaml: Any = pytest.importorskip("yaml")  # what Ansible reads definitions with
 SAMPLES = CHECKOUT / "tests/samples/vmware"
 VMX, OVF = ((SAMPLES / name).read_text() for name in ("sata.vmx", "two-disks.ovf"))
 LAN, TAIL = "network=VM Network", "0809-0a0b0c0d0e"

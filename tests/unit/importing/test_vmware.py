@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import re
-from typing import Any
 
 import pytest
+import yaml
 
 from tests.unit.importing.samples import LAN, SAMPLES, TAIL, read
 
-yaml: Any = pytest.importorskip("yaml")  # what Ansible reads definitions with
 # Each sample's whole definition but `vnc`, and what its comments must name
 WANTED: dict[str, tuple[str, list[str]]] = {
     "excerpt.vmx": (f"memory: 8192, cpus: 4, bridge: {LAN}, nic: vmxnet3, disk: ide, firmware: uefi, clock: localtime, "

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import re
-from typing import Any
 
 import pytest
+import yaml
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -13,7 +13,6 @@ from kisscluster.backup.store.saved_definition import TAKEN, as_conf, definition
 from kisscluster.base.exits import Exit, Failure
 from tests.unit.backup.old_backup import OLD_DEFINITION
 
-yaml: Any = pytest.importorskip("yaml")  # what Ansible reads definitions with
 GIB = 1 << 30
 TEXT = """\
 # mail, as it was at 2026-11-30 02:00:00 +0100. To have it back: kc-restore(8)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from tests.lab.standin import config
@@ -232,8 +233,12 @@ async def _wait_connect(daemon: Daemon, name: str, _options: Sequence[str]) -> N
         raise Refused(5, "timed out")
 
 
-async def _invalidate(daemon: Daemon, name: str, _options: Sequence[str]) -> None:
-    device = _up(daemon, name)
+async def _invalidate(daemon: Daemon, name: str, options: Sequence[str]) -> None:
+    if name not in daemon.devices:  # drbdmeta's work
+        meta = load_meta(_disk(name, options))
+        save_meta(_disk(name, options), replace(meta, consistent=False, up_to_date=False, connected=False))
+        return
+    device = daemon.devices[name]
     if device.state.role is Role.PRIMARY or device.state.linked:
         raise Refused(11, "State change failed: (-2) Need access to UpToDate data")
     device.settle(device.state.spoil(Disk.INCONSISTENT))

@@ -109,11 +109,12 @@ class Meta:
     up_to_date: bool = False
     peer_outdated: bool = False
     primary: bool = False
+    connected: bool = False
     dirty: set[int] = field(default_factory=set)
 
     def identifiers(self) -> str:
         """As `drbdadm get-gi` prints them."""
-        flags = (self.consistent, self.up_to_date, self.primary, False, False, self.peer_outdated)
+        flags = (self.consistent, self.up_to_date, self.primary, self.connected, False, self.peer_outdated)
         ids = (self.current, self.bitmap, *self.history)
         return ":".join([*(f"{i:016X}" for i in ids), *(str(int(flag)) for flag in flags)])
 
@@ -586,6 +587,7 @@ class Resource:
         meta.primary = self.role is Role.PRIMARY or self.crashed
         if self.disk is not Disk.DISKLESS:
             meta.consistent, meta.up_to_date = self.disk > Disk.INCONSISTENT, self.disk > Disk.OUTDATED
+            meta.connected = self.linked
         meta.peer_outdated = Disk.INCONSISTENT <= self.peer_disk <= Disk.OUTDATED
 
 

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from tests.scenario.language import NODES
 from tests.scenario.sim.guests import RECENT
 from tests.scenario.sim.permissions import GOOD, Permissions
+from tests.scenario.sim.truth import has_flag, works
 
 if TYPE_CHECKING:
     from tests.scenario.sim.machine import Machine
@@ -19,6 +20,7 @@ FROZEN = 12.0  # seconds in which writes resume if the peer yields; a lost handl
 STOPPING = 60.0  # seconds after its stop_timeout until a guest is surely gone
 SOUND = 6.0  # seconds for which a node was well when its peer died: it knows all that there is to know
 ALONE = 12.0  # seconds in which it then runs what the peer ran
+FENCING = 10.0  # seconds more with a fence command: the second node waits twice the deadtime
 STILL = 25.0  # seconds in which a guest writes again, wherever, when the newest copy is on a node that may use it
 HEARD = 3.0  # seconds after which nodes that hear each other know where a guest runs
 LAN_KNOWN = 2.0  # seconds, and LATE, after which everybody knows that a node has no LAN
@@ -66,12 +68,14 @@ class Deadlines:
                 self.sound.pop(node, None)
             else:
                 self.sound.setdefault(node, world.now)
+        alone = ALONE + FENCING if world.fences else ALONE
         for vm in world.mirrors:
             stop_wanted = any(stopped(machine, vm) for machine in world.machines.values())
             self._bound(self.idle, vm, IDLE, self._could_run(vm), "does not run, though it could on")
             self._bound(self.frozen, vm, FROZEN, self._could_thaw(vm), "stays frozen, though its peer lives, on")
             self._bound(self.idle, f"{vm} still", STILL, self._could_continue(vm), "stands still, with all data on")
-            self._bound(self.idle, f"{vm} alone", ALONE, self._inherits(vm), "waits for a person without having to")
+            self._bound(self.idle, f"{vm} alone", alone, self._inherits(vm), "waits for a person without having to")
+            self._bound(self.frozen, f"{vm} beside a dead peer", alone, self._survives(vm), "stays frozen on")
             for node in NODES:
                 if stop_wanted or self._can_be_given(node, vm):
                     self.good[node, vm] = world.now
@@ -172,9 +176,27 @@ class Deadlines:
         held = (machine.var.peek("words/maintenance") or "").startswith("yes")
         return self._well(node) and self.world.networks.answered_in_time(node) and not held
 
+    def _death_is_in_doubt(self) -> bool:
+        """Exception "doubt": a dead node may seem alive, or its fence command may fail."""
+        world = self.world
+        may_fail = any(command != "works" for command in world.fences.values())
+        return may_fail or any(port.card for port in world.networks.ports.values()) or bool(world.old)
+
+    def _survives(self, vm: str) -> str:
+        """The node whose guest is frozen beside a dead peer that had the same data. It may be shutting down."""
+        for node, machine in self.world.machines.items():
+            drbd = self.world.mirrors[vm].sides[node].drbd()
+            if self.world.machines[machine.peer].on or not (drbd and drbd.waiting and drbd.disk == "UpToDate"):
+                continue
+            knows = machine.run.peek(f"even/{vm}") is not None and "unbroken=yes" in (machine.run.peek("links") or "")
+            has_quorum = works(machine) and self.world.networks.answered_in_time(node) and not machine.disk_troubled
+            if knows and has_quorum and not has_flag(machine, "maintenance") and not self._death_is_in_doubt():
+                return node
+        return ""
+
     def _inherits(self, vm: str) -> str:
-        """The node that should have taken the guest from its dead peer. Exception "doubt": that may seem alive."""
-        if self.world.fences or any(port.card for port in self.world.networks.ports.values()) or self.world.old:
+        """The node that should have taken the guest from its dead peer."""
+        if self._death_is_in_doubt():
             return ""
         for node in NODES:
             machine = self.world.machines[node]

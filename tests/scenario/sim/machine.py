@@ -78,6 +78,7 @@ class Machine:
         self.links: deque[tuple[float, str]] = deque(maxlen=32)  # what stood in that file, from when on
         self.logged: dict[str, str] = {}  # the last line about each subject since it booted
         self.bell: Any = None
+        self.before_halt: Callable[[], None] = lambda: None  # a judge's look
         self.units = Units(self)
         self.answers_pings = False
         self.began = self.clock.now + KERNEL_BEGINS * self.world.pace.boot
@@ -107,6 +108,7 @@ class Machine:
 
     def halt(self) -> None:
         """The end of a clean shutdown."""
+        self.before_halt()
         self.var.sync_all()
         self.off("has shut down")
 
@@ -239,8 +241,10 @@ class Machine:
 
     def execute(self, argv: tuple[str, ...], timeout: float) -> Completed:
         """A child of the current process, waited for."""
-        if argv[:2] == ("drbdadm", "sh-dev"):
-            return Completed(0, "", "")  # its files are good
+        if argv[0] == "drbdadm" and argv[1] in ("sh-dev", "sh-ll-dev", "dump"):
+            return Completed(0, "", "")  # its files are good, and have one volume
+        if argv[0] == "drbdadm":
+            argv = (*argv[:-1], argv[-1].removesuffix("/0"))
         self._wait_for_system_disk()
         self.world.between(argv[0])
         self.world.action(self)
@@ -306,6 +310,8 @@ class Machine:
             side.allow_two_primaries(options[0].endswith("=yes"))
         elif verb == "get-gi":
             return side.meta.identifiers()
+        elif verb == "invalidate":
+            side.meta.connected = False  # every resync takes the same time here
         elif verb == "dstate":
             drbd = side.drbd()
             return f"{drbd.disk}/{drbd.peer_disk}" if drbd else "Consistent" if side.meta.up_to_date else "Outdated"

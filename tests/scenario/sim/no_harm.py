@@ -10,6 +10,7 @@ from math import inf
 from typing import TYPE_CHECKING
 
 from tests.scenario.sim.deadlines import stopped
+from tests.scenario.sim.disks import Side
 from tests.scenario.sim.guests import NARROW, RECENT, Guest
 from tests.scenario.sim.truth import KNOWN, has_flag, has_lan, is_closed, works
 
@@ -25,6 +26,11 @@ HELPS = 45.0  # from a fencing or a reset until a guest writes, with a fence_tim
 ONE_REQUEST = 15.0  # presses of the power button that are closer belong together
 ATTEMPTS = 3
 CAUTION = 1.5  # a migration surely fits only if it would also fit when it took so many times as long
+
+
+def _receives_resync(side: Side) -> bool:
+    drbd = side.drbd()
+    return drbd is not None and drbd.connection == "SyncTarget" and not drbd.primary
 
 
 class NoHarm:
@@ -119,6 +125,8 @@ class NoHarm:
     def _objection(self, guest: Guest) -> str:
         """Why this guest should keep running, or ""."""
         machine, vm, truth = guest.machine, guest.name, self.truth
+        if self.world.battery_is_low():  # Exception "no time"
+            return ""
         if machine.config.failback == "restart" and self.world.home(vm) == machine.peer:
             return ""
         hangs_itself = truth.qemu_hangs[machine.name, vm].seconds(MEMORY) >= PASSING
@@ -162,6 +170,14 @@ class NoHarm:
         return (load.used + 4 * load.hot) / max(wire, min(wire / load.ratio, world.hardware.compression))
 
     # Nodes
+
+    def guests_have_left(self, machine: Machine) -> None:
+        """Its shutdown continues. A resync that is still connected at the end would begin anew."""
+        def check() -> None:
+            for side in filter(_receives_resync, targets):
+                self._violated(f"{machine.name} goes off while its copy of {side.mirror.name} receives a resync")
+        targets = [side for side in machine.sides() if _receives_resync(side)]
+        machine.before_halt = check if self.truth.resyncs.lasted > KNOWN and works(machine) else lambda: None
 
     def fenced(self, machine: Machine) -> None:
         """Its peer cuts its power."""

@@ -218,8 +218,11 @@ class PoweredWorld(World):
         self.fast()
         self.stagger = seed * 1.7 % 5
         self.begin()
-        self.harm.strict = False  # a low battery ends guests that could have moved
         self.clock.after(STEP, None, self._drain)
+
+    def battery_is_low(self) -> bool:
+        """Or upsmon has forced a shutdown."""
+        return any(how == "reboot" for _, how in self.ends)
 
     def node(self, name: str) -> PoweredMachine:
         machine = self.machines[name]

@@ -16,6 +16,7 @@ MINUTE = 60.0
 HANG_KNOWN = 50.0  # seconds
 ASKED = 3.0  # seconds between two calls of kc-status; a guest that has just started writes before the second
 LEFT, WINDOW = 330.0, 360.0  # seconds: three minutes, a stop_timeout and a boot; within this time
+LEAVES = 1590.0  # seconds after which systemd ends a shutdown's wait for migrations
 
 
 class Service:
@@ -41,6 +42,10 @@ class Service:
                 answered = 0 < world.truth.disk_hangs[node].lasted < LEFT  # Exception "slow disk"
                 if neglected.holds and neglected.seconds(WINDOW) > LEFT and world.harm.strict and not answered:
                     world.violated(f"{vm} is left on {node}, where it cannot serve, though the peer could run it")
+        for machine in machines:
+            is_late = machine.units.leaving and world.now - machine.units.leaves_at > LEAVES
+            if is_late and is_awake(machine) and not machine.system_disk_hangs and world.harm.strict:
+                world.violated(f"the shutdown of {machine.name} still waits for its guests")
         if world.now >= self.asked + ASKED:
             self._ask()
 
@@ -68,12 +73,16 @@ class Service:
         world, truth, peer = self.world, self.world.truth, self.world.machines[machine.peer]
         if not truth.could_run[peer.name, vm].holds or has_flag(peer, "maintenance"):
             return False
-        if machine.guests[vm].stopped:  # Exception "hung guest"
-            return False
+        if machine.guests[vm].stopped:  # Exception "hung guest": only while its node can keep it
+            others_migrate = any(guest.sending == "active" and not guest.stopped for guest in machine.guests.values())
+            if others_migrate or truth.resyncs.holds or not works(machine):
+                return False
+            if truth.closed[machine.name].holds and not truth.closed[peer.name].holds:
+                return True
         if machine.guests[vm].side.backing.hangs:
             safe = world.mirrored() and world.networks.answered_in_time(peer.name) and not machine.run.full
             return safe and machine.config.hang_timeout > 0 and machine.daemon is not None
-        return truth.stranded[machine.name].holds and works(machine) and not truth.closed[peer.name].holds
+        return truth.stranded[machine.name].holds and works(machine)
 
 
 def _carries_traffic(machine: Machine) -> bool:

@@ -310,6 +310,9 @@ class World:
 
     # What is true
 
+    def battery_is_low(self) -> bool:
+        return False
+
     def status(self, node: str) -> dict[str, Any]:
         """kc-status --json, as it would answer now."""
         found: dict[str, Any] = self.inside(node, lambda call: gather(load_node(call)))

@@ -37,7 +37,10 @@ def counted(flag: Flag, death: Death) -> Flag:
     return Flag(flag.counter + 1, flag.yes or again or bool(death.disks), str(death))
 
 
-def suspends_standby(standby: Flag, peer_fails: Flag, peer_hangs: bool) -> bool:
-    """A standby leaves the guests to a peer that works. One that is set after the peer's failure is meant as it is."""
+def suspends_standby(standby: Flag, peer_fails: Flag, peer_cannot_serve: bool) -> bool:
+    """A standby leaves the guests to a peer that works. One that is set after the peer's failure is meant as it is.
+
+    `peer_cannot_serve`: its disk hangs, or its LAN is gone.
+    """
     is_older = peer_fails.yes and Death.of(peer_fails).standby == standby.counter
-    return standby.yes and (peer_hangs or is_older)
+    return standby.yes and (peer_cannot_serve or is_older)

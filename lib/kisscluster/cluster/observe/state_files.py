@@ -11,7 +11,7 @@ from kisscluster.base.state_names import Flags, Lock, Run, Var
 from kisscluster.base.state_types import FlagName, RunFile, VarFile, Whose
 from kisscluster.cluster.decide import failing
 from kisscluster.cluster.decide.drbd_state import Drbd
-from kisscluster.cluster.decide.facts import LOST, STEADY, UNABLE, Copy, Links, NodeFacts, Side, VmFacts
+from kisscluster.cluster.decide.facts import GONE, LOST, STEADY, UNABLE, Copy, Links, NodeFacts, Side, VmFacts
 from kisscluster.cluster.decide.operator_flags import NOT_BEGUN, Flag
 from kisscluster.cluster.observe import kernel, protocol_v1
 
@@ -101,6 +101,8 @@ def node_facts(local: LocalNode) -> NodeFacts:
     hung, peer_hung = tuple(run.names(Run.HUNG)), tuple(run.names(Run.SENT_HUNG.peer))
     fails, peer_fails = (read_flag(local, name) for name in failure_flags(local))
     standby, peer_standby = read_own_flag(local, Flags.STANDBY), Flag.parse(run.read(Run.LOCAL.peer / Flags.STANDBY))
+    peer_lan = run.read(Run.LAN.peer) or ""
+    peer_is_needed = failing.suspends_standby(peer_standby, fails, bool(hung) or links.lan == GONE)
     return NodeFacts(
         stale=why,
         links=links,
@@ -113,18 +115,18 @@ def node_facts(local: LocalNode) -> NodeFacts:
             hung=hung,
             # A peer before 0.5 knows no record, and sends the guests back
             failing=fails.yes and run.has(Run.LOCAL.peer / failure_flags(local)[0]),
-            needed=failing.suspends_standby(standby, peer_fails, bool(peer_hung)),
+            needed=failing.suspends_standby(standby, peer_fails, bool(peer_hung) or peer_lan == GONE),
         ),
         peer=Side(
-            lan=run.read(Run.LAN.peer) or "",
+            lan=peer_lan,
             standby=peer_standby.yes,
             leaving=run.has(Run.LEAVING.peer),
             config=run.read(Run.CONFIG.peer) or "",
             unable=_unable(local, Whose.PEERS) or bool(peer_hung),
             hung=peer_hung,
             failing=peer_fails.yes,
-            # A peer before 0.5 stays in standby, and so unfit
-            needed=failing.suspends_standby(peer_standby, fails, bool(hung)) and run.read(Run.FIT.peer) == "yes",
+            # An older peer may stay in standby, and so unfit
+            needed=peer_is_needed and run.read(Run.FIT.peer) == "yes",
         ),
         maintenance=read_flag(local, Flags.MAINTENANCE).yes,
         on_battery=run.has(Run.POWER_DEADLINE),

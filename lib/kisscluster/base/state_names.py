@@ -77,6 +77,7 @@ class Run:
     PROVEN = RunFile("local/proven").by("kc_fence")
     CONFIRMED = RunFile("local/confirmed").by("kc_fence")
     UNREACHABLE = RunFile("local/unreachable").by("kc_fence")
+    FENCING = RunFile("fencing").by("kc_fence")  # the CLOCK_BOOTTIME until which the peer may be switched off
     FENCE_LOGGED = RunFile("lock/fence.told").by("kc_fence")  # when the silence began, and the last logged status
     FENCE_OUTPUT = RunFile("lock/fence.talk").by("kc_fence")
 

@@ -75,7 +75,7 @@ def run_fence_command(call: Call, local: LocalNode, begun: NodeFacts) -> bool:
         if tried and left <= 0:
             leave_to_votes(call, local, facts)
             return False
-        ended = call.runner.shell(command, "fence", min(call.timeout, max(left, MIN_COMMAND_TIMEOUT)))
+        ended = switch_off(call, local, min(call.timeout, max(left, MIN_COMMAND_TIMEOUT)))
         if ended.status == 0:
             return True
         report_failure(call, local, ended, f"{facts.links.silence} {ended.status}")
@@ -84,6 +84,20 @@ def run_fence_command(call: Call, local: LocalNode, begun: NodeFacts) -> bool:
             return False
         clock.sleep(max(0.0, min(RETRY_INTERVAL, left)))
     return False
+
+
+def switch_off(call: Call, local: LocalNode, timeout: float) -> Completed:
+    """Run the fence command once. A peer that wakes meanwhile gets no disk: it would take the newest data with it."""
+    def announce(seconds: float) -> None:
+        if not call.dry:
+            with suppress(OSError):  # a full /run must not prevent the failover
+                local.run.write(Run.FENCING, f"{clock.boottime() + seconds:.1f}")
+
+    until_silent = 2 * local.config.deadtime  # its last request still counts after it is off
+    announce(timeout + until_silent)
+    ended = call.runner.shell(local.config.peer.fence, "fence", timeout)
+    announce(0.0 if ended.status else until_silent)
+    return ended
 
 
 def report_failure(call: Call, local: LocalNode, ended: Completed, record: str) -> None:

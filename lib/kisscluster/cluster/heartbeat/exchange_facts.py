@@ -3,6 +3,7 @@
 from collections.abc import Callable
 from contextlib import suppress
 
+from kisscluster.base import clock
 from kisscluster.base.state import RunState, VarState, is_vm_name
 from kisscluster.base.state_names import Flags, Run, Var
 from kisscluster.base.state_types import RunFile, RunFolder
@@ -132,18 +133,29 @@ class FactExchange:
             return self.decided[2]
         peer_facts = liveness.peer_facts()
         out: Facts = {}
+        is_final = liveness.knows_all
         for vm in self._vms(local, liveness):
             me, peer = copy_of(local, vm), copy_of(peer_facts, vm)
             gives_way = self._gives_way(local.get(Run.CLAIM / vm), peer_facts.get(Run.CLAIM / vm))
             known = liveness.knows(vm) and liveness.peer_boot != ""
             leaving = Run.LEAVING in local and me.drbd is not None and not me.drbd.primary
             mine = Copy(drbd=me.drbd, ahead=me.ahead)
-            if next_yields(me.yields, me, peer, known, gives_way):
+            yields = next_yields(me.yields, me, peer, known, gives_way)
+            if yields and not me.yields and self._may_be_off(liveness):
+                yields = is_final = False
+            if yields:
                 out[Run.YIELDS / vm] = ""
             elif not leaving and next_even(me.even, mine, peer, copy_of(liveness.reported, vm)):
                 out[Run.EVEN / vm] = ""
-        self.decided = (local, liveness.reported, out) if liveness.knows_all else ({}, {}, {})
+        self.decided = (local, liveness.reported, out) if is_final else ({}, {}, {})
         return out
+
+    def _may_be_off(self, liveness: Liveness) -> bool:
+        """The peer is silent, or kc-fence is switching it off. After a yield neither node could run the guest."""
+        try:
+            return liveness.silent_since is not None or clock.boottime() < float(self.run.read(Run.FENCING) or 0)
+        except (OSError, ValueError):
+            return False
 
     def _gives_way(self, mine: str | None, peers: str | None) -> bool:
         """If both nodes claim a disk, the home node wins. If both or neither claim to be home, the first node wins."""

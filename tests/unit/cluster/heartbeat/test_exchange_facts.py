@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from kisscluster.base import clock
 from kisscluster.base.state import State
 from kisscluster.cluster.heartbeat.peer_nic import Card
 from tests.unit.cluster.heartbeat.nodes import NodeWithFiles
@@ -42,6 +43,15 @@ def test_changed_flag_or_disk_request_of_the_peer_counts_as_a_change_but_its_dec
     assert node.round(drbd_web1=EVEN, decision="home all is well") == set()
     assert node.round(drbd_web1=EVEN, local_fit="yes") == {"peer/local/fit"}
     assert node.round(drbd_web1=EVEN, local_fit="yes", claim_web1="home")
+
+
+def test_node_yields_nothing_until_its_fence_command_must_have_ended(node: NodeWithFiles) -> None:
+    node.kernel["web1"] = APART
+    for seconds, yields in ((60, False), (-1, True)):
+        node.run.write("fencing", f"{clock.boottime() + seconds}")
+        for _ in range(3):
+            node.round(drbd_web1=APART, claim_web1="home")
+        assert (node.run.has("yields/web1"), node.run.has("even/web1")) == (yields, not yields)
 
 
 def test_releasing_a_disk_to_the_peer_clears_its_in_sync_mark_until_the_copies_are_in_sync_again(

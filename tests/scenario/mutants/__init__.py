@@ -287,6 +287,11 @@ MUTANTS = [
         "cluster.migration.send.Sender.note_pause": becomes(lambda sender: None)}),
     Mutant("67-gone-is-withdrawn-unheard", "the sender ends a migration while it cannot hear the receiver", {
         "cluster.decide.migration.protocol.settled": hears(lambda node, vm: (node, vm._replace(me=vm.me._replace(outgoing=""))))}),
+    Mutant("68-the-minute-never-begins-anew", "time without a LAN adds up for ever", {
+        "cluster.decide.migration.lan_clock.LanClock.after": answers(lambda new, old, node, now: (
+            new if any(new) else type(new)(old.seconds(now))))}),
+    Mutant("69-a-stopped-guest-fences", "the peer is fenced for a guest that an administrator has stopped", {
+        "cluster.decide.safety_rules.waits_for_proof": hears(lambda node, vm: (node, vm._replace(stopped=False)))}),
     Mutant("70-any-frozen-disk-fences", "the peer is fenced though the proof permits nothing", {
         "cluster.decide.safety_rules.waits_for_proof": answers(lambda waits, node, vm: waits or vm.frozen)}),
     Mutant("71-fencing-from-old-facts", "kc-fence does not check again that it helps", {
@@ -306,6 +311,9 @@ MUTANTS = [
         "cluster.decide.failing.suspends_standby": hears(lambda standby, fails, hangs: (standby, fails, False))}),
     Mutant("78-standby-beside-a-failing-node", "an old standby sends the guests back to a failing node", {
         "cluster.decide.failing.suspends_standby": hears(lambda standby, fails, hangs: (standby, Flag(), hangs))}),
+    Mutant("79-only-the-first-qemu-is-asked", "a QEMU that hangs is noticed only for a node's first guest", {
+        "cluster.housekeeping.running_guests.unwatched_for": answers(lambda seconds, local, name: (
+            seconds if name == local.run.names(Run.RUNNING)[0] else -1.0))}),
     Mutant("80-no-watching-during-migrations", "a QEMU is not asked while any guest moves", {
         "cluster.housekeeping.running_guests.BUSY_INTERVAL": lambda _: inf}),
     Mutant("81-a-flag-needs-no-confirmation", "kc-vm-stop and kc-vm-start end before the peer knows of them", {

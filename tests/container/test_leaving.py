@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import time
 from contextlib import closing
 
 import pytest
 
+from tests.container.checks import assert_no_write_lost
 from tests.container.conftest import make_healthy, ready, runs
 from tests.container.preparation import copy_package
 from tests.lab import migration, package, setup
@@ -66,6 +68,31 @@ def test_guest_that_crashes_during_a_reboot_boots_on_the_peer_while_another_stil
     cluster.run("node1", "systemctl kill --signal=KILL kc-vm@web2")
     cluster.wait(lambda: runs(cluster, "web2", "node2"), PATIENCE, "web2 has booted on node2")
     assert runs(cluster, VM, "node1")
+
+
+@pytest.mark.hours
+def test_reboot_ends_a_qemu_that_hangs_and_its_guest_boots_on_the_peer(cluster):
+    cluster.spoiled, boots = True, cluster.boots("node1")
+    cluster.run("node1", f"systemctl kill --signal=STOP kc-vm@{VM}")
+    cluster.run("node1", "systemctl reboot", check=False)
+    cluster.wait(lambda: runs(cluster, VM, "node2"), 150, f"{VM} has booted on node2")
+    cluster.wait(lambda: cluster.boots("node1") > boots, PATIENCE, "node1 has booted")
+    assert_no_write_lost(cluster, VM, "node2")
+
+
+@pytest.mark.hours
+def test_node_fences_a_peer_that_dies_during_its_shutdown(containers):
+    pair = containers
+    make_healthy(pair, {**setup.GUESTS, "stop_timeout": 10})
+    for node in NODES:
+        fences = dict.fromkeys(NODES, "touch /root/fenced")
+        pair.write(node, setup.CONFIG, setup.kisscluster_conf(fences, **setup.SETTINGS))
+    pair.wait(lambda: ready(pair), PATIENCE, "the nodes agree")
+    begin_slow_migration(pair, "systemctl reboot")
+    pair.power_off("node2")
+    pair.wait((pair.nodes["node1"].root / "root/fenced").exists, PATIENCE, "node1 has run the fence command")
+    fenced = time.monotonic()
+    pair.wait(lambda: pair.dots(VM).after(fenced, "node1"), PATIENCE, f"{VM} writes again")
 
 
 @pytest.mark.by_name

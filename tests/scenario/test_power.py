@@ -229,6 +229,19 @@ def test_node_in_standby_because_its_ups_is_on_battery_takes_over_when_its_peer_
     story(1, steps)
 
 
+def test_qemu_that_hangs_does_not_keep_a_healthy_guest_from_its_shutdown_on_battery() -> None:
+    def steps(world: PoweredWorld) -> None:
+        node1 = world.node("node1")
+        assert faults.typed(world, world.node("node2"), ("kc-migrate", "web2")) == 0
+        node1.run.write("local/unmovable/web2", "it has a device that cannot migrate")
+        node1.guests["web1"].stop()
+        world.run(60)
+        world.upses[0].fail()
+        node1.execute(("upsmon", "-c", "fsd"), 1)
+        assert world.until(lambda: not node1.guests, 140), world.story()
+    story(1, steps)
+
+
 def test_ups_primary_with_a_full_var_waits_for_its_peers_guests_before_it_cuts_the_power() -> None:
     def steps(world: PoweredWorld) -> None:
         (ups,) = world.upses

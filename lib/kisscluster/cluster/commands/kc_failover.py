@@ -47,7 +47,6 @@ UNITS = {
 
 # seconds, while the node shuts down: between two passes, the same during a long migration or a fault, and for one pass
 LEAVE_INTERVAL, LEAVE_LONG_INTERVAL, LEAVE_PASS_TIMEOUT = 0.2, 1.0, 10.0
-CANCEL_TIME = 60.0  # seconds after the deadline in which both nodes end a migration, so that the guest can boot there
 LEAVE_TICK, LEAVE_TICK_INTERVAL = "kc-leave-tick.service", 10.0
 
 
@@ -261,13 +260,13 @@ def run_once(call: Call) -> int:
 
 def leave(call: Call) -> int:
     """Loop until the guests have left. During a shutdown nothing wakes us, and few units can be started."""
-    from kisscluster.cluster.migration.leaving import Wait, disconnect_disks, set_deadline  # only for this
+    from kisscluster.cluster.migration.leaving import Deadline, Wait, disconnect_disks  # only for this
 
-    end = clock.monotonic() + set_deadline(call) + CANCEL_TIME
+    deadline = Deadline(call)
     call.timeout = call.runner.timeout = LEAVE_PASS_TIMEOUT
     wait, idle, ticked = Wait(call), 0, clock.monotonic()
     # two idle passes: a migration or a fault that ends during a pass lets the next guest begin
-    while idle < 2 and clock.monotonic() < end:
+    while idle < 2 and not deadline.is_over():
         with suppress(Failure):  # one unreadable configuration must not keep other guests here
             run_once(call)
         if call.dry:

@@ -37,12 +37,17 @@ def must_end(node: NodeFacts, vm: VmFacts) -> bool:
 
 
 def leaves_behind(node: NodeFacts, vm: VmFacts) -> bool:
-    """True if our shutdown takes the second copy from a guest that runs on the peer.
+    """True if our shutdown must disconnect this disk first.
 
-    We then disconnect first, so that no write waits. If the peer also shuts down, its guest ends soon anyway.
+    It receives a resync, which would otherwise look as if it had lost power. Or it is the second copy of a guest that
+    runs on the peer, whose writes would wait. If the peer also shuts down, that guest ends soon anyway.
     """
     drbd = vm.me.drbd
-    if drbd is None or node.stale or not node.alive or node.peer.leaving:
+    if drbd is None:
+        return False
+    if drbd.connected and not drbd.primary and (drbd.disk, drbd.peer_disk) == ("Inconsistent", "UpToDate"):
+        return True
+    if node.stale or not node.alive or node.peer.leaving:
         return False
     only_peer_is_primary = not drbd.primary and drbd.peer_role == "Primary"
     return drbd.even and only_peer_is_primary and not vm.me.ahead

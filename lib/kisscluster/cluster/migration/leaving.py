@@ -12,14 +12,14 @@ from kisscluster.base.systemd import enqueue
 from kisscluster.cluster.act import drbd
 from kisscluster.cluster.arguments import load_node, named_vm
 from kisscluster.cluster.decide.migration.deadline import OLD_FAULT, how_to_leave, may_pass, patience, rarely_passes
-from kisscluster.cluster.decide.migration.protocol import refusal
+from kisscluster.cluster.decide.migration.protocol import DONE_TIMEOUT, refusal
 from kisscluster.cluster.decide.plan import Verb
 from kisscluster.cluster.decide.quorum import Share, decide
 from kisscluster.cluster.decide.safety_rules import awaits_failover, leaves_behind
 from kisscluster.cluster.migration.scheduling import attempts, running_here, shutdown_allows
 from kisscluster.cluster.observe import protocol_v1, resync
 from kisscluster.cluster.observe.last_good_config import known_vms
-from kisscluster.cluster.observe.migration_queue import time_budget
+from kisscluster.cluster.observe.migration_queue import time_budget, until_deadline
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of, facts_of_all
 from kisscluster.hypervisor import qemu
 
@@ -29,15 +29,20 @@ HEARTBEAT = "kc-heartbeat.service"
 HEARTBEAT_LATE = 2.0  # seconds without a sign of life, after which systemd is asked about it
 
 
-def set_deadline(call: Call) -> float:
-    """Publish by when the migrations of this shutdown must end. Return the seconds until then."""
-    seconds = call.timeout
-    with suppress(OSError, Failure):  # the guests must leave even so
-        local = load_node(call)
-        seconds = min(seconds, shutdown_allows(running_here(local, known_vms(local)[0])))
-        if not call.dry:
-            call.write(local.run, Run.LEAVE_DEADLINE, f"{clock.boottime() + seconds:.0f}")
-    return seconds
+class Deadline:
+    """By when the migrations of this shutdown must end. A battery may set an earlier time."""
+
+    def __init__(self, call: Call) -> None:
+        self.run, self.end = call.run, clock.boottime() + call.timeout
+        with suppress(OSError, Failure):  # the guests must leave even so
+            local = load_node(call)
+            self.end = min(self.end, clock.boottime() + shutdown_allows(running_here(local, known_vms(local)[0])))
+            if not call.dry:
+                call.write(local.run, Run.LEAVE_DEADLINE, f"{self.end:.0f}")
+
+    def is_over(self) -> bool:
+        """Both nodes get time to cancel a migration, so that the guest can boot on the peer."""
+        return min(self.end - clock.boottime(), until_deadline(self.run, leaving=True)) < -DONE_TIMEOUT
 
 
 def heartbeat_age(call: Call) -> float:
@@ -109,7 +114,7 @@ class Wait:
 
 
 def disconnect_disks(call: Call, local: LocalNode, guests: list[Vm]) -> None:
-    """Disconnect each disk that the peer's guests use, once the peer has set `ahead` (release 1 sets it later)."""
+    """Disconnect each disk that is left behind. One in sync waits for the peer's `ahead`; release 1 sets it later."""
     every = facts_of_all(local, guests)
     end = clock.monotonic() + (0 if call.dry else AHEAD_TIMEOUT)
     vms = [vm for vm, node, facts in every if leaves_behind(node, facts)]
@@ -119,7 +124,7 @@ def disconnect_disks(call: Call, local: LocalNode, guests: list[Vm]) -> None:
             node, facts = facts_of(local, vm)
             if not leaves_behind(node, facts):
                 continue
-            if not facts.peer.ahead and local.run.has(protocol_v1.ABSENT_FACT.peer):
+            if facts.me.same and not facts.peer.ahead and local.run.has(protocol_v1.ABSENT_FACT.peer):
                 left.append(vm)
                 continue
             with suppress(Failure), call.locked(Lock.GUEST.of(vm.name), 0):

@@ -47,6 +47,7 @@ from kisscluster.cluster.migration.steering import Steering
 from kisscluster.cluster.observe import disk_holders
 from kisscluster.cluster.observe.cpu_compatibility import cpu_mismatch
 from kisscluster.cluster.observe.last_good_config import as_running
+from kisscluster.cluster.observe.migration_queue import time_budget
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.hypervisor import io_threads, multifd, qemu
 from kisscluster.hypervisor.qmp import Qmp
@@ -66,6 +67,7 @@ class Sender(Migration):
         self.refusal: Reason | None = None
         self.verdict: Reason | None = None
         self.retry_plain = False
+        self.answered = clock.monotonic()
 
     def run(self) -> int:
         with self.lock, self.transfer:
@@ -98,6 +100,8 @@ class Sender(Migration):
     def observe_transfer(self) -> Facts:
         answer = self.qmp("query-migrate")
         self.statistics = answer or {}
+        if answer is not None:
+            self.answered = clock.monotonic()
         transfer = "" if answer is None else str(answer.get("status") or "none")
         guest = self.state() if transfer == "completed" else ""
         error = self.statistics.get("error-desc")
@@ -111,6 +115,8 @@ class Sender(Migration):
             held=self.held() if guest in SENT else None,  # it reads all of /proc
             verdict=self.verdict,
             time_limit=self.steering.time_limit(),
+            budget=time_budget(self.local, self.node),
+            silence=clock.monotonic() - self.answered,
         )
 
     def act(self, state: State) -> None:
@@ -133,9 +139,13 @@ class Sender(Migration):
                 self.release()
             case Step.CLOSE:
                 self.close_or_retry()
-            case Step.GIVE_UP | Step.POSTPONE:
-                if state.step is Step.GIVE_UP and state.reason:
-                    self.missed(state.reason, failures_after(state.reason, 0, will_recur=True))
+            case Step.GIVE_UP | Step.KILL if state.reason:
+                self.missed(state.reason, failures_after(state.reason, 0, will_recur=True))
+                if state.step is Step.KILL:
+                    self.call.warn(f"{self.name}: its QEMU hangs while this node shuts down, so its power is cut")
+                    self.end_qemu(0)
+                raise Failure(Exit.AGAIN, f"{self.name}: {state.reason}")
+            case Step.POSTPONE:
                 raise Failure(Exit.AGAIN, f"{self.name}: {state.reason}")
 
     def cpu_mismatch(self) -> Reason | None:

@@ -5,6 +5,7 @@ from math import inf
 
 from kisscluster.base import clock
 from kisscluster.base.config import HUNG_AFTER, Vm
+from kisscluster.base.state import RunState
 from kisscluster.base.state_names import Run
 from kisscluster.cluster.decide import memory
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
@@ -17,13 +18,19 @@ from kisscluster.cluster.observe import migration_sizes
 from kisscluster.cluster.observe.state_files import DEADLINE_AGE, LocalNode
 
 
-def time_budget(local: LocalNode, node: NodeFacts) -> Budget:
+def until_deadline(run: RunState, leaving: bool) -> float:
+    """The seconds that a shutdown or a battery leaves for migrations."""
     left = inf
-    for name in local.run.names(Run.DEADLINES):
+    for name in run.names(Run.DEADLINES):
         file = Run.DEADLINES / name
-        if node.me.leaving or (local.run.age(file) or 0.0) < DEADLINE_AGE:
+        if leaving or (run.age(file) or 0.0) < DEADLINE_AGE:
             with suppress(ValueError):
-                left = min(left, float(local.run.read(file) or "") - clock.boottime())
+                left = min(left, float(run.read(file) or "") - clock.boottime())
+    return left
+
+
+def time_budget(local: LocalNode, node: NodeFacts) -> Budget:
+    left = until_deadline(local.run, node.me.leaving)
     lanless = lan_clock(local).seconds(clock.boottime())
     return budget(node, Clocks(left, lanless, until_reset(local, node), local.config.hang_timeout))
 

@@ -118,12 +118,12 @@ def test_frozen_disk_counts_as_superseded_only_if_a_living_peer_reports_newer_da
     (node(), vm(f.PEER_PRIMARY, ahead=True), False),                          # both would stay ahead, and apart
     (node(), vm(f.PRIMARY), False),
     (node(), vm(f.EVEN), False),
-    (node(), vm("SyncTarget Secondary/Primary Inconsistent/UpToDate r"), False),
+    (node(), vm("SyncTarget Secondary/Primary Inconsistent/UpToDate r"), True),
     (node(), vm(None), False),
     (node(peer={"leaving": True}), vm(f.PEER_PRIMARY), False),
     (node(f.DEAD, stale="no heartbeat"), vm(f.PEER_PRIMARY), False),
 ])
-def test_node_shutdown_disconnects_only_in_sync_disks_that_the_peer_uses(
+def test_node_shutdown_disconnects_the_disks_that_the_peer_uses(
         facts: NodeFacts, guest: VmFacts, expected: bool) -> None:
     assert leaves_behind(facts, guest) is expected
 

@@ -13,15 +13,27 @@ def test_node_shutdown_leaves_less_time_for_migrations_if_a_running_guest_has_a_
         node1: FilesNode) -> None:
     node1.call.timeout = 3600
     node1.guest("web1", keys="stop_timeout = 900\n")
-    idle = leaving.set_deadline(node1.call)
+    idle = leaving.Deadline(node1.call).end - clock.boottime()
     node1.facts({"local/running/web1": ""})
-    seconds = leaving.set_deadline(node1.call)
+    seconds = leaving.Deadline(node1.call).end - clock.boottime()
     assert seconds + 900 < 1800 and seconds < idle, "systemd forces the shutdown after 30 minutes"
     assert float(node1.run.read("deadline/leave") or "") == pytest.approx(clock.boottime() + seconds, abs=1)
 
 
-@pytest.mark.parametrize(("disk", "disconnected"), [(PEER_PRIMARY, True), (PRIMARY, False)])
-def test_node_shutdown_disconnects_a_disk_only_if_its_guest_runs_on_the_peer(
+@pytest.mark.parametrize(("seconds", "is_over"), [(100, False), (-30, False), (-61, True)])
+def test_shutdown_stops_waiting_a_minute_after_the_deadline_of_a_battery(
+        node1: FilesNode, seconds: int, is_over: bool) -> None:
+    node1.call.timeout = 1500
+    node1.facts({"deadline/power": f"{clock.boottime() + seconds}", "local/outgoing/web1": "go"})
+    assert leaving.Deadline(node1.call).is_over() is is_over
+
+
+@pytest.mark.parametrize(("disk", "disconnected"), [
+    (PEER_PRIMARY, True), (PRIMARY, False), ("SyncTarget Secondary/Primary Inconsistent/UpToDate r", True),
+    ("PausedSyncT Secondary/Secondary Inconsistent/UpToDate r", True),
+    ("SyncTarget Primary/Secondary Inconsistent/UpToDate r", False),
+    ("SyncSource Secondary/Primary UpToDate/Inconsistent r", False)])
+def test_node_shutdown_disconnects_a_disk_that_receives_a_resync_or_whose_guest_runs_on_the_peer(
         node1: FilesNode, disk: str, disconnected: bool) -> None:
     node1.drbd(disk)
     node1.facts({"peer/ahead/web1": ""})

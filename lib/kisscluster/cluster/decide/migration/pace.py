@@ -136,8 +136,6 @@ def give_up(pace: Pace, left: float, time: Budget, needed: bool) -> Reason | Non
         return TOO_BUSY
     if pace.crawled > MAX_CRAWL:
         return TOO_FAST
-    if time.binding and time.seconds <= 0:
-        return Reason(Cause.OTHER, "no time is left")
     if time.binding and pace.now.seconds - pace.fitted >= MAX_OVERDUE:
         return Reason(Cause.OTHER, f"it would take {about(left)} more, and only {about(time.seconds)} are left")
     return None

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.migration.compression import method_of
-from kisscluster.cluster.decide.migration.deadline import ATTEMPTS
+from kisscluster.cluster.decide.migration.deadline import ATTEMPTS, Budget
 from kisscluster.cluster.decide.migration.protocol import (
     CANCEL_TIMEOUT,
     DONE_TIMEOUT,
@@ -51,6 +51,7 @@ class Step(Enum):
     CLOSE = auto()
     # These leave the result open, and kc-failover starts the sender again
     GIVE_UP = auto()  # record the attempt as failed
+    KILL = auto()  # the same, and end a QEMU that hangs
     POSTPONE = auto()
 
 
@@ -75,7 +76,9 @@ class Facts(NamedTuple):
     held: Reason | None = None  # another program has its disk open
     refusal: Reason | None = None  # BEGIN has failed, and nothing was sent
     verdict: Reason | None = None  # STEER has found that the migration must end
-    time_limit: float = inf  # seconds for sending
+    time_limit: float = inf  # seconds for sending this guest
+    budget: Budget = Budget()  # for all guests of this node
+    silence: float = 0.0  # seconds since QEMU's last answer
 
 
 def next_step(state: State, facts: Facts, seconds: float) -> State:
@@ -121,6 +124,9 @@ def _transfer_step(state: State, facts: Facts, seconds: float) -> State:
     is_idle = facts.transfer in IDLE and (bool(facts.guest) or not is_completed)
     if is_idle and (reason or state.phase is Phase.SENDING):
         return _report(reason or passing_fault(facts) or facts.error or QEMU_ENDED)
+    # systemd would stop the guest only after the shutdown's migrations, and this one would never end
+    if state.reason and not state.reason.passes and facts.node.me.leaving and facts.silence > CANCEL_TIMEOUT:
+        return State(Step.KILL, Phase.ENDED, state.reason.extended(NO_ANSWER))
     if state.reason and seconds > CANCEL_TIMEOUT:
         return State(Step.GIVE_UP, Phase.ENDED, state.reason.extended(NO_ANSWER))
     if reason := reason or _abort_reason(facts) or _timeout(state.phase, facts, seconds):
@@ -133,8 +139,10 @@ def _transfer_step(state: State, facts: Facts, seconds: float) -> State:
 
 
 def _timeout(phase: Phase, facts: Facts, seconds: float) -> Reason | None:
+    if facts.budget.binding and facts.budget.seconds <= 0:
+        return Reason(Cause.OTHER, "no time is left")
     limit = READY_TIMEOUT if phase is Phase.WAITING else facts.time_limit
-    return TIMED_OUT if seconds > limit else None
+    return TIMED_OUT if seconds > limit or facts.silence > READY_TIMEOUT else None
 
 
 def _abort_reason(facts: Facts) -> Reason | None:

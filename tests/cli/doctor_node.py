@@ -56,7 +56,7 @@ class DoctorNode(FakeNode):
         self.dump(dump())
         self.drbd("web1", PRIMARY)
         self.facts({"peer/local/config": self.digest(), "local/running/web1": ""})
-        self.facts({"confined/web1": "folder=yes files=yes network=yes memory=yes peer=yes"})
+        self.facts({"confined/web1": "folder=yes files=yes network=yes peer=yes"})
 
     def ssh(self, script: str) -> None:
         """Set what ssh to the peer does."""

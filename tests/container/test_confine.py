@@ -60,8 +60,6 @@ def test_tcp_display_and_extra_keep_the_network_until_they_are_removed(cluster: 
         cluster.wait(lambda: ready(cluster), 60, "the nodes agree")
         restart(cluster)
         assert ("the node's networks" in remarks(cluster)) == bool(line) and reason in remarks(cluster)
-        limit = cluster.run("node1", "systemctl show -P MemoryMax kc-vm@web1").stdout.strip()
-        assert limit.isdecimal() == ("extra" not in line)
         if line:
             assert cluster.run("node1", "socat -u TCP:127.0.0.1:5901,readbytes=3,retry=20 -").stdout == "RFB"
         else:

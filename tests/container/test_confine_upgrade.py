@@ -68,6 +68,5 @@ def test_guests_migrate_both_ways_after_an_upgrade_and_after_a_downgrade(pair: C
         assert sender == "node1" or not reached(pair, "node1", "web1")
 
     pair.run("node1", "dpkg -i /root/old.deb", timeout=60)
-    assert pair.run("node1", "systemctl show -P MemoryMax kc-vm@web1").stdout == "infinity\n"
     begin_slowly(pair, "node1", "web1")
     assert finish(pair, "web1") == "node2"

@@ -145,6 +145,8 @@ def test_pair_of_the_last_release_and_this_version_reboots_either_node_without_a
         make_healthy(pair)
         copy_package(pair, "node1", path="/root/new.deb")
         pair.run("node1", "dpkg -i /root/new.deb </dev/null", PATIENCE)
+        limits = [pair.run(node, "systemctl show -P MemoryMax kc-vm@web1 kc-vm@web2").stdout for node in NODES]
+        assert [set(text.split()) == {"infinity"} for text in limits] == [True, False], "the upgrade lifts 0.5's limit"
         for vm in VMS:
             mark(pair, VMS[vm].home, vm)
         for node in NODES:

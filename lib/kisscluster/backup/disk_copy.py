@@ -14,8 +14,6 @@ from kisscluster.base import clock
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.scratch import leaves_room
-from kisscluster.base.state_names import Run
-from kisscluster.cluster.decide import confinement
 from kisscluster.cluster.for_tools import thaw
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.last_good_config import known_vms
@@ -44,16 +42,6 @@ class DiskCopy(LiveGuest):
                     total += sum(size for disk, size in kernel.sizes(vm.name).items() if disk not in vm.backup_skip)
         return total
 
-    @cached_property
-    def scratch(self) -> str:
-        """What QEMU writes to a tmpfs counts towards its memory limit, at which the kernel would kill it."""
-        folder: str = self.call.options.scratch
-        if confinement.MEMORY in confinement.parse(self.local.run.read(Run.CONFINED / self.vm.name)):
-            kind = self.call.runner.query("stat", "--file-system", "--format=%T", "--", folder).stdout.strip()
-            if kind in ("tmpfs", "ramfs"):
-                return self.local.state.root
-        return folder
-
     @contextmanager
     def opened(self) -> Iterator[None]:
         """Within this context, a QEMU has the disks open."""
@@ -65,7 +53,7 @@ class DiskCopy(LiveGuest):
 
     def capture(self) -> tuple[list[Disk], dict[int, bytes], bool]:
         """Fix the instant of the backup. Return the disks, the extra volumes, and whether the guest was frozen."""
-        scratch = self.scratch  # before the guest is paused
+        scratch = self.call.options.scratch
 
         def attach(guest: PausedGuest, disks: list[Disk]) -> None:
             block_filters.attach_backup(guest, chosen(self.vm, disks), scratch)
@@ -87,11 +75,11 @@ class DiskCopy(LiveGuest):
                 receiver.wait(POLL_INTERVAL)
                 done, ended, error = self.poll(disk)
                 self.call.draw(f"{self.vm.name}: {(before + done) * 100 // max(1, total)} % of {total >> 20} MiB")
-                if folder := nearly_full(self.local.state.root, target.where, self.scratch):
+                if folder := nearly_full(self.local.state.root, target.where, self.call.options.scratch):
                     raise Failure(Exit.UNAVAILABLE, f"{folder}: almost full: the rest is reserved for this node")
             if error:
                 here = f"{self.call.options.target or os.path.dirname(target.made)}: {error}"
-                raise Failure(Exit.UNAVAILABLE, explain_lost(self.scratch) if error == LOST else here)
+                raise Failure(Exit.UNAVAILABLE, explain_lost(self.call.options.scratch) if error == LOST else here)
             receiver.finish(self.check_abort)
             with self.qmp() as qmp:
                 block_filters.finish_copy(qmp, disk)

@@ -119,19 +119,6 @@ def test_full_file_system_fails_the_backup_but_no_write_of_the_guest(
         subprocess.run(["umount", "--lazy", small], check=True)
 
 
-@pytest.mark.needs("namespaces")
-def test_guest_with_a_memory_limit_saves_no_blocks_in_a_tmpfs(node: FakeNode, guest: Guest, target: Path) -> None:
-    memory = node.base / "memory"
-    memory.mkdir()
-    node.facts({"confined/web1": "memory=yes"})
-    subprocess.run(["mount", "-t", "tmpfs", "-o", "ro", "none", memory], check=True)
-    try:
-        done = node.call("kc-backup", "web1", str(target), "--scratch", str(memory))
-        assert done.returncode == 0 and guest.is_unharmed(), done.stderr
-    finally:
-        subprocess.run(["umount", "--lazy", memory], check=True)
-
-
 @pytest.mark.parametrize("scratch", [False, True])
 @pytest.mark.needs("namespaces")
 def test_backup_stops_before_it_fills_the_file_system_that_holds_the_nodes_state_files(

@@ -10,8 +10,8 @@ MIGRATING = "folder=yes files=yes network=yes memory=yes peer=no"
 
 
 @pytest.mark.parametrize(("record", "remark"), [
-    (None, "the node's networks, all memory: an older version has started it"),
-    ("folder=yes", "use the node's public sockets and /dev/shm, the node's networks, all memory: it has an"),
+    (None, "the node's networks: an older version has started it"),
+    ("folder=yes", "use the node's public sockets and /dev/shm, the node's networks: it has an"),
     ("folder=yes files=yes memory=yes", "use the node's networks: its `vnc` is not `socket`"),
     ("folder=yes files=yes network=no memory=yes peer=yes", "use the node's networks: IPAddressDeny= had no effect"),
     ("folder=no files=yes network=yes memory=yes peer=yes", "use all space of /run/kisscluster: a mount"),

@@ -14,7 +14,7 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state_names import Run
 from kisscluster.base.systemd import unit
 from kisscluster.cluster.decide import confinement
-from kisscluster.cluster.decide.confinement import FILES, FOLDER, MEMORY, NETWORK, PEER, Record
+from kisscluster.cluster.decide.confinement import FILES, FOLDER, NETWORK, PEER, Record
 from kisscluster.cluster.observe import kernel
 from kisscluster.hypervisor import guest_mounts, qemu
 
@@ -27,10 +27,6 @@ class OldLimits(Failure):
 
 def own_cgroup() -> str:
     return kernel.text_of("/proc/self/cgroup").rpartition("0::")[2].strip()
-
-
-def memory_max() -> str:
-    return kernel.text_of(f"/sys/fs/cgroup{own_cgroup()}/memory.max").strip()
 
 
 def is_filtered() -> bool:
@@ -67,7 +63,7 @@ def optional(call: Call, name: str) -> Iterator[None]:
 
 
 def limit(call: Call, vm: Vm, arrives: bool) -> Record:
-    """Bound the guest's folder, network and memory, if we run in its unit. Raises OldLimits."""
+    """Bound the guest's folder and network, if we run in its unit. Raises OldLimits."""
     if call.dry or os.path.basename(own_cgroup()) != unit("vm", vm.name):
         return {}
     record = dict.fromkeys(confinement.wanted(vm), False)
@@ -80,13 +76,11 @@ def limit(call: Call, vm: Vm, arrives: bool) -> Record:
     too_tight = False
     with optional(call, vm.name):
         earlier = dict.fromkeys(read_record(call, vm.name), False)
-        too_tight = confinement.is_too_tight(vm, earlier, memory_max())
+        too_tight = confinement.is_too_tight(vm, earlier)
         write_record(call, vm.name, earlier | record)  # first: only a recorded limit is ever lifted
         if properties := confinement.properties(vm, earlier):
             set_properties(call, vm.name, properties, TIMEOUT if arrives or too_tight else SHORT_TIMEOUT)
         earlier, too_tight = {}, False
-        if MEMORY in record:
-            record[MEMORY] = memory_max().isdecimal()
         if NETWORK in record:
             record |= {NETWORK: is_filtered(), PEER: True}
     if too_tight:

@@ -6,7 +6,7 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from kisscluster.base.state_names import Run
-from kisscluster.cluster.decide.confinement import FILES, FOLDER, LIMITS, MEMORY, NETWORK, PEER, Record, parse
+from kisscluster.cluster.decide.confinement import FILES, FOLDER, LIMITS, NETWORK, PEER, Record, parse
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.hypervisor import qemu
 
@@ -14,16 +14,15 @@ REACHES = {
     FOLDER: "all space of /run/kisscluster",
     FILES: "the node's public sockets and /dev/shm",
     NETWORK: "the node's networks",
-    MEMORY: "all memory",
 }
 NOT_MOUNTED = "a mount was not possible; see its unit's journal"
 FAILED = {
     FOLDER: NOT_MOUNTED,
     FILES: NOT_MOUNTED,
     NETWORK: "IPAddressDeny= had no effect; the kernel may lack BPF for cgroups",
-    MEMORY: "MemoryMax= had no effect; the kernel may lack the memory controller",
 }
 OPEN_DISPLAY = "its `vnc` is not `socket`, so whoever reaches that address can also connect to its display"
+UNUSUAL = "it has an `extra`, or a `vnc` that is no plain address"
 REMEDY = "it gets its limits when it migrates or restarts"
 SHARED_USER = "their QEMUs share a user, and so reach each other's disks; with `hardware` 2 or later each has its own"
 
@@ -38,7 +37,7 @@ def gaps(record: Record, migrates: bool) -> Iterator[Gap]:
         yield Gap(LIMITS, f"an older version has started it; {REMEDY}")
         return
     if left_out := tuple(limit for limit in LIMITS if limit not in record):
-        yield Gap(left_out, "it has an `extra`" if MEMORY in left_out else OPEN_DISPLAY)
+        yield Gap(left_out, UNUSUAL if FILES in left_out else OPEN_DISPLAY)
     yield from (Gap((limit,), why) for limit, why in FAILED.items() if record.get(limit) is False)
     if record.get(NETWORK) and not record.get(PEER) and not migrates:
         yield Gap((NETWORK,), f"its last migration has left the filter open; {REMEDY}")

@@ -17,7 +17,7 @@ from tests.bench import backup_cost, configure_cost, migration_time, pacemaker_c
 from tests.bench.command_cost import GUESTS, doctor
 from tests.bench.container_failover import crowd, crowd_failover_seconds, failover_seconds
 from tests.bench.idle_load import idle
-from tests.bench.processor_time import process_seconds, processor_seconds
+from tests.bench.processor_time import idle_share, process_seconds, processor_seconds
 from tests.cli.node import FakeNode
 from tests.lab import package
 from tests.lab.container import ContainerPair
@@ -114,6 +114,16 @@ def idle_nodes() -> Iterator[Figure]:
         with_ups = shares.pop("kc-power")  # its timer starts only with NUT
         remark = f"a UPS adds {with_ups * 100:.2f} %"
         yield Figure(f"idle node, {count} guests, processor", sum(shares.values()) * 100, limit * slow(), "%", remark)
+
+
+def idle_beside_release() -> Iterator[Figure]:
+    """An idle node with twenty guests, with systemd's work, beside version 0.5."""
+    shares = []
+    for deb in (package.deb(), package.released("2974fc89")):
+        with crowd(20, deb) as pair:
+            shares.append(100 * idle_share(pair))
+    now, before = shares
+    yield Figure("idle container, 20 guests", now / before, 0.65, "times 0.5", f"{now:.2f} and {before:.2f} %")
 
 
 def containers() -> Iterator[Figure]:
@@ -230,6 +240,10 @@ def others(world: str) -> Iterator[Figure]:
     for name, ours, theirs, unit in pacemaker_comparison.beside(world == "virtual"):
         if name == pacemaker_comparison.LAN_LOST and world == "virtual":
             limit = 2 * (DEADTIME + INTERVAL) + EMULATED_MIGRATION * slow()  # a loaded peer may confirm nothing
+        elif name == pacemaker_comparison.TEN_GUESTS:
+            limit = 0.75 * theirs
+        elif name == pacemaker_comparison.IDLE:
+            limit = IDLE_LIMITS[2] * slow()
         else:
             limit = theirs * (2 if world == "virtual" else 1)
         yield Figure(f"{world} pair, {name}", ours, limit, unit, f"Pacemaker {theirs:.2f} {unit}")
@@ -239,7 +253,8 @@ PARTS: dict[str, Callable[[], Iterator[Figure]]] = {
     "commands": commands, "work": work, "heartbeat": heartbeat, "idle": idle_nodes, "containers": containers,
     "guests": guests, "configure": configure, "night": night, "backups": backups,
     "migrations": migrations, "sample": sample, "pauses": pauses, "resyncs": resyncs,
-    "crowds": crowds, "others": lambda: others("container"), "virtual": virtual,
+    "crowds": crowds, "idle-container": idle_beside_release,
+    "others": lambda: others("container"), "virtual": virtual,
     "virtual-others": lambda: others("virtual")}
 
 

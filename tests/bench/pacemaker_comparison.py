@@ -11,13 +11,16 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, closing, contextmanager
 from functools import partial
 
+from tests.bench.container_failover import crowd, crowded, power_loss_seconds
+from tests.bench.processor_time import idle_share
 from tests.bench.virtual_failover import BEFORE
 from tests.lab import container, package, setup, virtual
 from tests.lab.container import ContainerPair
-from tests.lab.pair import NODES, PRODUCTION, STORAGE, SWITCH, Dot, Pair, longest_pause, wait
+from tests.lab.pair import NODES, PRODUCTION, STORAGE, SWITCH, VMS, Dot, Pair, longest_pause, wait
 
 PACKAGES = "corosync crmsh netbase pacemaker pacemaker-cli-utils resource-agents".split()
 VM, HOME, OTHER = "web1", "node1", "node2"
+CROWD, TEN_GUESTS, IDLE = 10, "power loss, ten guests", "idle processor time, ten guests"
 SOON = 300.0  # seconds; an emulated machine takes minutes for what others do in one
 COROSYNC = """\
 totem {{
@@ -53,12 +56,14 @@ ExecStart=/usr/bin/qemu-system-x86_64 -accel {accel} -m 32 -nodefaults -display 
 """
 RESOURCES = f"""\
 property stonith-enabled=false no-quorum-policy=ignore
-primitive {VM} systemd:guest op monitor interval=10s
 primitive lan ocf:pacemaker:ping params host_list={SWITCH} attempts=1 timeout=1 dampen=1s \
   op monitor interval=2s timeout=10s
 clone lans lan
-location home {VM} 50: {HOME}
-location needs-lan {VM} rule -inf: not_defined pingd or pingd lte 0
+"""
+GUEST = """\
+primitive {vm} systemd:guest-{vm} op monitor interval=10s
+location home-{vm} {vm} 50: node1
+location needs-lan-{vm} {vm} rule -inf: not_defined pingd or pingd lte 0
 """
 LAN_LOST = "LAN lost"
 FAULTS: dict[str, Callable[[Pair], object]] = {
@@ -72,27 +77,28 @@ OURS, THEIRS = f"kc-migrate --no-wait {VM}", f"crm_resource --move --resource {V
 Fresh = Callable[[], AbstractContextManager[Pair]]  # a healthy pair with its guest at home
 
 
-def start_pacemaker(disk: str, accel: str, pair: Pair) -> None:
-    """Set up Pacemaker on two bare nodes, and wait until the guest runs at home."""
+def start_pacemaker(disks: dict[str, str], accel: str, pair: Pair) -> None:
+    """Set up Pacemaker on two bare nodes, and wait until the guests run at home. `disks`: of each guest."""
     members = [MEMBER.format(name=node, number=number, production=PRODUCTION[node], storage=STORAGE[node])
                for number, node in enumerate(NODES, 1)]
     for node in NODES:
         pair.write(node, "/etc/corosync/corosync.conf", COROSYNC.format(nodes="\n".join(members)))
         pair.run(node, "head -c 128 /dev/zero > /etc/corosync/authkey && chmod 400 /etc/corosync/authkey")
-        pair.write(node, "/etc/systemd/system/guest.service", UNIT.format(vm=VM, disk=disk, accel=accel))
+        for vm, disk in disks.items():
+            pair.write(node, f"/etc/systemd/system/guest-{vm}.service", UNIT.format(vm=vm, disk=disk, accel=accel))
         pair.run(node, "systemctl daemon-reload && systemctl restart corosync && systemctl restart pacemaker", SOON)
     online = "crm_mon -1 | grep -q 'Online: .*node1 node2'"
     wait(lambda: not pair.run(HOME, online, check=False).returncode, SOON, "both nodes are online", 0.5)
-    pair.write(HOME, "/root/resources", RESOURCES)
+    pair.write(HOME, "/root/resources", RESOURCES + "".join(GUEST.format(vm=vm) for vm in disks))
     pair.run(HOME, "crm configure load update /root/resources", SOON)
-    wait(lambda: is_idle(pair), SOON, "the guest runs, and nothing is left to do", 0.5)
+    wait(lambda: is_idle(pair, list(disks)), SOON, "the guests run, and nothing is left to do", 0.5)
 
 
-def is_idle(pair: Pair) -> bool:
-    """Does the guest run at home, and has Pacemaker nothing left to do?"""
+def is_idle(pair: Pair, guests: list[str]) -> bool:
+    """Do the guests run at home, and has Pacemaker nothing left to do?"""
     probe = "crm_mon -1 | grep -q 'Online: .*node1 node2' && crm_mon -1 | grep -q 'Started: .*node1 node2'"
     idle = "crmadmin -q -S $(crmadmin -q -D) | grep -q S_IDLE"
-    runs = bool(pair.dots(VM).after(time.monotonic() - 1, HOME))
+    runs = all(pair.dots(vm).after(time.monotonic() - 2, HOME) for vm in guests)
     return runs and not pair.run(HOME, f"{probe} && {idle}", SOON, check=False).returncode
 
 
@@ -125,7 +131,7 @@ def ours() -> Iterator[Pair]:
 def theirs() -> Iterator[Pair]:
     """Two virtual machines with Pacemaker. They boot each time, because a restored node would be reset."""
     with virtual.booted_pair(None, PACKAGES) as pair:
-        start_pacemaker(virtual.DISKS[VM], "kvm", pair)
+        start_pacemaker({VM: virtual.DISKS[VM]}, "kvm", pair)
         yield pair
 
 
@@ -167,7 +173,20 @@ def beside(on_virtual_machines: bool) -> Iterator[tuple[str, float, float, str]]
     if on_virtual_machines:
         ways: tuple[Fresh, Fresh] = ours, theirs
     else:
-        alone = partial(start_pacemaker, container.DISKS[VM], "tcg")
+        alone = partial(start_pacemaker, {VM: container.DISKS[VM]}, "tcg")
         ways = partial(container_pair, start_kisscluster), partial(container_pair, alone, *PACKAGES)
     for (name, our, unit), (_, their, _) in zip(list(measured(ways[0], OURS)), measured(ways[1], THEIRS), strict=True):
         yield name, our, their, unit
+    if not on_virtual_machines:
+        yield from beside_with_ten_guests()
+
+
+def beside_with_ten_guests() -> Iterator[tuple[str, float, float, str]]:
+    with crowd(CROWD) as pair:
+        our_share, our_seconds = idle_share(pair), power_loss_seconds(pair)
+    with crowded(CROWD):
+        disks = {vm: container.DISKS[vm] for vm in VMS}
+        with container_pair(partial(start_pacemaker, disks, "tcg"), *PACKAGES) as rival:
+            their_share, their_seconds = idle_share(rival), power_loss_seconds(rival)
+    yield IDLE, 100 * our_share, 100 * their_share, "%"
+    yield TEN_GUESTS, our_seconds, their_seconds, "s"

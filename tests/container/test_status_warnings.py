@@ -45,7 +45,7 @@ def mistakes() -> dict[str, Mistake]:
     actors = " ".join(f"kc-failover.{kind}" for kind in ("path", "timer", "service"))
     return {
         "stopped-but-for-the-heartbeat": Mistake(
-            "node2", "systemctl stop kisscluster.target; systemctl start kc-heartbeat", "run for 25 s on node2",
+            "node2", "systemctl stop kisscluster.target; systemctl start kc-heartbeat", "run for 45 s on node2",
             "systemctl start kisscluster.target"),
         "no-failover": Mistake("node2", f"systemctl mask --now {actors}", "kc-failover has not run",
                                f"systemctl unmask {actors}; systemctl start kisscluster.target {actors}"),

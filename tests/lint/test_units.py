@@ -41,6 +41,17 @@ def named_units(path: Path) -> set[str]:
     return {f"{stem}.{kind}" for stem, kind in UNIT.findall(text(path))}
 
 
+def test_timers_of_an_idle_node_start_at_most_520_programs_in_an_hour() -> None:
+    """Without a UPS."""
+    def programs(unit: Path) -> int:
+        wanted = [unit.with_name(name) for name in values(unit, "Wants") if name.endswith(".service")]
+        return len(re.findall(r"(?m)^Exec\w+=\S*/kc-", text(unit))) + sum(map(programs, wanted))
+
+    timers = [unit for unit in OWN if unit.suffix == ".timer" and unit.stem != "kc-power"]
+    periods = {unit: int(values(unit, "OnUnitInactiveSec")[0].removesuffix("s")) for unit in timers}
+    assert 0 < sum(programs(unit.with_suffix(".service")) * 3600 / seconds for unit, seconds in periods.items()) <= 520
+
+
 def test_main_systemd_units_exist() -> None:
     assert {"kisscluster.target", "kc-heartbeat.service", "kc-vm@.service"} <= NAMES
 

@@ -252,7 +252,7 @@ ALARMS = {
         "", "theirs"),
     "secret:renewed": Row(CRITICAL, "the peer uses another secret, which is older than this node's",
         "scp -p {secret} {peer}:{secret} && ssh {peer} " + RESTART, "", "ours"),
-    "idle:stalled": Row(CRITICAL, "kc-failover {reason} on this node",  # "has not run to its end for 25 s"
+    "idle:stalled": Row(CRITICAL, "kc-failover {reason} on this node",  # "has not run to its end for 45 s"
         f"systemctl unmask {UNITS}; systemctl start {UNITS}", "no guest is started or moved there", "idle",
         topic=Topic(after=("hung",))),
     "tick:stalled": Row(WARNING, "{program} {reason} on this node", f"systemctl unmask {TICK}; systemctl start {TICK}",

@@ -8,7 +8,7 @@ from kisscluster.base.cli import Call
 from kisscluster.base.state_names import Run, Wakeup
 from kisscluster.cluster.observe.state_files import TICK_PROGRAMS
 
-QUORUM_OVERDUE = 15.0  # seconds; more than a tick
+QUORUM_OVERDUE = 35.0  # seconds; more than a tick
 
 
 def consume_wakeup(call: Call, name: Wakeup) -> bool:

@@ -42,6 +42,9 @@ class Decision(NamedTuple):
         return f"{self.kind} {self.reason}"
 
 
+ALL_WELL = Decision(Share.HOME, "both nodes are healthy")
+
+
 def exit_status(decision: Decision) -> Exit:
     if decision.stale:
         return Exit.AGAIN
@@ -91,7 +94,7 @@ def _peer_alive(facts: NodeFacts) -> Decision:
         why = f"this node {unfit(me)}: the peer has not reported yet whether it could run the guests"
         return Decision(Share.HOLD, why, "unfit")
     faults = "; ".join(reason for _, _, reason in link_faults(facts))
-    return Decision(Share.HOME, faults, "links") if faults else Decision(Share.HOME, "both nodes are healthy")
+    return Decision(Share.HOME, faults, "links") if faults else ALL_WELL
 
 
 def unfit(side: Side) -> str:

@@ -17,7 +17,9 @@ from kisscluster.base.sd_notify import notify
 from kisscluster.base.state import RunState, VarState
 from kisscluster.base.state_names import Flags, Run, Wakeup
 from kisscluster.base.state_types import Whose
+from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.decide.facts import LOST
+from kisscluster.cluster.decide.quorum import ALL_WELL
 from kisscluster.cluster.decide.sync_marks import ahead_lags
 from kisscluster.cluster.heartbeat.disk_watch import DiskWatch, promise
 from kisscluster.cluster.heartbeat.ethernet import ArpProbe, Frames
@@ -39,7 +41,9 @@ MAX_UPTIME = 900.0  # seconds; a longer uptime is of no use to the peer, and is 
 LULL = 3.0  # seconds without a change, so that a failover or a fence handler has the CPU to itself
 # Seconds. For RECENT after a change, kc-failover is woken every OFTEN: some rules depend only on a fact's age
 RECENT, OFTEN = 60.0, 5.0
+UNSETTLED = 10.0  # seconds between two wake-ups after that, while anything is pending or wrong; else the timers do
 URGENT = (Run.LINKS, Run.HUNG.prefix, Run.NO_RESET, Run.LOCAL.peer.prefix, Run.YIELDS.peer.prefix)
+TROUBLES = (Run.WRONG.prefix, Run.FREEZING.prefix, Run.MISSED.prefix)
 # Flags that must be saved here before the node that set them goes away
 PEER_FLAGS = tuple(
     Run.LOCAL.peer / start
@@ -155,11 +159,20 @@ class Daemon:
         if hangs or any(name.startswith(PEER_FLAGS) for name in changed):
             self._wake("quorum")
         if now >= self.look:
-            self._wake("failover", "quorum")
             # A guest that waits for its turn also waits for a timer: kisscluster.conf(5), `pause`
             waits_for_time = now - self.news < RECENT or self.run_dir.has(Run.TURN)
-            self.look = now + OFTEN if waits_for_time else inf
+            if waits_for_time or not self._is_quiet():
+                self._wake("failover", "quorum")
+            self.look = now + (OFTEN if waits_for_time else UNSETTLED)
         self._complain(now)
+
+    def _is_quiet(self) -> bool:
+        """Nothing is pending or wrong, so no rule waits for time to pass."""
+        if self.local.get(Run.DECISION) != str(ALL_WELL) or self.run_dir.read(Run.PLAN) != "none":
+            return False
+        disks = [Drbd.parse(line) for name, line in self.local.items() if name.startswith(Run.DRBD.prefix)]
+        has_trouble = any(name.startswith(TROUBLES) for name in self.local) or self.run_dir.names(Run.SILENT)
+        return all(disk and disk.connected for disk in disks) and not has_trouble
 
     def _marks_lag(self, now: float, changed: set[str]) -> bool:
         """Our marker `ahead` must be set or removed. A link failure before that would stop or reset the wrong node."""

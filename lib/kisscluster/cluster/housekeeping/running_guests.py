@@ -17,7 +17,7 @@ from kisscluster.hypervisor import console_log, qemu, sockets, virtio_queues
 
 TOTAL_TIMEOUT, QMP_TIMEOUT = 0.3, 0.2  # seconds after which no further guest is asked, and for one answer
 BUSY_INTERVAL = 8.0  # seconds between two questions to a guest while guests start or move; less than a tick
-MAX_SILENCE = 30.0  # seconds without an answer, or in a migration's last step, until this is reported
+MAX_SILENCE = 20.0  # seconds without an answer, or in a migration's last step, until this is reported
 MAX_TAKEN = 300.0  # the same while another program occupies the monitor
 RUNNING_STATES = frozenset({"running", "save-vm", "restore-vm"})
 HANDOVER_STATES = frozenset({"inmigrate", "finish-migrate", "postmigrate"})

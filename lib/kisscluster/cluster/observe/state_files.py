@@ -15,7 +15,7 @@ from kisscluster.cluster.decide.facts import GONE, LOST, STEADY, UNABLE, Copy, L
 from kisscluster.cluster.decide.operator_flags import NOT_BEGUN, Flag
 from kisscluster.cluster.observe import kernel, protocol_v1
 
-FAILOVER_OVERDUE, NOTIFY_OVERDUE = 25, 300  # seconds; kc-notify runs less often, and waits for its hooks
+FAILOVER_OVERDUE, NOTIFY_OVERDUE = 45, 300  # seconds; kc-notify runs less often, and waits for its hooks
 TICK_PROGRAMS, TICK_OVERDUE = ("kc-quorum", "kc-housekeeping"), 90  # seconds; one run may hang until it is killed
 UNKNOWN = "kc-restore"  # shown if the flag `unfinished` has lost its command
 DEADLINE_AGE = 60.0  # seconds after which a deadline that is not renewed counts only during a shutdown

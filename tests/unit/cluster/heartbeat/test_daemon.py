@@ -74,6 +74,8 @@ def pair(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, disks: dict[str, str])
     monkeypatch.setattr(Daemon, "_speak", lambda self, now: self.liveness.speak(now, self.local))
     monkeypatch.setattr(kernel, "read", lambda: {vm: drbd for vm, line in disks.items() if (drbd := Drbd.parse(line))})
     out = DaemonWithPeer(tmp_path)
+    out.run.write("decision", "home both nodes are healthy")
+    out.run.write("plan", "none")
     out.step(RECENT + 12)
     assert out.step(2) == set()
     return out
@@ -90,9 +92,19 @@ def test_heartbeat_triggers_failover_at_once_and_quorum_later_when_the_peer_is_s
 def test_heartbeat_keeps_triggering_failover_and_quorum_for_a_while_after_a_change(pair: DaemonWithPeer) -> None:
     pair.peer_facts["local/lan"] = "gone"
     pair.step(LULL + 1)
-    for _ in range(round(RECENT / OFTEN)):
+    for _ in range(round(RECENT / OFTEN) - 1):
         assert pair.step(OFTEN) == {"failover", "quorum"}
     assert pair.step(OFTEN) == set()
+
+
+@pytest.mark.parametrize(("file", "text"), [
+    ("decision", "hold maintenance is on"), ("plan", "late:web1"), ("silent/web1", ""), ("local/freezing/web1", ""),
+    ("local/wrong/state", "it is read-only"), ("local/missed/web1", "home: the peer is silent")])
+def test_heartbeat_triggers_a_run_every_ten_seconds_only_while_anything_is_pending_or_wrong(
+        pair: DaemonWithPeer, file: str, text: str) -> None:
+    assert pair.step(60) == set()
+    pair.run.write(file, text)
+    assert [pair.step(10) for _ in range(10)] == 10 * [{"failover", "quorum"}]
 
 
 def test_heartbeat_keeps_triggering_failover_while_a_guest_waits_to_start(pair: DaemonWithPeer) -> None:

@@ -117,7 +117,7 @@ ALARMS = {
         "compare `ip -brief address` on both nodes, then check their firewalls", topic=LINK),
     "unfit:no_lan": Row(CRITICAL, "{node} has no LAN{effect}", "ip -brief address",
         "check its cable and its switch port",
-        topic=Topic(after=("hung", "qemu", "run", "state", "standby"), of_links=True)),
+        topic=Topic(after=("hung", "qemu", "run", "state"), of_links=True)),
     "unfit:unknown": Row(CRITICAL, "{node} has not reported yet whether it has a LAN{effect}"),
     "unfit:unable": Row(CRITICAL, "{node} cannot start any guest{effect}"),
     "unfit:standby": Row(WARNING, "{node} is in standby{effect}", "kc-standby off"),

@@ -50,6 +50,7 @@ def test_switching_on_maintenance_or_standby_does_not_clear_an_open_alarm(links:
     (node(peer={"standby": True}), Level.WARNING),
     (node(peer={"unable": True}), Level.CRITICAL),
     (node(f.NO_LAN, peer={"standby": True}), Level.CRITICAL),          # a standby excuses no fault of the other node
+    (node(me={"standby": True, "needed": True}, peer={"lan": "gone"}), Level.CRITICAL),  # the peer's mail cannot leave
 ])
 def test_fault_that_prevents_the_next_failover_is_critical_and_a_lesser_one_is_a_warning(
         facts: NodeFacts, worst: Level) -> None:

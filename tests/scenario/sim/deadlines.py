@@ -21,6 +21,7 @@ STOPPING = 60.0  # seconds after its stop_timeout until a guest is surely gone
 SOUND = 6.0  # seconds for which a node was well when its peer died: it knows all that there is to know
 ALONE = 12.0  # seconds in which it then runs what the peer ran
 FENCING = 10.0  # seconds more with a fence command: the second node waits twice the deadtime
+UNFENCED = 45.0  # seconds for which a guest may stay frozen beside a dead peer, also in a shutdown
 STILL = 25.0  # seconds in which a guest writes again, wherever, when the newest copy is on a node that may use it
 HEARD = 3.0  # seconds after which nodes that hear each other know where a guest runs
 LAN_KNOWN = 2.0  # seconds, and LATE, after which everybody knows that a node has no LAN
@@ -75,7 +76,7 @@ class Deadlines:
             self._bound(self.frozen, vm, FROZEN, self._could_thaw(vm), "stays frozen, though its peer lives, on")
             self._bound(self.idle, f"{vm} still", STILL, self._could_continue(vm), "stands still, with all data on")
             self._bound(self.idle, f"{vm} alone", alone, self._inherits(vm), "waits for a person without having to")
-            self._bound(self.frozen, f"{vm} beside a dead peer", alone, self._survives(vm), "stays frozen on")
+            self._bound(self.frozen, f"{vm} beside a dead peer", UNFENCED, self._survives(vm), "stays frozen on")
             for node in NODES:
                 if stop_wanted or self._can_be_given(node, vm):
                     self.good[node, vm] = world.now

@@ -17,6 +17,7 @@ from kisscluster.cluster.observe.fencing import fencing_helps
 from kisscluster.cluster.observe.state_files import LocalNode, is_proven, peer_start
 
 REBOOT_GRACE = 300.0  # seconds for a peer to return from a planned shutdown
+LEAVING_GRACE = 20.0  # seconds for a peer that only stalls; a node that shuts down could not run its guests
 MIN_COMMAND_TIMEOUT, RETRY_INTERVAL = 5.0, 1.0  # seconds
 
 
@@ -31,6 +32,8 @@ def earliest_fence_time(local: LocalNode, facts: NodeFacts, since: float) -> flo
     After a planned shutdown the peer gets time to boot, counted from its last heartbeat, unless a guest here is frozen.
     """
     until = since + 2 * local.config.deadtime if local.config.second else since
+    if facts.me.leaving:
+        until += LEAVING_GRACE
     if facts.peer.leaving and not kernel.any_frozen():
         return max(until, (facts.links.silence or since) + REBOOT_GRACE)
     return until

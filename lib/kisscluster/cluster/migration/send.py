@@ -14,6 +14,7 @@ from kisscluster.base.state import as_value
 from kisscluster.base.state_names import Lock, Run
 from kisscluster.cluster.act import confine, drbd
 from kisscluster.cluster.act.flags import request_migration
+from kisscluster.cluster.act.stopping import ask_agent
 from kisscluster.cluster.decide.migration.compression import Method, method_of
 from kisscluster.cluster.decide.migration.protocol import (
     DONE_TIMEOUT,
@@ -142,8 +143,7 @@ class Sender(Migration):
             case Step.GIVE_UP | Step.KILL if state.reason:
                 self.missed(state.reason, failures_after(state.reason, 0, will_recur=True))
                 if state.step is Step.KILL:
-                    self.call.warn(f"{self.name}: its QEMU hangs while this node shuts down, so its power is cut")
-                    self.end_qemu(0)
+                    self.kill()
                 raise Failure(Exit.AGAIN, f"{self.name}: {state.reason}")
             case Step.POSTPONE:
                 raise Failure(Exit.AGAIN, f"{self.name}: {state.reason}")
@@ -194,6 +194,12 @@ class Sender(Migration):
         self.qmp("migrate_cancel")
         if self.statistics.get("status") == "cancelling":
             self.attempt(multifd.disconnect)
+
+    def kill(self) -> None:
+        """The guest may be healthy, and another program only occupy QEMU's monitor. Its agent answers then."""
+        self.call.warn(f"{self.name}: its QEMU does not answer, so it is ended for this node's shutdown")
+        self.note(Run.STOPPING, "")
+        self.end_qemu(self.vm.stop_timeout if ask_agent(self.call, self.name) else 0)
 
     def attempt(self, change: Callable[[Qmp], None]) -> None:
         with suppress(Failure), self.connect() as qmp:

@@ -125,7 +125,7 @@ def _transfer_step(state: State, facts: Facts, seconds: float) -> State:
     if is_idle and (reason or state.phase is Phase.SENDING):
         return _report(reason or passing_fault(facts) or facts.error or QEMU_ENDED)
     # systemd would stop the guest only after the shutdown's migrations, and this one would never end
-    if state.reason and not state.reason.passes and facts.node.me.leaving and facts.silence > CANCEL_TIMEOUT:
+    if state.reason and facts.node.me.leaving and _qemu_hangs(facts):
         return State(Step.KILL, Phase.ENDED, state.reason.extended(NO_ANSWER))
     if state.reason and seconds > CANCEL_TIMEOUT:
         return State(Step.GIVE_UP, Phase.ENDED, state.reason.extended(NO_ANSWER))
@@ -136,6 +136,12 @@ def _transfer_step(state: State, facts: Facts, seconds: float) -> State:
     if is_idle and _peer_listens(facts.vm):
         return State(Step.BEGIN, Phase.SENDING)
     return State(Step.WAIT, state.phase)
+
+
+def _qemu_hangs(facts: Facts) -> bool:
+    """A healthy QEMU is also silent while it waits for its disk."""
+    may_wait_for_disk = facts.vm.frozen or facts.node.me.hung or facts.node.peer.hung
+    return facts.silence > CANCEL_TIMEOUT and not may_wait_for_disk
 
 
 def _timeout(phase: Phase, facts: Facts, seconds: float) -> Reason | None:

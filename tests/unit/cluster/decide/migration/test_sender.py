@@ -1,9 +1,13 @@
 """The sender's next step, for any answer of QEMU and of the peer."""
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from kisscluster.cluster.decide.migration.deadline import Budget
+from kisscluster.cluster.decide.migration.reasons import PEER_SILENT
 from kisscluster.cluster.decide.migration.sender import Facts, Phase, State, Step, next_step
+from tests.unit import facts as f
 from tests.unit.cluster.decide.migration.generated import GUESTS, NODES, OPTIONAL_REASONS, REASONS, SENDERS
 
 TIME_LIMIT = 600
@@ -12,7 +16,8 @@ SECONDS = {Phase.WAITING: 90, Phase.SENDING: TIME_LIMIT, Phase.CANCELLING: 20, P
 TRANSFERS = st.sampled_from(["", "none", "active", "pre-switchover", "cancelling", "completed", "failed", "unknown"])
 FACTS = st.builds(
     Facts, NODES, SENDERS, TRANSFERS, GUESTS, REASONS, st.booleans(), st.booleans(), st.booleans(), st.booleans(),
-    OPTIONAL_REASONS, OPTIONAL_REASONS, OPTIONAL_REASONS, time_limit=st.just(TIME_LIMIT))
+    OPTIONAL_REASONS, OPTIONAL_REASONS, OPTIONAL_REASONS, st.just(TIME_LIMIT),
+    st.sampled_from([Budget(), Budget(100, binding=True), Budget(-1, binding=True)]), st.sampled_from([0, 25, 91]))
 
 
 def states(reason):
@@ -27,3 +32,23 @@ def test_each_phase_of_the_sender_ends_in_time_and_never_returns(facts, reason):
     for state in states(reason):
         assert next_step(state, facts, 0).phase.value >= state.phase.value
         assert next_step(state, facts, SECONDS[state.phase] + 0.1).phase.value > state.phase.value
+
+
+@pytest.mark.parametrize("phase", [Phase.WAITING, Phase.SENDING])
+@pytest.mark.parametrize("late", [{"budget": Budget(0, binding=True)}, {"silence": 91}])
+def test_sender_cancels_at_the_deadline_and_after_a_long_silence_of_qemu(phase, late):
+    facts = Facts(f.node(), f.vm(f.PRIMARY, outgoing="go"))
+    assert next_step(State(Step.WAIT, phase), facts, 1).step is Step.WAIT
+    assert next_step(State(Step.WAIT, phase), facts._replace(**late), 1).step is Step.CANCEL
+
+
+@pytest.mark.parametrize(("node", "disk", "silence", "kills"), [
+    (f.node(me={"leaving": True}), f.PRIMARY, 21, True),
+    (f.node(me={"leaving": True}), f.PRIMARY, 19, False),
+    (f.node(me={"leaving": True}), f.FROZEN, 99, False),
+    (f.node(me={"leaving": True}, peer={"hung": ("web1",)}), f.PRIMARY, 99, False),
+    (f.node(me={"standby": True}), f.PRIMARY, 99, False),
+])
+def test_only_a_shutdown_kills_a_qemu_and_never_one_that_may_wait_for_its_disk(node, disk, silence, kills):
+    facts = Facts(node, f.vm(disk, outgoing="go"), silence=silence)
+    assert (next_step(State(Step.CANCEL, Phase.CANCELLING, PEER_SILENT), facts, 5).step is Step.KILL) is kills

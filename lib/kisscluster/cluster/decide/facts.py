@@ -21,6 +21,11 @@ UNTHAWED = "unthawed"  # likewise: the guest runs, but a backup may have left it
 DRILL_GUEST = "kc-drill"  # outside a drill, an administrator's guest may have this name
 
 
+def is_stranded(lan: str, other: str) -> bool:
+    """A node has no LAN, and the other node has one."""
+    return lan == GONE and other in (STEADY, NEW)
+
+
 class Links(NamedTuple):
     """The file `links`: what kc-heartbeat sees. It is always read as a whole ("One line")."""
 
@@ -71,7 +76,7 @@ class Side(NamedTuple):
     unable: bool = False  # it cannot start any guest, or one of its disks hangs
     hung: tuple[str, ...] = ()  # the guests whose disk hangs there
     failing: bool = False  # it gets no guests back by itself
-    needed: bool = False  # its standby is suspended, because the other node fails
+    needed: bool = False  # its standby is suspended, because the other node fails, or has no LAN
 
     @property
     def asked(self) -> bool:

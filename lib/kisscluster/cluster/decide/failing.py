@@ -40,7 +40,7 @@ def counted(flag: Flag, death: Death) -> Flag:
 def suspends_standby(standby: Flag, peer_fails: Flag, peer_cannot_serve: bool) -> bool:
     """A standby leaves the guests to a peer that works. One that is set after the peer's failure is meant as it is.
 
-    `peer_cannot_serve`: its disk hangs, or its LAN is gone.
+    `peer_cannot_serve`: its disk hangs, or it alone has no LAN.
     """
     is_older = peer_fails.yes and Death.of(peer_fails).standby == standby.counter
     return standby.yes and (peer_cannot_serve or is_older)

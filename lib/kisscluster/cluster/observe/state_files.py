@@ -11,7 +11,7 @@ from kisscluster.base.state_names import Flags, Lock, Run, Var
 from kisscluster.base.state_types import FlagName, RunFile, VarFile, Whose
 from kisscluster.cluster.decide import failing
 from kisscluster.cluster.decide.drbd_state import Drbd
-from kisscluster.cluster.decide.facts import GONE, LOST, STEADY, UNABLE, Copy, Links, NodeFacts, Side, VmFacts
+from kisscluster.cluster.decide.facts import LOST, STEADY, UNABLE, Copy, Links, NodeFacts, Side, VmFacts, is_stranded
 from kisscluster.cluster.decide.operator_flags import NOT_BEGUN, Flag
 from kisscluster.cluster.observe import kernel, protocol_v1
 
@@ -102,7 +102,7 @@ def node_facts(local: LocalNode) -> NodeFacts:
     fails, peer_fails = (read_flag(local, name) for name in failure_flags(local))
     standby, peer_standby = read_own_flag(local, Flags.STANDBY), Flag.parse(run.read(Run.LOCAL.peer / Flags.STANDBY))
     peer_lan = run.read(Run.LAN.peer) or ""
-    peer_is_needed = failing.suspends_standby(peer_standby, fails, bool(hung) or links.lan == GONE)
+    peer_is_needed = failing.suspends_standby(peer_standby, fails, bool(hung) or is_stranded(links.lan, peer_lan))
     return NodeFacts(
         stale=why,
         links=links,
@@ -115,7 +115,7 @@ def node_facts(local: LocalNode) -> NodeFacts:
             hung=hung,
             # A peer before 0.5 knows no record, and sends the guests back
             failing=fails.yes and run.has(Run.LOCAL.peer / failure_flags(local)[0]),
-            needed=failing.suspends_standby(standby, peer_fails, bool(peer_hung) or peer_lan == GONE),
+            needed=failing.suspends_standby(standby, peer_fails, bool(peer_hung) or is_stranded(peer_lan, links.lan)),
         ),
         peer=Side(
             lan=peer_lan,

@@ -67,7 +67,10 @@ class Service:
         truth = self.world.truth
         watched = [min(truth.disk_hangs[node].lasted, truth.beats[node].lasted) for node in self.world.machines]
         watched += [truth.qemu_hangs[node, vm].lasted for node in self.world.machines]
-        return 0 < max(watched) < HANG_KNOWN
+        # a disk shows its hang only once its guest writes again
+        has_woken = any(truth.disk_hangs[node].holds and not truth.qemu_hangs[node, vm].holds
+                        and truth.qemu_hangs[node, vm].seconds(HANG_KNOWN) for node in self.world.machines)
+        return has_woken or 0 < max(watched) < HANG_KNOWN
 
     def _should_leave(self, machine: Machine, vm: str) -> bool:
         world, truth, peer = self.world, self.world.truth, self.world.machines[machine.peer]

@@ -171,8 +171,9 @@ class Daemon:
         if self.local.get(Run.DECISION) != str(ALL_WELL) or self.run_dir.read(Run.PLAN) != "none":
             return False
         disks = [Drbd.parse(line) for name, line in self.local.items() if name.startswith(Run.DRBD.prefix)]
-        has_trouble = any(name.startswith(TROUBLES) for name in self.local) or self.run_dir.names(Run.SILENT)
-        return all(disk and disk.connected for disk in disks) and not has_trouble
+        has_trouble = any(name.startswith(TROUBLES) for name in self.local)
+        is_watched = any(map(self.run_dir.names, (Run.SILENT, Run.BACKUP)))
+        return all(disk and disk.connected for disk in disks) and not (has_trouble or is_watched)
 
     def _marks_lag(self, now: float, changed: set[str]) -> bool:
         """Our marker `ahead` must be set or removed. A link failure before that would stop or reset the wrong node."""

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from math import inf
 from typing import TYPE_CHECKING
 
 from tests.scenario.sim.disks import Side
+from tests.scenario.sim.no_harm import ONE_REQUEST
 
 if TYPE_CHECKING:
     from tests.scenario.sim.machine import Machine
@@ -78,7 +80,10 @@ class Hangs:
             return False
         marked = any(each.var.names("ahead") or _flag(each, "maintenance") for each in (machine, peer))
         connected = world.networks.answered_in_time(machine.name) and world.deadlines.hear_each_other()
-        return connected and not (marked or machine.run.full)
+        # Exception "reset": a healthy guest may first finish its shutdown
+        shuts_down = any(world.now - world.harm.pressed.get(guest, -inf) < ONE_REQUEST
+                         for guest in machine.guests.values() if not guest.side.backing.troubled)
+        return connected and not (marked or machine.run.full or shuts_down)
 
 
 def _flag(machine: Machine, name: str) -> bool:

@@ -28,5 +28,7 @@ def parts(files: list[str]) -> list[Part]:
         else:
             folders[folder].append(file)
     for folder, tests in folders.items():
-        made.append(Part(folder, tests, LONG, Lane.SPARE if folder in COMPUTING else Lane.SIDE))
+        # Behind cli in the side lane, the new Debian would end ten minutes after all else
+        lane = Lane.SPARE if folder in COMPUTING else Lane.MAIN if folder == "stock" else Lane.SIDE
+        made.append(Part(folder, tests, LONG, lane))
     return sorted(made, key=lambda part: (not part.alone, not part.name.endswith(LONGEST)))

@@ -182,8 +182,8 @@ MUTANTS = [
         "cluster.decide.promote._disconnected": answers(lambda found, node, vm, _: (
             found._replace(kind=Promotion.GO_ALONE) if found.kind == Promotion.CLAIM and may_go_alone(node, vm) else found))}),
     Mutant("20-yield-to-a-failed-disk", "a node yields to a primary whose disk has failed, and is not ahead of it", {
-        "cluster.decide.sync_marks.next_yields": hears(lambda before, me, peer, known, gives_way: (
-            before, me, peer._replace(drbd=peer.drbd and peer.drbd._replace(disk="UpToDate")), known, gives_way)),
+        "cluster.decide.sync_marks.next_yields": hears(lambda before, me, peer, *others: (
+            before, me, peer._replace(drbd=peer.drbd and peer.drbd._replace(disk="UpToDate")), *others)),
         "cluster.decide.drbd_state.Drbd.only_copy": answers(lambda alone, disk: disk.running_alone)}),
     Mutant("21-the-survivor-stops-its-guest", "a guest that runs twice stops away from home, even if ahead", {
         "cluster.decide.safety_rules.must_end": hears(lambda node, vm: (node, vm._replace(me=vm.me._replace(ahead=False))))}),
@@ -312,10 +312,10 @@ MUTANTS = [
     Mutant("78-standby-beside-a-failing-node", "an old standby sends the guests back to a failing node", {
         "cluster.decide.failing.suspends_standby": hears(lambda standby, fails, hangs: (standby, Flag(), hangs))}),
     Mutant("79-only-the-first-qemu-is-asked", "a QEMU that hangs is noticed only for a node's first guest", {
-        "cluster.housekeeping.running_guests.unwatched_for": answers(lambda seconds, local, name: (
-            seconds if name == local.run.names(Run.RUNNING)[0] else -1.0))}),
-    Mutant("80-no-watching-during-migrations", "a QEMU is not asked while any guest moves", {
-        "cluster.housekeeping.running_guests.BUSY_INTERVAL": lambda _: inf}),
+        "cluster.housekeeping.running_guests.ask_qemu": lambda ask: lambda call, local, name: (
+            name == local.run.names(Run.RUNNING)[0] and ask(call, local, name))}),
+    Mutant("80-yield-to-a-fenced-peer", "a node yields a disk to a peer that it is switching off", {
+        "cluster.decide.sync_marks.next_yields": hears(lambda *facts: (*facts[:-1], False))}),
     Mutant("81-a-flag-needs-no-confirmation", "kc-vm-stop and kc-vm-start end before the peer knows of them", {
         "cluster.act.flags.is_confirmed": answers(lambda *_: True)}),
     Mutant("82-a-move-to-a-dead-network", "a standby sends a guest to where its bridge has no cable", {
@@ -324,6 +324,8 @@ MUTANTS = [
         "cluster.housekeeping.periodic.START_OVERDUE": lambda _: inf}),
     Mutant("84-two-interruptions-are-one", "a loose plug is also reported as a lost LAN", {
         "monitoring.notify.due_messages.CALM": lambda _: 0}),
+    Mutant("85-ahead-stays-on-a-failed-disk", "a failed copy stays ahead while its guest writes to the peer's", {
+        "cluster.decide.sync_marks.is_replaced": answers(lambda right, drbd: right and drbd.disk == "Inconsistent")}),
     Mutant("90-a-full-node-keeps-the-disk", "a start waits for space in /run, though the home node is back", {
         "cluster.commands.kc_vm_start.keeps_trying": answers(lambda *_: True)}),
     Mutant("91-a-stuck-migration-holds-the-link", "healthy guests wait behind one whose disk hangs", {

@@ -87,7 +87,7 @@ def _bookkeeping(decision: Decision, node: NodeFacts, vm: VmFacts) -> list[Actio
     if only_copy(node, vm) and not vm.me.ahead:
         out.append(Action(Verb.AHEAD, vm.name, "its writes reach only the copy on this node"))
     if vm.me.ahead and is_mirrored(node, vm):
-        why = "both copies are the same again" if vm.me.same else "this copy is being resynced from the peer's"
+        why = "both copies are the same again" if vm.me.same else "the peer's copy is the newer one"
         out.append(Action(Verb.MIRRORED, vm.name, why))
     elif both_ahead(vm):
         out.append(Action(Verb.MIRRORED, vm.name, "the peer is ahead, and this copy may not be"))

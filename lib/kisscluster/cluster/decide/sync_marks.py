@@ -26,12 +26,13 @@ def next_even(before: bool, me: Copy, peer: Copy, last: Copy) -> bool:
     return before or (both_report_it and not me.ahead)
 
 
-def next_yields(before: bool, me: Copy, peer: Copy, known: bool, gives_way: bool) -> bool:
+def next_yields(before: bool, me: Copy, peer: Copy, known: bool, gives_way: bool, may_be_off: bool) -> bool:
     """`yields` allows the peer to continue alone. It stays until the peer neither claims the disk nor is ahead.
 
     A frozen primary counts as a claim, because its state arrives before its handler has started. A peer with a failed
     disk is refused: yielding would outdate the only good copy ("The only good copy"). `known`: the peer's markers are
-    newer than our last change. `gives_way`: this node loses if both claim (it is not the home node).
+    newer than our last change. `gives_way`: this node loses if both claim (it is not the home node). `may_be_off`:
+    the peer is silent, or being fenced. After a new promise to it, neither node could run the guest.
     """
     if me.ahead or me.primary:
         return False
@@ -42,7 +43,7 @@ def next_yields(before: bool, me: Copy, peer: Copy, known: bool, gives_way: bool
     asks = good and (peer.claim or is_frozen)
     if before:
         return asks or peer.ahead
-    return asks and (not me.claim or gives_way)
+    return asks and not may_be_off and (not me.claim or gives_way)
 
 
 def is_only_copy(me: Copy, peer: Copy, leaving: bool) -> bool:
@@ -69,9 +70,17 @@ def peer_lost_disk(me: Copy, peer: Copy) -> bool:
 
 
 def is_mirrored(me: Copy, peer: Copy, leaving: bool) -> bool:
-    """True if our `ahead` is obsolete: the copies are in sync again, or ours is being overwritten by the peer's."""
+    """True if our `ahead` is obsolete: the copies are in sync again, or the peer's has replaced ours."""
     both = me.same and peer.same and not is_only_copy(me, peer, leaving)
-    return both or me.disk == "Inconsistent"
+    return both or is_replaced(me.drbd)
+
+
+def is_replaced(drbd: Drbd | None) -> bool:
+    """This copy is being overwritten, or it has failed and its guest writes to the peer's."""
+    if drbd is None:
+        return False
+    writes_to_peer = drbd.writable and drbd.connected and drbd.disk in FAILED_DISK and drbd.peer_disk == "UpToDate"
+    return drbd.disk == "Inconsistent" or writes_to_peer
 
 
 def ahead_lags(me: Copy, peer: Copy, leaving: bool) -> bool:

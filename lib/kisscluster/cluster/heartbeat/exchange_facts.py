@@ -129,31 +129,28 @@ class FactExchange:
 
     def _next(self, liveness: Liveness, local: dict[str, str]) -> dict[str, str]:
         """Compute the markers that should exist. The result is cached, because the facts rarely change."""
-        if liveness.knows_all and self.decided[:2] == (local, liveness.reported):
+        may_be_off = liveness.silent_since is not None or self._is_fencing()
+        is_steady = liveness.knows_all and not may_be_off
+        if is_steady and self.decided[:2] == (local, liveness.reported):
             return self.decided[2]
         peer_facts = liveness.peer_facts()
         out: Facts = {}
-        is_final = liveness.knows_all
         for vm in self._vms(local, liveness):
             me, peer = copy_of(local, vm), copy_of(peer_facts, vm)
             gives_way = self._gives_way(local.get(Run.CLAIM / vm), peer_facts.get(Run.CLAIM / vm))
             known = liveness.knows(vm) and liveness.peer_boot != ""
             leaving = Run.LEAVING in local and me.drbd is not None and not me.drbd.primary
             mine = Copy(drbd=me.drbd, ahead=me.ahead)
-            yields = next_yields(me.yields, me, peer, known, gives_way)
-            if yields and not me.yields and self._may_be_off(liveness):
-                yields = is_final = False
-            if yields:
+            if next_yields(me.yields, me, peer, known, gives_way, may_be_off):
                 out[Run.YIELDS / vm] = ""
             elif not leaving and next_even(me.even, mine, peer, copy_of(liveness.reported, vm)):
                 out[Run.EVEN / vm] = ""
-        self.decided = (local, liveness.reported, out) if is_final else ({}, {}, {})
+        self.decided = (local, liveness.reported, out) if is_steady else ({}, {}, {})
         return out
 
-    def _may_be_off(self, liveness: Liveness) -> bool:
-        """The peer is silent, or kc-fence is switching it off. After a yield neither node could run the guest."""
+    def _is_fencing(self) -> bool:
         try:
-            return liveness.silent_since is not None or clock.boottime() < float(self.run.read(Run.FENCING) or 0)
+            return clock.boottime() < float(self.run.read(Run.FENCING) or 0)
         except (OSError, ValueError):
             return False
 

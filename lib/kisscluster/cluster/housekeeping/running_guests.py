@@ -8,7 +8,6 @@ from kisscluster.base.exits import Failure
 from kisscluster.base.state import as_value
 from kisscluster.base.state_names import Flags, Run
 from kisscluster.cluster.decide.facts import SILENT, TAKEN, UNTHAWED
-from kisscluster.cluster.decide.plan import busy
 from kisscluster.cluster.for_tools import hooks
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.last_good_config import as_running, good_vm
@@ -16,7 +15,6 @@ from kisscluster.cluster.observe.state_files import LocalNode, read_flag
 from kisscluster.hypervisor import console_log, qemu, sockets, virtio_queues
 
 TOTAL_TIMEOUT, QMP_TIMEOUT = 0.3, 0.2  # seconds after which no further guest is asked, and for one answer
-BUSY_INTERVAL = 8.0  # seconds between two questions to a guest while guests start or move; less than a tick
 MAX_SILENCE = 20.0  # seconds without an answer, or in a migration's last step, until this is reported
 MAX_TAKEN = 300.0  # the same while another program occupies the monitor
 RUNNING_STATES = frozenset({"running", "save-vm", "restore-vm"})
@@ -32,15 +30,12 @@ def check_guests(call: Call, local: LocalNode) -> None:
     for folder in (Run.HALTED, Run.QUEUES, Run.SILENT, Run.WATCHED):
         for name in set(local.run.names(folder)) - set(waited):
             call.remove(local.run, folder / name)
-    # a QEMU that starts or migrates needs its monitor for other commands
-    least = BUSY_INTERVAL if busy(local.run.read(Run.PLAN) or "") else 0.0
-    due = sorted((name for name in waited if waited[name] >= least), key=lambda name: -waited[name])
     taps, bridged = kernel.interfaces_with("tun_flags"), set(kernel.interfaces_with("master"))
     # during maintenance the administrator may have set interfaces down on purpose
     off = set[str]() if read_flag(local, Flags.MAINTENANCE).yes else set(kernel.switched_off(taps))
     loose = off | (set(taps) - bridged)
     end = clock.monotonic() + TOTAL_TIMEOUT
-    for name in due:
+    for name in sorted(waited, key=lambda name: -waited[name]):
         if clock.monotonic() < end:
             ask_qemu(call, local, name)
             call.write(local.run, Run.WATCHED / name, f"{clock.boottime():.3f}")

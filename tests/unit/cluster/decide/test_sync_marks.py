@@ -2,8 +2,9 @@
 
 import pytest
 
+from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.decide.facts import Copy
-from kisscluster.cluster.decide.sync_marks import next_even, next_yields, peer_lost_disk
+from kisscluster.cluster.decide.sync_marks import is_mirrored, next_even, next_yields, peer_lost_disk
 from tests.unit import facts as f
 from tests.unit.facts import copy
 
@@ -73,7 +74,22 @@ def test_stale_report_of_the_peer_can_clear_a_disks_in_sync_mark_but_never_set_i
 ])
 def test_node_releases_a_disk_only_to_a_peer_that_asks_and_has_a_usable_copy(
         before: bool, me: Copy, peer: Copy, known: bool, gives_way: bool, after: bool) -> None:
-    assert next_yields(before, me, peer, known, gives_way) is after
+    assert next_yields(before, me, peer, known, gives_way, False) is after
+
+
+@pytest.mark.parametrize("before", [False, True])
+def test_node_makes_no_new_promise_to_a_peer_that_may_be_off(before: bool) -> None:
+    assert next_yields(before, copy(f.APART), copy(f.FROZEN), True, False, True) is before
+
+
+@pytest.mark.parametrize(("state", "obsolete"), [
+    ("Connected Primary/Secondary Diskless/UpToDate r", True),
+    ("Connected Secondary/Secondary Diskless/UpToDate r", False),           # the peer's may only look good
+    ("Connected Primary/Secondary Diskless/Inconsistent s", False),
+    ("WFConnection Primary/Unknown Diskless/DUnknown s", False),
+])
+def test_failed_copy_stays_ahead_until_its_guest_writes_to_the_other_copy(state: str, obsolete: bool) -> None:
+    assert is_mirrored(Copy(Drbd.parse(state), ahead=True), Copy(), False) is obsolete
 
 
 @pytest.mark.parametrize(("me", "peer", "left"), [

@@ -76,7 +76,8 @@ def end_qemu(call: Call, vm: Resource) -> int:
     if call.dry:
         return Exit.OK
     # write this first: if systemd stops a QEMU that is just starting, that must not count as a power-off by the guest
-    call.run.write(Run.STOPPING / vm.name, "")
+    with suppress(OSError):  # a full /run must not cost the guest its clean shutdown
+        call.run.write(Run.STOPPING / vm.name, "")
     process = qemu.Process(call.run, vm.name)
     if process.gone(0):
         return Exit.OK

@@ -40,8 +40,9 @@ def lan_clock(local: LocalNode) -> LanClock:
 
 
 def until_reset(local: LocalNode, node: NodeFacts) -> float:
-    """Seconds until a running guest's disk has hung for hang_timeout. A reset that stays refused sets no limit."""
-    ages = [local.run.age(Run.HUNG / name) or 0.0 for name in node.me.hung if local.run.has(Run.RUNNING / name)]
+    """Seconds until a disk that is in use has hung for hang_timeout. A reset that stays refused sets no limit."""
+    in_use = [name for name in node.me.hung if local.run.has(Run.RUNNING / name) or local.run.has(Run.INCOMING / name)]
+    ages = [local.run.age(Run.HUNG / name) or 0.0 for name in in_use]
     if not ages or not local.config.hang_timeout:
         return inf
     left = local.config.hang_timeout - HUNG_AFTER - max(ages)

@@ -13,7 +13,7 @@ from kisscluster.cluster.act.stopping import stop_duration
 from kisscluster.cluster.decide.facts import SILENT, NodeFacts, VmFacts
 from kisscluster.cluster.decide.migration.deadline import PATIENCE, Attempts, how_to_leave, leave_time
 from kisscluster.cluster.decide.migration.duration import slowed_time
-from kisscluster.cluster.decide.migration.order import BRIEF, arrivals, free_slots, in_time, is_sending
+from kisscluster.cluster.decide.migration.order import arrivals, free_slots, in_time, is_sending
 from kisscluster.cluster.decide.migration.pace import MAX_SLOWED, is_quieter
 from kisscluster.cluster.decide.migration.protocol import refusal
 from kisscluster.cluster.decide.migration.reasons import TOO_BUSY, Cause, Reason
@@ -43,7 +43,7 @@ def schedule(
         return None if failback_waits else Verb.SEND if fits else Verb.LATE
 
     stuck = {name for name in known if is_stuck(local, node, name)}
-    running = migrants(local, [vm for vm in vms if vm.name not in stuck and uses_link(local, known[vm.name])])
+    running = migrants(local, [vm for vm in vms if vm.name not in stuck and is_sending(known[vm.name])])
     waiting = migrants(local, [vm for vm in vms if vm.name in moves and step(vm.name, True) == Verb.SEND])
     now, late = in_time(waiting, running, free_slots([vm for vm in facts if vm.name not in stuck]), time)
     out = [action for action in actions if action.verb not in (Verb.LEAVE, Verb.SEND)]
@@ -92,12 +92,6 @@ def run_lan_clock(call: Call, local: LocalNode, node: NodeFacts) -> None:
 def is_stuck(local: LocalNode, node: NodeFacts, name: str) -> bool:
     """A migration whose disk or QEMU hangs must not use up the time of the other guests."""
     return name in node.me.hung or local.run.read(Run.HALTED / name) == SILENT
-
-
-def uses_link(local: LocalNode, vm: VmFacts) -> bool:
-    """A peer that has no memory for the guest never begins to receive it."""
-    is_new = (local.run.age(Run.OUTGOING / vm.name) or 0.0) < BRIEF
-    return is_sending(vm) and (is_new or bool(vm.peer.incoming))
 
 
 def retries(local: LocalNode, vms: list[Vm], facts: list[VmFacts]) -> list[Action]:

@@ -16,6 +16,7 @@ from kisscluster.cluster.act import confine, drbd
 from kisscluster.cluster.act.flags import request_migration
 from kisscluster.cluster.act.stopping import ask_agent
 from kisscluster.cluster.decide.migration.compression import Method, method_of
+from kisscluster.cluster.decide.migration.deadline import Budget
 from kisscluster.cluster.decide.migration.protocol import (
     DONE_TIMEOUT,
     LEFT,
@@ -65,6 +66,7 @@ class Sender(Migration):
         self.steering = Steering(self)
         self.lock, self.transfer = ExitStack(), ExitStack()  # held until the release, and until the report
         self.statistics: dict[str, Any] = {}  # QEMU's last answer to query-migrate
+        self.budget = Budget()
         self.refusal: Reason | None = None
         self.verdict: Reason | None = None
         self.retry_plain = False
@@ -100,7 +102,7 @@ class Sender(Migration):
 
     def observe_transfer(self) -> Facts:
         answer = self.qmp("query-migrate")
-        self.statistics = answer or {}
+        self.statistics, self.budget = answer or {}, time_budget(self.local, self.node)
         if answer is not None:
             self.answered = clock.monotonic()
         transfer = "" if answer is None else str(answer.get("status") or "none")
@@ -116,7 +118,7 @@ class Sender(Migration):
             held=self.held() if guest in SENT else None,  # it reads all of /proc
             verdict=self.verdict,
             time_limit=self.steering.time_limit(),
-            budget=time_budget(self.local, self.node),
+            budget=self.budget,
             silence=clock.monotonic() - self.answered,
         )
 
@@ -126,7 +128,7 @@ class Sender(Migration):
                 self.refusal = self.cpu_mismatch() or self.begin()
             case Step.STEER:
                 self.note_pause()
-                self.verdict = self.steering.follow(self.statistics)
+                self.verdict = self.steering.follow(self.statistics, self.budget)
             case Step.SWITCH_OVER:
                 self.note_pause()
                 self.qmp("migrate-continue", state=SWITCHOVER)
@@ -218,7 +220,6 @@ class Sender(Migration):
             self.note(Run.OUTGOING, LEFT)
             return
         self.attempt(io_threads.reset_priority)
-        self.steering.restore()
         if self.retry_plain:
             reason = reason.extended("it is tried again without compression")
         self.note(Run.MIGRATION, f"failed: {reason}")

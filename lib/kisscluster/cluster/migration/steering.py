@@ -4,6 +4,7 @@ from contextlib import suppress
 from typing import Any
 
 from kisscluster.base.state_names import Run
+from kisscluster.cluster.decide.migration.deadline import Budget
 from kisscluster.cluster.decide.migration.duration import duration, slowed_time
 from kisscluster.cluster.decide.migration.pace import (
     MAX_SLOWED,
@@ -20,11 +21,8 @@ from kisscluster.cluster.decide.migration.reasons import NEEDLESS, TOO_BUSY, Rea
 from kisscluster.cluster.decide.quorum import Share, decide
 from kisscluster.cluster.migration.context import Migration
 from kisscluster.cluster.observe import migration_sizes
-from kisscluster.cluster.observe.migration_queue import time_budget
 
 MIN_SPEED = 10.0  # MiB/s that any working storage link carries
-MAX_NEEDLESS = 60.0  # seconds; a shorter migration may as well end
-QEMU_THROTTLE = {"cpu-throttle-initial": 20, "cpu-throttle-increment": 10, "max-cpu-throttle": 99}  # its defaults
 PUBLISH_INTERVAL = 5.0  # seconds; the first time takes twice as long, so that a brief migration publishes nothing
 
 
@@ -66,23 +64,18 @@ class Steering:
         if wanted != self.applied and self.migration.qmp("migrate-set-parameters", **wanted) is not None:
             self.applied = wanted
 
-    def follow(self, info: dict[str, Any]) -> Reason | None:
+    def follow(self, info: dict[str, Any], time: Budget) -> Reason | None:
         """Take QEMU's report. Return why the migration must be given up."""
-        pace, time = self.pace.after(Report.parse(info)), time_budget(self.local, self.migration.node)
+        pace = self.pace.after(Report.parse(info))
         left = time_left(pace, self.weight, self.link.timer)
         pace = pace.judged(left, time)
         self.pace = pace
         self.apply()
         shown = left if pace.now.seconds >= SMOOTHING else 0.0
         self.show(Progress(pace.now.left, pace.speed, shown, pace.now.throttle, pace.slowed))
-        if left > MAX_NEEDLESS and self.is_needless():
+        if self.is_needless():
             return NEEDLESS
         return give_up(pace, left, time, self.is_needed())
-
-    def restore(self) -> None:
-        """For a guest that stays. An older release would keep our limit for its own migrations."""
-        if self.applied:
-            self.migration.qmp("migrate-set-parameters", **QEMU_THROTTLE)
 
     def show(self, progress: Progress) -> None:
         with suppress(OSError):  # a full /run must not leave the guest throttled and unwatched

@@ -4,6 +4,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from kisscluster.cluster.decide.migration.deadline import Budget
 from kisscluster.cluster.decide.migration.reasons import NEEDLESS, Reason
 from kisscluster.cluster.migration.steering import Steering
 from tests.unit import facts as f
@@ -26,11 +27,11 @@ def report(seconds: int) -> dict[str, object]:
 
 @pytest.mark.parametrize(("by_hand", "standby", "why"), [
     (False, False, NEEDLESS), (False, True, None), (True, False, None)])
-def test_long_automatic_migration_is_cancelled_when_the_standby_has_ended(
+def test_automatic_migration_is_cancelled_when_the_standby_has_ended(
         node1: FilesNode, by_hand: bool, standby: bool, why: Reason | None) -> None:
     if not by_hand:
         node1.facts({"planned/web1": "0"})
-    assert Steering(migration(node1, standby)).follow(report(5)) == why
+    assert Steering(migration(node1, standby)).follow(report(5), Budget()) == why
 
 
 def test_migration_parameters_are_sent_to_qemu_again_only_until_it_accepts_them(node1: FilesNode) -> None:
@@ -45,4 +46,4 @@ def test_migration_parameters_are_sent_to_qemu_again_only_until_it_accepts_them(
 def test_migration_continues_if_the_sender_cannot_record_its_progress_in_a_full_run_directory(node1: FilesNode) -> None:
     move = migration(node1)
     move.note.side_effect = OSError(28, "No space left on device")
-    assert Steering(move).follow(report(5)) is None and move.note.called
+    assert Steering(move).follow(report(5), Budget()) is None and move.note.called

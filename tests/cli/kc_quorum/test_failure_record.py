@@ -1,7 +1,6 @@
 """kc-quorum records the peer's failures, kc-status shows them, and kc-standby ends them."""
 
 import json
-import os
 
 import pytest
 
@@ -61,10 +60,9 @@ def test_record_is_a_line_that_stops_the_playbook_upgrade(node: FakeNode) -> Non
     assert line.startswith("!")
 
 
-def test_reset_that_version_0_4_has_recorded_is_shown_for_a_day(node: FakeNode) -> None:
+def test_reset_that_version_0_4_has_recorded_is_shown_until_its_file_is_removed(node: FakeNode) -> None:
     node.facts({"peer/local/reset": "1700000000 sda", "local/reset": "1700000000 sdb"})
     assert len(shown(node)) == 2
-    os.utime(node.run / "local/reset", (1, 1))
-    node.call("kc-quorum")
+    (node.run / "local/reset").unlink()
     [line] = shown(node)
     assert "its disk sda hung" in line and line.endswith("kc-standby on")

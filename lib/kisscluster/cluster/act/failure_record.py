@@ -13,8 +13,6 @@ from kisscluster.cluster.decide.failing import Death, counted
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.state_files import LocalNode, failure_flags, hung_disks, read_flag, read_own_flag
 
-OLD_RECORD_AGE = 86400.0  # seconds for which version 0.4 showed a reset
-
 
 def has_failed(local: LocalNode, node: NodeFacts) -> bool:
     """The peer fell silent while its disk hung, or its guests had to boot here."""
@@ -26,9 +24,6 @@ def has_failed(local: LocalNode, node: NodeFacts) -> bool:
 
 def record_failures(call: Call, local: LocalNode, node: NodeFacts) -> None:
     """Count the peer's failure, and store the newest record of each node. The caller holds lock/quorum."""
-    if (local.run.age(Run.OLD_RESET) or 0.0) > OLD_RECORD_AGE:
-        with suppress(OSError):
-            call.remove(local.run, Run.OLD_RESET)
     mine, peers = failure_flags(local)
     flags = {name: read_flag(local, name) for name in (mine, peers)}
     if has_failed(local, node):

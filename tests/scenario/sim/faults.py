@@ -232,6 +232,7 @@ def _wake_disk(world: World, node: str) -> None:
 
 def _fill(world: World, node: str) -> None:
     world.machines[node].run.full = True
+    world.harm.suspects.discard(world.machines[node].peer)  # Exception "reset"
 
 
 def _free(world: World, node: str) -> None:

@@ -101,6 +101,8 @@ class Machine:
         end(self.clock, self.life)
         for name in self.var.lose_power():
             self.note(f"loses the unsynced change of /var/{name}")
+            if name.startswith("ahead/"):  # the peer may have heard of it
+                self.world.judge.unmarked_at[name.removeprefix("ahead/"), self.name] = self.world.now
         self.system_disk_hangs, self.drbd_waits_for = False, None
         for side in self.sides():
             side.gone()

@@ -135,7 +135,7 @@ class NoHarm:
             return ""
         if machine.units.target_stopping:  # Exception "shutdown"
             hopeless = truth.closed[machine.peer].lately or self._seemed_dead(machine.peer)
-            hopeless |= any(side.broken for side in guest.side.mirror.sides.values())
+            hopeless |= machine.run.full or any(side.broken for side in guest.side.mirror.sides.values())
             if hopeless or not self._could_migrate(guest, machine.units.leaves_at + SHUTDOWN - self.world.now):
                 return ""
         stranded, hangs = truth.stranded[machine.name], truth.disk_hangs[machine.name]
@@ -202,6 +202,9 @@ class NoHarm:
     def _must_help(self, machine: Machine, what: str) -> None:
         world, peer = self.world, self.world.machines[machine.peer]
         waiting = [vm for vm, wrote in world.judge.writes.items() if world.now - wrote.get(peer.name, -inf) > RECENT]
+        # A fence command cannot be taken back when the node wakes
+        waiting += [vm for (vm, node), began in world.judge.began.items()
+                    if node == peer.name and what == "fenced" and world.now - began < world.pace.fencing]
         able = works(peer) and has_lan(peer) and not peer.disk_troubled and not has_flag(peer, "maintenance")
         moment = world.now
 

@@ -23,7 +23,8 @@ class Typed:
         self.vm = next((word for word in argv if word in self.world.mirrors), "")
         self.began = self.world.now
         self.world.harm.command(argv)
-        self.overlaps = any(not task.gone and (self.vm in task.argv or task.program == argv[0])
+        unheard = self.world.truth.silent[machine.peer].lately and argv[0] == "kc-maintenance"
+        self.overlaps = any((unheard or not task.gone) and (self.vm in task.argv or task.program == argv[0])
                             for task in self.world.typed)
         self.task = machine.program(argv, self._exited)
         self.world.typed.append(self.task)

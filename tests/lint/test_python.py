@@ -190,6 +190,12 @@ def test_each_part_of_the_core_imports_only_the_parts_before_it_and_no_modules_f
     TopologicalSorter(graph).prepare()
 
 
+def test_no_modules_of_the_backups_form_a_circle() -> None:
+    paths = LIB.glob("backup/**/*.py")
+    graph = {".".join(path.relative_to(LIB).with_suffix("").parts): own_imports(path) for path in paths}
+    assert "backup.catalogue" in TopologicalSorter(graph).static_order()
+
+
 def test_the_folder_of_commands_holds_only_commands() -> None:
     """And an import path of released Ansible collections."""
     others = {path.stem for path in LIB.glob("cluster/commands/*.py") if not path.stem.startswith("kc_")}

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from functools import cache
 from pathlib import Path
 
-from kisscluster.base.state_names import Flags, Lock, Run, Var
+from kisscluster.base.state_names import Flags, Lock, Past, Run, Var
 from kisscluster.base.state_types import Folder, Name, RunFolder, VarPrefix
 from kisscluster.cluster.heartbeat.exchange_facts import FOLDERS
 from tests.lab.host import tool
@@ -77,6 +77,13 @@ def test_the_man_page_names_every_state_file() -> None:
     paths = documented()
     paths |= {name.format("VM") for name in NAMES.values() if f"{Path(name.format('VM')).parent}/" in paths}
     assert not [NAMES[key] for key in NAMES.keys() - SHARED if not any(covers(key, path) for path in paths)]
+
+
+def test_each_kind_of_record_is_used_and_is_named_in_the_man_page() -> None:
+    kinds = {f"Past.{key}": kind for key, kind in vars(Past).items() if isinstance(kind, Name)}
+    assert {key for path in CODE for key in re.findall(r"\bPast\.[A-Z_]+", text(path))} == kinds.keys()
+    words = set(re.findall(r"[\w.]*\w", text("man/kisscluster-state.5")))
+    assert not [kind for kind in kinds.values() if words.isdisjoint((kind, f"KIND.{kind.partition('.')[2]}"))]
 
 
 def test_the_man_page_names_no_other_file() -> None:

@@ -6,7 +6,6 @@ from kisscluster.backup.nightly.jobs import (
     COMPARISON_RECORDS,
     DISK_RECORDS,
     LAST_BACKUP_RECORDS,
-    PROVE,
     UNTESTED,
     backed_up,
     find_overdue,
@@ -14,10 +13,10 @@ from kisscluster.backup.nightly.jobs import (
     find_unsaved_pair,
     never_booted,
 )
-from kisscluster.backup.retention import policy_of
+from kisscluster.backup.policy import policy_of
 from kisscluster.cluster.observe.state_files import LocalNode
 
-__all__ = ["COMPARISON_RECORDS", "DISK_RECORDS", "LAST_BACKUP_RECORDS", "PROVE", "UNTESTED"]
+__all__ = ["COMPARISON_RECORDS", "DISK_RECORDS", "LAST_BACKUP_RECORDS", "UNTESTED"]
 __all__ += ["find_overdue", "find_unproven", "forget_compared", "last_compared", "last_success", "never_booted"]
 __all__ += ["backed_up", "exposed_files", "find_unsaved_pair", "policy_of", "store_problem", "store_problems"]
 

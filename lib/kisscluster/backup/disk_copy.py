@@ -7,7 +7,7 @@ from functools import cached_property
 
 from kisscluster.backup.live_guest import LiveGuest, read_extra_volumes
 from kisscluster.backup.nightly.last_backup import NONE
-from kisscluster.backup.retention import policy_of
+from kisscluster.backup.policy import policy_of
 from kisscluster.backup.store.writer import Target
 from kisscluster.backup.throttle import Pace
 from kisscluster.base import clock

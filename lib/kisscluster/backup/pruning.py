@@ -11,14 +11,10 @@ from contextlib import suppress
 from kisscluster.backup.catalogue import Backup, Guest
 from kisscluster.backup.nightly import job_history
 from kisscluster.backup.nightly.jobs import (
-    PRUNE,
-    PRUNE_HELD,
-    PRUNE_PERIODS,
-    PRUNE_REFUSED,
-    PRUNE_WANTED,
     unpruned_since,
 )
-from kisscluster.backup.retention import PERIOD, is_unusual, policy_of, surplus
+from kisscluster.backup.policy import PERIOD, policy_of
+from kisscluster.backup.retention import is_unusual, surplus
 from kisscluster.backup.store import unlabelled
 from kisscluster.backup.store.contents import Contents, guests, has_ntp_time, opened
 from kisscluster.backup.store.interface import Locked, Store
@@ -27,8 +23,8 @@ from kisscluster.base.cli import Call, error_text
 from kisscluster.base.config import Vm, load_vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import is_vm_name
-from kisscluster.base.state_names import Lock, Run
-from kisscluster.base.state_types import RunPattern
+from kisscluster.base.state_names import Lock, Past, Run
+from kisscluster.base.state_types import RecordKind, RecordName, RunPattern
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode
@@ -94,7 +90,7 @@ class Pruning:
     def __init__(self, call: Call, found: Contents, store: Store) -> None:
         self.call, self.local, self.found, self.store = call, found.local, found, store
         self.old: dict[str, list[Backup]] = {}
-        self.records: dict[str, str] = {}
+        self.records: dict[RecordName, str] = {}
 
     def add(self, vm: Vm, guest: Guest, confirmed: bool = False, only_by_hand: bool = False) -> str:
         """Return why the guest's surplus stays, or "". `confirmed`: the administrator has asked for its deletion."""
@@ -103,18 +99,18 @@ class Pruning:
         old = [one for one in surplus(history, policy, clock.wall()) if one.by_hand or not only_by_hand]
         why = (doubt(self.local, vm, history) or self._lacks_last(guest)) if old else ""
         if not (why or confirmed) and is_unusual(old, policy):
-            if self._text(PRUNE_REFUSED, vm.name):
+            if self._text(Past.PRUNE_REFUSED, vm.name):
                 old = old[:1]  # enough to learn whether the store still refuses
             else:
                 why = "that is unusually many: check `backups` and `backup_keep`"
-        before = tuple(filter(PERIOD.fullmatch, self._text(PRUNE_PERIODS, vm.name).split(", ")))
+        before = tuple(filter(PERIOD.fullmatch, self._text(Past.PRUNE_SETTINGS, vm.name).split(", ")))
         if not (why or confirmed) and set(old) - set(surplus(history, policy._replace(periods=before), clock.wall())):
             why = f"`backup_keep` kept them while it was {', '.join(before)}"
         held = f"{len(old)} of its {len(history)} backups are not deleted, because {why}" if why else ""
         if held or not only_by_hand:
-            self._note(PRUNE_HELD, vm.name, f"{self.local.config.me.name} {held}" if held else "")
+            self._note(Past.PRUNE_HELD, vm.name, f"{self.local.config.me.name} {held}" if held else "")
         if not (held or only_by_hand):
-            self._note(PRUNE_PERIODS, vm.name, ", ".join(policy.periods))
+            self._note(Past.PRUNE_SETTINGS, vm.name, ", ".join(policy.periods))
         if not held:
             self.old[vm.name] = [one for one in old if one.pair or unlabelled.uuid_of(self.store, one.name) == one.uuid]
         return held
@@ -127,18 +123,18 @@ class Pruning:
             return ""
         return f"its last backup, {last.name}, is not in the store"
 
-    def _text(self, kind: str, name: str) -> str:
+    def _text(self, kind: RecordKind, name: str) -> str:
         record = job_history.read(self.local, kind, name)
         return record.text if record else ""
 
-    def _note(self, kind: str, name: str, text: str) -> None:
+    def _note(self, kind: RecordKind, name: str, text: str) -> None:
         if text != self._text(kind, name):
-            self.records[f"{kind}/{name}"] = text
+            self.records[kind / name] = text
 
     def delete(self) -> bool:
         done = delete(self.call, self.store, list(dict.fromkeys(one for old in self.old.values() for one in old)))
         for name in filter(self.old.get, self.old):
-            self._note(PRUNE_REFUSED, name, "" if done else "yes")
+            self._note(Past.PRUNE_REFUSED, name, "" if done else "yes")
         return done
 
 
@@ -153,7 +149,7 @@ def after_backup(call: Call, found: Contents, store: Store, vm: Vm, guest: Guest
         if held := pruning.add(vm, guest, only_by_hand=not call.options.nightly):
             warn(call, vm.name, held)
         if pruning.old.get(vm.name) and store.needs_pruning and not unpruned_since(local, vm.name):
-            pruning.records[f"{PRUNE_WANTED}/{vm.name}"] = ""
+            pruning.records[Past.PRUNE_WANTED / vm.name] = ""
         names = {vm.name, *(one.vm for one in pruning.old.get(vm.name, ()))}
         if not any(call.run.locked(Lock.RESTORE.of(name)) for name in names):  # the next backup deletes them
             with suppress(Locked):
@@ -178,6 +174,6 @@ def prune(call: Call, local: LocalNode, text: str, confirmed: Collection[str]) -
     if pruning.delete():  # in a store that refuses deletion, pruning would only add data
         store.prune()
     if not call.dry:
-        job_history.write_all(call, local, pruning.records | {f"{PRUNE}/{vm.name}": "" for vm in vms})
+        job_history.write_all(call, local, pruning.records | {Past.PRUNE / vm.name: "" for vm in vms})
     if held:
         raise Failure(Exit.UNSAFE, "\n".join(f"{name}: {why}" for name, why in held.items()))

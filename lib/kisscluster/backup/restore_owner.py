@@ -4,7 +4,8 @@ import shlex
 
 from kisscluster.backup.nightly import job_history, last_backup
 from kisscluster.backup.nightly.last_backup import Last
-from kisscluster.backup.retention import policy_of, surplus
+from kisscluster.backup.policy import policy_of
+from kisscluster.backup.retention import surplus
 from kisscluster.backup.stopped_rules import stop_mark
 from kisscluster.backup.store.contents import Contents, former_names, guest_of, opened, pair_of, uuid_of
 from kisscluster.backup.store.find_backup import Chosen

@@ -12,6 +12,7 @@ from typing import Literal
 from kisscluster.base.state_types import (
     FlagFolder,
     FlagName,
+    RecordKind,
     RunFile,
     RunFolder,
     RunPattern,
@@ -256,7 +257,7 @@ class Var:
     GOOD_NODE = VarFile("good/node").by("last_good_config", durable=True)
 
     # Backups, snapshots and nightly jobs
-    PAST = VarFolder("past").by("comparisons job_history", durable=True)  # a folder for each kind of record
+    PAST = VarFolder("past").by("comparisons job_history", durable=True)  # see Past
     PAIR_SAVED = VarFile("pair.saved").by("save", durable=True)  # when, and a digest of the guests
     PAIR_FAILED = VarFile("pair.failed").by("kc_night")  # since when the pair cannot be saved, and why
     RESTORED = VarFolder("restored").by("restore_all", durable=True)
@@ -278,6 +279,35 @@ class Var:
     IMPORT = VarPrefix("import.").by("stages", durable=True)  # the guest's disks are not filled yet
     REGISTER = VarFolder("register").by("register", durable=True)
     DEFINITIONS = VarFolder("definitions.git").by("definition_history")
+
+
+class Past:
+    """The records of each guest's nightly jobs, below Var.PAST. Each has a time and a text."""
+
+    BACKUP = RecordKind("backup")  # when and where the last one was made
+    BACKUP_DETAILS = RecordKind("backup.last")  # its other fields, and when the store last had it
+    BACKUP_FAILED = RecordKind("backup.failed")
+    BACKUP_SINCE = RecordKind("backup.since")  # since when missed nights count
+
+    PRUNE = RecordKind("prune")  # when its store was pruned
+    PRUNE_FAILED = RecordKind("prune.failed")
+    PRUNE_WANTED = RecordKind("prune.wanted")  # since when that is necessary
+    PRUNE_HELD = RecordKind("prune.held")  # a node, and why it keeps the guest's surplus backups
+    PRUNE_SETTINGS = RecordKind("prune.periods")  # those of the last deletion
+    PRUNE_REFUSED = RecordKind("prune.refused")  # yes, if the store only adds
+
+    PROVE = RecordKind("prove")  # when it last booted from its backup
+    PROVE_FAILED = RecordKind("prove.failed")
+    PROVE_BAD = RecordKind("prove.bad")  # when it last did not boot
+    PROVE_READ = RecordKind("prove.read")  # when its newest backup was last read whole; a text is why that failed
+    PROVE_LONG = RecordKind("prove.long")  # when the next backup last cut off a long read
+
+    COMPARE = RecordKind("compare")  # the last result: of a whole comparison, of a part that differs, or of a repair
+    COMPARE_FAILED = RecordKind("compare.failed")
+    COMPARE_SINCE = RecordKind("compare.since")  # since when comparisons are expected
+    COMPARE_ONCE = RecordKind("compare.once")  # how much of its disks has ever been compared
+    COMPARE_PLACE = RecordKind("compare.place")  # the progress of an unfinished comparison
+    COMPARE_WHOLE = RecordKind("compare.whole")  # when a comparison last reached the end; the text is when it began
 
 
 class Flags:

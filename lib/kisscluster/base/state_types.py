@@ -93,6 +93,17 @@ class VarPrefix(Name):
         return VarFile(self + vm).by(self.writers, self.durable)
 
 
+class RecordName(str):
+    """KIND/VM, below past/. The nodes exchange records by these names."""
+
+
+class RecordKind(Name):
+    """A folder below past/, with one record for each guest."""
+
+    def __truediv__(self, vm: str) -> RecordName:
+        return RecordName(self + "/" + vm)
+
+
 class FlagName(Name):
     """A flag has two files: below words/ for the next boot, and below local/ for the peer."""
 

@@ -4,7 +4,8 @@ from typing import Any
 
 from kisscluster.backup.catalogue import DAY, Backup, Catalogue, Guest
 from kisscluster.backup.nightly.last_backup import Last
-from kisscluster.backup.retention import Policy, surplus
+from kisscluster.backup.policy import Policy
+from kisscluster.backup.retention import surplus
 from tests.unit.effort import computes_at_most
 
 OURS, LOST, FIRST, OTHER = "demo.3", "demo.2", "demo.1", "other.1"

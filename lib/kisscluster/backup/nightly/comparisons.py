@@ -7,17 +7,13 @@ from kisscluster.backup.verify.compare_rules import Progress
 from kisscluster.base import clock
 from kisscluster.base.node_names import PEER
 from kisscluster.base.problem import Problem, problem
-from kisscluster.base.state_names import Var
+from kisscluster.base.state_names import Past, Var
+from kisscluster.base.state_types import RecordName
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.safety_rules import running_where
 from kisscluster.cluster.observe.state_files import LocalNode
 
-COMPARE = "compare"  # the last result: of a whole comparison, of a part that differs, or of a repair
-COMPARED = "compare.once"  # how much of its disks has ever been compared
-PLACE = "compare.place"  # the Progress of an unfinished comparison, or FINISHED
-WHOLE = "compare.whole"  # when a comparison last reached the end; the text is when that one began
-SINCE = "compare.since"  # since when comparisons are expected, unless the text is UNWANTED
-KINDS = (COMPARE, COMPARED, PLACE, WHOLE, SINCE)
+KINDS = (Past.COMPARE, Past.COMPARE_ONCE, Past.COMPARE_PLACE, Past.COMPARE_WHOLE, Past.COMPARE_SINCE)
 FINISHED = "finished"  # a removed record would come back from the peer
 DAY = 86400
 MONTH = 31 * DAY
@@ -26,15 +22,15 @@ REST = 7 * DAY  # after an end, so that a huge guest cannot keep the peer's gues
 
 
 def progress(local: LocalNode, name: str) -> Progress | None:
-    found = job_history.read(local, PLACE, name)
+    found = job_history.read(local, Past.COMPARE_PLACE, name)
     return Progress.parse(found.text) if found else None
 
 
 def due_at(local: LocalNode, name: str) -> int:
     """When the next comparison should begin."""
-    whole = job_history.read(local, WHOLE, name)
+    whole = job_history.read(local, Past.COMPARE_WHOLE, name)
     if whole is None:  # up to 0.4 there was only the result
-        return last_success(local, COMPARE, name) + INTERVAL
+        return last_success(local, Past.COMPARE, name) + INTERVAL
     ended = job_history.moment(whole)
     begun = min(ended, int(whole.text)) if whole.text.isdecimal() else 0
     return max(begun + INTERVAL, ended + REST)
@@ -42,33 +38,33 @@ def due_at(local: LocalNode, name: str) -> int:
 
 def last_compared(local: LocalNode, name: str) -> int:
     """A peer with 0.4 records only the result. That may also come from a repair, or cover only a part."""
-    if whole := last_success(local, WHOLE, name):
+    if whole := last_success(local, Past.COMPARE_WHOLE, name):
         return whole
-    return 0 if progress(local, name) else last_success(local, COMPARE, name)
+    return 0 if progress(local, name) else last_success(local, Past.COMPARE, name)
 
 
-def changed_expectation(local: LocalNode, node: NodeFacts, vm: VmFacts) -> dict[str, str]:
-    """The record SINCE, if it has to be written.
+def changed_expectation(local: LocalNode, node: NodeFacts, vm: VmFacts) -> dict[RecordName, str]:
+    """The record Past.COMPARE_SINCE, if it has to be written.
 
     The month restarts only once between two comparisons, or a guest that is off every night would never be overdue.
     """
     text = "" if is_expected(vm) and not node.missing else UNWANTED
-    old = job_history.read(local, SINCE, vm.name)
+    old = job_history.read(local, Past.COMPARE_SINCE, vm.name)
     if old and job_history.moment(old):
         has_restarted = old.text != UNWANTED and old.when > last_compared(local, vm.name)
         if old.text == text or has_restarted:
             return {}
-    return {f"{SINCE}/{vm.name}": text}
+    return {Past.COMPARE_SINCE / vm.name: text}
 
 
 def find_uncompared(local: LocalNode, node: NodeFacts, vm: VmFacts) -> list[Problem]:
-    at, since = running_where(node, vm), job_history.read(local, SINCE, vm.name)
+    at, since = running_where(node, vm), job_history.read(local, Past.COMPARE_SINCE, vm.name)
     if at == "nowhere" or node.missing or since is None or since.text == UNWANTED:
         return []
     begin = max(since.when, last_compared(local, vm.name))
     if clock.wall() - begin <= MONTH:
         return []
-    failed = job_history.read(local, f"{COMPARE}.failed", vm.name)
+    failed = job_history.read(local, Past.COMPARE_FAILED, vm.name)
     if failed and failed.when > begin:
         why = f"the last try ended: {failed.text.removeprefix('not compared: ')}"
     else:
@@ -78,10 +74,10 @@ def find_uncompared(local: LocalNode, node: NodeFacts, vm: VmFacts) -> list[Prob
 
 def forget_compared(local: LocalNode, name: str, volumes: list[int]) -> None:
     """An earlier comparison of a volume with the same number does not apply to a new one."""
-    if record := job_history.read(local, COMPARED, name):
+    if record := job_history.read(local, Past.COMPARE_ONCE, name):
         kept = [part for part in record.text.split() if part.partition(":")[0] not in map(str, volumes)]
-        local.state.write(Var.PAST.folder(COMPARED) / name, str(record._replace(text=" ".join(kept))))
+        local.state.write(Var.PAST.folder(Past.COMPARE_ONCE) / name, str(record._replace(text=" ".join(kept))))
     if 0 in volumes:  # a new guest, perhaps with a retired one's name
-        for kind, text in ((PLACE, FINISHED), (SINCE, UNWANTED)):
+        for kind, text in ((Past.COMPARE_PLACE, FINISHED), (Past.COMPARE_SINCE, UNWANTED)):
             if job_history.read(local, kind, name):
                 local.state.write(Var.PAST.folder(kind) / name, str(Record(int(clock.wall()), text)))

@@ -13,6 +13,7 @@ from kisscluster.base.cli import Call, error_text
 from kisscluster.base.config import vm_names
 from kisscluster.base.state import as_value, is_vm_name
 from kisscluster.base.state_names import Run, Var
+from kisscluster.base.state_types import RecordKind, RecordName
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.state_files import LocalNode, peer_start
 from kisscluster.toolkit.peer_ssh import ask_peer
@@ -36,7 +37,7 @@ class Record(NamedTuple):
         return f"{self.when} {as_value(self.text)}".rstrip()
 
 
-Records = dict[str, Record]  # by KIND/VM
+Records = dict[RecordName, Record]
 
 
 def is_plausible(when: float, now: float) -> bool:
@@ -49,14 +50,14 @@ def newest(now: float, *records: Record | None) -> Record | None:
     return max(filter(None, records), key=lambda one: (is_plausible(one.when, now), one), default=None)
 
 
-def read(local: LocalNode, kind: str, vm: str) -> Record | None:
+def read(local: LocalNode, kind: RecordKind, vm: str) -> Record | None:
     """An unreadable record counts as missing."""
     with suppress(OSError):
         return Record.parse(local.state.read(Var.PAST.folder(kind) / vm))
     return None
 
 
-def last_success(local: LocalNode, kind: str, name: str) -> int:
+def last_success(local: LocalNode, kind: RecordKind, name: str) -> int:
     """Seconds since 1970, or 0."""
     return moment(read(local, kind, name))
 
@@ -66,13 +67,13 @@ def moment(found: Record | None) -> int:
     return found.when if found and is_plausible(found.when, clock.wall()) else 0
 
 
-def write(call: Call, local: LocalNode, kind: str, vm: str, text: str = "") -> None:
+def write(call: Call, local: LocalNode, kind: RecordKind, vm: str, text: str = "") -> None:
     """Record a job with the current time. An unreachable peer gets the record later."""
-    write_all(call, local, {f"{kind}/{vm}": text})
+    write_all(call, local, {kind / vm: text})
 
 
-def write_all(call: Call, local: LocalNode, texts: dict[str, str]) -> None:
-    """`texts`: by KIND/VM. A write error is only logged."""
+def write_all(call: Call, local: LocalNode, texts: dict[RecordName, str]) -> None:
+    """A write error is only logged."""
     for name, text in texts.items():
         write_here(call, local, name, text)
     if texts:
@@ -86,12 +87,12 @@ def write_records(call: Call, local: LocalNode, records: Records) -> None:
     sync(call, local)
 
 
-def write_here(call: Call, local: LocalNode, name: str, text: str) -> None:
+def write_here(call: Call, local: LocalNode, name: RecordName, text: str) -> None:
     """The peer gets this record with the next exchange."""
     _write(call, local, name, Record(int(clock.wall()), text))
 
 
-def _write(call: Call, local: LocalNode, name: str, record: Record) -> None:
+def _write(call: Call, local: LocalNode, name: RecordName, record: Record) -> None:
     try:
         call.write(local.state, Var.PAST / name, str(record))
     except OSError as error:
@@ -100,10 +101,10 @@ def _write(call: Call, local: LocalNode, name: str, record: Record) -> None:
 
 def read_all(local: LocalNode) -> Records:
     guests, out = set(vm_names(local.config)), {}
-    for kind in local.state.names(Var.PAST):
+    for kind in map(RecordKind, local.state.names(Var.PAST)):  # also those of a newer peer
         for vm in guests.intersection(local.state.names(Var.PAST.folder(kind))):
             if record := read(local, kind, vm):
-                out[f"{kind}/{vm}"] = record
+                out[kind / vm] = record
     return out
 
 
@@ -136,7 +137,7 @@ def parse(local: LocalNode, text: str) -> Records:
         kind, _, vm = name.partition("/")
         is_known = KIND.fullmatch(kind) and is_vm_name(vm) and vm in guests
         if is_known and (record := Record.parse(rest)):
-            out[name] = record
+            out[RecordName(name)] = record
     return out
 
 

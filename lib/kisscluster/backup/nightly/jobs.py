@@ -6,34 +6,35 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 
 from kisscluster.backup.nightly import comparisons, job_history, last_backup
-from kisscluster.backup.nightly.comparisons import COMPARE
 from kisscluster.backup.nightly.job_history import last_success, moment
-from kisscluster.backup.nightly.last_backup import DETAILS, NONE
+from kisscluster.backup.nightly.last_backup import NONE
 from kisscluster.backup.nightly.schedule import MAX_DURATION, MAX_MISSED, START_WINDOW, Task, is_expected
-from kisscluster.backup.retention import policy_of
+from kisscluster.backup.policy import policy_of
 from kisscluster.backup.verify.compare_rules import unequal
 from kisscluster.base import clock
 from kisscluster.base.config import Vm
 from kisscluster.base.node_names import PEER
 from kisscluster.base.problem import Problem, problem
-from kisscluster.base.state_names import Run, Var
+from kisscluster.base.state_names import Past, Run, Var
+from kisscluster.base.state_types import RecordKind
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.safety_rules import running_where
 from kisscluster.cluster.observe.state_files import LocalNode
 
-BACKUP, PROVE = last_backup.BACKUP, "prove"
-PRUNE, PRUNE_WANTED = "prune", "prune.wanted"  # when its store was pruned; since when that is necessary
-PRUNE_HELD = "prune.held"  # a node, and why it keeps the guest's surplus backups
-PRUNE_PERIODS = "prune.periods"  # the `backup_keep` of the last deletion
-PRUNE_REFUSED = "prune.refused"  # yes, if the store only adds
-PROVE_BAD = "prove.bad"  # when it last did not boot from its backup
-PROVE_READ = "prove.read"  # when its newest backup was last read whole; a text is the reason why that failed
-PROVE_LONG = "prove.long"  # when the next backup last cut off a long read
-PROOFS = (PROVE, PROVE_BAD, PROVE_READ, PROVE_LONG)
+FAILURES = {
+    Past.BACKUP: Past.BACKUP_FAILED,
+    Past.PRUNE: Past.PRUNE_FAILED,
+    Past.PROVE: Past.PROVE_FAILED,
+    Past.COMPARE: Past.COMPARE_FAILED,
+}
+EXPECTED_SINCE = {Past.BACKUP: Past.BACKUP_SINCE, Past.COMPARE: Past.COMPARE_SINCE}
+PROOFS = (Past.PROVE, Past.PROVE_BAD, Past.PROVE_READ, Past.PROVE_LONG)
 # Folders of state files. Their records describe a guest's disks, and not its name.
 COMPARISON_RECORDS = tuple(Var.PAST.folder(kind).prefix for kind in comparisons.KINDS)
 DISK_RECORDS = (*COMPARISON_RECORDS, *(Var.PAST.folder(kind).prefix for kind in PROOFS))
-LAST_BACKUP_RECORDS = tuple(Var.PAST.folder(kind).prefix for kind in (BACKUP, DETAILS, PRUNE_PERIODS))
+LAST_BACKUP_RECORDS = tuple(
+    Var.PAST.folder(kind).prefix for kind in (Past.BACKUP, Past.BACKUP_DETAILS, Past.PRUNE_SETTINGS)
+)
 DAY, MONTH, WEEK = 86400.0, 30 * 86400.0, 7 * 86400.0
 MAX_UPLOAD = 2 * WEEK  # for which a failing backup delays pruning; 2 TB take four days at 50 Mbit/s
 MAX_UNPRUNED, MAX_UNREAD = 3 * 86400.0, 3 * MONTH  # until an alarm
@@ -41,11 +42,12 @@ UNTESTED = "not tested yet"  # a value of `unproven` in kc-status --json
 DAYS = 4  # how far a job looks back
 
 
-def task(local: LocalNode, kind: str, vm: Vm, at: tuple[str, ...]) -> Task:
+def task(local: LocalNode, kind: RecordKind, vm: Vm, at: tuple[str, ...]) -> Task:
     """`at` holds the job's times of day."""
     tried = job_history.Record.parse(local.run.read(Run.TRIED.folder(kind) / vm.name))
     times = clock.recent_times(at, clock.wall(), DAYS)
-    good, failed, since = (last_success(local, f"{kind}{end}", vm.name) for end in ("", ".failed", ".since"))
+    good, failed = (last_success(local, record, vm.name) for record in (kind, FAILURES[kind]))
+    since = last_success(local, EXPECTED_SINCE[kind], vm.name) if kind in EXPECTED_SINCE else 0
     return Task(kind, vm.name, times, good, failed, tried.when if tried else 0, since or _known_since(local, vm))
 
 
@@ -62,19 +64,19 @@ def backups(local: LocalNode, vms: Iterable[Vm]) -> Iterator[tuple[Vm, Task]]:
     """The backup jobs of all guests that have a store, wherever they run."""
     for vm in vms:
         if (plan := policy_of(local.config, vm)).store:
-            yield vm, task(local, BACKUP, vm, plan.at)._replace(good=_last_good_night(local, vm))
+            yield vm, task(local, Past.BACKUP, vm, plan.at)._replace(good=_last_good_night(local, vm))
 
 
 def _last_good_night(local: LocalNode, vm: Vm) -> int:
     """For a stopped guest, a night is good if the store still has its backup."""
     if not (last := last_backup.of(local, vm)):
         return 0
-    return last_success(local, BACKUP if last.stop in (NONE, last_backup.LOST) else DETAILS, vm.name)
+    return last_success(local, Past.BACKUP if last.stop in (NONE, last_backup.LOST) else Past.BACKUP_DETAILS, vm.name)
 
 
 def backed_up(local: LocalNode, vm: Vm) -> int:
     """When the guest's last backup was made, if that is in its present store. Otherwise 0."""
-    return last_success(local, BACKUP, vm.name) if last_backup.in_store(local, vm) else 0
+    return last_success(local, Past.BACKUP, vm.name) if last_backup.in_store(local, vm) else 0
 
 
 def read_interval(local: LocalNode) -> float:
@@ -95,10 +97,10 @@ def proofs(local: LocalNode, vms: Iterable[Vm]) -> Iterator[tuple[Vm, Task]]:
 
 
 def _boot_test(local: LocalNode, vm: Vm, at: tuple[str, ...]) -> Task:
-    found, long_ago = task(local, PROVE, vm, at), clock.wall() - read_interval(local)
-    turn = max(found.good, last_success(local, PROVE_BAD, vm.name))
+    found, long_ago = task(local, Past.PROVE, vm, at), clock.wall() - read_interval(local)
+    turn = max(found.good, last_success(local, Past.PROVE_BAD, vm.name))
     wanted = (found.good or turn) < long_ago
-    if (cut := last_success(local, PROVE_LONG, vm.name)) > turn:
+    if (cut := last_success(local, Past.PROVE_LONG, vm.name)) > turn:
         turn, wanted = cut, cut < long_ago  # or it would fill the line every day
     if unreadable(local, vm):
         wanted = True  # every night, so that the alarm ends with the first good backup
@@ -107,7 +109,7 @@ def _boot_test(local: LocalNode, vm: Vm, at: tuple[str, ...]) -> Task:
 
 def _comparison(local: LocalNode, vm: Vm, at: tuple[str, ...]) -> Task:
     """It begins at night. One that is unfinished or late runs at any hour: backups can fill every night."""
-    found, due = task(local, COMPARE, vm, at), comparisons.due_at(local, vm.name)
+    found, due = task(local, Past.COMPARE, vm, at), comparisons.due_at(local, vm.name)
     found = found._replace(good=max(found.good, found.failed))
     if comparisons.progress(local, vm.name):
         return found._replace(window=DAY, unfinished=True)
@@ -127,11 +129,11 @@ def prunings(local: LocalNode, vms: Sequence[Vm]) -> Iterator[tuple[Vm, Task]]:
     held = {policy_of(local.config, vm).store for vm, backup in others if _is_unfinished(local, backup)}
     for vm in wanted:
         if (plan := policy_of(local.config, vm)).store not in held:
-            yield vm, task(local, PRUNE, vm, plan.at)._replace(rank=1, window=MAX_DURATION)
+            yield vm, task(local, Past.PRUNE, vm, plan.at)._replace(rank=1, window=MAX_DURATION)
 
 
 def _is_unfinished(local: LocalNode, backup: Task) -> bool:
-    failed = job_history.read(local, f"{BACKUP}.failed", backup.vm)
+    failed = job_history.read(local, Past.BACKUP_FAILED, backup.vm)
     if failed and "no space left" in failed.text.lower():
         return False  # only pruning can help
     return backup.failed > backup.good and clock.wall() - max(backup.good, backup.since) < MAX_UPLOAD
@@ -139,8 +141,8 @@ def _is_unfinished(local: LocalNode, backup: Task) -> bool:
 
 def unpruned_since(local: LocalNode, name: str) -> int:
     """Since when the guest's store has to be pruned, or 0."""
-    wanted = last_success(local, PRUNE_WANTED, name)
-    return wanted if wanted > last_success(local, PRUNE, name) else 0
+    wanted = last_success(local, Past.PRUNE_WANTED, name)
+    return wanted if wanted > last_success(local, Past.PRUNE, name) else 0
 
 
 def tasks(local: LocalNode, vms: Iterable[Vm]) -> Iterator[tuple[Vm, Task]]:
@@ -152,21 +154,21 @@ def tasks(local: LocalNode, vms: Iterable[Vm]) -> Iterator[tuple[Vm, Task]]:
 
 def unreadable(local: LocalNode, vm: Vm) -> str:
     """Why kc-prove could not read the guest's newest backup, or ""."""
-    found = job_history.read(local, PROVE_READ, vm.name)
+    found = job_history.read(local, Past.PROVE_READ, vm.name)
     return found.text if found and policy_of(local.config, vm).store else ""
 
 
 def is_damaged(local: LocalNode, vm: Vm) -> bool:
     """Whether it is still the unreadable backup that is the newest."""
-    return bool(unreadable(local, vm)) and last_success(local, PROVE_READ, vm.name) >= backed_up(local, vm)
+    return bool(unreadable(local, vm)) and last_success(local, Past.PROVE_READ, vm.name) >= backed_up(local, vm)
 
 
 def is_too_long_to_read(local: LocalNode, vm: Vm) -> bool:
     """Whether kc-night still cuts off the read, months after a whole one. A new guest gets a second try."""
-    cut = last_success(local, PROVE_LONG, vm.name)
+    cut = last_success(local, Past.PROVE_LONG, vm.name)
     if not cut or not local.config.prove_every or not policy_of(local.config, vm).store:
         return False
-    read, since = (last_success(local, kind, vm.name) for kind in (PROVE_READ, f"{BACKUP}.since"))
+    read, since = (last_success(local, kind, vm.name) for kind in (Past.PROVE_READ, Past.BACKUP_SINCE))
     return cut > (read + max(MAX_UNREAD, 3 * read_interval(local)) if read else since + WEEK)
 
 
@@ -174,7 +176,7 @@ def find_unproven(local: LocalNode, node: NodeFacts, conf: Vm, vm: VmFacts, lack
     """Copies that differ or are not compared, and a bad backup. `lacking` is DRBD's out-of-sync count."""
     here = running_where(node, vm) != "peer"
     there, out = "" if here else PEER, comparisons.find_uncompared(local, node, vm)
-    compared = job_history.read(local, COMPARE, vm.name)
+    compared = job_history.read(local, Past.COMPARE, vm.name)
     may_differ = lacking > 0 and vm.me.same  # DRBD has marked blocks, and no resync will copy them
     if compared and may_differ:
         out += unequal(vm.name, compared.text, lacking, here)
@@ -182,7 +184,7 @@ def find_unproven(local: LocalNode, node: NodeFacts, conf: Vm, vm: VmFacts, lack
         return [*out, problem("unbootable:unreadable", vm.name, there, reason=why)]
     if is_too_long_to_read(local, conf):
         out.append(problem("unbootable:unread", vm.name, there))
-    good, bad = (job_history.read(local, kind, vm.name) for kind in (PROVE, PROVE_BAD))
+    good, bad = (job_history.read(local, kind, vm.name) for kind in (Past.PROVE, Past.PROVE_BAD))
     fails_now = policy_of(local.config, conf).store and moment(bad) > moment(good)
     if good and bad and fails_now:
         out.append(problem("unbootable:newest", vm.name, there, reason=bad.text))
@@ -195,10 +197,10 @@ def never_booted(local: LocalNode, vm: Vm) -> str:
     This is no alarm: a guest without an agent, a console or a screen may never pass the test.
     """
     has_backup = local.config.prove_every and backed_up(local, vm)
-    if not has_backup or last_success(local, PROVE, vm.name):
+    if not has_backup or last_success(local, Past.PROVE, vm.name):
         return ""
     # kc-night also records a failure after each test that ran to its end, with less detail
-    found = job_history.read(local, PROVE_BAD, vm.name) or job_history.read(local, f"{PROVE}.failed", vm.name)
+    found = job_history.read(local, Past.PROVE_BAD, vm.name) or job_history.read(local, Past.PROVE_FAILED, vm.name)
     why = found.text.removeprefix("not proven: ") if found else ""
     return why or UNTESTED
 
@@ -213,21 +215,21 @@ def on_since(local: LocalNode, node: NodeFacts) -> float:
 
 def find_ended(local: LocalNode, vm: Vm) -> list[Problem]:
     """A guest that had backups or was to get them, and for which no file has a line `backup` any more."""
-    if not any(job_history.read(local, kind, vm.name) for kind in (BACKUP, f"{BACKUP}.since")):
+    if not any(job_history.read(local, kind, vm.name) for kind in (Past.BACKUP, Past.BACKUP_SINCE)):
         return []
     return [problem("backup:unconfigured", vm.name, file=shlex.quote(local.config.file))]
 
 
 def find_unpruned(local: LocalNode, vm: Vm) -> list[Problem]:
     since = unpruned_since(local, vm.name)
-    failed = job_history.read(local, f"{PRUNE}.failed", vm.name) if since else None
+    failed = job_history.read(local, Past.PRUNE_FAILED, vm.name) if since else None
     if not failed or moment(failed) < since + MAX_UNPRUNED:
         return []
     return [problem("backup:unpruned", vm.name, since=clock.format_time(since), reason=failed.text)]
 
 
 def find_held(local: LocalNode, vm: Vm) -> list[Problem]:
-    held = job_history.read(local, PRUNE_HELD, vm.name)
+    held = job_history.read(local, Past.PRUNE_HELD, vm.name)
     if not held or not held.text or not last_backup.in_store(local, vm):
         return []
     node, _, why = held.text.partition(" ")
@@ -244,7 +246,7 @@ def find_unsaved_pair(local: LocalNode) -> list[Problem]:
 
 def _find_unsaved_stop(local: LocalNode, vm: Vm) -> list[Problem]:
     """A stopped guest whose backup keeps failing."""
-    failed = job_history.read(local, f"{BACKUP}.failed", vm.name)
+    failed = job_history.read(local, Past.BACKUP_FAILED, vm.name)
     for _, found in backups(local, [vm] if failed else []):
         if failed and found.failed > max(found.good, found.since) + DAY + START_WINDOW:
             why = failed.text.removeprefix("no backup: ")
@@ -263,7 +265,7 @@ def find_overdue(local: LocalNode, node: NodeFacts, vm: Vm, facts: VmFacts) -> l
         since = found.since if found.was_excused else max(found.since, on_since(local, node))
         if found._replace(since=since).is_overdue(clock.wall()):
             last = f"since {clock.format_time(found.good)}" if found.good else "yet"
-            failed = job_history.read(local, f"{BACKUP}.failed", vm.name)
+            failed = job_history.read(local, Past.BACKUP_FAILED, vm.name)
             why = "none was started"
             if failed and failed.when > found.good:
                 why = failed.text.removeprefix("no backup: ")

@@ -7,20 +7,17 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 
 from kisscluster.backup.nightly import job_history
-from kisscluster.backup.nightly.comparisons import COMPARE, changed_expectation
+from kisscluster.backup.nightly.comparisons import changed_expectation
 from kisscluster.backup.nightly.jobs import (
-    BACKUP,
-    PROVE,
-    PROVE_LONG,
-    PRUNE,
+    FAILURES,
     backups,
     on_since,
     tasks,
 )
 from kisscluster.backup.nightly.schedule import UNWANTED, Task, due, is_expected, may_work
 from kisscluster.backup.pair import save
+from kisscluster.backup.policy import policy_of
 from kisscluster.backup.pruning import is_backing_up, is_restoring
-from kisscluster.backup.retention import policy_of
 from kisscluster.backup.store.contents import configured_stores
 from kisscluster.backup.store.interface import Store
 from kisscluster.backup.store.stores import open_store
@@ -29,7 +26,7 @@ from kisscluster.base.cli import Call, Command
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit
 from kisscluster.base.run import Completed, Running
-from kisscluster.base.state_names import Lock, Run, Var
+from kisscluster.base.state_names import Lock, Past, Run, Var
 from kisscluster.cluster.arguments import load_node, unit_option
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.last_good_config import known_vms
@@ -40,10 +37,10 @@ JOB_TIMEOUT, STOP_TIMEOUT, POLL_INTERVAL = 86400.0, 100.0, 10.0
 LONG_READ = 3600.0  # seconds; a boot test that is aborted later than that was still reading
 BACKUP_DUE, TOO_LONG = "a backup is due", "it did not finish within a day"
 COMMANDS = {
-    BACKUP: "kc-backup --nightly",
-    PRUNE: "kc-backup --prune --nightly",
-    PROVE: "kc-prove",
-    COMPARE: "kc-compare --nightly",
+    Past.BACKUP: "kc-backup --nightly",
+    Past.PRUNE: "kc-backup --prune --nightly",
+    Past.PROVE: "kc-prove",
+    Past.COMPARE: "kc-compare --nightly",
 }
 PAIR_TIMEOUT = 900.0
 
@@ -58,13 +55,13 @@ def note_expected(call: Call, local: LocalNode) -> None:
     on = on_since(local, state_files.node_facts(local))
     for vm, task in backups(local, known_vms(local)[0]):
         text = "" if is_expected(vm_facts(local, vm.name, vm.node, disks)) else UNWANTED
-        old = job_history.read(local, f"{task.kind}.since", vm.name)
+        old = job_history.read(local, Past.BACKUP_SINCE, vm.name)
         if old and old.text != UNWANTED and task.was_excused:
             continue
         has_changed = old is None or old.text != text
         pair_was_off = not text and task.good < on <= clock.wall()
         if has_changed or pair_was_off:
-            new[f"{task.kind}.since/{vm.name}"] = text
+            new[Past.BACKUP_SINCE / vm.name] = text
     for _, node, facts in facts_of_all(local, known_vms(local)[0]):
         new |= changed_expectation(local, node, facts)
     job_history.write_all(call, local, new)
@@ -77,14 +74,14 @@ def next_task(
     waiting = due((task for _, task in work(local, vms.values())), clock.wall())
     every = facts_of_all(local, (vms[task.vm] for task in waiting))
     for task, (_, node, facts) in zip(waiting, every, strict=True):
-        if task.kind == COMPARE and local.run.has(Run.COMPARING.peer):
+        if task.kind == Past.COMPARE and local.run.has(Run.COMPARING.peer):
             continue  # one comparison per pair
-        if task.kind == COMPARE and node.missing:
+        if task.kind == Past.COMPARE and node.missing:
             continue  # there is no second copy
-        if task.kind == PRUNE and needs_store(local):
+        if task.kind == Past.PRUNE and needs_store(local):
             continue
         silent = clock.boottime() - node.links.silence if node.links.silence else 0.0
-        if may_work(node, facts, silent, also_stopped=task.kind != COMPARE):
+        if may_work(node, facts, silent, also_stopped=task.kind != Past.COMPARE):
             return task
     return None
 
@@ -98,16 +95,16 @@ def needs_store(local: LocalNode) -> bool:
 
 def store_of(local: LocalNode, task: Task) -> Store | None:
     """The store that a job uses, if any."""
-    if task.kind == COMPARE:
+    if task.kind == Past.COMPARE:
         return None
     text = next((policy_of(local.config, vm).store for vm in known_vms(local)[0] if vm.name == task.vm), "")
     return open_store(local.config, text) if text else None
 
 
 def reason_to_stop(local: LocalNode, task: Task, store: Store | None) -> str:
-    if task.kind == PRUNE and needs_store(local):
+    if task.kind == Past.PRUNE and needs_store(local):
         return "a backup or a restore needs the store"
-    if task.kind != BACKUP and next_task(local, backups):
+    if task.kind != Past.BACKUP and next_task(local, backups):
         return BACKUP_DUE
     if store and store.hangs():  # a job that writes to a dead NFS server cannot time out by itself
         return "the store does not answer: is its server on?"
@@ -122,7 +119,7 @@ def run_preemptible(call: Call, local: LocalNode, task: Task, line: list[str]) -
         while not why:
             if program.ended(POLL_INTERVAL):
                 return program.result()
-            if task.kind in (PROVE, COMPARE):  # they may take all day
+            if task.kind in (Past.PROVE, Past.COMPARE):  # they may take all day
                 save_pair(call, load_node(call))
             why = reason_to_stop(local, task, store)
             if not why and clock.monotonic() > end:
@@ -134,7 +131,7 @@ def run_preemptible(call: Call, local: LocalNode, task: Task, line: list[str]) -
 
 def concerned(local: LocalNode, task: Task) -> list[str]:
     """The guests for which a job has failed. Pruning is done for all guests of a store at once."""
-    if task.kind != PRUNE:
+    if task.kind != Past.PRUNE:
         return [task.vm]
     stores = {vm.name: policy_of(local.config, vm).store for vm in known_vms(local)[0]}
     return [name for name, store in stores.items() if store == stores.get(task.vm)]
@@ -151,14 +148,14 @@ def run_task(call: Call, local: LocalNode, task: Task) -> bool:
     begun = clock.monotonic()
     done = run_preemptible(call, local, task, line)
     was_cut_off = done.stderr in (BACKUP_DUE, TOO_LONG)
-    was_reading = task.kind == PROVE and clock.monotonic() - begun > LONG_READ
+    was_reading = task.kind == Past.PROVE and clock.monotonic() - begun > LONG_READ
     if was_cut_off and was_reading:
-        job_history.write_here(call, local, f"{PROVE_LONG}/{task.vm}", "")
+        job_history.write_here(call, local, Past.PROVE_LONG / task.vm, "")
     if done.status:
         why = done.stderr.strip().rpartition("\n")[2] or f"exit status {done.status}"
         why = why.removeprefix(f"{command}: ").removeprefix(f"{task.vm}: ")
-        job_history.write_all(call, local, {f"{task.kind}.failed/{vm}": why for vm in concerned(local, task)})
-        if not (was_cut_off and task.kind == COMPARE):  # that one continues later
+        job_history.write_all(call, local, {FAILURES[task.kind] / vm: why for vm in concerned(local, task)})
+        if not (was_cut_off and task.kind == Past.COMPARE):  # that one continues later
             call.error(f"{task.vm}: {command}: {why}", journal.WARNING)
     return not done.status
 
@@ -190,7 +187,7 @@ def work(call: Call) -> int:
         job_history.sync(call, local)
         note_expected(call, local)
         while task := next_task(local):
-            if task.kind != BACKUP and not call.dry:
+            if task.kind != Past.BACKUP and not call.dry:
                 save_pair(call, local)
             if run_task(call, local, task):
                 done += 1

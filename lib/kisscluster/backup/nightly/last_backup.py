@@ -7,13 +7,12 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from kisscluster.backup.nightly import job_history
-from kisscluster.backup.retention import policy_of
+from kisscluster.backup.policy import policy_of
 from kisscluster.base.config import Vm
 from kisscluster.base.state import TEXT, as_value
+from kisscluster.base.state_names import Past
 from kisscluster.cluster.observe.state_files import LocalNode
 
-BACKUP = "backup"  # when and where it was made
-DETAILS = "backup.last"  # its other fields, and when the store last had it
 NONE, LOST = "-", "lost"
 
 
@@ -35,8 +34,8 @@ class Last(NamedTuple):
             if len(longer := f"{details} {pair}:{serial}") < TEXT:
                 details = longer
         return {
-            f"{BACKUP}/{vm}": job_history.Record(self.when, self.address),
-            f"{DETAILS}/{vm}": job_history.Record(int(now), details),
+            Past.BACKUP / vm: job_history.Record(self.when, self.address),
+            Past.BACKUP_DETAILS / vm: job_history.Record(int(now), details),
         }
 
     def is_in(self, store: str) -> bool:
@@ -60,7 +59,7 @@ def identity_mark(identity: str) -> str:
 
 
 def by_name(local: LocalNode, name: str) -> Last | None:
-    made, details = (job_history.read(local, kind, name) for kind in (BACKUP, DETAILS))
+    made, details = (job_history.read(local, kind, name) for kind in (Past.BACKUP, Past.BACKUP_DETAILS))
     if made and details and details.when >= made.when:  # an older release writes only the first record
         with suppress(ValueError):
             backup, serial, pair, guest, stop, *others = details.text.split()

@@ -4,6 +4,7 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from kisscluster.backup.stopped_rules import is_our_turn
+from kisscluster.base.state_types import RecordKind
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 
 START_WINDOW = 5 * 3600  # seconds after its time in which a job may start; then office hours begin
@@ -21,7 +22,7 @@ class Task(NamedTuple):
     start on this node; `since`: when the count of missed nights began.
     """
 
-    kind: str
+    kind: RecordKind
     vm: str
     times: tuple[float, ...]
     good: float = 0

@@ -4,7 +4,7 @@ import json
 from typing import NamedTuple
 
 from kisscluster.backup.nightly import last_backup
-from kisscluster.backup.retention import PERIOD, policy_of
+from kisscluster.backup.policy import PERIOD, policy_of
 from kisscluster.backup.store.contents import uuid_of
 from kisscluster.backup.store.label import Label
 from kisscluster.backup.store.restic import without_password

@@ -10,7 +10,8 @@ from kisscluster.backup.nightly.jobs import DAYS
 from kisscluster.backup.nightly.last_backup import Last
 from kisscluster.backup.nightly.schedule import RETRY_DELAY
 from kisscluster.backup.pair import files, guest_list
-from kisscluster.backup.retention import Policy, policy_of, surplus
+from kisscluster.backup.policy import Policy, policy_of
+from kisscluster.backup.retention import surplus
 from kisscluster.backup.store.contents import Contents, configured_stores, opened
 from kisscluster.backup.store.interface import Locked, Store
 from kisscluster.backup.store.names import OF_PAIR

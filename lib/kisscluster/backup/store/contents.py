@@ -9,7 +9,7 @@ from operator import itemgetter
 
 from kisscluster.backup.catalogue import Backup, Catalogue, Guest
 from kisscluster.backup.nightly import last_backup
-from kisscluster.backup.retention import policy_of
+from kisscluster.backup.policy import policy_of
 from kisscluster.backup.store import names, peer_locks, unlabelled
 from kisscluster.backup.store.interface import COMMAND_TIMEOUT, Store
 from kisscluster.backup.store.label import Label

@@ -11,10 +11,6 @@ from os.path import basename
 from kisscluster.backup.nightly import job_history, last_backup
 from kisscluster.backup.nightly.job_history import last_success
 from kisscluster.backup.nightly.jobs import (
-    BACKUP,
-    PROVE,
-    PROVE_BAD,
-    PROVE_READ,
     read_interval,
     unreadable,
 )
@@ -38,7 +34,7 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import SHELL
 from kisscluster.base.signals import fail_by_signals
 from kisscluster.base.state import as_value
-from kisscluster.base.state_names import Lock, Run
+from kisscluster.base.state_names import Lock, Past, Run
 from kisscluster.cluster.arguments import load_node
 from kisscluster.cluster.decide.plan import busy
 from kisscluster.cluster.observe import kernel
@@ -84,7 +80,7 @@ class BootTest:
 
     def __init__(self, call: Call, local: LocalNode, vm: Vm) -> None:
         self.call, self.local, self.vm = call, local, vm
-        last = job_history.read(local, PROVE, vm.name)
+        last = job_history.read(local, Past.PROVE, vm.name)
         self.before = last.text if last else ""
         self.console, self.rests, self.cpu_time = "", 0.0, 0.0
         self.screen: Picture | None = None
@@ -155,14 +151,14 @@ class Reading:
         self.call, self.local = call, local
         self.own = None  # the guest, if its newest backup is meant: an older one raises no alarm
         for vm in known_vms(local)[0]:
-            last = job_history.read(local, BACKUP, vm.name)
+            last = job_history.read(local, Past.BACKUP, vm.name)
             newest = (last.text, basename(last.text)) if last else ()
             if call.options.backup in (vm.name, *newest):
                 self.own = vm
 
     def record(self, why: str) -> None:
         if self.own and not self.call.dry:
-            job_history.write(self.call, self.local, PROVE_READ, self.own.name, why)
+            job_history.write(self.call, self.local, Past.PROVE_READ, self.own.name, why)
 
     @contextmanager
     def recording_failure(self) -> Iterator[None]:
@@ -194,9 +190,9 @@ class Reading:
         """For a guest that is too large for a boot test. The test is retried hourly, but the read is not."""
         if not self.own or self.call.dry:
             return ""
-        read = last_success(self.local, PROVE_READ, self.own.name)
+        read = last_success(self.local, Past.PROVE_READ, self.own.name)
         if unreadable(self.local, self.own):
-            due = read < max(clock.wall() - MAX_DURATION, last_success(self.local, BACKUP, self.own.name) + 1)
+            due = read < max(clock.wall() - MAX_DURATION, last_success(self.local, Past.BACKUP, self.own.name) + 1)
         else:
             due = read < clock.wall() - read_interval(self.local)
         if not due:
@@ -273,13 +269,13 @@ def report(test: BootTest, backup: str, took: float, sign: str, why: str) -> int
     with suppress(OSError):  # a full disk must not suppress the alarm
         path = boot_screens.save(local, vm if newest else f"{vm}.other", bool(sign), test.console, test.screen)
     if sign:
-        kind, text = PROVE, boot_verdict.result(took, sign, backup)
+        kind, text = Past.PROVE, boot_verdict.result(took, sign, backup)
         line = f"booted {text}"
     else:
         line = f"does not boot from {backup}: {why}"
         if path:
             line += f"; its screen: {path} on {local.config.me.name}"
-        kind, text = PROVE_BAD, as_value(line.removeprefix("does not boot from "))
+        kind, text = Past.PROVE_BAD, as_value(line.removeprefix("does not boot from "))
     if newest:
         job_history.write(call, local, kind, vm, text)
     journal.log("kc-prove", f"{vm}: {line}", journal.NOTICE)

@@ -6,7 +6,6 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from kisscluster.backup.api import (
-    PROVE,
     backed_up,
     find_overdue,
     find_unproven,
@@ -18,7 +17,7 @@ from kisscluster.base import clock
 from kisscluster.base.config import Vm, vm_names
 from kisscluster.base.finding import DISK_REMEDIES
 from kisscluster.base.problem import Problem, problem
-from kisscluster.base.state_names import Flags, Run, Var
+from kisscluster.base.state_names import Flags, Past, Run, Var
 from kisscluster.cluster.decide.facts import DRILL_GUEST, NodeFacts
 from kisscluster.cluster.decide.quorum import Decision, decide
 from kisscluster.cluster.for_tools import snapshots
@@ -168,8 +167,11 @@ def add_guests(local: LocalNode, seen: Overview, diskless: set[str], absent: set
         summary = snapshots.summary(snapshot)
         seen.remarks.extend(problems.void_snapshot(name, snapshot, str(summary.get("since")), facts.unfinished))
         row = vm_row(local, node, conf, facts, found, lacking.get(name))
-        done = {"backup": backed_up(local, conf), "compared": last_compared(local, name),
-                "booted": last_success(local, PROVE, name)}
+        done = {
+            "backup": backed_up(local, conf),
+            "compared": last_compared(local, name),
+            "booted": last_success(local, Past.PROVE, name),
+        }
         seen.vms.append(row | {"older": name in outdated, "snapshot": summary} | done)
         if name in absent:
             found = [item for item in found if not is_explained_by_absence(item, name in configured)]

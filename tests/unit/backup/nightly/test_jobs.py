@@ -27,9 +27,9 @@ def record(local: LocalNode, kind: str, days_ago: float, text: str = "") -> None
 
 def test_backup_recorded_with_a_future_date_does_not_count_as_a_success(local: LocalNode) -> None:
     record(local, "backup", 1)
-    assert job_history.last_success(local, jobs.BACKUP, "web1") == pytest.approx(time.time() - DAY, abs=600)
+    assert job_history.last_success(local, "backup", "web1") == pytest.approx(time.time() - DAY, abs=600)
     record(local, "backup", -1)
-    assert job_history.last_success(local, jobs.BACKUP, "web1") == 0
+    assert job_history.last_success(local, "backup", "web1") == 0
 
 
 def test_boot_test_is_scheduled_only_for_a_guest_with_a_backup_and_before_its_disk_comparison(local: LocalNode) -> None:
@@ -53,7 +53,7 @@ def test_backup_store_needs_pruning_from_the_request_until_the_next_pruning(loca
 def test_forgetting_that_one_disk_was_compared_keeps_the_record_of_the_guests_other_disks(local: LocalNode) -> None:
     record(local, "compare.once", 1, "0:800 1:80 100:16")
     comparisons.forget_compared(local, "web1", [1])
-    found = job_history.read(local, comparisons.COMPARED, "web1")
+    found = job_history.read(local, "compare.once", "web1")
     assert found and found.text == "0:800 100:16"
 
 

@@ -1,5 +1,8 @@
 """What other tools may import: the records of the nightly jobs, which jobs are overdue, and a try of the stores."""
 
+import os
+from contextlib import suppress
+
 from kisscluster.backup.nightly.comparisons import forget_compared, last_compared
 from kisscluster.backup.nightly.job_history import last_success
 from kisscluster.backup.nightly.jobs import (
@@ -14,9 +17,10 @@ from kisscluster.backup.nightly.jobs import (
     never_booted,
 )
 from kisscluster.backup.policy import policy_of
+from kisscluster.base.exits import Failure
 from kisscluster.cluster.observe.state_files import LocalNode
 
-__all__ = ["COMPARISON_RECORDS", "DISK_RECORDS", "LAST_BACKUP_RECORDS", "UNTESTED"]
+__all__ = ["COMPARISON_RECORDS", "DISK_RECORDS", "LAST_BACKUP_RECORDS", "UNTESTED", "ambiguous_settings"]
 __all__ += ["find_overdue", "find_unproven", "forget_compared", "last_compared", "last_success", "never_booted"]
 __all__ += ["backed_up", "exposed_files", "find_unsaved_pair", "policy_of", "store_problem", "store_problems"]
 
@@ -35,6 +39,17 @@ def store_problems(local: LocalNode, timeout: float) -> list[str]:
 
     reasons = (unusable(local.config, store, timeout, writing=True) for store in configured_stores(local))
     return list(filter(None, reasons))
+
+
+def ambiguous_settings(local: LocalNode) -> tuple[str, list[int]]:
+    """The path of restic.env, and its lines that releases read differently. A try of the store reports errors."""
+    from kisscluster.backup.store.restic import SETTINGS
+    from kisscluster.backup.store.restic_env import ambiguous_lines
+
+    file = f"{os.path.dirname(local.config.file)}/{SETTINGS}"
+    with suppress(OSError, Failure):
+        return file, ambiguous_lines(file)
+    return file, []
 
 
 def exposed_files(local: LocalNode) -> list[str]:

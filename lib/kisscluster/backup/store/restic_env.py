@@ -1,81 +1,105 @@
-"""Read restic.env as a shell does, but run nothing in it.
+"""Read restic.env. A value stands as it is typed, apart from quotes around it, a comment, and a known `$NAME`.
 
-A line that a shell would reject or cut short keeps its text: `A = b`, `A=b c`, `A=it's`, and an unknown `$NAME`.
-
-    python3 -m kisscluster.backup.store.restic_env FILE REPOSITORY ARGUMENT ...    runs restic with these settings
+python3 -m kisscluster.backup.store.restic_env FILE REPOSITORY ARGUMENT ...    runs restic with these settings
 """
 
 import os
 import re
 import shlex
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from typing import NamedTuple
 from urllib.parse import quote
 
-from kisscluster.base.config_text import as_text, contents
+from kisscluster.base.config_text import LARGEST, UNREAD, as_text, contents
 from kisscluster.base.exits import Exit, Failure
 
+MAX_LINE = 16384  # characters; a cloud's token has up to a quarter of that
+# restic refuses each of these beside the password and the repository that it gets from us
+OURS = {"RESTIC_PASSWORD_COMMAND": "backup.password", "RESTIC_REPOSITORY_FILE": "the key `backup`"}
 BETWEEN = re.compile(r"(?:[\s;]|#.*)*")
 NAME = re.compile(r"(?:export[ \t]+)?(\w+)[ \t]*=")
-END = re.compile(r";?[ \t]*$|;?[ \t]+(?:#|(?:export[ \t]+)?[A-Za-z_]\w*=)", re.M)
-SPECIAL = r"\$\w+|\$\{.*?\}|\$\(.*\)|`.*`"
-IN_QUOTES = re.compile(rf'\\[$`"\\\n]|{SPECIAL}')
-# Only a value's first quote may span lines, so that two passwords with an apostrophe do not become one.
-QUOTED = re.compile(r"""'[^']*'|"(?:\\.|[^"\\])*\"""", re.S)
-PART = re.compile(rf"""'.*?'|"(?:\\.|[^"\\\n])*"|\\[\s\S]|{SPECIAL}|.""")
+VARIABLE = r"\$(\w+)|\$\{(\w+)\}"
+# A shell's word that begins with a quote. Only its first part may span lines.
+PART = re.compile(rf"""'[^']*'|"(?:\\.|[^"\\])*"|\\'|{VARIABLE}""", re.S)
+QUOTED = re.compile(
+    rf"""[ \t]*((?:'[^']*'|"(?:\\[\s\S]|[^"\\])*")(?:'[^'\n]*'|"(?:\\.|[^"\\\n])*"|\\'|{VARIABLE})*+)"""
+    r"(?=;?[ \t]*$|;?[ \t]+(?:#|(?:export[ \t]+)?[A-Za-z_]\w*=))",
+    re.M,
+)
+PLAIN = re.compile(r"(.*?)(?:[ \t]#.*)?$", re.M)
+FOR_A_SHELL = re.compile(r"""^~/|[\\`]|\$\(|\$\{\w*[^\w}]|(['"]).*\1|^['"]|;$|\s(export\s+)?[A-Za-z_]\w*=""")
 REST = re.compile(r"(rest:https?://)(.*@)?(.*)")
 
 
-def _expand(part: str, known: Mapping[str, str]) -> str:
-    if len(part) == 1:
-        return part
-    if part[0] == "'":
-        return part[1:-1]
-    if part[0] == '"':
-        return IN_QUOTES.sub(lambda found: _expand(found[0], known), part[1:-1])
-    if part[0] == "\\":
-        return part[1].strip("\n")
-    if not re.fullmatch(r"\$\w+|\$\{\w+\}", part):
-        raise ValueError("no command or expression: write the value itself, in single quotes")
-    return known.get(part.strip("${}"), part)
+class Setting(NamedTuple):
+    line: int
+    name: str
+    text: str  # as typed
+    is_quoted: bool
 
 
-def _value(text: str, at: int, known: Mapping[str, str]) -> tuple[str, int]:
-    """The value that begins at that offset, and the offset of its end."""
-    parts = []
-    while text.startswith((" ", "\t"), at) and not text[at:].lstrip(" \t").startswith("#"):
-        at += 1
-    if text.startswith("~/", at):
-        parts, at = ["$HOME"], at + 1
-    elif text.startswith(("'", '"'), at):
-        if not (found := QUOTED.match(text, at)):
-            raise ValueError("a closing quote")
-        parts, at = [found[0]], found.end()
-    while not END.match(text, at) and (found := PART.match(text, at)):
-        parts.append(found[0])
-        at = found.end()
-    value = "".join(_expand(part, known) for part in parts)
-    if "\0" in value or "\ufffd" in value:
-        raise ValueError("text in UTF-8")
-    return value, at
+def _error(file: str, line: int, expected: str) -> Failure:
+    """It shows no text, which may be a secret."""
+    return Failure(Exit.CONFIG, f"{file}: line {line}, not shown: expected {expected}")
+
+
+def _text(file: str) -> str:
+    try:
+        data = contents(file)
+    except FileNotFoundError:
+        return ""
+    lines = re.split(r"\r\n?|\n", as_text(data))
+    for number, line in enumerate(lines, 1):
+        if len(line) > MAX_LINE:
+            raise _error(file, number, f"at most {MAX_LINE} characters")
+    if len(data) > LARGEST:
+        raise _error(file, len(lines), f"the end of the file, which may have {LARGEST >> 10} KiB")
+    return "\n".join(lines)
+
+
+def _settings(file: str) -> Iterator[Setting]:
+    text, at, line = _text(file), 0, 1
+    while (gap := BETWEEN.match(text, at)) and gap.end() < len(text):
+        line += gap[0].count("\n")
+        name = NAME.match(text, gap.end())
+        if not name or not (value := QUOTED.match(text, name.end()) or PLAIN.match(text, name.end())):
+            raise _error(file, line, "NAME=VALUE")
+        if "\0" in value[1] or UNREAD in value[1]:
+            raise _error(file, line, "text in UTF-8")
+        if name[1] in OURS:
+            raise _error(file, line, f"no {name[1]}: {OURS[name[1]]} takes its place")
+        yield Setting(line, name[1], value[1].strip(), value.re is QUOTED)
+        at, line = value.end(), line + value[0].count("\n")
+
+
+def _value(setting: Setting, known: Mapping[str, str]) -> str:
+    def expand(found: re.Match[str]) -> str:
+        """A variable, or an escaped character."""
+        return found[0][1].strip("\n") if found[0][0] == "\\" else known.get(found[1] or found[2], found[0])
+
+    def unquote(part: re.Match[str]) -> str:
+        if part[0][0] == '"':
+            return re.sub(rf'\\[$`"\\\n]|{VARIABLE}', expand, part[0][1:-1])
+        return part[0][1:-1] if part[0][0] == "'" else expand(part)
+
+    if setting.is_quoted:
+        return PART.sub(unquote, setting.text)
+    enclosed = re.fullmatch(r"""(['"])(.*)\1""", setting.text)  # with more such quotes inside
+    return enclosed[2] if enclosed else re.sub(VARIABLE, expand, setting.text)
 
 
 def read(file: str, given: Mapping[str, str]) -> dict[str, str]:
-    """Return `given` with the file's variables. An error shows no text, which may be a secret."""
-    out, at = dict(given), 0
-    try:
-        text = re.sub(r"\r\n?", "\n", as_text(contents(file)))
-    except FileNotFoundError:
-        return out
-    while (gap := BETWEEN.match(text, at)) and gap.end() < len(text):
-        try:
-            if not (name := NAME.match(text, gap.end())):
-                raise ValueError("NAME=VALUE")
-            out[name[1]], at = _value(text, name.end(), out)
-        except ValueError as error:
-            line = text.count("\n", 0, gap.end()) + 1
-            raise Failure(Exit.CONFIG, f"{file}: line {line}, not shown: expected {error}") from None
-    return out
+    """Return `given` with the file's variables."""
+    variables = dict(given)
+    for setting in _settings(file):
+        variables[setting.name] = _value(setting, variables)
+    return variables
+
+
+def ambiguous_lines(file: str) -> list[int]:
+    """The lines that release 0.5 reads otherwise, because it follows a shell."""
+    return [setting.line for setting in _settings(file) if not setting.is_quoted and FOR_A_SHELL.search(setting.text)]
 
 
 def _with_login(repository: str, variables: Mapping[str, str]) -> str:

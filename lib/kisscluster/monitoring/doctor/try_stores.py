@@ -3,7 +3,7 @@
 import os
 import shlex
 
-from kisscluster.backup.api import exposed_files, store_problems
+from kisscluster.backup.api import ambiguous_settings, exposed_files, store_problems
 from kisscluster.base.problem import Problem, problem
 from kisscluster.cluster.observe.state_files import LocalNode
 
@@ -11,7 +11,9 @@ from kisscluster.cluster.observe.state_files import LocalNode
 def try_stores(local: LocalNode, timeout: float) -> tuple[list[Problem], list[str]]:
     """Return the problems, and ["backup store"] if the stores could not be tried: only root has their keys."""
     me, reasons = local.config.me.name, store_problems(local, timeout)
-    exposed = [problem("backup:exposed", me, file=shlex.quote(file)) for file in exposed_files(local)]
+    problems = [problem("backup:exposed", me, file=shlex.quote(file)) for file in exposed_files(local)]
+    file, lines = ambiguous_settings(local)
+    problems += [problem("backup:ambiguous", me, file=shlex.quote(file), line=line) for line in lines]
     if reasons and os.geteuid():
-        return exposed, ["backup store"]
-    return exposed + [problem("backup:unusable", me, reason=reason) for reason in reasons], []
+        return problems, ["backup store"]
+    return problems + [problem("backup:unusable", me, reason=reason) for reason in reasons], []

@@ -1,17 +1,22 @@
-"""Keep passwords out of a store that is not encrypted. Definitions can have them in `extra`, `backup` and comments."""
+"""Keep passwords out of a store that is not encrypted. Values such as `extra` and `backup` can have them."""
 
 import re
+import shlex
 
 from kisscluster.backup.store.restic import without_password
 
 HIDDEN = "***"
-WORDS = r"(?:passw(?:or[dt]|d)?|passphrase|(?<!-)secret|token)"  # QEMU's password-secret only names an object
+WORDS = r"passw(?:or[dt]|d)?|passphrase|(?<!-)secret|token"  # QEMU's password-secret only names an object
 KEYS = rf"(?:{WORDS}|\b(?:pass|data|o?sk|key))=|\b(?:string|value)=(?!\d+(?![\w.-]))"
-# In quotes, or up to the next option. QEMU's options have a comma twice.
-VALUE = r"""(\\?["']+).*?\2|(?:,,|(?! +-|\\?["']+(?: +-| *$))[^,\n])+"""
-IN_OPTION = re.compile(rf"({KEYS})(?:{VALUE})", re.I | re.M)
-IN_COMMENT = re.compile(rf"((?:^|[\s+-])#).*{WORDS}.*", re.I | re.M)
+OPTION = re.compile(rf"({KEYS})(?:,,|[^,])+", re.I)  # QEMU's options have a comma twice
 
 
-def masked(text: str) -> str:
-    return IN_COMMENT.sub(rf"\1 {HIDDEN}", IN_OPTION.sub(rf"\1{HIDDEN}", without_password(text)))
+def masked(value: str) -> str:
+    """`value`: parsed already, so that its only quotes are a shell's."""
+    value = without_password(value)
+    if not OPTION.search(value):
+        return value
+    try:
+        return shlex.join(OPTION.sub(rf"\1{HIDDEN}", word) for word in shlex.split(value))
+    except ValueError:
+        return HIDDEN

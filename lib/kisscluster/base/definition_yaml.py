@@ -1,7 +1,7 @@
 """Read guest definitions with python3-yaml. It is slow to import, so no command of a failover imports this module."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from io import StringIO
 from typing import Any
@@ -92,6 +92,19 @@ def parse_untrusted(text: str) -> dict[str, str | list[str]]:
                 raise ValueError(f"key {typed(key)[:100]}: expected it once")
             out[typed(key)] = list(map(typed, value.value)) if isinstance(value, yaml.SequenceNode) else typed(value)
     return out
+
+
+def only_values(text: str, change: Callable[[str], str]) -> str:
+    """A trusted text without its comments, and with `change` applied to each value. An invalid text gives ""."""
+
+    def changed(event: Any) -> Any:
+        if isinstance(event, yaml.ScalarEvent):
+            event.value = change(event.value)
+        return event
+
+    with suppress(yaml.YAMLError):
+        return str(yaml.emit(map(changed, yaml.parse(text, yaml.SafeLoader)), allow_unicode=True, width=1 << 20))
+    return ""
 
 
 def read_text(file: str) -> str:

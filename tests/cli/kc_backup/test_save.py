@@ -37,13 +37,15 @@ def test_store_that_is_not_encrypted_gets_no_secret(pair: SmallPair, store: Path
         put(node.etc / file, "KEY=hunter2")
     put(node.etc / "definitions/defaults.yml", f"extra: {extra}")
     commit(node, "backup: restic:rest:https://me:hunter2@nas.example/")
-    commit(node, "memory: 64  # root's password: hunter2")
+    commit(node, "memory: 64  # Kennwort: hunter2")
     pair.must("kc-backup", "--nightly", "web1")
     pair.must("kc-backup", "--pair")
     files = unpacked(next(store.glob("*/files.tar.gz")).read_bytes())
     files |= {str(file): file.read_bytes() for file in store.glob("*/*")}
     assert not [name for name, data in files.items() if b"hunter2" in data] and "definitions.bundle" not in files
-    assert b"nas.example" in files["definitions.log"] and b"notify.d/chat" in files["left-out.txt"]
+    assert {b"definitions.bundle", b"etc/kisscluster/notify.d/chat"} <= set(files["left-out.txt"].split())
+    assert files["etc/kisscluster/definitions/vm/web1.yml"] == b"memory: 64\n"
+    assert b"id=a,data=***" in files["etc/kisscluster/vm/web1.conf"]
     assert b"ping = 192.0.2.1" in files["etc/kisscluster/kisscluster.conf"]
 
 
@@ -59,12 +61,15 @@ def test_repository_gets_the_hooks_but_neither_the_secret_nor_its_own_password(s
     assert "etc/kisscluster/backup.password" not in files
 
 
-def test_saved_history_of_the_definitions_can_be_cloned(pair: SmallPair, store: Path) -> None:
+@pytest.mark.parametrize("kind", ["restic"])
+def test_saved_history_of_the_definitions_can_be_cloned(site: Site) -> None:
     for memory in (64, 128):
-        commit(pair.node, f"memory: {memory}")
-    pair.must("kc-backup", "--pair")
-    line = "tar -xf */files.tar.gz && git clone -q definitions.bundle new && git -C new show HEAD~:vm/web1.yml"
-    assert subprocess.check_output(line, shell=True, cwd=store) == b"memory: 64\n"
+        commit(site.node, f"memory: {memory}")
+    assert site.node.call("kc-backup", "--pair").returncode == 0
+    site.restic("restore", "latest", "--target", str(site.node.base))
+    line = ("tar -xOf _pair-node1.tar --wildcards '*/files.tar.gz' | tar -xz definitions.bundle && "
+            "git clone -q definitions.bundle new && git -C new show HEAD~:vm/web1.yml")
+    assert subprocess.check_output(line, shell=True, cwd=site.node.base) == b"memory: 64\n"
 
 
 @pytest.mark.clock(None)

@@ -6,22 +6,24 @@ import os
 import re
 import tarfile
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
 
 from kisscluster.backup.masking import HIDDEN, masked
 from kisscluster.backup.store.restic import PASSWORD
 from kisscluster.base import clock
 from kisscluster.base.config import CLUSTER, Config
+from kisscluster.base.config_parser import stated
 from kisscluster.base.config_text import as_text
+from kisscluster.base.definition_yaml import only_values
 from kisscluster.base.run import run
 from kisscluster.base.state import system_path
 
 MAX_SIZE = 64 << 20  # bytes of all files
 TIMEOUT = 60.0
-AS_COMMENT = "%n# %h %ai %an: %s"  # masked() knows comments
 NETWORK_FILES = ("network/interfaces", "network/interfaces.d/*", "systemd/network/*")  # below /etc
-DEFINITION = re.compile(r"(defaults|numbers|vm/[^/]+)\.yml")
+DEFINITION = re.compile(r"definitions/(defaults|numbers|vm/[^/]+)\.yml")
+GUEST = re.compile(r"vm/[^/]+\.conf")
 Files = Iterator[tuple[str, bytes | None]]  # None: it is left out
 
 
@@ -63,48 +65,46 @@ def _networks(encrypted: bool) -> Files:
 
 
 def _settings(config: Config, encrypted: bool) -> Files:
-    """Any hook may hold a password. No store gets the heartbeat's secret, or its own password."""
+    """No store gets the heartbeat's secret, or its own password."""
     folder = os.path.dirname(config.file)
     for name in sorted(glob.glob("**", root_dir=folder, recursive=True)):
-        path, data = f"{folder}/{name}", None
+        path = f"{folder}/{name}"
         if os.path.isdir(path):
             continue
-        if encrypted and path != config.secret and name != PASSWORD:
-            data = _read(path)
-        elif path == config.file:
-            data = public_settings(config).encode()
-        elif DEFINITION.fullmatch(name.removeprefix("definitions/")) or re.fullmatch(r"vm/[^/]+\.conf", name):
-            data = masked(as_text(text)).encode() if (text := _read(path)) is not None else None
+        data = None if path == config.secret or name == PASSWORD else _read(path)
+        if data is not None and not encrypted:
+            text = _public_settings(config) if path == config.file else _public(name, as_text(data))
+            data = text.encode() or None
         yield f"etc/kisscluster/{name}", data
 
 
-def public_settings(config: Config) -> str:
+def _public(name: str, text: str) -> str:
+    """A guest's values. Any comment and any other file may hold a password."""
+    if DEFINITION.fullmatch(name):
+        return only_values(text, masked)
+    return _lines(stated(text)) if GUEST.fullmatch(name) else ""
+
+
+def _public_settings(config: Config) -> str:
     """kisscluster.conf without its comments and commands."""
-    values = {key: value for key in CLUSTER if (value := getattr(config, key)) not in ("", (), None)}
-    lines = [f"{key} = {', '.join(value) if isinstance(value, tuple) else value}" for key, value in values.items()]
-    lines.append("[nodes]")
+    lines = ["[nodes]"]
     for node in config.nodes:
         lines += [f"  [[{node.name}]]", f"    production = {node.production}", f"    storage = {node.storage}"]
         lines += [f"    # {key} = {HIDDEN}" for key in ("fence", "power_on") if getattr(node, key)]
-    return masked("".join(f"{line}\n" for line in lines))
+    return _lines({key: getattr(config, key) for key in CLUSTER}) + "".join(f"{line}\n" for line in lines)
+
+
+def _lines(values: Mapping[str, object]) -> str:
+    texts = {key: value for key, value in values.items() if value not in ("", (), None)}
+    texts |= {key: ", ".join(value) for key, value in texts.items() if isinstance(value, list | tuple)}
+    return "".join(f"{key} = {masked(str(text))}\n" for key, text in texts.items())
 
 
 def _history(folder: str, encrypted: bool) -> Files:
-    """A history that may hold a password is saved as text, in which that can be hidden."""
+    """It has every comment that was ever written."""
     if not os.path.isdir(f"{folder}/.git"):
         return
-    git = ["git", "-C", folder]
-    if not encrypted:
-        names = run([*git, "log", "-m", "--format=", "--name-only"], TIMEOUT).stdout.split()
-        log = run(
-            [*git, "log", "-m", "--patch", f"--format={AS_COMMENT}", "--", "defaults.yml", "numbers.yml", "vm/*.yml"],
-            TIMEOUT,
-        )
-        is_plain = all(map(DEFINITION.fullmatch, names)) and "\nBinary files" not in log.stdout
-        messages = re.sub(r"(?m)^", "# ", run([*git, "log", "--format=%B"], TIMEOUT).stdout)
-        if log.status or not is_plain or masked(messages) != messages or masked(log.stdout) != log.stdout:
-            yield "definitions.log", None if log.status else masked(log.stdout).encode()
-            return
     with tempfile.TemporaryDirectory() as scratch:
-        run([*git, "bundle", "create", f"{scratch}/bundle", "HEAD"], TIMEOUT)
+        if encrypted:
+            run(["git", "-C", folder, "bundle", "create", f"{scratch}/bundle", "HEAD"], TIMEOUT)
         yield "definitions.bundle", _read(f"{scratch}/bundle")

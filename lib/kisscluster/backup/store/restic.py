@@ -42,7 +42,8 @@ MayExpire = Callable[[str, str], bool]  # by a lock's ID and host: whether our c
 
 def without_password(text: str) -> str:
     """The address of a REST server can contain one, with any character."""
-    return re.sub(r"(://[^/:\s]*):.*@", r"\1:***@", text)
+    login, at, rest = text.rpartition("@")  # or the search would be quadratic in a text without one
+    return re.sub(r"(://[^/:\s]*):.*@", r"\1:***@", login + at) + rest
 
 
 def summary(stderr: str) -> str:

@@ -14,6 +14,7 @@ case $line in *"test ! -e"*/vm/*) ;; *flock* | *kc-*) exit 255 ;; *) exec sh -c 
 """
 CONFIGURE = """\
 #!/bin/sh -e
+case $* in *--check*) exit ;; esac
 for vm; do :; done
 cd {etc}
 sed -nE 's/^(node|memory|cpus|bridge|order|identity|backups|backup_keep): /\\1 = /p' definitions/vm/$vm.yml \

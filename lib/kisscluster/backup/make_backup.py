@@ -4,8 +4,8 @@ import os
 from collections.abc import Callable, Iterable
 
 from kisscluster.backup import pruning
-from kisscluster.backup.catalogue import Guest
 from kisscluster.backup.disk_copy import DiskCopy, chosen
+from kisscluster.backup.facts import Guest
 from kisscluster.backup.masking import masked
 from kisscluster.backup.nightly import job_history, last_backup
 from kisscluster.backup.nightly.jobs import is_damaged
@@ -20,7 +20,7 @@ from kisscluster.base.cleanup import Undo
 from kisscluster.base.cli import Call, error_text
 from kisscluster.base.config import Vm
 from kisscluster.base.definition_text import skip_mistake
-from kisscluster.base.definition_yaml import read_keys, read_text
+from kisscluster.base.definition_yaml import only_values, read_keys, read_text
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.signals import Signalled
 from kisscluster.base.state_names import Lock
@@ -62,8 +62,9 @@ def save(backup: DiskCopy, target: Target, mask: Mask) -> bool:
     disks = chosen(backup.vm, every)
     small = {name: volumes[number] for name, number in SMALL.items() if number in volumes}
     target.put(f"{backup.vm.name}.yml", definition(backup, target, every, small, mask, frozen).encode())
-    if common := read_text(f"{backup.local.config.definitions}/defaults.yml"):
-        target.put(DEFAULTS, mask(common).encode())
+    common = read_text(f"{backup.local.config.definitions}/defaults.yml")
+    if common := only_values(common, mask) if mask is masked else common:
+        target.put(DEFAULTS, common.encode())
     for name, data in small.items():
         target.put(name, data)
     before = 0

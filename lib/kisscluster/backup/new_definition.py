@@ -3,7 +3,7 @@
 import glob
 import os
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 
 from kisscluster.backup.store import saved_definition
@@ -78,19 +78,31 @@ class NewDefinition:
             why = f"key identity, value {own!r}: expected {self.saved.identity}, as in the backup"
             raise Failure(Exit.UNSAFE, f"{self.file}: {why}; or restore it under another name with --as")
 
+    def text(self, origin: str, ignored: Collection[str] = ()) -> str:
+        """The definition that the backup gives, without the `ignored` keys."""
+        saved = self.saved._replace(raw={key: text for key, text in self.saved.raw.items() if key not in ignored})
+        nodes = [node.name for node in self.config.nodes]
+        return saved_definition.definition(saved, origin, self.config.me.name, nodes, self.is_clone)
+
     def write(self, call: Call, origin: str, defaults: str, retention: Mapping[str, object]) -> None:
         """`defaults`: those of the backup; only a pair without any definition gets them."""
-        folder, nodes = os.path.dirname(self.file), [node.name for node in self.config.nodes]
-        was_retired = is_retired(self.file)
+        folder, was_retired = os.path.dirname(self.file), is_retired(self.file)
         if defaults and not (os.path.exists(self.defaults) or glob.glob(f"{glob.escape(folder)}/*")):
-            common = saved_definition.read_keys(f"{origin}/{DEFAULTS}", "", defaults)
-            _write(call, self.defaults, common, saved_definition.defaults(common, origin, nodes))
+            self._write_defaults(call, origin, defaults)
         if not self.exists:
             given = retention.keys() - read_keys(self.defaults).keys()  # _adapt() sets them, so they are not refused
-            saved = self.saved._replace(raw={key: text for key, text in self.saved.raw.items() if key not in given})
-            text = saved_definition.definition(saved, origin, self.config.me.name, nodes, self.is_clone)
-            _write(call, self.file, saved, text)
+            _write(call, self.file, self.text(origin, given), [key for key in self.saved.refused if key not in given])
         self._adapt(call, retention, was_retired)
+
+    def _write_defaults(self, call: Call, origin: str, defaults: str) -> None:
+        """A saved definition is complete without them."""
+        try:
+            common = saved_definition.read_keys(f"{origin}/{DEFAULTS}", "", defaults)
+            text = saved_definition.defaults(common, origin, [node.name for node in self.config.nodes])
+        except Failure as failure:
+            call.warn(f"defaults.yml is not restored: {failure}")
+        else:
+            _write(call, self.defaults, text, common.refused)
 
     def _adapt(self, call: Call, retention: Mapping[str, object], was_retired: bool) -> None:
         """An existing definition was written to create the guest from other sources. numbers.yml may be lost, too."""
@@ -114,7 +126,7 @@ class NewDefinition:
             )
 
 
-def _write(call: Call, file: str, saved: Saved, text: str) -> None:
+def _write(call: Call, file: str, text: str, refused: Collection[str]) -> None:
     store(file, text.encode())
-    if saved.refused:
-        call.warn(f"not accepted from the backup: {', '.join(saved.refused)}; see the comment in {file}")
+    if refused:
+        call.warn(f"not accepted from the backup: {', '.join(refused)}; see the comment in {file}")

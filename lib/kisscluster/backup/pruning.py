@@ -4,18 +4,22 @@ A store that shares data between backups does both only while no other backup is
 deletion, and kc-night runs prune() when both nodes have finished.
 """
 
+import re
 import shlex
+import zlib
+from collections import Counter
 from collections.abc import Collection
 from contextlib import suppress
 
-from kisscluster.backup.catalogue import Backup, Guest
+from kisscluster.backup.facts import Backup, Guest
 from kisscluster.backup.nightly import job_history
 from kisscluster.backup.nightly.jobs import (
     unpruned_since,
 )
-from kisscluster.backup.policy import PERIOD, policy_of
-from kisscluster.backup.retention import is_unusual, surplus
-from kisscluster.backup.store import unlabelled
+from kisscluster.backup.nightly.last_backup import spelling
+from kisscluster.backup.older_stores import backlog, uuid_of
+from kisscluster.backup.policy import PERIOD, Policy, policy_of
+from kisscluster.backup.retention import held_back, is_unusual, surplus
 from kisscluster.backup.store.contents import Contents, guests, has_ntp_time, opened
 from kisscluster.backup.store.interface import Locked, Store
 from kisscluster.base import clock, journal
@@ -89,31 +93,46 @@ class Pruning:
 
     def __init__(self, call: Call, found: Contents, store: Store) -> None:
         self.call, self.local, self.found, self.store = call, found.local, found, store
+        self.store_mark = f"{zlib.crc32(spelling(str(store)).encode()):08x}"
         self.old: dict[str, list[Backup]] = {}
         self.records: dict[RecordName, str] = {}
 
     def add(self, vm: Vm, guest: Guest, confirmed: bool = False, only_by_hand: bool = False) -> str:
-        """Return why the guest's surplus stays, or "". `confirmed`: the administrator has asked for its deletion."""
+        """Return why a part of the guest's surplus stays, or "". `confirmed`: the administrator has typed --prune."""
         guest, policy = self.found.seen(guest), policy_of(self.local.config, vm)
-        history = self.found.catalogue.deletable(guest)
-        old = [one for one in surplus(history, policy, clock.wall()) if one.by_hand or not only_by_hand]
-        why = (doubt(self.local, vm, history) or self._lacks_last(guest)) if old else ""
-        if not (why or confirmed) and is_unusual(old, policy):
-            if self._text(Past.PRUNE_REFUSED, vm.name):
-                old = old[:1]  # enough to learn whether the store still refuses
-            else:
-                why = "that is unusually many: check `backups` and `backup_keep`"
-        before = tuple(filter(PERIOD.fullmatch, self._text(Past.PRUNE_SETTINGS, vm.name).split(", ")))
-        if not (why or confirmed) and set(old) - set(surplus(history, policy._replace(periods=before), clock.wall())):
-            why = f"`backup_keep` kept them while it was {', '.join(before)}"
-        held = f"{len(old)} of its {len(history)} backups are not deleted, because {why}" if why else ""
-        if held or not only_by_hand:
-            self._note(Past.PRUNE_HELD, vm.name, f"{self.local.config.me.name} {held}" if held else "")
-        if not (held or only_by_hand):
-            self._note(Past.PRUNE_SETTINGS, vm.name, ", ".join(policy.periods))
-        if not held:
-            self.old[vm.name] = [one for one in old if one.pair or unlabelled.uuid_of(self.store, one.name) == one.uuid]
-        return held
+        history = self.found.catalogue.deletable(guest, confirmed)
+        old = [backup for backup in surplus(history, policy, clock.wall()) if backup.by_hand or not only_by_hand]
+        held, why = set(old), (doubt(self.local, vm, history) or self._lacks_last(guest)) if old else ""
+        if not why:
+            held, why = (set(), "") if confirmed else self._brake(vm.name, history, old, policy)
+        message = f"{len(held)} of its {len(history)} backups are not deleted, because {why}" if why else ""
+        if message or not only_by_hand:
+            self._note(Past.PRUNE_HELD, vm.name, f"{self.local.config.me.name} {message}" if message else "")
+        if not (message or only_by_hand):
+            self._note(Past.PRUNE_SETTINGS, vm.name, self._settings(vm.name, policy))
+        old = [backup for backup in old if backup not in held]
+        self.old[vm.name] = [backup for backup in old if backup.pair or uuid_of(self.store, backup.name) == backup.uuid]
+        return message
+
+    def _brake(self, name: str, history: list[Backup], old: list[Backup], policy: Policy) -> tuple[set[Backup], str]:
+        """The backups that wait for a typed --prune. With a reason, kc-status warns of them."""
+        recorded = self._text(Past.PRUNE_SETTINGS, name).split(", ")
+        keep = re.fullmatch(rf"([1-9][0-9]{{0,4}}) in {self.store_mark}", recorded[-1])
+        before = policy._replace(keep=int(keep[1]) if keep else policy.keep)
+        before = before._replace(periods=tuple(filter(PERIOD.fullmatch, recorded)))
+        held, why = held_back(history, policy, before, clock.wall())
+        quiet = backlog(self.store, old, policy)
+        rest, refuses = [backup for backup in old if backup not in quiet], self._text(Past.PRUNE_REFUSED, name)
+        if (refuses or not keep) and is_unusual(rest, policy):  # no earlier deletion here can be compared with this
+            if refuses:
+                return set(old) - (set(rest[:1]) - held), ""  # one is enough to learn whether the store still refuses
+            return set(old), "that is unusually many: check `backups` and `backup_keep`"
+        return (held | quiet).intersection(old), "" if held.isdisjoint(old) else why
+
+    def _settings(self, name: str, policy: Policy) -> str:
+        """Such as "8 weeks, 14 in 1a2b3c4d". `backups` counts only for the store in which it has taken effect."""
+        keep = [] if self._text(Past.PRUNE_REFUSED, name) else [f"{policy.keep} in {self.store_mark}"]
+        return ", ".join([*policy.periods, *keep])
 
     def _lacks_last(self, guest: Guest) -> str:
         """If the last backup is gone, the older ones are needed. The peer's folder may have it."""
@@ -136,6 +155,22 @@ class Pruning:
         for name in filter(self.old.get, self.old):
             self._note(Past.PRUNE_REFUSED, name, "" if done else "yes")
         return done
+
+
+def describe_kept(pruning: Pruning, vm: Vm, guest: Guest) -> str:
+    """What stays of the guest's history, and why."""
+    found, policy = pruning.found, policy_of(pruning.local.config, vm)
+    governed = set(found.catalogue.deletable(found.seen(guest), confirmed=True))
+    periods = f" and `backup_keep = {', '.join(policy.periods)}`" if policy.periods else ""
+
+    def reason(backup: Backup) -> str:
+        if backup in governed:
+            return f"by `backups = {policy.keep}`{periods}"
+        return "protected" if backup.protected else "of an earlier pair that may still run"
+
+    gone = set(pruning.old[vm.name])
+    reasons = Counter(reason(backup) for backup in found.history(guest) if backup not in gone)
+    return "; ".join(f"{count} {text}" for text, count in reasons.items()) or "it has no backup here"
 
 
 def warn(call: Call, name: str, held: str) -> None:
@@ -162,7 +197,7 @@ def after_backup(call: Call, found: Contents, store: Store, vm: Vm, guest: Guest
 
 
 def prune(call: Call, local: LocalNode, text: str, confirmed: Collection[str]) -> None:
-    """Do it for all guests of that store. Only the guests in `confirmed` may lose unusually many backups."""
+    """Do it for all guests of that store. Only for the guests in `confirmed` is the brake released."""
     store = opened(local, text)
     if is_restoring(local):
         raise Failure(Exit.AGAIN, f"{store}: not pruned: a restore is running")
@@ -173,6 +208,12 @@ def prune(call: Call, local: LocalNode, text: str, confirmed: Collection[str]) -
         warn(call, name, held.pop(name))
     if pruning.delete():  # in a store that refuses deletion, pruning would only add data
         store.prune()
+    for vm in [vm for vm in vms if vm.name in confirmed and vm.name not in held]:
+        call.log(f"{vm.name} keeps: {describe_kept(pruning, vm, current[vm.name])}")
+    owned = {backup for guest in current.values() for backup in pruning.found.history(guest)} if confirmed else set()
+    others = [backup for backup in pruning.found.catalogue.backups if backup not in owned and is_vm_name(backup.vm)]
+    if confirmed and others:
+        call.log(f"{len(others)} more belong to no guest of this pair, and stay until you delete them: see kc-restore")
     if not call.dry:
         job_history.write_all(call, local, pruning.records | {Past.PRUNE / vm.name: "" for vm in vms})
     if held:

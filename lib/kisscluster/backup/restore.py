@@ -39,7 +39,7 @@ PEER_LOCK_TIMEOUT = 10  # for a restore that began on the peer at the same momen
 class Restore:
     """One restore. `of`: the guest in the backup; `name`: the guest to write; `is_clone`: a clone by --as.
 
-    `member`: what the saved pair tells of the guest, while kc-restore --all is not finished.
+    `member`: what the saved pair has about the guest, while kc-restore --all is not finished.
     """
 
     def __init__(self, call: Call, local: LocalNode, chosen: Chosen, member: Member | None = None) -> None:
@@ -136,7 +136,13 @@ class Restore:
         old, config = self.member, self.local.config
         if not old:
             return {} if self.is_clone else self.definition.retired_retention()
-        return wider_retention(old.backups, old.backup_keep, config.backups, config.backup_keep)
+        keys = wider_retention(old.backups, old.backup_keep, config.backups, config.backup_keep)
+        times = old.backup_at.split()
+        return keys | ({"backup_at": times} if len(times) > max(1, len(config.backup_at)) else {})
+
+    def adopt(self) -> None:
+        was_nightly = self.member is not None or (self.saved.label is not None and not self.saved.label.by_hand)
+        adopt(self.call, self.local, good_vm(self.local, self.name), str(self.backup), self.saved, was_nightly)
 
     def write(self, vm: Vm, found: Found) -> None:
         check_fit(vm, found.sizes, kernel.sizes(vm.name))
@@ -239,11 +245,11 @@ def restore(job: Restore) -> None:
             if not (call.dry or job.is_clone):
                 warn_without_generation(call, good_vm(local, name))
         if job.interrupted and not (call.dry or job.is_clone):  # a kill after the last write must find this done
-            adopt(call, local, good_vm(local, name), job.saved)
+            job.adopt()
         if there or not call.dry:
             job.write(good_vm(local, name), found)
         if not (call.dry or job.is_clone):
-            adopt(call, local, good_vm(local, name), job.saved)
+            job.adopt()
             note_unchanged(call, local, good_vm(local, name), job.saved)
     if (job.member or not there) and (keys := job.definition.lacking()):
         call.warn(

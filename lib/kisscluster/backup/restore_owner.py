@@ -1,15 +1,20 @@
 """Which guest a backup may be written to, and how a restored guest takes over its earlier backups."""
 
+import os
 import shlex
+from operator import itemgetter
 
+from kisscluster.backup.facts import Backup
 from kisscluster.backup.nightly import job_history, last_backup
 from kisscluster.backup.nightly.last_backup import Last
+from kisscluster.backup.pair_id import pair_id
 from kisscluster.backup.policy import policy_of
 from kisscluster.backup.retention import surplus
 from kisscluster.backup.stopped_rules import stop_mark
-from kisscluster.backup.store.contents import Contents, former_names, guest_of, opened, pair_of, uuid_of
+from kisscluster.backup.store.contents import Contents, former_names, guest_of, labelled, opened, uuid_of
 from kisscluster.backup.store.find_backup import Chosen
 from kisscluster.backup.store.label import pair_name
+from kisscluster.backup.store.names import moment
 from kisscluster.backup.store.saved_definition import Saved
 from kisscluster.base import clock
 from kisscluster.base.cli import Call
@@ -59,7 +64,7 @@ def check_owner(local: LocalNode, chosen: Chosen, saved: Saved, vm: Vm, typed: s
 def _why_foreign(local: LocalNode, chosen: Chosen, saved: Saved, vm: Vm, interrupted: bool) -> str:
     if saved.uuid != uuid_of(vm):
         return f"key identity, value {saved.identity!r}: expected {vm.identity or vm.name}: that is another guest"
-    pair, last = pair_of(local.config), last_backup.of(local, vm)
+    pair, last = pair_id(local), last_backup.of(local, vm)
     if chosen.guest == vm.name or not saved.label or saved.label.pair == pair:
         return ""
     if last and last.pair == saved.label.pair and last.serial >= saved.label.serial:
@@ -68,18 +73,34 @@ def _why_foreign(local: LocalNode, chosen: Chosen, saved: Saved, vm: Vm, interru
     return "" if is_being_created else f"it was made by another pair, {pair_name(saved.label.pair)}"
 
 
-def adopt(call: Call, local: LocalNode, vm: Vm, saved: Saved) -> None:
-    """Record the newest backup of a guest that has no record here. Its next backup then continues that history."""
-    policy = policy_of(local.config, vm)
-    if not policy.store or last_backup.of(local, vm):
+def adopt(call: Call, local: LocalNode, vm: Vm, address: str, saved: Saved, was_nightly: bool) -> None:
+    """Let the guest's history include that of the backup at `address`. Its next label passes that on.
+
+    Without a store the record raises an alarm, so it is written only if the guest was backed up regularly.
+    """
+    policy, guest, label = policy_of(local.config, vm), guest_of(local, vm), saved.label
+    if guest.last and not (label and label.uuid == guest.uuid and label.pair != pair_id(local)):
         return
-    found = Contents(local, opened(local, policy.store)).try_reading().try_reading(on_peer=True)
-    if not (history := found.history(guest_of(local, vm), saved.label.pair if saved.label else "")):
+    found = Contents(local, opened(local, policy.store) if policy.store else None)
+    found.try_reading().try_reading(on_peer=True)
+    history = found.history(guest, label.pair if label else "")
+    name, now = os.path.basename(address), clock.wall()
+    restored = labelled(name, label) if label else Backup(name, vm.name, moment(name), moment(name))
+    if not (history or was_nightly or guest.last):
         return
-    new, now = history[-1], clock.wall()
-    last = Last(min(new.date, int(now)), found.address(new), new.name, new.serial, new.pair, last_backup.guest_mark(vm))
-    job_history.write_records(call, local, last._replace(earlier=new.earlier).records(vm.name, now))
-    if old := surplus([one for one in history if not one.protected], policy, now):
+    if label and label.uuid == guest.uuid and not any(backup.serial >= label.serial for backup in history):
+        history.append(restored)  # it is in another store
+    newest, last = (history or [restored])[-1], guest.last
+    earlier = found.catalogue.pairs_of(guest) | dict(newest.earlier) | {newest.pair: newest.serial}
+    if not last or last.serial < newest.serial:
+        place = found.address(newest) if newest.name in found.places else address
+        mark = last_backup.guest_mark(vm)
+        last = Last(min(newest.date, int(now)), place, newest.name, newest.serial, newest.pair, mark)
+    pairs = [(pair, int(serial)) for pair, serial in earlier.items() if pair not in ("", last.pair, pair_id(local))]
+    last = last._replace(earlier=tuple(sorted(pairs, key=itemgetter(1))))
+    if last != guest.last:
+        job_history.write_records(call, local, last.records(vm.name, now))
+    if old := surplus([backup for backup in history if not backup.protected], policy, now):
         loss = f"this pair does not keep {len(old)} of the {len(history)} backups of {vm.name}"
         call.warn(f"{loss}: to keep them, set `backups` or `backup_keep` now")
 

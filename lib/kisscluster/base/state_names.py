@@ -319,6 +319,7 @@ class Flags:
     UNFINISHED = FlagFolder("unfinished")
     GENERATION = FlagFolder("generation")
     DRILLED = FlagName("drilled")  # the results of past drills
+    PAIR = FlagName("pair")  # its identifier in the labels of backups
     FIRST_FAILS = FlagName("firstfails")
     SECOND_FAILS = FlagName("secondfails")
 

@@ -6,9 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from kisscluster.backup.store.contents import pair_of
 from kisscluster.backup.store.label import Label
-from kisscluster.base.config import load
 from kisscluster.hypervisor.hardware import identity
 from tests.cli.node import put
 from tests.cli.small_pair import SmallPair
@@ -20,7 +18,8 @@ def pair_with(base: Path, kind: str, count: int) -> SmallPair:
     store = base / "store"
     pair, snapshots = SmallPair(base, store), []
     pair.create("web1", f"backups = {count * 9 // 10}\nbackup_keep = 8 weeks, 12 months")
-    owner = pair_of(load(str(pair.node.etc / "kisscluster.conf"), mine="node1"))
+    owner = "demo.0123abcd"
+    pair.node.facts({"local/pair": f"yes 1 {owner}"})
     for serial, name in enumerate(nights("2020-06-09", count)):
         label = "" if kind == "0.4" else str(Label(name, owner, identity("web1"), serial))
         if kind == "restic":

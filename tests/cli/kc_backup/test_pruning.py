@@ -53,7 +53,7 @@ def test_backup_deletes_only_the_oldest_backups_of_that_guest_from_the_backup_st
 def test_second_nightly_backup_of_a_day_replaces_the_first_and_not_an_older_days_backup(
         node: FakeNode, guest: Guest, target: Path) -> None:
     conf = node.etc / "kisscluster.conf"
-    conf.write_text(f'backup = "{target}"\nbackups = 2\n{conf.read_text()}')
+    conf.write_text(f'backup = "{target}"\nbackups = 2\nbackup_at = 00:00\n{conf.read_text()}')
     old, early = "web1_2020-11-19_020000", time.strftime("web1_%Y-%m-%d_000000", time.localtime(time.time() - 1))
     for name in (old, early):
         (target / name).mkdir()
@@ -170,6 +170,19 @@ def test_backup_that_a_deleted_backup_keep_has_kept_waits_for_a_typed_prune(pair
         done = pair.must("kc-backup", "--prune", "--nightly", "web1")
     assert "kept them while it was 2 years" in done.stderr
     assert f"deleted {store}/web1_2019" in pair.must("kc-backup", "--prune", "web1").stderr
+
+
+def test_prune_frees_room_after_a_new_secret_and_names_what_stays(pair: SmallPair, store: Path) -> None:
+    pair.create("web1")
+    for _ in range(3):
+        pair.must("kc-backup", "web1")
+    (oldest := min(store.iterdir())).rename(f"{oldest}.mine")
+    put(store / "gone_2020-01-01_020000/gone.yml", "")
+    put(pair.node.etc / "secret", "another")
+    pair.configure("backups = 1")
+    text = pair.must("kc-backup", "--prune", "--all").stderr
+    assert text.count("deleted /") == 1 and "web1 keeps: 1 protected; 1 by `backups = 1`" in text
+    assert "1 more belong to no guest of this pair" in text
 
 
 def test_backup_of_a_guest_that_had_the_name_in_between_is_not_deleted(pair: SmallPair, store: Path) -> None:

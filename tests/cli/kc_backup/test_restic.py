@@ -102,8 +102,19 @@ def test_backup_and_pruning_succeed_and_delete_nothing_in_an_append_only_restic_
     assert (done.returncode, done.stderr) == (0, ""), "a surplus that grows is usual there"
     before = sorted(site.folder.rglob("*"))
     done = site.node.call("kc-backup", "--prune", "web1")
-    assert (done.returncode, done.stderr) == (0, "") and sorted(site.folder.rglob("*")) == before
+    assert done.returncode == 0 and "deleted" not in done.stderr and sorted(site.folder.rglob("*")) == before
     assert len(site.listed()) == 4 and not list(site.folder.glob("locks/*"))
+
+
+def test_append_only_repository_with_a_week_of_backups_of_release_0_4_causes_no_warning(site: Site) -> None:
+    serve(site, f"exec rclone serve restic --stdio --append-only {site.folder}")
+    site.configure("backup = restic:ssh:nas")
+    site.configure("backups = 1")
+    for day in range(1, 6):
+        site.add(f"web1_2020-01-0{day}_020000")
+    for _ in range(2):
+        assert "not deleted" not in site.node.call("kc-backup", "--nightly", "web1").stderr
+    assert "[backup]" not in site.node.call("kc-status").stdout and len(site.listed()) == 7
 
 
 def test_old_backups_are_deleted_later_if_another_backup_locks_the_restic_repository(site: Site) -> None:

@@ -1,6 +1,8 @@
 """kc-restore --all on a new pair."""
 
+import json
 import shutil
+import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -13,6 +15,10 @@ from tests.cli.small_pair import SmallPair
 pytestmark = [needs_root, pytest.mark.clock(None)]
 ALL = ("kc-restore", "--all", "--yes")
 DATA = {"web1": "web1", "web2": "web2"}
+
+
+def offered(error: str) -> list[str]:
+    return [line.partition("  #")[0].split()[-1] for line in error.splitlines()[1:]]
 
 
 @pytest.fixture(scope="module")
@@ -124,7 +130,9 @@ def test_second_disaster_brings_back_the_newest_backups_of_both_lost_pairs(new: 
     new.must("kc-backup", "web1")
     third = SmallPair(new.node.base / "3", store)
     with third.node.qemu(vm="web2"):
-        third.must(*ALL)
+        done = third.node.call(*ALL)
+        assert done.returncode == 107 and not third.data(), "the second pair may have been a rehearsal"
+        third.must(*ALL, offered(done.stderr)[0])
     assert third.data() == {"web1": "work", "web2": "web2"}
 
 
@@ -142,5 +150,69 @@ def test_store_with_two_pairs_of_one_name_offers_a_command_for_each(new: SmallPa
     other.must("kc-backup", "--pair")
     done = new.node.call(*ALL)
     assert done.returncode == 107 and not new.data()
-    offered = [line.split()[-3] for line in done.stderr.splitlines()[1:]]
-    assert ["web4" in new.must(*ALL, "--dry-run", name).stderr for name in offered] == [False, True]
+    assert {"web4" in new.must(*ALL, "--dry-run", name).stderr for name in offered(done.stderr)} == {True, False}
+
+
+def test_pair_whose_secret_has_changed_comes_back_as_one_pair(tmp_path: Path) -> None:
+    old, new = (SmallPair(tmp_path / name, tmp_path / "store") for name in "12")
+    old.create("web1")
+    old.must("kc-backup", "--all")
+    put(old.node.etc / "secret", "another")
+    old.configure("cluster = renamed")
+    old.write("web1", "work")
+    old.must("kc-backup", "--all")
+    new.must(*ALL)
+    assert new.data() == {"web1": "work"}
+
+
+@pytest.mark.parametrize("line", ["backup = no", "backup = {store}"])
+def test_guest_of_an_old_rehearsal_does_not_count_as_restored(tmp_path: Path, line: str) -> None:
+    store = tmp_path / "store"
+    real, spare = (SmallPair(tmp_path / name, store) for name in "12")
+    spare.configure(line.format(store=store))
+    real.create("web1")
+    real.must("kc-backup", "--all")
+    spare.must(*ALL, str(store))
+    real.write("web1", "work")
+    for _ in range(2):  # the spare's save may have the same second in its name
+        real.must("kc-backup", "--all")
+    command = (*ALL, str(max(store.glob("_pair*"))))
+    done = spare.node.call(*command)
+    assert done.returncode == 69 and spare.data() == {"web1": "web1"}
+    spare.must(*done.stderr.partition("to overwrite it: ")[2].splitlines()[0].split(), "--yes")
+    assert "is here already" in spare.must(*command).stderr and spare.data() == {"web1": "work"}
+
+
+@pytest.mark.parametrize("line", ["backups = 14", "backup = no"])
+def test_restored_guest_without_a_store_has_an_alarm_also_while_it_is_stopped(
+        new: SmallPair, store: Path, line: str) -> None:
+    conf = new.node.etc / "kisscluster.conf"
+    conf.write_text(conf.read_text().replace(f"backup = {store}", line))
+    assert "the backups of web2, web1 go to no store, and no longer to /" in new.must(*ALL, str(store)).stderr
+    problems = json.loads(new.node.call("kc-status", "--json").stdout)["problems"]
+    assert {one["about"] for one in problems if "no backups any more" in one["text"]} == DATA.keys()
+
+
+def test_guest_keeps_its_further_times_of_backup(tmp_path: Path) -> None:
+    old, new = (SmallPair(tmp_path / name, tmp_path / "store") for name in "12")
+    old.create("web1", "backup_at = 02:00, 13:00")
+    old.must("kc-backup", "--all")
+    new.must(*ALL)
+    assert '\nbackup_at: ["02:00", "13:00"]\n' in (new.node.etc / "definitions/vm/web1.yml").read_text()
+
+
+def test_defaults_that_release_0_5_has_damaged_prevent_no_restore(new: SmallPair, store: Path) -> None:
+    for folder in store.glob("web?_*"):
+        put(folder / "_defaults.yml", 'extra: "-smbios type=11,value=***')
+        subprocess.run("sha256sum _defaults.yml >> SHA256SUMS", shell=True, cwd=folder, check=True)
+    assert "defaults.yml is not restored" in new.must(*ALL).stderr and new.data() == DATA
+
+
+def test_plan_refuses_a_guest_for_which_kc_configure_finds_no_room(new: SmallPair) -> None:
+    error = "vm/web1.yml: key disks, value ['1M']: node2: volume group vg0 has 1 MiB left, but 2 MiB are needed"
+    put(new.node.base / "answer", json.dumps({"error": error}))
+    is_defined = 'grep -q disks "${2%/*}/definitions/vm/web1.yml"'
+    new.program("kc-configure", f"#!/bin/sh\n{is_defined} && cat {new.node.base}/answer")
+    done = new.node.call(*ALL, "--dry-run")
+    assert done.returncode == 69 and "web1: cannot be created: node2: volume group" in done.stderr
+    assert "web2: from" in done.stderr and not (new.node.etc / "definitions").exists()

@@ -64,6 +64,7 @@ def test_two_pairs_with_one_name_and_one_store_keep_and_restore_their_own_backup
 @SSH
 def test_pair_keeps_its_backups_when_its_secret_changes(site: Site) -> None:
     site.configure("backups = 2")
+    put(site.node.etc / "secret", "first")
     for byte in (1, 2, 3):
         site.back_up_mark(byte)
         put(site.node.etc / "secret", "second")

@@ -2,7 +2,8 @@
 
 from typing import Any
 
-from kisscluster.backup.catalogue import DAY, Backup, Catalogue, Guest
+from kisscluster.backup.catalogue import Catalogue, newest_of_each_pair
+from kisscluster.backup.facts import DAY, Backup, Guest
 from kisscluster.backup.nightly.last_backup import Last
 from kisscluster.backup.policy import Policy
 from kisscluster.backup.retention import surplus
@@ -33,8 +34,8 @@ def test_history_follows_a_rename_and_leaves_out_other_guests_and_pairs() -> Non
 
 
 def test_guests_with_one_uuid_are_told_apart_by_name() -> None:
-    assert days(store(made(1), made(2, vm="twin")).history(MAIL._replace(twins=frozenset({"twin"})))) == [1]
-    assert days(store(made(1), made(2, vm="retired", of_twin=True)).history(MAIL)) == [1]
+    assert days(store(made(1), made(2, vm="b")).history(MAIL._replace(shares_uuid_with=frozenset({"b"})))) == [1]
+    assert days(store(made(1), made(2, vm="retired", shared_uuid=True)).history(MAIL)) == [1]
 
 
 def test_order_depends_neither_on_dates_nor_on_an_outdated_record() -> None:
@@ -52,16 +53,16 @@ def test_restored_guest_has_the_backups_of_all_its_earlier_pairs() -> None:
     assert days(found.history(with_last(3, LOST))) == [1, 2, 3]
 
 
-def test_backups_of_a_lost_pair_can_be_deleted_once_it_was_silent_for_a_night() -> None:
-    backups = [made(1, LOST), made(2, earlier=((LOST, 1),))]
-    assert days(store(*backups).deletable(MAIL)) == [2]
-    assert days(store(*backups, made(4)).deletable(MAIL)) == [1, 2, 4]
-    assert days(store(*backups, made(3, LOST, uuid="b"), made(4)).deletable(MAIL)) == [2, 4]
+def test_backups_of_an_earlier_pair_are_deleted_only_on_request_and_if_that_pair_is_silent() -> None:
+    backups = [made(0, ""), made(1, LOST), made(2, earlier=((LOST, 1),)), made(4)]
+    assert days(store(*backups).deletable(MAIL)) == [2, 4]
+    assert days(store(*backups).deletable(MAIL, confirmed=True)) == [0, 1, 2, 4]
+    assert days(store(*backups, made(99, LOST, uuid="b")).deletable(MAIL, confirmed=True)) == [2, 4]
 
 
-def test_rehearsal_pair_deletes_nothing_of_the_pair_that_still_runs() -> None:
+def test_rehearsal_pair_deletes_nothing_of_the_pair_that_has_continued() -> None:
     found = store(made(1, ""), made(2, FIRST), made(3, earlier=((FIRST, 2),)), made(4, FIRST))
-    assert days(found.history(MAIL)) == [1, 2, 3] and days(found.deletable(MAIL)) == [3]
+    assert days(found.history(MAIL)) == [1, 2, 3] and days(found.deletable(MAIL, confirmed=True)) == [3]
     assert days(found.history(MAIL, FIRST)) == [1, 2, 4]
 
 
@@ -79,10 +80,9 @@ def test_protected_backup_can_be_the_newest_but_is_never_deleted() -> None:
     assert days(found.history(MAIL)) == [1, 2] and days(found.deletable(MAIL)) == [1]
 
 
-def test_latest_pair_is_the_one_with_our_name_that_no_other_has_continued() -> None:
-    backups = [made(1, FIRST), made(2, LOST, earlier=((FIRST, 1),)), made(3, OTHER)]
-    assert days(store().latest_pairs(backups)) == [2]
-    assert sorted(days(store().latest_pairs([*backups, made(4, FIRST)]))) == [2, 4]
+def test_pair_that_has_restored_a_guest_does_not_hide_the_one_before() -> None:
+    backups = [made(0, ""), made(1, FIRST), made(2, FIRST), made(3, LOST, earlier=((FIRST, 2),)), made(4, OTHER)]
+    assert days(newest_of_each_pair(backups)) == [4, 3, 2]
 
 
 def test_ten_thousand_backups_of_one_guest_take_little_work() -> None:

@@ -8,7 +8,7 @@ from datetime import date, timedelta
 import pytest
 
 from kisscluster.backup import retention
-from kisscluster.backup.catalogue import Backup
+from kisscluster.backup.facts import Backup
 from kisscluster.backup.store.names import moment
 
 
@@ -91,6 +91,21 @@ def test_retention_keeps_the_latest_backup_after_the_clock_was_set_back() -> Non
     assert remaining(made, 3) == [*names(19, 20), made[-1]]
     wrong = [f"mail_2000-01-01_00{minute:02}00" for minute in range(9)]  # its battery is empty, and it boots often
     assert remaining(names(19, 20, 21) + wrong, 3) == [*names(20, 21), wrong[-1]]
+
+
+def test_backup_that_begins_after_midnight_counts_for_the_night_in_which_it_was_due() -> None:
+    made = ["mail_2026-12-18_230000", "mail_2026-12-19_230000", "mail_2026-12-21_001000", "mail_2026-12-21_230000"]
+    policy = retention.Policy("/srv", ("23:00",), 3, ())
+    assert retention.surplus(history(made), policy, moment(made[-1])) == [], "three nights, and three dates"
+    made += ["mail_2026-12-22_230000", "mail_2026-12-23_230000"]
+    assert [one.name for one in retention.surplus(history(made), policy, moment(made[-1]))] == made[:3]
+
+
+def test_backups_from_the_future_are_held_back_if_their_date_was_right() -> None:
+    backups, policy = history(names(19, 20, 21)), retention.Policy("/srv", (), 1, ())
+    backups[1] = backups[1]._replace(by_ntp=True)
+    assert retention.held_back(backups, policy, policy, moment(names(1)[0]))[0] == {backups[1]}
+    assert retention.held_back(backups, policy, policy, moment(names(21)[0])) == (set(), "")
 
 
 def test_backups_by_hand_displace_only_each_other() -> None:

@@ -15,11 +15,11 @@ from kisscluster.base import clock
 from kisscluster.base.config import Vm
 from kisscluster.base.node_names import PEER
 from kisscluster.base.problem import Problem, problem
-from kisscluster.base.state_names import Past, Run, Var
+from kisscluster.base.state_names import Flags, Past, Run, Var
 from kisscluster.base.state_types import RecordKind
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.safety_rules import running_where
-from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.cluster.observe.state_files import LocalNode, read_flag
 
 FAILURES = {
     Past.BACKUP: Past.BACKUP_FAILED,
@@ -214,8 +214,14 @@ def on_since(local: LocalNode, node: NodeFacts) -> float:
 
 
 def find_ended(local: LocalNode, vm: Vm) -> list[Problem]:
-    """A guest that had backups or was to get them, and for which no file has a line `backup` any more."""
-    if not any(job_history.read(local, kind, vm.name) for kind in (Past.BACKUP, Past.BACKUP_SINCE)):
+    """A guest that had backups or was to get them, and has no store. The pair's `no` excuses no restored guest."""
+    if not vm.backup and local.config.backup == "no":
+        last, pair = last_backup.of(local, vm), read_flag(local, Flags.PAIR).text
+        is_restored = last is not None and pair != "" and last.pair not in ("", pair)
+        file = f"{local.config.definitions}/vm/{vm.name}.yml"
+        return [problem("backup:ended", vm.name, file=shlex.quote(file))] if is_restored else []
+    records = (job_history.read(local, kind, vm.name) for kind in (Past.BACKUP, Past.BACKUP_SINCE))
+    if vm.backup or local.config.backup or not any(records):
         return []
     return [problem("backup:unconfigured", vm.name, file=shlex.quote(local.config.file))]
 
@@ -256,11 +262,11 @@ def _find_unsaved_stop(local: LocalNode, vm: Vm) -> list[Problem]:
 
 def find_overdue(local: LocalNode, node: NodeFacts, vm: Vm, facts: VmFacts) -> list[Problem]:
     """No good backup for two nights, no backup configured any more, or pruning that keeps failing."""
+    if not policy_of(local.config, vm).store:
+        return find_ended(local, vm)
     at = running_where(node, facts)
     if at == "nowhere" or not is_expected(facts):
         return [] if is_expected(facts) else _find_unsaved_stop(local, vm) or find_held(local, vm)
-    if not (vm.backup or local.config.backup):
-        return find_ended(local, vm)
     for _, found in backups(local, [vm]):
         since = found.since if found.was_excused else max(found.since, on_since(local, node))
         if found._replace(since=since).is_overdue(clock.wall()):

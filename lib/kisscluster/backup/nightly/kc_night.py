@@ -16,6 +16,7 @@ from kisscluster.backup.nightly.jobs import (
 )
 from kisscluster.backup.nightly.schedule import UNWANTED, Task, due, is_expected, may_work
 from kisscluster.backup.pair import save
+from kisscluster.backup.pair_id import store_pair_id
 from kisscluster.backup.policy import policy_of
 from kisscluster.backup.pruning import is_backing_up, is_restoring
 from kisscluster.backup.store.contents import configured_stores
@@ -184,6 +185,7 @@ def work(call: Call) -> int:
     done = 0
     with call.locked(Lock.NIGHT, 0):
         local = load_node(call)
+        store_pair_id(call, local)
         job_history.sync(call, local)
         note_expected(call, local)
         while task := next_task(local):

@@ -41,11 +41,11 @@ class Last(NamedTuple):
     def is_in(self, store: str) -> bool:
         if "/" not in self.address:
             return True
-        made = _spelling(os.path.dirname(self.address))
-        return _spelling(store).startswith(made) if len(self.address) >= TEXT else _spelling(store) == made
+        made = spelling(os.path.dirname(self.address))
+        return spelling(store).startswith(made) if len(self.address) >= TEXT else spelling(store) == made
 
 
-def _spelling(store: str) -> str:
+def spelling(store: str) -> str:
     """Neither a password nor further slashes make it another store."""
     return as_value(os.path.normpath(re.sub("/+", "/", re.sub(r"://.*@", "://", store))))
 

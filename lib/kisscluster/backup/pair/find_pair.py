@@ -3,13 +3,13 @@
 from contextlib import closing, suppress
 from typing import NamedTuple
 
-from kisscluster.backup.catalogue import Backup
+from kisscluster.backup.catalogue import newest_of_each_pair
+from kisscluster.backup.facts import Backup
 from kisscluster.backup.pair import files, guest_list
 from kisscluster.backup.pair.save import UUID
 from kisscluster.backup.store import checksums
 from kisscluster.backup.store.contents import Contents, store_of
-from kisscluster.backup.store.find_backup import as_configured, offering
-from kisscluster.backup.store.label import pair_name
+from kisscluster.backup.store.find_backup import as_configured, commands, offering
 from kisscluster.backup.store.names import OF_PAIR, moment
 from kisscluster.backup.store.untrusted import BadFile
 from kisscluster.backup.store.writer import PAIR_FILES
@@ -34,23 +34,33 @@ def find_pair(local: LocalNode, typed: str) -> tuple[Contents, SavedPair]:
         raise Failure(Exit.USAGE, f"--all {typed}: expected a store such as /srv/backup, or the name of a saved pair")
     store = as_configured(local, place) if place else store_of(local, None, "name the store: kc-restore --all STORE")
     found = Contents(local, store).try_reading().try_reading(on_peer=True)
-    saves = [one for one in found.catalogue.by_uuid[UUID] if one.vm.startswith(OF_PAIR)]
-    named = [one for one in saves if one.name == (name or local.state.read(Var.RESTORE_BEGUN))]
-    latest = named if named or name else found.catalogue.latest_pairs(saves)
-    if not latest:
+    saves = [backup for backup in found.catalogue.by_uuid[UUID] if backup.vm.startswith(OF_PAIR)]
+    candidates = [backup for backup in saves if backup.name == name] if name else _candidates(found, saves)
+    if not candidates:
         advice = "releases up to 0.4 save none: restore each guest by its name, which kc-restore lists"
         why = "; ".join(found.errors) or advice
         raise Failure(Exit.UNAVAILABLE, f"expected {name or 'a saved pair'} in {store}, found none: {why}")
-    prefix = f"--all {place.rstrip('/')}/" if place else "--all "
-    if len(latest) > 1:
-        whose = {one: "this pair" if one.pair == found.catalogue.pair else pair_name(one.pair) for one in latest}
-        lines = [f"  kc-restore {prefix}{one.name}  # {whose[one]}" for one in latest]
-        raise Failure(Exit.UNSAFE, "\n".join([f"{store} has several pairs: name one", *lines]))
-    [best] = latest
-    if not named and (later := [one for one in found.damaged_pairs if moment(one) > best.date]):
-        raise BadFile(f"{store.address(later[-1])} is damaged; to use the one before: kc-restore {prefix}{best.name}")
-    with offering([f"{prefix}{one.name}" for one in saves[: saves.index(best)] if one.pair == best.pair]):
-        return found, _read(found, best)
+    prefix = f"{place.rstrip('/')}/" if place else ""
+    if len(candidates) > 1:
+        why = f"{store} has several pairs: name one; the first was saved last"
+        raise Failure(Exit.UNSAFE, why + commands(candidates, prefix, found.catalogue.pair))
+    [saved] = candidates
+    if not name and (later := [damaged for damaged in found.damaged_pairs if moment(damaged) > saved.date]):
+        advice = f"to use the one before: kc-restore --all {prefix}{saved.name}"
+        raise BadFile(f"{store.address(later[-1])} is damaged; {advice}")
+    older = [backup for backup in saves[: saves.index(saved)] if backup.pair == saved.pair]
+    with offering([f"--all {prefix}{backup.name}" for backup in older]):
+        return found, _read(found, saved)
+
+
+def _candidates(found: Contents, saves: list[Backup]) -> list[Backup]:
+    """The last save of each pair. Only what this pair has done itself narrows that down."""
+    newest = {backup.pair: backup for backup in newest_of_each_pair(saves)}
+    for backup in saves:
+        if backup.name == found.local.state.read(Var.RESTORE_BEGUN):
+            return [newest[backup.pair]]
+    restored = dict(newest[found.catalogue.pair].earlier) if found.catalogue.pair in newest else {}
+    return [backup for pair, backup in newest.items() if backup.serial > restored.get(pair, -1)]
 
 
 def awaited_member(local: LocalNode, uuid: str) -> guest_list.Member | None:

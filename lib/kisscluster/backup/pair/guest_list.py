@@ -1,6 +1,7 @@
 """The list of a pair's guests, as it is saved. It comes back from an untrusted store, so each value is checked."""
 
 import json
+import re
 from typing import NamedTuple
 
 from kisscluster.backup.nightly import last_backup
@@ -15,9 +16,12 @@ from kisscluster.cluster.decide.start_order import MAX_GUESTS
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of_all
 
+MAX_TIMES = 24  # of day
+TIMES = re.compile(rf"(([01][0-9]|2[0-3]):[0-5][0-9]( |\Z)){{0,{MAX_TIMES}}}")
+
 
 class Member(NamedTuple):
-    """`store`, `backups` and `backup_keep` are those that applied to it. The rest describes its last backup."""
+    """`last`, `serial` and `pair` describe its last backup. The settings are those that applied to it."""
 
     name: str
     uuid: str
@@ -28,10 +32,13 @@ class Member(NamedTuple):
     last: str
     serial: int
     pair: str
+    backup_at: str = ""  # with blanks between the times; release 0.5 did not save it
 
     @property
     def is_valid(self) -> bool:
-        if list(map(type, self)) != [str, str, bool, str, int, list, str, int, str] or not 0 <= self.serial < 10**15:
+        if list(map(type, self)) != [str, str, bool, str, int, list, str, int, str, str]:
+            return False
+        if not 0 <= self.serial < 10**15 or not TIMES.fullmatch(self.backup_at):
             return False
         has_periods = all(PERIOD.fullmatch(str(period)) for period in self.backup_keep)
         return is_vm_name(self.name) and is_uuid(self.uuid) and 1 <= self.backups <= 10000 and has_periods
@@ -46,7 +53,7 @@ def members(local: LocalNode) -> list[Member]:
             runs = not (facts.stopped or facts.me.off or facts.peer.off)
             kept = without_password(policy.store), policy.keep, list(policy.periods)
             made = (last.name, last.serial, last.pair) if last else ("", 0, "")
-            out.append(Member(vm.name, uuid_of(vm), runs, *kept, *made))
+            out.append(Member(vm.name, uuid_of(vm), runs, *kept, *made, " ".join(policy.at[:MAX_TIMES])))
     return out
 
 
@@ -60,7 +67,7 @@ def parse(file: str, text: bytes) -> list[Member]:
     for number, line in enumerate(text.splitlines()[1:], 2):
         try:
             found = json.loads(line.removeprefix(b"- "))
-            one = Member(*(found[key] for key in Member._fields))  # a later release may add keys
+            one = Member(**{key: found[key] for key in Member._fields if key in found})  # a later release may add keys
         except (ValueError, TypeError, KeyError, RecursionError):
             one = None
         if not one or not one.is_valid or one.name in out or len(out) >= MAX_GUESTS:

@@ -4,19 +4,24 @@ import shlex
 import sys
 from contextlib import closing
 from functools import partial
+from itertools import takewhile
 from typing import NamedTuple
 
-from kisscluster.backup.catalogue import Backup, Guest
 from kisscluster.backup.each_guest import Results
+from kisscluster.backup.facts import Backup, Guest
 from kisscluster.backup.new_definition import NewDefinition, is_retired
-from kisscluster.backup.nightly.last_backup import Last
+from kisscluster.backup.nightly.last_backup import Last, spelling
 from kisscluster.backup.pair import save
 from kisscluster.backup.pair.find_pair import SavedPair, find_pair
 from kisscluster.backup.pair.guest_list import Member, render
+from kisscluster.backup.pair.preflight import without_room
+from kisscluster.backup.pair_id import store_pair_id
+from kisscluster.backup.policy import policy_of
 from kisscluster.backup.restore import Restore, restore, start
 from kisscluster.backup.store.contents import Contents, guests
 from kisscluster.backup.store.find_backup import check_newest, choose, definition_of, offering
 from kisscluster.backup.store.label import pair_name
+from kisscluster.backup.store.restic import without_password
 from kisscluster.base import clock
 from kisscluster.base.atomic_write import store
 from kisscluster.base.cli import Call, error_text
@@ -26,10 +31,12 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.signals import Signalled
 from kisscluster.base.state import as_value, is_vm_name, printable
 from kisscluster.base.state_names import Flags, Lock, Var
+from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, read_flag
 
 COMMAND = "kc-restore --all"
 NEVER_SAVED = "never had a backup: create it anew; its definition is among the saved settings"
+NOT_BACKED_UP = "is not restored: it had `backup = no`"
 
 
 class Step(NamedTuple):
@@ -39,65 +46,87 @@ class Step(NamedTuple):
     text: str
     history: tuple[Backup, ...] = ()
     is_missed: bool = False
+    definition: NewDefinition | None = None
 
 
 def later_guests(found: Contents, pair: SavedPair) -> list[Member]:
-    """The guests that were created and backed up after the pair was saved."""
-    saved, listed = pair.backup, {one.uuid for one in pair.guests}
-    later = [one for one in found.catalogue.backups if one.pair == saved.pair and one.serial > saved.serial]
-    newest = {one.uuid: one for one in later if is_vm_name(one.vm) and not one.is_in_future(saved.date + 86400)}
-    return [Member(one.vm, uuid, False, "?", 1, [], "", 0, "") for uuid, one in newest.items() if uuid not in listed]
+    """The guests that were created and backed up after this save of the pair, and before its next."""
+    saved, listed = pair.backup, {member.uuid for member in pair.guests}
+    later = [backup for backup in found.catalogue.backups if backup.pair == saved.pair and backup.serial > saved.serial]
+    newest = {backup.uuid: backup for backup in takewhile(lambda backup: is_vm_name(backup.vm), later)}
+    return [Member(newest[uuid].vm, uuid, False, "?", 1, [], "", 0, "") for uuid in newest if uuid not in listed]
 
 
-def plan(found: Contents, pair: SavedPair) -> list[Step]:
+def plan(call: Call, found: Contents, pair: SavedPair) -> list[Step]:
     current = guests(found.local)
-    members = {one.name: one for one in [*pair.guests, *later_guests(found, pair)]}
-    return [_left_alone(found, pair, one, current) or _restoring(found, pair, one) for one in members.values()]
+    members = {member.name: member for member in [*pair.guests, *later_guests(found, pair)]}.values()
+    steps = [_left_alone(found, pair, member, current) or _restoring(found, pair, member) for member in members]
+    new = {step.guest.name: step.definition for step in steps if step.definition and step.guest.name not in current}
+    refused = without_room(call, found.local.config, new)
+    return [
+        Step(step.guest, f"cannot be created: {refused[name]}", is_missed=True)
+        if (name := step.guest.name) in refused
+        else step
+        for step in steps
+    ]
 
 
-def _twins(pair: SavedPair, guest: Member) -> frozenset[str]:
-    return frozenset(one.name for one in pair.guests if one.uuid == guest.uuid and one.name != guest.name)
+def _as_guest(pair: SavedPair, member: Member) -> Guest:
+    """The guest as its lost pair knew it."""
+    last = Last(0, f"{member.store}/{member.last}", member.last, member.serial, member.pair) if member.last else None
+    others = frozenset(other.name for other in pair.guests if other.uuid == member.uuid and other.name != member.name)
+    return Guest(member.name, member.uuid, last, shares_uuid_with=others)
 
 
-def _left_alone(found: Contents, pair: SavedPair, guest: Member, current: dict[str, Guest]) -> Step | None:
-    local, flag = found.local, read_flag(found.local, Flags.UNFINISHED / guest.name)
-    same = [name for name, one in current.items() if one.uuid == guest.uuid and name not in _twins(pair, guest)]
-    exists = guest.name in vm_names(local.config)
-    if same and guest.name not in same:
-        return Step(guest, f"is here already, as {same[0]}")
-    if not exists:
-        is_gone = is_retired(f"{local.config.definitions}/vm/{guest.name}.yml")
-        return Step(guest, "is retired here, and stays so") if is_gone else None
+def _left_alone(found: Contents, pair: SavedPair, member: Member, current: dict[str, Guest]) -> Step | None:
+    local, lost = found.local, _as_guest(pair, member)
+    same = [name for name, guest in current.items() if guest.uuid == member.uuid and name not in lost.shares_uuid_with]
+    name = member.name if member.name in same or not same else same[0]
+    if name not in vm_names(local.config):
+        is_gone = is_retired(f"{local.config.definitions}/vm/{name}.yml")
+        return Step(member, "is retired here, and stays so") if is_gone else None
+    flag, history = read_flag(local, Flags.UNFINISHED / name), found.history(lost, pair.backup.pair)
     if same and flag.yes and COMMAND in flag.text:
         return None
-    has_backup = guest.last or found.catalogue.by_uuid[guest.uuid]
-    has_its_data = flag.counter > 0 or pair.backup.pair == found.catalogue.pair or not (guest.store and has_backup)
-    if same and has_its_data and not flag.yes:
-        return Step(guest, "is here already")
-    why = f"exists, and is not overwritten; to overwrite it: kc-restore BACKUP --as {guest.name}"
-    return Step(guest, why, is_missed=True)
+    needs_no_data = pair.backup.pair == found.catalogue.pair or not (member.store and (history or member.last))
+    if same and not flag.yes and (needs_no_data or _has_newest(found, current[name], history)):
+        return Step(member, "is here already" if name == member.name else f"is here already, as {name}")
+    backup = shlex.quote(found.address(history[-1])) if history else "BACKUP"
+    why = f"exists without the data of its newest backup; to overwrite it: kc-restore {backup} --as {name}"
+    return Step(member, why, is_missed=True)
+
+
+def _has_newest(found: Contents, guest: Guest, history: list[Backup]) -> bool:
+    """Whether this pair has restored the guest, and the lost pair has not backed it up since. A rehearsal is older."""
+    if not guest.last or not history:
+        return False
+    newest = history[-1]
+    if newest.pair:
+        return found.catalogue.pairs_of(guest).get(newest.pair, -1) >= newest.serial
+    was_written = read_flag(found.local, Flags.UNFINISHED / guest.name).counter > 0
+    return was_written and guest.last.serial >= newest.serial
 
 
 def _restoring(found: Contents, pair: SavedPair, member: Member) -> Step:
     if not member.store:
-        return Step(member, "is not restored: it had `backup = no`")
-    last = Last(0, f"{member.store}/{member.last}", member.last, member.serial, member.pair) if member.last else None
-    guest = Guest(member.name, member.uuid, last, twins=_twins(pair, member))
+        return Step(member, NOT_BACKED_UP)
+    guest, config = _as_guest(pair, member), found.local.config
     history = found.history(guest, pair.backup.pair)
-    if not (history or last or found.errors):
+    if not (history or guest.last or found.errors):
         return Step(member, NEVER_SAVED, is_missed=True)
     try:
         check_newest(found, guest, history)
-        with offering([one.name for one in history[:-1]]), closing(found.source(history[-1], "")) as source:
-            lacking = NewDefinition(found.local.config, member.name, definition_of(source), False).lacking()
+        with offering([backup.name for backup in history[:-1]]), closing(found.source(history[-1], "")) as source:
+            definition = NewDefinition(config, member.name, definition_of(source), False)
+            definition.saved.values()
     except Signalled:
         raise
     except (Failure, OSError) as failure:
         return Step(member, f"cannot be restored: {error_text(failure)}", is_missed=True)
     then = "started" if member.runs else "left stopped"
-    if lacking:
+    if lacking := definition.lacking():
         then = f"left stopped until you approve its `{'` and `'.join(lacking)}`"
-    return Step(member, f"from {history[-1].name}, then {then}", tuple(history))
+    return Step(member, f"from {history[-1].name}, then {then}", tuple(history), definition=definition)
 
 
 def ask(call: Call, found: Contents, saved: Backup, steps: list[Step]) -> None:
@@ -130,11 +159,22 @@ def report_still_stopped(call: Call, local: LocalNode, members: list[Member]) ->
             call.warn(f"{name} used to run, and is stopped: {advice}, and type: kc-configure && kc-vm-start {name}")
 
 
+def report_other_stores(call: Call, local: LocalNode, members: list[Member]) -> None:
+    """A store is never taken from a backup. kc-status has an alarm for a guest that has none now."""
+    stores = {vm.name: without_password(policy_of(local.config, vm).store) for vm in known_vms(local)[0]}
+    changes: dict[str, list[str]] = {}
+    for member in members:
+        if member.store and spelling(now := stores.get(member.name, member.store)) != spelling(member.store):
+            changes.setdefault(f"to {now or 'no store'}, and no longer to {member.store}", []).append(member.name)
+    for change, names in changes.items():
+        call.warn(printable(f"the backups of {', '.join(names)} go {change}: see the key `backup`", ""))
+
+
 def restore_all(call: Call, local: LocalNode) -> int:
     found, pair = find_pair(local, call.options.backup or "")
     for line in found.errors:
         call.warn(line)
-    steps = plan(found, pair)
+    steps = plan(call, found, pair)
     ask(call, found, pair.backup, steps)
     if call.dry:
         if missed := [f"{step.guest.name} {step.text}" for step in steps if step.is_missed]:
@@ -142,6 +182,7 @@ def restore_all(call: Call, local: LocalNode) -> int:
         return Exit.OK
     results, name = Results(call), pair.backup.name.removesuffix(".tar.zst")
     archive = local.state.path(Var.RESTORED / f"{name}.tar.gz")
+    store_pair_id(call, local)
     with call.locked(Lock.PAIR_RESTORE, 0):
         local.state.write(Var.RESTORE_BEGUN, pair.backup.name)
         store(archive, pair.archive, mode=0o600)
@@ -158,5 +199,9 @@ def restore_all(call: Call, local: LocalNode) -> int:
             save.save(call, local, pair.backup)
         except Failure as failure:  # the guests are back, and kc-night tries again
             call.warn(str(failure))
+    for step in steps:
+        if step.text == NOT_BACKED_UP:
+            call.warn(f"{step.guest.name} {step.text}")
+    report_other_stores(call, local, pair.guests)
     report_still_stopped(call, local, pair.guests)
     return results.finish("not restored", "correct that, and type the same command again")

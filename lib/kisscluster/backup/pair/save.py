@@ -4,7 +4,7 @@ import zlib
 from contextlib import suppress
 
 from kisscluster.backup import pruning
-from kisscluster.backup.catalogue import Backup, Guest
+from kisscluster.backup.facts import Backup, Guest
 from kisscluster.backup.nightly.job_history import Record
 from kisscluster.backup.nightly.jobs import DAYS
 from kisscluster.backup.nightly.last_backup import Last

@@ -1,24 +1,24 @@
 """Gather the facts for the catalogue: what a store holds, and who the pair and its guests are."""
 
-import hashlib
 from collections import defaultdict
 from collections.abc import Iterator
-from contextlib import suppress
 from functools import partial
 from operator import itemgetter
 
-from kisscluster.backup.catalogue import Backup, Catalogue, Guest
+from kisscluster.backup import older_stores
+from kisscluster.backup.catalogue import Catalogue
+from kisscluster.backup.facts import Backup, Guest
 from kisscluster.backup.nightly import last_backup
+from kisscluster.backup.pair_id import pair_id
 from kisscluster.backup.policy import policy_of
-from kisscluster.backup.store import names, peer_locks, unlabelled
+from kisscluster.backup.store import names, peer_locks
 from kisscluster.backup.store.interface import COMMAND_TIMEOUT, Store
 from kisscluster.backup.store.label import Label
 from kisscluster.backup.store.reader import Source
 from kisscluster.backup.store.stores import open_store
 from kisscluster.base import clock
 from kisscluster.base.cli import error_text
-from kisscluster.base.config import Config, Vm
-from kisscluster.base.config_text import contents
+from kisscluster.base.config import Vm
 from kisscluster.base.definition_yaml import read_keys
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import run
@@ -32,14 +32,6 @@ from kisscluster.hypervisor.hardware import identity
 from kisscluster.toolkit.peer_ssh import SSH_COMMAND, addresses
 
 CLOCK_TIMEOUT = 30.0
-
-
-def pair_of(config: Config) -> str:
-    """Two pairs may have the same name, but not the same secret."""
-    secret = b""
-    with suppress(FileNotFoundError, PermissionError):
-        secret = contents(config.secret).strip()
-    return f"{config.cluster[:30]}.{hashlib.sha256(b'backup ' + secret).hexdigest()[:8]}"
 
 
 def has_ntp_time() -> bool:
@@ -67,7 +59,7 @@ def guests(local: LocalNode) -> dict[str, Guest]:
             uuid_of(vm),
             last_backup.of(local, vm),
             has_first_name=vm.identity in ("", vm.name) and vm.name not in passed_on,
-            twins=frozenset(holders[uuid_of(vm)] - {vm.name}),
+            shares_uuid_with=frozenset(holders[uuid_of(vm)] - {vm.name}),
         )
         for vm in vms
     }
@@ -114,7 +106,7 @@ def of_peer(local: LocalNode, where: Store) -> Store:
 def labelled(name: str, label: Label, protected: bool = False) -> Backup:
     vm, date = names.guest(label.name), names.moment(label.name)
     found = Backup(name, vm, date, label.serial, label.uuid, label.pair, label.by_hand, label.earlier)
-    return found._replace(protected=protected, of_twin=label.of_twin, by_ntp=label.by_ntp)
+    return found._replace(protected=protected, shared_uuid=label.shared_uuid, by_ntp=label.by_ntp)
 
 
 class Contents:
@@ -125,7 +117,7 @@ class Contents:
         self.places: dict[str, Store] = {}
         self.errors: list[str] = []
         self.damaged_pairs: list[str] = []  # saved pairs that have lost their label
-        self.catalogue = Catalogue((), pair_of(local.config), clock.wall())
+        self.catalogue = Catalogue((), pair_id(local), clock.wall())
 
     @property
     def may_be_on_peer(self) -> bool:
@@ -153,33 +145,27 @@ class Contents:
         self.catalogue = Catalogue([*self.catalogue.backups, *backups], self.catalogue.pair, clock.wall())
 
     def _new_backups(self, place: Store) -> Iterator[Backup]:
-        entries, by_guest = place.entries(), defaultdict[str, list[str]](list)
+        entries, unlabelled = place.entries(), {}
         for name in sorted(entries.keys() - self.places.keys()):
             label, protected = entries[name]
             if label and names.is_backup(label.name):
                 yield labelled(name, label, protected)
             elif name.startswith(names.OF_PAIR):
                 self.damaged_pairs.append(name)
-            elif not protected or names.is_backup(name):
-                by_guest[names.guest(name)].append(name)
-        for vm in filter(is_vm_name, by_guest):
-            for name, uuid in zip(by_guest[vm], unlabelled.uuids(place, by_guest[vm]), strict=True):
-                date = names.moment(name)
-                yield Backup(name, vm, date, date, uuid, protected=entries[name].protected)
+            else:
+                unlabelled[name] = entries[name]
+        yield from older_stores.read(place, unlabelled)
 
     def current(self, name: str) -> str:
         return self.store.current(name) if self.store and self.places else name
 
     def seen(self, guest: Guest) -> Guest:
-        """Correct the guest's record: a tag renames a backup, and an old record may be of the name's earlier owner."""
-        if not (last := guest.last):
+        """The guest with its record as this store confirms it. A tag renames a backup."""
+        if not guest.last:
             return guest
-        name = self.current(last.name)
-        if not last.pair and names.moment(name) <= clock.wall():  # without a label, the date is the serial
-            last = last._replace(serial=names.moment(name) or last.serial)
-        owners = {one.uuid for one in self.catalogue.by_vm[guest.name] if one.name == name}
-        is_anothers = not last.guest and owners - {"", guest.uuid}
-        return guest._replace(last=None if is_anothers else last._replace(name=name))
+        last = guest.last._replace(name=self.current(guest.last.name))
+        with_name = self.catalogue.by_vm[guest.name]
+        return guest._replace(last=older_stores.corrected_record(guest, last, with_name, clock.wall()))
 
     def history(self, guest: Guest, pair: str = "") -> list[Backup]:
         return self.catalogue.history(self.seen(guest), pair)
@@ -198,7 +184,7 @@ class Contents:
         before += [guest.last.serial] if guest.last else []
         serial = max(int(clock.wall()), max(before, default=0) + 1)
         label = Label(name, self.catalogue.pair, guest.uuid, serial, by_hand, tuple(earlier))
-        return label._replace(of_twin=bool(guest.twins), by_ntp=has_ntp_time())
+        return label._replace(shared_uuid=bool(guest.shares_uuid_with), by_ntp=has_ntp_time())
 
     def await_free_name(self, vm: str) -> None:
         """A name tells only the second."""

@@ -1,13 +1,18 @@
-"""Find the backup that an argument means: a path, a guest's name, or the name of a backup in the store."""
+"""Find the backup that an argument means: a path, a guest's name, or the name of a backup in the store.
+
+A guest's name means its newest backup. In doubt nothing is chosen, and the error lists the candidates.
+"""
 
 import errno
 import os
 import re
+import shlex
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import NamedTuple
 
-from kisscluster.backup.catalogue import Backup, Guest
+from kisscluster.backup.catalogue import newest_of_each_pair
+from kisscluster.backup.facts import Backup, Guest
 from kisscluster.backup.nightly import last_backup
 from kisscluster.backup.store import reader, saved_definition
 from kisscluster.backup.store.contents import (
@@ -21,13 +26,13 @@ from kisscluster.backup.store.contents import (
 )
 from kisscluster.backup.store.interface import Store
 from kisscluster.backup.store.label import pair_name
-from kisscluster.backup.store.names import DATE, DATED, is_meant
+from kisscluster.backup.store.names import DATE, DATED, OF_PAIR, is_meant
 from kisscluster.backup.store.reader import Source
 from kisscluster.backup.store.saved_definition import Saved
 from kisscluster.backup.store.stores import is_repository
 from kisscluster.backup.store.untrusted import NoRoom
 from kisscluster.base.cli import error_text
-from kisscluster.base.config import vm_names
+from kisscluster.base.config import Vm, vm_names
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.signals import Signalled
 from kisscluster.base.state import expected_name
@@ -40,6 +45,7 @@ from kisscluster.hypervisor.hardware import identity
 EXPECTED = "expected the path of a backup's folder or archive"
 ONLY_AN_ID = re.compile(r"[0-9a-f]{8}|[0-9a-f]{64}")
 NAME_IT = "name the backup that you want"
+MAX_CANDIDATES = 5  # kc-restore lists all
 WHOLE_NAME = "expected a guest, or a backup's whole name: kc-restore without an argument lists the names"
 
 
@@ -93,10 +99,10 @@ def find_backup(local: LocalNode, name: str, scratch: str) -> Chosen:
     if "/" in name or ":" in name or os.path.exists(name):
         return Chosen(reader.opened(name, scratch, vm.rpartition(":")[2]))
     vm = vm or re.split(f"_{DATE}", name)[0]  # a protected backup may have any ending
-    heir = next((one for one in known_vms(local)[0] if vm in former_names(local, one)), None)
-    if heir and vm == name and not _was_reused(local, name, heir.name):
-        return _of_guest(local, heir.name, scratch)
-    found = Contents(local, store_of(local, good_vm(local, vm) if vm in known else heir, EXPECTED)).try_reading()
+    renamed = next((guest for guest in known_vms(local)[0] if vm in former_names(local, guest)), None)
+    if renamed and vm == name and not _was_reused(local, name, renamed):
+        return _of_guest(local, renamed.name, scratch)
+    found = Contents(local, store_of(local, good_vm(local, vm) if vm in known else renamed, EXPECTED)).try_reading()
     if day or name in found.try_reading(on_peer=True).places:
         return _named(found, vm, name, scratch)
     if ONLY_AN_ID.fullmatch(name) and not found.catalogue.by_vm[name]:
@@ -104,10 +110,10 @@ def find_backup(local: LocalNode, name: str, scratch: str) -> Chosen:
     return _of_retired_guest(found, checked_vm_name(name), scratch) or _of_gone_guest(found, name, scratch)
 
 
-def _was_reused(local: LocalNode, name: str, heir: str) -> bool:
-    """Whether a later guest had the name that `heir` has given up."""
+def _was_reused(local: LocalNode, name: str, renamed: Vm) -> bool:
+    """Whether a later guest had the name that `renamed` has given up."""
     last = last_backup.by_name(local, name)
-    is_anothers = last is not None and last.guest not in ("", last_backup.guest_mark(good_vm(local, heir)))
+    is_anothers = last is not None and last.guest not in ("", last_backup.guest_mark(renamed))
     return is_anothers or os.path.exists(f"{local.config.definitions}/vm/{name}.yml")
 
 
@@ -119,7 +125,7 @@ def as_configured(local: LocalNode, shown: str) -> Store:
 
 def choose(found: Contents, history: Sequence[Backup], scratch: str, guest: str = "") -> Chosen:
     """Open the last of these backups."""
-    older = [one.name for one in history[:-1]]
+    older = [backup.name for backup in history[:-1]]
     with offering(older):
         return Chosen(found.source(history[-1], scratch), guest, older)
 
@@ -135,7 +141,7 @@ def _of_guest(local: LocalNode, name: str, scratch: str) -> Chosen:
 
 
 def _of_retired_guest(found: Contents, name: str, scratch: str) -> Chosen | None:
-    """The pair still knows who that is. Its disks may be kept, and must not get the data of a namesake."""
+    """The pair still knows who that is. Its disks may be kept, and must not get another guest's data."""
     from kisscluster.configure.api import retired_identity  # it loads the whole planner
 
     if not (source := retired_identity(found.local, name)):
@@ -143,47 +149,47 @@ def _of_retired_guest(found: Contents, name: str, scratch: str) -> Chosen | None
     last = last_backup.by_name(found.local, name)
     if last and last.guest not in ("", last_backup.identity_mark(source)):
         last = None
-    twins = frozenset(other.name for other in guests(found.local).values() if other.uuid == identity(source))
-    guest = Guest(name, identity(source), last, has_first_name=source == name, twins=twins)
+    others = frozenset(other.name for other in guests(found.local).values() if other.uuid == identity(source))
+    guest = Guest(name, identity(source), last, has_first_name=source == name, shares_uuid_with=others)
     check_newest(found, guest, history := found.history(guest))
     return choose(found, history, scratch, name)
 
 
 def _of_gone_guest(found: Contents, name: str, scratch: str) -> Chosen:
-    """The name means the last guest that had it. That one may have been renamed afterwards."""
-    catalogue, local = found.catalogue, found.local
-    named, last = catalogue.by_vm[name], last_backup.by_name(local, name)
-    own = [one for one in named if one.pair == catalogue.pair or one.is_recorded_by(last)]
-    if not (latest := _last_owner(own, last) or catalogue.latest_pairs(named) or named[-1:]):
+    """The name means the last guest that had it: in this pair, or else in the only pair that had that guest."""
+    catalogue, last = found.catalogue, last_backup.by_name(found.local, name)
+    if not (named := catalogue.by_vm[name]):
         check_newest(found, Guest(name, "", last), [])
-    if len(latest) > 1:
-        several = ", ".join(f"{one.name} of {pair_name(one.pair)}" for one in latest)
-        raise Failure(Exit.UNSAFE, f"{found.store} has a {name} of several pairs: name a backup, such as {several}")
-    guest = Guest(name, latest[0].uuid or identity(name), last)
-    for other in guests(local).values():
+    recorded = [backup for backup in named if backup.is_recorded_by(last)]
+    own = recorded or [backup for backup in named if backup.pair == catalogue.pair]
+    owners = own[-1:] or newest_of_each_pair(named) or named[-1:]
+    guest, uuids = Guest(name, owners[0].uuid or identity(name), last), {backup.uuid for backup in owners}
+    candidates = [] if own else newest_of_each_pair(backup for backup in catalogue.backups if backup.uuid in uuids)
+    if len(candidates) > 1:
+        raise Failure(Exit.UNSAFE, f"{found.store} has a {name} of several pairs: {NAME_IT}{commands(candidates)}")
+    for other in guests(found.local).values():
         if other.uuid == guest.uuid:
             raise Failure(Exit.UNSAFE, f"{name} is now the guest {other.name}: kc-restore {other.name}")
-    heirs = [one for one in catalogue.by_uuid[guest.uuid] if latest[0].pair in ("", one.pair, *dict(one.earlier))]
-    pair = catalogue.pair if own else next((one.pair for one in reversed(catalogue.latest_pairs(heirs))), "")
-    history = found.history(guest, pair)
+    history = found.history(guest, candidates[0].pair if candidates else "")
     check_newest(found, guest, history)
     return choose(found, history, scratch)
 
 
-def _last_owner(own: list[Backup], last: last_backup.Last | None) -> list[Backup]:
-    return [one for one in own if one.is_recorded_by(last)][-1:] or own[-1:]
-
-
 def check_newest(found: Contents, guest: Guest, history: Sequence[Backup]) -> None:
     """Raise Failure unless the history ends with the last backup that was made."""
-    last, best = found.seen(guest).last, history[-1] if history else None
-    if best and best.is_recorded_by(last):
+    last, newest = found.seen(guest).last, history[-1] if history else None
+    if newest and newest.is_recorded_by(last):
         return
-    if best and (not last or best.serial > last.serial):
-        if not best.pair and best.is_in_future(found.catalogue.now):
-            raise Failure(Exit.UNSAFE, f"{best.name} is dated in the future, so a clock is or was wrong: {NAME_IT}")
-        _check_single(found, [one for one in history if one.serial == best.serial and not one.protected])
-        return
+    if not newest or (last and newest.serial <= last.serial):
+        raise _not_the_last(found, guest, history)
+    if not newest.pair and newest.is_in_future(found.catalogue.now):
+        why = f"{newest.name} is dated in the future, so a clock is or was wrong"
+        raise Failure(Exit.UNSAFE, f"{why}: {NAME_IT}{commands(history)}")
+    _check_single(found, [backup for backup in history if backup.serial == newest.serial and not backup.protected])
+
+
+def _not_the_last(found: Contents, guest: Guest, history: Sequence[Backup]) -> Failure:
+    last, with_name = found.seen(guest).last, found.catalogue.by_vm[guest.name]
     reasons, wanted = list(found.errors), f"a backup of {guest.name}"
     if last and found.store and last.is_in(str(found.store)):
         was_read = not reasons or found.store in found.places.values()
@@ -192,41 +198,50 @@ def check_newest(found: Contents, guest: Guest, history: Sequence[Backup]) -> No
             reasons.append(f"{damage or 'it was deleted or renamed'}: {NAME_IT}")
     elif last:
         reasons.append(f"the last one was made elsewhere: {last.address}")
-    elif others := found.catalogue.by_vm[guest.name]:
-        reasons.append(f"{others[-1].name} may be of another guest or pair: {NAME_IT}")
-    raise _not_found(found, wanted, best.name if best else "none", reasons)
+    elif with_name:
+        reasons.append(f"{with_name[-1].name} may be of another guest or pair: {NAME_IT}")
+    text = _not_found(found, wanted, history[-1].name if history else "none", reasons)
+    return Failure(Exit.UNAVAILABLE, text + commands(history if last else with_name))
 
 
 def _named(found: Contents, vm: str, typed: str, scratch: str) -> Chosen:
     def matching() -> list[Backup]:
         name = found.current(typed)
         if name in found.places:
-            return [one for one in found.catalogue.backups if one.name == name]
-        return [one for one in found.catalogue.by_vm[vm] if is_meant(name, one.name)]
+            return [backup for backup in found.catalogue.backups if backup.name == name]
+        return [backup for backup in found.catalogue.by_vm[vm] if is_meant(name, backup.name)]
 
     if not matching():
         found.try_reading(on_peer=True)
-    if not (meant := matching()):
-        raise _not_found(found, typed, "none", found.errors)
-    _check_single(found, meant)
-    own = guests(found.local).get(meant[0].vm)
-    if own and meant[0] in (history := found.history(own)):
-        return choose(found, history[: history.index(meant[0]) + 1], scratch, own.name)
-    alike = [
-        one for one in found.catalogue.by_vm[meant[0].vm] if (one.uuid, one.pair) == (meant[0].uuid, meant[0].pair)
-    ]
-    return choose(found, alike[: alike.index(meant[0]) + 1], scratch)
+    if not (matches := matching()):
+        raise Failure(Exit.UNAVAILABLE, _not_found(found, typed, "none", found.errors))
+    _check_single(found, matches)
+    [named] = matches
+    guest = guests(found.local).get(named.vm)
+    if guest and named in (history := found.history(guest)):
+        return choose(found, history[: history.index(named) + 1], scratch, guest.name)
+    with_name = found.catalogue.by_vm[named.vm]
+    history = [backup for backup in with_name if (backup.uuid, backup.pair) == (named.uuid, named.pair)]
+    return choose(found, history[: history.index(named) + 1], scratch)
+
+
+def commands(candidates: Sequence[Backup], prefix: str = "", own_pair: str = "") -> str:
+    """Lines that follow an error: the command for each candidate, newest first."""
+    lines = []
+    for backup in sorted(candidates, key=lambda backup: -backup.serial)[:MAX_CANDIDATES]:
+        option = "--all " if backup.vm.startswith(OF_PAIR) else ""
+        whose = "this pair" if backup.pair == own_pair else pair_name(backup.pair)
+        remark = f"  # {whose}" if backup.pair else ""
+        lines.append(f"\n  kc-restore {option}{shlex.quote(prefix + backup.name)}{remark}")
+    return "".join(lines)
 
 
 def _check_single(found: Contents, backups: Sequence[Backup]) -> None:
     if len(backups) > 1:
-        names = ", ".join(one.name for one in backups)
-        raise Failure(Exit.UNSAFE, f"{found.store} has several backups of that time: name one of {names}")
+        raise Failure(Exit.UNSAFE, f"{found.store} has several backups of that time: {NAME_IT}{commands(backups)}")
 
 
-def _not_found(found: Contents, wanted: str, instead: str, reasons: Sequence[str]) -> Failure:
+def _not_found(found: Contents, wanted: str, instead: str, reasons: Sequence[str]) -> str:
     config = found.local.config
     nodes = f" on {config.me.name} or {config.peer.name}" if found.may_be_on_peer else ""
-    return Failure(
-        Exit.UNAVAILABLE, "; ".join([f"expected {wanted} in {found.store}{nodes}, found {instead}", *reasons])
-    )
+    return "; ".join([f"expected {wanted} in {found.store}{nodes}, found {instead}", *reasons])

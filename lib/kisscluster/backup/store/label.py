@@ -14,12 +14,12 @@ FORM = re.compile(
 
 class Label(NamedTuple):
     name: str  # of the backup when it was made, without an ending
-    pair: str  # its name, a dot, and a fingerprint of its secret
+    pair: str  # its identifier: its first name, a dot, and eight digits
     uuid: str  # of the guest
     serial: int  # seconds since 1970, but higher than that of each earlier backup, whatever the clock says
     by_hand: bool = False
     earlier: tuple[tuple[str, int], ...] = ()  # each pair that had the guest before, with its last serial
-    of_twin: bool = False  # another guest has the same UUID
+    shared_uuid: bool = False  # another guest has the same UUID
     by_ntp: bool = False  # the clock was set by NTP, so the date is right
 
     @classmethod
@@ -33,7 +33,7 @@ class Label(NamedTuple):
     def __str__(self) -> str:
         """One word without a comma, so that it can be a tag of restic."""
         kind = "hand" if self.by_hand else "night"
-        kind += "".join(word for word, applies in (("+twin", self.of_twin), ("+ntp", self.by_ntp)) if applies)
+        kind += "".join(word for word, applies in (("+twin", self.shared_uuid), ("+ntp", self.by_ntp)) if applies)
         parts = [self.name, self.pair, self.uuid, str(self.serial), kind]
         parts += [f"{pair}:{serial}" for pair, serial in self.earlier[-MAX_EARLIER:]]
         return f"{MARK}{'/'.join(parts)};"

@@ -2,7 +2,7 @@
 
 from typing import NamedTuple
 
-from kisscluster.backup.catalogue import Backup, Guest
+from kisscluster.backup.facts import Backup, Guest
 from kisscluster.backup.store.contents import Contents, configured_stores, guests, opened, store_of
 from kisscluster.backup.store.find_backup import EXPECTED
 from kisscluster.backup.store.interface import Store

@@ -21,7 +21,7 @@ def merge_flags(call: Call, local: LocalNode) -> bool:
         on_peer = filter(is_vm_name, local.run.names(Run.LOCAL.peer.folder(kind)))  # the writer is not root: validate
         known |= {kind / vm for vm in [*on_peer, *local.state.names(Var.WORDS.folder(kind))]}
     changed = False
-    for name in sorted(known | {Flags.DRILLED, Flags.MAINTENANCE, Flags.STANDBY}):
+    for name in sorted(known | {Flags.DRILLED, Flags.MAINTENANCE, Flags.PAIR, Flags.STANDBY}):
         newest = read_own_flag(local, name) if name == Flags.STANDBY else read_flag(local, name)
         folder, _, vm = name.partition("/")
         if newest.yes and folder == Flags.UNFINISHED and hooks.is_overwrite_abandoned(local, vm):

@@ -13,6 +13,7 @@ from kisscluster.base import clock, journal
 from kisscluster.base.config import load_vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import Completed
+from kisscluster.base.state_names import Past
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.state_files import facts_of
 from tests.cli.drbd_states import PRIMARY
@@ -71,7 +72,7 @@ class Month:
         self.call.options.nightly = "--nightly" in line
         if task.kind == "backup":
             self.now += self.backup_time
-            job_history.write(self.call, self.local, "backup", task.vm, f"/srv/backup/{task.vm}")
+            job_history.write(self.call, self.local, Past.BACKUP, task.vm, f"/srv/backup/{task.vm}")
             return Completed(0, "", "")
         try:
             return Completed(kc_compare.run(self.call, self.local, load_vm(self.local.config, task.vm)), "", "")

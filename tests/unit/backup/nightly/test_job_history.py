@@ -6,6 +6,7 @@ import pytest
 
 from kisscluster.backup.nightly import job_history
 from kisscluster.backup.nightly.job_history import CLOCKS, Record, newest
+from kisscluster.base.state_names import Past
 from tests.cli.node import FakeNode
 from tests.cli.situations import call_and_node
 
@@ -26,7 +27,7 @@ def test_line_without_a_valid_time_is_not_parsed_as_a_job_record(line: str | Non
 
 def test_result_of_a_nightly_job_is_read_back_with_its_time_and_text(node: FakeNode) -> None:
     call, local = call_and_node(node)
-    job_history.write(call, local, "backup", "web1", "/srv/backup/web1_2026")
+    job_history.write(call, local, Past.BACKUP, "web1", "/srv/backup/web1_2026")
     record = job_history.read(local, "backup", "web1")
     assert record is not None and record.text == "/srv/backup/web1_2026" and record.when > LONG_AGO
     assert job_history.read(local, "backup", "web2") is None and job_history.read(local, "booted", "web1") is None
@@ -48,14 +49,14 @@ def test_job_records_are_sent_to_the_peer_only_after_a_change_or_its_reboot(
     log, ssh = tmp_path / "asked", node.base / "bin/ssh"
     monkeypatch.setenv("KC_NODE", "node1")
     with node.beating():
-        job_history.write(call, local, "backup", "web1", "first")
+        job_history.write(call, local, Past.BACKUP, "web1", "first")
         assert not job_history.sync(call, local)  # the peer is unreachable
         ssh.write_text(f"#!/bin/sh\ncat >> {log}\necho 'backup/web2 {LONG_AGO} theirs'\n")
         assert job_history.sync(call, local) and "backup/web1" in log.read_text()
         assert job_history.read(local, "backup", "web2") == Record(LONG_AGO, "theirs")
         log.unlink()
         assert job_history.sync(call, local) and not log.exists()
-        job_history.write(call, local, "booted", "web1")
+        job_history.write(call, local, Past.PROVE, "web1")
         assert "booted/web1" in log.read_text()
         log.unlink()
         node.facts({"peer/boot": "cd" * 16})  # it may be another machine

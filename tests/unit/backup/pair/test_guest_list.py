@@ -16,12 +16,13 @@ def saved(*guests: object) -> bytes:
 
 
 def test_key_of_a_later_release_is_ignored() -> None:
-    assert [one._asdict() for one in parse("list", saved({**MAIL, "new": 1}))] == [MAIL]
+    assert [one._asdict() for one in parse("list", saved({**MAIL, "new": 1}))] == [{**MAIL, "backup_at": ""}]
 
 
 @pytest.mark.parametrize(("key", "value"), [
     ("name", "../mail"), ("name", "--yes"), ("name", "mail\n"), ("uuid", ""), ("runs", "no"), ("backups", 0),
     ("backups", True), ("backup_keep", ["8 weeks\nextra: a"]), ("backup_keep", [8]), ("store", None), ("serial", 1.5),
+    ("backup_at", "02:00\nextra: a"), ("backup_at", ["02:00"]),
     pytest.param("serial", 10**400, id="huge serial"),
 ])
 def test_bad_value_is_refused(key: str, value: object) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 import time
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Collection, Mapping
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -40,6 +40,8 @@ class Judge:
         self.seen: dict[tuple[str, str], Backup] = {}  # by store and key
         self.files: set[tuple[str, str]] = set()  # all that the stores ever had, by store and key
         self.own_files: list[str] = []  # the names of ours, in the order in which they were made
+        self.second: Machines | None = None
+        self.writers: dict[str, set[Machines]] = defaultdict(set)  # by store
         self.diary: list[str] = []
         self.findings: list[Finding] = []
 
@@ -51,7 +53,7 @@ class Judge:
         if not holds and text not in [one.text for one in self.findings]:
             self.findings.append(Finding(promise, text, len(self.diary)))
 
-    def named(self, state: str = "present", ours: bool = True) -> dict[str, Guest]:
+    def named(self, state: str = "present", ours: bool | None = True) -> dict[str, Guest]:
         return {one.name: one for one in self.guests if one.state == state and one.is_ours == ours}
 
     def owner(self, data: str) -> Guest | None:
@@ -73,19 +75,23 @@ class Judge:
         self.diary += [f"        {line}" for line in printed.splitlines() if "no agent runs" not in line]
         self.expect("Traceback" not in done.text, "no command crashes", done.text[-300:])
         for store in self.stores:
-            self.check_store(store, argv, printed, pair is self.pair)
+            self.check_store(store, argv, printed, pair)
         return done
 
-    def check_store(self, store: str, argv: Collection[str] = (), printed: str = "", ours: bool = True) -> None:
-        """Remember the new backups, and judge each deletion."""
+    def check_store(self, store: str, argv: Collection[str] = (), printed: str = "",
+                    by: Machines | None = None) -> None:
+        """Remember the new backups, and judge each deletion. Those of a spare pair are no guest's."""
+        ours = {self.second: False, self.pair: True}.get(by or self.pair)
         there = self.stores[store].backups()
         for key, name in there.items():
-            if ours and (store, key) not in self.files:
-                self.own_files.append(name)
+            is_new = (store, key) not in self.files
+            if is_new:
+                self.writers[store].add(by or self.pair)
+                self.own_files += [name] if ours else []
             self.files.add((store, key))
             if known := self.seen.get((store, key)):
                 known.name = name
-            elif (dated := DATED.match(name)) and (guest := self.named(ours=ours).get(dated[1])):
+            elif is_new and (dated := DATED.match(name)) and (guest := self.named(ours=ours).get(dated[1])):
                 made = Backup(guest, store, name, guest.data, self.now, "kc-night" in argv, not self.clock_error)
                 guest.backups.append(made)
                 self.seen[store, key] = made
@@ -157,6 +163,21 @@ class Judge:
             own = {one.name for one in guest.backups_in(self.store)}
             self.expect(listed <= own, "the list is true", f"it gives {guest} another's {sorted(listed - own)}")
             self.expect(own <= listed, "the list is complete", f"{guest} lacks its {sorted(own - listed)}")
+
+    def note_wishes(self) -> None:
+        for guest in self.guests:
+            wish = guest.wish or self.wish
+            guest.may_be_held |= any(now < before for now, before in zip(wish, guest.last_wish or wish, strict=True))
+            guest.last_wish = wish
+
+    def check_warnings(self) -> None:
+        """After a night without a mishap."""
+        for node in ("node1", "node2"):
+            for problem in json.loads(self.pair.commands.run(node, ["kc-status", "--json"]).stdout)["problems"]:
+                guest = self.named().get(problem["about"])
+                is_brake = guest and guest.may_be_held and "--prune" in problem["command"]
+                self.expect(problem["topic"] != "backup" or is_brake, "a healthy life has no warning",
+                            f"kc-status warns of {guest or problem['about']}: {problem['text']}")
 
     def check_status(self, node: str) -> None:
         done = self.pair.commands.run(node, ["kc-status", "--json"])

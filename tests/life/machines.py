@@ -12,6 +12,7 @@ import subprocess
 import time
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 from kisscluster.base.config import Vm, load, load_vm
 from kisscluster.base.run import WITH_US, Completed
@@ -128,13 +129,17 @@ class Machines(Pair):
     def _playbook(self, node: Node, words: list[str]) -> Completed:
         only: list[str] = next((json.loads(word)["vms_only"] for word in words if "vms_only" in word), [])
         assert node is self.node1, "the user edits the definitions on node1"
-        done = self.run(*only, check="--check" in words)
-        (node.etc / "report.json").rename(node.run / "refused")
+        folder = next(Path(word.partition("=")[2]) for word in words if word.startswith("vms_definitions="))
+        with patch.object(self, "folder", folder):
+            done = self.run(*only, check="--check" in words)
+        shutil.move(folder.parent / "report.json", node.run / "refused")
         return Completed(2 if done.errors else 0, "".join(f"{line}\n" for line in done.lines), "")
 
     def _tick(self) -> None:
         down = {name for kind in ("stopped", "unfinished") for name in self._share_flags(kind)}
         for node in self.nodes:
+            if (pair_id := node.run / "local/pair").exists():
+                self._put(node.peer.run / "peer/local/pair", pair_id.read_text().strip())
             for name in [name for name in node.guests if name in down or f"node = {node.name}" not in node.conf(name)]:
                 self._power_off(node, name)
         for name in self.node1.up.keys() - down - self.node1.primary - self.node2.primary:

@@ -32,6 +32,8 @@ class Guest:
     writes: int = 0
     wish: Wish | None = None  # None: the pair's
     is_ours: bool = True
+    last_wish: Wish | None = None
+    may_be_held: bool = False  # fewer backups are wanted now, and the user has not confirmed their deletion
     backups: list[Backup] = field(default_factory=list)  # those that exist, in the order in which they were made
 
     @property

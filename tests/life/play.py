@@ -50,7 +50,7 @@ def play(story: Sequence[str], to_the_end: bool = False) -> User:
             error.add_note("\n".join(user.diary))
             raise
         finally:
-            for pair in filter(None, (user.pair, user.second)):
+            for pair in filter(None, (user.pair, user.second, user.spare)):
                 pair.close()
     return user
 
@@ -59,6 +59,7 @@ def _take(user: User, line: str, node: str) -> None:
     step, *words = line.split()
     user.diary.append(line)
     getattr(user, step)(*words)
+    user.note_wishes()
     user.check_disks({})
     user.check_status(node)
     user.check_listing(node)

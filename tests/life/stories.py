@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, precondition, rule, run_state_machine_as_test
 
 NAMES = ("erp", "erp-old", "db", "mail.example", "shop")  # few, so that they are used again
-MAX_GUESTS, RULES, DRAFTS = 3, 18, 25
+MAX_GUESTS, RULES, DRAFTS = 3, 20, 25
 NODES = st.sampled_from(["node1", "node2"])
 KINDS = st.sampled_from(["plain", "imported", "scratch-disk"])
 STORES = st.sampled_from([*["folder", "second-folder", "double-slash", "umlaut"] * 3, "restic", "restic-umlaut"])
@@ -99,6 +99,19 @@ class Life(RuleBasedStateMachine):
     @rule(days=st.sampled_from([0, 30, 365]), nights=st.integers(1, 4))
     def time_passes(self, days, nights):
         self.add("", f"wait {days}", f"nights {nights}")
+
+    @rule(count=st.integers(1, 3))
+    def miss_nights(self, count):
+        self.add("", f"miss_nights {count}", "nights 4")
+
+    @rule(pick=PICK, change=st.sampled_from(["replace_machine", "rename_pair works"]), uses=USES)
+    def change_pair(self, pick, change, uses):
+        self.add(self.guest(pick), change, *uses)
+
+    @rule(pick=PICK, how=st.sampled_from(["rehearse", "rehearse", "rehearse_carelessly 1", "rehearse_carelessly 3"]),
+          uses=USES)
+    def rehearse(self, pick, how, uses):
+        self.add(self.guest(pick), how, *uses)
 
     @rule(pick=PICK, uses=USES)
     def protect(self, pick, uses):

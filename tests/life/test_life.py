@@ -11,6 +11,12 @@ from tests.life.user import User
 
 SEEDS = (1, pytest.param(2, marks=pytest.mark.hours))
 FINDINGS: dict[str, str] = {
+    "a pair outlives its secret, its name and a machine":
+        "create erp; nights 1; replace_machine; nights 1; rename_pair works; nights 1; lose_both_nodes",
+    "an old rehearsal does not pass for a restore": "create erp; rehearse; wait 90; rehearse",
+    "a rehearsal deletes and hides no backup":
+        "create erp; nights 2; rehearse_carelessly 3; lose_both_nodes",
+    "missed nights do not apply the brake": "keep 2 0; create erp; nights 1; miss_nights 2; nights 4",
     "a wrong clock brings back no retired guest":
         "create erp; create db; nights 1; retire db; wrong_clock -2; nights 1; lose_both_nodes",
     "a retired guest keeps its retention":

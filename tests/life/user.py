@@ -6,8 +6,11 @@ A step that makes no sense at that moment does nothing, so any step can be left 
 from __future__ import annotations
 
 import re
+import shlex
+import shutil
 import uuid
 from collections.abc import Mapping
+from contextlib import closing
 from datetime import timedelta
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -36,7 +39,7 @@ class Seen(NamedTuple):
 class User(Judge):
     def __init__(self, base: Path) -> None:
         super().__init__(base)
-        self.second: Machines | None = None
+        self.spare: Machines | None = None
         self.commits: dict[str, dict[str, Guest]] = {}  # which guest each file meant
         # By store: the site at its last good night, and whenever it may have been saved since
         self.saved: dict[str, list[dict[Guest, Seen]]] = {}
@@ -105,6 +108,9 @@ class User(Judge):
         self.repair()
         if kind not in self.stores:
             self.stores[kind] = (Repository if kind.startswith("restic") else Store)(self.base, kind)
+        elif kind != self.store:  # it has filled under other settings
+            for guest in self.guests:
+                guest.may_be_held = True
         self.store = kind
         self.pair.set(backup=self.stores[kind].line)
 
@@ -118,6 +124,23 @@ class User(Judge):
             self._edit(name, backups=wish.nights, backup_keep=[f"{months} months"])
             self._configure({})
         self._read_wishes()
+
+    def rename_pair(self, cluster: str) -> None:
+        self.timer()
+        self.pair.set(cluster=cluster)
+
+    def replace_machine(self) -> None:
+        """As in replace.md: the new node2 remembers no backup, and the pair gets a new secret."""
+        self.timer()
+        new, word = self.pair.node2, uuid.UUID(int=len(self.diary)).hex
+        shutil.rmtree(new.state / "past", ignore_errors=True)
+        for file in (new.state / "words/pair", new.state / "pair.saved", new.run / "local/pair"):
+            file.unlink(missing_ok=True)
+        (new.peer.run / "peer/boot").write_text(word)
+        for node in self.pair.nodes:
+            (node.etc / "secret").write_text(word)
+        self.pair.set()
+        self.timer()
 
     # Backups
 
@@ -143,6 +166,15 @@ class User(Judge):
             if self.faults <= {"typo"}:  # a wrong clock may show a night that has its backups already
                 for guest in self.named().values():
                     self._expect_backup(guest, "the night")
+            if not self.faults:
+                self.check_warnings()
+
+    def miss_nights(self, count: str) -> None:
+        """The pair is off at night, and the user makes up for it by hand."""
+        for _ in range(int(count)):
+            self.wait("1")
+            for name in self.named():
+                self.back_up(name)
 
     def back_up(self, name: str) -> None:
         if guest := self.named().get(name):
@@ -163,6 +195,7 @@ class User(Judge):
     def prune(self, name: str) -> None:
         if guest := self.named().get(name):
             done = self.type("kc-backup", "--prune", name)
+            guest.may_be_held &= bool(done.status)
             # Those of the lost pair may stay: the store cannot show at once that it is gone
             since = [one for one in guest.backups_in(self.store) if one.made > self.installed]
             left = [one for one in since if one.is_nightly and not one.is_protected]
@@ -198,6 +231,39 @@ class User(Judge):
                 self.expect(data == own[-1].data, "a guest has the expected version", f"the clone holds {data}")
                 self.new_guest(self.pair, new)
             self._discard_edits()
+
+    def rehearse(self) -> None:
+        """As in disaster.md. The spare pair keeps its guests until the next time."""
+        if not self._has_good_night():
+            return
+        spare = self.spare = self.spare or Machines(self.base / "spare", "office")
+        done = self._restore_all(spare, self.stores[self.store].line)
+        overwrites = set(re.findall(r"to overwrite it: (kc-restore .*)", done.text))
+        for command in sorted(overwrites):
+            self.type(*shlex.split(command), "--yes", pair=spare)
+        if overwrites:
+            done = self._restore_all(spare, self.stores[self.store].line)
+        data = [spare.read(name) for name in spare.names()]
+        for guest in self.named().values() if not done.status else ():
+            self.expect(guest.data in data, "exit 0 of --all means the newest data", f"the spare lacks {guest.data}")
+
+    def rehearse_carelessly(self, nights: str) -> None:
+        """The spare pair has the old inventory with its store, keeps one backup, and runs while the real one is off."""
+        if not self._has_good_night():
+            return
+        with closing(Machines(self.base / f"s{len(self.diary)}", "office")) as spare:
+            spare.set(backup=self.stores[self.store].line, backups=1)
+            self._restore_all(spare)
+            for file in spare.node1.etc.parents[2].glob("node?/etc/kisscluster/vm/*.conf"):
+                file.write_text(re.sub(r"(?m)^backup(s|_keep) .*\n", "", file.read_text()))
+            self.type("kc-backup", "--prune", "--all", pair=spare)
+            for _ in range(int(nights)):
+                for name in spare.qemus:
+                    spare.write(name, "guest 0, a rehearsal")
+                self.now = (self.now + timedelta(days=1)).replace(hour=2, minute=0)
+                for node in NODES:
+                    self.type("kc-night", node=node, pair=spare)
+        self.now = self.now.replace(hour=9)
 
     # Mishaps
 
@@ -261,9 +327,7 @@ class User(Judge):
         self.wish = DEFAULT
         refusal = ""
         if self._has_all():
-            done = self.type("kc-restore", "--all", "--yes")
-            if done.status and (offered := [name for name in self.own_files if f"--all {name}" in done.text]):
-                done = self.type("kc-restore", "--all", "--yes", offered[-1])
+            done = self._restore_all(self.pair)
             refusal = done.text if done.status else ""
         else:
             for name in dict.fromkeys(row["vm"] for row in self.listing() or ()):
@@ -290,6 +354,22 @@ class User(Judge):
     def _has_all(self) -> bool:
         """Releases up to 0.4 lack the option."""
         return "--all" in self.pair.commands.run("node1", ["kc-restore", "--help"]).text
+
+    def _has_good_night(self) -> bool:
+        if self.faults or not self._has_all() or not self.named():
+            return False
+        self.nights()
+        return True
+
+    def _restore_all(self, pair: Machines, *store: str) -> Result:
+        """Where several pairs have used the store, the user knows the right one."""
+        is_alone = len(self.writers[self.store]) == 1
+        done = self.type("kc-restore", "--all", "--yes", *store, pair=pair)
+        offered = re.findall(r"(?m)^(?:kc-restore:)? +(kc-restore --all .*?)  # ", done.text)
+        self.expect(not (offered and is_alone), "a pair stays one pair", "the store seems to have several pairs")
+        if own := [command for name in self.own_files for command in offered if name in command]:
+            done = self.type(*shlex.split(own[-1]), "--yes", pair=pair)
+        return done
 
     def _look(self) -> dict[Guest, Seen]:
         return {one: Seen(name, self.pair.vm(name).mac, name in self.pair.qemus, one.wish or self.wish)

@@ -57,7 +57,7 @@ def test_job_records_are_sent_to_the_peer_only_after_a_change_or_its_reboot(
         log.unlink()
         assert job_history.sync(call, local) and not log.exists()
         job_history.write(call, local, Past.PROVE, "web1")
-        assert "booted/web1" in log.read_text()
+        assert "prove/web1" in log.read_text()
         log.unlink()
         node.facts({"peer/boot": "cd" * 16})  # it may be another machine
-        assert job_history.sync(call, local) and "booted/web1" in log.read_text()
+        assert job_history.sync(call, local) and "prove/web1" in log.read_text()

@@ -57,10 +57,9 @@ class Catalogue:
 
         An earlier pair may still run, so its backups count only if that is `confirmed`, and seems true.
         """
-        spared = self.running_pairs(guest) if confirmed else self.pairs_of(guest).keys() - {self.pair}
-        if spared:
-            spared.add(older_stores.NO_PAIR)
-        return [backup for backup in self.history(guest) if not backup.protected and backup.pair not in spared]
+        history = [backup for backup in self.history(guest) if not backup.protected]
+        in_doubt = self.running_pairs(guest) if confirmed else self.pairs_of(guest).keys() - {self.pair}
+        return [backup for backup in history if backup.pair == self.pair or not in_doubt]
 
     def running_pairs(self, guest: Guest) -> set[str]:
         """The guest's earlier pairs that have written lately, or have backed it up since it was restored here."""

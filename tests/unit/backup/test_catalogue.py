@@ -66,6 +66,12 @@ def test_rehearsal_pair_deletes_nothing_of_the_pair_that_has_continued() -> None
     assert days(found.history(MAIL, FIRST)) == [1, 2, 4]
 
 
+def test_rehearsal_pair_deletes_nothing_that_the_running_pair_has_inherited() -> None:
+    real = made(2, LOST, earlier=((FIRST, 1),))
+    found = store(made(1, FIRST), real, made(3, earlier=((FIRST, 1), (LOST, 2))), made(99, LOST, uuid="b"))
+    assert days(found.deletable(MAIL, confirmed=True)) == [3]
+
+
 def test_backup_without_a_label_is_nobodys_if_another_pair_has_such_a_guest() -> None:
     assert days(store(made(1, ""), made(2, OTHER), made(3)).history(MAIL)) == [3]
 

@@ -25,7 +25,6 @@ from kisscluster.backup.store.contents import (
     store_of,
 )
 from kisscluster.backup.store.interface import Store
-from kisscluster.backup.store.label import pair_name
 from kisscluster.backup.store.names import DATE, DATED, OF_PAIR, is_meant
 from kisscluster.backup.store.reader import Source
 from kisscluster.backup.store.saved_definition import Saved
@@ -230,7 +229,9 @@ def commands(candidates: Sequence[Backup], prefix: str = "", own_pair: str = "")
     lines = []
     for backup in sorted(candidates, key=lambda backup: -backup.serial)[:MAX_CANDIDATES]:
         option = "--all " if backup.vm.startswith(OF_PAIR) else ""
-        whose = "this pair" if backup.pair == own_pair else pair_name(backup.pair)
+        whose = "this pair" if backup.pair == own_pair else backup.pair
+        if backup.earlier:
+            whose += f", restored from {max(backup.earlier, key=lambda earlier: earlier[1])[0]}"
         remark = f"  # {whose}" if backup.pair else ""
         lines.append(f"\n  kc-restore {option}{shlex.quote(prefix + backup.name)}{remark}")
     return "".join(lines)

@@ -9,7 +9,7 @@ from functools import cache
 import pytest
 import yaml
 
-from kisscluster.base.config import CLUSTER
+from kisscluster.base.config import Config
 from kisscluster.cluster.decide.migration.protocol import FIRST_PORT, PORTS
 from kisscluster.cluster.decide.start_order import MAX_GUESTS
 from tests.lint.documents import DOCUMENTS, PROSE, typed
@@ -94,7 +94,7 @@ def test_manual_sections_cited_in_code_comments_exist() -> None:
 def test_documented_ports_and_maximum_number_of_guests_match_the_code() -> None:
     ports, port = (
         f"{FIRST_PORT} to {FIRST_PORT + PORTS - 1}",
-        f"UDP {CLUSTER['port'][0].rpartition('=')[2].rstrip(')')}",
+        f"UDP {Config._field_defaults['port']}",
     )
     firewall = text("docs/networks.md")
     assert f"TCP {ports}" in firewall and port in firewall

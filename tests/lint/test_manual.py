@@ -175,18 +175,19 @@ def test_configuration_man_pages_list_exactly_the_keys_that_the_code_accepts() -
 
 
 @pytest.mark.parametrize(
-    "page,known",
-    [("kisscluster.conf.5", {**config.CLUSTER, **config.NODE}), ("kisscluster-vm.5", config.VM)],
+    "page,record,keys",
+    [("kisscluster.conf.5", config.Config, config.CLUSTER), ("kisscluster-vm.5", config.Vm, config.VM)],
 )
-def test_configuration_man_pages_give_the_same_defaults_as_the_code(
-        page: str, known: dict[str, tuple[str, str]]) -> None:
+def test_configuration_man_pages_give_the_same_defaults_as_the_code(page, record, keys) -> None:
     source = text(f"man/{page}")
-    for key, (check, _) in known.items():
-        default = re.search(r"default='?([^')]+)'?\)", check)
+    for key in keys:
+        default = record._field_defaults.get(key)
         entry = re.search(rf"^\.It Ic (?:\w+ , )*{key}\b.*?\n(.*?)(?=^\.It |^\.El)", source, re.M | re.S)
         assert entry
-        if default and default[1] not in ("list(", "None"):  # for these the page says what applies instead
-            assert re.search(rf"[Dd]efault:?\s+(is )?(\.?(Cm|Li|Ic) )?{re.escape(default[1])}\b", entry[1]), key
+        is_the_pairs = record is config.Vm and key == "hardware"
+        if isinstance(default, str | int | float) and default != "" and not is_the_pairs:
+            shown = re.escape(str(default).removesuffix(".0"))
+            assert re.search(rf"[Dd]efault:?\s+(is )?(\.?(Cm|Li|Ic) )?{shown}\b", entry[1]), key
 
 
 def test_man_page_of_kc_quorum_lists_every_value_of_its_what_if_option() -> None:

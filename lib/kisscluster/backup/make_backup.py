@@ -43,7 +43,6 @@ def definition(
     # `import` fills the disks in their order, so it ends at a gap
     files = {"import": [image(disk, target) for disk in every[: min(skipped, default=None)]]}
     files |= {EXTRA_VOLUMES[SMALL[name]].image_key: [name] for name in small}
-    defaults = read_keys(f"{folder}/defaults.yml")
     pool = read_keys(f"{folder}/vm/{vm.name}.yml").get("pool")
     sizes = [disk.size for disk in every]
     remarks = [f"# {target.label}", *([checksums.PROMISE] if target.has_checksums else [])]
@@ -52,7 +51,7 @@ def definition(
     if mask(vm.extra) != vm.extra:
         backup.call.warn(f"{vm.name}: the store is not encrypted, so it gets only a part of `extra`")
     saved = vm._replace(backup_skip=skipped, extra=mask(vm.extra), backup=mask(vm.backup))
-    return saved_definition.for_backup(saved, when, target.place, sizes, files, defaults, pool, remarks)
+    return saved_definition.for_backup(saved, when, target.place, sizes, files, pool, remarks)
 
 
 def save(backup: DiskCopy, target: Target, mask: Mask) -> bool:

@@ -7,11 +7,11 @@ from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 
 from kisscluster.backup.store import saved_definition
-from kisscluster.backup.store.saved_definition import ALWAYS_SAVED, NAMES, Saved
+from kisscluster.backup.store.saved_definition import NAMES, Saved
 from kisscluster.backup.store.writer import DEFAULTS
 from kisscluster.base.atomic_write import store
 from kisscluster.base.cli import Call
-from kisscluster.base.config import Config
+from kisscluster.base.config import CREATION_KEYS, Config
 from kisscluster.base.definition_text import NUMBERS, POOL, yaml_value
 from kisscluster.base.definition_yaml import read_keys, read_text
 from kisscluster.base.exits import Exit, Failure
@@ -109,7 +109,7 @@ class NewDefinition:
         own, saved, common = self.own_keys(), self.saved.values(), read_keys(self.defaults)
         if not (old := read_text(self.file)) or not (stated := read_keys(self.file)):
             return  # kc-configure reports its error
-        added = {key: saved[key] for key in ALWAYS_SAVED if key in saved}
+        added = {key: saved[key] for key in CREATION_KEYS if key in saved}
         if not self.is_clone:
             added["identity"] = self.saved.identity
         added = {key: value for key, value in added.items() if key not in own}

@@ -3,11 +3,13 @@
 import os
 import re
 import zlib
+from collections.abc import Mapping
 from itertools import product
 from typing import Annotated, NamedTuple
 
 from kisscluster.base import config_cache
-from kisscluster.base.config_cache import Keys, Values
+from kisscluster.base.config_cache import Values
+from kisscluster.base.config_keys import SWITCH, GuestKey, Key, keys_of, specification
 from kisscluster.base.config_text import SECRET, contents, mistake, short
 from kisscluster.base.cpu_levels import LEVELS
 from kisscluster.base.exits import Exit, Failure
@@ -21,7 +23,7 @@ HUNG_AFTER = 30.0  # seconds without a completed request after which a disk hang
 HANG_RANGE = f"seconds from {HUNG_AFTER:g} to 86400, or 0 for no reset"
 HARDWARE = 10  # the newest version
 HARDWARE_RANGE = f"a number from 1 to {HARDWARE}"
-CPUS = "', '".join(("host", *LEVELS))
+CPUS = ("host", *LEVELS)
 BIOS, SECURE = "bios", "secureboot"
 STORE = (
     "a folder such as /srv/backup, a remote folder such as backup@nas:/srv/backup, a repository directly after "
@@ -35,49 +37,52 @@ NIC_MODELS = "virtio, e1000e, rtl8139 or vmxnet3"
 DISK_MODELS = "scsi, virtio, ide or pvscsi"
 SLOTS = "a different slot number from 1 to 8191 for each bridge, like 192"
 COMMAND = "a command as typed in a shell (quote it if it contains commas)"
+MACS = "one unicast MAC address for each bridge, like 02:00:c0:ff:ee:04"
+DISPLAYS = "socket, an address such as 127.0.0.1:1, or nothing"
+ARGUMENTS = "QEMU arguments as typed in a shell (quoted if they contain commas)"
 NO_UEFI = "scsi or ide, because Debian's UEFI firmware cannot boot from pvscsi"
+# Every release digests these keys in this order. Never add one.
+FIRST_EDITION = ("memory", "cpus", "accel", "clock", "bridge", "mac", "disk", "vnc", "extra", "watchdog")
+CREATION_KEYS = ("hardware", "cpu")  # chosen when a guest is created, and kept even if the nodes change
 
 
 class Node(NamedTuple):
     name: str
-    production: Annotated[str, "address", "an IPv4 address on the LAN"]
-    storage: Annotated[str, "address", "an IPv4 address on the storage link"]
-    fence: Annotated[str, "string(default='')", COMMAND]
-    power_on: Annotated[str, "string(default='')", COMMAND] = ""
+    production: Annotated[str, Key("address", "an IPv4 address on the LAN")]
+    storage: Annotated[str, Key("address", "an IPv4 address on the storage link")]
+    fence: Annotated[str, Key("string", COMMAND)] = ""
+    power_on: Annotated[str, Key("string", COMMAND)] = ""
 
 
 class Config(NamedTuple):
-    """kisscluster.conf. Times are in seconds, `reserve` is in MiB.
-
-    Each Annotated field is a key of the file, with its configobj check and the expected value for error messages.
-    """
+    """kisscluster.conf. Times are in seconds, `reserve` is in MiB."""
 
     file: str
-    cluster: Annotated[str, "name", "a name of letters, digits, - and _"]
-    ping: Annotated[str, "address", "an IPv4 address on the LAN, normally the switch's"]
-    port: Annotated[int, "integer(1, 65535, default=5324)", "a UDP port from 1 to 65535"]
-    interval: Annotated[float, "float(0.1, 10, default=0.5)", "seconds from 0.1 to 10"]
-    deadtime: Annotated[float, "float(1, 60, default=3.0)", "seconds from 1 to 60"]
-    settle: Annotated[float, "float(0, 3600, default=30)", "seconds from 0 to 3600"]
-    failback: Annotated[str, "option('migrate', 'restart', 'manual', default='migrate')", "migrate, restart or manual"]
-    failback_after: Annotated[float, "float(0, 86400, default=600)", "seconds from 0 to 86400"]
     nodes: tuple[Node, Node]
     me: Node
     peer: Node
-    reserve: Annotated[int, "integer(0, 16777216, default=256)", "MiB, 0 or more"] = 256
-    pause: Annotated[float, "float(0, 3600, default=0)", "seconds from 0 to 3600"] = 0.0
+    cluster: Annotated[str, Key("name", "a name of letters, digits, - and _")]
+    ping: Annotated[str, Key("address", "an IPv4 address on the LAN, normally the switch's")]
+    port: Annotated[int, Key("integer(1, 65535)", "a UDP port from 1 to 65535")] = 5324
+    interval: Annotated[float, Key("float(0.1, 10)", "seconds from 0.1 to 10")] = 0.5
+    deadtime: Annotated[float, Key("float(1, 60)", "seconds from 1 to 60")] = 3.0
+    settle: Annotated[float, Key("float(0, 3600)", "seconds from 0 to 3600")] = 30.0
+    failback: Annotated[str, Key("option('migrate', 'restart', 'manual')", "migrate, restart or manual")] = "migrate"
+    failback_after: Annotated[float, Key("float(0, 86400)", "seconds from 0 to 86400")] = 600.0
+    reserve: Annotated[int, Key("integer(0, 16777216)", "MiB, 0 or more")] = 256
+    pause: Annotated[float, Key("float(0, 3600)", "seconds from 0 to 3600")] = 0.0
     # None means unset. As with 0, the fence command must then succeed.
-    fence_timeout: Annotated[float | None, "float(0, 3600, default=None)", "seconds from 0 to 3600"] = None
-    hardware: Annotated[int, f"integer(1, {HARDWARE}, default=1)", HARDWARE_RANGE] = 1  # default for guests
-    backup: Annotated[str, "store(default='')", STORE] = ""
-    backup_at: Annotated[Words, "times(default=list('02:00'))", TIMES] = ("02:00",)
-    backups: Annotated[int, "integer(1, 10000, default=14)", BACKUPS_RANGE] = 14
-    backup_keep: Annotated[Words, "periods(default=list())", PERIODS] = ()
-    missing: Annotated[str, "string(default='')", "the name of the node that is not installed yet"] = ""
-    battery_delay: Annotated[float, "float(0, 86400, default=120)", "seconds from 0 to 86400"] = 120.0
-    hang_timeout: Annotated[float, "float(0, 86400, default=120)", HANG_RANGE] = 120.0
-    accept_overcommit: Annotated[str, "option('no', 'yes', default='no')", "no or yes"] = "no"
-    prove_every: Annotated[int, "integer(0, 366, default=7)", "days from 1 to 366, or 0 for never"] = 7
+    fence_timeout: Annotated[float | None, Key("float(0, 3600)", "seconds from 0 to 3600")] = None
+    hardware: Annotated[int, Key(f"integer(1, {HARDWARE})", HARDWARE_RANGE)] = 1  # default for guests
+    backup: Annotated[str, Key("store", STORE)] = ""
+    backup_at: Annotated[Words, Key("times", TIMES)] = ("02:00",)
+    backups: Annotated[int, Key("integer(1, 10000)", BACKUPS_RANGE)] = 14
+    backup_keep: Annotated[Words, Key("periods", PERIODS)] = ()
+    missing: Annotated[str, Key("string", "the name of the node that is not installed yet")] = ""
+    battery_delay: Annotated[float, Key("float(0, 86400)", "seconds from 0 to 86400")] = 120.0
+    hang_timeout: Annotated[float, Key("float(0, 86400)", HANG_RANGE)] = 120.0
+    accept_overcommit: Annotated[str, Key(SWITCH, "no or yes")] = "no"
+    prove_every: Annotated[int, Key("integer(0, 366)", "days from 1 to 366, or 0 for never")] = 7
     mistake: str = ""  # the error that made cluster/observe/last_good_config.py fall back to a saved copy
 
     @property
@@ -107,33 +112,60 @@ class Vm(NamedTuple):
     """vm/NAME.conf. `memory` is in MiB, `stop_timeout` in seconds."""
 
     name: str
-    node: Annotated[str, "string", "the name of its home node"]
-    memory: Annotated[int, "memory(16, 16777216)", "MiB, at least 16, or a size such as 4G"]
-    cpus: Annotated[int, "integer(1, 1024)", "a number from 1 to 1024"]
-    bridge: Annotated[Words, "interfaces", "one or more names of bridges"]
-    mac: Annotated[Words, "macs(default=list())", "one unicast MAC address for each bridge, like 02:00:c0:ff:ee:04"]
-    order: Annotated[int, "integer(0, 1000000, default=50)", "a number from 0 to 1000000"]
-    stop_timeout: Annotated[float, "float(1, 86400, default=120)", "seconds from 1 to 86400"]
-    disk: Annotated[str, "option('scsi', 'virtio', 'ide', 'pvscsi', default='scsi')", DISK_MODELS]
-    accel: Annotated[str, "option('kvm', 'tcg', default='kvm')", "kvm or tcg"]
-    vnc: Annotated[str, "string(default='')", "socket, an address such as 127.0.0.1:1, or nothing"]
-    clock: Annotated[str, "option('utc', 'localtime', default='utc')", "utc or localtime"]
-    extra: Annotated[str, "arguments(default='')", "QEMU arguments as typed in a shell (quoted if they contain commas)"]
-    watchdog: Annotated[str, "option('no', 'yes', default='no')", "no or yes"] = "no"
-    identity: Annotated[str, "identity(default='')", "the guest's previous name, or a UUID"] = ""
-    nic: Annotated[str, "option('virtio', 'e1000e', 'rtl8139', 'vmxnet3', default='virtio')", NIC_MODELS] = "virtio"
-    hardware: Annotated[int, f"integer(1, {HARDWARE}, default=None)", HARDWARE_RANGE] = 1
-    cpu: Annotated[str, f"option('{CPUS}', default='host')", CPUS.replace("', '", ", ")] = "host"
-    firmware: Annotated[str, "option('bios', 'uefi', 'secureboot', default='bios')", "bios, uefi or secureboot"] = BIOS
-    tpm: Annotated[str, "option('no', 'yes', default='no')", "no or yes"] = "no"
-    # The backup keys default to those in kisscluster.conf. They do not affect QEMU.
-    backup: Annotated[str, "store(default='')", STORE] = ""
-    backup_at: Annotated[Words, "times(default=list())", TIMES] = ()
-    backups: Annotated[int | None, "integer(1, 10000, default=None)", BACKUPS_RANGE] = None
-    backup_keep: Annotated[Words, "periods(default=list())", PERIODS] = ()
-    backup_skip: Annotated[tuple[int, ...], "disk_numbers(default=list())", DISK_NUMBERS] = ()
-    freeze: Annotated[str, "option('yes', 'no', default='yes')", "yes or no"] = "yes"  # for backups and snapshots
-    slot: Annotated[tuple[int, ...], "slots(default=list())", SLOTS] = ()
+    node: Annotated[str, GuestKey("string", "the name of its home node", is_hardware=False, from_backup=True)]
+    memory: Annotated[
+        int,
+        GuestKey("memory(16, 16777216)", "MiB, at least 16, or a size such as 4G", is_hardware=True, from_backup=True),
+    ]
+    cpus: Annotated[int, GuestKey("integer(1, 1024)", "a number from 1 to 1024", is_hardware=True, from_backup=True)]
+    bridge: Annotated[Words, GuestKey("interfaces", "one or more names of bridges", is_hardware=True, from_backup=True)]
+    mac: Annotated[Words, GuestKey("macs", MACS, is_hardware=True, from_backup=True)] = ()
+    order: Annotated[
+        int, GuestKey("integer(0, 1000000)", "a number from 0 to 1000000", is_hardware=False, from_backup=True)
+    ] = 50
+    stop_timeout: Annotated[
+        float, GuestKey("float(1, 86400)", "seconds from 1 to 86400", is_hardware=False, from_backup=True)
+    ] = 120.0
+    disk: Annotated[
+        str, GuestKey("option('scsi', 'virtio', 'ide', 'pvscsi')", DISK_MODELS, is_hardware=True, from_backup=True)
+    ] = "scsi"
+    accel: Annotated[str, GuestKey("option('kvm', 'tcg')", "kvm or tcg", is_hardware=True, from_backup=True)] = "kvm"
+    vnc: Annotated[str, GuestKey("string", DISPLAYS, is_hardware=True, from_backup=True)] = ""
+    clock: Annotated[
+        str, GuestKey("option('utc', 'localtime')", "utc or localtime", is_hardware=True, from_backup=True)
+    ] = "utc"
+    extra: Annotated[str, GuestKey("arguments", ARGUMENTS, is_hardware=True, from_backup=False)] = ""
+    watchdog: Annotated[str, GuestKey(SWITCH, "no or yes", is_hardware=True, from_backup=True)] = "no"
+    identity: Annotated[
+        str, GuestKey("identity", "the guest's previous name, or a UUID", is_hardware=True, from_backup=True)
+    ] = ""
+    nic: Annotated[
+        str,
+        GuestKey("option('virtio', 'e1000e', 'rtl8139', 'vmxnet3')", NIC_MODELS, is_hardware=True, from_backup=True),
+    ] = "virtio"
+    hardware: Annotated[
+        int, GuestKey(f"integer(1, {HARDWARE})", HARDWARE_RANGE, is_hardware=True, from_backup=True)
+    ] = 1
+    cpu: Annotated[str, GuestKey(f"option{CPUS}", ", ".join(CPUS), is_hardware=True, from_backup=True)] = "host"
+    firmware: Annotated[
+        str,
+        GuestKey(
+            "option('bios', 'uefi', 'secureboot')", "bios, uefi or secureboot", is_hardware=True, from_backup=True
+        ),
+    ] = BIOS
+    tpm: Annotated[str, GuestKey(SWITCH, "no or yes", is_hardware=True, from_backup=True)] = "no"
+    # The backup keys default to those in kisscluster.conf.
+    backup: Annotated[str, GuestKey("store", STORE, is_hardware=False, from_backup=False)] = ""
+    backup_at: Annotated[Words, GuestKey("times", TIMES, is_hardware=False, from_backup=False)] = ()
+    backups: Annotated[
+        int | None, GuestKey("integer(1, 10000)", BACKUPS_RANGE, is_hardware=False, from_backup=False)
+    ] = None
+    backup_keep: Annotated[Words, GuestKey("periods", PERIODS, is_hardware=False, from_backup=False)] = ()
+    backup_skip: Annotated[
+        tuple[int, ...], GuestKey("disk_numbers", DISK_NUMBERS, is_hardware=False, from_backup=False)
+    ] = ()
+    freeze: Annotated[str, GuestKey(SWITCH, "yes or no", is_hardware=False, from_backup=True)] = "yes"
+    slot: Annotated[tuple[int, ...], GuestKey("slots", SLOTS, is_hardware=True, from_backup=True)] = ()
     shown: str = ""  # not a key: the CpuFeatures (base/cpu_model.py) that the guest has seen since it booted
     boxed: bool = False  # not a key: a sandboxed boot test, which runs alongside the real guest
     generation: str = ""  # not a key: the VM generation ID after a restore or rollback
@@ -150,14 +182,13 @@ class Vm(NamedTuple):
     @property
     def edition(self) -> str:
         """A digest of all settings that affect the QEMU command line. It is the same on both nodes."""
-        network, devices = (self.bridge, self.mac), [self.disk, self.vnc, self.extra, self.watchdog]
+        values = [getattr(self, key) for key in FIRST_EDITION] + ([self.identity] if self.identity else [])
         # Newer keys count only if they are set, so that an upgrade does not change the digest of a running guest.
-        later = {key: getattr(self, key) for key in ("nic", "hardware", "cpu", "firmware", "tpm", "slot")}
-        if self.identity:
-            devices.append(self.identity)
-        devices += [f"{key} {value}" for key, value in later.items() if value != self._field_defaults[key]]
-        values = (self.memory, self.cpus, self.accel, self.clock, *network, *devices)
-        return f"{zlib.crc32(repr(values).encode()):08x}"
+        for key, entry in VM.items():
+            value = getattr(self, key)
+            if entry.is_hardware and key not in (*FIRST_EDITION, "identity") and value != self._field_defaults[key]:
+                values.append(f"{key} {value}")
+        return f"{zlib.crc32(repr(tuple(values)).encode()):08x}"
 
 
 class UnreadableVm(NamedTuple):
@@ -170,23 +201,23 @@ class UnreadableVm(NamedTuple):
 Resource = Vm | UnreadableVm  # enough to identify a DRBD resource
 
 
-def _keys(kind: type) -> Keys:
-    """Return the check and the expected value of each field that is a key of the file."""
-    return {key: hint.__metadata__ for key, hint in kind.__annotations__.items() if hasattr(hint, "__metadata__")}
+CLUSTER, NODE, VM = keys_of(Config, Key), keys_of(Node, Key), keys_of(Vm, GuestKey)
 
 
-CLUSTER, NODE, VM = _keys(Config), _keys(Node), _keys(Vm)
-
-
-def _specification(kind: str) -> tuple[list[str], Keys]:
+def _specification(kind: str) -> tuple[list[str], Mapping[str, Key]]:
     """Return the configspec lines and the keys of kisscluster.conf ("pair") or of a guest configuration ("vm")."""
-
-    def lines(keys: Keys) -> list[str]:
-        return [f"{key} = {check}" for key, (check, _) in keys.items()]
-
     if kind == "vm":
-        return lines(VM), VM
-    return [*lines(CLUSTER), "[nodes]", "[[__many__]]", *lines(NODE)], {**CLUSTER, **NODE}
+        return specification(VM, Vm._field_defaults), VM
+    pair, node = specification(CLUSTER, Config._field_defaults), specification(NODE, Node._field_defaults)
+    return [*pair, "[nodes]", "[[__many__]]", *node], CLUSTER | NODE
+
+
+def _stated(found: Values) -> Values:
+    return {key: value for key, value in found.items() if value is not None}
+
+
+def _fields(found: Values) -> Values:
+    return {key: tuple(value) if isinstance(value, list) else value for key, value in _stated(found).items()}
 
 
 def _read(file: str, wanted: str) -> bytes:
@@ -226,6 +257,7 @@ def load(file: str, copy: str = "", mine: str = "") -> Config:
     if {line.strip()[:1] for line in text.splitlines()} - {b""} == {b"#"}:  # as the package installs it
         _fail([f"{file}: only comments: KISScluster is not set up yet; see /usr/share/doc/kisscluster/install.md"])
     found, errors = _parse(copy or file, text, "pair")
+    found = Config._field_defaults | _stated(found)
     section, deadtime, interval = found.get("nodes"), found.get("deadtime"), found.get("interval")
     if isinstance(section, dict):
         errors = errors + _node_errors(file, section) + _address_errors(file, found)
@@ -234,14 +266,14 @@ def load(file: str, copy: str = "", mine: str = "") -> Config:
     if isinstance(hang := found.get("hang_timeout"), float) and 0 < hang < HUNG_AFTER:
         errors = [*errors, mistake(file, "", "hang_timeout", hang, HANG_RANGE)]
     _fail(errors)
-    first, second = (Node(name, **{key: values[key] for key in NODE}) for name, values in found["nodes"].items())
+    first, second = (Node(name, **_fields(values)) for name, values in found["nodes"].items())
     if found["missing"] not in ("", first.name, second.name):
         _fail([mistake(file, "", "missing", found["missing"], f"{first.name} or {second.name}")])
     mine = mine or hostname()
     if mine not in (first.name, second.name):
         _fail([f"{file}: this host's name is {mine!r}: expected {first.name} or {second.name}, as in section nodes"])
     me, peer = (first, second) if mine == first.name else (second, first)
-    values = {key: found[key] for key in CLUSTER} | {key: tuple(found[key]) for key in ("backup_at", "backup_keep")}
+    values = _fields({key: found[key] for key in CLUSTER})
     return Config(file=file, nodes=(first, second), me=me, peer=peer, **values)
 
 
@@ -290,11 +322,11 @@ def parse_vm(file: str, name: str, text: bytes, homes: list[str], hardware: int)
     found, errors = _parse(file, text, "vm")
     if found.get("node") not in homes:
         errors = [*errors, mistake(file, "", "node", found.get("node"), " or ".join(homes))]
-    found = {**found, "hardware": found.get("hardware") or hardware}
-    bridges, macs = found.get("bridge"), found.get("mac")
+    found = {"hardware": hardware, **_stated(found)}
+    bridges, macs = found.get("bridge"), found.get("mac") or []
     if isinstance(bridges, list) and isinstance(macs, list):
         if macs and len(macs) != len(bridges):
-            errors = [*errors, mistake(file, "", "mac", ", ".join(macs), VM["mac"][1])]
+            errors = [*errors, mistake(file, "", "mac", ", ".join(macs), MACS)]
         if found["hardware"] != 1 and len(bridges) > MAX_NICS:
             errors = [*errors, mistake(file, "", "bridge", ", ".join(bridges), f"at most {MAX_NICS} bridges")]
         if isinstance(slots := found.get("slot"), list) and slots and len(slots) != len(bridges):
@@ -302,10 +334,9 @@ def parse_vm(file: str, name: str, text: bytes, homes: list[str], hardware: int)
     if found.get("disk") == "pvscsi" and found.get("firmware") in ("uefi", SECURE):
         errors = [*errors, mistake(file, "", "disk", "pvscsi", NO_UEFI)]
     _fail(errors)
-    values = {key: found[key] for key in VM if key not in ("bridge", "mac")}
-    values |= {key: tuple(found[key]) for key in ("backup_at", "backup_keep", "backup_skip", "slot")}
-    derived = tuple(derived_mac(found["identity"] or name, index) for index in range(len(found["bridge"])))
-    return Vm(name=name, bridge=tuple(found["bridge"]), mac=tuple(found["mac"]) or derived, **values)
+    vm = Vm(name=name, **_fields(found))
+    derived = tuple(derived_mac(vm.identity or name, index) for index in range(len(vm.bridge)))
+    return vm._replace(mac=vm.mac or derived)
 
 
 def vm_names(config: Config) -> list[str]:

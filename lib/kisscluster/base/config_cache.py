@@ -15,12 +15,19 @@ from kisscluster.base.config_text import contents
 from kisscluster.base.state import RunState
 from kisscluster.base.state_names import Run
 
-Keys = dict[str, tuple[str, str]]  # key: (configobj check, expected value for error messages)
 Values = dict[str, Any]
 
 MAX_SIZE = 16 << 20  # bytes
 # A change to one of these files invalidates the cache.
-PARSER_FILES = ("config.py", "config_checks.py", "config_parser.py", "config_text.py", "cpu_levels.py", "state.py")
+PARSER_FILES = (
+    "config.py",
+    "config_checks.py",
+    "config_keys.py",
+    "config_parser.py",
+    "config_text.py",
+    "cpu_levels.py",
+    "state.py",
+)
 TEXTS: dict[str, Values] = {}
 
 

@@ -2,7 +2,7 @@
 
 import re
 import signal
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import cache, lru_cache
 from io import BytesIO
@@ -10,8 +10,9 @@ from io import BytesIO
 from configobj import ConfigObj, ConfigObjError, flatten_errors, get_extra_values
 from configobj.validate import Validator
 
-from kisscluster.base.config_cache import Keys, Values
+from kisscluster.base.config_cache import Values
 from kisscluster.base.config_checks import CHECKS
+from kisscluster.base.config_keys import Key
 from kisscluster.base.config_text import COMMAND_KEYS, LARGEST, SECRET, SHELL_KEYS, UNREAD, as_text, mistake, short
 from kisscluster.base.exits import Exit, Failure
 
@@ -94,7 +95,14 @@ class Items(list[str]):
         return ", ".join(map(repr, self))
 
 
-def parse(file: str, text: bytes, spec: list[str], keys: Keys) -> tuple[Values, list[str]]:
+def no_such_key(key: str, known: Iterable[str]) -> str:
+    from difflib import get_close_matches
+
+    similar = get_close_matches(key.lower(), known := sorted(known), n=1)
+    return f"no such key; did you mean {similar[0]}?" if similar else f"no such key; known are {', '.join(known)}"
+
+
+def parse(file: str, text: bytes, spec: list[str], keys: Mapping[str, Key]) -> tuple[Values, list[str]]:
     """Return the values and one line per error. Raises Failure CONFIG on a syntax error."""
     if len(text) > LARGEST:
         raise Failure(Exit.CONFIG, f"{file}: more than {LARGEST >> 10} KiB: expected a configuration file")
@@ -120,13 +128,15 @@ def parse(file: str, text: bytes, spec: list[str], keys: Keys) -> tuple[Values, 
     undecodable = list(_undecodable(raw))
     errors = [describe(path, "text in UTF-8") for path in undecodable]
     # unknown keys first: a misspelt key also makes the right one missing
-    no_such_key = "no such key; known are " + ", ".join(sorted(keys))
     unknown = get_extra_values(found)
     errors += [
-        describe([*sections, key], MISPLACED if key in keys else no_such_key) for sections, key in unknown[:MAX_ERRORS]
+        describe([*sections, key], MISPLACED if key in keys else no_such_key(key, keys))
+        for sections, key in unknown[:MAX_ERRORS]
     ]
     errors += [
-        describe([*sections, key] if key else sections, keys[key][1] if key in keys else "a [section] of that name")
+        describe(
+            [*sections, key] if key else sections, keys[key].expected if key in keys else "a [section] of that name"
+        )
         for sections, key, _ in flatten_errors(found, result)
         if [*sections, key] not in undecodable
     ]

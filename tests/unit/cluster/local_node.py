@@ -13,7 +13,7 @@ from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.state_files import LocalNode
 
 NODES = (Node("node1", "192.0.2.11", "10.0.0.1", ""), Node("node2", "192.0.2.12", "10.0.0.2", ""))
-CONFIG = Config("", "demo", "192.0.2.1", 5324, 0.5, 3.0, 0.0, "manual", 600, NODES, NODES[0], NODES[1])
+CONFIG = Config("", NODES, *NODES, "demo", "192.0.2.1", settle=0.0, failback="manual")
 WEB1 = Vm("web1", "node1", 32, 1, ("br0",), ("02:00:00:00:00:01",), 50, 120.0, "ide", "tcg", "", "utc", "")
 CONTINUED = "WFConnection Primary/Unknown UpToDate/DUnknown r"
 

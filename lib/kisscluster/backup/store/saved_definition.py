@@ -7,11 +7,12 @@ checked. None of them names a file, a volume group, another guest or a QEMU opti
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 from typing import Any, NamedTuple
 
 from kisscluster.backup.store.label import Label
 from kisscluster.base.config import VM, Vm, derived_mac
+from kisscluster.base.config_keys import specification
 from kisscluster.base.config_parser import parse
 from kisscluster.base.config_text import mistake
 from kisscluster.base.definition_text import SIZES, size_of, size_text, yaml_value
@@ -21,14 +22,11 @@ from kisscluster.hypervisor.hardware import EXTRA_VOLUMES, FIRMWARE_VOLUME, iden
 
 IMAGES = {extra.image_key: volume for volume, extra in EXTRA_VOLUMES.items()}  # only their presence counts
 NAMES = ("import", *IMAGES)
-# valid in a guest's configuration, but not from the store
-REFUSED = ("extra", "backup", "backup_at", "backups", "backup_keep", "backup_skip")
-TAKEN = tuple(key for key in VM if key not in REFUSED)
+TAKEN = tuple(key for key, entry in VM.items() if entry.from_backup)
 DISPLAY = re.compile(r"socket|(127\.0\.0\.1|localhost|\[::1\]):\d{1,5}")  # no port on a network, no QEMU options
 NOT_FROZEN = "# The guest was running, and its file systems were not frozen."
 MIB = 1 << 20
 SMALL = 8 * MIB  # bytes of a firmware or TPM volume
-ALWAYS_SAVED = ("hardware", "cpu")  # a new guest would get other values
 
 
 class Saved(NamedTuple):
@@ -71,7 +69,8 @@ class Saved(NamedTuple):
     @property
     def needs_approval(self) -> list[str]:
         """The refused keys without which the guest would be another machine."""
-        return [key for key in ("extra", "vnc") if self.refused.get(key)]
+        refused = {key: text for key, text in self.refused.items() if key in VM and VM[key].is_hardware}
+        return [key for key, text in refused.items() if text and text != str(Vm._field_defaults.get(key))]
 
     @property
     def refused(self) -> dict[str, str | list[str]]:
@@ -87,9 +86,8 @@ class Saved(NamedTuple):
     def values(self) -> dict[str, Any]:
         """Return the accepted keys. Raise Failure with one line for each wrong value."""
         keys = {key: VM[key] for key in TAKEN if key in self.raw and key not in self.refused}
-        checks = [f"{key} = {check}" for key, (check, _) in keys.items()]
         text = "".join(f"{key} = {_as_conf(self.raw[key])}\n" for key in keys)
-        found, mistakes = parse(self.file, text.encode(), checks, keys)
+        found, mistakes = parse(self.file, text.encode(), specification(keys), keys)
         if mistakes:
             raise Failure(Exit.CONFIG, "\n".join(mistakes))
         # A refused `vnc` becomes a socket, so that the guest keeps its graphics card
@@ -102,21 +100,18 @@ def for_backup(
     place: str,
     sizes: Sequence[int],
     files: dict[str, list[str]],
-    common: Collection[str] = (),
     pool: object = None,
     remarks: Sequence[str] = (),
 ) -> str:
     """Write the definition from which kc-configure can create the guest again.
 
-    `files`: the images by key; `place`: their folder, or "" in an archive; `common`: the keys of defaults.yml.
+    `files`: the images by key; `place`: their folder, or "" in an archive.
+    Defaults are written too, because the defaults.yml of the pair that restores may say otherwise.
     """
-    defaults, explicit = Vm._field_defaults, {*common, *ALWAYS_SAVED}
     values: dict[str, object] = {}
     for key in VM:
         value = getattr(vm, key)
-        is_default = key in defaults and value == defaults[key]
-        is_needed = key in explicit or not is_default
-        if is_needed and value not in ("", ()):
+        if value not in ("", (), None):
             values[key] = list(value) if isinstance(value, tuple) else _number(value)
     if vm.mac == tuple(derived_mac(vm.identity or vm.name, index) for index in range(len(vm.mac))):
         del values["mac"]

@@ -2,12 +2,15 @@
 
 import re
 from collections.abc import Mapping
+from typing import get_origin
 
 from kisscluster.base.config import VM, Vm
+from kisscluster.base.config_keys import SWITCH
 from kisscluster.base.definition_text import size_text
 
-SWITCHES = ("watchdog", "tpm", "freeze", "backup")  # YAML has turned their yes and no into booleans
-WITH_COMMAS = ("backup_keep", "backup_skip", "mac", "slot")  # lists that may be typed as their errors spell them
+SWITCHES = [key for key, entry in VM.items() if entry.check in (SWITCH, "store")]  # YAML makes booleans of yes and no
+# A list may be typed with commas, as its error spells it.
+WITH_COMMAS = [key for key in VM if get_origin(Vm.__annotations__[key].__origin__) is tuple]
 
 
 def text(values: Mapping[str, object]) -> str:
@@ -50,7 +53,7 @@ def changes(old: Vm, new: Vm) -> list[str]:
 
 def needing_restart(old: Vm, new: Vm) -> list[str]:
     """The changed keys that a running guest does not get."""
-    return [key for key in VM if old._replace(**{key: getattr(new, key)}).edition != old.edition]
+    return [key for key, entry in VM.items() if entry.is_hardware and getattr(old, key) != getattr(new, key)]
 
 
 def _shown(vm: Vm, key: str) -> str:

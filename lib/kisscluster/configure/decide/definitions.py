@@ -4,11 +4,11 @@ import re
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field
-from difflib import get_close_matches
 from typing import Any, NamedTuple
 
 from kisscluster.base import definition_yaml
 from kisscluster.base.config import BIOS, VM
+from kisscluster.base.config_parser import no_such_key
 from kisscluster.base.definition_text import DEFAULTS, MIB, NUMBERS, SIZES, size_of, skip_mistake
 from kisscluster.base.state import expected_name
 from kisscluster.cluster.decide.start_order import MAX_GUESTS
@@ -115,11 +115,9 @@ class Definition:
     def errors(self) -> list[Error]:
         if expected := expected_name(self.name):
             return [self.error(f"expected {expected}", "name")]
-        known, out = sorted([*VM, *OWN_KEYS]), []
+        known, out = [*VM, *OWN_KEYS], []
         for key in [str(key) for key in self.values if key not in known]:
-            similar = get_close_matches(key.lower(), known, n=1)
-            hint = f"did you mean {similar[0]}?" if similar else f"known are {', '.join(known)}"
-            out.append(self.error(f"key {key}: no such key; {hint}", key))
+            out.append(self.error(f"key {key}: {no_such_key(key, known)}", key))
         if self.values.get("state", "present") not in ("present", "absent"):
             out.append(self.wrong("state", "expected present or absent"))
         elif self.absent and "state" in self.inherited:

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
-from kisscluster.base.config import HARDWARE, Vm, parse_vm
+from kisscluster.base.config import CREATION_KEYS, HARDWARE, Vm, parse_vm
 from kisscluster.base.cpu_levels import LEVELS
 from kisscluster.base.cpu_model import Processor, common
 from kisscluster.base.definition_text import MIB
@@ -20,7 +20,6 @@ from kisscluster.configure.decide.numbers import Record
 from kisscluster.hypervisor.hardware import EXTRA_VOLUMES
 from kisscluster.hypervisor.machine_types import MACHINES, PORTABLE
 
-CREATION_KEYS = ("hardware", "cpu")  # chosen when a guest is created, and kept even if the nodes change
 # DRBD's meta-data in bytes: its fixed part, a block of its bitmap, and the data that such a block covers
 FIXED_METADATA, BITMAP_BLOCK, BITMAP_SPAN = 36 << 10, 4096, 128 << 20
 

@@ -6,11 +6,12 @@ from dataclasses import replace
 from functools import cached_property
 from itertools import chain, product
 
+from kisscluster.base.config import CREATION_KEYS
 from kisscluster.base.config_parser import stated
 from kisscluster.configure.decide import numbers, refusals, stages, suspicions
 from kisscluster.configure.decide.definitions import Definition, Error, Folder
 from kisscluster.configure.decide.facts import Node, Request, pool_of
-from kisscluster.configure.decide.guest import CREATION_KEYS, Guest, at_creation, is_alone
+from kisscluster.configure.decide.guest import Guest, at_creation, is_alone
 from kisscluster.configure.decide.numbers import Ledger, Record
 from kisscluster.configure.decide.progress import announcement
 from kisscluster.configure.decide.register import Register

@@ -5,14 +5,14 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from itertools import product
 
-from kisscluster.base.config import VM, Vm
+from kisscluster.base.config import CREATION_KEYS, VM, Vm
 from kisscluster.base.config_parser import stated
 from kisscluster.base.exits import Failure
 from kisscluster.base.state_names import Flags, Var
 from kisscluster.configure.decide import conf_text, resource_text
 from kisscluster.configure.decide.definitions import ABSOLUTE, IMAGE_KEYS, OWN_KEYS, Definition, Error
 from kisscluster.configure.decide.facts import OWN_TAG, Data, Image, Node, Volume, pool_of
-from kisscluster.configure.decide.guest import CREATION_KEYS, Guest, is_alone, managed, parsed, with_metadata
+from kisscluster.configure.decide.guest import Guest, is_alone, managed, parsed, with_metadata
 from kisscluster.configure.decide.stages import COPY_MARKS
 from kisscluster.hypervisor.hardware import EXTRA_VOLUMES, identity
 

@@ -228,7 +228,7 @@ def node_fault(call: Call, local: LocalNode, vms: list[Vm], shared: Stage) -> Fi
         return Finding()
     if shared.unfit:
         return no_guest(shared.unfit)
-    plain = Vm("plain", vms[0].node, 16, 1, (), (), 50, 120.0, "scsi", vms[0].accel, "", "utc", "")
+    plain = Vm("plain", vms[0].node, memory=16, cpus=1, bridge=(), accel=vms[0].accel)
     try:
         found, _ = attempted(call, local, plain, shared._replace(addresses=[]))
     except Failure as failure:  # a trial that cannot run does not prove that a start would fail

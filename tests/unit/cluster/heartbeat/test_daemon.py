@@ -34,7 +34,7 @@ class DaemonWithPeer:
 
     def __init__(self, base: Path) -> None:
         self.run, self.state = State(str(base / "run")), State(str(base / "lib"))
-        config = Config("", "demo", "192.0.2.1", 5324, 0.5, 3.0, 0.0, "manual", 600, NODES, NODES[0], NODES[1])
+        config = Config("", NODES, *NODES, "demo", "192.0.2.1", settle=0.0, failback="manual")
         self.daemon = Daemon(config, b"k" * 32, self.run, self.state, System(socket=unbound))
         self.liveness = self.daemon.liveness
         self.now, self.seq = self.liveness.started, 0

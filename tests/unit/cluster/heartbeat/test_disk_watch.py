@@ -11,7 +11,7 @@ from kisscluster.cluster.heartbeat.protocol import is_fact
 from tests.unit import facts as f
 
 NODES = (Node("node1", "192.0.2.11", "10.0.0.1", ""), Node("node2", "192.0.2.12", "10.0.0.2", ""))
-CONFIG = Config("", "demo", "192.0.2.1", 5324, 0.5, 3.0, 0.0, "manual", 600, NODES, NODES[0], NODES[1])
+CONFIG = Config("", NODES, *NODES, "demo", "192.0.2.1", settle=0.0, failback="manual")
 PROC = """\
 version: 8.4.11 (api:1/proto:86-101)
 srcversion: 637677C4EAFCF5D1D5446B0

@@ -6,6 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kisscluster.base import config
+from kisscluster.base.config_keys import specification
 from kisscluster.base.config_parser import parse
 from kisscluster.configure.decide import conf_text
 from tests.unit.configure.planned import WEB
@@ -21,7 +22,7 @@ def test_guest_configuration_is_either_refused_or_written_so_that_it_reads_back_
     with suppress(ValueError):
         text = conf_text.text({**WEB, "bridge": bridges, "extra": extra})
     if text:
-        spec = [f"{key} = {check}" for key, (check, _) in config.VM.items()]
+        spec = specification(config.VM, optional=config.VM)
         found, errors = parse("web1.conf", text.encode(), spec, config.VM)
         assert (found["extra"], found["bridge"]) == (extra, bridges)
         assert all("as typed in a shell" in line for line in errors)

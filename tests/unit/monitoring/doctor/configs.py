@@ -9,8 +9,7 @@ from kisscluster.base.config import Config, Node, Vm
 
 def config(fence: str = "", deadtime: float = 3.0) -> Config:
     nodes = Node("node1", "192.0.2.11", "10.0.0.1", fence), Node("node2", "192.0.2.12", "10.0.0.2", fence)
-    return Config("/etc/kisscluster/kisscluster.conf", "demo", "192.0.2.1", 5324, 0.5, deadtime, 30, "migrate", 600,
-                  nodes, *nodes)
+    return Config("/etc/kisscluster/kisscluster.conf", nodes, *nodes, "demo", "192.0.2.1", deadtime=deadtime)
 
 
 def guest(**changes: Any) -> Vm:

@@ -63,9 +63,13 @@ class Catalogue:
 
     def running_pairs(self, guest: Guest) -> set[str]:
         """The guest's earlier pairs that have written lately, or have backed it up since it was restored here."""
-        pairs = self.pairs_of(guest)
-        continued = {backup.pair for backup in self.by_uuid[guest.uuid] if backup.serial > pairs.get(backup.pair, inf)}
-        return (continued | self.active_pairs) & (pairs.keys() - {self.pair})
+        continued = {backup.pair for backup in self.since_restore(guest)}
+        return (continued | self.active_pairs) & (self.pairs_of(guest).keys() - {self.pair})
+
+    def since_restore(self, guest: Guest, pair: str = "") -> list[Backup]:
+        """What its earlier pairs have made since `pair` restored the guest, as happens after a rehearsal."""
+        pairs = self.pairs_of(guest, pair)
+        return [backup for backup in self._with_uuid_of(guest) if backup.serial > pairs.get(backup.pair, inf)]
 
 
 def newest_of_each_pair(backups: Iterable[Backup]) -> list[Backup]:

@@ -30,7 +30,9 @@ def held_back(history: Sequence[Backup], policy: Policy, before: Policy, now: fl
         if before.keep > policy.keep:
             return kept_before, f"`backups` kept them while it was {before.keep}"
         return kept_before, f"`backup_keep` kept them while it was {', '.join(before.periods)}"
-    ahead = {backup for backup in old if backup.by_ntp and backup.is_in_future(now)}
+    ahead = {backup for backup in old if backup.is_in_future(now)}
+    if not is_unusual(list(ahead), policy):  # a few stem from a node whose clock was wrong
+        ahead = {backup for backup in ahead if backup.by_ntp}
     return ahead, "they are dated in the future: check the clock" if ahead else ""
 
 

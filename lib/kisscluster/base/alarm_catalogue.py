@@ -450,7 +450,7 @@ ALARMS = {
     "backup:ended": Row(WARNING, "no backups any more: its earlier pair made them, and this one has `backup = no`",
         EDITOR, "give it its own `backup`, or `backup: no` if that is intended; then type kc-configure"),
     "backup:ambiguous": Row(WARNING, "line {line} of {file} has a value that releases of KISScluster read differently",
-        EDITOR, "put the value in single quotes, on a line of its own"),
+        EDITOR, "write the value out, without variables, in single quotes and on a line of its own"),
     "unbootable:unreadable": Row(WARNING, "its newest backup cannot be read: {reason}",
         "kc-backup {vm} && kc-prove {vm}", "check the store; the command tests a new backup", topic=Topic(weekly=True)),
     "unbootable:unread": Row(WARNING, "its backup takes too long to read between two backups, so it is not checked",

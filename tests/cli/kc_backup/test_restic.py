@@ -265,6 +265,12 @@ def test_full_restic_repository_fails_the_backup_but_still_allows_a_restore(
         subprocess.run(["umount", "--lazy", site.folder], check=True)
 
 
+def test_doctor_names_a_line_of_restic_env_that_releases_read_differently(site: Site) -> None:
+    (site.node.etc / "restic.env").write_text("A='one'\nB=~/hidden\n")
+    report = site.node.call("kc-doctor").stdout
+    assert re.findall(r"line (\d) of \S+restic.env has a value", report) == ["2"] and "hidden" not in report
+
+
 def test_password_in_a_restic_url_is_not_on_restics_command_line_and_is_masked_in_errors(site: Site) -> None:
     program, log = site.node.base / "bin/restic", site.node.base / "seen"
     program.unlink(missing_ok=True)

@@ -183,6 +183,37 @@ def test_guest_of_an_old_rehearsal_does_not_count_as_restored(tmp_path: Path, li
     assert "is here already" in spare.must(*command).stderr and spare.data() == {"web1": "work"}
 
 
+def test_spare_pair_that_writes_to_the_store_does_not_hide_a_newer_backup(tmp_path: Path) -> None:
+    real, spare = (SmallPair(tmp_path / name, tmp_path / "store") for name in "12")
+    real.create("web1")
+    real.must("kc-backup", "--all")
+    spare.must(*ALL)
+    real.write("web1", "work")
+    real.must("kc-backup", "web1")
+    done = spare.node.call(*ALL)
+    assert done.returncode == 69 and "without the data of its newest backup" in done.stderr
+    third = SmallPair(tmp_path / "3", tmp_path / "store")
+    plans = [third.must(*ALL, "--dry-run", name).stderr for name in offered(third.node.call(*ALL).stderr)]
+    assert ["may be a rehearsal's copy" in plan for plan in plans] == [True, False]
+
+
+def test_guest_that_was_retired_after_a_rehearsal_does_not_count_as_restored(new: SmallPair) -> None:
+    put(new.node.etc / "definitions/vm/web1.yml", "state: absent")
+    done = new.node.call(*ALL)
+    assert done.returncode == 69 and "web1 is retired here; to have it back: kc-restore /" in done.stderr
+
+
+def test_pair_with_two_stores_is_back_after_one_command_for_each(tmp_path: Path) -> None:
+    old, new = (SmallPair(tmp_path / name, tmp_path / "store") for name in "12")
+    (second := tmp_path / "second").mkdir()
+    old.create("web1")
+    old.create("web2", f"backup = {second}")
+    old.must("kc-backup", "--all")
+    assert new.node.call(*ALL).returncode == 69
+    new.must(*ALL, str(second))
+    assert new.data() == DATA
+
+
 @pytest.mark.parametrize("line", ["backups = 14", "backup = no"])
 def test_restored_guest_without_a_store_has_an_alarm_also_while_it_is_stopped(
         new: SmallPair, store: Path, line: str) -> None:

@@ -108,6 +108,11 @@ def test_backups_from_the_future_are_held_back_if_their_date_was_right() -> None
     assert retention.held_back(backups, policy, policy, moment(names(21)[0])) == (set(), "")
 
 
+def test_many_backups_from_the_future_are_held_back_whatever_clock_dated_them() -> None:
+    backups, policy = history(names(*range(10, 22))), retention.Policy("/srv", (), 1, ())
+    assert retention.held_back(backups, policy, policy, moment(names(1)[0]))[0] == set(backups[:-1])
+
+
 def test_backups_by_hand_displace_only_each_other() -> None:
     by_hand = [f"mail_2026-12-21_11{minute:02}00" for minute in range(9)]
     assert remaining(names(20, 21) + by_hand, 2) == names(20, 21) + by_hand[-2:]

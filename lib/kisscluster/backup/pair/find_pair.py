@@ -56,9 +56,10 @@ def find_pair(local: LocalNode, typed: str) -> tuple[Contents, SavedPair]:
 def _candidates(found: Contents, saves: list[Backup]) -> list[Backup]:
     """The last save of each pair. Only what this pair has done itself narrows that down."""
     newest = {backup.pair: backup for backup in newest_of_each_pair(saves)}
-    for backup in saves:
-        if backup.name == found.local.state.read(Var.RESTORE_BEGUN):
-            return [newest[backup.pair]]
+    begun = [backup.pair for backup in saves if backup.name == found.local.state.read(Var.RESTORE_BEGUN)]
+    others = [pair for pair in newest if pair != found.catalogue.pair]
+    if begun and begun[0] in (found.catalogue.pair, *others[:1]):  # unless a third pair has saved since
+        return [newest[begun[0]]]
     restored = dict(newest[found.catalogue.pair].earlier) if found.catalogue.pair in newest else {}
     return [backup for pair, backup in newest.items() if backup.serial > restored.get(pair, -1)]
 

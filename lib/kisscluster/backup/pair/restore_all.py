@@ -82,29 +82,38 @@ def _left_alone(found: Contents, pair: SavedPair, member: Member, current: dict[
     local, lost = found.local, _as_guest(pair, member)
     same = [name for name, guest in current.items() if guest.uuid == member.uuid and name not in lost.shares_uuid_with]
     name = member.name if member.name in same or not same else same[0]
+    history, is_own_save = found.history(lost, pair.backup.pair), pair.backup.pair == found.catalogue.pair
     if name not in vm_names(local.config):
-        is_gone = is_retired(f"{local.config.definitions}/vm/{name}.yml")
-        return Step(member, "is retired here, and stays so") if is_gone else None
-    flag, history = read_flag(local, Flags.UNFINISHED / name), found.history(lost, pair.backup.pair)
+        if not is_retired(f"{local.config.definitions}/vm/{name}.yml"):
+            return None
+        why = f"is retired here; to have it back: kc-restore {_newest(found, history)}"
+        return Step(member, why, is_missed=not is_own_save)
+    flag = read_flag(local, Flags.UNFINISHED / name)
     if same and flag.yes and COMMAND in flag.text:
         return None
-    needs_no_data = pair.backup.pair == found.catalogue.pair or not (member.store and (history or member.last))
-    if same and not flag.yes and (needs_no_data or _has_newest(found, current[name], history)):
-        return Step(member, "is here already" if name == member.name else f"is here already, as {name}")
-    backup = shlex.quote(found.address(history[-1])) if history else "BACKUP"
-    why = f"exists without the data of its newest backup; to overwrite it: kc-restore {backup} --as {name}"
-    return Step(member, why, is_missed=True)
+    if same and not flag.yes:
+        if is_own_save:
+            history = found.catalogue.since_restore(current[name])
+        if (is_own_save and not history) or (not is_own_save and _has_newest(found, current[name], member, history)):
+            return Step(member, "is here already" if name == member.name else f"is here already, as {name}")
+    why = f"exists without the data of its newest backup; to overwrite it: kc-restore {_newest(found, history)}"
+    return Step(member, f"{why} --as {name}", is_missed=True)
 
 
-def _has_newest(found: Contents, guest: Guest, history: list[Backup]) -> bool:
+def _newest(found: Contents, history: list[Backup]) -> str:
+    return shlex.quote(found.address(history[-1])) if history else "BACKUP"
+
+
+def _has_newest(found: Contents, guest: Guest, member: Member, history: list[Backup]) -> bool:
     """Whether this pair has restored the guest, and the lost pair has not backed it up since. A rehearsal is older."""
-    if not guest.last or not history:
-        return False
-    newest = history[-1]
-    if newest.pair:
-        return found.catalogue.pairs_of(guest).get(newest.pair, -1) >= newest.serial
+    if not member.store or not (history or member.last):
+        return True
+    # A guest with a store of its own has no history in this one.
+    pair, serial = (history[-1].pair, history[-1].serial) if history else (member.pair, member.serial)
+    if pair:
+        return found.catalogue.pairs_of(guest).get(pair, -1) >= serial
     was_written = read_flag(found.local, Flags.UNFINISHED / guest.name).counter > 0
-    return was_written and guest.last.serial >= newest.serial
+    return was_written and guest.last is not None and guest.last.serial >= serial
 
 
 def _restoring(found: Contents, pair: SavedPair, member: Member) -> Step:
@@ -126,6 +135,8 @@ def _restoring(found: Contents, pair: SavedPair, member: Member) -> Step:
     then = "started" if member.runs else "left stopped"
     if lacking := definition.lacking():
         then = f"left stopped until you approve its `{'` and `'.join(lacking)}`"
+    if others := found.catalogue.since_restore(guest, pair.backup.pair):
+        then += f"; this may be a rehearsal's copy: the pair {others[-1].pair} went on until {others[-1].name}"
     return Step(member, f"from {history[-1].name}, then {then}", tuple(history), definition=definition)
 
 

@@ -106,7 +106,7 @@ def running_site(seed: int, plant: str = "true") -> Iterator[Site]:
     try:
         for node in NODES:
             nodes.booted(node)
-            nodes.write(node, drbd_common.PATH, drbd_common.installed(kisscluster_with_checksums=seed % 2))
+            nodes.write(node, drbd_common.PATH, drbd_common.with_checksums() if seed % 2 else drbd_common.installed())
         guest = setup.boot_sector("numbering_guest.s", blocks=judge.BLOCKS, stride=judge.STRIDE, ticks=TICKS)
         virtual.make_volumes(nodes, guest, VOLUME_MIB)
         virtual.write_config(nodes, {"disk": "virtio"}, **real.settings(DEADTIME), failback="manual")

@@ -1,28 +1,31 @@
 """/etc/drbd.d/global_common.conf as the playbook `install` writes it."""
 
-import importlib
-import re
-from pathlib import Path
+from functools import cache
+
+from kisscluster.cluster.decide.drbd_config import with_option
+from tests.released.offer import modules
 
 PATH = "/etc/drbd.d/global_common.conf"
-TEMPLATE = Path(__file__).parents[2] / "ansible/roles/kisscluster/templates/global_common.conf.j2"
 
 
-def installed(cable: int = 125, **variables: object) -> str:
-    """`cable`: MiB/s of the storage link."""
-    jinja2 = importlib.import_module("jinja2")
-    environment = jinja2.Environment(trim_blocks=True, keep_trailing_newline=True, undefined=jinja2.ChainableUndefined)
-    return str(environment.from_string(TEMPLATE.read_text()).render(kisscluster_cable=cable, **variables))
+@cache
+def _module():
+    return modules()["drbd_common"]
+
+
+def installed(cable: int = 125, agreed: dict[str, str] | None = None, text: str = "") -> str:
+    """`cable`: MiB/s of the storage link. `text`: the file before."""
+    return str(_module().installed(text, cable, agreed or {}))
 
 
 def with_secret(secret: str) -> str:
-    return installed(kisscluster_authentication=["cram-hmac-alg sha256;", f'shared-secret "{secret}";'])
+    return installed(agreed={"cram-hmac-alg": "sha256", "shared-secret": secret})
 
 
 def with_checksums(cable: int = 125) -> str:
-    """As on nodes with SSDs. Without checksums, the file is that of version 0.4."""
-    return installed(cable, kisscluster_with_checksums=["sha256"])
+    """As on nodes with SSDs. Without checksums, the options are those of version 0.4."""
+    return installed(cable, {"csums-alg": "sha256"})
 
 
 def of_version_0_3(cable: int = 125) -> str:
-    return re.sub(r"(?m)^ *(al-extents|max-buffers) \d+;\n", "", installed(cable))
+    return with_option(with_option(installed(cable), "disk al-extents", None), "net max-buffers", None)

@@ -61,28 +61,17 @@ def test_shipped_kisscluster_conf_is_refused_as_incomplete() -> None:
         load(str(ROOT / "etc/kisscluster/kisscluster.conf"))
 
 
-COMMON = "ansible/roles/kisscluster/templates/global_common.conf.j2"
-OF_A_VM = "lib/kisscluster/cluster/decide/drbd_config.py"
-OF_ITS_DISK = "discard-zeroes-if-aligned no;"
-
-
 def disk_options(document: str) -> list[str]:
     """The words of a DRBD resource, without what differs from guest to guest, and the options for speed."""
-    if document == OF_A_VM:
-        return OPTIONS.split()
-    source = re.sub(r"{%.*?%}", "", text(document)).replace("{{", "{").replace("}}", "}")
+    source = text(document).replace("{{", "{").replace("}}", "}")
     source = re.sub(r"(c-max-rate|c-min-rate|c-fill-target|al-extents|max-buffers|csums-alg) .*?;", "", source)
-    if document == COMMON:  # holds for thin volumes, too, which must not have it
-        source = source.replace("on-io-error detach;", f"on-io-error detach; {OF_ITS_DISK}")
-        source = source.replace("{ line }", "")  # the secret
     found = re.search(r"protocol C;(.*?)(?:volume [0{]|^}$)", source, re.S | re.M)
     assert found
     return found[1].split()
 
 
-@pytest.mark.parametrize("document", ["tests/lab/setup.py", COMMON, OF_A_VM])
-def test_drbd_options_are_the_same_in_the_manual_the_code_the_ansible_role_and_the_laboratory(document: str) -> None:
-    assert disk_options(document) == disk_options(BY_HAND)
+def test_drbd_options_are_the_same_in_the_manual_the_code_and_the_laboratory() -> None:
+    assert disk_options(BY_HAND) == OPTIONS.split() == disk_options("tests/lab/setup.py")
 
 
 # Reads lines of words as our commands do, and does nothing more

@@ -6,15 +6,13 @@ import re
 import subprocess
 import time
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 
-from tests.lab import package
+from tests.lab import drbd_common, package
 from tests.lab.pair import NODES
 from tests.lab.virtual import VirtualPair
 
-TEMPLATE = Path(__file__).parents[2] / "ansible/roles/kisscluster/templates/global_common.conf.j2"
 MIB, SECONDS = 96, 12.0
 CABLE = 9  # MiB a second: under tcg the processors carry little more
 RES = """resource big {
@@ -63,10 +61,7 @@ def pair() -> Iterator[Pair]:
 
 def rates() -> str:
     """The rate options that the playbook `install` writes for such a link."""
-    line = next(line for line in TEMPLATE.read_text().splitlines() if "c-max-rate" in line)
-    line = line.replace("{{ kisscluster_cable }}", str(CABLE)).rstrip(" }")
-    share = r"{{ \[kisscluster_cable \| int // (\d+), 100\] \| min }}"
-    return re.sub(share, lambda found: str(CABLE // int(found[1])), line)
+    return " ".join(re.findall(r"c-(?:max-rate|min-rate|fill-target) \w+;", drbd_common.installed(CABLE)))
 
 
 def measured(pair: Pair, options: str) -> tuple[float, float]:

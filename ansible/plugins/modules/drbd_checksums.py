@@ -47,19 +47,21 @@ from pathlib import Path
 
 from ansible.module_utils.basic import AnsibleModule
 
+from ..module_utils.drbd_common import mib_per_second
+from ..module_utils.drbd_config import options
+
 LIBRARY = "/usr/share/kisscluster/lib"
 FILE = "/etc/drbd.d/global_common.conf"
 KEY, ALGORITHM = "common net csums-alg", "sha256"
-MIB_PER_UNIT = {"": 1 / 1024, "k": 1 / 1024, "m": 1, "g": 1024}
 # One processor hashes all disks of a guest. These are the fastest links that it outruns, in MiB/s: 1 and 5 Gbit/s.
 LINK_LIMIT, LINK_LIMIT_WITH_SHA = 125, 625
 
 
 def is_faster(max_rate: str, cpuinfo: str, rotational: list[str]) -> bool:
     """`max_rate` is the link's speed. A hard disk would have to read each changed block, and then write it."""
-    rate = re.fullmatch(r"(\d+)([kmg]?)", max_rate.lower())
+    rate = mib_per_second(max_rate)
     limit = LINK_LIMIT_WITH_SHA if "sha_ni" in cpuinfo.split() else LINK_LIMIT
-    return rate is not None and int(rate[1]) * MIB_PER_UNIT[rate[2]] <= limit and set(rotational) == {"0"}
+    return rate is not None and rate <= limit and set(rotational) == {"0"}
 
 
 def obstacle(settings: dict[str, str], common_file: dict[str, str], proc_drbd: str) -> str:
@@ -84,7 +86,6 @@ def output(module: AnsibleModule, program: str, *words: str) -> str:
 
 
 def report(module: AnsibleModule) -> dict[str, object]:
-    from kisscluster.cluster.decide.drbd_config import options
     from kisscluster.cluster.observe.kernel import proc_drbd, text_of
 
     settings = options(output(module, "drbdadm", "dump"))

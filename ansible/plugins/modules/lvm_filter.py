@@ -32,6 +32,8 @@ from pathlib import Path
 
 from ansible.module_utils.basic import AnsibleModule
 
+from ..module_utils.whole_file import replace
+
 Files = dict[str, str]  # the text by name
 MAIN, LOCAL = "lvm.conf", "lvmlocal.conf"
 # LVM uses a device if any of its names is accepted. So beside an accept rule, each name must be rejected.
@@ -84,14 +86,6 @@ def physical_volumes(module: AnsibleModule, folder: Path, files: Files) -> dict[
     return dict(re.findall(r"(\S+) +(/dev/(?!drbd)\S+)", output))
 
 
-def write(module: AnsibleModule, path: Path, text: str) -> None:
-    with open(f"{path}.new", "wb") as stream:
-        stream.write(os.fsencode(text))
-        stream.flush()
-        os.fsync(stream.fileno())
-    module.atomic_move(f"{path}.new", str(path))
-
-
 def apply(module: AnsibleModule, folder: Path) -> list[dict[str, str]]:
     """Returns the changes, in the form of --diff."""
     paths = {name: (folder / name).resolve() for name in (MAIN, LOCAL)}  # a run that ends between them leaves a filter
@@ -106,7 +100,7 @@ def apply(module: AnsibleModule, folder: Path) -> list[dict[str, str]]:
     changed = [name for name in paths if new[name] != old[name]]
     if not module.check_mode:
         for name in changed:
-            write(module, paths[name], new[name])
+            replace(module, paths[name], os.fsencode(new[name]))
     return [{"after_header": str(paths[name]), "before": shown(old[name]), "after": shown(new[name])}
             for name in changed]
 

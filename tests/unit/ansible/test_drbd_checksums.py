@@ -29,4 +29,5 @@ def test_setting_stays_while_a_change_could_disturb_a_mirror(more: str, state: s
 
 
 def test_next_installation_writes_the_same_file() -> None:
-    assert switched(installed(), True) == with_checksums() != installed()
+    text = switched(installed(), True)
+    assert installed(agreed={"csums-alg": "sha256"}, text=text) == text != installed()

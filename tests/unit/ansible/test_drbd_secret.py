@@ -1,9 +1,8 @@
 """Which secret an installation gives DRBD. Ansible runs the role's tasks on two folders."""
 
 import os
-import re
+import shutil
 import subprocess
-from base64 import b64decode
 from pathlib import Path
 
 import pytest
@@ -30,17 +29,24 @@ PAIRS = {
 PLAY = """\
 - hosts: {pair}
   gather_facts: false
-  vars: {{kisscluster_installed: "{{{{ ansible_play_hosts }}}}", kisscluster_cable: 125, kisscluster_common: {{}}}}
+  vars: {{kisscluster_installed: "{{{{ ansible_play_hosts }}}}"}}
   tasks:
     - import_tasks: tasks.yml
-    - debug: {{msg: "{{{{ lookup('template', '{template}') | b64encode }}}} for {pair}."}}
+    - kisscluster.pair.drbd_common:
+        path: "{{{{ inventory_hostname }}}}/global_common.conf"
+        cable: 125
+        agreed: "{{{{ kisscluster_agreed }}}}"
 """
 
 
 def test_only_a_pair_without_disks_gets_a_new_secret_and_both_nodes_get_the_same(tmp_path: Path) -> None:
     tasks, own = (ROOT / "ansible/roles/kisscluster/tasks/drbd_secret.yml").read_text(), "{{ inventory_hostname }}"
-    put(tmp_path / "tasks.yml", tasks.replace("/etc/drbd.d", f"{tmp_path}/{own}").replace("/proc/drbd", "/dev/null"))
-    put(tmp_path / "play.yml", "".join(PLAY.format(pair=pair, template=drbd_common.TEMPLATE) for pair in PAIRS))
+    put(tmp_path / "tasks.yml", tasks.replace("/etc/drbd.d", f"{tmp_path}/{own}"))
+    plugins = tmp_path / "collections/ansible_collections/kisscluster/pair/plugins"
+    shutil.copytree(ROOT / "ansible/plugins", plugins)
+    for file, real, mock in (("modules", "/proc/drbd", "/dev/null"), ("module_utils", "/lib/drbd/drbdadm-84", "true")):
+        (path := plugins / file / "drbd_common.py").write_text(path.read_text().replace(real, mock))
+    put(tmp_path / "play.yml", "".join(PLAY.format(pair=pair) for pair in PAIRS))
     hosts = []
     for pair, (nodes, _) in PAIRS.items():
         hosts.append(f"[{pair}]")
@@ -55,12 +61,13 @@ def test_only_a_pair_without_disks_gets_a_new_secret_and_both_nodes_get_the_same
     arguments = ["-v", "-i", "hosts", "-c", "local", "-e", "ansible_python_interpreter=/usr/bin/python3", "play.yml"]
     done = subprocess.run([tool("ansible-playbook"), *arguments], cwd=tmp_path, capture_output=True, text=True,
                           stdin=subprocess.DEVNULL, env=os.environ | {"HOME": str(tmp_path), "LC_ALL": "C.UTF-8"})
-    assert done.returncode == 0 and "shared-secret" not in done.stdout, done.stdout + done.stderr
+    assert done.returncode == 0 and "sesame" not in done.stdout, done.stdout + done.stderr
     generated = set()
     for pair, (nodes, expected) in PAIRS.items():
-        files = re.findall(rf'"(\S+) for {pair}\.', done.stdout)
-        assert files == files[:1] * len(nodes), pair
-        found = options(b64decode(files[0]).decode())
+        files = [tmp_path / f"{pair}{number}/global_common.conf" for number in range(len(nodes))]
+        found = options(files[0].read_text())
+        assert all(options(file.read_text()) == found for file in files), pair
+        assert not expected or all(file.stat().st_mode & 0o777 == 0o600 for file in files), pair
         assert found.get("common net cram-hmac-alg") == (expected and "sha256"), pair
         if expected == NEW:
             generated.add(found["common net shared-secret"])

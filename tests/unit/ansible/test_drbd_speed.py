@@ -8,7 +8,7 @@ from unittest import mock
 
 import pytest
 
-from kisscluster.cluster.decide.drbd_config import options
+from kisscluster.cluster.decide.drbd_config import common_options, options
 from tests.lab.drbd_common import installed, of_version_0_3
 from tests.released.offer import modules
 
@@ -59,8 +59,28 @@ def test_upgrade_adds_only_the_speed_options_to_a_hand_written_drbd_file(text: s
 def test_upgrade_keeps_drbd_speed_options_that_the_administrator_has_set(section: str) -> None:
     own = f"common {{ {section} {{ al-extents 1237; }} net {{ max-buffers 2048; }} }}"
     assert SPEED.with_speed(own) == own
-    assert options(installed(kisscluster_common={"al_extents": "1237"}))[EXTENTS] == "1237"
-    assert options(installed(kisscluster_common={"al_extents": ""}))[EXTENTS] == "6433"
+
+
+def test_installation_replaces_debians_file_and_is_then_at_rest() -> None:
+    assert installed(text=DEBIAN) == installed() == installed(text=installed())
+    rates = [options(installed(1250))[f"common disk c-{name}"] for name in ("max-rate", "min-rate", "fill-target")]
+    assert rates == ["1250M", "100M", "1M"]
+
+
+@pytest.mark.parametrize(("ours", "own"), [
+    ("al-extents 6433;", "al-extents 1237;"), ("max-buffers 8000;", "max-buffers 3000;"),
+    ("c-max-rate 125M;", "c-max-rate 60M;"), ("c-min-rate 41M;", "c-min-rate 0;"),
+    ("ping-int 1;", "ping-int 1; sndbuf-size 2M; # K\xf6ln\n"), ("usage-count no;", "usage-count no; minor-count 99;")])
+def test_installation_keeps_an_administrators_values(ours: str, own: str) -> None:
+    assert ours in installed()
+    assert installed(text=(text := installed().replace(ours, own))) == text
+
+
+@pytest.mark.parametrize("text", [
+    "common { net { protocol A; } disk { fencing dont-care; } }", "global { minor-count 99; } # no line break",
+    'common { handlers { fence-peer "/bin/true"; } net { csums-alg sha1; shared-secret "a;b"; } }'])
+def test_installation_sets_the_needed_and_the_agreed_options_in_a_hand_written_file(text: str) -> None:
+    assert common_options(installed(text=text)) == common_options(installed())
 
 
 def run(file: Path, check_mode: bool = False, refusal: str = "") -> dict[str, Any]:

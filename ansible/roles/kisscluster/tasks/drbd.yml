@@ -8,24 +8,14 @@
   failed_when: false
   check_mode: false
 
-- name: Read the options of DRBD that an installation keeps
-  kisscluster.pair.drbd_speed:
-    path: /etc/drbd.d/global_common.conf
-  register: kisscluster_common
-  changed_when: false
-  check_mode: true
-
 - name: Choose DRBD's secret
   ansible.builtin.import_tasks: drbd_secret.yml
 
 - name: Write DRBD's global and common options
-  ansible.builtin.template:
-    src: global_common.conf.j2
-    dest: /etc/drbd.d/global_common.conf
-    mode: "{{ '0600' if kisscluster_authentication else '0644' }}"
-    # the tools of DRBD 8.4, whatever module is loaded
-    validate: /lib/drbd/drbdadm-84 -c %s dump
-  diff: false # it would show the secret
+  kisscluster.pair.drbd_common:
+    path: /etc/drbd.d/global_common.conf
+    cable: "{{ kisscluster_cable }}"
+    agreed: "{{ kisscluster_agreed }}"
   notify: Apply DRBD's options
 
 - name: Use checksums for resyncs where they are faster

@@ -51,11 +51,6 @@ kisscluster_choice: >-
   {{ dict(kisscluster_installed | zip(kisscluster_installed | map('extract', hostvars, 'kisscluster_versions')))
      | kisscluster.pair.version_to_install }}
 
-# Not empty if a node's resyncs use checksums. A replaced node needs them too, or DRBD would not connect.
-kisscluster_with_checksums: >-
-  {{ kisscluster_installed | map('extract', hostvars) | map(attribute='kisscluster_common.csums_alg', default='')
-     | select('equalto', 'sha256') | list }}
-
 # The storage link's speed in MiB/s, or 1 Gbit/s if the card reports none. Both nodes use the first node's value.
 kisscluster_cable: >-
   {{ [([hostvars[kisscluster_first]['kisscluster_speed'].stdout | default('') | int, 0] | max or 1000) // 8, 4000] | min }}

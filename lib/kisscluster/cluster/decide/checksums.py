@@ -2,11 +2,10 @@
 
 import re
 
-from kisscluster.cluster.decide.drbd_config import options
+from kisscluster.cluster.decide.drbd_config import common_options, has_common, with_option
 
-KEY, ALGORITHM = "common net csums-alg", "sha256"
+ALGORITHM = "sha256"
 PATIENCE = 3  # refusals in a row, after which the peer evidently keeps its checksums
-BRACE = r"(?:\s|#.*\n)*{"
 REFUSAL = re.compile(r'\bdrbd(\d+): Different csums-alg settings\. me="(.*)" peer="(.*)"')
 
 
@@ -35,15 +34,6 @@ def needed(connections: list[tuple[str, str] | None]) -> bool | None:
 
 def switched(text: str, on: bool) -> str:
     """global_common.conf with checksums on or off. It is unchanged if it has another algorithm, or no place for one."""
-    before = options(text)
-    if before.get(KEY) != (None if on else ALGORITHM):
+    if not has_common(text) or common_options(text).get("csums-alg", ALGORITHM) != ALGORITHM:
         return text
-    wanted = {key: value for key, value in before.items() if key != KEY} | ({KEY: ALGORITHM} if on else {})
-    option = f"csums-alg {ALGORITHM};"
-    additions = [(f"net{BRACE}", rf"\g<0> {option}"), (f"common{BRACE}", rf"\g<0> net {{ {option} }}")]
-    for pattern, replacement in additions if on else [(r" ?csums-alg\s[^;\n]*;", "")]:
-        for place in re.finditer(pattern, text):  # it may be in a comment, or in another section
-            draft = text[: place.start()] + place.expand(replacement) + text[place.end() :]
-            if options(draft) == wanted:
-                return draft
-    return text
+    return with_option(text, "net csums-alg", ALGORITHM if on else None)

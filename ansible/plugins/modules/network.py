@@ -61,7 +61,7 @@ def main() -> None:
     request = None
     if given := module.params["request"]:
         request = Request(**given | {"production": Side(**given["production"]), "storage": Side(**given["storage"]),
-                                     "bridges": {one["name"]: one["vlan"] for one in given["bridges"]}})
+                                     "bridges": [(one["name"], one["vlan"]) for one in given["bridges"]]})
     report = configure(request, module.params["timeout"], module.check_mode)
     if report["errors"]:
         module.fail_json(msg=" ".join(report["errors"]), errors=report["errors"], notices=[])

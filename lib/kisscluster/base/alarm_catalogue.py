@@ -309,6 +309,9 @@ ALARMS = {
     "setup:port": Row(WARNING, "{card} is a port of {bridge}, but has the address {addresses}: this can cut the node "
         "off from the LAN", "grep -rsw {card} /etc/network /etc/systemd/network /etc/NetworkManager /etc/netplan",
         "let only the bridge have addresses, then reboot; the command shows what configures the port"),
+    "setup:reachable": Row(WARNING, "this node has an IPv6 address on {bridge}, so its guests can reach the node",
+        "echo net/ipv6/conf/{bridge}/disable_ipv6=1 | tee /etc/sysctl.d/kisscluster-{bridge}.conf | sysctl -p -",
+        "if the node needs an address there, give it a static one"),
     "setup:uplink": Row(WARNING, "no network card is a port of {bridge}: its guests do not reach the LAN",
         "ip -brief address; bridge link",
         "add the LAN card, and remove whatever else configures it: see /usr/share/doc/kisscluster/networks.md"),

@@ -29,6 +29,16 @@ def test_doctor_accepts_a_further_bridge_that_connects_only_guests(doctor: Docto
     doctor.expect(0)
 
 
+@pytest.mark.parametrize("address", [{"local": "fe80::1", "scope": "link"}, {"local": "2001:db8::1", "dynamic": True}])
+def test_doctor_names_a_further_bridge_with_an_address_that_nobody_has_set(doctor: DoctorNode, address: dict) -> None:
+    doctor.edit("vm/web1.conf", "br0", "br0, br20")
+    bridge, found = {"ifname": "br20", "linkinfo": {"info_kind": "bridge"}}, address | {"family": "inet6"}
+    doctor.ip([*interfaces(), bridge | {"addr_info": [found]}])
+    assert "net/ipv6/conf/br20/disable_ipv6=1" in doctor.expect(1, "has an IPv6 address on br20")
+    doctor.ip([*interfaces(), bridge | {"addr_info": [found, {"local": "198.51.100.2", "family": "inet"}]}])
+    doctor.expect(0)
+
+
 @pytest.mark.parametrize("unit", ["ifup@eno1.service", "ifup@.service"])
 def test_doctor_warns_before_the_reboot_that_udev_starts_ifup_for_a_card_of_networkd(
         doctor: DoctorNode, unit: str) -> None:

@@ -40,7 +40,7 @@ class Request(NamedTuple):
     bridge: str = "br0"
     gateway: str = ""
     dns: Sequence[str] = ()
-    bridges: Mapping[str, int] = {}  # further bridges, each with its VLAN tag
+    bridges: Sequence[tuple[str, int]] = ()  # further bridges, each with its VLAN tag
 
 
 class Address(NamedTuple):

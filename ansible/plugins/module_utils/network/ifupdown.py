@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 
 from . import syntax
 from .carry import Kept
@@ -25,6 +25,8 @@ VISIBLE = re.compile(r"""
 OUR_HOOK = re.compile(r"""
     pre-up\ ip\ link\ add\ [^;&|]*\ type\ (bridge\ stp_state\ 0\ forward_delay\ 0|vlan\ id\ \d+)\ \|\|\ true
     |(pre-)?up\ ip\ link\ set\ \S+(\ up)?(\ master\ \S+)?
+    |pre-up\ sysctl\ -q\ \S+/disable_ipv6=1\ \|\|\ true
+    |up\ ifup\ (prod|stor)\.\d+\ \|\|\ true
     |up\ sysctl\ -q\ \S+/accept_ra=\d\ \S+/autoconf=\d\ \|\|\ true""", re.VERBOSE)
 ADDS_OR_DELETES = re.compile(r"(\S*/)?(ip (-[46] )?(a|addr|address|r|ro|route)|route) (add|replace|del|delete)"
                              r" (-net |-host )?(?P<target>[^ /]+)[^;&|]*(\|\| true)?")
@@ -169,29 +171,41 @@ def stanza_text(name: str, method: str, options: list[str]) -> str:
     return f"iface {name} inet {method}\n" + "".join(f"    {option}\n" for option in options)
 
 
-def link_text(link: Link) -> str:
+def with_ipv6(texts: Iterable[str]) -> set[str]:
+    """The interfaces to which the administrator's stanzas, or those that we have kept, give IPv6."""
+    return {one.name for text in texts for one in syntax.stanzas(text)
+            if "inet6" in one.head.words or any("/accept_ra=" in line.text for line in one.options)}
+
+
+def link_text(link: Link, links: Mapping[str, Link], has_ipv6: bool) -> str:
+    """udev starts a card when it appears, before or after the other links. So a card also starts what it needs."""
     options = []
-    if link.kind == "bridge":
-        mac = f"address {link.mac} " if link.mac else ""
-        options.append(f"pre-up ip link add {link.name} {mac}type bridge stp_state 0 forward_delay 0 || true")
+    if bridge := link if link.kind == "bridge" else links.get(link.master):
+        mac = f"address {bridge.mac} " if bridge.mac else ""
+        options.append(f"pre-up ip link add {bridge.name} {mac}type bridge stp_state 0 forward_delay 0 || true")
     if link.kind == "vlan":
         options.append(f"pre-up ip link add link {link.parent} name {link.name} type vlan id {link.tag} || true")
+    if not (link.address or link.master or has_ipv6):  # or a router there would give the node an address
+        options.append(f"pre-up sysctl -q net/ipv6/conf/{link.name}/disable_ipv6=1 || true")
     values = {"address": link.address, "gateway": link.gateway, "mtu": link.mtu}
     options += [f"{key} {value}" for key, value in values.items() if value]
     if link.master:  # before it is up, so that it takes no address from an IPv6 router
         options.append(f"pre-up ip link set {link.name} master {link.master}")
     options.append(f"up ip link set {link.name} up" + (f" master {link.master}" if link.master else ""))
-    return f"auto {link.name}\n" + stanza_text(link.name, "static" if link.address else "manual", options)
+    options += [f"up ifup {one.name} || true" for one in links.values() if one.parent == link.name]
+    starts = f"auto {link.name}\n" + (f"allow-hotplug {link.name}\n" if link.kind == "card" else "")
+    return starts + stanza_text(link.name, "static" if link.address else "manual", options)
 
 
 def start_order(links: Mapping[str, Link]) -> list[Link]:
     return sorted(links.values(), key=lambda link: ("bridge", "card", "vlan").index(link.kind))
 
 
-def main_text(links: Mapping[str, Link]) -> str:
-    """The folder comes last, because its stanzas may need our links."""
+def main_text(links: Mapping[str, Link], ipv6: Collection[str]) -> str:
+    """The folder comes last, because its stanzas may need our links. `ipv6`: the links to which they give IPv6."""
+    stanzas = [link_text(link, links, link.name in ipv6) for link in start_order(links)]
     return "\n".join([f"{MAIN_HEADER}. Your own stanzas belong in interfaces.d.\n",
-                      "auto lo\niface lo inet loopback\n", *map(link_text, start_order(links)), f"source {FOLDER}/*\n"])
+                      "auto lo\niface lo inet loopback\n", *stanzas, f"source {FOLDER}/*\n"])
 
 
 def kept_file(kept: Kept, machine: Machine, name_servers: list[str]) -> Files:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Mapping
 from ipaddress import IPv4Address, ip_address
+from itertools import combinations
 from typing import NamedTuple
 
 from .facts import CARD_KINDS, LEAVE, Interface, Link, Machine, Refusal, Request, Side
@@ -39,6 +40,7 @@ def layout(request: Request, machine: Machine, written: Mapping[str, Link]) -> L
     if (lan.name, lan_tag) == (cable.name, storage_tag):
         raise Refusal(f"The LAN and the storage link would both use {lan.name}. Set kisscluster_storage_interface to"
                       " the card with the direct cable.")
+    check_bridges(request, lan_tag)
 
     links = {lan.name: Link(lan.name, mtu=own_mtu(lan), master="" if lan_tag else request.bridge)}
     links[cable.name] = links.get(cable.name, Link(cable.name))._replace(mtu=request.storage.mtu or own_mtu(cable))
@@ -49,7 +51,7 @@ def layout(request: Request, machine: Machine, written: Mapping[str, Link]) -> L
     gateway = own[holder].gateway if own else plain_gateway(machine, holder, request.production)
     address = with_prefix(request.production, [machine.interfaces[holder]], own)
     links[request.bridge] = Link(request.bridge, "bridge", address, request.gateway or gateway, lan.mac)
-    for bridge, tag in {request.bridge: lan_tag, **request.bridges}.items():
+    for bridge, tag in [(request.bridge, lan_tag), *request.bridges]:
         links.setdefault(bridge, Link(bridge, "bridge"))
         if tag:
             links[f"prod.{tag}"] = vlan(f"prod.{tag}", lan, tag, machine)._replace(master=bridge)
@@ -65,14 +67,15 @@ def layout(request: Request, machine: Machine, written: Mapping[str, Link]) -> L
 
 def check_values(request: Request) -> None:
     """A wrong value in the files of a running node would only show at its next boot."""
-    numbers = [("bridges: vlan", tag, 1, 4094) for tag in request.bridges.values()]
+    numbers = [("bridges: vlan", tag, 1, 4094) for _, tag in request.bridges]
     for name, side in (("production", request.production), ("storage", request.storage)):
         numbers += [(f"{name}_prefix", side.prefix, 0, 32), (f"{name}_vlan", side.vlan, -1, 4094),
                     (f"{name}_mtu", side.mtu or DEFAULT_MTU, 576, 65535)]
     reasons = [f"kisscluster_{key} is {value}: expected {low} to {high}."
                for key, value, low, high in numbers if not low <= value <= high]
     reasons += [f'A bridge is called "{name}": expected up to 15 letters, digits, dots, - and _.'
-                for name in (request.bridge, *request.bridges) if not re.fullmatch(r"[\w.-]{1,15}", name, re.ASCII)]
+                for name in (request.bridge, *dict(request.bridges))
+                if not re.fullmatch(r"[\w.-]{1,15}", name, re.ASCII)]
     addresses = [("storage", request.storage.address), *(("dns", server) for server in request.dns)]
     for key, value in [*addresses, ("gateway", request.gateway)] if request.gateway else addresses:
         try:
@@ -81,6 +84,16 @@ def check_values(request: Request) -> None:
             reasons.append(f'kisscluster_{key} has "{value}": expected an address such as 192.0.2.1.')
     if reasons:
         raise Refusal(*reasons)
+
+
+def check_bridges(request: Request, lan_tag: int) -> None:
+    """A bridge on two VLANs would join them, and a VLAN can be the port of only one bridge."""
+    bridges = dict.fromkeys([(request.bridge, lan_tag), *request.bridges])
+    for (name, tag), (other, other_tag) in combinations(bridges, 2):
+        if name == other or tag == other_tag:
+            first = f"{name} is on VLAN {tag}" if tag else f"{name} is the LAN's bridge"
+            raise Refusal(f"kisscluster_bridges has {other} on VLAN {other_tag}, and {first}: expected a name and a"
+                          " VLAN of its own for each bridge.")
 
 
 def card_and_tag(network: str, side: Side, start: str, manager: str, machine: Machine) -> tuple[Interface, int]:

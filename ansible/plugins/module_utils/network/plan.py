@@ -29,8 +29,8 @@ def plan(request: Request, machine: Machine) -> Plan:
     """Raises Refusal."""
     written = written_links(request.manager, machine)
     wanted = layout(request, machine, written)
-    # Only these are read from the kernel. On the others, an address that was added by hand must not become permanent.
     strays = stray_ports(machine, written)
+    # Only these are read from the kernel. On the others, an address that was added by hand must not become permanent.
     adopted = {old: new for old, new in wanted.moves.items() if old in strays or not {old, new} <= written.keys()}
     has_port = any(wanted.moves.get(one.name) == request.bridge for one in machine.uplinks(request.bridge))
     is_in_place = (request.bridge in machine.holders(request.production.address) and (has_port or bool(strays))
@@ -105,7 +105,6 @@ def link_files(request: Request, machine: Machine, wanted: Layout, adopted: Mapp
         for one in kept:
             files |= networkd.kept_file(one)
         return files
-    files[ifupdown.MAIN] = ifupdown.main_text(wanted.links)
     if ifupdown.MAIN in released:
         files[ifupdown.FORMER] = released.get(ifupdown.FORMER, "") + ifupdown.former(released[ifupdown.MAIN])
     if NETWORKD in machine.active or networkd.UNMANAGED in machine.files:
@@ -113,6 +112,8 @@ def link_files(request: Request, machine: Machine, wanted: Layout, adopted: Mapp
     for one in kept:
         servers = name_servers.ifupdown_options(request, machine, adopted) if one.origin == wanted.holder else []
         files |= ifupdown.kept_file(one, machine, servers)
+    others = [text for path, text in files.items() if text and path.startswith(ifupdown.FOLDER)]
+    files[ifupdown.MAIN] = ifupdown.main_text(wanted.links, ifupdown.with_ipv6(others))
     return files
 
 

@@ -94,6 +94,10 @@ def leases_and_routes(request: Request, machine: Machine, _layout: Layout, old: 
     for route in old.routes:
         if route.unusual:
             yield f"The route to {route.to} on {old.name} cannot be kept, because it has {route.unusual}. {REMOVE}"
+        is_own_network = any(own.network == route.to for own in old.addresses)
+        if request.manager == "networkd" and is_own_network and route.gateway and not route.metric:
+            yield (f"{old.name} reaches its own network {route.to} through {route.gateway}, and systemd-networkd would"
+                   " prefer the direct route. Set kisscluster_network: ifupdown.")
 
 
 def settings(request: Request, machine: Machine, layout: Layout, old: Interface) -> Iterator[str]:

@@ -49,6 +49,12 @@ def _addresses(link: Link) -> list[str]:
     return [one["local"] for one in link.get("addr_info", []) if one.get("local") and one.get("scope") != "link"]
 
 
+def _has_only_automatic_ipv6(link: Link) -> bool:
+    found = link.get("addr_info", [])
+    ipv6 = [one for one in found if one.get("family") == "inet6" and (one.get("dynamic") or one.get("scope") == "link")]
+    return bool(found) and ipv6 == found
+
+
 def judge_bridges(me: Node, used: Collection[str], links: Sequence[Link], twice: Sequence[str]) -> Iterator[Problem]:
     """`used`: the guests' bridges."""
     for card in twice:
@@ -59,6 +65,9 @@ def judge_bridges(me: Node, used: Collection[str], links: Sequence[Link], twice:
     for port in ports:
         if found := ", ".join(_addresses(port)):
             yield problem("setup:port", me.name, card=port["ifname"], bridge=port["master"], addresses=found)
+    for link in links:
+        if link["ifname"] in bridges and _has_only_automatic_ipv6(link):
+            yield problem("setup:reachable", me.name, bridge=link["ifname"])
     for name, addresses in bridges.items():
         # A further bridge may connect only guests, and one with an address of its own may be routed
         is_for_lan = me.production in addresses or not (ports or any(bridges.values()))

@@ -73,7 +73,7 @@ def test_further_addresses_a_route_the_mtu_and_an_ethtool_hook_are_kept():
     card = lan(Address("192.0.2.12/23"), Address("198.51.100.2/29"), Route("203.0.113.0/24", "192.0.2.2", 7))
     hooks = "up ip route add 203.0.113.0/24 via 192.0.2.2 metric 7\npost-up ethtool -K $IFACE tso off || true\n"
     files = plan(request(), machine(card._replace(mtu=9000), files={MAIN: INSTALLER + hooks})).files
-    assert "iface eno1 inet manual\n    mtu 9000\n" in files[MAIN]
+    assert "    mtu 9000\n" in files[MAIN].partition("iface eno1 inet manual\n")[2].partition("\n\n")[0]
     assert in_force(files[KEPT]) == [
         "iface br0 inet manual", "up ip address replace 192.0.2.12/32 dev br0 || true",
         "up ip address replace 198.51.100.2/29 dev br0 || true",
@@ -194,3 +194,12 @@ def test_container_on_the_bridge_does_not_hide_the_card():
 def test_installers_static_profile_of_networkmanager_is_accepted():
     text = "[802-3-ethernet]\nmac=02:00:00:00:00:11\n[ipv4]\nmethod=manual\naddresses1=192.0.2.11;23;192.0.2.1;\n"
     assert plan(request(), machine(files={MAIN: "", "/etc/lan": text}, profiles={"eno1": "/etc/lan"})).switch_over
+
+
+def test_further_bridge_has_ipv6_only_if_the_administrator_has_a_stanza_for_it() -> None:
+    asked = request(bridges=[("br20", 20), ("br30", 30)])
+    own = {f"{MAIN}.d/own": "iface br30 inet6 static\n  address 2001:db8::1/64\n"}
+    text = plan(asked, installed("ifupdown", files=own)).files[MAIN]
+    assert "br20/disable_ipv6=1" in text and text.count("disable_ipv6") == 1
+    made = [Interface("prod.20", kind="vlan", parent="eno1", tag=20, master="br20"), Interface("br20", kind="bridge")]
+    assert not plan(asked, installed("ifupdown", *made, files=own | {MAIN: text})).files

@@ -41,6 +41,12 @@ CASES = {
         (request(storage={"interface": "eth7"}), machine()),
     "several unused cards: eno2, eno3.": (request(), machine(Interface("eno3"), Interface("wlp2s0"))),
     "no unused card": (request(), machine(CABLE._replace(addresses=[Address("198.51.100.2/29")]))),
+    "has br0 on VLAN 5, and br0 is the LAN's bridge": (request(bridges=[("br0", 5)]), machine()),
+    "has br6 on VLAN 5, and br5 is on VLAN 5": (request(bridges=[("br5", 5), ("br6", 5)]), machine()),
+    "has br5 on VLAN 6, and br5 is on VLAN 5": (request(bridges=[("br5", 5), ("br5", 6)]), machine()),
+    "has br5 on VLAN 5, and br0 is on VLAN 5": (request(production={"vlan": 5}, bridges=[("br5", 5)]), machine()),
+    "reaches its own network 192.0.2.0/23 through 192.0.2.1":
+        (request("networkd"), machine(lan(Route("192.0.2.0/23", "192.0.2.1")))),
     "would both use eno1": (request(storage={"interface": "eno1"}), machine()),
     "expected a network of its own": (request(storage={"address": "192.0.3.1"}), machine()),
     'kisscluster_gateway has "192.0.2,1"': (request(gateway="192.0.2,1"), machine()),

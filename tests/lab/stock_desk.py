@@ -9,11 +9,12 @@ from pathlib import Path
 from tests.lab import build, package, stock_image
 from tests.lab.control_machine import mitogen_environment
 from tests.lab.stock import POOL, StockPair
+from tests.lab.stock_image import STORAGE_CARD
 from tests.lab.virtual_image import run
 
 SOURCES = "root/kisscluster"
-# What a person does at the keyboard: enter the disks, and accept host keys
-EDITOR = f'#!/bin/sh\nsed -i s,/dev/disk/by-id/EMPTY_DISK,{POOL}, "$1"\n'
+# What a person does at the keyboard: enter the disks and the card, and accept host keys
+EDITOR = f'#!/bin/sh\nsed -i -e s,/dev/disk/by-id/EMPTY_DISK,{POOL}, -e s,CARD,{STORAGE_CARD}, "$1"\n'
 ACCEPT = "StrictHostKeyChecking accept-new\n"
 MOUNTS = "mkdir -p /dev/shm /dev/pts; mount -t tmpfs shm /dev/shm; mount -t devpts pts /dev/pts"
 

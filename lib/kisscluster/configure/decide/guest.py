@@ -12,6 +12,7 @@ from kisscluster.base.cpu_model import Processor, common
 from kisscluster.base.definition_text import MIB
 from kisscluster.base.exits import Failure
 from kisscluster.base.state_names import Var
+from kisscluster.cluster.decide.drbd_config import is_bad_size
 from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.configure.decide import conf_text, resource_text
 from kisscluster.configure.decide.definitions import EXTRA_SIZE, Definition
@@ -88,6 +89,13 @@ class Guest:
     def sizes(self) -> dict[int, int]:
         """The wanted bytes by volume number. An extra volume stays when its key is removed."""
         return dict.fromkeys(EXTRA_VOLUMES, EXTRA_SIZE) | self.definition.sizes
+
+    def volume_size(self, volume: Volume) -> int:
+        """Bytes with the meta-data. A size that DRBD mishandles is passed over, unless a node's disk has it already."""
+        size = with_metadata(self.sizes[volume.number])
+        safe = -(-size // BITMAP_SPAN) * BITMAP_SPAN + MIB if is_bad_size(without_metadata(size)) else size
+        disks = [node.disks[volume.path] for node in self.nodes if volume.path in node.disks]
+        return size if any(size <= disk.size < safe for disk in disks) else safe
 
     @cached_property
     def conf(self) -> str:

@@ -12,7 +12,7 @@ from kisscluster.base.state_names import Flags, Var
 from kisscluster.configure.decide import conf_text, resource_text
 from kisscluster.configure.decide.definitions import ABSOLUTE, IMAGE_KEYS, OWN_KEYS, Definition, Error
 from kisscluster.configure.decide.facts import OWN_TAG, Data, Image, Node, Volume, pool_of
-from kisscluster.configure.decide.guest import Guest, is_alone, managed, parsed, with_metadata
+from kisscluster.configure.decide.guest import Guest, is_alone, managed, parsed
 from kisscluster.configure.decide.stages import COPY_MARKS
 from kisscluster.hypervisor.hardware import EXTRA_VOLUMES, identity
 
@@ -227,7 +227,7 @@ def _of_disk(guest: Guest, node: Node, volume: Volume) -> Iterator[Error]:
         why = f"{path} already exists, and is not a guest's disk{hint}"
     elif fixed and disk.size < size:
         why = f"expected at most the {disk.size >> 20} MiB of {path}: enlarge that device by hand"
-    elif not fixed and disk.size >= with_metadata(size) + disk.extent:
+    elif not fixed and disk.size >= guest.volume_size(volume) + disk.extent:
         why = "a disk is never made smaller: expected its earlier size; "
         why += f"with DRBD's meta-data it has {disk.size >> 20}M"
     elif data not in list(Data):
@@ -242,7 +242,7 @@ def of_room(guest: Guest, room: dict[tuple[str, str], int]) -> list[Error]:
     """Take the room for its disks from `room`, which has the bytes by node and pool, unless there is an error."""
     errors, left = [], dict(room)
     for node, volume in product(guest.nodes, guest.volumes):
-        disk, size = node.disks.get(volume.path), with_metadata(guest.sizes[volume.number])
+        disk, size = node.disks.get(volume.path), guest.volume_size(volume)
         cannot_grow = guest.is_fixed(node, volume) or is_alone(guest.nodes)
         if disk and (disk.size >= size or disk.thin or cannot_grow):
             continue

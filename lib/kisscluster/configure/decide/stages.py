@@ -14,7 +14,7 @@ from kisscluster.base.state_names import Flags, Var
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK
 from kisscluster.configure.decide import conf_text, steps
 from kisscluster.configure.decide.facts import NEW_TAG, Data, Node, Volume
-from kisscluster.configure.decide.guest import Guest, is_alone, managed, parsed, with_metadata
+from kisscluster.configure.decide.guest import Guest, is_alone, managed, parsed
 from kisscluster.configure.decide.steps import Step
 from kisscluster.hypervisor.hardware import volume_name
 
@@ -81,7 +81,7 @@ def attach(guest: Guest, node: Node) -> Iterator[Step]:
     """Existing disks are enlarged last: DRBD looks for its meta-data at their end."""
     found = guest.resource(node) if guest.name in node.resources else None
     state = guest.state(node)
-    wanted = [(one, node.disks.get(one.path), with_metadata(guest.sizes[one.number])) for one in guest.volumes]
+    wanted = [(one, node.disks.get(one.path), guest.volume_size(one)) for one in guest.volumes]
     for volume, disk, size in wanted:
         if not disk or NEW_TAG in disk.tags:
             has_data = not all(guest.is_empty(one, volume) for one in guest.nodes)

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from kisscluster.cluster.decide.drbd_config import BAD_SIZE, is_bad_size
-from kisscluster.configure.decide.guest import Guest, with_metadata, without_metadata
+from kisscluster.configure.decide.guest import Guest, without_metadata
 
 
 def of_guest(guest: Guest) -> Iterator[str]:
@@ -21,9 +21,10 @@ def of_guest(guest: Guest) -> Iterator[str]:
 
 
 def _bad_sizes(guest: Guest) -> Iterator[str]:
-    for number, size in guest.definition.sizes.items():
-        if is_bad_size(without_metadata(with_metadata(size))):
-            yield guest.definition.wrong("disks", f"disk {number}: {BAD_SIZE}. Give it {(size >> 30) + 1}G").line
+    for volume in guest.volumes:
+        if is_bad_size(without_metadata(size := guest.volume_size(volume))):
+            why = f"disk {volume.number}: {BAD_SIZE}. Give it {(size >> 30) + 1}G"
+            yield guest.definition.wrong("disks", why).line
 
 
 def _inserted_disk(guest: Guest) -> Iterator[str]:
@@ -31,7 +32,7 @@ def _inserted_disk(guest: Guest) -> Iterator[str]:
     disks = [guest.home.disks.get(volume.path) for volume in guest.record.disks]
     if not guest.exists or len(disks) - 1 not in guest.blank:
         return
-    wanted = [with_metadata(guest.sizes[number]) for number in range(len(disks))]
+    wanted = [guest.volume_size(volume) for volume in guest.record.disks]
     for number, disk in enumerate(disks):
         if disk and disk.size < wanted[number] and any(0 <= disk.size - size < disk.extent for size in wanted[number:]):
             why = f"disks are known by their place: disk {number} keeps its data and grows, "

@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping
+from pathlib import Path
 from typing import Any, TypedDict
 
-RELEASE = "0.6"  # of this collection; an installed collection has no galaxy.yml
+# ansible-galaxy installs a collection with a manifest in place of its galaxy.yml
+DESCRIPTIONS = [Path(__file__).parents[2] / name for name in ("galaxy.yml", "MANIFEST.json")]
+RELEASE = re.findall(r'\bversion"?: "?(\d+\.\d+)', next(filter(Path.exists, DESCRIPTIONS)).read_text())[0]
 Nodes = Mapping[str, Mapping[str, Any]]
 
 

@@ -1,10 +1,13 @@
 """The playbooks choose one version of the package for both nodes."""
 
+import os
 import runpy
+import subprocess
 
 import pytest
 
 from kisscluster import VERSION
+from tests.lab.host import tool
 from tests.lint.project import ROOT
 
 PLUGIN = runpy.run_path(str(ROOT / "ansible/plugins/filter/package_version.py"))
@@ -19,6 +22,16 @@ def node(installed: str = "", offered: str = "0.2 0.3", held: bool = False) -> F
 
 def test_ansible_collection_has_the_same_release_number_as_the_program() -> None:
     assert PLUGIN["RELEASE"] == VERSION
+
+
+@pytest.mark.long
+def test_collection_that_ansible_galaxy_installs_knows_its_release(tmp_path) -> None:
+    command = [tool("ansible-galaxy"), "collection", "install", "--offline", "-p", tmp_path, ROOT / "ansible"]
+    subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, check=True,
+                   env=os.environ | {"HOME": str(tmp_path), "LC_ALL": "C.UTF-8"})
+    plugins = tmp_path / "ansible_collections/kisscluster/pair/plugins"
+    assert runpy.run_path(str(plugins / "filter/package_version.py"))["RELEASE"] == VERSION
+    assert (plugins / "module_utils/drbd_config.py").exists()
 
 
 @pytest.mark.parametrize(("first", "second", "version"), [

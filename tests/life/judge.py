@@ -105,7 +105,8 @@ class Judge:
             self.expect(not why, "nothing is gone that the user counts on",
                         f"{one.name} of {one.guest} was deleted, though {why}")
             self.expect(one.name in printed, "each deletion is printed", f"{one.name} was deleted without a word")
-        for guest, count in Counter(one.guest for one in gone).items():
+        # Those of a wrong clock pile up behind the brake, which releases itself afterwards
+        for guest, count in Counter(one.guest for one in gone if one.has_true_date).items():
             is_usual = count < MANY or 2 * count <= len(guest.backups_in(store))
             self.expect(is_usual or "--prune" in argv, "many deletions wait for the user",
                         f"{count} backups of {guest} were deleted at once")

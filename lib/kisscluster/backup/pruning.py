@@ -70,7 +70,7 @@ def doubt(local: LocalNode, vm: Vm | None, history: list[Backup]) -> str:
         return "the nodes' configurations differ"
     ahead = [one.name for one in history if one.is_in_future(clock.wall())]
     if ahead and not has_ntp_time():
-        return f"{ahead[-1]} is dated in the future: set the clock by NTP, or else rename or delete that backup"
+        return f"{ahead[-1]} is dated in the future: check the clock, and set it by NTP; or else rename that backup"
     return ""
 
 
@@ -208,12 +208,15 @@ def prune(call: Call, local: LocalNode, text: str, confirmed: Collection[str]) -
         warn(call, name, held.pop(name))
     if pruning.delete():  # in a store that refuses deletion, pruning would only add data
         store.prune()
+    elif any(pruning.old.values()) and not call.dry:
+        call.log(f"{store} refuses to delete, so all backups stay")
+        confirmed = ()
     for vm in [vm for vm in vms if vm.name in confirmed and vm.name not in held]:
         call.log(f"{vm.name} keeps: {describe_kept(pruning, vm, current[vm.name])}")
     owned = {backup for guest in current.values() for backup in pruning.found.history(guest)} if confirmed else set()
     others = [backup for backup in pruning.found.catalogue.backups if backup not in owned and is_vm_name(backup.vm)]
     if confirmed and others:
-        call.log(f"{len(others)} more belong to no guest of this pair, and stay until you delete them: see kc-restore")
+        call.log(f"backups of no guest of this pair: {len(others)}; they stay until you delete them: see kc-restore")
     if not call.dry:
         job_history.write_all(call, local, pruning.records | {Past.PRUNE / vm.name: "" for vm in vms})
     if held:

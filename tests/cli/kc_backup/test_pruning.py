@@ -182,7 +182,7 @@ def test_prune_frees_room_after_a_new_secret_and_names_what_stays(pair: SmallPai
     pair.configure("backups = 1")
     text = pair.must("kc-backup", "--prune", "--all").stderr
     assert text.count("deleted /") == 1 and "web1 keeps: 1 protected; 1 by `backups = 1`" in text
-    assert "1 more belong to no guest of this pair" in text
+    assert "backups of no guest of this pair: 1;" in text
 
 
 def test_backup_of_a_guest_that_had_the_name_in_between_is_not_deleted(pair: SmallPair, store: Path) -> None:

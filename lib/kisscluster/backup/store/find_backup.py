@@ -163,9 +163,9 @@ def _of_gone_guest(found: Contents, name: str, scratch: str) -> Chosen:
     own = recorded or [backup for backup in named if backup.pair == catalogue.pair]
     owners = own[-1:] or newest_of_each_pair(named) or named[-1:]
     guest, uuids = Guest(name, owners[0].uuid or identity(name), last), {backup.uuid for backup in owners}
-    candidates = [] if own else newest_of_each_pair(backup for backup in catalogue.backups if backup.uuid in uuids)
+    candidates = [] if recorded else newest_of_each_pair(one for one in catalogue.backups if one.uuid in uuids)
     if len(candidates) > 1:
-        raise Failure(Exit.UNSAFE, f"{found.store} has a {name} of several pairs: {NAME_IT}{commands(candidates)}")
+        raise Failure(Exit.UNSAFE, f"{found.store} has {name} from several pairs: {NAME_IT}{commands(candidates)}")
     for other in guests(found.local).values():
         if other.uuid == guest.uuid:
             raise Failure(Exit.UNSAFE, f"{name} is now the guest {other.name}: kc-restore {other.name}")

@@ -76,11 +76,15 @@ class Running:
         group: bool = True,
         out: int | None = None,
         source: int | None = None,
+        *,
+        errors: int | None = None,
+        session: bool = False,
     ) -> None:
         """Start the program with `given` on its stdin and `facts` added to its environment.
 
         `group`: use a new process group, so that its children are killed too and terminal signals do not reach it.
-        `out` and `source`: file descriptors to use instead of capturing the output and instead of `given`.
+        `session`: that group also has no terminal, so that its ssh asks no question.
+        `source`, `out` and `errors`: file descriptors to use instead of `given`, and instead of capturing the output.
         """
         try:
             import subprocess  # slow to import, and the fence handler and kc-status rarely run a program
@@ -97,10 +101,11 @@ class Running:
             argv,
             stdin=stdin if source is None else source,
             stdout=stdout if out is None else out,
-            stderr=stderr if out is None else out,
+            stderr=stderr if errors is None else errors,
             env=environment() | dict(facts or {}),
             close_fds=False,  # ours are closed on exec; a lock that our caller has passed down stays held
-            process_group=0 if group else None,
+            process_group=0 if group and not session else None,
+            start_new_session=session,
         )
         self.pid = self.process.pid
         self.status: int | None = None
@@ -125,6 +130,11 @@ class Running:
 
     def output_size(self) -> int:
         return sum(os.fstat(stream.fileno()).st_size for stream in self.files[1:])
+
+    def printed(self, stream: int, limit: int) -> str:
+        """The beginning of stream 1 or 2, also while the program runs."""
+        fd = self.files[stream].fileno()
+        return os.pread(fd, min(limit, os.fstat(fd).st_size), 0).decode(errors="replace")
 
     def result(self) -> Completed:
         assert self.status is not None
@@ -153,7 +163,7 @@ def run(
     """Run a program as Running does, and return its failures instead of raising. Use `group` for users' programs."""
     end = time.monotonic() + timeout
     try:
-        with Running(argv, given, facts, group, out) as program:
+        with Running(argv, given, facts, group, out, errors=out) as program:
             while not program.ended(min(0.1, end - time.monotonic())):
                 if time.monotonic() >= end:
                     return Completed(124, "", f"{argv[0]}: did not end within {timeout:g} s")

@@ -60,13 +60,13 @@ class Image:
     @contextmanager
     def running(self, command: list[str], out: int | None = None, writes: bool = False) -> Iterator[Running]:
         if self.format == RAW:
-            program = Running(command, out=out, source=self.file.fileno())
+            program = Running(command, out=out, errors=out, source=self.file.fileno())
         else:
             ours, theirs = socket.socketpair()
             given = ours, os.dup(self.file.fileno()), writes
             threading.Thread(target=self._serve, args=given, daemon=True).start()
             with theirs:
-                program = Running(command, out=out, source=theirs.fileno())
+                program = Running(command, out=out, errors=out, source=theirs.fileno())
         with program:
             yield program
 

@@ -7,10 +7,7 @@ import os
 import re
 import shlex
 import shutil
-import signal
-import subprocess
 import tarfile
-import tempfile
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager
@@ -23,13 +20,14 @@ from kisscluster.backup.store.write_image import copy_to_disk, zero_range
 from kisscluster.backup.store.writer import DEFAULTS, PAIR_FILES, SMALL
 from kisscluster.base.config_text import LARGEST, as_text
 from kisscluster.base.exits import Exit, Failure
-from kisscluster.base.run import WITH_US, cause_first, environment
+from kisscluster.base.run import MAX_OUTPUT, WITH_US, Running, cause_first, environment
 from kisscluster.base.scratch import leaves_room, own_folder
 from kisscluster.base.ssh import SSH, STREAM
 from kisscluster.images.api import RAW, max_file_size
 
 DISK = re.compile(r"disk([0-9]{1,2})\.(qcow2|raw)")
 MAX_FOREIGN_SIZE = 8 << 20  # limit in bytes for an unrelated file in an archive
+END_TIMEOUT = 60.0  # seconds for the command to exit after the archive's end
 MAX_ERRORS = 4000  # bytes
 XZ = "xz --memlimit=256MiB"
 UNPACK = {"zst": "zstd", "tzst": "zstd", "gz": "gzip", "tgz": "gzip", "xz": XZ, "txz": XZ, "bz2": "bzip2"}
@@ -214,32 +212,20 @@ class Archive(Source):
 
     def _visit(self, visit: Visit) -> None:
         """Call `visit` with the base name, size and content of each file, until it returns True."""
-        with (
-            tempfile.TemporaryFile() as output,
-            subprocess.Popen(
-                self.command,
-                env=self.environment,
-                stdin=subprocess.DEVNULL,
-                stdout=subprocess.PIPE,
-                stderr=output,
-                start_new_session=True,
-            ) as process,
-        ):
-            assert process.stdout
-            why = ""
-            try:
-                if any(visit(*member) for member in members(process.stdout.fileno(), self.name)):
-                    return
-                process.wait(60)
-            except (tarfile.TarError, subprocess.TimeoutExpired) as error:
-                why = f"expected a complete tar archive: {error}"
-            finally:
-                if process.returncode is None:
-                    os.killpg(process.pid, signal.SIGKILL)
-            status = process.wait()
-            output.seek(max(0, output.seek(0, os.SEEK_END) - MAX_ERRORS))  # a login banner comes first
-            if status or why:
-                raise self._failure(output.read().decode(errors="replace"), why or f"exit status {status}")
+        ours, theirs = os.pipe()
+        with open(ours, "rb") as archive:
+            with open(theirs, "wb"):
+                program = Running(self.command, facts=self.environment, out=theirs, session=True)
+            with program:
+                try:
+                    if any(visit(*member) for member in members(archive.fileno(), self.name)):
+                        return
+                    why = "" if program.ended(END_TIMEOUT) else "expected a complete tar archive: it does not end"
+                except tarfile.TarError as error:
+                    why = f"expected a complete tar archive: {error}"
+                if program.status or why:
+                    stderr = program.printed(2, MAX_OUTPUT)[-MAX_ERRORS:]  # a login banner comes first
+                    raise self._failure(stderr, why or f"exit status {program.status}")
 
     def _failure(self, stderr: str, why: str) -> Failure:
         lines = [line.strip() for line in stderr.splitlines() if line.strip()]

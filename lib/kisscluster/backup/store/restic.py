@@ -6,18 +6,16 @@ import re
 import shlex
 import shutil
 import signal
-import subprocess
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from datetime import datetime
-from typing import IO
 
 from kisscluster.backup.store import restic_env, untrusted
 from kisscluster.backup.store.interface import Locked
 from kisscluster.base import clock
 from kisscluster.base.config_text import as_text, contents
 from kisscluster.base.exits import Exit, Failure
-from kisscluster.base.run import WITH_US, Completed, cause_first, environment
+from kisscluster.base.run import WITH_US, Completed, Running, cause_first, environment
 from kisscluster.base.ssh import SSH
 from kisscluster.base.state import system_path
 
@@ -59,28 +57,15 @@ def summary(stderr: str) -> str:
     return cause_first("; ".join(shown))
 
 
-class Process:
+class Process(Running):
     """A running restic. It has no terminal: restic would hand ours to its ssh, which would ask questions there."""
 
-    def __init__(self, command: list[str], variables: dict[str, str], stdin: int = subprocess.DEVNULL) -> None:
-        self.out, self.errors = (open(os.memfd_create(name), "r+b") for name in ("stdout", "stderr"))  # noqa: SIM115
-        self.child = subprocess.Popen(
-            [*WITH_US, *command],
-            env=variables,
-            stdin=stdin,
-            stdout=self.out,
-            stderr=self.errors,
-            start_new_session=True,
-        )
-
-    def ended(self, seconds: float) -> bool:
-        with suppress(subprocess.TimeoutExpired):
-            self.child.wait(seconds)
-        return self.child.returncode is not None
+    def __init__(self, command: list[str], variables: dict[str, str], stdin: int | None = None) -> None:
+        super().__init__([*WITH_US, *command], facts=variables, source=stdin, session=True)
 
     @property
     def stderr(self) -> str:
-        return _text(self.errors, MAX_ERRORS)
+        return self.printed(2, MAX_ERRORS)
 
     def wait(self, stall: float, until: re.Pattern[str] | None = None, ready: Callable[[], bool] = bool) -> Completed:
         """Wait for the end, or give up after `stall` seconds without traffic.
@@ -97,27 +82,20 @@ class Process:
                 return Completed(1, "", self.stderr)
             if clock.monotonic() > end:
                 return Completed(Exit.TIMEOUT, "", f"no answer for {stall:g} s\n{self.stderr}")
-            if sum(os.fstat(file.fileno()).st_size for file in (self.out, self.errors)) > MAX_OUTPUT:
+            if self.output_size() > MAX_OUTPUT:
                 return Completed(1, "", f"restic printed more than {MAX_OUTPUT >> 20} MiB")
-        return Completed(self.child.returncode, _text(self.out, MAX_OUTPUT), self.stderr)
+        return Completed(self.status or 0, self.printed(1, MAX_OUTPUT), self.stderr)
 
     def _traffic(self) -> int:
-        with suppress(OSError), open(f"/proc/{self.child.pid}/io", encoding="ascii") as stream:
+        with suppress(OSError), open(f"/proc/{self.pid}/io", encoding="ascii") as stream:
             return sum(int(line.split()[1]) for line in stream if line.startswith(("rchar", "wchar")))
         return 0
 
     def close(self) -> None:
         if not self.ended(0):
-            self.child.send_signal(signal.SIGINT)
-            if not self.ended(STOP_TIMEOUT):
-                os.killpg(self.child.pid, signal.SIGKILL)
-                self.ended(1)  # a dead file server can block it forever
-        self.out.close()
-        self.errors.close()
-
-
-def _text(file: IO[bytes], limit: int) -> str:
-    return os.pread(file.fileno(), min(limit, os.fstat(file.fileno()).st_size), 0).decode(errors="replace")
+            os.kill(self.pid, signal.SIGINT)
+            self.ended(STOP_TIMEOUT)
+        self.__exit__()
 
 
 class Restic:

@@ -10,7 +10,6 @@ import ctypes
 import os
 import re
 import shutil
-import subprocess
 import sys
 from collections import deque
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -18,18 +17,18 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from kisscluster.backup.store.untrusted import open_file
 from kisscluster.base import clock
 from kisscluster.base.exits import Failure
-from kisscluster.base.run import WITH_US
+from kisscluster.base.run import WITH_US, Running, run
 
 PARALLEL_SINCE = (0, 17)  # the version of restic
 # restic has five connections. What is being read must fit into its cache of 64 MiB, or pieces are fetched twice.
 READERS, BLOCK = 6, 4 << 20
 PLACE = "/sys/fs/fuse/connections"  # exists wherever FUSE does, and restic needs nothing in it
 CLONE_NEWNS, MS_REC, MS_SLAVE = 0x20000, 0x4000, 0x80000
-POLL_INTERVAL = 0.02
+POLL_INTERVAL, VERSION_TIMEOUT = 0.02, 30.0
 
 
 def _is_slow(program: str) -> bool:
-    found = re.match(rb"restic (\d+)\.(\d+)", subprocess.run([program, "version"], capture_output=True).stdout)
+    found = re.match(r"restic (\d+)\.(\d+)", run([program, "version"], VERSION_TIMEOUT).stdout)
     return found is not None and (int(found[1]), int(found[2])) < PARALLEL_SINCE
 
 
@@ -66,16 +65,14 @@ def _print(path: str, pool: ThreadPoolExecutor) -> None:
 def _through_mount(snapshot: str, file: str, restic: list[str]) -> bool:
     """False if restic cannot mount that snapshot."""
     command = [*WITH_US, *restic, "mount", "--path-template", "ids/%I", PLACE]
-    with ThreadPoolExecutor(READERS) as pool, subprocess.Popen(command, stdout=subprocess.DEVNULL) as server:
-        try:
-            while server.poll() is None and not os.path.exists(f"{PLACE}/ids"):  # the caller limits the time
-                clock.sleep(POLL_INTERVAL)
-            if not os.path.lexists(path := f"{PLACE}/ids/{snapshot}{file}"):
-                return False
-            _print(path, pool)
-            return True
-        finally:
-            server.kill()
+    # The server ends first, so that no reader waits for it
+    with ThreadPoolExecutor(READERS) as pool, Running(command, facts=os.environ, group=False, errors=2) as server:
+        while not server.ended(0) and not os.path.exists(f"{PLACE}/ids"):  # the caller limits the time
+            clock.sleep(POLL_INTERVAL)
+        if not os.path.lexists(path := f"{PLACE}/ids/{snapshot}{file}"):
+            return False
+        _print(path, pool)
+        return True
 
 
 def main(snapshot: str, file: str, *restic: str) -> None:

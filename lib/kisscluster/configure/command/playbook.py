@@ -75,7 +75,7 @@ def borrow_collection(call: Call, local: LocalNode, peer: Peer | None, folder: s
 
 def wait_for_ansible(argv: list[str], limit: float) -> int:
     """Return its status. Killed at once, it would leave workers behind that continue to copy."""
-    with Running([*WITH_US, *argv], group=False, out=2) as ansible:
+    with Running([*WITH_US, *argv], group=False, out=2, errors=2) as ansible:
         try:
             return ansible.result().status if ansible.ended(limit) else Exit.TIMEOUT
         finally:

@@ -332,6 +332,10 @@ MUTANTS = [
         "cluster.migration.scheduling.is_stuck": NO}),
     Mutant("92-a-discarded-guest-is-given-up", "the sender ends a guest that the receiver has discarded", {
         "cluster.decide.migration.sender.take_back_reason": answers(lambda *_: None)}),
+    Mutant("86-a-dead-peers-report-counts", "kc-migrate exits with 0, though the peer has died with the guest", {
+        "cluster.commands.kc_migrate.runs_on_peer": becomes(lambda migration: migration.facts.peer.running)}),
+    Mutant("87-a-hung-disk-blames-the-guest", "a reboot shuts a guest down because its disk has hung for a while", {
+        "cluster.decide.migration.sender._may_wait_for_disk": NO}),
     Mutant("93-a-shutdown-restarts-no-heartbeat", "guests are shut down because kc-heartbeat has died once", {
         "cluster.migration.leaving.restart_heartbeat": becomes(lambda call: None)}),
     Mutant("94-a-passing-fault-blames-the-guest", "a failback is never repeated if the peer noticed a fault first", {

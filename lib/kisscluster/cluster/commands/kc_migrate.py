@@ -51,8 +51,13 @@ def request_and_follow(migration: Migration) -> int:
     if call.dry or call.options.no_wait:
         return Exit.OK
     follow(migration)
-    call.answer(vm=migration.name, running=there if migration.facts.peer.running else migration.local.config.me.name)
-    return Exit.OK if migration.facts.peer.running else Exit.NO
+    call.answer(vm=migration.name, running=there if runs_on_peer(migration) else migration.local.config.me.name)
+    return Exit.OK if runs_on_peer(migration) else Exit.NO
+
+
+def runs_on_peer(migration: Migration) -> bool:
+    """A peer that has died still has its last report."""
+    return bool(migration.facts.peer.running) and migration.node.alive
 
 
 def follow(migration: Migration) -> None:
@@ -77,8 +82,10 @@ def follow(migration: Migration) -> None:
     unnoticed = 2 * POLL_INTERVAL  # the sender asks QEMU, and this command reads the sender's file
     pause = (resumed or clock.monotonic()) - handed + last_step + unnoticed
     outcome = f"was paused for at most {pause:.1f} s" if handed and migration.facts.peer.running else progress
-    if migration.facts.peer.running:
+    if runs_on_peer(migration):
         migration.call.log(f"{migration.name}: {outcome}")
+    elif migration.facts.peer.running:
+        migration.call.error(f"{migration.name}: it has migrated, but the peer is silent now: see kc-status")
     elif migration.facts.me.outgoing:
         migration.call.error(f"{migration.name}: the migration has not ended in time, and continues: see kc-status")
     else:

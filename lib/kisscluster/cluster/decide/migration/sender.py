@@ -15,7 +15,7 @@ from kisscluster.cluster.decide.migration.protocol import (
     port_of,
     settled,
 )
-from kisscluster.cluster.decide.migration.reasons import CANCELLED, QEMU_ENDED, TIMED_OUT, Cause, Reason
+from kisscluster.cluster.decide.migration.reasons import CANCELLED, DISK_WAIT, QEMU_ENDED, TIMED_OUT, Cause, Reason
 
 # States of query-status. In both, the guest is stopped because its memory was sent.
 FINISHING, FINISHED = SENT = ("finish-migrate", "postmigrate")
@@ -138,17 +138,22 @@ def _transfer_step(state: State, facts: Facts, seconds: float) -> State:
     return State(Step.WAIT, state.phase)
 
 
+def _may_wait_for_disk(facts: Facts) -> bool:
+    """A healthy QEMU is also silent then."""
+    return bool(facts.vm.frozen or facts.node.me.hung or facts.node.peer.hung)
+
+
 def _qemu_hangs(facts: Facts) -> bool:
-    """A healthy QEMU is also silent while it waits for its disk."""
-    may_wait_for_disk = facts.vm.frozen or facts.node.me.hung or facts.node.peer.hung
-    return facts.silence > CANCEL_TIMEOUT and not may_wait_for_disk
+    return facts.silence > CANCEL_TIMEOUT and not _may_wait_for_disk(facts)
 
 
 def _timeout(phase: Phase, facts: Facts, seconds: float) -> Reason | None:
     if facts.budget.binding and facts.budget.seconds <= 0:
         return Reason(Cause.OTHER, "no time is left")
     limit = READY_TIMEOUT if phase is Phase.WAITING else facts.time_limit
-    return TIMED_OUT if seconds > limit or facts.silence > READY_TIMEOUT else None
+    if seconds > limit or facts.silence > READY_TIMEOUT:
+        return DISK_WAIT if _may_wait_for_disk(facts) and not facts.transfer else TIMED_OUT
+    return None
 
 
 def _abort_reason(facts: Facts) -> Reason | None:

@@ -21,6 +21,7 @@ from kisscluster.base.state_types import VarFolder
 from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.decide.facts import GONE, LOST, NEW, STEADY, Copy, Links, NodeFacts
 from kisscluster.cluster.decide.fence_peer import DrbdAnswer, Step
+from kisscluster.cluster.decide.migration.reasons import TIMED_OUT
 from kisscluster.cluster.decide.operator_flags import Flag
 from kisscluster.cluster.decide.plan import Verb
 from kisscluster.cluster.decide.promote import Promotion
@@ -335,7 +336,7 @@ MUTANTS = [
     Mutant("86-a-dead-peers-report-counts", "kc-migrate exits with 0, though the peer has died with the guest", {
         "cluster.commands.kc_migrate.runs_on_peer": becomes(lambda migration: migration.facts.peer.running)}),
     Mutant("87-a-hung-disk-blames-the-guest", "a reboot shuts a guest down because its disk has hung for a while", {
-        "cluster.decide.migration.sender._may_wait_for_disk": NO}),
+        "cluster.decide.migration.sender.DISK_WAIT": lambda _: TIMED_OUT}),
     Mutant("93-a-shutdown-restarts-no-heartbeat", "guests are shut down because kc-heartbeat has died once", {
         "cluster.migration.leaving.restart_heartbeat": becomes(lambda call: None)}),
     Mutant("94-a-passing-fault-blames-the-guest", "a failback is never repeated if the peer noticed a fault first", {

@@ -189,8 +189,10 @@ def test_spare_pair_that_writes_to_the_store_does_not_hide_a_newer_backup(tmp_pa
     real.must("kc-backup", "--all")
     spare.must(*ALL)
     real.write("web1", "work")
-    real.must("kc-backup", "web1")
-    done = spare.node.call(*ALL)
+    for _ in range(2):  # the first may be from the same second as the spare's save
+        real.must("kc-backup", "web1")
+    own, _ = offered(spare.node.call(*ALL).stderr)
+    done = spare.node.call(*ALL, own)
     assert done.returncode == 69 and "without the data of its newest backup" in done.stderr
     third = SmallPair(tmp_path / "3", tmp_path / "store")
     plans = [third.must(*ALL, "--dry-run", name).stderr for name in offered(third.node.call(*ALL).stderr)]
@@ -210,7 +212,7 @@ def test_pair_with_two_stores_is_back_after_one_command_for_each(tmp_path: Path)
     old.create("web2", f"backup = {second}")
     old.must("kc-backup", "--all")
     assert new.node.call(*ALL).returncode == 69
-    new.must(*ALL, str(second))
+    assert f"web1: is here already; its store {tmp_path}/store was not read" in new.must(*ALL, str(second)).stderr
     assert new.data() == DATA
 
 

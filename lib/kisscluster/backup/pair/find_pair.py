@@ -61,7 +61,9 @@ def _candidates(found: Contents, saves: list[Backup]) -> list[Backup]:
     if begun and begun[0] in (found.catalogue.pair, *others[:1]):  # unless a third pair has saved since
         return [newest[begun[0]]]
     restored = dict(newest[found.catalogue.pair].earlier) if found.catalogue.pair in newest else {}
-    return [backup for pair, backup in newest.items() if backup.serial > restored.get(pair, -1)]
+    since = min((backup.serial for backup in saves if backup.pair == found.catalogue.pair), default=0)
+    running = {backup.pair for backup in found.catalogue.backups if backup.serial > since}
+    return [backup for pair, backup in newest.items() if pair in running or backup.serial > restored.get(pair, -1)]
 
 
 def awaited_member(local: LocalNode, uuid: str) -> guest_list.Member | None:

@@ -95,7 +95,9 @@ def _left_alone(found: Contents, pair: SavedPair, member: Member, current: dict[
         if is_own_save:
             history = found.catalogue.since_restore(current[name])
         if (is_own_save and not history) or (not is_own_save and _has_newest(found, current[name], member, history)):
-            return Step(member, "is here already" if name == member.name else f"is here already, as {name}")
+            text = "is here already" if name == member.name else f"is here already, as {name}"
+            is_elsewhere = member.last and not (history or is_own_save)
+            return Step(member, f"{text}; its store {member.store} was not read" if is_elsewhere else text)
     why = f"exists without the data of its newest backup; to overwrite it: kc-restore {_newest(found, history)}"
     return Step(member, f"{why} --as {name}", is_missed=True)
 

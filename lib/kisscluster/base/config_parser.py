@@ -72,7 +72,7 @@ def _specification(*lines: str) -> ConfigObj:
 
 
 def _load(file: str, text: str, spec: ConfigObj | None = None) -> ConfigObj:
-    lines = BytesIO(SHELL.sub(_quote_command, text).encode())
+    lines = BytesIO(SHELL.sub(_quote_command, re.sub(r"\r(?!\n)", "\n", text)).encode())
     with _time_limit(file):
         return ConfigObj(lines, configspec=spec, interpolation=False)
 

@@ -73,3 +73,9 @@ def test_huge_or_pathological_configuration_file_is_refused_quickly(tmp_path: Pa
     assert [vm.name for vm in vms] == ["web1"]
     assert lines and all(line.startswith(f"{tmp_path}/vm/bad.conf: ") for line in lines)
     assert len("\n".join(lines)) < 6000
+
+
+@pytest.mark.parametrize("ending", ["\n", "\r\n", "\r"])
+def test_command_keeps_its_hash_sign_with_any_line_ending(tmp_path: Path, ending: str) -> None:
+    text = GOOD.replace('"ipmi -o off, node1"', "ipmi -P se#cret off").replace("\n", ending)
+    assert load_text(tmp_path, text).nodes[0].fence == "ipmi -P se#cret off"

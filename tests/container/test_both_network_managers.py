@@ -30,10 +30,9 @@ out.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_HOPS, 255)
 everyone = "ff02::1", 0, 0, socket.if_nametoindex("guest")
 out.sendto(struct.pack("!BBHBBHII", 134, 0, 0, 64, 0, 900, 0, 0) + prefix, everyone)'
 ip -6 address show witness | grep -q 2001:db8:20:"""
-HAS_VLANS = "ip link add link prod name probe type vlan id 9 && ip link delete probe"
+# Not every kernel has VLANs: tests/virtual/test_stock_networks.py has those
 EXPECTATIONS = {
     "a late LAN card joins its bridge": "ip link show eno1 up | grep 'master br0'",
-    "its VLAN joins the further bridge": f"! ({HAS_VLANS}) || ip link show prod.20 up | grep 'master br20'",
     "the bridge has the address": "ip -brief address show br0 | grep -F 192.0.2.11/23",
     "the bridge has the card's MAC address": f"ip link show br0 | grep {LAN.mac}",
     "the bridge forwards at once": "ip -details link show br0 | grep 'forward_delay 0 .*stp_state 0'",

@@ -171,13 +171,13 @@ def stanza_text(name: str, method: str, options: list[str]) -> str:
     return f"iface {name} inet {method}\n" + "".join(f"    {option}\n" for option in options)
 
 
-def with_ipv6(texts: Iterable[str]) -> set[str]:
-    """The interfaces to which the administrator's stanzas, or those that we have kept, give IPv6."""
+def with_own_settings(texts: Iterable[str]) -> set[str]:
+    """The interfaces to which these stanzas may give an address or a route."""
     return {one.name for text in texts for one in syntax.stanzas(text)
-            if "inet6" in one.head.words or any("/accept_ra=" in line.text for line in one.options)}
+            if one.method != "manual" or not all(map(is_ethtool, one.options))}
 
 
-def link_text(link: Link, links: Mapping[str, Link], has_ipv6: bool) -> str:
+def link_text(link: Link, links: Mapping[str, Link], is_configured: bool) -> str:
     """udev starts a card when it appears, before or after the other links. So a card also starts what it needs."""
     options = []
     if bridge := link if link.kind == "bridge" else links.get(link.master):
@@ -185,7 +185,7 @@ def link_text(link: Link, links: Mapping[str, Link], has_ipv6: bool) -> str:
         options.append(f"pre-up ip link add {bridge.name} {mac}type bridge stp_state 0 forward_delay 0 || true")
     if link.kind == "vlan":
         options.append(f"pre-up ip link add link {link.parent} name {link.name} type vlan id {link.tag} || true")
-    if not (link.address or link.master or has_ipv6):  # or a router there would give the node an address
+    if not (link.address or link.master or is_configured):  # or a router there would give the node an address
         options.append(f"pre-up sysctl -q net/ipv6/conf/{link.name}/disable_ipv6=1 || true")
     values = {"address": link.address, "gateway": link.gateway, "mtu": link.mtu}
     options += [f"{key} {value}" for key, value in values.items() if value]
@@ -201,9 +201,9 @@ def start_order(links: Mapping[str, Link]) -> list[Link]:
     return sorted(links.values(), key=lambda link: ("bridge", "card", "vlan").index(link.kind))
 
 
-def main_text(links: Mapping[str, Link], ipv6: Collection[str]) -> str:
-    """The folder comes last, because its stanzas may need our links. `ipv6`: the links to which they give IPv6."""
-    stanzas = [link_text(link, links, link.name in ipv6) for link in start_order(links)]
+def main_text(links: Mapping[str, Link], configured: Collection[str]) -> str:
+    """The folder comes last, because its stanzas may need our links. `configured`: the links that they add to."""
+    stanzas = [link_text(link, links, link.name in configured) for link in start_order(links)]
     return "\n".join([f"{MAIN_HEADER}. Your own stanzas belong in interfaces.d.\n",
                       "auto lo\niface lo inet loopback\n", *stanzas, f"source {FOLDER}/*\n"])
 

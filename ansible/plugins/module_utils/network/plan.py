@@ -112,8 +112,9 @@ def link_files(request: Request, machine: Machine, wanted: Layout, adopted: Mapp
     for one in kept:
         servers = name_servers.ifupdown_options(request, machine, adopted) if one.origin == wanted.holder else []
         files |= ifupdown.kept_file(one, machine, servers)
-    others = [text for path, text in files.items() if text and path.startswith(ifupdown.FOLDER)]
-    files[ifupdown.MAIN] = ifupdown.main_text(wanted.links, ifupdown.with_ipv6(others))
+    others = [text for path, text in files.items()
+              if text and path != ifupdown.MAIN and (path in released or path.startswith(ifupdown.FOLDER))]
+    files[ifupdown.MAIN] = ifupdown.main_text(wanted.links, ifupdown.with_own_settings(others))
     return files
 
 

@@ -198,7 +198,7 @@ def test_installers_static_profile_of_networkmanager_is_accepted():
 
 def test_further_bridge_has_ipv6_only_if_the_administrator_has_a_stanza_for_it() -> None:
     asked = request(bridges=[("br20", 20), ("br30", 30)])
-    own = {f"{MAIN}.d/own": "iface br30 inet6 static\n  address 2001:db8::1/64\n"}
+    own = {f"{MAIN}.d/own": "iface br30 inet manual\n  up ip -6 address add 2001:db8::1/64 dev br30\n"}
     text = plan(asked, installed("ifupdown", files=own)).files[MAIN]
     assert "br20/disable_ipv6=1" in text and text.count("disable_ipv6") == 1
     made = [Interface("prod.20", kind="vlan", parent="eno1", tag=20, master="br20"), Interface("br20", kind="bridge")]

@@ -14,7 +14,7 @@ kisscluster:
     kisscluster_cluster: demo             # the pair's name
     kisscluster_ping: 192.0.2.1           # the switch or the router
     kisscluster_network: ifupdown
-    kisscluster_storage_interface: CARD   # with the direct cable
+    kisscluster_storage_interface: CARD   # the card with the direct cable, such as eno2
     kisscluster_deb: "{{ inventory_dir }}/build/deb/kisscluster.deb"
     ansible_user: root
     ansible_python_interpreter: /usr/bin/python3

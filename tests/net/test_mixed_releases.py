@@ -16,7 +16,7 @@ from tests.net.heartbeat_pair import DISCONNECTED, EVEN, HeartbeatPair
 @pytest.fixture(scope="session", params=RELEASED)
 def released(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The programs of a release, out of this checkout's history."""
-    return history.extract(request.param, tmp_path_factory.mktemp("released"), "bin", "lib") / "bin"
+    return history.extract(request.param, tmp_path_factory.mktemp("released"), "bin", "lib", "ansible") / "bin"
 
 
 def decides(heartbeats: HeartbeatPair, node: str, decision: str) -> bool:

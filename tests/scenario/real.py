@@ -41,7 +41,7 @@ class Watcher:
         self._thread.start()
 
     def add(self, step: Step) -> None:
-        """Deadlines this from now on."""
+        """Check this condition from now on."""
         self.steps.append((step, time.monotonic()))
 
     def _watch(self) -> None:

@@ -13,10 +13,10 @@ from .whole_file import replace
 
 DRBDADM = "/lib/drbd/drbdadm-84"  # the tool of DRBD 8.4, whatever module is loaded
 EXTENTS = 6433  # the most that meta-data of the usual size hold
-DEFAULT_RATE = 100  # MiB/s: DRBD's c-max-rate
+DEFAULT_RATE, GIGABIT = 100, 125  # MiB/s; the first is DRBD's c-max-rate
 MIB_PER_UNIT = {"": 1 / 1024, "k": 1 / 1024, "m": 1, "g": 1024}
 SECRET = "shared-secret"
-AGREED = ("cram-hmac-alg", SECRET, "csums-alg", "verify-alg", "data-integrity-alg")  # or the nodes do not connect
+AGREED = (SECRET, "cram-hmac-alg", "csums-alg", "verify-alg", "data-integrity-alg")  # or the nodes do not connect
 OF_DEBIAN = {"global usage-count", "global udev-always-use-vnr"}
 # The common options also hold for thin volumes, which must be trimmed.
 NEW_FILE = f"""\
@@ -30,6 +30,9 @@ common {{
 {OPTIONS.replace(" discard-zeroes-if-aligned no;", "")}}}
 """
 NEEDED = {key.removeprefix("common "): value for key, value in options(NEW_FILE).items() if key not in OF_DEBIAN}
+TWO_PRIMARIES = "allow-two-primaries"  # only a migration sets it
+# For 1 Gbit/s, which is also the guess for a card without a cable. Together they are ours, not the administrator's.
+GUESSED = {"c-max-rate": "125M", "c-min-rate": "41M", "max-buffers": "8000"}
 
 
 def mib_per_second(rate: str) -> float | None:
@@ -60,6 +63,9 @@ def installed(text: str, cable: int, agreed: Mapping[str, str]) -> str:
         text = NEW_FILE
     elif not has_common(text):
         text += "\ncommon { }\n"
+    outdated = GUESSED if cable != GIGABIT and GUESSED.items() <= common_options(text).items() else {}
+    for name in (TWO_PRIMARIES, *outdated):
+        text = with_option(text, name, None)
     for key, value in (NEEDED | {f"net {name}": agreed.get(name) for name in AGREED}).items():
         text = with_option(text, key, value)
     limit = mib_per_second(common_options(text).get("c-max-rate", "")) or cable
@@ -70,7 +76,7 @@ def installed(text: str, cable: int, agreed: Mapping[str, str]) -> str:
 
 def overruled(text: str) -> list[str]:
     """The needed options to which the file gives another value."""
-    found, needed = common_options(text), common_options(NEW_FILE)
+    found, needed = common_options(text), common_options(NEW_FILE) | {TWO_PRIMARIES: "no"}
     return [name for name, value in needed.items() if found.get(name, value) != value]
 
 
@@ -78,14 +84,19 @@ def read(file: Path) -> str:
     return file.read_bytes().decode("latin-1") if file.exists() else ""  # keeps comments of any encoding
 
 
+def syntax_error(module: AnsibleModule, file: Path) -> str:
+    """drbdadm's complaint, without the secret."""
+    status, _, errors = module.run_command([DRBDADM, "-c", str(file), "dump"])
+    for secret in re.findall(rf'{SECRET}\s+"?([^\s";]+)', read(file)):
+        errors = errors.replace(secret, "...")
+    return (str(errors).strip() or f"exit status {status}") if status else ""
+
+
 def write(module: AnsibleModule, file: Path, text: str) -> None:
     """One error in this file would stop every call of drbdadm, so drbdadm reads the new text first."""
 
     def check(draft: Path) -> None:
-        status, _, errors = module.run_command([DRBDADM, "-c", str(draft), "dump"])
-        if secret := common_options(text).get(SECRET):
-            errors = errors.replace(secret, "...")
-        if status:
-            module.fail_json(msg=f"{file} is unchanged, because drbdadm refuses the new options: {errors.strip()}")
+        if error := syntax_error(module, draft):
+            module.fail_json(msg=f"{file} is unchanged, because drbdadm refuses the new options: {error}")
 
     replace(module, file, text.encode("latin-1"), check)

@@ -37,6 +37,10 @@ agreed:
   description: This node's values of the options on which the nodes must agree. Use no_log.
   type: dict
   returned: without the option cable
+error:
+  description: Why drbdadm refuses the file, or empty.
+  type: str
+  returned: without the option cable
 has_disks:
   description: A DRBD resource is configured or up.
   type: bool
@@ -47,7 +51,7 @@ from pathlib import Path
 
 from ansible.module_utils.basic import AnsibleModule
 
-from ..module_utils.drbd_common import AGREED, SECRET, installed, overruled, read, write
+from ..module_utils.drbd_common import AGREED, DRBDADM, SECRET, installed, overruled, read, syntax_error, write
 from ..module_utils.drbd_config import common_options, has_resource
 
 
@@ -82,7 +86,8 @@ def main() -> None:
         if module.params["cable"] is not None:
             module.exit_json(changed=install(module, file.resolve()))
         agreed = {name: value for name, value in common_options(read(file)).items() if name in AGREED}
-        module.exit_json(changed=False, agreed=agreed, has_disks=has_disks(file.parent))
+        error = syntax_error(module, file) if file.exists() and Path(DRBDADM).exists() else ""
+        module.exit_json(changed=False, agreed=agreed, has_disks=has_disks(file.parent), error=error)
     except OSError as error:
         module.fail_json(msg=f"{file}: {error}")
 

@@ -28,7 +28,7 @@ def released(site: Site, commit: str, *command: str) -> bytes:
     """Run a command of an earlier release, and return its output."""
     tree = site.node.base / "release"
     if not tree.exists():
-        history.extract(commit, tree, "bin", "lib")
+        history.extract(commit, tree, "bin", "lib", "ansible")
     with site.node.beating():
         return subprocess.check_output([tree / "bin" / command[0], *site.node.argv(*command)[1:]],
                                        env=site.node.environment())

@@ -44,7 +44,9 @@ def test_only_a_pair_without_disks_gets_a_new_secret_and_both_nodes_get_the_same
     put(tmp_path / "tasks.yml", tasks.replace("/etc/drbd.d", f"{tmp_path}/{own}"))
     plugins = tmp_path / "collections/ansible_collections/kisscluster/pair/plugins"
     shutil.copytree(ROOT / "ansible/plugins", plugins)
-    for file, real, mock in (("modules", "/proc/drbd", "/dev/null"), ("module_utils", "/lib/drbd/drbdadm-84", "true")):
+    put(Path(adm := f"{tmp_path}/drbdadm"), '#!/bin/sh\n! grep typo "$2" >&2')
+    os.chmod(adm, 0o755)
+    for file, real, mock in (("modules", "/proc/drbd", "/dev/null"), ("module_utils", "/lib/drbd/drbdadm-84", adm)):
         (path := plugins / file / "drbd_common.py").write_text(path.read_text().replace(real, mock))
     put(tmp_path / "play.yml", "".join(PLAY.format(pair=pair) for pair in PAIRS))
     hosts = []
@@ -59,8 +61,13 @@ def test_only_a_pair_without_disks_gets_a_new_secret_and_both_nodes_get_the_same
                 put(tmp_path / hosts[-1] / "web1.res", "resource web1 {}")
     put(tmp_path / "hosts", "\n".join(hosts))
     arguments = ["-v", "-i", "hosts", "-c", "local", "-e", "ansible_python_interpreter=/usr/bin/python3", "play.yml"]
-    done = subprocess.run([tool("ansible-playbook"), *arguments], cwd=tmp_path, capture_output=True, text=True,
-                          stdin=subprocess.DEVNULL, env=os.environ | {"HOME": str(tmp_path), "LC_ALL": "C.UTF-8"})
+
+    def play(*more: str) -> subprocess.CompletedProcess[str]:
+        return subprocess.run([tool("ansible-playbook"), *arguments, *more], cwd=tmp_path, capture_output=True,
+                              text=True, stdin=subprocess.DEVNULL,
+                              env=os.environ | {"HOME": str(tmp_path), "LC_ALL": "C.UTF-8"})
+
+    done = play()
     assert done.returncode == 0 and "sesame" not in done.stdout, done.stdout + done.stderr
     generated = set()
     for pair, (nodes, expected) in PAIRS.items():
@@ -74,3 +81,10 @@ def test_only_a_pair_without_disks_gets_a_new_secret_and_both_nodes_get_the_same
         else:
             assert found.get("common net shared-secret") == expected, pair
     assert [len(secret) for secret in generated] == [48, 48]
+
+    healthy, broken = (tmp_path / f"existing{number}/global_common.conf" for number in (0, 1))
+    before = healthy.read_text()
+    put(broken, 'common { net { cram-hmac-alg typo shared-secret "sesame"; } }')
+    done = play("--limit", "existing")
+    assert done.returncode == 2 and "Correct this on existing1" in done.stdout and "sesame" not in done.stdout
+    assert healthy.read_text() == before

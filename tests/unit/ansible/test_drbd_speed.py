@@ -67,6 +67,12 @@ def test_installation_replaces_debians_file_and_is_then_at_rest() -> None:
     assert rates == ["1250M", "100M", "1M"]
 
 
+def test_rates_that_were_guessed_without_a_cable_follow_the_real_link() -> None:
+    assert options(installed(1250, text=installed(125))) == options(installed(1250))
+    own = installed(125).replace("41M", "20M")
+    assert installed(1250, text=own) == own
+
+
 @pytest.mark.parametrize(("ours", "own"), [
     ("al-extents 6433;", "al-extents 1237;"), ("max-buffers 8000;", "max-buffers 3000;"),
     ("c-max-rate 125M;", "c-max-rate 60M;"), ("c-min-rate 41M;", "c-min-rate 0;"),
@@ -77,7 +83,8 @@ def test_installation_keeps_an_administrators_values(ours: str, own: str) -> Non
 
 
 @pytest.mark.parametrize("text", [
-    "common { net { protocol A; } disk { fencing dont-care; } }", "global { minor-count 99; } # no line break",
+    "common { net { protocol A; allow-two-primaries; } disk { fencing dont-care; } }",
+    "global { minor-count 99; } # no line break",
     'common { handlers { fence-peer "/bin/true"; } net { csums-alg sha1; shared-secret "a;b"; } }'])
 def test_installation_sets_the_needed_and_the_agreed_options_in_a_hand_written_file(text: str) -> None:
     assert common_options(installed(text=text)) == common_options(installed())

@@ -7,6 +7,13 @@
   register: kisscluster_mirror
   no_log: true
 
+# A misread option would be copied to the peer
+- name: Check that DRBD can read both nodes' common options
+  ansible.builtin.fail:
+    msg: "Correct this on {{ item }}, and run the playbook again: {{ hostvars[item].kisscluster_mirror.error }}"
+  loop: "{{ kisscluster_installed }}"
+  when: hostvars[item].kisscluster_mirror.error | length > 0
+
 - name: Keep DRBD's secret, or generate one for a new pair # noqa: run-once[task]
   ansible.builtin.set_fact:
     kisscluster_agreed: "{{ ({} if kisscluster_with_disks else kisscluster_fresh) | combine(kisscluster_kept | reverse | list) }}"

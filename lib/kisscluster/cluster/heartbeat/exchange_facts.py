@@ -27,7 +27,7 @@ SUBFOLDERS = frozenset[str](FOLDERS)
 MARKS = (Run.EVEN.prefix, Run.YIELDS.prefix)
 OF_DISKS = (Run.DRBD.prefix, Run.CLAIM.prefix, *MARKS)
 PEER_DISKS = Run.DRBD.peer.prefix
-UNIMPORTANT = (Run.DECISION.peer, Run.AGE.peer, Run.PROGRESS.peer.prefix)  # no decision depends on these
+UNIMPORTANT = (Run.DECISION.peer, Run.AGE.peer, Run.PROGRESS.peer.prefix)  # these can wait for the next tick
 MAX_VMS = 4000  # bounds the work that a peer can cause; this is not the supported number of guests
 
 

@@ -31,12 +31,12 @@ def wait_for_ssh(pair: ContainerPair, address: str) -> None:
     pair.wait(lambda: not pair.run("node1", login, timeout=60, check=False).returncode, BOOT, f"{address} accepts ssh")
 
 
-def start_cloud_guest(pair: ContainerPair, size: str = "") -> None:
+def start_cloud_guest(pair: ContainerPair, size: str = "", standard_kernel: bool = False) -> None:
     """Follow the page until ssh works. `size` replaces that of the first disk."""
     user, net, make, definition = blocks("With cloud-init")
     images = pair.nodes["node1"].root / IMAGES.lstrip("/")
     images.mkdir(parents=True, exist_ok=True)
-    image = cloud_guest.disk()
+    image = cloud_guest.disk(standard_kernel)
     qcow2 = images / re.findall(r"/srv/images/([\w.-]*qcow2)", definition)[0]
     subprocess.run(["qemu-img", "convert", "-O", "qcow2", image, qcow2], check=True)
     key = pair.read("node1", "/root/.ssh/id_ed25519.pub").strip()

@@ -41,18 +41,20 @@ NEEDED = ("systemd-udev-trigger.service", "systemd-logind.service", "systemd-use
 START = 1 << 20  # bytes before the first partition
 
 
-def disk() -> Path:
-    """A raw image that BIOS starts through GRUB, and UEFI directly."""
-    key = build.digest(SUITE, *PACKAGES, *TOOLS, *OPTIONS, *MASKED, *NEEDED, *MODULES, INIT, MENU)
-    return build.cached("cloud-guest", key, _build) / "disk.raw"
+def disk(standard_kernel: bool = False) -> Path:
+    """A raw image that BIOS starts through GRUB, and UEFI directly. The standard kernel has more drivers."""
+    packages = [name.replace("-cloud-amd64", "-amd64") for name in PACKAGES] if standard_kernel else PACKAGES
+    modules = [*MODULES, "virtio_pci", "crc32c_generic", "ext4"] if standard_kernel else MODULES
+    key = build.digest(SUITE, *packages, *TOOLS, *OPTIONS, *MASKED, *NEEDED, *modules, INIT, MENU)
+    return build.cached("cloud-guest", key, lambda work: _build(work, packages, modules)) / "disk.raw"
 
 
-def _build(work: Path) -> None:
+def _build(work: Path, packages: list[str], modules: list[str]) -> None:
     root = work / "root"
-    words = ["mmdebstrap", *OPTIONS, f"--include={','.join(PACKAGES + TOOLS)}", SUITE, root]
+    words = ["mmdebstrap", *OPTIONS, f"--include={','.join(packages + TOOLS)}", SUITE, root]
     run_logged([str(word) for word in words], work / "log", "cloud guest")
     loader(root, work / "start.raw", INIT, COMMAND)
-    grub = _install_grub(root)
+    grub = _install_grub(root, modules)
     for path in ("var/lib/apt", "var/cache", "usr/share/i18n"):
         shutil.rmtree(root / path, ignore_errors=True)
     for name in MASKED:
@@ -68,10 +70,10 @@ def _build(work: Path) -> None:
     shutil.rmtree(root)
 
 
-def _install_grub(root: Path) -> bytes:
+def _install_grub(root: Path, modules: list[str]) -> bytes:
     """Fill /boot, and return the disk's first sectors. grub-install would need a device."""
     boot = root / "boot"
-    (boot / "initrd").write_bytes(initrd(root, MODULES, init=INIT))
+    (boot / "initrd").write_bytes(initrd(root, modules, init=INIT))
     next(boot.glob("vmlinuz-*")).rename(boot / "vmlinuz")
     shutil.copytree(root / "usr/lib/grub/i386-pc", boot / "grub/i386-pc")
     (boot / "grub/grub.cfg").write_text(MENU)

@@ -1,0 +1,39 @@
+"""The watchdog's recipe of docs/guests.md, with a Debian guest."""
+
+import subprocess
+from contextlib import closing
+
+import pytest
+
+from tests.container.conftest import make_healthy
+from tests.container.definitions import DEFINITIONS
+from tests.container.guests_page import BOOT, SHOP, blocks, ssh_lines, start_cloud_guest, wait_for_ssh
+from tests.container.preparation import set_up_ssh
+from tests.lab import package
+from tests.lab.container import ContainerPair
+
+pytestmark = pytest.mark.by_name
+BOOT_ID = f"ssh -o ConnectTimeout=5 -o ServerAliveInterval=2 debian@{SHOP} cat /proc/sys/kernel/random/boot_id"
+
+
+def test_guest_whose_systemd_has_stopped_is_reset_by_its_watchdog() -> None:
+    enable, crash = blocks("Restart a guest that hangs")
+    with closing(ContainerPair(package.deb(), ["cloud-image-utils"])) as pair:
+        make_healthy(pair)
+        set_up_ssh(pair)
+        subprocess.run(["mount", "-o", "remount,size=128g", pair.base], check=True)  # the page's disks stay sparse
+        start_cloud_guest(pair, standard_kernel=True)
+        change = f"echo 'watchdog: yes' >> {DEFINITIONS}/vm/shop.yml && kc-configure"
+        pair.run("node1", f"{change} && kc-vm-stop shop && kc-vm-start shop", timeout=BOOT)
+        wait_for_ssh(pair, SHOP)
+
+        def as_root(script: str) -> None:
+            pair.write("node1", "/root/script", script)
+            pair.run("node1", f"ssh debian@{SHOP} sudo sh -e < /root/script", timeout=BOOT)
+
+        as_root(enable + "sync")
+        assert "i6300ESB" in " ".join(ssh_lines(pair, SHOP, "sudo journalctl -b -g watchdog"))
+        qemu, before = pair.read("node1", "/run/kisscluster/vm/shop/pid"), pair.run("node1", BOOT_ID, 60).stdout
+        as_root(crash)
+        pair.wait(lambda: pair.run("node1", BOOT_ID, BOOT, check=False).stdout not in ("", before), BOOT, "a new boot")
+        assert pair.read("node1", "/run/kisscluster/vm/shop/pid") == qemu

@@ -4,7 +4,7 @@ from contextlib import closing, suppress
 
 import pytest
 
-from tests.container.test_install_networks import PACKAGES, boot_with
+from tests.container.bare_node import PACKAGES, boot_with
 from tests.lab.container import ContainerPair
 from tests.lab.starting_networks import Start
 from tests.unit.ansible.network.machines import LAN, MODES, machine, plan, request

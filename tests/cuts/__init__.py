@@ -1,1 +1,1 @@
-"""Seeded power cuts on the kernel's DRBD, with disks that forget (docs/testing.md, "Power cuts")."""
+"""Seeded power cuts on the kernel's DRBD, with disks that forget (docs/dev/power-cuts.md)."""

@@ -1,1 +1,1 @@
-"""A test of a site's whole life: see docs/testing.md."""
+"""A test of a site's whole life: see docs/dev/life.md."""

@@ -8,7 +8,7 @@ import shlex
 from tests.lint.project import PAGES, ROOT, section, text
 
 # These pages describe the inside, and name commands with parts of their arguments
-INSIDE = "code data-safety demo drbd failures how-it-works performance platform testing".split()
+INSIDE = "data-safety demo drbd failures how-it-works performance".split()
 PROSE = ["README.md", "ansible/README.md"]
 PROSE += sorted(f"docs/{page.name}" for page in (ROOT / "docs").glob("*.md") if page.stem not in INSIDE)
 SCRIPT = re.compile(r"^```sh\n(#!.*?)^```", re.M | re.S)

@@ -75,7 +75,7 @@ def test_ansible_doc_and_the_readme_mark_each_plugin_as_internal_or_deprecated(c
     assert [name for name, status in shown.items() if status == "stable"] == ["settings"]
 
 
-@pytest.mark.parametrize("path", ["lib/kisscluster/__init__.py", "docs/code.md", "ansible/README.md"])
+@pytest.mark.parametrize("path", ["lib/kisscluster/__init__.py", "docs/dev/code.md", "ansible/README.md"])
 def test_python_library_is_marked_as_internal(path: str) -> None:
     assert re.search(r"library[^.]* internal", text(path))
 

@@ -17,7 +17,7 @@ from tests.lint.project import COMMANDS, LIB, ROOT, section, text
 from tests.released.commands import parser
 from tests.unit.configure.planned import confs, planned
 
-LINKING = ["README.md", *(f"docs/{page.name}" for page in (ROOT / "docs").glob("*.md"))]
+LINKING = ["README.md", "CONTRIBUTING.md", *(str(page.relative_to(ROOT)) for page in (ROOT / "docs").rglob("*.md"))]
 PLAYBOOKS = {f"kisscluster.pair.{path.stem}" for path in (ROOT / "ansible/playbooks").glob("*.yml")}
 OF_ANSIBLE = {"-i", "-e", "--check", "--diff", "--limit"}
 SOURCES = ("lib", "ansible", "tests")
@@ -65,7 +65,7 @@ def test_links_in_the_manual_lead_to_existing_files_and_headings(document: str) 
         assert not anchor or anchor in anchors(file.read_text()), f"{target}#{anchor}"
 
 
-@pytest.mark.parametrize("document", ["docs/code.md", "docs/data-safety.md"])
+@pytest.mark.parametrize("document", ["docs/dev/code.md", "docs/data-safety.md"])
 def test_documented_functions_exist(document: str) -> None:
     """`cluster/decide/safety_rules.may_give_up`: the module has it."""
     found = re.findall(r"`((?:\w+/)+\w+)\.(?!py`)(\w+)`", text(document))
@@ -85,7 +85,7 @@ def test_every_safety_rule_in_the_manual_names_a_function() -> None:
 def test_manual_sections_cited_in_code_comments_exist() -> None:
     """`docs/drbd.md, "Fencing"`: the page has that section."""
     sources = [file.read_text(errors="replace") for folder in SOURCES for file in (ROOT / folder).rglob("*.py")]
-    named = {found for source in sources for found in re.findall(r'docs/([\w-]+\.md), "([^"]+)"', source)}
+    named = {found for source in sources for found in re.findall(r'docs/([\w/-]+\.md), "([^"]+)"', source)}
     assert len(named) > 10
     for page, title in named:
         assert re.search(rf"^#+ {re.escape(title)}$", text(f"docs/{page}"), re.M), f"docs/{page}: {title}"
@@ -99,6 +99,11 @@ def test_documented_ports_and_maximum_number_of_guests_match_the_code() -> None:
     firewall = text("docs/networks.md")
     assert f"TCP {ports}" in firewall and port in firewall
     assert f"at most {MAX_GUESTS} guests" in text("README.md")
+
+
+def test_index_links_to_every_page_for_administrators() -> None:
+    linked = set(re.findall(r"\]\(([\w-]+\.md)", text("docs/index.md")))
+    assert linked == {page.name for page in (ROOT / "docs").glob("*.md")} - {"index.md"}
 
 
 def test_the_readmes_figures_match_the_performance_page() -> None:

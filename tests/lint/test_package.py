@@ -25,7 +25,7 @@ def test_package_version_is_the_same_in_the_changelogs_and_the_code_and_in_no_do
     version = re.match(r"kisscluster \((\S+)\)", text("debian/changelog"))
     assert version and f'VERSION = "{version[1]}"' in text("lib/kisscluster/__init__.py")
     assert re.findall(r"^## (.*)", text("CHANGELOG.md"), re.M)[0] == version[1]
-    pages = [ROOT / "README.md", ROOT / "ansible/inventory.example.yml", *ROOT.glob("docs/*.md")]
+    pages = [ROOT / "README.md", ROOT / "ansible/inventory.example.yml", *ROOT.glob("docs/**/*.md")]
     named = {name for page in pages for name in re.findall(r"kisscluster_([\d.]+)_all\.deb", page.read_text())}
     assert not named, "write kisscluster.deb, which no release outdates"
 
@@ -80,6 +80,6 @@ def test_package_has_all_python_modules_systemd_units_commands_and_their_man_pag
     assert "usr/share/doc/kisscluster/CHANGELOG.md" in paths
     assert not [path for path in paths if path.endswith("/COPYING")], "debian/copyright names Debian's own copy"
     assert not [path for path in paths if path.startswith(("lib/", "bin/", "sbin/", "run/", "var/"))]
-    pages = [text(path) for path in (*(ROOT / "man").iterdir(), *(ROOT / "docs").iterdir(), ROOT / "debian/NEWS")]
+    pages = [text(path) for path in (*(ROOT / "man").iterdir(), *ROOT.glob("docs/**/*.md"), ROOT / "debian/NEWS")]
     named = {name.rstrip(".") for page in pages for name in re.findall(r"/(usr/share/doc/kisscluster/[\w.-]+)", page)}
     assert named and named <= paths, "a page names a file that is not there"

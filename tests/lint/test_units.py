@@ -25,7 +25,7 @@ MENTIONS = [
     *UNITS,
     *PAGES,
     *(ROOT / "completions").glob("*"),
-    *(ROOT / "docs").glob("*.md"),
+    *(ROOT / "docs").rglob("*.md"),
     ROOT / "README.md",
     ROOT / "debian/rules",
     ROOT / "debian/kisscluster.prerm",
@@ -116,13 +116,13 @@ def test_systemd_timer_and_path_units_start_and_stop_with_kisscluster_target(uni
 
 @pytest.mark.parametrize("unit", [u for u in UNITS if u.suffix == ".service"], ids=lambda unit: unit.name)
 def test_each_oneshot_service_has_a_timeout(unit: Path) -> None:
-    """A oneshot's start timeout is infinite by default (docs/platform.md, "Timeouts")."""
+    """A oneshot's start timeout is infinite by default (docs/dev/platform.md, "Timeouts")."""
     if values(unit, "Type") == ["oneshot"]:
         assert values(unit, "TimeoutStartSec"), "TimeoutStartSec= is missing"
 
 
 def test_path_unit_triggers_kc_failover_and_pauses_after_a_failed_run() -> None:
-    """PathChanged= loses changes while its service runs, a start limit stops it (docs/platform.md, "Path units")."""
+    """PathChanged= loses changes during its service, a start limit stops it (docs/dev/platform.md, "Path units")."""
     unit = ROOT / "systemd/kc-failover.path"
     flags = {f"/run/kisscluster/{folder}/{name}" for folder in ("wake", "heartbeat") for name in ("failover", "quorum")}
     assert set(values(unit, "PathExists")) == flags
@@ -154,7 +154,7 @@ def test_kc_log_knows_the_journal_identifier_of_every_systemd_unit() -> None:
 
 
 def test_the_heartbeat_runs_in_a_sandbox(tmp_path: Path) -> None:
-    """By `systemd-analyze security`; what a failover waits for has no sandbox (docs/platform.md, "Sandbox")."""
+    """By `systemd-analyze security`; what a failover waits for has no sandbox (docs/dev/platform.md, "Sandbox")."""
     copy = shutil.copy(ROOT / "systemd/kc-heartbeat.service", tmp_path)
     report = lint(tool("systemd-analyze"), "security", "--offline=yes", "--no-pager", copy)
     (level,) = re.findall(r"level for kc-heartbeat\S*: ([0-9.]+)", report)

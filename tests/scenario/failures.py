@@ -46,7 +46,7 @@ FIGURES = """\
 A guest on a node without a LAN keeps writing, so clients miss it for much longer than this pause.
 "Still down" means that the test ended before the guest resumed. web1's home node is node1, web2's is node2.
 
-The times come from the [simulator](../docs/testing.md#the-simulator) with default settings. A simulated node
+The times come from the [simulator](../docs/dev/simulator.md#the-simulator) with default settings. A simulated node
 boots in five seconds, and a resync takes one second. Simulated guests boot almost at once, so add your guest's boot
 time. If a guest needs a repair or a command, the pause includes the test's wait for it.
 

@@ -1,4 +1,4 @@
-"""docs/testing.md describes the language as it is."""
+"""docs/dev/scenarios.md describes the language as it is."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import pytest
 
 from tests.scenario.language import CONDITIONS, FAULTS, FOLDER, HEADER, parse
 
-TEXT = (Path(__file__).parents[2] / "docs/testing.md").read_text()
+TEXT = (Path(__file__).parents[2] / "docs/dev/scenarios.md").read_text()
 # a word of each kind of condition, as its row has it
 ROWS = {"healthy": "`healthy`", "runs": "runs on", "frozen": "is frozen on", "disk": "is STATE on", "mark": "`yielded`",
         "moves": "moves from", "decides": "decides", "sees": "sees", "says": "says", "resets": "resets",
@@ -49,10 +49,9 @@ def test_testing_page_describes_every_condition_of_the_scenario_language() -> No
     assert not [kind for kind, words in ROWS.items() if words not in rows]
 
 
-def test_judges_the_testing_page_and_the_readme_have_the_same_exceptions() -> None:
+def test_judges_the_testing_page_and_the_page_of_limits_have_the_same_exceptions() -> None:
     code = "".join(path.read_text() for path in Path(__file__).with_name("sim").glob("*.py"))
     rows = [row.split("|") for row in TEXT.partition("| exception |")[2].partition("\n\n")[0].splitlines()[2:]]
     assert {row[1].strip() for row in rows} == set(re.findall(r'Exception "([a-z ]+)"', code))
-    readme = (Path(__file__).parents[2] / "README.md").read_text()
-    limits = readme.partition("## Faults and limits")[2].partition("\n## ")[0]
+    limits = (Path(__file__).parents[2] / "docs/limits.md").read_text().partition("\n## ")[0]
     assert not [row[3] for row in rows if row[3].strip() not in limits]

@@ -34,7 +34,7 @@ def redirect_stderr() -> None:
     """Connect stderr to the journal if the unit sets `JOURNAL_AS=IDENTIFIER UNIT`.
 
     With StandardError=journal, systemd would wait for the journal before starting us
-    (docs/platform.md, "A journal that hangs"). A stderr that a drop-in has redirected is left alone.
+    (docs/dev/platform.md, "A journal that hangs"). A stderr that a drop-in has redirected is left alone.
     """
     identifier, _, unit = os.environ.get(OWN_UNIT, "").partition(" ")
     if not identifier or os.fstat(2).st_rdev != os.stat(os.devnull).st_rdev:

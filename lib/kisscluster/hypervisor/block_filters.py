@@ -1,4 +1,4 @@
-"""Point-in-time views of a running guest's disks (docs/platform.md, "Backups").
+"""Point-in-time views of a running guest's disks (docs/dev/platform.md, "Backups").
 
 A filter in front of each disk copies old data to an unnamed file before it is overwritten. If that copy fails, the view
 breaks, but the guest's write still succeeds.

@@ -1,4 +1,4 @@
-"""What a guest has last printed on its serial console (docs/platform.md, "The console's log").
+"""What a guest has last printed on its serial console (docs/dev/platform.md, "The console's log").
 
 QEMU appends it to a file on a small tmpfs that only the guest's unit has. The tick frees all but the file's end.
 """

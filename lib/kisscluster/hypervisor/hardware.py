@@ -1,4 +1,4 @@
-"""A guest's virtual hardware as a command line, the same for QEMU 7.2 and 10 (docs/platform.md, "QEMU").
+"""A guest's virtual hardware as a command line, the same for QEMU 7.2 and 10 (docs/dev/platform.md, "QEMU").
 
 A guest keeps its configured hardware version: Windows licences are bound to the hardware, and Linux names NICs by their
 slots. The default version is 1.
@@ -19,7 +19,7 @@ from kisscluster.hypervisor.machine_types import MACHINES
 SOCKET = "socket"  # as a value of `vnc`
 CARDS = {"virtio": "virtio-net-pci", "e1000e": "e1000e", "rtl8139": "rtl8139", "vmxnet3": "vmxnet3"}
 PVSCSI_TARGETS = 16  # Linux looks for no more disks on one controller
-# With ACPI hotplug, every port reports slot 0 to the guest (docs/platform.md, "Slot numbers").
+# With ACPI hotplug, every port reports slot 0 to the guest (docs/dev/platform.md, "Slot numbers").
 NATIVE_HOTPLUG = "ICH9-LPC.acpi-pci-hotplug-with-bridge-support=off"
 SANDBOX = "on,obsolete=deny,elevateprivileges=deny,spawn=deny,resourcecontrol=deny"
 NO_SUSPEND, NO_HIBERNATION = "ICH9-LPC.disable_s3=1", "ICH9-LPC.disable_s4=1"
@@ -225,7 +225,7 @@ def _tpm(vm: Vm, where: str) -> list[str]:
 
 
 def _generation(vm: Vm) -> list[str]:
-    """Never guid=auto: the guest would take each boot and each migration for a restore (docs/platform.md).
+    """Never guid=auto: the guest would take each boot and each migration for a restore (docs/dev/platform.md).
 
     The ID may come from the peer, so only a UUID passes.
     """

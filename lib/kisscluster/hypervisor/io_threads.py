@@ -1,4 +1,4 @@
-"""Keep QEMU from losing a disk interrupt while it pauses a guest (docs/platform.md, "Disks").
+"""Keep QEMU from losing a disk interrupt while it pauses a guest (docs/dev/platform.md, "Disks").
 
 A priority that cannot be set is no error: the pause or migration matters more than this precaution.
 """

@@ -1,4 +1,4 @@
-"""The machine type of each hardware version, and which of them a QEMU offers (docs/platform.md, "Machine types")."""
+"""The machine type of each hardware version, and which ones a QEMU offers (docs/dev/platform.md, "Machine types")."""
 
 # Never use the alias q35: it means a different machine in each QEMU release.
 PORTABLE = "pc-q35-7.2"  # every supported Debian has it

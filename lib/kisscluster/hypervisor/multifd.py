@@ -1,4 +1,4 @@
-"""QEMU's settings for a compressed migration (docs/platform.md, "Compression")."""
+"""QEMU's settings for a compressed migration (docs/dev/platform.md, "Compression")."""
 
 from contextlib import suppress
 

@@ -1,4 +1,4 @@
-"""Microsoft's Secure Boot keys of 2023, which Debian's variables lack (docs/platform.md, "Secure Boot keys")."""
+"""Microsoft's Secure Boot keys of 2023, which Debian's variables lack (docs/dev/platform.md, "Secure Boot keys")."""
 
 import os
 

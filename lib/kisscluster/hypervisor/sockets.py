@@ -86,7 +86,7 @@ def attached(path: str) -> str:
 
 
 def accepted(connection: socket.socket, path: str, timeout: float) -> None:
-    """Wait until QEMU accepts the connection. A second client connects but gets no reply (docs/platform.md, "Sockets").
+    """Wait until QEMU accepts the connection. A second client gets no reply (docs/dev/platform.md, "Sockets").
 
     Raises Failure UNAVAILABLE. attached() shows whether another client is the cause.
     """

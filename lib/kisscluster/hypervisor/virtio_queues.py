@@ -1,4 +1,4 @@
-"""Detect oversized virtio queues, which QEMU 10.0.13 gives to every guest (docs/platform.md)."""
+"""Detect oversized virtio queues, which QEMU 10.0.13 gives to every guest (docs/dev/platform.md)."""
 
 from kisscluster.base.exits import Failure
 from kisscluster.hypervisor.qmp import Qmp

@@ -1,4 +1,4 @@
-"""The processor flags that Windows needs under KVM (docs/platform.md, "Flags for Windows")."""
+"""The processor flags that Windows needs under KVM (docs/dev/platform.md, "Flags for Windows")."""
 
 import os
 from contextlib import suppress

@@ -1,4 +1,4 @@
-"""The filters that a backup puts into a real QEMU. docs/platform.md, "Backups", lists what can crash it."""
+"""The filters that a backup puts into a real QEMU. docs/dev/platform.md, "Backups", lists what can crash it."""
 
 import os
 import threading

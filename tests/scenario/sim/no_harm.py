@@ -1,6 +1,6 @@
 """No harm: the cluster ends a guest or a node only for a cause that still holds, and only if that helps.
 
-A comment that begins with "Exception" names a row of the table in docs/testing.md.
+A comment that begins with "Exception" names a row of the table in docs/dev/scenarios.md.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Run restic on one repository. docs/platform.md, "restic" describes the behaviour that this relies on."""
+"""Run restic on one repository. docs/dev/platform.md, "restic" describes the behaviour that this relies on."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""Reset this node at once. Anything gentler waits minutes for a frozen disk (docs/platform.md, "Reset")."""
+"""Reset this node at once. Anything gentler waits minutes for a frozen disk (docs/dev/platform.md, "Reset")."""
 
 import os
 from collections.abc import Callable

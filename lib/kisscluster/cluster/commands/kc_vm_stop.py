@@ -68,7 +68,7 @@ def shutdown_timeout(call: Call, vm: Resource) -> float:
 
 
 def end_qemu(call: Call, vm: Resource) -> int:
-    """Power button until stop_timeout, then quit, then SIGKILL; 124 if it still lives (docs/platform.md, "Ends")."""
+    """Power button until stop_timeout, then quit, then SIGKILL; 124 if it survives (docs/dev/platform.md, "Ends")."""
     if call.environment.get("EXIT_CODE"):
         return Exit.OK  # systemd also runs ExecStop= after QEMU has exited by itself
     for command in ("system_powerdown", "quit"):

@@ -1,4 +1,4 @@
-"""How memory is counted, in MiB (docs/platform.md, "Memory").
+"""How memory is counted, in MiB (docs/dev/platform.md, "Memory").
 
 A start asks only for the least that a guest takes. A guest that is refused is down for certain, while one that starts
 may never use all its memory. Warnings count the most that it can take, so they come before a start is refused.

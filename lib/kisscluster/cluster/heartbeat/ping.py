@@ -12,7 +12,7 @@ ECHO_REPLY, HEADER = 0, Struct("!B3xHH")  # ICMP (RFC 792): type, identifier, se
 class Pinger:
     """Pings from one of this node's addresses. If the address is missing, each ping tries to bind it again.
 
-    icmplib matches replies only by id and sequence (docs/platform.md, "icmplib"), so the source is checked here.
+    icmplib matches replies only by id and sequence (docs/dev/platform.md, "icmplib"), so the source is checked here.
     """
 
     def __init__(self, source: str, identity: int) -> None:

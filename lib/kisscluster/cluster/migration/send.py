@@ -164,7 +164,7 @@ class Sender(Migration):
             return Reason(Cause.OTHER, text)
         running = as_running(self.local, self.vm, self.call.run.read(Run.DEFINITION / self.name)) or self.vm
         names = ["return-path", "auto-converge"]
-        # Without a pause, pvscsi may still hold a finished request, and QEMU aborts (docs/platform.md, "Migration").
+        # Without a pause, pvscsi may hold a finished request, and QEMU aborts (docs/dev/platform.md, "Migration").
         if running.disk == "pvscsi":
             names.append("pause-before-switchover")
         address, incoming = self.local.config.peer.storage, self.facts.peer.incoming

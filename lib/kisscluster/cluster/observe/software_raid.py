@@ -45,7 +45,7 @@ def _is_complete(folder: str) -> bool:
 def find_fault() -> Finding:
     """The worst fault. Its text has no progress, or it would change with every tick.
 
-    A read of /proc/mdstat hangs while a disk of an array does (docs/platform.md, "Software RAID"). So it is left out
+    Reading /proc/mdstat hangs while a disk of an array does (docs/dev/platform.md, "Software RAID"). So it is left out
     when sysfs shows that all arrays are complete.
     """
     block = State(system_path("/sys/block"))

@@ -1,4 +1,4 @@
-"""The receiver's phases in a live migration, and its next step. docs/code.md has them on one screen."""
+"""The receiver's phases in a live migration, and its next step. docs/dev/code.md has them on one screen."""
 
 from enum import Enum, auto
 from typing import NamedTuple

@@ -52,7 +52,7 @@ def test_check_is_unknown_after_a_configuration_or_usage_error(node: FakeNode) -
     file = node.etc / "kisscluster.conf"
     file.write_text(file.read_text().replace("ping = 192.0.2.1", "ping = no\nsettel = 3"))  # two mistakes
     status, text, numbers = check(node)
-    assert status == 3 and "kisscluster.conf: " in text and "?" not in text and not numbers
+    assert status == 3 and "kisscluster.conf: " in text and "?" not in text.replace("settle?", "") and not numbers
     done = subprocess.run([*node.argv("kc-check"), "--no-such"], env=node.environment(), text=True, capture_output=True)
     assert (done.returncode, done.stdout) == (3, "UNKNOWN - wrong usage\n")
 

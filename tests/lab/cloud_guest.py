@@ -44,7 +44,7 @@ START = 1 << 20  # bytes before the first partition
 def disk(standard_kernel: bool = False) -> Path:
     """A raw image that BIOS starts through GRUB, and UEFI directly. The standard kernel has more drivers."""
     packages = [name.replace("-cloud-amd64", "-amd64") for name in PACKAGES] if standard_kernel else PACKAGES
-    modules = [*MODULES, "virtio_pci", "crc32c_generic", "ext4"] if standard_kernel else MODULES
+    modules = [*MODULES, "crc32c_generic", "ext4"] if standard_kernel else MODULES
     key = build.digest(SUITE, *packages, *TOOLS, *OPTIONS, *MASKED, *NEEDED, *modules, INIT, MENU)
     return build.cached("cloud-guest", key, lambda work: _build(work, packages, modules)) / "disk.raw"
 

@@ -11,7 +11,8 @@ from kisscluster.base.config_text import contents
 from kisscluster.base.exits import Failure
 from kisscluster.base.state_names import Flags
 from kisscluster.cluster.act.flags import set_flag
-from kisscluster.cluster.observe.state_files import LocalNode, node_facts, read_flag
+from kisscluster.cluster.observe import state_files
+from kisscluster.cluster.observe.state_files import LocalNode, read_flag
 
 
 def _secret(config: Config) -> bytes:
@@ -35,7 +36,7 @@ def store_pair_id(call: Call, local: LocalNode) -> None:
     """A new machine must first hear whether its peer has one."""
     if call.dry or _stored(local) or not _secret(local.config):
         return
-    node = node_facts(local)
+    node = state_files.node_facts(local)
     if (node.alive or node.missing) and not (node.stale or node.links.starting):
         with suppress(OSError, Failure):  # a full disk has its own alarm, and must not prevent a backup
             set_flag(call, local, Flags.PAIR, True, pair_id(local))

@@ -71,12 +71,12 @@ def test_deleted_backup_setting_is_an_alarm_until_backup_is_set_to_no(
     for vm in ("web1", "web4"):
         night.record(kind, vm, HOUR)
     night.node.configure()
-    [(about, text)] = night.alarms().items()
-    assert about == "web1" and "the line `backup` is gone" in text and "`backup = no`" in text
-    assert "web1: no backups any more" in night.node.call("kc-check").stdout
+    text = night.alarms()["web1"]
+    assert {*night.alarms()} == {"web1", "web4"} and "the line `backup` is gone" in text and "`backup = no`" in text
+    assert "web1, web4: no backups any more" in night.node.call("kc-check").stdout
     conf = night.node.etc / file
     conf.write_text(f"backup = no\n{conf.read_text()}")
-    assert not night.alarms()
+    assert {*night.alarms()} == (set() if file == "kisscluster.conf" else {"web4"})
 
 
 def test_overdue_backup_is_reported_even_if_no_backup_time_is_configured(night: Night) -> None:

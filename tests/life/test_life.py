@@ -28,6 +28,8 @@ FINDINGS: dict[str, str] = {
         "retire db; restore db",
     "a restored guest knows its backups in an earlier store":
         "create erp; back_up erp; use_store umlaut; nights 1; lose_both_nodes; back_up erp; use_store folder",
+    "a restore under a clock that was set back hides no inherited backup":
+        "create erp; nights 1; stop erp; nights 1; lose_both_nodes; wrong_clock -30; restore erp node2",
     "a site is lost again before its first night":
         "create erp; create db; nights 1; lose_both_nodes; timer; lose_both_nodes",
 }

@@ -35,7 +35,8 @@ class Last(NamedTuple):
                 details = longer
         return {
             Past.BACKUP / vm: job_history.Record(self.when, self.address),
-            Past.BACKUP_DETAILS / vm: job_history.Record(int(now), details),
+            # by_name() ignores details that are older than the backup, also if the clock was set back
+            Past.BACKUP_DETAILS / vm: job_history.Record(max(int(now), self.when), details),
         }
 
     def is_in(self, store: str) -> bool:

@@ -5,7 +5,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from kisscluster.cluster.decide.migration.deadline import Budget
-from kisscluster.cluster.decide.migration.reasons import PEER_SILENT
+from kisscluster.cluster.decide.migration.reasons import PEER_SILENT, TIMED_OUT
 from kisscluster.cluster.decide.migration.sender import Facts, Phase, State, Step, next_step
 from tests.unit import facts as f
 from tests.unit.cluster.decide.migration.generated import GUESTS, NODES, OPTIONAL_REASONS, REASONS, SENDERS
@@ -52,3 +52,8 @@ def test_sender_cancels_at_the_deadline_and_after_a_long_silence_of_qemu(phase, 
 def test_only_a_shutdown_kills_a_qemu_and_never_one_that_may_wait_for_its_disk(node, disk, silence, kills):
     facts = Facts(node, f.vm(disk, outgoing="go"), silence=silence)
     assert (next_step(State(Step.CANCEL, Phase.CANCELLING, PEER_SILENT), facts, 5).step is Step.KILL) is kills
+
+
+def test_failed_transfer_does_not_blame_the_guest_while_the_peer_is_silent():
+    facts = Facts(f.node(f.SILENT), f.vm(f.PRIMARY, outgoing="go"), "failed", error=TIMED_OUT)
+    assert next_step(State(Step.STEER, Phase.SENDING), facts, 1).reason == PEER_SILENT

@@ -18,3 +18,7 @@ def test_readme_installs_with_the_pages_commands_in_the_same_order() -> None:
     section = text("README.md").partition("\n## Install\n")[2].partition("\n## ")[0]
     commands = re.findall(r"^ {4}(.+)", section, re.M)
     assert commands and commands == [line for step in steps(PAGE) for line in step.lines if line in commands]
+
+
+def test_short_inventory_names_the_storage_card_because_servers_have_several_unused_ones() -> None:
+    assert re.search(r"^ +kisscluster_storage_interface: ", text("ansible/inventory.short.yml"), re.M)

@@ -96,7 +96,8 @@ def adopt(call: Call, local: LocalNode, vm: Vm, address: str, saved: Saved, was_
         place = found.address(newest) if newest.name in found.places else address
         mark = last_backup.guest_mark(vm)
         last = Last(min(newest.date, int(now)), place, newest.name, newest.serial, newest.pair, mark)
-    pairs = [(pair, int(serial)) for pair, serial in earlier.items() if pair not in ("", last.pair, pair_id(local))]
+    skipped = ("", last.pair, found.catalogue.pair)
+    pairs = [(pair, int(serial)) for pair, serial in earlier.items() if pair not in skipped]
     last = last._replace(earlier=tuple(sorted(pairs, key=itemgetter(1))))
     if last != guest.last:
         job_history.write_records(call, local, last.records(vm.name, now))

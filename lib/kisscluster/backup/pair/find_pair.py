@@ -56,7 +56,8 @@ def find_pair(local: LocalNode, typed: str) -> tuple[Contents, SavedPair]:
 def _candidates(found: Contents, saves: list[Backup]) -> list[Backup]:
     """The last save of each pair. Only what this pair has done itself narrows that down."""
     newest = {backup.pair: backup for backup in newest_of_each_pair(saves)}
-    begun = [backup.pair for backup in saves if backup.name == found.local.state.read(Var.RESTORE_BEGUN)]
+    unfinished = found.local.state.read(Var.RESTORE_BEGUN)
+    begun = [backup.pair for backup in saves if backup.name == unfinished]
     others = [pair for pair in newest if pair != found.catalogue.pair]
     if begun and begun[0] in (found.catalogue.pair, *others[:1]):  # unless a third pair has saved since
         return [newest[begun[0]]]

@@ -94,7 +94,10 @@ def _left_alone(found: Contents, pair: SavedPair, member: Member, current: dict[
     if same and not flag.yes:
         if is_own_save:
             history = found.catalogue.since_restore(current[name])
-        if (is_own_save and not history) or (not is_own_save and _has_newest(found, current[name], member, history)):
+            is_current = not history
+        else:
+            is_current = _has_newest(found, current[name], member, history)
+        if is_current:
             text = "is here already" if name == member.name else f"is here already, as {name}"
             is_elsewhere = member.last and not (history or is_own_save)
             return Step(member, f"{text}; its store {member.store} was not read" if is_elsewhere else text)

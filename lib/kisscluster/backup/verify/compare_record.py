@@ -61,9 +61,8 @@ class CompareRecord:
         was_repaired = result and result != self.result and result.text == EQUAL
         total = differing + (0 if was_repaired else self.progress.differing)
         if differing:
-            self._write(
-                Past.COMPARE_PLACE, str(self.progress)
-            )  # or the result could pass for that of a whole comparison
+            # or the result could pass for that of a whole comparison
+            self._write(Past.COMPARE_PLACE, str(self.progress))
             note_result(self.call, self.local, self.name, total, "compared in part")
             self.result = job_history.read(self.local, Past.COMPARE, self.name)
         self.progress = self.progress.after(part)._replace(differing=total)

@@ -29,6 +29,18 @@ def test_vm_stop_does_not_wait_for_a_dead_peer(node: FakeNode) -> None:
     assert (done.returncode, done.stdout) == (0, "vm=web1 running=no\n")
 
 
+def test_vm_stop_does_not_call_a_guest_stopped_that_may_run_alone_on_a_peer_that_is_cut_off(node: FakeNode) -> None:
+    node.links(DEAD)
+    node.drbd("web1", DISCONNECTED)
+    node.facts({"peer/local/running/web1": "", "yields/web1": ""})
+    done = node.call("kc-vm-stop", "web1")
+    assert (done.returncode, done.stdout) == (124, "")
+    assert "check that node2 is off" in done.stderr
+    assert (node.lib / "words/stopped/web1").read_text() == "yes 1\n"
+    node.facts({"local/proven": "ab" * 16})
+    assert node.call("kc-vm-stop", "web1").returncode == 0
+
+
 def test_vm_stop_waits_for_a_silent_peer_that_may_still_run_the_guest(node: FakeNode) -> None:
     node.links(SILENT)
     node.drbd("web1", DISCONNECTED)

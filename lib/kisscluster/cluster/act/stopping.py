@@ -89,6 +89,11 @@ def may_still_run(node: NodeFacts, facts: VmFacts, report_is_outdated: bool) -> 
     return not node.dead and (reported_there or facts.moving)
 
 
+def may_run_cut_off(node: NodeFacts, facts: VmFacts) -> bool:
+    """A peer that is only cut off seems dead. Its guest freezes, unless we have allowed it to continue alone."""
+    return node.dead and not node.proven and facts.may_run_there and facts.me.yields
+
+
 def wait_until_stopped(call: Call, local: LocalNode, vm: Vm, node: NodeFacts, facts: VmFacts, timeout: float) -> bool:
     """Stop the guest here and wait until it runs nowhere. Read `node` and `facts` before setting the flag."""
     silent = facts.me.running and not node.alive  # then the peer's last report is outdated: the disk was in use here

@@ -19,6 +19,7 @@ from kisscluster.cluster.act.stopping import (
     ask_agent,
     cut_power,
     kill,
+    may_run_cut_off,
     may_still_run,
     power_off,
     report_power_cut,
@@ -156,6 +157,11 @@ def stop_guest(call: Call, local: LocalNode, vm: Vm) -> int:
     await_peer(call, local, Flags.STOPPED / vm.name, True)
     if not wait_until_stopped(call, local, vm, node, facts, call.timeout):
         call.refuse(f"{vm.name} has not stopped within {call.timeout:g} s: see kc-status")
+        return Exit.TIMEOUT
+    if may_run_cut_off(*facts_of(local, vm)):
+        peer = local.config.peer.name
+        call.refuse(f"{vm.name} still runs if {peer} is only cut off: check that {peer} is off. "
+                    f"The stop is recorded, and {peer} obeys it when it answers again")
         return Exit.TIMEOUT
     clear_failure(call, local, vm.name)
     if may_still_run(node, facts, False) and not call.options.now:

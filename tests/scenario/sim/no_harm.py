@@ -44,6 +44,7 @@ class NoHarm:
         self.ordered: set[str] = set()  # VMs that a person has stopped since their last boot
         self.kills: dict[str, list[float]] = defaultdict(list)  # VM: when a fault killed one of its QEMUs
         self.pressed: dict[Guest, float] = {}  # when its power button was last pressed
+        self.judged: set[Guest] = set()  # its stop began while its QEMU hung
         self.suspects: set[str] = set()  # nodes that have reset themselves for a disk, which nobody has checked
 
     def begin(self) -> None:
@@ -65,6 +66,13 @@ class NoHarm:
             self.suspects.clear()
 
     # Guests
+
+    def stop_begins(self, machine: Machine, vm: str) -> None:
+        """A QEMU that hangs hears no button. systemd takes no stop back, so this moment counts."""
+        guest = machine.guests.get(vm)
+        if guest and guest.stopped and guest.status == "running":
+            self._judge_stop(guest, "is shut down")
+            self.judged.add(guest)
 
     def button(self, guest: Guest) -> None:
         before, self.pressed[guest] = self.pressed.get(guest, -inf), self.world.now
@@ -116,7 +124,7 @@ class NoHarm:
         twin, history = self._twin(machine, vm), guest.side.mirror.history
         overtaken = self.world.judge.writes.get(vm, {}).get(machine.peer, -inf) > guest.began
         twice = (twin and twin.status == "running") or (overtaken and guest.side.content < history.acknowledged)
-        if vm in self.ordered or stopped(machine, vm) or twice:
+        if vm in self.ordered or stopped(machine, vm) or twice or guest in self.judged:
             return
         self.truth.look()
         if why := self._objection(guest):

@@ -18,7 +18,13 @@ def test_guest_stopped_by_the_administrator_is_no_problem(node: FakeNode) -> Non
     node.facts({"local/running/web1": None, "local/stopped/web1": "yes 1"})
     done = node.call("kc-status")
     assert done.returncode == 0, done.stdout
-    assert "stopped by the administrator" in done.stdout
+    assert "  stopped by the administrator" in done.stdout
+
+
+def test_guest_that_still_shuts_down_is_not_shown_as_stopped(node: FakeNode) -> None:
+    make_healthy(node)
+    node.facts({"local/stopped/web1": "yes 1"})
+    assert "  being stopped by the administrator" in node.call("kc-status").stdout
 
 
 def test_status_shows_when_a_guest_will_return_to_its_home_node(node: FakeNode) -> None:

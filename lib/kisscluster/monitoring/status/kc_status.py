@@ -70,7 +70,8 @@ def longest_ago(rows: list[Facts], what: str) -> str:
 def _remark(row: Facts) -> str:
     snapshot = _snapshot(**row["snapshot"])
     if row["stopped"]:
-        return ", ".join(filter(None, ("stopped by the administrator", resync.guest_text(row["resync"]), snapshot)))
+        stop = "stopped" if row["runs_on"] == "-" else "being stopped"
+        return ", ".join(filter(None, (f"{stop} by the administrator", resync.guest_text(row["resync"]), snapshot)))
     if row["overwritten"]:
         return "its disks are being overwritten" if not row["wrong"] else "its disks are half written"
     if row["hung"]:

@@ -35,7 +35,7 @@ def test_vm_stop_does_not_call_a_guest_stopped_that_may_run_alone_on_a_peer_that
     node.facts({"peer/local/running/web1": "", "yields/web1": ""})
     done = node.call("kc-vm-stop", "web1")
     assert (done.returncode, done.stdout) == (124, "")
-    assert "check that node2 is off" in done.stderr
+    assert "web1 may still run on node2" in done.stderr
     assert (node.lib / "words/stopped/web1").read_text() == "yes 1\n"
     node.facts({"local/proven": "ab" * 16})
     assert node.call("kc-vm-stop", "web1").returncode == 0

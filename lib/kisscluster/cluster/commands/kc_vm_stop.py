@@ -160,8 +160,8 @@ def stop_guest(call: Call, local: LocalNode, vm: Vm) -> int:
         return Exit.TIMEOUT
     if may_run_cut_off(*facts_of(local, vm)):
         peer = local.config.peer.name
-        call.refuse(f"{vm.name} still runs if {peer} is only cut off: check that {peer} is off. "
-                    f"The stop is recorded, and {peer} obeys it when it answers again")
+        call.refuse(f"{vm.name} may still run on {peer}, which is either off or cut off from both networks. "
+                    f"The stop is recorded, and takes effect when {peer} answers again")
         return Exit.TIMEOUT
     clear_failure(call, local, vm.name)
     if may_still_run(node, facts, False) and not call.options.now:

@@ -72,7 +72,7 @@ FAULTS: dict[str, str] = {
     "stall": rf"{_NODE} (kc-[a-z-]+) (\S+) {_SECONDS}(?: ([1-9]\d*))?",
     "reboot": _NODE,
     # a line for the shell, `;` and `&&` as kc-status prints them; [N]: the exit status that is expected instead of 0
-    "type": rf"{_NODE} (?:\[(\d+)\] )?(\S.*)",
+    "type": rf"{_NODE} (?:\[(\d+)\] )?([a-z].*)",
 }
 CONDITIONS: dict[str, str] = {
     "healthy": "healthy",

@@ -96,7 +96,8 @@ kisscluster:
     # kisscluster_volume_group: vg0       # for the guests' disks
     # kisscluster_resync_checksums: auto  # always, never: a resync sends only blocks that differ; auto turns that
     #                                     # on for SSDs behind a slow storage link
-    # kisscluster_accel: kvm              # tcg: no hardware virtualisation is needed, but guests are very slow
+    # kisscluster_accel: kvm              # tcg: no hardware virtualisation is needed, but guests are very slow;
+    #                                     # each guest's definition also needs `accel: tcg`
     # kisscluster_watchdog: 30            # seconds that systemd may hang before a hardware watchdog resets the
     #                                     # node; 0: no watchdog
     # kisscluster_panic: 10               # seconds from a kernel panic to the reset

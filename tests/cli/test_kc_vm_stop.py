@@ -24,15 +24,17 @@ SILENT = DEAD.replace("trace=down", "trace=up")
 
 def test_vm_stop_does_not_wait_for_a_dead_peer(node: FakeNode) -> None:
     node.links(DEAD)
+    node.drbd("web1", DISCONNECTED)
     node.facts({"peer/local/running/web1": ""})
     done = node.call("kc-vm-stop", "web1")
     assert (done.returncode, done.stdout) == (0, "vm=web1 running=no\n")
 
 
-def test_vm_stop_does_not_call_a_guest_stopped_that_may_run_alone_on_a_peer_that_is_cut_off(node: FakeNode) -> None:
+@pytest.mark.parametrize(("disk", "marker"), [("UpToDate", "yields"), ("Diskless", "peer/local/running")])
+def test_vm_stop_fails_if_the_guest_may_run_alone_on_a_peer_that_is_cut_off(node: FakeNode, disk, marker) -> None:
     node.links(DEAD)
-    node.drbd("web1", DISCONNECTED)
-    node.facts({"peer/local/running/web1": "", "yields/web1": ""})
+    node.drbd("web1", DISCONNECTED.replace("UpToDate", disk))
+    node.facts({f"{marker}/web1": ""})
     done = node.call("kc-vm-stop", "web1")
     assert (done.returncode, done.stdout) == (124, "")
     assert "web1 may still run on node2" in done.stderr

@@ -90,8 +90,9 @@ def may_still_run(node: NodeFacts, facts: VmFacts, report_is_outdated: bool) -> 
 
 
 def may_run_cut_off(node: NodeFacts, facts: VmFacts) -> bool:
-    """A peer that is only cut off seems dead. Its guest freezes, unless we have allowed it to continue alone."""
-    return node.dead and not node.proven and facts.may_run_there and facts.me.yields
+    """A peer that is only cut off seems dead. Its guest freezes, unless it continues without our copy."""
+    continues_alone = facts.me.yields or (facts.may_run_there and facts.me.disk != "UpToDate")
+    return node.dead and not node.proven and continues_alone
 
 
 def wait_until_stopped(call: Call, local: LocalNode, vm: Vm, node: NodeFacts, facts: VmFacts, timeout: float) -> bool:

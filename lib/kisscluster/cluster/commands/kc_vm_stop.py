@@ -161,7 +161,8 @@ def stop_guest(call: Call, local: LocalNode, vm: Vm) -> int:
     if may_run_cut_off(*facts_of(local, vm)):
         peer = local.config.peer.name
         call.refuse(f"{vm.name} may still run on {peer}, which is either off or cut off from both networks. "
-                    f"The stop is recorded, and takes effect when {peer} answers again")
+                    f"The stop is recorded, and takes effect when {peer} answers again. "
+                    f"If you have seen that {peer} is off: kc-fence --confirm")
         return Exit.TIMEOUT
     clear_failure(call, local, vm.name)
     if may_still_run(node, facts, False) and not call.options.now:

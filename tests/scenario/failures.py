@@ -18,14 +18,14 @@ SECTIONS = {  # heading: introduction, if the heading needs one
     "LAN": "",
     "Storage link": "",
     "Firewall and addresses": "The nodes still hear each other, because heartbeats are also sent as Ethernet frames.",
-    "Switch and ping address": "These faults affect both nodes alike, so no guest migrates.",
+    "Switch and ping address": "No guest migrates while such a fault affects both nodes alike.",
     "Isolation": "",
     "Hang": "",
     "Disks": "",
     "Guests": "",
     "Migration": "",
     "Large guests": "The link has 1 Gbit/s, unless a row says otherwise.",
-    "Our own programs": "Running guests do not depend on the programs of KISScluster.",
+    "Our own programs": "Guests keep running when a program of KISScluster dies.",
     "Clocks and full disks": "",
     "Troubled packets": "Packets are delayed, duplicated or reordered.",
     "Double faults": "",
@@ -46,12 +46,13 @@ FIGURES = """\
 A guest on a node without a LAN keeps writing, so clients miss it for much longer than this pause.
 "Still down" means that the test ended before the guest resumed. web1's home node is node1, web2's is node2.
 
-The times come from the [simulator](../docs/dev/simulator.md#the-simulator) with default settings. A simulated node
-boots in five seconds, and a resync takes one second. Simulated guests boot almost at once, so add your guest's boot
-time. If a guest needs a repair or a command, the pause includes the test's wait for it.
+The times come from the [simulator](../docs/dev/simulator.md#the-simulator). Most settings have their defaults, but
+fencing uses `fence_timeout = 30`, and some scenarios change others, such as `failback_after` or `stop_timeout`.
+A simulated node boots in five seconds, and a resync usually takes one second. Simulated guests boot almost at once, so
+add your guest's boot time. If a guest needs a repair or a command, the pause includes the test's wait for it.
 
-**You decide** marks cases in which the data is safe, but the pair waits for you to act. kc-status prints the commands.
-A node that **resets itself** does a hard reboot, so that its frozen guests can never write to their old copies.
+**You decide** marks cases in which the data is safe, but the pair waits for you to act. kc-status prints the remedy.
+A node that **resets itself** does a hard reboot, because nothing else ends a guest whose disk is frozen or hangs.
 """
 SUMMARY = {
     "a node loses power, panics or hangs": "its guests begin to boot on the peer after about `deadtime` (3 s)",
@@ -65,11 +66,13 @@ SUMMARY = {
     "a node loses all networks":
         "its guests freeze there and boot on the peer; the node resets itself when it hears the peer again",
     "a node wakes from a long hang": "its guests already run on the peer, so it resets itself; no write is lost",
-    "kc-heartbeat is killed repeatedly": "guests stay where they are; you get an alarm",
-    "a guest's QEMU dies": "the guest boots again; after 3 failures in 10 minutes it stays down, with an alarm",
+    "kc-heartbeat is killed repeatedly": "guests stay where they are; you get an alarm if that continues",
+    "a guest's QEMU dies":
+        "the guest boots again, unless it has been started 3 times in 10 minutes; then it stays down, with an alarm",
     "a disk fails": "its guests use the peer's copy over the network",
-    "a disk hangs":
-        "after 30 s you get an alarm; after two minutes its node resets itself, and the guests boot on the peer",
+    "a disk hangs under a running guest":
+        "kc-status reports it after 30 s. [Usually](limits.md) its node resets itself after two minutes, "
+        "and the guests boot on the peer",
     "you reboot or power off a node": "its guests migrate to the peer first, for [up to 25 minutes](migration.md)",
     "both nodes lose power, and one returns":
         "it starts only the guests that it last ran without mirroring; the others wait for the peer or for you",
@@ -79,7 +82,8 @@ SHORT = f"""\
 
 {{table}}
 
-kc-status shows each problem ([trouble.md](trouble.md)), and kc-notify reports it ([monitoring.md](monitoring.md)).
+kc-status shows each problem ([trouble.md](trouble.md)), and kc-notify reports those that last or keep returning
+([monitoring.md](monitoring.md)).
 
 The tables below are generated from tests that run in a simulator, on containers, and on virtual machines with the real
 DRBD. In the source tree, `make scenarios-page` lists all {{count}} scenarios.

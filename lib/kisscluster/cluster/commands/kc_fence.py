@@ -30,11 +30,13 @@ def earliest_fence_time(local: LocalNode, facts: NodeFacts, since: float) -> flo
     """The time at which fencing may begin. The second node waits, so that the nodes do not fence each other.
 
     After a planned shutdown the peer gets time to boot, counted from its last heartbeat, unless a guest here is frozen.
+    A peer that still had guests has died during its shutdown.
     """
     until = since + 2 * local.config.deadtime if local.config.second else since
     if facts.me.leaving:
         until += LEAVING_GRACE
-    if facts.peer.leaving and not kernel.any_frozen():
+    has_shut_down = facts.peer.leaving and not local.run.names(Run.RUNNING.peer)
+    if has_shut_down and not kernel.any_frozen():
         return max(until, (facts.links.silence or since) + REBOOT_GRACE)
     return until
 

@@ -33,7 +33,7 @@ def run(module: str, main: str = "main") -> None:
     command = getattr(__import__(f"kisscluster.{module}", fromlist=[main]), main)
     try:
         signal.signal(signal.SIGINT, on_ctrl_c)
-        # Interpreter shutdown takes a tenth of a command's time, and a failover waits for four commands.
+        # Interpreter shutdown takes a tenth of a command's time, and a failover waits for five commands.
         os._exit(command())
     except KeyboardInterrupt:
         _interrupted()

@@ -1,7 +1,7 @@
 """The command-line frame of all commands: common options, output, and an exit status for every failure.
 
 It keeps the contract of kisscluster(7), "What a script can rely on".
-Rarely needed modules are imported where they are used, because a failover waits for four commands in a row.
+Rarely needed modules are imported where they are used, because a failover waits for five commands in a row.
 """
 
 import argparse

@@ -19,7 +19,7 @@ LIB = Path(__file__).parents[3] / "lib"
     "from kisscluster.cluster.commands import kc_failover, kc_vm_start",
     "from kisscluster.monitoring.status import kc_status"])
 def test_failover_vm_start_and_status_import_no_slow_python_modules(line: str) -> None:
-    """Imports take most of a short command's time, and a failover waits for four commands in a row."""
+    """Imports take most of a short command's time, and a failover waits for five commands in a row."""
     code = f"import sys; {line}; print(*sys.modules)"
     done = subprocess.run([sys.executable, "-S", "-c", code], env={"PYTHONPATH": str(LIB)}, capture_output=True,
                           text=True, check=True)

@@ -258,7 +258,7 @@ class Daemon:
                 self._log("too many facts to send to the peer", f": {error}")
 
     def _facts_to_send(self, now: float) -> dict[str, str]:
-        """The facts to send. A node that cannot write its state files reports a lost LAN, so it is given no guest."""
+        """The facts to send. A node that cannot write to /run reports a lost LAN, so it is given no guest."""
         lan = self.liveness.lan(now) if self.exchange.published else LOST
         faults: dict[str, str] = {}
         if not self.exchange.published:

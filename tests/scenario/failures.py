@@ -25,7 +25,7 @@ SECTIONS = {  # heading: introduction, if the heading needs one
     "Guests": "",
     "Migration": "",
     "Large guests": "The link has 1 Gbit/s, unless a row says otherwise.",
-    "Our own programs": "Guests keep running when a program of KISScluster dies.",
+    "Our own programs": "No guest is stopped when a program of KISScluster dies, but its writes may pause.",
     "Clocks and full disks": "",
     "Troubled packets": "Packets are delayed, duplicated or reordered.",
     "Double faults": "",

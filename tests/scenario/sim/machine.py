@@ -247,6 +247,7 @@ class Machine:
             return Completed(0, "", "")  # its files are good, and have one volume
         if argv[0] == "drbdadm":
             argv = (*argv[:-1], argv[-1].removesuffix("/0"))
+        called = self.now
         self._wait_for_system_disk()
         self.world.between(argv[0])
         self.world.action(self)
@@ -265,7 +266,9 @@ class Machine:
             self.clock.sleep(self.world.pace.tool() / 2)
             return self.units.systemctl(argv[1:], timeout)
         if argv[:2] == ("/bin/sh", "-c"):
-            return self.world.fence(self, argv[2])
+            if self.now - called >= timeout:  # base/run.py counts the wait for the program's start too
+                return Completed(124, "", f"/bin/sh: did not end within {timeout:g} s")
+            return self.world.fence(self, argv[2], called)
         return Completed(0, "", "")
 
     def _drbd_answers(self, verb: str, side: Side, timeout: float) -> bool:

@@ -91,7 +91,7 @@ class NoHarm:
             return
         if guest.status == "running":
             self._judge_stop(guest, "loses its power")
-        elif since_kill > PASSING and not self._seemed_dead(machine.peer):
+        elif since_kill > PASSING and not (self._seemed_dead(machine.peer) or self._has_just_booted(machine.peer)):
             self._judge_stop(guest, "loses the last copy of its memory")
 
     def booted(self, machine: Machine, vm: str) -> None:
@@ -118,6 +118,11 @@ class NoHarm:
         # Exception "silence"
         machine, silent = self.world.machines[node], self.truth.silent[node]
         return not machine.on or silent.seconds(PASSING) >= machine.config.deadtime - 2 * machine.config.interval
+
+    def _has_just_booted(self, node: str) -> bool:
+        # Exception "news"
+        machine = self.world.machines[node]
+        return machine.now - machine.began < KNOWN
 
     def _judge_stop(self, guest: Guest, what: str) -> None:
         machine, vm = guest.machine, guest.name
@@ -189,12 +194,13 @@ class NoHarm:
         targets = [side for side in machine.sides() if _receives_resync(side)]
         machine.before_halt = check if self.truth.resyncs.lasted > KNOWN and works(machine) else lambda: None
 
-    def fenced(self, machine: Machine) -> None:
-        """Its peer cuts its power."""
+    def fenced(self, machine: Machine, took: float) -> None:
+        """Its peer cuts its power, by a command that began `took` seconds ago and cannot be taken back."""
         if not machine.on:
             return
         self.truth.look()
-        if not self.truth.silent[machine.name].lately:
+        silent = self.truth.silent[machine.name]
+        if not (silent.lately or silent.seconds(took)):
             self._violated(f"{machine.name} is fenced, though it answers")
         self._must_help(machine, "fenced")
 

@@ -297,13 +297,13 @@ class World:
         if status in (Exit.BUG, Exit.USAGE):
             self.violated(f"{machine.name}: {key} ended with {status}")
 
-    def fence(self, machine: Machine, command: str) -> Completed:
-        """The fence command of the peer: its power is cut, unless the command cannot."""
+    def fence(self, machine: Machine, command: str, called: float) -> Completed:
+        """The fence command of the peer: its power is cut, unless the command cannot. `called`: on the clock."""
         self.clock.sleep(self.pace.fencing)
         board_is_off = command == "board" and not self.machines[machine.peer].on
         if command == "broken" or board_is_off:
             return Completed(1, "", "no answer from its device")
-        self.harm.fenced(self.machines[machine.peer])
+        self.harm.fenced(self.machines[machine.peer], self.clock.now - called)
         self.clock.after(0, None, self.machines[machine.peer].off, "is switched off by its peer")
         self.clock.sleep(0.01)
         return Completed(0, "", "")

@@ -99,10 +99,13 @@ class Deadlines:
         self._bound(self.idle, f"{machine.name} woken", WOKEN, late, "and does not look:")
 
     def _well(self, node: str) -> bool:
+        return self._decides(node) and not self.world.machines[node].disk_troubled
+
+    def _decides(self, node: str) -> bool:
         """Does everything that decides work there?"""
         machine = self.world.machines[node]
         heart = machine.units.heartbeat if machine.on else None
-        if heart is None or heart.paused or machine.disk_troubled:
+        if heart is None or heart.paused or machine.disk_hangs:
             return False
         return not (machine.life.hung or machine.run.full or machine.units.target_stopping)
 
@@ -247,7 +250,8 @@ class Deadlines:
         world = self.world
         states = [side.drbd() for side in world.mirrors[vm].sides.values()]
         peer = world.machines[node].peer
-        takes = self._well(peer) and world.now - self.lost.get(peer, world.now) <= LAN_KNOWN
+        # Exception "slow disk"
+        takes = self._decides(peer) and world.now - self.lost.get(peer, world.now) <= LAN_KNOWN
         return all(drbd and drbd.even for drbd in states) and takes and not self._together()
 
     def _together(self) -> bool:

@@ -161,7 +161,7 @@ class NoHarm:
         left = [limit - lasted for lasted, limit in times if lasted >= min(PASSING, limit)]
         if not left:
             return "the fault has not lasted a minute"
-        if not truth.could_run[machine.peer, vm].lately:
+        if not truth.would_help[machine.peer, vm].lately:
             return "that does not help"
         return "it could migrate in time" if self._could_migrate(guest, min(left)) else ""
 

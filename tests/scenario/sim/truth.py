@@ -62,6 +62,7 @@ class Truth:
         self.disk_hangs = histories()
         self.qemu_hangs = histories()
         self.could_run = histories()  # the guest could boot there, and would have a LAN
+        self.would_help = histories()  # likewise, but that node's disk may be slow
         self.blocked = histories()  # a fault keeps the guest from migrating away from there
         self.resyncs = History(world)
         self.last_fault = -inf  # on the world's clock; a repair does not count
@@ -80,14 +81,15 @@ class Truth:
             self.stranded[node].note(lan[machine.peer] and not lan[node])
             self.closed[node].note(is_closed(machine))
             self.disk_hangs[node].note(any(side.backing.troubled for side in machine.sides()))
-            serves = lan[node] and works(machine) and not machine.disk_troubled and not machine.units.target_stopping
+            serves = lan[node] and works(machine) and not machine.disk_hangs and not machine.units.target_stopping
             takes = path and lan[machine.peer] and not world.machines[machine.peer].disk_troubled
             for vm, both in disks.items():
                 even = all(one and one.even for one in both)
                 guest = machine.guests.get(vm) if machine.on else None
                 self.qemu_hangs[node, vm].note(bool(guest and guest.stopped))
                 stuck = world.mirrors[vm].sides[node].backing.troubled or self.qemu_hangs[node, vm].holds
-                self.could_run[node, vm].note(serves and even)
+                self.could_run[node, vm].note(serves and even and not machine.disk_troubled)
+                self.would_help[node, vm].note(serves and even)
                 self.blocked[node, vm].note(stuck or not takes or not (even or vm in syncing))
 
     def disturbed(self) -> None:

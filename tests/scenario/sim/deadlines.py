@@ -105,7 +105,7 @@ class Deadlines:
         """Does everything that decides work there?"""
         machine = self.world.machines[node]
         heart = machine.units.heartbeat if machine.on else None
-        if heart is None or heart.paused or machine.disk_hangs:
+        if heart is None or heart.paused or machine.system_disk_hangs:
             return False
         return not (machine.life.hung or machine.run.full or machine.units.target_stopping)
 
@@ -250,8 +250,8 @@ class Deadlines:
         world = self.world
         states = [side.drbd() for side in world.mirrors[vm].sides.values()]
         peer = world.machines[node].peer
-        # Exception "slow disk"
-        takes = self._decides(peer) and world.now - self.lost.get(peer, world.now) <= LAN_KNOWN
+        has_lan = world.now - self.lost.get(peer, world.now) <= LAN_KNOWN
+        takes = self._decides(peer) and has_lan and not world.truth.is_known_to_hang(peer)
         return all(drbd and drbd.even for drbd in states) and takes and not self._together()
 
     def _together(self) -> bool:

@@ -143,11 +143,6 @@ class Machine:
     def disk_troubled(self) -> bool:
         return self.system_disk_hangs or any(side.backing.troubled for side in self.sides())
 
-    @property
-    def disk_hangs(self) -> bool:
-        """A disk that is only slow does not count: a guest's writes wait for it on either node."""
-        return self.system_disk_hangs or any(side.backing.hangs for side in self.sides())
-
     def outstanding(self) -> dict[int, Waiting]:
         """As cluster/observe/disk_requests.py. Each guest has a disk of its own, but slow ones share their time."""
         out = {}

@@ -6,14 +6,13 @@ from collections import defaultdict
 from typing import TYPE_CHECKING
 
 from tests.scenario.sim.deadlines import stopped
-from tests.scenario.sim.truth import History, has_flag, is_awake, works
+from tests.scenario.sim.truth import HANG_KNOWN, History, has_flag, is_awake, works
 
 if TYPE_CHECKING:
     from tests.scenario.sim.machine import Machine
     from tests.scenario.sim.world import World
 
 MINUTE = 60.0
-HANG_KNOWN = 50.0  # seconds
 ASKED = 3.0  # seconds between two calls of kc-status; a guest that has just started writes before the second
 LEFT, WINDOW = 330.0, 360.0  # seconds: three minutes, a stop_timeout and a boot; within this time
 LEAVES = 1590.0  # seconds after which systemd ends a shutdown's wait for migrations

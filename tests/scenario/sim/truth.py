@@ -13,6 +13,7 @@ if TYPE_CHECKING:
     from tests.scenario.sim.world import World
 
 KNOWN = 6.0  # seconds after which both nodes know of a change: a deadtime, a heartbeat, and a command's start
+HANG_KNOWN = 50.0  # seconds after which they know of a hang
 STALLED = 4.0  # seconds more after a command has stalled
 
 
@@ -62,7 +63,7 @@ class Truth:
         self.disk_hangs = histories()
         self.qemu_hangs = histories()
         self.could_run = histories()  # the guest could boot there, and would have a LAN
-        self.would_help = histories()  # likewise, but that node's disk may be slow
+        self.would_help = histories()  # likewise, unless a disk there is known to hang
         self.blocked = histories()  # a fault keeps the guest from migrating away from there
         self.resyncs = History(world)
         self.last_fault = -inf  # on the world's clock; a repair does not count
@@ -81,7 +82,7 @@ class Truth:
             self.stranded[node].note(lan[machine.peer] and not lan[node])
             self.closed[node].note(is_closed(machine))
             self.disk_hangs[node].note(any(side.backing.troubled for side in machine.sides()))
-            serves = lan[node] and works(machine) and not machine.disk_hangs and not machine.units.target_stopping
+            serves = lan[node] and works(machine) and not machine.units.target_stopping
             takes = path and lan[machine.peer] and not world.machines[machine.peer].disk_troubled
             for vm, both in disks.items():
                 even = all(one and one.even for one in both)
@@ -89,8 +90,14 @@ class Truth:
                 self.qemu_hangs[node, vm].note(bool(guest and guest.stopped))
                 stuck = world.mirrors[vm].sides[node].backing.troubled or self.qemu_hangs[node, vm].holds
                 self.could_run[node, vm].note(serves and even and not machine.disk_troubled)
-                self.would_help[node, vm].note(serves and even)
+                self.would_help[node, vm].note(serves and even and not self.is_known_to_hang(node))
                 self.blocked[node, vm].note(stuck or not takes or not (even or vm in syncing))
+
+    def is_known_to_hang(self, node: str) -> bool:
+        """A guest's writes wait for a slow disk on either node, so that is no reason to keep it away."""
+        # Exception "slow disk"
+        hangs = any(side.backing.hangs for side in self.world.machines[node].sides())
+        return hangs and self.disk_hangs[node].lasted > HANG_KNOWN  # Exception "news"
 
     def disturbed(self) -> None:
         self.last_fault = self.world.clock.now

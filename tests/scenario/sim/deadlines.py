@@ -154,7 +154,7 @@ class Deadlines:
             peer_frozen = others and others.waiting and others.disk not in GOOD  # until its link is back
             rival = peer_ahead or peer_frozen
             held = any(stopped(each, vm) or _ended(each, vm) for each in (machine, peer) if each.on)
-            held |= vm in machine.guests and machine.guests[vm].stopped  # Exception "hung guest"
+            held |= any(world.truth.qemu_hangs[each, vm].holds for each in NODES)  # Exception "hung guest"
             newest = mirror.history.contains(side.content, mirror.history.acknowledged)
             ahead = machine.var.peek(f"ahead/{vm}") is not None
             if ahead and newest and not rival and not held and world.status(node)["decision"] in ("all", "home"):

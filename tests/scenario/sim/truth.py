@@ -82,15 +82,17 @@ class Truth:
             self.stranded[node].note(lan[machine.peer] and not lan[node])
             self.closed[node].note(is_closed(machine))
             self.disk_hangs[node].note(any(side.backing.troubled for side in machine.sides()))
-            serves = lan[node] and works(machine) and not machine.units.target_stopping
+            ready = lan[node] and works(machine) and not machine.units.target_stopping
+            serves = ready and not machine.disk_troubled
+            helps = ready and not self.is_known_to_hang(node)
             takes = path and lan[machine.peer] and not world.machines[machine.peer].disk_troubled
             for vm, both in disks.items():
                 even = all(one and one.even for one in both)
                 guest = machine.guests.get(vm) if machine.on else None
                 self.qemu_hangs[node, vm].note(bool(guest and guest.stopped))
                 stuck = world.mirrors[vm].sides[node].backing.troubled or self.qemu_hangs[node, vm].holds
-                self.could_run[node, vm].note(serves and even and not machine.disk_troubled)
-                self.would_help[node, vm].note(serves and even and not self.is_known_to_hang(node))
+                self.could_run[node, vm].note(serves and even)
+                self.would_help[node, vm].note(helps and even)
                 self.blocked[node, vm].note(stuck or not takes or not (even or vm in syncing))
 
     def is_known_to_hang(self, node: str) -> bool:

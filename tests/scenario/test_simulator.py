@@ -103,6 +103,13 @@ def test_scenario_parser_names_the_file_and_line_of_a_syntax_error() -> None:
         parse("x", text)
 
 
+def test_scenario_parser_refuses_daily_for_a_laboratory_that_the_scenario_leaves_out() -> None:
+    text = "title: x\ngroup: x\nhappens: x\nadmin: x\nsurvived: yes\nnot in container: it has no kernel\n"
+    assert parse("x", text + "daily: virtual\n").daily("virtual")
+    with pytest.raises(Mistake, match="^x.scenario: daily: container: "):
+        parse("x", text + "daily: container\n")
+
+
 @pytest.mark.parametrize(("name", "value"), [(name, value) for name, values in FACTS.items() for value in values])
 def test_each_what_if_fact_can_be_a_condition_of_a_scenario(name: str, value: str) -> None:
     """The facts of `kc-quorum --what-if`, by the same names."""

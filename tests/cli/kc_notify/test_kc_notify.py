@@ -9,7 +9,9 @@ import subprocess
 import time
 from pathlib import Path
 
-from tests.cli.drbd_states import PRIMARY, PRIMARY_ALONE
+import pytest
+
+from tests.cli.drbd_states import FAILED_FROZEN, PRIMARY, PRIMARY_ALONE
 from tests.cli.node import DEAD, HEALTHY, status, until, within
 from tests.cli.notifier import Notifier
 from tests.cli.situations import make_healthy
@@ -73,6 +75,19 @@ def test_dead_peer_is_one_notification_that_lists_the_guests_taken_over(notifier
     _, subject, text, *_ = message.splitlines()
     assert text.startswith("node2 recovered after ")
     assert subject.startswith("demo: node2 recovered after ") and subject.endswith("; it was: node2 is dead")
+
+
+@pytest.mark.parametrize(("facts", "end"), [
+    ({}, "all guests run"),
+    ({"local/running/web1": None, "local/failed/web1": ""}, "down: web1"),
+    ({"local/halted/web1": "io-error"}, "down: web1"),
+    ({"peer/local/halted/web2": "paused"}, "down: web2"),
+    ({"peer/drbd/web2": FAILED_FROZEN}, "down: web2"),
+])
+def test_subject_of_another_alarm_names_the_guests_that_are_down(notifier: Notifier, facts: dict, end: str) -> None:
+    notifier.node.facts({**facts, "local/wrong/raid": "md0 has lost a disk"})
+    (message,) = [one for one in notifier.after_a_while() if "md0" in one]
+    assert message.splitlines()[1].endswith(f"md0 has lost a disk; {end}")
 
 
 def test_progress_of_a_resync_repeats_no_notification(notifier: Notifier) -> None:

@@ -85,10 +85,7 @@ def with_context(seen: Overview, local: LocalNode, message: Message) -> Message:
         return message
     me, peer = local.config.me.name, local.config.peer.name
     if not seen.node.stale and not any(topic_of(key).of_guests for key in message.cause.keys):
-        waiting = {row["name"] for row in seen.vms if row["frozen"] or row["hung"]}
-        lost = {row["name"] for row in seen.vms if row["runs_on"] == "-" and not row["stopped"]}
-        down = tuple(row["name"] for row in seen.vms if row["name"] in waiting | lost)
-        message = message._replace(guests=f"down: {names(down)}" if down else ALL_RUN)
+        message = message._replace(guests=f"down: {names(tuple(seen.down))}" if seen.down else ALL_RUN)
     dead = f"peer.{peer}" in message.cause.keys
     more = []
     if dead and seen.node.peer.leaving:

@@ -60,6 +60,7 @@ class Overview(NamedTuple):
     problems: list[Problem]
     remarks: list[Problem]  # shown, but they cause no alarm
     taken: list[str]  # guests that run here, and ran on the peer when it was last heard
+    down: list[str]  # guests that should run and run nowhere, or that are frozen or halted on either node
     defined: dict[str, Vm]
     power: dict[str, str]  # by node: mains, battery, low or unknown
     drill: Record = Record()
@@ -117,6 +118,7 @@ def look(local: LocalNode) -> Overview:
         problems=named(local, found),
         remarks=standing_remarks(local, node, vms),
         taken=[],
+        down=[],
         defined={vm.name: vm for vm in vms},
         power={name: report.state for name, report in power.items()},
     )
@@ -149,6 +151,7 @@ def add_guests(local: LocalNode, seen: Overview, diskless: set[str], absent: set
     stalled = "kc-failover does not run on this node" if failover_stalled(local.run, clock.boottime()) else ""
     has_drbd, disks, lacking = not drbd_module.unfit(), kernel.read(), kernel.out_of_sync()
     configured = vm_names(local.config)
+    halted = {item.about for item in seen.problems if item.topic == "halted"}
     for name, conf in seen.defined.items():
         facts = vm_facts(local, name, conf.node, disks)
         pending = local.run.read(Run.PENDING / name) or stalled or why_unstarted(local, node, facts)
@@ -178,6 +181,10 @@ def add_guests(local: LocalNode, seen: Overview, diskless: set[str], absent: set
         seen.problems.extend(found)
         if not node.alive and facts.me.running and facts.peer.running:
             seen.taken.append(name)
+        disk = facts.peer.drbd if row["runs_on"] == local.config.peer.name else facts.me.drbd
+        is_waiting = name in halted or row["hung"] or (disk is not None and disk.frozen)
+        if is_waiting or (row["runs_on"] == "-" and not facts.stopped):
+            seen.down.append(name)
 
 
 def is_explained_by_absence(item: Problem, is_configured_here: bool) -> bool:

@@ -68,7 +68,7 @@ SUMMARY = {
         "its guests freeze there and boot on the peer; the node resets itself when it hears the peer again",
     "a node wakes from a long hang": "its guests already run on the peer, so it resets itself; no write is lost",
     "kc-heartbeat is killed repeatedly": "guests stay where they are; you get an alarm if that continues",
-    "a guest's QEMU dies":
+    "a guest's QEMU crashes":
         "the guest boots again, unless it has been started 3 times in 10 minutes; then it stays down, with an alarm",
     "a disk fails": "its guests use the peer's copy over the network",
     "a disk hangs under a running guest":

@@ -132,6 +132,12 @@ def test_list_shows_the_load_of_guests_as_unknown_if_the_peer_runs_an_older_rele
     assert "disk in vg0 at most 499G 499G ?" in lines and "memory at most 5.3G 5.3G ?" in lines
 
 
+def test_list_shows_a_guest_that_qemu_has_halted_as_frozen(pair: FakeNode) -> None:
+    pair.facts({"local/halted/web1": "io-error"})
+    listed = json.loads(pair.call("kc-list", "--json").stdout)["vms"]
+    assert {vm["name"]: vm["state"] for vm in listed} == {"web1": "frozen", "web2": "running", "old": "stopped"}
+
+
 def test_list_does_not_wait_for_a_hanging_lvm(pair: FakeNode) -> None:
     vgs(pair, f"exec sleep {2 * LONGEST}")
     done = pair.call("kc-list", "--long", "--here", "--timeout", "0.3")

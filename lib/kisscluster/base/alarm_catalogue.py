@@ -409,7 +409,7 @@ ALARMS = {
         "journalctl -u kc-vm@{vm} -n 20; kc-vm-start {vm}"),
     "down:off": Row(CRITICAL, "not running: the guest switched itself off on {node}", "kc-vm-start {vm}"),
     "unfinished:interrupted": Row(CRITICAL, "not running: a restore or rollback was interrupted", "{command}",
-        "run it again"),
+        "run it again", topic=Topic(of_guests=True)),
     "unseen:restore": Row(WARNING, "not running: only root can see whether {command} is still at work"),
     "both:running": Row(CRITICAL, "runs on both nodes: its home is {home}", "systemctl stop kc-vm@{vm}",
         "stop the other one at once: the writes of one of the two will be lost", topic=Topic(of_guests=True)),

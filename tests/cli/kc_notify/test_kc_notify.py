@@ -79,7 +79,9 @@ def test_dead_peer_is_one_notification_that_lists_the_guests_taken_over(notifier
 
 @pytest.mark.parametrize(("facts", "end"), [
     ({}, "all guests run"),
+    ({"local/running/web1": None, "local/stopped/web1": "yes 1"}, "all guests run"),
     ({"local/running/web1": None, "local/failed/web1": ""}, "down: web1"),
+    ({"hung/web1": "sda", "local/hung/web1": "sda"}, "down: web1"),
     ({"local/halted/web1": "io-error"}, "down: web1"),
     ({"peer/local/halted/web2": "paused"}, "down: web2"),
     ({"peer/drbd/web2": FAILED_FROZEN}, "down: web2"),
@@ -88,6 +90,20 @@ def test_subject_of_another_alarm_names_the_guests_that_are_down(notifier: Notif
     notifier.node.facts({**facts, "local/wrong/raid": "md0 has lost a disk"})
     (message,) = [one for one in notifier.after_a_while() if "md0" in one]
     assert message.splitlines()[1].endswith(f"md0 has lost a disk; {end}")
+
+
+def test_guest_that_is_frozen_on_this_node_is_down_and_not_listed_as_running(notifier: Notifier) -> None:
+    notifier.node.drbd("web1", FAILED_FROZEN)
+    notifier.node.facts({"local/wrong/raid": "md0 has lost a disk"})
+    (message,) = [one for one in notifier.after_a_while() if "md0" in one]
+    assert "; down: web1\n" in message and "\nRunning on node2: web2\n" in message
+
+
+def test_alarm_about_an_interrupted_restore_does_not_report_that_all_guests_run(notifier: Notifier) -> None:
+    notifier.node.facts({"local/running/web1": None, "local/stopped/web1": "yes 1"})
+    notifier.node.facts({"local/unfinished/web1": "yes 3 node1 kc-restore --yes web1"})
+    (message,) = notifier.after_a_while()
+    assert "was interrupted" in message and "all guests run" not in message.lower()
 
 
 def test_progress_of_a_resync_repeats_no_notification(notifier: Notifier) -> None:

@@ -93,7 +93,8 @@ def with_context(seen: Overview, local: LocalNode, message: Message) -> Message:
     if dead and seen.taken:
         more.append(f"Now running on {me}: {', '.join(seen.taken)}")
     elif not seen.node.stale:
-        on = {node: tuple(row["name"] for row in seen.vms if row["runs_on"] == node) for node in (me, peer)}
+        running = [row for row in seen.vms if row["name"] not in seen.down]
+        on = {node: tuple(row["name"] for row in running if row["runs_on"] == node) for node in (me, peer)}
         where = "; ".join(f"on {node}: {names(vms)}" for node, vms in on.items() if vms)
         if where:
             more.append(f"Running {where}")

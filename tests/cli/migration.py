@@ -10,6 +10,7 @@ from tests.cli.fake_qemu import FakeQemu
 from tests.cli.node import FakeNode
 
 RUNS_HERE = {"local/running/web1": ""}
+RESET_UNITS = ["systemctl stop kc-promote@web1.service", "systemctl --no-block reset-failed kc-vm@web1.service"]
 
 
 def sender(status: str) -> Callable[[str, FakeQemu], Any]:

@@ -7,7 +7,7 @@ import pytest
 
 from tests.cli.drbd_states import BOTH_PRIMARY, FROZEN, PRIMARY, SECONDARY
 from tests.cli.fake_qemu import FakeQemu, fake_qemu
-from tests.cli.migration import RUNS_HERE, allow_demotion, receiver, report
+from tests.cli.migration import RESET_UNITS, RUNS_HERE, allow_demotion, receiver, report
 from tests.cli.node import DEAD, HEALTHY, FakeNode, until
 
 
@@ -110,9 +110,8 @@ def test_receiver_starts_no_qemu_for_a_migration_that_is_over(node: FakeNode) ->
     allow_demotion(node)
     with node.beating():
         assert node.call("kc-migrate", "--direct", "web1").returncode == 0
-    assert node.called() == ["systemctl stop kc-promote@web1.service",
-                             "systemctl --no-block reset-failed kc-vm@web1.service", "drbdadm secondary web1",
-                             "drbdadm net-options --allow-two-primaries=no web1"]
+    assert node.called() == [*RESET_UNITS, "drbdadm secondary web1",
+                             "drbdadm net-options --allow-two-primaries=no web1", *RESET_UNITS]
 
 
 @pytest.mark.parametrize(("why", "outcome"), [("standby", "gone"), ("leaving", "over")])
@@ -149,9 +148,9 @@ def test_migration_receiver_discards_the_guest_when_the_sender_gives_up_or_is_lo
         allow_demotion(node)
         assert node.call("kc-migrate", "--direct", "web1").returncode == 0
         assert not fake.was_asked("cont")
-    waited = ["systemctl stop kc-promote@web1.service", "systemctl --no-block reset-failed kc-vm@web1.service"]
-    assert node.called() == ["systemctl --no-block stop kc-promote@web1.service", *waited, "drbdadm secondary web1",
-                             "drbdadm net-options --allow-two-primaries=no web1"]
+    assert node.called() == ["systemctl --no-block stop kc-promote@web1.service", *RESET_UNITS,
+                             "drbdadm secondary web1", "drbdadm net-options --allow-two-primaries=no web1",
+                             *RESET_UNITS]
     assert not (node.run / "local/incoming/web1").exists()
 
 

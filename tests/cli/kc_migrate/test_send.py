@@ -9,7 +9,7 @@ import pytest
 
 from tests.cli.drbd_states import FROZEN, PRIMARY, SECONDARY
 from tests.cli.fake_qemu import FakeQemu, fake_qemu
-from tests.cli.migration import RUNS_HERE, begin_migration, peer_finishes, sender
+from tests.cli.migration import RESET_UNITS, RUNS_HERE, begin_migration, peer_finishes, sender
 from tests.cli.node import FakeNode, until
 
 
@@ -47,7 +47,8 @@ def test_migration_sender_sends_the_guest_quits_qemu_and_demotes_the_disk(node: 
             "uri": "tcp:10.0.0.2:16010"}
         assert fake.was_asked("quit") and not fake.was_asked("cont")
         assert "pause-before-switchover" not in "".join(fake.asked)
-    assert node.called() == ["drbdadm secondary web1", "drbdadm net-options --allow-two-primaries=no web1"]
+    assert node.called() == ["drbdadm secondary web1", "drbdadm net-options --allow-two-primaries=no web1",
+                             *RESET_UNITS]
     assert (node.run / "local/stopping/web1").exists() and not (node.run / "local/outgoing/web1").exists()
 
 
@@ -138,7 +139,8 @@ def test_migration_sender_demotes_the_disk_without_waiting_for_qemu_to_exit(node
         fake.quits = False
         assert node.call("kc-migrate", "--direct", "web1").returncode == 0
         assert fake.process.wait(60) == -15
-    assert node.called()[:-1] == ["drbdadm secondary web1", "drbdadm secondary web1"]
+    assert node.called() == ["drbdadm secondary web1", "drbdadm secondary web1",
+                             "drbdadm net-options --allow-two-primaries=no web1", *RESET_UNITS]
 
 
 @pytest.mark.parametrize("why", ["failed", "link down", "a signal", "no port", "shut down"])

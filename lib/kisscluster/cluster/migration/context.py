@@ -14,7 +14,7 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.signals import ENDS
 from kisscluster.base.state_names import Run
 from kisscluster.base.state_types import RunFolder
-from kisscluster.base.systemd import enqueue, unit
+from kisscluster.base.systemd import enqueue, unit, wait_for
 from kisscluster.cluster.act import confine, drbd
 from kisscluster.cluster.decide.migration.compression import Method
 from kisscluster.cluster.decide.migration.protocol import FIRST_PORT, PORTS
@@ -26,6 +26,7 @@ from kisscluster.hypervisor import multifd, qemu
 from kisscluster.hypervisor.qmp import Qmp
 
 QMP_TIMEOUT = 5.0  # seconds for QEMU to answer
+STOP_TIMEOUT = 10.0  # seconds; a unit does not stop while the node shuts down
 MAX_REASON_LENGTH = 200  # characters; the reason travels in the heartbeat
 
 
@@ -120,13 +121,25 @@ class Migration:
         self.call.remove(self.local.run, Run.METHOD / self.name)
 
     def close(self, mark: RunFolder) -> None:
-        """The state file is removed last."""
+        """The state file is removed last: it keeps kc-failover from starting the guest here."""
         self.tidy_up()
+        state = kernel.read().get(self.name)
+        # While kc-promote@ is active, a start would skip it, and QEMU would fail on the secondary disk
+        if state is not None and not state.primary and not self.reset_units():
+            raise Failure(Exit.AGAIN, f"{self.name}: the units of its QEMU have not stopped yet")
         with confine.optional(self.call, self.name):
             confine.admit_peer(self.call, self.name, "")
         self.call.remove(self.local.run, Run.STAYS_PAUSED / self.name)
         self.call.remove(self.local.run, mark / self.name)
         self.call.wake("failover")
+
+    def reset_units(self) -> bool:
+        """Stop the units of an earlier QEMU, and clear their count of starts. Return false if they still run."""
+        if self.call.run.has(Run.LEAVING):
+            return True  # systemd stops them only after this process, and starts no guest any more
+        stop = wait_for(self.call.runner, "stop", unit("promote", self.name), STOP_TIMEOUT)
+        enqueue(self.call.runner, "reset-failed", [unit("vm", self.name)])
+        return stop.status == 0
 
     def end_qemu(self, seconds: float) -> None:
         """Kill a QEMU that will never write again, unless it exits in time. Stopping its units prevents a restart."""

@@ -9,7 +9,7 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.node_names import quoted
 from kisscluster.base.state import as_value
 from kisscluster.base.state_names import Run
-from kisscluster.base.systemd import enqueue, unit, wait_for
+from kisscluster.base.systemd import unit, wait_for
 from kisscluster.cluster.act import confine, drbd
 from kisscluster.cluster.decide.migration.protocol import DECLINED, NO, SENDING, abort_reason, port_of
 from kisscluster.cluster.decide.migration.reasons import Cause, Reason
@@ -22,8 +22,6 @@ from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.hypervisor import multicast, qemu
 from kisscluster.hypervisor.agent import TIMEOUT as AGENT
 from kisscluster.hypervisor.agent import set_clock
-
-STOP_TIMEOUT = 10.0  # seconds; a unit does not stop while the node shuts down
 
 
 class Receiver(Migration):
@@ -89,13 +87,6 @@ class Receiver(Migration):
         error = qemu.last_error(self.call.runner, unit("vm", self.name), self.begun)
         detail = f": {quoted(error or started.message)}" if error or started.message else ""
         return Reason(Cause.START if error else Cause.OTHER, f"its QEMU did not start{detail}")
-
-    def reset_units(self) -> None:
-        """Reset the units of an earlier run: kc-promote@ still counts as active, and systemd counts the starts."""
-        if self.call.run.has(Run.LEAVING):
-            return  # systemd stops the unit only after this process
-        wait_for(self.call.runner, "stop", unit("promote", self.name), STOP_TIMEOUT)
-        enqueue(self.call.runner, "reset-failed", [unit("vm", self.name)])
 
     def discard(self) -> None:
         """End the waiting QEMU and demote the disk. Only then may the guest boot on either node."""

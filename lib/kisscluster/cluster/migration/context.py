@@ -134,7 +134,7 @@ class Migration:
         self.call.wake("failover")
 
     def reset_units(self) -> bool:
-        """Stop the units of an earlier QEMU, and clear their count of starts. Return false if they still run."""
+        """Stop the units of an earlier QEMU, and clear their count of starts. Return false if the stop fails."""
         if self.call.run.has(Run.LEAVING):
             return True  # systemd stops them only after this process, and starts no guest any more
         stop = wait_for(self.call.runner, "stop", unit("promote", self.name), STOP_TIMEOUT)

@@ -138,6 +138,13 @@ def test_list_shows_a_guest_that_qemu_has_halted_as_frozen(pair: FakeNode) -> No
     assert {vm["name"]: vm["state"] for vm in listed} == {"web1": "frozen", "web2": "running", "old": "stopped"}
 
 
+def test_list_does_not_show_a_guest_as_moving_after_the_peer_died_during_its_migration(pair: FakeNode) -> None:
+    pair.facts({"peer/local/incoming/web1": "16010 ready"})
+    assert "moving" in pair.call("kc-list", "--here").stdout
+    pair.links(DEAD)
+    assert [vm["state"] for vm in json.loads(pair.call("kc-list", "--here", "--json").stdout)["vms"]] == ["running"]
+
+
 def test_list_does_not_wait_for_a_hanging_lvm(pair: FakeNode) -> None:
     vgs(pair, f"exec sleep {2 * LONGEST}")
     done = pair.call("kc-list", "--long", "--here", "--timeout", "0.3")

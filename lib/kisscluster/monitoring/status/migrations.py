@@ -7,6 +7,7 @@ from kisscluster.base.problem import Problem, problem
 from kisscluster.base.state_names import Run
 from kisscluster.base.state_types import Whose
 from kisscluster.cluster.decide.facts import SILENT, NodeFacts, VmFacts
+from kisscluster.cluster.decide.migration.protocol import is_migrating
 from kisscluster.cluster.observe.state_files import LocalNode
 
 if TYPE_CHECKING:
@@ -22,13 +23,13 @@ def _progress(local: LocalNode, node: NodeFacts, vm: VmFacts) -> "Progress | Non
 
 
 def remark(local: LocalNode, node: NodeFacts, vm: VmFacts) -> str:
+    if not is_migrating(node, vm):
+        return ""
     sender = Whose.MINE if vm.me.outgoing else Whose.PEERS
-    if vm.moving and local.run.read(Run.HALTED.at(sender) / vm.name) == SILENT:
+    if local.run.read(Run.HALTED.at(sender) / vm.name) == SILENT:
         return "its migration hangs"  # the last rate is no longer true
     if vm.me.outgoing and (own := local.run.read(Run.MIGRATION / vm.name)):
         return own
-    if not vm.moving:
-        return ""
     progress = _progress(local, node, vm)
     return progress.sentence if progress else "is moved"
 

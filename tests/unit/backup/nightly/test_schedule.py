@@ -85,3 +85,9 @@ def test_nightly_job_runs_only_on_the_guests_node_and_not_during_a_migration_or_
 def test_nightly_job_waits_after_the_peers_death_but_not_if_the_peer_is_not_installed_yet() -> None:
     assert may_work(node(DEAD, missing=True), vm(ALONE, running=True), 1.0)
     assert not may_work(node(DEAD), vm(ALONE, running=True), 1.0)
+
+
+def test_guest_gets_its_nightly_job_after_the_peer_died_during_its_migration() -> None:
+    survivor = vm(ALONE, copy(outgoing="go"), running=True)
+    assert may_work(node(DEAD), survivor, SETTLE_TIME)
+    assert not may_work(node(), survivor, 0)

@@ -21,3 +21,9 @@ def test_restore_may_overwrite_an_up_to_date_disk_even_if_its_guest_runs(facts: 
 def test_restore_may_not_overwrite_a_disk_that_is_down_migrating_frozen_diverged_or_not_up_to_date(
         guest: VmFacts, why: str) -> None:
     assert why in refusal(node(), guest)
+
+
+def test_restore_waits_for_this_nodes_part_of_a_migration_but_not_for_a_dead_peers() -> None:
+    assert refusal(node(f.DEAD), vm(f.ALONE, copy(outgoing="go"), running=True)) == ""
+    assert "migrating" in refusal(node(f.DEAD), vm(f.ALONE, copy(outgoing="go"), incoming="16010"))
+    assert "migrating" in refusal(node(), vm(f.PEER_PRIMARY, copy(outgoing="go")))

@@ -48,7 +48,7 @@ def test_drill_leaves_nothing_behind_and_reports_the_time_that_its_failover_took
 
     def is_as_before(node: str) -> bool:
         probe = f"kc-status | grep -q 'last failover: .*, {seconds} s' && kc-status -q"
-        return not pair.run(node, LEFTOVERS).stdout and not pair.run(node, probe, check=False).returncode
+        return not pair.run(node, LEFTOVERS).stdout and not pair.run(node, probe, TIMEOUT, check=False).returncode
 
     pair.wait(lambda: all(map(is_as_before, NODES)), 60, "nothing is left, and both nodes know the result")
     written = pair.acknowledged("web2")

@@ -97,9 +97,7 @@ def test_migration_receiver_resets_the_guests_systemd_units_before_it_starts_qem
     node.answer("systemctl", "start", f"cat {node.run}/local/incoming/web1 >> {node.log}; exit 1")
     with node.beating():
         assert node.call("kc-migrate", "--direct", "web1").returncode == 0
-    assert node.called()[:5] == ["systemctl stop kc-promote@web1.service",
-                                 "systemctl --no-block reset-failed kc-vm@web1.service",
-                                 "drbdadm net-options --allow-two-primaries=yes web1",
+    assert node.called()[:5] == [*RESET_UNITS, "drbdadm net-options --allow-two-primaries=yes web1",
                                  "systemctl start kc-vm@web1.service", "16010"]
 
 

@@ -15,6 +15,8 @@ FLAGS = dict.fromkeys(("storage", "production", "ping", "trace"), UP_DOWN)
 FLAGS |= {"unbroken": YES_NO, "steady": YES_NO, "starting": YES_NO, "storage_ip": UP_DOWN, "production_ip": UP_DOWN}
 RARE = {"secret": ("other", "same"), "member": YES_NO}  # written only when they have the bad value
 FLAGS |= RARE
+# Why a node may have missed that its peer continued alone: no ping was answered, it stalled, or kc-heartbeat started
+PING, STALL, START = "ping", "stall", "start"
 SILENT = "silent"  # replaces QEMU's state of a guest if QEMU does not answer
 TAKEN = "taken"  # likewise, while another program occupies its monitor
 UNTHAWED = "unthawed"  # likewise: the guest runs, but a backup may have left it frozen
@@ -41,6 +43,8 @@ class Links(NamedTuple):
     production_ip: bool = True
     secret: bool = True  # False: the peer is silent, and its machine uses another secret
     member: bool = True  # False: machines with the pair's secret take another machine for this node
+    gap: str = ""  # PING, STALL or START, while the peer is silent and `unbroken` is false
+    gap_seconds: float = 0.0  # the length of the gaps that have ended; 0 if unknown
 
     @property
     def steady(self) -> bool:
@@ -54,16 +58,18 @@ class Links(NamedTuple):
         try:
             flags = {name: words.index(given[name]) == 1 for name, words in FLAGS.items()}
             lan, silence = LANS[LANS.index(given["lan"])], float(given["silence"])
+            gap, gap_seconds = given.get("gap", ""), float(given.get("gap_seconds", 0))
         except (KeyError, ValueError):
             return None
         del flags["steady"]
-        return cls(**flags, lan=lan, silence=silence)
+        return cls(**flags, lan=lan, silence=silence, gap=gap, gap_seconds=gap_seconds)
 
     def __str__(self) -> str:
         seen = {name: getattr(self, name) for name in FLAGS}
         written = [name for name in FLAGS if name not in RARE or not seen[name]]
         flags = [f"{name}={FLAGS[name][seen[name]]}" for name in written]
-        return " ".join([*flags, f"lan={self.lan}", f"silence={self.silence:.3f}"])
+        gap = [f"gap={self.gap}", f"gap_seconds={self.gap_seconds:.1f}"] if self.gap else []
+        return " ".join([*flags, f"lan={self.lan}", f"silence={self.silence:.3f}", *gap])
 
 
 class Side(NamedTuple):

@@ -85,7 +85,7 @@ def _ages(world: World, daemon: object) -> str:
     heart = getattr(daemon, "liveness", None)
     if heart is None:
         return "no heart"
-    times = [path.heard_at for path in heart.paths.values()] + [heart.switch, heart.spoken]
+    times = [path.heard_at for path in heart.paths.values()] + [heart.switch, heart.contest.contact]
     return repr([round(min(9.0, world.clock.now - at) * 2) / 2 for at in times])
 
 

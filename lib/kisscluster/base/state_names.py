@@ -37,6 +37,7 @@ class Run:
     HUNG = RunFolder("hung").by("exchange_facts")
     NO_RESET = RunFile("noreset").by("exchange_facts")  # why this node does not reset itself for a hung disk
     SLOW = RunFile("slow").by("exchange_facts")
+    GAPS = RunFile("gaps").by("exchange_facts")  # those that would have cancelled a failover
     PEER = RunFolder("peer").by("exchange_facts")
     PEER_AHEAD = RunFolder("peer/ahead").by("exchange_facts")
     PEER_BOOT = RunFile("peer/boot").by("exchange_facts")
@@ -48,6 +49,7 @@ class Run:
     DEADTIME = RunFile("local/deadtime").by("daemon")
     DUPLICATES = RunFile("local/duplicates").by("daemon")
     HAS_DRILL = RunFile("local/drills").by("daemon")  # this release has kc-drill
+    INTERVAL = RunFile("local/interval").by("daemon")  # also shows that this release knows the contest
     LAN = RunFile("local/lan").by("daemon")
     SWITCH = RunFile("local/switch").by("daemon")
     VERSION = RunFile("local/version").by("daemon")

@@ -76,7 +76,7 @@ class Daemon:
             self.selector.register(sock, selectors.EVENT_READ, network)
         self.watched: dict[str, int] = {}
         self._watch("frames", self.frames)
-        self.due = 0.0
+        self.ticked = -inf
         self.asked: float | None = None  # the silence of the peer that last caused an immediate ping
         self.peer_absent_at = 0.0  # when the peer was last not alive
         self.news, self.look = -inf, inf  # the last change, and the next deferred wake-up
@@ -90,6 +90,11 @@ class Daemon:
         notify("READY=1\nSTATUS=listening")
         while alive():
             self.once()
+
+    @property
+    def due(self) -> float:
+        """The time of the next tick."""
+        return self.liveness.contest.next_ping(self.ticked)
 
     def once(self) -> None:
         now = clock.boottime()
@@ -109,7 +114,7 @@ class Daemon:
         if tick or news:
             self._round(now, local, tick)
         elif before != (self.liveness.alive(now), self.liveness.silent_since):
-            self._round(now, self.exchange.local(self.liveness), tick=False, speak=False)
+            self._round(now, self.exchange.local(self.liveness), tick=False, speak=self.liveness.wants_ping())
         elif self.exchange.written.get(Run.LINKS) != str(self.liveness.links(now)):
             self._publish(now)
 
@@ -117,7 +122,8 @@ class Daemon:
         """Update the markers and state files, then send heartbeats and pings.
 
         Heartbeats go out every interval, when our facts change, and in reply to news. The peer needs that reply before
-        its facts about a change count, so it must not wait for an interval.
+        its facts about a change count, so it must not wait for an interval. Each ping follows a heartbeat, so that two
+        nodes that reach the ping address hear each other.
         """
         before = self.local
         if tick:
@@ -130,7 +136,7 @@ class Daemon:
         if speak or self.local != before:
             self._speak(now)
         if tick:
-            self.due = now + self.config.interval
+            self.ticked = now
             self._ping()
             self._ask_machine(now)
         elif self.liveness.witness.asked == now:  # the peer has just reported a lost LAN, and its guests wait
@@ -195,18 +201,18 @@ class Daemon:
         if source == "ping":
             before = self._switch_works()
             for sent in self.pinger.answers(MAX_REPLIES):
-                self.liveness.answered("switch", sent)
+                self.liveness.answered(clock.boottime(), "switch", sent)
             return self._switch_works() != before
         if source in self.arp_probes:
             if (asked := self.arp_probes[source].answered(MAX_DATAGRAMS)) is not None:
-                self.liveness.answered(source.removeprefix("arp/"), asked)
+                self.liveness.answered(clock.boottime(), source.removeprefix("arp/"), asked)
             return False
         if source == "frames":
             return self._listen(self._frame)
         return self._listen(lambda: self._datagram(source))
 
     def _switch_works(self) -> bool:
-        return self.liveness.witness.confirms(self.liveness.peer_deadtime)
+        return self.liveness.witness.confirms(self.liveness.contest.terms.peer_deadtime)
 
     def _listen(self, read: Callable[[], tuple[str, Payload | None, bytes]]) -> bool:
         news = False
@@ -276,7 +282,7 @@ class Daemon:
         if now - self.peer_absent_at < UPTIME_WINDOW and age < MAX_UPTIME:
             fresh[Run.AGE] = f"{age:.1f}"
         lasting: dict[str, str] = {Run.LAN: lan, Run.DEADTIME: f"{self.config.deadtime:g}", Run.VERSION: VERSION}
-        lasting[Run.HAS_DRILL] = ""
+        lasting |= {Run.INTERVAL: f"{self.config.interval:g}", Run.HAS_DRILL: ""}
         if Run.SENT_NO_RESET in self.liveness.reported:
             fresh |= promise(self.liveness.links(now))
         if self._switch_works():

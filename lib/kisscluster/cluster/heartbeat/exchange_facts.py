@@ -27,7 +27,7 @@ SUBFOLDERS = frozenset[str](FOLDERS)
 MARKS = (Run.EVEN.prefix, Run.YIELDS.prefix)
 OF_DISKS = (Run.DRBD.prefix, Run.CLAIM.prefix, *MARKS)
 PEER_DISKS = Run.DRBD.peer.prefix
-UNIMPORTANT = (Run.DECISION.peer, Run.AGE.peer, Run.PROGRESS.peer.prefix)  # these can wait for the next tick
+UNIMPORTANT = (Run.DECISION.peer, Run.AGE.peer, Run.PROGRESS.peer.prefix, Run.GAPS)  # these can wait for the next tick
 MAX_VMS = 4000  # bounds the work that a peer can cause; this is not the supported number of guests
 
 
@@ -58,7 +58,7 @@ class FactExchange:
         self.failed = 0
         self.published = True  # could `alive` be written?
         in_folders = [*run.below(Run.DRBD), *run.below(Run.HUNG), *run.below(Run.PEER)]
-        for name in [Run.LINKS, Run.NO_RESET, Run.SLOW, *in_folders]:
+        for name in [Run.LINKS, Run.NO_RESET, Run.SLOW, Run.GAPS, *in_folders]:
             run.remove(name)  # stale from the previous run; even/ and yields/ remain valid
 
     def cards(self) -> dict[str, Card]:
@@ -170,6 +170,8 @@ class FactExchange:
         wanted |= {Run.PEER_CARD / network: str(card) for network, card in liveness.cards.items() if card.address}
         if others := liveness.identity.duplicates(now):
             wanted[Run.PEER_DUPLICATES] = others
+        if gaps := str(liveness.gaps):
+            wanted[Run.GAPS] = gaps
         if liveness.peer_boot:
             wanted[Run.PEER_BOOT] = liveness.peer_boot
         # Order matters: a concurrent reader must never see the peer's disk state without the markers that came with it.

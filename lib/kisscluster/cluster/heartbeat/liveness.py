@@ -9,6 +9,8 @@ from typing import NamedTuple
 from kisscluster.base.state_names import Run, Var
 from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.decide.facts import GONE, LOST, NEW, STEADY, Links
+from kisscluster.cluster.heartbeat.contest import Contest, Terms
+from kisscluster.cluster.heartbeat.gap_log import GapLog
 from kisscluster.cluster.heartbeat.peer_identity import NETWORKS, Arrived, Identity
 from kisscluster.cluster.heartbeat.peer_nic import FIRMWARE_TIME
 from kisscluster.cluster.heartbeat.protocol import END, Facts, Payload, about, slices
@@ -22,6 +24,7 @@ NUMBER = re.compile(r"\d{1,3}(\.\d{1,6})?")
 TIMESTAMP = re.compile(r"\d{1,10}\.\d{3}")
 MAX_PEER_FACTS = 20000  # several times what 500 guests need
 FORWARDING_DELAY = 60.0  # seconds for which a switch port may forward nothing after the link comes up
+DRBD_OUTLASTS = 4.0  # seconds by which DRBD's connection may outlast a dead peer's last heartbeat
 NEVER = -math.inf
 
 
@@ -44,6 +47,7 @@ class Path:
     voice: float = NEVER
     heard_at: float = NEVER  # time of the last datagram that echoed a recent one of ours
     echoed: float = 0.0  # when we sent the datagram that the peer last echoed
+    mutual: int = 0  # from this seq on, our datagrams have echoed recent ones of the peer
     seen: dict[str, int] = field(default_factory=dict)
 
 
@@ -91,8 +95,8 @@ class Liveness:
         self.traced = False
         self.started = now  # start of this run, or end of the last stall
         self.looped = now
-        self.spoken = now
-        self.unbroken, self.doubt = False, 0
+        self.contest = Contest(now, self._terms())
+        self.gaps = GapLog(self.contest)
         self.lan_since: float | None = None
         self.lan_lost = now - 2 * times.interval  # a LAN that was never seen is `gone` after one deadtime
         self.dropped = 0
@@ -115,6 +119,7 @@ class Liveness:
         if payload.boot != self.peer_boot and not self._is_peer(now, payload, sender):
             if network.startswith("storage"):
                 path.voice = now  # whichever machine it is, the other end of the storage link is powered on
+                self.contest.hear(now)
             return False
         self._remember(path, payload)
         path.arrived = now
@@ -125,12 +130,19 @@ class Liveness:
             payload = replace(payload, facts=self.v1_peer.translate(now, payload.facts))
         if payload.first == "":  # this slice has the facts about the node itself
             path.voice = NEVER if payload.facts.get(Run.LAN) in (LOST, GONE) else now
+        if path.voice == now or echo in self.sent:
+            self.contest.hear(now)
         if echo < self.floor:
             return False
+        if now - path.echoed >= self.contest.terms.max_lost:
+            path.mutual = self.seq + 1
         path.heard_at, path.echoed = now, self.sent.get(echo, 0.0)
         self.identity.confirm(network, sender)
         changed = self._merge_slice(payload, echo)
-        self._record_contact(now, path.echoed)
+        if changed:
+            self.contest.terms = self._terms()
+        if echo >= path.mutual:  # the peer may have ignored an earlier datagram, and kept its win
+            self._record_contact(now, path.echoed)
         return changed
 
     def _is_peer(self, now: float, payload: Payload, sender: bytes) -> bool:
@@ -145,15 +157,11 @@ class Liveness:
     def _record_contact(self, now: float, echoed: float) -> None:
         """Count contact from when we sent the echoed datagram: a node that can only receive is dead to its peer.
 
-        Contact is unbroken again once all of the peer's reports are newer than the gap.
+        Contact is unbroken again once all of the peer's reports are recent.
         """
-        self.spoken = max(self.spoken, echoed)
-        if now - echoed < self.lapse and min(report.echo for report in self.reports) >= self.doubt:
-            self.unbroken = True
-
-    def _record_gap(self) -> None:
-        """Record a gap in contact, during which the peer may have continued without us."""
-        self.unbroken, self.doubt = False, self.seq + 1
+        oldest = min(echoed, self.sent.get(min(report.echo for report in self.reports), NEVER))
+        self.contest.touch(echoed, informed=now - oldest < self.lapse)
+        self.gaps.touch()
 
     def _remember(self, path: Path, payload: Payload) -> None:
         path.seen.pop(payload.boot, None)
@@ -196,13 +204,14 @@ class Liveness:
         """Call once per interval and after every event. `local` holds this node's facts."""
         if now - self.looped > self.lapse:
             self._after_stall(now)
-        self.looped = now
         self.sent = {seq: when for seq, when in self.sent.items() if now - when < self.max_echo_age}
         self.floor = max(self.floor, min(self.sent, default=self.seq + 1))
         self.notice(local)
         self._assess_nics(now)
         self._update_silence(now)
         self._update_lan(now)
+        self._update_contest(now)
+        self.looped = now
         self.witness.hear(now, self.reported.get(Run.LAN) == LOST and self.alive(now))
 
     def notice(self, local: Facts) -> None:
@@ -232,14 +241,13 @@ class Liveness:
             watched = self.left and self.lan_since is not None and self.lan_since < start - FIRMWARE_TIME
             for card in self.cards.values():
                 card.judge(start, watched)
-        if TIMESTAMP.fullmatch(report) and float(report) > self.spoken:
+        if TIMESTAMP.fullmatch(report) and float(report) > self.contest.contact:
             for card in self.cards.values():
                 card.always |= card.throughout(float(report), float(report) + self.times.deadtime)
 
     def _after_stall(self, now: float) -> None:
         """After a stall, queued datagrams may be old. Only echoes of what we send from now on count."""
         self.floor = self.seq + 1
-        self._record_gap()
         self.started = self.lan_lost = now
         self.lan_since = None
 
@@ -253,8 +261,12 @@ class Liveness:
             self.silent_since = now
             self.confirmed = set()
         self.traced = traced
-        if now - max(self.spoken, self.switch) > self.lapse:
-            self._record_gap()
+
+    def _update_contest(self, now: float) -> None:
+        if self.drbd_connected and now - self.contest.contact > DRBD_OUTLASTS + self.times.interval:
+            self.contest.hear(now)
+        self.contest.judge(now)
+        self.gaps.loop(now, self.looped)
 
     def _update_lan(self, now: float) -> None:
         has_lan = now - self.switch < self.times.deadtime or self.up(now, "production")
@@ -267,15 +279,22 @@ class Liveness:
             if not self.peer_boot:  # listen first: the LAN may reveal that another machine has this node's place
                 self.started = max(self.started, now - self.times.interval)
 
+    def _terms(self) -> Terms:
+        def setting(name: str, default: float) -> float:
+            text = self.reported.get(name, "")
+            return float(text) if NUMBER.fullmatch(text) else default
+
+        mine = self.times
+        return Terms(mine.interval, mine.deadtime, setting(Run.INTERVAL, 0.0), setting(Run.DEADTIME, mine.deadtime))
+
     @property
-    def peer_deadtime(self) -> float:
-        text = self.reported.get(Run.DEADTIME, "")
-        return float(text) if NUMBER.fullmatch(text) else self.times.deadtime
+    def unbroken(self) -> bool:
+        return self.contest.unbroken
 
     @property
     def lapse(self) -> float:
-        """The longest harmless gap in contact: half of the shorter deadtime of the two nodes ("Doubt comes early")."""
-        return min(self.times.deadtime, self.peer_deadtime) / 2
+        """The age at which a report is old: half of the shorter deadtime of the two nodes."""
+        return self.contest.terms.max_lost / 2
 
     @property
     def max_echo_age(self) -> float:
@@ -302,7 +321,12 @@ class Liveness:
         return any(self.up(now, network) for network in NETWORKS)
 
     def ping_up(self, now: float) -> bool:
-        """While the peer is silent, only pings sent since the silence began prove that this node is connected."""
+        """While the peer is silent, only pings sent since the silence began prove that this node is connected.
+
+        Without a sign of life the vote makes the peer dead, so it waits for the end of the contest.
+        """
+        if self.contest.is_open and not self.trace(now):
+            return False
         fresh = now - self.switch < self.times.deadtime
         return fresh and (self.silent_since is None or len(self.confirmed) >= 2)
 
@@ -337,6 +361,7 @@ class Liveness:
         return self.silent_since is not None and len(self.confirmed) < 2
 
     def links(self, now: float) -> Links:
+        gap, gap_seconds = ("", 0.0) if self.unbroken or self.alive(now) else self.gaps.doubt()
         return Links(
             storage=self.up(now, "storage"),
             production=self.up(now, "production"),
@@ -348,14 +373,22 @@ class Liveness:
             silence=0.0 if self.silent_since is None else self.silent_since,
             secret=self.alive(now) or now - self.strange >= self.times.deadtime,
             member=self.member(now),
+            gap=gap,
+            gap_seconds=gap_seconds,
             **{f"{network}_ip": self.both_ways(now, network) for network in NETWORKS},
         )
 
-    def answered(self, target: str, sent: float) -> None:
+    def answered(self, now: float, target: str, sent: float) -> None:
         """Record the reply to a probe sent at `sent`. `target` is a network for ARP, anything else for a ping."""
         if target in self.cards:
-            self.cards[target].answered(sent)
+            card = self.cards[target]
+            card.answered(sent)
+            if not card.always and card in self.identity.answering(self.peer):
+                self.contest.hear(sent)
             return
+        self.gaps.answered(now, sent)
+        if self.lan_since is not None and sent >= self.lan_since:  # or the peer has ignored this ping's heartbeat
+            self.contest.answered(now, sent)
         self.switch = max(sent, self.switch)
         self.witness.answered(sent)
         if self.silent_since is not None and sent >= self.silent_since:

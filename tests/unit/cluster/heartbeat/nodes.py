@@ -66,8 +66,8 @@ class TwoNodes:
                 if name != stalled:
                     liveness.loop(self.now, self.local[name])
                     if self.switch and name not in self.unanswered:
-                        liveness.answered("switch", self.now)
-                        liveness.answered("switch", self.now + 0.001)
+                        liveness.answered(self.now, "switch", self.now)
+                        liveness.answered(self.now, "switch", self.now + 0.001)
             for name in self.nodes:
                 if name != stalled:
                     self.send(name)

@@ -53,8 +53,8 @@ class DaemonWithPeer:
                 payload = Payload("demo", "node2", network, "b" * 32, seq, heard, dict(self.peer_facts))
                 self.liveness.receive(self.now, network, payload)
             if self.switch:
-                self.liveness.answered("switch", self.now)
-                self.liveness.answered("switch", self.now + 0.001)
+                self.liveness.answered(self.now, "switch", self.now)
+                self.liveness.answered(self.now, "switch", self.now + 0.001)
             local = self.daemon.exchange.local(self.liveness)
             self.liveness.loop(self.now, local)
             self.daemon._round(self.now, local, tick=False)
@@ -220,7 +220,7 @@ def test_heartbeat_announces_a_changed_migration_state_without_waiting_for_its_n
     pair.step()
     monkeypatch.setattr(pair.daemon.selector, "select", select)
     monkeypatch.setattr("kisscluster.base.clock.boottime", lambda: pair.now)
-    pair.daemon.due = pair.now + 0.5
+    pair.daemon.ticked = pair.now
     pair.run.write("local/incoming/web1", "16010 ready")
     pair.daemon.once()
     assert pair.liveness.announced["local/incoming/web1"] == "16010 ready"

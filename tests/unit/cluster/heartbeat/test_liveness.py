@@ -44,13 +44,13 @@ def test_switch_counts_as_up_only_after_two_different_pings_are_answered_since_t
         pair.now += 0.1
         liveness.loop(pair.now, {})
         if liveness.silent_since is None:
-            liveness.answered("switch", pair.now)
+            liveness.answered(pair.now, "switch", pair.now)
     assert liveness.wants_ping() and not liveness.ping_up(pair.now)
-    liveness.answered("switch", pair.now)
+    liveness.answered(pair.now, "switch", pair.now)
     assert not liveness.ping_up(pair.now)
-    liveness.answered("switch", pair.now)                  # the same ping twice proves nothing new
+    liveness.answered(pair.now, "switch", pair.now)                  # the same ping twice proves nothing new
     assert not liveness.ping_up(pair.now)
-    liveness.answered("switch", pair.now + 0.01)
+    liveness.answered(pair.now, "switch", pair.now + 0.01)
     assert liveness.ping_up(pair.now + 0.02)
 
 
@@ -61,7 +61,7 @@ def test_late_answers_to_pings_from_before_the_peer_fell_silent_do_not_count(pai
         pair.now += 0.1
         liveness.loop(pair.now, {})
     for earlier in (0.02, 0.01):
-        liveness.answered("switch", liveness.silent_since - earlier)
+        liveness.answered(pair.now, "switch", liveness.silent_since - earlier)
     assert not liveness.ping_up(pair.now)
 
 
@@ -115,7 +115,7 @@ def test_late_acknowledgement_of_a_heartbeat_does_not_restore_contact_with_the_p
     mute = pair.nodes["node1"]
     last = [payload for payload in pair.wire if payload.node == "node2"][-1]
     old = mute.sent[last.heard["a" * 32]]
-    mute.unbroken = False
+    mute.contest.doubts = True
     mute.receive(old + 1.5, last.network, replace(last, seq=last.seq + 1))
     assert not mute.unbroken
     mute.receive(old + 1.4, last.network, replace(last, seq=last.seq + 2))

@@ -55,8 +55,8 @@ class Lan:
             working = [machine for machine in self.machines if machine.on]
             for machine in working:
                 if machine.lan:
-                    machine.liveness.answered("switch", self.now)
-                    machine.liveness.answered("switch", self.now + 0.001)
+                    machine.liveness.answered(self.now, "switch", self.now)
+                    machine.liveness.answered(self.now, "switch", self.now + 0.001)
                 machine.liveness.loop(self.now, {})
             for machine in working:
                 machine.liveness.identity.duplicates(self.now)
@@ -236,7 +236,7 @@ def test_clone_of_a_node_with_the_same_mac_address_stays_idle(lan: Lan, dead: in
     survivor = lan.pair[1 - dead].liveness
     lan.step(10, check=lambda: is_idle(copy, lan))
     if dead:
-        survivor.answered("production", lan.now)  # the copy answers ARP in its place
+        survivor.answered(lan.now, "production", lan.now)  # the copy answers ARP in its place
     links = survivor.links(lan.now)
     assert links.member and links.ping and not (links.storage or links.production or links.trace)
 
@@ -283,7 +283,7 @@ def test_real_peer_that_was_mistaken_for_a_clone_is_not_declared_dead(lan: Lan) 
     lan.step(10)
     copy.on = False
     lan.step(20)
-    first.liveness.answered("production", lan.now)
+    first.liveness.answered(lan.now, "production", lan.now)
     assert first.liveness.trace(lan.now)
     restart(lan, real)
     lan.step(3)

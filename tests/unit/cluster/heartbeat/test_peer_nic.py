@@ -52,7 +52,7 @@ class Reboot(TwoNodes):
         while self.now < left + 60:
             self.step(stalled="node2")
             if begins <= self.now - left <= ends:
-                self.nodes["node1"].answered("production", self.now)
+                self.nodes["node1"].answered(self.now, "production", self.now)
         self.nodes["node2"] = self.start("node2", "node1", "c" * 32)
         self.local["node2"] = {"local/age": f"{AGE:.1f}"}
         self.step(1)
@@ -65,7 +65,7 @@ def test_arp_is_no_sign_of_life_if_the_peers_card_answered_throughout_a_reboot(l
     pair = Reboot(leaves=leaves)
     assert pair.card.always
     pair.step(10, stalled="node2")
-    pair.nodes["node1"].answered("production", pair.now)
+    pair.nodes["node1"].answered(pair.now, "production", pair.now)
     assert not pair.nodes["node1"].trace(pair.now)
 
 
@@ -79,7 +79,7 @@ def test_arp_stays_a_sign_of_life_if_the_peers_card_was_silent_during_a_reboot(b
     pair = Reboot(begins, ends)
     assert not pair.card.always
     pair.step(10, stalled="node2")
-    pair.nodes["node1"].answered("production", pair.now)
+    pair.nodes["node1"].answered(pair.now, "production", pair.now)
     assert pair.nodes["node1"].trace(pair.now)
 
 
@@ -96,7 +96,7 @@ def test_restart_of_kc_heartbeat_is_not_taken_for_a_reboot() -> None:
     pair.nodes["node2"] = pair.start("node2", "node1", "d" * 32)
     for _ in range(20):
         pair.step(stalled="node2")
-        pair.nodes["node1"].answered("production", pair.now)
+        pair.nodes["node1"].answered(pair.now, "production", pair.now)
     pair.local["node2"] = {"local/age": "900.0"}
     pair.step(3)
     assert not pair.card.always
@@ -110,7 +110,7 @@ def test_arp_is_no_sign_of_life_if_the_peers_card_answers_after_a_confirmed_powe
     def answer(steps: int) -> None:
         for _ in range(steps):
             pair.step(stalled="node2")
-            liveness.answered("production", pair.now)
+            liveness.answered(pair.now, "production", pair.now)
     answer(10)
     pair.local["node1"] = {"local/confirmed": f"{pair.now:.3f}"}
     answer(int(TIMES.deadtime / TIMES.interval))
@@ -128,5 +128,5 @@ def test_arp_replies_that_resume_after_a_confirmed_power_off_are_a_sign_of_life(
     pair.step(10, stalled="node2")
     for _ in range(30):
         pair.step(stalled="node2")
-        liveness.answered("production", pair.now)
+        liveness.answered(pair.now, "production", pair.now)
     assert liveness.trace(pair.now)

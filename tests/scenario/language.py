@@ -48,6 +48,7 @@ FAULTS: dict[str, str] = {
     "join": "(production)",
     "switch": "(off|on)",
     "ping address": "(off|on)",
+    "pings": f"(lost|late|limit) {_SECONDS}",  # percent; up to so many seconds; replies in a second. 0 ends it
     "kill": rf"{_NODE} (kc-heartbeat|kc-fence-peer|kc-promote|kc-migrate|qemu)(?: {_VM})?",
     "end": rf"{_NODE} (qemu) {_VM}",  # as a guest that switches itself off does
     "stop": rf"{_NODE} (kc-heartbeat|qemu)(?: {_VM})?",

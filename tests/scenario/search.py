@@ -20,7 +20,7 @@ from dataclasses import asdict, replace
 from itertools import pairwise
 from typing import cast
 
-from tests.scenario.sim import episodes, random_faults
+from tests.scenario.sim import episodes, noise, random_faults
 from tests.scenario.sim.forks import apart
 from tests.scenario.sim.races import Kind, choose, strike
 from tests.scenario.sim.trial import SITES, Found, attempt, bases, struck, watched
@@ -28,6 +28,7 @@ from tests.scenario.sim.trial import SITES, Found, attempt, bases, struck, watch
 BASES = 6  # pairs with a tiny guest
 AT_SITES = 0.7  # of the processor time
 RACES = 0.15  # of the runs at a site: quick faults, as on the pairs with a tiny guest
+NOISY = 0.2  # of the runs: a death amid noise, or after isolations in turns
 WATCHED = 0.5  # of the random runs
 SHRINKING = 5.0  # seconds of processor time for each finding
 Steps = list[tuple[float, str]]
@@ -68,9 +69,16 @@ class Searcher:
 
     def next(self) -> Found | None:
         at_site, before = self.at_sites > 0 and self.owed >= 0, spent()
-        found = self.at_a_site() if at_site else self.on_a_small_pair()
+        if self.rng.random() < NOISY:
+            found = self.amid_noise(self.rng.choice(list(SITES) if at_site else range(BASES)))
+        else:
+            found = self.at_a_site() if at_site else self.on_a_small_pair()
         self.owed += (spent() - before) * (self.at_sites - at_site)
         return found
+
+    def amid_noise(self, base: int) -> Found | None:
+        draw = self.rng.choice((noise.draw, noise.in_turns))
+        return self.attempt(draw(self.rng), self.rng.getrandbits(32), 0.0, base)
 
     def at_a_site(self) -> Found | None:
         rng = self.rng

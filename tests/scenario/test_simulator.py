@@ -15,11 +15,9 @@ from tests.scenario.search import Searcher, Steps
 from tests.scenario.sim import episodes
 from tests.scenario.sim import world as simulated
 from tests.scenario.sim.forks import apart
-from tests.scenario.sim.play import Failed, Play, healthy_pair, seen
+from tests.scenario.sim.play import Failed, Play, healthy_pair, seen, shared_pair
 from tests.scenario.sim.trial import Found
 from tests.scenario.timeline import timeline
-
-PAIRS: dict[tuple[str, ...], simulated.World] = {}
 
 
 def case(scenario: Scenario):
@@ -29,9 +27,9 @@ def case(scenario: Scenario):
 
 
 def played(scenario: Scenario) -> str:
-    """The timeline, from a copy of a healthy pair. Booting a new pair takes longer than most scenarios."""
+    """The timeline, from a copy of a healthy pair."""
     def play() -> tuple[str, str]:
-        run = Play(scenario, PAIRS[scenario.setup])
+        run = Play(scenario, world)
         try:
             lines = timeline(run.run(), scenario.timeline)
             run.await_verdicts()
@@ -39,8 +37,7 @@ def played(scenario: Scenario) -> str:
             return "", traceback.format_exc()
         return lines, run.world.story()
 
-    if scenario.setup not in PAIRS:
-        PAIRS[scenario.setup] = healthy_pair(scenario)
+    world = shared_pair(scenario)
     lines, story = apart(play)
     assert lines, story
     print(story)  # pytest shows it if the timelines differ

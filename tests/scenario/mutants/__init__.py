@@ -127,7 +127,7 @@ HOME = hears(lambda kind, node, vm: (kind, node, vm._replace(me=vm.me._replace(d
 RULES = {
     1: "One line", 2: "New facts only", 3: "Hold without quorum", 4: "Lost is not gone", 5: "The good copy first",
     6: "Give up only what the other can take", 7: "Even by both reports", 8: "Even by both reports",
-    9: "Doubt comes early", 10: "Mark first, check second", 11: "Half a copy is not ahead",
+    9: "Only one node wins", 10: "Mark first, check second", 11: "Half a copy is not ahead",
     12: "No claim against a primary", 13: "Mark first, check second", 14: "The higher counter wins",
     15: "New facts only", 16: "No promotion that waits", 17: "The newest copy is never outdated",
     18: "Fire the handler again", 19: "New facts only", 20: "The only good copy",
@@ -158,7 +158,14 @@ MUTANTS = [
         "cluster.decide.sync_marks.next_even": hears(lambda before, me, peer, last: (
             before, me._replace(ahead=False), peer, last._replace(ahead=False)))}),
     Mutant("09-doubt-after-a-whole-deadtime", "the doubt begins as late as a failover", {
-        "cluster.heartbeat.liveness.Liveness.lapse": answers(lambda lapse, _: 4 * lapse)}),
+        "cluster.heartbeat.contest.Terms.max_gap": answers(lambda right, _: 2 * right),
+        "cluster.heartbeat.contest.Terms.max_lost": answers(lambda right, _: 2 * right)}),
+    Mutant("09-short-gaps-do-not-add-up", "only a single long gap makes a node doubt", {
+        "cluster.heartbeat.contest.Terms.max_lost": answers(lambda *_: inf)}),
+    Mutant("09-a-win-ends-with-a-gap", "a gap cancels a failover that waits for the fence command", {
+        "cluster.heartbeat.contest.Contest.unbroken": answers(lambda _, contest: not contest.doubts)}),
+    Mutant("09-a-short-gap-cancels-a-failover", "the limit for an older peer always holds", {
+        "cluster.heartbeat.contest.Terms.max_gap": answers(lambda _, terms: terms.deadtime / 2)}),
     Mutant("10-ahead-is-written-afterwards", "the marker ahead comes after the first write", {
         "cluster.act.markers.mark_ahead": becomes(lambda call, place, vm: True)}),
     Mutant("11-ahead-stays-on-half-a-copy", "the marker ahead stays on a copy that is being overwritten", {

@@ -19,7 +19,8 @@ DEPARTURES = [move for move in EVERY_MOVE if move.fault.startswith(("reboot", "p
               or (move.fault.startswith("unplug") and move.fault.endswith("production"))]
 # How often a verb or a command is drawn; all others once
 WEIGHTS = {"unplug": 14, "stop": 8, "hang disk": 5, "kc-standby": 5, "reboot": 5, "kc-vm-stop": 4, "kill": 4, "hang": 3,
-           "drop": 3, "kc-migrate": 3, "power off": 2, "panic": 2, "fail disk": 2, "fill run": 2, "delay disk": 2}
+           "drop": 3, "kc-migrate": 3, "power off": 2, "panic": 2, "fail disk": 2, "fill run": 2, "delay disk": 2,
+           "pings": 3}
 RECURRING = ("unplug", "drop", "hang", "switch")
 
 

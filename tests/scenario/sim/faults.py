@@ -140,6 +140,10 @@ def _ping_address(world: World, state: str) -> None:
     world.networks.ping_address = state == "on"
 
 
+def _pings(world: World, kind: str, amount: str) -> None:
+    setattr(world.networks.noise, kind, float(amount))
+
+
 def _kill(world: World, node: str, process: str, vm: str) -> None:
     machine = world.machines[node]
     if not machine.on:
@@ -326,7 +330,7 @@ FAULTS: dict[str, Callable[..., None]] = {
     "filter": _filter, "lose address": _address(False), "restore address": _address(True),
     "card": _card, "old machine": _old_machine, "delay": _delay, "duplicate": _duplicate,
     "reorder": _reorder, "narrow": _narrow, "pass": _pass, "part": _part(True), "join": _part(False), "switch": _switch,
-    "ping address": _ping_address, "kill": _kill, "end": _end, "stop": _stop, "continue": _continue,
+    "ping address": _ping_address, "pings": _pings, "kill": _kill, "end": _end, "stop": _stop, "continue": _continue,
     "fail disk": _fail_disk, "mend disk": _mend_disk, "replace disk": _replace_disk,
     "hang disk": _hang_disk, "delay disk": _delay_disk, "wake disk": _wake_disk,
     "fill run": _fill, "free run": _free, "clock": _clock, "reboot": _reboot, "load": _load,

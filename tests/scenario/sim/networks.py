@@ -31,6 +31,24 @@ class Port:
 
 
 @dataclass
+class Noise:
+    """What the ping address does to its replies. 0 is none of it."""
+
+    lost: float = 0.0  # percent
+    late: float = 0.0  # seconds, at most
+    limit: float = 0.0  # replies in any second, to both nodes together
+    replies: list[float] = field(default_factory=list)
+
+    def delay(self, now: float, rng: random.Random) -> float | None:
+        """None if there is no reply."""
+        self.replies = [time for time in self.replies if now - time < 1]
+        if 0 < self.limit <= len(self.replies) or (self.lost and rng.uniform(0, 100) < self.lost):
+            return None
+        self.replies.append(now)
+        return rng.uniform(0, self.late) if self.late else 0.0
+
+
+@dataclass
 class Networks:
     """What lies between the machines."""
 
@@ -41,6 +59,7 @@ class Networks:
         default_factory=lambda: {(node, network): Port() for node in NODES for network in NETWORKS})
     switch: bool = True
     ping_address: bool = True
+    noise: Noise = field(default_factory=Noise)
     parted: bool = False  # do the switch's two ports not hear each other?
     lag: float = 0.0  # a random share of it is added to every packet
 
@@ -98,8 +117,8 @@ class Networks:
 
     def ping(self, source: str, answer: Callable[[], object]) -> None:
         """A ping of the switch, and its way back."""
-        if self.reaches_switch(source):
-            self.clock.after(2 * self.lateness(self.ports[source, "production"]), None, answer)
+        if self.reaches_switch(source) and (delay := self.noise.delay(self.clock.now, self.rng)) is not None:
+            self.clock.after(delay + 2 * self.lateness(self.ports[source, "production"]), None, answer)
 
     def ask(self, source: str, target: str, network: str, answer: Callable[[], object]) -> None:
         """An ARP request. The peer's kernel answers if it has the address."""

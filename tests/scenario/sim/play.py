@@ -22,6 +22,7 @@ GRID = 0.05  # seconds between two looks at what must always or never be true
 # These conditions run a command's code. A lasting one is checked after each change, and otherwise every SLOW_GRID
 COSTLY, SLOW_GRID = ("healthy", "decides", "sees", "says"), 0.25
 MARK_FOLDERS = {"ahead": "ahead", "even": "even", "yielded": "yields", "claimed": "claim", "pending": "pending"}
+PAIRS: dict[tuple[str, ...], World] = {}
 
 
 class Failed(AssertionError):
@@ -42,6 +43,13 @@ def healthy_pair(scenario: Scenario) -> World:
     else:
         world.begin()
     return world
+
+
+def shared_pair(scenario: Scenario) -> World:
+    """Use it only in a fork. Booting a new pair takes longer than most scenarios."""
+    if scenario.setup not in PAIRS:
+        PAIRS[scenario.setup] = healthy_pair(scenario)
+    return PAIRS[scenario.setup]
 
 
 class Play:

@@ -71,6 +71,7 @@ SLOW: list[Move] = [
     *_both("delay {node} production 0.4", "pass {node} production"),
     *_both("delay {node} storage 0.05", "pass {node} storage"),
 ]
+NOISE = [Move(f"pings {kind} {size}", f"pings {kind} 0") for kind, size in (("lost", 10), ("late", 0.5), ("limit", 5))]
 # These need three guests with a size, or minutes to show an effect
 AT_A_SITE: list[Move] = [
     *_both("stop {node} qemu web1", "continue {node} qemu web1"),
@@ -86,7 +87,7 @@ AT_A_SITE: list[Move] = [
 ]
 GUESTS = ("web1", "web2", "web3")
 EVERY_MOVE = list(dict.fromkeys(Move(move.fault.replace("web1", vm), move.repair.replace("web1", vm))
-                                for move in [*MOVES, *RARE, *SLOW, *AT_A_SITE] for vm in GUESTS))
+                                for move in [*MOVES, *RARE, *SLOW, *NOISE, *AT_A_SITE] for vm in GUESTS))
 PROGRAMS = ("kc-failover",) * 4 + ("kc-promote",) * 4 + ("kc-fence-peer",) * 3 + ("kc-heartbeat",) * 2 + ("kc-outdate",)
 LOOKS = ("links", "wake/failover", *[f"{name}/web1" for name in (
     "drbd", "ahead", "even", "yields", "claim", "peer/drbd", "peer/ahead", "peer/yields", "peer/claim", "split-brain",
@@ -221,7 +222,7 @@ def hampered(rng: random.Random, steps: list[Draw]) -> list[Draw]:
         out.insert(number, out[number]._replace(line=stall))
         out[number + 1] = Draw(rng.choice((0.0, 0.0, 0.1, 0.4, 1.0)), 0, 0.0, out[number + 1].line)
     for _ in range(rng.choice((0, 0, 0, 1, 2))):
-        out.insert(0, Draw(0.0, 0, 0.0, rng.choice(SLOW).fault))
+        out.insert(0, Draw(0.0, 0, 0.0, rng.choice([*SLOW, *NOISE]).fault))
     return out
 
 

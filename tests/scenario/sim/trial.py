@@ -8,7 +8,7 @@ from functools import partial
 from typing import NamedTuple
 
 from tests.scenario.language import NODES, parse_step
-from tests.scenario.sim import faults
+from tests.scenario.sim import faults, noise
 from tests.scenario.sim.commands import PROGRAMS
 from tests.scenario.sim.deadlines import EVERY
 from tests.scenario.sim.forks import apart
@@ -30,6 +30,7 @@ WORK = 3000.0  # seconds in which all migrations, resyncs and shutdowns have end
 STAYS = 400.0  # seconds for which the last faults stay at a site
 QUIET = 70.0  # seconds without an event in which a guest has begun to go home, or has been reported
 LULL, SELDOM = 5.0, 1.0  # after so many seconds without an event, the judges of a site look only once in so many
+FAILOVER = 60.0  # seconds after the last noise in which all guests run, also if the fence command fails
 SETTLED = 25.0  # seconds without a fault after which a guest that could run safely must run
 
 
@@ -153,6 +154,8 @@ class Run:
     def end(self, soon: bool = False) -> Found | None:
         """Everything is repaired, and must heal."""
         world = self.world
+        if (node := noise.survivor(self.played)) and world.deadlines.strict:
+            await_failover(world, node)
         if self.base in SITES and not soon:
             stay(world)
         elif not world.judge.found and random.Random(self.seed).random() < 0.3:
@@ -162,6 +165,19 @@ class Run:
             heal(world, self.force, soon)
         found = world.judge.found
         return Found(found[0], self.played, self.base, self.seed, self.lag, world.story()) if found else None
+
+
+def runs_all(world: World, node: str) -> bool:
+    return all(world.judge.running(vm) == {node} for vm in world.mirrors)
+
+
+def await_failover(world: World, node: str) -> None:
+    end = world.now + FAILOVER
+    pass_time(world, LULL)  # a guest that has just frozen still counts as running
+    while not (runs_all(world, node) or world.judge.found):
+        pass_time(world, 1.0)
+        if world.now > end:
+            world.violated(f"{node} does not run all guests after one death amid ordinary noise")
 
 
 def stay(world: World) -> None:

@@ -63,7 +63,8 @@ def decide(facts: NodeFacts) -> Decision:
     if facts.missing:
         return Decision(Share.ALL, MISSING)
     if not facts.alive and not links.ping:
-        return Decision(Share.HOLD, reasons.ALONE, "peer:alone", quorum=False)
+        why = reasons.PINGS_LOST if links.unbroken and links.lan in (STEADY, NEW) else reasons.ALONE
+        return Decision(Share.HOLD, why, "peer:alone", quorum=False)
     if not facts.alive:
         return _peer_silent(facts)
     return _peer_alive(facts)
@@ -136,7 +137,7 @@ def what_if(words: dict[str, str]) -> NodeFacts:
         lan = STEADY if is_so["steady"] else NEW
     seen = {name: is_so[name] for name in (*UP_DOWN, "unbroken", "starting")}
     return NodeFacts(
-        links=Links(**seen, lan=lan),
+        links=Links(**seen, lan=lan, gap=""),
         me=Side(lan, is_so["standby"], is_so["leaving"]),
         peer=Side(STEADY if is_so["peer.fit"] else GONE),
         maintenance=is_so["maintenance"],

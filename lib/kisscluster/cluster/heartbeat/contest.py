@@ -7,9 +7,9 @@ from itertools import pairwise
 from math import inf
 from typing import NamedTuple
 
-PINGS_PER_DEADTIME = 15  # five a second by default: switches limit their replies
+PINGS_PER_DEADTIME = 14  # by default just under five a second: switches limit their replies
 OVERDUE = 1.2  # intervals after which a heartbeat is missing
-JITTER = 0.75  # steps by which a ping may be sent late; a lost one takes a whole step
+JITTER = 0.75  # steps by which a ping may be sent late
 
 
 class Terms(NamedTuple):
@@ -21,20 +21,29 @@ class Terms(NamedTuple):
     peer_deadtime: float
 
     @property
+    def shorter_deadtime(self) -> float:
+        return min(self.deadtime, self.peer_deadtime)
+
+    @property
     def step(self) -> float:
         """The time between two pings in a contest. It is the same on both nodes."""
-        return min(self.interval, self.peer_interval or inf, self.max_lost / PINGS_PER_DEADTIME)
+        return min(self.interval, self.peer_interval or inf, self.shorter_deadtime / PINGS_PER_DEADTIME)
+
+    @property
+    def jitter(self) -> float:
+        return JITTER * self.step
 
     @property
     def max_gap(self) -> float:
         """The peer's run may begin one interval before our gap."""
         if not self.peer_interval:
-            return self.max_lost / 2
-        return self.max_lost - self.interval
+            return self.shorter_deadtime / 2
+        return self.shorter_deadtime - self.interval
 
     @property
     def max_lost(self) -> float:
-        return min(self.deadtime, self.peer_deadtime)
+        """The limit for all gaps together. Only the time of their missing pings counts."""
+        return self.shorter_deadtime
 
     @property
     def enough(self) -> float:
@@ -50,6 +59,7 @@ class Contest:
         self.contact = self.heard = self.replied = now
         self.queued = -inf  # pings from before this time may have waited for the LAN to return
         self.runs = [(now, now)]  # when the first and last ping of each run were sent; the contact counts as one
+        self.unanswered: list[float] = []
         self.won = False  # the peer doubts
         self.doubts = True  # the peer may have won, unless this node did so first
 
@@ -65,21 +75,30 @@ class Contest:
             self.runs = [(sent, sent), *later]
         self.doubts &= not informed
 
+    def asked(self, now: float) -> None:
+        """Record a ping."""
+        self.unanswered = [*(sent for sent in self.unanswered if now - sent < self.terms.deadtime), now]
+
     def answered(self, now: float, sent: float) -> None:
         """Record the reply to a ping. Replies may overtake each other."""
-        jitter = JITTER * self.terms.step
-        if now - self.replied > self.terms.interval + jitter:
+        if now - self.replied > self.terms.interval + self.terms.jitter:
             self.queued = now - self.terms.step
         self.replied = now
         if sent < max(self.queued, self.runs[0][0]):
             return
+        self.unanswered = [other for other in self.unanswered if other != sent]
         runs: list[tuple[float, float]] = []
         for first, last in sorted([*self.runs, (sent, sent)]):
-            if runs and sent in (first, runs[-1][1]) and first <= self.next_ping(runs[-1][1]) + jitter:
+            if runs and sent in (first, runs[-1][1]) and self.follows(runs[-1][1], first):
                 runs[-1] = runs[-1][0], max(runs[-1][1], last)
             else:
                 runs.append((first, last))
         self.runs = runs
+
+    def follows(self, last: float, sent: float) -> bool:
+        """Was no ping lost or left out between these two?"""
+        is_punctual = sent <= self.next_ping(last) + self.terms.jitter
+        return is_punctual and not any(last < lost < sent for lost in self.unanswered)
 
     def judge(self, now: float) -> None:
         """Call this before each heartbeat, and after reading all that has arrived."""

@@ -35,6 +35,7 @@ from kisscluster.cluster.observe.state_files import failover_stalled, notify_sta
 MAX_DATAGRAMS = 2000  # per loop, so that a flood cannot keep us from sending
 MAX_REPLIES = 50
 LOG_INTERVAL = 10.0  # seconds
+TOGETHER = 0.01  # seconds within which links that fall silent make one change
 MIGRATION_POLL = 0.1  # seconds; each step of a migration would otherwise wait for the next heartbeat
 UPTIME_WINDOW = 1.0  # seconds for which our uptime is sent to a peer that hears us again
 MAX_UPTIME = 900.0  # seconds; a longer uptime is of no use to the peer, and is not sent
@@ -194,7 +195,8 @@ class Daemon:
         heard = [path.heard_at for path in self.liveness.paths.values()]
         heard += [card.last for card in self.liveness.cards.values()]
         ends = [when + self.config.deadtime for when in heard]
-        return min((end for end in ends if end > now), default=now + self.config.interval) + 0.01
+        first = min((end for end in ends if end > now), default=inf)
+        return max((end for end in ends if first <= end < first + TOGETHER), default=inf) + 0.001
 
     def _read(self, source: str) -> bool:
         """Return true if the peer's facts may have changed, or if the peer waits for this reply to our ping."""
@@ -298,6 +300,7 @@ class Daemon:
             arp_probe = self.system.arp_probe(self.frames.interfaces["production"], self.config.ping, None)
             arp_probe.ask(now, self.config.me.production)
             arp_probe.close()
+        self.liveness.contest.asked(now)
         self.pinger.ask(self.config.ping, now)
         self._watch("ping", self.pinger)
 

@@ -6,7 +6,7 @@ from math import ceil
 from typing import NamedTuple
 
 from kisscluster.cluster.decide.facts import PING, STALL, START
-from kisscluster.cluster.heartbeat.contest import JITTER, Contest
+from kisscluster.cluster.heartbeat.contest import Contest
 
 RECENT = 5  # gaps that a suggested deadtime covers
 RESERVE, MAX_DEADTIME = 1.0, 60  # seconds
@@ -46,7 +46,7 @@ class GapLog:
             self.unbroken = now
 
     def _latest(self, last: float) -> float:
-        return self.contest.next_ping(last) + JITTER * self.contest.terms.step
+        return self.contest.next_ping(last) + self.contest.terms.jitter
 
     def touch(self) -> None:
         """Record a contact with the peer."""
@@ -70,7 +70,7 @@ class GapLog:
     def _count(self, span: float, delay: float) -> None:
         """Count one long gap, or short ones in quick succession."""
         terms = self.contest.terms
-        is_gap = span > terms.interval + JITTER * terms.step
+        is_gap = span > terms.interval + terms.jitter
         self.missed = self.missed + span - terms.interval if is_gap else max(0.0, self.missed - span)
         length = self.missed + terms.interval + delay
         if length > terms.max_gap + terms.step / 2:  # slow pings make a gap seem longer than a contest would

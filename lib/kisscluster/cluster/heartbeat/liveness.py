@@ -24,7 +24,7 @@ NUMBER = re.compile(r"\d{1,3}(\.\d{1,6})?")
 TIMESTAMP = re.compile(r"\d{1,10}\.\d{3}")
 MAX_PEER_FACTS = 20000  # several times what 500 guests need
 FORWARDING_DELAY = 60.0  # seconds for which a switch port may forward nothing after the link comes up
-DRBD_OUTLASTS = 4.0  # seconds by which DRBD's connection may outlast a dead peer's last heartbeat
+DRBD_OUTLASTS = 3.0  # seconds by which DRBD's connection may outlast a dead peer's last heartbeat
 NEVER = -math.inf
 
 
@@ -134,7 +134,7 @@ class Liveness:
             self.contest.hear(now)
         if echo < self.floor:
             return False
-        if now - path.echoed >= self.contest.terms.max_lost:
+        if now - path.echoed >= self.contest.terms.shorter_deadtime:
             path.mutual = self.seq + 1
         path.heard_at, path.echoed = now, self.sent.get(echo, 0.0)
         self.identity.confirm(network, sender)
@@ -263,7 +263,8 @@ class Liveness:
         self.traced = traced
 
     def _update_contest(self, now: float) -> None:
-        if self.drbd_connected and now - self.contest.contact > DRBD_OUTLASTS + self.times.interval:
+        only_drbd_passes = self.drbd_connected and not self.answers(now)
+        if only_drbd_passes and now - self.contest.contact > DRBD_OUTLASTS + 2 * self.times.interval:
             self.contest.hear(now)
         self.contest.judge(now)
         self.gaps.loop(now, self.looped)
@@ -294,7 +295,7 @@ class Liveness:
     @property
     def lapse(self) -> float:
         """The age at which a report is old: half of the shorter deadtime of the two nodes."""
-        return self.contest.terms.max_lost / 2
+        return self.contest.terms.shorter_deadtime / 2
 
     @property
     def max_echo_age(self) -> float:

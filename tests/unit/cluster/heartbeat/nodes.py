@@ -55,13 +55,24 @@ class TwoNodes:
         self.unanswered: set[str] = set()                    # whose pings the switch does not get
         self.wire: list[Payload] = []
 
+    @classmethod
+    def contesting(cls) -> TwoNodes:
+        """A healthy pair whose nodes report their interval. Otherwise each takes the other for an older release."""
+        pair = cls()
+        pair.local = {name: {"local/interval": "0.5"} for name in pair.nodes}
+        pair.step(6)
+        return pair
+
+    def part(self) -> None:
+        self.cut = {(name, network) for name in self.nodes for network in ("storage", "production")}
+
     def start(self, me: str, peer: str, boot: str) -> Liveness:
         return Liveness(self.now, TIMES, "demo", (me, peer), boot)
 
-    def step(self, seconds: float = 0.5, stalled: str = "") -> None:
-        """In each interval both nodes loop, ping and send. The node `stalled` does nothing."""
-        for _ in range(round(seconds / 0.5)):
-            self.now += 0.5
+    def step(self, seconds: float = 0.5, stalled: str = "", tick: float = 0.5) -> None:
+        """At each tick both nodes loop, ping and send. The node `stalled` does nothing."""
+        for _ in range(round(seconds / tick)):
+            self.now += tick
             for name, liveness in self.nodes.items():
                 if name != stalled:
                     liveness.loop(self.now, self.local[name])

@@ -78,7 +78,7 @@ def test_node_that_was_paused_regains_contact_only_by_fresh_heartbeats_not_queue
     assert liveness.unbroken
 
 
-def test_node_isolated_for_half_a_deadtime_is_out_of_contact_until_it_hears_the_peer(pair: TwoNodes) -> None:
+def test_node_isolated_for_half_a_deadtime_doubts_until_it_hears_its_older_peer(pair: TwoNodes) -> None:
     pair.switch = False
     pair.cut = {("node2", network) for network in NETWORKS}
     pair.step(1.5)
@@ -272,9 +272,62 @@ def test_contact_is_restored_only_after_all_parts_of_a_split_heartbeat_have_arri
     cut_off.speak(pair.now, {})
     last = replace([p for p in pair.wire if p.node == "node1"][-4], seq=10**6, heard={cut_off.boot: cut_off.seq})
     cut_off.receive(pair.now, last.network, replace(last, end="a"))
+    cut_off.speak(pair.now, {})
+    last = replace(last, heard={cut_off.boot: cut_off.seq})
+    cut_off.receive(pair.now, last.network, replace(last, end="a", seq=10**6 + 1))
     assert not cut_off.unbroken
-    cut_off.receive(pair.now, last.network, replace(last, first="a", seq=10**6 + 1))
+    cut_off.receive(pair.now, last.network, replace(last, first="a", seq=10**6 + 2))
     assert cut_off.unbroken
+
+
+def with_a_winner() -> TwoNodes:
+    """node2 is isolated, and node1 has won."""
+    pair = TwoNodes.contesting()
+    pair.part()
+    pair.unanswered = {"node2"}
+    pair.step(5, tick=0.2)
+    assert pair.nodes["node1"].contest.won and not pair.nodes["node2"].unbroken
+    return pair
+
+
+def test_ping_address_gives_no_vote_until_the_contest_is_won() -> None:
+    pair = TwoNodes.contesting()
+    pair.part()
+    pair.switch = False
+    pair.step(1.6, tick=0.2)
+    pair.switch = True
+    pair.step(2.6, tick=0.2)
+    assert pair.links("node1") == "unbroken steady"
+    pair.step(1, tick=0.2)
+    assert pair.links("node1") == "ping unbroken steady"
+
+
+@pytest.mark.parametrize("lan", ["lost", "new"])
+def test_loser_regains_contact_only_after_the_winner_has_given_up_its_win(lan: str) -> None:
+    pair = with_a_winner()
+    pair.local["node2"] |= {"local/lan": lan}
+    pair.cut = set()
+    for name in ("node2", "node1") * 3:
+        pair.send(name)
+        assert not (pair.nodes["node1"].contest.won and pair.nodes["node2"].unbroken)
+    assert pair.nodes["node2"].unbroken
+
+
+@pytest.mark.parametrize("always", [False, True])
+def test_reply_to_arp_ends_a_win_unless_the_card_always_answers(always: bool) -> None:
+    """If only ARP passes, both nodes reach the ping address."""
+    pair = with_a_winner()
+    winner = pair.nodes["node1"]
+    winner.cards["production"].always = always
+    winner.answered(pair.now, "production", pair.now)
+    assert winner.contest.won is always
+
+
+def test_no_node_keeps_a_win_while_drbd_is_connected() -> None:
+    pair = with_a_winner()
+    pair.local["node1"] |= {"drbd/web1": EVEN}
+    pair.step(5, tick=0.2)
+    assert not pair.nodes["node1"].contest.won
 
 
 def test_split_heartbeat_whose_part_omits_the_lan_state_is_no_sign_of_life_from_an_isolated_peer(

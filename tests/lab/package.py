@@ -11,7 +11,8 @@ from pathlib import Path
 from tests.lab import build, history, host
 from tests.lab.progress import run_logged
 
-RELEASED = ("26c90a7", "f08fbe7", "8ce1793", "08077b03", "db285af2", "2974fc89")  # 0.1 twice, then 0.2 to 0.5
+# 0.1 twice, then 0.2 to 0.6
+RELEASED = ("26c90a7", "f08fbe7", "8ce1793", "08077b03", "db285af2", "2974fc89", "ab627d72")
 OUTSIDE = ("tests/", ".ci/", ".gitignore", "pyproject.toml")
 
 

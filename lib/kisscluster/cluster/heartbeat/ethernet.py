@@ -4,8 +4,10 @@ Both keep working despite an IP firewall, a lost or duplicate address, a wrong n
 """
 
 import fcntl
+import os
 import socket
 import struct
+import threading
 from array import array
 from contextlib import suppress
 
@@ -16,6 +18,8 @@ IFREQ = struct.Struct("16s4x4s16x")  # struct ifreq: interface name and IPv4 add
 MAX_ADDRESSES = 256
 ARP_PACKET = struct.Struct("!HHBBH6s4s6s4s")  # RFC 826
 REQUEST, REPLY = 1, 2
+IDLE_TICKS = 4  # between two lookups of the interfaces, while the peer's frames arrive on both networks
+STACK_SIZE = 256 << 10  # the default stack could get a huge page, and kc-heartbeat's memory is locked
 
 
 def open_socket(kind: int, interface: str = "") -> socket.socket | None:
@@ -35,13 +39,13 @@ def open_socket(kind: int, interface: str = "") -> socket.socket | None:
 
 
 def interfaces() -> dict[str, str]:
-    """Map this node's IPv4 addresses to their interfaces (netdevice(7))."""
+    """Map this node's IPv4 addresses to their interfaces (netdevice(7)). It waits for the kernel's network lock."""
     buffer = array("B", bytes(IFREQ.size * MAX_ADDRESSES))
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_CLOEXEC) as asked:
         request = struct.pack("iL", len(buffer), buffer.buffer_info()[0])
         used = struct.unpack("iL", fcntl.ioctl(asked, SIOCGIFCONF, request))[0]
     rows = IFREQ.iter_unpack(buffer.tobytes()[:used])
-    return {socket.inet_ntoa(address): name.rstrip(b"\0").decode().partition(":")[0] for name, address in rows}
+    return {socket.inet_ntoa(address): os.fsdecode(name.rstrip(b"\0")).partition(":")[0] for name, address in rows}
 
 
 def index_of(interface: str) -> int:
@@ -49,6 +53,30 @@ def index_of(interface: str) -> int:
         return socket.if_nametoindex(interface)
     except OSError:
         return 0
+
+
+class InterfaceLookup:
+    """Calls interfaces() in a thread. `latest` is the last result.
+
+    A driver can hold the network lock for seconds just when the peer dies (docs/dev/platform.md, "The network lock").
+    """
+
+    def __init__(self) -> None:
+        self.latest = interfaces()
+        self.wanted = threading.Event()
+        usual = threading.stack_size(STACK_SIZE)
+        # It keeps the real-time priority, because the loop waits while this thread has the interpreter's lock
+        threading.Thread(target=self._serve, daemon=True).start()
+        threading.stack_size(usual)
+
+    def refresh(self) -> None:
+        self.wanted.set()
+
+    def _serve(self) -> None:
+        while self.wanted.wait():
+            self.wanted.clear()
+            with suppress(OSError):
+                self.latest = interfaces()
 
 
 class Frames:
@@ -64,14 +92,22 @@ class Frames:
         self.there: set[str] = set()  # networks on which this node currently has its address
         self.peers: dict[str, bytes] = {}  # network: the peer's MAC
         self.socket = open_socket(HEARTBEAT)
+        self.lookup = InterfaceLookup()
+        self.heard: set[str] = set()  # networks whose frames have arrived since the last tick
+        self.ticks = 0
 
     def fileno(self) -> int:
         return self.socket.fileno() if self.socket else -1
 
     def find(self) -> None:
-        found = interfaces()
+        """Take the last lookup's result, without waiting. Call it at each tick."""
+        found = self.lookup.latest
         self.there = {network for network, own in self.addresses.items() if own in found}
         self.interfaces |= {network: found[self.addresses[network]] for network in self.there}
+        self.ticks += 1
+        if self.ticks % IDLE_TICKS == 0 or not self.heard.issuperset(self.addresses):
+            self.lookup.refresh()
+        self.heard.clear()
 
     def send(self, network: str, datagram: bytes, everybody: bool) -> None:
         """Send to the peer's MAC if it is known, otherwise broadcast. Raises OSError."""
@@ -86,8 +122,11 @@ class Frames:
         return datagram, interface, sender
 
     def is_there(self, network: str, interface: str) -> bool:
-        """Is `interface` the right one for frames of this network?"""
-        return self.interfaces.setdefault(network, interface) == interface
+        """Is `interface` the right one for frames of this network? If so, the network counts as heard."""
+        is_right = self.interfaces.setdefault(network, interface) == interface
+        if is_right:
+            self.heard.add(network)
+        return is_right
 
 
 class ArpProbe:

@@ -66,8 +66,28 @@ location home-{vm} {vm} 50: node1
 location needs-lan-{vm} {vm} rule -inf: not_defined pingd or pingd lte 0
 """
 LAN_LOST = "LAN lost"
+GAP_BEGINS, GAP = 0.7, 1.7  # seconds
+
+
+def power_loss_with_ping_gap(pair: Pair) -> None:
+    pair.power_off(HOME)
+    time.sleep(GAP_BEGINS)
+    pair.net.ping_address(False)
+    time.sleep(GAP)
+    pair.net.ping_address(True)
+
+
+def power_loss_with_stall(pair: Pair) -> None:
+    """The daemon that exchanges the heartbeats stalls on the survivor."""
+    daemon = int(pair.run(OTHER, "pgrep -x 'kc-heartbeat|corosync'").stdout)
+    pair.power_off(HOME)
+    pair.run(OTHER, f"sleep {GAP_BEGINS} && kill -STOP {daemon} && sleep {GAP} && kill -CONT {daemon}")
+
+
 FAULTS: dict[str, Callable[[Pair], object]] = {
     "power loss": lambda pair: pair.power_off(HOME),
+    "power loss, gap in the pings": power_loss_with_ping_gap,
+    "power loss, stall": power_loss_with_stall,
     "hang": lambda pair: pair.pause(HOME),
     LAN_LOST: lambda pair: pair.cable(HOME, "production", False),
 }

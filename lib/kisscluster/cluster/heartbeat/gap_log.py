@@ -28,8 +28,9 @@ def _cause(seconds: float, stalled: float) -> str:
 
 
 class GapLog:
-    def __init__(self, contest: Contest) -> None:
+    def __init__(self, now: float, contest: Contest) -> None:
         self.contest = contest
+        self.looped = now
         self.last: float | None = None  # when the last answered ping was sent
         self.unbroken: float | None = None  # when contact was last unbroken
         self.stalled = 0.0  # seconds since the last answered ping
@@ -38,10 +39,10 @@ class GapLog:
         self.times = Counter[str]()
         self.deadtimes = {cause: deque[int](maxlen=RECENT) for cause in (PING, STALL)}
 
-    def loop(self, now: float, before: float) -> None:
-        """`before` is the time of the previous loop."""
-        if now > self._latest(before):
-            self.stalled += now - before
+    def loop(self, now: float) -> None:
+        if now > self._latest(self.looped):
+            self.stalled += now - self.looped
+        self.looped = now
         if self.contest.unbroken:
             self.unbroken = now
 
@@ -57,7 +58,8 @@ class GapLog:
         if self.last is not None:
             if sent <= self.last:
                 return
-            self._count(sent - self.last, now - sent)
+            arrived = min(now, self._latest(self.looped))  # a reply that has waited for this node was not late
+            self._count(sent - self.last, max(0.0, arrived - sent))
         self._measure(max(self.last or 0.0, self.contest.contact), sent)
         self.last, self.stalled = sent, 0.0
 

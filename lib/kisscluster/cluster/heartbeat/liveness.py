@@ -96,7 +96,7 @@ class Liveness:
         self.started = now  # start of this run, or end of the last stall
         self.looped = now
         self.contest = Contest(now, self._terms())
-        self.gaps = GapLog(self.contest)
+        self.gaps = GapLog(now, self.contest)
         self.lan_since: float | None = None
         self.lan_lost = now - 2 * times.interval  # a LAN that was never seen is `gone` after one deadtime
         self.dropped = 0
@@ -204,6 +204,7 @@ class Liveness:
         """Call once per interval and after every event. `local` holds this node's facts."""
         if now - self.looped > self.lapse:
             self._after_stall(now)
+        self.looped = now
         self.sent = {seq: when for seq, when in self.sent.items() if now - when < self.max_echo_age}
         self.floor = max(self.floor, min(self.sent, default=self.seq + 1))
         self.notice(local)
@@ -211,7 +212,6 @@ class Liveness:
         self._update_silence(now)
         self._update_lan(now)
         self._update_contest(now)
-        self.looped = now
         self.witness.hear(now, self.reported.get(Run.LAN) == LOST and self.alive(now))
 
     def notice(self, local: Facts) -> None:
@@ -267,7 +267,7 @@ class Liveness:
         if only_drbd_passes and now - self.contest.contact > DRBD_OUTLASTS + 2 * self.times.interval:
             self.contest.hear(now)
         self.contest.judge(now)
-        self.gaps.loop(now, self.looped)
+        self.gaps.loop(now)
 
     def _update_lan(self, now: float) -> None:
         has_lan = now - self.switch < self.times.deadtime or self.up(now, "production")

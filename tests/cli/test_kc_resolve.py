@@ -1,6 +1,8 @@
 """kc-resolve chooses a copy after a split brain, or accepts an outdated one."""
 
 import json
+import os
+import subprocess
 
 from tests.cli.node import DEAD, HEALTHY, FakeNode
 
@@ -71,7 +73,8 @@ def test_resolve_starts_the_guest_on_a_disk_that_drbd_shows_as_outdated_after_co
     node.links(DEAD)
     node.drbd("web1", "WFConnection Secondary/Unknown Outdated/DUnknown r")
     shown = node.call("kc-resolve", "web1")
-    assert shown.returncode == 1 and "Switch on node2, and nothing is lost" in shown.stdout
+    assert shown.returncode == 1 and "Switch node2 on, and nothing is lost" in shown.stdout
+    assert "kc-resolve web1 --keep node1" in shown.stdout and "--keep node2" not in shown.stdout
     assert node.call("kc-resolve", "web1", "--keep", "node2", "--yes").returncode == 107
     assert node.call("kc-resolve", "web1", "--keep", "node1", "--yes").returncode == 0
     assert node.ahead("web1").exists()
@@ -85,3 +88,18 @@ def test_resolve_does_not_leave_the_disk_marked_as_newer_if_drbd_refuses_to_prom
     node.answer("drbdadm", "primary", "echo no >&2; exit 17")
     assert node.call("kc-resolve", "web1", "--keep", "node1", "--yes").returncode == 69
     assert not node.ahead("web1").exists()
+
+
+def test_resolve_changes_nothing_if_the_peer_returns_before_the_confirmation(node: FakeNode) -> None:
+    node.links(DEAD)
+    node.drbd("web1", "WFConnection Secondary/Unknown Outdated/DUnknown r")
+    keyboard, terminal = os.openpty()
+    argv = node.argv("kc-resolve", "--keep", "node1")
+    with node.beating(), subprocess.Popen(argv, env=node.environment(), stdin=terminal, stderr=subprocess.PIPE) as run:
+        assert run.stderr and run.stderr.read(1)  # the question
+        node.links(HEALTHY)
+        os.write(keyboard, b"yes\n")
+        assert b"changed meanwhile" in run.stderr.read()
+    os.close(keyboard)
+    os.close(terminal)
+    assert run.returncode == 75 and not node.ahead("web1").exists()

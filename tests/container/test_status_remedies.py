@@ -81,7 +81,7 @@ class Operator:
 
     def type(self, line: Problem) -> None:
         self.typed.append(line)
-        output = self.run(line.node, line.command)
+        output = self.run(line.node, line.command.replace("kc-resolve --keep", "kc-resolve --yes --keep"))
         if choice := re.search(r"^ +(kc-resolve .*--keep .*)$", output, re.M):
             self.run(line.node, f"{choice[1]} --yes")
         elif re.search(r" (9\d|100)% ", output) and (largest := re.search(r" KiB (/\S+)\s*\Z", output)):

@@ -22,6 +22,7 @@ from kisscluster.monitoring.notify.hooks import Notification
 from kisscluster.monitoring.notify.wrap import WIDTH
 from tests.scenario.language import NODES
 from tests.scenario.sim import commands
+from tests.scenario.sim.faults import typed
 from tests.scenario.sim.forks import apart
 from tests.scenario.sim.machine import Machine
 from tests.scenario.sim.trial import one
@@ -232,3 +233,31 @@ def test_a_rebooted_node_does_not_repeat_its_notification() -> None:
     variant("reboot node2"), "kill node1 kc-heartbeat", "type node1 kc-maintenance on"])
 def test_planned_work_sends_no_notification(line: str) -> None:
     assert heard(lambda: play(line, "", 1, 200.0, 0.0)) == ([], [])
+
+
+@pytest.mark.parametrize("seconds", [10, 120])
+def test_twenty_guests_wait_for_one_command_after_a_node_and_the_switch_lost_power(seconds: int) -> None:
+    """After the longer outage the guests already have an alarm, which could not name that command."""
+    def outage() -> None:
+        homes = {f"vm{number}": NODES[number % 2] for number in range(20)}
+        world = World(SETTINGS, tuple(homes), homes=homes)
+        world.fast()
+        world.begin()
+        pair, survivor = NotifyingPair(world), world.machines["node2"]
+        with pair.listening():
+            for line, lasts in (("switch off", 0), ("power off node1", seconds), ("switch on", 2.5 * AGAIN)):
+                pair.do(line)
+                pair.wait(lasts)
+        print(*(f"{note.subject}\n{note.text}" for note in pair.heard), sep="\n")
+        (alarm,) = [note for note in pair.heard if "kc-resolve" in note.text]
+        assert re.findall(r"(?m)^    (kc-.*)", alarm.text) == ["kc-resolve --keep node2"]
+        assert set(alarm.key.split()) == {f"{'down' if homes[vm] == 'node1' else 'frozen'}.{vm}" for vm in homes}
+        (length,) = re.findall(r"pings got no answer for ([\d.]+) s", " ".join(alarm.text.split()))
+        assert abs(float(length) - seconds) < 2
+        for vm in homes:
+            world.judge.accepted(vm)
+        assert typed(world, survivor, ("kc-resolve", "--keep", "node2", "--yes")) == 0
+        world.run(15.0)
+        assert [item["topic"] for item in world.status("node2")["problems"]] == ["peer"]
+        assert set(survivor.guests) == set(homes)
+    apart(outage)

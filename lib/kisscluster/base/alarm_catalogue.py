@@ -63,7 +63,11 @@ FULL = ("df -h {what}; df -i {what}; "
 OWN_LINK = "the command suits only a direct cable, or a VLAN of the two nodes; otherwise see networks.md"
 CONFIRM = "kc-fence --confirm", "type kc-fence --confirm only once the peer is off for sure, and stays off"
 CHOOSE = "kc-resolve {vm}", "choose the copy to keep: the command shows both, and what each choice loses"
-ACCEPT = "kc-resolve {vm}", "switch the peer on, or accept the loss of what it wrote"
+# Guests that are down or frozen for one reason share a text, and so a line. status/decisions.py joins their commands
+UNDECIDED = "out of service until you decide"
+MAY_RUN = "out of service: the peer may be running it", *CONFIRM
+ACCEPT = (UNDECIDED + ": {reason}, so the peer may have newer data", "kc-resolve {vm}",
+          "switch the peer on, and nothing is lost; or continue without it, and lose {loss}")
 MEND = "kc-compare --mend {vm}", "the command copies these blocks from the copy that is in use"
 BLIND = "guests keep running, but this node starts none until this is fixed"
 FIREWALL = ("this node's firewall keeps the peer out: TCP port {port} is closed to it: "
@@ -84,7 +88,8 @@ TICK = "kc-quorum.service kc-housekeeping.{{path,timer,service}}"
 # Topics that several rows share
 LOCAL, LINK = Topic(without_peer=True), Topic(group="links", of_links=True)
 FLAG = Topic(without_peer=True, asked=True)
-OUTAGE, MIRROR = Topic(without_peer=True, of_guests=True), Topic(after=("peer", "storage", "hung"), group="disks")
+OUTAGE = Topic(without_peer=True, of_guests=True, group="outage")
+MIRROR = Topic(after=("peer", "storage", "hung"), group="disks")
 
 ALARMS = {
     # The pair
@@ -392,8 +397,9 @@ ALARMS = {
         topic=OUTAGE),
     "frozen:no_disk": Row(CRITICAL, "its writes are frozen: its disk on this node has failed", "",
         "switch the peer on: its copy is needed"),
-    "frozen:peer_may_run": Row(CRITICAL, "its writes are frozen: the peer may be running it", *CONFIRM),
-    "frozen:old_copy": Row(CRITICAL, "its writes are frozen: {reason}", *ACCEPT),
+    "frozen:peer_may_run": Row(CRITICAL, *MAY_RUN),
+    "frozen:old_copy": Row(CRITICAL, *ACCEPT),
+    "frozen:unsure": Row(CRITICAL, *ACCEPT),
 
     # A guest
     "down:pending": Row(CRITICAL, "not running: {reason}", topic=OUTAGE),  # mostly from pending/VM
@@ -401,8 +407,9 @@ ALARMS = {
         "switch the peer on: its copy is needed"),
     "down:first_copy": Row(CRITICAL, "not running: its disk was not declared the first copy",
         "kc-adjust --first-copy {vm}"),
-    "down:peer_may_run": Row(CRITICAL, "not running: the peer may be running it", *CONFIRM),
-    "down:old_copy": Row(CRITICAL, "not running: {reason}", *ACCEPT),
+    "down:peer_may_run": Row(CRITICAL, *MAY_RUN),
+    "down:old_copy": Row(CRITICAL, *ACCEPT),
+    "down:unsure": Row(CRITICAL, *ACCEPT),
     "down:newest_failed": Row(CRITICAL, "not running: the peer's disk failed with data that this node lacks",
         "kc-resolve {vm}", "repair that disk, or accept the loss"),
     "down:crashing": Row(CRITICAL, "not running: its QEMU failed again and again on {node}",

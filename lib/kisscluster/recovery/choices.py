@@ -3,6 +3,7 @@
 from enum import StrEnum
 from typing import NamedTuple
 
+from kisscluster.base.problem import Problem
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.monitoring.api import vm_problems
 
@@ -15,6 +16,7 @@ class Dispute(StrEnum):
 
 KINDS = {"split:both": Dispute.SPLIT, "split:disputed": Dispute.OLDER}  # by the key in the catalogue
 KINDS |= dict.fromkeys(("down:old_copy", "down:newest_failed", "frozen:old_copy"), Dispute.STALE)
+KINDS |= dict.fromkeys(("down:unsure", "frozen:unsure"), Dispute.STALE)
 FORCED = ("Outdated", "Inconsistent")
 
 
@@ -38,9 +40,9 @@ class Side(NamedTuple):
         return f"{self.node}: {wrote}{since}{runs}"
 
 
-def question(node: NodeFacts, vm: VmFacts) -> Dispute | None:
-    """None if there is nothing to decide."""
-    return next((KINDS[item.key] for item in vm_problems(node, vm, "") if item.key in KINDS), None)
+def question(node: NodeFacts, vm: VmFacts) -> Problem | None:
+    """The line of kc-status that asks for a decision, if there is one."""
+    return next((item for item in vm_problems(node, vm, "") if item.key in KINDS), None)
 
 
 def refusal(kind: Dispute, node: NodeFacts, vm: VmFacts, keep_mine: bool) -> str:
@@ -59,20 +61,29 @@ def must_force(vm: VmFacts) -> bool:
     return vm.me.disk in FORCED
 
 
-def describe_copies(name: str, kind: Dispute, sides: tuple[Side, Side], alive: bool) -> list[str]:
-    """Describe both copies and the commands to choose from. This node comes first; `alive` is about the peer."""
+def describe_stale(asked: list[Problem], sides: dict[str, Side]) -> list[str]:
+    """Repeat kc-status's text, with one command for the guests that share it. `sides` has this node's copies."""
+    groups: dict[tuple[str, str], list[str]] = {}
+    for item in asked:
+        groups.setdefault((item.text, item.advice), []).append(item.about)
+    out = []
+    for (text, advice), names in groups.items():
+        out.append(f"{', '.join(names)}: {text}")
+        out += [f"  {name}: last seen in sync at {sides[name].since}" for name in names if sides[name].since]
+        out.append(f"  {advice[0].upper()}{advice[1:]}.")
+        out.append(f"    kc-resolve {' '.join(names)} --keep {sides[names[0]].node}")
+    return out
+
+
+def describe_copies(name: str, kind: Dispute, sides: tuple[Side, Side]) -> list[str]:
+    """Describe both copies and the commands to choose from. This node comes first."""
     me, other = sides
     heads = {
         Dispute.SPLIT: "both copies were written to while the nodes did not reach each other",
         Dispute.OLDER: f"{me.node if me.mib else other.node} continued alone, "
         "but DRBD reports its copy as the older one",
-        Dispute.STALE: f"the copy here may lack what {other.node} wrote{f' since {me.since}' if me.since else ' last'}",
     }
     out = [f"{name}: {heads[kind]}"]
-    if kind == Dispute.STALE:
-        out.append(f"  {'Repair the disk of' if alive else 'Switch on'} {other.node}, and nothing is lost.")
-        out.append(f"  Or lose what it wrote alone, and start {name} here:")
-        return [*out, f"    kc-resolve {name} --keep {me.node}"]
     out += [f"  {side}" for side in sides]
     out.append("  One copy stays; what was written only to the other one is lost. Choose:")
     out += [f"    kc-resolve {name} --keep {side.node}" for side in sides]

@@ -19,10 +19,20 @@ from kisscluster.cluster.act.flags import clear_failure, renew_generation
 from kisscluster.cluster.act.markers import clear_ahead
 from kisscluster.cluster.arguments import load_node
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
+from kisscluster.cluster.decide.quorum import Share, decide
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, changed_at, facts_of_all
-from kisscluster.recovery.choices import Dispute, Side, describe_copies, must_force, question, refusal
+from kisscluster.recovery.choices import (
+    KINDS,
+    Dispute,
+    Side,
+    describe_copies,
+    describe_stale,
+    must_force,
+    question,
+    refusal,
+)
 from kisscluster.toolkit.peer_ssh import ask_peer
 
 TRIES = 3
@@ -53,7 +63,8 @@ def cases(call: Call, local: LocalNode) -> list[Case]:
     for vm, node, facts in facts_of_all(local, asked):
         if node.stale:
             raise Failure(Exit.AGAIN, node.stale)
-        kind = question(node, facts)
+        item = question(node, facts)
+        kind = KINDS[item.key] if item else None
         called_by_peer = call.options.here and call.options.keep
         is_apart = node.alive and not facts.connected
         if not kind and called_by_peer and is_apart:
@@ -100,10 +111,13 @@ def print_copies(call: Call, local: LocalNode, found: list[Case]) -> None:
     if call.options.json:
         call.result = {name: one._asdict() for name, one in mine.items()}
         return
-    theirs = peer_sides(call, local, names)
-    for case in found:
-        report = describe_copies(case.vm.name, case.kind, (mine[case.vm.name], theirs[case.vm.name]), case.node.alive)
-        print(printable("\n".join(report)))
+    stale = [question(case.node, case.facts) for case in found if case.kind == Dispute.STALE]
+    report = describe_stale([item.named(local.config.names) for item in stale if item], mine)
+    disputed = {case.vm.name: case.kind for case in found if case.kind != Dispute.STALE}
+    theirs = peer_sides(call, local, names) if disputed else {}
+    for name, kind in disputed.items():
+        report += describe_copies(name, kind, (mine[name], theirs[name]))
+    print(printable("\n".join(report)))
 
 
 def take_peers_copy(call: Call, local: LocalNode, vm: Vm) -> None:
@@ -142,17 +156,20 @@ def offer_copy(call: Call, local: LocalNode, vm: Vm) -> None:
             drbd.connect(call.runner, vm.name)
 
 
-def accept_loss(call: Call, local: LocalNode, case: Case) -> None:
+def accept_loss(call: Call, local: LocalNode, case: Case, is_one_of_many: bool) -> None:
     """Run the guest on a copy that may lack data. The marker `ahead` is set before the promotion."""
     name = case.vm.name
     with call.locked(Lock.GUEST.of(name)):
-        markers.set_ahead(call, local, name)
         if case.facts.primary:
+            markers.set_ahead(call, local, name)
             return  # it is frozen, and its fence handler reads the marker
         try:
-            renew_generation(call, local, case.vm)  # first: kc-failover starts the guest once its disk is primary
+            renew_generation(call, local, case.vm)  # first: kc-failover starts the guest once it is marked
         except (Failure, OSError) as error:
             call.warn(f"{name}: it keeps its VM generation ID: {error_text(error)}")
+        markers.set_ahead(call, local, name)
+        if is_one_of_many and decide(case.node).kind == Share.ALL and not must_force(case.facts):
+            return  # kc-failover keeps to the start order, and to the node's memory
         ended = drbd.primary(call.runner, name, force=must_force(case.facts))
         if ended.status:
             clear_ahead(call, local, name)
@@ -172,9 +189,12 @@ def apply_choice(call: Call, local: LocalNode, found: list[Case]) -> int:
     names = [case.vm.name for case in found]
     if not (call.options.yes or call.dry):
         confirm(f"{', '.join(names)}: what {other.name if mine else me} wrote alone will be lost")
-    for case in found:
+        asked, found = found, cases(call, local)  # the peer may have returned while the question was open
+        if [(case.vm.name, case.kind) for case in found] != [(case.vm.name, case.kind) for case in asked]:
+            raise Failure(Exit.AGAIN, "the guests' state has changed meanwhile, so nothing was done: see kc-status")
+    for case in sorted(found, key=lambda case: not case.facts.frozen):  # these need not wait for another's start
         if case.kind == Dispute.STALE:
-            accept_loss(call, local, case)
+            accept_loss(call, local, case, len(found) > 1)
         elif mine:
             offer_copy(call, local, case.vm)
         else:

@@ -6,6 +6,7 @@ import pytest
 
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.recovery.choices import (
+    KINDS,
     Dispute,
     Side,
     describe_copies,
@@ -31,7 +32,8 @@ OLD_VM = vm(f.OUTDATED, ahead=True)
 ])
 def test_resolve_distinguishes_a_split_brain_an_older_copy_and_a_stale_copy_whose_peer_is_dead(
         facts: NodeFacts, guest: VmFacts, kind: Dispute | None) -> None:
-    assert question(facts, guest) == kind
+    item = question(facts, guest)
+    assert (KINDS[item.key] if item else None) == kind
 
 
 @pytest.mark.parametrize(("kind", "facts", "guest", "keep_mine", "why"), [
@@ -54,9 +56,6 @@ def test_resolve_forces_the_promotion_only_of_a_disk_in_drbds_state_outdated(lin
 
 def test_resolve_describes_both_nodes_disks_and_the_possible_choices() -> None:
     sides = Side("node1", "2026-12-21 03:12", 120, running=True), Side("node2", "2026-12-21 03:13", 4)
-    text = "\n".join(describe_copies("web1", Dispute.SPLIT, sides, alive=True))
+    text = "\n".join(describe_copies("web1", Dispute.SPLIT, sides))
     assert "node1: has 120 MiB that the other copy lacks, since 2026-12-21 03:12; its guest runs" in text
     assert "node2: has 4 MiB" in text and "--keep node1" in text and "--keep node2" in text
-    text = "\n".join(describe_copies("web1", Dispute.STALE, (sides[1], Side("node1", reached=False)), alive=False))
-    assert "may lack what node1 wrote since 2026-12-21 03:13" in text
-    assert "Switch on node1, and nothing is lost" in text and "--keep node2" in text and "--keep node1" not in text

@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from kisscluster.base import decision_reasons as reasons
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK
-from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
+from kisscluster.cluster.decide.facts import PING, STALL, START, Links, NodeFacts, VmFacts
 from kisscluster.cluster.decide.migration.protocol import SENDING
 from kisscluster.cluster.decide.quorum import DUPLICATE
 from kisscluster.cluster.decide.safety_rules import may_go_alone, only_by_failure
@@ -74,6 +74,17 @@ def may_promote(node: NodeFacts, vm: VmFacts) -> bool:
     return verdict(node, vm).kind in (Promotion.DONE, Promotion.GO, Promotion.GO_ALONE)
 
 
+def describe_gap(links: Links) -> str:
+    """Why this node cannot know whether the peer continued alone. An older kc-heartbeat names no cause."""
+    length = f" for {links.gap_seconds:.1f} s" if links.gap_seconds else ""
+    if links.gap == START:
+        return "this node or its kc-heartbeat has started, and has not heard the peer's state since"
+    if links.gap == PING and not links.ping:  # the length lacks the gap that still lasts
+        return "pings got no answer when the peer fell silent, and get none now"
+    causes = {PING: "pings got no answer", STALL: "this node stalled"}
+    return f"{causes.get(links.gap, 'this node was out of contact')}{length} when the peer fell silent"
+
+
 def _alone_refusal(node: NodeFacts, vm: VmFacts) -> str:
     """Name the condition of safety_rules.peer_yielded or safety_rules.by_death that is not met."""
     if node.alive:
@@ -83,7 +94,7 @@ def _alone_refusal(node: NodeFacts, vm: VmFacts) -> str:
     if vm.me.yields:
         why = "the peer was allowed to continue alone before it died"
     elif not node.links.unbroken:
-        why = "this node stood still, was cut off or had just started when the peer died"
+        why = describe_gap(node.links)
     else:
         why = "the copies were not the same when the peer died"
     return f"; {why}: the peer may have newer data"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Container, Mapping
 from typing import NamedTuple
 
-from kisscluster.base.alarm_catalogue import TOPICS, Level, Topic, topic_of
+from kisscluster.base.alarm_catalogue import TOPICS, UNDECIDED, Level, Topic, topic_of
 from kisscluster.cluster.decide.facts import NodeFacts
 from kisscluster.monitoring.notify.alarms import Alarm
 
@@ -84,12 +84,13 @@ def changed(
 
 
 def repeated(now: Mapping[str, Alarm], sent: Mapping[str, Sent], clock: int) -> list[str]:
-    """The keys of the open alarms that are due again: they have become critical, or a week has passed."""
+    """The keys of the open alarms that are due again: they are now critical or need a decision, or a week passed."""
     out = []
     for key, old in sent.items():
         if key in now and not old.until:
             is_week_over = abs(clock - old.at) >= WEEK  # a clock that was set far back does not silence it
-            if now[key].level < old.level or (topic_of(key).weekly and is_week_over):
+            needs_decision = UNDECIDED in now[key].text and UNDECIDED not in old.text  # as when the switch is back
+            if now[key].level < old.level or needs_decision or (topic_of(key).weekly and is_week_over):
                 out.append(key)
     return sorted(out)
 

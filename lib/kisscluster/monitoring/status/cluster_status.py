@@ -30,6 +30,7 @@ from kisscluster.monitoring.notify.alarms import without_consequences
 from kisscluster.monitoring.notify.hooks import can_notify
 from kisscluster.monitoring.status import during_drill, migrations, power_supply, problems, readiness
 from kisscluster.monitoring.status.absent_guests import find_absent
+from kisscluster.monitoring.status.decisions import with_shared_commands
 from kisscluster.monitoring.status.differences import Pair, find_differences, find_same_mac
 from kisscluster.monitoring.status.failing_nodes import find_failing
 from kisscluster.monitoring.status.guest_row import Facts, vm_row
@@ -124,6 +125,7 @@ def look(local: LocalNode) -> Overview:
     )
     diskless = {name for name, both in unready.items() if DISK_REMEDIES & {one.remedy for one in both}}
     add_guests(local, seen, diskless, absent)
+    seen = seen._replace(problems=with_shared_commands(seen.problems, config.me.name))
     shortage, accepted = find_shortage(local, node, vms)
     seen.problems.extend(named(local, shortage))
     gone = [problem("definition:deleted", name, command=deleted[name]) for name in deleted if name not in diskless]

@@ -3,9 +3,9 @@
 from kisscluster.base.node_names import ME, PEER, from_peer
 from kisscluster.base.problem import Problem, problem
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK, Drbd
-from kisscluster.cluster.decide.facts import NEW, STEADY, NodeFacts, Side, VmFacts
+from kisscluster.cluster.decide.facts import NEW, START, STEADY, NodeFacts, Side, VmFacts
 from kisscluster.cluster.decide.migration.reasons import TOO_BUSY
-from kisscluster.cluster.decide.promote import may_promote
+from kisscluster.cluster.decide.promote import describe_gap, may_promote
 from kisscluster.cluster.decide.quorum import DUPLICATE, Decision, Share, decide, link_faults
 from kisscluster.cluster.decide.safety_rules import is_overwritten, may_go_alone, only_by_failure, running_where
 from kisscluster.cluster.for_tools.snapshot_state import ACTIVE, ROLLBACK, SEALED, SnapshotState
@@ -64,7 +64,7 @@ def _unfit(side: Side, name: str, effect: str = "") -> Problem:
     return problem(key, there=PEER if name == PEER else "", node=name, effect=effect)
 
 
-def _needs_administrator(node: NodeFacts, vm: VmFacts, frozen: bool, reason: str = "") -> Problem:
+def _needs_administrator(node: NodeFacts, vm: VmFacts, frozen: bool) -> Problem:
     """The guest is frozen or down, and cannot continue without the silent peer."""
     if node.missing and vm.me.disk in FAILED_DISK:
         return problem("disk:repair", vm.name, node=ME)
@@ -74,8 +74,24 @@ def _needs_administrator(node: NodeFacts, vm: VmFacts, frozen: bool, reason: str
         return problem("frozen:no_disk" if frozen else "down:no_disk", vm.name)
     if not node.dead:
         return problem("frozen:peer_may_run" if frozen else "down:peer_may_run", vm.name)
-    reason = reason or "its disk on this node may lack what the peer wrote last"
-    return problem("frozen:old_copy" if frozen else "down:old_copy", vm.name, reason=reason)
+    return _undecided(node, vm, frozen)
+
+
+def _undecided(node: NodeFacts, vm: VmFacts, frozen: bool) -> Problem:
+    """The peer is dead. A gap in contact limits the loss only for a copy that was in sync when the gap began."""
+    loss = "all that it wrote since the copies were last in sync"
+    looks_good = vm.me.disk in ("UpToDate", "Consistent") and not (vm.me.yields or vm.peer.ahead or vm.split)
+    has_started = node.links.gap == START  # a boot forgets `even`
+    if looks_good and not node.links.unbroken and (vm.me.even or has_started):
+        if not has_started:
+            loss = "only what it wrote alone after that gap began: nothing if it died at once"
+        reason = describe_gap(node.links)
+        return problem("frozen:unsure" if frozen else "down:unsure", vm.name, reason=reason, loss=loss)
+    if vm.me.disk == "Inconsistent":
+        reason, loss = "a resync to this node is incomplete", "data anywhere on the disk"
+    else:
+        reason = "the copies were not known to be in sync when the peer fell silent"
+    return problem("frozen:old_copy" if frozen else "down:old_copy", vm.name, reason=reason, loss=loss)
 
 
 def runs_twice(node: NodeFacts, vm: VmFacts) -> bool:
@@ -116,7 +132,7 @@ def _down(node: NodeFacts, vm: VmFacts, pending: str) -> Problem:
             return problem("down:crashing" if copy.failed else "down:off", vm.name, there, node=name)
     is_lone_secondary = drbd is not None and not drbd.connected and not vm.primary
     if is_lone_secondary and _silent(node) and not may_promote(node, vm):
-        return _needs_administrator(node, vm, False, pending)
+        return _needs_administrator(node, vm, False)
     peers_disk_failed = drbd is not None and drbd.peer_disk in FAILED_DISK
     if peers_disk_failed and vm.peer.ahead and only_by_failure(vm):
         return problem("down:newest_failed", vm.name)

@@ -261,3 +261,14 @@ def test_twenty_guests_wait_for_one_command_after_a_node_and_the_switch_lost_pow
         assert [item["topic"] for item in world.status("node2")["problems"]] == ["peer"]
         assert set(survivor.guests) == set(homes)
     apart(outage)
+
+
+@pytest.mark.parametrize(("begin", "end", "subject"), [
+    ("ping address off", "ping address on", "the ping address had gaps"),
+    ("stop node2 kc-heartbeat", "continue node2 kc-heartbeat", "node2: kc-heartbeat stalled")])
+def test_only_gaps_that_would_cancel_a_failover_are_reported(begin: str, end: str, subject: str) -> None:
+    assert heard(lambda: play(begin, end, 12, 1.7, 21.0)) == ([], [])
+    wrong, well = heard(lambda: play(begin, end, 12, 2.8, 21.0))
+    print(*(f"{note.subject}\n{note.text}" for note in wrong + well), sep="\n")
+    assert senders(wrong, "wrong") == senders(well, "well") == list(NODES)
+    assert all(subject in note.subject and re.search(r"`deadtime\s=\s[56]`", note.text) for note in wrong)

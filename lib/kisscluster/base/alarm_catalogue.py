@@ -270,6 +270,8 @@ ALARMS = {
     "restless:flapping": Row(CRITICAL, "{counts}", "kc-log --since '2 hours ago'",
         "for a cable, check its plugs, then replace it; for a guest, read the output of the command", "log",
         topic=LOCAL),
+    # The advice is part of the text, because an older peer knows only the released remedies
+    "restless:gaps": Row(CRITICAL, "{counts}; that can cancel a failover: {advice}", *EDIT),
     "fence:syntax": Row(CRITICAL, NO_FENCE + "the shell does not understand it", *EDIT),
     "fence:program": Row(CRITICAL, NO_FENCE + "{path} is not there, or cannot be run", *EDIT),
     "fence:package": Row(CRITICAL, NO_FENCE + "it needs {what}, which is not there", *INSTALL),

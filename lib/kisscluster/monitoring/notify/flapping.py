@@ -1,7 +1,7 @@
 """Detect flapping: problems that recur, but never last long enough for a notification."""
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 
 from kisscluster.base import clock
@@ -9,7 +9,8 @@ from kisscluster.base.alarm_catalogue import Level, topic_of
 from kisscluster.base.cli import Call
 from kisscluster.base.finding import Finding, finding
 from kisscluster.base.state_names import Run
-from kisscluster.cluster.decide.facts import NodeFacts
+from kisscluster.cluster.decide.facts import PING, STALL, NodeFacts
+from kisscluster.cluster.heartbeat import gap_log
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.monitoring.notify import link_counters
 from kisscluster.monitoring.notify.alarms import Alarm
@@ -20,6 +21,9 @@ from kisscluster.monitoring.status.cluster_status import Overview
 TOPIC = "restless"
 MAX_KEYS = 80  # characters of the state file's line; the text needs the rest
 CABLES = {"storage": "the storage cable lost its signal", "production": "the LAN's cable lost its signal"}
+# By cause: the series' key and text. The first is the key of a lasting silence, so that one is not reported twice
+GAPS = {PING: ("ping.pair", "the ping address had gaps"), STALL: ("stall", "kc-heartbeat stalled")}
+EXPLAINED = 120  # seconds for which a fault explains another one; kc-notify may see that only in a later run
 
 
 def read_series(local: LocalNode) -> dict[str, Series]:
@@ -60,6 +64,48 @@ def already_sent(restless: Mapping[str, set[str]], sent: Mapping[str, Sent]) -> 
     return {key for key, faults in restless.items() if faults and faults <= open_keys}
 
 
+def _is_recent(series: Series | None, moment: int) -> bool:
+    return series is not None and 0 <= moment - series.last < EXPLAINED
+
+
+def _count_gaps(local: LocalNode, series: Mapping[str, Series], peers: set[str], judged: bool) -> dict[str, Series]:
+    """The series of the gaps that would have cancelled a failover. `peers`: the keys that the peer reports."""
+    moment, counts, out = int(clock.wall()), gap_log.parse(local.run.read(Run.GAPS)), {}
+    for cause, (key, text) in GAPS.items():
+        times, old = counts[cause].times if cause in counts else 0, series.get(key, Series())
+        if times < old.seen:  # kc-heartbeat was restarted, as the remedy requires
+            old = Series()
+        peer_reports_it = key in peers and not old.is_flapping(moment)
+        is_explained = cause == PING and (peer_reports_it or _is_recent(series.get("production.pair"), moment))
+        out[key] = old.counted(times, moment, judged and not is_explained)._replace(text=text)
+    return out
+
+
+def _gap_advice(local: LocalNode, causes: list[str]) -> str:
+    counts = gap_log.parse(local.run.read(Run.GAPS))
+    deadtimes = [counts[cause].deadtime if cause in counts else 0 for cause in causes]
+    settings = [] if STALL in causes else ["another `ping` address"]
+    if all(deadtimes):
+        settings.append(f"`deadtime = {max(deadtimes)}`")
+    if not settings:
+        return "no `deadtime` is long enough, so find the cause"
+    return f"on both nodes, set {' or '.join(settings)}, and restart kc-heartbeat"
+
+
+def _finding(local: LocalNode, flapping: Mapping[str, Series], moment: int) -> Finding:
+    def counts(keys: Iterable[str]) -> str:
+        return describe((flapping[key] for key in keys), moment, lambda since: clock.format_time(since, "%H:%M"))
+
+    keys = "+".join(sorted(flapping))
+    keys = keys if len(keys) <= MAX_KEYS else ""
+    gaps = {key: cause for cause, (key, _) in GAPS.items() if key in flapping}
+    others = finding("restless:flapping", keys, counts=counts(key for key in flapping if key not in gaps))
+    if not gaps:
+        return others
+    found = finding("restless:gaps", keys, counts=counts(gaps), advice=_gap_advice(local, list(gaps.values())))
+    return others._replace(text=f"{found.text}; {others.text}") if others else found
+
+
 def count(call: Call, local: LocalNode, seen: Overview, now: Mapping[str, Alarm]) -> dict[str, Series]:
     """Update all series. `now` holds the current alarms."""
     moment, series = int(clock.wall()), read_series(local)
@@ -68,8 +114,12 @@ def count(call: Call, local: LocalNode, seen: Overview, now: Mapping[str, Alarm]
     for key, number, text in counted:
         old = series.get(key) or Series(number)
         series[key] = old.counted(number, moment, judged or key.startswith("down."))._replace(text=text)
-    by_itself = {key for key, _, _ in counted}
     peers = (local.run.read(Run.WRONG.peer / TOPIC) or "") if seen.node.alive else ""
+    gaps = _count_gaps(local, series, _keys(peers), judged)
+    series |= gaps
+    by_itself = {key for key, _, _ in counted} | gaps.keys()
+    if _is_recent(gaps["stall"], moment):  # after a stall, kc-heartbeat listens as after a start
+        by_itself.add(f"facts.{local.config.me.name}")
     peer_has_loose_plug = any(text in peers for text in CABLES.values())
     for key, one in now.items():
         if one.level == Level.CRITICAL and one.topic != TOPIC and key not in by_itself:
@@ -87,7 +137,5 @@ def publish(call: Call, local: LocalNode, series: Mapping[str, Series]) -> None:
     with suppress(OSError):  # counting starts again, and kc-status reports the folder
         for key, one in series.items():
             call.write_or_remove(local.run, Run.SERIES / key, "" if one.over(moment) else str(one))
-        counts = describe(series.values(), moment, lambda since: clock.format_time(since, "%H:%M"))
-        keys = "+".join(sorted(key for key, one in series.items() if one.is_flapping(moment)))
-        found = finding("restless:flapping", keys if len(keys) <= MAX_KEYS else "", counts=counts)
+        found = _finding(local, {key: one for key, one in series.items() if one.is_flapping(moment)}, moment)
         call.write_or_remove(local.run, Run.WRONG / TOPIC, str(found))

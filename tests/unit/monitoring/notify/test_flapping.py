@@ -88,3 +88,35 @@ def test_fault_with_an_open_alarm_is_published_as_flapping_but_not_sent_again(wa
     watcher.losses += THRESHOLD
     watcher.run()
     assert not flapping.already_sent(flapping.published(watcher.local, HEALTHY), sent), "the cable is news"
+
+
+@pytest.mark.parametrize(("gaps", "advice"), [
+    ("ping=5:6", "set another `ping` address or `deadtime = 6`, and"), ("ping=5:0", "set another `ping` address, and"),
+    ("ping=4:9 stall=5:6", "set `deadtime = 6`, and"), ("ping=500:19 stall=500:6", "19`, and restart kc-heartbeat ["),
+    ("stall=5:0", "no `deadtime` is long enough")])
+def test_gaps_count_from_the_first_and_until_kc_heartbeat_restarts(watcher: Watcher, gaps: str, advice: str) -> None:
+    watcher.local.run.write(Run.GAPS, gaps)
+    assert advice in watcher.run() and " [edit " in watcher.run(), "an older peer knows that remedy"
+    watcher.local.run.remove(Run.GAPS)
+    assert watcher.run() == ""
+
+
+def test_ping_address_that_comes_and_goes_is_counted_once(watcher: Watcher) -> None:
+    for times in range(THRESHOLD):
+        assert watcher.run(Alarm.of("ping.pair", Level.CRITICAL, "the ping address does not answer")) == ""
+        watcher.local.run.write(Run.GAPS, f"ping={times + 1}:9")
+        watcher.run()
+    assert watcher.run().count(" times") == 1
+
+
+def test_peers_report_explains_gaps_in_the_pings_but_no_stalls(watcher: Watcher) -> None:
+    watcher.local.run.write(Run.WRONG.peer / "restless", "gaps [edit ping.pair+stall]")
+    watcher.local.run.write(Run.GAPS, "ping=5:6 stall=5:6")
+    assert watcher.run().endswith("[edit stall]")
+
+
+def test_gaps_do_not_hide_another_flapping_fault(watcher: Watcher) -> None:
+    watcher.run()
+    watcher.restarts += THRESHOLD
+    watcher.local.run.write(Run.GAPS, "ping=5:6")
+    assert "restart kc-heartbeat; web1 failed and was started again: 5 times" in watcher.run()

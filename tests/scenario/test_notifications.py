@@ -179,7 +179,7 @@ def test_a_fault_and_its_repair_send_one_notification_each(begin: str, end: str,
 @pytest.mark.parametrize(("begin", "end", "times", "on", "off", "subject"), [
     ("unplug node1 storage", "plug node1 storage", 12, 3.0, 12.0, "node1: the storage cable lost its signal"),
     ("unplug node2 production", "plug node2 production", 13, 3.0, 12.0, "node2: the LAN's cable lost its signal"),
-    ("ping address off", "ping address on", 10, 20.0, 40.0, "node1: the ping address .*"),
+    ("ping address off", "ping address on", 10, 20.0, 40.0, "node[12]: the ping address had gaps"),
     ("power off node2", "power on node2", 5, 60.0, 120.0, "node2 is dead"),
     ("crash node1 web1", "crash node1 db1", 7, 10.0, 50.0, "node1: (web1|db1) failed and was started again"),
 ])
@@ -241,6 +241,8 @@ def test_twenty_guests_wait_for_one_command_after_a_node_and_the_switch_lost_pow
     def outage() -> None:
         homes = {f"vm{number}": NODES[number % 2] for number in range(20)}
         world = World(SETTINGS, tuple(homes), homes=homes)
+        for machine in world.machines.values():
+            machine.memory = 4096
         world.fast()
         world.begin()
         pair, survivor = NotifyingPair(world), world.machines["node2"]
@@ -250,6 +252,7 @@ def test_twenty_guests_wait_for_one_command_after_a_node_and_the_switch_lost_pow
                 pair.wait(lasts)
         print(*(f"{note.subject}\n{note.text}" for note in pair.heard), sep="\n")
         (alarm,) = [note for note in pair.heard if "kc-resolve" in note.text]
+        assert alarm.subject == "lab: critical: 20 guests: out of service until you decide"
         assert re.findall(r"(?m)^    (kc-.*)", alarm.text) == ["kc-resolve --keep node2"]
         assert set(alarm.key.split()) == {f"{'down' if homes[vm] == 'node1' else 'frozen'}.{vm}" for vm in homes}
         (length,) = re.findall(r"pings got no answer for ([\d.]+) s", " ".join(alarm.text.split()))

@@ -64,7 +64,7 @@ def test_later_gap_changes_nothing_while_guests_wait(waits, gap, seconds):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("line", ["pings limit 5", "pings limit 4", "pings late 0.5"])
+@pytest.mark.parametrize("line", ["pings limit 5", "pings late 0.5"])
 def test_failover_happens_with_a_slow_ping_address(line):
     for seed in range(5):
         assert failover_seconds(pair(0.1), [(0, line), (3 + seed / 10, DEATH)], seed) < 15

@@ -275,3 +275,4 @@ def test_only_gaps_that_would_cancel_a_failover_are_reported(begin: str, end: st
     print(*(f"{note.subject}\n{note.text}" for note in wrong + well), sep="\n")
     assert senders(wrong, "wrong") == senders(well, "well") == list(NODES)
     assert all(subject in note.subject and re.search(r"`deadtime\s=\s[56]`", note.text) for note in wrong)
+    assert all(" ".join(note.text.split()).count(" times") == 1 for note in wrong)

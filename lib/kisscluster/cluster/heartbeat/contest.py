@@ -11,6 +11,8 @@ PINGS_PER_DEADTIME = 14  # by default just under five a second: switches limit t
 OVERDUE = 1.2  # intervals after which a heartbeat is missing
 JITTER = 0.75  # steps by which a ping may be sent late
 
+Span = tuple[float, float]
+
 
 class Terms(NamedTuple):
     """Both nodes' settings, in seconds."""
@@ -51,6 +53,10 @@ class Terms(NamedTuple):
         return self.deadtime + 3 * max(self.interval, self.peer_interval)
 
 
+def _gaps(runs: list[Span], now: float) -> list[float]:
+    return [first - last for (_, last), (first, _) in pairwise([*runs, (now, now)])]
+
+
 class Contest:
     """This node's pings since its last contact with the peer."""
 
@@ -87,7 +93,7 @@ class Contest:
         if sent < max(self.queued, self.runs[0][0]):
             return
         self.unanswered = [other for other in self.unanswered if other != sent]
-        runs: list[tuple[float, float]] = []
+        runs: list[Span] = []
         for first, last in sorted([*self.runs, (sent, sent)]):
             if runs and sent in (first, runs[-1][1]) and self.follows(runs[-1][1], first):
                 runs[-1] = runs[-1][0], max(runs[-1][1], last)
@@ -103,14 +109,22 @@ class Contest:
     def judge(self, now: float) -> None:
         """Call this before each heartbeat, and after reading all that has arrived."""
         terms = self.terms
-        gaps = [first - last for (_, last), (first, _) in pairwise([*self.runs, (now, now)])]
-        lost = sum(max(0.0, gap - terms.step) for gap in gaps)
-        self.doubts |= max(gaps) > terms.max_gap or lost > terms.max_lost
+        lost = sum(max(0.0, gap - terms.step) for gap in _gaps(self.runs, now))
+        self.doubts |= max(_gaps(self.solid_runs, now)) > terms.max_gap or lost > terms.max_lost
         if self.doubts or not terms.peer_interval:
             del self.runs[:-1]
             return
         runs = [max(0.0, last - max(first, self.heard)) for first, last in self.runs]
         self.won |= max(runs) >= terms.deadtime or sum(runs) >= terms.enough
+        first, last = self.runs[-1]
+        if last - first >= terms.deadtime:  # the peer doubts, or has heard us and counts anew
+            del self.runs[:-1]
+
+    @property
+    def solid_runs(self) -> list[Span]:
+        """Without the single replies amid a gap: each may lie between two pings of the peer's run."""
+        ends = self.runs[0], self.runs[-1]
+        return [run for run in self.runs if run in ends or run[1] - run[0] > self.terms.jitter]
 
     @property
     def is_open(self) -> bool:

@@ -2,7 +2,7 @@
 
 Assumptions:
 - At most one node reaches the ping address at a time. The other loses its pings, or stalls.
-- That changes only on a grid of time, and a turn lasts at least one slot.
+- That changes only on a grid of time, and a slot is longer than the time between two quick pings.
 - Replies take no time, both clocks have the same speed, and each node knows the other's settings.
 """
 
@@ -57,7 +57,8 @@ class Node:
         connected = sum(max(0, last - max(first, rule.heard)) for first, last in rule.runs)
         first, last = rule.runs[-1]
         run = first if rule.follows(last, now) else -1
-        return tuple(round(time, 6) for time in (self.ticked, self.silence, lost, connected, run, last))
+        solid = last if last - first > rule.terms.jitter else rule.solid_runs[-2:][0][1]
+        return tuple(round(time, 6) for time in (self.ticked, self.silence, lost, connected, run, last, solid))
 
 
 def parted(settings, phases, rule=Contest):

@@ -9,6 +9,7 @@ from tests.unit.cluster.heartbeat.patterns import ANSWERED, ANY, IN_TURNS, LOST,
 
 DEFAULT = 0.5, 3.0  # interval and deadtime
 BOTH = DEFAULT, DEFAULT
+LONGER = (0.5, 6.0), (0.5, 6.0)
 UNLIKE = [(DEFAULT, other) for other in ((0.5, 6.0), (1.25, 5.0), (0.1, 3.0), (0.75, 3.0), (0.25, 2.0))]
 PHASES = list(product((0.01, 0.5, 0.99), (0.02, 0.55, 0.98)))
 
@@ -24,10 +25,27 @@ def played(node, pattern, slot=0.1):
     pytest.param(0.5, IN_TURNS, id="turns", marks=pytest.mark.long),
     pytest.param(0.9, ANY, id="stalls", marks=pytest.mark.long),
     pytest.param(0.25, IN_TURNS, id="fine", marks=pytest.mark.by_name)])
-@pytest.mark.parametrize("settings", [BOTH, *UNLIKE], ids=str)
+@pytest.mark.parametrize("settings", [BOTH, LONGER, *UNLIKE], ids=str)
 def test_no_pattern_of_contact_lets_both_nodes_win(settings, slot, choices):
+    """So none that is safe with 0.6 becomes unsafe. The grid grows with the deadtime, as the pings' spacing does."""
+    slot *= min(deadtime for _, deadtime in settings) / 3
     for phases in PHASES:
         assert not two_winners(parted(settings, phases), slot, choices), phases
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("settings", [BOTH, LONGER], ids=str)
+def test_one_turn_between_two_pings_of_the_winner_does_not_save_its_peer(settings):
+    for phases, moment, share in product(PHASES, range(60), (0.3, 0.9)):
+        winner, peer = parted(settings, phases)
+        begin = moment * winner.silence / 60
+        end = begin + share * winner.rule.terms.step
+        winner = winner.after(0.0, begin, ANSWERED).after(begin, end, LOST)
+        peer = peer.after(0.0, begin, LOST).after(begin, end, ANSWERED)
+        while not winner.rule.won:
+            begin, end = end, min(winner.due, winner.silence) + 0.001
+            winner, peer = winner.after(begin, end, ANSWERED), peer.after(begin, end, LOST)
+        assert not peer.after(end, end + 10, ANSWERED).rule.unbroken, (phases, moment, share)
 
 
 class EachGapByItself(Contest):
@@ -102,6 +120,15 @@ def test_win_outlasts_any_gap_until_the_peer_shows_a_sign_of_life():
     assert rule.unbroken
     rule.hear(63.1)
     assert not rule.unbroken
+
+
+def test_rare_lost_pings_do_not_add_up_while_the_peer_answers_only_arp():
+    node = parted(BOTH, PHASES[0])[0]
+    for second in range(100):
+        node.rule.hear(second)
+        node = node.after(second, second + 0.3, ANSWERED if second % 5 else LOST)
+        node = node.after(second + 0.3, second + 1, ANSWERED)
+    assert node.rule.unbroken and not node.rule.won
 
 
 def test_pings_are_quick_only_while_the_contest_is_open():

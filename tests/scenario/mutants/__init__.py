@@ -236,7 +236,7 @@ MUTANTS = [
     Mutant("39-a-reset-from-old-facts", "a node is reset though the copies have reconnected meanwhile", {
         "cluster.act.reset.reset": becomes(at_once)}),
     Mutant("40-arp-is-no-sign-of-life", "a peer that answers only ARP counts as dead", {
-        "cluster.heartbeat.liveness.Liveness.answers": NO}),
+        "cluster.heartbeat.peer_identity.Identity.answering": answers(lambda *_: [])}),
     Mutant("41-reset-in-maintenance", "a node whose disk hangs resets itself in maintenance", {
         "cluster.decide.hung_disk._pair_refusal": hears(lambda node, peer: (node._replace(maintenance=False), peer))}),
     Mutant("42-reset-while-both-disks-hang", "a node resets itself though its peer's disk hangs too", {

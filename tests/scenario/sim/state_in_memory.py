@@ -27,6 +27,8 @@ class StateInMemory(State):
         self.flagged: Callable[[str], None] = lambda name: None
 
     def read(self, name: str) -> str | None:
+        if name in self.folders:
+            raise IsADirectoryError(name)
         found = self.peek(name)
         self.pause(name)
         return found
@@ -43,7 +45,9 @@ class StateInMemory(State):
         return found
 
     def names(self, folder: str) -> list[str]:
-        return sorted(self.folders.get(folder, {}))
+        # only there does a program look for folders
+        inside = {path.split("/")[1] for path in self.folders if path.startswith("local/")} if folder == "local" else ()
+        return sorted({*self.folders.get(folder, {}), *inside})
 
     def below(self, top: str) -> list[str]:
         return [name for name in self.everything() if name.startswith(f"{top}/")]

@@ -109,6 +109,8 @@ class Contest:
     def judge(self, now: float) -> None:
         """Call this before each heartbeat, and after reading all that has arrived."""
         terms = self.terms
+        if self.is_open and now - self.contact < terms.max_gap:
+            return  # too early for any result, as always on an idle node
         lost = sum(max(0.0, gap - terms.step) for gap in _gaps(self.runs, now))
         self.doubts |= max(_gaps(self.solid_runs, now)) > terms.max_gap or lost > terms.max_lost
         if self.doubts or not terms.peer_interval:

@@ -73,7 +73,8 @@ class FactExchange:
         facts: Facts = {Run.DRBD / name: str(state) for name, state in self.kernel().items() if is_vm_name(name)}
         facts |= self._folder(Run.CLAIM)
         facts |= self._folder(Run.LOCAL)
-        folders = {folder: self._folder(folder) for folder in FOLDERS}
+        present = {Run.LOCAL.prefix + name for name in self.run.names(Run.LOCAL)}  # most folders are never made
+        folders = {folder: self._folder(folder) if folder in present else {} for folder in FOLDERS}
         for found in folders.values():
             facts |= found
         self.migrations = folders[Run.OUTGOING] | folders[Run.INCOMING]

@@ -188,7 +188,7 @@ def apply_choice(call: Call, local: LocalNode, found: list[Case]) -> int:
             raise Failure(Exit.UNSAFE, f"{case.vm.name}: {why}")
     names = [case.vm.name for case in found]
     if not (call.options.yes or call.dry):
-        confirm(f"{', '.join(names)}: what {other.name if mine else me} wrote alone will be lost")
+        confirm(f"{', '.join(names)}: if {other.name if mine else me} wrote anything alone, that will be lost")
         asked, found = found, cases(call, local)  # the peer may have returned while the question was open
         if [(case.vm.name, case.kind) for case in found] != [(case.vm.name, case.kind) for case in asked]:
             raise Failure(Exit.AGAIN, "the guests' state has changed meanwhile, so nothing was done: see kc-status")

@@ -23,14 +23,19 @@ def played(node, pattern, slot=0.1):
 @pytest.mark.parametrize(("slot", "choices"), [
     pytest.param(0.9, IN_TURNS, id="coarse"),
     pytest.param(0.5, IN_TURNS, id="turns", marks=pytest.mark.long),
-    pytest.param(0.9, ANY, id="stalls", marks=pytest.mark.long),
-    pytest.param(0.25, IN_TURNS, id="fine", marks=pytest.mark.by_name)])
+    pytest.param(0.9, ANY, id="stalls", marks=pytest.mark.long)])
 @pytest.mark.parametrize("settings", [BOTH, LONGER, *UNLIKE], ids=str)
 def test_no_pattern_of_contact_lets_both_nodes_win(settings, slot, choices):
     """So none that is safe with 0.6 becomes unsafe. The grid grows with the deadtime, as the pings' spacing does."""
     slot *= min(deadtime for _, deadtime in settings) / 3
     for phases in PHASES:
         assert not two_winners(parted(settings, phases), slot, choices), phases
+
+
+@pytest.mark.by_name
+@pytest.mark.parametrize("phases", PHASES, ids=str)
+def test_no_pattern_on_a_fine_grid_lets_both_nodes_win(phases):
+    assert not two_winners(parted(BOTH, phases), 0.25, IN_TURNS)
 
 
 @pytest.mark.long

@@ -193,7 +193,8 @@ class Side:
         if not state.replicating and self.unacknowledged:
             writes, self.unacknowledged = self.unacknowledged, {}
             for number, done in writes.items():
-                if self.content != number and state.disk is not Disk.DISKLESS:  # it was on its way to the peer alone
+                is_here = self.mirror.history.contains(self.content, number)
+                if not is_here and state.disk is not Disk.DISKLESS:  # it was on its way to the peer alone
                     self.mirror.history.parents[number] = self.content
                     self.content = number
                 state.write(0)

@@ -213,6 +213,8 @@ class Guest:
             self._gone(status)
 
     def _gone(self, status: int) -> None:
+        if self.machine.guests.get(self.name) is not self:
+            return  # it had two open writes, and ended with the first
         del self.machine.guests[self.name]
         if self.sending == "active":
             self._fail("failed")

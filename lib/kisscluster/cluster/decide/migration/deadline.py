@@ -87,14 +87,14 @@ def may_pass(node: NodeFacts, vm: VmFacts, was_dead: bool) -> bool:
     """
     drbd = vm.me.drbd
     is_off = node.dead and (node.proven or was_dead)
-    no_peer = node.missing or is_off or node.peer.asked or node.maintenance or node.conflict
+    no_peer = node.missing or is_off or node.peer.asked or node.maintenance
     no_copy = drbd is None or vm.split_brain or drbd.disk in FAILED_DISK or drbd.peer_disk in FAILED_DISK
     return not (no_peer or no_copy or vm.down or vm.me.stays or vm.peer.unready)
 
 
 def rarely_passes(node: NodeFacts, vm: VmFacts, held: bool, resync_fits: bool) -> bool:
-    """A shutdown gives such a fault only OLD_FAULT."""
-    return bool(node.stale) or node.peer.unable or vm.name in node.me.hung or held or not resync_fits
+    """A shutdown gives such a fault only OLD_FAULT. A conflict passes if the peer has yet to report an edit."""
+    return bool(node.stale) or node.conflict or node.peer.unable or vm.name in node.me.hung or held or not resync_fits
 
 
 def patience(has_begun: bool, on_battery: bool) -> float:

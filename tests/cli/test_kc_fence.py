@@ -8,7 +8,7 @@ import time
 import pytest
 
 from tests.cli.fencing import configure, silence_peer
-from tests.cli.node import DEAD, HEALTHY, ISOLATED, FakeNode, status, until, wait_for_polls, within
+from tests.cli.node import DEAD, HEALTHY, ISOLATED, FakeNode, status, until, within
 
 PASSWORD = "geheim"
 
@@ -62,16 +62,11 @@ def test_peer_counts_as_off_only_if_the_fence_command_exits_with_0(node: FakeNod
 def test_rebooting_peer_is_not_fenced_unless_a_disk_is_frozen(node: FakeNode, disk: str, fenced: bool) -> None:
     node.configure(fence=f"touch {node.base}/fenced")
     node.drbd("web1", f"WFConnection Primary/Unknown {disk}")
-    node.facts({"peer/local/leaving": ""})
+    node.facts({"peer/local/leaving": "", "even/web1": "", "local/running/web1": ""})
+    (node.run / "even/web2").unlink()
     node.links(DEAD)
-    with node.started("kc-fence") as process:
-        if not fenced:
-            until((node.run / "lock/fence").exists)
-            wait_for_polls(process.pid)
-            assert process.poll() is None
-            node.links(HEALTHY)
-        assert process.wait(60) == (0 if fenced else 1)
-        assert (node.base / "fenced").exists() is fenced
+    assert node.call("kc-fence").returncode == (0 if fenced else 1)
+    assert (node.base / "fenced").exists() is fenced
 
 
 def test_fence_command_and_its_output_appear_neither_in_the_shells_arguments_nor_in_messages(node: FakeNode) -> None:
@@ -171,16 +166,8 @@ def test_failing_fence_command_is_still_retried_after_an_hour_if_no_fence_timeou
     assert "has not proven it off" in node.call("kc-status").stdout
 
 
-def test_wait_for_a_rebooting_peer_is_not_repeated_before_each_fence_attempt(node: FakeNode) -> None:
-    """Its five minutes count from when it fell silent."""
-    configure(node, f"echo >> {node.base}/tries; exit 1")
-    node.facts({"peer/local/leaving": ""})
-    silence_peer(node, ago=301)
-    assert node.call("kc-fence").returncode == 1 and (node.base / "tries").exists()
-
-
 def test_fence_command_is_retried_even_if_fence_timeout_passed_before_the_first_attempt(node: FakeNode) -> None:
-    """That happens after a wait for a rebooting peer, or with a long deadtime."""
+    """That happens if a guest is started long after the death, or with a long deadtime."""
     configure(node, f"test -e {node.base}/tried || {{ touch {node.base}/tried; exit 1; }}", fence_timeout=30)
     silence_peer(node, ago=300)
     assert node.call("kc-fence").returncode == 0

@@ -81,7 +81,7 @@ def test_reboot_ends_a_qemu_that_hangs_and_its_guest_boots_on_the_peer(cluster):
 
 
 @pytest.mark.hours
-def test_node_fences_a_peer_that_dies_during_its_shutdown(containers):
+def test_node_fences_a_peer_that_dies_during_its_shutdown_after_the_time_of_a_boot(containers):
     pair = containers
     make_healthy(pair, {**setup.GUESTS, "stop_timeout": 10})
     for node in NODES:
@@ -90,8 +90,10 @@ def test_node_fences_a_peer_that_dies_during_its_shutdown(containers):
     pair.wait(lambda: ready(pair), PATIENCE, "the nodes agree")
     begin_slow_migration(pair, "systemctl reboot")
     pair.power_off("node2")
-    pair.wait((pair.nodes["node1"].root / "root/fenced").exists, PATIENCE, "node1 has run the fence command")
+    died = time.monotonic()
+    pair.wait((pair.nodes["node1"].root / "root/fenced").exists, 900 + PATIENCE, "node1 has run the fence command")
     fenced = time.monotonic()
+    assert fenced - died > 890
     pair.wait(lambda: pair.dots(VM).after(fenced, "node1"), PATIENCE, f"{VM} writes again")
 
 

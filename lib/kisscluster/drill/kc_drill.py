@@ -12,6 +12,7 @@ from kisscluster.base.state_names import Flags, Lock, Run, Var
 from kisscluster.base.systemd import enqueue
 from kisscluster.cluster.act.flags import set_flag
 from kisscluster.cluster.arguments import is_typed, load_node, unit_option
+from kisscluster.cluster.decide.facts import BOOT_TIME
 from kisscluster.cluster.for_tools import drill_hooks
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.state_files import LocalNode, read_flag, read_own_flag
@@ -20,7 +21,7 @@ from kisscluster.drill.api import ARMED, ASKS, Record, phase_of
 from kisscluster.drill.session import BEGUN, BY_DRILL, POLL, Relayed, Session, parse_outcome
 
 UNIT = drill_hooks.UNIT
-START_TIME, PROGRAM_TIME, BOOT_TIME = 30.0, 30.0, 900  # seconds
+START_TIME, PROGRAM_TIME = 30.0, 30.0  # seconds
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:

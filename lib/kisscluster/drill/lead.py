@@ -138,7 +138,7 @@ def test_network(drill: Session) -> bool:
 def disconnect(drill: Session) -> None:
     """Leave the real guests' disks as at a shutdown, so that they never wait for the failover.
 
-    The announcement is withdrawn afterwards: the peer would give a node that shuts down time to boot.
+    The announcement is withdrawn afterwards, so that the peer sees a death.
     """
     local = drill.local
 

@@ -17,6 +17,7 @@ from jinja2.nativetypes import NativeEnvironment
 
 from kisscluster.base.alarm_catalogue import ALARMS, WARNING, Row
 from kisscluster.base.problem import Problem, problem
+from kisscluster.cluster.decide.facts import BOOT_TIME
 from kisscluster.cluster.for_tools import snapshots
 from kisscluster.cluster.for_tools.snapshot_state import ACTIVE, SnapshotState
 from kisscluster.cluster.observe import software_raid
@@ -228,3 +229,7 @@ def test_resyncs_get_checksums_if_both_nodes_gain_or_one_has_them(
     found = {"kisscluster_hashing": {"results": [{"enabled": n < enabled, "faster": n < faster} for n in (0, 1)]}}
     found["kisscluster_hashed"] = JINJA.from_string(given["kisscluster_hashed"]).render(found)
     assert JINJA.from_string(given["kisscluster_hash"]).render(found, kisscluster_resync_checksums=choice) is wanted
+
+
+def test_upgrade_allows_a_boot_the_same_time_as_the_cluster() -> None:
+    assert yaml.safe_load((ROLE / "defaults/main.yml").read_text())["upgrade_boot_seconds"] == BOOT_TIME

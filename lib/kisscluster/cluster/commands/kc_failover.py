@@ -66,9 +66,7 @@ def update_marks(call: Call, local: LocalNode, action: Action, vm: Vm) -> None:
     elif action.verb == Verb.DROP and action.mark:
         call.remove(local.run, action.mark / vm.name)
     elif action.verb == Verb.AHEAD:
-        if only_copy(*facts_of(local, vm)):  # it may have been demoted since the plan was made
-            fresh = markers.set_ahead(call, local, vm.name)
-            drop_obsolete_ahead(call, local, vm, fresh)  # the copies may be in sync again by now
+        mark_only_copy(call, local, vm)
     elif action.verb == Verb.MIRRORED:
         drop_obsolete_ahead(call, local, vm)
     elif action.verb == Verb.IDLE:
@@ -77,6 +75,19 @@ def update_marks(call: Call, local: LocalNode, action: Action, vm: Vm) -> None:
         clear_failure(call, local, vm.name)
     elif action.verb == Verb.RESOLVED:
         call.remove(local.state, Var.SPLIT_BRAIN / vm.name)
+
+
+def mark_only_copy(call: Call, local: LocalNode, vm: Vm) -> None:
+    """Set `ahead`, and then check again: the copies may be in sync by now, or the peer may have taken the disk."""
+    node, facts = facts_of(local, vm)
+    if not only_copy(node, facts):  # it may have been demoted since the plan was made
+        return
+    if facts.primary or not facts.me.same:
+        drop_obsolete_ahead(call, local, vm, fresh=markers.set_ahead(call, local, vm.name))
+        return
+    with suppress(Failure), call.locked(Lock.GUEST.of(vm.name), 0):  # after a promotion, the next run sets it
+        if markers.set_ahead(call, local, vm.name) and not only_copy(*facts_of(local, vm)):
+            markers.clear_ahead(call, local, vm.name)
 
 
 def drop_obsolete_ahead(call: Call, local: LocalNode, vm: Vm, fresh: bool = False) -> None:

@@ -12,33 +12,16 @@ from kisscluster.base.secret_output import keep_output
 from kisscluster.base.state_names import Lock, Run
 from kisscluster.cluster.arguments import is_typed, load_node
 from kisscluster.cluster.decide.facts import NodeFacts
-from kisscluster.cluster.observe import kernel, state_files
+from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.fencing import fencing_helps
 from kisscluster.cluster.observe.state_files import LocalNode, is_proven, peer_start
 
-REBOOT_GRACE = 300.0  # seconds for a peer to return from a planned shutdown
-LEAVING_GRACE = 20.0  # seconds for a peer that only stalls; a node that shuts down could not run its guests
 MIN_COMMAND_TIMEOUT, RETRY_INTERVAL = 5.0, 1.0  # seconds
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
     text = "confirm that the peer is off and will not come back by itself"
     parser.add_argument("--confirm", action="store_true", help=text)
-
-
-def earliest_fence_time(local: LocalNode, facts: NodeFacts, since: float) -> float:
-    """The time at which fencing may begin. The second node waits, so that the nodes do not fence each other.
-
-    After a planned shutdown the peer gets time to boot from when it fell silent, unless a guest here is frozen.
-    A peer that still had guests has died during its shutdown.
-    """
-    until = since + 2 * local.config.deadtime if local.config.second else since
-    if facts.me.leaving:
-        until += LEAVING_GRACE
-    has_shut_down = facts.peer.leaving and not local.run.names(Run.RUNNING.peer)
-    if has_shut_down and not kernel.any_frozen():
-        return max(until, (facts.links.silence or since) + REBOOT_GRACE)
-    return until
 
 
 def check_facts(local: LocalNode, begun: NodeFacts) -> NodeFacts:
@@ -54,10 +37,10 @@ def check_facts(local: LocalNode, begun: NodeFacts) -> NodeFacts:
 
 
 def wait_before_fencing(call: Call, local: LocalNode, begun: NodeFacts) -> None:
-    since, facts = clock.boottime(), check_facts(local, begun)
-    while not (call.dry or facts.proven) and clock.boottime() < earliest_fence_time(local, facts, since):
+    """The second node waits, so that the nodes do not fence each other."""
+    until = clock.boottime() + (2 * local.config.deadtime if local.config.second else 0)
+    while not (check_facts(local, begun).proven or call.dry) and clock.boottime() < until:
         clock.sleep(POLL_INTERVAL)
-        facts = check_facts(local, begun)
 
 
 def run_fence_command(call: Call, local: LocalNode, begun: NodeFacts) -> bool:
@@ -75,7 +58,7 @@ def run_fence_command(call: Call, local: LocalNode, begun: NodeFacts) -> bool:
         if not is_typed(call) and not fencing_helps(local, facts):
             raise Failure(Exit.NO, f"no guest could continue here if {peer} were off: not fencing it")
         left = float("inf")
-        if limit:  # a late start, as after waiting for a reboot, still gets half of fence_timeout
+        if limit:  # a late start still gets half of fence_timeout
             left = max(facts.links.silence + limit, first + limit / 2) - clock.boottime()
         if tried and left <= 0:
             leave_to_votes(call, local, facts)

@@ -20,6 +20,7 @@ PING, STALL, START = "ping", "stall", "start"
 SILENT = "silent"  # replaces QEMU's state of a guest if QEMU does not answer
 TAKEN = "taken"  # likewise, while another program occupies its monitor
 UNTHAWED = "unthawed"  # likewise: the guest runs, but a backup may have left it frozen
+BOOT_TIME = 900  # seconds that a server gets for its boot; the role `upgrade` has the same default
 DRILL_GUEST = "kc-drill"  # outside a drill, an administrator's guest may have this name
 
 

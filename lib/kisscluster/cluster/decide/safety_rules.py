@@ -2,8 +2,8 @@
 
 from kisscluster.cluster.decide import sync_marks
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK
-from kisscluster.cluster.decide.facts import GONE, NodeFacts, VmFacts
-from kisscluster.cluster.decide.quorum import Share
+from kisscluster.cluster.decide.facts import BOOT_TIME, GONE, NodeFacts, VmFacts
+from kisscluster.cluster.decide.quorum import Share, decide
 
 
 def may_give_up(node: NodeFacts, vm: VmFacts) -> bool:
@@ -53,6 +53,12 @@ def leaves_behind(node: NodeFacts, vm: VmFacts) -> bool:
     return drbd.even and only_peer_is_primary and not vm.me.ahead
 
 
+def awaits_ahead(node: NodeFacts, vm: VmFacts) -> bool:
+    """True if our shutdown waits until the peer is ahead. Otherwise the peer would fence us to run this guest."""
+    peer_stays = node.alive and not node.stale and not node.peer.leaving
+    return peer_stays and vm.me.same and not (vm.primary or vm.me.ahead or vm.peer.ahead)
+
+
 def awaits_failover(node: NodeFacts, vm: VmFacts) -> bool:
     """True if this node shuts down, and the peer is about to boot a guest that was stopped here for that.
 
@@ -71,7 +77,8 @@ def only_copy(node: NodeFacts, vm: VmFacts) -> bool:
 
 
 def is_mirrored(node: NodeFacts, vm: VmFacts) -> bool:
-    return sync_marks.is_mirrored(vm.me, vm.peer, node.alive and node.peer.leaving)
+    """An unused disk can stay connected for longer than the leaving peer's heartbeat runs."""
+    return sync_marks.is_mirrored(vm.me, vm.peer, node.peer.leaving)
 
 
 def both_ahead(vm: VmFacts) -> bool:
@@ -156,17 +163,19 @@ def only_by_failure(vm: VmFacts) -> bool:
     return drbd.disk in FAILED_DISK and (unknown or newest_was_here)
 
 
-def waits_for_proof(node: NodeFacts, vm: VmFacts) -> bool:
-    """True if proof that the peer is off would let this guest run here.
+def waits_for_proof(node: NodeFacts, vm: VmFacts, silent: float) -> bool:
+    """True if this guest can run here, but only with proof that the peer is off. It fell `silent` so many seconds ago.
 
-    A proof makes no copy the newest. If the peer may have continued alone, the guest needs it alive. After a planned
-    shutdown all guests run here, so the booting peer is not fenced.
+    A copy that is ahead needs no proof, and no proof makes a copy the newest. A node that shuts down starts no guest,
+    so it leaves its peer the time to boot, unless its battery runs out.
     """
-    if vm.frozen:
-        return _nobody_else(node, vm) and not vm.me.ahead  # a copy that is ahead resumes without a proof
+    if vm.me.ahead or not _nobody_else(node, vm):
+        return False
+    if node.me.leaving:
+        return vm.frozen and (silent >= BOOT_TIME or node.on_battery)
     runs = vm.me.running and vm.primary
-    has_newest_copy = vm.me.ahead or _nobody_else(node, vm)
-    return has_newest_copy and vm.me.disk not in FAILED_DISK and not runs and not vm.down
+    can_start = not (runs or vm.down or vm.me.unready or vm.me.disk in FAILED_DISK)
+    return vm.frozen or can_start
 
 
 def preferred_here(node: NodeFacts, vm: VmFacts) -> bool:
@@ -181,7 +190,9 @@ def belongs_here(decision: Share, node: NodeFacts, vm: VmFacts) -> bool:
 
     If the peer is unfit, a guest that runs nowhere does not wait until this node's LAN is steady.
     """
-    if decision in (Share.NONE, Share.HOLD):
+    if decision == Share.HOLD:  # a copy that is ahead does not wait for a fence command
+        return vm.me.ahead and not vm.split_brain and decide(node).fence
+    if decision == Share.NONE:
         return False
     only_fit_node = node.alive and node.me.fit and node.peer.unfit
     if decision == Share.ALL or only_fit_node:

@@ -49,13 +49,15 @@ def next_yields(before: bool, me: Copy, peer: Copy, known: bool, gives_way: bool
 def is_only_copy(me: Copy, peer: Copy, leaving: bool) -> bool:
     """True if `ahead` must be set: the guest's writes reach only this disk, now or soon.
 
-    `leaving`: the peer is shutting down. It has cleared its own `even` first, so it will not use its copy.
+    `leaving`: the peer is shutting down. It has cleared its own `even` first, so it will not use its copy. An unused
+    disk also needs our `even`, so of two nodes that shut down, at most one is ahead.
     """
     drbd = me.drbd
     if drbd is None:
         return False
     peer_gave_up_its_copy = leaving and peer.drbd is not None and not peer.even
-    soon_alone = peer_gave_up_its_copy and drbd.primary and drbd.even
+    is_unused = drbd.peer_role == "Secondary" and me.even
+    soon_alone = peer_gave_up_its_copy and drbd.even and (drbd.primary or is_unused)
     return drbd.only_copy or soon_alone or peer_lost_disk(me, peer)
 
 

@@ -15,7 +15,7 @@ from kisscluster.cluster.decide.migration.deadline import OLD_FAULT, how_to_leav
 from kisscluster.cluster.decide.migration.protocol import DONE_TIMEOUT, refusal
 from kisscluster.cluster.decide.plan import Verb
 from kisscluster.cluster.decide.quorum import Share, decide
-from kisscluster.cluster.decide.safety_rules import awaits_failover, leaves_behind
+from kisscluster.cluster.decide.safety_rules import awaits_ahead, awaits_failover, leaves_behind
 from kisscluster.cluster.migration.scheduling import attempts, running_here, shutdown_allows
 from kisscluster.cluster.observe import protocol_v1, resync
 from kisscluster.cluster.observe.last_good_config import known_vms
@@ -114,21 +114,19 @@ class Wait:
 
 
 def disconnect_disks(call: Call, local: LocalNode, guests: list[Vm]) -> None:
-    """Disconnect each disk that is left behind. One in sync waits for the peer's `ahead`; release 1 sets it later."""
+    """Wait for the peer's `ahead`, which release 1 sets only later. Then disconnect each disk that is left behind."""
     every = facts_of_all(local, guests)
     end = clock.monotonic() + (0 if call.dry else AHEAD_TIMEOUT)
-    vms = [vm for vm, node, facts in every if leaves_behind(node, facts)]
+    vms = [vm for vm, node, facts in every if leaves_behind(node, facts) or awaits_ahead(node, facts)]
     while vms:
         left = []
         for vm in vms:
             node, facts = facts_of(local, vm)
-            if not leaves_behind(node, facts):
-                continue
-            if facts.me.same and not facts.peer.ahead and local.run.has(protocol_v1.ABSENT_FACT.peer):
+            if awaits_ahead(node, facts) and local.run.has(protocol_v1.ABSENT_FACT.peer):
                 left.append(vm)
-                continue
-            with suppress(Failure), call.locked(Lock.GUEST.of(vm.name), 0):
-                drbd.disconnect_from_primary(call.runner, vm.name)
+            elif leaves_behind(node, facts):
+                with suppress(Failure), call.locked(Lock.GUEST.of(vm.name), 0):
+                    drbd.disconnect_from_primary(call.runner, vm.name)
         vms = left if clock.monotonic() < end else []
         clock.sleep(AHEAD_INTERVAL if vms else 0)
 

@@ -1,5 +1,6 @@
 """Whether switching the peer off would let any guest continue."""
 
+from kisscluster.base import clock
 from kisscluster.cluster.decide.facts import NodeFacts
 from kisscluster.cluster.decide.safety_rules import waits_for_proof
 from kisscluster.cluster.observe import kernel
@@ -12,4 +13,5 @@ def fencing_helps(local: LocalNode, node: NodeFacts) -> bool:
     disks = kernel.read()
     homes = {name: "" for name, disk in disks.items() if disk.frozen}
     homes |= {vm.name: vm.node for vm in known_vms(local)[0]}
-    return any(waits_for_proof(node, vm_facts(local, name, home, disks)) for name, home in homes.items())
+    silent = clock.boottime() - node.links.silence
+    return any(waits_for_proof(node, vm_facts(local, name, home, disks), silent) for name, home in homes.items())

@@ -158,11 +158,6 @@ def is_frozen(name: str) -> bool:
     return state is None or state.frozen
 
 
-def any_frozen() -> bool:
-    """Also covers guests whose configuration cannot be read."""
-    return any(state.frozen for state in read().values())
-
-
 def volumes(name: str) -> list[str]:
     """The devices of a guest's disks, in order. Empty if its resource is not up."""
     found = [volume for volume in State(by_res()).names(name) if volume.isdecimal()]

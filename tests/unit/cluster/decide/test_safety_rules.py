@@ -96,15 +96,32 @@ def test_guest_that_runs_nowhere_starts_here_if_its_home_node_cannot_run_it(fact
     (vm(f.FROZEN, running=True, even=True, ahead=True), False),
     (vm("WFConnection Secondary/Unknown Diskless/DUnknown r", ahead=True), False),
     (vm(f.APART, even=True), True), (vm(None, even=True), True), (vm(f.APART, running=True, even=True), True),
-    (vm(f.APART, ahead=True), True),
+    (vm(f.APART, ahead=True), False), (vm(f.APART, even=True, ahead=True), False),
+    (vm(f.APART, even=True, unready=True), False), (vm(f.FROZEN, running=True, even=True, unready=True), True),
     (vm(f.APART), False),                            # a copy that is behind starts nothing
     (vm(f.APART, even=True, yields=True), False),
     (vm(f.APART, even=True, stopped=True), False), (vm(f.APART, even=True, off=True), False),
     (vm(f.APART, even=True, failed=True), False),
 ])
 def test_peer_is_fenced_only_for_a_waiting_guest_that_could_then_run_here(guest: VmFacts, expected: bool) -> None:
-    assert waits_for_proof(node(f.DEAD), guest) is expected
-    assert waits_for_proof(node(f.DEAD._replace(unbroken=False)), guest) is (expected and guest.me.ahead)
+    assert waits_for_proof(node(f.DEAD), guest, 0) is expected
+    assert not waits_for_proof(node(f.DEAD._replace(unbroken=False)), guest, 0)
+
+
+@pytest.mark.parametrize(("silent", "on_battery", "fences"), [(420, False, False), (900, False, True), (0, True, True)])
+def test_node_that_shuts_down_fences_only_for_a_frozen_guest_and_after_a_boots_time(silent, on_battery, fences):
+    facts = node(f.DEAD, me={"leaving": True}, on_battery=on_battery)
+    assert waits_for_proof(facts, vm(f.FROZEN, running=True, even=True), silent) is fences
+    assert not waits_for_proof(facts, vm(f.APART, even=True), silent)
+
+
+def test_only_a_copy_that_alone_is_ahead_starts_before_the_peer_is_proven_off():
+    unproven, ahead = node(f.DEAD, fence=True), vm(f.APART, ahead=True, at_home=False)
+    assert belongs_here(Share.HOLD, unproven, ahead)
+    assert not belongs_here(Share.HOLD, unproven, vm(f.APART, even=True))
+    assert not belongs_here(Share.HOLD, unproven, ahead._replace(split=True))
+    assert not belongs_here(Share.HOLD, unproven._replace(maintenance=True), ahead)
+    assert not belongs_here(Share.HOLD, node(f.DEAD._replace(ping=False), fence=True), ahead)
 
 
 def test_frozen_disk_counts_as_superseded_only_if_a_living_peer_reports_newer_data() -> None:
@@ -134,7 +151,10 @@ def test_node_shutdown_disconnects_the_disks_that_the_peer_uses(
     (node(peer={"leaving": True}), vm(f.PRIMARY, copy(f.PEER_PRIMARY, even=True)), False),   # it could still continue
     (node(peer={"leaving": True}), vm(f.PRIMARY, copy(f.PEER_PRIMARY)), True),
     (node(peer={"leaving": True}), vm(f.PRIMARY), False),                                    # it has not reported since
-    (node(peer={"leaving": True}), vm(f.EVEN, copy(f.EVEN)), False),
+    (node(peer={"leaving": True}), vm(f.EVEN, copy(f.EVEN)), False),                         # both shut down
+    (node(peer={"leaving": True}), vm(f.EVEN, copy(f.EVEN), even=True), True),
+    (node(peer={"leaving": True}), vm(f.EVEN, copy(f.EVEN, even=True), even=True), False),
+    (node(peer={"leaving": True}), vm(f.PEER_PRIMARY, copy(f.PRIMARY), even=True), False),
     (node(f.DEAD, peer={"leaving": True}), vm(f.PRIMARY, copy(f.PEER_PRIMARY)), False),
     (node(), vm(None), False),
 ])

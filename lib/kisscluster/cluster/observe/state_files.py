@@ -58,8 +58,9 @@ def tick_stalled(run: RunState, now: float) -> Finding:
 
 
 def notify_stalled(run: RunState, now: float) -> Finding:
+    """systemd stops kc-notify.timer when a shutdown begins."""
     reason = _overdue(run, now, "kc-notify", NOTIFY_OVERDUE)
-    return finding("notify:stalled", reason=reason) if reason else Finding()
+    return finding("notify:stalled", reason=reason) if reason and not run.has(Run.LEAVING) else Finding()
 
 
 def _overdue(run: RunState, now: float, command: str, limit: int) -> str:

@@ -66,5 +66,5 @@ def watch(call: Call, local: LocalNode, seen: Overview, changing: Iterable[str])
             out[key] = float(MIN_DURATION)
         silence = seen.node.links.silence
         if key == f"peer.{local.config.peer.name}" and silence and not seen.node.alive:
-            out[key] = clock.boottime() - silence  # since it fell silent
+            out[key] = max(out[key], clock.boottime() - silence)  # the silence begins anew when ARP ends
     return out

@@ -6,7 +6,7 @@ from collections.abc import Container, Mapping
 from typing import NamedTuple
 
 from kisscluster.base.alarm_catalogue import TOPICS, UNDECIDED, Level, Topic, topic_of
-from kisscluster.cluster.decide.facts import NodeFacts
+from kisscluster.cluster.decide.facts import BOOT_TIME, NodeFacts
 from kisscluster.monitoring.notify.alarms import Alarm
 
 PROBLEM, RECOVERY = "wrong", "well"
@@ -68,6 +68,11 @@ def held_back(now: Mapping[str, Alarm], changing: Mapping[str, float], calm: flo
     """
     of_links = {key for key in changing.keys() & now.keys() if topic_of(key).of_links}
     return {key for key in of_links if calm < CALM and changing[key] < MAX_HOLD}
+
+
+def awaiting_boot(now: Mapping[str, Alarm], changing: Mapping[str, float]) -> set[str]:
+    """The new alarms that wait while the peer reboots. A guest that is down meanwhile has an alarm of its own."""
+    return {key for key in changing.keys() & now.keys() if now[key].topic == "peer" and changing[key] < BOOT_TIME}
 
 
 def changed(

@@ -23,7 +23,16 @@ from kisscluster.monitoring.doctor.read_firewall import read_firewall
 from kisscluster.monitoring.notify import flapping
 from kisscluster.monitoring.notify.alarm_state import forget, read_sent, remember, watch
 from kisscluster.monitoring.notify.alarms import alarms_of, names
-from kisscluster.monitoring.notify.due_messages import ALL, PROBLEM, Sent, changed, due, held_back, repeated
+from kisscluster.monitoring.notify.due_messages import (
+    ALL,
+    PROBLEM,
+    Sent,
+    awaiting_boot,
+    changed,
+    due,
+    held_back,
+    repeated,
+)
 from kisscluster.monitoring.notify.hooks import Notification, call_all, hook_folder, programs
 from kisscluster.monitoring.notify.message import ALL_RUN, Message, compose, messages, sample_message
 from kisscluster.monitoring.status.cluster_status import Overview, look
@@ -88,7 +97,7 @@ def with_context(seen: Overview, local: LocalNode, message: Message) -> Message:
         message = message._replace(guests=f"down: {names(tuple(seen.down))}" if seen.down else ALL_RUN)
     dead = f"peer.{peer}" in message.cause.keys
     more = []
-    if dead and seen.node.peer.leaving:
+    if seen.node.peer.leaving and not seen.node.alive:
         more.append(f"{peer} had announced a shutdown or reboot.")
     if dead and seen.taken:
         more.append(f"Now running on {me}: {', '.join(seen.taken)}")
@@ -169,6 +178,8 @@ def work(call: Call) -> int:
             changing = [key for key in changing if not topic_of(key).configured]
         ages = watch(call, local, seen, changing)
         ages |= dict.fromkeys(held_back(now, ages, local.run.age(Run.LINKS) or 0.0), 0.0)
+        if seen.node.peer.leaving and not seen.taken:  # otherwise it has died during its shutdown
+            ages |= dict.fromkeys(awaiting_boot(now, ages), 0.0)
         news = due(now, sent, ages, moment)
         found = [with_context(seen, local, message) for message in messages(news, now)]
         flapping.publish(call, local, series)

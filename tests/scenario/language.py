@@ -72,6 +72,8 @@ FAULTS: dict[str, str] = {
     # before it calls this program; a number at the end: not at the first of these moments, at that one
     "stall": rf"{_NODE} (kc-[a-z-]+) (\S+) {_SECONDS}(?: ([1-9]\d*))?",
     "reboot": _NODE,
+    "shut down": _NODE,
+    "boot": f"{_NODE} {_SECONDS}",  # each of its later boots takes so long, and is a server's
     # a line for the shell, `;` and `&&` as kc-status prints them; [N]: the exit status that is expected instead of 0
     "type": rf"{_NODE} (?:\[(\d+)\] )?([a-z].*)",
 }

@@ -23,12 +23,13 @@ from typing import cast
 from tests.scenario.sim import episodes, noise, random_faults
 from tests.scenario.sim.forks import apart
 from tests.scenario.sim.races import Kind, choose, strike
-from tests.scenario.sim.trial import SITES, Found, attempt, bases, struck, watched
+from tests.scenario.sim.trial import FENCED, SITES, Found, attempt, bases, struck, watched
 
 BASES = 6  # pairs with a tiny guest
 AT_SITES = 0.7  # of the processor time
 RACES = 0.15  # of the runs at a site: quick faults, as on the pairs with a tiny guest
 NOISY = 0.2  # of the runs: a death amid noise, or after isolations in turns
+PLANNED = 0.15  # of the other runs: planned work alone
 WATCHED = 0.5  # of the random runs
 SHRINKING = 5.0  # seconds of processor time for each finding
 Steps = list[tuple[float, str]]
@@ -71,19 +72,25 @@ class Searcher:
         at_site, before = self.at_sites > 0 and self.owed >= 0, spent()
         if self.rng.random() < NOISY:
             found = self.amid_noise(self.rng.choice(list(SITES) if at_site else range(BASES)))
+        elif self.rng.random() < PLANNED:
+            base = self.rng.choice(list(SITES)) if at_site else FENCED
+            found = self.on_servers(episodes.planned_work(self.rng), base)
         else:
             found = self.at_a_site() if at_site else self.on_a_small_pair()
         self.owed += (spent() - before) * (self.at_sites - at_site)
         return found
 
+    def on_servers(self, steps: list[random_faults.Draw], base: int, lag: float = 0.0) -> Found | None:
+        return self.attempt(episodes.with_boots(self.rng, steps), self.rng.getrandbits(32), lag, base)
+
     def amid_noise(self, base: int) -> Found | None:
         draw = self.rng.choice((noise.draw, noise.in_turns))
-        return self.attempt(draw(self.rng), self.rng.getrandbits(32), 0.0, base)
+        return self.on_servers(draw(self.rng), base)
 
     def at_a_site(self) -> Found | None:
         rng = self.rng
         steps = random_faults.aimed(rng, 4) if rng.random() < RACES else episodes.draw(rng)
-        return self.attempt(steps, rng.getrandbits(32), 0.0, rng.choice(list(SITES)))
+        return self.on_servers(steps, rng.choice(list(SITES)))
 
     def on_a_small_pair(self) -> Found | None:
         """Some runs: first what each file does, without its conditions, then random ones."""
@@ -94,7 +101,7 @@ class Searcher:
         steps = random_faults.aimed(rng, rng.choice((2, 3, 3, 4, 6)))
         if rng.random() < WATCHED:
             return self.watched(steps, seed, rng.choice((0.0, 0.0, 0.3, 1.0)), base)
-        return self.attempt(steps, seed, rng.choice((0.0, 0.3, 1.0)), base)
+        return self.on_servers(steps, base, rng.choice((0.0, 0.3, 1.0)))
 
     def shrink(self, found: Found) -> Found:
         """Fewer and simpler steps that still break a promise of the same kind."""

@@ -6,31 +6,23 @@ kc-notify runs on both nodes of the simulated pair, and the tests record what it
 from __future__ import annotations
 
 import re
-from collections import Counter
-from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from collections.abc import Callable
 from functools import cache
-from typing import Any, NamedTuple
-from unittest import mock
+from typing import Any
 
 import pytest
 
 from kisscluster.base.finding import Finding
-from kisscluster.base.run import Completed
-from kisscluster.monitoring.notify import kc_notify, link_counters
-from kisscluster.monitoring.notify.hooks import Notification
 from kisscluster.monitoring.notify.wrap import WIDTH
 from tests.scenario.language import NODES
-from tests.scenario.sim import commands
 from tests.scenario.sim.faults import typed
 from tests.scenario.sim.forks import apart
-from tests.scenario.sim.machine import Machine
+from tests.scenario.sim.notifier import AGAIN, Notifier, Received
 from tests.scenario.sim.trial import one
 from tests.scenario.sim.world import World
 
 pytestmark = pytest.mark.long
 
-FIRST, AGAIN = {"node1": 5.0, "node2": 22.0}, 40.0  # seconds: kc-notify.timer
 SETTINGS = {"settle": "10", "failback_after": "60"}
 
 
@@ -39,68 +31,18 @@ def variant(*values: str):
     return pytest.param(*values, marks=pytest.mark.hours)
 
 
-class Received(NamedTuple):
-    """A message, and when it came."""
-
-    time: float
-    node: str
-    event: str
-    subject: str
-    text: str
-    key: str
-
-
-class NotifyingPair:
+class NotifyingPair(Notifier):
     """A pair on which kc-notify runs."""
-
-    def __init__(self, world: World) -> None:
-        self.world = world
-        self.due, self.again = dict(FIRST), AGAIN
-        self.heard: list[Received] = []
-        self.losses: Counter[tuple[str, str]] = Counter()
-        self.restarts: Counter[tuple[str, str]] = Counter()
-
-    def call_all(self, _: str, notes: dict[str, dict[int, Notification]], __: float) -> dict[str, list[Completed]]:
-        node = commands.here().name
-        for note in notes.get("pager", {}).values():
-            event, subject = note.words
-            self.heard.append(Received(self.world.now, node, event, subject, note.text, note.facts["KC_KEY"]))
-        return {name: [Completed(0, "", "")] * len(its) for name, its in notes.items()}
-
-    @contextmanager
-    def listening(self) -> Iterator[None]:
-        execute = Machine.execute
-
-        def show(machine: Machine, argv: tuple[str, ...], timeout: float) -> Completed:
-            if argv[:2] != ("systemctl", "show"):
-                return execute(machine, argv, timeout)
-            mine = [(vm, number) for (node, vm), number in self.restarts.items() if node == machine.name]
-            return Completed(0, "\n".join(f"NRestarts={number}\nId=kc-vm@{vm}.service\n" for vm, number in mine), "")
-
-        def losses(addresses: dict[str, str]) -> dict[str, int]:
-            return {network: self.losses[commands.here().name, network] for network in addresses}
-        with ExitStack() as stack:
-            for home, name, patch in ((kc_notify, "programs", lambda *_: ["pager"]),
-                                     (kc_notify, "call_all", self.call_all),
-                                     (link_counters, "losses", losses), (Machine, "execute", show)):
-                stack.enter_context(mock.patch.object(home, name, patch))
-            stack.enter_context(mock.patch.dict(commands.PROGRAMS, {"kc-notify": kc_notify.main}))
-            yield
 
     def wait(self, seconds: float) -> None:
         end = self.world.now + seconds
         while self.world.now < end - 1e-6:
             self.world.run(min(1.0, end - self.world.now))
-            for name, machine in self.world.machines.items():
-                if machine.on and not machine.life.hung and machine.daemon and self.world.now >= self.due[name]:
-                    self.due[name] = self.world.now + self.again
-                    machine.program(("kc-notify",), lambda status: None)
+            self.tick()
 
     def do(self, line: str) -> None:
         verb, *words = line.split()
-        if verb == "unplug":
-            for node in NODES if words[1] == "storage" else words[:1]:
-                self.losses[node, words[1]] += 1
+        self.world.planned.note(line)
         if verb == "crash":
             self.restarts[words[0], words[1]] += 1
         elif verb in ("spoil", "mend"):  # what a node has against itself

@@ -75,7 +75,7 @@ def test_guest_fails_over_while_kc_quorum_is_masked(fault: str, seconds: int) ->
 
 def test_search_draws_every_verb_of_the_language() -> None:
     rng = random.Random(1)
-    lines = {step.line for _ in range(1000) for step in episodes.draw(rng)}
+    lines = {step.line for _ in range(1000) for step in episodes.with_boots(rng, episodes.draw(rng))}
     assert {parse_step(line).verb for line in lines} == set(FAULTS)
 
 

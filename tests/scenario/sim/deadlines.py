@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from tests.scenario.language import NODES
 from tests.scenario.sim.guests import RECENT
 from tests.scenario.sim.permissions import GOOD, Permissions
+from tests.scenario.sim.planned_work import BOOT
 from tests.scenario.sim.truth import has_flag, works
 
 if TYPE_CHECKING:
@@ -21,7 +22,7 @@ STOPPING = 60.0  # seconds after its stop_timeout until a guest is surely gone
 SOUND = 6.0  # seconds for which a node was well when its peer died: it knows all that there is to know
 ALONE = 12.0  # seconds in which it then runs what the peer ran
 FENCING = 10.0  # seconds more with a fence command: the second node waits twice the deadtime
-UNFENCED = 45.0  # seconds for which a guest may stay frozen beside a dead peer, also in a shutdown
+UNFENCED = 45.0  # seconds for which a guest may stay frozen beside a dead peer
 STILL = 25.0  # seconds in which a guest writes again, wherever, when the newest copy is on a node that may use it
 HEARD = 3.0  # seconds after which nodes that hear each other know where a guest runs
 LAN_KNOWN = 2.0  # seconds, and LATE, after which everybody knows that a node has no LAN
@@ -120,14 +121,15 @@ class Deadlines:
             drbd = side.drbd()
             if not self._well(node) or side.broken or drbd is None or drbd.frozen:
                 continue
-            decision = world.status(node)["decision"]
-            if decision not in ("all", "home"):
+            status = world.status(node)
+            decision = status["decision"]
+            if decision not in ("all", "home") and not _awaits_proof(status):
                 continue
             newest = mirror.history.contains(side.content, mirror.history.acknowledged)
             peer = world.machines[machine.peer]
             asked = self._well(peer.name) and peer.var.peek(f"ahead/{vm}") is None  # a living peer must yield
-            apart = machine.var.peek(f"ahead/{vm}") is not None and (not peer.on or asked)
-            home = decision == "all" or node == world.home(vm)
+            apart = machine.var.peek(f"ahead/{vm}") is not None and (not peer.on or peer.is_booting or asked)
+            home = decision == "all" or (decision == "home" and node == world.home(vm))
             # A node cannot demote a disk that hangs. hangs.py demands its reset.
             # Exception "shutdown"
             crashed = peer.on and peer.units.leaving and peer.units.vm[vm].state == "auto-restart"
@@ -146,7 +148,7 @@ class Deadlines:
         for node in NODES:
             machine, side = world.machines[node], mirror.sides[node]
             peer, drbd = world.machines[machine.peer], side.drbd()
-            there = not peer.on or (self._well(peer.name) and self.hear_each_other())
+            there = not peer.on or peer.is_booting or (self._well(peer.name) and self.hear_each_other())
             if not (self._well(node) and there and drbd and drbd.disk in GOOD) or side.broken:
                 continue
             others = side.peer.drbd()
@@ -194,7 +196,10 @@ class Deadlines:
                 continue
             knows = machine.run.peek(f"even/{vm}") is not None and "unbroken=yes" in (machine.run.peek("links") or "")
             has_quorum = works(machine) and self.world.networks.answered_in_time(node) and not machine.disk_troubled
-            if knows and has_quorum and not has_flag(machine, "maintenance") and not self._death_is_in_doubt():
+            # Exception "stays off"
+            awaits_boot = machine.units.target_stopping and self.world.truth.beats[machine.peer].seconds(BOOT)
+            may_wait = has_flag(machine, "maintenance") or (self.world.fences and awaits_boot)
+            if knows and has_quorum and not may_wait and not self._death_is_in_doubt():
                 return node
         return ""
 
@@ -206,7 +211,7 @@ class Deadlines:
             machine = self.world.machines[node]
             peer = self.world.machines[machine.peer]
             sound = self.world.now - self.sound.get(node, self.world.now) > SOUND
-            if peer.on or not sound or self.world.mirrors[vm].sides[node].broken:
+            if (peer.on and not peer.is_booting) or not sound or self.world.mirrors[vm].sides[node].broken:
                 self.heirs.discard((node, vm))
             elif self.last.get((node, vm)):
                 self.heirs.add((node, vm))
@@ -281,6 +286,10 @@ class Deadlines:
             self.idle[f"stop {machine.name} {vm}"] = self.world.now
         elif self.strict and self.world.now - since > machine.vms[vm].stop_timeout + STOPPING:
             self.world.violated(f"{vm} is not stopped on {machine.name}, {STOPPING:g} s after it should be")
+
+
+def _awaits_proof(status: dict[str, Any]) -> bool:
+    return status["votes"] == 2 and status["links"].get("trace") == "down" and "maintenance" not in status["reason"]
 
 
 def _ended(machine: Machine, vm: str) -> bool:

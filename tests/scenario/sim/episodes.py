@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import random
-from math import inf
+from math import exp, inf, log
 
 from tests.scenario.language import NODES, parse_step
+from tests.scenario.sim.planned_work import is_planned
 from tests.scenario.sim.random_faults import EVERY_MOVE, LOOKS, PROGRAMS, STALLS, Draw, InForce, Move
 
 Timed = list[tuple[float, str]]  # seconds since the run began, and a line
@@ -13,6 +14,7 @@ Timed = list[tuple[float, str]]  # seconds since the run began, and a line
 LASTS = (0.4, 2.0, 2.0, 4.0, 10.0, 30.0, 50.0, 75.0, 130.0, inf, inf, inf)  # seconds
 APART = (0.0, 0.5, 2.0, 4.0, 8.0, 8.0, 15.0, 15.0, 30.0, 62.0, 125.0)  # seconds from one episode to the next
 RESYNCS = (20, 120, 300)  # seconds
+BOOTS = (5, 420)  # seconds
 # What makes guests leave a node
 DEPARTURES = [move for move in EVERY_MOVE if move.fault.startswith(("reboot", "panic", "hang disk"))
               or move.repair.endswith("kc-standby off") or (move.fault.startswith("type") and "migrate" in move.fault)
@@ -38,6 +40,7 @@ def by_kind(moves: list[Move]) -> list[list[Move]]:
 
 
 ANY, LEAVING = by_kind(EVERY_MOVE), by_kind(DEPARTURES)
+PLANNED = by_kind([move for move in EVERY_MOVE if is_planned(move.fault)])
 
 
 def about(rng: random.Random, times: tuple[float, ...]) -> float:
@@ -83,6 +86,22 @@ def draw(rng: random.Random) -> list[Draw]:
         timed += [(begin + time, line) for time, line in steps]
         begin += rng.choice((0.0, 0.0, 0.0, steps[-1][0])) + about(rng, APART)
     return in_order(timed)
+
+
+def planned_work(rng: random.Random) -> list[Draw]:
+    """A reboot amid other work. Nothing fails."""
+    moves = [Move(f"reboot {rng.choice(NODES)}"), *(rng.choice(rng.choice(PLANNED)) for _ in range(rng.randrange(4)))]
+    rng.shuffle(moves)
+    timed, begin = [], 0.0
+    for move in moves:
+        timed += [(begin + time, line) for time, line in episode(rng, move, about(rng, LASTS[5:]))]
+        begin += about(rng, APART)
+    return in_order(timed)
+
+
+def with_boots(rng: random.Random, steps: list[Draw]) -> list[Draw]:
+    """Each node gets its own time. Each doubling of it is equally likely."""
+    return [Draw(0.0, 0, 0.0, f"boot {node} {exp(rng.uniform(*map(log, BOOTS))):.0f}") for node in NODES] + steps
 
 
 def in_order(timed: Timed) -> list[Draw]:

@@ -17,7 +17,7 @@ from tests.scenario.sim.typed import Typed
 from tests.scenario.sim.world import World
 
 HARMLESS = ("type", "power on", "wake", "plug", "restore", "pass", "join", "switch on", "ping address on", "continue",
-            "mend", "replace", "free", "quick", "resync")
+            "mend", "replace", "free", "quick", "resync", "boot")
 PANIC_REBOOTS = 5.0  # seconds: kernel.panic=5
 
 
@@ -27,6 +27,7 @@ def do(world: World, step: Step) -> None:
     world.log(node or "pair", f"== {step}")
     if not step.text.startswith(HARMLESS):
         world.truth.disturbed()
+    world.planned.note(step.text)
     FAULTS[step.verb](world, *step.words)
     world.rechecked()
     world.truth.look()
@@ -45,7 +46,8 @@ def _panic(world: World, node: str) -> None:
     machine = world.machines[node]
     if machine.on:
         machine.off("panics")
-        world.clock.after(PANIC_REBOOTS, None, _power_on, world, node)
+        # A server keeps its power meanwhile, so a fence command ends its boot
+        world.clock.after(0 if machine.boot_time else PANIC_REBOOTS, None, _power_on, world, node)
 
 
 def _hang(world: World, node: str) -> None:
@@ -59,6 +61,8 @@ def _wake(world: World, node: str) -> None:
 def _carrier(up: bool) -> Callable[[World, str, str], None]:
     def change(world: World, node: str, network: str) -> None:
         world.networks.ports[node, network].carrier = up
+        if not up:
+            world.networks.lose_carrier(node, network)
         if network == "storage":  # one cable: both ends see it
             other = world.machines[node].peer
             world.networks.ports[other, network].carrier = up
@@ -259,10 +263,18 @@ def _stall(world: World, node: str, program: str, name: str, seconds: str, numbe
     world.stalls[node, program, name] = int(number or 1), float(seconds)
 
 
-def _reboot(world: World, node: str) -> None:
+def _boot(world: World, node: str, seconds: str) -> None:
+    world.machines[node].boot_time = float(seconds)
+
+
+def _shut_down(world: World, node: str, end: Callable[[Machine], None] = Machine.halt) -> None:
     machine = world.machines[node]
-    if machine.on and not machine.units.target_stopping:
-        machine.units.shut_down(lambda: _rebooted(machine))
+    if machine.on and not (machine.units.target_stopping or machine.is_booting):
+        machine.units.shut_down(lambda: end(machine))
+
+
+def _reboot(world: World, node: str) -> None:
+    _shut_down(world, node, _rebooted)
 
 
 def _rebooted(machine: Machine) -> None:
@@ -334,6 +346,6 @@ FAULTS: dict[str, Callable[..., None]] = {
     "fail disk": _fail_disk, "mend disk": _mend_disk, "replace disk": _replace_disk,
     "hang disk": _hang_disk, "delay disk": _delay_disk, "wake disk": _wake_disk,
     "fill run": _fill, "free run": _free, "clock": _clock, "reboot": _reboot, "load": _load,
-    "link": _link, "resync": _resync,
+    "link": _link, "resync": _resync, "shut down": _shut_down, "boot": _boot,
     "slow disk": _slow_disk, "quick disk": _quick_disk, "stall": _stall, "type": _type,
 }

@@ -30,6 +30,10 @@ if TYPE_CHECKING:
 
 NETWORK_UP = 0.8  # of the time that booting takes: firmware and boot loader answer no ping
 KERNEL_BEGINS = 0.75
+# A server's boot. The parts of its self-test at which the storage cable goes down and up
+BLINKS = (0.1, 0.3, 0.6)
+LINUX, NETWORKING = 25.0, 1.0  # seconds before the end at which the kernel begins, and at which it gets its addresses
+LINK_UP = (2.0, 8.0)  # seconds from then until a card has a link
 POLL = 0.25  # seconds between two looks of a process that waits for a disk
 WAIT_WITH_LOCK = ("adjust", "disconnect", "outdate")  # while these wait for a disk, all of drbdadm waits
 
@@ -50,6 +54,7 @@ class Machine:
         self.drbd_waits_for: Side | None = None
         self.memory: int = 256 * 1024 if world.loads else 1024  # MiB
         self.upsmon_conf: str = ""
+        self.boot_time = 0.0  # seconds, for a server; 0: the quick boot of `Pace`
         self.resets = 0
         self.looks = 0
         self.var = StateOnDisk(self.wall, lambda: self.now, self.clock.sleep, self._var_changed)
@@ -64,6 +69,11 @@ class Machine:
     @property
     def on(self) -> bool:
         return not self.life.over
+
+    @property
+    def is_booting(self) -> bool:
+        """Only a server: nobody can log in yet."""
+        return bool(self.boot_time) and self.on and not self.units.target
 
     def boot(self) -> None:
         """Switch it on."""
@@ -81,10 +91,34 @@ class Machine:
         self.before_halt: Callable[[], None] = lambda: None  # a judge's look
         self.units = Units(self)
         self.answers_pings = False
+        if self.boot_time:
+            self._boot_server()
+            return
         self.began = self.clock.now + KERNEL_BEGINS * self.world.pace.boot
         self.world.rechecked()
         self.clock.after(NETWORK_UP * self.world.pace.boot, self.life, self._network_up)
         self.clock.after(self.world.pace.boot, self.life, self._booted)
+
+    def _boot_server(self) -> None:
+        wires, after = self.world.networks, self.clock.after
+        self_test = max(KERNEL_BEGINS * self.boot_time, self.boot_time - LINUX)
+        self.began = self.clock.now + self_test
+        for part in BLINKS:
+            after(part * self_test, self.life, wires.lose_carrier, self.name, "storage")
+        for network in NETWORKS:
+            after(0 if network == "storage" else self_test, self.life, self._link, network, False)
+            after(self.boot_time - NETWORKING + self.world.rng.uniform(*LINK_UP), self.life, self._link, network, True)
+        after(self.boot_time - NETWORKING, self.life, self._network_up)
+        after(self.boot_time, self.life, self._booted)
+
+    def _link(self, network: str, up: bool) -> None:
+        wires = self.world.networks
+        if up:
+            wires.unlinked.discard((self.name, network))
+        else:
+            wires.unlinked.add((self.name, network))
+            wires.lose_carrier(self.name, network)
+        self.world.rechecked()
 
     def _network_up(self) -> None:
         self.answers_pings = True

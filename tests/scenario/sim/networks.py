@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
@@ -62,9 +63,17 @@ class Networks:
     noise: Noise = field(default_factory=Noise)
     parted: bool = False  # do the switch's two ports not hear each other?
     lag: float = 0.0  # a random share of it is added to every packet
+    unlinked: set[tuple[str, str]] = field(default_factory=set)  # (node, network): its card has no link in a boot
+    losses: Counter[tuple[str, str]] = field(default_factory=Counter)  # of the carrier, as that node's kernel counts
+
+    def lose_carrier(self, node: str, network: str) -> None:
+        """Both ends of the storage cable see it."""
+        self.losses.update((end, network) for end in (NODES if network == "storage" else (node,)))
 
     def path(self, source: str, target: str, network: str) -> bool:
         """Does a frame get from one node to the other now, if both run?"""
+        if (source, network) in self.unlinked or (target, network) in self.unlinked:
+            return False
         out, into = self.ports[source, network], self.ports[target, network]
         good = out.carrier and into.carrier and not out.lost_out and not into.lost_in
         return good and (network == "storage" or (self.switch and not self.parted))
@@ -96,7 +105,7 @@ class Networks:
         """Would a ping be answered?"""
         port = self.ports[node, "production"]
         passes = port.carrier and port.address and not port.lost_in and not port.lost_out
-        return self.switch and self.ping_address and passes
+        return self.switch and self.ping_address and passes and (node, "production") not in self.unlinked
 
     def answered_in_time(self, node: str) -> bool:
         """Does that node know of the answer while it counts?"""

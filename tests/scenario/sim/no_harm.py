@@ -150,6 +150,7 @@ class NoHarm:
             return ""
         if machine.units.target_stopping:  # Exception "shutdown"
             hopeless = truth.closed[machine.peer].lately or self._seemed_dead(machine.peer)
+            hopeless |= self.world.machines[machine.peer].run.peek(f"local/unready/{vm}") is not None
             hopeless |= machine.run.full or any(side.broken for side in guest.side.mirror.sides.values())
             if hopeless or not self._could_migrate(guest, machine.units.leaves_at + SHUTDOWN - self.world.now):
                 return ""
@@ -203,6 +204,26 @@ class NoHarm:
         if not (silent.lately or silent.seconds(took)):
             self._violated(f"{machine.name} is fenced, though it answers")
         self._must_help(machine, "fenced")
+        if machine.is_booting:
+            self._must_beat_its_boot(machine)
+
+    def _must_beat_its_boot(self, machine: Machine) -> None:
+        """No guest is worse off than if that node had finished its boot."""
+        world, peer, moment = self.world, self.world.machines[machine.peer], self.world.now
+        limit = machine.boot_time + HELPS
+        # Exception "stays off"
+        guests = [vm for vm in world.mirrors if peer.units.target_stopping or peer.run.peek(f"even/{vm}") is not None]
+
+        def check() -> None:
+            down = [vm for vm in guests if world.judge.last[vm] <= moment and world.service.wanted[vm].holds]
+            if not down or machine.on or not self.truth.calm_for(world.now - moment + world.pace.fencing):
+                return
+            if world.now < moment + limit:
+                world.verdict_after(1.0, check)
+            else:
+                self._violated(f"{down[0]} stays down, because {machine.name} was fenced in its boot")
+        if works(peer) and not peer.disk_troubled and not has_flag(peer, "maintenance"):
+            world.verdict_after(1.0, check)
 
     def reset_for_disk(self, machine: Machine) -> None:
         """hangs.py judges the cause."""

@@ -40,6 +40,7 @@ def draw(rng: random.Random) -> list[Draw]:
 def survivor(played: list[tuple[float, str]]) -> str:
     """The node that must run all guests, if the steps are one death amid such noise."""
     timed = list(zip(accumulate(gap for gap, _ in played), (line for _, line in played), strict=True))
+    timed = [step for step in timed if not step[1].startswith("boot")]
     deaths = [(time, DEATHS[line]) for time, line in timed if line in DEATHS]
     if len(deaths) != 1:
         return ""

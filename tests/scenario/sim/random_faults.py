@@ -80,6 +80,7 @@ AT_A_SITE: list[Move] = [
     *_both("delay disk {node} 5", "wake disk {node}"),
     *_both("card {node} answers", "card {node} sleeps"),
     *_both("old machine {node}"),
+    *_both("shut down {node}", "power on {node}"),
     *_both("type {node} kc-standby --wait on", "type {node} kc-standby off"),
     Move("type node1 kc-vm-stop web1", "type node2 kc-vm-start web1"),
     Move("link 300", "link 1000"),

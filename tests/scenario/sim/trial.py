@@ -13,6 +13,8 @@ from tests.scenario.sim.commands import PROGRAMS
 from tests.scenario.sim.deadlines import EVERY
 from tests.scenario.sim.forks import apart
 from tests.scenario.sim.hangs import LATEST
+from tests.scenario.sim.notifier import Notifier
+from tests.scenario.sim.planned_work import is_planned
 from tests.scenario.sim.races import Strike, Window
 from tests.scenario.sim.random_faults import GUESTS, HANG_TIMEOUT, Draw, InForce
 from tests.scenario.sim.site import DATABASE, LARGE, SMALL, SMALL_DATABASE
@@ -197,10 +199,19 @@ def _since_last_event(world: World) -> float:
     return world.now - (world.events[-1][0] if world.events else 0.0)
 
 
+def _boots(world: World) -> bool:
+    return any(machine.is_booting and not machine.life.hung for machine in world.machines.values())
+
+
+def await_boots(world: World) -> None:
+    while _boots(world) and not world.judge.found:
+        pass_time(world, 1.0)
+
+
 def _is_at_work(world: World) -> bool:
-    """A resync, a migration or a shutdown is under way."""
+    """A resync, a migration, a shutdown or a boot is under way."""
     machines = [machine for machine in world.machines.values() if machine.on]
-    return world.truth.resyncs.holds or any(
+    return world.truth.resyncs.holds or _boots(world) or any(
         each.units.target_stopping or each.run.names("local/outgoing") or each.run.names("local/stopping")
         for each in machines)
 
@@ -236,7 +247,8 @@ def one(world: World, line: str) -> None:
         argv = tuple(step.words[2].split())
         assert argv[0] in PROGRAMS
         world.log(machine.name, f"== {line}")
-        if machine.on:
+        world.planned.note(line)
+        if machine.on and not machine.is_booting:
             Typed(machine, argv, lambda _: None)
     else:
         faults.do(world, step)
@@ -247,7 +259,7 @@ def pass_time(world: World, seconds: float) -> None:
     end = world.now + seconds
     while world.now < end - 1e-6 and not world.judge.found:
         world.run(min(EVERY, end - world.now))
-        if not world.loads or _since_last_event(world) < LULL or world.now % SELDOM < EVERY:
+        if not (world.loads or _boots(world)) or _since_last_event(world) < LULL or world.now % SELDOM < EVERY:
             world.deadlines.look()
     world.run(0)
 
@@ -259,7 +271,8 @@ def heal(world: World, force: InForce, soon: bool = False) -> None:
         world.old.on = False
     for line in force.repairs():
         if not line.startswith("type"):
-            # nobody opens a machine whose peer is booting
+            if line.startswith("replace"):  # nobody opens a machine whose peer is booting
+                await_boots(world)
             pass_time(world, 12.0 if line.startswith("replace") else 0.3)
             one(world, line)
     if soon:
@@ -307,7 +320,12 @@ def _switch_on(world: World) -> bool:
 def _take_back(world: World, force: InForce) -> None:
     """A person takes back what was typed, as often as it takes; a guest that nobody stopped must start by itself."""
     pass_time(world, 15.0)
-    if _switch_on(world):
+    is_server = any(machine.boot_time for machine in world.machines.values())
+    end = world.now + WORK
+    while is_server and _is_at_work(world) and world.now < end and not world.judge.found:
+        pass_time(world, 1.0)
+    if _switch_on(world) or is_server:
+        await_boots(world)
         pass_time(world, 15.0)
     commands = [f"{node} kc-standby off" for node in NODES] + ["node1 kc-maintenance off"]
     failed = {vm for machine in world.machines.values() if machine.on for vm in machine.run.names("local/failed")}
@@ -328,11 +346,14 @@ def problems(world: World) -> str:
 
 
 def attempt(world: World, steps: list[Draw], seed: int, lag: float, base: int) -> Found | None:
-    """A whole run; the world is used up."""
-    run = Run(world, seed, lag, base)
-    run.play(steps)
-    pass_time(world, 0.0)
-    return run.end()
+    """A whole run; the world is used up. kc-notify runs only during planned work on servers."""
+    run, notifier = Run(world, seed, lag, base), Notifier(world)
+    with notifier.listening():
+        if not lag and steps[0].line.startswith("boot") and all(is_planned(step.line) for step in steps):
+            notifier.keep_ticking()
+        run.play(steps)
+        pass_time(world, 0.0)
+        return run.end()
 
 
 def watched(world: World, steps: list[Draw], seed: int, lag: float, base: int) -> Watched:

@@ -27,6 +27,7 @@ from tests.scenario.sim.machine import Machine
 from tests.scenario.sim.networks import Networks
 from tests.scenario.sim.no_harm import NoHarm
 from tests.scenario.sim.old_machine import OldMachine
+from tests.scenario.sim.planned_work import PlannedWork
 from tests.scenario.sim.races import Record
 from tests.scenario.sim.service import Service
 from tests.scenario.sim.transfer import Hardware, Load
@@ -87,6 +88,7 @@ class World:
         self.truth: Truth = Truth(self)
         self.harm: NoHarm = NoHarm(self)
         self.service: Service = Service(self)
+        self.planned: PlannedWork = PlannedWork(self)
         self.typed: list[Task] = []  # the commands of a person
         self.verdicts_until = 0.0  # a judge waits for the outcome of something
         self.hangs = Hangs(self)
@@ -164,6 +166,7 @@ class World:
         self.truth.look()
         self.service.look()
         self.hangs.look()
+        self.planned.look()
 
     def verdict_after(self, seconds: float, check: Callable[[], None]) -> None:
         self.verdicts_until = max(self.verdicts_until, self.now + seconds)
@@ -303,6 +306,7 @@ class World:
         board_is_off = command == "board" and not self.machines[machine.peer].on
         if command == "broken" or board_is_off:
             return Completed(1, "", "no answer from its device")
+        self.planned.fenced(self.machines[machine.peer])
         self.harm.fenced(self.machines[machine.peer], self.clock.now - called)
         self.clock.after(0, None, self.machines[machine.peer].off, "is switched off by its peer")
         self.clock.sleep(0.01)

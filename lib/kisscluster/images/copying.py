@@ -11,8 +11,11 @@ from kisscluster.images.source import Kind, Layer, Source
 MIB, GIB = 1 << 20, 1 << 30
 MAX_PIECES = 100  # of one image; each costs a call of Ansible
 WITH_BACKING = (QCOW2, "qcow", "qed", VMDK)
+# By default qemu-img waits for each write, and ends one at each compressed cluster and at every 4 KiB of zeroes.
+# A mirrored write can take 10 ms. So keep 16 under way, which is its limit, and write short runs of zeroes as data.
+FEW_WAITS = ["-W", "-m", "16", "-S", "1M"]
 # -t none bypasses the page cache; otherwise a write that fails later would go unnoticed
-CONVERT = ["qemu-img", "convert", "-n", "-t", "none", "-O", RAW]
+CONVERT = ["qemu-img", "convert", "-n", *FEW_WAITS, "-t", "none", "-O", RAW]
 # Fails with one line. Arguments: the image, the command, the lengths and times of its files when checked, the files.
 GUARD = """
 kc_status=0

@@ -19,7 +19,7 @@ from kisscluster.backup.store import nbd, write_image
 from kisscluster.backup.store.untrusted import BadFile
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import WITH_US, Running
-from kisscluster.images.api import DAMAGED_BACKUP, QCOW2, RAW, SECTOR, Content, backup_refusal, read_layout
+from kisscluster.images.api import DAMAGED_BACKUP, FEW_WAITS, QCOW2, RAW, SECTOR, Content, backup_refusal, read_layout
 
 HEADER, SIZE_AT = 104, 24  # the bytes of a qcow2 header that can refer to other files; the offset of the disk's size
 CHECK_MEMORY = 4 << 30  # address space for qemu-img check, which counts every cluster
@@ -131,7 +131,7 @@ class Image:
     def convert(self, device: str, progress: Progress) -> None:
         """Copy the image to a device. Without a device, only read it."""
         target = ["-tnone", device] if device else ["--target-image-opts", f"driver=null-co,size={self.size}"]
-        command = [*WITH_US, "qemu-img", "convert", "-pn", "--image-opts", options(self.format), *target]
+        command = [*WITH_US, "qemu-img", "convert", "-pn", *FEW_WAITS, "--image-opts", options(self.format), *target]
         with tempfile.TemporaryFile() as output, self.running(command, output.fileno()) as program:
             while not program.ended(POLL_INTERVAL):
                 size = os.fstat(output.fileno()).st_size

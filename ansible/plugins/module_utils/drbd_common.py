@@ -31,8 +31,13 @@ common {{
 """
 NEEDED = {key.removeprefix("common "): value for key, value in options(NEW_FILE).items() if key not in OF_DEBIAN}
 TWO_PRIMARIES = "allow-two-primaries"  # only a migration sets it
-# For 1 Gbit/s, which is also the guess for a card without a cable. Together they are ours, not the administrator's.
-GUESSED = {"c-max-rate": "125M", "c-min-rate": "41M", "max-buffers": "8000"}
+# By the link's MiB/s. 1 Gbit/s is also the guess for a slower link or none; releases up to 0.6 wrote the other two.
+# Together the three values are ours, not the administrator's.
+GUESSED = {
+    GIGABIT: {"c-max-rate": "125M", "c-min-rate": "41M", "max-buffers": "8000"},
+    12: {"c-max-rate": "12M", "c-min-rate": "4M", "max-buffers": "2048"},
+    1: {"c-max-rate": "1M", "c-min-rate": "1M", "max-buffers": "2048"},
+}
 
 
 def mib_per_second(rate: str) -> float | None:
@@ -63,7 +68,8 @@ def installed(text: str, cable: int, agreed: Mapping[str, str]) -> str:
         text = NEW_FILE
     elif not has_common(text):
         text += "\ncommon { }\n"
-    outdated = GUESSED if cable != GIGABIT and GUESSED.items() <= common_options(text).items() else {}
+    present = common_options(text).items()
+    outdated = next((guess for speed, guess in GUESSED.items() if speed != cable and guess.items() <= present), {})
     for name in (TWO_PRIMARIES, *outdated):
         text = with_option(text, name, None)
     for key, value in (NEEDED | {f"net {name}": agreed.get(name) for name in AGREED}).items():

@@ -6,11 +6,13 @@ from pathlib import Path
 from typing import Any
 from unittest import mock
 
+import jinja2
 import pytest
+import yaml
 
 from kisscluster.cluster.decide.drbd_config import common_options, options
 from tests.lab.drbd_common import installed, of_version_0_3
-from tests.released.offer import modules
+from tests.released.offer import COLLECTION, modules
 
 SPEED = modules()["drbd_speed"]
 EXTENTS, BUFFERS = "common disk al-extents", "common net max-buffers"
@@ -67,6 +69,19 @@ def test_installation_replaces_debians_file_and_is_then_at_rest() -> None:
     assert rates == ["1250M", "100M", "1M"]
 
 
+@pytest.mark.parametrize(("reported", "cable"), [
+    ("", 125), ("-1", 125), ("10", 125), ("100", 125), ("1000", 125), ("2500", 312), ("100000", 4000)])
+def test_link_slower_than_a_gigabit_counts_as_a_gigabit(reported: str, cable: int) -> None:
+    template = yaml.safe_load((COLLECTION / "roles/kisscluster/vars/main.yml").read_text())["kisscluster_cable"]
+    hosts = {"node1": {"kisscluster_speed": {"stdout": reported}}}
+    assert int(jinja2.Template(template).render(hostvars=hosts, kisscluster_first="node1")) == cable
+
+
+@pytest.mark.parametrize("slow", [1, 12])
+def test_installation_replaces_the_rates_that_an_older_release_took_from_a_slow_link(slow: int) -> None:
+    assert options(installed(125, text=installed(slow))) == options(installed(125))
+
+
 def test_rates_that_were_guessed_without_a_cable_follow_the_real_link() -> None:
     assert options(installed(1250, text=installed(125))) == options(installed(1250))
     own = installed(125).replace("41M", "20M")
@@ -76,6 +91,7 @@ def test_rates_that_were_guessed_without_a_cable_follow_the_real_link() -> None:
 @pytest.mark.parametrize(("ours", "own"), [
     ("al-extents 6433;", "al-extents 1237;"), ("max-buffers 8000;", "max-buffers 3000;"),
     ("c-max-rate 125M;", "c-max-rate 60M;"), ("c-min-rate 41M;", "c-min-rate 0;"),
+    ("c-max-rate 125M;", "c-max-rate 12M;"),
     ("ping-int 1;", "ping-int 1; sndbuf-size 2M; # K\xf6ln\n"), ("usage-count no;", "usage-count no; minor-count 99;")])
 def test_installation_keeps_an_administrators_values(ours: str, own: str) -> None:
     assert ours in installed()

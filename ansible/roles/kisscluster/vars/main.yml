@@ -51,9 +51,10 @@ kisscluster_choice: >-
   {{ dict(kisscluster_installed | zip(kisscluster_installed | map('extract', hostvars, 'kisscluster_versions')))
      | kisscluster.pair.version_to_install }}
 
-# The storage link's speed in MiB/s, or 1 Gbit/s if the card reports none. Both nodes use the first node's value.
+# The storage link's speed in MiB/s. Both nodes use the first node's value. Less than 1 Gbit/s does not count:
+# a bad cable or a peer that is off causes that, and the rates would outlast it.
 kisscluster_cable: >-
-  {{ [([hostvars[kisscluster_first]['kisscluster_speed'].stdout | default('') | int, 0] | max or 1000) // 8, 4000] | min }}
+  {{ [([hostvars[kisscluster_first]['kisscluster_speed'].stdout | default('') | int, 1000] | max) // 8, 4000] | min }}
 
 # For the module kisscluster.pair.network, which reads empty values from the machine
 kisscluster_network_request:

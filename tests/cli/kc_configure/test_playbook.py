@@ -10,6 +10,7 @@ from kisscluster.base.config import load
 from kisscluster.configure.command.playbook import time_limit
 from tests.cli.configure_pair import WRITE_NUMBERS, ConfigurePair, set_outcome
 from tests.cli.node import put, within
+from tests.lab.host import tool
 
 pytestmark = pytest.mark.long
 
@@ -156,3 +157,14 @@ def test_configure_uses_the_peers_playbook_if_the_peer_runs_an_older_release(
     done = pair.call("kc-configure")
     assert done.returncode == 0
     assert done.stderr.endswith(f"node2 has KISScluster {version}, so its playbook is used\n{version}\n{brief}\n")
+
+
+@pytest.mark.needs("ansible-playbook")
+def test_configure_finds_its_playbook_beside_an_ansible_cfg_with_other_collections(pair: ConfigurePair) -> None:
+    collection = pair.base / "root/usr/share/ansible/collections/ansible_collections/kisscluster/pair"
+    put(collection / "playbooks/vms.yml", "- hosts: kisscluster")
+    put(pair.base / "project/ansible.cfg", "[defaults]\ncollections_path = ./collections")
+    real = f"ANSIBLE_HOME=. {tool('ansible-playbook')} --syntax-check"
+    pair.set_playbook(f"cd {pair.base}/project; {real} kisscluster.pair.vms; exit")
+    done = pair.call("kc-configure")
+    assert done.returncode == 0 and "playbook: " in done.stderr, done.stderr

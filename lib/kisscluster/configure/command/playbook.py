@@ -64,7 +64,7 @@ def borrow_collection(call: Call, local: LocalNode, peer: Peer | None, folder: s
     """Return the environment for Ansible. During an upgrade, it uses a copy of the older peer's collection."""
     version = local.run.read(Run.VERSION.peer)
     if not peer or version not in WITHOUT_PLANNER:
-        return [BRIEF]
+        return [f"ANSIBLE_COLLECTIONS_PATH={system_path(COLLECTIONS)}", BRIEF]  # an ansible.cfg may name another
     call.log(f"{peer.name} has KISScluster {version}, so its playbook is used")
     pack = shlex.join([*STREAM, *peer.ssh(f"tar -c -C {system_path(COLLECTIONS)} ansible_collections/kisscluster")])
     copied = call.runner.do("bash", "-o", "pipefail", "-c", f'{pack} | tar -x -C "$0"', folder)

@@ -26,6 +26,7 @@ PARSER_FILES = (
     "config_parser.py",
     "config_text.py",
     "cpu_levels.py",
+    "definition_text.py",
     "state.py",
 )
 TEXTS: dict[str, Values] = {}

@@ -7,6 +7,7 @@ from functools import partial
 
 from configobj.validate import VdtValueError, is_float
 
+from kisscluster.base.definition_text import MIB, size_of
 from kisscluster.base.state import is_uuid, is_vm_name
 
 
@@ -16,8 +17,13 @@ def _match(value: object, pattern: str) -> str:
     return value
 
 
+def split_list(text: str) -> list[str]:
+    """The items of a list that was typed as one text, such as "br0, br1" with its quotes."""
+    return [item.strip() for item in text.removesuffix(",").split(",")] if "," in text else [text]
+
+
 def _match_all(value: str | list[str], pattern: str) -> list[str]:
-    return [_match(word, pattern) for word in ([value] if isinstance(value, str) else value)]
+    return [_match(word, pattern) for word in (split_list(value) if isinstance(value, str) else value)]
 
 
 def _is_address(value: object) -> str:
@@ -56,10 +62,8 @@ def _is_slots(value: str | list[str]) -> list[int]:
 
 def _is_memory(value: object, minimum: str, maximum: str) -> int:
     """Return MiB. Suffixes such as 4G are accepted, as for disks."""
-    found = re.fullmatch(r"([0-9]{1,12})(?: ?([MGT])(?:i?B)?)?", str(value), re.I)
-    if not found:
-        raise VdtValueError(value)
-    size = int(found[1]) << {"M": 0, "G": 10, "T": 20}[(found[2] or "M").upper()]
+    text = str(value)
+    size = size_of(f"{text}M" if text.isdecimal() else text) // MIB
     if not int(minimum) <= size <= int(maximum):
         raise VdtValueError(value)
     return size
@@ -106,6 +110,10 @@ def _is_periods(value: str | list[str]) -> list[str]:
     return [f"{count} {unit}s" for unit, count in counts.items()]
 
 
+def _is_times(value: str | list[str]) -> list[str]:
+    return [time.zfill(len("02:00")) for time in _match_all(value, r"([01]?[0-9]|2[0-3]):[0-5][0-9]")]
+
+
 def _is_disk_numbers(value: str | list[str]) -> list[int]:
     return sorted({int(word) for word in _match_all(value or [], r"[0-9]{1,2}")})
 
@@ -123,5 +131,5 @@ CHECKS = {
     "store": _is_store,
     "periods": _is_periods,
     "disk_numbers": _is_disk_numbers,
-    "times": partial(_match_all, pattern=r"([01][0-9]|2[0-3]):[0-5][0-9]"),
+    "times": _is_times,
 }

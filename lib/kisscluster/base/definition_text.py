@@ -11,12 +11,18 @@ PLAIN = re.compile(r"[A-Za-z/][A-Za-z0-9_./-]*")
 KEYWORDS = frozenset("y n yes no on off true false null".split())  # not strings in YAML
 POOL = "vg0"  # unless a definition names another
 SIZES = "a list of sizes such as [20G] or [512M, 2T]"
+SIZE = r"(?i)0*([0-9]{1,9})(?:\.([0-9]{1,2}))? ?([MGT])(?:i?B)?"  # no third decimal: 1.500G may mean 1500G
+MIB_PER_UNIT = {"M": 1, "G": 1 << 10, "T": 1 << 20}
 
 
 def size_of(text: object) -> int:
-    """Bytes of a size such as 512M, 20 GB or 2T; 0 for anything else."""
-    found = re.fullmatch(r"([1-9][0-9]{0,8}) ?([MGT])(?:i?B)?", text, re.I) if isinstance(text, str) else None
-    return int(found[1]) << {"M": 20, "G": 30, "T": 40}[found[2].upper()] if found else 0
+    """Bytes of a size such as 512M, 20 GB or 1.5T, rounded down to MiB; 0 for anything else."""
+    found = re.fullmatch(SIZE, text) if isinstance(text, str) else None
+    if not found:
+        return 0
+    whole, decimals, unit = found.groups("")
+    hundredths = int(whole + decimals.ljust(2, "0"))
+    return hundredths * MIB_PER_UNIT[unit.upper()] // 100 * MIB
 
 
 def size_text(size: int | None) -> str:

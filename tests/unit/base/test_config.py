@@ -57,7 +57,7 @@ def test_minimal_kisscluster_conf_gets_the_defaults_and_identifies_this_node(tmp
     ("[[node2]]", "[[node_2]]", ["section nodes", "'node_2'", "host name"]),
     ("ping = 192.0.2.1", "ping = 192.0.2.1\nbackup = srv", ["key backup,", "'srv'", "a folder such as /srv/backup"]),
     ("ping = 192.0.2.1", "ping = 192.0.2.1\nbackup = -oProxyCommand=x:/srv", ["key backup,", "a remote folder"]),
-    ("ping = 192.0.2.1", "ping = 192.0.2.1\nbackup_at = 02:00, 2:00", ["key backup_at", "'2:00'", "as 02:00"]),
+    ("ping = 192.0.2.1", "ping = 192.0.2.1\nbackup_at = 02:00, 2:0", ["key backup_at", "'2:0'", "as 02:00"]),
     ("ping = 192.0.2.1", "ping = 192.0.2.1\nbackup_at = 24:00", ["key backup_at", "'24:00'", "as 02:00"]),
     ("ping = 192.0.2.1", "ping = 192.0.2.1\nbackups = 0", ["key backups", "'0'", "from 1 to"]),
     ("[nodes]", "nodes = node1, node2\n[others]", ["section top, key nodes", "expected a [section]"]),

@@ -5,8 +5,9 @@ from collections.abc import Mapping
 from typing import get_origin
 
 from kisscluster.base.config import VM, Vm
+from kisscluster.base.config_checks import split_list
 from kisscluster.base.config_keys import SWITCH
-from kisscluster.base.definition_text import size_text
+from kisscluster.base.definition_text import size_of, size_text
 
 SWITCHES = [key for key, entry in VM.items() if entry.check in (SWITCH, "store")]  # YAML makes booleans of yes and no
 # A list may be typed with commas, as its error spells it.
@@ -22,10 +23,22 @@ def line(key: str, value: object) -> str:
     if key in SWITCHES and isinstance(value, bool):
         value = "yes" if value else "no"
     if key in WITH_COMMAS and isinstance(value, str) and "," in value:
-        value = [part.strip() for part in value.removesuffix(",").split(",")]
+        value = split_list(value)
+    value = _for_every_release(key, value)
     if isinstance(value, list):
         return f"{key} = {', '.join(map(_quoted, value))}{'' if len(value) > 1 else ','}\n"
     return f"{key} = {_quoted(value)}\n"
+
+
+def _for_every_release(key: str, value: object) -> object:
+    """Releases up to 0.6 read neither 1.5G nor 2:00. Other spellings stay, so that no file changes needlessly."""
+    if isinstance(value, list):
+        return [_for_every_release(key, item) if isinstance(item, str) else item for item in value]
+    if key == "memory" and "." in str(value) and size_of(value):
+        return size_text(size_of(value))
+    if key == "backup_at" and re.fullmatch(r"[0-9]:[0-5][0-9]", str(value)):
+        return f"0{value}"
+    return value
 
 
 def _quoted(value: object) -> str:

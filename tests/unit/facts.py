@@ -35,4 +35,4 @@ def copy(line: str | None = None, **marks: Any) -> Copy:
 
 def vm(line: str | None = EVEN, peer: Copy | None = None, at_home: bool = True, **changes: Any) -> VmFacts:
     marks = {name: changes.pop(name) for name in Copy._fields if name != "drbd" and name in changes}
-    return VmFacts("web1", at_home, copy(line, **marks), peer or Copy(), **changes)
+    return VmFacts("web1", at_home, copy(line, **marks), peer or Copy(), last_report=peer or Copy(), **changes)

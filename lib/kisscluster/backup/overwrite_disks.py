@@ -21,7 +21,6 @@ from kisscluster.cluster.act.disk_role import PROMOTE_TIMEOUT, demote, promote_o
 from kisscluster.cluster.act.flags import clear_failure, renew_generation, set_flag
 from kisscluster.cluster.act.markers import claim
 from kisscluster.cluster.act.stopping import power_off, report_power_cut, stop_duration, wait_until_stopped
-from kisscluster.cluster.decide.migration.protocol import is_migrating
 from kisscluster.cluster.decide.operator_flags import NOT_BEGUN, Flag
 from kisscluster.cluster.decide.promote import Promotion, verdict
 from kisscluster.cluster.for_tools.overwrite_rules import refusal
@@ -77,7 +76,7 @@ def prepare(call: Call, local: LocalNode, vm: Vm, command: str, now: bool) -> No
         await_flag(call, local, vm.name, mine)
         if now:
             power_off(call, vm.name)
-        if not wait_until_stopped(call, local, vm, node, facts, 2 * stop_duration(vm)):
+        if not wait_until_stopped(call, local, vm, facts, 2 * stop_duration(vm)):
             raise Failure(Exit.TIMEOUT, f"{vm.name}: the guest did not stop: nothing was changed")
         if (facts.me.running or facts.peer.running) and not now:  # a disk that the backup lacks keeps its data
             report_power_cut(call, vm, mark)
@@ -101,7 +100,7 @@ def prepare(call: Call, local: LocalNode, vm: Vm, command: str, now: bool) -> No
 def check_allowed(local: LocalNode, vm: Vm) -> None:
     node, facts = facts_of(local, vm)
     if why := refusal(node, facts):
-        temporary = node.stale or is_migrating(node, facts) or facts.rewriting
+        temporary = node.stale or facts.moving or facts.rewriting
         raise Failure(Exit.AGAIN if temporary else Exit.UNSAFE, f"{vm.name}: {local.config.names.put(why)}")
 
 

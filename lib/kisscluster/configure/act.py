@@ -271,8 +271,10 @@ class Actor:
         seconds = 0 if node.stale or node.maintenance else self._left(START_TIMEOUT)
 
         def place() -> str:
-            places = {Run.RUNNING / name: config.me.name, Run.RUNNING.peer / name: config.peer.name}
-            return next((node for file, node in places.items() if run.has(file)), "")
+            facts = state_files.vm_facts(self.local, name, "")
+            if facts.me.running:
+                return config.me.name
+            return config.peer.name if facts.peer.running else ""
 
         def boots() -> bool:
             return not self.call.runner.do("kc-monitor", name, "boot", step.iso).status

@@ -68,7 +68,7 @@ class Stopwatch:
         silence, _, status = (local.run.read(Run.FENCE_LOGGED) or "").partition(" ")
         return rules.Sight(
             node,
-            vm_facts(local, DRILL_GUEST, local.config.peer.name),
+            vm_facts(local, DRILL_GUEST, local.config.peer.name, node=node),
             fence_status=status if silence == str(node.links.silence) else "",
             pending=local.run.read(Run.PENDING / DRILL_GUEST) or "",
             qemu=local.run.has(Run.VM.folder(DRILL_GUEST) / "qmp"),

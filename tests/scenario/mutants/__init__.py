@@ -78,7 +78,7 @@ def hears(change: Callable[..., tuple[Any, ...]]) -> Change:
     """Change a function's arguments."""
     def wrong(right: Any) -> Any:
         inspect.signature(change).bind(*inspect.signature(right).parameters)
-        return wraps(right)(lambda *asked: right(*change(*asked)))
+        return wraps(right)(lambda *asked, **named: right(*change(*asked, **named)))
     return wrong
 
 
@@ -200,8 +200,8 @@ MUTANTS = [
     Mutant("23-reset-with-the-only-good-copy", "a node whose disk hangs resets itself whatever its peer's copies are", {
         "cluster.decide.hung_disk._peer_has_good_copy": becomes(lambda vm: True)}),
     Mutant("24-markers-from-old-facts", "the heartbeat's old report on a disk is believed", {
-        "cluster.observe.state_files.vm_facts": hears(lambda place, name, home, disks=None: (
-            place, name, home, {name: Drbd.parse(place.run.read(f"drbd/{name}"))}))}),
+        "cluster.observe.state_files.vm_facts": hears(lambda place, name, home, disks=None, node=None: (
+            place, name, home, {name: Drbd.parse(place.run.read(f"drbd/{name}"))}, node))}),
     Mutant("25-good-beside-a-failed-disk", "a copy that is good only beside a failed disk is promoted", {
         "cluster.decide.safety_rules.only_by_failure": NO}),
     Mutant("26-reset-beside-an-unfit-peer", "a node whose disk hangs resets itself though its peer would not take over", {
@@ -342,7 +342,7 @@ MUTANTS = [
     Mutant("92-a-discarded-guest-is-given-up", "the sender ends a guest that the receiver has discarded", {
         "cluster.decide.migration.sender.take_back_reason": answers(lambda *_: None)}),
     Mutant("86-a-dead-peers-report-counts", "kc-migrate exits with 0, though the peer has died with the guest", {
-        "cluster.commands.kc_migrate.runs_on_peer": becomes(lambda migration: migration.facts.peer.running)}),
+        "cluster.commands.kc_migrate.runs_on_peer": becomes(lambda migration: migration.facts.last_report.running)}),
     Mutant("87-a-hung-disk-blames-the-guest", "a reboot shuts a guest down because its disk has hung for a while", {
         "cluster.decide.migration.sender.DISK_WAIT": lambda _: TIMED_OUT}),
     Mutant("93-a-shutdown-restarts-no-heartbeat", "guests are shut down because kc-heartbeat has died once", {

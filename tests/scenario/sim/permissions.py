@@ -110,7 +110,7 @@ class Permissions:
             self.world.violated(f"{node} takes its peer for dead, and is cut off itself")
         states = {vm: mirror.sides[node].drbd() for vm, mirror in self.world.mirrors.items()}
         return [vm for vm, drbd in states.items() if drbd and not drbd.connected and drbd.disk in GOOD
-                and may_go_alone(facts, self._grounds(node, vm_facts(place, vm, self.world.home(vm))))]
+                and may_go_alone(facts, self._grounds(node, vm_facts(place, vm, self.world.home(vm), node=facts)))]
 
     def _grounds(self, node: str, vm: VmFacts) -> VmFacts:
         mark = vm.me.ahead and not _fresh(self.world.machines[node], vm.name)

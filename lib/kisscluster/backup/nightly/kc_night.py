@@ -52,10 +52,10 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 
 def note_expected(call: Call, local: LocalNode) -> None:
     """Record since when each guest's missed nights count: since it is new, was started, or the pair was switched on."""
-    new, disks = {}, kernel.read()
-    on = on_since(local, state_files.node_facts(local))
+    new, disks, node = {}, kernel.read(), state_files.node_facts(local)
+    on = on_since(local, node)
     for vm, task in backups(local, known_vms(local)[0]):
-        text = "" if is_expected(vm_facts(local, vm.name, vm.node, disks)) else UNWANTED
+        text = "" if is_expected(vm_facts(local, vm.name, vm.node, disks, node)) else UNWANTED
         old = job_history.read(local, Past.BACKUP_SINCE, vm.name)
         if old and old.text != UNWANTED and task.was_excused:
             continue

@@ -6,7 +6,6 @@ from typing import NamedTuple
 from kisscluster.backup.stopped_rules import is_our_turn
 from kisscluster.base.state_types import RecordKind
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
-from kisscluster.cluster.decide.migration.protocol import is_migrating
 
 START_WINDOW = 5 * 3600  # seconds after its time in which a job may start; then office hours begin
 MAX_DURATION = 12 * 3600  # seconds that a job may take, unless it has failed
@@ -73,5 +72,5 @@ def may_work(node: NodeFacts, vm: VmFacts, silent: float, also_stopped: bool = F
     node_is_busy = node.stale or leaves or peer_just_lost
     if also_stopped and is_our_turn(node, vm):
         return not node_is_busy
-    guest_is_busy = is_migrating(node, vm) or vm.frozen or vm.stopped
+    guest_is_busy = vm.moving or vm.frozen or vm.stopped
     return vm.me.running and not (node_is_busy or guest_is_busy)

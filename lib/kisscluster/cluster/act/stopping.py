@@ -81,12 +81,11 @@ def stop_duration(vm: Vm) -> float:
     return vm.stop_timeout + STOP_MARGIN
 
 
-def may_still_run(node: NodeFacts, facts: VmFacts, report_is_outdated: bool) -> bool:
-    """A dead peer runs nothing, but a silent one may."""
+def may_still_run(node: NodeFacts, facts: VmFacts) -> bool:
+    """Whether a stop has to wait. A peer that seems dead would never answer: see may_run_cut_off."""
     if facts.me.running:
         return True
-    reported_there = facts.may_run_there and not report_is_outdated
-    return not node.dead and (reported_there or facts.moving)
+    return not node.dead and (facts.may_run_there or facts.moving)
 
 
 def may_run_cut_off(node: NodeFacts, facts: VmFacts) -> bool:
@@ -95,18 +94,15 @@ def may_run_cut_off(node: NodeFacts, facts: VmFacts) -> bool:
     return node.dead and not node.proven and continues_alone
 
 
-def wait_until_stopped(call: Call, local: LocalNode, vm: Vm, node: NodeFacts, facts: VmFacts, timeout: float) -> bool:
-    """Stop the guest here and wait until it runs nowhere. Read `node` and `facts` before setting the flag."""
-    silent = facts.me.running and not node.alive  # then the peer's last report is outdated: the disk was in use here
+def wait_until_stopped(call: Call, local: LocalNode, vm: Vm, facts: VmFacts, timeout: float) -> bool:
+    """Stop the guest here and wait until it runs nowhere. Read `facts` before setting the flag."""
     if facts.me.running:
         done = wait_for(call.runner, "stop", unit("vm", vm.name), timeout)
         if done.status:
             call.error(f"{vm.name}: {done.message}")
-    node, facts = facts_of(local, vm)
     end = clock.monotonic() + timeout
-    while not call.dry and may_still_run(node, facts, silent):
+    while not call.dry and may_still_run(*facts_of(local, vm)):
         if clock.monotonic() > end:
             return False
         clock.sleep(CHECK_INTERVAL)
-        node, facts = facts_of(local, vm)
     return True

@@ -229,7 +229,7 @@ def run_once(call: Call) -> int:
         node = state_files.node_facts(local)
         decision = decide(node)
         disks = kernel.read()
-        facts = [vm_facts(local, vm.name, vm.node, disks) for vm in vms]
+        facts = [vm_facts(local, vm.name, vm.node, disks, node) for vm in vms]
 
         if not call.dry and (node.me.lan == GONE or local.run.has(Run.LANLESS)):
             from kisscluster.cluster.migration.scheduling import run_lan_clock  # a failover need not wait for it

@@ -56,7 +56,7 @@ def request_and_follow(migration: Migration) -> int:
 
 
 def runs_on_peer(migration: Migration) -> bool:
-    """A peer that has died still has its last report."""
+    """Only a peer that is heard can confirm it."""
     return bool(migration.facts.peer.running) and migration.node.alive
 
 
@@ -84,7 +84,7 @@ def follow(migration: Migration) -> None:
     outcome = f"was paused for at most {pause:.1f} s" if handed and migration.facts.peer.running else progress
     if runs_on_peer(migration):
         migration.call.log(f"{migration.name}: {outcome}")
-    elif migration.facts.peer.running:
+    elif migration.facts.last_report.running:
         migration.call.error(f"{migration.name}: it has migrated, but the peer is silent now: see kc-status")
     elif migration.facts.me.outgoing:
         migration.call.error(f"{migration.name}: the migration has not ended in time, and continues: see kc-status")

@@ -155,7 +155,7 @@ def stop_guest(call: Call, local: LocalNode, vm: Vm) -> int:
     if call.options.now:
         power_off(call, vm.name)
     await_peer(call, local, Flags.STOPPED / vm.name, True)
-    if not wait_until_stopped(call, local, vm, node, facts, call.timeout):
+    if not wait_until_stopped(call, local, vm, facts, call.timeout):
         call.refuse(f"{vm.name} has not stopped within {call.timeout:g} s: see kc-status")
         return Exit.TIMEOUT
     if may_run_cut_off(*facts_of(local, vm)):
@@ -165,7 +165,7 @@ def stop_guest(call: Call, local: LocalNode, vm: Vm) -> int:
                     f"If you have seen that {peer} is off: kc-fence --confirm")
         return Exit.TIMEOUT
     clear_failure(call, local, vm.name)
-    if may_still_run(node, facts, False) and not call.options.now:
+    if may_still_run(node, facts) and not call.options.now:
         report_power_cut(call, vm, Flags.STOPPED / vm.name)
     call.log(f"{vm.name} stays stopped until: kc-vm-start {vm.name}")
     call.answer(vm=vm.name, running="no")

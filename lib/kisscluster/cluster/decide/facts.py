@@ -185,7 +185,7 @@ class Copy(NamedTuple):
 
 
 class VmFacts(NamedTuple):
-    """All that is known about one guest. `peer` holds only reports that are newer than the last change here."""
+    """All that is known about one guest. `peer` lacks the reports that are known to be outdated."""
 
     name: str
     at_home: bool  # this node is its home
@@ -200,6 +200,7 @@ class VmFacts(NamedTuple):
     split: bool = False  # DRBD's split-brain handler has left its file
     handler: bool = False  # kc-fence-peer is running
     drbd_age: float = 0.0  # seconds since this node's DRBD state changed
+    last_report: Copy = Copy()  # `peer`, with what peer_report.py has dropped: what the peer did before it fell silent
 
     @property
     def connected(self) -> bool:

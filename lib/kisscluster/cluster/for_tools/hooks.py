@@ -68,7 +68,8 @@ def is_overwrite_abandoned(local: LocalNode, name: str) -> bool:
     from kisscluster.cluster.for_tools import snapshots
     from kisscluster.cluster.for_tools.overwrite_rules import abandoned
 
-    node, vm = state_files.node_facts(local), state_files.vm_facts(local, name, "")
+    node = state_files.node_facts(local)
+    vm = state_files.vm_facts(local, name, "", node=node)
     return abandoned(node, vm, snapshots.read(local.run, local.state, name))
 
 

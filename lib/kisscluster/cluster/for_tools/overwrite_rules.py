@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
-from kisscluster.cluster.decide.migration.protocol import is_migrating
 from kisscluster.cluster.decide.safety_rules import is_overwritten
 from kisscluster.cluster.for_tools.snapshot_state import ROLLBACK, VOID, SnapshotState
 
@@ -15,7 +14,7 @@ def refusal(node: NodeFacts, vm: VmFacts) -> str:
         return node.stale or "its DRBD disk is not up on this node"
     if vm.split_brain:
         return f"both copies of its disks were written to: first kc-resolve {vm.name}"
-    if is_migrating(node, vm):
+    if vm.moving:
         return "it is migrating: try again afterwards"
     if is_overwritten(node, vm):
         return f"its disks are being overwritten already, by {vm.unfinished}"

@@ -13,5 +13,5 @@ def fencing_helps(local: LocalNode, node: NodeFacts) -> bool:
     disks = kernel.read()
     homes = {name: "" for name, disk in disks.items() if disk.frozen}
     homes |= {vm.name: vm.node for vm in known_vms(local)[0]}
-    silent = clock.boottime() - node.links.silence
-    return any(waits_for_proof(node, vm_facts(local, name, home, disks), silent) for name, home in homes.items())
+    guests = (vm_facts(local, name, home, disks, node) for name, home in homes.items())
+    return any(waits_for_proof(node, vm, clock.boottime() - node.links.silence) for vm in guests)

@@ -17,7 +17,7 @@ from kisscluster.base.state import VarState
 from kisscluster.base.state_names import Run, Var
 from kisscluster.base.state_types import VarFolder, Whose
 from kisscluster.cluster.decide.facts import DRILL_GUEST
-from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.cluster.observe.state_files import LocalNode, vm_facts
 
 CONF = "kisscluster.conf"
 
@@ -59,6 +59,7 @@ def known_vms(local: LocalNode) -> tuple[list[Vm], list[str]]:
     vms, errors = load_vms(local.config)
     files, run = set(vm_names(local.config)), local.run
     there = set(run.names(Run.RUNNING.peer)) - {DRILL_GUEST}  # it is removed while its node is still dead
+    there -= {name for name in there - files if _is_retired(local, name)}
     for name in sorted((files | there).union(run.names(Run.RUNNING)) - {vm.name for vm in vms}):
         try:
             vms.append(load_vm(_copies(local, Var.GOOD), name))
@@ -70,6 +71,12 @@ def known_vms(local: LocalNode) -> tuple[list[Vm], list[str]]:
             remedy = f"copy it from {local.config.peer.name}, or retire the guest with kc-vm-stop {name}"
             errors.append(f"{file}: not found, and the guest runs: {remedy}")
     return sorted(vms, key=lambda vm: (vm.order, vm.name)), errors
+
+
+def _is_retired(local: LocalNode, name: str) -> bool:
+    """A guest in a dead peer's last report must still fail over, unless it was stopped since."""
+    facts = vm_facts(local, name, "")
+    return facts.stopped and not facts.peer.running
 
 
 def as_running(local: LocalNode, vm: Vm, edition: str | None) -> Vm | None:

@@ -9,7 +9,7 @@ from kisscluster.base.finding import Finding, finding
 from kisscluster.base.state import RunState, VarState
 from kisscluster.base.state_names import Flags, Lock, Run, Var
 from kisscluster.base.state_types import FlagName, RunFile, VarFile, Whose
-from kisscluster.cluster.decide import failing
+from kisscluster.cluster.decide import failing, peer_report
 from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.decide.facts import LOST, STEADY, UNABLE, Copy, Links, NodeFacts, Side, VmFacts, is_stranded
 from kisscluster.cluster.decide.operator_flags import NOT_BEGUN, Flag
@@ -207,13 +207,16 @@ def _copy(run: RunState, whose: Whose, name: str, ahead: bool) -> Copy:
     )
 
 
-def vm_facts(local: LocalNode, name: str, home: str, disks: dict[str, Drbd] | None = None) -> VmFacts:
-    """The current facts about a guest. `disks` is a recent result of kernel.read().
+def vm_facts(
+    local: LocalNode, name: str, home: str, disks: dict[str, Drbd] | None = None, node: NodeFacts | None = None
+) -> VmFacts:
+    """The current facts about a guest. `disks` and `node` are recent results of kernel.read() and node_facts().
 
     "New facts only": the state of our disk comes from the kernel. The peer's facts count only once kc-heartbeat has
     seen the same state, because until then they may be older than the last change here.
     """
     run, state = local.run, local.state
+    node = node or node_facts(local)
     mine = (kernel.read() if disks is None else disks).get(name)
     me = _copy(run, Whose.MINE, name, state.has(Var.AHEAD / name))
     peer_drbd = run.read(Run.DRBD.peer / name)
@@ -225,7 +228,7 @@ def vm_facts(local: LocalNode, name: str, home: str, disks: dict[str, Drbd] | No
     begun = read_flag(local, Flags.UNFINISHED / name)
     by, _, command = begun.text.partition(" ")
     unfinished = command.removesuffix(NOT_BEGUN) or UNKNOWN
-    return VmFacts(
+    facts = VmFacts(
         name,
         home == local.config.me.name,
         me._replace(drbd=mine),
@@ -240,15 +243,18 @@ def vm_facts(local: LocalNode, name: str, home: str, disks: dict[str, Drbd] | No
         # A user who cannot check the locks leaves a frozen disk to the handler
         handler=run.locked(Lock.HANDLER.of(name)) is not False or run.locked(Lock.HANDLER_ASKED.of(name)) is not False,
         drbd_age=(run.age(Run.DRBD / name) or 0.0) if me.drbd == mine else 0.0,
+        last_report=peer,
     )
+    return facts._replace(peer=peer_report.still_valid(node, facts))
 
 
 def facts_of(local: LocalNode, vm: Resource) -> tuple[NodeFacts, VmFacts]:
     """Read the facts again. Never base a permission on facts from an earlier read."""
-    return node_facts(local), vm_facts(local, vm.name, vm.node)
+    node = node_facts(local)
+    return node, vm_facts(local, vm.name, vm.node, node=node)
 
 
 def facts_of_all(local: LocalNode, vms: Iterable[Vm]) -> Iterator[tuple[Vm, NodeFacts, VmFacts]]:
     """Read the facts of many guests with one read of /proc/drbd. Use this only to find guests that need work."""
     node, disks = node_facts(local), kernel.read()
-    return ((vm, node, vm_facts(local, vm.name, vm.node, disks)) for vm in vms)
+    return ((vm, node, vm_facts(local, vm.name, vm.node, disks, node)) for vm in vms)

@@ -155,7 +155,7 @@ def add_guests(local: LocalNode, seen: Overview, diskless: set[str], absent: set
     configured = vm_names(local.config)
     halted = {item.about for item in seen.problems if item.topic == "halted"}
     for name, conf in seen.defined.items():
-        facts = vm_facts(local, name, conf.node, disks)
+        facts = vm_facts(local, name, conf.node, disks, node)
         pending = local.run.read(Run.PENDING / name) or stalled or why_unstarted(local, node, facts)
         found = problems.vm_problems(node, facts, pending)
         # A new disk, a disk that hangs, or a kernel without DRBD already has a line of its own
@@ -181,7 +181,7 @@ def add_guests(local: LocalNode, seen: Overview, diskless: set[str], absent: set
         if name in absent:
             found = [item for item in found if not is_explained_by_absence(item, name in configured)]
         seen.problems.extend(found)
-        if not node.alive and facts.me.running and facts.peer.running:
+        if not node.alive and facts.me.running and facts.last_report.running:
             seen.taken.append(name)
         disk = facts.peer.drbd if row["runs_on"] == local.config.peer.name else facts.me.drbd
         is_waiting = name in halted or row["hung"] or (disk is not None and disk.frozen)

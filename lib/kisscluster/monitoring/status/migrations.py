@@ -7,7 +7,6 @@ from kisscluster.base.problem import Problem, problem
 from kisscluster.base.state_names import Run
 from kisscluster.base.state_types import Whose
 from kisscluster.cluster.decide.facts import SILENT, NodeFacts, VmFacts
-from kisscluster.cluster.decide.migration.protocol import is_migrating
 from kisscluster.cluster.observe.state_files import LocalNode
 
 if TYPE_CHECKING:
@@ -23,7 +22,7 @@ def _progress(local: LocalNode, node: NodeFacts, vm: VmFacts) -> "Progress | Non
 
 
 def remark(local: LocalNode, node: NodeFacts, vm: VmFacts) -> str:
-    if not is_migrating(node, vm):
+    if not vm.moving:
         return ""
     sender = Whose.MINE if vm.me.outgoing else Whose.PEERS
     if local.run.read(Run.HALTED.at(sender) / vm.name) == SILENT:

@@ -15,6 +15,7 @@ from kisscluster.backup.nightly.schedule import (
     may_work,
 )
 from kisscluster.cluster.decide.facts import VmFacts
+from kisscluster.cluster.decide.peer_report import still_valid
 from tests.unit.facts import ALONE, DEAD, FROZEN, PRIMARY, copy, node, vm
 
 HOUR, DAY = 3600, 86400
@@ -89,5 +90,5 @@ def test_nightly_job_waits_after_the_peers_death_but_not_if_the_peer_is_not_inst
 
 def test_guest_gets_its_nightly_job_after_the_peer_died_during_its_migration() -> None:
     survivor = vm(ALONE, copy(outgoing="go"), running=True)
-    assert may_work(node(DEAD), survivor, SETTLE_TIME)
+    assert may_work(node(DEAD), survivor._replace(peer=still_valid(node(DEAD), survivor)), SETTLE_TIME)
     assert not may_work(node(), survivor, 0)

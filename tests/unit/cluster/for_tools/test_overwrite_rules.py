@@ -3,6 +3,7 @@
 import pytest
 
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
+from kisscluster.cluster.decide.peer_report import still_valid
 from kisscluster.cluster.for_tools.overwrite_rules import refusal
 from tests.unit import facts as f
 from tests.unit.facts import copy, node, vm
@@ -24,6 +25,7 @@ def test_restore_may_not_overwrite_a_disk_that_is_down_migrating_frozen_diverged
 
 
 def test_restore_waits_for_this_nodes_part_of_a_migration_but_not_for_a_dead_peers() -> None:
-    assert refusal(node(f.DEAD), vm(f.ALONE, copy(outgoing="go"), running=True)) == ""
+    survivor = vm(f.ALONE, copy(outgoing="go"), running=True)
+    assert refusal(node(f.DEAD), survivor._replace(peer=still_valid(node(f.DEAD), survivor))) == ""
     assert "migrating" in refusal(node(f.DEAD), vm(f.ALONE, copy(outgoing="go"), incoming="16010"))
     assert "migrating" in refusal(node(), vm(f.PEER_PRIMARY, copy(outgoing="go")))

@@ -118,11 +118,6 @@ def settled(node: NodeFacts, vm: VmFacts) -> bool:
     return not (node.stale or both_primary or peer_receives or is_unheard)
 
 
-def is_migrating(node: NodeFacts, vm: VmFacts) -> bool:
-    """A peer that dies during a migration leaves its report behind, possibly for days."""
-    return bool(in_progress(node, vm)) or (vm.moving and not node.dead)
-
-
 def in_progress(node: NodeFacts, vm: VmFacts) -> str:
     """Why kc-migrate must run here, or "". Starting its unit again while it runs has no effect."""
     if vm.me.outgoing:

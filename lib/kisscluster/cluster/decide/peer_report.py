@@ -1,0 +1,26 @@
+"""What still counts of the last report of a peer that is no longer heard. Its files stay, possibly for days."""
+
+from kisscluster.cluster.decide.facts import Copy, NodeFacts, VmFacts
+from kisscluster.cluster.decide.safety_rules import by_death
+
+
+def still_valid(node: NodeFacts, vm: VmFacts) -> Copy:
+    """The peer's report about a guest, without what is known to be outdated.
+
+    An arriving guest keeps all of it: the sender's `gone` is a promise that outlives the sender.
+    """
+    if node.alive or vm.me.incoming:
+        return vm.peer
+    cannot_run = _cannot_run_there(node, vm)
+    if not (cannot_run or node.dead):
+        return vm.peer
+    may_run = vm.peer.running and not cannot_run  # a peer that is only cut off also seems dead
+    return vm.peer._replace(running=may_run, failed=False, off=False, outgoing="", incoming="")
+
+
+def _cannot_run_there(node: NodeFacts, vm: VmFacts) -> bool:
+    """The peer is proven off, or only this node may continue with the guest's disk."""
+    if vm.connected and vm.peer_primary:
+        return False
+    has_good_copy = vm.me.disk == "UpToDate" and not vm.split_brain
+    return node.proven or (has_good_copy and (vm.me.ahead or by_death(node, vm)))

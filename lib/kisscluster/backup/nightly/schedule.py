@@ -6,6 +6,7 @@ from typing import NamedTuple
 from kisscluster.backup.stopped_rules import is_our_turn
 from kisscluster.base.state_types import RecordKind
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
+from kisscluster.cluster.decide.safety_rules import may_give_up
 
 START_WINDOW = 5 * 3600  # seconds after its time in which a job may start; then office hours begin
 MAX_DURATION = 12 * 3600  # seconds that a job may take, unless it has failed
@@ -67,10 +68,11 @@ def is_expected(vm: VmFacts) -> bool:
 
 def may_work(node: NodeFacts, vm: VmFacts, silent: float, also_stopped: bool = False) -> bool:
     """Whether the guest is this node's, and nothing more urgent is going on. `silent`: seconds without the peer."""
-    leaves = node.me.leaving or node.me.standby
     peer_just_lost = not (node.alive or node.missing) and silent < SETTLE_TIME
-    node_is_busy = node.stale or leaves or peer_just_lost
+    node_is_busy = node.stale or node.me.leaving or peer_just_lost
     if also_stopped and is_our_turn(node, vm):
-        return not node_is_busy
-    guest_is_busy = vm.moving or vm.frozen or vm.stopped
+        is_left_to_peer = node.me.asked and node.alive
+        return not (node_is_busy or is_left_to_peer)
+    is_about_to_leave = node.me.asked and may_give_up(node, vm)
+    guest_is_busy = is_about_to_leave or vm.moving or vm.frozen or vm.stopped
     return vm.me.running and not (node_is_busy or guest_is_busy)

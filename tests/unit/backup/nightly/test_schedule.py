@@ -83,6 +83,17 @@ def test_nightly_job_runs_only_on_the_guests_node_and_not_during_a_migration_or_
     assert not may_work(node(DEAD), here, SETTLE_TIME / 2) and may_work(node(DEAD), here, SETTLE_TIME)
 
 
+def test_node_in_standby_does_the_nightly_jobs_of_the_guests_that_it_must_keep() -> None:
+    standby, suspended = {"standby": True}, {"standby": True, "needed": True}
+    assert may_work(node(DEAD, me=standby), vm(ALONE, running=True), SETTLE_TIME)
+    assert may_work(node(me=standby), vm(ALONE, running=True), 0)
+    assert may_work(node(me=suspended), vm(PRIMARY, running=True), 0)
+    assert may_work(node(DEAD, me=standby), vm(stopped=True), SETTLE_TIME, also_stopped=True)
+    assert may_work(node(me=suspended), vm(stopped=True), 0, also_stopped=True)
+    assert not may_work(node(me=standby), vm(stopped=True), 0, also_stopped=True)
+    assert not may_work(node(DEAD, me={"leaving": True}), vm(ALONE, running=True), SETTLE_TIME)
+
+
 def test_nightly_job_waits_after_the_peers_death_but_not_if_the_peer_is_not_installed_yet() -> None:
     assert may_work(node(DEAD, missing=True), vm(ALONE, running=True), 1.0)
     assert not may_work(node(DEAD), vm(ALONE, running=True), 1.0)

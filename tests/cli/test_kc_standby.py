@@ -3,11 +3,13 @@
 import fcntl
 import json
 import re
+import time
 
 import pytest
 
+from kisscluster.base import clock
 from tests.cli.drbd_states import PRIMARY, PRIMARY_ALONE, SECONDARY
-from tests.cli.node import FakeNode, has_open, until, wait_for_polls
+from tests.cli.node import DEAD, FakeNode, has_open, until, wait_for_polls
 
 
 def run_guests(node: FakeNode, **memory: int) -> None:
@@ -88,6 +90,52 @@ def test_standby_forecasts_no_migration_during_maintenance(node: FakeNode) -> No
     output = node.call("kc-standby", "--dry-run", "on").stderr
     assert "web1 stays here for now: maintenance is on; a reboot would shut it down" in output
     assert "restarts no guest" not in output
+
+
+def wait_amid(node: FakeNode, monkeypatch: pytest.MonkeyPatch, facts: dict[str, str]) -> tuple[str, bool]:
+    """The facts change once the wait has begun. Return its messages, and whether it gave up before its timeout."""
+    naps = node.base / "naps"
+    naps.touch()
+
+    def sleep_a_minute(_: float) -> None:
+        node.facts(facts)
+        node.beat()
+        naps.write_text(naps.read_text() + "z")
+
+    with monkeypatch.context() as patch:
+        patch.setattr(clock, "sleep", sleep_a_minute)
+        patch.setattr(clock, "monotonic", lambda: time.monotonic() + 60 * len(naps.read_text()))
+        done = node.call("kc-standby", "--wait", "--timeout", "600", "on")
+    assert done.returncode == 124 and "still here: web1" in done.stderr, done.stderr
+    return done.stderr, len(naps.read_text()) < 5
+
+
+@pytest.mark.parametrize(("disk", "facts", "why"), [
+    (PRIMARY, {"links": DEAD, "local/secondfails": "yes 2 1700000000 boot 1"},
+     "the standby is suspended, because node2 keeps failing"),
+    (PRIMARY, {"local/standby": "no 2"}, "the standby was ended"),
+    (PRIMARY, {"peer/local/standby": "yes 1"}, "node2 is in standby too"),
+    (PRIMARY, {"local/maintenance": "yes 1"}, "maintenance is on"),
+    (PRIMARY, {"peer/local/memory": "4096 0"}, "node2 has no memory for it"),
+    (PRIMARY_ALONE, {"../lib/split-brain/web1": ""}, "both copies of its disks were written to"),
+    (PRIMARY.replace("/UpToDate", "/Diskless"), {}, "one copy of its disks has failed")])
+def test_standby_stops_waiting_once_only_a_person_can_help(node: FakeNode, monkeypatch, disk, facts, why) -> None:
+    run_guests(node, web1=8192)
+    node.drbd("web1", disk)
+    messages, gave_up = wait_amid(node, monkeypatch, facts)
+    assert gave_up and f"still here: web1 ({why}); see kc-status" in messages
+
+
+@pytest.mark.parametrize(("facts", "why"), [
+    ({"links": DEAD, "local/secondfails": "no 1 1700000000 boot 1"}, "node2 is silent"),
+    ({"peer/local/lan": "gone"}, "node2 cannot run it now"),
+    ({"peer/local/standby": "yes 1 power"}, "node2 cannot run it now"),
+    ({"local/maintenance": "yes 1", "local/outgoing/web2": "go"}, "maintenance is on")])
+def test_standby_prints_the_reason_once_and_waits_while_a_guest_may_yet_leave(
+        node: FakeNode, monkeypatch, facts, why) -> None:
+    run_guests(node, web1=1024, web2=1024)
+    messages, gave_up = wait_amid(node, monkeypatch, facts)
+    assert not gave_up and messages.count(f"web1 stays here for now: {why}") == 1
 
 
 def test_standby_can_be_ended_while_the_peer_is_not_installed(alone: FakeNode) -> None:

@@ -6,13 +6,13 @@ from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.exits import Exit, Failure
-from kisscluster.base.state_names import Flags, Run
+from kisscluster.base.state_names import Flags
 from kisscluster.base.state_types import FlagName
-from kisscluster.base.systemd import unit
 from kisscluster.cluster.act.failure_record import forget_failures
 from kisscluster.cluster.act.flags import await_peer, is_confirmed, retry_migrations, set_flag
 from kisscluster.cluster.arguments import load_node
-from kisscluster.cluster.migration.scheduling import DEFAULT_TIMEOUT, forecast, time_to_wait
+from kisscluster.cluster.migration.scheduling import DEFAULT_TIMEOUT, forecast
+from kisscluster.cluster.migration.standby_wait import wait_until_empty
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, read_flag, read_own_flag
@@ -23,27 +23,16 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("-w", "--wait", action="store_true", help="wait until the change has taken effect")
 
 
-def still_pending(local: LocalNode, name: FlagName, on: bool) -> str:
-    """What --wait still waits for: guests on a node in standby, or the peer's copy of the maintenance flag."""
-    if name == Flags.MAINTENANCE:
-        return "" if is_confirmed(local, name, on) else state_files.stale(local) or "the peer has not confirmed it"
-    here = {vm for kind in (Run.RUNNING, Run.OUTGOING, Run.INCOMING) for vm in local.run.names(kind)}
-    return f"still here: {', '.join(sorted(here))}; see kc-status" if on and here else ""
-
-
-def wait(call: Call, local: LocalNode, name: FlagName, on: bool) -> None:
-    begun = clock.wall()
-    end = clock.monotonic() + time_to_wait(call, local, known_vms(local)[0])
-    while why := still_pending(local, name, on):
+def wait_for_confirmation(call: Call, local: LocalNode, on: bool) -> None:
+    end = clock.monotonic() + call.timeout
+    while not is_confirmed(local, Flags.MAINTENANCE, on):
         if clock.monotonic() > end:
-            raise Failure(Exit.TIMEOUT, why)
+            raise Failure(Exit.TIMEOUT, state_files.stale(local) or "the peer has not confirmed it")
         clock.sleep(POLL_INTERVAL)
-    if name == Flags.STANDBY and on:
-        call.relay_warnings(begun, unit("vm", "*"), unit("migrate", "*"))
 
 
 def work(call: Call, name: FlagName) -> int:
-    """Exit 0: done, or status is on. 1: status is off. 75: another change has won. 124: --wait timed out."""
+    """Exit 0: done, or status is on. 1: status is off. 75: another change has won. 124: --wait has given up."""
     local = load_node(call)
     on = call.options.state == "on"
     empties_node = name == Flags.STANDBY and on
@@ -54,7 +43,8 @@ def work(call: Call, name: FlagName) -> int:
         call.answer(**{str(name): "on" if flag.yes else "off"})
         return Exit.OK if flag.yes else Exit.NO
     if empties_node:
-        for sentence in forecast(local, known_vms(local)[0]).sentences:
+        expected = forecast(local, known_vms(local)[0])
+        for sentence in expected.sentences:
             call.log(local.config.names.put(sentence))
     elif name == Flags.STANDBY:
         forget_failures(call, local)
@@ -68,8 +58,11 @@ def work(call: Call, name: FlagName) -> int:
     elif name == Flags.MAINTENANCE and (on or state_files.node_facts(local).alive):
         # the peer may have changed it unheard; but a repeated `off` must not outcount a silent peer's later `on`
         set_flag(call, local, name, on)
-    if call.options.wait and not call.dry:
-        wait(call, local, name, on)
+    waits = call.options.wait and not call.dry
+    if waits and empties_node:
+        wait_until_empty(call, local, expected.held)
+    elif waits and name == Flags.MAINTENANCE:
+        wait_for_confirmation(call, local, on)
     elif name == Flags.MAINTENANCE:
         await_peer(call, local, name, on)
     call.answer(**{str(name): "on" if on else "off"})

@@ -24,6 +24,7 @@ from kisscluster.cluster.observe.migration_queue import lan_clock, migrants, tim
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of_all
 
 DEFAULT_TIMEOUT = 3600  # seconds: the default of --timeout for commands that wait for migrations
+NO_MEMORY = "the peer has no memory for it"
 
 
 def schedule(
@@ -167,7 +168,7 @@ def held_guests(local: LocalNode, vms: list[Vm]) -> dict[str, str]:
         return {vm.name: "maintenance is on" for vm in here}
     held = {vm.name: why for vm in here if (why := refusal(node, vm))}
     crowded = without_room(local, vms, facts, {vm.name for vm in here} - set(held))
-    return held | dict.fromkeys(sorted(crowded), "the peer has no memory for it")
+    return held | dict.fromkeys(sorted(crowded), NO_MEMORY)
 
 
 def forecast(local: LocalNode, vms: list[Vm]) -> Forecast:

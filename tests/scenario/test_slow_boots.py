@@ -121,6 +121,13 @@ def test_node_that_shuts_down_fences_a_dead_peer_after_the_time_of_a_boot():
     play("reboot node1", 10, "power off node2", 890, is_frozen, 20, has_written, size="large")
 
 
+def test_judge_objects_to_a_message_during_a_reboot():
+    def notify(world):
+        world.planned.notified("node2", "node1 is dead")
+        assert "during planned work" in world.judge.found.pop()
+    play("reboot node1", 30, notify)
+
+
 def test_node_that_does_not_return_is_reported_after_the_time_of_a_boot():
     _, (subject,) = play("shut down node1", 960)
     assert "critical: node1 seems dead" in subject

@@ -34,8 +34,8 @@ class PlannedWork:
             return
         world, machines = self.world, self.world.machines.values()
         is_down = any(world.service.outage(vm) > DOWN for vm in world.mirrors)
-        is_away = any(not world.truth.beats[each.name].seconds(BOOT) and not has_flag(each, "standby")
-                      for each in machines)
+        away = [each for each in machines if not world.truth.beats[each.name].seconds(BOOT)]
+        is_away = world.now > BOOT and any(not has_flag(each, "standby") for each in away)
         # The first node of a cold start knows of no announcement
         is_cold = not any(each.on and each.units.target for each in machines)
         self.has_news = is_down or is_away or is_cold

@@ -100,7 +100,7 @@ class Pair(VirtualPair):
         volumes = " ".join(f"{case.name}/{volume}" for case in cases for volume in range(DISKS))
         self.run("node2", f"drbdadm new-current-uuid --clear-bitmap {volumes}", SLOW)
         self.until("ds:UpToDate/", len(cases) * DISKS)
-        self.run("node2", "drbdadm disconnect all && drbdadm connect all", SLOW)  # docs/drbd.md, "Meta-data"
+        self.run("node2", "drbdadm disconnect all && drbdadm connect all", SLOW)  # docs/dev/drbd.md, "Meta-data"
         self.until("UpToDate/UpToDate", len(cases) * DISKS)
         for case in cases:
             self.change("node2", case, "log")

@@ -14,7 +14,7 @@ from tests.lab.progress import report_progress
 from tests.lab.virtual import VirtualPair
 
 VOLUME_MIB = 16
-DATA = (VOLUME_MIB << 20) - 80 * setup.SECTOR  # without DRBD's meta-data (docs/drbd.md, "Meta-data")
+DATA = (VOLUME_MIB << 20) - 80 * setup.SECTOR  # without DRBD's meta-data (docs/dev/drbd.md, "Meta-data")
 TICKS = 9  # between a guest's writes and their flush
 PATIENCE = 600.0  # seconds
 PACKAGES = ("ansible-core", "git")  # for kc-configure

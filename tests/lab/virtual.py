@@ -367,7 +367,7 @@ def mirror(nodes: VirtualPair) -> None:
     nodes.wait(partial(all_are, "cs:Connected ro:Secondary/Secondary ds:Inconsistent/Inc"), 30, "DRBD connected")
     nodes.run(NODES[0], f"drbdadm new-current-uuid --clear-bitmap {' '.join(disks)}")
     nodes.wait(partial(all_are, "ds:UpToDate/"), 20, "each copy UpToDate")
-    if not all_are("ds:UpToDate/UpToDate"):  # docs/drbd.md, "Meta-data"
+    if not all_are("ds:UpToDate/UpToDate"):  # docs/dev/drbd.md, "Meta-data"
         nodes.run(NODES[0], f"drbdadm disconnect {names} && drbdadm connect {names}")
         nodes.wait(partial(all_are, "ds:UpToDate/UpToDate"), 30, "both copies UpToDate")
 

@@ -83,7 +83,7 @@ def test_every_safety_rule_in_the_manual_names_a_function() -> None:
 
 
 def test_manual_sections_cited_in_code_comments_exist() -> None:
-    """`docs/drbd.md, "Fencing"`: the page has that section."""
+    """`docs/dev/drbd.md, "Fencing"`: the page has that section."""
     sources = [file.read_text(errors="replace") for folder in SOURCES for file in (ROOT / folder).rglob("*.py")]
     named = {found for source in sources for found in re.findall(r'docs/([\w/-]+\.md), "([^"]+)"', source)}
     assert len(named) > 10

@@ -90,7 +90,7 @@ def pair() -> Iterator[Pair]:
         made.wait(lambda: made.all_are("cs:Connected"), 60, "DRBD connected")
         made.run("node1", "drbdadm new-current-uuid --clear-bitmap web1/0 web1/1")
         made.wait(lambda: made.all_are("ds:UpToDate/"), 30, "each copy UpToDate")
-        if not made.all_are("ds:UpToDate/UpToDate"):  # docs/drbd.md, "Meta-data"
+        if not made.all_are("ds:UpToDate/UpToDate"):  # docs/dev/drbd.md, "Meta-data"
             made.run("node1", "drbdadm disconnect web1 && drbdadm connect web1")
             made.wait(lambda: made.all_are("ds:UpToDate/UpToDate"), 30, "both copies UpToDate")
         made.run("node1", "drbdadm primary web1")

@@ -90,7 +90,7 @@ def test_resync_gets_a_fifth_of_the_link_beside_a_busy_guest(pair: Pair) -> None
     pair.wait(lambda: pair.state()[0] == "Connected", 30, "DRBD connected")
     pair.run("node1", "drbdadm new-current-uuid --clear-bitmap big/0")
     pair.wait(lambda: "ds:UpToDate/" in pair.read("node1", "/proc/drbd"), 20, "this copy UpToDate")
-    pair.run("node1", "drbdadm disconnect big && drbdadm connect big")  # docs/drbd.md, "Meta-data"
+    pair.run("node1", "drbdadm disconnect big && drbdadm connect big")  # docs/dev/drbd.md, "Meta-data"
     pair.wait(lambda: "UpToDate/UpToDate" in pair.read("node1", "/proc/drbd"), 20, "both copies UpToDate")
     pair.run("node1", "drbdadm primary big")
     pair.narrow(f"{CABLE * 8}mbit", "burst", "64k")

@@ -82,7 +82,7 @@ class Resource:
         Without a new disk the resource stays up, because a guest may be writing to it.
         """
         for volume in empty:
-            # without the size, DRBD splits all I/O into 4 KiB until the nodes first connect (docs/drbd.md, "Meta-data")
+            # without the size, DRBD splits all I/O into 4 KiB until the nodes connect (docs/dev/drbd.md, "Meta-data")
             self.drbdadm("--", "--force", "--peer-max-bio-size=1M", "create-md", f"{self.name}/{volume}")
         if empty and self.is_up():
             self.drbdadm("down", self.name)

@@ -151,7 +151,7 @@ class Actor:
             part = f"{name}/{volume.number}"
             if volume.path not in self.created and not call.runner.query("drbdadm", "get-gi", part).status:
                 raise Failure(Exit.UNSAFE, f"{volume.path} has got meta-data {MEANWHILE}")
-            # without the size, DRBD splits all I/O into 4 KiB until the nodes connect (docs/drbd.md, "Meta-data")
+            # without the size, DRBD splits all I/O into 4 KiB until the nodes connect (docs/dev/drbd.md, "Meta-data")
             change(call, "drbdadm", "--", "--force", "--peer-max-bio-size=1M", "create-md", part)
         if step.reconnect:
             self._down(name)
@@ -191,7 +191,7 @@ class Actor:
             raise Failure(Exit.TIMEOUT, "its disks do not connect: check the storage link and the firewall (kc-doctor)")
         for number in step.blank:
             change(self.call, "drbdadm", "new-current-uuid", "--clear-bitmap", f"{name}/{number}")
-        if not self._wait_for_drbd(name, is_settled, REPORT_TIMEOUT):  # docs/drbd.md, "Meta-data"
+        if not self._wait_for_drbd(name, is_settled, REPORT_TIMEOUT):  # docs/dev/drbd.md, "Meta-data"
             change(self.call, "drbdadm", "disconnect", name)
             change(self.call, "drbdadm", "connect", name)
             if not self._wait_for_drbd(name, is_settled, DRBD_TIMEOUT):

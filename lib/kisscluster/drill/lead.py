@@ -100,7 +100,7 @@ def mirror_disk(drill: Session, boot_time: float) -> None:
     drill.need(is_connected, f"DRBD does not connect on TCP port {guest.PORT}", rules.STEP_TIME)
     guest.must(call, "drbdadm", "new-current-uuid", "--clear-bitmap", f"{DRILL_GUEST}/0")
     drill.need(lambda: drill.heard()[0] == READY, "the peer did not prepare the drill's guest")
-    if not guest.is_mirrored():  # docs/drbd.md, "Meta-data"
+    if not guest.is_mirrored():  # docs/dev/drbd.md, "Meta-data"
         guest.must(call, "drbdadm", "disconnect", DRILL_GUEST)
         guest.must(call, "drbdadm", "connect", DRILL_GUEST)
         drill.need(guest.is_mirrored, "the drill's disk is not mirrored", rules.STEP_TIME)

@@ -1,4 +1,4 @@
-"""How many writes and flushes wait for each other (docs/performance.md, "Writes that wait"). -s prints the counts."""
+"""How many writes and flushes wait for each other (docs/dev/benchmarks.md, "Writes that wait"). -s prints them."""
 
 import os
 import re

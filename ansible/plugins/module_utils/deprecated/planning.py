@@ -91,7 +91,7 @@ def size_of(text: object) -> int | None:
 
 
 def with_metadata(size: int) -> int:
-    """Bytes a disk needs so that `size` remains after DRBD's meta-data (docs/drbd.md, "Meta-data")."""
+    """Bytes a disk needs so that `size` remains after DRBD's meta-data (docs/dev/drbd.md, "Meta-data")."""
     blocks = size // (128 << 20) + size // (4 << 40) + 2
     whole = size + blocks * 4096 + (36 << 10)
     return -(-whole // (1 << 20)) * (1 << 20)

@@ -1,4 +1,4 @@
-"""Wrappers for drbdadm. Its exit codes are explained in docs/drbd.md, "Exit codes"."""
+"""Wrappers for drbdadm. Its exit codes are explained in docs/dev/drbd.md, "Exit codes"."""
 
 import re
 from collections.abc import Callable
@@ -84,7 +84,7 @@ def verify(runner: Runner, name: str, volume: int, start: int, end: int) -> Comp
 def outdate(runner: Runner, name: str) -> str:
     """Mark our copy as outdated. Return the error, or "".
 
-    `outdate` alone does nothing while connected (docs/drbd.md, "Outdating").
+    `outdate` alone does nothing while connected (docs/dev/drbd.md, "Outdating").
     """
     _do(runner, "disconnect", "--force", name)
     marked = _do(runner, "outdate", name)
@@ -149,8 +149,8 @@ def identifiers(runner: Runner, name: str) -> list[tuple[int, int]]:
 def has_diverged(runner: Runner, name: str) -> bool:
     """True if this copy has a write that the peer lacks, or if that is unknown.
 
-    DRBD then keeps the previous identifier in the second field of get-gi (docs/drbd.md, "Identifiers"). For a resource
-    that is down, get-gi reads the metadata.
+    DRBD then keeps the previous identifier in the second field of get-gi (docs/dev/drbd.md, "Identifiers").
+    For a resource that is down, get-gi reads the metadata.
     """
     known = identifiers(runner, name)
     return not known or any(previous for _, previous in known)

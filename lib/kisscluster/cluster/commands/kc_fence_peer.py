@@ -1,4 +1,4 @@
-"""kc-fence-peer: DRBD's fence-peer handler. Only exit codes 4, 5 and 7 resume writes (docs/drbd.md, "Fencing")."""
+"""kc-fence-peer: DRBD's fence-peer handler. Only exit codes 4, 5 and 7 resume writes (docs/dev/drbd.md, "Fencing")."""
 
 import argparse
 import os

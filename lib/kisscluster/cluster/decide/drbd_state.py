@@ -12,7 +12,7 @@ CONNECTIONS = (
 ROLES = ("Primary", "Secondary", "Unknown")
 DISKS = "Diskless Attaching Failed Negotiating Inconsistent Outdated DUnknown Consistent UpToDate".split()
 FAILED_DISK = ("Diskless", "Failed")
-JUST_CREATED = 4  # the identifier of a volume that has never held data (docs/drbd.md, "Identifiers")
+JUST_CREATED = 4  # the identifier of a volume that has never held data (docs/dev/drbd.md, "Identifiers")
 
 
 class Drbd(NamedTuple):
@@ -96,7 +96,7 @@ class Drbd(NamedTuple):
 def was_cut_in_resync(generation: str) -> bool:
     """True if a detached volume was last receiving a resync. `generation` is its line of `drbdadm get-gi`.
 
-    When a connection ends, DRBD flushes the disk and clears the flag `connected` (docs/drbd.md, "Identifiers").
+    When a connection ends, DRBD flushes the disk and clears the flag `connected` (docs/dev/drbd.md, "Identifiers").
     """
     match generation.split(":"):
         case [current, _, _, _, consistent, _, _, connected, *_]:

@@ -7,7 +7,7 @@ from kisscluster.cluster.decide.safety_rules import may_go_alone, overtaken, pee
 
 
 class DrbdAnswer(IntEnum):
-    """The exit codes of DRBD's handler fence-peer (docs/drbd.md, "Fencing")."""
+    """The exit codes of DRBD's handler fence-peer (docs/dev/drbd.md, "Fencing")."""
 
     REFUSED = 1
     OUTDATED = 4
@@ -36,8 +36,8 @@ def answer(node: NodeFacts, vm: VmFacts, promoting: bool) -> DrbdAnswer | Step:
 def permission(node: NodeFacts, vm: VmFacts) -> DrbdAnswer:
     """The exit code that lets DRBD continue alone.
 
-    The peer's death never promotes a copy that is only Consistent, as after a reboot (docs/drbd.md, "Fencing"). Such a
-    copy gets 4 only if it is `ahead` or the peer has yielded.
+    The peer's death never promotes a copy that is only Consistent, as after a reboot (docs/dev/drbd.md, "Fencing").
+    Such a copy gets 4 only if it is `ahead` or the peer has yielded.
     """
     consistent = vm.me.disk == "Consistent"
     ahead_after_reboot = consistent and vm.me.ahead

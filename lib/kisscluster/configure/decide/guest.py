@@ -52,7 +52,7 @@ def managed(name: str, node: Node) -> Vm | None:
 
 
 def with_metadata(size: int) -> int:
-    """Bytes that a disk needs so that `size` remains after DRBD's meta-data (docs/drbd.md, "Meta-data")."""
+    """Bytes that a disk needs so that `size` remains after DRBD's meta-data (docs/dev/drbd.md, "Meta-data")."""
     blocks = size // BITMAP_SPAN + size // (4 << 40) + 2
     return -(-(size + blocks * BITMAP_BLOCK + FIXED_METADATA) // MIB) * MIB
 

@@ -1,4 +1,4 @@
-"""Whether a copy has continued without its peer, by the output of `drbdadm get-gi` (docs/drbd.md, "Identifiers")."""
+"""Whether a copy has continued without its peer, by `drbdadm get-gi` (docs/dev/drbd.md, "Identifiers")."""
 
 from __future__ import annotations
 

@@ -75,5 +75,5 @@ def test_new_guest_may_choose_its_virtual_hardware_version_and_gets_no_cpu_level
 def test_volume_holds_the_requested_size_beside_drbds_metadata(size: int) -> None:
     for extent in (1 << 20, 4 << 20, 1 << 30):
         sectors = -(-with_metadata(size) // extent) * extent // 512
-        meta = (-(-sectors // (1 << 18)) * 8 + 72) * 512  # docs/drbd.md, "Meta-data"
+        meta = (-(-sectors // (1 << 18)) * 8 + 72) * 512  # docs/dev/drbd.md, "Meta-data"
         assert sectors * 512 - meta >= size

@@ -5,7 +5,7 @@ from __future__ import annotations
 import io
 from contextlib import redirect_stdout
 
-from kisscluster.monitoring.status.kc_status import print_screen
+from kisscluster.monitoring.status import kc_status
 from tests.demo import events
 from tests.demo.events import Files
 from tests.demo.story import Write
@@ -50,10 +50,9 @@ class SimulatedStage:
         return {name: text for name in events.WATCHED if (text := machine.run.peek(name)) is not None}
 
     def status(self, node: str) -> tuple[bool, str]:
-        facts, screen = self.world.status(node), io.StringIO()
-        with redirect_stdout(screen):
-            print_screen(facts)
-        return facts["healthy"], screen.getvalue()
+        with redirect_stdout(io.StringIO()) as screen:
+            status = self.world.inside(node, kc_status.work)
+        return status == 0, screen.getvalue()
 
     def last_write(self, vm: str) -> Write | None:
         return max((Write(time, node) for node, time in self.world.judge.writes.get(vm, {}).items()), default=None)

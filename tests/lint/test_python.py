@@ -102,6 +102,13 @@ def test_mypy_finds_no_type_error() -> None:
     assert report.startswith("Success"), report
 
 
+def test_status_has_no_value_of_the_type_any_which_would_hide_a_misspelt_field_from_mypy() -> None:
+    others = [LIB / f"{name}.py" for name in ("base/terminal", "cluster/observe/resync", "monitoring/notify/kc_notify")]
+    for path in [*LIB.glob("monitoring/status/*.py"), *others]:
+        assert not imported(path) & {"typing.Any", "typing.cast"}, path
+        assert not re.search(r"getattr\(|_asdict\(\)\[|type: ignore", text(path)), path
+
+
 @pytest.mark.long
 def test_mypy_finds_nothing_in_the_ansible_plugins() -> None:
     """From the top of the checkout, mypy would take our folder `ansible` for Ansible."""

@@ -24,13 +24,16 @@ class Problem(NamedTuple):
     def named(self, names: Names) -> Problem:
         return self._replace(**{field: names.put(getattr(self, field)) for field in ("text", "there", "advice")})
 
-    def shown(self) -> dict[str, str]:
-        """The object in --json."""
+    @property
+    def full_text(self) -> str:
         parts = [self.text, self.advice]
         if self.there and self.command:
             parts.append(f"type on {self.there}")
-        text = "; ".join(filter(None, parts))
-        return {"topic": self.topic, "about": self.about, "text": text, "command": self.command}
+        return "; ".join(filter(None, parts))
+
+    def shown(self) -> dict[str, str]:
+        """The object in --json."""
+        return {"topic": self.topic, "about": self.about, "text": self.full_text, "command": self.command}
 
 
 def problem(key: str, about: str = "pair", there: str = "", **values: object) -> Problem:

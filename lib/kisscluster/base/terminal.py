@@ -1,9 +1,8 @@
-"""Output for a terminal: colours, tables, and text without control characters."""
+"""Output for a terminal: colours, and tables without control characters."""
 
 import os
 import sys
 from collections.abc import Sequence
-from typing import Any
 
 from kisscluster.base.state import printable
 
@@ -13,18 +12,9 @@ def paint(text: str, colour: int) -> str:
     return text if bare else f"\x1b[{colour}m{text}\x1b[0m"
 
 
-def clean(value: Any) -> Any:
-    """Replace control characters in all nested strings. Call this before adding colours."""
-    if isinstance(value, dict):
-        return {key: clean(one) for key, one in value.items()}
-    if isinstance(value, list):
-        return [clean(one) for one in value]
-    return printable(value) if isinstance(value, str) else value
-
-
 def print_table(lines: Sequence[tuple[str, ...]]) -> None:
     """The last column may be empty."""
     widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
     for line in lines:
         cells = [text.ljust(width) for text, width in zip(line[:-1], widths, strict=False)]
-        print("  ".join(["", *cells, line[-1]]).rstrip())
+        print(printable("  ".join(["", *cells, line[-1]])).rstrip())

@@ -12,8 +12,8 @@ from greenlet import GreenletExit, getcurrent
 from kisscluster.base.exits import Exit
 from kisscluster.base.run import Completed
 from kisscluster.cluster.arguments import load_node
-from kisscluster.monitoring.status import kc_status
-from kisscluster.monitoring.status.cluster_status import gather
+from kisscluster.monitoring.status import cluster_status, kc_status
+from kisscluster.monitoring.status.status_json import status_json
 from tests.lab.setup import kisscluster_conf, vm_conf
 from tests.scenario.language import NETWORKS, NODES
 from tests.scenario.sim import commands, patches
@@ -319,7 +319,10 @@ class World:
 
     def status(self, node: str) -> dict[str, Any]:
         """kc-status --json, as it would answer now."""
-        found: dict[str, Any] = self.inside(node, lambda call: gather(load_node(call)))
+        def ask(call: commands.SimCall) -> dict[str, object]:
+            local = load_node(call)
+            return status_json(local.config, cluster_status.look(local))
+        found: dict[str, Any] = self.inside(node, ask)
         return found
 
     def inside(self, node: str, question: Callable[[commands.SimCall], Any]) -> Any:

@@ -58,7 +58,7 @@ def report(found: list[Problem], is_old: bool) -> list[str]:
     """The lines of `kc-status; kc-status --json`. `is_old`: on a node up to 0.5."""
     items = [item.shown() if is_old else {**item.shown(), "stops_upgrade": item.stops_upgrade} for item in found]
     with redirect_stdout(io.StringIO()) as screen:
-        show_problems(items)
+        show_problems(list(found))
     return ["the table", *screen.getvalue().splitlines(), json.dumps({"problems": items})]
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kisscluster.base.terminal import clean, paint, print_table
+from kisscluster.base.terminal import paint, print_table
 
 
 @pytest.mark.parametrize(("is_terminal", "variables", "text"), [
@@ -16,8 +16,9 @@ def test_colour_is_used_only_on_a_terminal_and_not_with_no_color_or_term_dumb(
     assert paint("down", 31) == text
 
 
-def test_control_characters_in_nested_json_output_are_replaced() -> None:
-    assert clean({"vms": [{"name": "a\x1b[2J", "cpus": 2}]}) == {"vms": [{"name": "a?[2J", "cpus": 2}]}
+def test_control_characters_in_a_table_are_replaced(capsys: pytest.CaptureFixture[str]) -> None:
+    print_table([("a\x1b[2J", "b\x07")])
+    assert capsys.readouterr().out == "  a?[2J  b?\n"
 
 
 def test_table_columns_are_aligned_without_trailing_blanks(capsys: pytest.CaptureFixture[str]) -> None:

@@ -1,11 +1,20 @@
 """The snapshots of this node's guests."""
 
+from typing import TypedDict
+
 from kisscluster.base import clock
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state import RunState, VarState
 from kisscluster.base.state_names import Lock, Run, Var
 from kisscluster.cluster.for_tools.snapshot_state import ACTIVE, MAX_AGE, SnapshotState
 from kisscluster.cluster.observe import kernel
+
+
+class Summary(TypedDict, total=False):
+    since: str
+    until: str
+    mib: int
+    void: str
 
 
 def read(run: RunState, state: VarState, name: str) -> SnapshotState | None:
@@ -18,7 +27,7 @@ def read(run: RunState, state: VarState, name: str) -> SnapshotState | None:
     return snapshot.judged(running, int(room) if room and room.isdecimal() else 0, clock.wall())
 
 
-def summary(snapshot: SnapshotState | None) -> dict[str, object]:
+def summary(snapshot: SnapshotState | None) -> Summary:
     """Return the fields for kc-status, or {} if there is no snapshot."""
     if snapshot is None:
         return {}

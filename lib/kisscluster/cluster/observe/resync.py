@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Collection, Mapping, Sequence
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from kisscluster.base.definition_text import amount
 from kisscluster.base.durations import about
@@ -84,7 +84,7 @@ class Resyncs(NamedTuple):
     guests: dict[str, Progress]  # only those in a resync
     whole: Progress | None
 
-    def of(self, guest: str) -> dict[str, Any]:
+    def of(self, guest: str) -> dict[str, object]:
         return self.guests[guest]._asdict() if guest in self.guests else {}
 
     def may_end(self, guest: str, seconds: float) -> bool:
@@ -92,7 +92,7 @@ class Resyncs(NamedTuple):
         progress = self.guests.get(guest)
         return progress is None or (progress.state != STALLED and (progress.seconds_left or 0) <= seconds)
 
-    def of_all(self) -> dict[str, Any]:
+    def of_all(self) -> dict[str, object]:
         """No percentage: DRBD forgets a disk's total when its resync ends, so it would fall with each guest."""
         return self.whole._replace(percent=None)._asdict() | {"guests": len(self.guests)} if self.whole else {}
 
@@ -112,23 +112,23 @@ def read(guests: Collection[str]) -> Resyncs:
     return summarise(volumes, {name: numbers for name, numbers in minors.items() if name in guests})
 
 
-def guest_text(progress: Mapping[str, Any]) -> str:
+def guest_text(progress: Progress | None) -> str:
     """For a guest's row of kc-status; empty without a resync."""
     if not progress:
         return ""
     words = ["resync"]
-    if progress["state"] != RUNNING:
-        words.append(progress["state"])
-    if progress["percent"] is not None:
-        words.append(f"at {progress['percent']} %")
-    return f"{' '.join(words)}: {amount(progress['bytes_left'])} left{_time(progress)}"
+    if progress.state != RUNNING:
+        words.append(progress.state)
+    if progress.percent is not None:
+        words.append(f"at {progress.percent} %")
+    return f"{' '.join(words)}: {amount(progress.bytes_left)} left{_time(progress)}"
 
 
-def whole_text(progress: Mapping[str, Any]) -> str:
-    guests = "1 guest" if progress["guests"] == 1 else f"{progress['guests']} guests"
-    speed = f" at {progress['bytes_per_second'] / (1 << 20):.1f} MiB/s" if progress["bytes_per_second"] else ""
-    return f"{guests}: {amount(progress['bytes_left'])} left{speed}{_time(progress)}"
+def whole_text(progress: Progress, count: int) -> str:
+    guests = "1 guest" if count == 1 else f"{count} guests"
+    speed = f" at {progress.bytes_per_second / (1 << 20):.1f} MiB/s" if progress.bytes_per_second else ""
+    return f"{guests}: {amount(progress.bytes_left)} left{speed}{_time(progress)}"
 
 
-def _time(progress: Mapping[str, Any]) -> str:
-    return "" if progress["seconds_left"] is None else f", about {about(progress['seconds_left'])}"
+def _time(progress: Progress) -> str:
+    return "" if progress.seconds_left is None else f", about {about(progress.seconds_left)}"

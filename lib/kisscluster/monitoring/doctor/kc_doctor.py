@@ -86,7 +86,7 @@ def show(call: Call, node: str, found: list[Problem], unknown: list[str], leavin
         emptying = {"seconds": round(leaving.seconds), "restarted": leaving.restarted}
         call.result = {"findings": [item.shown() for item in found], "unknown": unknown, "emptying": emptying}
     elif not call.options.quiet:
-        show_problems([item.shown() for item in found])
+        show_problems(found)
         print("".join(f"? {node}: not known: {name}\n" for name in unknown), end="")
         if unknown and os.geteuid():
             call.log("only root can see all of it")

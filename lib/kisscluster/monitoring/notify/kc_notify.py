@@ -36,6 +36,7 @@ from kisscluster.monitoring.notify.due_messages import (
 from kisscluster.monitoring.notify.hooks import Notification, call_all, hook_folder, programs
 from kisscluster.monitoring.notify.message import ALL_RUN, Message, compose, messages, sample_message
 from kisscluster.monitoring.status.cluster_status import Overview, look
+from kisscluster.monitoring.status.guest_row import Place
 
 FAILED = Run.WRONG / "notify"
 
@@ -94,16 +95,18 @@ def with_context(seen: Overview, local: LocalNode, message: Message) -> Message:
         return message
     me, peer = local.config.me.name, local.config.peer.name
     if not seen.node.stale and not any(topic_of(key).of_guests for key in message.cause.keys):
-        message = message._replace(guests=f"down: {names(tuple(seen.down))}" if seen.down else ALL_RUN)
+        down = tuple(row.name for row in seen.vms if row.state.is_outage)
+        message = message._replace(guests=f"down: {names(down)}" if down else ALL_RUN)
     dead = f"peer.{peer}" in message.cause.keys
+    running = [row for row in seen.vms if row.state.is_up]
     more = []
     if seen.node.peer.leaving and not seen.node.alive:
         more.append(f"{peer} had announced a shutdown or reboot.")
-    if dead and seen.taken:
-        more.append(f"Now running on {me}: {', '.join(seen.taken)}")
+    if dead and (taken := [row.name for row in running if row.taken]):
+        more.append(f"Now running on {me}: {', '.join(taken)}")
     elif not seen.node.stale:
-        running = [row for row in seen.vms if row["name"] not in seen.down]
-        on = {node: tuple(row["name"] for row in running if row["runs_on"] == node) for node in (me, peer)}
+        places = {me: Place.HERE, peer: Place.PEER}
+        on = {node: tuple(row.name for row in running if row.place is place) for node, place in places.items()}
         where = "; ".join(f"on {node}: {names(vms)}" for node, vms in on.items() if vms)
         if where:
             more.append(f"Running {where}")

@@ -5,35 +5,26 @@ import shlex
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from kisscluster.backup.api import (
-    backed_up,
-    find_overdue,
-    find_unproven,
-    find_unsaved_pair,
-    last_compared,
-    last_success,
-)
+from kisscluster.backup.api import find_overdue, find_unproven, find_unsaved_pair
 from kisscluster.base import clock
 from kisscluster.base.config import Vm, vm_names
 from kisscluster.base.finding import DISK_REMEDIES
 from kisscluster.base.problem import Problem, problem
-from kisscluster.base.state_names import Flags, Past, Run, Var
+from kisscluster.base.state_names import Flags, Run, Var
 from kisscluster.cluster.decide.facts import DRILL_GUEST, NodeFacts
 from kisscluster.cluster.decide.quorum import Decision, decide
-from kisscluster.cluster.for_tools import snapshots
 from kisscluster.cluster.observe import kernel, resync, state_files
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, failover_stalled, read_flag, vm_facts
 from kisscluster.drill.api import ARMED, Record, phase_of
 from kisscluster.monitoring import drbd_module
 from kisscluster.monitoring.notify.alarms import without_consequences
-from kisscluster.monitoring.notify.hooks import can_notify
 from kisscluster.monitoring.status import during_drill, migrations, power_supply, problems, readiness
 from kisscluster.monitoring.status.absent_guests import find_absent
 from kisscluster.monitoring.status.decisions import with_shared_commands
 from kisscluster.monitoring.status.differences import Pair, find_differences, find_same_mac
 from kisscluster.monitoring.status.failing_nodes import find_failing
-from kisscluster.monitoring.status.guest_row import Facts, vm_row
+from kisscluster.monitoring.status.guest_row import GuestRow, guest_row
 from kisscluster.monitoring.status.hung_disks import find_hung
 from kisscluster.monitoring.status.node_reports import (
     find_halted,
@@ -47,8 +38,6 @@ from kisscluster.monitoring.status.ping_target import find_inner_ping
 from kisscluster.monitoring.status.room import find_shortage
 from kisscluster.toolkit.deleted_definitions import deleted_definitions
 
-LINKS = ("storage", "production", "ping", "trace")
-
 
 def named(local: LocalNode, found: list[Problem]) -> list[Problem]:
     return [item.named(local.config.names) for item in found]
@@ -57,14 +46,33 @@ def named(local: LocalNode, found: list[Problem]) -> list[Problem]:
 class Overview(NamedTuple):
     node: NodeFacts
     decision: Decision
-    vms: list[Facts]
+    vms: list[GuestRow]
     problems: list[Problem]
     remarks: list[Problem]  # shown, but they cause no alarm
-    taken: list[str]  # guests that run here, and ran on the peer when it was last heard
-    down: list[str]  # guests that should run and run nowhere, or that are frozen or halted on either node
     defined: dict[str, Vm]
     power: dict[str, str]  # by node: mains, battery, low or unknown
+    resyncs: resync.Resyncs
     drill: Record = Record()
+
+    @property
+    def listed(self) -> list[Problem]:
+        """The lines of kc-status. A running drill comes first, because it explains the others."""
+        return sorted(without_consequences(self.problems) + self.remarks, key=lambda item: item.key != "drill:running")
+
+    @property
+    def links(self) -> dict[str, str]:
+        links = self.node.links
+        known = {"storage": links.storage, "production": links.production, "ping": links.ping, "trace": links.trace}
+        return {} if self.decision.stale else {name: "up" if is_up else "down" for name, is_up in known.items()}
+
+    @property
+    def votes(self) -> int:
+        """Of three: this node, the peer, the switch. 0 while this node does not know."""
+        return 0 if self.node.stale else 1 + self.node.alive + self.node.links.ping
+
+    @property
+    def peer_drilled(self) -> bool:
+        return any(item.key == "peer:drilled" for item in self.problems)
 
 
 def config_problems(local: LocalNode, errors: list[str]) -> Iterator[Problem]:
@@ -118,10 +126,9 @@ def look(local: LocalNode) -> Overview:
         vms=[],
         problems=named(local, found),
         remarks=standing_remarks(local, node, vms),
-        taken=[],
-        down=[],
         defined={vm.name: vm for vm in vms},
         power={name: report.state for name, report in power.items()},
+        resyncs=resync.read({vm.name for vm in vms}),
     )
     diskless = {name for name, both in unready.items() if DISK_REMEDIES & {one.remedy for one in both}}
     add_guests(local, seen, diskless, absent)
@@ -168,61 +175,22 @@ def add_guests(local: LocalNode, seen: Overview, diskless: set[str], absent: set
         found += find_unproven(local, node, conf, facts, lacking.get(name) or 0)
         found += migrations.find_slowed(local, node, facts)
         found = named(local, found + find_overdue(local, node, conf, facts))
-        snapshot = snapshots.read(local.run, local.state, name)
-        summary = snapshots.summary(snapshot)
-        seen.remarks.extend(problems.void_snapshot(name, snapshot, str(summary.get("since")), facts.unfinished))
-        row = vm_row(local, node, conf, facts, found, lacking.get(name))
-        done = {
-            "backup": backed_up(local, conf),
-            "compared": last_compared(local, name),
-            "booted": last_success(local, Past.PROVE, name),
-        }
-        seen.vms.append(row | {"older": name in outdated, "snapshot": summary} | done)
+        row = guest_row(
+            local, node, conf, facts, found, lacking=lacking.get(name), halted=name in halted, older=name in outdated
+        )
+        seen.vms.append(row)
+        if row.snapshot:
+            created = clock.format_time(row.snapshot.since)
+            seen.remarks.extend(problems.void_snapshot(name, row.snapshot, created, facts.unfinished))
         if name in absent:
             found = [item for item in found if not is_explained_by_absence(item, name in configured)]
         seen.problems.extend(found)
-        if not node.alive and facts.me.running and facts.last_report.running:
-            seen.taken.append(name)
-        disk = facts.peer.drbd if row["runs_on"] == local.config.peer.name else facts.me.drbd
-        is_waiting = name in halted or row["hung"] or (disk is not None and disk.frozen)
-        if is_waiting or (row["runs_on"] == "-" and not facts.stopped):
-            seen.down.append(name)
 
 
 def is_explained_by_absence(item: Problem, is_configured_here: bool) -> bool:
     """For a guest that one node lacks. A disk that is down on the other node remains a problem."""
     is_about_lacking_node = bool(item.there) or not is_configured_here
     return item.key == "resource:down" and is_about_lacking_node
-
-
-def gather(local: LocalNode) -> Facts:
-    """The object that kc-status --json prints."""
-    seen = look(local)
-    node, decision = seen.node, seen.decision
-    listed = without_consequences(seen.problems) + seen.remarks
-    listed.sort(key=lambda item: item.key != "drill:running")  # it explains the others
-    resyncs = resync.read(seen.defined)
-    return {
-        "cluster": local.config.cluster,
-        "node": local.config.me.name,
-        "peer": local.config.peer.name,
-        "healthy": not seen.problems,
-        "decision": decision.kind,
-        "reason": decision.reason,
-        "links": {} if decision.stale else {name: "up" if getattr(node.links, name) else "down" for name in LINKS},
-        # of three: this node, the peer, the switch; 0 while this node does not know
-        "votes": 0 if node.stale else 1 + node.alive + node.links.ping,
-        "peer_alive": node.alive,
-        "peer_dead": node.dead,
-        "peer_drilled": any(item.key == "peer:drilled" for item in listed),
-        "peer_missing": node.missing,
-        "can_notify": can_notify(local.config),
-        "power": seen.power,
-        "drill": seen.drill._asdict(),
-        "resync": resyncs.of_all(),
-        "vms": [row | {"resync": resyncs.of(row["name"])} for row in seen.vms],
-        "problems": [{**item.shown(), "stops_upgrade": item.stops_upgrade} for item in listed],
-    }
 
 
 def definition(local: LocalNode, vm: str) -> str:

@@ -1,32 +1,105 @@
-"""One guest's row of kc-status: where it runs, the state of its disks, and when it returns home."""
+"""One guest's place and state. kc-status, kc-list, kc-check, kc-metrics and kc-notify only present this row."""
 
-from typing import Any
+from enum import Enum
+from typing import NamedTuple
 
-from kisscluster.backup.api import never_booted
-from kisscluster.base import clock
+from kisscluster.backup.api import backed_up, last_compared, last_success, never_booted
 from kisscluster.base.config import Vm
 from kisscluster.base.problem import Problem
-from kisscluster.base.state_names import Var
+from kisscluster.base.state_names import Past, Var
+from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
-from kisscluster.cluster.decide.migration.reasons import TOO_BUSY
-from kisscluster.cluster.decide.quorum import link_faults
 from kisscluster.cluster.decide.safety_rules import running_where
-from kisscluster.cluster.observe.state_files import LocalNode, changed_at, peer_steady_for
+from kisscluster.cluster.for_tools import snapshots
+from kisscluster.cluster.for_tools.snapshot_state import SnapshotState
+from kisscluster.cluster.observe.state_files import LocalNode, changed_at
 from kisscluster.monitoring.status import migrations
 from kisscluster.monitoring.status.hung_disks import waiting_guests
 from kisscluster.monitoring.status.problems import runs_twice
+from kisscluster.monitoring.status.way_home import away
 
-Facts = dict[str, Any]
+
+class Place(Enum):
+    """Where a guest is known to have its QEMU."""
+
+    HERE = "here"
+    PEER = "peer"
+    BOTH = "both"
+    NOWHERE = "nowhere"
 
 
-def runs_on(local: LocalNode, node: NodeFacts, vm: VmFacts) -> str:
-    names = {"here": local.config.me.name, "peer": local.config.peer.name, "both": "both", "nowhere": "-"}
-    place = running_where(node, vm)
-    if place == "both" and vm.connected and not runs_twice(node, vm):
+class State(Enum):
+    """The values are released: kc-list prints them."""
+
+    RUNNING = "running"
+    MOVING = "moving"
+    FROZEN = "frozen"  # its writes wait, or QEMU has halted it
+    STOPPED = "stopped"  # by the administrator
+    DOWN = "down"
+
+    @property
+    def is_up(self) -> bool:
+        return self in (State.RUNNING, State.MOVING)
+
+    @property
+    def is_outage(self) -> bool:
+        return self in (State.FROZEN, State.DOWN)
+
+
+class GuestRow(NamedTuple):
+    """kc-status(8) describes the fields without a comment."""
+
+    name: str
+    home: str
+    state: State
+    place: Place
+    runs_on: str  # the place as it is printed
+    taken: bool  # it runs here, and ran on the peer when that was last heard
+    stopped: bool
+    drbd: Drbd | None  # on this node
+    frozen: bool
+    hung: bool
+    moving: str
+    overwritten: bool
+    ahead: bool
+    away: str
+    differs: str
+    older: bool
+    snapshot: SnapshotState | None
+    unproven: str
+    backup: int
+    compared: int
+    booted: int
+    problems: list[Problem]  # also those that follow from another
+
+    @property
+    def is_mirrored(self) -> bool:
+        return self.drbd is not None and self.drbd.disk == self.drbd.peer_disk == "UpToDate" and not self.frozen
+
+    @property
+    def drbd_columns(self) -> tuple[str, str, str]:
+        """The connection, the roles and the disks, as they are printed."""
+        if (drbd := self.drbd) is None:
+            return "-", "-", "-"
+        return drbd.connection, f"{drbd.role}/{drbd.peer_role}", f"{drbd.disk}/{drbd.peer_disk}"
+
+
+def place_of(node: NodeFacts, vm: VmFacts) -> Place:
+    place = Place(running_where(node, vm))
+    if place is Place.BOTH and vm.connected and not runs_twice(node, vm):
         # At the end of a migration both nodes have a QEMU. The receiver's is paused until the sender's disk is demoted
         is_sender = vm.me.outgoing or vm.peer.incoming
-        place = "here" if vm.primary and (is_sender or not vm.peer_primary) else "peer"
-    return names[place]
+        return Place.HERE if vm.primary and (is_sender or not vm.peer_primary) else Place.PEER
+    return place
+
+
+def state_of(vm: VmFacts, place: Place, is_stuck: bool, is_moving: bool) -> State:
+    if place is Place.NOWHERE:
+        return State.STOPPED if vm.stopped else State.DOWN
+    disk = vm.peer.drbd if place is Place.PEER else vm.me.drbd
+    if is_stuck or (disk is not None and disk.frozen):
+        return State.FROZEN
+    return State.MOVING if is_moving else State.RUNNING
 
 
 def differs(local: LocalNode, vm: VmFacts, lacking: int | None) -> str:
@@ -40,88 +113,41 @@ def differs(local: LocalNode, vm: VmFacts, lacking: int | None) -> str:
     return ", ".join(filter(None, parts))
 
 
-def failback_refusal(local: LocalNode, node: NodeFacts, conf: Vm, vm: VmFacts) -> str:
-    """What must happen before the guest can move to its home node, even by hand, or ""."""
-    home = node.me if vm.at_home else node.peer
-    home_copy, running_copy = (vm.me, vm.peer) if vm.at_home else (vm.peer, vm.me)
-    if not node.alive:
-        return f"when {local.config.peer.name} is back" + (", after kc-standby off there" if home.failing else "")
-    if home.standby:
-        return f"after kc-standby off on {conf.node}"
-    if not home.fit or home_copy.unready:
-        return f"once {conf.node} can start it"
-    if home_copy.offline and not running_copy.offline:
-        return f"once its network works on {conf.node}"
-    if node.conflict:
-        return "once both nodes have the same configuration"
-    if node.maintenance and running_copy.stays:  # the home node would not start it after a stop
-        return "after kc-maintenance off"
-    return "" if vm.me.same else "once its copies are the same"
-
-
-def failback_time(local: LocalNode, node: NodeFacts, conf: Vm, is_busy: bool) -> str:
-    """When a guest without an obstacle goes home by itself."""
-    wait = local.config.failback_after
-    if (node.me if conf.node == local.config.me.name else node.peer).failing:
-        return f"after kc-standby off on {conf.node}"
-    if node.maintenance:
-        return "after kc-maintenance off"
-    if link_faults(node):
-        return "once the pair is healthy"
-    if is_busy:
-        return "at a quieter time"
-    if (steady := peer_steady_for(local)) < 0:
-        return f"once {conf.node} has been healthy for {wait / 60:g} minutes"
-    return f"at {clock.format_time(clock.wall() + wait - steady, '%H:%M')} if {conf.node} stays healthy"
-
-
-def away(local: LocalNode, node: NodeFacts, conf: Vm, vm: VmFacts) -> str:
-    """Why a guest is not on its home node, and what brings it back."""
-    if runs_on(local, node, vm) in ("-", conf.node) or node.missing:
-        return ""
-    running_copy = vm.peer if vm.at_home else vm.me
-    if running_copy.snapshot:
-        return "stays until its snapshot ends"
-    when = failback_refusal(local, node, conf, vm)
-    command = f"kc-vm-stop {vm.name} && kc-vm-start {vm.name}" if running_copy.stays else f"kc-migrate {vm.name}"
-    by_hand = f"to bring it home {when}: {command}" if when else f"to bring it home: {command}"
-    needs_migration = local.config.failback != "restart"
-    if vm.me.moved_away or vm.peer.moved_away:
-        return f"moved by hand; {by_hand}"
-    if local.config.failback == "manual":
-        return by_hand
-    if needs_migration and running_copy.stays:
-        return f"cannot migrate live; {by_hand}"
-    if needs_migration and running_copy.missed not in ("", TOO_BUSY.text):
-        return f"its migration failed; {by_hand}"
-    if when:
-        return f"goes home {when}"
-    is_busy = running_copy.missed == TOO_BUSY.text
-    when = failback_time(local, node, conf, is_busy)
-    if is_busy:
-        return f"too busy to migrate, goes home {when}; to move it now, slowed down: {command}"
-    return f"goes home {when}; to move it now: {command}"
-
-
-def vm_row(
-    local: LocalNode, node: NodeFacts, conf: Vm, vm: VmFacts, found: list[Problem], lacking: int | None
-) -> Facts:
-    drbd = vm.me.drbd
-    return {
-        "name": vm.name,
-        "home": conf.node,
-        "runs_on": runs_on(local, node, vm),
-        "stopped": vm.stopped,
-        "connection": drbd.connection if drbd else "-",
-        "role": f"{drbd.role}/{drbd.peer_role}" if drbd else "-",
-        "disks": f"{drbd.disk}/{drbd.peer_disk}" if drbd else "-",
-        "frozen": vm.frozen,
-        "hung": vm.name in waiting_guests(local, node),
-        "moving": migrations.remark(local, node, vm),
-        "overwritten": bool(vm.unfinished),
-        "ahead": vm.me.ahead,
-        "away": away(local, node, conf, vm),
-        "differs": "" if node.missing else differs(local, vm, lacking),
-        "unproven": never_booted(local, conf),
-        "wrong": [item.shown()["text"] for item in found],
-    }
+def guest_row(
+    local: LocalNode,
+    node: NodeFacts,
+    conf: Vm,
+    vm: VmFacts,
+    problems: list[Problem],
+    *,
+    lacking: int | None,
+    halted: bool,
+    older: bool,
+) -> GuestRow:
+    me, peer = local.config.me.name, local.config.peer.name
+    place, hung, moving = place_of(node, vm), vm.name in waiting_guests(local, node), migrations.remark(local, node, vm)
+    is_away = place not in (Place.NOWHERE, Place.HERE if vm.at_home else Place.PEER)
+    return GuestRow(
+        name=vm.name,
+        home=conf.node,
+        state=state_of(vm, place, halted or hung, bool(moving)),
+        place=place,
+        runs_on={Place.HERE: me, Place.PEER: peer, Place.BOTH: "both", Place.NOWHERE: "-"}[place],
+        taken=not node.alive and vm.me.running and vm.last_report.running,
+        stopped=vm.stopped,
+        drbd=vm.me.drbd,
+        frozen=vm.frozen,
+        hung=hung,
+        moving=moving,
+        overwritten=bool(vm.unfinished),
+        ahead=vm.me.ahead,
+        away=away(local, node, conf, vm) if is_away and not node.missing else "",
+        differs="" if node.missing else differs(local, vm, lacking),
+        older=older,
+        snapshot=snapshots.read(local.run, local.state, vm.name),
+        unproven=never_booted(local, conf),
+        backup=backed_up(local, conf),
+        compared=last_compared(local, vm.name),
+        booted=last_success(local, Past.PROVE, vm.name),
+        problems=problems,
+    )

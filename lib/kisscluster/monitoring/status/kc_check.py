@@ -36,7 +36,7 @@ def print_state(call: Call, status: int, text: str, numbers: dict[str, tuple[int
 
 def numbers(seen: Overview, found: list[Level]) -> dict[str, tuple[int, int | None]]:
     return {
-        "running": (sum(row["runs_on"] != "-" for row in seen.vms), len(seen.vms)),
+        "running": (sum(row.state.is_up for row in seen.vms), len(seen.vms)),
         "critical": (found.count(Level.CRITICAL), None),
         "warning": (found.count(Level.WARNING), None),
     }

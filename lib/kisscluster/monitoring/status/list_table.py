@@ -1,13 +1,23 @@
 """The text that kc-list prints."""
 
-from typing import Any
+from typing import NamedTuple
 
 from kisscluster.base.definition_text import MIB, size_text
-from kisscluster.base.terminal import clean, print_table
+from kisscluster.base.terminal import print_table
+from kisscluster.hypervisor.usage import Rates
+from kisscluster.monitoring.status.guest_row import GuestRow, Place, State
 
-Row = dict[str, Any]
 ByNode = dict[str, int | None]  # MiB; None is unknown
 FIRST = ("VM", "RUNS ON", "STATE", "MEMORY", "CPUS")
+
+
+class Row(NamedTuple):
+    guest: GuestRow
+    memory: int  # MiB, as are the disks
+    cpus: int
+    addresses: list[str]
+    disks: list[int]
+    rates: Rates
 
 
 def short(size: int) -> str:
@@ -20,32 +30,32 @@ def short(size: int) -> str:
 
 
 def _first(row: Row) -> tuple[str, ...]:
-    return row["name"], row["runs_on"], row["state"], size_text(row["memory"] * MIB), str(row["cpus"])
+    return row.guest.name, row.guest.runs_on, row.guest.state.value, size_text(row.memory * MIB), str(row.cpus)
 
 
 def _activity(row: Row) -> tuple[str, ...]:
     """A guest whose load is not known must not look idle."""
-    none = "-" if row["runs_on"] == "-" else "?"
-    load = none if row["cpu_percent"] is None else f"{row['cpu_percent']}%"
-    return load, *(none if row[key] is None else short(row[key]) for key in ("disk_rate", "network_rate"))
+    none = "-" if row.guest.place is Place.NOWHERE else "?"
+    load = none if row.rates.cpu_percent is None else f"{row.rates.cpu_percent}%"
+    return load, *(none if rate is None else short(rate) for rate in (row.rates.disk_rate, row.rates.network_rate))
 
 
 def print_short(rows: list[Row]) -> None:
     """Scripts read these columns by their position."""
-    print_table([(*FIRST, "ADDRESSES"), *((*_first(row), " ".join(row["addresses"])) for row in clean(rows))])
+    print_table([(*FIRST, "ADDRESSES"), *((*_first(row), " ".join(row.addresses)) for row in rows)])
 
 
 def print_long(rows: list[Row], memory: ByNode, groups: dict[str, ByNode]) -> None:
     table: list[tuple[str, ...]] = [(*FIRST, "DISKS", "LOAD", "DISK/s", "NET/s", "ADDRESSES")]
-    for row in clean(rows):
-        disks = "+".join(short(size * MIB) for size in row["disks"]) or "?"
-        table.append((*_first(row), disks, *_activity(row), " ".join(row["addresses"])))
+    for row in rows:
+        disks = "+".join(short(size * MIB) for size in row.disks) or "?"
+        table.append((*_first(row), disks, *_activity(row), " ".join(row.addresses)))
     print_table(table)
     print()
     table = [("LEFT", "FOR A NEW GUEST", *(f"ON {node}" for node in memory))]
     table += [_left("memory", memory), *(_left(f"disk in {name}", sizes) for name, sizes in groups.items())]
-    print_table(clean([list(line) for line in table]))
-    if any(row["state"] == "stopped" for row in rows):
+    print_table(table)
+    if any(row.guest.state is State.STOPPED for row in rows):
         print("  The memory of stopped guests is not counted.")
 
 

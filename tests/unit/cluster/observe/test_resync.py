@@ -15,7 +15,7 @@ MIB, GIB = 1 << 20, 1 << 30
 def shown(text: str) -> tuple[str, str]:
     found = resync.summarise(resync.parse(text), {"web1": [50, 51], "idle": [52]})
     assert found.of("idle") == {}
-    return resync.guest_text(found.of("web1")), resync.whole_text(found.of_all())
+    return resync.guest_text(found.guests["web1"]), resync.whole_text(found.whole, len(found.guests))
 
 
 @pytest.mark.parametrize("sample", ["source", "target"])

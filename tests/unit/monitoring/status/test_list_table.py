@@ -1,11 +1,16 @@
 """The tables that kc-list prints. tests/cli has the whole command."""
 
+from types import SimpleNamespace
+
 import pytest
 
+from kisscluster.hypervisor.usage import Rates
+from kisscluster.monitoring.status.guest_row import Place, State
 from kisscluster.monitoring.status.list_table import ByNode, Row, print_long, print_short, short
 
-WEB: Row = {"name": "web1", "runs_on": "node1", "state": "running", "memory": 2048, "cpus": 4, "disks": [20480, 1536],
-            "addresses": ["192.0.2.31"], "cpu_percent": None, "disk_rate": None, "network_rate": None}
+RUNNING = SimpleNamespace(name="web1", runs_on="node1", place=Place.HERE, state=State.RUNNING)
+STOPPED = SimpleNamespace(name="web1", runs_on="-", place=Place.NOWHERE, state=State.STOPPED)
+WEB = Row(RUNNING, memory=2048, cpus=4, addresses=["192.0.2.31"], disks=[20480, 1536], rates=Rates())
 
 
 def lines(capsys: pytest.CaptureFixture[str]) -> list[str]:
@@ -25,8 +30,8 @@ def test_short_list_keeps_the_column_order_that_scripts_rely_on(capsys: pytest.C
 
 def test_kc_list_shows_an_unknown_load_as_question_marks_unlike_an_idle_or_stopped_guest(
         capsys: pytest.CaptureFixture[str]) -> None:
-    idle = WEB | {"cpu_percent": 0, "disk_rate": 0, "network_rate": 0}
-    print_long([WEB, idle, WEB | {"runs_on": "-", "state": "stopped"}], {"node1": 0}, {})
+    idle = WEB._replace(rates=Rates(0, 0, 0))
+    print_long([WEB, idle, WEB._replace(guest=STOPPED)], {"node1": 0}, {})
     assert [line.split()[6:9] for line in lines(capsys)[1:4]] == [["?"] * 3, ["0%", "0", "0"], ["-"] * 3]
 
 

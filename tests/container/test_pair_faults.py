@@ -302,7 +302,7 @@ def test_stale_copy_is_not_started_after_the_node_with_the_newer_one_dies(cluste
     cluster.power_off("node1")
     cluster.wait(lambda: state_file(cluster, "node2", "decision").startswith("all "), 15, "node2 takes all")
     status = cluster.run("node2", "kc-status", check=False)
-    assert "! web1: out of service until you decide" in status.stdout and "were last in sync" in status.stdout
+    assert "! web1: may run on node1" in status.stdout and "were last in sync" in status.stdout
     cluster.wait(wrote_since(cluster, "web2", time.monotonic(), "node2"), 5, "web2 still runs")
     cluster.power_off("node2")
     cluster.power_on("node2")

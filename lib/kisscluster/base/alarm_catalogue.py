@@ -410,6 +410,9 @@ ALARMS = {
     "down:first_copy": Row(CRITICAL, "not running: its disk was not declared the first copy",
         "kc-adjust --first-copy {vm}"),
     "down:peer_may_run": Row(CRITICAL, *MAY_RUN),
+    "down:cut_off": Row(CRITICAL, "may run on the peer, if that is only cut off: {reason}, so the peer may have newer "
+        "data", "kc-resolve {vm}", "reconnect the peer or switch it on, and nothing is lost; only if you have seen "
+        "that it is off, continue without it, and lose {loss}"),
     "down:old_copy": Row(CRITICAL, *ACCEPT),
     "down:unsure": Row(CRITICAL, *ACCEPT),
     "down:newest_failed": Row(CRITICAL, "not running: the peer's disk failed with data that this node lacks",

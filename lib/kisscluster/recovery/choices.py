@@ -15,7 +15,7 @@ class Dispute(StrEnum):
 
 
 KINDS = {"split:both": Dispute.SPLIT, "split:disputed": Dispute.OLDER}  # by the key in the catalogue
-KINDS |= dict.fromkeys(("down:old_copy", "down:newest_failed", "frozen:old_copy"), Dispute.STALE)
+KINDS |= dict.fromkeys(("down:old_copy", "down:cut_off", "down:newest_failed", "frozen:old_copy"), Dispute.STALE)
 KINDS |= dict.fromkeys(("down:unsure", "frozen:unsure"), Dispute.STALE)
 FORCED = ("Outdated", "Inconsistent")
 

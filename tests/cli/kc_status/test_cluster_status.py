@@ -28,7 +28,7 @@ def test_status_offers_kc_resolve_if_the_peer_is_dead_and_drbd_marks_the_local_c
     done = node.call("kc-status")
     assert done.returncode == 1
     assert "node2 is dead" in done.stdout
-    assert "! web2: out of service until you decide: the copies were not known to be in sync" in done.stdout
+    assert "! web2: may run on node2, if that is only cut off: the copies were not known to be in sync" in done.stdout
     assert "kc-resolve web2" in done.stdout
 
 

@@ -21,7 +21,7 @@ def after_gap(node: FakeNode, cause: str = PING, seconds: float = 61.5) -> None:
 def outages(node: FakeNode) -> dict[str, str]:
     """The lines about guests that are out of service, by the command below each."""
     lines = node.call("kc-status").stdout.splitlines()
-    return {lines[index + 1].strip(): line for index, line in enumerate(lines) if "out of service" in line}
+    return {lines[index + 1].strip(): line for index, line in enumerate(lines) if line.startswith("! web")}
 
 
 @pytest.mark.parametrize(("cause", "seconds", "text"), [

@@ -88,12 +88,6 @@ def may_still_run(node: NodeFacts, facts: VmFacts) -> bool:
     return not node.dead and (facts.may_run_there or facts.moving)
 
 
-def may_run_cut_off(node: NodeFacts, facts: VmFacts) -> bool:
-    """A peer that is only cut off seems dead. Its guest freezes, unless it continues without our copy."""
-    continues_alone = facts.me.yields or (facts.may_run_there and facts.me.disk != "UpToDate")
-    return node.dead and not node.proven and continues_alone
-
-
 def wait_until_stopped(call: Call, local: LocalNode, vm: Vm, facts: VmFacts, timeout: float) -> bool:
     """Stop the guest here and wait until it runs nowhere. Read `facts` before setting the flag."""
     if facts.me.running:

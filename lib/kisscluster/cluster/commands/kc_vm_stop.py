@@ -19,7 +19,6 @@ from kisscluster.cluster.act.stopping import (
     ask_agent,
     cut_power,
     kill,
-    may_run_cut_off,
     may_still_run,
     power_off,
     report_power_cut,
@@ -39,6 +38,7 @@ from kisscluster.cluster.arguments import (
     vm_argument,
     vm_or_unknown,
 )
+from kisscluster.cluster.decide.peer_report import may_run_cut_off
 from kisscluster.cluster.decide.safety_rules import must_end
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of
 from kisscluster.hypervisor import qemu

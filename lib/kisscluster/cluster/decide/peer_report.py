@@ -18,6 +18,12 @@ def still_valid(node: NodeFacts, vm: VmFacts) -> Copy:
     return vm.peer._replace(running=may_run, failed=False, off=False, outgoing="", incoming="")
 
 
+def may_run_cut_off(node: NodeFacts, vm: VmFacts) -> bool:
+    """A peer that is only cut off seems dead. Its guest freezes, unless it continues without our copy."""
+    continues_alone = vm.me.yields or (vm.may_run_there and vm.me.disk != "UpToDate")
+    return node.dead and not node.proven and continues_alone
+
+
 def _cannot_run_there(node: NodeFacts, vm: VmFacts) -> bool:
     """The peer is proven off, or only this node may continue with the guest's disk."""
     if vm.connected and vm.peer_primary:

@@ -110,6 +110,8 @@ def with_context(seen: Overview, local: LocalNode, message: Message) -> Message:
         where = "; ".join(f"on {node}: {names(vms)}" for node, vms in on.items() if vms)
         if where:
             more.append(f"Running {where}")
+    if unseen := tuple(row.name for row in seen.vms if row.may_run_on):
+        more.append(f"May run on {peer}: {names(unseen)}")
     return message._replace(more=tuple(more))
 
 

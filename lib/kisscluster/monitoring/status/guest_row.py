@@ -9,6 +9,7 @@ from kisscluster.base.problem import Problem
 from kisscluster.base.state_names import Past, Var
 from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
+from kisscluster.cluster.decide.peer_report import may_run_cut_off
 from kisscluster.cluster.decide.safety_rules import running_where
 from kisscluster.cluster.for_tools import snapshots
 from kisscluster.cluster.for_tools.snapshot_state import SnapshotState
@@ -54,6 +55,7 @@ class GuestRow(NamedTuple):
     state: State
     place: Place
     runs_on: str  # the place as it is printed
+    may_run_on: str
     taken: bool  # it runs here, and ran on the peer when that was last heard
     stopped: bool
     drbd: Drbd | None  # on this node
@@ -102,6 +104,15 @@ def state_of(vm: VmFacts, place: Place, is_stuck: bool, is_moving: bool) -> Stat
     return State.MOVING if is_moving else State.RUNNING
 
 
+def may_run_unseen(node: NodeFacts, vm: VmFacts) -> bool:
+    """The guest may write on a peer that is not heard. If this node is the isolated one, that may have taken over."""
+    if node.alive or node.missing or vm.connected or vm.me.ahead:
+        return False
+    if node.dead:
+        return may_run_cut_off(node, vm)
+    return vm.peer.running or vm.me.running or not vm.stopped
+
+
 def differs(local: LocalNode, vm: VmFacts, lacking: int | None) -> str:
     """Since when the disks are not mirrored, and how many MiB. What the peer writes alone is not known here."""
     if vm.me.drbd is None or vm.me.drbd.even:
@@ -133,6 +144,7 @@ def guest_row(
         state=state_of(vm, place, halted or hung, bool(moving)),
         place=place,
         runs_on={Place.HERE: me, Place.PEER: peer, Place.BOTH: "both", Place.NOWHERE: "-"}[place],
+        may_run_on=peer if may_run_unseen(node, vm) else "",
         taken=not node.alive and vm.me.running and vm.last_report.running,
         stopped=vm.stopped,
         drbd=vm.me.drbd,

@@ -82,9 +82,10 @@ def longest_ago(times: dict[str, int]) -> str:
 def _remark(row: GuestRow, seen: Overview) -> str:
     snapshot = _snapshot(**snapshots.summary(row.snapshot))
     progress = resync.guest_text(seen.resyncs.guests.get(row.name))
+    unseen = f"may run on {row.may_run_on}" if row.may_run_on else ""
     if row.stopped:
         stop = "stopped" if row.state is State.STOPPED else "being stopped"
-        return ", ".join(filter(None, (f"{stop} by the administrator", progress, snapshot)))
+        return ", ".join(filter(None, (f"{stop} by the administrator", unseen, progress, snapshot)))
     if row.overwritten:
         return "its disks are being overwritten" if not row.problems else "its disks are half written"
     if row.hung:
@@ -97,7 +98,7 @@ def _remark(row: GuestRow, seen: Overview) -> str:
     differs = progress or (f"not mirrored ({row.differs})" if row.differs else "")
     restart = f"kc-vm-stop {row.name} && kc-vm-start {row.name}"
     older = f"runs with an older definition until {restart}" if row.older else ""
-    return ", ".join(filter(None, (differs, away, older, snapshot)))
+    return ", ".join(filter(None, (unseen, differs, away, older, snapshot)))
 
 
 def _snapshot(since: str = "", until: str = "", mib: int = 0, void: str = "") -> str:

@@ -5,6 +5,7 @@ from kisscluster.base.problem import Problem, problem
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK, Drbd
 from kisscluster.cluster.decide.facts import NEW, START, STEADY, NodeFacts, Side, VmFacts
 from kisscluster.cluster.decide.migration.reasons import TOO_BUSY
+from kisscluster.cluster.decide.peer_report import may_run_cut_off
 from kisscluster.cluster.decide.promote import describe_gap, may_promote
 from kisscluster.cluster.decide.quorum import DUPLICATE, Decision, Share, decide, link_faults
 from kisscluster.cluster.decide.safety_rules import is_overwritten, may_go_alone, only_by_failure, running_where
@@ -91,6 +92,8 @@ def _undecided(node: NodeFacts, vm: VmFacts, frozen: bool) -> Problem:
         reason, loss = "a resync to this node is incomplete", "data anywhere on the disk"
     else:
         reason = "the copies were not known to be in sync when the peer fell silent"
+    if may_run_cut_off(node, vm) and not frozen:
+        return problem("down:cut_off", vm.name, reason=reason, loss=loss)
     return problem("frozen:old_copy" if frozen else "down:old_copy", vm.name, reason=reason, loss=loss)
 
 

@@ -36,6 +36,7 @@ def _guest(row: GuestRow, seen: Overview) -> dict[str, object]:
         "name": row.name,
         "home": row.home,
         "runs_on": row.runs_on,
+        "may_run_on": row.may_run_on,
         "state": row.state.value,
         "stopped": row.stopped,
         "connection": connection,

@@ -20,7 +20,7 @@ class Level(IntEnum):
 
 
 class Topic(NamedTuple):
-    """How kc-notify groups and times the alarms of a topic. Its records name only the topic, so all rows share this."""
+    """How kc-notify groups and times the alarms of a topic. Their keys name only the topic, so all rows share this."""
 
     without_peer: bool = False  # a node can see its end without hearing the peer
     after: tuple[str, ...] = ()  # it is hidden while one of these causes is reported
@@ -32,6 +32,7 @@ class Topic(NamedTuple):
     of_links: bool = False  # a loose plug causes these topics in turn
     of_guests: bool = False  # guests are out of service, so the subject must not add that all run
     configured: bool = False  # it is expected while kc-configure runs
+    staged: bool = False  # its rows are the stages of one fault and its repair, so a further row is no new cause
 
 
 class Row(NamedTuple):
@@ -64,9 +65,8 @@ OWN_LINK = "the command suits only a direct cable, or a VLAN of the two nodes; o
 CONFIRM = "kc-fence --confirm", "type kc-fence --confirm only once the peer is off for sure, and stays off"
 CHOOSE = "kc-resolve {vm}", "choose the copy to keep: the command shows both, and what each choice loses"
 # Guests that are down or frozen for one reason share a text, and so a line. status/decisions.py joins their commands
-UNDECIDED = "out of service until you decide"
 MAY_RUN = "out of service: the peer may be running it", *CONFIRM
-ACCEPT = (UNDECIDED + ": {reason}, so the peer may have newer data", "kc-resolve {vm}",
+ACCEPT = ("out of service until you decide: {reason}, so the peer may have newer data", "kc-resolve {vm}",
           "switch the peer on, and nothing is lost; or continue without it, and lose {loss}")
 MEND = "kc-compare --mend {vm}", "the command copies these blocks from the copy that is in use"
 BLIND = "guests keep running, but this node starts none until this is fixed"
@@ -363,7 +363,7 @@ ALARMS = {
         "if modprobe fails, switch virtualisation on in the BIOS", "kvm"),
     "disk:no_group": Row(CRITICAL, "there is no {missing}", "lsblk --fs; vgs",
         "the command shows which disk is empty: name it in the inventory and install again, or type vgcreate", "group",
-        topic=Topic(until=("disk", "resync"))),  # one physical disk holds the copies of many guests
+        topic=Topic(until=("disk", "resync"), staged=True)),  # one physical disk holds the copies of many guests
     "disk:no_volume": Row(CRITICAL, "its volume is not there",
         "lvcreate --yes --size $(ssh {peer} blockdev --getsize64 /dev/{what})b --name {what}", "", "volume"),
     "disk:blank": Row(CRITICAL, "its disk was never initialised", "drbdadm create-md {vm} && " + ADJUST, "", "blank"),

@@ -16,6 +16,7 @@ class Problem(NamedTuple):
     there: str = ""  # PEER if the command is to be typed on the peer
     advice: str = ""
     key: str = ""  # its row in the catalogue; empty if it was read from a state file
+    detail: str = ""  # separates two causes with one key: the node or network, or a state file's remedy
 
     @property
     def stops_upgrade(self) -> bool:
@@ -40,4 +41,5 @@ def problem(key: str, about: str = "pair", there: str = "", **values: object) ->
     """Fill in a row of the catalogue. `about` is its {vm}."""
     row = ALARMS[key]
     text, command, advice = (template.format(vm=about, **values) for template in (row.text, row.command, row.advice))
-    return Problem(key.partition(":")[0], about, text, command, there, advice, key)
+    detail = str(values.get("network") or values.get("node", ""))
+    return Problem(key.partition(":")[0], about, text, command, there, advice, key, detail)

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Container, Mapping
 from typing import NamedTuple
 
-from kisscluster.base.alarm_catalogue import TOPICS, UNDECIDED, Level, Topic, topic_of
+from kisscluster.base.alarm_catalogue import TOPICS, Level, Topic, topic_of
 from kisscluster.cluster.decide.facts import BOOT_TIME, NodeFacts
+from kisscluster.monitoring.notify import sent_causes
 from kisscluster.monitoring.notify.alarms import Alarm
 
 PROBLEM, RECOVERY = "wrong", "well"
@@ -31,6 +32,7 @@ class Sent(NamedTuple):
     owed: tuple[str, ...]  # the hooks that have yet to get it, or ALL
     level: Level
     text: str
+    causes: sent_causes.Causes | None = None  # None in a record of 0.6 or older, which ignore this field
 
     @classmethod
     def parse(cls, line: str | None) -> Sent | None:
@@ -43,13 +45,21 @@ class Sent(NamedTuple):
             # Up to 0.5 a node left notifications to its peer, so its own hooks have yet to get those
             owed = (ALL,) if sent["by"] == "peer" else tuple(filter(None, sent["owed"].split(",")))
             since, until, at, tried, level = (int(sent[name]) for name in ("since", "until", "at", "tried", "level"))
-            return cls(since, until, at, tried, owed, Level(level), text)
+            causes = sent_causes.parse(sent["causes"]) if "causes" in sent else None
+            return cls(since, until, at, tried, owed, Level(level), text, causes)
         except (KeyError, ValueError):
             return None
 
     def __str__(self) -> str:
-        facts = {"by": "me"} | self._asdict() | {"owed": ",".join(self.owed), "level": int(self.level)}
-        return " ".join(f"{name}={value}" for name, value in facts.items())
+        times = f"since={self.since} until={self.until} at={self.at} tried={self.tried}"
+        causes = "" if self.causes is None else f" causes={sent_causes.as_field(self.causes)}"
+        return f"by=me {times} owed={','.join(self.owed)} level={int(self.level)}{causes} text={self.text}"
+
+    def known(self, alarm: Alarm) -> sent_causes.Causes:
+        """The causes that are no news."""
+        if self.until:
+            return {}
+        return sent_causes.in_text(alarm, self.text) if self.causes is None else self.causes
 
     def over(self, now: int) -> bool:
         """The record can be deleted."""
@@ -89,13 +99,13 @@ def changed(
 
 
 def repeated(now: Mapping[str, Alarm], sent: Mapping[str, Sent], clock: int) -> list[str]:
-    """The keys of the open alarms that are due again: they are now critical or need a decision, or a week passed."""
+    """The keys of the open alarms that are due again: they are now critical or have a new cause, or a week passed."""
     out = []
     for key, old in sent.items():
         if key in now and not old.until:
             is_week_over = abs(clock - old.at) >= WEEK  # a clock that was set far back does not silence it
-            needs_decision = UNDECIDED in now[key].text and UNDECIDED not in old.text  # as when the switch is back
-            if now[key].level < old.level or needs_decision or (topic_of(key).weekly and is_week_over):
+            has_new_cause = sent_causes.of(now[key]).keys() - old.known(now[key]).keys()
+            if now[key].level < old.level or has_new_cause or (topic_of(key).weekly and is_week_over):
                 out.append(key)
     return sorted(out)
 
@@ -122,7 +132,8 @@ def due(
             continue
         if alarm:
             since = old.since if old and not old.until else int(clock - lasted)
-            out[key] = Sent(since, 0, clock, clock, (ALL,), alarm.level, alarm.text)
+            causes = {**(old.known(alarm) if old else {}), **sent_causes.of(alarm)}
+            out[key] = Sent(since, 0, clock, clock, (ALL,), alarm.level, alarm.text, causes)
         elif old:
             out[key] = Sent(old.since, int(clock - lasted), clock, clock, (ALL,), Level.NOTICE, old.text)
     for key in sent.keys() - changing.keys():

@@ -20,8 +20,8 @@ from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.monitoring.doctor import judge_firewall
 from kisscluster.monitoring.doctor.read_firewall import read_firewall
-from kisscluster.monitoring.notify import flapping
-from kisscluster.monitoring.notify.alarm_state import forget, read_sent, remember, watch
+from kisscluster.monitoring.notify import flapping, sent_causes
+from kisscluster.monitoring.notify.alarm_state import age_causes, forget, read_sent, remember, watch
 from kisscluster.monitoring.notify.alarms import alarms_of, names
 from kisscluster.monitoring.notify.due_messages import (
     ALL,
@@ -170,20 +170,23 @@ def work(call: Call) -> int:
         check_firewall(call, local)
         config, seen, moment = local.config, look(local), int(clock.wall())
         now = alarms_of(seen.problems, seen.node, config.me.name, config.peer.name)
+        age_causes(call, local, now, moment)
         sent = read_sent(local)
+        again = repeated(now, sent, moment)
+        now |= {key: sent_causes.news_first(now[key], sent[key].known(now[key])) for key in again}
         series = flapping.count(call, local, seen, now)
         restless = flapping.published(local, seen.node)
         # The published line has no room for the keys of many guests
         restless[f"{flapping.TOPIC}.{config.me.name}"] |= {key for key in series if series[key].is_flapping(moment)}
         of_silent_peer = {key for key in sent if key.partition(".")[2] == config.peer.name and not seen.node.alive}
-        changing = changed(now, sent, seen.node, of_silent_peer.union(*restless.values())) + repeated(now, sent, moment)
+        changing = changed(now, sent, seen.node, of_silent_peer.union(*restless.values())) + again
         known = flapping.already_sent(restless, sent)
         changing = [key for key in changing if key not in known]
         if local.run.locked(Lock.CONFIGURE):
             changing = [key for key in changing if not topic_of(key).configured]
-        ages = watch(call, local, seen, changing)
+        ages = watch(call, local, seen, changing, again)
         ages |= dict.fromkeys(held_back(now, ages, local.run.age(Run.LINKS) or 0.0), 0.0)
-        if seen.node.peer.leaving and not seen.taken:  # otherwise it has died during its shutdown
+        if seen.node.peer.leaving and not any(row.taken for row in seen.vms):  # else it died during its shutdown
             ages |= dict.fromkeys(awaiting_boot(now, ages), 0.0)
         news = due(now, sent, ages, moment)
         found = [with_context(seen, local, message) for message in messages(news, now)]

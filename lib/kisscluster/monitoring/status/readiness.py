@@ -47,9 +47,9 @@ def describe_halted(vm: str, state: str, there: str) -> Problem:
 
 def node(findings: dict[str, Finding], file: str, name: str, other: str, here: bool) -> list[Problem]:
     """The findings of the node `name`, by topic. `here` is true if that is this node."""
-    return [
-        Problem(topic, "pair", found.text, found.command(file, other), advice=found.advice)
-        if here
-        else Problem(topic, name, from_peer(found.text), found.command(file, other), PEER, found.advice)
-        for topic, found in findings.items()
-    ]
+    about, there = ("pair", "") if here else (name, PEER)
+    out = []
+    for topic, found in findings.items():
+        text, detail = found.text if here else from_peer(found.text), f"{found.remedy} {found.what}"
+        out.append(Problem(topic, about, text, found.command(file, other), there, found.advice, detail=detail))
+    return out

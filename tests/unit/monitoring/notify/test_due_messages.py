@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from kisscluster.base.alarm_catalogue import Level
 from kisscluster.base.problem import Problem
 from kisscluster.cluster.decide.facts import NodeFacts
-from kisscluster.monitoring.notify import due_messages
+from kisscluster.monitoring.notify import due_messages, sent_causes
 from kisscluster.monitoring.notify.alarms import Alarm
 from kisscluster.monitoring.notify.due_messages import (
     ALL,
@@ -45,7 +45,7 @@ def test_alarm_or_recovery_is_not_notified_before_it_has_lasted_a_minimum_time()
     assert due({KEY: DOWN}, {}, {KEY: MIN_DURATION - 1}, NOW) == {}
     assert due({}, {KEY: sent()}, {KEY: RECOVERY_TIME - 1}, NOW) == {}, "it may flap"
     news = due({KEY: DOWN}, {}, {KEY: 60}, NOW)
-    assert news == {KEY: Sent(NOW - 60, 0, NOW, NOW, (ALL,), Level.CRITICAL, "not running")}
+    assert news == {KEY: Sent(NOW - 60, 0, NOW, NOW, (ALL,), Level.CRITICAL, "not running", sent_causes.of(DOWN))}
 
 
 @pytest.mark.parametrize("facts", [
@@ -91,7 +91,8 @@ def test_return_of_a_dead_peer_is_notified_only_after_the_resync() -> None:
 
 
 def test_record_of_a_sent_notification_is_read_back_unchanged() -> None:
-    for one in (sent(), sent(owed=("mail", "pager"), until=NOW, text="a=b text=c  d")):
+    for one in (sent(causes={}), sent(causes={"a:": 0, "b:c": NOW}),
+                sent(owed=("mail", "pager"), until=NOW, text="a=b text=c  d")):
         assert Sent.parse(str(one)) == one
     assert not [line for line in (None, "", "since=1", str(sent())[:40]) if Sent.parse(line)]
 
@@ -113,7 +114,7 @@ def test_record_of_an_ended_alarm_expires() -> None:
 
 @pytest.mark.parametrize(("age", "again"), [(-60, False), (WEEK - 1, False), (WEEK, True), (-9 * WEEK, True)])
 def test_missing_backups_are_reported_again_each_week(age: int, again: bool) -> None:
-    old = {"backup.web1": sent(at=NOW - age), KEY: sent(at=NOW - age)}
+    old = {"backup.web1": sent(at=NOW - age, text="no good backup"), KEY: sent(at=NOW - age)}
     assert repeated({**NO_BACKUP, KEY: DOWN}, old, NOW) == (["backup.web1"] if again else [])
     assert not repeated({}, old, NOW)
 

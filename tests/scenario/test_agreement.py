@@ -29,9 +29,9 @@ GUESTS = {
 }
 PEERS = {
     "alive": [],
-    "cut off": [("unplug node2 storage", 0), ("unplug node2 production", 10)],
-    "dead": [("power off node2", 10)],
-    "beyond reach": [("unplug node1 storage", 0), ("unplug node1 production", 10)],  # node1 is the isolated one
+    "cut off": [("unplug node2 storage", 0), ("unplug node2 production", 7)],
+    "dead": [("power off node2", 7)],
+    "beyond reach": [("unplug node1 storage", 0), ("unplug node1 production", 7)],  # node1 is the isolated one
 }
 # For each of PEERS: the state, runs_on, and "?" if it may run on node2. web1 begins on node1, and web2 on node2
 TABLE = {

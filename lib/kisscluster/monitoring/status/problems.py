@@ -130,10 +130,13 @@ def _unfinished(node: NodeFacts, vm: VmFacts) -> list[Problem]:
 
 def _down(node: NodeFacts, vm: VmFacts, pending: str) -> Problem:
     drbd = vm.me.drbd
+    is_lone_secondary = drbd is not None and not drbd.connected and not vm.primary
+    is_isolated = _silent(node) and not (node.links.ping or node.dead or node.missing)
+    if is_lone_secondary and is_isolated and not vm.me.ahead:  # the peer also starts a guest that has ended here
+        return _needs_administrator(node, vm, False)
     for copy, name, there in ((vm.me, ME, ""), (vm.peer, PEER, PEER)):
         if (copy.failed or copy.off) and (node.alive or not there):
             return problem("down:crashing" if copy.failed else "down:off", vm.name, there, node=name)
-    is_lone_secondary = drbd is not None and not drbd.connected and not vm.primary
     if is_lone_secondary and _silent(node) and not may_promote(node, vm):
         return _needs_administrator(node, vm, False)
     peers_disk_failed = drbd is not None and drbd.peer_disk in FAILED_DISK

@@ -58,7 +58,7 @@ def test_list_shows_the_guests_of_both_nodes_with_their_addresses(pair: FakeNode
         ["web2", "node2", "running", "64M", "1", "192.0.2.32"]]
     assert here == [{"name": "web1", "home": "node1", "runs_on": "node1", "state": "running", "memory": 2048, "cpus": 4,
                      "addresses": ["192.0.2.31", "2001:db8::31"], "disks": [], "cpu_percent": None, "disk_rate": None,
-                     "network_rate": None}]
+                     "network_rate": None, "may_run_on": ""}]
     asked = Path(pair.base / "asked").read_text()
     assert " root@10.0.0.2 " in asked and asked.endswith(" kc-list --here --json\n")
 

@@ -8,7 +8,7 @@ from kisscluster.backup.disk_copy import DiskCopy, chosen
 from kisscluster.backup.facts import Guest
 from kisscluster.backup.masking import masked
 from kisscluster.backup.nightly import job_history, last_backup
-from kisscluster.backup.nightly.jobs import is_damaged
+from kisscluster.backup.nightly.jobs import find_held, is_damaged
 from kisscluster.backup.nightly.last_backup import LOST, NONE, Last
 from kisscluster.backup.stopped_guest import StoppedCopy
 from kisscluster.backup.store import checksums, saved_definition
@@ -130,6 +130,8 @@ def back_up(backup: DiskCopy, where: Store | None, tries: int = TRIES) -> tuple[
             last = check_last(backup, found, guest) if where else None
             if last and call.options.nightly and last.stop == backup.stop != NONE and not is_damaged(local, vm):
                 record(backup, last)  # the guest was stopped all the time
+                if where and find_held(local, vm):  # the cause may be gone
+                    pruning.after_backup(call, found, where, vm, guest)
                 return last.address, False
             found.await_free_name(vm.name)
             target = target_of(call, vm, where)

@@ -192,3 +192,12 @@ def test_backup_of_a_guest_that_had_the_name_in_between_is_not_deleted(pair: Sma
     pair.configure("backups = 1")
     pair.must("kc-backup", "--prune", "web1")
     assert sorted(path.name for path in store.iterdir()) == names[1:]
+
+
+@needs_root
+def test_warning_of_a_stopped_guest_ends_in_the_night_after_its_cause(pair: SmallPair, store: Path) -> None:
+    pair.must("kc-backup", "--nightly", "web1")
+    put(pair.node.lib / "past/prune.held/web1", "1700000000 node1 `backups` kept them while it was 14")
+    assert "kept them" in pair.node.call("kc-status").stdout
+    pair.must("kc-backup", "--nightly", "web1")
+    assert "kept them" not in pair.node.call("kc-status").stdout and len(list(store.glob("web1_*"))) == 1

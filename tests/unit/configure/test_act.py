@@ -256,3 +256,12 @@ def test_added_disk_is_recorded_as_never_compared_between_the_nodes(pair: Pair) 
     pair.node1.mark("past/compare.once/old", "1700000000 0:2048 1:2048 10:8")
     pair.apply()
     assert (pair.node1.state / "past/compare.once/old").read_text() == "1700000000 0:2048 10:8\n"
+
+
+def test_renamed_guest_remembers_that_its_store_refuses_deletions(pair: Pair) -> None:
+    existing(pair)
+    pair.node1.mark("past/prune.refused/old", "1700000000 yes")
+    pair.undefine("old")
+    pair.define("new", was="old")
+    pair.apply()
+    assert (pair.node1.state / "past/prune.refused/new").read_text() == "1700000000 yes"

@@ -33,7 +33,8 @@ PROOFS = (Past.PROVE, Past.PROVE_BAD, Past.PROVE_READ, Past.PROVE_LONG)
 COMPARISON_RECORDS = tuple(Var.PAST.folder(kind).prefix for kind in comparisons.KINDS)
 DISK_RECORDS = (*COMPARISON_RECORDS, *(Var.PAST.folder(kind).prefix for kind in PROOFS))
 LAST_BACKUP_RECORDS = tuple(
-    Var.PAST.folder(kind).prefix for kind in (Past.BACKUP, Past.BACKUP_DETAILS, Past.PRUNE_SETTINGS)
+    Var.PAST.folder(kind).prefix
+    for kind in (Past.BACKUP, Past.BACKUP_DETAILS, Past.PRUNE_SETTINGS, Past.PRUNE_REFUSED)
 )
 DAY, MONTH, WEEK = 86400.0, 30 * 86400.0, 7 * 86400.0
 MAX_UPLOAD = 2 * WEEK  # for which a failing backup delays pruning; 2 TB take four days at 50 Mbit/s

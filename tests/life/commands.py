@@ -95,10 +95,14 @@ class Commands:
             stdout = out.read()
             return Result(status, stdout, err.read() + stdout, self.journal.read_text())
 
-    def close(self) -> None:
-        for fd, (pid, caller) in self.children.items():
+    def kill(self) -> None:
+        for pid, _ in self.children.values():
             with suppress(ProcessLookupError):
                 os.killpg(pid, signal.SIGKILL)
+
+    def close(self) -> None:
+        self.kill()
+        for fd, (pid, caller) in self.children.items():
             os.waitpid(pid, 0)
             os.close(fd)
             if caller:
@@ -136,8 +140,9 @@ class Commands:
         elif argv[0] in MODELLED:
             done = self.modelled(node, argv)
             self.tick()
-            os.write(files[1], done.stdout.encode())
-            os.write(files[2], done.stderr.encode())
+            with suppress(BrokenPipeError):  # the caller was killed
+                os.write(files[1], done.stdout.encode())
+                os.write(files[2], done.stderr.encode())
             _reply(caller, done.status)
         else:
             self._start(node, argv, files, caller)

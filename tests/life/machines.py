@@ -43,6 +43,7 @@ class Machines(Pair):
         self.has_true_time, self.folder = True, self.node1.etc / "definitions"
         self.commands = Commands(base, self._program, self._tick)
         self.qemus: dict[str, subprocess.Popen[bytes]] = {}
+        self.kills_writer = False  # a command dies as soon as it has made a disk primary
         self.written: dict[Path, str] = {}
         (base / "bios").write_bytes(b"\xf4" * (64 << 10))  # it halts at once
         for node in self.nodes:
@@ -111,6 +112,8 @@ class Machines(Pair):
                 return Completed(11, "", "Multiple primaries not allowed by config")
             case ["drbdadm", *_, "primary", vm]:
                 node.primary.add(vm)
+                if self.kills_writer:
+                    self.commands.kill()
             case ["drbdadm", *_, "secondary", vm] if vm in node.primary:
                 for number in node.up[vm]:
                     node.flush(vm, number)

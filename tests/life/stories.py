@@ -20,6 +20,7 @@ MISHAPS = st.sampled_from(["mistype", "unmount", "fill_store", *(f"wrong_clock {
 USES = st.lists(st.sampled_from([
     "nights 1", "nights 2", "restore {vm} node1", "restore {vm} node2", "back_up {vm}", "nights 1",
     "restore_oldest {vm} node1", "back_up_all node2", "prune {vm}", "revert 1"]), max_size=2)
+TURNS = st.lists(st.sampled_from(["old-secret", "urgent", "interrupted"]), unique=True)
 PICK = st.integers(0, 5)
 
 
@@ -133,9 +134,9 @@ class Life(RuleBasedStateMachine):
     def second_pair(self, pick, cluster, uses):
         self.add(self.guest(pick), f"second_pair {{vm}} {cluster}", *uses)
 
-    @rule(pick=PICK, before=st.sampled_from(["nights 1", "timer", "write {vm}"]), uses=USES)
-    def lose_both_nodes(self, pick, before, uses):
-        self.add(self.guest(pick), before, "lose_both_nodes", *uses)
+    @rule(pick=PICK, before=st.sampled_from(["nights 1", "timer", "write {vm}"]), turns=TURNS, uses=USES)
+    def lose_both_nodes(self, pick, before, turns, uses):
+        self.add(self.guest(pick), before, " ".join(["lose_both_nodes", *turns]), *uses)
 
 
 def story(seed: int) -> list[str]:

@@ -32,6 +32,10 @@ FINDINGS: dict[str, str] = {
         "create erp; nights 1; stop erp; nights 1; lose_both_nodes; wrong_clock -30; restore erp node2",
     "a site is lost again before its first night":
         "create erp; create db; nights 1; lose_both_nodes; timer; lose_both_nodes",
+    "an interrupted restore continues on a pair with the old secret":
+        "create erp; create db; nights 1; lose_both_nodes old-secret interrupted",
+    "an urgent guest hides no other, and keeps its months":
+        "keep 1 2; create erp; create db; nights 1; lose_both_nodes urgent",
 }
 
 

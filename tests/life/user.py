@@ -9,7 +9,7 @@ import re
 import shlex
 import shutil
 import uuid
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import closing
 from datetime import timedelta
 from pathlib import Path
@@ -308,15 +308,21 @@ class User(Judge):
             self.new_guest(pair, name)
         self.type("kc-backup", "--all" if self._has_all() else name, pair=pair)
 
-    def lose_both_nodes(self) -> None:
-        """New machines are installed. The user remembers only where the store is."""
+    def lose_both_nodes(self, *turns: str) -> None:
+        """New machines are installed. The user remembers only where the store is.
+
+        `turns`: any of old-secret, urgent (one guest is restored first) and interrupted.
+        """
         self.repair()
         saved, before = self.saved.get(self.store), self._look()
         if not saved:
             return
         self.burnt, self.installed = self.burnt + 1, self.now
+        secret, lost_files = (self.pair.node1.etc / "secret").read_text(), list(self.own_files)
         self.pair.close()
         self.pair = Machines(self.base / f"a{self.burnt}", "office")
+        for node in self.pair.nodes if "old-secret" in turns else ():
+            (node.etc / "secret").write_text(secret)
         self.pair.set(backup=self.stores[self.store].line)
         for guest in self.guests:
             if guest.is_ours:
@@ -327,7 +333,8 @@ class User(Judge):
         self.wish = DEFAULT
         refusal = ""
         if self._has_all():
-            done = self._restore_all(self.pair)
+            settled = [seen for one, seen in before.items() if all(look.get(one) == seen for look in saved)]
+            done = self._bring_back(turns, [seen.name for seen in settled if seen.runs], lost_files)
             refusal = done.text if done.status else ""
         else:
             for name in dict.fromkeys(row["vm"] for row in self.listing() or ()):
@@ -343,6 +350,10 @@ class User(Judge):
             if all(look.get(guest) == before.get(guest) for look in saved):
                 self.expect(after.get(guest) == before.get(guest), "the site comes back as it was",
                             f"{guest} was {before.get(guest)}, and is {after.get(guest)}")
+        for name, guest in self.named().items() if turns and not refusal else ():
+            stated, wish = self._stated_wish(name), guest.wish or DEFAULT
+            self.expect(stated.nights >= wish.nights and stated.months >= wish.months, "the site comes back as it was",
+                        f"{guest} kept {wish}, and keeps {stated}")
         for guest in self.guests:  # the store knows a guest that stays away only by the name on its backups
             if guest.state == "gone" and (own := guest.backups_in(self.store)):
                 guest.names.append(own[-1].name.partition("_")[0])
@@ -361,13 +372,38 @@ class User(Judge):
         self.nights()
         return True
 
-    def _restore_all(self, pair: Machines, *store: str) -> Result:
-        """Where several pairs have used the store, the user knows the right one."""
-        is_alone = len(self.writers[self.store]) == 1
+    def _bring_back(self, turns: Sequence[str], running: Sequence[str], lost_files: Sequence[str]) -> Result:
+        """The timers run between the commands, and save a pair that has only some of the guests."""
+        if "urgent" in turns and running:
+            self.type("kc-restore", "--yes", running[-1])
+            self._timer_amid_restore()
+        if "interrupted" in turns:
+            self.pair.kills_writer = True
+            self._restore_all(self.pair, files=lost_files)
+            self.pair.kills_writer = False
+            self._timer_amid_restore()
+        done = self._restore_all(self.pair, files=lost_files)
+        for name, advice in re.findall(r"(\S+) keeps fewer backups than it used to: (.*)", done.text):
+            self._edit(name, **yaml.safe_load("\n".join(re.findall("`(.*?)`", advice))))
+            self.type("kc-configure")
+        return done
+
+    def _timer_amid_restore(self) -> None:
+        """It may back up the guests that are here already."""
+        for name in self.pair.qemus:
+            if guest := self.owner(self.pair.read(name)):
+                guest.state = "present"
+                guest.names.append(name)
+        for node in NODES:
+            self.type("kc-night", node=node)
+
+    def _restore_all(self, pair: Machines, *store: str, files: Sequence[str] = ()) -> Result:
+        """Where several pairs have used the store, the user knows the right one. `files`: those of the lost pair."""
+        is_alone = len(self.writers[self.store] - {pair}) == 1
         done = self.type("kc-restore", "--all", "--yes", *store, pair=pair)
         offered = re.findall(r"(?m)^(?:kc-restore:)? +(kc-restore --all .*?)  # ", done.text)
         self.expect(not (offered and is_alone), "a pair stays one pair", "the store seems to have several pairs")
-        if own := [command for name in self.own_files for command in offered if name in command]:
+        if own := [command for name in files or self.own_files for command in offered if name in command]:
             done = self.type(*shlex.split(own[-1]), "--yes", pair=pair)
         return done
 

@@ -17,12 +17,14 @@ from kisscluster.backup.nightly.jobs import (
     never_booted,
 )
 from kisscluster.backup.policy import policy_of
+from kisscluster.base.cli import Call
 from kisscluster.base.exits import Failure
 from kisscluster.cluster.observe.state_files import LocalNode
 
 __all__ = ["COMPARISON_RECORDS", "DISK_RECORDS", "LAST_BACKUP_RECORDS", "UNTESTED", "ambiguous_settings"]
 __all__ += ["find_overdue", "find_unproven", "forget_compared", "last_compared", "last_success", "never_booted"]
 __all__ += ["backed_up", "exposed_files", "find_unsaved_pair", "policy_of", "store_problem", "store_problems"]
+__all__ += ["store_pair_id"]
 
 
 def store_problem(local: LocalNode, store: str, timeout: float) -> str:
@@ -58,3 +60,9 @@ def exposed_files(local: LocalNode) -> list[str]:
     from kisscluster.backup.store.stores import exposed_secrets
 
     return sorted({file for store in configured_stores(local) for file in exposed_secrets(local.config, store)})
+
+
+def store_pair_id(call: Call, local: LocalNode) -> None:
+    from kisscluster.backup import pair_id
+
+    pair_id.store_pair_id(call, local)

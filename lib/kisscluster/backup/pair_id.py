@@ -1,15 +1,16 @@
 """The identifier of this pair in the labels of its backups. It outlives the secret, the name and either machine."""
 
 import hashlib
+import os
 import re
 from contextlib import suppress
 
 from kisscluster.backup.store.label import PAIR
 from kisscluster.base.cli import Call
-from kisscluster.base.config import Config
+from kisscluster.base.config import Config, vm_names
 from kisscluster.base.config_text import contents
 from kisscluster.base.exits import Failure
-from kisscluster.base.state_names import Flags
+from kisscluster.base.state_names import Flags, Past, Run, Var
 from kisscluster.cluster.act.flags import set_flag
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.state_files import LocalNode, read_flag
@@ -26,17 +27,27 @@ def _stored(local: LocalNode) -> str:
     return text if re.fullmatch(PAIR, text) else ""
 
 
+def _is_new(local: LocalNode) -> bool:
+    """No backup can have this pair's identifier yet. Release 0.5 derives it, and takes none from its peer."""
+    has_saved = local.state.has(Var.PAIR_SAVED) or local.state.names(Var.PAST.folder(Past.BACKUP))
+    return not (vm_names(local.config) or has_saved) and local.run.read(Run.VERSION.peer) != "0.5"
+
+
 def pair_id(local: LocalNode) -> str:
-    """Until it is stored, it follows from the name and the secret. So both nodes agree, also with release 0.5."""
-    config = local.config
-    return _stored(local) or f"{config.cluster[:30]}.{hashlib.sha256(b'backup ' + _secret(config)).hexdigest()[:8]}"
+    """A new pair draws it, as it may have a lost pair's name and secret. Any other derives it until it is stored."""
+    if stored := _stored(local):
+        return stored
+    seed = os.urandom(16) if _is_new(local) else _secret(local.config)
+    return f"{local.config.cluster[:30]}.{hashlib.sha256(b'backup ' + seed).hexdigest()[:8]}"
 
 
 def store_pair_id(call: Call, local: LocalNode) -> None:
-    """A new machine must first hear whether its peer has one."""
+    """A new machine must first hear whether its peer has one. If both nodes draw at once, the higher flag wins."""
     if call.dry or _stored(local) or not _secret(local.config):
         return
     node = state_files.node_facts(local)
+    if node.conflict and _is_new(local):  # the peer may have guests, and backups
+        return
     if (node.alive or node.missing) and not (node.stale or node.links.starting):
         with suppress(OSError, Failure):  # a full disk has its own alarm, and must not prevent a backup
             set_flag(call, local, Flags.PAIR, True, pair_id(local))

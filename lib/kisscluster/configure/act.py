@@ -6,7 +6,7 @@ import shutil
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext
 
-from kisscluster.backup.api import forget_compared
+from kisscluster.backup.api import forget_compared, store_pair_id
 from kisscluster.base import clock, journal
 from kisscluster.base.atomic_write import store, sync
 from kisscluster.base.cleanup import Undo
@@ -262,6 +262,7 @@ class Actor:
         clear_failure(self.call, self.local, name)
 
     def _define(self, step: steps.Define) -> None:
+        store_pair_id(self.call, self.local)  # a pair counts as new only until its first guest
         store(f"{self.local.config.vm_folder}/{step.guest}.conf", step.text.encode())
         self.call.wake("quorum")
 

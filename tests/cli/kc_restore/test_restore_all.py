@@ -64,6 +64,15 @@ def test_plan_is_shown_and_nothing_is_created_without_consent(new: SmallPair, op
     assert done.returncode == status and "then started\n  web1: from web1_" in done.stderr and not new.data()
 
 
+def test_pair_with_the_lost_pairs_identifier_continues_from_the_save_that_it_began_with(
+        new: SmallPair, burnt: Path) -> None:
+    new.node.facts({"local/pair": next(burnt.parent.glob("**/words/pair")).read_text().strip()})
+    new.node.answer("drbdadm", "primary", "kill -9 $PPID")
+    assert new.node.call(*ALL).returncode == -9
+    new.must("kc-backup", "--pair")
+    assert "web1: from" in new.must(*ALL, "--dry-run").stderr
+
+
 def test_killed_restore_continues_when_it_is_typed_again(new: SmallPair) -> None:
     new.node.answer("drbdadm", "primary", 'case $* in *web1*) kill -9 $PPID ;; esac')
     assert new.node.call(*ALL).returncode == -9 and new.data() == {"web1": "old ", "web2": "web2"}
@@ -191,7 +200,7 @@ def test_spare_pair_that_writes_to_the_store_does_not_hide_a_newer_backup(tmp_pa
     real.write("web1", "work")
     for _ in range(2):  # the first may be from the same second as the spare's save
         real.must("kc-backup", "web1")
-    own, _ = offered(spare.node.call(*ALL).stderr)
+    _, own = offered(spare.node.call(*ALL).stderr)
     done = spare.node.call(*ALL, own)
     assert done.returncode == 69 and "without the data of its newest backup" in done.stderr
     third = SmallPair(tmp_path / "3", tmp_path / "store")

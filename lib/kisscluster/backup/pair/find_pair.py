@@ -8,7 +8,7 @@ from kisscluster.backup.facts import Backup
 from kisscluster.backup.pair import files, guest_list
 from kisscluster.backup.pair.save import UUID
 from kisscluster.backup.store import checksums
-from kisscluster.backup.store.contents import Contents, store_of
+from kisscluster.backup.store.contents import Contents, guests, store_of
 from kisscluster.backup.store.find_backup import as_configured, commands, offering
 from kisscluster.backup.store.names import OF_PAIR, moment
 from kisscluster.backup.store.untrusted import BadFile
@@ -42,7 +42,7 @@ def find_pair(local: LocalNode, typed: str) -> tuple[Contents, SavedPair]:
         raise Failure(Exit.UNAVAILABLE, f"expected {name or 'a saved pair'} in {store}, found none: {why}")
     prefix = f"{place.rstrip('/')}/" if place else ""
     if len(candidates) > 1:
-        why = f"{store} has several pairs: name one; the first was saved last"
+        why = f"{store} has several pairs: name the lost one"
         raise Failure(Exit.UNSAFE, why + commands(candidates, prefix, found.catalogue.pair))
     [saved] = candidates
     if not name and (later := [damaged for damaged in found.damaged_pairs if moment(damaged) > saved.date]):
@@ -57,14 +57,24 @@ def _candidates(found: Contents, saves: list[Backup]) -> list[Backup]:
     """The last save of each pair. Only what this pair has done itself narrows that down."""
     newest = {backup.pair: backup for backup in newest_of_each_pair(saves)}
     unfinished = found.local.state.read(Var.RESTORE_BEGUN)
-    begun = [backup.pair for backup in saves if backup.name == unfinished]
+    begun = [backup for backup in saves if backup.name == unfinished]
     others = [pair for pair in newest if pair != found.catalogue.pair]
-    if begun and begun[0] in (found.catalogue.pair, *others[:1]):  # unless a third pair has saved since
-        return [newest[begun[0]]]
+    if begun and begun[0].pair == found.catalogue.pair:  # its later saves lack the guests that are still to come
+        return begun
+    if begun and begun[0].pair == others[0]:  # unless a third pair has saved since
+        return [newest[others[0]]]
     restored = dict(newest[found.catalogue.pair].earlier) if found.catalogue.pair in newest else {}
+    if _has_only_guests_of(found, set(others) - restored.keys()):
+        newest.pop(found.catalogue.pair, None)
     since = min((backup.serial for backup in saves if backup.pair == found.catalogue.pair), default=0)
     running = {backup.pair for backup in found.catalogue.backups if backup.serial > since}
     return [backup for pair, backup in newest.items() if pair in running or backup.serial > restored.get(pair, -1)]
+
+
+def _has_only_guests_of(found: Contents, pairs: set[str]) -> bool:
+    """Whether all guests here were restored from those pairs. Then this pair is not the lost one."""
+    current = guests(found.local).values()
+    return bool(current) and all(pairs & found.catalogue.pairs_of(guest).keys() for guest in current)
 
 
 def awaited_member(local: LocalNode, uuid: str) -> guest_list.Member | None:

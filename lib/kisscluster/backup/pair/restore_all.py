@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from kisscluster.backup.each_guest import Results
 from kisscluster.backup.facts import Backup, Guest
-from kisscluster.backup.new_definition import NewDefinition, is_retired
+from kisscluster.backup.new_definition import NewDefinition, is_retired, wider_retention
 from kisscluster.backup.nightly.last_backup import Last, spelling
 from kisscluster.backup.pair import save
 from kisscluster.backup.pair.find_pair import SavedPair, find_pair
@@ -18,7 +18,7 @@ from kisscluster.backup.pair.preflight import without_room
 from kisscluster.backup.pair_id import store_pair_id
 from kisscluster.backup.policy import policy_of
 from kisscluster.backup.restore import Restore, restore, start
-from kisscluster.backup.store.contents import Contents, guests
+from kisscluster.backup.store.contents import Contents, guests, uuid_of
 from kisscluster.backup.store.find_backup import check_newest, choose, definition_of, offering
 from kisscluster.backup.store.label import pair_name
 from kisscluster.backup.store.restic import without_password
@@ -27,6 +27,7 @@ from kisscluster.base.atomic_write import store
 from kisscluster.base.cli import Call, error_text
 from kisscluster.base.config import vm_names
 from kisscluster.base.confirmation import confirm
+from kisscluster.base.definition_text import yaml_value
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.signals import Signalled
 from kisscluster.base.state import as_value, is_vm_name, printable
@@ -186,6 +187,17 @@ def report_other_stores(call: Call, local: LocalNode, members: list[Member]) -> 
         call.warn(printable(f"the backups of {', '.join(names)} go {change}: see the key `backup`", ""))
 
 
+def report_less_kept(call: Call, local: LocalNode, members: list[Member]) -> None:
+    """A guest that was restored by its name has not got the lost pair's settings."""
+    lost = {member.uuid: member for member in members if member.store}
+    for vm in known_vms(local)[0]:
+        old, policy = lost.get(uuid_of(vm)), policy_of(local.config, vm)
+        if old and (keys := wider_retention(old.backups, old.backup_keep, policy.keep, policy.periods)):
+            lines = " and ".join(f"`{key}: {yaml_value(value)}`" for key, value in keys.items())
+            advice = f"write {lines} into {local.config.definitions}/vm/{vm.name}.yml, and type: kc-configure"
+            call.warn(f"{vm.name} keeps fewer backups than it used to: {advice}")
+
+
 def restore_all(call: Call, local: LocalNode) -> int:
     found, pair = find_pair(local, call.options.backup or "")
     for line in found.errors:
@@ -219,5 +231,6 @@ def restore_all(call: Call, local: LocalNode) -> int:
         if step.text == NOT_BACKED_UP:
             call.warn(f"{step.guest.name} {step.text}")
     report_other_stores(call, local, pair.guests)
+    report_less_kept(call, local, pair.guests)
     report_still_stopped(call, local, pair.guests)
     return results.finish("not restored", "correct that, and type the same command again")

@@ -225,9 +225,10 @@ def _named(found: Contents, vm: str, typed: str, scratch: str) -> Chosen:
 
 
 def commands(candidates: Sequence[Backup], prefix: str = "", own_pair: str = "") -> str:
-    """Lines that follow an error: the command for each candidate, newest first."""
+    """Lines that follow an error: the command for each candidate, newest first. `own_pair` comes last."""
     lines = []
-    for backup in sorted(candidates, key=lambda backup: -backup.serial)[:MAX_CANDIDATES]:
+    newest = sorted(candidates, key=lambda backup: -backup.serial)[:MAX_CANDIDATES]
+    for backup in sorted(newest, key=lambda backup: bool(own_pair) and backup.pair == own_pair):
         option = "--all " if backup.vm.startswith(OF_PAIR) else ""
         whose = "this pair" if backup.pair == own_pair else backup.pair
         if backup.earlier:

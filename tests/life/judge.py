@@ -76,6 +76,8 @@ class Judge:
         self.expect("Traceback" not in done.text, "no command crashes", done.text[-300:])
         for store in self.stores:
             self.check_store(store, argv, printed, pair)
+        for line in re.findall("kc-backup: (deleted .*)", done.journal) if "kc-night" in argv else ():
+            self.expect(line in done.text, "each deletion is printed", f"only the journal has: {line}")
         return done
 
     def check_store(self, store: str, argv: Collection[str] = (), printed: str = "",

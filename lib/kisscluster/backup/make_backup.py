@@ -24,6 +24,7 @@ from kisscluster.base.definition_yaml import only_values, read_keys, read_text
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.signals import Signalled
 from kisscluster.base.state_names import Lock
+from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.hypervisor.block_filters import Disk
 from kisscluster.hypervisor.hardware import EXTRA_VOLUMES
 
@@ -119,6 +120,18 @@ def check_last(backup: DiskCopy, found: Contents, guest: Guest) -> Last | None:
 
 def record(backup: DiskCopy, last: Last) -> None:
     job_history.write_records(backup.call, backup.local, last.records(backup.vm.name, clock.wall()))
+
+
+def preview_deletions(call: Call, local: LocalNode, vm: Vm, where: Store, name: str) -> None:
+    """For a dry run: print the backups that a new one with this name would push out."""
+    found = Contents(local, where).try_reading()
+    for error in found.errors:
+        call.warn(f"{vm.name}: cannot list the backups that would be deleted: {error}")
+    if found.places:
+        guest, old = guest_of(local, vm), pruning.Pruning(call, found, where)
+        found.add(where, [labelled(name, found.next_label(guest, name, by_hand=not call.options.nightly))])
+        old.add(vm, guest, only_by_hand=not call.options.nightly)
+        old.delete()
 
 
 def back_up(backup: DiskCopy, where: Store | None, tries: int = TRIES) -> tuple[str, bool]:

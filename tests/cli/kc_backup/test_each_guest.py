@@ -2,10 +2,12 @@
 
 import json
 import os
+import re
 from pathlib import Path
 
 import pytest
 
+from kisscluster.backup.pair import save
 from tests.cli.drbd_states import SECONDARY
 from tests.cli.marks import needs_root
 from tests.cli.small_pair import SmallPair
@@ -47,3 +49,19 @@ def test_all_collects_the_warnings_of_both_nodes(pair: SmallPair) -> None:
     pair.create("web3", "backup_skip = 7")
     there, here = sorted(json.loads(pair.must("kc-backup", "--all", "--json").stdout)["warnings"])
     assert there == "web2: not frozen" and here.startswith("web3: key backup_skip, value 7")
+
+
+def test_dry_run_names_the_deletions_of_both_nodes_and_of_the_saved_pair(
+        pair: SmallPair, store: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    pair.configure("backups = 1")
+    pair.must("kc-backup", "--all")
+    first = set(store.iterdir())
+    pair.must("kc-backup", "--pair")
+    monkeypatch.setattr(save, "KEPT", save.KEPT._replace(keep=1, periods=()))
+    add_peers_guest(pair, "echo {}")
+    ssh = (pair.node.base / "bin/ssh").read_text()
+    pair.program("ssh", ssh.replace(" in ", ' in *"web2 --dry-run") echo would delete /there >&2 ;; '))
+    named = re.findall("would delete (.*)", pair.must("kc-backup", "--all", "--dry-run").stderr)
+    assert set(map(Path, named)) == {*first, Path("/there")} and first < (before := set(store.iterdir()))
+    pair.must("kc-backup", "--all")
+    assert before - set(store.iterdir()) == first

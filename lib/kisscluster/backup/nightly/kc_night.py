@@ -23,7 +23,7 @@ from kisscluster.backup.store.contents import configured_stores
 from kisscluster.backup.store.interface import Store
 from kisscluster.backup.store.stores import open_store
 from kisscluster.base import clock, journal
-from kisscluster.base.cli import Call, Command
+from kisscluster.base.cli import Call, Command, read_by_journal
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit
 from kisscluster.base.run import Completed, Running
@@ -138,6 +138,13 @@ def concerned(local: LocalNode, task: Task) -> list[str]:
     return [name for name, store in stores.items() if store == stores.get(task.vm)]
 
 
+def relay_deletions(call: Call, done: Completed) -> None:
+    """For a typed kc-night. kc-backup writes them to the journal itself."""
+    for line in done.stderr.splitlines():
+        if line.startswith("kc-backup: deleted ") and not read_by_journal():
+            call.log(line.removeprefix("kc-backup: "))
+
+
 def run_task(call: Call, local: LocalNode, task: Task) -> bool:
     """Run one job. Its command records a success itself."""
     # in /run, so that a full disk cannot cause endless retries
@@ -148,6 +155,7 @@ def run_task(call: Call, local: LocalNode, task: Task) -> bool:
         return True
     begun = clock.monotonic()
     done = run_preemptible(call, local, task, line)
+    relay_deletions(call, done)
     was_cut_off = done.stderr in (BACKUP_DUE, TOO_LONG)
     was_reading = task.kind == Past.PROVE and clock.monotonic() - begun > LONG_READ
     if was_cut_off and was_reading:
@@ -169,7 +177,9 @@ def save_pair(call: Call, local: LocalNode) -> None:
     now = job_history.Record(int(clock.wall()))
     call.write(local.run, Run.PAIR_TRIED, str(now))
     line = ["kc-backup", "--config", call.config_file, "--run-dir", call.run.root, "--pair"]
-    if (done := call.runner.do(*line, timeout=PAIR_TIMEOUT)).status:
+    done = call.runner.do(*line, timeout=PAIR_TIMEOUT)
+    relay_deletions(call, done)
+    if done.status:
         why = done.stderr.strip().rpartition("\n")[2].removeprefix("kc-backup: ")
         call.error(why, journal.WARNING)
         with suppress(OSError):

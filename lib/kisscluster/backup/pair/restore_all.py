@@ -205,6 +205,7 @@ def restore_all(call: Call, local: LocalNode) -> int:
     steps = plan(call, found, pair)
     ask(call, found, pair.backup, steps)
     if call.dry:
+        save.preview_deletions(call, local)
         if missed := [f"{step.guest.name} {step.text}" for step in steps if step.is_missed]:
             raise Failure(Exit.UNAVAILABLE, "\n".join(missed))
         return Exit.OK

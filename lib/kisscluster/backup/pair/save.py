@@ -50,6 +50,7 @@ def is_due(local: LocalNode) -> bool:
 def save(call: Call, local: LocalNode, continues: Backup | None = None) -> None:
     """`continues`: the saved pair whose guests this one has restored."""
     if not call.runner.announce("kc-backup --pair"):
+        preview_deletions(call, local)
         return
     guests, errors = guest_list.members(local), []
     with call.locked(Lock.PAIR_BACKUP):
@@ -86,7 +87,20 @@ def _save_into(
         target.finish()
     finally:
         target.undo()
-    own = [one for one in found.catalogue.by_vm[name] if one.pair == label.pair and not one.protected]
+    _delete_old(call, found, store)
+
+
+def preview_deletions(call: Call, local: LocalNode) -> None:
+    """For a dry run: print the saves that a new one would push out."""
+    for text in configured_stores(local):
+        store = opened(local, text)
+        _delete_old(call, Contents(local, store).try_reading(), store)
+
+
+def _delete_old(call: Call, found: Contents, store: Store) -> None:
+    local, catalogue = found.local, found.catalogue
+    saves = catalogue.by_vm[f"{OF_PAIR}{local.config.me.name}"]
+    own = [backup for backup in saves if backup.pair == catalogue.pair and not backup.protected]
     if (old := surplus(own, KEPT, clock.wall())) and not pruning.doubt(local, None, own):
         with suppress(Locked):
             pruning.delete(call, store, old)

@@ -103,3 +103,11 @@ def test_resolve_changes_nothing_if_the_peer_returns_before_the_confirmation(nod
     os.close(keyboard)
     os.close(terminal)
     assert run.returncode == 75 and not node.ahead("web1").exists()
+
+
+def test_resolve_names_the_snapshot_of_the_copy_that_it_discards(node: FakeNode) -> None:
+    split_brain(node)
+    node.facts({"snapshot/web1": "0", "peer/local/snapshot/web2": ""})
+    for options, vm, loser in ((["--keep=node2", "-n"], "web1", "node1"), (["--keep=node1"], "web2", "node2")):
+        text = node.call("kc-resolve", *options).stderr
+        assert f"{vm}: this choice ends its snapshot on {loser}" in text and text.count("its snapshot") == 1

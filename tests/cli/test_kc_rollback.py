@@ -53,7 +53,7 @@ def test_rollback_requires_the_yes_option_and_restores_the_disks_as_they_were_at
     assert shown["void"] == "" and shown["mib"] <= 5
     asked = node.call("kc-rollback", "web1")
     assert asked.returncode == 107 and "will be lost: add --yes" in asked.stderr and guest.running()
-    assert "Windows" not in asked.stderr
+    assert "Windows" not in asked.stderr and "the rollback ends its snapshot of " in asked.stderr
     done = node.call("kc-rollback", "web1", "--yes")
     assert done.returncode == 0 and "mib=5" in done.stdout, done.stderr
     assert [disk.read_bytes() for disk in guest.disks] == before

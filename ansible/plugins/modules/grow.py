@@ -57,6 +57,7 @@ from ansible.module_utils.basic import AnsibleModule
 from ..module_utils.deprecated.node import device_size
 
 LOCKS = "/run/kisscluster/lock"
+SNAPSHOTS = ("/run/kisscluster/snapshot", "/run/kisscluster/peer/local/snapshot")
 RESIZE_TIMEOUT = 10.0  # seconds
 
 
@@ -87,6 +88,10 @@ class Disk:
         if state == "Connected" and disks == "UpToDate/UpToDate" and self.query("role") != "Primary/Primary":
             return ""
         return f"{self.part} is {state or 'not up'} {disks}: it can grow only when in sync and not being migrated"
+
+    def warn_of_snapshot(self) -> None:
+        if any(os.path.exists(f"{folder}/{self.name}") for folder in SNAPSHOTS):
+            self.module.warn(f"{self.name}: the larger disk ends its snapshot")
 
     def resize(self, wanted: int) -> None:
         """Grow to the size that both backing devices have, without a resync of the new space."""
@@ -136,6 +141,8 @@ def grow(module: AnsibleModule, disk: Disk) -> bool:
     due = mine and disk.size() < wanted
     if due and (waits := disk.waits()):
         module.exit_json(changed=False, waits=waits)
+    if due:
+        disk.warn_of_snapshot()
     if due and not module.check_mode:
         (disk.resize if roles.startswith("Primary/") else disk.resize_as_primary)(wanted)
     seen = disk.guest_sees() if roles.startswith("Primary/") else None
@@ -143,6 +150,8 @@ def grow(module: AnsibleModule, disk: Disk) -> bool:
     if behind and disk.in_backup:
         waits = f"{disk.part}: the guest sees the new size once its backup has ended: run this again then"
         module.exit_json(changed=due, waits=waits)
+    if behind and not due:
+        disk.warn_of_snapshot()
     if behind and not module.check_mode:
         disk.resize_in_qemu(disk.size())
     return due or behind

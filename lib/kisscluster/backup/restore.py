@@ -232,6 +232,8 @@ def restore(job: Restore) -> None:
         check_allowed(local, vm)
         check_fit(vm, job.saved.planned, kernel.sizes(name))
         warn_without_generation(call, vm)
+        if (facts := facts_of(local, vm)[1]).me.snapshot or facts.peer.snapshot:
+            call.warn(f"{name}: the restore ends its snapshot")
         if not job.interrupted:
             job.ask(vm)
     else:

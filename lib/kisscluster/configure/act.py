@@ -212,6 +212,7 @@ class Actor:
             if not _has_size(step) and not can_grow:
                 why = "it can grow only when in sync and not being migrated"
                 return f"{volume_name(step.volume)} is {state.connection} {state.disk}/{state.peer_disk}: {why}"
+            self._check_no_snapshot(name)
             self.local.run.write(note, "")
             if not _has_size(step):
                 with nullcontext() if state.primary else self._primary(name):
@@ -221,6 +222,11 @@ class Actor:
             words = step.words
         self.local.run.remove(note)
         return words
+
+    def _check_no_snapshot(self, name: str) -> None:
+        """It may be newer than the plan, or an older release may have planned."""
+        if self.local.run.has(Run.SNAPSHOT / name) or self.local.run.has(Run.SENT_SNAPSHOT.peer / name):
+            raise Failure(Exit.UNSAFE, f"a larger disk would end its snapshot: first kc-snapshot --delete {name}")
 
     def _resize(self, step: steps.Grow) -> None:
         """The new space is not resynced."""
@@ -237,8 +243,10 @@ class Actor:
         if seen.get(f"disk{number}", size) < size:
             if f"kc-guard{number}" in seen:
                 return False
-            if f"kc-kept{number}" in seen:  # QEMU cannot resize a disk that has a snapshot
+            if f"kc-kept{number}" in seen:  # QEMU cannot resize a disk below the filter of a void snapshot
+                self._check_no_snapshot(name)
                 change(self.call, "kc-snapshot", "--delete", name)
+                self.progress.append(f"{name}: its void snapshot is deleted")
             arguments = json.dumps({"node-name": f"disk{number}", "size": size})
             change(self.call, "kc-monitor", name, "qmp", "block_resize", arguments)
         return True

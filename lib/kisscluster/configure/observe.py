@@ -42,6 +42,7 @@ def look(call: Call, local: LocalNode, request: Request) -> Node:
     node.register = {name: local.state.read(Var.REGISTER / name) or "" for name in local.state.names(Var.REGISTER)}
     node.random = os.urandom(16).hex()
     node.unfinished = set(local.run.names(Run.CONFIGURE))
+    node.snapshots = set(local.run.names(Run.SNAPSHOT))
     node.running = _running(call, node, states)
     disks.add_volumes(call, node)
     for definition in folder.chosen:

@@ -187,6 +187,9 @@ def apply_choice(call: Call, local: LocalNode, found: list[Case]) -> int:
         if why := refusal(case.kind, case.node, case.facts, mine):
             raise Failure(Exit.UNSAFE, f"{case.vm.name}: {why}")
     names = [case.vm.name for case in found]
+    for case in found:
+        if (case.facts.peer if mine else case.facts.me).snapshot:
+            call.warn(f"{case.vm.name}: this choice ends its snapshot on {other.name if mine else me}")
     if not (call.options.yes or call.dry):
         confirm(f"{', '.join(names)}: if {other.name if mine else me} wrote anything alone, that will be lost")
         asked, found = found, cases(call, local)  # the peer may have returned while the question was open

@@ -258,3 +258,10 @@ def test_dry_restore_is_refused_like_the_real_one_if_the_peer_may_use_the_disk(
     for option in ("-n", "--yes"):
         done = node.call("kc-restore", option, str(backup))
         assert done.returncode == 107 and "nothing was changed: the disks are not connected" in done.stderr
+
+
+@pytest.mark.parametrize(("file", "options"), [("snapshot/web1", []), ("peer/local/snapshot/web1", ["-n"])])
+def test_restore_names_the_snapshot_before_it_asks(
+        node: FakeNode, disks: dict[int, Path], backup: Path, file: str, options: list[str]) -> None:
+    node.facts({file: "0"})
+    assert "web1: the restore ends its snapshot" in node.call("kc-restore", *options, str(backup)).stderr

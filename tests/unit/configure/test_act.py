@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from kisscluster.base.run import Completed
+from tests.cli.node import put
 from tests.lab.playbook import kind
 from tests.unit.configure.model import FRESH, MIB, Died, Node, Pair
 
@@ -223,10 +224,17 @@ def test_a_disk_grows_only_when_it_is_in_sync(pair: Pair) -> None:
     assert pair.apply() == ["old: disk 0 grown to 3M"]
 
 
-def test_guests_snapshot_is_deleted_before_qemu_resizes_its_disk(pair: Pair) -> None:
+def test_disk_does_not_grow_below_a_snapshot_that_the_plan_has_not_seen(pair: Pair) -> None:
+    grow_running(pair)
+    put(pair.node2.run / "peer/local/snapshot/old", "")
+    assert "first kc-snapshot --delete old" in pair.run().errors[0]
+    assert not [call for call in pair.node2.calls if "resize" in call]
+
+
+def test_void_snapshot_is_deleted_before_qemu_resizes_its_disk(pair: Pair) -> None:
     grow_running(pair)
     pair.node2.guests["old"]["kc-kept0"] = 1
-    pair.apply()
+    assert "old: its void snapshot is deleted" in pair.apply()
     assert pair.node2.calls[-2] == "kc-snapshot --delete old"
 
 

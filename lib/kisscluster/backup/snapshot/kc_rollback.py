@@ -117,6 +117,8 @@ def work(call: Call) -> int:
         if snapshot.phase == ACTIVE and not call.dry:
             reserve(vm, snapshot.text, reserved)
         warn_without_generation(call, vm)
+        if snapshot.phase != VOID:
+            call.log(f"{vm.name}: the rollback ends its snapshot of {when}")
         if not (call.options.yes or call.dry or begun):
             confirm(f"{vm.name} will be rolled back to {when}: all later writes will be lost")
         call.note_typed()

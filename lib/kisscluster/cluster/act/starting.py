@@ -90,6 +90,9 @@ def start_guest(call: Call, local: LocalNode, vm: Vm) -> int:
     decision = decide(node).kind
     here = preferred_here(node, facts) if decision == Share.HOLD else belongs_here(decision, node, facts)
     is_for_peer = facts.peer.running or facts.moving or not here
+    left_behind = facts.me if is_for_peer else facts.peer
+    if node.alive and left_behind.snapshot and not (facts.me.running or facts.peer.running):
+        call.warn(f"{vm.name}: the start ends its snapshot, because it cannot run on the snapshot's node now")
     if node.alive and is_for_peer and not facts.me.running:
         call.explain(f"{vm.name}: it {'runs' if facts.peer.running else 'belongs'} on the peer")
         return wait_for_peer_start(call, local, vm)

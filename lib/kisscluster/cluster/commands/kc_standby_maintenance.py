@@ -31,6 +31,17 @@ def wait_for_confirmation(call: Call, local: LocalNode, on: bool) -> None:
         clock.sleep(POLL_INTERVAL)
 
 
+def warn_of_snapshots(call: Call, local: LocalNode, name: FlagName, on: bool) -> None:
+    """`off` moves guests too, if the flag has held up a standby."""
+    node = state_files.node_facts(local)
+    is_in_standby = on if name == Flags.STANDBY else node.me.standby and not on
+    ending = set(local.run.names(Run.SNAPSHOT) if is_in_standby else ())
+    if node.alive and node.peer.standby and not on:
+        ending.update(local.run.names(Run.SENT_SNAPSHOT.peer))
+    for vm in sorted(ending):
+        call.warn(f"{vm}: leaving the node in standby ends its snapshot")
+
+
 def work(call: Call, name: FlagName) -> int:
     """Exit 0: done, or status is on. 1: status is off. 75: another change has won. 124: --wait has given up."""
     local = load_node(call)
@@ -48,6 +59,7 @@ def work(call: Call, name: FlagName) -> int:
             call.log(local.config.names.put(sentence))
     elif name == Flags.STANDBY:
         forget_failures(call, local)
+    warn_of_snapshots(call, local, name, on)
     is_suspended = empties_node and node.me.needed
     if flag.yes != on or is_suspended or flag.text:  # kc-power would end a flag with its text
         call.note_typed()

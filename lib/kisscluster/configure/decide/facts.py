@@ -123,3 +123,4 @@ class Node:
     images: dict[str, Image] = field(default_factory=dict)  # by VM/VOLUME; VM/iso is the installation CD
     register: dict[str, str] = field(default_factory=dict)  # the text of each file in REGISTER
     random: str = ""  # new in each run, for new UUIDs
+    snapshots: set[str] = field(default_factory=set)  # the guests that have a usable one here

@@ -13,7 +13,7 @@ from kisscluster.configure.decide import conf_text, resource_text
 from kisscluster.configure.decide.definitions import ABSOLUTE, IMAGE_KEYS, OWN_KEYS, Definition, Error
 from kisscluster.configure.decide.facts import OWN_TAG, Data, Image, Node, Volume, pool_of
 from kisscluster.configure.decide.guest import Guest, is_alone, managed, parsed
-from kisscluster.configure.decide.stages import COPY_MARKS
+from kisscluster.configure.decide.stages import COPY_MARKS, grow
 from kisscluster.hypervisor.hardware import EXTRA_VOLUMES, identity
 
 REMOVE_FIRST = "first apply state: absent and remove_disks: true"
@@ -62,8 +62,25 @@ def _stop_first(name: str, node: Node) -> str:
     return f"{name} runs on {node.name}, and must be stopped for this change: kc-vm-stop {name}"
 
 
+def _of_snapshot(guest: Guest) -> Iterator[Error]:
+    """A snapshot needs the guest's name, and the number and sizes of its volumes."""
+    definition = guest.definition
+    for node in guest.nodes:
+        for name in node.snapshots & {guest.name, guest.old_name}:
+            why = f"this would end the snapshot of {name}: first type on {node.name}: kc-snapshot --delete {name}"
+            if definition.absent:
+                yield definition.wrong("state", why)
+            elif guest.old_name:
+                yield definition.wrong("was", why, guest.old_name)
+            elif guest.blank:
+                yield definition.wrong(_key(guest.blank[0]), why)
+            elif any(grow(guest, node)):
+                yield definition.wrong("disks", why)
+
+
 def of_removal(guest: Guest) -> Iterator[Error]:
     definition = guest.definition
+    yield from _of_snapshot(guest)
     for node in guest.nodes:
         for name in node.running & {guest.name, guest.old_name}:
             yield definition.wrong("state", _stop_first(name, node))
@@ -88,7 +105,7 @@ def of_guest(guest: Guest, orphans: Collection[str]) -> list[Error]:
     for node in guest.nodes:
         errors += [*_of_node(guest, node), *_of_resource(guest, node)]
         errors += [error for volume in guest.volumes for error in _of_disk(guest, node, volume)]
-    return errors + _of_sectors(guest)
+    return [*errors, *_of_sectors(guest), *_of_snapshot(guest)]
 
 
 def _of_sectors(guest: Guest) -> list[Error]:

@@ -9,6 +9,7 @@ import pytest
 from kisscluster.base.config import derived_mac
 from kisscluster.base.run import Completed
 from kisscluster.hypervisor.hardware import identity
+from tests.cli.node import put
 from tests.unit.configure.model import MIB, WRITTEN, Pair
 
 MAC = derived_mac("web1", 0)
@@ -291,3 +292,24 @@ def test_import_setting_of_an_existing_guest_is_ignored_with_a_warning_in_every_
     with (web.folder / "defaults.yml").open("a") as defaults:
         defaults.write("import: /srv/newer.img\n")
     assert web.run()[:4] == ([], [], [], []), "an image in the defaults is meant for new guests"
+
+
+@pytest.mark.parametrize(
+    "keys", [{"disks": ["9M"]}, {"disks": ["2M", "1M"]}, {"tpm": True}, {"state": "absent"}, {"was": "web1"}]
+)
+def test_change_that_would_end_a_snapshot_waits_for_its_deletion(web: Pair, keys: dict[str, Any]) -> None:
+    put(snapshot := web.node2.run / "snapshot/web1", "0")
+    web.undefine("web1")
+    web.define("shop" if "was" in keys else "web1", **{"disks": ["2M"], **keys})
+    for check in (True, False):
+        run = web.run(check=check)
+        assert not run.lines and f"key {next(iter(keys))}, " in run.errors[0]
+        assert run.errors[0].endswith("on node2: kc-snapshot --delete web1")
+    snapshot.unlink()
+    assert web.apply()
+
+
+def test_snapshot_prevents_no_other_change(web: Pair) -> None:
+    put(web.node1.run / "snapshot/web1", "0")
+    web.define("web1", disks=["2M"], cpus=3)
+    assert "cpus" in web.apply()[0]

@@ -7,6 +7,8 @@ import pytest
 
 from kisscluster.backup.pair_id import pair_id, store_pair_id
 from kisscluster.cluster.act.votes import merge_flags
+from kisscluster.configure.act import Actor
+from kisscluster.configure.decide.steps import Define
 from tests.cli.node import DEAD, HEALTHY
 from tests.unit.files_node import FilesNode
 
@@ -36,9 +38,8 @@ def test_new_machine_waits_for_its_peer_and_then_keeps_that_identifier(node1: Fi
 
 def test_new_pair_with_a_lost_pairs_secret_has_an_identifier_of_its_own(node1: FilesNode) -> None:
     Path(node1.local.config.secret).write_text("first")
-    store_pair_id(node1.call, node1.local)
+    Actor(node1.call, node1.local).take(Define("node = node1", guest="web1"))  # before any timer
     drawn = pair_id(node1.local)
-    node1.guest("web1")
     assert pair_id(node1.local) == drawn != f"demo.{hashlib.sha256(b'backup first').hexdigest()[:8]}"
 
 

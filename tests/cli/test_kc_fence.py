@@ -58,13 +58,23 @@ def test_peer_counts_as_off_only_if_the_fence_command_exits_with_0(node: FakeNod
     assert (node.run / "local/proven").exists() is (status == 0)
 
 
-@pytest.mark.parametrize(("disk", "fenced"), [("UpToDate/Outdated r", False), ("UpToDate/DUnknown s", True)])
-def test_rebooting_peer_is_not_fenced_unless_a_disk_is_frozen(node: FakeNode, disk: str, fenced: bool) -> None:
-    node.configure(fence=f"touch {node.base}/fenced")
-    node.drbd("web1", f"WFConnection Primary/Unknown {disk}")
-    node.facts({"peer/local/leaving": "", "even/web1": "", "local/running/web1": ""})
-    (node.run / "even/web2").unlink()
+@pytest.mark.parametrize("ahead", [False, True])
+def test_peer_is_not_fenced_for_a_guest_whose_copy_is_ahead(node: FakeNode, ahead: bool) -> None:
+    configure(node, f"touch {node.base}/fenced")
+    if ahead:
+        (node.lib / "ahead").mkdir(exist_ok=True)
+        (node.lib / "ahead/web2").touch()
     node.links(DEAD)
+    assert node.call("kc-fence").returncode == (1 if ahead else 0)
+    assert (node.base / "fenced").exists() is not ahead
+
+
+@pytest.mark.parametrize(("silent", "waits", "fenced"), [(420, True, False), (901, True, True), (5, False, True)])
+def test_peer_gets_the_time_of_a_boot_while_a_shutdown_waits(node: FakeNode, silent, waits, fenced) -> None:
+    configure(node, f"touch {node.base}/fenced")
+    node.drbd("web2", "WFConnection Primary/Unknown UpToDate/DUnknown s")
+    node.facts({"local/leaving": "", "deadline/leave": "99999999" if waits else None})
+    silence_peer(node, ago=silent)
     assert node.call("kc-fence").returncode == (0 if fenced else 1)
     assert (node.base / "fenced").exists() is fenced
 

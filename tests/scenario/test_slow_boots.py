@@ -10,6 +10,7 @@ import pytest
 
 from kisscluster.cluster.observe import state_files
 from tests.scenario.language import NODES
+from tests.scenario.sim import units
 from tests.scenario.sim.forks import apart
 from tests.scenario.sim.notifier import Notifier
 from tests.scenario.sim.site import SIZES
@@ -84,7 +85,7 @@ def test_node_is_not_fenced_in_its_reboot_if_the_peer_cannot_take_its_guest(dela
 
     def still_boots(world):
         assert world.machines["node1"].is_booting and world.machines["node2"].var.has("ahead/web1")
-    play(prepare, 3, "reboot node1", 20, still_boots)
+    play(prepare, 3, "boot node1 20", "reboot node1", 18, still_boots, 20, all_run)
 
 
 @pytest.mark.parametrize(("node", "peer", "seconds"), [
@@ -119,6 +120,18 @@ def test_node_that_shuts_down_fences_a_dead_peer_after_the_time_of_a_boot():
     def has_written(world):
         assert world.judge.last["web1"] > 900
     play("reboot node1", 10, "power off node2", 890, is_frozen, 20, has_written, size="large")
+
+
+def test_node_lets_its_peer_boot_that_panicked_just_before_the_shutdown():
+    places, _ = play("boot node2 20", "panic node1", 5, "reboot node2", 200)
+    assert all(places.values())
+
+
+def test_shutdown_fences_a_dead_peer_at_its_deadline_so_that_its_guest_returns():
+    def hurry(_):
+        mock.patch.object(units, "LEAVE", 40).start()  # only in this fork
+    places, _ = play(hurry, "boot node2 20", "power off node1", 5, "reboot node2", 100)
+    assert places["web2"] == {"node2"}
 
 
 def test_judge_objects_to_a_message_during_a_reboot():

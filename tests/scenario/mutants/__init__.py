@@ -299,10 +299,9 @@ MUTANTS = [
         "cluster.decide.migration.lan_clock.LanClock.after": answers(lambda new, old, node, now: (
             new if any(new) else type(new)(old.seconds(now))))}),
     Mutant("69-a-stopped-guest-fences", "the peer is fenced for a guest that an administrator has stopped", {
-        "cluster.decide.safety_rules.waits_for_proof": hears(lambda node, vm, silent: (
-            node, vm._replace(stopped=False), silent))}),
+        "cluster.decide.safety_rules.waits_for_proof": hears(lambda node, vm: (node, vm._replace(stopped=False)))}),
     Mutant("70-any-frozen-disk-fences", "the peer is fenced though the proof permits nothing", {
-        "cluster.decide.safety_rules.waits_for_proof": answers(lambda waits, node, vm, _: waits or vm.frozen)}),
+        "cluster.decide.safety_rules.waits_for_proof": answers(lambda waits, node, vm: waits or vm.frozen)}),
     Mutant("71-fencing-from-old-facts", "kc-fence does not check again that it helps", {
         "cluster.arguments.is_typed": answers(lambda typed, call: typed or call.program == "kc-fence")}),
     Mutant("72-a-reset-before-the-raid-recovers", "a node resets itself while Linux drops a RAID's member", {

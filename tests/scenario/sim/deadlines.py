@@ -197,7 +197,7 @@ class Deadlines:
             knows = machine.run.peek(f"even/{vm}") is not None and "unbroken=yes" in (machine.run.peek("links") or "")
             has_quorum = works(machine) and self.world.networks.answered_in_time(node) and not machine.disk_troubled
             # Exception "stays off"
-            awaits_boot = machine.units.target_stopping and self.world.truth.beats[machine.peer].seconds(BOOT)
+            awaits_boot = machine.units.leaving and self.world.truth.beats[machine.peer].seconds(BOOT)
             may_wait = has_flag(machine, "maintenance") or (self.world.fences and awaits_boot)
             if knows and has_quorum and not may_wait and not self._death_is_in_doubt():
                 return node

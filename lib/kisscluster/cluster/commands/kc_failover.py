@@ -48,6 +48,7 @@ UNITS = {
 # seconds, while the node shuts down: between two passes, the same during a long migration or a fault, and for one pass
 LEAVE_INTERVAL, LEAVE_LONG_INTERVAL, LEAVE_PASS_TIMEOUT = 0.2, 1.0, 10.0
 LEAVE_TICK, LEAVE_TICK_INTERVAL = "kc-leave-tick.service", 10.0
+FENCE = "kc-fence.service"
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -248,7 +249,7 @@ def run_once(call: Call) -> int:
         if plans.busy(summary) or any(fact.frozen for fact in facts):
             queue["stop"] += hooks.background_units(call)
         if decision.fence and fencing_helps(local, node):
-            queue["start"].append("kc-fence.service")
+            queue["start"].append(FENCE)
         ended = [enqueue(call.runner, verb, units) for verb, units in queue.items()]
         note_run(call, "kc-failover")  # only now: a peer whose disk hangs relies on a kc-failover that gets this far
 
@@ -290,6 +291,9 @@ def leave(call: Call) -> int:
         clock.sleep(LEAVE_LONG_INTERVAL if wait.reason or call.run.names(Run.PROGRESS) else LEAVE_INTERVAL)
     call.remove(call.run, Run.LEAVE_DEADLINE)
     local = load_node(call)
+    node = state_files.node_facts(local)
+    if decide(node).fence and fencing_helps(local, node):  # a frozen guest could not shut down
+        enqueue(call.runner, "start", [FENCE])
     disconnect_disks(call, local, known_vms(local)[0])
     if not idle:
         call.refuse("the guests have not left this node in time")

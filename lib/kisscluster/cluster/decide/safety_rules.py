@@ -2,7 +2,7 @@
 
 from kisscluster.cluster.decide import sync_marks
 from kisscluster.cluster.decide.drbd_state import FAILED_DISK
-from kisscluster.cluster.decide.facts import BOOT_TIME, GONE, NodeFacts, VmFacts
+from kisscluster.cluster.decide.facts import GONE, NodeFacts, VmFacts
 from kisscluster.cluster.decide.quorum import Share, decide
 
 
@@ -163,18 +163,15 @@ def only_by_failure(vm: VmFacts) -> bool:
     return drbd.disk in FAILED_DISK and (unknown or newest_was_here)
 
 
-def waits_for_proof(node: NodeFacts, vm: VmFacts, silent: float) -> bool:
-    """True if this guest can run here, but only with proof that the peer is off. It fell `silent` so many seconds ago.
+def waits_for_proof(node: NodeFacts, vm: VmFacts) -> bool:
+    """True if this guest can run here, but only with proof that the peer is off.
 
-    A copy that is ahead needs no proof, and no proof makes a copy the newest. A node that shuts down starts no guest,
-    so it leaves its peer the time to boot, unless its battery runs out.
+    A copy that is ahead needs no proof, and no proof makes a copy the newest. A node that shuts down starts no guest.
     """
     if vm.me.ahead or not _nobody_else(node, vm):
         return False
-    if node.me.leaving:
-        return vm.frozen and (silent >= BOOT_TIME or node.on_battery)
     runs = vm.me.running and vm.primary
-    can_start = not (runs or vm.down or vm.me.unready or vm.me.disk in FAILED_DISK)
+    can_start = not (runs or node.me.leaving or vm.down or vm.me.unready or vm.me.disk in FAILED_DISK)
     return vm.frozen or can_start
 
 

@@ -15,7 +15,7 @@ from kisscluster.cluster.decide.migration.deadline import OLD_FAULT, how_to_leav
 from kisscluster.cluster.decide.migration.protocol import DONE_TIMEOUT, refusal
 from kisscluster.cluster.decide.plan import Verb
 from kisscluster.cluster.decide.quorum import Share, decide
-from kisscluster.cluster.decide.safety_rules import awaits_ahead, awaits_failover, leaves_behind
+from kisscluster.cluster.decide.safety_rules import awaits_ahead, awaits_failover, leaves_behind, waits_for_proof
 from kisscluster.cluster.migration.scheduling import attempts, running_here, shutdown_allows
 from kisscluster.cluster.observe import protocol_v1, resync
 from kisscluster.cluster.observe.last_good_config import known_vms
@@ -103,7 +103,8 @@ class Wait:
                 self.doubted.pop(vm.name, None)
             elif now - self.doubted.setdefault(vm.name, now) >= OLD_FAULT:
                 continue
-            self.has_begun |= facts.connected and not facts.me.same
+            peer_may_boot = decision.fence and waits_for_proof(node, facts)
+            self.has_begun |= peer_may_boot or (facts.connected and not facts.me.same)
             if why := refusal(node, facts):
                 found.append(f"{vm.name}: {why}")
             elif decision.kind != Share.NONE or (time.hurry and not time.restart):

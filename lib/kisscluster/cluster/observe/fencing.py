@@ -1,7 +1,8 @@
 """Whether switching the peer off would let any guest continue."""
 
 from kisscluster.base import clock
-from kisscluster.cluster.decide.facts import NodeFacts
+from kisscluster.base.state_names import Run
+from kisscluster.cluster.decide.facts import BOOT_TIME, NodeFacts
 from kisscluster.cluster.decide.safety_rules import waits_for_proof
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.last_good_config import known_vms
@@ -9,9 +10,14 @@ from kisscluster.cluster.observe.state_files import LocalNode, vm_facts
 
 
 def fencing_helps(local: LocalNode, node: NodeFacts) -> bool:
-    """A frozen disk counts even if its guest's configuration cannot be read."""
+    """A frozen disk counts even if its guest's configuration cannot be read.
+
+    A node that shuts down could not run its peer's guests. So the peer may boot for as long as that shutdown waits.
+    """
+    shutdown_waits = node.me.leaving and local.run.has(Run.LEAVE_DEADLINE)
+    if shutdown_waits and clock.boottime() - node.links.silence < BOOT_TIME:
+        return False
     disks = kernel.read()
     homes = {name: "" for name, disk in disks.items() if disk.frozen}
     homes |= {vm.name: vm.node for vm in known_vms(local)[0]}
-    guests = (vm_facts(local, name, home, disks, node) for name, home in homes.items())
-    return any(waits_for_proof(node, vm, clock.boottime() - node.links.silence) for vm in guests)
+    return any(waits_for_proof(node, vm_facts(local, name, home, disks, node)) for name, home in homes.items())

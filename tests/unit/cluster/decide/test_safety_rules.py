@@ -104,15 +104,14 @@ def test_guest_that_runs_nowhere_starts_here_if_its_home_node_cannot_run_it(fact
     (vm(f.APART, even=True, failed=True), False),
 ])
 def test_peer_is_fenced_only_for_a_waiting_guest_that_could_then_run_here(guest: VmFacts, expected: bool) -> None:
-    assert waits_for_proof(node(f.DEAD), guest, 0) is expected
-    assert not waits_for_proof(node(f.DEAD._replace(unbroken=False)), guest, 0)
+    assert waits_for_proof(node(f.DEAD), guest) is expected
+    assert not waits_for_proof(node(f.DEAD._replace(unbroken=False)), guest)
 
 
-@pytest.mark.parametrize(("silent", "on_battery", "fences"), [(420, False, False), (900, False, True), (0, True, True)])
-def test_node_that_shuts_down_fences_only_for_a_frozen_guest_and_after_a_boots_time(silent, on_battery, fences):
-    facts = node(f.DEAD, me={"leaving": True}, on_battery=on_battery)
-    assert waits_for_proof(facts, vm(f.FROZEN, running=True, even=True), silent) is fences
-    assert not waits_for_proof(facts, vm(f.APART, even=True), silent)
+def test_node_that_shuts_down_fences_only_for_a_frozen_guest():
+    facts = node(f.DEAD, me={"leaving": True})
+    assert waits_for_proof(facts, vm(f.FROZEN, running=True, even=True))
+    assert not waits_for_proof(facts, vm(f.APART, even=True))
 
 
 def test_only_a_copy_that_alone_is_ahead_starts_before_the_peer_is_proven_off():

@@ -98,7 +98,7 @@ def rarely_passes(node: NodeFacts, vm: VmFacts, held: bool, resync_fits: bool) -
 
 
 def patience(has_begun: bool, on_battery: bool) -> float:
-    """For how long a shutdown waits for one fault, within its deadline. `has_begun`: a migration or a resync."""
+    """How long a shutdown waits for one fault, within its deadline. `has_begun`: a migration, a resync or a boot."""
     if on_battery:
         return ON_BATTERY
     return inf if has_begun else OLD_FAULT

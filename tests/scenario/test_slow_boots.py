@@ -8,6 +8,7 @@ from unittest import mock
 
 import pytest
 
+from kisscluster.cluster.commands import kc_fence
 from kisscluster.cluster.observe import state_files
 from tests.scenario.language import NODES
 from tests.scenario.sim import units
@@ -143,12 +144,22 @@ def test_judge_objects_to_a_message_during_a_reboot():
 
 def test_node_that_does_not_return_is_reported_after_the_time_of_a_boot():
     _, (subject,) = play("shut down node1", 960)
-    assert "critical: node1 seems dead" in subject
+    assert "critical: node1 is silent since it announced a shutdown" in subject
 
 
 def test_node_that_dies_in_its_shutdown_fails_over_and_is_reported():
     places, subjects = play("reboot node1", 10, "power off node1", 15, all_run, 70, size="large")
     assert (places, subjects) == (all_on("node2"), ["lab: critical: node1 is dead: it was proven off; all guests run"])
+
+
+@pytest.mark.parametrize(("fault", "subject"), [
+    ("type node2 kc-fence", "node1 is dead: it was proven off"), ("unplug node2 production", "alone")])
+def test_reboot_hides_neither_a_fencing_nor_a_lost_lan(fault, subject):
+    def by_hand(world):
+        world.harm.strict = False
+        mock.patch.object(kc_fence, "is_typed", lambda _: True).start()  # only in this fork
+    _, subjects = play("reboot node1", 20, by_hand, fault, 90)
+    assert len(subjects) == 1 and subject in subjects[0]
 
 
 def test_guest_that_is_down_during_a_reboot_is_reported():

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from tests.scenario.sim.machine import Machine
     from tests.scenario.sim.world import World
 
-PLANNED = re.compile(r"(boot|reboot|shut down|power on|resync|type node. kc-(standby|migrate|vm-start|vm-stop)) ")
+PLANNED = re.compile(r"(boot|reboot|shut down|power on|resync|type node. kc-(standby|maintenance|migrate|vm-\w+)) ")
 BOOT = 900.0  # seconds: kc-notify(8)
 DOWN = 25.0  # seconds of an outage that may be reported
 

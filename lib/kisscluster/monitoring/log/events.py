@@ -38,7 +38,7 @@ DECISIONS: dict[str, str] = {
     Share.ALL: "all guests belong here",
     Share.HOME: "each guest belongs on its home node",
     Share.NONE: "no guest belongs here",
-    Share.HOLD: "nothing is changed here",
+    Share.HOLD: "guests stay where they are",
 }
 ACTIONS = {
     Verb.START: "is started: ",

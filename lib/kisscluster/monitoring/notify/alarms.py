@@ -83,7 +83,8 @@ def alarms_of(problems: list[Problem], node: NodeFacts, me: str, peer: str) -> d
         about, topic, key = item.about, item.topic, item.key
         if key == "reset:again":  # it comes and goes with the node's death, which has its own alarm
             continue
-        if topic == "peer" and node.peer.standby and node.peer.leaving:
+        was_fenced = key == "peer:dead" and node.proven
+        if topic == "peer" and node.peer.standby and node.peer.leaving and not was_fenced:
             topic, key = "unfit", "unfit:standby"  # it ran no guest, and was switched off on purpose
         is_own = not key or ALARMS[key].own
         if is_own and about in ("pair", "configuration"):

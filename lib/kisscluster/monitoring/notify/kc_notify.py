@@ -16,6 +16,7 @@ from kisscluster.base.state import as_value
 from kisscluster.base.state_names import Lock, Run
 from kisscluster.cluster.act.wakeups import note_run
 from kisscluster.cluster.arguments import load_node
+from kisscluster.cluster.decide.facts import GONE
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.monitoring.doctor import judge_firewall
@@ -162,6 +163,12 @@ def check_firewall(call: Call, local: LocalNode) -> None:
             call.write_or_remove(local.run, Run.WRONG / topic, str(found.get(topic, "")))
 
 
+def peer_may_boot(seen: Overview) -> bool:
+    """It has shut down cleanly, and was not fenced since. Its alarm also reports that this node has lost the LAN."""
+    node, died_in_shutdown = seen.node, any(row.taken for row in seen.vms)
+    return node.peer.leaving and not (died_in_shutdown or node.proven or node.me.lan == GONE)
+
+
 def work(call: Call) -> int:
     local = load_node(call, shows_errors=True)
     if call.options.test:
@@ -186,7 +193,7 @@ def work(call: Call) -> int:
             changing = [key for key in changing if not topic_of(key).configured]
         ages = watch(call, local, seen, changing, again)
         ages |= dict.fromkeys(held_back(now, ages, local.run.age(Run.LINKS) or 0.0), 0.0)
-        if seen.node.peer.leaving and not any(row.taken for row in seen.vms):  # else it died during its shutdown
+        if peer_may_boot(seen):
             ages |= dict.fromkeys(awaiting_boot(now, ages), 0.0)
         news = due(now, sent, ages, moment)
         found = [with_context(seen, local, message) for message in messages(news, now)]

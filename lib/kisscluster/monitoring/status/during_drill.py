@@ -6,7 +6,7 @@ from kisscluster.base.problem import Problem, problem
 CAUSED = {"standby:on", "unfit:standby", "apart:standalone", "apart:unreachable", "config:differs", "resources:differ"}
 # While the peer resets, and until it has booted
 CAUSED_BY_RESET = {"storage:down", "production:down", "ip:blocked", "unfit:no_lan", "resource:down"}
-PEER_IS_DOWN = {"peer:dead", "peer:unconfirmed", "peer:silent", "peer:card"}
+PEER_IS_DOWN = {"peer:dead", "peer:unconfirmed", "peer:away", "peer:silent", "peer:card"}
 RESET = problem("peer:drilled")
 
 

@@ -174,6 +174,6 @@ def fences(local: LocalNode, node: NodeFacts) -> list[Problem]:
         known = local.run.read(Run.VERSION.peer)
         return [problem("fences:no_timeout", file=config.file)] if known else []
     waits_for_fencing = node.fence and node.silent_machine and not node.dead
-    if config.fence_timeout and waits_for_fencing:
+    if config.fence_timeout and waits_for_fencing and not node.peer.leaving:
         return [problem("peer:timeout", seconds=config.fence_timeout)]
     return []

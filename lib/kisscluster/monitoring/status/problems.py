@@ -49,6 +49,8 @@ def _of_decision(node: NodeFacts, decision: Decision) -> list[Problem]:
         holds = decision.kind == Share.HOLD
         effect = ": the peer has not reported yet whether it could run the guests" if holds else ""
         return [_unfit(node.peer, PEER) if decision.kind == Share.ALL else _unfit(node.me, ME, effect)]
+    if decision.fence and node.peer.leaving:  # a guest that waits for the proof has its own line
+        return [problem("peer:away")]
     there = PEER if decision.alarm == "peer:silent" else ""
     return [problem(decision.alarm, there=there, reason=decision.reason)] if decision.alarm else []
 

@@ -64,7 +64,7 @@ def test_log_shows_failovers_as_on_hold_after_a_node_stalls_but_not_after_kc_hea
     hold = logged("kc-quorum", f"kc-quorum: decision: hold: {why}")
     started = by_systemd(STARTED, "kc-heartbeat.service")
     assert shown(started, hold) == []
-    assert shown(started, hold, hold) == shown(hold) == [f": nothing is changed here: {NAMES.put(why)}"]
+    assert shown(started, hold, hold) == shown(hold) == [f": guests stay where they are: {NAMES.put(why)}"]
 
 
 @pytest.mark.parametrize(("entry", "line"), [

@@ -6,7 +6,7 @@ from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.exits import Exit, Failure
-from kisscluster.base.state_names import Flags
+from kisscluster.base.state_names import Flags, Run
 from kisscluster.base.state_types import FlagName
 from kisscluster.cluster.act.failure_record import forget_failures
 from kisscluster.cluster.act.flags import await_peer, is_confirmed, retry_migrations, set_flag

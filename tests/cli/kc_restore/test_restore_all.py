@@ -145,6 +145,17 @@ def test_second_disaster_brings_back_the_newest_backups_of_both_lost_pairs(new: 
     assert third.data() == {"web1": "work", "web2": "web2"}
 
 
+def test_pair_that_was_lost_amid_its_restore_leads_to_the_guests_that_it_lacked(new: SmallPair, store: Path) -> None:
+    new.must("kc-restore", "--yes", "web2")
+    new.must("kc-backup", "--pair")
+    third = SmallPair(new.node.base / "3", store)
+    with third.node.qemu(vm="web2"):
+        done = third.node.call(*ALL, offered(third.node.call(*ALL).stderr)[0])
+        assert (done.returncode, third.data()) == (69, {"web2": "web2"}), done.stderr
+        third.must(*done.stderr.partition("to have it back: ")[2].splitlines()[0].split(), "--yes")
+    assert third.data() == DATA
+
+
 def test_rehearsal_on_a_spare_pair_leaves_the_store_unchanged(new: SmallPair, store: Path) -> None:
     new.configure("backup = no")
     before = sorted(store.rglob("*"))

@@ -1,5 +1,6 @@
 """Find the saved pair that kc-restore --all is to bring back, and read it."""
 
+from collections.abc import Iterator
 from contextlib import closing, suppress
 from typing import NamedTuple
 
@@ -13,8 +14,10 @@ from kisscluster.backup.store.find_backup import as_configured, commands, offeri
 from kisscluster.backup.store.names import OF_PAIR, moment
 from kisscluster.backup.store.untrusted import BadFile
 from kisscluster.backup.store.writer import PAIR_FILES
+from kisscluster.base.cli import Call, error_text
 from kisscluster.base.config_text import as_text
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.signals import Signalled
 from kisscluster.base.state_names import Var
 from kisscluster.cluster.observe.state_files import LocalNode
 
@@ -75,6 +78,22 @@ def _has_only_guests_of(found: Contents, pairs: set[str]) -> bool:
     """Whether all guests here were restored from those pairs. Then this pair is not the lost one."""
     current = guests(found.local).values()
     return bool(current) and all(pairs & found.catalogue.pairs_of(guest).keys() for guest in current)
+
+
+def partly_restored(call: Call, found: Contents, saved: Backup, sources: set[str]) -> Iterator[SavedPair]:
+    """Those of the pairs `sources` that were lost before the pair of `saved`, and for which it finished no --all."""
+    catalogue = found.catalogue
+    saves = [backup for backup in catalogue.by_uuid[UUID] if backup.vm.startswith(OF_PAIR)]
+    since = min(backup.serial for backup in saves if backup.pair == saved.pair)
+    running = {backup.pair for backup in catalogue.backups if backup.serial > since}
+    for backup in newest_of_each_pair(saves):
+        if backup.pair in sources - running - {saved.pair, *dict(saved.earlier)}:
+            try:
+                yield _read(found, backup)
+            except Signalled:
+                raise
+            except (Failure, OSError) as failure:  # it must not prevent the restore of a later pair
+                call.warn(f"guests of the earlier pair {backup.pair} may be missing: {error_text(failure)}")
 
 
 def awaited_member(local: LocalNode, uuid: str) -> guest_list.Member | None:

@@ -2,6 +2,7 @@
 
 import shlex
 import sys
+from collections.abc import Iterator
 from contextlib import closing
 from functools import partial
 from itertools import takewhile
@@ -12,7 +13,7 @@ from kisscluster.backup.facts import Backup, Guest
 from kisscluster.backup.new_definition import NewDefinition, is_retired, wider_retention
 from kisscluster.backup.nightly.last_backup import Last, spelling
 from kisscluster.backup.pair import save
-from kisscluster.backup.pair.find_pair import SavedPair, find_pair
+from kisscluster.backup.pair.find_pair import SavedPair, find_pair, partly_restored
 from kisscluster.backup.pair.guest_list import Member, render
 from kisscluster.backup.pair.preflight import without_room
 from kisscluster.backup.pair_id import store_pair_id
@@ -62,6 +63,7 @@ def plan(call: Call, found: Contents, pair: SavedPair) -> list[Step]:
     current = guests(found.local)
     members = {member.name: member for member in [*pair.guests, *later_guests(found, pair)]}.values()
     steps = [_left_alone(found, pair, member, current) or _restoring(found, pair, member) for member in members]
+    steps += _never_restored(call, found, pair, current)
     new = {step.guest.name: step.definition for step in steps if step.definition and step.guest.name not in current}
     refused = without_room(call, found.local.config, new)
     return [
@@ -70,6 +72,21 @@ def plan(call: Call, found: Contents, pair: SavedPair) -> list[Step]:
         else step
         for step in steps
     ]
+
+
+def _never_restored(call: Call, found: Contents, pair: SavedPair, current: dict[str, Guest]) -> Iterator[Step]:
+    """A pair that was lost amid its own restore has saved only some of the guests."""
+    catalogue, lost = found.catalogue, pair.backup.pair
+    listed = [_as_guest(pair, member) for member in pair.guests]
+    sources = {source for guest in listed for source in catalogue.pairs_of(guest, lost)}
+    known = {guest.uuid for guest in [*listed, *current.values()]}
+    known |= {backup.uuid for backup in catalogue.backups if backup.pair == lost}
+    for earlier in partly_restored(call, found, pair.backup, sources):
+        command = f"{COMMAND} {shlex.quote(found.address(earlier.backup))}"
+        for member in [*earlier.guests, *later_guests(found, earlier)]:
+            has_backup = member.last or catalogue.by_uuid[member.uuid]
+            if member.store and has_backup and member.uuid not in known:
+                yield Step(member, f"is missing since an earlier loss; to have it back: {command}", is_missed=True)
 
 
 def _as_guest(pair: SavedPair, member: Member) -> Guest:

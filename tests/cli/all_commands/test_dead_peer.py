@@ -1,5 +1,6 @@
 """node2 has died, and web1 has failed over. node2's last report hinders no command."""
 
+import json
 import os
 import signal
 import time
@@ -22,6 +23,7 @@ from tests.cli.small_pair import SmallPair
 pytestmark = pytest.mark.long
 RAN = {"peer/local/running/web1": ""}
 SENT = RAN | {"peer/local/outgoing/web1": "go"}
+SHUT_DOWN = {"peer/local/leaving": ""}  # with a fence command: node2 is never fenced, and never counts as dead
 
 
 def fail_over(node: FakeNode, report: dict[str, str], boots: bool = False) -> None:
@@ -32,10 +34,15 @@ def fail_over(node: FakeNode, report: dict[str, str], boots: bool = False) -> No
         put(file, text.replace("/Secondary", "/Unknown").replace("/Primary", "/Unknown").rstrip())
     node.ahead("web1").touch()
     node.facts(report)
+    if report == SHUT_DOWN:
+        conf = node.etc / "kisscluster.conf"
+        conf.write_text(conf.read_text().replace('fence = ""', 'fence = "false"'))
+        assert not json.loads(node.call("kc-status", "--json").stdout)["peer_dead"]
 
 
 @needs_root
-@pytest.mark.parametrize(("report", "boots"), [(RAN, False), (SENT, True)], ids=["ran it", "sent it, and boots"])
+@pytest.mark.parametrize(("report", "boots"), [(RAN, False), (SENT, True), (SHUT_DOWN, False)],
+                         ids=["ran it", "sent it, and boots", "unfenced"])
 def test_guest_is_stopped_backed_up_restored_and_started(tmp_path: Path, report: dict[str, str], boots: bool) -> None:
     pair = SmallPair(tmp_path, tmp_path / "store")
     node = pair.node
@@ -55,9 +62,11 @@ def test_guest_is_stopped_backed_up_restored_and_started(tmp_path: Path, report:
 
 
 @needs_root
-def test_running_guest_is_backed_up_snapshotted_and_rolled_back(node: FakeNode, target: Path) -> None:
+@pytest.mark.parametrize("report", [SENT, SHUT_DOWN], ids=["sent it", "unfenced"])
+def test_running_guest_is_backed_up_snapshotted_and_rolled_back(
+        node: FakeNode, target: Path, report: dict[str, str]) -> None:
     with drbd_guest(node) as guest:
-        fail_over(node, SENT)
+        fail_over(node, report)
         before = [disk.read_bytes() for disk in guest.disks]
         assert node.call("kc-backup", "web1", str(target)).returncode == 0
         assert node.call("kc-snapshot", "--delete", "web1").returncode == 0
@@ -78,11 +87,13 @@ def test_running_guest_is_stopped_at_once(node: FakeNode) -> None:
             assert guest.process.wait(60) in (0, -signal.SIGKILL)
 
 
-@pytest.mark.parametrize("standby", ["no 1", "yes 1"])
-def test_night_backs_up_stopped_and_running_guests_also_in_standby(node: FakeNode, standby: str) -> None:
+@pytest.mark.parametrize(("standby", "report"), [("no 1", RAN), ("yes 1", RAN), ("no 1", SHUT_DOWN)],
+                         ids=["ran it", "standby", "unfenced"])
+def test_night_backs_up_stopped_and_running_guests_also_in_standby(
+        node: FakeNode, standby: str, report: dict[str, str]) -> None:
     night = Night(node)
     node.drbd("web1", "WFConnection Secondary/Unknown UpToDate/Outdated r")
-    fail_over(node, RAN)
+    fail_over(node, report)
     node.facts({"local/running/web1": None, "local/stopped/web1": "yes 1", "local/standby": standby})
     assert sorted(night.run()) == ["web1", "web3"]
 

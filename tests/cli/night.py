@@ -10,6 +10,7 @@ HOUR, DAY = 3600, 86400
 # logs each guest, records a backup, and fails for a guest that has a file full.VM
 BACKUP_STUB = """\
 #!/bin/sh
+case $* in *--dry-run) exit ;; esac
 for vm; do :; done
 echo "$vm" >> {log}
 test ! -e {base}/full.$vm || {{ echo "a warning" >&2; echo "kc-backup: $vm: no backup: {reason}" >&2; exit 69; }}

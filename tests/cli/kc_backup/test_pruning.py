@@ -1,5 +1,6 @@
 """Which old backups kc-backup deletes after a new one. test_restic.py has the pruning of a repository."""
 
+import re
 import subprocess
 import time
 from pathlib import Path
@@ -201,3 +202,17 @@ def test_warning_of_a_stopped_guest_ends_in_the_night_after_its_cause(pair: Smal
     assert "kept them" in pair.node.call("kc-status").stdout
     pair.must("kc-backup", "--nightly", "web1")
     assert "kept them" not in pair.node.call("kc-status").stdout and len(list(store.glob("web1_*"))) == 1
+
+
+@needs_root
+def test_dry_run_of_the_night_names_the_deletions_of_every_due_backup(pair: SmallPair, store: Path) -> None:
+    pair.configure("backups = 1")
+    pair.configure(f"backup_at = {time.strftime('%H:%M', time.localtime(time.time() - 3600))}")
+    old = {store / f"{vm}_2026-11-19_020000" for vm in ("web1", "web2")}
+    for folder in old:
+        pair.create(vm := folder.name.partition("_")[0])
+        put(folder / f"{vm}.yml", "")
+    named = re.findall("would delete (.*)", pair.must("kc-night", "--dry-run").stderr)
+    assert set(map(Path, named)) == old == set(store.iterdir())
+    pair.must("kc-night")
+    assert old.isdisjoint(store.iterdir())

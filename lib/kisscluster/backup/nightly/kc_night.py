@@ -68,9 +68,9 @@ def note_expected(call: Call, local: LocalNode) -> None:
     job_history.write_all(call, local, new)
 
 
-def next_task(
+def ready_tasks(
     local: LocalNode, work: Callable[[LocalNode, Iterable[Vm]], Iterator[tuple[Vm, Task]]] = tasks
-) -> Task | None:
+) -> Iterator[Task]:
     vms = {vm.name: vm for vm in known_vms(local)[0]}
     waiting = due((task for _, task in work(local, vms.values())), clock.wall())
     every = facts_of_all(local, (vms[task.vm] for task in waiting))
@@ -83,8 +83,7 @@ def next_task(
             continue
         silent = clock.boottime() - node.links.silence if node.links.silence else 0.0
         if may_work(node, facts, silent, also_stopped=task.kind != Past.COMPARE):
-            return task
-    return None
+            yield task
 
 
 def needs_store(local: LocalNode) -> bool:
@@ -105,7 +104,7 @@ def store_of(local: LocalNode, task: Task) -> Store | None:
 def reason_to_stop(local: LocalNode, task: Task, store: Store | None) -> str:
     if task.kind == Past.PRUNE and needs_store(local):
         return "a backup or a restore needs the store"
-    if task.kind != Past.BACKUP and next_task(local, backups):
+    if task.kind != Past.BACKUP and any(ready_tasks(local, backups)):
         return BACKUP_DUE
     if store and store.hangs():  # a job that writes to a dead NFS server cannot time out by itself
         return "the store does not answer: is its server on?"
@@ -145,12 +144,29 @@ def relay_deletions(call: Call, done: Completed) -> None:
             call.log(line.removeprefix("kc-backup: "))
 
 
+def command_line(call: Call, task: Task) -> list[str]:
+    return [*COMMANDS[task.kind].split(), "--config", call.config_file, "--run-dir", call.run.root, task.vm]
+
+
+def preview_deletions(call: Call, local: LocalNode) -> None:
+    """For a dry run: print the backups that all due jobs would delete."""
+    for task in ready_tasks(local):
+        if task.kind in (Past.BACKUP, Past.PRUNE):
+            done = call.runner.query(*command_line(call, task), "--dry-run")
+            for line in done.stderr.splitlines():
+                call.log(line.removeprefix("kc-backup: "))
+            if done.status:
+                call.warn(f"{task.vm}: cannot list the backups that would be deleted")
+    if save.is_due(local):
+        save.preview_deletions(call, local)
+
+
 def run_task(call: Call, local: LocalNode, task: Task) -> bool:
     """Run one job. Its command records a success itself."""
     # in /run, so that a full disk cannot cause endless retries
     call.write(local.run, Run.TRIED.folder(task.kind) / task.vm, str(job_history.Record(int(clock.wall()))))
-    command, *options = COMMANDS[task.kind].split()
-    line = [command, *options, "--config", call.config_file, "--run-dir", call.run.root, task.vm]
+    line = command_line(call, task)
+    command = line[0]
     if not call.runner.announce(shlex.join(line)):
         return True
     begun = clock.monotonic()
@@ -198,7 +214,9 @@ def work(call: Call) -> int:
         store_pair_id(call, local)
         job_history.sync(call, local)
         note_expected(call, local)
-        while task := next_task(local):
+        if call.dry:
+            preview_deletions(call, local)
+        while task := next(ready_tasks(local), None):
             if task.kind != Past.BACKUP and not call.dry:
                 save_pair(call, local)
             if run_task(call, local, task):

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.cli.node import FakeNode
+from tests.cli.node import DEAD, FakeNode
 
 HERE, THERE = {"snapshot/web1": "0"}, {"peer/local/snapshot/web1": ""}
 STANDBY, PEERS_STANDBY = {"local/standby": "yes 1"}, {"peer/local/standby": "yes 1"}
@@ -25,3 +25,12 @@ def test_command_warns_only_if_the_guest_will_leave_its_snapshot(
     node.facts(facts)
     done = node.call(*line.split())
     assert (done.returncode, "ends its snapshot" in done.stderr) == (0, warns), done.stderr
+
+
+@pytest.mark.parametrize("line", ["kc-fence -n --confirm", "kc-promote -n web1", "kc-failover -n"])
+def test_typed_step_of_a_failover_names_the_dead_peers_snapshot(node: FakeNode, line: str) -> None:
+    node.drbd("web1", "WFConnection Secondary/Unknown UpToDate/DUnknown r")
+    node.facts(THERE | {"even/web1": ""})
+    node.links(DEAD)
+    done = node.call(*line.split(), SYSTEMD_EXEC_PID="")
+    assert done.returncode == 0 and "ends its snapshot" in done.stderr, done.stderr

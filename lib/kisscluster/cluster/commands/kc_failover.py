@@ -13,6 +13,7 @@ from kisscluster.cluster.act import drbd, markers
 from kisscluster.cluster.act.decision_report import report_decision
 from kisscluster.cluster.act.flags import clear_failure, request_migration
 from kisscluster.cluster.act.markers import claim
+from kisscluster.cluster.act.snapshot_warning import warn_of_peers_snapshots
 from kisscluster.cluster.act.wakeups import (
     QUORUM_OVERDUE,
     consume_wakeup,
@@ -255,6 +256,7 @@ def run_once(call: Call) -> int:
 
         report_decision(call, decision)
         log_plan(call, local, summary, actions)
+        warn_of_peers_snapshots(call, (action.vm for action in actions if action.verb == Verb.START))
         update_all_marks(call, local, actions, vms)
         record_starts(call, local, actions, guests, {fact.name for fact in facts if fact.me.running})
         fill_missing_cache(call, local)

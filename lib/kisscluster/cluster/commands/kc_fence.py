@@ -6,10 +6,12 @@ from contextlib import nullcontext, suppress
 from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.clock import POLL_INTERVAL
+from kisscluster.base.config import vm_names
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import Completed
 from kisscluster.base.secret_output import keep_output
 from kisscluster.base.state_names import Lock, Run
+from kisscluster.cluster.act.snapshot_warning import warn_of_peers_snapshots
 from kisscluster.cluster.arguments import is_typed, load_node
 from kisscluster.cluster.decide.facts import NodeFacts
 from kisscluster.cluster.observe import state_files
@@ -131,6 +133,7 @@ def work(call: Call) -> int:
         if facts.missing:
             raise Failure(Exit.NO, f"{peer} is not installed yet: not fencing it")
         if not facts.proven:
+            warn_of_peers_snapshots(call, vm_names(local.config))
             if call.options.confirm:
                 call.note_typed()
                 record_proof(call, local, before)

@@ -8,6 +8,7 @@ from kisscluster.base.state_names import Lock, Run
 from kisscluster.cluster.act import drbd
 from kisscluster.cluster.act.disk_role import PROMOTE_TIMEOUT, promote_once
 from kisscluster.cluster.act.markers import request_promotion
+from kisscluster.cluster.act.snapshot_warning import warn_of_peers_snapshots
 from kisscluster.cluster.arguments import load_node, named_vm, vm_argument
 from kisscluster.cluster.decide.promote import Promotion, Verdict, verdict
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of
@@ -45,6 +46,7 @@ def work(call: Call) -> int:
             if found.kind != Promotion.DONE:
                 status = promote_once(call, local, vm, found.kind == Promotion.GO_ALONE)
             if status == 0:
+                warn_of_peers_snapshots(call, [vm.name])
                 if read_by_journal():
                     call.log(f"{vm.name}: {journal.PROMOTED}")
                 for mark in (Run.CLAIM, Run.PENDING):

@@ -5,9 +5,8 @@ from contextlib import closing
 
 import pytest
 
-from tests.container.conftest import make_healthy
-from tests.container.guests_page import SHOP, ssh_lines, start_cloud_guest
-from tests.container.preparation import set_up_ssh
+from tests.container.guests_page import KEY, SHOP, ssh_lines, start_cloud_guest
+from tests.container.preparation import renew_without_guests
 from tests.lab import package
 from tests.lab.container import ContainerPair
 
@@ -16,9 +15,10 @@ pytestmark = pytest.mark.hours
 
 def test_cloud_image_boots_by_grub_and_accepts_the_users_key() -> None:
     with closing(ContainerPair(package.deb(), ["cloud-image-utils"])) as pair:
-        make_healthy(pair)
-        set_up_ssh(pair)
+        renew_without_guests(pair)
         subprocess.run(["mount", "-o", "remount,size=128g", pair.base], check=True)  # the page's disks stay sparse
         start_cloud_guest(pair)
-        assert ssh_lines(pair, SHOP, "hostname") == ["shop"]
+        name, route, *keys = ssh_lines(pair, SHOP, "hostname; ip route show default; cat .ssh/authorized_keys")
+        assert name == "shop" and route.startswith("default via 192.0.2.1 ")
+        assert keys == pair.read("node1", f"{KEY}.pub").splitlines()
         assert "\nLoading Linux ...\n" in pair.run("node1", "true | kc-console shop", timeout=30).stdout

@@ -7,13 +7,14 @@ import pytest
 
 from tests.container.conftest import make_healthy
 from tests.container.definitions import DEFINITIONS
-from tests.container.guests_page import BOOT, SHOP, blocks, ssh_lines, start_cloud_guest, wait_for_ssh
+from tests.container.guests_page import BOOT, KEY, SHOP, blocks, ssh_lines, start_cloud_guest, wait_for_ssh
 from tests.container.preparation import set_up_ssh
 from tests.lab import package
 from tests.lab.container import ContainerPair
 
 pytestmark = pytest.mark.by_name
-BOOT_ID = f"ssh -o ConnectTimeout=5 -o ServerAliveInterval=2 debian@{SHOP} cat /proc/sys/kernel/random/boot_id"
+SSH = f"ssh -i {KEY} -l debian"
+BOOT_ID = f"{SSH} -o ConnectTimeout=5 -o ServerAliveInterval=2 {SHOP} cat /proc/sys/kernel/random/boot_id"
 
 
 def test_guest_whose_systemd_has_stopped_is_reset_by_its_watchdog() -> None:
@@ -29,7 +30,7 @@ def test_guest_whose_systemd_has_stopped_is_reset_by_its_watchdog() -> None:
 
         def as_root(script: str) -> None:
             pair.write("node1", "/root/script", script)
-            pair.run("node1", f"ssh debian@{SHOP} sudo sh -e < /root/script", timeout=BOOT)
+            pair.run("node1", f"{SSH} {SHOP} sudo sh -e < /root/script", timeout=BOOT)
 
         as_root(enable + "sync")
         assert "i6300ESB" in " ".join(ssh_lines(pair, SHOP, "sudo journalctl -b -g watchdog"))

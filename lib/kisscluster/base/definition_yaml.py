@@ -10,7 +10,7 @@ import yaml
 
 from kisscluster.base.config_text import as_text, contents
 
-MAX_DEPTH = 4  # of untrusted text; `import` needs three levels
+MAX_DEPTH = 5  # of untrusted text; the lists of `cloud_init` are that deep
 HINTS = {
     "\u00a0": "has a non-breaking space, as from a web page",
     "\t": "has a tab: expected spaces",

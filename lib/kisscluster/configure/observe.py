@@ -16,7 +16,7 @@ from kisscluster.base.state_types import VarFolder
 from kisscluster.cluster.decide.drbd_state import JUST_CREATED, Drbd
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.state_files import LocalNode
-from kisscluster.configure import disks
+from kisscluster.configure import disks, seed_disk
 from kisscluster.configure.decide import stages
 from kisscluster.configure.decide.definitions import EXTRA_SIZE, Copy, Definition, Folder
 from kisscluster.configure.decide.facts import Data, Image, Node, Request, Resource, Volume
@@ -50,6 +50,8 @@ def look(call: Call, local: LocalNode, request: Request) -> Node:
             _add_disks(call, node, definition, folder)
             if not definition.absent and definition.name not in node.confs:
                 _add_images(node, definition)
+                if any(copy.is_seed for copy in definition.copies):
+                    seed_disk.add_facts(node, config)
     return node
 
 
@@ -146,8 +148,12 @@ def _add_images(node: Node, definition: Definition) -> None:
     if (iso := definition.values.get("iso")) and not os.path.isfile(iso):
         node.images[f"{definition.name}/iso"] = lost
     for copy in definition.copies:
-        there = os.path.exists(copy.file) and not os.path.isdir(copy.file)
-        node.images[f"{definition.name}/{copy.volume}"] = examine(definition.name, copy) if there else lost
+        volume = f"{definition.name}/{copy.volume}"
+        if copy.is_seed:
+            node.images[volume] = seed_disk.examine(node.name, copy.file, f"{kernel.by_res()}/{volume}")
+        else:
+            there = os.path.exists(copy.file) and not os.path.isdir(copy.file)
+            node.images[volume] = examine(definition.name, copy) if there else lost
 
 
 def examine(name: str, copy: Copy) -> Image:

@@ -23,6 +23,14 @@
     msg: "{{ upgrade_accepted }}"
   when: upgrade_accepted | length > 0
 
+# A pair runs without it, and kc-configure names it if a new guest needs it.
+- name: Install the tool that builds disks for cloud-init
+  ansible.builtin.apt:
+    name: cloud-image-utils
+    install_recommends: false
+  failed_when: false
+  when: upgrade_has_deb | bool or 'kisscluster' in upgrade_packages
+
 # Debian 12 does not have it. Without it, kc-status warns of each guest that needs it.
 - name: Install Microsoft's Secure Boot keys of 2023 where Debian offers them
   ansible.builtin.apt:

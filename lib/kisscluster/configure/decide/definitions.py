@@ -12,7 +12,7 @@ from kisscluster.base.config_parser import no_such_key
 from kisscluster.base.definition_text import DEFAULTS, MIB, NUMBERS, SIZES, size_of, skip_mistake
 from kisscluster.base.state import expected_name
 from kisscluster.cluster.decide.start_order import MAX_GUESTS
-from kisscluster.configure.decide import conf_text, reserved
+from kisscluster.configure.decide import cloud_init, conf_text, reserved
 from kisscluster.configure.decide.facts import Request
 from kisscluster.hypervisor.hardware import EXTRA_VOLUMES, FIRMWARE_VOLUME, TPM_VOLUME
 
@@ -42,6 +42,7 @@ class Copy(NamedTuple):
     file: str
     format: str
     named: bool = False  # the definition names the format
+    is_seed: bool = False  # the disk is built for cloud-init, and `file` has its user data, if any
 
 
 @dataclass
@@ -88,11 +89,19 @@ class Definition:
         return f"{first}.{number}" if number else first
 
     @property
+    def seed_settings(self) -> dict[Any, Any]:
+        """Those in the entry cloud_init of `import`."""
+        given = (entry[cloud_init.KEY] for entry in self.listed("import") if cloud_init.is_entry(entry))
+        return next((settings for settings in given if isinstance(settings, dict)), {})
+
+    @property
     def copies(self) -> list[Copy]:
         """A guest can write an image's header to its raw disk, so a known ending counts more than the content."""
         out = []
         for volume, image in enumerate(self.listed("import")):
-            if isinstance(image, dict):
+            if cloud_init.is_entry(image):
+                out.append(Copy("import", volume, self.seed_settings.get("user_data", ""), "raw", is_seed=True))
+            elif isinstance(image, dict):
                 out.append(Copy("import", volume, image["file"], image["format"], named=True))
             else:
                 out.append(Copy("import", volume, image, "raw" if image.endswith(".raw") else ""))
@@ -130,7 +139,7 @@ class Definition:
         elif deletion and not self.absent:
             out.append(self.wrong("remove_disks", "expected only with state: absent"))
         if not self.absent:
-            out += [*self._guest_errors(), *self._disk_errors()]
+            out += [*self._guest_errors(), *self._disk_errors(), *self._seed_errors()]
         return list(map(self.at_source, out))
 
     def _guest_errors(self) -> Iterator[Error]:
@@ -149,19 +158,30 @@ class Definition:
             if any(isinstance(one, int) for one in self.listed(key)):
                 yield self.error(f"key {key}: YAML reads the value as a number: put it in quotes", key)
 
+    def _seed_errors(self) -> Iterator[Error]:
+        entries = self.listed("import")
+        seeds = list(filter(cloud_init.is_entry, entries))
+        if seeds and (len(seeds) > 1 or seeds[0] is entries[0]):
+            yield self.error("key cloud_init: expected it once in import, after the image that boots", "import")
+        for entry in seeds:
+            yield from (self.error(text, "import") for text in cloud_init.errors(entry))
+
     def _disk_errors(self) -> Iterator[Error]:
+        images = [entry for entry in self.listed("import") if not cloud_init.is_entry(entry)]
         sizes = self.values.get("disks", ["1G"])
         skipped = [int(number) for number in re.findall(r"[0-9]{1,9}", str(self.values.get("backup_skip")))]
         if not isinstance(sizes, list) or not 0 < len(sizes) <= FIRMWARE_VOLUME or not all(map(size_of, sizes)):
             yield self.wrong("disks", f"expected {SIZES}, of at most {FIRMWARE_VOLUME} disks")
-        elif len(self.listed("import")) > len(sizes):
+        elif len(images) > len(sizes):
             yield self.wrong("import", "expected no more images than disks")
+        elif len(self.listed("import")) > len(sizes):
+            yield self.wrong("disks", "expected a further disk of 1M for cloud_init")
         elif why := skip_mistake(skipped, len(sizes)):
             yield self.wrong("backup_skip", why)
         if not re.fullmatch(r"[A-Za-z0-9_.+-]+|/[\w/.+-]+", str(self.values["pool"])):
             yield self.wrong("pool", "expected a volume group, or a directory for files")
         files = [(key, self.values[key]) for key in ("iso", *IMAGE_KEYS[1:]) if self.values.get(key)]
-        for key, entry in [*files, *(("import", image) for image in self.listed("import"))]:
+        for key, entry in [*files, *(("import", image) for image in images)]:
             file = entry.get("file", entry) if key == "import" and isinstance(entry, dict) else entry
             if not isinstance(file, str) or not file.startswith("/") or not file.isprintable():
                 yield self.wrong(key, ABSOLUTE, file)

@@ -124,3 +124,8 @@ class Node:
     register: dict[str, str] = field(default_factory=dict)  # the text of each file in REGISTER
     random: str = ""  # new in each run, for new UUIDs
     snapshots: set[str] = field(default_factory=set)  # the guests that have a usable one here
+    # These are gathered only for a new guest with cloud_init
+    authorized_keys: list[str] = field(default_factory=list)  # root's, without the restricted ones
+    own_keys: list[str] = field(default_factory=list)  # root's public keys
+    name_servers: list[str] = field(default_factory=list)
+    lan_addresses: list[str] = field(default_factory=list)  # of both nodes, and the ping address

@@ -15,6 +15,7 @@ from kisscluster.base.state_names import Var
 from kisscluster.cluster.decide.drbd_config import is_bad_size
 from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.configure.decide import conf_text, resource_text
+from kisscluster.configure.decide.cloud_init import Seed
 from kisscluster.configure.decide.definitions import EXTRA_SIZE, Definition
 from kisscluster.configure.decide.facts import NEW_TAG, Data, Node, Resource, Volume
 from kisscluster.configure.decide.numbers import Record
@@ -179,6 +180,13 @@ class Guest:
         ours = not any(self.is_theirs(node, volume) for node in self.nodes for volume in self.volumes)
         may_overwrite = blank or (self.half_filled and ours)
         return bool(copies) and not self.exists and may_overwrite
+
+    @cached_property
+    def seed(self) -> Seed | None:
+        """Its disk for cloud-init, if that is written now."""
+        if self.fills and any(copy.is_seed for copy in self.definition.copies):
+            return Seed(self.name, self.definition.seed_settings, self.home, self.nodes)
+        return None
 
     @cached_property
     def by_hand(self) -> list[Node]:

@@ -8,7 +8,7 @@ from itertools import chain, product
 
 from kisscluster.base.config import CREATION_KEYS
 from kisscluster.base.config_parser import stated
-from kisscluster.configure.decide import numbers, refusals, stages, suspicions
+from kisscluster.configure.decide import numbers, refusals, seed_refusals, stages, suspicions
 from kisscluster.configure.decide.definitions import Definition, Error, Folder
 from kisscluster.configure.decide.facts import Node, Request, pool_of
 from kisscluster.configure.decide.guest import Guest, at_creation, is_alone
@@ -110,6 +110,7 @@ class Attempt:
             changed = any(node.confs.get(guest.name) != guest.conf for node in self.nodes)
             doubts, warnings = refusals.doubts(guest.definition, changed)
             errors += refusals.of_guest(guest, orphans) + doubts
+            errors += seed_refusals.of_guest(guest, self.folder.all.values())
             self.notes += warnings + refusals.ignored_image(guest) + list(suspicions.of_guest(guest))
         guests = {guest.name: guest for guest in self.present}
         leaving = {*(guest.name for guest in self.absent), *(guest.old_name for guest in self.present)}
@@ -149,11 +150,12 @@ class Attempt:
         pieces = {guest.name: stages.pieces(guest) for guest in self.present if guest.fills}
         # a guest whose file was renamed without `was` must not be offered for removal
         undefined = [UNDEFINED.format(name) for name in self.undefined if name not in refusal.old_names]
+        seeds = [guest.seed.announcement for guest in self.present if guest.seed]
         return replace(
             refusal,
             rounds=self._rounds(pieces),
             numbers="" if entries == self.folder.numbers else numbers.text(entries),
-            announcements=undefined + [announcement(name, its[-1].total) for name, its in pieces.items()],
+            announcements=undefined + seeds + [announcement(name, its[-1].total) for name, its in pieces.items()],
             notes=list(dict.fromkeys(self.notes)),
             renamed={one.file: f"vm/{one.was}.yml" for one in defined.values() if one.was and one.was not in defined},
         )

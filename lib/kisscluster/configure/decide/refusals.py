@@ -9,7 +9,7 @@ from kisscluster.base.config import CREATION_KEYS, VM, Vm
 from kisscluster.base.config_parser import stated
 from kisscluster.base.exits import Failure
 from kisscluster.base.state_names import Flags, Var
-from kisscluster.configure.decide import conf_text, resource_text
+from kisscluster.configure.decide import cloud_init, conf_text, resource_text
 from kisscluster.configure.decide.definitions import ABSOLUTE, IMAGE_KEYS, OWN_KEYS, Definition, Error
 from kisscluster.configure.decide.facts import OWN_TAG, Data, Image, Node, Volume, pool_of
 from kisscluster.configure.decide.guest import Guest, is_alone, managed, parsed
@@ -139,7 +139,9 @@ def _of_images(guest: Guest) -> Iterator[Error]:
         return
     for copy in definition.copies:
         image, room = home.images[f"{guest.name}/{copy.volume}"], guest.sizes[copy.volume]
-        if image.refusal:
+        if image.refusal and copy.is_seed:
+            yield definition.error(image.refusal)
+        elif image.refusal:
             yield definition.wrong(copy.key, image.refusal, copy.file)
         elif image.size > room:
             why = f"{copy.file} has {-(-image.size >> 20)} MiB, but its disk only {room >> 20} MiB"
@@ -160,6 +162,9 @@ def ignored_image(guest: Guest) -> list[str]:
     images = definition.listed("import")
     if not guest.exists or "import" in definition.inherited or images in ([], guest.record.kept.get("import")):
         return []
+    if any(map(cloud_init.is_entry, images)):
+        why = f"a change cannot reach {guest.name}, which got its image and cloud_init when it was created"
+        return [definition.error(f"key import: {why}. Make the change inside the guest, and remove the key").line]
     why = f"ignored, because {guest.name} already has its disks. Remove the key. To replace the disks, {REMOVE_FIRST}"
     return [definition.wrong("import", why).line]
 

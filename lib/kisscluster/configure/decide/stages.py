@@ -159,8 +159,10 @@ def grow(guest: Guest, node: Node) -> Iterator[Step]:
 
 def pieces(guest: Guest) -> list[steps.CopyPiece]:
     """Each piece is a round of its own, so that the progress can be shown."""
-    images = [guest.home.images[f"{guest.name}/{copy.volume}"] for copy in guest.definition.copies]
-    found = [piece for image in images for piece in image.pieces]
+    found = []
+    for copy in guest.definition.copies:
+        texts = [guest.seed.meta_data, guest.seed.network_config] if copy.is_seed and guest.seed else []
+        found += [(argv + texts, size) for argv, size in guest.home.images[f"{guest.name}/{copy.volume}"].pieces]
     sums = list(accumulate(size for _, size in found))
     return [
         steps.CopyPiece(argv, size, done, sums[-1], guest=guest.name, node=guest.home.name)

@@ -1,0 +1,31 @@
+"""Why a new guest cannot get the cloud-init disk that its definition asks for."""
+
+from collections.abc import Iterable, Iterator
+
+from kisscluster.configure.decide.cloud_init import AUTHORIZED_KEYS, interface
+from kisscluster.configure.decide.definitions import Definition, Error
+from kisscluster.configure.decide.guest import Guest
+
+
+def of_guest(guest: Guest, defined: Iterable[Definition]) -> Iterator[Error]:
+    definition, seed = guest.definition, guest.seed
+    if not seed:
+        return
+    if not seed.keys and "ssh_keys" not in definition.seed_settings:
+        why = f"{AUTHORIZED_KEYS} on {guest.home.name} has no key except the nodes' own and restricted ones"
+        yield definition.error(f"key cloud_init.ssh_keys, missing: {why}: expected your public key, or [] for none")
+    if not seed.address:
+        return
+
+    def wrong(why: str) -> Error:
+        return definition.wrong("cloud_init.address", why, definition.seed_settings["address"])
+
+    if definition.values.get("slot") or str(definition.values.get("hardware")) == "1":
+        yield wrong("expected only without slot and hardware 1, which give the card another name")
+    if str(seed.address.ip) in guest.home.lan_addresses:
+        yield wrong("expected a free address, but this is a node's or the ping address")
+    for other in defined:
+        if other is definition or other.absent or other.listed("bridge")[:1] != definition.listed("bridge")[:1]:
+            continue
+        if (address := interface(other.seed_settings.get("address"))) and address.ip == seed.address.ip:
+            yield wrong(f"expected a free address, but {other.file} has it too")

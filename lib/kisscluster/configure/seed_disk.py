@@ -1,0 +1,76 @@
+"""A node's facts for a new guest's cloud-init disk, and the command that writes it."""
+
+import glob
+import os
+import re
+import shutil
+
+from kisscluster.base import definition_yaml
+from kisscluster.base.config import Config
+from kisscluster.base.definition_yaml import read_text
+from kisscluster.base.permissions import is_public
+from kisscluster.base.state import system_path
+from kisscluster.configure.decide.cloud_init import AUTHORIZED_KEYS, public_key
+from kisscluster.configure.decide.facts import Image, Node
+
+OVERHEAD = 512 << 10  # bytes beside the user data; the file system takes 360 KiB
+MAX_USER_DATA = 256 << 10
+# With systemd-resolved, the first names only the node itself
+RESOLVERS = ("/etc/resolv.conf", "/run/systemd/resolve/resolv.conf")
+HEADER = re.compile(r"\s*(#cloud-|#!|#include|## *template:|Content-Type:|MIME-Version:)", re.I)
+# Arguments: the device and the file of user data. The planner adds the meta-data and the network configuration.
+WRITE = """
+folder=$(mktemp -d)
+trap 'rm -rf "$folder"' EXIT
+cd "$folder"
+printf '#cloud-config\\n{}\\n' > user
+printf %s "$3" > meta
+printf %s "$4" > network
+cloud-localds ${4:+--network-config=network} seed "${2:-user}" meta
+dd if=seed of="$1" bs=1M conv=nocreat,notrunc,fsync status=none
+"""
+
+
+def add_facts(node: Node, config: Config) -> None:
+    node.authorized_keys = _keys(system_path(AUTHORIZED_KEYS))
+    node.own_keys = [key for file in glob.glob(system_path("/root/.ssh/*.pub")) if _is_own(file) for key in _keys(file)]
+    resolvers = "\n".join(read_text(system_path(file)) for file in RESOLVERS)
+    node.name_servers = list(dict.fromkeys(re.findall(r"^nameserver[ \t]+(\S+)", resolvers, re.M)))
+    node.lan_addresses = [config.ping, *(one.production for one in config.nodes)]
+
+
+def _keys(file: str) -> list[str]:
+    return list(filter(public_key, read_text(file).splitlines()))
+
+
+def _is_own(file: str) -> bool:
+    """An administrator's public key may have been copied here, but not the private one."""
+    return os.path.exists(file.removesuffix(".pub"))
+
+
+def examine(node: str, user_data: str, device: str) -> Image:
+    if not shutil.which("cloud-localds"):
+        return Image(f"key cloud_init: cloud-localds is missing on {node}: apt install cloud-image-utils")
+    if user_data and (why := _user_data_error(node, user_data)):
+        return Image(f"key cloud_init.user_data, value {user_data!r}: {why}")
+    size = OVERHEAD + (os.path.getsize(user_data) if user_data else 0)
+    command = ["sh", "-ec", WRITE, "cloud_init", device, user_data]
+    return Image("", size, [(command, size)], public=bool(user_data) and is_public(user_data))
+
+
+def _user_data_error(node: str, file: str) -> str:
+    """cloud-init ignores a file that it cannot read, and only the guest's log would show that."""
+    if not os.path.isfile(file):
+        return f"no such file on {node}, its home node"
+    if os.path.getsize(file) > MAX_USER_DATA:
+        return f"expected at most {MAX_USER_DATA >> 10} KiB"
+    try:
+        with open(file, encoding="utf-8") as stream:
+            text = stream.read()
+        if not HEADER.match(text):
+            return "expected a first line such as #cloud-config or #!/bin/sh"
+        if text.split()[0] == "#cloud-config":
+            definition_yaml.parse(text)
+    except (OSError, ValueError) as error:
+        return str(error)
+    return ""

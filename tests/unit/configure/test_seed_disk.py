@@ -1,0 +1,125 @@
+"""The entry cloud_init, from a definition to the disk. cloud-localds is real."""
+
+import base64
+import shutil
+import subprocess
+from typing import Any
+
+import pytest
+import yaml
+
+from kisscluster.backup.new_definition import WITH_VALUE
+from kisscluster.backup.store import saved_definition
+from tests.lab.host import require
+from tests.unit.configure.model import Node, Pair
+from tests.unit.configure.planned import WEB, definition_errors
+
+LAN = {"address": "192.0.2.30/24", "gateway": "192.0.2.1"}
+
+
+def key(comment: str) -> str:
+    data = b"\0\0\0\x0bssh-ed25519\0\0\0\x20" + comment.encode().ljust(32)[:32]
+    return f"ssh-ed25519 {base64.b64encode(data).decode()} {comment}"
+
+
+def put(node: Node, path: str, *lines: str) -> None:
+    node.file(path).parent.mkdir(parents=True, exist_ok=True)
+    node.file(path).write_text("\n".join(lines))
+
+
+def define(pair: Pair, name: str = "shop", more: str = "", /, **settings: object) -> None:
+    require("cloud-localds")
+    pair.define(name, more, disks=["1M", "1M"], **{"import": [pair.image("debian"), {"cloud_init": settings}]})
+
+
+def on_disk(pair: Pair, file: str, name: str = "shop") -> str:
+    """From the copy on the other node."""
+    disk = pair.node2.file(f"/dev/vg0/{name}.1")
+    return subprocess.check_output(["isoinfo", "-R", "-i", disk, "-x", f"/{file}"], text=True)
+
+
+def test_guest_gets_the_nodes_name_servers_and_only_the_administrators_keys(pair: Pair) -> None:
+    unwanted = [key("node1"), key("node2"), f"restrict {key('robot')}", f'from="a" {key("b")}', f"# {key('gone')}"]
+    put(pair.node1, "/root/.ssh/authorized_keys", *unwanted, key("desk"))
+    put(pair.node1, "/root/.ssh/desk.pub", key("desk"))
+    put(pair.node1, "/etc/resolv.conf", "nameserver 127.0.0.53", "nameserver 192.0.2.53")
+    for node in pair.nodes:
+        put(node, "/root/.ssh/id_ed25519")
+        put(node, "/root/.ssh/id_ed25519.pub", key(node.name))
+    define(pair, **LAN)
+    shown = "address 192.0.2.30/24; gateway 192.0.2.1; name servers 192.0.2.53; ssh keys desk"
+    assert f"shop: cloud-init gets, only this once: {shown}" in pair.apply()
+    assert yaml.safe_load(on_disk(pair, "meta-data"))["public-keys"] == [key("desk")]
+    assert yaml.safe_load(on_disk(pair, "network-config"))["ethernets"] == {"enp0s8": {
+        "addresses": ["192.0.2.30/24"], "nameservers": {"addresses": ["192.0.2.53"]},
+        "routes": [{"to": "0.0.0.0/0", "via": "192.0.2.1"}]}}
+
+
+def test_text_stays_text_and_the_user_data_are_needed_only_once(pair: Pair) -> None:
+    odd, text = key("a: [b] #'\" $(false) %s \\n"), "#cloud-config\npassword: Tr0ub4dor\n"
+    (file := pair.base / "user data").write_text(text)
+    define(pair, "null", ssh_keys=odd, user_data=str(file))
+    assert "Tr0ub4dor" not in f"{pair.run()} {pair.numbers()}"
+    meta = yaml.safe_load(on_disk(pair, "meta-data", "null"))
+    assert (meta["local-hostname"], meta["public-keys"]) == ("null", [odd])
+    assert (on_disk(pair, "user-data", "null"), on_disk(pair, "network-config", "null")) == (text, "")
+    file.unlink()
+    assert not pair.apply()
+
+
+def test_later_change_is_reported_and_a_copied_definition_is_refused(pair: Pair) -> None:
+    define(pair, ssh_keys=[], **LAN)
+    assert "name servers 192.0.2.1; ssh keys none" in pair.apply()[0]
+    define(pair, ssh_keys=[key("desk")], **LAN)
+    run = pair.run()
+    assert not run.rounds and "a change cannot reach shop" in str(run)
+    define(pair, "mail", ssh_keys=[], **LAN)
+    assert pair.refusal().endswith("expected a free address, but vm/shop.yml has it too")
+
+
+def test_plan_refuses_a_missing_tool_or_key_and_an_address_that_cannot_work(
+        pair: Pair, monkeypatch: pytest.MonkeyPatch) -> None:
+    define(pair, "shop", "hardware: 1\n", address="192.0.2.12/24")
+    monkeypatch.setattr(shutil, "which", lambda name: None if name == "cloud-localds" else name)
+    errors = pair.refusal()
+    for part in ("apt install cloud-image-utils", "ssh_keys, missing", "a node's or the ping address", "another name"):
+        assert part in errors
+
+
+@pytest.mark.parametrize(("text", "error"), [
+    ("", "no such file on node1"), ("packages: [vim]", "expected a first line"), ("#cloud-config\na: [", "line 2")])
+def test_plan_refuses_user_data_that_cloud_init_would_ignore(pair: Pair, text: str, error: str) -> None:
+    if text:
+        (pair.base / "user").write_text(text)
+    define(pair, ssh_keys=[], user_data=str(pair.base / "user"))
+    assert error in pair.refusal()
+
+
+def errors_of(*entries: object, disks: int = 3) -> str:
+    return definition_errors({**WEB, "disks": ["1M"] * disks, "import": list(entries)})
+
+
+@pytest.mark.parametrize(("setting", "value"), [
+    ("address", "192.0.2.30"), ("address", "192.0.2.300/24"), ("address", "192.0.2.0/24"), ("address", None),
+    ("gateway", "192.0.3.1"), ("gateway", "192.0.2.30"), ("gateway", "fe80::1"), ("name_servers", [53]),
+    ("ssh_keys", "/root/desk.pub"), ("ssh_keys", [key("")[:-5]]), ("user_data", "shop.user"), ("adress", "")])
+def test_wrong_setting_is_named(setting: str, value: object) -> None:
+    errors = errors_of("/a", {"cloud_init": {**LAN, setting: value}})
+    assert errors.startswith(f"vm/web.yml: key cloud_init.{setting}")
+
+
+def test_entry_needs_an_image_before_it_and_a_disk_of_its_own() -> None:
+    entry: dict[str, Any] = {"cloud_init": None}
+    assert not errors_of("/a", entry)
+    assert not errors_of("/a", {"cloud_init": {"address": "2001:db8::30/64", "gateway": "fe80::1"}})
+    assert "after the image" in errors_of(entry) and "once" in errors_of("/a", entry, entry)
+    assert "a further disk of 1M" in errors_of("/a", entry, disks=1)
+    assert "its settings inside it" in errors_of("/a", entry | LAN)
+    assert "only with address" in errors_of("/a", {"cloud_init": {"gateway": "192.0.2.1"}})
+
+
+def test_restore_drops_the_whole_entry() -> None:
+    text = "import:\n  - /a\n\n# the seed\n  - cloud_init: {\n      name_servers: [192.0.2.1]\n}\ncpus: 2\n"
+    assert WITH_VALUE.sub("", text) == "cpus: 2\n"
+    saved = saved_definition.read_keys("defaults.yml", "", text)
+    assert yaml.safe_load(saved_definition.defaults(saved, "a backup", [])) == {"cpus": 2}

@@ -173,7 +173,7 @@ def test_failing_fence_command_is_still_retried_after_an_hour_if_no_fence_timeou
         assert journal.read_text().count("the fence command ended with") == lines
         assert (node.base / "tries").read_text().count("\n") == tries
     assert not (node.run / "local/unreachable").exists()
-    assert "has not proven it off" in node.call("kc-status").stdout
+    assert "is not proven off" in node.call("kc-status").stdout
 
 
 def test_fence_command_is_retried_even_if_fence_timeout_passed_before_the_first_attempt(node: FakeNode) -> None:

@@ -1,7 +1,7 @@
 """The sentences that the decision and the alarm catalogue share. A failover does not load the catalogue."""
 
 STARTING = "the heartbeat is starting, or this node stood still a moment ago"
-UNCONFIRMED = "the peer seems dead: its fence command has not proven it off"
+UNCONFIRMED = "the peer seems dead: it is not proven off"
 PEER_UNHEARD = "the peer is on, but its heartbeat is not heard"
 ALONE = "the peer is silent, and this node is alone: the ping address does not answer either"
 PINGS_LOST = "the peer is silent, and this node waits for more replies from the ping address"

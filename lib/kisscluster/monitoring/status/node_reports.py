@@ -17,6 +17,7 @@ from kisscluster.cluster.decide.quorum import Share, decide
 from kisscluster.cluster.decide.safety_rules import belongs_here
 from kisscluster.cluster.for_tools.file_digests import CONFIG, FOLDERS
 from kisscluster.cluster.observe import kernel
+from kisscluster.cluster.observe.fencing import fencing_helps
 from kisscluster.cluster.observe.node_faults import config_error
 from kisscluster.cluster.observe.state_files import LocalNode, failover_stalled, notify_stalled, read_flag, tick_stalled
 from kisscluster.monitoring import drbd_module
@@ -174,6 +175,6 @@ def fences(local: LocalNode, node: NodeFacts) -> list[Problem]:
         known = local.run.read(Run.VERSION.peer)
         return [problem("fences:no_timeout", file=config.file)] if known else []
     waits_for_fencing = node.fence and node.silent_machine and not node.dead
-    if config.fence_timeout and waits_for_fencing and not node.peer.leaving:
+    if config.fence_timeout and waits_for_fencing and fencing_helps(local, node):
         return [problem("peer:timeout", seconds=config.fence_timeout)]
     return []

@@ -356,9 +356,9 @@ def write_config(nodes: VirtualPair, guest: Mapping[str, object] = {}, /, **chan
     nodes.both("systemctl daemon-reload")
 
 
-def mirror(nodes: VirtualPair) -> None:
+def mirror(nodes: VirtualPair, disks: Sequence[str] = tuple(f"{vm}/0" for vm in VMS)) -> None:
     """Bring DRBD up, and declare both copies of every disk equal."""
-    names, disks = " ".join(VMS), [f"{vm}/0" for vm in VMS]
+    names = " ".join(sorted({disk.partition("/")[0] for disk in disks}))
 
     def all_are(state: str) -> bool:
         return all(nodes.read(node, "/proc/drbd").count(state) == len(disks) for node in NODES)

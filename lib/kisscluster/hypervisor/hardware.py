@@ -168,10 +168,11 @@ def _processor(vm: Vm) -> str:
 
 
 def _firmware(vm: Vm, variables: str) -> list[str]:
+    """The variables use the page cache, or each byte would wait for the mirror (docs/dev/platform.md, "Firmware")."""
     if vm.firmware == BIOS:
         return []
     code = "CODE_4M.secboot.fd" if vm.firmware == SECURE else "CODE_4M.fd"
-    store = f"file.driver={_driver(variables)},file.filename={variables},cache.direct=on,file.cache.direct=on"
+    store = f"file.driver={_driver(variables)},file.filename={variables}"
     return [
         *("-blockdev", f"driver=raw,node-name=firmware,read-only=on,file.driver=file,file.filename={FIRMWARE}{code}"),
         *("-blockdev", f"driver=raw,node-name=variables,size={VARIABLES},{store if variables else EMPTY}"),

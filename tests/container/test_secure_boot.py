@@ -109,7 +109,8 @@ def test_manuals_commands_add_the_secure_boot_keys_of_2023_to_an_old_guest_on_bo
 
     assert "Secure Boot lacks" not in type_recipe(pair, "Secure Boot keys of 2023")
     pair.wait(lambda: not pair.run("node1", "kc-status -q", check=False).returncode, TIMEOUT, "the pair is healthy")
-    pair.run("node1", "kc-migrate win11", timeout=TIMEOUT)
+    # a migration fails while the firmware still writes its variables
+    pair.wait(lambda: not pair.run("node1", "kc-migrate win11", TIMEOUT, check=False).returncode, 120, "win11 migrates")
     wait_for_guest(pair, "node2")
     assert all(name in keys(pair, "node2") for name in (*KEYS, *KEPT))
     assert "[keys]" not in pair.run("node2", "kc-status", check=False).stdout

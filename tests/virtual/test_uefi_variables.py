@@ -113,6 +113,12 @@ class Guest:
         self.run(f"kc-migrate {VM}")
         self.check_on_peer()
 
+    def migrate_while_writing(self) -> str:
+        """Return the error. The guest programs one byte again and again."""
+        self.nodes.write(self.node, "/run/requests", flash.programming(FIRST, self.variables[:1]))
+        writer = f"while cat /run/requests; do sleep 0.02; done | {flash.client(SOCKET)} > /dev/null"
+        return self.run(f"{writer} & kc-migrate {VM} 2>&1; rm /run/requests; wait")
+
     def restart_on_peer(self) -> None:
         source, target = self.node, other(self.node)
         self.run(f"kc-vm-stop --now --timeout {PATIENCE} {VM} && kc-standby on")
@@ -144,6 +150,10 @@ def test_uefi_variables_survive_migration_backup_restart_and_failover_beside_rel
     mark(nodes, OLD, VM)
     assert guest.add_variable("first migration") >= SIZE
     guest.migrate()
+
+    guest.wait_until_ready()
+    assert "it wrote UEFI variables meanwhile" in guest.migrate_while_writing()
+    guest.wait_until_running()
 
     assert guest.add_variable("migration back") == 0
     assert guest.copy(OLD) != guest.variables

@@ -31,6 +31,7 @@ MAX_QUEUES = 4  # more cost memory and interrupts, and help few guests
 RX_QUEUE_SIZE = 1024  # packets buffered while a vCPU is descheduled; QEMU's default is 256
 FIRMWARE = "/usr/share/OVMF/OVMF_"
 VARIABLES = 540672  # bytes in a UEFI variable store
+VARIABLES_NODE = "variables"
 EMPTY = f"file.driver=null-co,file.size={VARIABLES},file.read-zeroes=on"
 OVERLAY = ".overlay"  # suffix of throwaway qcow2 disks
 FIRMWARE_VOLUME, TPM_VOLUME, END_OF_VOLUMES = 100, 101, 1 << 16  # volumes from 100 on are not disks
@@ -175,8 +176,8 @@ def _firmware(vm: Vm, variables: str) -> list[str]:
     store = f"file.driver={_driver(variables)},file.filename={variables}"
     return [
         *("-blockdev", f"driver=raw,node-name=firmware,read-only=on,file.driver=file,file.filename={FIRMWARE}{code}"),
-        *("-blockdev", f"driver=raw,node-name=variables,size={VARIABLES},{store if variables else EMPTY}"),
-        *("-machine", "pflash0=firmware,pflash1=variables"),
+        *("-blockdev", f"driver=raw,node-name={VARIABLES_NODE},size={VARIABLES},{store if variables else EMPTY}"),
+        *("-machine", f"pflash0=firmware,pflash1={VARIABLES_NODE}"),
         *("-global", f"driver=cfi.pflash01,property=secure,value={'on' if vm.firmware == SECURE else 'off'}"),
     ]
 

@@ -82,6 +82,25 @@ def test_guest_continues_on_the_sender_if_a_program_opens_its_disk_during_the_mi
     assert (node.run / "migration/web1").read_text().startswith("failed: its disk is held open by cat")
 
 
+@pytest.mark.parametrize("writes", [False, True])
+def test_guest_continues_on_the_sender_if_it_writes_uefi_variables_during_the_migration(
+        node: FakeNode, writes: bool) -> None:
+    def answer(command: str, fake: FakeQemu) -> Any:
+        if command == "query-named-block-nodes":
+            is_set = fake.was_asked("block-set-write-threshold") and not writes
+            return [{"node-name": "variables", "write_threshold": int(is_set)}]
+        is_resumed = command == "query-status" and fake.was_asked("cont")
+        return {"status": "running"} if is_resumed else sender("completed")(command, fake)
+    with (node.etc / "vm/web1.conf").open("a") as conf:
+        conf.write("firmware = uefi\n")
+    begin_migration(node)
+    peer_finishes(node, PRIMARY if writes else SECONDARY)
+    with fake_qemu(node, answer) as fake, node.beating():
+        node.call("kc-migrate", "--direct", "web1")
+        assert (fake.was_asked("cont"), fake.was_asked("quit")) == (writes, not writes)
+    assert (node.run / "migration/web1").read_text().startswith("failed: it wrote UEFI" if writes else "handed over")
+
+
 def test_migration_sender_reports_a_paused_guest_to_the_receiver(node: FakeNode) -> None:
     mark, reported = node.run / "local/paused/web1", []
 

@@ -7,7 +7,7 @@ from typing import Any
 from kisscluster.base import clock
 from kisscluster.base.cli import Call
 from kisscluster.base.clock import POLL_INTERVAL
-from kisscluster.base.config import Vm
+from kisscluster.base.config import BIOS, Vm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.node_names import quoted
 from kisscluster.base.state import as_value
@@ -27,7 +27,7 @@ from kisscluster.cluster.decide.migration.protocol import (
     port_of,
     should_move,
 )
-from kisscluster.cluster.decide.migration.reasons import QEMU_ERROR, Cause, Reason
+from kisscluster.cluster.decide.migration.reasons import NEW_VARIABLES, QEMU_ERROR, Cause, Reason
 from kisscluster.cluster.decide.migration.sender import (
     FINISHING,
     SENT,
@@ -51,7 +51,7 @@ from kisscluster.cluster.observe.cpu_compatibility import cpu_mismatch
 from kisscluster.cluster.observe.last_good_config import as_running
 from kisscluster.cluster.observe.migration_queue import time_budget
 from kisscluster.cluster.observe.state_files import LocalNode
-from kisscluster.hypervisor import io_threads, multifd, qemu
+from kisscluster.hypervisor import io_threads, multifd, qemu, variable_watch
 from kisscluster.hypervisor.qmp import Qmp
 
 FREE_SPEED = 2000.0  # MiB/s at which an ending QEMU returns its memory, at least
@@ -120,7 +120,20 @@ class Sender(Migration):
             time_limit=self.steering.time_limit(),
             budget=self.budget,
             silence=clock.monotonic() - self.answered,
+            unsent=self.unsent_variables() if guest in SENT else None,
         )
+
+    def running_config(self) -> Vm:
+        return as_running(self.local, self.vm, self.call.run.read(Run.DEFINITION / self.name)) or self.vm
+
+    def unsent_variables(self) -> Reason | None:
+        if self.running_config().firmware == BIOS:
+            return None
+        try:
+            with self.connect() as qmp:
+                return NEW_VARIABLES if variable_watch.saw_write(qmp) else None
+        except Failure as failure:
+            return qemu_error(quoted(as_value(str(failure))))
 
     def act(self, state: State) -> None:
         match state.step:
@@ -162,7 +175,7 @@ class Sender(Migration):
         self.steering.apply()
         if text := hooks.end_backup_and_snapshot(self.call, self.name, self.connect):
             return Reason(Cause.OTHER, text)
-        running = as_running(self.local, self.vm, self.call.run.read(Run.DEFINITION / self.name)) or self.vm
+        running = self.running_config()
         names = ["return-path", "auto-converge"]
         # Without a pause, pvscsi may hold a finished request, and QEMU aborts (docs/dev/platform.md, "Migration").
         if running.disk == "pvscsi":
@@ -177,6 +190,8 @@ class Sender(Migration):
             capabilities = [{"capability": name, "state": True} for name in names]
             with self.connect() as qmp:
                 qmp.execute("migrate-set-capabilities", capabilities=capabilities)
+                if running.firmware != BIOS:
+                    variable_watch.begin(qmp)
         except Failure as failure:
             return qemu_error(quoted(as_value(str(failure))))
         self.qmp("migrate-set-parameters", **{"max-bandwidth": 1 << 40})

@@ -79,6 +79,7 @@ class Facts(NamedTuple):
     time_limit: float = inf  # seconds for sending this guest
     budget: Budget = Budget()  # for all guests of this node
     silence: float = 0.0  # seconds since QEMU's last answer
+    unsent: Reason | None = None  # the peer may lack a change to the UEFI variables
 
 
 def next_step(state: State, facts: Facts, seconds: float) -> State:
@@ -178,7 +179,7 @@ def take_back_reason(cancelled: Reason | None, facts: Facts) -> Reason | None:
         return None
     if cancelled and cancelled.cause is Cause.LINK:
         return cancelled
-    return Reason.parse(facts.vm.me.missed) or facts.held
+    return Reason.parse(facts.vm.me.missed) or facts.held or facts.unsent
 
 
 def failures_after(reason: Reason, before: int, will_recur: bool) -> int:

@@ -2,7 +2,8 @@
 
 import pytest
 
-from kisscluster.cluster.decide.migration.reasons import Reason
+from kisscluster.cluster.decide.migration.reasons import NEW_VARIABLES, Reason
+from kisscluster.cluster.decide.migration.sender import failures_after
 
 
 @pytest.mark.parametrize(("text", "passes", "blames_compression"), [
@@ -20,3 +21,8 @@ from kisscluster.cluster.decide.migration.reasons import Reason
 def test_reason_of_release_0_5_keeps_its_meaning(text: str, passes: bool, blames_compression: bool) -> None:
     reason = Reason.parse(text)
     assert reason and (reason.passes, reason.blames_compression, str(reason)) == (passes, blames_compression, text)
+
+
+def test_writing_uefi_variables_does_not_count_against_a_guest() -> None:
+    """Otherwise a failback that meets the guest's boot would never be tried again."""
+    assert failures_after(NEW_VARIABLES, 2, will_recur=False) == 0

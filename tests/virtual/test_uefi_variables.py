@@ -1,11 +1,10 @@
 """A guest's UEFI variables pass through the page cache, and still reach the kernel's DRBD in time.
 
-OVMF is too slow in an emulator within an emulator. So the flash holds SeaBIOS, and the test programs the variables.
+OVMF is too slow in an emulator within an emulator. So the firmware only halts, and the test programs the variables.
 """
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
@@ -15,8 +14,7 @@ import pytest
 from kisscluster.hypervisor.hardware import FIRMWARE, FIRMWARE_VOLUME, VARIABLES
 from tests.demo import real
 from tests.demo.real import PATIENCE, RUN
-from tests.lab import flash, package, pair, setup, speed, virtual
-from tests.lab.memory_mark import mark, marked
+from tests.lab import flash, package, pair, speed, virtual
 from tests.lab.pair import NODES, VMS, other
 from tests.lab.virtual import VirtualPair
 
@@ -25,13 +23,15 @@ OLD, NEW = NODES
 UNCACHED = "ab627d72"  # release 0.6
 SOCKET = f"{RUN}vm/{VM}/qtest"
 FIRST, SIZE = 4096, 600  # bytes: the place of the first variable, and the size of each
-SLOWER, DEADTIME = 4, 6
+SLOWER, DEADTIME = 6, 9
+HALT = 0xF4
+MARK = 0x8000  # an address in the guest's memory, which a boot clears
 WRITEBACK = "vm.dirty_writeback_centisecs"
 MAKE_FIRMWARE = f"""\
-bios = open("/usr/share/seabios/bios-256k.bin", "rb").read()
-open("{FIRMWARE}CODE_4M.fd", "wb").write(bios.rjust({flash.CODE}, bytes(1)))
+open("{FIRMWARE}CODE_4M.fd", "wb").write(bytes([{HALT}]) * {flash.CODE})
 open("{FIRMWARE}VARS_4M.fd", "wb").write((bytes(40) + b"_FVH").ljust({VARIABLES}, bytes([255])))
 """
+REPEAT = "import time\nwhile True: print(end={!r}); time.sleep(0.05)"
 
 
 class MixedPair(VirtualPair):
@@ -66,8 +66,13 @@ class Guest:
         return self.nodes.run(self.node, command, 2 * PATIENCE).stdout
 
     def wait_until_running(self) -> None:
-        now = time.monotonic()
-        self.nodes.wait(lambda: self.nodes.dots(VM).after(now, self.node), 2 * PATIENCE, f"{VM} runs on {self.node}")
+        files = [f"{RUN}local/running/{VM}", f"{RUN}vm/{VM}/pid"]
+
+        def runs() -> bool:
+            has_started = len(self.nodes.files(self.node, files) or {}) == len(files)
+            return has_started and '"status": "running"' in self.run(f"kc-monitor {VM} qmp query-status || true")
+
+        pair.wait(runs, 2 * PATIENCE, f"{VM} runs on {self.node}", 2, speed.slowdown)
 
     def wait_until_ready(self) -> None:
         """Until either node could take the guest."""
@@ -115,9 +120,9 @@ class Guest:
 
     def migrate_while_writing(self) -> str:
         """Return the error. The guest programs one byte again and again."""
-        self.nodes.write(self.node, "/run/requests", flash.programming(FIRST, self.variables[:1]))
-        writer = f"while cat /run/requests; do sleep 0.02; done | {flash.client(SOCKET)} > /dev/null"
-        return self.run(f"{writer} & kc-migrate {VM} 2>&1; rm /run/requests; wait")
+        self.nodes.write(self.node, "/run/repeat.py", REPEAT.format(flash.programming(FIRST, self.variables[:1])))
+        writer = f"python3 -u /run/repeat.py | {flash.client(SOCKET)} > /dev/null"
+        return self.run(f"{writer} & kc-migrate {VM} 2>&1; kill $!; wait")
 
     def restart_on_peer(self) -> None:
         source, target = self.node, other(self.node)
@@ -147,7 +152,7 @@ def guest() -> Iterator[Guest]:
 def test_uefi_variables_survive_migration_backup_restart_and_failover_beside_release_0_6(guest: Guest) -> None:
     nodes = guest.nodes
     usual = nodes.run(NEW, f"sysctl -n {WRITEBACK} && sysctl -q {WRITEBACK}=0").stdout  # it could hide a missing flush
-    mark(nodes, OLD, VM)
+    guest.ask(f"writeb {MARK} 1\n")
     assert guest.add_variable("first migration") >= SIZE
     guest.migrate()
 
@@ -158,7 +163,7 @@ def test_uefi_variables_survive_migration_backup_restart_and_failover_beside_rel
     assert guest.add_variable("migration back") == 0
     assert guest.copy(OLD) != guest.variables
     guest.migrate()
-    assert marked(nodes, OLD, VM), "it has booted"
+    assert flash.parse(guest.ask(f"read {MARK} 1\n")) == b"\1", "it has booted"
 
     guest.add_variable("restart on the new node")
     guest.restart_on_peer()

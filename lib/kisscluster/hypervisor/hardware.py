@@ -169,7 +169,7 @@ def _processor(vm: Vm) -> str:
 
 
 def _firmware(vm: Vm, variables: str) -> list[str]:
-    """The variables use the page cache, or each byte would wait for the mirror (docs/dev/platform.md, "Firmware")."""
+    """The variables use the page cache, or each byte would wait for the mirror (docs/dev/platform.md)."""
     if vm.firmware == BIOS:
         return []
     code = "CODE_4M.secboot.fd" if vm.firmware == SECURE else "CODE_4M.fd"

@@ -175,7 +175,6 @@ def test_uefi_variables_survive_migration_backup_restart_and_failover_beside_rel
     nodes.run(NEW, f"sysctl {WRITEBACK}={usual}")
     guest.add_variable("last migration")
     guest.migrate()
-    guest.run(f"sync /dev/drbd{VMS[SPARE].minor}")  # older changes would bring the writeback forward
     guest.add_variable("failover")
     took = pair.wait(lambda: guest.copy(OLD) == guest.variables, 60 * nodes.slower, "the writeback", 1, lambda: 1)
     print(f"the peer had the variable after {took / nodes.slower:.0f} s on the nodes' clocks", flush=True)

@@ -39,6 +39,7 @@ def test_status_shows_how_long_a_failover_waits_for_a_failing_fence_command(
     configure(node, "exit 1", timeout)
     silence_peer(node)
     node.drbd("web2", DISCONNECTED)
+    node.facts({"even/web2": ""})
     shown = node.call("kc-status").stdout
     assert ("if fencing fails for 30 seconds, the votes decide" in shown) is mentioned
     only = "type kc-fence --confirm only once node2 is off for sure, and stays off"

@@ -49,16 +49,19 @@ def test_one_broken_guest_configuration_does_not_stop_the_other_guests(node: Fak
 
 @pytest.mark.parametrize("waits", [True, False])
 def test_failover_starts_the_fence_command_only_if_a_guest_has_to_be_taken_over(node: FakeNode, waits: bool) -> None:
-    """After a planned shutdown of the peer, all guests already run here."""
+    """After a planned shutdown of the peer, all copies here are ahead."""
     node.configure(fence="true")
     node.links(DEAD)
     for name in ("web1", "web2"):
         node.drbd(name, PRIMARY_ALONE)
         node.facts({f"local/running/{name}": ""})
         node.ahead(name).touch()
+    node.drbd("web2", "WFConnection Secondary/Unknown UpToDate/DUnknown r")
+    node.facts({"local/running/web2": None, "even/web2": ""})
     if waits:
-        (node.run / "local/running/web2").unlink()
+        node.ahead("web2").unlink()
     done = node.call("kc-failover")
+    assert any("kc-vm@web2.service" in line for line in node.called()) is not waits
     assert done.stdout.startswith("decision=hold")
     assert any("kc-fence.service" in line for line in node.called()) is waits
 

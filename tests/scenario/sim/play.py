@@ -11,7 +11,7 @@ from kisscluster.cluster.decide.quorum import FACTS, decide
 from kisscluster.cluster.observe.state_files import LocalNode, node_facts
 from tests.lab.standin.model import Meta
 from tests.scenario.language import VMS, Condition, Scenario, Step
-from tests.scenario.sim import faults
+from tests.scenario.sim import faults, patches
 from tests.scenario.sim.deadlines import EVERY
 from tests.scenario.sim.disks import GARBAGE
 from tests.scenario.sim.site import SIZES
@@ -47,6 +47,7 @@ def healthy_pair(scenario: Scenario) -> World:
 
 def shared_pair(scenario: Scenario) -> World:
     """Use it only in a fork. Booting a new pair takes longer than most scenarios."""
+    patches.install()  # the pair may be from an earlier test file
     if scenario.setup not in PAIRS:
         PAIRS[scenario.setup] = healthy_pair(scenario)
     return PAIRS[scenario.setup]

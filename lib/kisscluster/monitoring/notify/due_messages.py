@@ -82,7 +82,8 @@ def held_back(now: Mapping[str, Alarm], changing: Mapping[str, float], calm: flo
 
 def awaiting_boot(now: Mapping[str, Alarm], changing: Mapping[str, float]) -> set[str]:
     """The new alarms that wait while the peer reboots. A guest that is down meanwhile has an alarm of its own."""
-    return {key for key in changing.keys() & now.keys() if now[key].topic == "peer" and changing[key] < BOOT_TIME}
+    recent = {key: now[key] for key in changing.keys() & now.keys() if changing[key] < BOOT_TIME}
+    return {key for key, alarm in recent.items() if alarm.topic == "peer" or alarm.problems[0].key == "apart:leaving"}
 
 
 def changed(

@@ -113,7 +113,7 @@ def vm_problems(node: NodeFacts, vm: VmFacts, pending: str) -> list[Problem]:
         home, there = (ME, PEER) if vm.at_home else (PEER, "")
         out.append(problem("both:running", vm.name, there, home=home))
     for runs, missed, there in (("here", vm.me.missed, ""), ("peer", from_peer(vm.peer.missed), PEER)):
-        if place == runs and missed not in ("", TOO_BUSY.text):  # that guest's row explains it
+        if place == runs and not vm.stopped and missed not in ("", TOO_BUSY.text):  # its row explains the latter
             out.append(problem("unmoved:failed", vm.name, there, reason=missed))
     if place != "nowhere" or node.stale:
         return out

@@ -67,6 +67,10 @@ def is_red(world: World) -> None:
     assert not any(world.status(node)["healthy"] for node in NODES if world.machines[node].units.target)
 
 
+def has_migrated(world: World) -> None:
+    assert not world.harm.boots
+
+
 def all_run(world: World) -> None:
     assert all(map(world.judge.running, world.mirrors)), world.story()
 
@@ -182,7 +186,8 @@ def test_long_shutdown_does_not_count_as_a_failure_of_kc_notify():
 def test_guest_migrates_if_both_configurations_were_edited_just_before_the_reboot():
     def edit(_):
         mock.patch.object(state_files, "digest", lambda _: "edited").start()  # only in this fork
-
-    def has_migrated(world):
-        assert not world.harm.boots
     assert play(70, edit, "reboot node1", 20, has_migrated) == (all_on("node2"), [])
+
+
+def test_guest_migrates_if_run_is_full_for_a_moment_when_the_reboot_begins():
+    assert play("reboot node1", "fill run node1", 0.4, "free run node1", 20, has_migrated) == (all_on("node2"), [])

@@ -16,7 +16,7 @@ from greenlet import getcurrent
 from kisscluster.base import clock, config, link_speed
 from kisscluster.base.cli import Call
 from kisscluster.base.exits import Exit, Failure
-from kisscluster.base.finding import Finding
+from kisscluster.base.finding import Finding, finding
 from kisscluster.base.state_names import Run
 from kisscluster.cluster.act import confine
 from kisscluster.cluster.commands import kc_failover
@@ -143,6 +143,11 @@ def measure(_address: str, _port: int, _own: str) -> float:
     return here().world.hardware.speed if here().world.loads else 0.0
 
 
+def why_unwritable(folder: str, nearly: bool = False) -> Finding:
+    run = here().run
+    return finding("state:full", folder) if run.full and folder == run.root else Finding()
+
+
 def on_signal(act: Callable[[], None]) -> None:
     """What kc-migrate does when it is signalled."""
     task = getcurrent()
@@ -161,7 +166,7 @@ PATCHES: dict[ModuleType, dict[str, Any]] = {
             "sleep": lambda seconds: here().clock.sleep(seconds)},
     config: {"hostname": lambda: here().name},
     kernel: {"read": lambda: here().kernel(), "memory": lambda: here().memory, "processors": lambda: PROCESSORS,
-             "why_unwritable": lambda folder, nearly=False: Finding(), "drbd_version": lambda: "8.4.11",
+             "why_unwritable": why_unwritable, "drbd_version": lambda: "8.4.11",
              "processor": lambda: None, "interfaces_with": lambda file: [], "past_log": lambda: ""},
     kvm_cpu: {"supported_features": lambda: None},
     sockets: {"attached": lambda path: False},

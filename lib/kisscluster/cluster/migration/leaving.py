@@ -17,7 +17,7 @@ from kisscluster.cluster.decide.plan import Verb
 from kisscluster.cluster.decide.quorum import Share, decide
 from kisscluster.cluster.decide.safety_rules import awaits_ahead, awaits_failover, leaves_behind, waits_for_proof
 from kisscluster.cluster.migration.scheduling import attempts, running_here, shutdown_allows
-from kisscluster.cluster.observe import protocol_v1, resync
+from kisscluster.cluster.observe import kernel, protocol_v1, resync
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.migration_queue import time_budget, until_deadline
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of, facts_of_all
@@ -92,6 +92,7 @@ class Wait:
     def _refusals(self, local: LocalNode) -> list[str]:
         vms, now, found = running_here(local, known_vms(local)[0]), clock.monotonic(), []
         resyncs = resync.read([vm.name for vm in vms])
+        is_run_full = bool(kernel.why_unwritable(local.run.root))
         for vm, node, facts in facts_of_all(local, vms):
             self.was_dead &= node.dead
             time, decision = time_budget(local, node), decide(node)
@@ -107,7 +108,7 @@ class Wait:
             self.has_begun |= peer_may_boot or (facts.connected and not facts.me.same)
             if why := refusal(node, facts):
                 found.append(f"{vm.name}: {why}")
-            elif decision.kind != Share.NONE or (time.hurry and not time.restart):
+            elif decision.kind != Share.NONE or is_run_full or (time.hurry and not time.restart):
                 found.append(f"{vm.name}: this node has a fault that may pass: see kc-status")
             elif how_to_leave(node, facts, tried, time, True) == Verb.RETRY:
                 found.append(f"{vm.name}: {facts.me.missed or 'it may be shutting down'}")

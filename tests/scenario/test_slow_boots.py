@@ -174,7 +174,7 @@ def test_guest_that_is_down_during_a_reboot_is_reported():
 def test_guest_that_is_stopped_in_a_reboot_and_takes_minutes_causes_no_message():
     def ignore_the_button(world):
         world.machines["node1"].guests["web1"].quick = False
-    assert play(ignore_the_button, "reboot node1", 2, "type node1 kc-vm-stop web1", 100) == (AT_HOME, [])
+    assert play(ignore_the_button, "reboot node1", 2, "type node1 kc-vm-stop web1", 115) == (AT_HOME, [])
 
 
 def test_long_shutdown_does_not_count_as_a_failure_of_kc_notify():

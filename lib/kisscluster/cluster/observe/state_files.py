@@ -58,9 +58,8 @@ def tick_stalled(run: RunState, now: float) -> Finding:
 
 
 def notify_stalled(run: RunState, now: float) -> Finding:
-    """systemd stops kc-notify.timer when a shutdown begins."""
     reason = _overdue(run, now, "kc-notify", NOTIFY_OVERDUE)
-    return finding("notify:stalled", reason=reason) if reason and not run.has(Run.LEAVING) else Finding()
+    return finding("notify:stalled", reason=reason) if reason else Finding()
 
 
 def _overdue(run: RunState, now: float, command: str, limit: int) -> str:
@@ -68,7 +67,8 @@ def _overdue(run: RunState, now: float, command: str, limit: int) -> str:
         last_run = float(run.read(Run.LAST_RUN / command) or now)
     except ValueError:
         return f"may not be running ({run.path(Run.LAST_RUN / command)} holds no time)"
-    return f"has not run to its end for {limit} s" if now - last_run > limit else ""
+    is_overdue = now - last_run > limit and not run.has(Run.LEAVING)  # systemd stops the timers in a shutdown
+    return f"has not run to its end for {limit} s" if is_overdue else ""
 
 
 def changed_at(state: VarState, name: VarFile) -> str:

@@ -61,9 +61,8 @@ def test_failover_starts_the_fence_command_only_if_a_guest_has_to_be_taken_over(
     if waits:
         node.ahead("web2").unlink()
     done = node.call("kc-failover")
-    assert any("kc-vm@web2.service" in line for line in node.called()) is not waits
     assert done.stdout.startswith("decision=hold")
-    assert any("kc-fence.service" in line for line in node.called()) is waits
+    assert node.called() == [f"systemctl --no-block start {'kc-fence' if waits else 'kc-vm@web2'}.service"]
 
 
 @pytest.mark.parametrize("file", [None, "node = node1\nmemory = lots\n"])

@@ -38,7 +38,7 @@ def read_setup(local: LocalNode, vms: list[Vm], node: NodeFacts, runner: Runner)
         mtu_lost = _mtu_lost(runner, storage["mtu"], config.peer.storage)
 
     dump = runner.query("drbdadm", "dump") if version.startswith(NEEDED) else Completed(127, "", "")
-    still = [vm.name for vm in vms if vm.name in disks and not vm_facts(local, vm.name, vm.node, disks).moving]
+    still = [vm.name for vm in vms if vm.name in disks and not vm_facts(local, vm.name, vm.node, disks, node).moving]
     return Setup(
         words=words,
         same=same,

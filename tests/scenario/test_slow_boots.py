@@ -148,7 +148,7 @@ def test_judge_objects_to_a_message_during_a_reboot():
 
 def test_node_that_does_not_return_is_reported_after_the_time_of_a_boot():
     _, (subject,) = play("shut down node1", 960)
-    assert "critical: node1 is silent since it announced a shutdown" in subject
+    assert "critical: node1 is away" in subject
 
 
 def test_node_that_dies_in_its_shutdown_fails_over_and_is_reported():

@@ -99,7 +99,7 @@ ALARMS = {
     "peer:dead": Row(CRITICAL, "{reason}", "", "switch it on: it comes back by itself",  # "the peer is dead: ..."
         topic=Topic(without_peer=True, until=("resync",))),
     "peer:unconfirmed": Row(CRITICAL, reasons.UNCONFIRMED, *CONFIRM),
-    "peer:away": Row(CRITICAL, "the peer is silent since it announced a shutdown or reboot", "",
+    "peer:away": Row(CRITICAL, "the peer is away: it announced a shutdown or reboot", "",
         "wait for its boot, or switch it on"),
     "peer:silent": Row(CRITICAL, reasons.PEER_UNHEARD, "kc-status"),
     "peer:card": Row(CRITICAL, "the peer may be off: a network card with Intel AMT or a management board answers "

@@ -268,7 +268,7 @@ MUTANTS = [
     Mutant("54-a-failback-crawls", "a failback slows a guest down for as long as it takes", {
         "cluster.decide.migration.pace.give_up": hears(lambda pace, left, time, needed: (pace, left, time, True))}),
     Mutant("55-the-heartbeat-ends-before-the-failover", "a node shuts down before its peer has booted a stopped guest", {
-        "cluster.decide.safety_rules.awaits_failover": NO}),
+        "cluster.decide.safety_rules.awaits_failover": NO, "cluster.decide.safety_rules.awaits_ahead": NO}),
     Mutant("56-a-shutdown-does-not-wait", "a shutdown ends at the first fault", {
         "cluster.decide.migration.deadline.may_pass": NO}),
     Mutant("57-a-shutdown-waits-for-an-old-fault", "a fault from before a shutdown delays it for 25 minutes", {

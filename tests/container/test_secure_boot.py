@@ -9,7 +9,8 @@ from collections.abc import Iterator
 import pytest
 
 from tests.container.conftest import make_healthy
-from tests.lab import build, container_root, package, setup
+from tests.container.uefi_guest import TIMEOUT, add_guest, wait_for_guest
+from tests.lab import build, container_root, package
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES
 
@@ -27,7 +28,6 @@ vnc = socket
 firmware = secureboot
 extra = "-device usb-host,vendorid=0x1234,productid=0x5678"
 """
-TIMEOUT = 45
 
 
 @pytest.fixture(scope="module")
@@ -36,33 +36,10 @@ def pair() -> Iterator[ContainerPair]:
     made = ContainerPair(package.deb(), more=["python3-virt-firmware"])
     try:
         make_healthy(made)
-        add_guest(made)
+        add_guest(made, GUEST)
         yield made
     finally:
         made.close()
-
-
-def add_guest(pair: ContainerPair) -> None:
-    disks = {number: f"{container_root.DISKS}/win11.{number}" for number in (0, 100)}
-    volumes = [f"volume {number} {{ device minor {20 + number}; disk {disk}; meta-disk internal; }}"
-               for number, disk in disks.items()]
-    resource = re.sub(r"volume 0 .*", "\n  ".join(volumes), setup.drbd_resource("web1", ""))
-    for node in NODES:
-        pair.write(node, "/etc/drbd.d/win11.res", re.sub(r":\d+;", ":7799;", resource.replace("web1", "win11")))
-        for number, disk in disks.items():
-            pair.run(node, f"truncate -s 4M {disk} && drbdadm create-md --force win11/{number}")
-        pair.run(node, "drbdadm adjust win11 && ip link set br0 mtu 9000")
-    pair.wait(lambda: "Connected" in pair.run("node1", "drbdadm cstate win11").stdout, 10, "it is connected")
-    for number in disks:
-        pair.run("node1", f"drbdadm new-current-uuid --clear-bitmap win11/{number}")
-    for node in NODES:
-        pair.write(node, "/etc/kisscluster/vm/win11.conf", GUEST)
-    wait_for_guest(pair, "node1")
-
-
-def wait_for_guest(pair: ContainerPair, node: str) -> None:
-    status = "kc-monitor win11 qmp query-status"
-    pair.wait(lambda: '"status": "running"' in pair.run(node, status, check=False).stdout, TIMEOUT, f"win11 on {node}")
 
 
 def keys(pair: ContainerPair, node: str) -> str:

@@ -2,12 +2,20 @@
 
 from __future__ import annotations
 
-from kisscluster.hypervisor.hardware import VARIABLES
+from pathlib import Path
+
+from kisscluster.hypervisor.hardware import FIRMWARE, VARIABLES
 
 SIZE = 4 << 20  # the variables, and then the firmware's code
 CODE = SIZE - VARIABLES
 START = (1 << 32) - SIZE
 PROGRAM, READ = 0x10, 0xFF  # commands of the chip
+HALT = 0xF4
+MAKE_FIRMWARE = f"""\
+open("{FIRMWARE}CODE_4M.fd", "wb").write(bytes([{HALT}]) * {CODE})
+open("{FIRMWARE}VARS_4M.fd", "wb").write((bytes(40) + b"_FVH").ljust({VARIABLES}, bytes([255])))
+"""
+INSTALL_FIRMWARE = f"mkdir -p {Path(FIRMWARE).parent} && python3 -c '{MAKE_FIRMWARE}'"  # one that only halts
 
 
 def options(socket: str) -> str:

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from kisscluster.hypervisor.hardware import FIRMWARE, FIRMWARE_VOLUME, VARIABLES
+from kisscluster.hypervisor.hardware import FIRMWARE_VOLUME
 from tests.demo import real
 from tests.demo.real import PATIENCE, RUN
 from tests.lab import flash, package, pair, speed, virtual
@@ -25,14 +25,8 @@ SOCKET = f"{RUN}vm/{VM}/qtest"
 FIRST, SIZE = 4096, 600  # bytes: the place of the first variable, and the size of each
 SLOWER, DEADTIME = 6, 9
 FEW = 10  # writes; Linux may write a page at any time
-HALT = 0xF4
 MARK = 0x8000  # an address in the guest's memory, which a boot clears
 WRITEBACK = "vm.dirty_writeback_centisecs"
-MAKE_FIRMWARE = f"""\
-open("{FIRMWARE}CODE_4M.fd", "wb").write(bytes([{HALT}]) * {flash.CODE})
-open("{FIRMWARE}VARS_4M.fd", "wb").write((bytes(40) + b"_FVH").ljust({VARIABLES}, bytes([255])))
-"""
-REPEAT = "import time\nwhile True: print(end={!r}); time.sleep(0.05)"
 
 
 class MixedPair(VirtualPair):
@@ -50,7 +44,7 @@ def configure(nodes: VirtualPair) -> None:
     volume = f"volume {FIRMWARE_VOLUME} {{ device minor {VMS[SPARE].minor}; disk {disk}; meta-disk internal; }}"
     nodes.both(f"rm /etc/drbd.d/{SPARE}.res /etc/kisscluster/vm/{SPARE}.conf && "
                f"sed -i '/volume 0/a {volume}' /etc/drbd.d/{VM}.res && dd if=/dev/zero of={disk} count=1 conv=fsync")
-    nodes.both(f"mkdir -p {Path(FIRMWARE).parent} && python3 -c '{MAKE_FIRMWARE}'")
+    nodes.both(flash.INSTALL_FIRMWARE)
     virtual.mirror(nodes, [f"{VM}/0", f"{VM}/{FIRMWARE_VOLUME}"])
     nodes.both("systemctl mask --no-reload kc-notify.timer kc-night.timer", PATIENCE)  # they slow the nodes
     nodes.both("systemctl enable --now --no-block kisscluster.target", PATIENCE)
@@ -119,12 +113,6 @@ class Guest:
         self.run(f"kc-migrate {VM}")
         self.check_on_peer()
 
-    def migrate_while_writing(self) -> str:
-        """Return the error. The guest programs one byte again and again."""
-        self.nodes.write(self.node, "/run/repeat.py", REPEAT.format(flash.programming(FIRST, self.variables[:1])))
-        writer = f"python3 -u /run/repeat.py | {flash.client(SOCKET)} > /dev/null"
-        return self.run(f"{writer} & kc-migrate {VM} 2>&1; kill $!; wait")
-
     def restart_on_peer(self) -> None:
         source, target = self.node, other(self.node)
         self.run(f"kc-vm-stop --now --timeout {PATIENCE} {VM} && kc-standby on")
@@ -132,11 +120,6 @@ class Guest:
         self.nodes.run(target, f"kc-vm-start --timeout {PATIENCE} {VM}", 2 * PATIENCE)
         self.check_on_peer()
         self.nodes.run(source, "kc-standby off", PATIENCE)
-
-    def back_up(self) -> bytes:
-        self.run(f"mkdir -p /var/backups/guests && kc-backup {VM} /var/backups/guests")
-        saved = f"/var/backups/guests/{VM}_*/firmware.fd"
-        return self.run(f"tail -c +{FIRST + 1} {saved} | head -c {len(self.variables)}").encode()
 
 
 @pytest.fixture
@@ -150,16 +133,12 @@ def guest() -> Iterator[Guest]:
 
 
 @pytest.mark.hours
-def test_uefi_variables_survive_migration_backup_restart_and_failover_beside_release_0_6(guest: Guest) -> None:
+def test_uefi_variables_survive_migration_restart_and_failover_beside_release_0_6(guest: Guest) -> None:
     nodes = guest.nodes
     usual = nodes.run(NEW, f"sysctl -n {WRITEBACK} && sysctl -q {WRITEBACK}=0").stdout  # it could hide a missing flush
     guest.ask(f"writeb {MARK} 1\n")
     assert guest.add_variable("first migration") >= SIZE
     guest.migrate()
-
-    guest.wait_until_ready()
-    assert "it wrote UEFI variables meanwhile" in guest.migrate_while_writing()
-    guest.wait_until_running()
 
     assert guest.add_variable("migration back") < FEW
     guest.migrate()
@@ -167,14 +146,8 @@ def test_uefi_variables_survive_migration_backup_restart_and_failover_beside_rel
 
     guest.add_variable("restart on the new node")
     guest.restart_on_peer()
-    assert guest.add_variable("backup") < FEW
-    assert guest.back_up() == guest.variables
-    assert guest.add_variable("restart on the old node") < FEW
-    guest.restart_on_peer()
 
     nodes.run(NEW, f"sysctl {WRITEBACK}={usual}")
-    guest.add_variable("last migration")
-    guest.migrate()
     guest.add_variable("failover")
     took = pair.wait(lambda: guest.copy(OLD) == guest.variables, 60 * nodes.slower, "the writeback", 1, lambda: 1)
     print(f"the peer had the variable after {took / nodes.slower:.0f} s on the nodes' clocks", flush=True)

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
+from functools import cached_property
 from typing import Any
 
 from kisscluster.base import clock
@@ -123,11 +124,12 @@ class Sender(Migration):
             unsent=self.unsent_variables() if guest in SENT else None,
         )
 
+    @cached_property
     def running_config(self) -> Vm:
         return as_running(self.local, self.vm, self.call.run.read(Run.DEFINITION / self.name)) or self.vm
 
     def unsent_variables(self) -> Reason | None:
-        if self.running_config().firmware == BIOS:
+        if self.running_config.firmware == BIOS:
             return None
         try:
             with self.connect() as qmp:
@@ -175,7 +177,7 @@ class Sender(Migration):
         self.steering.apply()
         if text := hooks.end_backup_and_snapshot(self.call, self.name, self.connect):
             return Reason(Cause.OTHER, text)
-        running = self.running_config()
+        running = self.running_config
         names = ["return-path", "auto-converge"]
         # Without a pause, pvscsi may hold a finished request, and QEMU aborts (docs/dev/platform.md, "Migration").
         if running.disk == "pvscsi":

@@ -18,7 +18,7 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.hypervisor.hardware import identity
 
 OF_CREATION = (*NAMES, "iso", "was")  # they name files and guests that are gone
-WITH_VALUE = re.compile(rf"^(?:{'|'.join(OF_CREATION)}) *:.*\n(?:(?:#.*\n|\n)*[ \t\]}}-].*\n)*", re.M)
+WITH_VALUE = re.compile(rf"^(?:{'|'.join(OF_CREATION)}) *:.*\n(?:(?:#.*\n|\r?\n)*[ \t\]}}-].*\n)*", re.M)
 
 
 def is_retired(file: str) -> bool:

@@ -150,7 +150,8 @@ def _add_images(node: Node, definition: Definition) -> None:
     for copy in definition.copies:
         volume = f"{definition.name}/{copy.volume}"
         if copy.is_seed:
-            node.images[volume] = seed_disk.examine(node.name, copy.file, f"{kernel.by_res()}/{volume}")
+            has_keys = definition.seed_settings.get("ssh_keys") != []
+            node.images[volume] = seed_disk.examine(node.name, copy.file, f"{kernel.by_res()}/{volume}", has_keys)
         else:
             there = os.path.exists(copy.file) and not os.path.isdir(copy.file)
             node.images[volume] = examine(definition.name, copy) if there else lost

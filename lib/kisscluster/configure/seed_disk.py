@@ -17,7 +17,7 @@ OVERHEAD = 512 << 10  # bytes beside the user data; the file system takes 360 Ki
 MAX_USER_DATA = 256 << 10
 # With systemd-resolved, the first names only the node itself
 RESOLVERS = ("/etc/resolv.conf", "/run/systemd/resolve/resolv.conf")
-HEADER = re.compile(r"\s*(#cloud-|#!|#include|## *template:|Content-Type:|MIME-Version:)", re.I)
+HEADER = re.compile(r"(?is)\s*+(#cloud-(config|boothook)|#!|#include|## template: jinja|.{,4000}MIME-Version:)")
 # Arguments: the device and the file of user data. The planner adds the meta-data and the network configuration.
 WRITE = """
 folder=$(mktemp -d)
@@ -48,17 +48,17 @@ def _is_own(file: str) -> bool:
     return os.path.exists(file.removesuffix(".pub"))
 
 
-def examine(node: str, user_data: str, device: str) -> Image:
+def examine(node: str, user_data: str, device: str, has_keys: bool) -> Image:
     if not shutil.which("cloud-localds"):
         return Image(f"key cloud_init: cloud-localds is missing on {node}: apt install cloud-image-utils")
-    if user_data and (why := _user_data_error(node, user_data)):
+    if user_data and (why := _user_data_error(node, user_data, has_keys)):
         return Image(f"key cloud_init.user_data, value {user_data!r}: {why}")
     size = OVERHEAD + (os.path.getsize(user_data) if user_data else 0)
     command = ["sh", "-ec", WRITE, "cloud_init", device, user_data]
     return Image("", size, [(command, size)], public=bool(user_data) and is_public(user_data))
 
 
-def _user_data_error(node: str, file: str) -> str:
+def _user_data_error(node: str, file: str, has_keys: bool) -> str:
     """cloud-init ignores a file that it cannot read, and only the guest's log would show that."""
     if not os.path.isfile(file):
         return f"no such file on {node}, its home node"
@@ -67,10 +67,28 @@ def _user_data_error(node: str, file: str) -> str:
     try:
         with open(file, encoding="utf-8") as stream:
             text = stream.read()
-        if not HEADER.match(text):
-            return "expected a first line such as #cloud-config or #!/bin/sh"
-        if text.split()[0] == "#cloud-config":
-            definition_yaml.parse(text)
-    except (OSError, ValueError) as error:
+    except OSError as error:
         return str(error)
+    except UnicodeDecodeError:
+        return "expected UTF-8"
+    if text.startswith("\ufeff"):
+        return "expected UTF-8 without a byte order mark"
+    if not HEADER.match(text):
+        return "expected a first line such as #cloud-config or #!/bin/sh"
+    return _cloud_config_error(text, has_keys) if text.split()[0].lower() == "#cloud-config" else ""
+
+
+def _cloud_config_error(text: str, has_keys: bool) -> str:
+    """Only what can lock the administrator out is checked."""
+    try:
+        keys = definition_yaml.parse(text)[0]
+    except ValueError as error:  # its message may quote a password
+        places = dict.fromkeys(re.findall(r"line \d+(?:, column \d+| (?:has|needs) [^;]+)", str(error)))
+        return "; see ".join(["expected YAML with lines `key: value`", *places])
+    if "network" in keys:
+        return "cloud-init ignores the key network in user data: remove it, and use cloud_init.address"
+    if not isinstance(keys.get("ssh_authorized_keys", []), list):
+        return "key ssh_authorized_keys: expected a list"
+    if has_keys and not keys.get("user") and not re.search(r"\bdefault\b", str(keys.get("users", "default"))):
+        return "no user would get the ssh keys: expected `default` among its users, or ssh_keys: [] in cloud_init"
     return ""

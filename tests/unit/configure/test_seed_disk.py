@@ -3,6 +3,7 @@
 import base64
 import shutil
 import subprocess
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -10,9 +11,10 @@ import yaml
 
 from kisscluster.backup.new_definition import WITH_VALUE
 from kisscluster.backup.store import saved_definition
+from kisscluster.configure import seed_disk
 from tests.lab.host import require
 from tests.unit.configure.model import Node, Pair
-from tests.unit.configure.planned import WEB, definition_errors
+from tests.unit.configure.planned import WEB, definition_errors, planned, refusal
 
 LAN = {"address": "192.0.2.30/24", "gateway": "192.0.2.1"}
 
@@ -72,7 +74,7 @@ def test_later_change_is_reported_and_a_copied_definition_is_refused(pair: Pair)
     assert "name servers 192.0.2.1; ssh keys none" in pair.apply()[0]
     define(pair, ssh_keys=[key("desk")], **LAN)
     run = pair.run()
-    assert not run.rounds and "a change cannot reach shop" in str(run)
+    assert not run.rounds and "a change cannot reach shop" in str(run) and "remove_disks: true" in str(run)
     define(pair, "mail", ssh_keys=[], **LAN)
     assert pair.refusal().endswith("expected a free address, but vm/shop.yml has it too")
 
@@ -87,12 +89,60 @@ def test_plan_refuses_a_missing_tool_or_key_and_an_address_that_cannot_work(
 
 
 @pytest.mark.parametrize(("text", "error"), [
-    ("", "no such file on node1"), ("packages: [vim]", "expected a first line"), ("#cloud-config\na: [", "line 2")])
+    ("", "no such file on node1"), ("packages: [vim]", "expected a first line"), ("#cloud-config\na: [", "line 2"),
+    ("#cloud-config\nusers: [{name: anna}]", "no user would get the ssh keys")])
 def test_plan_refuses_user_data_that_cloud_init_would_ignore(pair: Pair, text: str, error: str) -> None:
     if text:
         (pair.base / "user").write_text(text)
-    define(pair, ssh_keys=[], user_data=str(pair.base / "user"))
+    define(pair, ssh_keys=[key("desk")], user_data=str(pair.base / "user"))
     assert error in pair.refusal()
+
+
+def user_data_error(folder: Path, content: bytes, has_keys: bool = True) -> str:
+    require("cloud-localds")
+    (folder / "user").write_bytes(content)
+    return seed_disk.examine("node1", str(folder / "user"), "", has_keys).refusal
+
+
+@pytest.mark.parametrize(("content", "error"), [
+    (b"#cloud-init\na: 1", "a first line"), (b"##template: jinja\n", "a first line"),
+    (b"Content-Type: text/cloud-config\n\na: 1", "a first line"), (b"#Cloud-Config\na: [", "line 2"),
+    ("#cloud-config\n".encode("utf-8-sig"), "byte order mark"), ("#cloud-config\n".encode("utf-16"), "expected UTF-8"),
+    (b"#cloud-config\npassword: !Tr0ub4dor", "line 2"), (b"#cloud-config\npassword: *Tr0ub4dor", "line 2"),
+    (b"#cloud-config\npassword: !!int Tr0ub4dor", "expected YAML"), (b"#cloud-config\nusers: []", "ssh keys"),
+    (b"#cloud-config\nssh_authorized_keys:\n", "expected a list"),
+    (b"#cloud-config\nnetwork: {version: 2}", "key network")])
+def test_error_in_user_data_names_its_cause_and_no_password(tmp_path: Path, content: bytes, error: str) -> None:
+    message = user_data_error(tmp_path, content)
+    assert error in message and "Tr0ub4dor" not in message
+
+
+def test_user_data_that_work_are_accepted(tmp_path: Path) -> None:
+    for users in (b"[default, {name: anna}]", b"anna, default", b"[{name: default}]", b"[anna]\nuser: ben"):
+        assert not user_data_error(tmp_path, b"#cloud-config\r\nusers: " + users)
+    for content in (b"#!/bin/sh\r\n", b"#cloud-config-archive\n- a", b"Content-Type: a/b\nMIME-Version: 1.0\n"):
+        assert not user_data_error(tmp_path, content)
+    assert not user_data_error(tmp_path, b"#cloud-config\nusers: [anna]", has_keys=False)
+
+
+def cloud_guest(**keys: object) -> dict[str, object]:
+    entry = {"cloud_init": {"address": LAN["address"], "ssh_keys": []}}
+    return {**WEB, "disks": ["20G", "1M"], "import": ["/a", entry], **keys}
+
+
+def test_empty_list_of_name_servers_is_left_out() -> None:
+    rounds = str(planned({"shop": cloud_guest()}).rounds)
+    assert "enp0s8" in rounds and "nameservers" not in rounds
+
+
+def test_entry_does_not_take_a_data_disk() -> None:
+    assert "expected 1M in place of 100G" in refusal({"shop": cloud_guest(disks=["20G", "100G", "1M"])})
+    assert not refusal({"shop": cloud_guest(disks=["20G", "1M", "100G"])})
+
+
+def test_address_is_taken_only_on_the_same_first_bridge() -> None:
+    assert "has it too" in refusal({"shop": cloud_guest(), "mail": cloud_guest(bridge="br0, br1")})
+    assert not refusal({"shop": cloud_guest(), "mail": cloud_guest(bridge=["br1", "br0"])})
 
 
 def errors_of(*entries: object, disks: int = 3) -> str:
@@ -102,10 +152,20 @@ def errors_of(*entries: object, disks: int = 3) -> str:
 @pytest.mark.parametrize(("setting", "value"), [
     ("address", "192.0.2.30"), ("address", "192.0.2.300/24"), ("address", "192.0.2.0/24"), ("address", None),
     ("gateway", "192.0.3.1"), ("gateway", "192.0.2.30"), ("gateway", "fe80::1"), ("name_servers", [53]),
+    ("address", "192.0.2.30/32"), ("ssh_keys", f"{key('a')} {key('b')}"), ("ssh_keys", f"{key('')}\n{key('b')}"),
     ("ssh_keys", "/root/desk.pub"), ("ssh_keys", [key("")[:-5]]), ("user_data", "shop.user"), ("adress", "")])
 def test_wrong_setting_is_named(setting: str, value: object) -> None:
     errors = errors_of("/a", {"cloud_init": {**LAN, setting: value}})
     assert errors.startswith(f"vm/web.yml: key cloud_init.{setting}")
+
+
+@pytest.mark.parametrize(("entry", "error"), [
+    ({"cloud_init": {"user_data": "#cloud-config\npassword: Tr0ub4dor"}}, "absolute path"),
+    ({"cloud_init": {"user_data": {"password": "Tr0ub4dor"}}}, "absolute path"),
+    ({"cloud-init": {"password": "Tr0ub4dor"}}, "cloud_init: {}"), ("cloud_init", "cloud_init: {}")])
+def test_entry_in_another_form_is_explained_without_its_password(entry: object, error: str) -> None:
+    errors = errors_of("/a", entry)
+    assert error in errors and "Tr0ub4dor" not in errors
 
 
 def test_entry_needs_an_image_before_it_and_a_disk_of_its_own() -> None:
@@ -121,5 +181,6 @@ def test_entry_needs_an_image_before_it_and_a_disk_of_its_own() -> None:
 def test_restore_drops_the_whole_entry() -> None:
     text = "import:\n  - /a\n\n# the seed\n  - cloud_init: {\n      name_servers: [192.0.2.1]\n}\ncpus: 2\n"
     assert WITH_VALUE.sub("", text) == "cpus: 2\n"
+    assert WITH_VALUE.sub("", text.replace("\n", "\r\n")) == "cpus: 2\r\n"
     saved = saved_definition.read_keys("defaults.yml", "", text)
     assert yaml.safe_load(saved_definition.defaults(saved, "a backup", [])) == {"cpus": 2}

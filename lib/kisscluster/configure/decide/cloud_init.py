@@ -60,7 +60,7 @@ def interface(text: object) -> Interface | None:
     if isinstance(text, str) and "/" in text and remote_address(text.partition("/")[0]):
         with suppress(ValueError):
             found = ipaddress.ip_interface(text)
-            return found if _is_host(found.ip, found) else None
+            return found if found.network.num_addresses > 1 and _is_host(found.ip, found) else None
     return None
 
 
@@ -84,6 +84,10 @@ def errors(entry: Mapping[Any, Any]) -> Iterator[str]:
             yield f"key {KEY}.{key}: {no_such_key(str(key), SETTINGS)}"
     for key, value, expected in (*_network_errors(settings), *_login_errors(settings)):
         yield f"key {KEY}.{key}, value {value!r}: expected {expected}"
+    file = settings.get("user_data", "/")
+    if not isinstance(file, str) or not file.startswith("/") or not file.isprintable():
+        shown = repr(file) if re.fullmatch(r"\S*", str(file)) else "not shown"  # it may be the content, with a password
+        yield f"key {KEY}.user_data, value {shown}: expected a file's absolute path on the home node"
 
 
 def _network_errors(settings: Mapping[str, Any]) -> Iterator[tuple[str, object, str]]:
@@ -110,9 +114,8 @@ def _login_errors(settings: Mapping[str, Any]) -> Iterator[tuple[str, object, st
     for line in _listed(settings.get("ssh_keys", [])):
         if not public_key(line):  # it may be a private key, so only its beginning is shown
             yield "ssh_keys", str(line)[:30], "the whole line of a public key, as in id_ed25519.pub"
-    file = settings.get("user_data", "/")
-    if not isinstance(file, str) or not file.startswith("/") or not file.isprintable():
-        yield "user_data", file, "a file's absolute path on the home node"
+        elif line.count(" AAAA") > 1:  # the second key would be only a comment
+            yield "ssh_keys", line[:30], "a list with one key in each item"
 
 
 class Seed:
@@ -142,7 +145,9 @@ class Seed:
         """Empty for DHCP, which is cloud-init's default."""
         if not self.address:
             return ""
-        card: dict[str, object] = {"addresses": [str(self.address)], "nameservers": {"addresses": self.name_servers}}
+        card: dict[str, object] = {"addresses": [str(self.address)]}
+        if self.name_servers:  # cloud-init reports an empty list as invalid
+            card["nameservers"] = {"addresses": self.name_servers}
         if self.gateway:  # an older cloud-init does not know `to: default`
             card["routes"] = [{"to": "0.0.0.0/0" if self.address.version == 4 else "::/0", "via": self.gateway}]
         return str(yaml.safe_dump({"version": 2, "ethernets": {CARD: card}}))

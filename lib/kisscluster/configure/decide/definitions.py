@@ -183,7 +183,9 @@ class Definition:
         files = [(key, self.values[key]) for key in ("iso", *IMAGE_KEYS[1:]) if self.values.get(key)]
         for key, entry in [*files, *(("import", image) for image in images)]:
             file = entry.get("file", entry) if key == "import" and isinstance(entry, dict) else entry
-            if not isinstance(file, str) or not file.startswith("/") or not file.isprintable():
+            if found := re.match(r"(?:{')?(cloud.?init)(?:'|$)", str(file), re.I):
+                yield self.wrong(key, "expected `cloud_init: {}`, with any settings in the braces", found[1])
+            elif not isinstance(file, str) or not file.startswith("/") or not file.isprintable():
                 yield self.wrong(key, ABSOLUTE, file)
             elif file != entry and (entry.keys() != {"file", "format"} or entry["format"] not in FORMATS):
                 yield self.wrong(key, f"expected file and format, one of {', '.join(FORMATS)}", entry)

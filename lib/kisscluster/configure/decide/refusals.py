@@ -163,8 +163,8 @@ def ignored_image(guest: Guest) -> list[str]:
     if not guest.exists or "import" in definition.inherited or images in ([], guest.record.kept.get("import")):
         return []
     if any(map(cloud_init.is_entry, images)):
-        why = f"a change cannot reach {guest.name}, which got its image and cloud_init when it was created"
-        return [definition.error(f"key import: {why}. Make the change inside the guest, and remove the key").line]
+        why = f"a change cannot reach {guest.name}, which already has its disks. Make it inside the guest"
+        return [definition.error(f"key import: {why}, and remove the key. To replace the disks, {REMOVE_FIRST}").line]
     why = f"ignored, because {guest.name} already has its disks. Remove the key. To replace the disks, {REMOVE_FIRST}"
     return [definition.wrong("import", why).line]
 

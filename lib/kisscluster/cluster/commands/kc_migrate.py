@@ -12,6 +12,7 @@ from kisscluster.cluster.act.flags import request_migration
 from kisscluster.cluster.arguments import for_unit, load_node, named_vm, not_here, unit_option, vm_argument
 from kisscluster.cluster.decide.migration.duration import LONG_PAUSE, SHORT_PAUSE
 from kisscluster.cluster.decide.migration.protocol import DONE_TIMEOUT, LEFT, READY_TIMEOUT, refusal
+from kisscluster.cluster.decide.migration.stages import HANDED_OVER, REQUESTED, describe_stage
 from kisscluster.cluster.decide.quorum import Share, decide
 from kisscluster.cluster.migration.context import Migration
 from kisscluster.cluster.migration.receive import Receiver
@@ -69,11 +70,11 @@ def follow(migration: Migration) -> None:
     while migration.facts.me.outgoing and clock.monotonic() < end:
         migration.refresh()
         progress = migration.local.run.read(Run.MIGRATION / migration.name) or ""
-        if progress == "handed over" and not handed:
+        if progress == HANDED_OVER and not handed:
             handed = clock.monotonic()
         if handed and migration.facts.peer.running and not resumed:  # the old QEMU may need seconds more to end
             resumed = clock.monotonic()
-        migration.call.draw(progress)
+        migration.call.draw(describe_stage(progress))
         if migration.interrupted:
             enqueue(migration.call.runner, "stop", [unit("migrate", migration.name)])
             migration.interrupted = False
@@ -81,14 +82,15 @@ def follow(migration: Migration) -> None:
     last_step = LONG_PAUSE if migration.local.run.has(Run.BUSY / migration.name) else SHORT_PAUSE
     unnoticed = 2 * POLL_INTERVAL  # the sender asks QEMU, and this command reads the sender's file
     pause = (resumed or clock.monotonic()) - handed + last_step + unnoticed
-    outcome = f"was paused for at most {pause:.1f} s" if handed and migration.facts.peer.running else progress
     if runs_on_peer(migration):
+        outcome = f"was paused for at most {pause:.1f} s" if handed else "migrated"
         migration.call.log(f"{migration.name}: {outcome}")
     elif migration.facts.last_report.running:
         migration.call.error(f"{migration.name}: it has migrated, but the peer is silent now: see kc-status")
     elif migration.facts.me.outgoing:
         migration.call.error(f"{migration.name}: the migration has not ended in time, and continues: see kc-status")
     else:
+        outcome = "" if progress in (REQUESTED, HANDED_OVER) else describe_stage(progress)
         migration.call.error(f"{migration.name}: {outcome or 'it does not run on the peer: see kc-status'}")
 
 

@@ -41,6 +41,7 @@ from kisscluster.cluster.decide.migration.sender import (
     failures_after,
     next_step,
 )
+from kisscluster.cluster.decide.migration.stages import HANDED_OVER
 from kisscluster.cluster.decide.quorum import decide
 from kisscluster.cluster.for_tools import hooks
 from kisscluster.cluster.migration import negotiation
@@ -232,7 +233,7 @@ class Sender(Migration):
         self.transfer.close()
         self.retry_plain = negotiation.fall_back(self, reason)
         if not reason:
-            self.note(Run.MIGRATION, "handed over")
+            self.note(Run.MIGRATION, HANDED_OVER)
             self.call.log(f"{MOVED} {self.name}: to the peer while running")
             self.note(Run.OUTGOING, LEFT)
             return

@@ -10,6 +10,7 @@ from kisscluster.base.exits import Exit
 from kisscluster.base.state import printable
 from kisscluster.base.terminal import paint, print_table
 from kisscluster.cluster.arguments import load_node
+from kisscluster.cluster.decide.migration.stages import describe_stage
 from kisscluster.cluster.for_tools import snapshots
 from kisscluster.cluster.observe import resync
 from kisscluster.drill.api import ago
@@ -93,7 +94,7 @@ def _remark(row: GuestRow, seen: Overview) -> str:
     if row.frozen:
         return "writes frozen"
     if row.moving:
-        return row.moving
+        return describe_stage(row.moving)
     away = f"away from home: {row.away}" if row.away else ""
     differs = progress or (f"not mirrored ({row.differs})" if row.differs else "")
     restart = f"kc-vm-stop {row.name} && kc-vm-start {row.name}"

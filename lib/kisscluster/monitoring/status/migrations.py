@@ -7,6 +7,7 @@ from kisscluster.base.problem import Problem, problem
 from kisscluster.base.state_names import Run
 from kisscluster.base.state_types import Whose
 from kisscluster.cluster.decide.facts import SILENT, NodeFacts, VmFacts
+from kisscluster.cluster.decide.migration.stages import UNDER_WAY
 from kisscluster.cluster.observe.state_files import LocalNode
 
 if TYPE_CHECKING:
@@ -30,7 +31,7 @@ def remark(local: LocalNode, node: NodeFacts, vm: VmFacts) -> str:
     if vm.me.outgoing and (own := local.run.read(Run.MIGRATION / vm.name)):
         return own
     progress = _progress(local, node, vm)
-    return progress.sentence if progress else "is moved"
+    return progress.sentence if progress else UNDER_WAY
 
 
 def find_slowed(local: LocalNode, node: NodeFacts, vm: VmFacts) -> list[Problem]:

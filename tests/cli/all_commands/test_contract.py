@@ -156,7 +156,9 @@ def test_dry_failover_prints_the_decision_and_the_reason_of_each_job(node: FakeN
     dry, real = run(node, "kc-failover", *options), run(node, "kc-failover")
     assert dry.stdout == "systemctl --no-block start kc-vm@web1.service\n"
     (job,) = [line for line in real.stderr.splitlines() if line.startswith("kc-failover: start web1: ")]
-    assert dry.stderr.startswith("kc-failover: decision: home: ") and dry.stderr.splitlines()[1:] == [job]
+    decision, short_job = dry.stderr.splitlines()
+    assert short_job == "kc-failover: start web1: it belongs here"
+    assert job == f"{short_job}: {decision.removeprefix('kc-failover: decision: home: ')}"
 
 
 @pytest.mark.parametrize(("scene", "status", "reason"), [

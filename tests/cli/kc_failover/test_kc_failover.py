@@ -258,3 +258,11 @@ def test_home_node_does_not_start_a_guest_that_has_a_kc_snapshot_on_the_peer(nod
     assert "start kc-vm@web1" not in node.call("kc-failover", "-n").stdout
     node.facts({"peer/local/running/web1": ""})
     assert "away from home: stays until its snapshot ends" in node.call("kc-status").stdout
+
+
+def test_dry_run_prints_only_once_why_the_guests_must_leave(node: FakeNode) -> None:
+    node.drbd("web1", PRIMARY)
+    node.facts(RUNS_HERE)
+    assert node.call("kc-standby", "on").returncode == 0
+    plan = node.call("kc-failover", "--dry-run").stderr
+    assert plan.count("is in standby") == 1 and " web1: it must leave\n" in plan

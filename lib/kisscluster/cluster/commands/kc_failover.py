@@ -165,7 +165,14 @@ def jobs(actions: list[Action]) -> dict[str, list[str]]:
     return out
 
 
-def log_plan(call: Call, local: LocalNode, summary: str, actions: list[Action]) -> None:
+def short_reason(action: Action, decision: Decision) -> str:
+    """The reason without the decision, which a dry run has just printed."""
+    if action.verb in (Verb.SEND, Verb.STOP, Verb.LATE, Verb.RETRY) and action.reason.startswith(decision.reason):
+        return f"it must leave{action.reason.removeprefix(decision.reason)}"
+    return action.reason.removesuffix(f": {decision.reason}")
+
+
+def log_plan(call: Call, local: LocalNode, decision: Decision, summary: str, actions: list[Action]) -> None:
     """Log every action with its reason. A real run does not repeat the plan of the last run."""
     with suppress(OSError):
         if not call.dry and not local.run.write(Run.PLAN, summary):
@@ -174,7 +181,8 @@ def log_plan(call: Call, local: LocalNode, summary: str, actions: list[Action]) 
         if call.dry or action.verb != Verb.WAIT:  # update_marks logs these once
             # the peer answers a claim within a second; otherwise another message follows
             level = journal.DEBUG if action.claims else 0
-            call.log(f"{action.verb} {action.vm}: {action.reason}", level)
+            reason = short_reason(action, decision) if call.dry else action.reason
+            call.log(f"{action.verb} {action.vm}: {reason}", level)
 
 
 def begin_run(call: Call) -> None:
@@ -255,7 +263,7 @@ def run_once(call: Call) -> int:
         note_run(call, "kc-failover")  # only now: a peer whose disk hangs relies on a kc-failover that gets this far
 
         report_decision(call, decision)
-        log_plan(call, local, summary, actions)
+        log_plan(call, local, decision, summary, actions)
         warn_of_peers_snapshots(call, (action.vm for action in actions if action.verb == Verb.START))
         update_all_marks(call, local, actions, vms)
         record_starts(call, local, actions, guests, {fact.name for fact in facts if fact.me.running})

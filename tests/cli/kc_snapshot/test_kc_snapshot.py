@@ -1,5 +1,6 @@
 """kc-snapshot with a real QEMU. The test writes through the guest's devices."""
 
+import socket
 import subprocess
 import time
 from pathlib import Path
@@ -18,6 +19,19 @@ PEER_SSH = """#!/bin/sh
 for line; do :; done
 echo "$line" | sed 's,{lib},{there},; s,kc-snapshot.*,echo & >> {there}/log; rm {there}/snapshot/web1,' | sh
 """
+
+
+@needs_root
+def test_taking_and_deleting_a_snapshot_is_logged(node: FakeNode, guest: DrbdGuest) -> None:
+    path = Path(node.environment()["KC_ROOT"], "dev/log")
+    path.parent.mkdir(parents=True, exist_ok=True)
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK) as log:
+        log.bind(str(path))
+        take_snapshot(node)
+        node.call("kc-snapshot", "--delete", "web1")
+        typed, not_frozen, taken, deleted = (log.recv(4096).decode() for _ in range(4))
+    assert "web1: typed by " in typed and "not frozen" in not_frozen
+    assert taken == "<29>kc-snapshot: web1: snapshot taken" and "--delete web1" in deleted
 
 
 @needs_root

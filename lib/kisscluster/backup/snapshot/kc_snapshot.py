@@ -7,7 +7,7 @@ import shutil
 
 from kisscluster.backup.live_guest import LiveGuest
 from kisscluster.backup.snapshot import snapshot_service
-from kisscluster.base import clock
+from kisscluster.base import clock, journal
 from kisscluster.base.cleanup import Undo
 from kisscluster.base.cli import Call, Command, error_text
 from kisscluster.base.config import Vm
@@ -83,12 +83,15 @@ def make(call: Call, local: LocalNode, vm: Vm) -> int:
     if not call.runner.announce(f"systemctl start {unit('snapshot', vm.name)}"):
         return Exit.OK
     fail_by_signals()
+    call.note_typed()
     with call.locked(Lock.BACKUP.of(vm.name), 0):
         try:
             frozen = guest.make(folder)
         except (Failure, OSError) as failure:
             why = guest.abort_reason() or error_text(failure)
+            journal.log(call.program, f"{vm.name}: no snapshot: {why}", journal.WARNING)
             raise Failure(getattr(failure, "status", Exit.UNAVAILABLE), f"{vm.name}: no snapshot: {why}") from None
+    journal.log(call.program, f"{vm.name}: snapshot taken", journal.NOTICE)
     call.log(f"{vm.name}: to return to this state: kc-rollback {vm.name}")
     call.answer(vm=vm.name, snapshot="yes", at_rest=frozen)
     return Exit.OK
@@ -104,6 +107,7 @@ def delete(call: Call, local: LocalNode, vm: Vm) -> int:
     if not call.runner.announce(f"systemctl stop {unit('snapshot', vm.name)}"):
         return Exit.OK
     with call.locked(Lock.BACKUP.of(vm.name), 0):
+        call.note_typed()
         snapshot_control.end(call, vm.name, "the administrator deleted it")
         guest = Snapshot(call, local, vm)
         with guest.locked(call.timeout):

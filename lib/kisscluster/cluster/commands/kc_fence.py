@@ -3,7 +3,7 @@
 import argparse
 from contextlib import nullcontext, suppress
 
-from kisscluster.base import clock
+from kisscluster.base import clock, journal
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.config import vm_names
@@ -67,6 +67,8 @@ def run_fence_command(call: Call, local: LocalNode, begun: NodeFacts) -> bool:
             return False
         ended = switch_off(call, local, min(call.timeout, max(left, MIN_COMMAND_TIMEOUT)))
         if ended.status == 0:
+            if not call.dry:
+                call.syslog(f"fenced {peer}: its fence command has switched it off", journal.NOTICE)
             return True
         report_failure(call, local, ended, f"{facts.links.silence} {ended.status}")
         tried = True
@@ -134,8 +136,9 @@ def work(call: Call) -> int:
             raise Failure(Exit.NO, f"{peer} is not installed yet: not fencing it")
         if not facts.proven:
             warn_of_peers_snapshots(call, vm_names(local.config))
-            if call.options.confirm:
+            if call.options.confirm or is_typed(call):
                 call.note_typed()
+            if call.options.confirm:
                 record_proof(call, local, before)
                 call.write(local.run, Run.CONFIRMED, f"{clock.boottime():.3f}")
             elif run_fence_command(call, local, facts):

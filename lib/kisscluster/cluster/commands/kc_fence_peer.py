@@ -47,8 +47,8 @@ def answer_now(call: Call, local: LocalNode, vm: Resource, promoting: bool) -> D
     if isinstance(code, DrbdAnswer) and code != DrbdAnswer.REFUSED:
         if not mark_ahead(call, local, vm):
             return DrbdAnswer.REFUSED if promoting else Step.WAIT
-        why = "this copy was already ahead" if before.me.ahead else REASONS[code]
-        call.syslog(f"{vm.name}: continues without the other copy: {why} (answer {code})")
+        why = "only this copy is current" if before.me.ahead else REASONS[code]
+        call.syslog(f"{vm.name}: continues without the other copy: {why}")
     if code == Step.WAIT:
         claim(call, local, vm)
     return code

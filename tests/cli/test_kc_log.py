@@ -37,15 +37,22 @@ def pair(node: FakeNode) -> FakeNode:
 
 
 def test_log_merges_the_journals_of_both_nodes_in_time_order(pair: FakeNode) -> None:
-    done = pair.call("kc-log", *WHEN, TZ="UTC")
+    done = pair.call("kc-log", "-v", *WHEN, TZ="UTC")
     assert (done.returncode, done.stderr) == (0, "")
     lines = done.stdout.splitlines()
     assert lines[0] == "2026-12-21 12:12:25 node1 the node boots"
-    assert "2026-12-21 12:12:30 node2 web2: is started: it belongs here: x" in lines
+    assert "2026-12-21 12:12:30 node2 web2: start requested: x" in lines
     assert lines == sorted(lines, key=lambda line: line[:19]) and len(lines) == 2 * 13 + 1
     calls = [line for line in pair.called() if "json" in line]
     assert len(calls) == 2 and len(set(calls)) == 1
     assert (pair.base / "asked").read_text() == "10.0.0.2\n"
+
+
+def test_log_merges_the_steps_of_a_start_except_for_json(pair: FakeNode) -> None:
+    lines = [line[20:] for line in pair.call("kc-log", *WHEN).stdout.splitlines()]
+    assert [line for line in lines if line.startswith("node2 web")] == [
+        "node2 web2: start requested, but no start is logged: x", "node2 web1: started: both nodes are well"]
+    assert len(json.loads(pair.call("kc-log", "--json", *WHEN).stdout)["events"]) == 2 * 13 + 1
 
 
 def test_log_with_a_guest_name_leaves_out_other_guests(pair: FakeNode) -> None:

@@ -26,6 +26,7 @@ STARTED, STOPPED = "39f53479d3a045ac8e11786248231fbf", "9d1aaa27d60140bd96365438
 ENDED, FAILED = "7ad2d189f7e94e70a38c781354912448", "d9b373ed55a64feb8242e02dbe79a49c"
 SHUTDOWN = "multi-user.target"  # stops first when a node shuts down
 DRILL_UNIT, DIFFERS = "kc-drill.service", "the nodes' configuration differs"
+BOOTS = "the node boots"
 
 REPEAT_WINDOW = 300.0  # seconds within which an identical line counts as a repetition
 DRILL_CLEANUP = 15.0  # seconds by which the peer may remove the drill's guest later
@@ -209,7 +210,7 @@ def of_boots(node: str, boots: Iterable[Boot], entries: Iterable[Entry]) -> list
     planned = {e.get("_BOOT_ID") for e in entries if e.get("UNIT") == SHUTDOWN and e.get("MESSAGE_ID") == STOPPED}
     out = []
     for boot in boots:
-        out.append(Event(boot.first, node, "", "the node boots"))
+        out.append(Event(boot.first, node, "", BOOTS))
         if not boot.runs:
             why = (
                 "the node has shut down"

@@ -35,6 +35,7 @@ from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.toolkit.peer_ssh import ask_peer
 
 PEER_TIMEOUT = 30.0
+RECIPE = '"Delete a retired guest\'s backups" in /usr/share/doc/kisscluster/backup.md'
 
 
 def _is_any_held(local: LocalNode, kind: RunPattern) -> bool:
@@ -103,9 +104,11 @@ class Pruning:
         history = self.found.catalogue.deletable(guest, confirmed)
         old = [backup for backup in surplus(history, policy, clock.wall()) if backup.by_hand or not only_by_hand]
         held, why = set(old), (doubt(self.local, vm, history) or self._lacks_last(guest)) if old else ""
-        if not why:
+        if why:
+            why += "; correct that"
+        else:
             held, why = (set(), "") if confirmed else self._brake(vm.name, history, old, policy)
-        message = f"{len(held)} of its {len(history)} backups are not deleted, because {why}" if why else ""
+        message = f"old backups are not deleted ({len(held)} of {len(history)}), because {why}" if why else ""
         if message or not only_by_hand:
             self._note(Past.PRUNE_HELD, vm.name, f"{self.local.config.me.name} {message}" if message else "")
         if not (message or only_by_hand):
@@ -160,17 +163,26 @@ class Pruning:
 def describe_kept(pruning: Pruning, vm: Vm, guest: Guest) -> str:
     """What stays of the guest's history, and why."""
     found, policy = pruning.found, policy_of(pruning.local.config, vm)
-    governed = set(found.catalogue.deletable(found.seen(guest), confirmed=True))
-    periods = f" and `backup_keep = {', '.join(policy.periods)}`" if policy.periods else ""
+    governed = found.catalogue.deletable(found.seen(guest), confirmed=True)
+    older = set(surplus(governed, policy._replace(periods=()), clock.wall()))
+    spared = set(surplus(governed, policy, clock.wall()))  # Pruning.add has not found this guest's UUID in them
 
     def reason(backup: Backup) -> str:
-        if backup in governed:
-            return f"by `backups = {policy.keep}`{periods}"
-        return "protected" if backup.protected else "of an earlier pair that may still run"
+        """With {} for the number of such backups."""
+        if backup not in governed:
+            return "{} protected" if backup.protected else "{} of an earlier pair that may still run"
+        if backup in spared:
+            return "{} that may be another guest's"
+        if backup in older:
+            return f"{{}} older (`backup_keep = {', '.join(policy.periods)}`)"
+        return f"the newest {{}} {'by hand' if backup.by_hand else 'nightly'} (`backups = {policy.keep}`)"
 
     gone = set(pruning.old[vm.name])
     reasons = Counter(reason(backup) for backup in found.history(guest) if backup not in gone)
-    return "; ".join(f"{count} {text}" for text, count in reasons.items()) or "it has no backup here"
+    if not reasons:
+        return f"{vm.name} has no backup here"
+    total = "1 backup" if reasons.total() == 1 else f"{reasons.total()} backups"
+    return f"{vm.name} keeps {total}: {'; '.join(text.format(count) for text, count in reasons.items())}"
 
 
 def warn(call: Call, name: str, held: str) -> None:
@@ -212,11 +224,11 @@ def prune(call: Call, local: LocalNode, text: str, confirmed: Collection[str]) -
         call.log(f"{store} refuses to delete, so all backups stay")
         confirmed = ()
     for vm in [vm for vm in vms if vm.name in confirmed and vm.name not in held]:
-        call.log(f"{vm.name} keeps: {describe_kept(pruning, vm, current[vm.name])}")
+        call.log(describe_kept(pruning, vm, current[vm.name]))
     owned = {backup for guest in current.values() for backup in pruning.found.history(guest)} if confirmed else set()
     others = [backup for backup in pruning.found.catalogue.backups if backup not in owned and is_vm_name(backup.vm)]
     if confirmed and others:
-        call.log(f"backups of no guest of this pair: {len(others)}; they stay until you delete them: see kc-restore")
+        call.log(f"backups of no guest of this pair: {len(others)}; they stay until you delete them: see {RECIPE}")
     if not call.dry:
         job_history.write_all(call, local, pruning.records | {Past.PRUNE / vm.name: "" for vm in vms})
     if held:

@@ -27,9 +27,10 @@ def held_back(history: Sequence[Backup], policy: Policy, before: Policy, now: fl
     """The surplus that a lowered setting or a clock has caused, and the reason. `before`: at the last deletion."""
     old = set(surplus(history, policy, now))
     if kept_before := old - set(surplus(history, before, now)):
-        if before.keep > policy.keep:
-            return kept_before, f"`backups` kept them while it was {before.keep}"
-        return kept_before, f"`backup_keep` kept them while it was {', '.join(before.periods)}"
+        changes = [f"`backups` was lowered from {before.keep} to {policy.keep}"] if before.keep > policy.keep else []
+        if dropped := [period for period in before.periods if period not in policy.periods]:
+            changes.append(f"`backup_keep` no longer has {', '.join(dropped)}")
+        return kept_before, f"{' and '.join(changes)}; check that this is intended"
     ahead = {backup for backup in old if backup.is_in_future(now)}
     if not is_unusual(list(ahead), policy):  # a few stem from a node whose clock was wrong
         ahead = {backup for backup in ahead if backup.by_ntp}

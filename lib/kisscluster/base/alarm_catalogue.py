@@ -460,7 +460,7 @@ ALARMS = {
     "backup:exposed": Row(WARNING, "other users have access to {file}, a secret of the backups", "chmod 600 {file}"),
     "backup:unpruned": Row(WARNING, "the space of its old backups has not been freed since {since}: {reason}",
         "kc-backup --prune {vm}"),
-    "backup:held": Row(WARNING, "{reason}", "kc-backup --prune {vm}", "correct that first; the command deletes them"),
+    "backup:held": Row(WARNING, "{reason}", "kc-backup --prune {vm}", "then the command deletes them"),
     "backup:pair": Row(WARNING, "for two days now, {reason}", "kc-backup --pair"),
     "backup:unconfigured": Row(WARNING, "no backups any more: the line `backup` is gone", EDITOR,
         "restore the line on both nodes, or write `backup = no` if that is intended"),

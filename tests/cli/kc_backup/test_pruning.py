@@ -134,7 +134,7 @@ def test_unusually_many_deletions_are_a_warning_until_prune_is_typed_for_that_gu
     assert site.node.call("kc-backup", "--prune", "--all", "--dry-run").stderr.count("would delete") == 11
     for arguments in (["--nightly", "web1"], ["web2"]):
         assert site.node.call("kc-backup", "--prune", *arguments).returncode == 0
-    assert "11 of its 15 backups are not deleted" in site.node.call("kc-status").stdout
+    assert "old backups are not deleted (11 of 15)" in site.node.call("kc-status").stdout
     assert site.node.call("kc-backup", "--prune", "web1").stderr.count("deleted /") == 11
     assert site.listed()[:-1] == old[-3:] and "not deleted" not in site.node.call("kc-status").stdout
 
@@ -146,7 +146,7 @@ def test_older_backups_are_not_pruned_after_the_last_one_was_lost(site: Site) ->
     max(site.folder.iterdir()).rename(site.node.base / "lost")
     site.configure("backups = 1")
     done = site.node.call("kc-backup", "--prune", "web1")
-    assert site.listed() == old and done.returncode == 107 and "is not in the store" in done.stderr
+    assert site.listed() == old and done.returncode == 107 and "not in the store; correct that" in done.stderr
 
 
 @pytest.mark.parametrize(("kind", "spelling"), [("folder", "/store"), ("restic", "Büro")])
@@ -169,7 +169,7 @@ def test_backup_that_a_deleted_backup_keep_has_kept_waits_for_a_typed_prune(pair
     for more in ("backup_keep = 2 years", ""):
         pair.create("web1", f"backups = 1\n{more}")
         done = pair.must("kc-backup", "--prune", "--nightly", "web1")
-    assert "kept them while it was 2 years" in done.stderr
+    assert "(1 of 2), because `backup_keep` no longer has 2 years; check that this is intended; then" in done.stderr
     assert f"deleted {store}/web1_2019" in pair.must("kc-backup", "--prune", "web1").stderr
 
 
@@ -182,8 +182,18 @@ def test_prune_frees_room_after_a_new_secret_and_names_what_stays(pair: SmallPai
     put(pair.node.etc / "secret", "another")
     pair.configure("backups = 1")
     text = pair.must("kc-backup", "--prune", "--all").stderr
-    assert text.count("deleted /") == 1 and "web1 keeps: 1 protected; 1 by `backups = 1`" in text
-    assert "backups of no guest of this pair: 1;" in text
+    assert text.count("deleted /") == 1 and "2 backups: 1 protected; the newest 1 by hand (`backups = 1`)" in text
+    heading = "Delete a retired guest's backups"
+    assert "backups of no guest of this pair: 1;" in text and f'"{heading}" in ' in text
+    assert f"## {heading}\n" in (Path(__file__).parents[3] / "docs/backup.md").read_text()
+
+
+def test_prune_counts_what_each_setting_keeps(pair: SmallPair, store: Path) -> None:
+    for name in nights("2020-06-04", 6):
+        put(store / name / "web1.yml", "")
+    pair.create("web1", "backups = 2\nbackup_keep = 2 months")
+    kept = "web1 keeps 3 backups: 1 older (`backup_keep = 2 months`); the newest 2 nightly (`backups = 2`)\n"
+    assert kept in pair.must("kc-backup", "--prune", "web1").stderr
 
 
 def test_backup_of_a_guest_that_had_the_name_in_between_is_not_deleted(pair: SmallPair, store: Path) -> None:
@@ -199,7 +209,7 @@ def test_backup_of_a_guest_that_had_the_name_in_between_is_not_deleted(pair: Sma
 def test_warning_of_a_stopped_guest_ends_in_the_night_after_its_cause(pair: SmallPair, store: Path) -> None:
     pair.must("kc-backup", "--nightly", "web1")
     put(pair.node.lib / "past/prune.held/web1", "1700000000 node1 `backups` kept them while it was 14")
-    assert "kept them" in pair.node.call("kc-status").stdout
+    assert "while it was 14; then the command deletes them" in pair.node.call("kc-status").stdout
     pair.must("kc-backup", "--nightly", "web1")
     assert "kept them" not in pair.node.call("kc-status").stdout and len(list(store.glob("web1_*"))) == 1
 

@@ -71,7 +71,8 @@ def test_two_years_with_missed_nights_and_backups_by_hand_give_no_warning_and_no
 
 def test_lowered_setting_deletes_nothing_more_and_the_warning_ends_when_it_is_taken_back(site: Site) -> None:
     site.nights(9, backups=7)
-    assert "5 of its 8 backups are not deleted, because `backups` kept them while it was 7" in site.nights(3, backups=2)
+    why = "old backups are not deleted (5 of 8), because `backups` was lowered from 7 to 2; check that this is intended"
+    assert site.nights(3, backups=2).endswith(why)
     assert len(site.backups) == 7
     assert not site.nights(1, backups=7)
 

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from functools import cache, lru_cache
 from io import BytesIO
 
-from configobj import ConfigObj, ConfigObjError, flatten_errors, get_extra_values
+from configobj import ConfigObj, ConfigObjError, DuplicateError, flatten_errors, get_extra_values
 from configobj.validate import Validator
 
 from kisscluster.base.config_cache import Values
@@ -102,6 +102,18 @@ def no_such_key(key: str, known: Iterable[str]) -> str:
     return f"no such key; did you mean {similar[0]}?" if similar else f"no such key; known are {', '.join(known)}"
 
 
+def _syntax_error(error: ConfigObjError, keys: Mapping[str, Key]) -> str:
+    """Never quote the line: it may be a `fence` that lacks its `=`, or the end of a long value, with a password."""
+    if not isinstance(error, DuplicateError):
+        why = re.sub(r"^Invalid line \(.*\) (?=\()", "Invalid line ", str(error), flags=re.S).removesuffix(".")
+        return f"{short(why)}: expected lines `key = value`"
+    repeated = f"is repeated at line {error.line_number}: expected it once"
+    if str(error).startswith("Duplicate section"):
+        return f"section {short(error.line.partition('#')[0].strip())} {repeated}"
+    key = error.line.partition("=")[0].strip(" \t'\"")
+    return f"{f'key {key}' if key in keys else 'a key'} {repeated} in its section"
+
+
 def parse(file: str, text: bytes, spec: list[str], keys: Mapping[str, Key]) -> tuple[Values, list[str]]:
     """Return the values and one line per error. Raises Failure CONFIG on a syntax error."""
     if len(text) > LARGEST:
@@ -110,10 +122,8 @@ def parse(file: str, text: bytes, spec: list[str], keys: Mapping[str, Key]) -> t
         # A comment in a legacy encoding is not an error.
         found = _load(file, as_text(text), _specification(*spec))
     except ConfigObjError as error:
-        # Do not quote the line: it may be a `fence` that lacks its `=` and contains a password.
         every = (getattr(error, "errors", None) or [error])[:MAX_ERRORS]
-        parsed = [re.sub(r"^Invalid line \(.*\) (?=\()", "Invalid line ", str(one), flags=re.S) for one in every]
-        messages = [f"{file}: {short(why)}: expected lines `key = value`" for why in parsed]
+        messages = [f"{file}: {_syntax_error(one, keys)}" for one in every]
         raise Failure(Exit.CONFIG, "\n".join(messages)) from None
     raw = found.dict()
 

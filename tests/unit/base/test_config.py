@@ -47,7 +47,7 @@ def test_minimal_kisscluster_conf_gets_the_defaults_and_identifies_this_node(tmp
     ("ping = 192.0.2.1", "ping = 192.0.2.1\nport = 70000", ["key port", "'70000'", "65535"]),
     ("ping = 192.0.2.1", "ping = 192.0.2.1\nfailback = never", ["key failback", "'never'", "manual"]),
     ("ping = 192.0.2.1", "ping = 192.0.2.1\nPing = 192.0.2.1", ["key Ping", "no such key"]),
-    ("ping = 192.0.2.1", "ping = 192.0.2.1\nping = 192.0.2.9", ["uplicate"]),
+    ("ping = 192.0.2.1", "ping = 192.0.2.1\nping = 192.0.2.9", ["key ping is repeated"]),
     ("ping = 192.0.2.1", "ping 192.0.2.1", ["nvalid line"]),
     ("storage = 10.0.0.2", "storage = 10.0.0.1", ["section nodes/node2", "key storage", "node1's storage"]),
     ("storage = 10.0.0.2", "storage = 10.0.0.256", ["section nodes/node2", "key storage", "'10.0.0.256'"]),

@@ -39,7 +39,7 @@ def test_all_syntax_errors_of_a_configuration_are_reported_at_once(tmp_path: Pat
     with pytest.raises(Failure) as raised:
         load_text(tmp_path, GOOD.replace("[nodes]", "settle 7\nport = 1\nport = 2\n[nodes]"))
     lines = error_text(raised).split("\n")
-    assert len(lines) == 2 and "line 3." in lines[0] and "line 5." in lines[1], lines
+    assert len(lines) == 2 and "line 3:" in lines[0] and "line 5:" in lines[1], lines
 
 
 def test_value_that_is_not_utf_8_is_reported_with_its_key(tmp_path: Path) -> None:
@@ -79,3 +79,16 @@ def test_huge_or_pathological_configuration_file_is_refused_quickly(tmp_path: Pa
 def test_command_keeps_its_hash_sign_with_any_line_ending(tmp_path: Path, ending: str) -> None:
     text = GOOD.replace('"ipmi -o off, node1"', "ipmi -P se#cret off").replace("\n", ending)
     assert load_text(tmp_path, text).nodes[0].fence == "ipmi -P se#cret off"
+
+
+@pytest.mark.parametrize(("lines", "error"), [
+    ("fence = a\n  fence = secret=1", "key fence is repeated at line 2: expected it once in its section"),
+    ("fence = a\n'fence'=secret", "key fence is repeated at line 2: expected it once in its section"),
+    ('fence = a\nfence = """b\nsecret = 1"""', "a key is repeated at line 3: expected it once in its section"),
+    ("[nodes]\n[[node1]]\n [[node1]] # secret", "section [[node1]] is repeated at line 3: expected it once"),
+    ("fence secret", "Invalid line (matched as neither section nor keyword) at line 1: expected lines `key = value`"),
+])
+def test_syntax_error_names_what_is_repeated_and_shows_no_value(tmp_path: Path, lines: str, error: str) -> None:
+    with pytest.raises(Failure) as raised:
+        load_text(tmp_path, lines)
+    assert str(raised.value).partition(".conf: ")[2] == error

@@ -31,7 +31,8 @@ def test_package_upgrade_restarts_the_heartbeat_and_no_guest(cluster: ContainerP
         before = cluster.run(node, HEARTBEAT_PID).stdout
         cluster.run(node, "systemctl stop kc-notify.timer")  # the first release lacks it
         timers = "kc-notify.timer && systemctl is-active kc-night.timer"
-        cluster.run(node, f"dpkg -i /tmp/new.deb && systemctl is-active {timers}")
+        output = cluster.run(node, f"dpkg -i /tmp/new.deb 2>&1 && systemctl is-active {timers}").stdout
+        assert not any(text in output for text in ("triggering units", "still be activated", "daemon-reload")), output
         assert cluster.run(node, HEARTBEAT_PID).stdout not in (before, "0\n")
         modes = cluster.run(node, "cd /run/kisscluster && stat -c '%a %U' . lock wake heartbeat").stdout
         assert modes.split("\n")[:4] == ["755 root", "700 root", "755 root", "755 _kisscluster"]

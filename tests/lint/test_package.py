@@ -83,3 +83,13 @@ def test_package_has_all_python_modules_systemd_units_commands_and_their_man_pag
     pages = [text(path) for path in (*(ROOT / "man").iterdir(), *ROOT.glob("docs/**/*.md"), ROOT / "debian/NEWS")]
     named = {name.rstrip(".") for page in pages for name in re.findall(r"/(usr/share/doc/kisscluster/[\w.-]+)", page)}
     assert named and named <= paths, "a page names a file that is not there"
+
+
+@pytest.mark.parametrize(("status", "shown"), [(0, ""), (1, "stop a b\n")])
+def test_upgrade_shows_the_output_of_a_stop_only_if_it_fails(status: int, shown: str) -> None:
+    script = text("debian/kisscluster.postrm")
+    [function] = re.findall(r"(?ms)^stop_units\(\) \{.*?^\}", script)
+    assert "systemctl stop" not in script.replace(function, "")
+    lines = f'systemctl() {{ echo "$*" >&2; return {status}; }}\n{function}\nstop_units a b'
+    done = subprocess.run(["sh", "-ec", lines], capture_output=True, text=True, check=True)
+    assert done.stdout + done.stderr == shown

@@ -4,7 +4,7 @@ import json
 import os
 import shutil
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, nullcontext
+from contextlib import contextmanager, nullcontext, suppress
 
 from kisscluster.backup.api import forget_compared, store_pair_id
 from kisscluster.base import clock, journal
@@ -14,9 +14,10 @@ from kisscluster.base.cli import Call
 from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.config import vm_names
 from kisscluster.base.exits import Exit, Failure
-from kisscluster.base.state import State, system_path
+from kisscluster.base.state import State, printable, system_path
 from kisscluster.base.state_names import Flags, Lock, Run, Var, planned_file
 from kisscluster.base.state_types import FlagName
+from kisscluster.base.systemd import unit
 from kisscluster.cluster.act import cut_resync, markers
 from kisscluster.cluster.act.closed_ports import close_ports
 from kisscluster.cluster.act.disk_role import demote
@@ -28,11 +29,13 @@ from kisscluster.configure import disks, zeroing
 from kisscluster.configure.decide import resource_text, steps
 from kisscluster.configure.decide.progress import progress
 from kisscluster.configure.disks import change
+from kisscluster.hypervisor import qemu
 from kisscluster.hypervisor.hardware import volume_name
 from kisscluster.toolkit.flushing import flush_both_copies
 
 PIECE_TIMEOUT = 86400.0  # seconds; a piece is a hundredth of a large image, and may come from a slow USB disk
 DRBD_TIMEOUT, CONNECT_TIMEOUT, REPORT_TIMEOUT, START_TIMEOUT = 60.0, 15.0, 3.0, 40.0
+JOURNAL_WINDOW = 600.0  # seconds; a guest may have failed before the round began
 REFUSED_BY_PEER = "State change failed: (-10)"
 MEANWHILE = "since this run has looked, and is left as it is: run kc-configure again"
 
@@ -274,24 +277,36 @@ class Actor:
         store(f"{self.local.config.vm_folder}/{step.guest}.conf", step.text.encode())
         self.call.wake("quorum")
 
+    def _runs_here(self, name: str) -> bool:
+        """running/VM is written before QEMU starts, and stays while systemd retries. So QEMU has to answer."""
+        if self.local.run.has(Run.RUNNING / name):
+            with suppress(Failure), qemu.connect(self.local.run.root, name, REPORT_TIMEOUT) as qmp:
+                return bool(qmp.execute("query-status"))
+        return False
+
     def _await_start(self, step: steps.AwaitStart) -> str:
         name, run, config = step.guest, self.local.run, self.local.config
         node = state_files.node_facts(self.local)
         seconds = 0 if node.stale or node.maintenance else self._left(START_TIMEOUT)
 
-        def place() -> str:
-            facts = state_files.vm_facts(self.local, name, "")
-            if facts.me.running:
-                return config.me.name
-            return config.peer.name if facts.peer.running else ""
+        def is_on_peer() -> bool:
+            return state_files.vm_facts(self.local, name, "").peer.running
 
         def boots() -> bool:
             return not self.call.runner.do("kc-monitor", name, "boot", step.iso).status
 
-        wait_until(lambda: place() or run.has(Run.FAILED / name), seconds)
-        words = f"runs on {place()}" if place() else "does not run yet: see kc-status"
+        wait_until(lambda: self._runs_here(name) or is_on_peer() or run.has(Run.FAILED / name), seconds)
+        if runs_here := self._runs_here(name):
+            words = f"runs on {config.me.name}"
+        elif is_on_peer():
+            words = f"is starting on {config.peer.name}: see kc-status"
+        elif run.has(Run.FAILED / name):
+            why = qemu.last_error(self.call.runner, unit("vm", name), clock.wall() - JOURNAL_WINDOW) or "its QEMU ended"
+            words = printable(f"failed to start on {config.me.name}: {why}; correct that, then: kc-vm-start {name}")
+        else:
+            words = "does not run yet: see kc-status"
         if not step.iso:
             return words
-        if place() == config.me.name and wait_until(boots, START_TIMEOUT):
+        if runs_here and wait_until(boots, START_TIMEOUT):
             return f"{words} from the CD"
         return f"{words}; to boot the CD: kc-monitor {name} boot {step.iso}"

@@ -131,4 +131,4 @@ def test_kc_configure_does_not_report_that_the_guest_runs_on_the_dead_peer(node:
     fail_over(node, RAN | {"local/failed/web1": ""})
     with mock.patch.dict(os.environ, node.environment()):
         words = Actor(*call_and_node(node)).take(AwaitStart(node="node1", guest="web1", iso=""))
-    assert words == "does not run yet: see kc-status"
+    assert words.startswith("failed to start on node1")

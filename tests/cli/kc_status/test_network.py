@@ -1,6 +1,7 @@
 """kc-status on network cards, and on other machines that have the pair's secret."""
 
 
+from kisscluster.base.finding import finding
 from tests.cli.drbd_states import DISCONNECTED
 from tests.cli.node import DEAD, FakeNode
 from tests.cli.situations import make_healthy
@@ -40,3 +41,9 @@ def test_replaced_machine_reports_that_another_machine_holds_its_place_and_promo
     assert "! web2: not running: another machine holds node1's place" in done.stdout
     assert "[duplicate]" in done.stdout and "kc-resolve" not in done.stdout and "--confirm" not in done.stdout
     assert node.call("kc-promote", "web2").returncode == 75
+
+
+def test_advice_on_the_peers_gaps_is_for_both_nodes_and_names_no_single_one(node: FakeNode) -> None:
+    advice = "on both nodes, set `deadtime = 5`, and restart kc-heartbeat"
+    node.facts({"peer/local/wrong/restless": str(finding("restless:gaps", counts="3 gaps", advice=advice))})
+    assert f"{advice} [restless]\n    editor " in node.call("kc-status").stdout

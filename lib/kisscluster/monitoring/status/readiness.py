@@ -47,9 +47,11 @@ def describe_halted(vm: str, state: str, there: str) -> Problem:
 
 def node(findings: dict[str, Finding], file: str, name: str, other: str, here: bool) -> list[Problem]:
     """The findings of the node `name`, by topic. `here` is true if that is this node."""
-    about, there = ("pair", "") if here else (name, PEER)
+    about = "pair" if here else name
     out = []
     for topic, found in findings.items():
         text, detail = found.text if here else from_peer(found.text), f"{found.remedy} {found.what}"
+        is_for_both = (topic, found.remedy) == ("restless", "edit")  # its text names a setting for both nodes
+        there = "" if here or is_for_both else PEER
         out.append(Problem(topic, about, text, found.command(file, other), there, found.advice, detail=detail))
     return out

@@ -86,7 +86,11 @@ class Call:
             self._show_warning(line)
 
     def _show_warning(self, line: str) -> None:
-        self.warnings.append(self.named(line[:MAX_LINE_LENGTH]))
+        """A typed command shows each warning once. A unit may run for days, and meet the same fault again."""
+        warning = self.named(line[:MAX_LINE_LENGTH])
+        if warning in self.warnings and journal.OWN_UNIT not in self.environment:
+            return
+        self.warnings.append(warning)
         self.log(line if read_by_journal() else f"warning: {line}", journal.WARNING)  # kc-log expects the guest first
 
     def explain(self, line: str) -> None:

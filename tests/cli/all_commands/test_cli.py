@@ -1,6 +1,8 @@
 """What all commands share: their options, their output streams, and their errors."""
 
+import os
 import subprocess
+from unittest import mock
 
 import pytest
 
@@ -8,6 +10,7 @@ from kisscluster import VERSION
 from tests.cli.all_commands.commands import ARGUMENTS, COMMANDS
 from tests.cli.drbd_states import DISCONNECTED
 from tests.cli.node import BIN, FakeNode
+from tests.cli.situations import call_and_node
 
 READS_CONFIG = [name for name in COMMANDS if name not in ("kc-keygen", "kc-demote", "kc-import", "kc-check")]
 
@@ -106,3 +109,13 @@ def test_state_files_are_world_readable_whatever_the_callers_umask(node: FakeNod
     subprocess.run(["/bin/sh", "-c", script], env=node.environment(), check=True, capture_output=True)
     assert (node.run / "local/maintenance").stat().st_mode & 0o777 == 0o644
     assert (node.run / "local").stat().st_mode & 0o777 == 0o755
+
+
+def test_warning_of_a_unit_is_repeated_only_once(node: FakeNode) -> None:
+    """kc-restore reads the journal after the guest's stop, and again after its start."""
+    node.answer("journalctl", "-q", "echo kc-vm-stop: web1: its power is cut")
+    with mock.patch.dict(os.environ, node.environment()):
+        call = call_and_node(node)[0]
+        for _ in range(2):
+            call.relay_warnings(0, "kc-vm@web1.service")
+    assert call.warnings == ["web1: its power is cut"]

@@ -225,15 +225,27 @@ def test_guest_that_was_retired_after_a_rehearsal_does_not_count_as_restored(new
     assert done.returncode == 69 and "web1 is retired here; to have it back: kc-restore /" in done.stderr
 
 
+def test_warning_about_backups_that_the_new_pair_does_not_keep_comes_once(tmp_path: Path) -> None:
+    old, new = (SmallPair(tmp_path / name, tmp_path / "store") for name in "12")
+    old.create("web1")
+    for _ in range(2):
+        old.must("kc-backup", "web1")
+    new.configure("backups = 1")
+    with new.node.qemu():
+        done = new.must("kc-restore", "--json", str(max((tmp_path / "store").glob("web1_*"))))
+    assert done.stderr.count("does not keep 1 of the 2") == done.stdout.count("does not keep") == 1
+
+
 def test_pair_with_two_stores_is_back_after_one_command_for_each(tmp_path: Path) -> None:
     old, new = (SmallPair(tmp_path / name, tmp_path / "store") for name in "12")
     (second := tmp_path / "second").mkdir()
     old.create("web1")
     old.create("web2", f"backup = {second}")
     old.must("kc-backup", "--all")
-    assert new.node.call(*ALL).returncode == 69
+    done = new.node.call(*ALL)
+    assert done.returncode == 69 and f"this store; to read its own: kc-restore --all {second}\n" in done.stderr
     assert f"web1: is here already; its store {tmp_path}/store was not read" in new.must(*ALL, str(second)).stderr
-    assert new.data() == DATA
+    assert new.data() == DATA and new.must(*ALL).stderr.count("is here already") == 2
 
 
 @pytest.mark.parametrize("line", ["backups = 14", "backup = no"])

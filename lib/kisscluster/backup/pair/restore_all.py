@@ -146,6 +146,9 @@ def _restoring(found: Contents, pair: SavedPair, member: Member) -> Step:
     history = found.history(guest, pair.backup.pair)
     if not (history or guest.last or found.errors):
         return Step(member, NEVER_SAVED, is_missed=True)
+    if guest.last and not (history or found.errors or guest.last.is_in(str(found.store))):
+        command = f"{COMMAND} {shlex.quote(member.store)}"
+        return Step(member, f"cannot be restored from this store; to read its own: {command}", is_missed=True)
     try:
         check_newest(found, guest, history)
         with offering([backup.name for backup in history[:-1]]), closing(found.source(history[-1], "")) as source:
@@ -251,4 +254,4 @@ def restore_all(call: Call, local: LocalNode) -> int:
     report_other_stores(call, local, pair.guests)
     report_less_kept(call, local, pair.guests)
     report_still_stopped(call, local, pair.guests)
-    return results.finish("not restored", "correct that, and type the same command again")
+    return results.finish("not restored", "first do what each guest's line above requires, then repeat this command")

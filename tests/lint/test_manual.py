@@ -34,6 +34,15 @@ ORDER = [
 OPTIONAL = {"ENVIRONMENT"}
 # what `man` shows of a line of an example on a terminal of 80 columns; the rest would be pasted as a line of its own
 WIDTH = 67
+# What --help warns of. Any other command cuts no power and loses no data.
+DANGERS = {
+    "kc-adjust": "resets this node", "kc-backup": "deletes", "kc-compare": "overwrites", "kc-configure": "deletes",
+    "kc-drill": "resets this node", "kc-failover": "switch the peer off", "kc-fence": "power without asking",
+    "kc-fence-peer": "resets this node", "kc-heartbeat": "resets this node", "kc-migrate": "snapshot",
+    "kc-monitor": "cuts its power", "kc-night": "deletes", "kc-power": "switch this node off", "kc-resolve": "is lost",
+    "kc-restore": "is lost", "kc-rollback": "is lost", "kc-snapshot": "without asking", "kc-standby": "power is cut",
+    "kc-vm-start": "snapshot", "kc-vm-stop": "power is cut",
+}
 
 each_page = pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
 each_command = pytest.mark.parametrize("command", COMMANDS)
@@ -112,6 +121,20 @@ def test_help_and_man_page_list_the_same_options(command: str) -> None:
     shared = documented_options(ROOT / "man/kisscluster.7", "OPTIONS OF ALL COMMANDS")
     assert shown_options(usage) == documented_options(man(command)) | shared
     assert ".Xr kisscluster 7" in section(man(command), "OPTIONS")
+
+
+@each_command
+def test_help_shows_the_purpose_then_any_danger_then_own_options_then_common_ones(command: str) -> None:
+    own, _, common = parser(command).format_help().partition("\noptions of all commands:\n")
+    shared = documented_options(ROOT / "man/kisscluster.7", "OPTIONS OF ALL COMMANDS")
+    assert shown_options(common) == shared
+    usage, description, *lists = (" ".join(part.split()) for part in own.split("\n\n"))
+    own_options = documented_options(man(command)) - shared
+    assert shown_options(" ".join(lists)) == own_options
+    assert not shown_options(usage.partition("[-h]")[2]) & own_options
+    purpose, _, warning = description.partition(" Warning: ")
+    assert purpose.lower().startswith(section(man(command), "NAME").partition(".Nd ")[2].strip().lower())
+    assert DANGERS[command] in warning if command in DANGERS else not warning
 
 
 @each_command

@@ -48,4 +48,8 @@ def work(call: Call) -> int:
     return start(job)
 
 
-main = Command("kc-restore", "Restore a guest from a backup.", work, arguments, timeout=86400)
+DANGER = (
+    "it shuts an existing guest down, or cuts its power after its stop_timeout, and overwrites its disks. "
+    "What was written since the backup is lost."
+)
+main = Command("kc-restore", "Restore a guest from a backup.", work, arguments, timeout=86400, danger=DANGER)

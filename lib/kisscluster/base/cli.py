@@ -249,28 +249,32 @@ class Command(NamedTuple):
     timeout: float = 30
     status: Callable[[int], int] = int  # maps our exit status for callers that expect other codes
     answers: tuple[int, ...] = ()  # exit statuses that answer a question, and so need no error
+    danger: str = ""  # for --help: how the command can cut power or lose data
 
     def parser(self) -> argparse.ArgumentParser:
         out = Parser(
             self.program,
-            description=self.purpose,
+            description=f"{self.purpose} Warning: {self.danger}" if self.danger else self.purpose,
             epilog=f"See also: man {self.program}",
             allow_abbrev=False,
+            add_help=False,
             # Without a fixed width argparse imports shutil, which imports every compression module.
             formatter_class=lambda prog: argparse.HelpFormatter(prog, width=78),
         )
-        out.add_argument("-V", "--version", action="version", version=f"{self.program} (KISScluster) {VERSION}")
-        out.add_argument("-n", "--dry-run", action="store_true", help="print the commands instead of running them")
-        out.add_argument("-q", "--quiet", action="store_true", help="print only errors")
-        out.add_argument("-v", "--verbose", action="store_true", help="print the commands while running them")
-        out.add_argument("--json", action="store_true", help="print the result as one JSON object")
-        timeout = f"time limit (default {self.timeout:g})"
-        out.add_argument("--timeout", type=_seconds, default=self.timeout, metavar="SECONDS", help=timeout)
-        conf = "/etc/kisscluster/kisscluster.conf"
-        out.add_argument("--config", default=conf, metavar="FILE", help=f"default {conf}")
-        out.add_argument("--run-dir", default="/run/kisscluster", metavar="DIR", help="default /run/kisscluster")
         if self.arguments:
             self.arguments(out)
+        common = out.add_argument_group("options of all commands")
+        common.add_argument("-h", "--help", action="help", help="show this help and exit")
+        common.add_argument("-V", "--version", action="version", version=f"{self.program} (KISScluster) {VERSION}")
+        common.add_argument("-n", "--dry-run", action="store_true", help="print the commands instead of running them")
+        common.add_argument("-q", "--quiet", action="store_true", help="print only errors")
+        common.add_argument("-v", "--verbose", action="store_true", help="print the commands while running them")
+        common.add_argument("--json", action="store_true", help="print the result as one JSON object")
+        timeout = f"time limit (default {self.timeout:g})"
+        common.add_argument("--timeout", type=_seconds, default=self.timeout, metavar="SECONDS", help=timeout)
+        conf = "/etc/kisscluster/kisscluster.conf"
+        common.add_argument("--config", default=conf, metavar="FILE", help=f"default {conf}")
+        common.add_argument("--run-dir", default="/run/kisscluster", metavar="DIR", help="default /run/kisscluster")
         return out
 
     def __call__(self) -> int:

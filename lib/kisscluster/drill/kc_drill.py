@@ -186,4 +186,6 @@ def work(call: Call) -> int:
     return wait(call, local) if options.wait else begin(call, local)
 
 
-main = Command("kc-drill", "Reset this node, and test the failover with a tiny guest.", work, arguments, BOOT_TIME)
+PURPOSE = "Reset this node, and test the failover with a tiny guest."
+DANGER = "it resets this node without a shutdown, after moving its guests to the peer."
+main = Command("kc-drill", PURPOSE, work, arguments, BOOT_TIME, danger=DANGER)

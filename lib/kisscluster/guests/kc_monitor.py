@@ -187,4 +187,6 @@ def work(call: Call) -> int:
     return Exit.OK
 
 
-main = Command("kc-monitor", "Reset a guest, change its CD, or send a QMP command.", work, arguments, timeout=10)
+PURPOSE = "Reset a guest, change its CD, or send a QMP command."
+DANGER = "reset and boot reset the guest without asking, and `qmp quit` cuts its power. Unwritten data is lost."
+main = Command("kc-monitor", PURPOSE, work, arguments, timeout=10, danger=DANGER)

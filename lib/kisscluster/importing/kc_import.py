@@ -128,4 +128,5 @@ def work(call: Call) -> int:
     return Exit.OK
 
 
-main = Command("kc-import", "Turn a guest of another hypervisor into a definition.", work, arguments)
+PURPOSE = "Turn a guest of libvirt, Proxmox, VMware or VirtualBox into a definition."
+main = Command("kc-import", PURPOSE, work, arguments)

@@ -367,4 +367,6 @@ def work(call: Call) -> int:
         return run_once(call)
 
 
-main = Command("kc-power", "Read the state of the UPS, and take the next step of a power cut.", work, arguments)
+PURPOSE = "Read the state of the UPS, and take the next step of a power cut."
+DANGER = "it can stop guests, switch this node off, or reboot it, without asking."
+main = Command("kc-power", PURPOSE, work, arguments, danger=DANGER)

@@ -232,6 +232,9 @@ def work(call: Call) -> int:
     return Exit.NO if found else Exit.OK
 
 
-main = Command(
-    "kc-resolve", "Choose which of a guest's two copies to keep.", work, arguments, timeout=300, answers=(Exit.NO,)
+PURPOSE = "Choose which of a guest's two copies to keep."
+DANGER = (
+    "--keep stops a guest that runs on the other copy, and overwrites that copy. "
+    "What was written only there is lost."
 )
+main = Command("kc-resolve", PURPOSE, work, arguments, timeout=300, answers=(Exit.NO,), danger=DANGER)

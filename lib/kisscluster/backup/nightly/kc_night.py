@@ -230,4 +230,5 @@ def work(call: Call) -> int:
     return Exit.OK
 
 
-main = Command("kc-night", "Run the backups, boot tests and comparisons that are due.", work, arguments)
+DANGER = "it deletes the backups that `backups` and `backup_keep` no longer keep, without asking."
+main = Command("kc-night", "Run the backups, boot tests and comparisons that are due.", work, arguments, danger=DANGER)

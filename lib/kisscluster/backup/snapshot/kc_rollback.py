@@ -134,4 +134,5 @@ def work(call: Call) -> int:
     return Exit.OK
 
 
-main = Command("kc-rollback", "Roll a guest back to its snapshot.", work, arguments, timeout=3600)
+DANGER = "it cuts the guest's power. What was written since the snapshot is lost."
+main = Command("kc-rollback", "Roll a guest back to its snapshot.", work, arguments, timeout=3600, danger=DANGER)

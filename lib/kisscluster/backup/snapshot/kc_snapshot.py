@@ -137,4 +137,5 @@ def work(call: Call) -> int:
     return delete(call, local, vm) if call.options.delete else make(call, local, vm)
 
 
-main = Command("kc-snapshot", "Take a snapshot of a running guest.", work, arguments, timeout=300)
+DANGER = "--delete removes the snapshot without asking, and no rollback is possible after that."
+main = Command("kc-snapshot", "Take a snapshot of a running guest.", work, arguments, timeout=300, danger=DANGER)

@@ -318,4 +318,6 @@ def work(call: Call) -> int:
         return repair(call, local, vm)
 
 
-main = Command("kc-compare", "Compare the two copies of a guest's disks.", work, arguments, timeout=86400)
+PURPOSE = "Compare the two copies of a guest's disks."
+DANGER = "--mend overwrites the differing blocks of the peer's copy, without asking."
+main = Command("kc-compare", PURPOSE, work, arguments, timeout=86400, danger=DANGER)

@@ -106,4 +106,5 @@ def work(call: Call) -> int:
         return Exit.UNAVAILABLE if ended.status else Exit.OK
 
 
-main = Command("kc-adjust", "Bring a guest's DRBD resource up and connect it.", work, arguments)
+DANGER = "it resets this node if a failed disk is frozen and the peer has continued alone. The guests here lose power."
+main = Command("kc-adjust", "Bring a guest's DRBD resource up and connect it.", work, arguments, danger=DANGER)

@@ -327,4 +327,5 @@ def work(call: Call) -> int:
     return leave(call) if call.options.leave else run_once(call)
 
 
-main = Command("kc-failover", "Turn the decision into systemd jobs.", work, arguments, timeout=10)
+DANGER = "these jobs can stop guests, cut their power, switch the peer off, or reset this node."
+main = Command("kc-failover", "Turn the decision into systemd jobs.", work, arguments, timeout=10, danger=DANGER)

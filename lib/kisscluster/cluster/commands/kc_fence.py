@@ -22,7 +22,7 @@ MIN_COMMAND_TIMEOUT, RETRY_INTERVAL = 5.0, 1.0  # seconds
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
-    text = "confirm that the peer is off and will not come back by itself"
+    text = "switch nothing off; confirm that the peer is off and will not come back by itself"
     parser.add_argument("--confirm", action="store_true", help=text)
 
 
@@ -150,4 +150,9 @@ def work(call: Call) -> int:
     return Exit.OK if proven else Exit.NO
 
 
-main = Command("kc-fence", "Prove that the peer is off.", work, arguments, timeout=60)
+PURPOSE = "Switch a silent peer off, or confirm that it is off."
+DANGER = (
+    "it cuts the peer's power without asking. "
+    "After a wrong --confirm, guests may run on both nodes, and one node's writes are lost."
+)
+main = Command("kc-fence", PURPOSE, work, arguments, timeout=60, danger=DANGER)

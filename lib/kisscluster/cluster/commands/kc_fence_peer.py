@@ -106,4 +106,5 @@ def for_drbd(code: int) -> int:
 
 
 PURPOSE = "Decide for DRBD whether a guest's disk may continue without the peer."
-main = Command("kc-fence-peer", PURPOSE, work, arguments, status=for_drbd, answers=tuple(DrbdAnswer))
+DANGER = "it resets this node if a disk is frozen and the peer has continued alone. The guests here lose power."
+main = Command("kc-fence-peer", PURPOSE, work, arguments, status=for_drbd, answers=tuple(DrbdAnswer), danger=DANGER)

@@ -60,4 +60,6 @@ def work(call: Call) -> int:
     return Exit.OK
 
 
-main = Command("kc-heartbeat", "Exchange heartbeats with the peer, and record the state of the links.", work)
+PURPOSE = "Exchange heartbeats with the peer, and record the state of the links."
+DANGER = "it resets this node if a guest's disk hangs for hang_timeout. The guests here lose power."
+main = Command("kc-heartbeat", PURPOSE, work, danger=DANGER)

@@ -107,4 +107,6 @@ def work(call: Call) -> int:
     return side.run()
 
 
-main = Command("kc-migrate", "Live-migrate a guest to the peer.", work, arguments, timeout=DEFAULT_TIMEOUT)
+PURPOSE = "Live-migrate a guest to the peer."
+DANGER = "the guest loses its snapshot, and a running backup of it fails."
+main = Command("kc-migrate", PURPOSE, work, arguments, timeout=DEFAULT_TIMEOUT, danger=DANGER)

@@ -53,4 +53,4 @@ def work(call: Call) -> int:
     return exit_status(decision)
 
 
-main = Command("kc-quorum", "Count the votes and write the decision.", work, arguments, timeout=10)
+main = Command("kc-quorum", "Count the votes and record the decision.", work, arguments, timeout=10)

@@ -82,7 +82,11 @@ def work(call: Call, name: FlagName) -> int:
 
 
 STANDBY = "Move all guests off this node and keep them away."
-MAINTENANCE = "Suspend all automatic actions on both nodes."
+STANDBY_DANGER = (
+    "guests that move lose their snapshots. "
+    "A guest that cannot migrate is restarted, and its power is cut if it exceeds its stop_timeout."
+)
+MAINTENANCE = "Suspend automatic actions on both nodes."
 standby = Command(
     "kc-standby",
     STANDBY,
@@ -90,6 +94,7 @@ standby = Command(
     arguments,
     timeout=DEFAULT_TIMEOUT,
     answers=(Exit.NO,),
+    danger=STANDBY_DANGER,
 )
 maintenance = Command(
     "kc-maintenance", MAINTENANCE, lambda call: work(call, Flags.MAINTENANCE), arguments, answers=(Exit.NO,)

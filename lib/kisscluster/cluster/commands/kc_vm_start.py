@@ -174,4 +174,8 @@ def work(call: Call) -> int:
     return start_guest(call, local, vm)
 
 
-main = Command("kc-vm-start", "Start a guest.", work, arguments)
+DANGER = (
+    "a guest loses its snapshot if it starts on the other node. "
+    "With --unfinished it runs on partly overwritten disks."
+)
+main = Command("kc-vm-start", "Start a guest.", work, arguments, danger=DANGER)

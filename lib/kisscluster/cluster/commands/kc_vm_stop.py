@@ -185,4 +185,6 @@ def work(call: Call) -> int:
     return stop_guest(call, local, vm)
 
 
-main = Command("kc-vm-stop", "Shut a guest down.", work, arguments, timeout=140)
+PURPOSE = "Shut a guest down, and keep it stopped until kc-vm-start."
+DANGER = "the guest's power is cut after its stop_timeout, or at once with --now. Unwritten data is then lost."
+main = Command("kc-vm-stop", PURPOSE, work, arguments, timeout=140, danger=DANGER)

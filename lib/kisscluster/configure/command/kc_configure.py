@@ -89,4 +89,6 @@ def work(call: Call) -> int:
     return Exit.OK
 
 
-main = Command("kc-configure", "Apply the guest definitions to both nodes.", work, arguments, timeout=TIMEOUT)
+PURPOSE = "Apply the guest definitions to both nodes."
+DANGER = "it deletes the disks of a guest with `state: absent` and `remove_disks`, without asking."
+main = Command("kc-configure", PURPOSE, work, arguments, timeout=TIMEOUT, danger=DANGER)

@@ -73,7 +73,7 @@ def work(call: Call) -> int:
 
 
 def main() -> int:
-    purpose = "Report the health of the pair in one line, for Nagios and Icinga."
+    purpose = "Report the health of the pair to Nagios or Icinga, in one line."
     try:
         status = Command("kc-check", purpose, work, answers=(WARNING, CRITICAL, UNKNOWN))()
     except SystemExit as end:

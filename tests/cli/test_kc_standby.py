@@ -8,6 +8,7 @@ import time
 import pytest
 
 from kisscluster.base import clock
+from kisscluster.cluster.decide.facts import SILENT
 from tests.cli.drbd_states import PRIMARY, PRIMARY_ALONE, SECONDARY
 from tests.cli.node import DEAD, FakeNode, has_open, until, wait_for_polls
 
@@ -90,6 +91,17 @@ def test_standby_forecasts_no_migration_during_maintenance(node: FakeNode) -> No
     output = node.call("kc-standby", "--dry-run", "on").stderr
     assert "web1 stays here for now: maintenance is on; a reboot would shut it down" in output
     assert "restarts no guest" not in output
+
+
+@pytest.mark.parametrize("facts", [
+    {"links": DEAD}, {"peer/local/standby": "yes 1"}, {"peer/local/lan": "gone"}, {"peer/local/memory": "512 0"},
+    {"local/outgoing/web1": "go", "local/halted/web1": SILENT},
+    {"links": DEAD, "local/outgoing/web1": "go"}])
+def test_standby_prints_no_estimate_if_no_guest_can_move(node: FakeNode, facts) -> None:
+    run_guests(node, web1=8192)
+    node.facts(facts)
+    done = node.call("kc-standby", "--wait", "--timeout", "0.01", "on")
+    assert "still here: web1" in done.stderr and "takes about" not in done.stderr, done.stderr
 
 
 def wait_amid(node: FakeNode, monkeypatch: pytest.MonkeyPatch, facts: dict[str, str]) -> tuple[str, bool]:

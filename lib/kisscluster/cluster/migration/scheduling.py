@@ -163,10 +163,11 @@ class Forecast(NamedTuple):
 
 def held_guests(local: LocalNode, vms: list[Vm]) -> dict[str, str]:
     node, facts = state_files.node_facts(local), [one for _, _, one in facts_of_all(local, vms)]
-    here = [vm for vm in facts if vm.me.running and not vm.moving]
+    here = [vm for vm in facts if vm.me.running and not (vm.moving and node.alive)]
     if node.maintenance:
         return {vm.name: "maintenance is on" for vm in here}
     held = {vm.name: why for vm in here if (why := refusal(node, vm))}
+    held |= {vm.name: "its migration hangs" for vm in facts if vm.me.outgoing and is_stuck(local, node, vm.name)}
     crowded = without_room(local, vms, facts, {vm.name for vm in here} - set(held))
     return held | dict.fromkeys(sorted(crowded), NO_MEMORY)
 

@@ -27,6 +27,13 @@ def test_guest_that_still_shuts_down_is_not_shown_as_stopped(node: FakeNode) -> 
     assert "  being stopped by the administrator" in node.call("kc-status").stdout
 
 
+def test_disks_are_not_shown_as_overwritten_while_a_restore_waits_for_the_shutdown(node: FakeNode) -> None:
+    make_healthy(node)
+    node.facts({"local/unfinished/web1": "yes 1 node1 kc-restore web1 # not begun"})
+    shown = node.call("kc-status").stdout
+    assert "  being stopped for a restore or rollback" in shown and "overwritten" not in shown
+
+
 def test_status_shows_when_a_guest_will_return_to_its_home_node(node: FakeNode) -> None:
     node.drbd("web2", PRIMARY)
     node.facts({"local/running/web2": ""})

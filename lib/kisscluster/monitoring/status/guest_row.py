@@ -63,6 +63,7 @@ class GuestRow(NamedTuple):
     hung: bool
     moving: str
     overwritten: bool
+    untouched: bool  # the restore or rollback has written nothing yet
     ahead: bool
     away: str
     differs: str
@@ -152,6 +153,7 @@ def guest_row(
         hung=hung,
         moving=moving,
         overwritten=bool(vm.unfinished),
+        untouched=vm.untouched,
         ahead=vm.me.ahead,
         away=away(local, node, conf, vm) if is_away and not node.missing else "",
         differs="" if node.missing else differs(local, vm, lacking),

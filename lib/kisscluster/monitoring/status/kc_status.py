@@ -87,6 +87,8 @@ def _remark(row: GuestRow, seen: Overview) -> str:
     if row.stopped:
         stop = "stopped" if row.state is State.STOPPED else "being stopped"
         return ", ".join(filter(None, (f"{stop} by the administrator", unseen, progress, snapshot)))
+    if row.untouched:
+        return "being stopped for a restore or rollback"
     if row.overwritten:
         return "its disks are being overwritten" if not row.problems else "its disks are half written"
     if row.hung:

@@ -61,7 +61,7 @@ class Site:
         done = self.pair.run("node1", f'({keys}) | script -qec "$(cat /root/line)" /dev/null', PATIENCE, check=False)
         print(f"# {line}\n{done.stdout}", flush=True)
         assert (done.returncode == 0) == succeeds, done.stdout + done.stderr
-        return done.stdout
+        return re.sub(r"\[\d+:\d\d\] [^\r\n]*", "", done.stdout)  # without the progress line
 
     def define(self, vm: str, text: str) -> None:
         self.pair.write("node1", f"{DEFINITIONS}/vm/{vm}.yml", text)

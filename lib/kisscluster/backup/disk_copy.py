@@ -74,19 +74,21 @@ class DiskCopy(LiveGuest):
             while not ended:
                 receiver.wait(POLL_INTERVAL)
                 done, ended, error = self.poll(disk)
-                self.call.draw(f"{self.vm.name}: {(before + done) * 100 // max(1, total)} % of {total >> 20} MiB")
+                self.call.progress(f"{self.vm.name}: copying", before + done, total)
                 if folder := nearly_full(self.local.state.root, target.where, self.call.options.scratch):
                     raise Failure(Exit.UNAVAILABLE, f"{folder}: almost full: the rest is reserved for this node")
             if error:
                 here = f"{self.call.options.target or os.path.dirname(target.made)}: {error}"
                 raise Failure(Exit.UNAVAILABLE, explain_lost(self.call.options.scratch) if error == LOST else here)
+            self.call.progress(f"{self.vm.name}: completing the copy of disk {disk.number}")
             receiver.finish(self.check_abort)
             with self.qmp() as qmp:
                 block_filters.finish_copy(qmp, disk)
         self.remove_socket()
 
-    def check_abort(self, _: int) -> None:
+    def check_abort(self, done: int) -> None:
         """For the progress of a step that can take hours, and during which the guest cannot migrate."""
+        self.call.progress(f"{self.vm.name}: checking the copy", done)
         if clock.monotonic() >= self.next_check:
             self.next_check = clock.monotonic() + POLL_INTERVAL
             if why := self.abort_reason():

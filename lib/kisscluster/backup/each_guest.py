@@ -14,7 +14,7 @@ class GuestCall(Call):
     def __init__(self, call: Call, vm: str, answers: list[object]) -> None:
         super().__init__(call.program, argparse.Namespace(**vars(call.options) | {"vm": vm}))
         self.names, self.runner.timeout, self.answers = call.names, call.runner.timeout, answers
-        self.warnings = call.warnings
+        self.warnings, self.progress_line = call.warnings, call.progress_line
 
     def answer(self, **facts: object) -> None:
         if self.options.json:
@@ -36,7 +36,6 @@ class Results:
             if status := work(call):
                 self.failed[name] = "\n".join(call.errors) or f"{name}: exit status {status:d}"
         except (Failure, OSError) as failure:
-            self.call.draw("")
             self.failed[name] = error_text(failure)
         if was_signalled():
             advice = f"ended at {name}: for the rest, type the same command again"

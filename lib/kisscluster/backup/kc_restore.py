@@ -26,6 +26,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def work(call: Call) -> int:
+    call.progress("reading the list of backups")
     local = load_node(call)
     call.runner.timeout = START_TIMEOUT
     if call.options.all:
@@ -43,7 +44,6 @@ def work(call: Call) -> int:
             job.member = awaited_member(local, job.saved.uuid)
         restore(job)
     finally:
-        call.draw("")
         chosen.source.close()
     return start(job)
 

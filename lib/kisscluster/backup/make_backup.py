@@ -58,6 +58,7 @@ def definition(
 def save(backup: DiskCopy, target: Target, mask: Mask) -> bool:
     size = sum(disk.size for disk in chosen(backup.vm, backup.disks()))
     target.begin(size)
+    backup.call.progress(f"{backup.vm.name}: preparing its disks for the copy")
     every, volumes, frozen = backup.capture()
     disks = chosen(backup.vm, every)
     small = {name: volumes[number] for name, number in SMALL.items() if number in volumes}
@@ -71,6 +72,7 @@ def save(backup: DiskCopy, target: Target, mask: Mask) -> bool:
     for disk in disks:
         backup.send(disk, target, before, size)
         before += disk.size
+    backup.call.progress(f"{backup.vm.name}: completing the backup")
     backup.check_unchanged()
     target.finish()
     return frozen
@@ -90,7 +92,6 @@ def save_or_undo(backup: DiskCopy, target: Target, where: Store | None) -> bool:
         with Undo(clean_up), backup.opened():
             return save(backup, target, masked if where and not where.is_encrypted else str)
     except (Failure, OSError) as failure:
-        backup.call.draw("")
         why = backup.abort_reason() or error_text(failure)
         if where and FULL.search(why):
             why += "; to free space, lower `backups`, and type: kc-backup --prune --all"
@@ -139,6 +140,7 @@ def back_up(backup: DiskCopy, where: Store | None, tries: int = TRIES) -> tuple[
     call, local, vm, target = backup.call, backup.local, backup.vm, None
     try:
         with call.locked(Lock.BACKUP.of(vm.name), 0):
+            call.progress(f"{vm.name}: reading the list of backups")
             found, guest = Contents(local, where).read(), guest_of(local, vm)
             last = check_last(backup, found, guest) if where else None
             if last and call.options.nightly and last.stop == backup.stop != NONE and not is_damaged(local, vm):
@@ -151,7 +153,6 @@ def back_up(backup: DiskCopy, where: Store | None, tries: int = TRIES) -> tuple[
             label = found.next_label(guest, target.name, by_hand=not call.options.nightly)
             target.label = str(label)
             frozen = save_or_undo(backup, target, where)
-            call.draw("")
             if where:
                 name, mark = os.path.basename(target.made), last_backup.guest_mark(vm)
                 last = Last(int(clock.wall()), target.made, name, label.serial, label.pair, mark, backup.stop)
@@ -159,11 +160,13 @@ def back_up(backup: DiskCopy, where: Store | None, tries: int = TRIES) -> tuple[
                 record(backup, last)
                 where.remember_mount()
                 found.add(where, [labelled(name, label)])
+                call.progress(f"{vm.name}: pruning old backups")
                 pruning.after_backup(call, found, where, vm, guest._replace(last=last))
     except Failure:
         may_retry = target and target.was_locked and tries > 1
         if where is None or not may_retry:
             raise
+        call.progress(f"{vm.name}: waiting for the store's lock")
         where.wait_until_free(lambda why: call.log(f"{vm.name}: waiting: {why}"))
         return back_up(backup, where, tries - 1)
     return target.made, frozen

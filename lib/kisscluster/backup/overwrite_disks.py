@@ -42,6 +42,7 @@ def rewriting(call: Call, local: LocalNode, vm: Vm, command: str, now: bool = Fa
     check_allowed(local, vm)
     with call.locked(Lock.REWRITE.of(vm.name), 0):
         prepare(call, local, vm, command, now)
+        call.progress(f"{vm.name}: writing")
         devices = {int(os.path.basename(path)): path for path in kernel.volumes(vm.name)}
         try:
             with ExitStack() as held:  # DRBD refuses to demote an open device
@@ -49,6 +50,7 @@ def rewriting(call: Call, local: LocalNode, vm: Vm, command: str, now: bool = Fa
                     held.callback(os.close, os.open(path, os.O_RDWR | os.O_CLOEXEC))
                 yield devices
                 if not call.dry:
+                    call.progress(f"{vm.name}: flushing both copies of its disks")
                     flush_both_copies(devices.values())
         except Failure as failure:
             advice = f"{vm.name} stays down until this command succeeds: {command}"
@@ -123,6 +125,7 @@ def wait_for_peer(call: Call, local: LocalNode, has_flag: Callable[[], bool], se
     """Return False if the peer is alive, and still lacks the flag after that time."""
     end = clock.monotonic() + seconds
     while not call.dry and state_files.node_facts(local).alive:
+        call.progress(f"waiting for {local.config.peer.name} to confirm")
         if has_flag():
             break
         if clock.monotonic() > end:
@@ -148,6 +151,7 @@ def await_flag(call: Call, local: LocalNode, vm: str, mine: Flag) -> None:
 
 def promote_disk(call: Call, local: LocalNode, vm: Vm) -> None:
     """Promote the disk by the same rules as for a guest's start. No other process may have it open."""
+    call.progress(f"{vm.name}: waiting for its disks")
     for kind in ("vm", "promote"):  # also cancels jobs that systemd has queued
         wait_for(call.runner, "stop", unit(kind, vm.name), ROLE_TIMEOUT)
     end = clock.monotonic() + ROLE_TIMEOUT

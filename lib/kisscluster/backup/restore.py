@@ -72,13 +72,12 @@ class Restore:
             self.progress, self.end = (what, done), clock.monotonic() + self.call.timeout
         elif clock.monotonic() > self.end:
             raise Failure(Exit.TIMEOUT, f"{self.name}: {what}: no progress for {self.call.timeout:g} s (--timeout)")
-        self.call.draw(f"{self.name}: {what}: {min(100, done * 100 // max(1, total))} % of {total >> 20} MiB")
+        self.call.progress(f"{self.name}: {what}", done, total)
 
     def read(self) -> Found:
         total = sum(self.saved.sizes)
         with offering(self.older):
             found = self.backup.read(self.saved.max_sizes, lambda done: self.draw("checking the backup", total, done))
-            self.call.draw("")
             if absent := missing(self.saved.planned, found.sizes):
                 raise BadFile(f"{self.backup}: incomplete backup: {', '.join(absent)}: missing or short")
         for line in self.backup.warnings:
@@ -119,10 +118,9 @@ class Restore:
                 set_flag(call, local, Flags.STOPPED / self.name, stays)
             if not call.dry:
                 self.definition.write(call, str(self.backup), found.defaults, self.retention())
-            call.draw(f"{self.name}: kc-configure creates its disks")
+            call.progress(f"{self.name}: kc-configure creates its disks")
             args = ["--quiet", "--message", f"{self.name} restored", self.name]
             done = call.runner.do("kc-configure", *args, timeout=CONFIGURE_TIMEOUT)
-            call.draw("")
             if not call.dry and self.name not in vm_names(local.config):
                 why = done.stderr.strip() or "are both nodes on? run kc-configure for details"
                 why += f"\ncorrect that, and run again: {self.again}"
@@ -151,7 +149,6 @@ class Restore:
         with rewriting(self.call, self.local, vm, self.again) as devices:
             if not self.call.dry:
                 self.backup.write(found, devices, lambda done: self.draw("writing", total, done))
-        self.call.draw("")
 
 
 def check_fit(vm: Vm, images: dict[int, int], there: dict[int, int]) -> None:
@@ -239,6 +236,7 @@ def restore(job: Restore) -> None:
     else:
         job.definition.check()
         check_new_guest(job)
+    call.progress(f"{name}: opening its backup")
     with restore_lock(job):
         found = job.read()
         call.note_typed()

@@ -11,8 +11,8 @@ import re
 import shlex
 import sys
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import AbstractContextManager, nullcontext, suppress
-from typing import Any, NamedTuple, NoReturn
+from contextlib import AbstractContextManager, closing, nullcontext, suppress
+from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn
 
 from kisscluster import VERSION
 from kisscluster.base import journal
@@ -22,6 +22,9 @@ from kisscluster.base.run import Runner, run
 from kisscluster.base.state import File, Files, RunState, State, VarState, printable, state_folder
 from kisscluster.base.state_names import Run, Wakeup
 from kisscluster.base.state_types import RunFile, RunFolder
+
+if TYPE_CHECKING:
+    from kisscluster.base.progress_line import ProgressLine
 
 Work = Callable[["Call"], int]
 MAX_LINE_LENGTH = 4000  # characters; another program's error output can be megabytes long
@@ -33,6 +36,7 @@ class Call:
     """One invocation of a command: its options, its output, and actions that honour --dry-run."""
 
     names: Names | None = None  # only for terminals: journal lines already name their node, and kc-log parses them
+    progress_line: "ProgressLine | None" = None
     environment: Mapping[str, str] = os.environ
 
     def __init__(self, program: str, options: argparse.Namespace) -> None:
@@ -111,10 +115,10 @@ class Call:
         elif line not in self.errors:
             self.errors.append(line)
 
-    def draw(self, text: str) -> None:
-        """Update the progress line on a terminal."""
-        if sys.stderr.isatty():
-            print(f"\r\x1b[K{text}", end="", file=sys.stderr, flush=True)
+    def progress(self, text: str, done: int = 0, total: int = 0) -> None:
+        """On a terminal, show what the command does from now on, and how many bytes. Call it again after a question."""
+        if self.progress_line:
+            self.progress_line.show(self.named(f"dry run: {text}" if self.dry else text), done, total)
 
     def syslog(self, line: str, level: int = journal.WARNING) -> None:
         """Log from a process that the kernel started, which has no stderr. On a terminal, print the line as well."""
@@ -283,7 +287,8 @@ class Command(NamedTuple):
         os.umask(0o022)  # kc-heartbeat must be able to read root's files, whatever root's umask is
         call = Call(self.program, self.parser().parse_args())
         try:
-            status = _work(call, self.work)
+            with _showing_progress(call):
+                status = _work(call, self.work)
         except KeyboardInterrupt:  # launch.py prints that, and ends by the signal
             _print_result(call, [*call.errors, "interrupted"])
             raise
@@ -292,6 +297,15 @@ class Command(NamedTuple):
         if not _print_result(call, call.errors if status else []):
             status = status or Exit.UNAVAILABLE  # a result that the caller never received is no success
         return self.status(status)
+
+
+def _showing_progress(call: Call) -> AbstractContextManager[object]:
+    if call.options.quiet or call.options.json or not sys.stderr.isatty():
+        return nullcontext()
+    from kisscluster.base.progress_line import ProgressLine
+
+    call.progress_line = ProgressLine()
+    return closing(call.progress_line)
 
 
 def _print_result(call: Call, errors: list[str]) -> bool:

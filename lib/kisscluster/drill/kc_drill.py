@@ -83,6 +83,7 @@ def begin(call: Call, local: LocalNode) -> int:
         return Exit.OK
     if not call.options.yes:
         confirm(call.named("this node will be reset"))
+    call.progress("preparing the drill")
     with call.locked(Lock.DRILL, 0):
         call.note_typed()
         local.run.remove(Run.DRILL_OUTCOME)
@@ -183,6 +184,7 @@ def work(call: Call) -> int:
         return direct(call, local) if options.direct else clean_up(call, local)
     if options.dismiss:
         return dismiss(call, local)
+    call.progress("waiting for the drill to end" if options.wait else "checking whether a drill is safe")
     return wait(call, local) if options.wait else begin(call, local)
 
 

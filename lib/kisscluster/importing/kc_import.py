@@ -106,6 +106,7 @@ def virtual_size(disk: Disk, call: Call) -> int | None:
 
 
 def work(call: Call) -> int:
+    call.progress("reading the guest and its images")
     file, home = call.options.file, ""
     with suppress(Failure):  # kc-import also runs on machines that are not nodes
         home = load_config(call.config_file, call.state).me.name

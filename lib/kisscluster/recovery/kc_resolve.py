@@ -195,6 +195,7 @@ def apply_choice(call: Call, local: LocalNode, found: list[Case]) -> int:
         asked, found = found, cases(call, local)  # the peer may have returned while the question was open
         if [(case.vm.name, case.kind) for case in found] != [(case.vm.name, case.kind) for case in asked]:
             raise Failure(Exit.AGAIN, "the guests' state has changed meanwhile, so nothing was done: see kc-status")
+    call.progress(f"keeping the copies of {call.options.keep}")
     for case in sorted(found, key=lambda case: not case.facts.frozen):  # these need not wait for another's start
         if case.kind == Dispute.STALE:
             accept_loss(call, local, case, len(found) > 1)
@@ -222,6 +223,7 @@ def work(call: Call) -> int:
     nodes = [node.name for node in local.config.nodes]
     if call.options.keep not in (None, *nodes):
         raise Failure(Exit.USAGE, f"--keep {call.options.keep}: expected {' or '.join(nodes)}")
+    call.progress("examining the copies on both nodes")
     found = cases(call, local)
     if call.options.keep and found:
         return apply_choice(call, local, found)

@@ -34,7 +34,7 @@ ROLLBACK = """
 import sys, types
 from kisscluster.backup.snapshot.kc_rollback import write_back
 from kisscluster.toolkit.flushing import flush_both_copies
-write_back(types.SimpleNamespace(draw=str), "web1", sys.argv[1], {0: sys.argv[2]})
+write_back(types.SimpleNamespace(progress=lambda *_: None), "web1", sys.argv[1], {0: sys.argv[2]})
 flush_both_copies(sys.argv[2:])
 """
 NEW_DISK = """

@@ -123,9 +123,6 @@ class SimCall(Call):
     def syslog(self, line: str, level: int = 0) -> None:
         self.log(line)
 
-    def draw(self, text: str) -> None:
-        pass
-
     def note_typed(self) -> None:
         pass
 

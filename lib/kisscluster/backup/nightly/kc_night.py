@@ -209,6 +209,7 @@ def work(call: Call) -> int:
         print(job_history.answer_sync(call, load_node(call), sys.stdin.read(MAX_EXCHANGE_LENGTH)), end="")
         return Exit.OK
     done = 0
+    call.progress("looking for jobs that are due")
     with call.locked(Lock.NIGHT, 0):
         local = load_node(call)
         store_pair_id(call, local)
@@ -219,6 +220,7 @@ def work(call: Call) -> int:
         while task := next(ready_tasks(local), None):
             if task.kind != Past.BACKUP and not call.dry:
                 save_pair(call, local)
+            call.progress(f"running the nightly jobs: {done} done")
             if run_task(call, local, task):
                 done += 1
             local = load_node(call)  # the configuration may have changed meanwhile

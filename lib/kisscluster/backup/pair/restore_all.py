@@ -65,6 +65,7 @@ def plan(call: Call, found: Contents, pair: SavedPair) -> list[Step]:
     steps = [_left_alone(found, pair, member, current) or _restoring(found, pair, member) for member in members]
     steps += _never_restored(call, found, pair, current)
     new = {step.guest.name: step.definition for step in steps if step.definition and step.guest.name not in current}
+    call.progress("checking that the nodes have room for the guests")
     refused = without_room(call, found.local.config, new)
     return [
         Step(step.guest, f"cannot be created: {refused[name]}", is_missed=True)
@@ -180,6 +181,7 @@ def ask(call: Call, found: Contents, saved: Backup, steps: list[Step]) -> None:
 def take(call: Call, found: Contents, step: Step) -> int:
     if step.is_missed:
         raise Failure(Exit.UNAVAILABLE, f"{step.guest.name} {step.text}")
+    call.progress(f"{step.guest.name}: opening its backup")
     chosen = choose(found, step.history, call.options.scratch, step.guest.name)
     with closing(chosen.source):
         job = Restore(call, found.local, chosen, step.guest)
@@ -222,8 +224,10 @@ def restore_all(call: Call, local: LocalNode) -> int:
     found, pair = find_pair(local, call.options.backup or "")
     for line in found.errors:
         call.warn(line)
+    call.progress("reading each guest's newest backup for the plan")
     steps = plan(call, found, pair)
     ask(call, found, pair.backup, steps)
+    call.progress("preparing the restore")
     if call.dry:
         save.preview_deletions(call, local)
         if missed := [f"{step.guest.name} {step.text}" for step in steps if step.is_missed]:

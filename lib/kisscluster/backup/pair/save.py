@@ -52,6 +52,7 @@ def save(call: Call, local: LocalNode, continues: Backup | None = None) -> None:
     if not call.runner.announce("kc-backup --pair"):
         preview_deletions(call, local)
         return
+    call.progress("saving the pair's settings")
     guests, errors = guest_list.members(local), []
     with call.locked(Lock.PAIR_BACKUP):
         for text in configured_stores(local):

@@ -62,8 +62,7 @@ def write_back(call: Call, name: str, folder: str, devices: dict[int, str]) -> i
             for offset, length in saved_ranges(folder, number, os.fstat(saved.fileno()).st_size):
                 write(device.fileno(), os.pread(saved.fileno(), length, offset), offset)
                 done += length
-                call.draw(f"{name}: {done >> 20} MiB")
-    call.draw("")
+                call.progress(f"{name}: writing", done)
     return done
 
 
@@ -113,6 +112,7 @@ def work(call: Call) -> int:
     when = clock.format_time(snapshot.since)
     if not begun and snapshot.phase != ACTIVE:
         raise Failure(Exit.NO, f"{vm.name}: {snapshot.lost(when)}")
+    call.progress(f"{vm.name}: checking its snapshot")
     with ExitStack() as reserved:
         if snapshot.phase == ACTIVE and not call.dry:
             reserve(vm, snapshot.text, reserved)
@@ -123,6 +123,7 @@ def work(call: Call) -> int:
             confirm(f"{vm.name} will be rolled back to {when}: all later writes will be lost")
         call.note_typed()
         fail_by_signals()
+        call.progress(f"{vm.name}: preparing the rollback")
         done = roll_back(call, local, vm, snapshot, reserved)
     if call.dry:
         return Exit.OK

@@ -134,6 +134,7 @@ def work(call: Call) -> int:
     vm = named_vm(call, local)
     if for_unit(call, "direct"):
         return snapshot_service.serve(call, vm)
+    call.progress(f"{vm.name}: {'deleting' if call.options.delete else 'taking'} its snapshot")
     return delete(call, local, vm) if call.options.delete else make(call, local, vm)
 
 

@@ -28,6 +28,7 @@ ALGORITHM = "crc32c"  # cheap, and in every kernel
 DEFAULT_SHARE = 10  # percent of the time
 FIRST_PORTION = 1 << 17  # sectors: 64 MiB
 POLL_INTERVAL, WAIT_INTERVAL = 0.2, 2.0  # seconds between checks of DRBD, and of whatever delays the comparison
+BLOCK_BYTES = 512 * compare_rules.SECTORS
 HEARTBEAT_DELAY = 2.0  # seconds until the peer has seen MARK
 RECHECK_DELAY = 60.0  # seconds for a guest to rewrite a page that it changed during a write
 MAX_INTERRUPTIONS = 10  # portions in a row
@@ -172,7 +173,7 @@ class Comparison:
                 parts = [rest, *parts[1:]] if rest.start < rest.end else parts[1:]
                 size = compare_rules.next_size(part.end - part.start, took)
             left = sum(one.blocks for one in parts)
-            self.call.draw(f"{self.vm.name}: {100 - left * 100 // max(1, whole)} % compared")
+            self.call.progress(f"{self.vm.name}: comparing", (whole - left) * BLOCK_BYTES, whole * BLOCK_BYTES)
             self.pause(took * pause if parts else 0)
 
     def make_equal(self) -> None:
@@ -258,7 +259,6 @@ def run(call: Call, local: LocalNode, vm: Vm) -> int:
             call.log(f"{vm.name}: continuing the comparison that began {clock.format_time(record.earlier.begun)}")
         comparison.compare_rest(record, undo)
         blocks = record.finish()
-    call.draw("")
     if record.copied:
         call.log(f"{vm.name}: {record.copied} blocks differed in their first comparison, and were copied to the peer")
     if blocks:
@@ -311,6 +311,7 @@ def work(call: Call) -> int:
     _, facts = facts_of(local, vm)
     if not facts.me.running:
         raise not_here(call, local, facts)
+    call.progress(f"{vm.name}: {'repairing' if call.options.mend else 'comparing'}")
     if not call.options.mend:
         return run(call, local, vm)
     # during a portion the peer has a verify-alg, with which it would refuse the reconnect

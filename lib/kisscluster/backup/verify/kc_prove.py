@@ -140,7 +140,6 @@ class BootTest:
                 if boot_verdict.is_starved(*sandbox.cpu_time(), clock.monotonic() - sandbox.begun):
                     raise Failure(Exit.AGAIN, f"{self.vm.name}: not proven: this node had too little CPU time free")
                 return "", boot_verdict.timeout_reason(self.call.timeout, self.before)
-            self.call.draw(f"{self.vm.name}: booting for {clock.monotonic() - sandbox.begun:.0f} s")
             clock.sleep(POLL_INTERVAL)
 
 
@@ -176,9 +175,14 @@ class Reading:
 
     def read(self, backup: Source, definition: Saved, progress: Progress, unpack: bool) -> str:
         """Return why a restore would refuse the backup, or ""."""
+
+        def advance(done: int) -> None:
+            self.call.progress(f"{definition.vm}: checking the backup", done, sum(definition.sizes))
+            progress(done)
+
         try:
             with self.recording_failure():
-                found = backup.read(definition.max_sizes, progress, unpack)
+                found = backup.read(definition.max_sizes, advance, unpack)
                 if gone := missing(dict.fromkeys(definition.planned, 1), found.sizes):
                     raise BadFile(f"the backup lacks {', '.join(gone)}")
         except BadFile as refused:
@@ -212,6 +216,7 @@ def check_resources(vm: Vm, scratch: str) -> None:
 
 
 def work(call: Call) -> int:
+    call.progress("reading the list of backups")
     local = load_node(call)
     reading = Reading(call, local)
     with closing(reading.find()) as backup:
@@ -254,12 +259,13 @@ def boot(test: BootTest, reading: Reading, backup: Source, definition: Saved) ->
     of = name_of(backup)
     if why := reading.read(backup, definition, check_can_continue, unpack=True):
         return report(test, of, 0, "", why)
+    call.progress(f"{vm.name}: waiting up to {call.timeout:g} s for its backup to boot")
     with Sandbox(call, vm, backup.images, scratch, definition.sizes) as sandbox:
         sign, why = test.watch(sandbox)
         took = clock.monotonic() - sandbox.begun
         if sign:
+            call.progress(f"{vm.name}: waiting for its login screen")
             test.await_login(sandbox)
-    call.draw("")
     return report(test, of, took, sign, why)
 
 

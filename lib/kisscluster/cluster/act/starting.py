@@ -78,6 +78,7 @@ def check_promotion(node: NodeFacts, facts: VmFacts) -> None:
 
 def start_guest(call: Call, local: LocalNode, vm: Vm) -> int:
     """Clear whatever keeps the guest down. Then start its unit, if the guest belongs here."""
+    call.progress(f"{vm.name}: waiting for its start")
     node, facts = facts_of(local, vm)
     if facts.unfinished:
         accept_unfinished(call, local, node, facts)

@@ -125,6 +125,7 @@ def record_proof(call: Call, local: LocalNode, before: str) -> None:
 def work(call: Call) -> int:
     local = load_node(call)
     peer = local.config.peer.name
+    call.progress(f"waiting for proof that {peer} is off")
     # --confirm must not wait for a fence command that is being retried
     with nullcontext() if call.options.confirm else call.locked(Lock.FENCE, 0.0):
         before, facts = peer_start(local), state_files.node_facts(local)

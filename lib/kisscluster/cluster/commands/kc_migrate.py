@@ -34,6 +34,7 @@ def request_and_follow(migration: Migration) -> int:
     call, there = migration.call, migration.local.config.peer.name
     if not migration.facts.me.running:
         raise not_here(call, migration.local, migration.facts)
+    call.progress(f"{migration.name}: requesting its migration")
     arrived = clock.monotonic() + DONE_TIMEOUT
     while migration.facts.peer.outgoing == LEFT and clock.monotonic() < arrived:
         migration.refresh()  # the guest has just arrived, and the peer is about to finish its part
@@ -74,11 +75,10 @@ def follow(migration: Migration) -> None:
             handed = clock.monotonic()
         if handed and migration.facts.peer.running and not resumed:  # the old QEMU may need seconds more to end
             resumed = clock.monotonic()
-        migration.call.draw(describe_stage(progress))
+        migration.call.progress(f"{migration.name}: {describe_stage(progress) or 'waiting for the peer'}")
         if migration.interrupted:
             enqueue(migration.call.runner, "stop", [unit("migrate", migration.name)])
             migration.interrupted = False
-    migration.call.draw("")
     last_step = LONG_PAUSE if migration.local.run.has(Run.BUSY / migration.name) else SHORT_PAUSE
     unnoticed = 2 * POLL_INTERVAL  # the sender asks QEMU, and this command reads the sender's file
     pause = (resumed or clock.monotonic()) - handed + last_step + unnoticed

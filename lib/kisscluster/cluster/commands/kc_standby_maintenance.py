@@ -24,6 +24,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def wait_for_confirmation(call: Call, local: LocalNode, on: bool) -> None:
+    call.progress(f"waiting for {local.config.peer.name} to confirm")
     end = clock.monotonic() + call.timeout
     while not is_confirmed(local, Flags.MAINTENANCE, on):
         if clock.monotonic() > end:
@@ -59,6 +60,7 @@ def work(call: Call, name: FlagName) -> int:
             call.log(local.config.names.put(sentence))
     elif name == Flags.STANDBY:
         forget_failures(call, local)
+    call.progress(f"switching {name} {call.options.state}")
     warn_of_snapshots(call, local, name, on)
     is_suspended = empties_node and node.me.needed
     if flag.yes != on or is_suspended or flag.text:  # kc-power would end a flag with its text

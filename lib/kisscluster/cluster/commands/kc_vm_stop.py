@@ -142,6 +142,7 @@ def leave_down(call: Call, name: str) -> int:
 
 def stop_guest(call: Call, local: LocalNode, vm: Vm) -> int:
     """Set the flag `stopped`, which also holds after a failover. Then wait until the guest is down."""
+    call.progress(f"{vm.name}: requesting its stop")
     call.note_typed()
     try:
         edited_vm(call, local)  # report an error in the file now, not at the next start

@@ -51,6 +51,7 @@ def record(call: Call, local: LocalNode, git: Git, outcome: Outcome) -> None:
     except Failure as failure:
         raise Failure(failure.status, "\n".join([*outcome.told, str(failure)])) from None
     if git.peer and state_files.node_facts(local).alive:
+        call.progress("waiting for both nodes to read their configuration")
         wait_for_same_config(call, local, git.peer)
 
 
@@ -59,7 +60,9 @@ def work(call: Call) -> int:
     if local.config.mistake:
         raise Failure(Exit.CONFIG, local.config.mistake)
     check = call.options.check
+    call.progress(f"connecting to {local.config.peer.name}")
     with call.locked(Lock.CONFIGURE, 0), connect_peer(call, local) as peer:
+        call.progress("fetching the history of the definitions")
         git = Git(call, local.config, peer)
         call.runner.do("/bin/sh", "-c", git.unlock())
         if not check:
@@ -73,11 +76,13 @@ def work(call: Call) -> int:
                 raise Failure(Exit.USAGE, f"{file}: not found: expected the definition of a guest")
         if not check:
             git.sync()  # or a power loss could leave a new guest without its definition
+        call.progress(f"waiting for Ansible to {'check' if check else 'apply'} the definitions")
         with TemporaryDirectory(prefix="kc-configure.") as folder:
             outcome = run_playbook(call, local.config, peer, borrow_collection(call, local, peer, folder))
         for note in outcome.notes:
             call.warn(note)
         if not check:
+            call.progress("committing the definitions")
             record(call, local, git, outcome)
         head = git.query("rev-parse", "--short", "HEAD").stdout.strip()
     call.answer(nodes=" ".join(git.remotes), commit=head or "none", check=check)

@@ -1,14 +1,17 @@
 """Run the playbook `vms` for kc-configure, and read its report."""
 
+import codecs
 import glob
 import json
 import os
 import shlex
-from collections.abc import Mapping, Sequence
-from contextlib import suppress
+import sys
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, nullcontext, suppress
 from types import MappingProxyType
 from typing import NamedTuple
 
+from kisscluster.base import clock
 from kisscluster.base.cli import Call
 from kisscluster.base.config import Config, vm_names
 from kisscluster.base.definition_text import DEFAULTS, NUMBERS
@@ -18,6 +21,7 @@ from kisscluster.base.run import WITH_US, Running
 from kisscluster.base.ssh import SSH, STREAM
 from kisscluster.base.state import system_path
 from kisscluster.base.state_names import Run
+from kisscluster.base.terminal import has_colours
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.configure.command.locked_peer import Peer
 
@@ -29,6 +33,7 @@ BRIEF = "ANSIBLE_STDOUT_CALLBACK=kisscluster.pair.brief"
 COLLECTIONS = "/usr/share/ansible/collections"
 WITHOUT_PLANNER = ("0.2", "0.3")  # our playbook cannot configure these releases, but theirs can configure ours
 END_TIMEOUT = 10.0  # seconds for which Ansible may end its workers
+MAX_PIPE_SIZE = 1 << 20
 LOG_LINES = 20
 TIMEOUT, COPY_TIMEOUT = 3600, 7 * 86400  # seconds; the copy of a large image takes hours
 
@@ -73,11 +78,39 @@ def borrow_collection(call: Call, local: LocalNode, peer: Peer | None, folder: s
     return [f"ANSIBLE_COLLECTIONS_PATH={folder}", *([BRIEF] if brief else [])]
 
 
-def wait_for_ansible(argv: list[str], limit: float) -> int:
+@contextmanager
+def relayed_output() -> Iterator[tuple[int, Callable[[], None]]]:
+    """Yield a pipe, and a function that prints what it holds. Direct output would run into the progress line."""
+    reader, writer = os.pipe()
+    os.set_blocking(reader, False)
+    decoder = codecs.getincrementaldecoder("utf-8")("replace")
+
+    def relay() -> None:
+        with suppress(OSError):
+            print(decoder.decode(os.read(reader, MAX_PIPE_SIZE)), end="", file=sys.stderr, flush=True)
+
+    try:
+        yield writer, relay
+    finally:
+        relay()
+        os.close(reader)
+        os.close(writer)
+
+
+def wait_for_ansible(call: Call, argv: list[str], limit: float) -> int:
     """Return its status. Killed at once, it would leave workers behind that continue to copy."""
-    with Running([*WITH_US, *argv], group=False, out=2, errors=2) as ansible:
+    end = clock.monotonic() + limit
+    colours = {"ANSIBLE_FORCE_COLOR": "1"} if call.progress_line and has_colours() else {}
+    with (
+        relayed_output() if call.progress_line else nullcontext((2, lambda: None)) as (out, relay),
+        Running([*WITH_US, *argv], facts=colours, group=False, out=out, errors=out) as ansible,
+    ):
         try:
-            return ansible.result().status if ansible.ended(limit) else Exit.TIMEOUT
+            while not ansible.ended(clock.POLL_INTERVAL):
+                if clock.monotonic() > end:
+                    return Exit.TIMEOUT
+                relay()
+            return ansible.result().status
         finally:
             ansible.end()
             ansible.ended(END_TIMEOUT)
@@ -106,7 +139,7 @@ def run_playbook(call: Call, config: Config, peer: Peer | None, environment: lis
         argv = ["sh", "-c", script, call.run.path(Run.PLAYBOOK_LOG), *argv]
     status = 0
     if call.runner.announce(shlex.join(argv)):
-        status = wait_for_ansible(argv, time_limit(call, config))
+        status = wait_for_ansible(call, argv, time_limit(call, config))
     exits = {127: Exit.UNAVAILABLE, 4: Exit.UNAVAILABLE, 124: Exit.TIMEOUT}
     if call.run.has(Run.PLAYBOOK_REPORT) and not call.dry:
         with open(call.run.path(Run.PLAYBOOK_REPORT), encoding="utf-8") as stream:

@@ -97,6 +97,7 @@ def show(call: Call, node: str, found: list[Problem], unknown: list[str], leavin
 
 def work(call: Call) -> int:
     local = load_node(call, shows_errors=True)
+    call.progress("checking this node's setup")
     vms, errors = load_vms(local.config)
     facts = read_setup(local, vms, state_files.node_facts(local), call.runner)
     found = [Problem("config", "configuration", line) for line in [local.config.mistake, *errors] if line]
@@ -121,6 +122,7 @@ def work(call: Call) -> int:
     found += open_mirror.find_public_secrets(me)
     found += open_mirror.find_unused_secret(me)
     bad_lvm, no_lvm = check_lvm(call, me, facts.dump or "")
+    call.progress("trying ssh, the stores and QEMU")
     lost_ssh, no_ssh = reaches(call, local)
     bad_stores, untried = try_stores(local, call.timeout)
     deprecated, unasked = find_deprecations(call.runner, vms)

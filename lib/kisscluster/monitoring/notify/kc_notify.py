@@ -172,6 +172,7 @@ def peer_may_boot(seen: Overview) -> bool:
 def work(call: Call) -> int:
     local = load_node(call, shows_errors=True)
     if call.options.test:
+        call.progress("sending the test message")
         return test(call, local)
     with call.locked(Lock.NOTIFY, 0):
         check_firewall(call, local)

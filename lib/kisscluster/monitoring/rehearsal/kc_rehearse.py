@@ -277,7 +277,8 @@ def rehearse_all(call: Call, local: LocalNode) -> int:
         note(call, local, name, finding("unready:definition", error=error))
     if OTHER_FILES in shared.refused:
         note(call, local, OTHER_FILES, shared.refused[OTHER_FILES])
-    for vm in vms:
+    for number, vm in enumerate(vms, 1):
+        call.progress(f"{vm.name}: rehearsing its start (guest {number} of {len(vms)})")
         if busy(local.run.read(Run.PLAN) or ""):
             call.error("guests are starting or moving: the rehearsal is repeated afterwards", journal.DEBUG)
             return Exit.AGAIN
@@ -294,6 +295,7 @@ def rehearse_all(call: Call, local: LocalNode) -> int:
     for folder in (Run.UNREADY, Run.UNMOVABLE, Run.USB, Run.LISTENS, Run.RETRIED):
         for name in set(local.run.names(folder)) - {*names, *shared.refused}:
             call.remove(local.run, folder / name)
+    call.progress("checking the stores")
     traits.publish_stores(call, local, vms)
     # Written last, so that an interrupted rehearsal starts again
     unready = was_unready(local)
@@ -308,6 +310,7 @@ def answer(call: Call, good: list[str], bad: list[str]) -> int:
 
 
 def work(call: Call) -> int:
+    call.progress("checking this node")
     local = load_node(call)
     if call.options.vm is None:
         with nullcontext() if call.dry else call.run.lock(Lock.REHEARSING):
@@ -316,6 +319,7 @@ def work(call: Call) -> int:
     vms, errors, shared = stage(call, local)
     if vm not in vms:  # two guests have the same MAC address
         raise Failure(Exit.CONFIG, "\n".join(errors))
+    call.progress(f"{vm.name}: rehearsing its start")
     return answer(call, [vm.name], []) if rehearse_one(call, local, vm, shared) else answer(call, [], [vm.name])
 
 

@@ -7,12 +7,9 @@ from collections.abc import Sequence
 from kisscluster.base.state import printable
 
 
-def has_colours() -> bool:
-    return sys.stdout.isatty() and os.environ.get("TERM") != "dumb" and not os.environ.get("NO_COLOR")
-
-
 def paint(text: str, colour: int) -> str:
-    return f"\x1b[{colour}m{text}\x1b[0m" if has_colours() else text
+    bare = not sys.stdout.isatty() or os.environ.get("TERM") == "dumb" or os.environ.get("NO_COLOR")
+    return text if bare else f"\x1b[{colour}m{text}\x1b[0m"
 
 
 def print_table(lines: Sequence[tuple[str, ...]]) -> None:

@@ -51,6 +51,14 @@ def test_configure_shows_progress_between_the_lines_of_ansible(tmp_path: Path) -
         assert terminal.screen() == ["first", "läst", "nodes='node1 node2' commit=none check=yes", ""]
 
 
+def test_configure_shows_an_error_of_ansible_without_remains_of_colours(tmp_path: Path) -> None:
+    """Ansible would also colour its log, whose escape characters kc-configure prints as question marks."""
+    pair = ConfigurePair(tmp_path)
+    pair.set_playbook('echo "${ANSIBLE_FORCE_COLOR:+\x1b[0;31m}ERROR! broken" >&2; exit 1')
+    with typed(pair, "kc-configure --check") as terminal:
+        assert terminal.wait() == 1 and "kc-configure: ERROR! broken" in terminal.screen()
+
+
 def test_standby_shows_the_time_left_only_while_the_guests_can_move(node: FakeNode) -> None:
     run_web1(node)
     node.facts({"local/progress/web1": "6000 100 60 0 0"})

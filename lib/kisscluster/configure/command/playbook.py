@@ -21,7 +21,6 @@ from kisscluster.base.run import WITH_US, Running
 from kisscluster.base.ssh import SSH, STREAM
 from kisscluster.base.state import system_path
 from kisscluster.base.state_names import Run
-from kisscluster.base.terminal import has_colours
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.configure.command.locked_peer import Peer
 
@@ -100,10 +99,9 @@ def relayed_output() -> Iterator[tuple[int, Callable[[], None]]]:
 def wait_for_ansible(call: Call, argv: list[str], limit: float) -> int:
     """Return its status. Killed at once, it would leave workers behind that continue to copy."""
     end = clock.monotonic() + limit
-    colours = {"ANSIBLE_FORCE_COLOR": "1"} if call.progress_line and has_colours() else {}
     with (
         relayed_output() if call.progress_line else nullcontext((2, lambda: None)) as (out, relay),
-        Running([*WITH_US, *argv], facts=colours, group=False, out=out, errors=out) as ansible,
+        Running([*WITH_US, *argv], group=False, out=out, errors=out) as ansible,
     ):
         try:
             while not ansible.ended(clock.POLL_INTERVAL):

@@ -175,7 +175,7 @@ def test_failed_migration_stops_the_upgrade_and_moves_the_already_migrated_guest
                       f"add rule inet lab in {rule}'")
     output = upgrade(control, expect=2)
     pair.run("node2", "nft delete table inet lab")
-    assert "node1 cannot be emptied" in output and "kc-migrate: web2: failed: " in output
+    assert "node1 cannot be emptied" in output and "kc-migrate: web2: migration failed: " in output
     assert recap(output)["node2"]["changed"] == 0 and boots(control) == before
     for vm in VMS:
         control.wait_for_writes(vm, "node1", WRITE_TIME)

@@ -85,8 +85,10 @@ def test_configure_prints_one_line_for_each_changed_guest_and_does_not_expand_ji
     """Ansible must not take a user's text for a template."""
     define(pair, "web1", "node: node1\nmemory: 64\n")
     define(pair, "erp", "node: node1\nextra: -smbios 'type=1,serial={{ 1/0 }}{% x'\n")
-    assert pair.run("node1", "kc-configure", timeout=600).stderr.splitlines() == [
+    output = pair.run("node1", "script -qec 'kc-configure >/dev/null' /dev/null </dev/null", timeout=600).stdout
+    assert [line for line in output.splitlines() if line.strip() and not re.match(r"\[\d+:\d\d\] ", line)] == [
         "erp: created, runs on node1", "web1: memory 32M -> 64M (waiting for the next start: memory)"]
+    assert re.search(r"\d\] [a-z ]+ of erp", output), "the progress line names the steps"
     assert "serial={{ 1/0 }}{% x" in pair.read("node2", "/etc/kisscluster/vm/erp.conf")
     define(pair, "erp", "node: node1\nclock: '{{ 1/0 }}'\n")
     assert pair.run("node1", "kc-configure", timeout=600, check=False).stderr == (

@@ -13,6 +13,15 @@ from ansible.plugins.action import ActionBase
 Result = dict[str, Any]
 LARGEST = 1 << 20  # bytes of a file; numbers.yml needs a third of that for 500 guests
 ALL = ""  # in place of a guest's name
+# For kc-configure's progress line, by the class of a round's step. The first one that occurs is shown.
+ACTIVITIES = {
+    "CopyPiece": "copying the images of",
+    "AwaitStart": "waiting for the start of",
+    "CreateDisk": "creating the disks of",
+    "EnlargeDisk": "enlarging the disks of",
+    "RemoveDisk": "deleting the disks of",
+    "Mirror": "connecting the disks of",
+}
 
 
 def read_folder(folder: Path) -> Result:
@@ -50,6 +59,13 @@ def write(file: str, text: str, mode: int = 0o644) -> None:
 def merged(results: list[Result], key: str) -> list[tuple[str, str]]:
     """The pairs of guest and text that the nodes have reported, each once."""
     return list(dict.fromkeys((guest, text) for result in results for guest, text in result.get(key, []) if text))
+
+
+def activity(steps: list[Result]) -> str:
+    """The guests' names come last, because the line may be cut."""
+    slow = next((kind for kind in ACTIVITIES if any(step["//class"] == kind for step in steps)), "")
+    guests = {step["guest"] or "the pair" for step in steps if slow in ("", step["//class"])}
+    return f"{ACTIVITIES.get(slow, 'configuring')} {', '.join(sorted(guests))}"
 
 
 class ActionModule(ActionBase):  # type: ignore[misc]
@@ -108,6 +124,8 @@ class ActionModule(ActionBase):  # type: ignore[misc]
         todo = [step for step in steps if step["node"] == node and not failed & {step["guest"], ALL}]
         answer: Result = {"words": [(step["guest"], step["words"]) for step in todo]}
         if todo and not self._task.check_mode:
+            if prefix := self.variables.get("vms_progress_prefix"):
+                self.show([prefix + activity(todo)])
             try:
                 answer = self.ask("take", todo)
             except AnsibleConnectionFailure:

@@ -1,6 +1,5 @@
 """Run the playbook `vms` for kc-configure, and read its report."""
 
-import codecs
 import glob
 import json
 import os
@@ -33,6 +32,7 @@ COLLECTIONS = "/usr/share/ansible/collections"
 WITHOUT_PLANNER = ("0.2", "0.3")  # our playbook cannot configure these releases, but theirs can configure ours
 END_TIMEOUT = 10.0  # seconds for which Ansible may end its workers
 MAX_PIPE_SIZE = 1 << 20
+PROGRESS_PREFIX = "%progress:"  # of the playbook's lines that name its current step
 LOG_LINES = 20
 TIMEOUT, COPY_TIMEOUT = 3600, 7 * 86400  # seconds; the copy of a large image takes hours
 
@@ -78,20 +78,33 @@ def borrow_collection(call: Call, local: LocalNode, peer: Peer | None, folder: s
 
 
 @contextmanager
-def relayed_output() -> Iterator[tuple[int, Callable[[], None]]]:
-    """Yield a pipe, and a function that prints what it holds. Direct output would run into the progress line."""
+def relayed_output(call: Call) -> Iterator[tuple[int, Callable[[], None]]]:
+    """Yield a pipe, and a function that shows its new lines. Direct output would run into the progress line."""
     reader, writer = os.pipe()
     os.set_blocking(reader, False)
-    decoder = codecs.getincrementaldecoder("utf-8")("replace")
+    unfinished = b""
+
+    def show(line: bytes) -> None:
+        text = line.decode(errors="replace")
+        if text.startswith(PROGRESS_PREFIX):
+            call.progress(text.removeprefix(PROGRESS_PREFIX))
+            return
+        with suppress(OSError):
+            print(text, file=sys.stderr, flush=True)
 
     def relay() -> None:
-        with suppress(OSError):
-            print(decoder.decode(os.read(reader, MAX_PIPE_SIZE)), end="", file=sys.stderr, flush=True)
+        nonlocal unfinished
+        with suppress(BlockingIOError):
+            *lines, unfinished = (unfinished + os.read(reader, MAX_PIPE_SIZE)).split(b"\n")
+            for line in lines:
+                show(line)
 
     try:
         yield writer, relay
     finally:
         relay()
+        if unfinished:
+            show(unfinished)
         os.close(reader)
         os.close(writer)
 
@@ -100,7 +113,7 @@ def wait_for_ansible(call: Call, argv: list[str], limit: float) -> int:
     """Return its status. Killed at once, it would leave workers behind that continue to copy."""
     end = clock.monotonic() + limit
     with (
-        relayed_output() if call.progress_line else nullcontext((2, lambda: None)) as (out, relay),
+        relayed_output(call) if call.progress_line else nullcontext((2, lambda: None)) as (out, relay),
         Running([*WITH_US, *argv], group=False, out=out, errors=out) as ansible,
     ):
         try:
@@ -130,6 +143,8 @@ def run_playbook(call: Call, config: Config, peer: Peer | None, environment: lis
     argv += ["-e", f"vms_definitions={config.definitions}", "-e", f"vms_report={call.run.path(Run.PLAYBOOK_REPORT)}"]
     if call.options.vms:
         argv += ["-e", json.dumps({"vms_only": call.options.vms})]
+    if call.progress_line and not call.dry:
+        argv += ["-e", f"vms_progress_prefix={PROGRESS_PREFIX}"]
     if call.options.check:
         argv += ["--check", "--diff"]
     if not call.options.verbose:

@@ -26,7 +26,8 @@ def test_standby_and_doctor_forecast_the_time_to_migrate_all_guests_off_the_node
     run_guests(node, web1=48 << 10, web2=48 << 10)
     with node.beating():
         done = node.call(*command)
-    assert "emptying node1 takes about 15 min" in done.stderr and "a reboot restarts no guest" in done.stderr
+    assert "emptying node1 takes about 15 min" in done.stderr
+    assert "a reboot would migrate all guests live" in done.stderr
     assert not (node.run / "local/standby").exists()
 
 
@@ -90,7 +91,7 @@ def test_standby_forecasts_no_migration_during_maintenance(node: FakeNode) -> No
     node.facts({"local/maintenance": "yes 1"})
     output = node.call("kc-standby", "--dry-run", "on").stderr
     assert "web1 stays here for now: maintenance is on; a reboot would shut it down" in output
-    assert "restarts no guest" not in output
+    assert "would migrate all" not in output
 
 
 @pytest.mark.parametrize("facts", [

@@ -125,7 +125,7 @@ def wait_for_peer(call: Call, local: LocalNode, has_flag: Callable[[], bool], se
     """Return False if the peer is alive, and still lacks the flag after that time."""
     end = clock.monotonic() + seconds
     while not call.dry and state_files.node_facts(local).alive:
-        call.progress(f"waiting for {local.config.peer.name} to confirm")
+        call.progress(f"waiting for {local.config.peer.name} to record the guest's state")
         if has_flag():
             break
         if clock.monotonic() > end:

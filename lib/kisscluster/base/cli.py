@@ -115,10 +115,13 @@ class Call:
         elif line not in self.errors:
             self.errors.append(line)
 
-    def progress(self, text: str, done: int = 0, total: int = 0) -> None:
-        """On a terminal, show what the command does from now on, and how many bytes. Call it again after a question."""
+    def progress(self, text: str, done: int = 0, total: int = 0, limit: float = 0.0) -> None:
+        """On a terminal, show what the command does from now on. Call it again after a question.
+
+        `done` and `total` are bytes. `limit` is the longest wait, in seconds.
+        """
         if self.progress_line:
-            self.progress_line.show(self.named(f"dry run: {text}" if self.dry else text), done, total)
+            self.progress_line.show(self.named(f"dry run: {text}" if self.dry else text), done, total, limit)
 
     def syslog(self, line: str, level: int = journal.WARNING) -> None:
         """Log from a process that the kernel started, which has no stderr. On a terminal, print the line as well."""

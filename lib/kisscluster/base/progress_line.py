@@ -30,12 +30,15 @@ class Step(NamedTuple):
     total: int = 0
     first: int = 0
     since: float = 0.0
+    limit: float = 0.0  # seconds from `since` after which the command stops waiting
 
     def after(self, text: str, done: int, total: int, now: float) -> "Step":
         continues = (text, total) == (self.text, self.total) and done >= self.done
         return self._replace(done=done) if continues else Step(text, done, total, done, now)
 
     def sentence(self, now: float) -> str:
+        if self.limit and (left := self.since + self.limit - now) > 0:
+            return f"{self.text}, at most {about(left)} more"
         if not self.total:
             return f"{self.text}: {amount(self.done)}" if self.done else self.text
         text = f"{self.text}: {min(100, self.done * 100 // self.total)} % of {amount(self.total)}"
@@ -58,9 +61,9 @@ class ProgressLine:
         mode = os.fstat(1).st_mode
         self.is_piped = stat.S_ISFIFO(mode) or stat.S_ISSOCK(mode)
 
-    def show(self, text: str, done: int = 0, total: int = 0) -> None:
+    def show(self, text: str, done: int = 0, total: int = 0, limit: float = 0.0) -> None:
         is_first = not self.step.since
-        self.step = self.step.after(text, done, total, time.monotonic())
+        self.step = self.step.after(text, done, total, time.monotonic())._replace(limit=limit)
         self.is_asking = False  # the answer's echo has ended the line
         if is_first:
             with suppress(OSError, RuntimeError):

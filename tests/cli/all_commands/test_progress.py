@@ -51,6 +51,15 @@ def test_configure_shows_progress_between_the_lines_of_ansible(tmp_path: Path) -
         assert terminal.screen() == ["first", "läst", "nodes='node1 node2' commit=none check=yes", ""]
 
 
+def test_configure_shows_the_step_that_the_playbook_names(tmp_path: Path) -> None:
+    pair = ConfigurePair(tmp_path)
+    pair.set_playbook(f"echo %progress:creating the disks of erp; {hold(pair)}; printf last")
+    with typed(pair, "kc-configure --check") as terminal:
+        keeps_showing(terminal, "creating the disks of erp")
+        (tmp_path / "hold").unlink()
+        assert terminal.wait() == 0 and terminal.screen()[0] == "last"
+
+
 def test_configure_shows_an_error_of_ansible_without_remains_of_colours(tmp_path: Path) -> None:
     """Ansible would also colour its log, whose escape characters kc-configure prints as question marks."""
     pair = ConfigurePair(tmp_path)
@@ -79,7 +88,7 @@ def test_migrate_shows_a_migration_that_stands_still(node: FakeNode) -> None:
 
 
 @pytest.mark.parametrize(("command", "program", "verb", "text"), [
-    ("kc-vm-stop web1", "systemctl", "stop", "web1: waiting for its shutdown (stop_timeout is 120 s)"),
+    ("kc-vm-stop web1", "systemctl", "stop", "web1: waiting for its shutdown, at most "),
     ("kc-vm-start web1", "systemctl", "start", "web1: waiting for its start"),
     ("kc-rehearse", "drbdadm", "sh-dev", "web1: rehearsing its start (guest 1 of 2)")])
 def test_progress_while_a_program_hangs_and_ctrl_c_erases_it(node: FakeNode, command, program, verb, text) -> None:

@@ -53,6 +53,12 @@ def test_time_left_follows_from_the_speed_of_the_current_step() -> None:
     assert step.after("writing", GIB, 0, 160).sentence(200) == "writing: 1.0 GiB"
 
 
+def test_wait_with_a_limit_counts_down_from_the_start_of_that_step() -> None:
+    step = Step("waiting", since=100, limit=120)
+    assert [step.sentence(now) for now in (100, 190, 221)] == [
+        "waiting, at most 2 min more", "waiting, at most 30 s more", "waiting"]
+
+
 def test_output_replaces_the_line_and_nothing_of_it_remains() -> None:
     with toy("tick(); print('a'); tick(); call.error('b'); tick()", columns=0) as terminal:
         assert terminal.wait() == 0 and terminal.screen() == ["a", "toy: b", ""]

@@ -259,7 +259,7 @@ def boot(test: BootTest, reading: Reading, backup: Source, definition: Saved) ->
     of = name_of(backup)
     if why := reading.read(backup, definition, check_can_continue, unpack=True):
         return report(test, of, 0, "", why)
-    call.progress(f"{vm.name}: waiting up to {call.timeout:g} s for its backup to boot")
+    call.progress(f"{vm.name}: waiting for its backup to boot", limit=call.timeout)
     with Sandbox(call, vm, backup.images, scratch, definition.sizes) as sandbox:
         sign, why = test.watch(sandbox)
         took = clock.monotonic() - sandbox.begun

@@ -90,7 +90,7 @@ def may_still_run(node: NodeFacts, facts: VmFacts) -> bool:
 
 def wait_until_stopped(call: Call, local: LocalNode, vm: Vm, facts: VmFacts, timeout: float) -> bool:
     """Stop the guest here and wait until it runs nowhere. Read `facts` before setting the flag."""
-    call.progress(f"{vm.name}: waiting for its shutdown (stop_timeout is {vm.stop_timeout:g} s)")
+    call.progress(f"{vm.name}: waiting for its shutdown", limit=vm.stop_timeout)
     if facts.me.running:
         done = wait_for(call.runner, "stop", unit("vm", vm.name), timeout)
         if done.status:

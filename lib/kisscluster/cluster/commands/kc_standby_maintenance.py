@@ -19,12 +19,12 @@ from kisscluster.cluster.observe.state_files import LocalNode, read_flag, read_o
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("state", choices=("on", "off", "status"), help="set the flag, clear it, or show it")
+    parser.add_argument("state", choices=("on", "off", "status"), help="switch this mode on or off, or show it")
     parser.add_argument("-w", "--wait", action="store_true", help="wait until the change has taken effect")
 
 
 def wait_for_confirmation(call: Call, local: LocalNode, on: bool) -> None:
-    call.progress(f"waiting for {local.config.peer.name} to confirm")
+    call.progress(f"waiting for {local.config.peer.name} to confirm the change")
     end = clock.monotonic() + call.timeout
     while not is_confirmed(local, Flags.MAINTENANCE, on):
         if clock.monotonic() > end:

@@ -157,7 +157,7 @@ class Forecast(NamedTuple):
             reboot = f"a reboot leaves only {about(self.allowed)}, and would restart {', '.join(self.too_slow)}"
             out.append(f"{reboot}; to avoid that: kc-standby on --wait && reboot")
         if self.seconds and not self.restarted:
-            out.append("a reboot restarts no guest")
+            out.append("a reboot would migrate all guests live")
         return out
 
 

@@ -21,6 +21,7 @@ from tests.lab.stock_desk import Desk
 
 GUEST, ADDRESS = "shop", "192.0.2.30"
 CLOCK_FACTOR = 4  # at least, because the pair has the default time limits
+MAX_CLOCK_FACTOR = 8  # or a brief load at the start would stretch every wait of the whole run
 PATIENCE = 1200.0
 # These would take an emulated node ten minutes. The playbook installs all others, DRBD's among them.
 PREINSTALLED = ("ansible-core", "git", "lvm2", "qemu-system-x86", "qemu-utils")
@@ -149,7 +150,7 @@ class Way:
 @pytest.mark.hours
 def test_database_installed_by_the_manual_keeps_every_confirmed_row() -> None:
     stock_guest.image()  # its build would starve running nodes
-    slower = max(CLOCK_FACTOR, clock_factor())
+    slower = min(max(CLOCK_FACTOR, clock_factor()), MAX_CLOCK_FACTOR)
     with contextlib.closing(StockPair(more=PREINSTALLED, slower=slower)) as pair:
         print(f"One second on the nodes lasts {pair.slower} of the clients' seconds.")
         way = Way(pair, Desk(pair, pair.directory / "desk"))

@@ -83,7 +83,8 @@ def wait_for_arrival(pair, node):
               and not state(pair, other(node), f"local/outgoing/{VM}"), PATIENCE, "it has arrived")
 
 
-@pytest.mark.parametrize(("rate", "hot"), [(50, 8), pytest.param(1.5, 16, marks=pytest.mark.hours)])
+@pytest.mark.hours
+@pytest.mark.parametrize(("rate", "hot"), [(50, 8), (1.5, 16)])
 def test_busy_guest_migrates_unthrottled_in_the_time_that_the_simulator_predicts(pair, rate, hot):
     """In the first case the rewritten memory never fits into a pause of 0.1 s."""
     start_busy_guest(pair, rate, hot)

@@ -9,7 +9,7 @@ from tests.lab.build import CHECKOUT
 from tests.life.stories import story
 from tests.life.user import User
 
-SEEDS = (1, pytest.param(2, marks=pytest.mark.hours))
+SEEDS = (1, 2)
 FINDINGS: dict[str, str] = {
     "a pair outlives its secret, its name and a machine":
         "create erp; nights 1; replace_machine; nights 1; rename_pair works; nights 1; lose_both_nodes",
@@ -46,6 +46,7 @@ def play(option: str) -> None:
     assert done.returncode == 0, done.stdout + done.stderr
 
 
+@pytest.mark.hours
 @pytest.mark.needs("namespaces")
 @pytest.mark.parametrize("seed", SEEDS)
 def test_site_keeps_its_promises_for_a_whole_life(seed: int) -> None:

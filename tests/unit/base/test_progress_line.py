@@ -110,7 +110,9 @@ def test_thread_takes_no_signal() -> None:
 
 
 def test_forked_child_inherits_neither_the_lock_nor_the_terminal() -> None:
+    """Python 3.12 and later warn of a fork in __main__, and that output would wait for the held lock."""
     work = """
+import warnings; warnings.simplefilter("ignore", DeprecationWarning)
 held = threading.Thread(target=call.progress_line.lock.acquire); held.start(); held.join()
 path = f"/proc/self/fd/{call.progress_line.terminal}"
 os.wait() if os.fork() else print(os.path.exists(path))

@@ -4,7 +4,7 @@ import json
 import os
 import shutil
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, nullcontext, suppress
+from contextlib import contextmanager, nullcontext
 
 from kisscluster.backup.api import forget_compared, store_pair_id
 from kisscluster.base import clock, journal
@@ -279,10 +279,7 @@ class Actor:
 
     def _runs_here(self, name: str) -> bool:
         """running/VM is written before QEMU starts, and stays while systemd retries. So QEMU has to answer."""
-        if self.local.run.has(Run.RUNNING / name):
-            with suppress(Failure), qemu.connect(self.local.run.root, name, REPORT_TIMEOUT) as qmp:
-                return bool(qmp.execute("query-status"))
-        return False
+        return self.local.run.has(Run.RUNNING / name) and qemu.answers(self.local.run.root, name, REPORT_TIMEOUT)
 
     def _await_start(self, step: steps.AwaitStart) -> str:
         name, run, config = step.guest, self.local.run, self.local.config

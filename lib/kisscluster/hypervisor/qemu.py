@@ -71,6 +71,13 @@ def connect(run_dir: str, name: str, timeout: float) -> "Qmp":
     return Qmp(f"{folder(run_dir, name)}/qmp", timeout)
 
 
+def answers(run_dir: str, name: str, timeout: float) -> bool:
+    """QEMU answers only after it has set up all devices, so its start has then succeeded."""
+    with suppress(Failure), connect(run_dir, name, timeout) as qmp:
+        return bool(qmp.execute("query-status"))
+    return False
+
+
 def is_qemu(pid: int, name: str) -> bool:
     """Is this process the guest's QEMU, and not that of a guest whose name has the same prefix?
 

@@ -1,7 +1,5 @@
 """Start a guest at a person's request, on whichever node it belongs."""
 
-from contextlib import suppress
-
 from kisscluster.base import clock
 from kisscluster.base.cli import Call
 from kisscluster.base.clock import POLL_INTERVAL
@@ -60,8 +58,8 @@ def came_up(call: Call, name: str) -> bool:
     """True once QEMU answers. It exits at once on a bad command line, and systemd tries three times."""
     end = clock.monotonic() + call.timeout
     while clock.monotonic() < end:
-        with suppress(Failure), qemu.connect(call.run.root, name, end - clock.monotonic()) as qmp:
-            return bool(qmp.execute("query-status"))
+        if qemu.answers(call.run.root, name, end - clock.monotonic()):
+            return True
         if call.runner.query("systemctl", "is-active", unit("vm", name)).stdout.strip() in ("inactive", "failed"):
             return False
         clock.sleep(POLL_INTERVAL)

@@ -8,6 +8,7 @@ from kisscluster.base.state_names import Flags, Lock, Run, Var
 from kisscluster.base.state_types import FlagName
 from kisscluster.base.systemd import enqueue, unit
 from kisscluster.cluster.decide.migration.protocol import SENDING
+from kisscluster.cluster.decide.migration.stages import REQUESTED
 from kisscluster.cluster.decide.operator_flags import Flag
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.state_files import LocalNode, read_flag
@@ -78,7 +79,7 @@ def request_migration(call: Call, local: LocalNode, name: str, planned: bool = F
     if not is_repeated:
         call.remove(local.run, Run.FAILURES / name)
     call.write_or_remove(local.run, Run.PLANNED / name, "0" if planned else "")
-    call.write(local.run, Run.MIGRATION / name, "asked")
+    call.write(local.run, Run.MIGRATION / name, REQUESTED)
     call.write(local.run, Run.OUTGOING / name, SENDING)
     call.wake("failover")
 

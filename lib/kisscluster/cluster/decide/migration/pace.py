@@ -19,6 +19,7 @@ from kisscluster.cluster.decide.migration.duration import (
     sending_time,
 )
 from kisscluster.cluster.decide.migration.reasons import TOO_BUSY, Cause, Reason
+from kisscluster.cluster.decide.migration.stages import COPYING
 
 PAGES = 256  # in a MiB
 SMOOTHING = 2.0  # the speed is an average over about this time
@@ -167,7 +168,7 @@ class Progress(NamedTuple):
 
     @property
     def sentence(self) -> str:
-        parts = [f"moving: {self.left:.0f} MiB left", f"{self.speed:.0f} MiB/s"]
+        parts = [f"{COPYING}: {self.left:.0f} MiB left", f"{self.speed:.0f} MiB/s"]
         if self.seconds:
             parts.append(f"about {about(self.seconds)}")
         if self.throttle:

@@ -96,6 +96,12 @@ def test_configure_prints_one_line_for_each_changed_guest_and_does_not_expand_ji
     pair.run("node1", f"git -C {DEFINITIONS} checkout vm/erp.yml")
 
 
+def test_configure_prints_no_progress_into_a_pipe(pair: ContainerPair) -> None:
+    define(pair, "web2", f"node: {VMS['web2'].home}\nmemory: 48\n")
+    assert pair.run("node1", "kc-configure web2", timeout=600).stderr == (
+        "web2: memory 32M -> 48M (waiting for the next start: memory)\n")
+
+
 IMAGE = "yes IMAGE | head -c 1M > /srv/image.raw"
 IMPORT = "node: {}\ndisks: [1M]\nimport: {{file: /srv/image.raw, format: raw}}\n"
 

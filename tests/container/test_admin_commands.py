@@ -172,6 +172,19 @@ def test_systemd_records_no_failure_when_the_kc_failover_service_is_stopped_righ
     assert {cluster.run("node1", command).stdout for _ in range(3)} == {"success\n"}
 
 
+def test_kc_vm_start_succeeds_only_if_qemu_starts_on_the_peer(cluster: ContainerPair) -> None:
+    set_up_ssh(cluster)
+    restart, file = "kc-vm-stop -q web1 && kc-vm-start web1", "/etc/kisscluster/vm/web1.conf"
+    assert cluster.run("node2", restart).stderr == ""
+    for node in NODES:
+        cluster.run(node, f"echo 'extra = -device nosuch' >> {file}")
+    done = cluster.run("node2", restart, check=False)
+    for node in NODES:
+        cluster.run(node, f"sed -i /nosuch/d {file}")
+    assert done.returncode == 1 and "web1 ended on node1" in done.stderr, done
+    cluster.run("node1", "kc-vm-start web1")
+
+
 def test_kc_doctor_reports_four_deliberately_broken_settings_and_nothing_else(cluster: ContainerPair) -> None:
     set_up_ssh(cluster)
     for node in NODES:

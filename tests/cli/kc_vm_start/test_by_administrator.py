@@ -45,6 +45,40 @@ def test_vm_start_waits_for_the_peer_to_start_a_guest_that_belongs_there(node: F
     assert node.call("kc-vm-start", "web2").stdout == "vm=web2 running=node2\n"
 
 
+def launched_on_peer(node: FakeNode, ssh: str) -> None:
+    node.facts({"peer/local/running/web2": ""})
+    (node.base / "bin/ssh").write_text(f"#!/bin/sh\ncd {node.run}\n{ssh}\n")
+
+
+@pytest.mark.parametrize("status", [1, 69])
+def test_vm_start_waits_until_qemu_answers_on_the_peer(node: FakeNode, status: int) -> None:
+    launched_on_peer(node, f"echo >> asked; test $(wc -l < asked) = 3 || exit {status}")
+    done = node.call("kc-vm-start", "web2")
+    assert (done.returncode, done.stdout, done.stderr) == (0, "vm=web2 running=node2\n", "")
+    assert (node.run / "asked").read_text() == "\n" * 3
+
+
+@pytest.mark.parametrize("status", [69, 255], ids=["with ssh", "without ssh"])
+def test_vm_start_fails_if_qemu_ends_on_the_peer_before_it_answers(node: FakeNode, status: int) -> None:
+    launched_on_peer(node, f"cd peer/local; mkdir -p failed; mv running/web2 failed; exit {status}")
+    done = node.call("kc-vm-start", "web2")
+    assert done.returncode == 1 and "web2 ended on node2" in done.stderr
+
+
+@pytest.mark.parametrize("ssh", ["exit 69", pytest.param("exec sleep 3600", marks=pytest.mark.long)])
+def test_vm_start_times_out_if_qemu_never_answers_on_the_peer(node: FakeNode, ssh: str) -> None:
+    launched_on_peer(node, ssh)
+    done = node.call("kc-vm-start", "--timeout", "0.3", "web2")
+    assert done.returncode == 124 and "web2 does not answer on node2" in done.stderr
+
+
+def test_vm_start_succeeds_with_a_warning_if_ssh_to_the_peer_fails(node: FakeNode) -> None:
+    launched_on_peer(node, "echo Permission denied >&2; exit 255")
+    done = node.call("kc-vm-start", "web2")
+    assert (done.returncode, done.stdout) == (0, "vm=web2 running=node2\n")
+    assert "warning: web2: node2 has launched it, but the check by ssh failed (Permission denied)" in done.stderr
+
+
 @pytest.mark.parametrize("mark", ["failed", "off"])
 def test_vm_start_fails_with_an_ssh_command_if_the_guest_failed_or_powered_off_on_the_peer(
         node: FakeNode, mark: str) -> None:

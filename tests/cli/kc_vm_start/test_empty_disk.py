@@ -16,6 +16,7 @@ def start(node: FakeNode, vm: str, content: bytes) -> str:
     disk.unlink()
     disk.symlink_to(minor)
     (node.base / "bin/ssh").write_text('#!/bin/sh\nfor line; do :; done\nexec sh -c "$line"\n')
+    (node.base / "bin/kc-monitor").symlink_to("/bin/true")
     node.facts({"peer/local/running/web2": ""})
     with node.qemu():
         done = node.call("kc-vm-start", vm)

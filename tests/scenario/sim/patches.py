@@ -18,7 +18,7 @@ from kisscluster.base.cli import Call
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.finding import Finding, finding
 from kisscluster.base.state_names import Run
-from kisscluster.cluster.act import confine
+from kisscluster.cluster.act import confine, starting
 from kisscluster.cluster.commands import kc_failover
 from kisscluster.cluster.decide.facts import NodeFacts
 from kisscluster.cluster.for_tools import empty_disk, hooks
@@ -183,6 +183,7 @@ PATCHES: dict[ModuleType, dict[str, Any]] = {
     state_files: {"node_facts": node_facts, "digest": digest},
     qemu: {"Process": Process, "connect": Qmp},
     empty_disk: {"is_empty": lambda name: False, "iso_of": lambda config, name: ""},
+    starting: {"came_up_on_peer": lambda call, local, vm, timeout: True},  # there is no ssh
     agent: {"listens": lambda where: False},
     io_threads: {"reset_priority": lambda qmp: None},
     multicast: {"ask": lambda interface, address: None},

@@ -1,6 +1,6 @@
 """Start a guest at a person's request, on whichever node it belongs."""
 
-from kisscluster.base import clock
+from kisscluster.base import clock, ssh
 from kisscluster.base.cli import Call
 from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.config import Vm
@@ -15,6 +15,8 @@ from kisscluster.cluster.decide.safety_rules import belongs_here, is_overwritten
 from kisscluster.cluster.for_tools import empty_disk
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of
 from kisscluster.hypervisor import qemu
+
+MIN_SSH_TIMEOUT = 3.0  # seconds; even with a short --timeout, a running guest is a success
 
 
 def warn_of_old_keys(call: Call, name: str) -> None:
@@ -35,18 +37,41 @@ def accept_unfinished(call: Call, local: LocalNode, node: NodeFacts, facts: VmFa
     set_flag(call, local, Flags.UNFINISHED / facts.name, False)
 
 
+def came_up_on_peer(call: Call, local: LocalNode, vm: Vm, timeout: float) -> bool:
+    """The heartbeat reports a guest before its QEMU has started, and while systemd retries. So QEMU has to answer.
+
+    A start needs no ssh. If QEMU cannot be asked, the heartbeat counts, with a warning.
+    """
+    peer = local.config.peer
+    command = [*ssh.SSH, f"root@{peer.storage}", f"kc-monitor -q {vm.name} qmp query-status"]
+    done = ssh.ask(command, max(timeout, MIN_SSH_TIMEOUT))
+    if done.status in (Exit.OK, Exit.NO, Exit.UNAVAILABLE, Exit.TIMEOUT):
+        return done.status == Exit.OK
+    node, facts = facts_of(local, vm)  # ssh may have taken seconds to fail
+    if not (node.alive and facts.peer.running):
+        return False
+    why = done.message or f"exit status {done.status}"
+    call.warn(f"{vm.name}: {peer.name} has launched it, but the check by ssh failed ({why}): see kc-status")
+    return True
+
+
 def wait_for_peer_start(call: Call, local: LocalNode, vm: Vm) -> int:
     """The guest belongs to the peer, which sees the cleared flag within an interval and starts it."""
     end = clock.monotonic() + call.timeout
-    while not (facts := facts_of(local, vm)[1]).peer.running:
-        if facts.peer.failed or facts.peer.off:
+    while True:
+        peer = facts_of(local, vm)[1].peer
+        if peer.running:
+            if call.dry or came_up_on_peer(call, local, vm, end - clock.monotonic()):
+                break
+        elif peer.failed or peer.off:
             there = local.config.peer.name
             call.error(f"{vm.name} ended on {there}; to start it, type: {call.typed_on(there)}")
             return Exit.NO
         if call.dry:
             break
         if clock.monotonic() > end:
-            call.error(f"{vm.name} has not started on {local.config.peer.name} yet: see kc-status")
+            state = "does not answer" if peer.running else "has not started"
+            call.error(f"{vm.name} {state} on {local.config.peer.name} yet: see kc-status")
             return Exit.TIMEOUT
         clock.sleep(POLL_INTERVAL)
     empty_disk.report_empty_disk_on_peer(call, local.config, vm.name)

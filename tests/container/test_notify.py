@@ -108,7 +108,7 @@ def test_flapping_storage_link_sends_one_notification(cluster: ContainerPair) ->
         cluster.cable("node1", "storage", False)
         time.sleep(3)
         cluster.cable("node1", "storage", True)
-        time.sleep(5)
+        time.sleep(6)  # out of step with kc-notify's 40 s, or two of its runs could each meet an interruption
     cluster.wait(lambda: received(cluster), 180, "a notification arrives")
     for _ in range(2):
         wait_for_next_notify(cluster)

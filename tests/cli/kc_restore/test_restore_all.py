@@ -1,8 +1,10 @@
 """kc-restore --all on a new pair."""
 
 import json
+import re
 import shutil
 import subprocess
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -11,6 +13,7 @@ import pytest
 from tests.cli.marks import needs_root
 from tests.cli.node import put
 from tests.cli.small_pair import SmallPair
+from tests.lab.pair import wait
 
 pytestmark = [needs_root, pytest.mark.clock(None)]
 ALL = ("kc-restore", "--all", "--yes")
@@ -19,6 +22,13 @@ DATA = {"web1": "web1", "web2": "web2"}
 
 def offered(error: str) -> list[str]:
     return [line.partition("  #")[0].split()[-1] for line in error.splitlines()[1:]]
+
+
+def await_newer_serial(base: Path) -> None:
+    """Backups in quick succession get serials from the future. Their pair would seem to have outlived the restore."""
+    texts = [file.read_text() for file in base.glob("*/*_20*/*.yml")]
+    newest = max(int(serial) for text in texts for serial in re.findall(r"/(\d+)/(?:hand|night)", text))
+    wait(lambda: time.time() > newest, 60, "the clock has passed all serials")
 
 
 @pytest.fixture(scope="module")
@@ -236,16 +246,39 @@ def test_warning_about_backups_that_the_new_pair_does_not_keep_comes_once(tmp_pa
     assert done.stderr.count("does not keep 1 of the 2") == done.stdout.count("does not keep") == 1
 
 
-def test_pair_with_two_stores_is_back_after_one_command_for_each(tmp_path: Path) -> None:
+@pytest.mark.parametrize("earlier", ["store", "second"])
+def test_pair_with_two_stores_is_back_after_one_command_for_each(tmp_path: Path, earlier: str) -> None:
+    """A save reaches one store later than the other."""
     old, new = (SmallPair(tmp_path / name, tmp_path / "store") for name in "12")
     (second := tmp_path / "second").mkdir()
     old.create("web1")
     old.create("web2", f"backup = {second}")
     old.must("kc-backup", "--all")
+    for _ in range(2):  # the serials of the first may be equal
+        old.must("kc-backup", "--pair")
+    for save in sorted((tmp_path / earlier).glob("_pair*"))[1:]:
+        shutil.rmtree(save)
+    await_newer_serial(tmp_path)
     done = new.node.call(*ALL)
     assert done.returncode == 69 and f"this store; to read its own: kc-restore --all {second}\n" in done.stderr
     assert f"web1: is here already; its store {tmp_path}/store was not read" in new.must(*ALL, str(second)).stderr
     assert new.data() == DATA and new.must(*ALL).stderr.count("is here already") == 2
+
+
+def test_restore_of_an_older_save_does_not_hide_the_guests_of_a_later_one(tmp_path: Path) -> None:
+    old, new = (SmallPair(tmp_path / name, tmp_path / "store") for name in "12")
+    old.create("web1")
+    old.must("kc-backup", "--all")
+    [older] = tmp_path.glob("store/_pair*")
+    old.create("web2")
+    old.must("kc-backup", "--pair")
+    old.must("kc-backup", "web2")
+    await_newer_serial(tmp_path)
+    new.must(*ALL, older.name)
+    done = new.node.call(*ALL)
+    assert (done.returncode, new.data()) == (69, {"web1": "web1"}), done.stderr
+    new.must(*done.stderr.partition("to have it back: ")[2].splitlines()[0].split(), "--yes")
+    assert new.data() == DATA
 
 
 @pytest.mark.parametrize("line", ["backups = 14", "backup = no"])

@@ -71,7 +71,7 @@ def _candidates(found: Contents, saves: list[Backup]) -> list[Backup]:
         newest.pop(found.catalogue.pair, None)
     since = min((backup.serial for backup in saves if backup.pair == found.catalogue.pair), default=0)
     running = {backup.pair for backup in found.catalogue.backups if backup.serial > since}
-    return [backup for pair, backup in newest.items() if pair in running or backup.serial > restored.get(pair, -1)]
+    return [backup for pair, backup in newest.items() if pair in running or pair not in restored]
 
 
 def _has_only_guests_of(found: Contents, pairs: set[str]) -> bool:
@@ -81,13 +81,16 @@ def _has_only_guests_of(found: Contents, pairs: set[str]) -> bool:
 
 
 def partly_restored(call: Call, found: Contents, saved: Backup, sources: set[str]) -> Iterator[SavedPair]:
-    """Those of the pairs `sources` that were lost before the pair of `saved`, and for which it finished no --all."""
+    """Those of the pairs `sources` that were lost before the pair of `saved`, which may not know all their guests.
+
+    One save has another serial in each store. So a higher serial is only a reason to compare the guests.
+    """
     catalogue = found.catalogue
     saves = [backup for backup in catalogue.by_uuid[UUID] if backup.vm.startswith(OF_PAIR)]
     since = min(backup.serial for backup in saves if backup.pair == saved.pair)
     running = {backup.pair for backup in catalogue.backups if backup.serial > since}
     for backup in newest_of_each_pair(saves):
-        if backup.pair in sources - running - {saved.pair, *dict(saved.earlier)}:
+        if backup.pair in sources - running - {saved.pair} and backup.serial > dict(saved.earlier).get(backup.pair, -1):
             try:
                 yield _read(found, backup)
             except Signalled:

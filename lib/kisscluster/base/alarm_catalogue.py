@@ -64,7 +64,7 @@ FULL = ("df -h {what}; df -i {what}; "
 OWN_LINK = "the command suits only a direct cable, or a VLAN of the two nodes; otherwise see networks.md"
 CONFIRM = "kc-fence --confirm", "type kc-fence --confirm only once the peer is off for sure, and stays off"
 CHOOSE = "kc-resolve {vm}", "choose the copy to keep: the command shows both, and what each choice loses"
-# Guests that are down or frozen for one reason share a text, and so a line. status/decisions.py joins their commands
+# Guests that are down or frozen for one reason share a text, and so a line. decisions.py joins their commands
 MAY_RUN = "out of service: the peer may be running it", *CONFIRM
 ACCEPT = ("out of service until you decide: {reason}, so the peer may have newer data", "kc-resolve {vm}",
           "switch the peer on, and nothing is lost; or continue without it, and lose {loss}")

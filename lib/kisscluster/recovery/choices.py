@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from kisscluster.base.problem import Problem
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
-from kisscluster.monitoring.api import vm_problems
+from kisscluster.cluster.for_tools.problems import vm_problems
 
 
 class Dispute(StrEnum):

@@ -17,14 +17,14 @@ from jinja2.nativetypes import NativeEnvironment
 
 from kisscluster.base.alarm_catalogue import ALARMS, WARNING, Row
 from kisscluster.base.problem import Problem, problem
+from kisscluster.base.problem_list import show_problems
 from kisscluster.cluster.decide.facts import BOOT_TIME
 from kisscluster.cluster.for_tools import snapshots
+from kisscluster.cluster.for_tools.problems import HALF_FENCED, void_snapshot
 from kisscluster.cluster.for_tools.snapshot_state import ACTIVE, SnapshotState
 from kisscluster.cluster.observe import software_raid
 from kisscluster.drill.api import Record
 from kisscluster.monitoring.status import peer_problems
-from kisscluster.monitoring.status.problem_list import show_problems
-from kisscluster.monitoring.status.problems import HALF_FENCED, void_snapshot
 from tests.lab.host import tool
 from tests.lint.project import ROOT
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from kisscluster.base.alarm_catalogue import FULL, REMEDIES, Level, level_of
 from kisscluster.base.finding import LATE, Finding
-from kisscluster.monitoring.status import problems
+from kisscluster.cluster.for_tools import problems
 from tests.unit.facts import node, vm
 
 CONF = "/etc/kisscluster/kisscluster.conf"

@@ -8,6 +8,7 @@ from kisscluster.cluster.decide.plan import Action, Verb
 MAX_GUESTS = 500  # per pair
 START_TIMEOUT = 20.0  # seconds after which other guests stop waiting for a start
 TURN = "it waits for its turn in the start order"
+NO_MEMORY = "has no memory for it"
 
 
 class Capacity(NamedTuple):
@@ -58,9 +59,8 @@ def _waiting(wanted: list[Guest], guests: list[Guest], room: Capacity, verbs: di
     for guest in wanted:
         if guest.begun is not None:
             continue
-        if room.memory is not None and used + guest.need > room.memory:
-            left = f"{max(0, room.memory - used)} of {room.memory}"
-            out[guest.name] = f"this node has no memory for it: it needs {guest.need} MiB, {left} are left"
+        if why := memory_refusal(guest.need, used, room.memory):
+            out[guest.name] = why
             continue
         if verbs[guest.name] == Verb.START:
             if busy >= room.slots or any(_holds(other, guest, room) for other in before):
@@ -70,6 +70,12 @@ def _waiting(wanted: list[Guest], guests: list[Guest], room: Capacity, verbs: di
         used += guest.need
         before.append(guest)
     return out
+
+
+def memory_refusal(need: int, used: int, offered: int | None) -> str:
+    if offered is None or used + need <= offered:
+        return ""
+    return f"this node {NO_MEMORY}: it needs {need} MiB, {max(0, offered - used)} of {offered} are left"
 
 
 def _holds(other: Guest, guest: Guest, room: Capacity) -> bool:

@@ -10,9 +10,9 @@ from kisscluster.base.node_names import PEER, quoted
 from kisscluster.base.problem import Problem, problem
 from kisscluster.cluster.decide.drbd_config import OPTIONS, ZEROES, options
 from kisscluster.cluster.for_tools.file_digests import CONFIG
+from kisscluster.cluster.for_tools.problems import HALF_FENCED
 from kisscluster.monitoring.doctor.bridges import Link, judge_bridges
 from kisscluster.monitoring.status.differing_files import Difference, describe
-from kisscluster.monitoring.status.problems import HALF_FENCED
 
 DROP_IN = "/etc/systemd/system.conf.d/kisscluster.conf"
 RESET = "printf '[Manager]\\nRuntimeWatchdogSec=30\\n'"

@@ -12,6 +12,7 @@ from kisscluster.base.config_text import as_text, contents, cut_off, short
 from kisscluster.base.exits import Exit
 from kisscluster.base.finding import Finding
 from kisscluster.base.problem import Problem
+from kisscluster.base.problem_list import show_problems
 from kisscluster.cluster.arguments import load_node
 from kisscluster.cluster.decide.drbd_config import options
 from kisscluster.cluster.for_tools.fence_check import faults
@@ -31,7 +32,6 @@ from kisscluster.monitoring.doctor.try_stores import try_stores
 from kisscluster.monitoring.status.cluster_status import named
 from kisscluster.monitoring.status.differences import find_same_mac
 from kisscluster.monitoring.status.ping_target import find_inner_ping
-from kisscluster.monitoring.status.problem_list import show_problems
 from kisscluster.monitoring.status.room import find_shortage, spare_memory
 from kisscluster.toolkit.peer_ssh import ask_peer
 

@@ -13,15 +13,17 @@ from kisscluster.base.problem import Problem, problem
 from kisscluster.base.state_names import Flags, Run, Var
 from kisscluster.cluster.decide.facts import DRILL_GUEST, NodeFacts
 from kisscluster.cluster.decide.quorum import Decision, decide
+from kisscluster.cluster.for_tools import problems
+from kisscluster.cluster.for_tools.decisions import with_shared_commands
+from kisscluster.cluster.for_tools.outages import why_unstarted
 from kisscluster.cluster.observe import kernel, resync, state_files
 from kisscluster.cluster.observe.last_good_config import known_vms
-from kisscluster.cluster.observe.state_files import LocalNode, failover_stalled, read_flag, vm_facts
+from kisscluster.cluster.observe.state_files import LocalNode, read_flag, vm_facts
 from kisscluster.drill.api import ARMED, Record, phase_of
 from kisscluster.monitoring import drbd_module
 from kisscluster.monitoring.notify.alarms import without_consequences
-from kisscluster.monitoring.status import during_drill, migrations, power_supply, problems, readiness
+from kisscluster.monitoring.status import during_drill, migrations, power_supply, readiness
 from kisscluster.monitoring.status.absent_guests import find_absent
-from kisscluster.monitoring.status.decisions import with_shared_commands
 from kisscluster.monitoring.status.differences import Pair, find_differences, find_same_mac
 from kisscluster.monitoring.status.failing_nodes import find_failing
 from kisscluster.monitoring.status.guest_row import GuestRow, guest_row
@@ -32,7 +34,6 @@ from kisscluster.monitoring.status.node_reports import (
     find_unready,
     of_nodes,
     standing_remarks,
-    why_unstarted,
 )
 from kisscluster.monitoring.status.ping_target import find_inner_ping
 from kisscluster.monitoring.status.room import find_shortage
@@ -157,14 +158,12 @@ def add_guests(local: LocalNode, seen: Overview, diskless: set[str], absent: set
     """Add each guest's row, problems and remarks to `seen`."""
     node = seen.node
     outdated = find_outdated(local, node, list(seen.defined.values()))
-    stalled = "kc-failover does not run on this node" if failover_stalled(local.run, clock.boottime()) else ""
     has_drbd, disks, lacking = not drbd_module.unfit(), kernel.read(), kernel.out_of_sync()
     configured = vm_names(local.config)
     halted = {item.about for item in seen.problems if item.topic == "halted"}
     for name, conf in seen.defined.items():
         facts = vm_facts(local, name, conf.node, disks, node)
-        pending = local.run.read(Run.PENDING / name) or stalled or why_unstarted(local, node, facts)
-        found = problems.vm_problems(node, facts, pending)
+        found = problems.vm_problems(node, facts, why_unstarted(local, node, facts, seen.defined))
         # A new disk, a disk that hangs, or a kernel without DRBD already has a line of its own
         explained = set() if has_drbd else {"resource"}
         if name in diskless:

@@ -12,11 +12,11 @@ from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.peer_report import may_run_cut_off
 from kisscluster.cluster.decide.safety_rules import running_where
 from kisscluster.cluster.for_tools import snapshots
+from kisscluster.cluster.for_tools.problems import runs_twice
 from kisscluster.cluster.for_tools.snapshot_state import SnapshotState
 from kisscluster.cluster.observe.state_files import LocalNode, changed_at
 from kisscluster.monitoring.status import migrations
 from kisscluster.monitoring.status.hung_disks import waiting_guests
-from kisscluster.monitoring.status.problems import runs_twice
 from kisscluster.monitoring.status.way_home import away
 
 

@@ -7,9 +7,9 @@ from kisscluster.base.cli import Call, Command, error_text
 from kisscluster.base.exits import Failure
 from kisscluster.base.state import as_value
 from kisscluster.cluster.arguments import load_node
+from kisscluster.cluster.for_tools.problems import UNSEEN
 from kisscluster.monitoring.notify.alarms import alarms_of, causes
 from kisscluster.monitoring.status.cluster_status import Overview, look
-from kisscluster.monitoring.status.problems import UNSEEN
 
 # the monitoring plugins' codes, not ours
 OK, WARNING, CRITICAL, UNKNOWN = range(4)

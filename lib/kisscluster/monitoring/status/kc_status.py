@@ -7,6 +7,7 @@ from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.config import Config
 from kisscluster.base.exits import Exit
+from kisscluster.base.problem_list import show_problems
 from kisscluster.base.state import printable
 from kisscluster.base.terminal import paint, print_table
 from kisscluster.cluster.arguments import load_node
@@ -18,7 +19,6 @@ from kisscluster.monitoring.notify.alarms import names
 from kisscluster.monitoring.notify.hooks import can_notify
 from kisscluster.monitoring.status.cluster_status import Overview, look
 from kisscluster.monitoring.status.guest_row import GuestRow, State
-from kisscluster.monitoring.status.problem_list import show_problems
 from kisscluster.monitoring.status.status_json import status_json
 
 

@@ -12,10 +12,7 @@ from kisscluster.base.node_names import PEER
 from kisscluster.base.problem import Problem, problem
 from kisscluster.base.state_names import Flags, Run
 from kisscluster.base.state_types import RunFolder
-from kisscluster.cluster.decide.facts import DRILL_GUEST, NodeFacts, VmFacts
-from kisscluster.cluster.decide.quorum import Share, decide
-from kisscluster.cluster.decide.safety_rules import belongs_here
-from kisscluster.cluster.for_tools.file_digests import CONFIG, FOLDERS
+from kisscluster.cluster.decide.facts import DRILL_GUEST, NodeFacts
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.fencing import fencing_helps
 from kisscluster.cluster.observe.node_faults import config_error
@@ -27,7 +24,6 @@ from kisscluster.monitoring.status.failing_nodes import find_failing
 from kisscluster.monitoring.status.hung_disks import waiting_guests
 
 RENEWED = 3600.0  # seconds
-SLOW_START = 20.0  # seconds
 
 
 def standing_remarks(local: LocalNode, node: NodeFacts, vms: list[Vm]) -> list[Problem]:
@@ -125,19 +121,6 @@ def find_halted(local: LocalNode, node: NodeFacts) -> list[Problem]:
         for state, there in ((mine, ""), (theirs, PEER))
         if state and name not in waiting_guests(local, node)  # its QEMU hangs with the disk, and cannot be killed
     ]
-
-
-def why_unstarted(local: LocalNode, node: NodeFacts, vm: VmFacts) -> str:
-    """For a guest that runs nowhere and waits for nothing here: why it is not about to start, or ""."""
-    if (local.run.age(Run.UNSTARTED / vm.name) or 0.0) > SLOW_START:
-        return f"systemd does not start it: see systemctl status kc-vm@{vm.name}"
-    decision = decide(node).kind
-    if not node.alive or decision == Share.HOLD or vm.moving or belongs_here(decision, node, vm):
-        return ""
-    files = FOLDERS[CONFIG].peer
-    if node.conflict and not local.run.has(files / vm.name) and local.run.names(files):
-        return f"it belongs on the peer, which lacks {local.config.vm_folder}/{vm.name}.conf"
-    return "the peer has not started it yet: see kc-status there"
 
 
 def find_outdated(local: LocalNode, node: NodeFacts, vms: list[Vm]) -> set[str]:

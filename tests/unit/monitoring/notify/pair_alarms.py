@@ -5,8 +5,8 @@ from __future__ import annotations
 from kisscluster.base.problem import Problem
 from kisscluster.cluster.decide.facts import NodeFacts
 from kisscluster.cluster.decide.quorum import decide
+from kisscluster.cluster.for_tools import problems
 from kisscluster.monitoring.notify.alarms import Alarm, alarms_of
-from kisscluster.monitoring.status import problems
 
 
 def alarms_for(facts: NodeFacts, *more: Problem) -> dict[str, Alarm]:

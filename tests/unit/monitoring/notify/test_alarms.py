@@ -9,8 +9,8 @@ import pytest
 from kisscluster.base.alarm_catalogue import Level
 from kisscluster.base.problem import Problem, problem
 from kisscluster.cluster.decide.facts import Links, NodeFacts
+from kisscluster.cluster.for_tools import problems
 from kisscluster.monitoring.notify.alarms import causes
-from kisscluster.monitoring.status import problems
 from tests.unit import facts as f
 from tests.unit.facts import node, vm
 from tests.unit.monitoring.notify.pair_alarms import alarms_for

@@ -11,13 +11,13 @@ from kisscluster.base.config import Config, load
 from kisscluster.base.finding import LATE, Finding
 from kisscluster.base.problem import Problem, problem
 from kisscluster.cluster.decide.quorum import decide
+from kisscluster.cluster.for_tools import problems
 from kisscluster.cluster.for_tools.file_digests import CONFIG
 from kisscluster.monitoring.notify.alarms import alarms_of
 from kisscluster.monitoring.notify.due_messages import REMINDER, due
 from kisscluster.monitoring.notify.hooks import Notification
 from kisscluster.monitoring.notify.message import ALL_RUN, compose, messages
 from kisscluster.monitoring.notify.wrap import WIDTH
-from kisscluster.monitoring.status import problems
 from kisscluster.monitoring.status.differing_files import Difference, describe
 from kisscluster.monitoring.status.readiness import node
 from tests.cli.node import CONF

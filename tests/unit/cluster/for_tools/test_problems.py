@@ -7,7 +7,7 @@ import pytest
 from kisscluster.base.node_names import PEER
 from kisscluster.cluster.decide.facts import Copy, Links, NodeFacts, VmFacts
 from kisscluster.cluster.decide.quorum import decide
-from kisscluster.monitoring.status import problems
+from kisscluster.cluster.for_tools import problems
 from tests.unit import facts as f
 from tests.unit.facts import copy, node, vm
 

@@ -65,9 +65,10 @@ OWN_LINK = "the command suits only a direct cable, or a VLAN of the two nodes; o
 CONFIRM = "kc-fence --confirm", "type kc-fence --confirm only once the peer is off for sure, and stays off"
 CHOOSE = "kc-resolve {vm}", "choose the copy to keep: the command shows both, and what each choice loses"
 # Guests that are down or frozen for one reason share a text, and so a line. decisions.py joins their commands
-MAY_RUN = "out of service: the peer may be running it", *CONFIRM
+MAY_RUN = ("out of service: the peer may be running it", CONFIRM[0],
+           f"reconnect the peer or switch it on, and nothing is lost; or {CONFIRM[1]}")
 ACCEPT = ("out of service until you decide: {reason}, so the peer may have newer data", "kc-resolve {vm}",
-          "switch the peer on, and nothing is lost; or continue without it, and lose {loss}")
+          "{back}, and nothing is lost; or continue without it, and lose {loss}")
 MEND = "kc-compare --mend {vm}", "the command copies these blocks from the copy that is in use"
 BLIND = "guests keep running, but this node starts none until this is fixed"
 FIREWALL = ("this node's firewall keeps the peer out: TCP port {port} is closed to it: "
@@ -96,7 +97,7 @@ ALARMS = {
     "facts:stale": Row(CRITICAL, "{reason}", "systemctl unmask kisscluster.target kc-heartbeat.service; "
         f"systemctl start kisscluster.target; {RESTART}", BLIND, topic=LOCAL, own=True),
     "facts:starting": Row(CRITICAL, reasons.STARTING, "", BLIND, own=True),
-    "peer:dead": Row(CRITICAL, "{reason}", "", "switch it on: it comes back by itself",  # "the peer is dead: ..."
+    "peer:dead": Row(CRITICAL, "{reason}", "", "{advice}",  # "the peer is dead: ..."
         topic=Topic(without_peer=True, until=("resync",))),
     "peer:unconfirmed": Row(CRITICAL, reasons.UNCONFIRMED, *CONFIRM),
     "peer:away": Row(CRITICAL, "the peer is away: it announced a shutdown or reboot", "",
@@ -107,7 +108,7 @@ ALARMS = {
     "peer:alone": Row(CRITICAL, reasons.ALONE,
         "", "repair the network, or switch the peer on"),
     "peer:drilled": Row(CRITICAL, "the drill has reset the peer: it comes back by itself"),
-    "peer:timeout": Row(CRITICAL, "if fencing fails for {seconds:g} seconds, the votes decide"),
+    "peer:timeout": Row(CRITICAL, "if fencing fails for {seconds:g} seconds, " + reasons.UNFENCED),
     "storage:down": Row(CRITICAL, reasons.STORAGE_DOWN, "",
         "check the cable and the card at each end: until it is back, guests write to one node only",
         topic=LINK._replace(until=("resync",))),
@@ -406,21 +407,21 @@ ALARMS = {
     "frozen:unsure": Row(CRITICAL, *ACCEPT),
 
     # A guest
-    "down:pending": Row(CRITICAL, "not running: {reason}", topic=OUTAGE),  # mostly from pending/VM
+    "down:pending": Row(CRITICAL, "not running: {reason}", "", "{advice}", topic=OUTAGE),  # mostly from pending/VM
     "down:no_disk": Row(CRITICAL, "not running: its disk on this node has failed", "",
         "switch the peer on: its copy is needed"),
     "down:first_copy": Row(CRITICAL, "not running: its disk was not declared the first copy",
         "kc-adjust --first-copy {vm}"),
     "down:peer_may_run": Row(CRITICAL, *MAY_RUN),
     "down:cut_off": Row(CRITICAL, "may run on the peer, if that is only cut off: {reason}, so the peer may have newer "
-        "data", "kc-resolve {vm}", "reconnect the peer or switch it on, and nothing is lost; only if you have seen "
+        "data", "kc-resolve {vm}", "reconnect the peer or switch it on, and nothing is lost; or, only if you have seen "
         "that it is off, continue without it, and lose {loss}"),
     "down:old_copy": Row(CRITICAL, *ACCEPT),
     "down:unsure": Row(CRITICAL, *ACCEPT),
     "down:newest_failed": Row(CRITICAL, "not running: the peer's disk failed with data that this node lacks",
-        "kc-resolve {vm}", "repair that disk, or accept the loss"),
+        "kc-resolve {vm}", "repair that disk; or accept the loss"),
     "down:crashing": Row(CRITICAL, "not running: its QEMU failed again and again on {node}",
-        "journalctl -u kc-vm@{vm} -n 20; kc-vm-start {vm}"),
+        "journalctl -u kc-vm@{vm} -n 20; kc-vm-start {vm}", "correct the error that its journal shows"),
     "down:off": Row(CRITICAL, "not running: the guest switched itself off on {node}", "kc-vm-start {vm}"),
     "unfinished:interrupted": Row(CRITICAL, "not running: a restore or rollback was interrupted", "{command}",
         "run it again", topic=Topic(of_guests=True)),

@@ -2,6 +2,7 @@
 
 STARTING = "the heartbeat is starting, or this node stood still a moment ago"
 UNCONFIRMED = "the peer seems dead: it is not proven off"
+UNFENCED = "this node takes over without fencing; if the peer still runs, that is a split brain"
 PEER_UNHEARD = "the peer is on, but its heartbeat is not heard"
 ALONE = "the peer is silent, and this node is alone: the ping address does not answer either"
 PINGS_LOST = "the peer is silent, and this node waits for more replies from the ping address"

@@ -1,17 +1,33 @@
-"""The list of problems that kc-status and kc-doctor print."""
+"""The list of problems that kc-status and kc-doctor print, and that other commands repeat."""
+
+import re
+import sys
+from collections.abc import Iterator
 
 from kisscluster.base.problem import Problem
 from kisscluster.base.state import printable
 from kisscluster.base.terminal import paint
 
+NEXT_WAY = re.compile(r"; (?=or\b)")  # between the ways out in an advice
 
-def show_problems(items: list[Problem]) -> None:
-    """Guests with the same problem share a line, followed by their commands."""
+
+def problem_lines(items: list[Problem], for_terminal: bool) -> Iterator[str]:
+    """Guests with the same problem share a line, followed by their commands.
+
+    A terminal gets each way out on a line of its own. Scripts rely on one line.
+    """
     groups: dict[str, list[Problem]] = {}
     for item in items:
         groups.setdefault(item.full_text, []).append(item)
     for text, same in groups.items():
-        topics = " ".join(sorted({f"[{item.topic}]" for item in same}))
-        print(paint("!", 31), printable(f"{', '.join(item.about for item in same)}: {text} {topics}"))
-        for command in dict.fromkeys(item.command for item in same if item.command):
-            print(f"    {printable(command)}")
+        topics, ways = " ".join(sorted({f"[{item.topic}]" for item in same})), []
+        if for_terminal and NEXT_WAY.search(same[0].advice):
+            text, ways = same[0].text, NEXT_WAY.split(text.removeprefix(f"{same[0].text}; "))
+        yield f"! {', '.join(item.about for item in same)}: {text} {topics}"
+        yield from (f"  - {way}" for way in ways)
+        yield from dict.fromkeys(f"    {item.command}" for item in same if item.command)
+
+
+def show_problems(items: list[Problem]) -> None:
+    for line in map(printable, problem_lines(items, sys.stdout.isatty())):
+        print(paint("!", 31) + line[1:] if line.startswith("!") else line)

@@ -4,6 +4,7 @@ from enum import StrEnum
 from typing import NamedTuple
 
 from kisscluster.base.problem import Problem
+from kisscluster.base.problem_list import NEXT_WAY
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.for_tools.problems import vm_problems
 
@@ -17,6 +18,7 @@ class Dispute(StrEnum):
 KINDS = {"split:both": Dispute.SPLIT, "split:disputed": Dispute.OLDER}  # by the key in the catalogue
 KINDS |= dict.fromkeys(("down:old_copy", "down:cut_off", "down:newest_failed", "frozen:old_copy"), Dispute.STALE)
 KINDS |= dict.fromkeys(("down:unsure", "frozen:unsure"), Dispute.STALE)
+NEED_PROOF = ("down:peer_may_run", "frozen:peer_may_run")  # a choice may follow once the peer is known to be off
 FORCED = ("Outdated", "Inconsistent")
 
 
@@ -70,7 +72,7 @@ def describe_stale(asked: list[Problem], sides: dict[str, Side]) -> list[str]:
     for (text, advice), names in groups.items():
         out.append(f"{', '.join(names)}: {text}")
         out += [f"  {name}: last seen in sync at {sides[name].since}" for name in names if sides[name].since]
-        out.append(f"  {advice[0].upper()}{advice[1:]}.")
+        out += [f"  {way[0].upper()}{way[1:]}." for way in NEXT_WAY.split(advice)]
         out.append(f"    kc-resolve {' '.join(names)} --keep {sides[names[0]].node}")
     return out
 

@@ -10,6 +10,7 @@ from kisscluster.base.cli import Call, Command, error_text
 from kisscluster.base.config import Vm
 from kisscluster.base.confirmation import confirm
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.problem_list import show_problems
 from kisscluster.base.run import Completed
 from kisscluster.base.state import printable
 from kisscluster.base.state_names import Lock, Run, Var
@@ -20,11 +21,13 @@ from kisscluster.cluster.act.markers import clear_ahead
 from kisscluster.cluster.arguments import load_node
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.quorum import Share, decide
+from kisscluster.cluster.for_tools.outages import find_outages, report_outages
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, changed_at, facts_of_all
 from kisscluster.recovery.choices import (
     KINDS,
+    NEED_PROOF,
     Dispute,
     Side,
     describe_copies,
@@ -156,9 +159,9 @@ def offer_copy(call: Call, local: LocalNode, vm: Vm) -> None:
             drbd.connect(call.runner, vm.name)
 
 
-def accept_loss(call: Call, local: LocalNode, case: Case, is_one_of_many: bool) -> None:
-    """Run the guest on a copy that may lack data. The marker `ahead` is set before the promotion."""
-    name = case.vm.name
+def accept_loss(call: Call, local: LocalNode, case: Case) -> None:
+    """Make a copy that may lack data the newest. kc-failover starts the guest, by its order and the node's memory."""
+    name, decision = case.vm.name, decide(case.node).kind
     with call.locked(Lock.GUEST.of(name)):
         if case.facts.primary:
             markers.set_ahead(call, local, name)
@@ -168,14 +171,16 @@ def accept_loss(call: Call, local: LocalNode, case: Case, is_one_of_many: bool) 
         except (Failure, OSError) as error:
             call.warn(f"{name}: it keeps its VM generation ID: {error_text(error)}")
         markers.set_ahead(call, local, name)
-        if is_one_of_many and decide(case.node).kind == Share.ALL and not must_force(case.facts):
-            return  # kc-failover keeps to the start order, and to the node's memory
-        ended = drbd.primary(call.runner, name, force=must_force(case.facts))
-        if ended.status:
-            clear_ahead(call, local, name)
-            raise Failure(Exit.UNAVAILABLE, f"{name}: drbdadm primary: {ended.status}: {ended.message}")
+        # Under another decision kc-failover only completes a start. It takes an unused marker back if the peer has one.
+        if decision != Share.ALL or must_force(case.facts) or case.facts.peer.ahead:
+            ended = drbd.primary(call.runner, name, force=must_force(case.facts))
+            if ended.status:
+                clear_ahead(call, local, name)
+                raise Failure(Exit.UNAVAILABLE, f"{name}: drbdadm primary: {ended.status}: {ended.message}")
+            if decision == Share.ALL and not case.facts.connected:
+                drbd.secondary(call.runner, name)  # if it finds no memory here, the returning peer can start it
     clear_failure(call, local, name)
-    if (started := wait_for(call.runner, "start", unit("vm", name))).status:
+    if decision == Share.NONE and (started := wait_for(call.runner, "start", unit("vm", name))).status:
         call.error(f"{name}: its copy is kept, but it did not start: {started.message}")
 
 
@@ -198,7 +203,7 @@ def apply_choice(call: Call, local: LocalNode, found: list[Case]) -> int:
     call.progress(f"keeping the copies of {call.options.keep}")
     for case in sorted(found, key=lambda case: not case.facts.frozen):  # these need not wait for another's start
         if case.kind == Dispute.STALE:
-            accept_loss(call, local, case, len(found) > 1)
+            accept_loss(call, local, case)
         elif mine:
             offer_copy(call, local, case.vm)
         else:
@@ -215,6 +220,8 @@ def apply_choice(call: Call, local: LocalNode, found: list[Case]) -> int:
             why = f"{other.name} has not done its part ({ended.message or ended.status})"
             raise Failure(Exit.AGAIN, f"{why}; type on {other.name}: {line}")
     call.answer(kept=call.options.keep, vms=" ".join(names))
+    if both != names and not call.dry:
+        call.log("the guests start in their order, as far as the memory allows: see kc-status")
     return Exit.OK
 
 
@@ -227,11 +234,18 @@ def work(call: Call) -> int:
     found = cases(call, local)
     if call.options.keep and found:
         return apply_choice(call, local, found)
+    others = [item for item in find_outages(local, call.options.vms) if item.key not in KINDS]
+    needs_proof = any(item.key in NEED_PROOF for item in others)
+    if call.options.keep and needs_proof:
+        call.error("no copy can be kept while the peer may be running")
+        report_outages(call, others)
+        return Exit.UNSAFE
     if found or call.options.json:
         print_copies(call, local, found)
     elif not call.options.quiet:
-        print("Nothing waits for a decision.")
-    return Exit.NO if found else Exit.OK
+        print("No copy can be chosen now, but guests are out:" if others else "Nothing waits for a decision.")
+        show_problems(others)
+    return Exit.NO if found or needs_proof else Exit.OK
 
 
 PURPOSE = "Choose which of a guest's two copies to keep."

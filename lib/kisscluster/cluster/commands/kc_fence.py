@@ -7,6 +7,7 @@ from kisscluster.base import clock, journal
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.config import vm_names
+from kisscluster.base.decision_reasons import UNFENCED
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import Completed
 from kisscluster.base.secret_output import keep_output
@@ -104,7 +105,7 @@ def report_failure(call: Call, local: LocalNode, ended: Completed, record: str) 
 
 def leave_to_votes(call: Call, local: LocalNode, facts: NodeFacts) -> None:
     """A power loss also takes the management board down. This applies only to the peer's current silence."""
-    call.error(f"{local.config.peer.name}'s fence command keeps failing: the votes decide")
+    call.error(f"{local.config.peer.name}'s fence command keeps failing: {UNFENCED}")
     call.write(local.run, Run.UNREACHABLE, str(facts.links.silence))
     call.wake("failover")
 
@@ -148,6 +149,10 @@ def work(call: Call) -> int:
     if not proven:
         call.refuse(f"{peer} is not proven off")
     call.answer(peer=peer, proven=proven)
+    if (call.options.confirm or is_typed(call)) and not call.dry:
+        from kisscluster.cluster.for_tools.outages import find_outages, report_outages  # a failover needs neither
+
+        report_outages(call, find_outages(local))
     return Exit.OK if proven else Exit.NO
 
 

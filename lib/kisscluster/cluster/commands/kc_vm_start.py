@@ -171,7 +171,12 @@ def work(call: Call) -> int:
         return exec_with_retry(call, local, vm)
     vm = edited_vm(call, local)
     call.note_typed()
-    return start_guest(call, local, vm)
+    status = start_guest(call, local, vm)
+    if status in (Exit.AGAIN, Exit.TIMEOUT):
+        from kisscluster.cluster.for_tools.outages import find_outages, report_outages  # a failover needs neither
+
+        report_outages(call, find_outages(local, [vm.name]))
+    return status
 
 
 DANGER = (

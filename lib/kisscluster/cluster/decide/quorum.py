@@ -62,7 +62,7 @@ def decide(facts: NodeFacts) -> Decision:
         return Decision(Share.HOLD, DUPLICATE, "duplicate:replaced", quorum=False)
     if facts.missing:
         return Decision(Share.ALL, MISSING)
-    if not facts.alive and not links.ping:
+    if not (facts.alive or links.ping or facts.proven):
         why = reasons.PINGS_LOST if links.unbroken and links.lan in (STEADY, NEW) else reasons.ALONE
         return Decision(Share.HOLD, why, "peer:alone", quorum=False)
     if not facts.alive:

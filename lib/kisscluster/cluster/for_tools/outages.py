@@ -1,11 +1,14 @@
 """Why a guest is out of service. A command that cannot help prints the same lines as kc-status."""
 
+import sys
 from collections.abc import Collection, Mapping
 
 from kisscluster.base import clock
+from kisscluster.base.cli import Call
 from kisscluster.base.config import Vm
 from kisscluster.base.node_names import from_peer
 from kisscluster.base.problem import Problem
+from kisscluster.base.problem_list import problem_lines
 from kisscluster.base.state_names import Run
 from kisscluster.cluster.decide import memory
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
@@ -30,6 +33,12 @@ def find_outages(local: LocalNode, names: Collection[str] = ()) -> list[Problem]
         found += vm_problems(node, facts, why_unstarted(local, node, facts, vms))
     found = with_shared_commands(found, local.config.me.name)
     return [item.named(local.config.names) for item in found if item.topic in TOPICS and item.about in (names or vms)]
+
+
+def report_outages(call: Call, found: list[Problem]) -> None:
+    """On stderr, because stdout has the command's result."""
+    for line in problem_lines(found, sys.stderr.isatty()):
+        call.log(line)
 
 
 def why_unstarted(local: LocalNode, node: NodeFacts, vm: VmFacts, vms: Mapping[str, Vm]) -> str:

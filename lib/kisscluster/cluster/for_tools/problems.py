@@ -9,10 +9,12 @@ from kisscluster.cluster.decide.peer_report import may_run_cut_off
 from kisscluster.cluster.decide.promote import describe_gap, may_promote
 from kisscluster.cluster.decide.quorum import DUPLICATE, Decision, Share, decide, link_faults
 from kisscluster.cluster.decide.safety_rules import is_overwritten, may_go_alone, only_by_failure, running_where
+from kisscluster.cluster.decide.start_order import NO_MEMORY
 from kisscluster.cluster.for_tools.snapshot_state import ACTIVE, ROLLBACK, SEALED, SnapshotState
 
 STANDALONE = "StandAlone"
 UNSEEN = "unseen"  # the topic of what only root can check
+LEAVING = "this node is shutting down, and starts no guest"
 HALF_FENCED = problem("fences:one")
 
 
@@ -52,7 +54,8 @@ def _of_decision(node: NodeFacts, decision: Decision) -> list[Problem]:
     if decision.fence and node.peer.leaving:  # a guest that waits for the proof has its own line
         return [problem("peer:away")]
     there = PEER if decision.alarm == "peer:silent" else ""
-    return [problem(decision.alarm, there=there, reason=decision.reason)] if decision.alarm else []
+    advice = "it stays off until you bring it back" if node.proven else "switch it on: it comes back by itself"
+    return [problem(decision.alarm, there=there, reason=decision.reason, advice=advice)] if decision.alarm else []
 
 
 def _unfit(side: Side, name: str, effect: str = "") -> Problem:
@@ -83,20 +86,21 @@ def _needs_administrator(node: NodeFacts, vm: VmFacts, frozen: bool) -> Problem:
 def _undecided(node: NodeFacts, vm: VmFacts, frozen: bool) -> Problem:
     """The peer is dead. A gap in contact limits the loss only for a copy that was in sync when the gap began."""
     loss = "all that it wrote since the copies were last in sync"
+    back = "bring the peer back" if node.proven else "switch the peer on"  # a confirmation means that it stays off
     looks_good = vm.me.disk in ("UpToDate", "Consistent") and not (vm.me.yields or vm.peer.ahead or vm.split)
     has_started = node.links.gap == START  # a boot forgets `even`
     if looks_good and not node.links.unbroken and (vm.me.even or has_started):
         if not has_started:
             loss = "only what it wrote alone after that gap began: nothing if it died at once"
         reason = describe_gap(node.links)
-        return problem("frozen:unsure" if frozen else "down:unsure", vm.name, reason=reason, loss=loss)
+        return problem("frozen:unsure" if frozen else "down:unsure", vm.name, reason=reason, loss=loss, back=back)
     if vm.me.disk == "Inconsistent":
         reason, loss = "a resync to this node is incomplete", "data anywhere on the disk"
     else:
         reason = "the copies were not known to be in sync when the peer fell silent"
     if may_run_cut_off(node, vm) and not frozen:
         return problem("down:cut_off", vm.name, reason=reason, loss=loss)
-    return problem("frozen:old_copy" if frozen else "down:old_copy", vm.name, reason=reason, loss=loss)
+    return problem("frozen:old_copy" if frozen else "down:old_copy", vm.name, reason=reason, loss=loss, back=back)
 
 
 def runs_twice(node: NodeFacts, vm: VmFacts) -> bool:
@@ -146,10 +150,23 @@ def _down(node: NodeFacts, vm: VmFacts, pending: str) -> Problem:
         return problem("down:newest_failed", vm.name)
     if node.me.unable and (vm.at_home or not node.alive):
         pending = "this node can start nothing now"
+    if node.me.leaving and not node.alive:
+        pending = LEAVING
     if not node.links.member:
         pending = DUPLICATE
     idle = "nothing is started while maintenance is on" if node.maintenance else "it is about to start"
-    return problem("down:pending", vm.name, reason=pending or idle)
+    return problem("down:pending", vm.name, reason=pending or idle, advice="; or ".join(_ways_out(node, vm, pending)))
+
+
+def _ways_out(node: NodeFacts, vm: VmFacts, pending: str) -> list[str]:
+    """For a guest that one node does not start: what would let that node or the other start it."""
+    crowded, lacks_memory, _ = pending.partition(f" {NO_MEMORY}")
+    ways = [f"free memory on {crowded}: stop another guest there with kc-vm-stop"] if lacks_memory else []
+    if node.alive and not (node.links.storage or vm.connected) and (vm.me.ahead or vm.peer.ahead):
+        ways.append(f"repair the storage link: until then only {ME if vm.me.ahead else PEER} can run it")
+    if not (node.alive or node.missing) and (lacks_memory or pending == LEAVING):
+        ways.append("bring the peer back")
+    return ways
 
 
 def _silent(node: NodeFacts) -> bool:

@@ -49,6 +49,7 @@ UNITS = {
 # seconds, while the node shuts down: between two passes, the same during a long migration or a fault, and for one pass
 LEAVE_INTERVAL, LEAVE_LONG_INTERVAL, LEAVE_PASS_TIMEOUT = 0.2, 1.0, 10.0
 LEAVE_TICK, LEAVE_TICK_INTERVAL = "kc-leave-tick.service", 10.0
+NOTIFY, LEAVE_NOTIFY_INTERVAL = "kc-notify.service", 30.0
 FENCE = "kc-fence.service"
 
 
@@ -297,6 +298,8 @@ def leave(call: Call) -> int:
         if clock.monotonic() - ticked > (LEAVE_LONG_INTERVAL if is_woken(call, "quorum") else LEAVE_TICK_INTERVAL):
             ticked = clock.monotonic()
             enqueue(call.runner, "start", [LEAVE_TICK])
+            if since_run(call, "kc-notify") > LEAVE_NOTIFY_INTERVAL:  # the shutdown has stopped its timer
+                call.runner.do("systemctl", "--no-block", "--job-mode=ignore-dependencies", "start", NOTIFY)
         idle = 0 if wait.continues() else idle + 1
         clock.sleep(LEAVE_LONG_INTERVAL if wait.reason or call.run.names(Run.PROGRESS) else LEAVE_INTERVAL)
     call.remove(call.run, Run.LEAVE_DEADLINE)

@@ -58,7 +58,7 @@ def run_fence_command(call: Call, local: LocalNode, begun: NodeFacts) -> bool:
     first = clock.boottime()
     tried = False
     while not (facts := check_facts(local, begun)).proven:  # kc-fence --confirm may run meanwhile
-        if not is_typed(call) and not fencing_helps(local, facts):
+        if not is_typed(call) and not fencing_helps(local, facts, has_begun=tried):
             raise Failure(Exit.NO, f"no guest could continue here if {peer} were off: not fencing it")
         left = float("inf")
         if limit:  # a late start still gets half of fence_timeout

@@ -27,7 +27,8 @@ def pair_problems(node: NodeFacts, decision: Decision, fix: str = "") -> list[Pr
     if not decision.alarm and node.alive and not node.peer.fit:
         out.append(_unfit(node.peer, PEER, ": it could not take over now"))
     # A flag must not hide a problem, or kc-notify would report it as ended
-    me, peer = node.me._replace(standby=False, leaving=False), node.peer._replace(standby=False)
+    me = node.me._replace(standby=False, leaving=False)
+    peer = node.peer._replace(standby=False, leaving=node.peer.leaving and not node.alive)
     unflagged = node._replace(maintenance=False, me=me, peer=peer)
     topics = {one.topic for one in out}
     out += [one for one in _of_decision(unflagged, decide(unflagged)) if one.topic not in topics]

@@ -9,12 +9,13 @@ from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, vm_facts
 
 
-def fencing_helps(local: LocalNode, node: NodeFacts) -> bool:
+def fencing_helps(local: LocalNode, node: NodeFacts, has_begun: bool = False) -> bool:
     """A frozen disk counts even if its guest's configuration cannot be read.
 
     A node that shuts down could not run its peer's guests. So the peer may boot for as long as that shutdown waits.
+    A fencing that `has_begun` keeps its own timeout.
     """
-    shutdown_waits = node.me.leaving and local.run.has(Run.LEAVE_DEADLINE)
+    shutdown_waits = node.me.leaving and local.run.has(Run.LEAVE_DEADLINE) and not has_begun
     if shutdown_waits and clock.boottime() - node.links.silence < BOOT_TIME:
         return False
     disks = kernel.read()

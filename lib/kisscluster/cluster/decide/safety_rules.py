@@ -171,7 +171,7 @@ def waits_for_proof(node: NodeFacts, vm: VmFacts) -> bool:
     if vm.me.ahead or not _nobody_else(node, vm):
         return False
     runs = vm.me.running and vm.primary
-    can_start = not (runs or node.me.leaving or vm.down or vm.me.unready or vm.me.disk in FAILED_DISK)
+    can_start = not (runs or node.me.leaving or vm.down or vm.me.disk in FAILED_DISK)
     return vm.frozen or can_start
 
 

@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from kisscluster.base import clock
 from kisscluster.base.config import Config, Resource, Vm, digest
-from kisscluster.base.finding import Finding, finding
+from kisscluster.base.finding import LATE, Finding, finding
 from kisscluster.base.state import RunState, VarState
 from kisscluster.base.state_names import Flags, Lock, Run, Var
 from kisscluster.base.state_types import FlagName, RunFile, VarFile, Whose
@@ -225,6 +225,8 @@ def vm_facts(
         peer = peer._replace(drbd=None)  # kc-heartbeat writes this file after the markers, and removes it first
     if me.drbd != mine:
         peer = peer._replace(drbd=None, even=False, yields=False, claim=False, ahead=False)
+    if peer.unready and node.me.leaving:  # the guest must end here, so a rehearsal that only timed out is worth a try
+        peer = peer._replace(unready=Finding.parse(run.read(Run.UNREADY.peer / name)).remedy != LATE)
     begun = read_flag(local, Flags.UNFINISHED / name)
     by, _, command = begun.text.partition(" ")
     unfinished = command.removesuffix(NOT_BEGUN) or UNKNOWN

@@ -42,7 +42,7 @@ from kisscluster.cluster.decide.migration.sender import (
     next_step,
 )
 from kisscluster.cluster.decide.migration.stages import HANDED_OVER
-from kisscluster.cluster.decide.quorum import decide
+from kisscluster.cluster.decide.quorum import Share, decide
 from kisscluster.cluster.for_tools import hooks
 from kisscluster.cluster.migration import negotiation
 from kisscluster.cluster.migration.context import QMP_TIMEOUT, Migration, run_phases
@@ -145,6 +145,8 @@ class Sender(Migration):
             case Step.STEER:
                 self.note_pause()
                 self.verdict = self.steering.follow(self.statistics, self.budget)
+                if self.unsent_variables() == NEW_VARIABLES:  # the rest of the transfer would be in vain
+                    self.verdict = NEW_VARIABLES
             case Step.SWITCH_OVER:
                 self.note_pause()
                 self.qmp("migrate-continue", state=SWITCHOVER)
@@ -241,6 +243,8 @@ class Sender(Migration):
         if self.retry_plain:
             reason = reason.extended("it is tried again without compression")
         self.note(Run.MIGRATION, f"failed: {reason}")
+        if reason == NEW_VARIABLES and decide(self.node).kind != Share.NONE:
+            reason = reason._replace(cause=Cause.PASSING)  # a failback is tried again later
         if self.should_move() and not self.retry_plain:
             will_recur = self.call.run.has(Run.QUEUES / self.name) or bool(self.cpu_mismatch())
             self.missed(reason, failures_after(reason, failures(self.local, self.name), will_recur))

@@ -49,7 +49,7 @@ DISK_WAIT = Reason(Cause.PASSING, "it waits for its disk")
 TIMED_OUT = Reason(Cause.TRANSFER, "it took too long")
 CANCELLED = Reason(Cause.OTHER, "it was cancelled")
 QEMU_ENDED = Reason(Cause.OTHER, "its QEMU ended")
-NEW_VARIABLES = Reason(Cause.PASSING, "it wrote UEFI variables meanwhile, which the migration would lose")
+NEW_VARIABLES = Reason(Cause.OTHER, "it wrote UEFI variables meanwhile, which the migration would lose")
 # Only the beginnings of their texts
 HELD = Reason(Cause.HELD, "its disk is held open by")
 QEMU_ERROR = Reason(Cause.TRANSFER, "QEMU reports")

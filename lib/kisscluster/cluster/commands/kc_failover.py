@@ -62,8 +62,11 @@ def update_marks(call: Call, local: LocalNode, action: Action, vm: Vm) -> None:
     if action.verb in (Verb.ASK, Verb.WAIT):
         if action.claims:
             claim(call, local, vm)
-        if call.write(local.run, Run.PENDING / vm.name, action.reason) and action.verb == Verb.WAIT and not call.dry:
+        is_new = call.write(local.run, Run.PENDING / vm.name, action.reason) and not call.dry
+        if is_new and action.verb == Verb.WAIT:
             call.log(f"{vm.name}: {action.reason}")
+        elif is_new and action.claims and state_files.node_facts(local).dead:  # nobody will answer the claim
+            call.log(f"{vm.name}: waits for you or for the peer: {action.reason}")
     elif action.verb == Verb.SEND:
         request_migration(call, local, vm.name, planned=True)
     elif action.verb == Verb.DROP and action.mark:

@@ -56,6 +56,7 @@ ACTIONS = {
     DECLINED: "does not move here: ",
 }
 ACTION = re.compile(r"([a-z]+) ([^ :]+): (.*)")  # how kc-failover and kc-migrate log an action
+CONTEXT = re.compile(r"(May run|Now running|Running) on |\S+ had announced a ")  # a notification's further lines
 DEBUG_PRIORITY = "7"
 # QEMU prints this at each backup and snapshot, whose receiver accepts writes of any size
 HARMLESS = "warning: The target block device doesn't provide information about the block size"
@@ -144,6 +145,8 @@ class Node:
             if is_first_hold or is_due_to_drill:
                 return "", ""
             return "", f"{DECISIONS.get(match[1], match[1])}: {match[2]}"
+        if program == "kc-notify" and CONTEXT.match(text):
+            return "", ""
         if program in ("kc-failover", "kc-migrate") and (match := ACTION.fullmatch(text)):
             return match[2], self._action(*match.groups())
         match = ABOUT.fullmatch(text) if program != "kc-heartbeat" else None  # its prefixes name networks

@@ -37,9 +37,10 @@ from kisscluster.monitoring.notify.due_messages import (
 from kisscluster.monitoring.notify.hooks import Notification, call_all, hook_folder, programs
 from kisscluster.monitoring.notify.message import ALL_RUN, Message, compose, messages, sample_message
 from kisscluster.monitoring.status.cluster_status import Overview, look
-from kisscluster.monitoring.status.guest_row import Place
+from kisscluster.monitoring.status.guest_row import Place, State
 
 FAILED = Run.WRONG / "notify"
+ENDED_BY_STOP = ("backup", "both", "down", "frozen", "halted", "slowed", "unmoved", "unready")  # topics
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -92,11 +93,13 @@ def test(call: Call, local: LocalNode) -> int:
 
 def with_context(seen: Overview, local: LocalNode, message: Message) -> Message:
     """Add the state and location of the guests. For a dead peer, add whether it had announced a shutdown."""
+    down = tuple(row.name for row in seen.vms if row.state.is_outage)
     if message.event != PROBLEM:
-        return message
+        ended = {item.about for item in message.cause.problems if item.topic in ENDED_BY_STOP}
+        stopped = tuple(row.name for row in seen.vms if row.stopped and row.name in ended)
+        return message._replace(stopped=stopped, guests=f"down: {names(down)}" if down else "")
     me, peer = local.config.me.name, local.config.peer.name
     if not seen.node.stale and not any(topic_of(key).of_guests for key in message.cause.keys):
-        down = tuple(row.name for row in seen.vms if row.state.is_outage)
         message = message._replace(guests=f"down: {names(down)}" if down else ALL_RUN)
     dead = f"peer.{peer}" in message.cause.keys
     running = [row for row in seen.vms if row.state.is_up]
@@ -169,6 +172,14 @@ def peer_may_boot(seen: Overview) -> bool:
     return node.peer.leaving and not (died_in_shutdown or node.proven or node.me.lan == GONE)
 
 
+def unsettled(local: LocalNode, seen: Overview, sent: dict[str, Sent]) -> set[str]:
+    """The alarms that cannot end yet: those of a silent peer, and of a guest that is out or migrates."""
+    about = {row.name for row in seen.vms if row.state not in (State.RUNNING, State.STOPPED)}
+    if not seen.node.alive:
+        about.add(local.config.peer.name)
+    return {key for key in sent if key.partition(".")[2] in about}
+
+
 def work(call: Call) -> int:
     local = load_node(call, shows_errors=True)
     if call.options.test:
@@ -186,8 +197,7 @@ def work(call: Call) -> int:
         restless = flapping.published(local, seen.node)
         # The published line has no room for the keys of many guests
         restless[f"{flapping.TOPIC}.{config.me.name}"] |= {key for key in series if series[key].is_flapping(moment)}
-        of_silent_peer = {key for key in sent if key.partition(".")[2] == config.peer.name and not seen.node.alive}
-        changing = changed(now, sent, seen.node, of_silent_peer.union(*restless.values())) + again
+        changing = changed(now, sent, seen.node, unsettled(local, seen, sent).union(*restless.values())) + again
         known = flapping.already_sent(restless, sent)
         changing = [key for key in changing if key not in known]
         if local.run.locked(Lock.CONFIGURE):

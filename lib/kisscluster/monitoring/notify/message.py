@@ -28,11 +28,16 @@ class Message(NamedTuple):
     owed: tuple[str, ...] = ()  # the hooks that have yet to get it
     more: tuple[str, ...] = ()  # further lines
     guests: str = ""  # their state, unless the message is about guests
+    stopped: tuple[str, ...] = ()  # the guests whose alarm has ended with their stop
 
     def __str__(self) -> str:
         if self.event == RECOVERY:
             lasted = duration(self.until - self.since)
-            return f"{names(self.cause.about)} recovered after {lasted}; it was: {self.cause.text}"
+            well = tuple(name for name in self.cause.about if name not in self.stopped)
+            ends = [f"{names(well)} recovered"] if well else []
+            if self.stopped:
+                ends.append(f"{names(self.stopped)} {'were' if self.stopped[1:] else 'was'} stopped")
+            return f"{' and '.join(ends)} after {lasted}; it was: {self.cause.text}"
         return str(self.cause)
 
 

@@ -160,7 +160,8 @@ def add_guests(local: LocalNode, seen: Overview, diskless: set[str], absent: set
     outdated = find_outdated(local, node, list(seen.defined.values()))
     has_drbd, disks, lacking = not drbd_module.unfit(), kernel.read(), kernel.out_of_sync()
     configured = vm_names(local.config)
-    halted = {item.about for item in seen.problems if item.topic == "halted"}
+    halted = {item.about: [item] for item in seen.problems if item.topic == "halted"}
+    hung = [item for item in seen.problems if item.topic == "hung"]
     for name, conf in seen.defined.items():
         facts = vm_facts(local, name, conf.node, disks, node)
         found = problems.vm_problems(node, facts, why_unstarted(local, node, facts, seen.defined))
@@ -177,7 +178,7 @@ def add_guests(local: LocalNode, seen: Overview, diskless: set[str], absent: set
         row = guest_row(
             local, node, conf, facts, found, lacking=lacking.get(name), halted=name in halted, older=name in outdated
         )
-        seen.vms.append(row)
+        seen.vms.append(row._replace(problems=found + halted.get(name, hung if row.hung else [])))
         if row.snapshot:
             created = clock.format_time(row.snapshot.since)
             seen.remarks.extend(problems.void_snapshot(name, row.snapshot, created, facts.unfinished))

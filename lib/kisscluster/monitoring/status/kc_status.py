@@ -93,7 +93,9 @@ def _remark(row: GuestRow, seen: Overview) -> str:
         return "its disks are being overwritten" if not row.problems else "its disks are half written"
     if row.hung:
         return "waits for a disk that hangs"
-    if row.frozen:
+    if not row.frozen and any(item.topic == "halted" for item in row.problems):
+        return "halted"
+    if row.frozen or row.state is State.FROZEN:
         return "writes frozen"
     if row.moving:
         return describe_stage(row.moving)

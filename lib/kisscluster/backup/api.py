@@ -19,12 +19,23 @@ from kisscluster.backup.nightly.jobs import (
 from kisscluster.backup.policy import policy_of
 from kisscluster.base.cli import Call
 from kisscluster.base.exits import Failure
+from kisscluster.base.problem import Problem
+from kisscluster.base.state_names import Lock, Var
 from kisscluster.cluster.observe.state_files import LocalNode
 
 __all__ = ["COMPARISON_RECORDS", "DISK_RECORDS", "LAST_BACKUP_RECORDS", "UNTESTED", "ambiguous_settings"]
 __all__ += ["find_overdue", "find_unproven", "forget_compared", "last_compared", "last_success", "never_booted"]
 __all__ += ["backed_up", "exposed_files", "find_unsaved_pair", "policy_of", "store_problem", "store_problems"]
-__all__ += ["store_pair_id"]
+__all__ += ["find_unrestored", "store_pair_id"]
+
+
+def find_unrestored(local: LocalNode) -> list[Problem]:
+    """kc-restore --all has ended, and guests are still missing."""
+    if not local.state.has(Var.RESTORE_AWAITED) or local.run.locked(Lock.PAIR_RESTORE):
+        return []
+    from kisscluster.backup.pair.unrestored import missing_guests
+
+    return missing_guests(local)
 
 
 def store_problem(local: LocalNode, store: str, timeout: float) -> str:

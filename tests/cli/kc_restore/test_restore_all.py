@@ -314,3 +314,23 @@ def test_plan_refuses_a_guest_for_which_kc_configure_finds_no_room(new: SmallPai
     done = new.node.call(*ALL, "--dry-run")
     assert done.returncode == 69 and "web1: cannot be created: node2: volume group" in done.stderr
     assert "web2: from" in done.stderr and not (new.node.etc / "definitions").exists()
+
+
+@pytest.mark.parametrize("way_out", ["again", "on the peer", "do without"])
+def test_status_names_the_guests_that_an_interrupted_restore_has_left_out(new: SmallPair, way_out: str) -> None:
+    def warnings() -> list[dict[str, str]]:
+        problems = json.loads(new.node.call("kc-status", "--json").stdout)["problems"]
+        return [item for item in problems if (item["topic"], item["about"]) == ("unfinished", "pair")]
+    new.node.answer("drbdadm", "primary", "kill -9 $PPID")
+    assert new.node.call(*ALL).returncode == -9
+    new.node.answer("drbdadm", "primary", "")
+    [warning] = warnings()
+    assert "missing guests: web1;" in warning["text"] and "missing guests: web1" in new.node.call("kc-check").stdout
+    if way_out == "again":
+        new.node.settle()
+        new.must(*warning["command"].split(), "--yes")
+    elif way_out == "on the peer":
+        new.create("web1")
+    else:
+        subprocess.run(warning["text"].split("`")[1], shell=True, check=True)
+    assert not warnings()

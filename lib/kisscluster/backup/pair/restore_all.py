@@ -239,7 +239,8 @@ def restore_all(call: Call, local: LocalNode) -> int:
     with call.locked(Lock.PAIR_RESTORE, 0):
         local.state.write(Var.RESTORE_BEGUN, pair.backup.name)
         store(archive, pair.archive, mode=0o600)
-        store(local.state.path(Var.RESTORE_AWAITED), render(pair.backup.name, pair.guests))
+        awaited = {step.guest.name: step.guest for step in reversed(steps)}  # an earlier pair may have had the name too
+        store(local.state.path(Var.RESTORE_AWAITED), render(pair.backup.name, list(awaited.values())[::-1]))
         for step in steps:
             if step.history or step.is_missed:
                 results.run(step.guest.name, partial(take, found=found, step=step))

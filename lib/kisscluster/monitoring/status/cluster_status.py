@@ -5,7 +5,7 @@ import shlex
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from kisscluster.backup.api import find_overdue, find_unproven, find_unsaved_pair
+from kisscluster.backup.api import find_overdue, find_unproven, find_unrestored, find_unsaved_pair
 from kisscluster.base import clock
 from kisscluster.base.config import Vm, vm_names
 from kisscluster.base.finding import DISK_REMEDIES
@@ -112,7 +112,7 @@ def look(local: LocalNode) -> Overview:
     found += find_hung(local, node)
     if not node.alive:
         found += find_failing(local, node)
-    found += not_yet + find_unsaved_pair(local)
+    found += not_yet + find_unsaved_pair(local) + find_unrestored(local)
     of_absent = tuple(f"{config.vm_folder}/{vm}.conf:" for vm in absent)
     found += config_problems(local, [line for line in errors if not line.startswith(of_absent)])
     found = power_supply.with_power_problems(local, node, power, found)

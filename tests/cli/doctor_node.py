@@ -52,6 +52,7 @@ class DoctorNode(FakeNode):
         self.ssh("exit 0")
         self.answer("systemctl", "show", SYSTEMCTL_SHOW)
         self.answer("timedatectl", "show", "echo yes")
+        self.answer("ping", "-nq", "echo 24 packets transmitted, 24 received")
         self.ip(interfaces())
         self.dump(dump())
         self.drbd("web1", PRIMARY)

@@ -24,7 +24,7 @@ OPEN_TO_TOOLS = ["observe", "decide", "arguments", "for_tools"]  # parts of clus
 ACTING_FOR_TOOLS = {
     "act.closed_ports", "act.cut_resync", "act.disk_role", "act.drbd", "act.flags", "act.markers", "act.reset",
     "act.starting", "act.stopping", "act.wakeups", "heartbeat.ethernet", "heartbeat.gap_log", "migration.leaving",
-    "migration.scheduling",
+    "heartbeat.contest", "migration.scheduling",
 }
 # Each part of cluster/ may import those before it
 CORE = ["decide", "observe", "arguments", "for_tools", "heartbeat", "act", "migration", "housekeeping", "commands"]

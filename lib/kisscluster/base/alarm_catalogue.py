@@ -119,6 +119,9 @@ ALARMS = {
         "a cloned system disk causes that: see `production` in /usr/share/doc/kisscluster/trouble.md"),
     "ping:down": Row(CRITICAL, reasons.PING_DOWN, "",
         "repair that device, or set `ping` to one that always answers, in kisscluster.conf on both nodes", topic=LINK),
+    "ping:limited": Row(CRITICAL, "the ping address {address} lost {lost} of {sent} pings at {rate:.1f} a second: that "
+        "can cancel every failover", "{ping}", "lift that device's limit for pings; or set `ping` to another address; "
+        "or set `deadtime = {deadtime:g}`, which slows each failover. Change kisscluster.conf on both nodes"),
     "vote:inside": Row(CRITICAL, "the ping address {address} is {owner}: when its node dies, no node takes over",
         EDITOR, "name another one on both nodes{examples}"),
     "ip:blocked": Row(WARNING, reasons.NO_IP, "",

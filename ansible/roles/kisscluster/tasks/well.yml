@@ -46,6 +46,9 @@
     msg: "{{ kisscluster_status.stdout_lines + kisscluster_status.stderr_lines }}"
   when: kisscluster_status.rc != 0 or 'accepted at the upgrade' in kisscluster_status.stdout
 
+- name: Test the ping address
+  ansible.builtin.import_tasks: ping.yml
+
 - name: Warn of a node that cannot send alarms
   ansible.builtin.debug:
     msg:

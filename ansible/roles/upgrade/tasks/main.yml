@@ -15,3 +15,6 @@
   when:
     - upgrade_has_work | bool
     - not ansible_check_mode
+- name: Test the ping address
+  ansible.builtin.import_tasks: ../../kisscluster/tasks/ping.yml
+  when: not ansible_check_mode

@@ -25,6 +25,7 @@ from kisscluster.monitoring.doctor.deprecations import find_deprecations
 from kisscluster.monitoring.doctor.disk_sizes import find_bad_sizes
 from kisscluster.monitoring.doctor.libvirt_guests import conflicts
 from kisscluster.monitoring.doctor.passwords import find_public_passwords
+from kisscluster.monitoring.doctor.ping_rate import check_ping_rate
 from kisscluster.monitoring.doctor.read_firewall import read_firewall
 from kisscluster.monitoring.doctor.read_libvirt import is_closed, others
 from kisscluster.monitoring.doctor.read_setup import read_setup
@@ -122,17 +123,19 @@ def work(call: Call) -> int:
     found += open_mirror.find_public_secrets(me)
     found += open_mirror.find_unused_secret(me)
     bad_lvm, no_lvm = check_lvm(call, me, facts.dump or "")
+    call.progress("pinging as fast as a failover does")
+    lost_pings, no_ping = check_ping_rate(call.runner, local)
     call.progress("trying ssh, the stores and QEMU")
     lost_ssh, no_ssh = reaches(call, local)
     bad_stores, untried = try_stores(local, call.timeout)
     deprecated, unasked = find_deprecations(call.runner, vms)
-    found = named(local, found + bad_lvm + lost_ssh + bad_stores + deprecated)
+    found = named(local, found + bad_lvm + lost_pings + lost_ssh + bad_stores + deprecated)
     unknown = judge_setup.unknown(facts)
     if rules.rules is None:
         unknown.append("firewall")
     if is_closed():
         unknown.append("libvirt")
-    unknown += no_lvm + no_ssh + untried + unasked
+    unknown += no_lvm + no_ping + no_ssh + untried + unasked
     show(call, me, found, unknown, forecast(local, vms))
     left_open = [*open_mirror.remarks(call.runner, local.config), *unconfined.remarks(local)]
     for remark in (*judge_setup.missing_speed_options(vms, facts), *left_open):

@@ -23,6 +23,6 @@ def test_reason_of_release_0_5_keeps_its_meaning(text: str, passes: bool, blames
     assert reason and (reason.passes, reason.blames_compression, str(reason)) == (passes, blames_compression, text)
 
 
-def test_writing_uefi_variables_does_not_count_against_a_guest() -> None:
-    """Otherwise a failback that meets the guest's boot would never be tried again."""
-    assert failures_after(NEW_VARIABLES, 2, will_recur=False) == 0
+def test_writing_uefi_variables_counts_against_a_guest() -> None:
+    """Otherwise one that keeps writing them would never leave its node."""
+    assert failures_after(NEW_VARIABLES, 2, will_recur=False) == 3

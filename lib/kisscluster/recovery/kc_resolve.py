@@ -159,6 +159,13 @@ def offer_copy(call: Call, local: LocalNode, vm: Vm) -> None:
             drbd.connect(call.runner, vm.name)
 
 
+def await_end_of_yield(call: Call, local: LocalNode, name: str) -> None:
+    """kc-heartbeat takes it back once it sees `ahead`. Until then DRBD's handler refuses the promotion."""
+    end = clock.monotonic() + local.config.deadtime
+    while local.run.has(Run.YIELDS / name) and not call.dry and clock.monotonic() < end:
+        clock.sleep(clock.POLL_INTERVAL)
+
+
 def accept_loss(call: Call, local: LocalNode, case: Case) -> None:
     """Make a copy that may lack data the newest. kc-failover starts the guest, by its order and the node's memory."""
     name, decision = case.vm.name, decide(case.node).kind
@@ -171,14 +178,14 @@ def accept_loss(call: Call, local: LocalNode, case: Case) -> None:
         except (Failure, OSError) as error:
             call.warn(f"{name}: it keeps its VM generation ID: {error_text(error)}")
         markers.set_ahead(call, local, name)
-        # Under another decision kc-failover only completes a start. It takes an unused marker back if the peer has one.
-        if decision != Share.ALL or must_force(case.facts) or case.facts.peer.ahead:
-            ended = drbd.primary(call.runner, name, force=must_force(case.facts))
-            if ended.status:
-                clear_ahead(call, local, name)
-                raise Failure(Exit.UNAVAILABLE, f"{name}: drbdadm primary: {ended.status}: {ended.message}")
-            if decision == Share.ALL and not case.facts.connected:
-                drbd.secondary(call.runner, name)  # if it finds no memory here, the returning peer can start it
+        await_end_of_yield(call, local, name)
+        ended = drbd.primary(call.runner, name, force=must_force(case.facts))  # only this shows DRBD the choice
+        if ended.status:
+            clear_ahead(call, local, name)
+            raise Failure(Exit.UNAVAILABLE, f"{name}: drbdadm primary: {ended.status}: {ended.message}")
+        # Without memory here, it must start on the returning peer. In maintenance only a primary disk gets a start.
+        if decision == Share.ALL and not case.facts.connected:
+            drbd.secondary(call.runner, name)
     clear_failure(call, local, name)
     if decision == Share.NONE and (started := wait_for(call.runner, "start", unit("vm", name))).status:
         call.error(f"{name}: its copy is kept, but it did not start: {started.message}")

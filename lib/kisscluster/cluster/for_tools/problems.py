@@ -156,14 +156,15 @@ def _down(node: NodeFacts, vm: VmFacts, pending: str) -> Problem:
     if not node.links.member:
         pending = DUPLICATE
     idle = "nothing is started while maintenance is on" if node.maintenance else "it is about to start"
-    return problem("down:pending", vm.name, reason=pending or idle, advice="; or ".join(_ways_out(node, vm, pending)))
+    waits = problem("down:pending", vm.name, reason=pending or idle, advice="; or ".join(_ways_out(node, vm, pending)))
+    return waits._replace(command=problem("maintenance:on").command) if node.maintenance else waits
 
 
 def _ways_out(node: NodeFacts, vm: VmFacts, pending: str) -> list[str]:
     """For a guest that one node does not start: what would let that node or the other start it."""
     crowded, lacks_memory, _ = pending.partition(f" {NO_MEMORY}")
     ways = [f"free memory on {crowded}: stop another guest there with kc-vm-stop"] if lacks_memory else []
-    if node.alive and not (node.links.storage or vm.connected) and (vm.me.ahead or vm.peer.ahead):
+    if pending and node.alive and not (node.links.storage or vm.connected) and (vm.me.ahead or vm.peer.ahead):
         ways.append(f"repair the storage link: until then only {ME if vm.me.ahead else PEER} can run it")
     if not (node.alive or node.missing) and (lacks_memory or pending == LEAVING):
         ways.append("bring the peer back")

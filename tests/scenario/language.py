@@ -63,6 +63,8 @@ FAULTS: dict[str, str] = {
     "fill run": _NODE,
     "free run": _NODE,
     "load": rf"{_VM} (\d+)",  # a guest with a size changes so many MiB in a second from now on
+    "variables": f"{_VM} {_SECONDS}",  # a UEFI guest writes a variable once in that time. 0 ends it
+    "rehearsal": f"{_NODE} {_VM} (times out|fails|passes)",  # only with `fails` could its QEMU really not start
     "link": r"(\d+)",  # the storage link carries so many Mbit/s from now on
     "resync": _SECONDS,  # each resync that begins from now on takes so long
     "clock": rf"{_NODE} ([+-]\d+)",

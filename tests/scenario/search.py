@@ -28,6 +28,7 @@ from tests.scenario.sim.trial import FENCED, SITES, Found, attempt, bases, struc
 BASES = 6  # pairs with a tiny guest
 AT_SITES = 0.7  # of the processor time
 RACES = 0.15  # of the runs at a site: quick faults, as on the pairs with a tiny guest
+DOUBLE = 0.3  # of the others there: two faults that stay
 NOISY = 0.2  # of the runs: a death amid noise, or after isolations in turns
 PLANNED = 0.15  # of the other runs: planned work alone
 WATCHED = 0.5  # of the random runs
@@ -45,13 +46,16 @@ class Searcher:
         self.rng = rng
         self.tried = Counter[Kind]()
         self.runs = 0
+        self.outages: list[str] = []
         self.at_sites = at_sites
         self.owed = 0.0  # seconds of processor time that the sites are short of their share
 
     def attempt(self, steps: list[random_faults.Draw], seed: int, lag: float, base: int) -> Found | None:
         self.runs += 1
-        found: Found | None = apart(lambda: attempt(self.worlds[base], steps, seed, lag, base))
-        return found
+        world = self.worlds[base]
+        found, outages = apart(lambda: (attempt(world, steps, seed, lag, base), world.outages))
+        self.outages += outages
+        return cast("Found | None", found)
 
     def again(self, steps: Steps, seed: int, lag: float, base: int) -> Found | None:
         """At these moments, whatever changes then."""
@@ -89,7 +93,8 @@ class Searcher:
 
     def at_a_site(self) -> Found | None:
         rng = self.rng
-        steps = random_faults.aimed(rng, 4) if rng.random() < RACES else episodes.draw(rng)
+        draw = episodes.double_fault if rng.random() < DOUBLE else episodes.draw
+        steps = random_faults.aimed(rng, 4) if rng.random() < RACES else draw(rng)
         return self.on_servers(steps, rng.choice(list(SITES)))
 
     def on_a_small_pair(self) -> Found | None:
@@ -154,13 +159,15 @@ def parallel(options: argparse.Namespace, report: Callable[[Found], bool]) -> in
     pipe = read, write
     children = [_worker(options, number, pipe) for number in range(options.processes)]
     os.close(write)
-    runs = 0
+    runs, outages = 0, Counter[str]()
     try:
         with os.fdopen(read, "rb") as stream:
             for line in stream:
                 words = line.decode().split(maxsplit=1)
                 if words[0] == "runs":
                     runs += int(words[1])
+                elif words[0] == "outage":
+                    outages[words[1].strip()] += 1
                 elif words[0] == "crashed":
                     raise SystemExit("the search has crashed, and proves nothing")
                 elif not report(Found(**json.loads(words[1]))):
@@ -170,6 +177,8 @@ def parallel(options: argparse.Namespace, report: Callable[[Found], bool]) -> in
             os.kill(child, signal.SIGTERM)
         for child in children:
             os.waitpid(child, 0)
+    for end, count in outages.most_common():
+        print(f"{count} of the {outages.total()} outages that the administrator met: {end}")
     return runs
 
 
@@ -189,7 +198,9 @@ def _worker(options: argparse.Namespace, number: int, pipe: tuple[int, int]) -> 
         searcher = Searcher(slice(number, None, options.processes), random.Random(options.seed + number), options.sites)
         start, reported, kinds = spent(), 0, set[str]()
         while spent() - start < options.seconds:
+            searcher.outages.clear()  # those of a shrinking do not count
             found = searcher.next()
+            os.write(write, "".join(f"outage {end}\n" for end in searcher.outages).encode())
             if found or searcher.runs - reported >= 20:
                 os.write(write, f"runs {searcher.runs - reported}\n".encode())
                 reported = searcher.runs

@@ -84,7 +84,7 @@ def test_reboot_shows_in_the_status_but_sends_no_message(node, peer, seconds):
 @pytest.mark.parametrize("delay", [0.0, 0.1, 0.2, 0.3, 0.4])
 def test_node_is_not_fenced_in_its_reboot_if_the_peer_cannot_take_its_guest(delay):
     def prepare(world):
-        world.machines["node2"].run.write("local/unready/web1", "there is no bridge br1")
+        one(world, "rehearsal node2 web1 fails")
         guest = world.machines["node1"].guests["web1"]
         guest.obey = partial(world.clock.after, delay, None, guest.obey)
 

@@ -119,7 +119,7 @@ class Deadlines:
         for node in NODES:
             machine, side = world.machines[node], mirror.sides[node]
             drbd = side.drbd()
-            if not self._well(node) or side.broken or drbd is None or drbd.frozen:
+            if not self._well(node) or side.broken or drbd is None or drbd.frozen or not machine.can_start(vm):
                 continue
             status = world.status(node)
             decision = status["decision"]
@@ -157,6 +157,7 @@ class Deadlines:
             rival = peer_ahead or peer_frozen
             held = any(stopped(each, vm) or _ended(each, vm) for each in (machine, peer) if each.on)
             held |= any(world.truth.qemu_hangs[each, vm].holds for each in NODES)  # Exception "hung guest"
+            held |= vm not in machine.guests and not machine.can_start(vm)
             newest = mirror.history.contains(side.content, mirror.history.acknowledged)
             ahead = machine.var.peek(f"ahead/{vm}") is not None
             if ahead and newest and not rival and not held and world.status(node)["decision"] in ("all", "home"):
@@ -217,7 +218,7 @@ class Deadlines:
                 self.heirs.add((node, vm))
             self.last[node, vm] = sound and self._agreed(vm)
             held_back = vm in machine.guests or stopped(machine, vm) or _ended(machine, vm) if machine.on else True
-            if (node, vm) in self.heirs and not held_back:
+            if (node, vm) in self.heirs and not held_back and machine.can_start(vm):
                 return node
         return ""
 

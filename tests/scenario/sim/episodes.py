@@ -22,7 +22,7 @@ DEPARTURES = [move for move in EVERY_MOVE if move.fault.startswith(("reboot", "p
 # How often a verb or a command is drawn; all others once
 WEIGHTS = {"unplug": 14, "stop": 8, "hang disk": 5, "kc-standby": 5, "reboot": 5, "kc-vm-stop": 4, "kill": 4, "hang": 3,
            "drop": 3, "kc-migrate": 3, "power off": 2, "panic": 2, "fail disk": 2, "fill run": 2, "delay disk": 2,
-           "pings": 3}
+           "pings": 3, "rehearsal": 3, "variables": 2}
 RECURRING = ("unplug", "drop", "hang", "switch")
 
 
@@ -86,6 +86,13 @@ def draw(rng: random.Random) -> list[Draw]:
         timed += [(begin + time, line) for time, line in steps]
         begin += rng.choice((0.0, 0.0, 0.0, steps[-1][0])) + about(rng, APART)
     return in_order(timed)
+
+
+def double_fault(rng: random.Random) -> list[Draw]:
+    """A node goes, shortly before or after another fault. Nobody repairs either, so guests often stay out."""
+    lines = [f"{rng.choice(('power off', 'power off', 'hang', 'reboot'))} {rng.choice(NODES)}"]
+    lines.insert(rng.choice((0, 0, 1)), rng.choice(rng.choice(ANY)).fault)
+    return in_order(list(zip((0.0, about(rng, APART[:-2])), lines, strict=True)))
 
 
 def planned_work(rng: random.Random) -> list[Draw]:

@@ -116,6 +116,17 @@ def _load(world: World, vm: str, rate: str) -> None:
     world.loads[vm].rate = float(rate)
 
 
+def _variables(world: World, vm: str, seconds: str) -> None:
+    world.variable_writes[vm] = float(seconds)
+
+
+def _rehearsal(world: World, node: str, vm: str, result: str) -> None:
+    machine = world.machines[node]
+    machine.rehearsals[vm] = result
+    if machine.on:
+        machine.rehearse()
+
+
 def _link(world: World, mbit: str) -> None:
     world.hardware.mbit = float(mbit)
     world.slowest_link = min(world.slowest_link, world.hardware.speed)
@@ -245,6 +256,7 @@ def _fill(world: World, node: str) -> None:
 
 def _free(world: World, node: str) -> None:
     world.machines[node].run.full = False
+    world.machines[node].rehearse()
 
 
 def _clock(world: World, node: str, seconds: str) -> None:
@@ -298,10 +310,11 @@ def _type(world: World, node: str, status: str, command: str) -> None:
         world.violated(f"{node}: {command}: ended with {got}, expected {status or 0}")
 
 
-def typed(world: World, machine: Machine, argv: tuple[str, ...], patience: float = 200.0) -> int | None:
+def typed(world: World, machine: Machine, argv: tuple[str, ...], patience: float = 200.0,
+          accepts_loss: bool = True) -> int | None:
     """The exit status of a command that a person types, or None where it never ended."""
     ended: list[int | None] = []
-    if argv[0] == "kc-resolve" and "--keep" in argv:
+    if argv[0] == "kc-resolve" and "--keep" in argv and accepts_loss:
         for vm in world.mirrors.keys() & argv:
             world.judge.accepted(vm)
     if argv[0] in PROGRAMS:
@@ -346,6 +359,7 @@ FAULTS: dict[str, Callable[..., None]] = {
     "fail disk": _fail_disk, "mend disk": _mend_disk, "replace disk": _replace_disk,
     "hang disk": _hang_disk, "delay disk": _delay_disk, "wake disk": _wake_disk,
     "fill run": _fill, "free run": _free, "clock": _clock, "reboot": _reboot, "load": _load,
+    "variables": _variables, "rehearsal": _rehearsal,
     "link": _link, "resync": _resync, "shut down": _shut_down, "boot": _boot,
     "slow disk": _slow_disk, "quick disk": _quick_disk, "stall": _stall, "type": _type,
 }

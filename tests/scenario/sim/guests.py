@@ -34,6 +34,8 @@ class Guest:
         self.link: object = None
         self.parameters: dict[str, object] = dict(DEFAULTS)
         self.compressed = False
+        self.watched = 0.0  # since when QEMU watches its UEFI variables
+        self.spoiled: set[float] = set()  # the migrations during which it wrote them, by that time
         self.transfer: Transfer | None = None  # of a guest with a size
         side.need().opens += 1
         machine.guests[name] = self
@@ -113,6 +115,13 @@ class Guest:
             self.clock.after(STEP, self.machine.life, self._send, self.link)
         else:
             self.clock.after(world.pace.memory * self._narrow(), self.machine.life, self._all_but_the_last, self.link)
+
+    def wrote_variables(self) -> bool:
+        """QMP: since the watch began."""
+        period = self.machine.world.variable_writes.get(self.name)
+        if period and self.clock.now // period > self.watched // period:
+            self.spoiled.add(self.watched)
+        return self.watched in self.spoiled
 
     def report(self) -> dict[str, object]:
         """QMP: query-migrate."""

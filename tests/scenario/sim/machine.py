@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 from greenlet import getcurrent
 
 from kisscluster.base.config import load, load_vms
+from kisscluster.base.finding import finding
 from kisscluster.base.run import Completed
 from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.observe.disk_requests import Waiting
@@ -35,6 +36,8 @@ BLINKS = (0.1, 0.3, 0.6)
 LINUX, NETWORKING = 25.0, 1.0  # seconds before the end at which the kernel begins, and at which it gets its addresses
 LINK_UP = (2.0, 8.0)  # seconds from then until a card has a link
 POLL = 0.25  # seconds between two looks of a process that waits for a disk
+QEMU_MEMORY = 64  # MiB
+UNREADY = {"times out": finding("unready:late", error="no answer in 30 s"), "fails": finding("unready:bridge", "br1")}
 WAIT_WITH_LOCK = ("adjust", "disconnect", "outdate")  # while these wait for a disk, all of drbdadm waits
 
 
@@ -53,6 +56,8 @@ class Machine:
         self.system_disk_hangs = False
         self.drbd_waits_for: Side | None = None
         self.memory: int = 256 * 1024 if world.loads else 1024  # MiB
+        self.is_small = False  # it cannot hold all guests, and reports its memory
+        self.rehearsals: dict[str, str] = {}  # by guest: times out, fails or passes
         self.upsmon_conf: str = ""
         self.boot_time = 0.0  # seconds, for a server; 0: the quick boot of `Pace`
         self.resets = 0
@@ -126,6 +131,27 @@ class Machine:
     def _booted(self) -> None:
         self.log("has booted")
         self.units.start_target()
+        self.rehearse()
+
+    def rehearse(self) -> None:
+        """What kc-rehearse would publish."""
+        with suppress(OSError):
+            if self.is_small:
+                self.run.write("local/memory", f"{self.memory} 0")
+            for vm, result in self.rehearsals.items():
+                if result in UNREADY:
+                    self.run.write(f"local/unready/{vm}", str(UNREADY[result]))
+                else:
+                    self.run.remove(f"local/unready/{vm}")
+
+    def has_room_for(self, *more: str) -> bool:
+        """Beside the guests that it runs."""
+        need = sum(self.vms[vm].memory + QEMU_MEMORY for vm in {*self.guests, *more})
+        return not self.is_small or need <= self.memory - self.config.reserve
+
+    def can_start(self, vm: str) -> bool:
+        # Exception "no room"
+        return self.rehearsals.get(vm) != "fails" and self.has_room_for(vm)
 
     def off(self, why: str) -> None:
         """The power is gone."""

@@ -145,12 +145,12 @@ class NoHarm:
         hangs_itself = truth.qemu_hangs[machine.name, vm].seconds(MEMORY) >= PASSING
         if hangs_itself and guest.memory is not None and guest.status == "paused":  # Exception "hung guest"
             return ""
-        is_unmovable = hangs_itself or len(self.kills[vm]) >= ATTEMPTS
+        is_unmovable = hangs_itself or len(self.kills[vm]) + len(guest.spoiled) >= ATTEMPTS
         if is_unmovable and truth.closed[machine.name].lately:  # Exception "unmovable"
             return ""
         if machine.units.target_stopping:  # Exception "shutdown"
             hopeless = truth.closed[machine.peer].lately or self._seemed_dead(machine.peer)
-            hopeless |= self.world.machines[machine.peer].run.peek(f"local/unready/{vm}") is not None
+            hopeless |= not self.world.machines[machine.peer].can_start(vm)
             hopeless |= machine.run.full or any(side.broken for side in guest.side.mirror.sides.values())
             if hopeless or not self._could_migrate(guest, machine.units.leaves_at + SHUTDOWN - self.world.now):
                 return ""
@@ -216,6 +216,7 @@ class NoHarm:
 
         def check() -> None:
             down = [vm for vm in guests if world.judge.last[vm] <= moment and world.service.wanted[vm].holds]
+            down = [vm for vm in down if peer.can_start(vm)]
             if not down or machine.on or not self.truth.calm_for(world.now - moment + world.pace.fencing):
                 return
             if world.now < moment + limit:

@@ -13,6 +13,7 @@ from kisscluster.monitoring.notify import kc_notify, link_counters
 from kisscluster.monitoring.notify.hooks import Notification
 from tests.scenario.sim import commands
 from tests.scenario.sim.machine import Machine
+from tests.scenario.sim.messages import Messages
 from tests.scenario.sim.world import World
 
 FIRST, AFTER_BOOT, AGAIN = {"node1": 5.0, "node2": 22.0}, 20.0, 40.0  # seconds: kc-notify.timer
@@ -34,6 +35,7 @@ class Notifier:
         self.world = world
         self.due, self.again = dict(FIRST), AGAIN
         self.heard: list[Received] = []
+        self.judge = Messages(world)
         self.restarts: Counter[tuple[str, str]] = Counter()
 
     def call_all(self, _: str, notes: dict[str, dict[int, Notification]], __: float) -> dict[str, list[Completed]]:
@@ -41,6 +43,7 @@ class Notifier:
         for note in notes.get("pager", {}).values():
             event, subject = note.words
             self.heard.append(Received(self.world.now, node, event, subject, note.text, note.facts["KC_KEY"]))
+            self.judge.sent(self.heard[-1])
             self.world.planned.notified(node, subject)
         return {name: [Completed(0, "", "")] * len(its) for name, its in notes.items()}
 
@@ -69,10 +72,11 @@ class Notifier:
         for name, machine in self.world.machines.items():
             if not (machine.on and machine.units.target) or machine.units.target_stopping:
                 self.due[name] = self.world.now + AFTER_BOOT
-            elif not machine.life.hung and machine.daemon and self.world.now >= self.due[name]:
+            elif not machine.life.hung and self.world.now >= self.due[name]:
                 self.due[name] = self.world.now + self.again
                 machine.program(("kc-notify",), lambda status: None)
 
     def keep_ticking(self) -> None:
         self.tick()
+        self.judge.look()
         self.world.clock.after(1.0, None, self.keep_ticking)

@@ -17,6 +17,7 @@ from kisscluster.base import clock, config, link_speed
 from kisscluster.base.cli import Call
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.finding import Finding, finding
+from kisscluster.base.run import Completed
 from kisscluster.base.state_names import Run
 from kisscluster.cluster.act import confine, starting
 from kisscluster.cluster.commands import kc_failover
@@ -37,6 +38,7 @@ from kisscluster.cluster.observe.migration_sizes import Sample
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.hypervisor import agent, io_threads, kvm_cpu, multicast, qemu, sockets, zstd
 from kisscluster.power import nut
+from kisscluster.recovery import kc_resolve
 from tests.scenario.sim.clock import Task
 from tests.scenario.sim.commands import here
 
@@ -124,9 +126,16 @@ class Qmp:
             actions[command]()
         return {}
 
-    def items(self, *_: object, **__: object) -> list[object]:
+    def request(self, command: str, _: object) -> None:
+        assert self.guest and command == "block-set-write-threshold"
+        self.guest.watched = here().now
+
+    def items(self, command: str, **_: object) -> list[object]:
         """Nobody backs these guests up."""
-        return []
+        assert self.guest
+        if command != "query-named-block-nodes" or not self.guest.watched:
+            return []
+        return [{"node-name": "variables", "write_threshold": int(not self.guest.wrote_variables())}]
 
 
 def queue_samples(call: Call, place: LocalNode) -> None:
@@ -184,6 +193,7 @@ PATCHES: dict[ModuleType, dict[str, Any]] = {
     qemu: {"Process": Process, "connect": Qmp},
     empty_disk: {"is_empty": lambda name: False, "iso_of": lambda config, name: ""},
     starting: {"came_up_on_peer": lambda call, local, vm, timeout: True},  # there is no ssh
+    kc_resolve: {"there": lambda call, local, *words: Completed(255, "", "there is no ssh")},
     agent: {"listens": lambda where: False},
     io_threads: {"reset_priority": lambda qmp: None},
     multicast: {"ask": lambda interface, address: None},

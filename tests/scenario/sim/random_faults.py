@@ -85,6 +85,9 @@ AT_A_SITE: list[Move] = [
     Move("type node1 kc-vm-stop web1", "type node2 kc-vm-start web1"),
     Move("link 300", "link 1000"),
     Move("load web1 600", "load web1 20"),
+    Move("variables web1 5", "variables web1 0"),
+    *_both("rehearsal {node} web1 times out", "rehearsal {node} web1 passes"),
+    *_both("rehearsal {node} web1 fails", "rehearsal {node} web1 passes"),
 ]
 GUESTS = ("web1", "web2", "web3")
 EVERY_MOVE = list(dict.fromkeys(Move(move.fault.replace("web1", vm), move.repair.replace("web1", vm))

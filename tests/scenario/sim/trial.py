@@ -9,14 +9,15 @@ from typing import NamedTuple
 
 from tests.scenario.language import NODES, parse_step
 from tests.scenario.sim import faults, noise
+from tests.scenario.sim.administrator import Administrator, Stuck
 from tests.scenario.sim.commands import PROGRAMS
 from tests.scenario.sim.deadlines import EVERY
 from tests.scenario.sim.forks import apart
 from tests.scenario.sim.hangs import LATEST
+from tests.scenario.sim.messages import REPORTED
 from tests.scenario.sim.notifier import Notifier
-from tests.scenario.sim.planned_work import is_planned
 from tests.scenario.sim.races import Strike, Window
-from tests.scenario.sim.random_faults import GUESTS, HANG_TIMEOUT, Draw, InForce
+from tests.scenario.sim.random_faults import EVERY_MOVE, GUESTS, HANG_TIMEOUT, Draw, InForce
 from tests.scenario.sim.site import DATABASE, LARGE, SMALL, SMALL_DATABASE
 from tests.scenario.sim.transfer import Hardware, Load
 from tests.scenario.sim.typed import Typed
@@ -33,6 +34,7 @@ STAYS = 400.0  # seconds for which the last faults stay at a site
 QUIET = 70.0  # seconds without an event in which a guest has begun to go home, or has been reported
 LULL, SELDOM = 5.0, 1.0  # after so many seconds without an event, the judges of a site look only once in so many
 FAILOVER = 60.0  # seconds after the last noise in which all guests run, also if the fence command fails
+MOST_FAULTS = 2  # after which the printed steps must end each outage
 SETTLED = 25.0  # seconds without a fault after which a guest that could run safely must run
 
 
@@ -43,6 +45,7 @@ class Site(NamedTuple):
     obedient: bool
     fence: str = ""
     hardware: Hardware = Hardware()
+    is_unlike: bool = False  # node2 has room for two guests, and they start in order
 
 
 TINY = Load(512, 256, rate=1, hot=10)
@@ -51,6 +54,8 @@ SITES = {  # by the number of the pair
     7: Site((DATABASE, SMALL, TINY), obedient=False),
     8: Site((SMALL_DATABASE, TINY, SMALL), obedient=True, hardware=Hardware(compression=0, qemu=7)),
     9: Site((LARGE, SMALL, TINY), obedient=False, fence="board"),
+    10: Site((TINY, TINY, TINY), obedient=True, is_unlike=True),
+    11: Site((SMALL, SMALL, SMALL), obedient=True, fence="works", is_unlike=True),
 }
 
 
@@ -84,8 +89,15 @@ def small_pair(number: int) -> World:
 def site_pair(number: int) -> World:
     site = SITES[number]
     loads = {vm: replace(load) for vm, load in zip(GUESTS, site.loads, strict=True)}
-    world = World({"failback_after": "20"}, GUESTS, fences=dict.fromkeys(NODES, site.fence) if site.fence else None,
-                  seed=number, loads=loads, hardware=replace(site.hardware))
+    settings, keys = {"failback_after": "20"}, {vm: {"firmware": "uefi", "hardware": "9"} for vm in GUESTS}
+    if site.is_unlike:
+        settings |= {"accept_overcommit": "yes", "pause": "2"}
+        keys["web3"]["order"] = "1"
+    fences = dict.fromkeys(NODES, site.fence) if site.fence else None
+    world = World(settings, GUESTS, keys, fences, number, loads=loads, hardware=replace(site.hardware))
+    if site.is_unlike:
+        small = world.machines["node2"]
+        small.is_small, small.memory = True, small.config.reserve + int(2.5 * loads["web1"].memory)
     world.obedient = site.obedient
     return world
 
@@ -160,6 +172,8 @@ class Run:
             await_failover(world, node)
         if self.base in SITES and not soon:
             stay(world)
+            if world.deadlines.strict and _out(world) and (attended := self.attend()):
+                return attended
         elif not world.judge.found and random.Random(self.seed).random() < 0.3:
             hangs = any(machine.disk_troubled for machine in world.machines.values())
             pass_time(world, 2 * HANG_TIMEOUT + LATEST + SOON if hangs else SETTLED)
@@ -168,9 +182,39 @@ class Run:
         found = world.judge.found
         return Found(found[0], self.played, self.base, self.seed, self.lag, world.story()) if found else None
 
+    def attend(self) -> Found | None:
+        """The faults last, and a person comes. The pair itself stays as it is."""
+        repairs = self.force.repairs()
+        ends: list[Stuck | None] = apart(lambda: _attended(self.world, repairs))
+        faults_played = {line for _, line in self.played} & {move.fault for move in EVERY_MOVE}
+        self.world.outages += [stuck.why.partition(":")[0] if stuck else "ended" for stuck in ends]
+        for stuck in filter(None, ends):
+            if stuck.is_unsafe or len(faults_played) <= MOST_FAULTS:  # Exception "many faults"
+                what = f"{self.world.now:.2f} {stuck.why}"
+                return Found(what, self.played, self.base, self.seed, self.lag, stuck.story)
+        return None
+
+
+def _out(world: World) -> list[str]:
+    """The guests that should write, and do not."""
+    if world.judge.found or world.judge.excused:
+        return []
+    return [vm for vm in world.mirrors if world.service.wanted[vm].holds and world.now - world.judge.last[vm] > LULL]
+
+
+def _attended(world: World, repairs: list[str]) -> list[Stuck | None]:
+    """For each guest that stays out until its message is due."""
+    end = world.now + STAYS
+    while (out := _out(world)) and world.now < end:
+        is_stuck = _since_last_event(world) > PATIENCE or world.now + 2 * LULL > end
+        if min(map(world.service.outage, out)) > REPORTED + LULL and is_stuck and not world.boots():
+            return [apart(Administrator(world, repairs, vm).attend) for vm in out]
+        pass_time(world, LULL)
+    return [Stuck(what.partition(" ")[2], world.story(), is_unsafe=True) for what in world.judge.found[:1]]
+
 
 def runs_all(world: World, node: str) -> bool:
-    return all(world.judge.running(vm) == {node} for vm in world.mirrors)
+    return all(world.judge.running(vm) == {node} for vm in world.mirrors if world.machines[node].can_start(vm))
 
 
 def await_failover(world: World, node: str) -> None:
@@ -191,7 +235,7 @@ def stay(world: World) -> None:
         leaves = any(history.holds for history in (*world.truth.stranded.values(), *world.truth.disk_hangs.values()))
         away = any(world.home(vm) not in world.judge.running(vm) for vm in world.mirrors)
         quiet = _since_last_event(world) > (QUIET if down or away else PATIENCE)
-        if quiet and not (leaves and (down or not away)) and not _is_at_work(world):
+        if quiet and not (leaves and (down or not away)) and not world.is_at_work():
             return
 
 
@@ -199,21 +243,9 @@ def _since_last_event(world: World) -> float:
     return world.now - (world.events[-1][0] if world.events else 0.0)
 
 
-def _boots(world: World) -> bool:
-    return any(machine.is_booting and not machine.life.hung for machine in world.machines.values())
-
-
 def await_boots(world: World) -> None:
-    while _boots(world) and not world.judge.found:
+    while world.boots() and not world.judge.found:
         pass_time(world, 1.0)
-
-
-def _is_at_work(world: World) -> bool:
-    """A resync, a migration, a shutdown or a boot is under way."""
-    machines = [machine for machine in world.machines.values() if machine.on]
-    return world.truth.resyncs.holds or _boots(world) or any(
-        each.units.target_stopping or each.run.names("local/outgoing") or each.run.names("local/stopping")
-        for each in machines)
 
 
 def until_change(world: World) -> None:
@@ -259,7 +291,7 @@ def pass_time(world: World, seconds: float) -> None:
     end = world.now + seconds
     while world.now < end - 1e-6 and not world.judge.found:
         world.run(min(EVERY, end - world.now))
-        if not (world.loads or _boots(world)) or _since_last_event(world) < LULL or world.now % SELDOM < EVERY:
+        if not (world.loads or world.boots()) or _since_last_event(world) < LULL or world.now % SELDOM < EVERY:
             world.deadlines.look()
     world.run(0)
 
@@ -281,9 +313,9 @@ def heal(world: World, force: InForce, soon: bool = False) -> None:
     if force.typed or force.stopped or not world.all_run():
         _take_back(world, force)
     end, latest = world.now + HEAL, world.now + WORK
-    while not world.judge.found and (_is_at_work(world) or not (world.all_run() and world.healthy())):
+    while not world.judge.found and (world.is_at_work() or not (world.all_run() and world.healthy())):
         pass_time(world, 1.0)
-        if _is_at_work(world):
+        if world.is_at_work():
             end = min(latest, world.now + HEAL)
         _switch_on(world)
         for mirror in world.mirrors.values():
@@ -322,7 +354,7 @@ def _take_back(world: World, force: InForce) -> None:
     pass_time(world, 15.0)
     is_server = any(machine.boot_time for machine in world.machines.values())
     end = world.now + WORK
-    while is_server and _is_at_work(world) and world.now < end and not world.judge.found:
+    while is_server and world.is_at_work() and world.now < end and not world.judge.found:
         pass_time(world, 1.0)
     if _switch_on(world) or is_server:
         await_boots(world)
@@ -346,10 +378,10 @@ def problems(world: World) -> str:
 
 
 def attempt(world: World, steps: list[Draw], seed: int, lag: float, base: int) -> Found | None:
-    """A whole run; the world is used up. kc-notify runs only during planned work on servers."""
+    """A whole run; the world is used up. kc-notify runs unless the timing is random."""
     run, notifier = Run(world, seed, lag, base), Notifier(world)
     with notifier.listening():
-        if not lag and steps[0].line.startswith("boot") and all(is_planned(step.line) for step in steps):
+        if not lag:
             notifier.keep_ticking()
         run.play(steps)
         pass_time(world, 0.0)

@@ -91,7 +91,7 @@ class Truth:
                 guest = machine.guests.get(vm) if machine.on else None
                 self.qemu_hangs[node, vm].note(bool(guest and guest.stopped))
                 stuck = world.mirrors[vm].sides[node].backing.troubled or self.qemu_hangs[node, vm].holds
-                self.could_run[node, vm].note(serves and even)
+                self.could_run[node, vm].note(serves and even and machine.can_start(vm))
                 self.would_help[node, vm].note(helps and even)
                 self.blocked[node, vm].note(stuck or not takes or not (even or vm in syncing))
 

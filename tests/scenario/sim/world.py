@@ -94,6 +94,8 @@ class World:
         self.hangs = Hangs(self)
         self.unsigned = False
         self.obedient = False  # do guests obey the power button?
+        self.variable_writes: dict[str, float] = {}  # guest: seconds between two writes of UEFI variables
+        self.outages: list[str] = []  # how each ended that the administrator met
         self.slowest_link: float = self.hardware.speed  # MiB/s
         self.interrupted: float = 0.0  # how often another process comes between two looks at files
         # (node, program, file): which look there, the how manyth from now on, takes how long
@@ -345,6 +347,16 @@ class World:
         """Does every guest run on exactly one node?"""
         return all(sum(vm in machine.guests for machine in self.machines.values() if machine.on) == 1
                    for vm in self.mirrors)
+
+    def boots(self) -> bool:
+        return any(machine.is_booting and not machine.life.hung for machine in self.machines.values())
+
+    def is_at_work(self) -> bool:
+        """A resync, a migration, a shutdown or a boot is under way."""
+        machines = [machine for machine in self.machines.values() if machine.on]
+        return self.truth.resyncs.holds or self.boots() or any(
+            each.units.target_stopping or each.run.names("local/outgoing") or each.run.names("local/stopping")
+            for each in machines)
 
     def is_split(self) -> bool:
         """The double fault that needs fencing: both run and reach the switch, and neither can hear the other."""

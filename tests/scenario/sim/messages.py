@@ -1,0 +1,51 @@
+"""Every outage is reported, and no guest is reported as recovered while it is out."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from tests.scenario.sim.truth import HANG_KNOWN, History, is_awake
+
+if TYPE_CHECKING:
+    from tests.scenario.sim.notifier import Received
+    from tests.scenario.sim.world import World
+
+REPORTED = 180.0  # seconds of an outage after which a message has left
+ABLE = 120.0  # seconds for which a node must have been able to send
+
+
+class Messages:
+    def __init__(self, world: World) -> None:
+        self.world = world
+        self.able = {node: History(world) for node in world.machines}
+        self.open: dict[tuple[str, str], Received] = {}  # by sender and key: the alarms that have not ended
+
+    def sent(self, message: Received) -> None:
+        for key in message.key.split():
+            if message.event == "wrong":
+                self.open[message.node, key] = message
+            else:
+                self.open.pop((message.node, key), None)
+        names, has_recovered, _ = message.text.partition(" recovered")
+        for vm in self.world.mirrors:
+            is_out = self.world.now - self.world.judge.last[vm] > HANG_KNOWN  # Exception "news"
+            if has_recovered and vm in names and is_out and self.world.service.outage(vm) > HANG_KNOWN:
+                self.world.violated(f"{message.node} reports {vm} as recovered, though it is out: {message.subject}")
+
+    def look(self) -> None:
+        world = self.world
+        for node, machine in world.machines.items():
+            # Exception "mute"
+            stops_services = machine.units.target_stopping and not machine.units.leaving
+            is_up = is_awake(machine) and machine.units.target and not stops_services
+            self.able[node].note(is_up and not machine.system_disk_hangs)
+        if any(history.lasted >= ABLE for history in self.able.values()):
+            for vm in world.mirrors:
+                if world.service.outage(vm) >= REPORTED and not self._is_reported(vm):
+                    world.violated(f"{vm} is out for three minutes, and no message has left")
+
+    def _is_reported(self, vm: str) -> bool:
+        """An open alarm names the guest. If the guest has only lost its network, one about the network will do."""
+        writes = self.world.now - self.world.judge.last[vm] < REPORTED
+        return any(writes or key.endswith(f".{vm}") or vm in message.subject.partition("; down: ")[2]
+                   for (_, key), message in self.open.items())

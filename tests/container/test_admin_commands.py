@@ -36,6 +36,7 @@ def test_guest_stopped_by_kc_vm_stop_stays_off_on_both_nodes(cluster: ContainerP
 
 
 @pytest.mark.parametrize(("node", "text"), [("node1", "its power is cut"), ("node2", "its power was probably cut")])
+@pytest.mark.hours
 def test_kc_vm_stop_reports_a_power_cut_on_either_node(cluster: ContainerPair, node: str, text: str) -> None:
     done = cluster.run(node, "kc-vm-stop --json web1")  # the guest ignores the power button
     (warning,) = json.loads(done.stdout)["warnings"]
@@ -57,6 +58,7 @@ def test_standby_moves_the_guest_to_the_peer_and_it_stays_there_when_standby_end
     cluster.wait(wrote_since(cluster, "web1", moment + 1, "node2"), 5, "nothing moves by itself")
 
 
+@pytest.mark.hours
 def test_maintenance_mode_keeps_guests_in_place_despite_standby(cluster: ContainerPair) -> None:
     cluster.run("node2", "kc-maintenance --wait on")
     start = time.monotonic()
@@ -112,6 +114,7 @@ def test_crashed_qemu_is_restarted_but_left_down_after_repeated_crashes(cluster:
     cluster.wait(wrote_since(cluster, "web1", start, "node1"), 10, "web1 runs again")
 
 
+@pytest.mark.hours
 def test_guest_at_systemds_start_limit_is_reported_as_failed_on_a_slow_node(cluster: ContainerPair) -> None:
     """Each run of kc-vm-failed@ outlasts RestartSec=, so systemd could merge the last one with the one before."""
     cluster.spoiled = True
@@ -123,6 +126,7 @@ def test_guest_at_systemds_start_limit_is_reported_as_failed_on_a_slow_node(clus
                  40, "kc-status reports the failure")
 
 
+@pytest.mark.hours
 def test_manual_restarts_do_not_count_against_systemds_start_limit(cluster: ContainerPair) -> None:
     for _ in range(5):
         start = time.monotonic()
@@ -172,6 +176,7 @@ def test_systemd_records_no_failure_when_the_kc_failover_service_is_stopped_righ
     assert {cluster.run("node1", command).stdout for _ in range(3)} == {"success\n"}
 
 
+@pytest.mark.hours
 def test_kc_vm_start_succeeds_only_if_qemu_starts_on_the_peer(cluster: ContainerPair) -> None:
     set_up_ssh(cluster)
     restart, file = "kc-vm-stop -q web1 && kc-vm-start web1", "/etc/kisscluster/vm/web1.conf"

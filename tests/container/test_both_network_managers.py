@@ -9,6 +9,8 @@ from tests.lab.container import ContainerPair
 from tests.lab.starting_networks import Start
 from tests.unit.ansible.network.machines import LAN, MODES, machine, plan, request
 
+pytestmark = pytest.mark.hours
+
 SERVICES = {"ifupdown": "networking", "networkd": "systemd-networkd"}
 # The cards appear after the boot. ifup@.service is what udev starts for each.
 LATE_CARDS = """set -e

@@ -14,7 +14,7 @@ from tests.lab.pair import NODES, PRODUCTION, STORAGE, has_all_writes, other
 from tests.lab.probe import reached
 from tests.lint.project import ROOT
 
-pytestmark = pytest.mark.hours  # CI has net/test_ports, and firewalld in test_firewall
+pytestmark = pytest.mark.hours  # CI has net/test_ports
 
 PORTS, UNUSED = (7790, 7791, 16010, 16011), 9
 RECIPES = dict(re.findall(r"(?m)^- (\S+): `(.*?)`", (ROOT / "docs/networks.md").read_text().replace("enp3s0", "stor")))

@@ -15,6 +15,8 @@ from tests.lab import container_root
 from tests.lab.container import DISK_MEBIBYTES, ContainerPair
 from tests.lab.pair import NODES, VMS
 
+pytestmark = pytest.mark.hours
+
 WEB1, MAC = identity("web1"), config.derived_mac("web1", 0)
 # For each key: wrong values as they stand in a file, and a part of the error message
 WRONG: dict[str, list[tuple[str, str]]] = {
@@ -106,7 +108,6 @@ IMAGE = "yes IMAGE | head -c 1M > /srv/image.raw"
 IMPORT = "node: {}\ndisks: [1M]\nimport: {{file: /srv/image.raw, format: raw}}\n"
 
 
-@pytest.mark.hours
 def test_no_guest_starts_on_an_empty_disk_if_its_import_cannot_be_recorded(pair: ContainerPair) -> None:
     state = "/var/lib/kisscluster"
     pair.run("node2", f"{IMAGE} && mount --bind {state} {state} && mount -o remount,bind,ro {state}")
@@ -286,7 +287,6 @@ def by_hand(pair: ContainerPair) -> ContainerPair:
     return pair
 
 
-@pytest.mark.hours
 def test_hand_written_drbd_resources_are_adopted_unchanged(by_hand: ContainerPair) -> None:
     pair, command = by_hand, "cksum /etc/drbd.d/*.res; drbdadm dstate db files"
     before = [pair.run(node, command).stdout for node in NODES]

@@ -8,6 +8,8 @@ from tests.container.preparation import drop_in
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES
 
+pytestmark = pytest.mark.hours
+
 FOLDER = "/run/kisscluster/vm/web1"
 
 
@@ -66,7 +68,6 @@ def test_tcp_display_and_extra_keep_the_network_until_they_are_removed(cluster: 
             assert not reached(cluster, "node1", "web1")
 
 
-@pytest.mark.hours
 @pytest.mark.parametrize("answer", ["exit 0", "exec sleep 600"], ids=["no effect", "hangs"])
 def test_guest_that_cannot_be_confined_fails_over_and_is_named(cluster: ContainerPair, answer: str) -> None:
     stub = f'#!/bin/sh\n[ "$1" != set-property ] || {answer}\nexec /usr/bin/systemctl "$@"\n'

@@ -10,6 +10,8 @@ from tests.lab.container import ContainerPair
 from tests.lab.container_root import DISKS
 from tests.lab.pair import NODES
 
+pytestmark = pytest.mark.hours
+
 LOG = "/proc/$(cat /run/kisscluster/vm/web1/pid)/root/run/kisscluster/console/output"
 
 
@@ -41,7 +43,6 @@ def test_console_shows_earlier_output_and_a_full_log_does_not_stop_the_guest(unh
     assert len(console().splitlines()) == 201
 
 
-@pytest.mark.hours  # cli/kc_vm_start/test_empty_disk.py runs in CI
 def test_guest_that_is_restarted_before_its_installation_gets_a_command_that_boots_its_cd(pair: ContainerPair) -> None:
     set_up_ssh(pair)
     pair.run("node1", "truncate -s 1M /srv/cd.iso")

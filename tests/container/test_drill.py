@@ -24,6 +24,8 @@ from tests.lab.control_machine import DEBIAN_13, recap
 from tests.lab.memory_mark import mark, marked
 from tests.lab.pair import NODES, VMS, slowness
 
+pytestmark = pytest.mark.hours
+
 FIRMWARE = 16.0  # seconds from a reset to the boot: longer than a failover may take
 TIMEOUT = 200  # seconds for a drill
 PAUSE = 1.5  # seconds that a real guest may pause; a failover takes much longer
@@ -225,7 +227,6 @@ FAULTS = {
 }
 
 
-@pytest.mark.hours
 @pytest.mark.parametrize("name", sample(FAULTS, "wrong fence password", "blocked bridge port"))
 def test_drill_of_a_pair_with_a_hidden_fault_fails_and_names_the_step_that_failed(
         pair: ContainerPair, name: str) -> None:

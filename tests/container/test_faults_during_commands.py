@@ -11,6 +11,8 @@ from tests.container.preparation import set_up_ssh
 from tests.lab.container import DISK_MEBIBYTES, ContainerPair
 from tests.lab.pair import NODES, VMS, wait
 
+pytestmark = pytest.mark.hours
+
 BETWEEN, LONGEST = 30, 60  # seconds
 STORE = "/srv/backup"
 BEFORE = {"restore": f"mkdir -p {STORE} && kc-backup web1 {STORE}", "rollback": "kc-snapshot web1"}

@@ -11,6 +11,8 @@ from tests.lab import setup
 from tests.lab.container import DISKS, ContainerPair
 from tests.lab.pair import NODES, PRODUCTION, SWITCH
 
+pytestmark = pytest.mark.hours
+
 TOPICS = {"bridged", "firewall"}
 # A network namespace on the bridge plays a guest
 GUEST = """

@@ -17,6 +17,8 @@ from tests.lab.console import BOOT, Serial
 from tests.lab.container import ContainerPair
 from tests.lab.memory_mark import mark, marked
 
+pytestmark = pytest.mark.hours
+
 MAC, MIB = "00:50:56:8a:1b:2c", 1 << 20
 SIZE = 1100 * MIB  # of the disk in the .vmx file: it is copied in two pieces
 DEFAULTS = f"pool: {container_root.DISKS}\naccel: tcg\nstop_timeout: 1\ncpu: x86-64-v2\n"
@@ -204,7 +206,6 @@ def roll_back(pair: ContainerPair, serial: Serial) -> None:
     assert before <= wait_for_boot(serial, since) <= after
 
 
-@pytest.mark.hours
 def test_guest_from_an_ova_file_boots_and_can_change_to_virtio(
         pair: ContainerPair, serial: Serial, tmp_path: Path) -> None:
     disk = vmware_guest.disk()

@@ -21,6 +21,8 @@ from tests.lab.office_lan import BASICS, FILES, assert_is_a_node, assert_works, 
 from tests.lab.pair import NODES, PRODUCTION, SWITCH
 from tests.lab.starting_networks import STARTS, Start
 
+pytestmark = pytest.mark.hours
+
 MODES = ("networkd", "ifupdown")
 SOON = 40  # seconds; dhcpcd takes ten
 
@@ -98,7 +100,6 @@ def test_node_that_version_0_4_installed_has_its_lan_after_a_playbook_and_a_boot
     assert_is_a_node(pair, "prod")
 
 
-@pytest.mark.hours
 def test_upgrade_from_0_4_mends_both_nodes_before_it_reboots_them(tmp_path_factory: pytest.TempPathFactory) -> None:
     with closing(ContainerPair(package.released("db285af2"), PACKAGES)) as pair:
         for node in NODES:

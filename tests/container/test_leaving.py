@@ -16,6 +16,8 @@ from tests.lab.held_disk import PATIENCE, VM, assert_guest_waits_for_its_disk, a
 from tests.lab.memory_mark import mark, marked, monitor
 from tests.lab.pair import NODES, VMS, other
 
+pytestmark = pytest.mark.hours
+
 
 def wait_for_file(pair, name, text=""):
     found = f"grep -q '{text}' /run/kisscluster/{name}"
@@ -60,7 +62,6 @@ def test_reboot_starts_its_killed_heartbeat_again_and_restarts_no_guest(cluster)
     cluster.wait(lambda: cluster.boots("node1") > boots, PATIENCE, "node1 has booted")
 
 
-@pytest.mark.hours
 def test_guest_that_crashes_during_a_reboot_boots_on_the_peer_while_another_still_migrates(cluster):
     cluster.run("node2", "kc-migrate web2", PATIENCE)
     migration.fill(cluster, "node1", "web2", 32, migration.RANDOM)
@@ -70,7 +71,6 @@ def test_guest_that_crashes_during_a_reboot_boots_on_the_peer_while_another_stil
     assert runs(cluster, VM, "node1")
 
 
-@pytest.mark.hours
 def test_reboot_ends_a_qemu_that_hangs_and_its_guest_boots_on_the_peer(cluster):
     cluster.spoiled, boots = True, cluster.boots("node1")
     cluster.run("node1", f"systemctl kill --signal=STOP kc-vm@{VM}")
@@ -80,7 +80,6 @@ def test_reboot_ends_a_qemu_that_hangs_and_its_guest_boots_on_the_peer(cluster):
     assert_no_write_lost(cluster, VM, "node2")
 
 
-@pytest.mark.hours
 def test_node_fences_a_peer_that_dies_during_its_shutdown_after_the_time_of_a_boot(containers):
     pair = containers
     make_healthy(pair, {**setup.GUESTS, "stop_timeout": 10})
@@ -114,7 +113,6 @@ def test_guest_stays_if_its_disk_is_opened_during_the_migration_and_migrates_aft
     assert_runs_with_its_memory(cluster, "node2")
 
 
-@pytest.mark.hours
 def test_paused_guest_stays_paused_on_its_way_there_and_back(cluster):
     mark(cluster, "node1", VM)
     monitor(cluster, "node1", VM, "stop")
@@ -141,7 +139,6 @@ def test_restart_of_a_guest_that_cannot_migrate_ends_with_the_standby_and_contin
     pair.wait(lambda: runs(pair, VM, "node2"), PATIENCE, "it has booted on node2")
 
 
-@pytest.mark.hours
 def test_upgrade_from_0_5_lifts_the_guests_memory_limits():
     with closing(ContainerPair(package.released("2974fc89"))) as pair:
         make_healthy(pair)
@@ -151,7 +148,6 @@ def test_upgrade_from_0_5_lifts_the_guests_memory_limits():
         assert [set(text.split()) == {"infinity"} for text in limits] == [True, False]
 
 
-@pytest.mark.hours
 def test_pair_of_the_last_release_and_this_version_reboots_either_node_without_a_restart():
     with closing(ContainerPair(package.released(package.RELEASED[-1]))) as pair:
         make_healthy(pair)

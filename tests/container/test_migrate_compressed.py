@@ -12,6 +12,8 @@ from tests.lab import migration, package, setup
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES, other
 
+pytestmark = pytest.mark.hours
+
 VM, MEMORY = "web1", 128
 GUESTS = {**setup.GUESTS, "memory": MEMORY}
 PATIENCE = 60.0  # seconds
@@ -78,7 +80,6 @@ def test_migration_completes_although_its_sender_receiver_or_receiving_qemu_is_k
         assert ("without compression" in pair.journal(node)) == (victim == "receiving QEMU")
 
 
-@pytest.mark.hours
 def test_migrations_to_and_from_version_0_3_are_uncompressed(pair: ContainerPair) -> None:
     """The guest reaches node2 compressed. After the downgrade, that node even keeps reporting that it can compress."""
     assert migrate(pair, "node1") < 0.6

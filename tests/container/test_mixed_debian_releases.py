@@ -15,6 +15,8 @@ from tests.lab.container import ContainerPair
 from tests.lab.memory_mark import mark, marked
 from tests.lab.pair import NODES, VMS, other, slowness
 
+pytestmark = pytest.mark.hours
+
 NEW = "trixie", "10.0"  # Debian, QEMU
 OTHERS = {"bookworm": ("bookworm", "7.2"), "trixie-backports": ("trixie", "11."), "testing": ("forky", "11.")}
 PATIENCE = 30.0  # seconds

@@ -15,6 +15,8 @@ from tests.lab import setup
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES, other
 
+pytestmark = pytest.mark.hours
+
 KEPT = 3
 OWN = "/srv/own"  # web3's store; like STORE it is on node1, which both nodes reach by ssh
 
@@ -47,7 +49,6 @@ def test_one_night_backs_up_each_guest_to_its_store(pair: ContainerPair) -> None
     assert stored_backups(pair, OWN) == [("web3", calendar.name(1))]
 
 
-@pytest.mark.hours  # CI has the retention and the alarms in cli/ and life/
 def test_nightly_backups_keep_the_newest_and_report_a_failure_once(pair: ContainerPair) -> None:
     """web1 migrates every other day, and web2 is stopped on one day. From some night on, web3's backups fail."""
     nights, stopped, fails = 6, 4, 5

@@ -15,6 +15,8 @@ from tests.lab import setup
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES, VMS, other
 
+pytestmark = pytest.mark.hours
+
 INTERRUPTIONS = 7
 PAGER = "/etc/kisscluster/notify.d/pager"
 MUTE_HOOKS = {"none": "", "swallows": "exit 0", "hangs": "exec sleep 600"}
@@ -70,7 +72,6 @@ def test_peer_reports_the_failed_disk_of_a_mute_node_and_its_repair(pair: Contai
     mute.expect(f"disk.{mute.guest}", "wrong", "well")
 
 
-@pytest.mark.hours
 @pytest.mark.parametrize("case", sample(CASES, "node2-swallows"))
 def test_peer_reports_the_failed_backups_of_a_mute_node_and_their_end(containers: ContainerPair, case: str) -> None:
     """Each node has a store of its own, and the mute node's is read-only for two nights."""
@@ -98,7 +99,6 @@ def wait_for_next_notify(pair: ContainerPair) -> None:
     pair.wait(lambda: all(pair.read(node, last) != before[node] for node in NODES), 90, "kc-notify has run")
 
 
-@pytest.mark.hours
 def test_flapping_storage_link_sends_one_notification(cluster: ContainerPair) -> None:
     """Each interruption is too short for a notification. Together they cause one from each node."""
     for node in NODES:

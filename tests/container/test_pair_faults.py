@@ -213,6 +213,7 @@ def card_answers(pair: ContainerPair, node: str) -> Iterator[None]:
         ip("netns", "delete", netns)
 
 
+@pytest.mark.hours
 def test_network_card_that_answers_for_a_dead_node_blocks_only_the_first_failover(cluster: ContainerPair) -> None:
     """kc-status asks for a confirmation. After that, node2 remembers that this card always answers."""
     kept = "/var/lib/kisscluster/card/production"

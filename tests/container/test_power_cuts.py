@@ -16,6 +16,8 @@ from tests.lab.pair import NODES, VMS, wait
 from tests.lab.progress import LabError
 from tests.lab.ups import DEVICE, POWER_ON, Mains, Ups
 
+pytestmark = pytest.mark.hours
+
 DELAY = 20  # battery_delay
 RECOVERY = 240  # seconds
 MakeSite = Callable[..., Mains]
@@ -117,7 +119,6 @@ def test_ten_second_power_cut_on_ups_moves_no_guest_and_shuts_down_no_node(site:
     assert not mains.ends and all(dot.node == VMS[vm].home for vm in VMS for dot in pair.dots(vm).after(began))
 
 
-@pytest.mark.hours
 def test_long_power_cut_on_ups_moves_all_guests_to_one_node_and_switches_the_other_off(
         site: MakeSite, pair: ContainerPair) -> None:
     mains = site(ups := Ups(NODES))
@@ -201,7 +202,6 @@ def test_without_a_power_on_command_both_nodes_run_until_the_ups_battery_is_low(
     wait_for_recovery(mains)
 
 
-@pytest.mark.hours
 def test_with_a_ups_for_each_node_guests_move_to_the_better_supplied_one(site: MakeSite, pair: ContainerPair) -> None:
     mains = site(first := Ups(("node1",)), second := Ups(("node2",)))
     first.mains, began = False, time.monotonic()

@@ -12,6 +12,8 @@ from tests.cli.printing_guest import DEFINITION, printing_disk
 from tests.container.checks import wrote_since
 from tests.lab.container import ContainerPair
 
+pytestmark = pytest.mark.hours
+
 FOLDER = "/srv/mail_2026-12-21_020000"
 FAILOVER_TIME = 12.0  # seconds, as on an idle pair
 
@@ -26,7 +28,7 @@ def write_backup(pair: ContainerPair, node: str, tmp_path: Path, text: str) -> N
     there.write_bytes((tmp_path / "disk0.qcow2").read_bytes())
 
 
-@pytest.mark.by_name  # CI boots a backup in test_reach, and cli/kc_prove checks what is left
+@pytest.mark.by_name  # test_reach boots a backup, and cli/kc_prove checks what is left
 def test_kc_prove_boots_a_backup_and_leaves_nothing_behind(cluster: ContainerPair, tmp_path: Path) -> None:
     write_backup(cluster, "node1", tmp_path, "mail login: ")
     assert "booted=yes" in cluster.run("node1", f"kc-prove {FOLDER}", timeout=90).stdout

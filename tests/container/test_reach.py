@@ -18,6 +18,8 @@ from tests.lab import container_root, reach, setup
 from tests.lab.container import DISKS, ContainerPair
 from tests.lab.pair import NODES, PRODUCTION, STORAGE, VMS
 
+pytestmark = pytest.mark.hours
+
 GUEST = {"DRBD's resources", "its disks", "its folder"}
 EXPECTED = {
     "nobody": {"DRBD's resources", "settings", "status", "ssh", "ssh of node2's storage"},

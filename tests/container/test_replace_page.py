@@ -29,6 +29,8 @@ from tests.lab.control_machine import ControlMachine
 from tests.lab.manual_steps import BY_HAND, CONTROL_MACHINE, EACH_GUEST, WITH_ANSIBLE, Step
 from tests.lab.pair import NODES, PRODUCTION, STORAGE, VMS, slowness
 
+pytestmark = pytest.mark.hours
+
 # This kernel has no LVM; tests/virtual/test_lvm_instructions.py does the same with a real one
 LVM = {
     "vgcreate": "exit 0",
@@ -85,7 +87,6 @@ def control(containers: ContainerPair, tmp_path_factory: pytest.TempPathFactory)
     return ControlMachine(containers, tmp_path_factory.mktemp("control"), settings)
 
 
-@pytest.mark.hours
 @pytest.mark.parametrize("name", sample(WITH_ANSIBLE, "A machine"))
 def test_manuals_procedures_for_replacing_hardware_with_ansible_leave_a_healthy_pair(
         pair: ContainerPair, control: ControlMachine, name: str, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -19,6 +19,8 @@ from tests.lab.memory_mark import mark, marked
 from tests.lab.pair import NODES, VMS, other
 from tests.lab.repository import INSTALL, Publisher, add_source, installed, page_lines, served, type_line
 
+pytestmark = pytest.mark.hours
+
 OLDER = "0.3"
 RECOMMENDED = ["python3-virt-firmware"]  # apt would fetch it from Debian 13, which the nodes cannot reach
 UPGRADE, CHECK = page_lines("upgrade", "With apt alone")
@@ -110,7 +112,6 @@ def test_apt_upgrade_on_both_nodes_at_once_disturbs_no_guest(pair: ContainerPair
     assert_undisturbed(pair, start)
 
 
-@pytest.mark.hours
 def test_apt_upgrade_and_downgrade_on_one_node_disturb_no_guest(pair: ContainerPair) -> None:
     start = time.monotonic()
     type_line(pair, "node1", UPGRADE)
@@ -163,7 +164,6 @@ def test_apt_upgrade_during_a_migration_restarts_no_guest(pair: ContainerPair) -
     assert installed(pair) == [VERSION, VERSION] and marked(pair, "node2", "web1")
 
 
-@pytest.mark.hours
 def test_manuals_commands_for_removing_the_package_from_a_node_keep_the_guests_running(pair: ContainerPair) -> None:
     type_line(pair, "node1", UPGRADE)
     type_line(pair, "node2", UPGRADE)

@@ -18,7 +18,7 @@ from tests.lab import container_root, setup
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES, wait
 
-pytestmark = pytest.mark.hours  # CI has cli/kc_restore and virtual/test_real_stack
+pytestmark = pytest.mark.hours  # CI has cli/kc_restore
 
 MIB = 48  # of shop's disk; enough for a kill to find it half written
 OVERWRITTEN, SAVED = b"?" * 4096, b"!" * 4096

@@ -14,6 +14,8 @@ from tests.lab import build, container_root, package
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES
 
+pytestmark = pytest.mark.hours
+
 KEYS = ("Windows UEFI CA 2023", "Microsoft UEFI CA 2023", "Microsoft Corporation KEK 2K CA 2023")
 KEPT = ("Microsoft Windows Production PCA 2011", "Microsoft Corporation UEFI CA 2011", "Debian UEFI Secure Boot")
 CERTIFICATES = "/usr/lib/python3/dist-packages/virt/firmware/certs"
@@ -75,7 +77,6 @@ def test_missing_usb_device_is_reported_for_each_node(pair: ContainerPair) -> No
     pair.wait(is_shown, TIMEOUT, "the warning for both nodes")
 
 
-@pytest.mark.hours
 def test_manuals_commands_add_the_secure_boot_keys_of_2023_to_an_old_guest_on_both_nodes(pair: ContainerPair) -> None:
     for node in NODES:
         pair.run(node, f"mv {CERTIFICATES} {CERTIFICATES}.away")

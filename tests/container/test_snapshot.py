@@ -4,9 +4,13 @@ from __future__ import annotations
 
 import json
 
+import pytest
+
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES
 from tests.lab.rollback import check_migration_voids_snapshot, check_rollback, wait_for_writes
+
+pytestmark = pytest.mark.hours
 
 
 def test_kc_rollback_restores_the_disks_and_a_migration_invalidates_the_guests_snapshot(cluster: ContainerPair) -> None:

@@ -30,6 +30,8 @@ from tests.lab.container import DISK_MEBIBYTES, DISKS, ContainerPair
 from tests.lab.pair import NODES, VMS, other, slowness, wait
 from tests.scenario.faults import RUN, fill, free
 
+pytestmark = pytest.mark.hours
+
 LINES = 12  # of a command's output are shown when a test fails
 
 
@@ -156,7 +158,6 @@ def test_suggested_commands_resolve_a_split_brain_of_all_guests(pair: ContainerP
     wait_for_mirrored_writes(pair)
 
 
-@pytest.mark.hours  # the simulator plays this too
 def test_suggested_commands_start_a_stale_copy_and_later_resync_the_peer(pair: ContainerPair) -> None:
     """The node with the newer data dies, and the loss is accepted. Then that node returns."""
     newer = runs_on(pair, "web1")

@@ -15,6 +15,8 @@ from tests.lab import setup
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES
 
+pytestmark = pytest.mark.hours
+
 SOON = 30  # seconds until both nodes report a mistake, or its repair
 # Left out of the power loss test: a running guest has its display already, a power loss ends the mount, and after
 # the other mistakes nothing tries a start
@@ -150,7 +152,6 @@ def test_guest_migrates_with_the_settings_it_started_with_after_its_configuratio
     cluster.wait(lambda: has_no_problem(cluster), SOON, "both are healthy again")
 
 
-@pytest.mark.hours  # cli/kc_housekeeping/test_running_guests.py runs in CI
 def test_guests_tap_device_is_put_back_after_it_was_removed_from_its_bridge(cluster: ContainerPair) -> None:
     """`systemctl restart networking` creates the bridge anew, without its ports."""
     master = "readlink /sys/class/net/web1.0/master"
@@ -188,7 +189,7 @@ def test_kc_vm_start_fails_with_the_reason_if_qemu_cannot_start(cluster: Contain
     cluster.wait(lambda: has_no_problem(cluster), SOON, "both are healthy again")
 
 
-@pytest.mark.by_name  # CI has the warnings above, and failovers beside mistakes in test_pair_faults
+@pytest.mark.by_name  # test_pair_faults has failovers beside mistakes
 @pytest.mark.parametrize("seed", range(3))
 def test_kc_status_predicts_whether_a_failover_succeeds_after_a_random_misconfiguration(
         cluster: ContainerPair, seed: int) -> None:

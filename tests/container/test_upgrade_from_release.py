@@ -12,13 +12,15 @@ from pathlib import Path
 import pytest
 
 from tests.container.checks import MAX_PAUSE, assert_no_write_lost, assert_ran_at_home, stored_files
-from tests.container.conftest import make_healthy, ready, runs, sample, third_guest
+from tests.container.conftest import make_healthy, ready, runs, third_guest
 from tests.container.preparation import copy_package
 from tests.lab import package
 from tests.lab.container import ContainerPair
 from tests.lab.memory_mark import mark, marked
 from tests.lab.pair import NODES, VMS, other, slowness
 from tests.lab.setup import CONFIG
+
+pytestmark = pytest.mark.hours
 
 SOON = 30.0  # seconds
 GUESTS = ("web1", "web2")
@@ -29,7 +31,7 @@ MACHINE = r"-(?:uuid|smp|m|rtc|drive|cpu) \S+|-machine [\w.-]+|-device \S+|mac=[
 
 
 # test_upgrade_playbook upgrades from the last release in CI
-@pytest.fixture(scope="module", params=sample(package.RELEASED, package.RELEASED[0], hours=package.RELEASED[1:]))
+@pytest.fixture(scope="module", params=package.RELEASED)
 def release(request: pytest.FixtureRequest) -> Path:
     """The release's package."""
     return package.released(request.param)

@@ -17,6 +17,8 @@ from tests.lab.ansible_by_nsenter import Ansible, changes
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES
 
+pytestmark = pytest.mark.hours
+
 # the containers have no qemu-img; the guest of one sector is raw
 QEMU_IMG = """#!/bin/sh
 case $1 in
@@ -166,7 +168,6 @@ def test_vms_playbook_postpones_a_new_guest_but_applies_changes_while_the_peer_i
     assert "UpToDate/UpToDate" in cluster.run("node2", "drbdadm dstate web4").stdout
 
 
-@pytest.mark.hours
 def test_replacement_machine_gets_the_disks_while_the_guests_keep_running(
         cluster: ContainerPair, play: Play, definitions: Path) -> None:
     files = {name: cluster.read("node1", name) for name in (setup.CONFIG, setup.SECRET)}

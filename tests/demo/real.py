@@ -124,6 +124,6 @@ class RealStage:
 
     def lost_writes(self) -> list[str]:
         for vm in VMS:
-            for node in NODES:
+            for node in filter(self.nodes.is_on, NODES):
                 self._expect(node, vm, self.nodes.acknowledged(vm))
         return self.lost

@@ -15,6 +15,8 @@ from tests.lab.container import ContainerPair
 from tests.lab.container_root import cgroup_roots
 from tests.lab.pair import PRODUCTION, STORAGE, SWITCH, wait
 
+pytestmark = pytest.mark.hours
+
 OTHER_LAB = """
 from tests.lab.container import ContainerPair
 pair = ContainerPair(None)

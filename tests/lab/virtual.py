@@ -350,6 +350,10 @@ def make_volumes(nodes: VirtualPair, guest: bytes = b"", mebibytes: int = GUEST_
 def write_config(nodes: VirtualPair, guest: Mapping[str, object] = {}, /, **changes: object) -> None:
     """Write the configuration for scenarios. No rehearsal runs on that pair."""
     setup.write_config(nodes, DISKS, {**setup.KVM_GUESTS, **guest}, **changes)
+    skip_rehearsals(nodes)
+
+
+def skip_rehearsals(nodes: VirtualPair) -> None:
     for node in NODES:
         nodes.write(node, "/etc/systemd/system/kc-rehearse.service.d/lab.conf", REHEARSED)
         nodes.write(node, REHEARSAL, Path(__file__).with_name("virtual_rehearsal.py").read_text())

@@ -55,6 +55,7 @@ def test_site_keeps_its_promises_for_a_whole_life(seed: int) -> None:
 
 @pytest.mark.needs("namespaces")
 @pytest.mark.parametrize("name", FINDINGS)
+@pytest.mark.hours
 def test_story_of_an_earlier_finding_ends_well(name: str) -> None:
     play(f"--story=use_store folder; {FINDINGS[name]}")
 

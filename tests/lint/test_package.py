@@ -44,7 +44,7 @@ def test_lintian_passes(deb: Path) -> None:
     assert lint(tool("lintian"), "--allow-root", "--tag-display-limit=0", "--pedantic", "--display-info", deb) == ""
 
 
-@pytest.mark.long
+@pytest.mark.hours
 def test_build_is_reproducible(deb: Path, tmp_path: Path) -> None:
     """Again, in another directory, at another time, under another umask and locale."""
     old = os.umask(0o027)

@@ -14,10 +14,9 @@ from tests.lab.host import require, tool
 from tests.lab.progress import run_logged
 from tests.lint.project import ROOT, text
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.hours
 
-# CI installs the package on Debian 12 in container/test_mixed_debian_releases
-RELEASES = [pytest.param("bookworm", marks=pytest.mark.hours), "trixie"]
+RELEASES = ["bookworm", "trixie"]
 OPTIONS = [
     "--variant=minbase",
     "--dpkgopt=force-unsafe-io",  # every copy of the root is thrown away
@@ -180,7 +179,7 @@ def test_package_upgrade_and_removal_keep_local_files_and_a_purge_keeps_only_gue
 CONF = "/etc/kisscluster/kisscluster.conf"
 
 
-@pytest.mark.parametrize("commit", [package.RELEASED[0], pytest.param(package.RELEASED[-1], marks=pytest.mark.hours)])
+@pytest.mark.parametrize("commit", [package.RELEASED[0], package.RELEASED[-1]])
 def test_an_upgrade_keeps_an_edited_configuration_without_asking(commit: str, deb: Path) -> None:
     """An edited file stays the same to the byte, also when apt has no terminal."""
     machine = Machine(root("trixie", deb), deb, package.released(commit))
@@ -205,8 +204,7 @@ def test_an_upgrade_keeps_an_edited_configuration_without_asking(commit: str, de
         machine.close()
 
 
-@pytest.mark.parametrize(("version", "is_accepted"), [
-    ("0.3", True), pytest.param("0.4", False, marks=pytest.mark.hours)])
+@pytest.mark.parametrize(("version", "is_accepted"), [("0.3", True), ("0.4", False)])
 def test_only_an_upgrade_from_before_0_4_accepts_an_overcommit(
         deb: Path, tmp_path: Path, version: str, is_accepted: bool) -> None:
     machine = Machine(root("trixie", deb), deb, package.newer(tmp_path, version))
@@ -277,7 +275,6 @@ def test_package_removal_is_refused_while_a_guests_disk_is_primary(machine: Mach
     machine.run(f"sed -i s,Primary/Secondary,Secondary/Primary, /tmp/drbd; {REMOVE}")
 
 
-@pytest.mark.hours
 def test_package_removal_is_not_blocked_by_drbd_resources_that_are_not_ours(machine: Machine) -> None:
     machine.run("dpkg -i /tmp/new.deb")
     disk(machine, "backup")

@@ -36,7 +36,8 @@ def replayed(file: Path, mutant: Mutant | None) -> tuple[int, str]:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("mutant", MUTANTS, ids=lambda mutant: mutant.name)
+@pytest.mark.parametrize("mutant", [MUTANTS[0], *(pytest.param(one, marks=pytest.mark.hours) for one in MUTANTS[1:])],
+                         ids=lambda mutant: mutant.name)
 def test_each_deliberate_bug_is_detected_by_replaying_its_recorded_fault_sequence(mutant: Mutant) -> None:
     file = FOUND / f"{mutant.name}.txt"
     status, output = replayed(file, mutant)

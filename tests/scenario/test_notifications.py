@@ -27,7 +27,7 @@ SETTINGS = {"settle": "10", "failback_after": "60"}
 
 
 def variant(*values: str):
-    """CI has a similar fault, or this one on the other node."""
+    """CI has one fault of this kind."""
     return pytest.param(*values, marks=pytest.mark.hours)
 
 
@@ -95,16 +95,16 @@ def play(begin: str, end: str, times: int, on: float, off: float) -> tuple[list[
 
 @pytest.mark.parametrize(("begin", "end", "subject"), [
     ("power off node1", "power on node1", "node1 is dead; all guests run"),
-    ("unplug node1 storage", "plug node1 storage", "the storage link is down; all guests run"),
-    ("unplug node2 production", "plug node2 production", "node2 has no LAN; all guests run"),
-    ("fail disk node2 web1", "replace disk node2 web1", "web1: its disk on node2 has failed; all guests run"),
-    ("spoil node1 space", "mend node1 space", "node1: /etc/space: wrong; all guests run"),
+    variant("unplug node1 storage", "plug node1 storage", "the storage link is down; all guests run"),
+    variant("unplug node2 production", "plug node2 production", "node2 has no LAN; all guests run"),
+    variant("fail disk node2 web1", "replace disk node2 web1", "web1: its disk on node2 has failed; all guests run"),
+    variant("spoil node1 space", "mend node1 space", "node1: /etc/space: wrong; all guests run"),
     variant("power off node2", "power on node2", "node2 is dead; all guests run"),
     variant("unplug node1 production", "plug node1 production", "node1 has no LAN; all guests run"),
-    ("switch off", "switch on", "the ping address .*; all guests run"),
+    variant("switch off", "switch on", "the ping address .*; all guests run"),
     variant("ping address off", "ping address on", "the ping address .*; all guests run"),
     variant("fail disk node1 web1", "replace disk node1 web1", "web1: its disk on node1 has failed; all guests run"),
-    ("hang node2", "power off node2", "node2 is dead; all guests run"),
+    variant("hang node2", "power off node2", "node2 is dead; all guests run"),
     variant("spoil node2 raid", "mend node2 raid", "node2: /etc/raid: wrong; all guests run"),
 ])
 def test_a_fault_and_its_repair_send_one_notification_each(begin: str, end: str, subject: str) -> None:
@@ -125,6 +125,7 @@ def test_a_fault_and_its_repair_send_one_notification_each(begin: str, end: str,
     ("power off node2", "power on node2", 5, 60.0, 120.0, "node2 is dead"),
     ("crash node1 web1", "crash node1 db1", 7, 10.0, 50.0, "node1: (web1|db1) failed and was started again"),
 ])
+@pytest.mark.hours
 def test_a_flapping_fault_sends_one_notification_when_it_begins_and_one_when_it_ends(
         begin: str, end: str, times: int, on: float, off: float, subject: str) -> None:
     wrong, well = heard(lambda: play(begin, end, times, on, off))
@@ -137,6 +138,7 @@ def test_a_flapping_fault_sends_one_notification_when_it_begins_and_one_when_it_
 @pytest.mark.parametrize(("delay", "again", "times"), [
     pytest.param(31.0, AGAIN, 10, id="idle"), pytest.param(1.0, 54.0, 10, id="busy"),
     pytest.param(1.0, 45.0, 40, id="lasting")])
+@pytest.mark.hours
 def test_loose_lan_plug_causes_one_notification(delay: float, again: float, times: int) -> None:
     """A busy node may look only while the plug is out. Nodes that have booted together look at the same time."""
     def loose() -> list[Received]:
@@ -158,6 +160,7 @@ def test_loose_lan_plug_causes_one_notification(delay: float, again: float, time
     assert all("node1: the LAN's cable lost its signal" in one.subject for one in wrong), wrong
 
 
+@pytest.mark.hours
 def test_a_rebooted_node_does_not_repeat_its_notification() -> None:
     def days() -> list[Received]:
         pair = quiet_pair()
@@ -173,11 +176,13 @@ def test_a_rebooted_node_does_not_repeat_its_notification() -> None:
 @pytest.mark.parametrize("line", [
     "reboot node1", "type node2 kc-standby on",
     variant("reboot node2"), "kill node1 kc-heartbeat", "type node1 kc-maintenance on"])
+@pytest.mark.hours
 def test_planned_work_sends_no_notification(line: str) -> None:
     assert heard(lambda: play(line, "", 1, 200.0, 0.0)) == ([], [])
 
 
 @pytest.mark.parametrize("seconds", [10, 120])
+@pytest.mark.hours
 def test_twenty_guests_wait_for_one_command_after_a_node_and_the_switch_lost_power(seconds: int) -> None:
     """After the longer outage the guests already have an alarm, which could not name that command."""
     def outage() -> None:
@@ -211,6 +216,7 @@ def test_twenty_guests_wait_for_one_command_after_a_node_and_the_switch_lost_pow
 @pytest.mark.parametrize(("begin", "end", "subject"), [
     ("ping address off", "ping address on", "the ping address had gaps"),
     ("stop node2 kc-heartbeat", "continue node2 kc-heartbeat", "node2: kc-heartbeat stalled")])
+@pytest.mark.hours
 def test_only_gaps_that_would_cancel_a_failover_are_reported(begin: str, end: str, subject: str) -> None:
     assert heard(lambda: play(begin, end, 12, 1.7, 21.0)) == ([], [])
     wrong, well = heard(lambda: play(begin, end, 12, 2.8, 21.0))

@@ -14,13 +14,13 @@ from tests.scenario.sim.site import reference_site
 from tests.scenario.sim.transfer import Hardware
 from tests.scenario.sim.world import World
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.hours
 
 USUAL = Hardware()
 # An older peer takes only plain migrations, and Debian 12's QEMU is the slowest to throttle
 SLOWEST = Hardware(compression=0, qemu=7)
 OTHERS = [Hardware(compression=0), Hardware(compression=131, qemu=7), Hardware(mbit=10000)]
-HARDWARE = [USUAL, *(pytest.param(one, marks=pytest.mark.hours) for one in (SLOWEST, *OTHERS))]
+HARDWARE = [USUAL, SLOWEST, *OTHERS]
 on_all_hardware = pytest.mark.parametrize("hardware", HARDWARE, ids=str)
 
 
@@ -80,7 +80,6 @@ def test_guests_of_a_node_that_loses_its_lan_run_on_the_peer_within_four_minutes
     assert set(world.harm.boots) <= {"web1", "vm10", "vm11"}
 
 
-@pytest.mark.hours
 @pytest.mark.parametrize("hardware", [USUAL, SLOWEST, *OTHERS], ids=str)
 def test_a_failback_slows_no_guest_by_half_for_more_than_a_minute(hardware):
     world = site(hardware, failback_after="20")
@@ -102,7 +101,6 @@ def test_a_failback_slows_no_guest_by_half_for_more_than_a_minute(hardware):
     assert world.healthy() and not world.judge.found
 
 
-@pytest.mark.hours
 def test_reboot_with_too_little_time_migrates_guests_by_priority_and_restarts_those_left_over():
     world = site(Hardware(mbit=100, compression=0), orders={"vm10": "1"})
     world.obedient = True

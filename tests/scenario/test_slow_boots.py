@@ -95,6 +95,7 @@ def test_node_is_not_fenced_in_its_reboot_if_the_peer_cannot_take_its_guest(dela
 
 @pytest.mark.parametrize(("node", "peer", "seconds"), [
     ("node2", "node1", 400), later("node2", "node1", 1800), later("node1", "node2", 1800)])
+@pytest.mark.hours
 def test_guests_restart_and_start_while_the_peer_updates_its_firmware(node, peer, seconds):
     leave = (f"boot {node} {seconds}", f"type {node} kc-vm-stop web2", f"type {node} kc-standby on", 15,
              f"reboot {node}")
@@ -106,12 +107,14 @@ def test_guests_restart_and_start_while_the_peer_updates_its_firmware(node, peer
 
 @pytest.mark.parametrize(("pause", "slow", "seconds"), [
     (30, "node2", 180), (0, "node2", 180), later(30, "node2", 420), later(30, "node1", 420), later(3, "node2", 420)])
+@pytest.mark.hours
 def test_cold_start_fences_nobody(pause, slow, seconds):
     places, _ = play(f"boot {slow} {seconds}", "shut down node2", pause, "shut down node1", 30,
                      "power on node1", "power on node2", await_boots, 40, is_healthy)
     assert all(places.values())
 
 
+@pytest.mark.hours
 def test_node_that_shuts_down_lets_its_panicked_peer_boot():
     places, _ = play("boot node2 60", "reboot node1", 10, "panic node2", 220, size="large")
     assert all(places.values())
@@ -127,11 +130,13 @@ def test_node_that_shuts_down_fences_a_dead_peer_after_the_time_of_a_boot():
     play("reboot node1", 10, "power off node2", 890, is_frozen, 20, has_written, size="large")
 
 
+@pytest.mark.hours
 def test_node_lets_its_peer_boot_that_panicked_just_before_the_shutdown():
     places, _ = play("boot node2 20", "panic node1", 5, "reboot node2", 200)
     assert all(places.values())
 
 
+@pytest.mark.hours
 def test_shutdown_fences_a_dead_peer_at_its_deadline_so_that_its_guest_returns():
     def hurry(_):
         mock.patch.object(units, "LEAVE", 40).start()  # only in this fork
@@ -146,6 +151,7 @@ def test_judge_objects_to_a_message_during_a_reboot():
     play("reboot node1", 30, notify)
 
 
+@pytest.mark.hours
 def test_node_that_does_not_return_is_reported_after_the_time_of_a_boot():
     _, (subject,) = play("shut down node1", 960)
     assert "critical: node1 is away" in subject
@@ -158,6 +164,7 @@ def test_node_that_dies_in_its_shutdown_fails_over_and_is_reported():
 
 @pytest.mark.parametrize(("fault", "subject"), [
     ("type node2 kc-fence", "node1 is dead: it was proven off"), ("unplug node2 production", "alone")])
+@pytest.mark.hours
 def test_reboot_hides_neither_a_fencing_nor_a_lost_lan(fault, subject):
     def by_hand(world):
         world.harm.strict = False
@@ -166,17 +173,20 @@ def test_reboot_hides_neither_a_fencing_nor_a_lost_lan(fault, subject):
     assert len(subjects) == 1 and subject in subjects[0]
 
 
+@pytest.mark.hours
 def test_guest_that_is_down_during_a_reboot_is_reported():
     _, subjects = play("boot node1 420", "reboot node1", 20, "end node2 qemu web1", 90)
     assert len(subjects) == 1 and "web1" in subjects[0]
 
 
+@pytest.mark.hours
 def test_guest_that_is_stopped_in_a_reboot_and_takes_minutes_causes_no_message():
     def ignore_the_button(world):
         world.machines["node1"].guests["web1"].quick = False
     assert play(ignore_the_button, "reboot node1", 2, "type node1 kc-vm-stop web1", 115) == (AT_HOME, [])
 
 
+@pytest.mark.hours
 def test_long_shutdown_does_not_count_as_a_failure_of_kc_notify():
     def still_migrates(world):
         assert world.machines["node1"].units.leaving

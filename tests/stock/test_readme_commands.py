@@ -11,7 +11,7 @@ from tests.lab import build, history
 from tests.lab.progress import run_logged
 from tests.lint.project import ROOT, files
 
-pytestmark = pytest.mark.needs("namespaces", "mmdebstrap")
+pytestmark = [pytest.mark.hours, pytest.mark.needs("namespaces", "mmdebstrap")]
 
 BOOTSTRAP = ["mmdebstrap", "--variant=standard", "--include=make", "--dpkgopt=force-unsafe-io"]
 # With these, apt and pip reach their registries as this machine does

@@ -1,4 +1,4 @@
-"""The stack that users have: KVM guests on the kernel's DRBD and LVM. One pair plays all acts, the demo first."""
+"""The stack that users have: KVM guests on the kernel's DRBD and LVM."""
 
 from __future__ import annotations
 
@@ -15,7 +15,6 @@ from tests.lab import package, setup, virtual
 from tests.lab.memory_mark import mark, marked
 from tests.lab.pair import NODES, VMS, other
 
-pytestmark = pytest.mark.long
 WINDOWS = "web2"  # it has Windows' clock and a CPU level
 STORE = "/var/backups/guests"
 
@@ -73,16 +72,19 @@ class Acts:
         assert self.run(idle, "kc-rehearse --timeout 600").strip() == f"ready='{' '.join(VMS)}' unready=''"
         assert self.nodes.read(idle, "/run/kisscluster/local/sectors/all") == "512\n"
 
+    def migrate(self, vm: str) -> None:
+        source = self.place(vm)
+        self.narrator.chapter(f"kc-migrate {vm}")
+        self.run(source, f"kc-migrate {vm}")
+        self.narrator.wait_for_writes({vm: other(source)})
+        self.narrator.wait_until_ready()
+
     def migration(self) -> None:
         """web1 goes home, and the guest with a CPU level goes there and back."""
         for vm in VMS:
             mark(self.nodes, self.place(vm), vm)
         for vm in ("web1", WINDOWS, WINDOWS):
-            source = self.place(vm)
-            self.narrator.chapter(f"kc-migrate {vm}")
-            self.run(source, f"kc-migrate {vm}")
-            self.narrator.wait_for_writes({vm: other(source)})
-            self.narrator.wait_until_ready()
+            self.migrate(vm)
         for vm, facts in VMS.items():
             assert marked(self.nodes, facts.home, vm), f"{vm} has booted"
         assert not self.stage.lost_writes()
@@ -156,9 +158,29 @@ class Acts:
         assert not self.stage.lost_writes()
 
 
+@pytest.mark.long
+def test_kvm_guest_migrates_and_fails_over_on_real_drbd() -> None:
+    """The shortest way through both. An emulated node needs minutes for its return."""
+    with virtual.booted_pair(package.deb(), slower=real.clock_factor(), forgets=1) as nodes:
+        acts = Acts(real.prepare(nodes, failback="manual"))
+        virtual.skip_rehearsals(nodes)
+        acts.stage.start()
+        acts.narrator.wait_for_writes({vm: facts.home for vm, facts in VMS.items()})
+        acts.narrator.wait_until_ready()
+        mark(nodes, "node2", WINDOWS)
+        acts.migrate(WINDOWS)
+        assert marked(nodes, "node1", WINDOWS), "it has booted"
+        acts.narrator.power("node1", False)
+        acts.narrator.wait_for_writes(dict.fromkeys(VMS, "node2"))
+        assert not acts.stage.lost_writes()
+        for check in (acts.stack, acts.flags, acts.limits):
+            check()
+
+
+@pytest.mark.hours
 @pytest.mark.parametrize(("suite", "kernel", "hardware"), [
     pytest.param("trixie", "6.12.", HARDWARE, id="debian13"),
-    pytest.param("bookworm", "6.1.", 9, id="debian12", marks=pytest.mark.hours),  # 9 is the newest for QEMU 7.2
+    pytest.param("bookworm", "6.1.", 9, id="debian12"),  # 9 is the newest for QEMU 7.2
 ])
 def test_kvm_guests_survive_power_loss_migration_restore_and_hang_on_real_drbd(
         suite: str, kernel: str, hardware: int) -> None:

@@ -24,6 +24,7 @@ def guest_type() -> type[Guest]:
     return BusyGuest
 
 
+@pytest.mark.hours
 def test_qemu_survives_repeated_attach_and_detach_of_the_backup_filter_while_the_guest_writes(
         node: FakeNode, guest: Guest, target: Path) -> None:
     over = threading.Event()
@@ -44,6 +45,7 @@ def test_qemu_survives_repeated_attach_and_detach_of_the_backup_filter_while_the
     assert guest.is_unharmed()
 
 
+@pytest.mark.hours
 def test_qemu_survives_if_a_disk_is_switched_to_the_block_node_that_it_already_uses(
         node: FakeNode, guest: Guest) -> None:
     with Qmp(f"{guest.where}/qmp", 30) as qmp, block_filters.at_rest(qmp) as still:

@@ -67,6 +67,7 @@ def test_full_folder_is_usable_after_following_the_errors_advice(site: Site, fre
 @pytest.mark.needs("namespaces")
 @pytest.mark.parametrize("kind", ["restic", pytest.param("restic13", marks=pytest.mark.hours)])
 @pytest.mark.parametrize("free", [0, 1 << 16])
+@pytest.mark.hours
 def test_full_repository_is_usable_after_following_the_errors_advice(site: Site, free: int) -> None:
     """One of restic's files holds both old and current data, and there is no room to rewrite it."""
     files = [site.node.base / name for name in ("old", "current")]

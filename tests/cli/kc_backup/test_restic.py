@@ -89,6 +89,7 @@ def test_old_restic_backups_are_deleted_and_their_space_freed_unless_tagged_keep
     assert (site.node.lib / "past/prune.wanted/web1").exists() and (site.node.lib / "past/prune/web2").exists()
 
 
+@pytest.mark.hours
 def test_backup_and_pruning_succeed_and_delete_nothing_in_an_append_only_restic_repository(site: Site) -> None:
     serve(site, f"exec rclone serve restic --stdio --append-only {site.folder}")
     site.configure("backup = restic:ssh:nas")
@@ -106,6 +107,7 @@ def test_backup_and_pruning_succeed_and_delete_nothing_in_an_append_only_restic_
     assert len(site.listed()) == 4 and not list(site.folder.glob("locks/*"))
 
 
+@pytest.mark.hours
 def test_append_only_repository_with_a_week_of_backups_of_release_0_4_causes_no_warning(site: Site) -> None:
     serve(site, f"exec rclone serve restic --stdio --append-only {site.folder}")
     site.configure("backup = restic:ssh:nas")
@@ -187,6 +189,7 @@ def restic_of(pid: int) -> list[int]:
 
 
 @pytest.mark.parametrize("moments", [2, pytest.param(20, marks=pytest.mark.by_name)])
+@pytest.mark.hours
 def test_killing_kc_backup_or_restic_leaves_no_truncated_backup(site: Site, moments: int) -> None:
     """The kills are spread over the time for which restic runs. At each moment, both processes are tried."""
     def begin() -> tuple[subprocess.Popen[str], int]:

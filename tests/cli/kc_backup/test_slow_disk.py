@@ -16,7 +16,7 @@ from tests.cli.marks import needs_root
 from tests.cli.node import FakeNode, until
 from tests.cli.qemu_guest import HALT, MIB, Guest, start_backup
 
-pytestmark = needs_root
+pytestmark = [pytest.mark.hours, needs_root]
 REQUEST, DEPTH = MIB // 4, 4  # bytes of one request, and the number of requests in flight
 THROTTLE = '{"qom-type":"throttle-group","id":"slow","limits":{"bps-total":20000000}}'
 

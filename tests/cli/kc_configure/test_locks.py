@@ -35,7 +35,7 @@ def test_playbook_ends_when_kc_configure_is_killed(pair: ConfigurePair) -> None:
         until(lambda: not Path("/proc", pid.read_text().strip()).exists())
 
 
-@pytest.mark.long
+@pytest.mark.hours
 def test_configure_lock_on_the_peer_does_not_expire_while_held_and_is_released_afterwards(
         pair: ConfigurePair, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", f"{pair.base}/bin:/usr/bin:/bin")
@@ -52,7 +52,7 @@ def test_configure_lock_on_the_peer_does_not_expire_while_held_and_is_released_a
     until(lambda: not there.locked("lock/configure"))
 
 
-@pytest.mark.long
+@pytest.mark.hours
 def test_configure_lock_on_the_peer_expires_if_kc_configure_dies_and_ssh_stays_connected(pair: ConfigurePair) -> None:
     """As after a power loss: no more data arrives, and the connection stays open."""
     begun, there = pair.base / "begun", State(str(pair.base / "peer/run"))

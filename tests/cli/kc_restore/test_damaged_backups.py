@@ -72,6 +72,7 @@ def restore_damaged(site: Site, rounds: int, harms: list[str], below: str = "") 
 
 @pytest.mark.parametrize("rounds", [12, pytest.param(100, marks=pytest.mark.by_name)])
 @pytest.mark.parametrize("kind", ["folder", "ssh", "pipe"])
+@pytest.mark.hours
 def test_randomly_damaged_backup_is_restored_exactly_or_refused(site: Site, rounds: int) -> None:
     restore_damaged(site, rounds, ["bit", "bit", "zeroes", "zeroes", "cut", "lost"])
 

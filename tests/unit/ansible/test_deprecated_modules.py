@@ -41,6 +41,7 @@ def play(tree: Path, work: Path) -> tuple[dict[str, Any], str]:
 
 
 @pytest.mark.needs("namespaces")
+@pytest.mark.hours
 def test_playbook_that_calls_each_deprecated_module_gets_the_results_of_release_0_3(tmp_path: Path) -> None:
     now, warnings = play(ROOT, tmp_path / "node")
     released, _ = play(history.extract("08077b03", tmp_path / "0.3", "ansible", "lib"), tmp_path / "node")

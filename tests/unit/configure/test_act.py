@@ -116,7 +116,7 @@ def stop_at(pair: Pair, images: Images, victim: str, number: int, error: BaseExc
     pytest.param(Died(), id="killed"),
     pytest.param(OSError(errno.EROFS, "Read-only file system"), id="fails", marks=pytest.mark.hours),
 ])
-@pytest.mark.parametrize("victim", ["node1", "node2"])
+@pytest.mark.parametrize("victim", ["node1", pytest.param("node2", marks=pytest.mark.hours)])
 @pytest.mark.parametrize("work", [create, import_images, grow_running, grow_and_add, rename, remove, replace_a_disk])
 def test_configure_interrupted_at_any_step_is_completed_by_the_next_run(
     tmp_path: Path, work: Callable[[Pair], Images], victim: str, error: BaseException

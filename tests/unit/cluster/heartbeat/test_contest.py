@@ -20,11 +20,15 @@ def played(node, pattern, slot=0.1):
     return node
 
 
-@pytest.mark.parametrize(("slot", "choices"), [
-    pytest.param(0.9, IN_TURNS, id="coarse"),
-    pytest.param(0.5, IN_TURNS, id="turns", marks=pytest.mark.long),
-    pytest.param(0.9, ANY, id="stalls", marks=pytest.mark.long)])
-@pytest.mark.parametrize("settings", [BOTH, LONGER, *UNLIKE], ids=str)
+def grids(settings):
+    slow = pytest.mark.long if settings == BOTH else pytest.mark.hours
+    return [pytest.param(settings, 0.9, IN_TURNS, id=f"{settings}-coarse"),
+            pytest.param(settings, 0.5, IN_TURNS, id=f"{settings}-turns", marks=slow),
+            pytest.param(settings, 0.9, ANY, id=f"{settings}-stalls", marks=slow)]
+
+
+@pytest.mark.parametrize(("settings", "slot", "choices"),
+                         [grid for settings in (BOTH, LONGER, *UNLIKE) for grid in grids(settings)])
 def test_no_pattern_of_contact_lets_both_nodes_win(settings, slot, choices):
     """So none that is safe with 0.6 becomes unsafe. The grid grows with the deadtime, as the pings' spacing does."""
     slot *= min(deadtime for _, deadtime in settings) / 3

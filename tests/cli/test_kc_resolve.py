@@ -5,6 +5,7 @@ import os
 import subprocess
 
 from tests.cli.node import DEAD, HEALTHY, FakeNode
+from tests.cli.situations import make_healthy
 
 STANDALONE = "StandAlone Secondary/Unknown UpToDate/DUnknown r"
 
@@ -18,8 +19,13 @@ def split_brain(node: FakeNode) -> None:
         (node.lib / "split-brain" / vm).write_text("")
 
 
+def test_nothing_waits_only_if_all_guests_run(node: FakeNode) -> None:
+    assert "web1: not running" in node.call("kc-resolve").stdout
+    make_healthy(node)
+    assert node.call("kc-resolve").stdout == "Nothing waits for a decision.\n"
+
+
 def test_resolve_without_options_lists_split_brains_and_changes_nothing(node: FakeNode) -> None:
-    assert node.call("kc-resolve").stdout.startswith("Nothing waits")
     split_brain(node)
     before = node.snapshot()
     done = node.call("kc-resolve")
@@ -69,7 +75,7 @@ def test_resolve_does_not_discard_a_disk_that_is_still_primary(node: FakeNode) -
     assert node.ahead("web1").exists() and "discard" not in "".join(node.called())
 
 
-def test_resolve_starts_the_guest_on_a_disk_that_drbd_shows_as_outdated_after_confirmation(node: FakeNode) -> None:
+def test_resolve_accepts_a_disk_that_drbd_shows_as_outdated_after_confirmation(node: FakeNode) -> None:
     node.links(DEAD)
     node.drbd("web1", "WFConnection Secondary/Unknown Outdated/DUnknown r")
     shown = node.call("kc-resolve", "web1")
@@ -79,7 +85,8 @@ def test_resolve_starts_the_guest_on_a_disk_that_drbd_shows_as_outdated_after_co
     assert node.call("kc-resolve", "web1", "--keep", "node1", "--yes").returncode == 0
     assert node.ahead("web1").exists()
     calls = node.called()
-    assert calls.index("drbdadm primary --force web1") < calls.index("systemctl start kc-vm@web1.service")
+    assert calls.index("drbdadm primary --force web1") < calls.index("drbdadm secondary web1")
+    assert (node.run / "wake/failover").exists()
 
 
 def test_resolve_does_not_leave_the_disk_marked_as_newer_if_drbd_refuses_to_promote_it(node: FakeNode) -> None:

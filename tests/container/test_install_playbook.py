@@ -70,6 +70,7 @@ def test_install_playbook_sets_up_two_bare_machines_with_one_secret_and_ssh_betw
     with mock.patch.object(bare, "mitogen", False):  # this installation runs with Ansible's defaults
         output = bare.play("--diff", variables=passwords)
     assert "Xk29" not in output
+    assert "Ping as fast as a failover does" in output and "was not tested" not in output
     pair = bare.pair
     for node in NODES:
         show = "cd /etc/kisscluster; stat -c %a passwords restic.env; cat passwords/board restic.env"

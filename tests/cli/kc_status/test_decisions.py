@@ -6,6 +6,7 @@ import pytest
 
 from kisscluster.cluster.decide.facts import PING, STALL, START
 from tests.cli.node import ISOLATED, SILENCE, FakeNode
+from tests.cli.terminal import on_terminal
 
 DOWN, FROZEN = "WFConnection Secondary/Unknown UpToDate/DUnknown r", "WFConnection Primary/Unknown UpToDate/DUnknown s"
 SMALL_LOSS = "nothing if it died at once"
@@ -64,10 +65,18 @@ def test_no_loss_is_suggested_while_the_switch_is_off(node: FakeNode) -> None:
 
 
 @pytest.mark.parametrize("maintenance", [False, True])
-def test_command_leaves_the_starts_to_kc_failover_except_during_maintenance(node: FakeNode, maintenance: bool) -> None:
+def test_command_leaves_the_starts_to_kc_failover_also_during_maintenance(node: FakeNode, maintenance: bool) -> None:
     after_gap(node)
     if maintenance:
         node.call("kc-maintenance", "on")
     assert node.call("kc-resolve", "--keep", "node1", "--yes").returncode == 0
     assert node.ahead("web1").exists() and node.ahead("web2").exists()
-    assert ("systemctl start kc-vm@web2.service" in node.called()) is maintenance
+    assert "systemctl start kc-vm@web2.service" not in node.called() and "drbdadm primary web2" in node.called()
+    assert ("drbdadm secondary web2" in node.called()) is not maintenance
+
+
+def test_terminal_shows_the_cause_and_each_way_out_on_a_line_of_its_own(node: FakeNode) -> None:
+    after_gap(node)
+    with node.beating(), on_terminal(node.argv("kc-status"), node.environment() | {"NO_COLOR": "1"}, 200) as terminal:
+        terminal.expect(r"newer data \[down\] \[frozen\]\s+- switch node2 on, and nothing is lost\r\n"
+                        r"  - or continue without it, .*\n    kc-resolve --keep node1")

@@ -43,4 +43,5 @@ def test_status_shows_how_long_a_failover_waits_for_a_failing_fence_command(
     shown = node.call("kc-status").stdout
     assert ("if fencing fails for 30 seconds, node1 takes over without fencing" in shown) is mentioned
     only = "type kc-fence --confirm only once node2 is off for sure, and stays off"
-    assert f"out of service: node2 may be running it; {only} [down]\n    kc-fence --confirm" in shown
+    ways = f"reconnect node2 or switch it on, and nothing is lost; or {only}"
+    assert f"out of service: node2 may be running it; {ways} [down]\n    kc-fence --confirm" in shown

@@ -128,3 +128,12 @@ def test_guest_at_the_end_of_its_migration_is_shown_on_one_node(
         node.facts({f"local/{migration}/web1": "go"})
     status = json.loads(node.call("kc-status", "--json").stdout)
     assert (status["vms"][0]["runs_on"], status["healthy"]) == (runs_on, runs_on != "both")
+
+
+@pytest.mark.parametrize(("fact", "index"), [("local/halted/web1", 0), ("peer/local/halted/web2", 1)])
+def test_row_of_a_halted_guest_names_that(node: FakeNode, fact: str, index: int) -> None:
+    make_healthy(node)
+    node.facts({fact: "io-error"})
+    [wrong] = json.loads(node.call("kc-status", "--json").stdout)["vms"][index]["wrong"]
+    assert "halted, QEMU reports io-error" in wrong
+    assert re.search(rf"(?m)^  web{index + 1} .* halted$", node.call("kc-status").stdout)

@@ -33,8 +33,11 @@ def check_ping_rate(runner: Runner, local: LocalNode) -> tuple[list[Problem], li
             break
     if lost <= HARMFUL * sent:
         return [], []
-    figures = {"lost": lost, "sent": sent, "rate": 1 / step, "deadtime": PINGS_PER_DEADTIME * config.interval}
-    return [problem("ping:limited", config.me.name, "", address=config.ping, ping=shlex.join(ping), **figures)], []
+    limited = problem(
+        "ping:limited", config.me.name, address=config.ping, lost=lost, sent=sent, rate=1 / step,
+        ping=shlex.join(ping), deadtime=PINGS_PER_DEADTIME * config.interval,
+    )
+    return [limited], []
 
 
 def _needs_every_reply(local: LocalNode) -> bool:

@@ -22,7 +22,7 @@ def decision_for(text: str) -> str:
     ("maintenance=yes", "hold"),
     ("storage=down,production=down,ping=down", "hold"),
     ("storage=down,production=down,trace=down,ping=down", "hold"),
-    ("storage=down,production=down,trace=down,ping=down,proven=yes", "hold"),
+    ("storage=down,production=down,trace=down,ping=down,proven=yes", "all"),
     ("storage=down,production=down", "home"),
     ("storage=down,production=down,trace=down,fence=yes", "hold"),
     ("storage=down,production=down,trace=down,fence=yes,proven=yes", "all"),

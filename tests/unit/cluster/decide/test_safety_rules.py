@@ -97,7 +97,7 @@ def test_guest_that_runs_nowhere_starts_here_if_its_home_node_cannot_run_it(fact
     (vm("WFConnection Secondary/Unknown Diskless/DUnknown r", ahead=True), False),
     (vm(f.APART, even=True), True), (vm(None, even=True), True), (vm(f.APART, running=True, even=True), True),
     (vm(f.APART, ahead=True), False), (vm(f.APART, even=True, ahead=True), False),
-    (vm(f.APART, even=True, unready=True), False), (vm(f.FROZEN, running=True, even=True, unready=True), True),
+    (vm(f.APART, even=True, unready=True), True), (vm(f.FROZEN, running=True, even=True, unready=True), True),
     (vm(f.APART), False),                            # a copy that is behind starts nothing
     (vm(f.APART, even=True, yields=True), False),
     (vm(f.APART, even=True, stopped=True), False), (vm(f.APART, even=True, off=True), False),

@@ -192,3 +192,8 @@ def test_log_keeps_the_drills_own_messages_apart_from_those_about_its_test_guest
         logged("kc-typed", "web1: typed by root: kc-migrate web1", _SYSTEMD_UNIT="kc-drill.service"),
         logged("kc-fence-peer", "kc-drill: continues without the other copy"),
     ) == [": web1 migrates to node2", "kc-drill: continues without the other copy"]
+
+
+def test_further_lines_of_a_notification_are_no_events() -> None:
+    lines = ["node2 is dead", "May run on node2: web2", "Running on node1: web1"]
+    assert shown(*(logged("kc-notify", line) for line in lines)) == [": node2 is dead"]

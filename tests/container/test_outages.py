@@ -50,7 +50,7 @@ def test_node_reports_that_its_peer_has_died_during_its_reboot(pair):
     hook = HOOK.replace("echo", "systemctl -q is-active postfix && echo")
     pair.write("node1", "/etc/kisscluster/notify.d/lab", hook, 0o755)
     pair.write("node1", "/etc/systemd/system/postfix.service", "[Service]\nExecStart=sleep infinity\n")
-    pair.run("node1", "systemctl daemon-reload && systemctl start postfix")
+    pair.run("node1", f"touch {RECEIVED} && systemctl daemon-reload && systemctl start postfix")
     pair.wait(lambda: ready(pair), 60, "both nodes have the fence commands")
     migration.fill(pair, "node1", "web1", 32, migration.RANDOM)
     migration.narrow(pair, 8)

@@ -114,7 +114,7 @@ def test_guest_that_was_frozen_and_is_now_down_has_not_recovered(monkeypatch):
 @on(UNLIKE)
 def test_commands_lead_from_a_tripped_breaker_to_the_guests_that_fit(pair, maintenance):
     pair.play(f"type node2 kc-maintenance {maintenance}", 2, "ping address off", "power off node1", 10)
-    for line, expected in (("kc-resolve", 1), ("kc-resolve --keep node2 --yes", 107)):
+    for line, expected in (("kc-resolve", 1), ("kc-vm-start web2", 0), ("kc-resolve --keep node2 --yes", 107)):
         status, output = pair.type("node2", line)
         assert status == expected and "    kc-fence --confirm" in output
     status, output = pair.type("node2", "kc-fence --confirm")
@@ -138,6 +138,9 @@ def test_journal_names_the_gap_for_which_guests_wait(pair):
 def test_death_of_the_peer_during_a_reboot_is_reported_within_two_minutes(pair):
     pair.play("reboot node1", 5, "power off node2", 120)
     assert not pair.runs_on("node1") and "out of service" in pair.subjects("wrong")
+    assert not [message for message in pair.heard if "until morning" in message.text or "kc-migrate" in message.text]
+    assert "node1 is shutting down" in pair.type("node1", "kc-status")[1]
+    assert "frozen" not in pair.type("node1", "kc-fence --confirm")[1]
 
 
 @on(BOARD)
@@ -180,6 +183,7 @@ def test_commands_name_the_link_and_the_memory_if_only_a_full_node_has_the_newes
     for node, line in [*typed, ("node1", "kc-vm-start --timeout 2 web1")]:
         _, output = pair.type(node, line)
         assert "free memory on node2" in output and "repair the storage link" in output, output
+    assert pair.type("node1", "kc-resolve --keep node1 --yes web1")[0] == 107
 
 
 @on(FENCED)

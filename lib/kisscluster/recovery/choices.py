@@ -50,7 +50,7 @@ def question(node: NodeFacts, vm: VmFacts) -> Problem | None:
 def refusal(kind: Dispute, node: NodeFacts, vm: VmFacts, keep_mine: bool) -> str:
     """Why the chosen copy cannot be kept, if so."""
     if kind == Dispute.STALE and not keep_mine:
-        return "to keep the peer's copy, just switch it on"
+        return "to keep the peer's copy, just bring the peer back"
     if kind in (Dispute.SPLIT, Dispute.OLDER) and not node.alive:
         return "both nodes must be on for that"
     if kind == Dispute.OLDER and keep_mine == vm.me.ahead:

@@ -16,12 +16,14 @@ from kisscluster.base.state import printable
 from kisscluster.base.state_names import Lock, Run, Var
 from kisscluster.base.systemd import unit, wait_for
 from kisscluster.cluster.act import drbd, markers
+from kisscluster.cluster.act.disk_role import demote
 from kisscluster.cluster.act.flags import clear_failure, renew_generation
 from kisscluster.cluster.act.markers import clear_ahead
 from kisscluster.cluster.arguments import load_node
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.quorum import Share, decide
 from kisscluster.cluster.for_tools.outages import find_outages, report_outages
+from kisscluster.cluster.for_tools.problems import SHUTDOWN_CONTINUES
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, changed_at, facts_of_all
@@ -40,6 +42,7 @@ from kisscluster.toolkit.peer_ssh import ask_peer
 
 TRIES = 3
 STOP_MARGIN = 30.0  # seconds in addition to the guest's stop_timeout
+UDEV_TIME = 3.0  # seconds for which udev may keep a new primary open
 DONE = (0, drbd.NOT_UP)  # it may already be disconnected
 
 
@@ -185,7 +188,7 @@ def accept_loss(call: Call, local: LocalNode, case: Case) -> None:
             raise Failure(Exit.UNAVAILABLE, f"{name}: drbdadm primary: {ended.status}: {ended.message}")
         # Without memory here, it must start on the returning peer. In maintenance only a primary disk gets a start.
         if decision == Share.ALL and not case.facts.connected:
-            drbd.secondary(call.runner, name)
+            demote(call, name, clock.monotonic() + UDEV_TIME)
     clear_failure(call, local, name)
     if decision == Share.NONE and (started := wait_for(call.runner, "start", unit("vm", name))).status:
         call.error(f"{name}: its copy is kept, but it did not start: {started.message}")
@@ -228,7 +231,8 @@ def apply_choice(call: Call, local: LocalNode, found: list[Case]) -> int:
             raise Failure(Exit.AGAIN, f"{why}; type on {other.name}: {line}")
     call.answer(kept=call.options.keep, vms=" ".join(names))
     if both != names and not call.dry:
-        call.log("the guests start in their order, as far as the memory allows: see kc-status")
+        starts = "the guests continue, or start in their order as far as the memory allows: see kc-status"
+        call.log(SHUTDOWN_CONTINUES if found[0].node.me.leaving else starts)
     return Exit.OK
 
 
@@ -243,12 +247,14 @@ def work(call: Call) -> int:
         return apply_choice(call, local, found)
     others = [item for item in find_outages(local, call.options.vms) if item.key not in KINDS]
     needs_proof = any(item.key in NEED_PROOF for item in others)
-    if call.options.keep and needs_proof:
-        call.error("no copy can be kept while the peer may be running")
+    is_behind = any(local.run.has(Run.PEER_AHEAD / item.about) for item in others if item.advice)
+    if call.options.keep and (needs_proof or (is_behind and call.options.keep == local.config.me.name)):
+        call.error(f"nothing was kept: the peer {'may be running' if needs_proof else 'has the newest copy'}")
         report_outages(call, others)
         return Exit.UNSAFE
     if found or call.options.json:
         print_copies(call, local, found)
+        report_outages(call, others)
     elif not call.options.quiet:
         print("No copy can be chosen now, but guests are out:" if others else "Nothing waits for a decision.")
         show_problems(others)

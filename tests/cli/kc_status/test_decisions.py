@@ -71,8 +71,9 @@ def test_command_leaves_the_starts_to_kc_failover_also_during_maintenance(node: 
         node.call("kc-maintenance", "on")
     assert node.call("kc-resolve", "--keep", "node1", "--yes").returncode == 0
     assert node.ahead("web1").exists() and node.ahead("web2").exists()
-    assert "systemctl start kc-vm@web2.service" not in node.called() and "drbdadm primary web2" in node.called()
-    assert ("drbdadm secondary web2" in node.called()) is not maintenance
+    calls = node.called()
+    assert "systemctl start kc-vm@web2.service" not in calls and "drbdadm primary web2" in calls
+    assert ("drbdadm secondary web2" in calls) is not maintenance
 
 
 def test_terminal_shows_the_cause_and_each_way_out_on_a_line_of_its_own(node: FakeNode) -> None:

@@ -307,6 +307,8 @@ class Machine:
             return Completed(0, "", "")  # its files are good, and have one volume
         if argv[0] == "drbdadm":
             argv = (*argv[:-1], argv[-1].removesuffix("/0"))
+        if argv[-1] == "kc-notify.service":  # it shares the time of the call before it
+            return self.units.systemctl(argv[1:], timeout)
         called = self.now
         self._wait_for_system_disk()
         self.world.between(argv[0])

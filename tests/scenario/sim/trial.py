@@ -25,6 +25,7 @@ from tests.scenario.sim.world import World
 
 PATIENCE = 12.0  # seconds; where nothing changes any more, the next fault comes
 HEAL = 150.0  # seconds until a repaired pair must be healthy: a boot, a reset, a boot
+FLAPPING = 600.0  # seconds more for which kc-notify keeps reporting a fault that came and went
 SOON = 8.0  # seconds after the last repair in which most of what breaks has broken
 AFTERWARDS = 10.0  # seconds after the last fault in which a run is still watched
 CHANGED = 3.0  # seconds in which the quickest person changes a disk that failed
@@ -312,7 +313,7 @@ def heal(world: World, force: InForce, soon: bool = False) -> None:
         return
     if force.typed or force.stopped or not world.all_run():
         _take_back(world, force)
-    end, latest = world.now + HEAL, world.now + WORK
+    end, latest, flapping_ends = world.now + HEAL, world.now + WORK, world.now + HEAL + FLAPPING
     while not world.judge.found and (world.is_at_work() or not (world.all_run() and world.healthy())):
         pass_time(world, 1.0)
         if world.is_at_work():
@@ -322,7 +323,9 @@ def heal(world: World, force: InForce, soon: bool = False) -> None:
             for side in mirror.sides.values():
                 if not side.broken:
                     side.reattach()  # as `drbdadm adjust` after the disk was changed
-        if world.now > end:
+        if end < world.now < flapping_ends and _topics(world) == {"restless"}:
+            pass_time(world, flapping_ends - world.now)
+        elif world.now > end:
             if not world.judge.excused and not _only_failback_failed(world):
                 world.violated(f"not healthy {HEAL:g} s after the last repair: {problems(world)}")
             return
@@ -335,8 +338,11 @@ def heal(world: World, force: InForce, soon: bool = False) -> None:
 def _only_failback_failed(world: World) -> bool:
     """Exception "unmovable": it is not repeated after a QEMU has hung or died."""
     struck = any(world.harm.kills.values()) or any(history.spans for history in world.truth.qemu_hangs.values())
-    topics = {item["topic"] for node in NODES if world.machines[node].on for item in world.status(node)["problems"]}
-    return struck and world.all_run() and topics == {"unmoved"}
+    return struck and world.all_run() and _topics(world) == {"unmoved"}
+
+
+def _topics(world: World) -> set[str]:
+    return {item["topic"] for node in NODES if world.machines[node].on for item in world.status(node)["problems"]}
 
 
 def _switch_on(world: World) -> bool:

@@ -7,7 +7,7 @@ from kisscluster.backup.store.contents import guests
 from kisscluster.base.cli import error_text
 from kisscluster.base.exits import Failure
 from kisscluster.base.problem import Problem, problem
-from kisscluster.base.state_names import Var
+from kisscluster.base.state_names import Lock, Var
 from kisscluster.cluster.observe.state_files import LocalNode
 
 
@@ -19,6 +19,8 @@ def missing_guests(local: LocalNode) -> list[Problem]:
             missing = ", ".join(_missing(local, guest_list.parse(file, stream.read())))
     except (OSError, Failure) as error:
         missing = f"unknown ({error_text(error)})"
+    if missing and local.run.locked(Lock.PAIR_RESTORE) is None:
+        return [problem("unseen:restore", missing, command="kc-restore --all")]
     files = shlex.join([file, local.state.path(Var.RESTORE_BEGUN)])
     return [problem("unfinished:pair", guests=missing, files=files)] if missing else []
 

@@ -59,7 +59,10 @@ def run_fence_command(call: Call, local: LocalNode, begun: NodeFacts) -> bool:
     tried = False
     while not (facts := check_facts(local, begun)).proven:  # kc-fence --confirm may run meanwhile
         if not is_typed(call) and not fencing_helps(local, facts, has_begun=tried):
-            raise Failure(Exit.NO, f"no guest could continue here if {peer} were off: not fencing it")
+            why = f"no guest could continue here if {peer} were off"
+            if facts.me.leaving:
+                why = f"this node is shutting down, and could not run the guests of {peer}"
+            raise Failure(Exit.NO, f"{why}: not fencing it")
         left = float("inf")
         if limit:  # a late start still gets half of fence_timeout
             left = max(facts.links.silence + limit, first + limit / 2) - clock.boottime()
@@ -152,7 +155,10 @@ def work(call: Call) -> int:
     if (call.options.confirm or is_typed(call)) and not call.dry:
         from kisscluster.cluster.for_tools.outages import find_outages, report_outages  # a failover needs neither
 
-        report_outages(call, find_outages(local))
+        found = find_outages(local)
+        if proven and not all(item.advice or item.command for item in found):
+            call.log("the failover begins: see kc-status")
+        report_outages(call, found)
     return Exit.OK if proven else Exit.NO
 
 

@@ -172,7 +172,7 @@ def work(call: Call) -> int:
     vm = edited_vm(call, local)
     call.note_typed()
     status = start_guest(call, local, vm)
-    if status in (Exit.AGAIN, Exit.TIMEOUT):
+    if status in (Exit.AGAIN, Exit.TIMEOUT) or kernel.is_frozen(vm.name):
         from kisscluster.cluster.for_tools.outages import find_outages, report_outages  # a failover needs neither
 
         report_outages(call, find_outages(local, [vm.name]))

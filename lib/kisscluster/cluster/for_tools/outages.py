@@ -36,8 +36,8 @@ def find_outages(local: LocalNode, names: Collection[str] = ()) -> list[Problem]
 
 
 def report_outages(call: Call, found: list[Problem]) -> None:
-    """On stderr, because stdout has the command's result."""
-    for line in problem_lines(found, sys.stderr.isatty()):
+    """On stderr, because stdout has the command's result. A line without a way out may be outdated a moment later."""
+    for line in problem_lines([item for item in found if item.advice or item.command], sys.stderr.isatty()):
         call.log(line)
 
 

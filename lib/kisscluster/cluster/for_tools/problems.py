@@ -15,6 +15,7 @@ from kisscluster.cluster.for_tools.snapshot_state import ACTIVE, ROLLBACK, SEALE
 STANDALONE = "StandAlone"
 UNSEEN = "unseen"  # the topic of what only root can check
 LEAVING = "this node is shutting down, and starts no guest"
+SHUTDOWN_CONTINUES = "this node is shutting down, and continues with that: see kc-status again after its boot"
 HALF_FENCED = problem("fences:one")
 
 
@@ -79,9 +80,11 @@ def _needs_administrator(node: NodeFacts, vm: VmFacts, frozen: bool) -> Problem:
         return problem("down:first_copy", vm.name)
     if vm.me.disk in FAILED_DISK:
         return problem("frozen:no_disk" if frozen else "down:no_disk", vm.name)
-    if not node.dead:
-        return problem("frozen:peer_may_run" if frozen else "down:peer_may_run", vm.name)
-    return _undecided(node, vm, frozen)
+    if node.dead:
+        item = _undecided(node, vm, frozen)
+    else:
+        item = problem("frozen:peer_may_run" if frozen else "down:peer_may_run", vm.name)
+    return item._replace(advice=f"{item.advice}; {SHUTDOWN_CONTINUES}") if node.me.leaving else item
 
 
 def _undecided(node: NodeFacts, vm: VmFacts, frozen: bool) -> Problem:

@@ -92,7 +92,7 @@ def advice_of(message: Message) -> list[str]:
     advice = dict.fromkeys(item.advice for item in message.cause.problems if item.advice)
     out = [f"{line[0].upper()}{line[1:]}." for line in advice]
     if message.event == PROBLEM and message.cause.level == Level.WARNING:
-        if not topic_of(message.cause.topic).asked:
+        if not (topic_of(message.cause.topic).asked or message.guests.startswith("down")):
             out.append("This can wait until morning.")
     elif message.guests == ALL_RUN:
         out.append("All guests run. If anything else fails now, some may stay down.")

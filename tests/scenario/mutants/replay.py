@@ -44,7 +44,7 @@ def _holds(name: str) -> bool:
 
 
 def _passes(test: str) -> bool:
-    status = pytest.main([*UNIT[1:-1], test])
+    status = pytest.main([*UNIT[1:-1], "-m", "", test])
     if status not in (pytest.ExitCode.OK, pytest.ExitCode.TESTS_FAILED):
         raise RuntimeError(f"{test} did not run")
     return status == pytest.ExitCode.OK

@@ -323,7 +323,7 @@ def heal(world: World, force: InForce, soon: bool = False) -> None:
             for side in mirror.sides.values():
                 if not side.broken:
                     side.reattach()  # as `drbdadm adjust` after the disk was changed
-        if end < world.now < flapping_ends and _topics(world) == {"restless"}:
+        if end < world.now < flapping_ends and _topics(world) - {"reset"} == {"restless"}:
             pass_time(world, flapping_ends - world.now)
         elif world.now > end:
             if not world.judge.excused and not _only_failback_failed(world):
@@ -342,7 +342,9 @@ def _only_failback_failed(world: World) -> bool:
 
 
 def _topics(world: World) -> set[str]:
-    return {item["topic"] for node in NODES if world.machines[node].on for item in world.status(node)["problems"]}
+    """Without the remark on an accepted lack of memory."""
+    listed = [item for node in NODES if world.machines[node].on for item in world.status(node)["problems"]]
+    return {item["topic"] for item in listed if "accepted by" not in item["text"]}
 
 
 def _switch_on(world: World) -> bool:

@@ -197,3 +197,9 @@ def test_storage_link_that_fails_during_the_peers_reboot_is_named(pair):
 def test_alarm_that_a_stop_has_ended_reports_no_recovery(pair):
     pair.play("end node1 qemu web1", 70, "type node1 kc-vm-stop web1", 170)
     assert "web1 was stopped after" in pair.subjects("well") and "recovered" not in pair.subjects("well")
+
+
+@on(0)
+def test_node_with_a_full_run_directory_reports_its_frozen_guest(pair):
+    pair.play("fill run node1", 5, "power off node2", 80)
+    assert "web1: its writes are frozen" in pair.subjects("wrong")

@@ -70,7 +70,7 @@ MAY_RUN = ("out of service: the peer may be running it", CONFIRM[0],
 ACCEPT = ("out of service until you decide: {reason}, so the peer may have newer data", "kc-resolve {vm}",
           "{back}, and nothing is lost; or continue without it, and lose {loss}")
 MEND = "kc-compare --mend {vm}", "the command copies these blocks from the copy that is in use"
-BLIND = "guests keep running, but this node starts none until this is fixed"
+BLIND = "until this is fixed, this node starts no guest, and cannot see whether those of the peer run"
 FIREWALL = ("this node's firewall keeps the peer out: TCP port {port} is closed to it: "
             "live migration fails, or DRBD cannot reconnect after an interruption")
 LVM_OPEN = "no filter keeps this node's LVM out of the guests' disks"

@@ -53,7 +53,8 @@ class Administrator:
     def _try_each(self, ways: list[Way]) -> Stuck | None:
         if not ways:
             return self._stuck("nothing names a next step")
-        if len(self.taken) == STEPS:
+        lacks_memory = any("ANOTHER" in way.command for way in ways)  # Exception "no room"
+        if len(self.taken) >= (STEPS + 1 if lacks_memory else STEPS):
             return self._stuck("a guest is still out after three steps")
         ends = [end for way in {str(way): way for way in ways}.values() if (end := apart(partial(self._take, way)))]
         return max(ends, key=lambda end: end.is_unsafe, default=None)
@@ -150,6 +151,7 @@ class Administrator:
                 return
             world.run(LOOK)
             world.truth.look()
+            world.service.look()
             runs.note(bool(world.judge.running(self.vm)))
 
     def _broken_limit(self, way: Way, began: float) -> str:

@@ -45,7 +45,12 @@ class Messages:
                     world.violated(f"{vm} is out for three minutes, and no message has left")
 
     def _is_reported(self, vm: str) -> bool:
-        """An open alarm names the guest. If the guest has only lost its network, one about the network will do."""
+        """An open alarm names the guest. If the guest has only lost its network, one about the network will do.
+
+        A node without facts can only report that.
+        """
+        if any(key.startswith("facts.") for _, key in self.open):  # Exception "mute"
+            return True
         writes = self.world.now - self.world.judge.last[vm] < REPORTED
         return any(writes or key.endswith(f".{vm}") or vm in message.subject.partition("; down: ")[2]
                    for (_, key), message in self.open.items())

@@ -181,8 +181,8 @@ def _silent(node: NodeFacts) -> bool:
 
 def _copies(node: NodeFacts, vm: VmFacts) -> list[Problem]:
     drbd = vm.me.drbd
-    if node.stale:
-        return []
+    if node.stale:  # the kernel's state is still current
+        return [problem("frozen:waiting", vm.name)] if vm.frozen else []
     if drbd is None:
         return [problem("resource:down", vm.name, node=ME)]
     if vm.split_brain:

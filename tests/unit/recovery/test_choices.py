@@ -41,7 +41,7 @@ def test_resolve_distinguishes_a_split_brain_an_older_copy_and_a_stale_copy_whos
     (Dispute.SPLIT, node(f.DEAD), SPLIT_VM, False, "must be on"),    # the only copy at hand is not thrown away
     (Dispute.OLDER, node(), OLD_VM, False, ""), (Dispute.OLDER, node(), OLD_VM, True, "the newer one"),
     (Dispute.STALE, node(f.DEAD), vm(f.OUTDATED), True, ""),
-    (Dispute.STALE, node(f.DEAD), vm(f.OUTDATED), False, "switch it on"),
+    (Dispute.STALE, node(f.DEAD), vm(f.OUTDATED), False, "bring the peer back"),
 ])
 def test_resolve_refuses_an_unsafe_choice_of_the_disk_to_keep(
         kind: Dispute, facts: NodeFacts, guest: VmFacts, keep_mine: bool, why: str) -> None:

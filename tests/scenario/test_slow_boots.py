@@ -11,7 +11,7 @@ import pytest
 from kisscluster.cluster.commands import kc_fence
 from kisscluster.cluster.observe import state_files
 from tests.scenario.language import NODES
-from tests.scenario.sim import units
+from tests.scenario.sim import faults, units
 from tests.scenario.sim.forks import apart
 from tests.scenario.sim.notifier import Notifier
 from tests.scenario.sim.site import SIZES
@@ -84,7 +84,7 @@ def test_reboot_shows_in_the_status_but_sends_no_message(node, peer, seconds):
 @pytest.mark.parametrize("delay", [0.0, 0.1, 0.2, 0.3, 0.4])
 def test_node_is_not_fenced_in_its_reboot_if_the_peer_cannot_take_its_guest(delay):
     def prepare(world):
-        one(world, "rehearsal node2 web1 fails")
+        faults.FAULTS["rehearsal"](world, "node2", "web1", "fails")  # the reboot still counts as planned work
         guest = world.machines["node1"].guests["web1"]
         guest.obey = partial(world.clock.after, delay, None, guest.obey)
 

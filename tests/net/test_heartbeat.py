@@ -42,6 +42,16 @@ def test_one_way_link_counts_as_down_on_both_nodes(healthy: HeartbeatPair, direc
         await_fact(healthy, node, "storage", "up")
 
 
+def test_pings_pass_a_switch_that_has_room_only_for_network_control(heartbeats: HeartbeatPair) -> None:
+    rule = "type filter hook input priority 0; icmp type echo-request ip dscp != cs6 drop;"
+    heartbeats.net.run("nft", f"table ip busy {{ chain in {{ {rule} }}; }}")
+    try:
+        heartbeats.start()
+        await_fact(heartbeats, "node1", "ping", "up")
+    finally:
+        heartbeats.net.run("nft", "delete table ip busy")
+
+
 def test_silent_peer_counts_as_dead_after_deadtime(healthy: HeartbeatPair) -> None:
     wait(lambda: healthy.read("node2", "even/web1") is not None, 5, "even")
     cut_off(healthy, "node1")

@@ -6,6 +6,7 @@ from struct import Struct
 from icmplib import ICMPLibError, ICMPRequest, ICMPv4Socket
 
 MAX_OUTSTANDING = 64
+NETWORK_CONTROL = 0xC0  # the traffic class CS6, which a busy switch may serve first
 ECHO_REPLY, HEADER = 0, Struct("!B3xHH")  # ICMP (RFC 792): type, identifier, sequence number
 
 
@@ -36,8 +37,9 @@ class Pinger:
         self.outstanding[self.sequence] = (address, now)
         for old in list(self.outstanding)[:-MAX_OUTSTANDING]:
             del self.outstanding[old]
+        request = ICMPRequest(address, self.identity, self.sequence, payload_size=16, traffic_class=NETWORK_CONTROL)
         try:
-            self.socket.send(ICMPRequest(address, self.identity, self.sequence, payload_size=16))
+            self.socket.send(request)
         except ICMPLibError:
             del self.outstanding[self.sequence]
 

@@ -10,7 +10,7 @@ from contextlib import suppress
 from typing import Any, NamedTuple
 
 from kisscluster.cluster.heartbeat.ethernet import ArpProbe, Frames
-from kisscluster.cluster.heartbeat.ping import Pinger
+from kisscluster.cluster.heartbeat.ping import NETWORK_CONTROL, Pinger
 from kisscluster.cluster.heartbeat.protocol import Payload, seal, unseal
 
 IP_FREEBIND = 15  # bind before the address exists: an interface may appear late (ip(7))
@@ -30,7 +30,7 @@ def open_udp(address: str, port: int, peer: str) -> socket.socket:
     """Open a UDP socket that receives only from the peer. `address` need not be configured yet."""
     out = socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_CLOEXEC | socket.SOCK_NONBLOCK)
     out.setsockopt(socket.IPPROTO_IP, IP_FREEBIND, 1)
-    out.setsockopt(socket.IPPROTO_IP, socket.IP_TOS, 0xC0)
+    out.setsockopt(socket.IPPROTO_IP, socket.IP_TOS, NETWORK_CONTROL)
     steps = array("B", only_from(peer, port))
     with suppress(OSError):  # without the filter, the daemon drops other senders itself
         out.setsockopt(socket.SOL_SOCKET, SO_ATTACH_FILTER, struct.pack("HL", len(steps) // 8, steps.buffer_info()[0]))

@@ -145,12 +145,17 @@ def initrd(root: Path, modules: Sequence[str], **scripts: str) -> bytes:
     """An archive with busybox, the modules in the order in which they are loaded, and scripts for it."""
     archive = b"".join(_cpio(name, b"", 0o40755) for name in ("dev", "proc", "root", "modules"))
     archive += _cpio("busybox", (root / "usr/bin/busybox").read_bytes(), 0o100755)
-    archive += b"".join(_cpio(name, script.encode(), 0o100755) for name, script in scripts.items())
     for number, path in enumerate(_module_files(root, modules)):
         content = path.read_bytes()
         content = lzma.decompress(content) if path.suffix == ".xz" else content
         archive += _cpio(f"modules/{number:02}-{path.name.split('.')[0]}.ko", content, 0o100644)
-    return archive + _cpio("TRAILER!!!", b"", 0)
+    return archive + scripts_archive(scripts)
+
+
+def scripts_archive(scripts: Mapping[str, str]) -> bytes:
+    """To append to an initrd."""
+    entries = [_cpio(name, text.encode(), 0o100755) for name, text in scripts.items()]
+    return b"".join(entries) + _cpio("TRAILER!!!", b"", 0)
 
 
 def _cpio(name: str, content: bytes, mode: int) -> bytes:

@@ -121,6 +121,12 @@ def test_each_oneshot_service_has_a_timeout(unit: Path) -> None:
         assert values(unit, "TimeoutStartSec"), "TimeoutStartSec= is missing"
 
 
+def test_no_service_has_an_idle_class() -> None:
+    """It would starve on a busy disk (docs/dev/platform.md, "A busy disk")."""
+    for unit in UNITS:
+        assert "idle" not in values(unit, "IOSchedulingClass") + values(unit, "CPUSchedulingPolicy"), unit.name
+
+
 def test_path_unit_triggers_kc_failover_and_pauses_after_a_failed_run() -> None:
     """PathChanged= loses changes during its service, a start limit stops it (docs/dev/platform.md, "Path units")."""
     unit = ROOT / "systemd/kc-failover.path"

@@ -104,10 +104,11 @@ class Sandbox:
         return "\n".join(["set -e", bound, *tpm, f"exec {shlex.join([*self._limits(), *self._qemu(volumes)])}"])
 
     def _limits(self) -> list[str]:
-        """Give QEMU the lowest CPU and I/O priority, and make it the OOM killer's first choice."""
+        """Give QEMU the lowest priority, and make it the OOM killer's first choice."""
         files = resource.getrlimit(resource.RLIMIT_NOFILE)[1]  # as qemu.room_for_queues
         limit = MAX_WRITTEN // max(1, len(self.images))
-        last = ["choom", "-n", "500", "--", "chrt", "--idle", "0", "ionice", "-c", "3"]
+        # Linux may derive the idle I/O class from --idle, and that class starves on a busy disk
+        last = ["choom", "-n", "500", "--", "chrt", "--idle", "0", "ionice", "-c", "best-effort", "-n", "7"]
         return [*last, "prlimit", f"--fsize={limit}", f"--nofile={files}", "--core=0"]
 
     def _qemu(self, volumes: Volumes) -> list[str]:

@@ -13,9 +13,9 @@ def _module():
     return modules()["drbd_common"]
 
 
-def installed(cable: int = 125, agreed: dict[str, str] | None = None, text: str = "") -> str:
+def installed(cable: int = 125, agreed: dict[str, str] | None = None, text: str = "", ssds: bool = False) -> str:
     """`cable`: MiB/s of the storage link. `text`: the file before."""
-    return str(_module().installed(text, cable, agreed or {}))
+    return str(_module().installed(text, cable, agreed or {}, ssds))
 
 
 def with_secret(secret: str) -> str:

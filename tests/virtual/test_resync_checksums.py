@@ -82,7 +82,8 @@ def pair() -> Iterator[Pair]:
 def test_playbooks_turn_checksums_on_and_off_without_a_disconnect(pair: Pair) -> None:
     for rotational in (1, 0):
         pair.run("node1", f"echo {rotational} | tee /sys/block/dm-*/queue/rotational")
-        assert pair.module("node1") == {"changed": False, "enabled": False, "faster": not rotational, "obstacle": ""}
+        kind = {"faster": not rotational, "ssds": not rotational}
+        assert pair.module("node1") == {"changed": False, "enabled": False, "obstacle": "", **kind}
     for enabled in (True, False):
         pair.run("node1", "dmesg --clear")
         assert all(pair.module(node, enabled)["changed"] for node in NODES)

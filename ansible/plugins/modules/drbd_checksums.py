@@ -35,6 +35,10 @@ faster:
   description: Checksums suit this node's link, processor and disks.
   type: bool
   returned: without the option enabled
+ssds:
+  description: This node has the guests' disks on SSDs.
+  type: bool
+  returned: without the option enabled
 obstacle:
   description: Why the setting must not change now, or empty.
   type: str
@@ -57,11 +61,11 @@ KEY, ALGORITHM = "common net csums-alg", "sha256"
 LINK_LIMIT, LINK_LIMIT_WITH_SHA = 125, 625
 
 
-def is_faster(max_rate: str, cpuinfo: str, rotational: list[str]) -> bool:
+def is_faster(max_rate: str, cpuinfo: str, ssds: bool) -> bool:
     """`max_rate` is the link's speed. A hard disk would have to read each changed block, and then write it."""
     rate = mib_per_second(max_rate)
     limit = LINK_LIMIT_WITH_SHA if "sha_ni" in cpuinfo.split() else LINK_LIMIT
-    return rate is not None and rate <= limit and set(rotational) == {"0"}
+    return rate is not None and rate <= limit and ssds
 
 
 def obstacle(settings: dict[str, str], common_file: dict[str, str], proc_drbd: str) -> str:
@@ -85,16 +89,21 @@ def output(module: AnsibleModule, program: str, *words: str) -> str:
     return str(module.run_command([path, *words])[1]) if path else ""
 
 
-def report(module: AnsibleModule) -> dict[str, object]:
-    from kisscluster.cluster.observe.kernel import proc_drbd, text_of
-
-    settings = options(output(module, "drbdadm", "dump"))
+def has_ssds(module: AnsibleModule) -> bool:
     disks = output(module, "drbdadm", "sh-ll-dev", "all").split()
     disks = disks or output(module, "vgs", "--noheadings", "-o", "pv_name", module.params["volume_group"]).split()
     rotational = output(module, "lsblk", "--nodeps", "--noheadings", "-o", "ROTA", *disks).split() if disks else []
+    return set(rotational) == {"0"}
+
+
+def report(module: AnsibleModule) -> dict[str, object]:
+    from kisscluster.cluster.observe.kernel import proc_drbd, text_of
+
+    settings, ssds = options(output(module, "drbdadm", "dump")), has_ssds(module)
     return {
         "enabled": settings.get(KEY) == ALGORITHM,
-        "faster": is_faster(settings.get("common disk c-max-rate", ""), Path("/proc/cpuinfo").read_text(), rotational),
+        "faster": is_faster(settings.get("common disk c-max-rate", ""), Path("/proc/cpuinfo").read_text(), ssds),
+        "ssds": ssds,
         "obstacle": obstacle(settings, options(text_of(FILE)), text_of(proc_drbd())),
     }
 
@@ -112,7 +121,8 @@ def main() -> None:
     try:
         from kisscluster.cluster.commands.resync_checksums import switch
     except ImportError:  # such a node could not mend a change that a power loss has interrupted
-        module.exit_json(changed=False, enabled=False, faster=False, obstacle="a node lacks KISScluster 0.5")
+        too_old = "a node lacks KISScluster 0.5"
+        module.exit_json(changed=False, enabled=False, faster=False, ssds=has_ssds(module), obstacle=too_old)
     enabled = module.params["enabled"]
     if enabled is None:
         module.exit_json(changed=False, **report(module))

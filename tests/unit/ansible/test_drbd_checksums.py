@@ -1,5 +1,7 @@
 """Where and when the playbooks turn on checksums for resyncs."""
 
+from unittest import mock
+
 import pytest
 
 from kisscluster.cluster.decide.checksums import switched
@@ -15,7 +17,8 @@ MODULE = modules()["drbd_checksums"]
     ("312M", "avx2 sha_ni", "0", True), ("1250M", "sha_ni", "0", False), ("1G", "sha_ni", "0", False),
     ("125M", "sha_ni", "01", False), ("125M", "sha_ni", "", False), ("", "sha_ni", "0", False)])
 def test_checksums_need_ssds_and_a_slow_link(rate: str, flags: str, rotational: str, faster: bool) -> None:
-    assert MODULE.is_faster(rate, f"flags : {flags}\n", list(rotational)) == faster
+    with mock.patch.object(MODULE, "output", side_effect=["/dev/vg0/web1", "\n".join(rotational)]):
+        assert MODULE.is_faster(rate, f"flags : {flags}\n", MODULE.has_ssds(mock.Mock())) == faster
 
 
 @pytest.mark.parametrize(("more", "state", "reason"), [

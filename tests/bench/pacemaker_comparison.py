@@ -6,6 +6,7 @@ corosync keeps its default timeouts.
 
 from __future__ import annotations
 
+import statistics
 import time
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, closing, contextmanager
@@ -21,6 +22,7 @@ from tests.lab.pair import NODES, PRODUCTION, STORAGE, SWITCH, VMS, Dot, Pair, l
 PACKAGES = "corosync crmsh netbase pacemaker pacemaker-cli-utils resource-agents".split()
 VM, HOME, OTHER = "web1", "node1", "node2"
 CROWD, TEN_GUESTS, IDLE = 10, "power loss, ten guests", "idle processor time, ten guests"
+RUNS = 3  # on containers; the median counts
 SOON = 300.0  # seconds; an emulated machine takes minutes for what others do in one
 COROSYNC = """\
 totem {{
@@ -195,18 +197,26 @@ def beside(on_virtual_machines: bool) -> Iterator[tuple[str, float, float, str]]
     else:
         alone = partial(start_pacemaker, {VM: container.DISKS[VM]}, "tcg")
         ways = partial(container_pair, start_kisscluster), partial(container_pair, alone, *PACKAGES)
-    for (name, our, unit), (_, their, _) in zip(list(measured(ways[0], OURS)), measured(ways[1], THEIRS), strict=True):
+    runs = [list(zip(list(measured(ways[0], OURS)), measured(ways[1], THEIRS), strict=True))
+            for _ in range(1 if on_virtual_machines else RUNS)]
+    for results in zip(*runs, strict=True):
+        name, _, unit = results[0][0]
+        our, their = (statistics.median(value for _, value, _ in side) for side in zip(*results, strict=True))
         yield name, our, their, unit
     if not on_virtual_machines:
         yield from beside_with_ten_guests()
 
 
-def beside_with_ten_guests() -> Iterator[tuple[str, float, float, str]]:
+def with_ten_guests(measure: Callable[[Pair], float]) -> tuple[float, float]:
     with crowd(CROWD) as pair:
-        our_share, our_seconds = idle_share(pair), power_loss_seconds(pair)
+        our = measure(pair)
     with crowded(CROWD):
         disks = {vm: container.DISKS[vm] for vm in VMS}
         with container_pair(partial(start_pacemaker, disks, "tcg"), *PACKAGES) as rival:
-            their_share, their_seconds = idle_share(rival), power_loss_seconds(rival)
-    yield IDLE, 100 * our_share, 100 * their_share, "%"
-    yield TEN_GUESTS, our_seconds, their_seconds, "s"
+            return our, measure(rival)
+
+
+def beside_with_ten_guests() -> Iterator[tuple[str, float, float, str]]:
+    runs = [with_ten_guests(power_loss_seconds) for _ in range(RUNS)]
+    yield TEN_GUESTS, *map(statistics.median, zip(*runs, strict=True)), "s"
+    yield IDLE, *(100 * share for share in with_ten_guests(idle_share)), "%"

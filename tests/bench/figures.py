@@ -13,13 +13,13 @@ from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
 from kisscluster.cluster.for_tools import rehearsal_inputs
-from tests.bench import backup_cost, configure_cost, migration_time, pacemaker_comparison
+from tests.bench import backup_cost, configure_cost, guest_latency, migration_time, pacemaker_comparison
 from tests.bench.command_cost import GUESTS, doctor
 from tests.bench.container_failover import crowd, crowd_failover_seconds, failover_seconds
 from tests.bench.idle_load import idle
 from tests.bench.processor_time import idle_share, process_seconds, processor_seconds
 from tests.cli.node import FakeNode
-from tests.lab import package
+from tests.lab import drbd_common, package
 from tests.lab.container import ContainerPair
 from tests.lab.net import Net
 from tests.lab.pair import NODES
@@ -232,6 +232,27 @@ def resyncs() -> Iterator[Figure]:
         yield Figure(f"resync after a crash, {name}", run.seconds / old.seconds, limit, "times 0.4", remark)
 
 
+def latency() -> Iterator[Figure]:
+    """What each job adds to a guest's median write, beside DRBD's defaults and the options of 0.7."""
+    versions = {"now": drbd_common.installed(ssds=True), "0.7": guest_latency.OF_0_7, "DRBD": guest_latency.DEFAULTS}
+    columns = {version: guest_latency.column(common) for version, common in versions.items()}
+    quiet = statistics.median(columns["now"][guest_latency.QUIET].others)
+    for name, result in columns["now"].items():
+        times, limit = (result.others, 20) if result.others else (result.concerned, 50)
+        remark = "".join(f"\n{version:>12}: {column[name]}" for version, column in columns.items())
+        yield Figure(f"{name} adds", statistics.median(times) - quiet, limit, "ms", remark)
+    used = columns["now"][guest_latency.FULL_RESYNC].speed / guest_latency.LINK
+    yield Figure("a full resync leaves of the link", 100 * (1 - used), 15, "%")
+
+
+def resync_speeds() -> Iterator[Figure]:
+    """Beside the options of 0.7."""
+    for name, case in guest_latency.RESYNCS.items():
+        (new,) = guest_latency.measure([case], drbd_common.installed(ssds=not case.rotating))
+        (old,) = guest_latency.measure([case], guest_latency.OF_0_7)
+        yield Figure(f"resync, {name}", old.speed / new.speed, 1.1, "times 0.7", f"{new}; 0.7: {old}")
+
+
 def others(world: str) -> Iterator[Figure]:
     """Compare with Pacemaker. Its figure is the limit, or twice that under tcg, where a program's start takes seconds.
 
@@ -253,6 +274,7 @@ PARTS: dict[str, Callable[[], Iterator[Figure]]] = {
     "commands": commands, "work": work, "heartbeat": heartbeat, "idle": idle_nodes, "containers": containers,
     "guests": guests, "configure": configure, "night": night, "backups": backups,
     "migrations": migrations, "sample": sample, "pauses": pauses, "resyncs": resyncs,
+    "latency": latency, "resync-speeds": resync_speeds,
     "crowds": crowds, "idle-container": idle_beside_release,
     "others": lambda: others("container"), "virtual": virtual,
     "virtual-others": lambda: others("virtual")}

@@ -102,11 +102,12 @@ class FakeNode:
             thread.join()
 
     @contextmanager
-    def started(self, command: str, *arguments: str) -> Iterator[subprocess.Popen[bytes]]:
+    def started(self, command: str, *arguments: str,
+                stderr: int = subprocess.DEVNULL) -> Iterator[subprocess.Popen[bytes]]:
         """Start a command in the background. It is killed at the end of the block."""
         with self.beating(), subprocess.Popen(self.unit(command, *arguments), env=self.environment(),
                                               stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL,
-                                              stderr=subprocess.DEVNULL) as process:
+                                              stderr=stderr) as process:
             try:
                 yield process
             finally:

@@ -17,6 +17,10 @@ MAX_ADDRESSES = 16  # reported per guest
 MAX_CLOCK_LAG = 1.0  # seconds that the guest's clock may lag before it is set
 
 
+class ClocksDiffer(Exception):
+    """The guest's clock was left as it is."""
+
+
 class Thawed(NamedTuple):
     was_frozen: bool
     complaint: str = ""  # the agent's error, although the guest is thawed
@@ -91,13 +95,18 @@ def addresses(where: str, macs: tuple[str, ...]) -> list[str]:
     return out[:MAX_ADDRESSES]
 
 
-def set_clock(where: str) -> float:
-    """Correct the guest's clock after a pause. Return the correction in seconds."""
+def set_clock(where: str, longest_pause: float = float("inf")) -> float:
+    """Correct the guest's clock after a pause. Return the correction in seconds.
+
+    Raises ClocksDiffer if the pause cannot explain the difference: this node's clock may be the wrong one.
+    """
     if not listens(where):
         return 0.0
     with Agent(where) as agent:
         reply = agent.execute("guest-get-time")
         late = clock.wall() - reply / 1e9 if isinstance(reply, int) and 0 < reply < 1 << 63 else 0.0
+        if abs(late) > longest_pause:
+            raise ClocksDiffer(f"its clock is {abs(late):.0f} s {'behind' if late > 0 else 'ahead of'} the node's")
         if late < MAX_CLOCK_LAG:
             return 0.0
         agent.execute("guest-set-time", time=int(clock.wall() * 1e9))

@@ -1,6 +1,7 @@
 """kc-migrate on the node that receives the guest, with a fake QEMU."""
 
 import subprocess
+import time
 from typing import Any
 
 import pytest
@@ -9,6 +10,7 @@ from tests.cli.drbd_states import BOTH_PRIMARY, FROZEN, PRIMARY, SECONDARY
 from tests.cli.fake_qemu import FakeQemu, fake_qemu
 from tests.cli.migration import RESET_UNITS, RUNS_HERE, allow_demotion, receiver, report
 from tests.cli.node import DEAD, HEALTHY, FakeNode, until
+from tests.unit.hypervisor.fake_agent import reply, serving, with_sync
 
 
 def test_migrated_guest_resumes_only_after_the_sender_confirms_and_demotes_its_disk(node: FakeNode) -> None:
@@ -190,3 +192,21 @@ def test_migrate_with_the_direct_option_does_nothing_if_no_migration_was_request
     assert node.call("kc-migrate", "--direct", "web1").returncode == 0
     assert node.call("kc-migrate", "--direct", "web2").returncode == 1
     assert node.called() == []
+
+
+@pytest.mark.parametrize(("late", "warning"), [(5, ""), (300, "s behind the node's"), (-7200, "s ahead of the node's")])
+def test_guests_clock_is_set_only_if_the_pause_explains_the_difference(node: FakeNode, late: int, warning: str) -> None:
+    def answer(command: str, fake: FakeQemu) -> Any:
+        return [{"label": "agent", "frontend-open": True}] if command == "query-chardev" else receiver(command, fake)
+
+    agent = with_sync(lambda command, _: reply(int((time.time() - late) * 1e9) if command == "guest-get-time" else {}))
+    node.drbd("web1", BOTH_PRIMARY)
+    node.facts({"peer/local/outgoing/web1": "go", "local/incoming/web1": "16010"})
+    with (fake_qemu(node, answer), serving(node.run / "vm/web1/agent", agent) as asked,
+          node.started("kc-migrate", "--direct", "web1", stderr=subprocess.PIPE) as process):
+        until(lambda: report(node))
+        node.facts({"peer/local/outgoing/web1": "gone"})
+        node.drbd("web1", PRIMARY)
+        log = process.communicate(timeout=30)[1].decode()
+    assert process.returncode == 0 and ("guest-set-time" in asked) == (not warning)
+    assert (f"{warning}, and was not set" in log) == bool(warning)

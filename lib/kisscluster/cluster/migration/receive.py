@@ -1,7 +1,5 @@
 """Take the receiver's steps in a live migration. decide/migration/receiver.py chooses them."""
 
-from contextlib import suppress
-
 from kisscluster.base import clock, journal
 from kisscluster.base.cli import Call
 from kisscluster.base.config import Vm
@@ -13,7 +11,7 @@ from kisscluster.base.systemd import unit, wait_for
 from kisscluster.cluster.act import confine, drbd
 from kisscluster.cluster.decide.migration.protocol import DECLINED, NO, SENDING, abort_reason, port_of
 from kisscluster.cluster.decide.migration.reasons import Cause, Reason
-from kisscluster.cluster.decide.migration.receiver import PAUSED, Facts, Phase, State, Step, next_step
+from kisscluster.cluster.decide.migration.receiver import INCOMING, PAUSED, Facts, Phase, State, Step, next_step
 from kisscluster.cluster.for_tools import thaw
 from kisscluster.cluster.migration import negotiation
 from kisscluster.cluster.migration.context import Migration, run_phases
@@ -21,7 +19,9 @@ from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.hypervisor import multicast, qemu
 from kisscluster.hypervisor.agent import TIMEOUT as AGENT
-from kisscluster.hypervisor.agent import set_clock
+from kisscluster.hypervisor.agent import ClocksDiffer, set_clock
+
+SWITCHOVER = 30.0  # seconds that a guest may have paused before all its memory is here; QEMU aims at 3 or less
 
 
 class Receiver(Migration):
@@ -31,6 +31,7 @@ class Receiver(Migration):
         super().__init__(call, local, vm)
         self.port = port_of(self.facts.me.incoming)[0] or self.own_port()
         self.begun = clock.wall()  # for the journal
+        self.last_receiving = clock.monotonic()
         self.error: Reason | None = None
 
     def run(self) -> int:
@@ -51,7 +52,9 @@ class Receiver(Migration):
         error, self.error = self.error, None
         if not error and state.step not in (Step.PREPARE, Step.DISCARD):  # the next step follows those at once
             self.refresh()
-        return Facts(self.node, self.facts, self.state(), self.ended(), self.interrupted, error)
+        if (status := self.state()) == INCOMING:
+            self.last_receiving = clock.monotonic()
+        return Facts(self.node, self.facts, status, self.ended(), self.interrupted, error)
 
     def act(self, state: State) -> None:
         match state.step:
@@ -112,5 +115,13 @@ class Receiver(Migration):
             multicast.ask(interface, self.local.config.me.production)
         self.close(Run.INCOMING)
         thaw.rescue(self.call, self.name, AGENT)
-        with suppress(Failure):  # its clock stopped during the migration
-            set_clock(qemu.folder(self.call.run.root, self.name))
+        self.correct_clock()
+
+    def correct_clock(self) -> None:
+        """The guest's clock stood still while it was paused."""
+        try:
+            set_clock(qemu.folder(self.call.run.root, self.name), SWITCHOVER + clock.monotonic() - self.last_receiving)
+        except ClocksDiffer as difference:
+            self.call.warn(f"{self.name}: {difference}, and was not set: check both with timedatectl")
+        except Failure:
+            pass  # its agent does not answer, or refuses

@@ -112,3 +112,5 @@ def test_guest_with_the_host_processor_cannot_migrate_between_different_processo
     node.facts({"kvm": "6.85.7.1"})
     assert why("hardware = 3").endswith(": cpu = x86-64-v2 and hardware = 5 suit both")
     assert why("hardware = 1").endswith(": cpu = x86-64-v2 suits both"), "its devices would move"
+    node.facts({"processor": "New, x86-64-v4, GenuineIntel 2"})
+    assert why().endswith("in their flags, probably after a kernel or microcode update: cpu = x86-64-v4 suits both")

@@ -59,6 +59,8 @@ def cpu_mismatch(local: LocalNode, vm: Vm) -> str:
         return ""
     level = common(mine, theirs)
     both = f"the nodes' processors differ ({mine.name}, {mine.level}; {theirs.name}, {theirs.level})"
+    if mine.name == theirs.name:
+        both = "the nodes' processors differ only in their flags, probably after a kernel or microcode update"
     if level and vm.hardware in PROTECTED and local.run.has(Run.KEPT_KVM):
         return f"{both}: cpu = {level} and hardware = {PROTECTED[vm.hardware]} suit both"
     return f"{both}: cpu = {level} suits both" if level else both

@@ -450,7 +450,7 @@ ALARMS = {
     "slowed:migration": Row(WARNING, "its live migration slows it down by half or more", "",
         "this ends with the migration: kc-status shows the time left"),
     "unmovable:restart": Row(WARNING, "cannot migrate live, so a planned move restarts it: {reason}"),
-    "keys:old": Row(WARNING, "Secure Boot lacks Microsoft's keys of 2023, so an updated Windows does not boot", "",
+    "keys:old": Row(WARNING, "Secure Boot lacks some of Microsoft's keys of 2023, so it may not boot after updates", "",
         "add them with Debian 13's python3-virt-firmware, or switch Secure Boot off: "
         "see /usr/share/doc/kisscluster/guests.md", stops_upgrade=False),
     "usb:lost": Row(WARNING, "on {node} it would lack its USB device: {reason}", "",  # one of the next two rows

@@ -8,8 +8,9 @@ from kisscluster.base.run import Runner
 from kisscluster.base.state import system_path
 from kisscluster.hypervisor.hardware import VARIABLES
 
-# The certificates that sign Windows' boot manager. Variables hold these names as plain text.
-OLD_KEY, NEW_KEY = b"Microsoft Windows Production PCA 2011", b"Windows UEFI CA 2023"
+# Variables hold the names of their certificates as plain text.
+OLD_KEY = b"Microsoft Windows Production PCA 2011"
+NEW_NAMES = (b"Windows UEFI CA 2023", b"Microsoft UEFI CA 2023", b"Microsoft Corporation KEK 2K CA 2023")
 CERTIFICATES = "/usr/lib/python3/dist-packages/virt/firmware/certs"  # of python3-virt-firmware
 NEW_KEYS = {
     "WindowsUEFICA2023.pem": "--add-db",
@@ -22,7 +23,7 @@ TIMEOUT = 60.0  # seconds; a node that starts all its guests is slow
 
 def lacks_new_keys(variables: bytes) -> bool:
     """Variables without any key of Microsoft's are the administrator's choice."""
-    return OLD_KEY in variables and NEW_KEY not in variables
+    return OLD_KEY in variables and not all(name in variables for name in NEW_NAMES)
 
 
 def with_new_keys(runner: Runner, vm: Vm, template: str) -> bytes | None:

@@ -10,9 +10,10 @@ from tests.cli.kc_vm_start.direct_start import direct_start
 from tests.cli.node import FakeNode, put
 
 SIZE = 540672
-OLD_KEY, NEW_KEY = b"Microsoft Windows Production PCA 2011", b"Windows UEFI CA 2023"
+OLD_KEY = b"Microsoft Windows Production PCA 2011"
+NEW_KEYS = b"Windows UEFI CA 2023, Microsoft UEFI CA 2023, Microsoft Corporation KEK 2K CA 2023"
 CERTIFICATES = ("WindowsUEFICA2023.pem", "MicrosoftUEFICA2023.pem", "MicrosoftCorporationKEK2KCA2023.pem")
-WARNING = "Secure Boot lacks Microsoft's keys of 2023"
+WARNING = "Secure Boot lacks some of Microsoft's keys of 2023"
 
 
 def uefi_variables(*keys: bytes) -> bytes:
@@ -34,7 +35,7 @@ def install_tool(node: FakeNode, script: str = 'cat "$NEW" > "$output"') -> None
     """An imitation of python3-virt-firmware. tests/container/test_secure_boot.py has the real one."""
     for name in CERTIFICATES:
         put(node.base / "root/usr/lib/python3/dist-packages/virt/firmware/certs" / name, "")
-    (node.base / "new.fd").write_bytes(uefi_variables(OLD_KEY, NEW_KEY))
+    (node.base / "new.fd").write_bytes(uefi_variables(OLD_KEY, NEW_KEYS))
     tool = node.base / "bin/virt-fw-vars"
     tool.write_text(f"#!/bin/sh\nNEW={node.base}/new.fd\nfor output; do :; done\n{script}\n")
     tool.chmod(0o755)
@@ -49,7 +50,7 @@ def start_secure(node: FakeNode) -> str:
 def test_new_uefi_variables_get_microsofts_keys_of_2023(node: FakeNode, variables: Path) -> None:
     install_tool(node)
     assert start_secure(node) == ""
-    assert variables.read_bytes()[:SIZE] == uefi_variables(OLD_KEY, NEW_KEY)
+    assert variables.read_bytes()[:SIZE] == uefi_variables(OLD_KEY, NEW_KEYS)
     assert "[keys]" not in node.call("kc-status").stdout
 
 
@@ -65,7 +66,7 @@ def test_missing_secure_boot_keys_of_2023_are_a_warning_while_the_guest_runs(nod
 
 
 @pytest.mark.parametrize("has_tool", [False, True])
-@pytest.mark.parametrize(("keys", "warns"), [((OLD_KEY,), True), ((OLD_KEY, NEW_KEY), False), ((b"our own",), False)])
+@pytest.mark.parametrize(("keys", "warns"), [((OLD_KEY,), True), ((OLD_KEY, NEW_KEYS), False), ((b"our own",), False)])
 def test_existing_uefi_variables_are_left_unchanged_with_a_warning_if_they_have_only_microsofts_old_key(
         node: FakeNode, variables: Path, has_tool: bool, keys: tuple[bytes, ...], warns: bool) -> None:
     if has_tool:

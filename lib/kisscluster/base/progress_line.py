@@ -19,6 +19,7 @@ from kisscluster.base.state import printable
 
 INTERVAL = 1.0  # seconds between two updates, and before the first
 MIN_SAMPLE = 3.0  # seconds that a step must have run before its end is estimated
+STALLED = 30.0  # seconds without progress after which that is shown instead of the estimate
 DEFAULT_COLUMNS = 80  # a serial console reports none
 
 
@@ -31,10 +32,14 @@ class Step(NamedTuple):
     first: int = 0
     since: float = 0.0
     limit: float = 0.0  # seconds from `since` after which the command stops waiting
+    advanced: float = 0.0  # when `done` last grew
+    interval: float = 0.0  # seconds that it had taken to grow; kc-compare pauses for minutes between its portions
 
     def after(self, text: str, done: int, total: int, now: float) -> "Step":
         continues = (text, total) == (self.text, self.total) and done >= self.done
-        return self._replace(done=done) if continues else Step(text, done, total, done, now)
+        if not continues:
+            return Step(text, done, total, done, now, advanced=now)
+        return self._replace(done=done, advanced=now, interval=now - self.advanced) if done > self.done else self
 
     def sentence(self, now: float) -> str:
         if self.limit and (left := self.since + self.limit - now) > 0:
@@ -42,6 +47,8 @@ class Step(NamedTuple):
         if not self.total:
             return f"{self.text}: {amount(self.done)}" if self.done else self.text
         text = f"{self.text}: {min(100, self.done * 100 // self.total)} % of {amount(self.total)}"
+        if self.done < self.total and now - self.advanced >= max(STALLED, 3 * self.interval):
+            return f"{text}, no progress for {about(now - self.advanced)}"
         if now - self.since < MIN_SAMPLE or not self.first < self.done < self.total:
             return text
         speed = (self.done - self.first) / (now - self.since)

@@ -60,6 +60,18 @@ def test_configure_shows_the_step_that_the_playbook_names(tmp_path: Path) -> Non
         assert terminal.wait() == 0 and terminal.screen()[0] == "last"
 
 
+@pytest.mark.needs("ansible-playbook")
+def test_configure_shows_a_step_while_it_runs_although_ansible_does_not_flush(tmp_path: Path) -> None:
+    pair = ConfigurePair(tmp_path)
+    put(tmp_path / "step.py", "import os\nfrom ansible.utils.display import Display\n"
+        f"Display().display('%progress:copying the images of erp')\nos.system({hold(pair)!r})\n")
+    pair.set_playbook(f"/usr/bin/python3 {tmp_path}/step.py")
+    with typed(pair, "kc-configure --check") as terminal:
+        keeps_showing(terminal, "copying the images of erp")
+        (tmp_path / "hold").unlink()
+        assert terminal.wait() == 0
+
+
 def test_configure_shows_an_error_of_ansible_without_remains_of_colours(tmp_path: Path) -> None:
     """Ansible would also colour its log, whose escape characters kc-configure prints as question marks."""
     pair = ConfigurePair(tmp_path)

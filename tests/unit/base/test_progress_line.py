@@ -44,13 +44,27 @@ def test_line_is_due_well_within_five_seconds() -> None:
 
 def test_time_left_follows_from_the_speed_of_the_current_step() -> None:
     step = Step().after("copying", GIB, 10 * GIB, 100)
-    assert step.sentence(200) == "copying: 10 % of 10.0 GiB"
+    assert step.sentence(105) == "copying: 10 % of 10.0 GiB"
     step = step.after("copying", 2 * GIB, 10 * GIB, 101)
     assert step.sentence(101) == "copying: 20 % of 10.0 GiB"
-    assert step.sentence(160) == "copying: 20 % of 10.0 GiB, about 8 min left"
+    step = step.after("copying", 3 * GIB, 10 * GIB, 160)
+    assert step.sentence(168) == "copying: 30 % of 10.0 GiB, about 4 min left"
     assert step.after("copying", 11 * GIB, 10 * GIB, 160).sentence(200) == "copying: 100 % of 10.0 GiB"
-    assert step.after("writing", 3 * GIB, 10 * GIB, 160).sentence(200) == "writing: 30 % of 10.0 GiB"
+    assert step.after("writing", 3 * GIB, 10 * GIB, 160).sentence(165) == "writing: 30 % of 10.0 GiB"
     assert step.after("writing", GIB, 0, 160).sentence(200) == "writing: 1.0 GiB"
+
+
+def test_stalled_copy_shows_for_how_long_instead_of_the_time_left() -> None:
+    step = Step()
+    for done, now in ((0, 100), (5, 110), (5, 160)):
+        step = step.after("copying", done * GIB, 10 * GIB, now)
+    assert step.sentence(161) == "copying: 50 % of 10.0 GiB, no progress for 51 s"
+    assert step.after("copying", 6 * GIB, 10 * GIB, 162).sentence(163).endswith(", about 42 s left")
+
+
+def test_work_that_pauses_regularly_keeps_its_estimate() -> None:
+    step = Step().after("comparing", 0, 10 * GIB, 100).after("comparing", GIB, 10 * GIB, 400)
+    assert step.sentence(699).endswith(" left") and "no progress" in step.sentence(1300)
 
 
 def test_wait_with_a_limit_counts_down_from_the_start_of_that_step() -> None:

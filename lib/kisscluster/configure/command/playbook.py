@@ -28,6 +28,7 @@ YAML_OUTPUT = "ANSIBLE_CALLBACK_RESULT_FORMAT=yaml"  # prints each error on its 
 # sftp and scp fail if root's .bashrc on the peer prints something
 SSH_TRANSFER = {"ansible_ssh_transfer_method": "piped", "ansible_ssh_pipelining": "true"}
 BRIEF = "ANSIBLE_STDOUT_CALLBACK=kisscluster.pair.brief"
+UNBUFFERED = "PYTHONUNBUFFERED=1"  # Ansible does not flush its lines, so each step would be shown only after its end
 COLLECTIONS = "/usr/share/ansible/collections"
 WITHOUT_PLANNER = ("0.2", "0.3")  # our playbook cannot configure these releases, but theirs can configure ours
 END_TIMEOUT = 10.0  # seconds for which Ansible may end its workers
@@ -139,6 +140,8 @@ def run_playbook(call: Call, config: Config, peer: Peer | None, environment: lis
     call.remove(call.run, Run.PLAYBOOK_REPORT)
     call.write(call.run, Run.INVENTORY, json.dumps({"kisscluster": group}))
     settings = [YAML_OUTPUT, *(one for one in environment if one != BRIEF)] if call.options.verbose else environment
+    if call.progress_line and not call.dry:
+        settings = [*settings, UNBUFFERED]
     argv = ["env", *settings, "ansible-playbook", "-i", call.run.path(Run.INVENTORY), PLAYBOOK]
     argv += ["-e", f"vms_definitions={config.definitions}", "-e", f"vms_report={call.run.path(Run.PLAYBOOK_REPORT)}"]
     if call.options.vms:

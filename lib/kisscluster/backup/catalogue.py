@@ -67,7 +67,7 @@ class Catalogue:
         return (continued | self.active_pairs) & (self.pairs_of(guest).keys() - {self.pair})
 
     def since_restore(self, guest: Guest, pair: str = "") -> list[Backup]:
-        """What its earlier pairs have made since `pair` restored the guest, as happens after a rehearsal."""
+        """What its earlier pairs have made since `pair` restored the guest, as happens after a test restore."""
         pairs = self.pairs_of(guest, pair)
         return [backup for backup in self._with_uuid_of(guest) if backup.serial > pairs.get(backup.pair, inf)]
 

@@ -299,7 +299,8 @@ class Actor:
             words = f"is starting on {config.peer.name}: see kc-status"
         elif run.has(Run.FAILED / name):
             why = qemu.last_error(self.call.runner, unit("vm", name), clock.wall() - JOURNAL_WINDOW) or "its QEMU ended"
-            words = printable(f"failed to start on {config.me.name}: {why}; correct that, then: kc-vm-start {name}")
+            advice = f"correct that, then: kc-configure && kc-vm-start {name}"
+            words = printable(f"failed to start on {config.me.name}: {why}; {advice}")
         else:
             words = "does not run yet: see kc-status"
         if not step.iso:

@@ -32,7 +32,7 @@ def test_qemu_that_fails_a_moment_later_is_reported_with_its_error(
     monkeypatch.setattr(clock, "sleep", lambda _: node.facts({"local/running/web1": None, "local/failed/web1": ""}))
     words = await_start(node)
     assert words.startswith("failed to start on node1: ")
-    assert words.endswith("-foo: invalid option; correct that, then: kc-vm-start web1")
+    assert words.endswith("-foo: invalid option; correct that, then: kc-configure && kc-vm-start web1")
 
 
 def test_guest_on_the_peer_is_only_reported_as_starting(node: FakeNode) -> None:

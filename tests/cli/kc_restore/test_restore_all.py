@@ -226,7 +226,7 @@ def test_spare_pair_that_writes_to_the_store_does_not_hide_a_newer_backup(tmp_pa
     assert done.returncode == 69 and "without the data of its newest backup" in done.stderr
     third = SmallPair(tmp_path / "3", tmp_path / "store")
     plans = [third.must(*ALL, "--dry-run", name).stderr for name in offered(third.node.call(*ALL).stderr)]
-    assert ["may be a rehearsal's copy" in plan for plan in plans] == [True, False]
+    assert ["may come from a test restore" in plan for plan in plans] == [True, False]
 
 
 def test_guest_that_was_retired_after_a_rehearsal_does_not_count_as_restored(new: SmallPair) -> None:

@@ -129,7 +129,7 @@ def _newest(found: Contents, history: list[Backup]) -> str:
 
 
 def _has_newest(found: Contents, guest: Guest, member: Member, history: list[Backup]) -> bool:
-    """Whether this pair has restored the guest, and the lost pair has not backed it up since. A rehearsal is older."""
+    """Whether this pair has restored the guest, and the lost pair has not backed it up since. A test is older."""
     if not member.store or not (history or member.last):
         return True
     # A guest with a store of its own has no history in this one.
@@ -163,7 +163,7 @@ def _restoring(found: Contents, pair: SavedPair, member: Member) -> Step:
     if lacking := definition.lacking():
         then = f"left stopped until you approve its `{'` and `'.join(lacking)}`"
     if others := found.catalogue.since_restore(guest, pair.backup.pair):
-        then += f"; this may be a rehearsal's copy: the pair {others[-1].pair} went on until {others[-1].name}"
+        then += f"; this may come from a test restore: the pair {others[-1].pair} continued until {others[-1].name}"
     return Step(member, f"from {history[-1].name}, then {then}", tuple(history), definition=definition)
 
 

@@ -45,20 +45,36 @@ def _compose(text: str) -> Any:
 
 
 def parse(text: str) -> tuple[dict[Any, Any], dict[str, str]]:
-    """The keys of a trusted text, and warnings about those that YAML changes silently. Raises ValueError."""
+    """The keys of a trusted text, and warnings about those that YAML changes silently. Raises ValueError.
+
+    A warning about a nested key is stored under its path, such as import.cloud_init.address.
+    """
     with _plain_errors(text):
         top = _compose(text)
-        doubts = dict(_doubts(top))
+        doubts = dict(_changed_numbers(top)) | dict(_repeated_keys(top, "", set()))
         return yaml.constructor.SafeConstructor().construct_document(top), doubts
 
 
-def _doubts(top: Any) -> Iterator[tuple[str, str]]:
+def _repeated_keys(node: Any, prefix: str, seen: set[Any]) -> Iterator[tuple[str, str]]:
+    if isinstance(node, yaml.ScalarNode) or node in seen:  # an alias can form a loop
+        return
+    seen.add(node)
+    if isinstance(node, yaml.SequenceNode):
+        for item in node.value:
+            yield from _repeated_keys(item, prefix, seen)
+        return
     lines: dict[str, int] = {}
-    for key, value in top.value:
-        name, line = str(key.value), key.start_mark.line + 1
+    for key, value in node.value:
+        name, line = f"{prefix}{key.value}", key.start_mark.line + 1
         if name in lines:
             yield name, f"set in line {lines[name]} and in line {line}: expected it once"
         lines[name] = line
+        yield from _repeated_keys(value, f"{name}.", seen)
+
+
+def _changed_numbers(top: Any) -> Iterator[tuple[str, str]]:
+    for key, value in top.value:
+        name, line = str(key.value), key.start_mark.line + 1
         for item in value.value if isinstance(value, yaml.SequenceNode) else [value]:
             if item.tag in NUMBERS:
                 taken = str(yaml.constructor.SafeConstructor().construct_object(item))

@@ -18,6 +18,7 @@ MAX_USER_DATA = 256 << 10
 # With systemd-resolved, the first names only the node itself
 RESOLVERS = ("/etc/resolv.conf", "/run/systemd/resolve/resolv.conf")
 HEADER = re.compile(r"(?is)\s*+(#cloud-(config|boothook)|#!|#include|## template: jinja|.{,4000}MIME-Version:)")
+USER_KEYS = ("ssh_authorized_keys", "ssh-authorized-keys", "ssh_import_id", "ssh-import-id")
 # Arguments: the device and the file of user data. The planner adds the meta-data and the network configuration.
 WRITE = """
 folder=$(mktemp -d)
@@ -89,6 +90,15 @@ def _cloud_config_error(text: str, has_keys: bool) -> str:
         return "cloud-init ignores the key network in user data: remove it, and use cloud_init.address"
     if not isinstance(keys.get("ssh_authorized_keys", []), list):
         return "key ssh_authorized_keys: expected a list"
-    if has_keys and not keys.get("user") and not re.search(r"\bdefault\b", str(keys.get("users", "default"))):
-        return "no user would get the ssh keys: expected `default` among its users, or ssh_keys: [] in cloud_init"
+    users = keys.get("users", "default")
+    has_default_user = keys.get("user") or re.search(r"\bdefault\b", str(users))
+    if has_keys and not has_default_user and not _lists_keys(users):
+        expected = "`default` among its users, a user with ssh_authorized_keys, or ssh_keys: [] in cloud_init"
+        return f"no user would get an ssh key: expected {expected}"
     return ""
+
+
+def _lists_keys(users: object) -> bool:
+    return isinstance(users, list) and any(
+        user.get(key) for user in users if isinstance(user, dict) for key in USER_KEYS
+    )

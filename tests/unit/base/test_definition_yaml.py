@@ -126,3 +126,8 @@ def test_parsing_untrusted_yaml_takes_linear_time(head: str, filler: str) -> Non
 def test_a_failover_imports_no_yaml(module: str) -> None:
     code = f"import sys, kisscluster.{module}; sys.exit('yaml' in sys.modules)"
     subprocess.run([sys.executable, "-B", "-c", code], cwd=ROOT / "lib", check=True)
+
+
+def test_nested_key_is_repeated_only_within_one_mapping() -> None:
+    assert not parse("import: &loop [{file: a}, {file: b}, *loop]")[1]
+    assert parse("import:\n- file: a\n  file: b")[1] == {"import.file": "set in line 2 and in line 3: expected it once"}

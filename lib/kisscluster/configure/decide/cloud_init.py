@@ -5,6 +5,7 @@ import ipaddress
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
+from itertools import pairwise
 from typing import Any, NamedTuple
 
 import yaml
@@ -16,7 +17,7 @@ from kisscluster.configure.decide.facts import Node
 KEY = "cloud_init"
 SETTINGS = ("address", "gateway", "name_servers", "ssh_keys", "user_data")
 AUTHORIZED_KEYS = "/root/.ssh/authorized_keys"
-CARD = "enp0s8"  # systemd's name for the first card. Unlike its MAC address, it is the same in a clone
+CARD = "eth0"  # only a label: the MAC address selects the card, because its name depends on the image
 PUBLIC_KEY = re.compile(r"([\w@.-]+)\s+([A-Za-z0-9+/]+=*)(?:\s+(.*))?")
 Interface = ipaddress.IPv4Interface | ipaddress.IPv6Interface
 Address = ipaddress.IPv4Address | ipaddress.IPv6Address
@@ -96,7 +97,8 @@ def _network_errors(settings: Mapping[str, Any]) -> Iterator[tuple[str, object, 
             if key in settings:
                 yield key, settings[key], "only with address; without one the guest uses DHCP"
     elif not (own := interface(settings["address"])):
-        yield "address", settings["address"], "a host's address with its prefix length, such as 192.0.2.30/24"
+        expected = "a host's address with its prefix length, such as 192.0.2.30/24; omit it for DHCP"
+        yield "address", settings["address"], expected
     elif "gateway" in settings and not _is_gateway(remote_address(settings["gateway"]), own):
         yield "gateway", settings["gateway"], f"another host's address in {own.network}"
     for server in _listed(settings.get("name_servers", [])):
@@ -110,9 +112,17 @@ def _is_gateway(address: Address | None, own: Interface) -> bool:
     return _is_host(address, own) or (address.version == own.version == 6 and address.is_link_local)
 
 
+def _has_options(line: object) -> bool:
+    words = line.split() if isinstance(line, str) else []
+    places = [place for place, pair in enumerate(pairwise(words)) if public_key(" ".join(pair))]
+    return bool(places) and places[0] > 0
+
+
 def _login_errors(settings: Mapping[str, Any]) -> Iterator[tuple[str, object, str]]:
     for line in _listed(settings.get("ssh_keys", [])):
-        if not public_key(line):  # it may be a private key, so only its beginning is shown
+        if _has_options(line):
+            yield "ssh_keys", line[:30], "a key without options; a key with options belongs in user_data"
+        elif not public_key(line):  # it may be a private key, so only its beginning is shown
             yield "ssh_keys", str(line)[:30], "the whole line of a public key, as in id_ed25519.pub"
         elif line.count(" AAAA") > 1:  # the second key would be only a comment
             yield "ssh_keys", line[:30], "a list with one key in each item"
@@ -140,12 +150,11 @@ class Seed:
         host = self.name.replace("_", "-")
         return str(yaml.safe_dump({"instance-id": self.instance, "local-hostname": host, "public-keys": keys}))
 
-    @property
-    def network_config(self) -> str:
+    def network_config(self, mac: str) -> str:
         """Empty for DHCP, which is cloud-init's default."""
         if not self.address:
             return ""
-        card: dict[str, object] = {"addresses": [str(self.address)]}
+        card: dict[str, object] = {"match": {"macaddress": mac}, "addresses": [str(self.address)]}
         if self.name_servers:  # cloud-init reports an empty list as invalid
             card["nameservers"] = {"addresses": self.name_servers}
         if self.gateway:  # an older cloud-init does not know `to: default`

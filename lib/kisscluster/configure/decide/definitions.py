@@ -23,6 +23,7 @@ FORMATS = ("raw", "qcow2", "vmdk", "vdi", "vhdx", "vpc", "qed", "qcow")  # of qe
 EXTRA_SIZE = 4 * MIB
 OWN_FILE = "expected only in the file of the guest that is to be removed"
 ABSOLUTE = "expected a file's absolute path on the home node"
+IN_IMPORT = "it belongs in import, after the image, as in import: [/srv/images/debian.qcow2, {cloud_init: {}}]"
 # a value of QEMU's -vnc; the display number is the port minus 5900
 DISPLAY, FIRST_DISPLAY = re.compile(r"socket|none|(unix:/[^,]+|[^,\s]*:([0-5]?\d{1,4}))(,.+)?"), 5900
 
@@ -126,7 +127,8 @@ class Definition:
             return [self.error(f"expected {expected}", "name")]
         known, out = [*VM, *OWN_KEYS], []
         for key in [str(key) for key in self.values if key not in known]:
-            out.append(self.error(f"key {key}: {no_such_key(key, known)}", key))
+            why = IN_IMPORT if key.replace("-", "_") == cloud_init.KEY else no_such_key(key, known)
+            out.append(self.error(f"key {key}: {why}", key))
         if self.values.get("state", "present") not in ("present", "absent"):
             out.append(self.wrong("state", "expected present or absent"))
         elif self.absent and "state" in self.inherited:
@@ -229,7 +231,8 @@ class Folder:
             own, doubts = self._read(path)
             values = {"pool": self.request.pool, **common, **own}
             inherited = common.keys() - own.keys()
-            doubts = {**_port_as_display(values), **{key: unsure[key] for key in inherited & unsure.keys()}, **doubts}
+            of_defaults = {key: why for key, why in unsure.items() if key.partition(".")[0] in inherited}
+            doubts = {**_port_as_display(values), **of_defaults, **doubts}
             definition = Definition(path.removeprefix("vm/").removesuffix(".yml"), values, inherited, doubts)
             self.all[definition.name] = definition
             if not definition.absent:

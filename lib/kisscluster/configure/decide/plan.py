@@ -108,7 +108,7 @@ class Attempt:
         errors += [error for guest in self.absent for error in refusals.doubts(guest.definition, False)[0]]
         for guest in self.present:
             changed = any(node.confs.get(guest.name) != guest.conf for node in self.nodes)
-            doubts, warnings = refusals.doubts(guest.definition, changed)
+            doubts, warnings = refusals.doubts(guest.definition, changed, guest.fills)
             errors += refusals.of_guest(guest, orphans) + doubts
             errors += seed_refusals.of_guest(guest, self.folder.all.values())
             self.notes += warnings + refusals.ignored_image(guest) + list(suspicions.of_guest(guest))

@@ -51,11 +51,18 @@ def of_definition(definition: Definition, nodes: Sequence[Node]) -> list[Error]:
     return errors + [error for error in of_conf(definition, rest, nodes) if not error.key or error.key not in keys]
 
 
-def doubts(definition: Definition, changed: bool) -> tuple[list[Error], list[str]]:
+def doubts(definition: Definition, changed: bool, fills: bool = False) -> tuple[list[Error], list[str]]:
     """Probable mistakes, as errors and as warnings. They are errors if they could cause a change."""
-    found = [definition.at_source(definition.error(f"key {key}, {why}", key)) for key, why in definition.doubts.items()]
-    errors = [error for error in found if changed or error.key in OWN_KEYS]
-    return errors, [error.line for error in found if error not in errors]
+    errors, warnings = [], []
+    for path, why in definition.doubts.items():
+        key, _, nested = path.partition(".")  # only `import` has nested keys
+        error = definition.at_source(definition.error(f"key {path}, {why}", key))
+        matters = fills if nested else changed or key in OWN_KEYS
+        if matters:
+            errors.append(error)
+        else:
+            warnings.append(error.line)
+    return errors, warnings
 
 
 def _stop_first(name: str, node: Node) -> str:
@@ -163,8 +170,11 @@ def ignored_image(guest: Guest) -> list[str]:
     if not guest.exists or "import" in definition.inherited or images in ([], guest.record.kept.get("import")):
         return []
     if any(map(cloud_init.is_entry, images)):
-        why = f"a change cannot reach {guest.name}, which already has its disks. Make it inside the guest"
-        return [definition.error(f"key import: {why}, and remove the key. To replace the disks, {REMOVE_FIRST}").line]
+        why = f"a change cannot reach {guest.name}, which already has its disks. "
+        why += "Make it inside the guest, and delete `import` from this file. "
+        why += f"Or create the guest anew, which discards its data: kc-vm-stop {guest.name}; "
+        why += "add `state: absent` and `remove_disks: true`; kc-configure; delete those two lines; kc-configure"
+        return [definition.error(f"key import: {why}").line]
     why = f"ignored, because {guest.name} already has its disks. Remove the key. To replace the disks, {REMOVE_FIRST}"
     return [definition.wrong("import", why).line]
 

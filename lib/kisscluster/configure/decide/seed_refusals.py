@@ -26,8 +26,6 @@ def of_guest(guest: Guest, defined: Iterable[Definition]) -> Iterator[Error]:
     def wrong(why: str) -> Error:
         return definition.wrong("cloud_init.address", why, definition.seed_settings["address"])
 
-    if definition.values.get("slot") or str(definition.values.get("hardware")) == "1":
-        yield wrong("expected only without slot and hardware 1, which give the card another name")
     if str(seed.address.ip) in guest.home.lan_addresses:
         yield wrong("expected a free address, but this is a node's or the ping address")
     for other in defined:

@@ -161,7 +161,10 @@ def pieces(guest: Guest) -> list[steps.CopyPiece]:
     """Each piece is a round of its own, so that the progress can be shown."""
     found = []
     for copy in guest.definition.copies:
-        texts = [guest.seed.meta_data, guest.seed.network_config] if copy.is_seed and guest.seed else []
+        texts = []
+        if copy.is_seed and guest.seed:
+            mac = parsed(guest.name, guest.conf, guest.home).mac[0]
+            texts = [guest.seed.meta_data, guest.seed.network_config(mac)]
         found += [(argv + texts, size) for argv, size in guest.home.images[f"{guest.name}/{copy.volume}"].pieces]
     sums = list(accumulate(size for _, size in found))
     return [

@@ -21,4 +21,5 @@ def test_cloud_image_boots_by_grub_and_accepts_the_users_key() -> None:
         name, route, *keys = ssh_lines(pair, SHOP, "hostname; ip route show default; cat .ssh/authorized_keys")
         assert name == "shop" and route.startswith("default via 192.0.2.1 ")
         assert keys == pair.read("node1", f"{KEY}.pub").splitlines()
+        assert ssh_lines(pair, SHOP, "lsblk -no LABEL /dev/disk/by-id/scsi-0QEMU_QEMU_HARDDISK_disk1") == ["cidata"]
         assert "\nLoading Linux ...\n" in pair.run("node1", "true | kc-console shop", timeout=30).stdout

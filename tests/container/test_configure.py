@@ -36,7 +36,7 @@ WRONG: dict[str, list[tuple[str, str]]] = {
     "identity": [("a b", "a UUID"), (WEB1, "not that of web1")],
     "nic": [("e1000", "virtio, e1000e, rtl8139 or vmxnet3")],
     "slot": [("[0]", "a different slot number")],
-    "hardware": [("11", "a number from 1 to 10")],
+    "hardware": [("13", "a number from 1 to 12")],
     "cpu": [("EPYC", "x86-64-v3")],
     "firmware": [("efi", "bios, uefi or secureboot")],
     "tpm": [("2.0", "no or yes")],

@@ -13,8 +13,9 @@ import pytest
 
 from tests.container.checks import MAX_PAUSE, assert_no_write_lost, assert_ran_at_home, stored_files
 from tests.container.conftest import make_healthy, ready, runs, third_guest
-from tests.container.preparation import copy_package
-from tests.lab import package
+from tests.container.definitions import DEFAULTS, DEFINITIONS, configure
+from tests.container.preparation import copy_package, renew_without_guests
+from tests.lab import container_root, package
 from tests.lab.container import ContainerPair
 from tests.lab.memory_mark import mark, marked
 from tests.lab.pair import NODES, VMS, other, slowness
@@ -195,3 +196,39 @@ def test_downgrade_and_second_upgrade_keep_guests_and_files(upgraded: ContainerP
     for vm in GUESTS:
         pair.wait(lambda vm=vm: runs(pair, vm, VMS[vm].home), SOON, f"{vm} runs at home")
         assert_no_write_lost(pair, vm, other(VMS[vm].home))
+
+
+def test_cloud_guest_of_0_7_keeps_its_devices_and_seed_and_migrates_both_ways_in_a_mixed_pair() -> None:
+    """mail is created while the versions differ, and wiki afterwards. The guests boot no system."""
+    def create(vm: str, address: str) -> set[str]:
+        entry = f"cloud_init: {{address: {address}/24, ssh_keys: []}}"
+        text = f"node: node1\ndisks: [4M, 1M]\nimport:\n- /root/image.raw\n- {entry}\n"
+        pair.write("node1", f"{DEFINITIONS}/vm/{vm}.yml", text)
+        assert "runs on node1" in configure(pair, "node1")
+        return hardware(pair, vm, "node1")
+
+    def stored() -> list[str]:
+        files = f"cat /etc/kisscluster/vm/shop.conf; head -c 1M {container_root.DISKS}/shop.1 | sha256sum"
+        return [pair.run(node, files).stdout for node in NODES]
+
+    def migrate(vm: str, node: str) -> None:
+        pair.wait(lambda: not pair.run(node, f"kc-migrate {vm}", 60, check=False).returncode, SOON, f"{vm} migrates")
+        assert hardware(pair, vm, other(node)) == machines[vm]
+
+    with closing(ContainerPair(package.released("1a27b63a"), ["cloud-image-utils"])) as pair:
+        renew_without_guests(pair)
+        pair.run("node1", "yes | head -c 1M > /root/image.raw")
+        pair.write("node1", f"{DEFINITIONS}/defaults.yml", DEFAULTS)
+        machines = {"shop": create("shop", "192.0.2.30")}
+        before = stored()
+        for node in NODES:
+            upgrade(pair, node)
+            pair.wait(lambda: not any(pair.run(one, "kc-status -q", check=False).returncode for one in NODES),
+                      2 * SOON, "the pair is healthy")
+            assert not re.search(r"shop(\.yml)?:", configure(pair, "node1")) and stored() == before
+            if node == "node1":
+                machines["mail"] = create("mail", "192.0.2.31")
+            for vm in machines:
+                migrate(vm, "node1")
+                migrate(vm, "node2")
+        assert "serial=disk" not in str(machines) and "serial=disk1" in str(create("wiki", "192.0.2.32"))

@@ -269,6 +269,8 @@ def _snapshot_nodes(index: int, snap_to: str) -> list[str]:
 def _controller(vm: Vm, index: int, node: str) -> list[str]:
     """From hardware 2 on each disk has its own I/O thread, so that a busy disk does not delay the others."""
     disk = f"drive={node},bootindex={index + 1}"
+    if vm.hardware > 10:  # for /dev/disk/by-id, because Linux assigns sda and sdb in any order
+        disk += f",serial=disk{index}"
     if vm.disk == "ide":
         return ["-device", f"ide-hd,bus=ide.{index},{disk}"]
     if vm.disk == "pvscsi":  # it cannot use an I/O thread

@@ -2,7 +2,7 @@
 
 # Never use the alias q35: it means a different machine in each QEMU release.
 PORTABLE = "pc-q35-7.2"  # every supported Debian has it
-MACHINES = dict.fromkeys((1, 2, 4, 6, 8, 9), PORTABLE) | dict.fromkeys((3, 5, 7, 10), "pc-q35-10.0")
+MACHINES = dict.fromkeys((1, 2, 4, 6, 8, 9, 11), PORTABLE) | dict.fromkeys((3, 5, 7, 10, 12), "pc-q35-10.0")
 LIST = ("qemu-system-x86_64", "-machine", "help")
 
 

@@ -15,7 +15,7 @@ def install_qemu(doctor: DoctorNode, script: str) -> None:
 
 @pytest.mark.parametrize(("qemu", "status", "parts"), [
     (10, 0, ()),
-    (11, 1, ("! web1: QEMU has deprecated pc-q35-7.2, the machine type of hardware 1", "set hardware 10")),
+    (11, 1, ("! web1: QEMU has deprecated pc-q35-7.2, the machine type of hardware 1", "set hardware 12")),
     (14, 1, ("! web2: QEMU has deprecated pc-q35-10.0", "upgrade KISScluster"))])
 def test_doctor_names_the_guests_with_a_deprecated_machine_type(
         doctor: DoctorNode, qemu: int, status: int, parts: tuple[str, ...]) -> None:

@@ -218,8 +218,8 @@ def test_guest_without_the_key_hardware_gets_the_kisscluster_hardware_version_of
     assert (old.hardware, old.edition, load_vm(found, "web2").hardware) == (1, "db6e114d", 3)
     found = load_text(tmp_path, f"hardware = 5\n{GOOD}")
     assert (load_vm(found, "web1").hardware, load_vm(found, "web2").hardware) == (5, 3)
-    with pytest.raises(Failure, match="key hardware, value '11': expected a number from 1 to 10"):
-        load_text(tmp_path, f"hardware = 11\n{GOOD}")
+    with pytest.raises(Failure, match="key hardware, value '13': expected a number from 1 to 12"):
+        load_text(tmp_path, f"hardware = 13\n{GOOD}")
 
 
 def test_mac_addresses_derived_from_the_guests_name_differ_for_each_card(tmp_path: Path) -> None:

@@ -137,6 +137,18 @@ def test_guest_without_vnc_has_a_graphics_card_from_our_hardware_version_9_on() 
     assert devices(VM._replace(hardware=9)) == devices(VM._replace(hardware=10)) == {**old, "0x1": "VGA"}
 
 
+@needs_qemu
+@pytest.mark.parametrize("bus", ["scsi", "virtio", "ide", "pvscsi"])
+def test_our_hardware_versions_11_and_12_add_only_a_serial_number_for_each_disk(bus: str, tmp_path: Path) -> None:
+    def argv(number: int) -> list[str]:
+        return arguments(VM._replace(hardware=number, disk=bus), str(tmp_path), [""], Volumes([""] * 3))
+
+    for number in (11, 12):
+        assert re.findall(r",serial=(\w+)", " ".join(argv(number))) == ["disk0", "disk1", "disk2"]
+        assert [word.partition(",serial=")[0] for word in argv(number)] == argv(number - 2)
+    assert_qemu_starts(argv(11))
+
+
 def test_command_line_avoids_the_deprecated_option_mon() -> None:
     line = " ".join(arguments(VM, "/run", ["tap0"], Volumes([""])))
     assert " -mon " not in line and " -qmp chardev:qmp " in line and " -qmp chardev:monitor " in line

@@ -8,9 +8,9 @@ from tests.unit.hypervisor.machine import LISTINGS, needs_qemu
 
 
 def test_hardware_versions_follow_the_machine_types_that_qemu_lists() -> None:
-    assert supported(LISTINGS[7]) == [1, 2, 4, 6, 8, 9]
+    assert supported(LISTINGS[7]) == [1, 2, 4, 6, 8, 9, 11]
     assert supported(LISTINGS[10]) == supported(LISTINGS[11]) == list(range(1, HARDWARE + 1))
-    assert supported(LISTINGS[14]) == [3, 5, 7, 10]
+    assert supported(LISTINGS[14]) == [3, 5, 7, 10, 12]
     assert supported("") == []
 
 

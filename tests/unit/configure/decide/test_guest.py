@@ -16,11 +16,11 @@ OLD, NEW = "Old, x86-64-v2, GenuineIntel 1", "New, x86-64-v4, GenuineIntel 2"
 @pytest.mark.parametrize(
     ("qemus", "processors", "wanted"),
     [
-        ((10, 10), (NEW, NEW), {"hardware": 10}),
-        ((7, 10), (OLD, NEW), {"hardware": 9, "cpu": "x86-64-v2"}),
-        ((11, 7), (NEW, "Older, plain, GenuineIntel 3"), {"hardware": 9}),
-        ((10, 11), (NEW, "Epyc, x86-64-v4, AuthenticAMD 2"), {"hardware": 10}),
-        ((7, 7), (NEW, ""), {"hardware": 9}),
+        ((10, 10), (NEW, NEW), {"hardware": 12}),
+        ((7, 10), (OLD, NEW), {"hardware": 11, "cpu": "x86-64-v2"}),
+        ((11, 7), (NEW, "Older, plain, GenuineIntel 3"), {"hardware": 11}),
+        ((10, 11), (NEW, "Epyc, x86-64-v4, AuthenticAMD 2"), {"hardware": 12}),
+        ((7, 7), (NEW, ""), {"hardware": 11}),
     ],
 )
 def test_new_guest_gets_a_virtual_hardware_version_and_cpu_level_that_both_nodes_support(
@@ -33,7 +33,8 @@ def test_new_guest_gets_a_virtual_hardware_version_and_cpu_level_that_both_nodes
     assert at_creation(nodes) == wanted
 
 
-@pytest.mark.parametrize(("older", "wanted"), [([1, 2, 4, 6], 6), ([1, 2, 3, 4, 5, 6, 7], 7), ([1, 2, 4, 6, 8], 8)])
+@pytest.mark.parametrize(("older", "wanted"), [
+    ([1, 2, 4, 6], 6), ([*range(1, 8)], 7), ([1, 2, 4, 6, 8], 8), ([1, 2, 4, 6, 8, 9], 9), ([*range(1, 11)], 10)])
 def test_new_guest_gets_the_newest_virtual_hardware_version_that_an_older_node_also_supports(
         older: list[int], wanted: int) -> None:
     nodes = empty_nodes(request_for({}))
@@ -41,7 +42,7 @@ def test_new_guest_gets_the_newest_virtual_hardware_version_that_an_older_node_a
     assert at_creation(nodes) == {"hardware": wanted}
 
 
-@pytest.mark.parametrize(("qemu", "wanted"), [(7, 9), (10, 9), (14, 10)])
+@pytest.mark.parametrize(("qemu", "wanted"), [(7, 11), (10, 11), (14, 12)])
 def test_new_guest_suits_a_missing_peer_with_an_older_debian(qemu: int, wanted: int) -> None:
     node = Node("node1", STORAGE, hardware=supported(LISTINGS[qemu]), missing="node2")
     assert at_creation([node]) == {"hardware": wanted}
@@ -50,14 +51,14 @@ def test_new_guest_suits_a_missing_peer_with_an_older_debian(qemu: int, wanted: 
 def test_new_guest_gets_the_newest_hardware_on_a_pair_with_an_older_default() -> None:
     nodes = empty_nodes(request_for({}))
     nodes[0].default_hardware = nodes[1].default_hardware = 8
-    assert "hardware = 10\n" in confs(planned({"a": WEB}, None, nodes))["a"]
+    assert "hardware = 12\n" in confs(planned({"a": WEB}, None, nodes))["a"]
 
 
 def test_new_guest_is_refused_if_the_nodes_share_no_machine_type() -> None:
     nodes = empty_nodes(request_for({}))
     nodes[0].hardware, nodes[1].hardware = supported(LISTINGS[14]), supported(LISTINGS[7])
     [error] = planned({"a": WEB}, None, nodes).errors
-    assert error.endswith("key hardware, value 10: expected one that node2 has: 1, 2, 4, 6, 8, 9")
+    assert error.endswith("key hardware, value 12: expected one that node2 has: 1, 2, 4, 6, 8, 9, 11")
 
 
 def test_new_guest_may_choose_its_virtual_hardware_version_and_gets_no_cpu_level_if_it_is_emulated() -> None:
@@ -65,9 +66,9 @@ def test_new_guest_may_choose_its_virtual_hardware_version_and_gets_no_cpu_level
     nodes[0].processor, nodes[1].processor = OLD, NEW
     texts = confs(planned({"a": WEB, "b": {**WEB, "hardware": 1}, "c": {**WEB, "accel": "tcg"}}, None, nodes))
     assert [text.split("bridge = br0\n")[1] for text in texts.values()] == [
-        "hardware = 10\ncpu = x86-64-v2\n",
+        "hardware = 12\ncpu = x86-64-v2\n",
         "hardware = 1\ncpu = x86-64-v2\n",
-        "accel = tcg\nhardware = 10\n",
+        "accel = tcg\nhardware = 12\n",
     ]
 
 

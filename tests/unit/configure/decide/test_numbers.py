@@ -20,7 +20,7 @@ def numbers_of(definitions: dict[str, Any], numbers: dict[str, Any] | None = Non
 
 def test_first_guest_gets_the_first_drbd_port_and_minor() -> None:
     assert numbers_of({"web1": WEB}) == {
-        "web1": {"port": 7790, "hardware": 10, "disks": [{"minor": 10, "path": "/dev/vg0/web1"}]}
+        "web1": {"port": 7790, "hardware": 12, "disks": [{"minor": 10, "path": "/dev/vg0/web1"}]}
     }
 
 
@@ -71,7 +71,7 @@ def test_lost_file_of_allocated_ports_and_minors_is_rebuilt_from_the_nodes(pair:
     pair.apply()
     before, pair.node2.qemu = pair.numbers(), 10
     (pair.folder / "numbers.yml").unlink()
-    assert not pair.run().rounds and pair.numbers() == before and before["a"]["hardware"] == 9
+    assert not pair.run().rounds and pair.numbers() == before and before["a"]["hardware"] == 11
 
 
 @pytest.mark.parametrize("lines", ["", "no setting\n", 'extra = """\nhardware = 1\n"""\n'])

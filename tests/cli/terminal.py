@@ -35,6 +35,17 @@ class Terminal:
     def type(self, keys: str) -> None:
         os.write(self.master, keys.encode())
 
+    def enter(self, line: str) -> None:
+        """Type a line at a shell's prompt, and forget the earlier output."""
+        self.read()
+        self.received = b""
+        self.type(f"{line}; echo status=$?.\n")
+
+    def status(self) -> int:
+        """Wait for the end of that line."""
+        self.expect(r"status=\d+\.")
+        return int(re.findall(r"status=(\d+)", self.read())[-1])
+
     def hang_up(self) -> None:
         with open(os.devnull) as nothing:
             os.dup2(nothing.fileno(), self.master)

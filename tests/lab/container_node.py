@@ -226,6 +226,12 @@ class Node:
             raise CommandError(done.returncode, f"{self.name}: {command}: exit {done.returncode}\n{out}{err}")
         return done
 
+    def login_shell(self) -> list[str]:
+        """The command line of root's interactive shell."""
+        variables = [f"{key}={value}" for key, value in container_root.ENVIRONMENT.items()]
+        shell = ["script", "--quiet", "--command", "exec bash --login", "/dev/null"]  # on a terminal of the node
+        return ["nsenter", "-t", str(self.leader), "-a", "--", "env", "-i", *variables, "HOME=/root", *shell]
+
     def close(self) -> None:
         """Switch the node off, and remove its cgroups and files."""
         self.kill()

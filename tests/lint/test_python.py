@@ -20,14 +20,15 @@ from tests.scenario.mutants import MUTANTS
 LAYERS = ["base", "hypervisor", "cluster", "toolkit"]  # each may import those before it
 FOR_ANSIBLE = ["act", "see"]
 TOOLS = sorted({path.parent.name for path in LIB.glob("*/__init__.py")} - {*LAYERS, *FOR_ANSIBLE})
-OPEN_TO_TOOLS = ["observe", "decide", "arguments", "for_tools"]  # parts of cluster/
+OPEN_TO_TOOLS = ["observe", "decide", "peer_ssh", "arguments", "for_tools"]  # parts of cluster/
 ACTING_FOR_TOOLS = {
     "act.closed_ports", "act.cut_resync", "act.disk_role", "act.drbd", "act.flags", "act.markers", "act.reset",
     "act.starting", "act.stopping", "act.wakeups", "heartbeat.ethernet", "heartbeat.gap_log", "migration.leaving",
     "heartbeat.contest", "migration.scheduling",
 }
 # Each part of cluster/ may import those before it
-CORE = ["decide", "observe", "arguments", "for_tools", "heartbeat", "act", "migration", "housekeeping", "commands"]
+CORE = ["decide", "observe", "peer_ssh", "forwarding", "arguments", "for_tools", "heartbeat", "act", "migration",
+        "housekeeping", "commands"]
 PURE_RULES = [LIB / f"cluster/for_tools/{name}.py" for name in ("overwrite_rules", "snapshot_state")]
 PLUGINS = sorted(ROOT.glob("ansible/plugins/**/*.py"))
 PREDICATES = {"bool", "any", "all", "isinstance", "exists", "has", "startswith", "endswith", "isdecimal"}

@@ -32,7 +32,7 @@ from kisscluster.base.state_types import RecordKind, RecordName, RunPattern
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode
-from kisscluster.toolkit.peer_ssh import ask_peer
+from kisscluster.cluster.peer_ssh import ask_peer
 
 PEER_TIMEOUT = 30.0
 RECIPE = '"Delete a retired guest\'s backups" in /usr/share/doc/kisscluster/backup.md'

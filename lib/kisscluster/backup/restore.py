@@ -28,8 +28,9 @@ from kisscluster.cluster.for_tools.snapshot_state import ROLLBACK
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.last_good_config import good_vm, known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of, read_flag
+from kisscluster.cluster.peer_ssh import addresses, ask_peer
 from kisscluster.hypervisor.hardware import EXTRA_VOLUMES
-from kisscluster.toolkit.peer_ssh import addresses, ask_peer, peer_lock
+from kisscluster.toolkit.peer_ssh import peer_lock
 
 START_TIMEOUT = 60.0  # for the guest's start and for short commands; the restore itself may take days
 CONFIGURE_TIMEOUT = 3600.0

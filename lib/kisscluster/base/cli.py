@@ -29,6 +29,7 @@ if TYPE_CHECKING:
 Work = Callable[["Call"], int]
 MAX_LINE_LENGTH = 4000  # characters; another program's error output can be megabytes long
 JOURNAL_TIMEOUT = 2.0  # seconds for the journal to answer; it may hang
+CONFIG_FILE, RUN_DIR = "/etc/kisscluster/kisscluster.conf", "/run/kisscluster"
 NO_REASON = "bug: it has failed without a reason"
 
 
@@ -53,6 +54,7 @@ class Call:
         self.warnings: list[str] = []
         self.result: Mapping[str, object] | None = None  # for --json; printed when the command ends
         self.prints_data = False  # stdout carries a guest's data, to which no result may be added
+        self.has_peer_reported = False  # the command has continued there, and printed its result or its error
 
     def answer(self, **facts: object) -> None:
         """Give the result, as one line `key=value ...` or for --json. A dry run prints only commands."""
@@ -141,9 +143,14 @@ class Call:
         line = f"typed by {user}: {shlex.join([self.program, *self.words])}"
         journal.log("kc-typed", printable(f"{vm}: {line}" if vm else line, ""), journal.NOTICE)
 
+    def words_for_peer(self) -> list[str]:
+        """This invocation without --anywhere: the peer must not pass it on, and may not know that option."""
+        end = self.words.index("--") if "--" in self.words else len(self.words)
+        return [self.program, *(word for word in self.words[:end] if word != "--anywhere"), *self.words[end:]]
+
     def typed_on(self, node: str) -> str:
         """Return the ssh command that repeats this invocation on `node`."""
-        typed = [self.program, *self.words]
+        typed = self.words_for_peer()
         line = shlex.join(typed)
         # Quote again for the remote shell. No -t if an archive goes through a pipe: a terminal would corrupt it.
         remote = line if line == " ".join(typed) else shlex.quote(line)
@@ -279,9 +286,8 @@ class Command(NamedTuple):
         common.add_argument("--json", action="store_true", help="print the result as one JSON object")
         timeout = f"time limit (default {self.timeout:g})"
         common.add_argument("--timeout", type=_seconds, default=self.timeout, metavar="SECONDS", help=timeout)
-        conf = "/etc/kisscluster/kisscluster.conf"
-        common.add_argument("--config", default=conf, metavar="FILE", help=f"default {conf}")
-        common.add_argument("--run-dir", default="/run/kisscluster", metavar="DIR", help="default /run/kisscluster")
+        common.add_argument("--config", default=CONFIG_FILE, metavar="FILE", help=f"default {CONFIG_FILE}")
+        common.add_argument("--run-dir", default=RUN_DIR, metavar="DIR", help=f"default {RUN_DIR}")
         return out
 
     def __call__(self) -> int:
@@ -295,6 +301,8 @@ class Command(NamedTuple):
         except KeyboardInterrupt:  # launch.py prints that, and ends by the signal
             _print_result(call, [*call.errors, "interrupted"])
             raise
+        if call.has_peer_reported:
+            return status
         if status and status not in self.answers and not call.errors:
             call.error(NO_REASON)
         if not _print_result(call, call.errors if status else []):

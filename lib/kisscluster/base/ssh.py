@@ -14,10 +14,10 @@ def ask(words: list[str], timeout: float, given: str = "") -> Completed:
     """Run the ssh command `words` with `given` on stdin. Keep only the output of its last item, the remote command."""
     *ssh, line = words
     done = run([*ssh, f"echo {MARK}; sh -c 'echo {MARK} >&2'; {line}"], timeout, given, group=True)
-    return done._replace(stdout=_after_delimiter(done.stdout), stderr=_after_delimiter(done.stderr))
+    return done._replace(stdout=after_delimiter(done.stdout), stderr=after_delimiter(done.stderr))
 
 
-def _after_delimiter(text: str) -> str:
+def after_delimiter(text: str) -> str:
     """Without the delimiter the remote command never ran, so keep everything."""
     before, mark, after = text.partition(f"{MARK}\n")
     return after if mark else before

@@ -2,9 +2,10 @@
 
 import argparse
 import os
+from collections.abc import Callable
 from typing import Any, Protocol
 
-from kisscluster.base.cli import Call, read_by_journal
+from kisscluster.base.cli import Call, Command, read_by_journal
 from kisscluster.base.config import Resource, UnreadableVm, Vm, load_vm
 from kisscluster.base.config_cache import load_cache
 from kisscluster.base.exits import Exit, Failure
@@ -97,14 +98,49 @@ def vm_or_unknown(call: Call) -> Resource:
         return UnreadableVm(name)
 
 
-def where_else(call: Call, local: LocalNode, facts: VmFacts) -> str:
+class PeerCanDoIt(Failure):
+    """A refusal after which the same command can be typed on the peer."""
+
+    def __init__(self, local: LocalNode, message: str) -> None:
+        super().__init__(Exit.NO, message)
+        self.local = local
+
+
+def not_here(call: Call, local: LocalNode, facts: VmFacts, lacks: str = "") -> Failure:
     """Describe where a guest is that does not run here, with the command to type there."""
     there = local.config.peer.name
+    guest = f"{facts.name} has no {lacks} on this node, and" if lacks else facts.name
     if not facts.peer.running:
-        return "does not run"
-    alive = state_files.node_facts(local).alive
-    return f"runs on {there}: {call.typed_on(there)}" if alive else f"ran on {there}, which is silent"
+        return Failure(Exit.NO, f"{guest} does not run")
+    if not state_files.node_facts(local).alive:
+        return Failure(Exit.NO, f"{guest} ran on {there}, which is silent")
+    return PeerCanDoIt(local, f"{guest} runs on {there}: {call.typed_on(there)}")
 
 
-def not_here(call: Call, local: LocalNode, facts: VmFacts) -> Failure:
-    return Failure(Exit.NO, f"{facts.name} {where_else(call, local, facts)}")
+def on_either_node(
+    command: Command,
+    names_file: Callable[[argparse.Namespace], bool] = lambda _: False,
+    question: str = "",
+    is_console: bool = False,
+) -> Command:
+    """Add --anywhere, and let the command continue on the peer after PeerCanDoIt.
+
+    `names_file`: an argument means something only on this node. `question` follows the guest's name at a prompt.
+    """
+
+    def arguments(parser: argparse.ArgumentParser) -> None:
+        assert command.arguments
+        command.arguments(parser)
+        parser.add_argument("--anywhere", action="store_true", help="continue on the peer if needed, also in a script")
+
+    def work(call: Call) -> int:
+        try:
+            return command.work(call)
+        except PeerCanDoIt as refusal:
+            from kisscluster.cluster import forwarding
+
+            if names_file(call.options) or not forwarding.is_wanted(call):
+                raise
+            return forwarding.continue_on_peer(call, refusal.local, question, is_console)
+
+    return command._replace(work=work, arguments=arguments)

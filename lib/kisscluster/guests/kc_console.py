@@ -14,7 +14,7 @@ from kisscluster.base.cli import Call, Command
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.pipes import write
 from kisscluster.base.signals import ENDS, fail_by_signals
-from kisscluster.cluster.arguments import load_node, vm_argument
+from kisscluster.cluster.arguments import load_node, on_either_node, vm_argument
 from kisscluster.cluster.for_tools.empty_disk import report_empty_disk
 from kisscluster.hypervisor import console_log
 from kisscluster.hypervisor.sockets import accepted, open_connection
@@ -100,4 +100,7 @@ def work(call: Call) -> int:
     return status
 
 
-main = Command("kc-console", "Attach to a guest's serial console; leave with Ctrl-].", work, vm_argument, timeout=10)
+main = on_either_node(
+    Command("kc-console", "Attach to a guest's serial console; leave with Ctrl-].", work, vm_argument, timeout=10),
+    is_console=True,
+)

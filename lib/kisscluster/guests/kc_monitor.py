@@ -13,7 +13,7 @@ from kisscluster.base import clock
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.signals import ENDS
-from kisscluster.cluster.arguments import vm_argument
+from kisscluster.cluster.arguments import on_either_node, vm_argument
 from kisscluster.hypervisor import agent
 from kisscluster.hypervisor.qmp import Qmp, request
 from kisscluster.toolkit.guest_socket import socket_of
@@ -174,6 +174,11 @@ def check_arguments(options: argparse.Namespace) -> None:
         raise Failure(Exit.USAGE, f"{options.action} --second: expected insert or eject: only the first drive boots")
 
 
+def names_file(options: argparse.Namespace) -> bool:
+    """A QMP command such as screendump can name one, too."""
+    return options.action in ("insert", "boot") or any("/" in word for word in options.words)
+
+
 def work(call: Call) -> int:
     check_arguments(call.options)
     action, words = call.options.action, call.options.words
@@ -189,4 +194,4 @@ def work(call: Call) -> int:
 
 PURPOSE = "Reset a guest, change its CD, or send a QMP command."
 DANGER = "reset and boot reset the guest without asking, and `qmp quit` cuts its power. Unwritten data is lost."
-main = Command("kc-monitor", PURPOSE, work, arguments, timeout=10, danger=DANGER)
+main = on_either_node(Command("kc-monitor", PURPOSE, work, arguments, timeout=10, danger=DANGER), names_file)

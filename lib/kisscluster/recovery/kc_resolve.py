@@ -27,6 +27,7 @@ from kisscluster.cluster.for_tools.problems import SHUTDOWN_CONTINUES
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, changed_at, facts_of_all
+from kisscluster.cluster.peer_ssh import ask_peer
 from kisscluster.recovery.choices import (
     KINDS,
     NEED_PROOF,
@@ -38,7 +39,6 @@ from kisscluster.recovery.choices import (
     question,
     refusal,
 )
-from kisscluster.toolkit.peer_ssh import ask_peer
 
 TRIES = 3
 STOP_MARGIN = 30.0  # seconds in addition to the guest's stop_timeout

@@ -5,6 +5,7 @@ from contextlib import contextmanager
 
 from kisscluster.base.cli import Call
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.state_names import Run
 from kisscluster.cluster.arguments import load_node, named_vm, not_here
 from kisscluster.cluster.observe.state_files import facts_of
 from kisscluster.hypervisor import qemu, sockets
@@ -22,6 +23,7 @@ def socket_of(call: Call, name: str, connects: bool = True) -> Iterator[str]:
     path = f"{qemu.folder(call.run.root, vm.name)}/{name}"
     if not connects and not (facts := facts_of(local, vm)[1]).me.running:
         raise not_here(call, local, facts)
+    ran_here = local.run.has(Run.RUNNING / vm.name)
     try:
         yield path
     except Failure as failure:
@@ -32,4 +34,7 @@ def socket_of(call: Call, name: str, connects: bool = True) -> Iterator[str]:
         _, facts = facts_of(local, vm)
         if facts.me.running:
             raise
-        raise not_here(call, local, facts) from None
+        refusal = not_here(call, local, facts)
+        if ran_here:  # the request may have taken effect before the guest left, so the peer must not repeat it
+            refusal = Failure(refusal.status, str(refusal))
+        raise refusal from None

@@ -1,4 +1,4 @@
-"""Run commands on the peer by ssh, as root, over whichever network answers."""
+"""Hold a lock on the peer by ssh."""
 
 import os
 import re
@@ -8,44 +8,15 @@ from contextlib import contextmanager
 
 from kisscluster.base import clock
 from kisscluster.base.exits import Exit
-from kisscluster.base.run import Completed, Running
-from kisscluster.base.ssh import MARK, SSH, ask
-from kisscluster.cluster.observe import state_files
-from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.base.run import Running
+from kisscluster.base.ssh import MARK
+from kisscluster.cluster.peer_ssh import PEER_TIMEOUT, SSH_COMMAND, addresses
 
-# do not wait long for a dead node; ssh uses the first occurrence of an option
-SSH_COMMAND = [SSH[0], "-oConnectTimeout=3", *SSH[1:]]
-SSH_FAILED = 255  # ssh's exit status when it cannot connect
-PEER_TIMEOUT = 30.0  # seconds for the peer to answer or to run a short command
+__all__ = ["addresses", "peer_lock"]
+
 # sshd needs two hours to notice that its client has lost power. So the holder of a lock sends a line every few
 # seconds, and the lock is released when the lines stop.
 KEEPALIVE, LOCK_EXPIRY = 5, 20
-
-
-def addresses(local: LocalNode) -> list[str]:
-    """The addresses to try: the storage link first, the host name last and only while the peer is alive.
-
-    Administrators type `ssh node2`, so ssh may know the host key, port and user only under that name.
-    A peer that is not installed yet has no address: another system may still answer there.
-    """
-    other, node = local.config.peer, state_files.node_facts(local)
-    if node.missing:
-        return []
-    found = [other.storage, other.production]
-    if node.alive:
-        found.append(other.name)
-    return found
-
-
-def ask_peer(local: LocalNode, line: str, end: float, given: str = "") -> Completed:
-    """Run `line` on the peer, with `given` on its stdin. If no address works, the result lists the errors."""
-    why = dict[str, None]()
-    for address in addresses(local):
-        result = ask([*SSH_COMMAND, f"root@{address}", line], round(end - clock.monotonic(), 1), given)
-        if result.status != SSH_FAILED:
-            return result
-        why[result.message] = None
-    return Completed(SSH_FAILED, "", "; ".join(why) or "not installed yet")
 
 
 @contextmanager

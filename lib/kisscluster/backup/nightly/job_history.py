@@ -16,7 +16,7 @@ from kisscluster.base.state_names import Run, Var
 from kisscluster.base.state_types import RecordKind, RecordName
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.state_files import LocalNode, peer_start
-from kisscluster.toolkit.peer_ssh import ask_peer
+from kisscluster.cluster.peer_ssh import ask_peer
 
 KIND = re.compile(r"[a-z][a-z.]{0,30}")
 EXCHANGE = "kc-night --exchange"  # runs on the peer: reads our records and prints its own

@@ -17,7 +17,14 @@ from kisscluster.base.confirmation import confirm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.signals import Signalled, fail_by_signals
 from kisscluster.base.state_names import Var
-from kisscluster.cluster.arguments import load_node, named_vm, vm_argument, where_else
+from kisscluster.cluster.arguments import (
+    PeerCanDoIt,
+    load_node,
+    named_vm,
+    not_here,
+    on_either_node,
+    vm_argument,
+)
 from kisscluster.cluster.for_tools import snapshots as facts
 from kisscluster.cluster.for_tools.snapshot_control import SEAL, ask, control_socket
 from kisscluster.cluster.for_tools.snapshot_state import ACTIVE, ROLLBACK, VOID, SnapshotState
@@ -98,20 +105,26 @@ def roll_back(call: Call, local: LocalNode, vm: Vm, snapshot: SnapshotState, res
     return done
 
 
+def no_snapshot(call: Call, local: LocalNode, why: str, is_on_peer: bool) -> Failure:
+    if is_on_peer:
+        return PeerCanDoIt(local, f"{why}: {call.typed_on(local.config.peer.name)}")
+    return Failure(Exit.NO, why)
+
+
 def work(call: Call) -> int:
     local = load_node(call)
     vm = named_vm(call, local)
     snapshot = facts.read(call.run, call.state, vm.name)
     _, found = facts_of(local, vm)
     begun = ROLLBACK in found.unfinished and not (found.begun_there or found.untouched)
+    is_on_peer = found.begun_there or (found.peer.snapshot and not found.me.running)
     if snapshot is None:
-        where = f", and {where_else(call, local, found)}" if found.peer.running else ""
-        if found.begun_there:
-            where = f": {call.typed_on(local.config.peer.name)}"
-        raise Failure(Exit.NO, f"{vm.name} has no snapshot on this node{where}")
+        if found.peer.running and not found.begun_there:
+            raise not_here(call, local, found, lacks="snapshot")
+        raise no_snapshot(call, local, f"{vm.name} has no snapshot on this node", is_on_peer)
     when = clock.format_time(snapshot.since)
     if not begun and snapshot.phase != ACTIVE:
-        raise Failure(Exit.NO, f"{vm.name}: {snapshot.lost(when)}")
+        raise no_snapshot(call, local, f"{vm.name}: {snapshot.lost(when)}", is_on_peer)
     call.progress(f"{vm.name}: checking its snapshot")
     with ExitStack() as reserved:
         if snapshot.phase == ACTIVE and not call.dry:
@@ -136,4 +149,6 @@ def work(call: Call) -> int:
 
 
 DANGER = "it cuts the guest's power. What was written since the snapshot is lost."
-main = Command("kc-rollback", "Roll a guest back to its snapshot.", work, arguments, timeout=3600, danger=DANGER)
+main = on_either_node(
+    Command("kc-rollback", "Roll a guest back to its snapshot.", work, arguments, timeout=3600, danger=DANGER),
+)

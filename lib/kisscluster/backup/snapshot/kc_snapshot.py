@@ -15,14 +15,22 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.signals import fail_by_signals
 from kisscluster.base.state_names import Lock, Var
 from kisscluster.base.systemd import unit, wait_for
-from kisscluster.cluster.arguments import for_unit, load_node, named_vm, unit_option, vm_argument, where_else
+from kisscluster.cluster.arguments import (
+    for_unit,
+    load_node,
+    named_vm,
+    not_here,
+    on_either_node,
+    unit_option,
+    vm_argument,
+)
 from kisscluster.cluster.for_tools import snapshot_control
 from kisscluster.cluster.for_tools import snapshots as facts
 from kisscluster.cluster.for_tools.snapshot_state import ACTIVE, BEGUN, ROLLBACK, SEALED, SnapshotState
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of
+from kisscluster.cluster.peer_ssh import PEER_TIMEOUT, ask_peer
 from kisscluster.hypervisor import block_filters, qemu
 from kisscluster.toolkit.guest_socket import socket_of
-from kisscluster.toolkit.peer_ssh import PEER_TIMEOUT, ask_peer
 
 DONE, STARTED = "d", "s"  # steps for Undo; DONE needs no cleanup
 
@@ -101,7 +109,9 @@ def delete(call: Call, local: LocalNode, vm: Vm) -> int:
     snapshot = facts.read(call.run, call.state, vm.name)
     node, found = facts_of(local, vm)
     if snapshot is None and found.peer.running:
-        raise Failure(Exit.NO, f"{vm.name} has no snapshot on this node, and {where_else(call, local, found)}")
+        raise not_here(call, local, found, lacks="snapshot")
+    if found.peer.running and call.options.anywhere:  # ours is void, and the peer deletes both
+        raise not_here(call, local, found)
     if ROLLBACK in found.unfinished:
         raise Failure(Exit.UNSAFE, f"{vm.name} has an unfinished rollback: kc-rollback {vm.name}")
     if not call.runner.announce(f"systemctl stop {unit('snapshot', vm.name)}"):
@@ -117,6 +127,8 @@ def delete(call: Call, local: LocalNode, vm: Vm) -> int:
         call.remove(call.state, Var.SNAPSHOT / vm.name)
     if node.alive and (found.me.running or snapshot is None):
         delete_on_peer(call, local, vm.name)
+    elif found.peer.snapshot:
+        call.warn(f"{vm.name}: only this node's old snapshot was deleted, and the one on the peer is kept")
     call.answer(vm=vm.name, snapshot="no")
     return Exit.OK
 
@@ -139,4 +151,6 @@ def work(call: Call) -> int:
 
 
 DANGER = "--delete removes the snapshot without asking, and no rollback is possible after that."
-main = Command("kc-snapshot", "Take a snapshot of a running guest.", work, arguments, timeout=300, danger=DANGER)
+main = on_either_node(
+    Command("kc-snapshot", "Take a snapshot of a running guest.", work, arguments, timeout=300, danger=DANGER),
+)

@@ -28,8 +28,8 @@ from kisscluster.base.state import is_vm_name
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.cluster.peer_ssh import SSH_COMMAND, addresses
 from kisscluster.hypervisor.hardware import identity
-from kisscluster.toolkit.peer_ssh import SSH_COMMAND, addresses
 
 CLOCK_TIMEOUT = 30.0
 

@@ -11,8 +11,8 @@ from kisscluster.base.atomic_write import replace
 from kisscluster.base.state_names import Var
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.cluster.peer_ssh import PEER_TIMEOUT, ask_peer
 from kisscluster.hypervisor.screenshot import Picture
-from kisscluster.toolkit.peer_ssh import PEER_TIMEOUT, ask_peer
 
 
 def save(local: LocalNode, name: str, good: bool, console: str, screen: Picture | None) -> str:

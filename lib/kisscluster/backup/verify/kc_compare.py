@@ -19,10 +19,17 @@ from kisscluster.base.signals import fail_by_signals
 from kisscluster.base.state_names import Lock, Run
 from kisscluster.cluster.act import drbd, markers
 from kisscluster.cluster.act.markers import clear_ahead
-from kisscluster.cluster.arguments import load_node, named_vm, not_here, unit_option, vm_argument
+from kisscluster.cluster.arguments import (
+    load_node,
+    named_vm,
+    not_here,
+    on_either_node,
+    unit_option,
+    vm_argument,
+)
 from kisscluster.cluster.observe import kernel
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of
-from kisscluster.toolkit.peer_ssh import ask_peer
+from kisscluster.cluster.peer_ssh import ask_peer
 
 ALGORITHM = "crc32c"  # cheap, and in every kernel
 DEFAULT_SHARE = 10  # percent of the time
@@ -321,4 +328,4 @@ def work(call: Call) -> int:
 
 PURPOSE = "Compare the two copies of a guest's disks."
 DANGER = "--mend overwrites the differing blocks of the peer's copy, without asking."
-main = Command("kc-compare", PURPOSE, work, arguments, timeout=86400, danger=DANGER)
+main = on_either_node(Command("kc-compare", PURPOSE, work, arguments, timeout=86400, danger=DANGER))

@@ -1,6 +1,6 @@
 """Start a guest at a person's request, on whichever node it belongs."""
 
-from kisscluster.base import clock, ssh
+from kisscluster.base import clock
 from kisscluster.base.cli import Call
 from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.config import Vm
@@ -8,6 +8,7 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state_names import Flags, Run
 from kisscluster.base.systemd import unit, wait_for
 from kisscluster.cluster.act.flags import await_peer, clear_failure, set_flag
+from kisscluster.cluster.arguments import PeerCanDoIt
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.promote import Promotion, may_promote, verdict
 from kisscluster.cluster.decide.quorum import Share, decide
@@ -42,9 +43,10 @@ def came_up_on_peer(call: Call, local: LocalNode, vm: Vm, timeout: float) -> boo
 
     A start needs no ssh. If QEMU cannot be asked, the heartbeat counts, with a warning.
     """
-    peer = local.config.peer
-    command = [*ssh.SSH, f"root@{peer.storage}", f"kc-monitor -q {vm.name} qmp query-status"]
-    done = ssh.ask(command, max(timeout, MIN_SSH_TIMEOUT))
+    from kisscluster.cluster.peer_ssh import ask_peer  # not for a failover
+
+    peer, end = local.config.peer, clock.monotonic() + max(timeout, MIN_SSH_TIMEOUT)
+    done = ask_peer(local, f"kc-monitor -q {vm.name} qmp query-status", end)
     if done.status in (Exit.OK, Exit.NO, Exit.UNAVAILABLE, Exit.TIMEOUT):
         return done.status == Exit.OK
     node, facts = facts_of(local, vm)  # ssh may have taken seconds to fail
@@ -65,8 +67,7 @@ def wait_for_peer_start(call: Call, local: LocalNode, vm: Vm) -> int:
                 break
         elif peer.failed or peer.off:
             there = local.config.peer.name
-            call.error(f"{vm.name} ended on {there}; to start it, type: {call.typed_on(there)}")
-            return Exit.NO
+            raise PeerCanDoIt(local, f"{vm.name} ended on {there}; to start it, type: {call.typed_on(there)}")
         if call.dry:
             break
         if clock.monotonic() > end:
@@ -74,7 +75,7 @@ def wait_for_peer_start(call: Call, local: LocalNode, vm: Vm) -> int:
             call.error(f"{vm.name} {state} on {local.config.peer.name} yet: see kc-status")
             return Exit.TIMEOUT
         clock.sleep(POLL_INTERVAL)
-    empty_disk.report_empty_disk_on_peer(call, local.config, vm.name)
+    empty_disk.report_empty_disk_on_peer(call, local, vm.name)
     call.answer(vm=vm.name, running=local.config.peer.name)
     return Exit.OK
 

@@ -9,7 +9,15 @@ from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state_names import Run
 from kisscluster.base.systemd import enqueue, unit
 from kisscluster.cluster.act.flags import request_migration
-from kisscluster.cluster.arguments import for_unit, load_node, named_vm, not_here, unit_option, vm_argument
+from kisscluster.cluster.arguments import (
+    for_unit,
+    load_node,
+    named_vm,
+    not_here,
+    on_either_node,
+    unit_option,
+    vm_argument,
+)
 from kisscluster.cluster.decide.migration.duration import LONG_PAUSE, SHORT_PAUSE
 from kisscluster.cluster.decide.migration.protocol import DONE_TIMEOUT, LEFT, READY_TIMEOUT, refusal
 from kisscluster.cluster.decide.migration.stages import HANDED_OVER, REQUESTED, describe_stage
@@ -109,4 +117,8 @@ def work(call: Call) -> int:
 
 PURPOSE = "Live-migrate a guest to the peer."
 DANGER = "the guest loses its snapshot, and a running backup of it fails."
-main = Command("kc-migrate", PURPOSE, work, arguments, timeout=DEFAULT_TIMEOUT, danger=DANGER)
+QUESTION = "runs on the peer, and will migrate to this node"  # or typing it twice would send the guest back
+main = on_either_node(
+    Command("kc-migrate", PURPOSE, work, arguments, timeout=DEFAULT_TIMEOUT, danger=DANGER),
+    question=QUESTION,
+)

@@ -18,7 +18,15 @@ from kisscluster.cluster.act.starting import (
     start_guest,
     warn_of_old_keys,
 )
-from kisscluster.cluster.arguments import edited_vm, for_unit, load_node, named_vm, unit_option, vm_argument
+from kisscluster.cluster.arguments import (
+    edited_vm,
+    for_unit,
+    load_node,
+    named_vm,
+    on_either_node,
+    unit_option,
+    vm_argument,
+)
 from kisscluster.cluster.decide.drbd_config import may_trim, options
 from kisscluster.cluster.decide.quorum import decide
 from kisscluster.cluster.for_tools import hooks
@@ -183,4 +191,4 @@ DANGER = (
     "a guest loses its snapshot if it starts on the other node. "
     "With --unfinished it runs on partly overwritten disks."
 )
-main = Command("kc-vm-start", "Start a guest.", work, arguments, danger=DANGER)
+main = on_either_node(Command("kc-vm-start", "Start a guest.", work, arguments, danger=DANGER))

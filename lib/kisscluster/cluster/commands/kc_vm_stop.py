@@ -34,6 +34,7 @@ from kisscluster.cluster.arguments import (
     load_node,
     named_vm,
     not_here,
+    on_either_node,
     unit_option,
     vm_argument,
     vm_or_unknown,
@@ -188,4 +189,4 @@ def work(call: Call) -> int:
 
 PURPOSE = "Shut a guest down, and keep it stopped until kc-vm-start."
 DANGER = "the guest's power is cut after its stop_timeout, or at once with --now. Unwritten data is then lost."
-main = Command("kc-vm-stop", PURPOSE, work, arguments, timeout=140, danger=DANGER)
+main = on_either_node(Command("kc-vm-stop", PURPOSE, work, arguments, timeout=140, danger=DANGER))

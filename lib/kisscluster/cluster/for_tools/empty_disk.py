@@ -2,11 +2,12 @@
 
 import shlex
 
-from kisscluster.base import ssh
+from kisscluster.base import clock
 from kisscluster.base.cli import Call
 from kisscluster.base.config import Config
 from kisscluster.base.run import run
 from kisscluster.cluster.observe import kernel
+from kisscluster.cluster.observe.state_files import LocalNode
 
 HEAD = 4096  # bytes. Nothing boots without them, and lvcreate zeroes no more
 TIMEOUT = 2.0  # seconds: a frozen disk never answers
@@ -40,8 +41,10 @@ def report_empty_disk(call: Call, config: Config, name: str) -> None:
         call.log(_hint(name, config.me.name, iso_of(config, name) or "FILE.iso"))
 
 
-def report_empty_disk_on_peer(call: Call, config: Config, name: str) -> None:
+def report_empty_disk_on_peer(call: Call, local: LocalNode, name: str) -> None:
     """Only the primary can read the disk. That takes ssh, which is worth its time only for a guest with `iso`."""
-    command = [*ssh.SSH, f"root@{config.peer.storage}", _emptiness_test(name)]
-    if not call.dry and (iso := iso_of(config, name)) and not ssh.ask(command, 2 * TIMEOUT).status:
-        call.log(_hint(name, config.peer.name, iso))
+    from kisscluster.cluster.peer_ssh import ask_peer  # not for a failover
+
+    iso = "" if call.dry else iso_of(local.config, name)
+    if iso and not ask_peer(local, _emptiness_test(name), clock.monotonic() + 2 * TIMEOUT).status:
+        call.log(_hint(name, local.config.peer.name, iso))

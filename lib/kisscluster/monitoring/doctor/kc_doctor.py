@@ -19,6 +19,7 @@ from kisscluster.cluster.for_tools.fence_check import faults
 from kisscluster.cluster.migration.scheduling import Forecast, forecast
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.state_files import LocalNode
+from kisscluster.cluster.peer_ssh import ask_peer
 from kisscluster.monitoring.doctor import judge_firewall, judge_setup, lvm_filter, open_mirror, unconfined
 from kisscluster.monitoring.doctor.carrier import address_lost
 from kisscluster.monitoring.doctor.deprecations import find_deprecations
@@ -34,7 +35,6 @@ from kisscluster.monitoring.status.cluster_status import named
 from kisscluster.monitoring.status.differences import find_same_mac
 from kisscluster.monitoring.status.ping_target import find_inner_ping
 from kisscluster.monitoring.status.room import find_shortage, spare_memory
-from kisscluster.toolkit.peer_ssh import ask_peer
 
 NOTABLE = 30.0  # seconds; a node that is emptied sooner needs no line
 

@@ -4,7 +4,8 @@ import pytest
 
 from kisscluster.base import clock
 from kisscluster.base.run import Completed
-from kisscluster.toolkit import peer_ssh
+from kisscluster.cluster import peer_ssh
+from kisscluster.cluster.decide.facts import Links
 from tests.unit.facts import DEAD
 from tests.unit.files_node import FilesNode
 
@@ -24,6 +25,11 @@ def test_unreachable_peer_gives_the_ssh_error_of_each_address(
         node1: FilesNode, monkeypatch: pytest.MonkeyPatch) -> None:
     errors = "no route to root@10.0.0.2; no route to root@192.0.2.12; no route to root@node2"
     assert ask(node1, monkeypatch, "nothing", "true") == Completed(255, "", errors)
+
+
+def test_ssh_tries_the_lan_first_while_only_it_carries_heartbeats(node1: FilesNode) -> None:
+    node1.facts({"links": str(Links(storage=False))})
+    assert peer_ssh.addresses(node1.local) == ["192.0.2.12", "10.0.0.2", "node2"]
 
 
 def test_ssh_does_not_try_the_host_name_of_a_dead_peer(node1: FilesNode) -> None:

@@ -1,0 +1,122 @@
+"""An administrator who is logged in to node1 looks after a guest of node2."""
+
+import json
+import os
+import time
+from collections.abc import Iterator
+from contextlib import closing
+
+import pytest
+
+from kisscluster.base.state_names import Lock
+from tests.cli.terminal import Terminal, on_terminal
+from tests.container.conftest import healthy, ready, runs
+from tests.container.preparation import STORE, copy_package, set_up_ssh
+from tests.lab import package, setup
+from tests.lab.container import DISKS, ContainerPair
+from tests.lab.pair import NODES
+
+pytestmark = pytest.mark.hours
+
+RELEASE = "1a27b63a"  # 0.7, which has no --anywhere
+
+
+@pytest.fixture
+def pair() -> Iterator[ContainerPair]:
+    with closing(ContainerPair(package.deb(), ["sudo"])) as made:
+        setup.write_config(made, DISKS, **setup.SETTINGS, backup=STORE)
+        for node in NODES:
+            made.run(node, f"mkdir -p {STORE}")
+        set_up_ssh(made)
+        setup.start(made)
+        made.wait(lambda: healthy(made), 60, "the pair is healthy")
+        yield made
+
+
+@pytest.fixture
+def prompt(pair: ContainerPair) -> Iterator[Terminal]:
+    with on_terminal(pair.nodes["node1"].login_shell(), os.environ) as terminal:
+        terminal.expect("# ")
+        yield terminal
+
+
+def typed(prompt: Terminal, line: str, status: int = 0, question: str = "", keys: str = "yes\n") -> str:
+    prompt.enter(line)
+    if question:
+        prompt.expect(question)
+        prompt.type(keys)
+    assert prompt.status() == status, prompt.read()
+    return prompt.read()
+
+
+def wait_for(pair: ContainerPair, test: str) -> None:
+    pair.wait(lambda: not pair.run("node1", test, check=False).returncode, 90, test)
+
+
+def back_up(pair: ContainerPair, prompt: Terminal) -> None:
+    backup = typed(prompt, "kc-backup web2").partition("backup=")[2].split()[0]
+    pair.run("node2", f"test -s {backup}/disk0.qcow2")
+
+
+def test_guest_of_the_peer_is_managed_from_this_node(pair: ContainerPair, prompt: Terminal) -> None:
+    pair.write("node1", "/root/job", "#!/bin/bash\nexec kc-backup web2\n", 0o755)
+    for line in ("/root/job", "sudo -E /root/job", "sudo -E kc-backup web2", "ssh -t 10.0.0.1 kc-backup web2"):
+        assert "web2 runs on node2: ssh -t node2 kc-backup web2" in typed(prompt, line, 1)
+    back_up(pair, prompt)
+
+    typed(prompt, "kc-snapshot web2")
+    assert "interrupted" in typed(prompt, "bash -c 'trap : INT; kc-rollback --anywhere web2; exit $?'", 130,
+                                  "Type yes", "\x03")
+    assert "back_to=" in typed(prompt, "kc-rollback web2", question="Type yes")
+    pair.wait(lambda: runs(pair, "web2", "node2") and ready(pair), 60, "web2 runs again")
+
+    pair.collector.listen("web2", False)
+    assert "detached" in typed(prompt, "kc-console web2", question=r"(?s)attached.*\.{60}", keys="\x1d")
+    pair.collector.listen("web2", True)
+
+    def crash() -> bool:
+        pair.run("node2", "systemctl kill --kill-whom=main --signal=KILL kc-vm@web2", check=False)
+        return not pair.run("node1", "test -e /run/kisscluster/peer/local/failed/web2", check=False).returncode
+
+    pair.wait(crash, 60, "web2 has failed too often")
+    assert "continuing on node2" in typed(prompt, "kc-vm-start web2")
+    pair.wait(lambda: runs(pair, "web2", "node2") and ready(pair), 60, "web2 runs again")
+
+    assert "running=node1" in typed(prompt, "kc-migrate web2", question="Type yes")
+    pair.wait(lambda: runs(pair, "web2", "node1"), 30, "web2 writes on node1")
+
+
+def test_backup_reaches_an_older_peer_on_either_network_or_fails_soon(pair: ContainerPair, prompt: Terminal) -> None:
+    def fails_soon(status: int) -> str:
+        begun = time.monotonic()
+        output = typed(prompt, "kc-backup web2", status)
+        assert time.monotonic() - begun < 10
+        return output
+
+    copy_package(pair, "node2", package.released(RELEASE))
+    pair.run("node2", "dpkg -i /tmp/new.deb && ! kc-backup --help | grep anywhere", 120)
+    wait_for(pair, "kc-monitor --anywhere web2 qmp query-status")
+    back_up(pair, prompt)
+    assert json.loads(pair.run("node1", "kc-backup --anywhere --json web2", 120).stdout)["vm"] == "web2"
+
+    # The peer's command has no terminal here, and waits for a lock.
+    lock = f"/run/kisscluster/{Lock.VERIFY}"
+    pair.run("node2", f"systemd-run flock {lock} sleep 600; while flock -n {lock} true; do sleep 0.1; done")
+    prompt.enter("bash -c 'trap : INT; kc-compare --anywhere --mend web2 > /dev/null; exit $?'")
+    wait_for(pair, f"ssh 10.0.0.2 'ls -l /proc/$(pgrep -x kc-compare)/fd' | grep {lock}")
+    prompt.type("\x03")
+    assert prompt.status() == 130 and "kc-compare: interrupted" in prompt.read()
+
+    pair.silence("node2", "storage", True)
+    wait_for(pair, "grep storage=down /run/kisscluster/links")
+    back_up(pair, prompt)
+
+    pair.run("node2", "rm /root/.ssh/authorized_keys")
+    assert "Permission denied" in fails_soon(69)
+
+    pair.run("node2", "systemctl kill --signal=STOP ssh")  # like a death that the heartbeat has not noticed yet
+    assert "cannot log in to node2" in fails_soon(69)
+
+    pair.power_off("node2")
+    wait_for(pair, "kc-status | grep 'node2 is dead'")
+    assert "kc-backup: web2 " in fails_soon(1)

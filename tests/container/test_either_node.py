@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import time
 from collections.abc import Iterator
 from contextlib import closing
@@ -119,4 +120,4 @@ def test_backup_reaches_an_older_peer_on_either_network_or_fails_soon(pair: Cont
 
     pair.power_off("node2")
     wait_for(pair, "kc-status | grep 'node2 is dead'")
-    assert "kc-backup: web2 " in fails_soon(1)
+    assert re.search("web2 (ran on node2, which is silent|does not run)", fails_soon(1))

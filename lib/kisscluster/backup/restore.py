@@ -30,7 +30,7 @@ from kisscluster.cluster.observe.last_good_config import good_vm, known_vms
 from kisscluster.cluster.observe.state_files import LocalNode, facts_of, read_flag
 from kisscluster.cluster.peer_ssh import addresses, ask_peer
 from kisscluster.hypervisor.hardware import EXTRA_VOLUMES
-from kisscluster.toolkit.peer_ssh import peer_lock
+from kisscluster.toolkit.peer_lock import peer_lock
 
 START_TIMEOUT = 60.0  # for the guest's start and for short commands; the restore itself may take days
 CONFIGURE_TIMEOUT = 3600.0
@@ -274,5 +274,6 @@ def start(job: Restore) -> int:
     call.log(f"{job.name} {'would be' if call.dry else 'is'} restored, and stays stopped until: kc-vm-start {job.name}")
     if job.is_clone:
         call.log(f"it has the host name and IP address of {job.of}: stop {job.of} first")
+        call.log('its MAC address is new, so a cloud image may have no network: see "Clone" in guests.md')
     call.answer(vm=job.name, running="no")
     return Exit.OK

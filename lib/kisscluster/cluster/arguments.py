@@ -117,10 +117,18 @@ def not_here(call: Call, local: LocalNode, facts: VmFacts, lacks: str = "") -> F
     return PeerCanDoIt(local, f"{guest} runs on {there}: {call.typed_on(there)}")
 
 
+def may_continue_on_peer(call: Call) -> bool:
+    from kisscluster.base.prompt import is_typed_at_prompt  # not for a failover
+
+    if any(word.partition("=")[0] in ("--config", "--run-dir", "--scratch") for word in call.words):
+        return False
+    return call.options.anywhere or is_typed_at_prompt(call.environment)
+
+
 def on_either_node(
     command: Command,
     names_file: Callable[[argparse.Namespace], bool] = lambda _: False,
-    question: str = "",
+    question: Callable[[argparse.Namespace], str] = lambda _: "",
     is_console: bool = False,
 ) -> Command:
     """Add --anywhere, and let the command continue on the peer after PeerCanDoIt.
@@ -139,8 +147,8 @@ def on_either_node(
         except PeerCanDoIt as refusal:
             from kisscluster.cluster import forwarding
 
-            if names_file(call.options) or not forwarding.is_wanted(call):
+            if names_file(call.options) or not may_continue_on_peer(call):
                 raise
-            return forwarding.continue_on_peer(call, refusal.local, question, is_console)
+            return forwarding.continue_on_peer(call, refusal.local, question(call.options), is_console)
 
     return command._replace(work=work, arguments=arguments)

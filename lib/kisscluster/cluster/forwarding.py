@@ -18,7 +18,6 @@ from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.cluster.peer_ssh import SSH_COMMAND, SSH_FAILED, reach_peer
 
 LOGIN_TIMEOUT = 8.0  # seconds for all addresses together
-PATH_OPTIONS = {"--config", "--run-dir", "--scratch"}
 INTERRUPTED = 128 + signal.SIGINT
 # The peer's shell outlives the command: ssh would report an end by a signal like a broken connection.
 ATTACHED = "trap : INT QUIT; {command}; exit $?"
@@ -27,12 +26,6 @@ DETACHED = (
     "trap : INT; exec 3<&0; (read -r line <&3; kill -INT 0) >/dev/null 2>&1 & "
     "echo {mark}; {command} </dev/null 3<&-; code=$?; kill $! 2>/dev/null; exit $code"
 )
-
-
-def is_wanted(call: Call) -> bool:
-    if any(word.partition("=")[0] in PATH_OPTIONS for word in call.words):
-        return False
-    return call.options.anywhere or prompt.is_typed_at_prompt(call.environment)
 
 
 def continue_on_peer(call: Call, local: LocalNode, question: str, is_console: bool) -> int:

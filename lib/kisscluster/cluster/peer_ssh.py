@@ -1,6 +1,5 @@
 """Run commands on the peer by ssh, as root, over whichever network answers."""
 
-
 from kisscluster.base import clock
 from kisscluster.base.run import Completed
 from kisscluster.base.ssh import SSH, ask

@@ -104,6 +104,29 @@ def test_migrate_asks_before_it_fetches_a_guest(
     assert (prompt.status(), on_peer(node)) == (status, calls)
 
 
+def test_mend_asks_before_it_overwrites_the_copy_of_this_node(node: FakeNode, prompt: Terminal) -> None:
+    add_peer(node, "kc-compare")
+    prompt.enter("kc-compare --mend web2")
+    prompt.expect("blocks on node1 will be overwritten")
+    prompt.type("no\n")
+    assert (prompt.status(), on_peer(node)) == (1, [])
+
+
+def test_backup_continues_on_the_peer_although_this_node_lacks_its_store(node: FakeNode) -> None:
+    conf = node.etc / "kisscluster.conf"
+    conf.write_text(conf.read_text().replace(f"backup = {node.base}", f"backup = {node.base}/missing"))
+    add_peer(node, "kc-backup", "exit 42")
+    assert in_script(node, "kc-backup --anywhere web2").returncode == 42
+
+
+def test_start_that_has_just_failed_on_the_peer_is_not_repeated_there(node: FakeNode) -> None:
+    add_peer(node, "kc-vm-start")
+    marks = node.run / "peer/local"
+    add_peer(node, "kc-monitor", f"mkdir -p {marks}/failed; mv {marks}/running/web2 {marks}/failed; exit 69")
+    done = in_script(node, "kc-vm-start --anywhere web2")
+    assert done.returncode == 1 and "web2 ended on node2" in done.stderr and "kc-vm-start web2" not in on_peer(node)
+
+
 def test_ctrl_c_ends_the_question_of_migrate(node: FakeNode, prompt: Terminal) -> None:
     add_peer(node, "kc-migrate")
     prompt.enter("kc-migrate web2")

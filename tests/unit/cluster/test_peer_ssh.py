@@ -1,7 +1,10 @@
 """Commands on the peer. A local shell plays ssh."""
 
+from unittest.mock import Mock
+
 import pytest
 
+from kisscluster.backup.store import contents
 from kisscluster.base import clock
 from kisscluster.base.run import Completed
 from kisscluster.cluster import peer_ssh
@@ -30,6 +33,13 @@ def test_unreachable_peer_gives_the_ssh_error_of_each_address(
 def test_ssh_tries_the_lan_first_while_only_it_carries_heartbeats(node1: FilesNode) -> None:
     node1.facts({"links": str(Links(storage=False))})
     assert peer_ssh.addresses(node1.local) == ["192.0.2.12", "10.0.0.2", "node2"]
+
+
+def test_peers_store_is_read_over_the_lan_if_the_storage_link_is_down(
+        node1: FilesNode, monkeypatch: pytest.MonkeyPatch) -> None:
+    node1.facts({"links": str(Links(storage=False))})
+    monkeypatch.setattr(contents, "SSH_COMMAND", ["true"])
+    assert contents.of_peer(node1.local, Mock(on_peer=str)) == "192.0.2.12"
 
 
 def test_ssh_does_not_try_the_host_name_of_a_dead_peer(node1: FilesNode) -> None:

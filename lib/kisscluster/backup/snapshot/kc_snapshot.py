@@ -18,6 +18,7 @@ from kisscluster.base.systemd import unit, wait_for
 from kisscluster.cluster.arguments import (
     for_unit,
     load_node,
+    may_continue_on_peer,
     named_vm,
     not_here,
     on_either_node,
@@ -110,8 +111,8 @@ def delete(call: Call, local: LocalNode, vm: Vm) -> int:
     node, found = facts_of(local, vm)
     if snapshot is None and found.peer.running:
         raise not_here(call, local, found, lacks="snapshot")
-    if found.peer.running and call.options.anywhere:  # ours is void, and the peer deletes both
-        raise not_here(call, local, found)
+    if node.alive and found.peer.running and not found.me.running and may_continue_on_peer(call):
+        raise not_here(call, local, found)  # ours is void, and the peer deletes both
     if ROLLBACK in found.unfinished:
         raise Failure(Exit.UNSAFE, f"{vm.name} has an unfinished rollback: kc-rollback {vm.name}")
     if not call.runner.announce(f"systemctl stop {unit('snapshot', vm.name)}"):
@@ -125,7 +126,7 @@ def delete(call: Call, local: LocalNode, vm: Vm) -> int:
         if snapshot and snapshot.phase == SEALED:
             shutil.rmtree(snapshot_service.sealed_folder(snapshot.text, vm.name), ignore_errors=True)
         call.remove(call.state, Var.SNAPSHOT / vm.name)
-    if node.alive and (found.me.running or snapshot is None):
+    if node.alive and (found.me.running or snapshot is None or may_continue_on_peer(call)):
         delete_on_peer(call, local, vm.name)
     elif found.peer.snapshot:
         call.warn(f"{vm.name}: only this node's old snapshot was deleted, and the one on the peer is kept")

@@ -94,7 +94,7 @@ def store_of(local: LocalNode, own: Vm | None, advice: str) -> Store:
 def of_peer(local: LocalNode, where: Store) -> Store:
     why, known = "", addresses(local)
     if not state_files.node_facts(local).links.storage:
-        known = known[1:]
+        known = [address for address in known if address != local.config.peer.storage]
     for address in known:
         tried = ask([*SSH_COMMAND, address, "true"], COMMAND_TIMEOUT)
         if not tried.status:

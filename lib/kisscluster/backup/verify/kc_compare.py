@@ -327,5 +327,9 @@ def work(call: Call) -> int:
 
 
 PURPOSE = "Compare the two copies of a guest's disks."
-DANGER = "--mend overwrites the differing blocks of the peer's copy, without asking."
-main = on_either_node(Command("kc-compare", PURPOSE, work, arguments, timeout=86400, danger=DANGER))
+DANGER = "--mend overwrites the differing blocks on the node that does not run the guest."
+QUESTION = "runs on the peer, so the differing blocks on this node will be overwritten"
+main = on_either_node(
+    Command("kc-compare", PURPOSE, work, arguments, timeout=86400, danger=DANGER),
+    question=lambda options: QUESTION if options.mend else "",
+)

@@ -57,7 +57,7 @@ def came_up_on_peer(call: Call, local: LocalNode, vm: Vm, timeout: float) -> boo
     return True
 
 
-def wait_for_peer_start(call: Call, local: LocalNode, vm: Vm) -> int:
+def wait_for_peer_start(call: Call, local: LocalNode, vm: Vm, had_ended: bool) -> int:
     """The guest belongs to the peer, which sees the cleared flag within an interval and starts it."""
     end = clock.monotonic() + call.timeout
     while True:
@@ -67,7 +67,11 @@ def wait_for_peer_start(call: Call, local: LocalNode, vm: Vm) -> int:
                 break
         elif peer.failed or peer.off:
             there = local.config.peer.name
-            raise PeerCanDoIt(local, f"{vm.name} ended on {there}; to start it, type: {call.typed_on(there)}")
+            ended = f"{vm.name} ended on {there}; to start it, type: "
+            if had_ended and call.program == "kc-vm-start":  # the peer must not repeat this start, or a rollback
+                raise PeerCanDoIt(local, ended + call.typed_on(there))
+            call.error(f"{ended}ssh -t {there} kc-vm-start {vm.name}")
+            return Exit.NO
         if call.dry:
             break
         if clock.monotonic() > end:
@@ -104,6 +108,7 @@ def start_guest(call: Call, local: LocalNode, vm: Vm) -> int:
     """Clear whatever keeps the guest down. Then start its unit, if the guest belongs here."""
     call.progress(f"{vm.name}: waiting for its start")
     node, facts = facts_of(local, vm)
+    had_ended = bool(facts.peer.failed or facts.peer.off)
     if facts.unfinished:
         accept_unfinished(call, local, node, facts)
     if facts.stopped:
@@ -120,7 +125,7 @@ def start_guest(call: Call, local: LocalNode, vm: Vm) -> int:
         call.warn(f"{vm.name}: the start ends its snapshot, because it cannot run on the snapshot's node now")
     if node.alive and is_for_peer and not facts.me.running:
         call.explain(f"{vm.name}: it {'runs' if facts.peer.running else 'belongs'} on the peer")
-        return wait_for_peer_start(call, local, vm)
+        return wait_for_peer_start(call, local, vm, had_ended)
     name = unit("vm", vm.name)
     ended = wait_for(call.runner, "start", name)
     if call.dry:

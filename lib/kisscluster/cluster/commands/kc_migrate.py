@@ -120,5 +120,5 @@ DANGER = "the guest loses its snapshot, and a running backup of it fails."
 QUESTION = "runs on the peer, and will migrate to this node"  # or typing it twice would send the guest back
 main = on_either_node(
     Command("kc-migrate", PURPOSE, work, arguments, timeout=DEFAULT_TIMEOUT, danger=DANGER),
-    question=QUESTION,
+    question=lambda _: QUESTION,
 )

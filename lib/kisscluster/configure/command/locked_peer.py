@@ -11,7 +11,8 @@ from kisscluster.base.state_names import Lock, Var
 from kisscluster.cluster.decide.quorum import MISSING
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.state_files import LocalNode
-from kisscluster.toolkit.peer_ssh import addresses, peer_lock
+from kisscluster.cluster.peer_ssh import addresses
+from kisscluster.toolkit.peer_lock import peer_lock
 
 
 class Peer(NamedTuple):

@@ -10,9 +10,7 @@ from kisscluster.base import clock
 from kisscluster.base.exits import Exit
 from kisscluster.base.run import Running
 from kisscluster.base.ssh import MARK
-from kisscluster.cluster.peer_ssh import PEER_TIMEOUT, SSH_COMMAND, addresses
-
-__all__ = ["addresses", "peer_lock"]
+from kisscluster.cluster.peer_ssh import PEER_TIMEOUT, SSH_COMMAND
 
 # sshd needs two hours to notice that its client has lost power. So the holder of a lock sends a line every few
 # seconds, and the lock is released when the lines stop.

@@ -234,7 +234,7 @@ def resyncs() -> Iterator[Figure]:
 
 def latency() -> Iterator[Figure]:
     """What each job adds to a guest's median write, beside DRBD's defaults and the options of 0.7."""
-    versions = {"now": drbd_common.installed(ssds=True), "0.7": guest_latency.OF_0_7, "DRBD": guest_latency.DEFAULTS}
+    versions = {"now": drbd_common.on_ssds(), "0.7": guest_latency.OF_0_7, "DRBD": guest_latency.DEFAULTS}
     columns = {version: guest_latency.column(common) for version, common in versions.items()}
     quiet = statistics.median(columns["now"][guest_latency.QUIET].others)
     for name, result in columns["now"].items():
@@ -248,7 +248,7 @@ def latency() -> Iterator[Figure]:
 def resync_speeds() -> Iterator[Figure]:
     """Beside the options of 0.7."""
     for name, case in guest_latency.RESYNCS.items():
-        (new,) = guest_latency.measure([case], drbd_common.installed(ssds=not case.rotating))
+        (new,) = guest_latency.measure([case], drbd_common.installed() if case.rotating else drbd_common.on_ssds())
         (old,) = guest_latency.measure([case], guest_latency.OF_0_7)
         yield Figure(f"resync, {name}", old.speed / new.speed, 1.1, "times 0.7", f"{new}; 0.7: {old}")
 

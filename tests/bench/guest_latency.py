@@ -47,6 +47,7 @@ class Result(NamedTuple):
 
 QUIET, FULL_RESYNC = "a quiet pair", "a full resync"
 BENCH = ["qemu-img", "bench", "-fraw", "-tnone", "-n", "-s1M", DISK]
+AFTER_CRASH = Case("checksums", 10, sizes=[384] * GUESTS, warm_up=4, seconds=4)
 BOOTS = [
     {
         QUIET: Case("quiet", 0),
@@ -56,7 +57,7 @@ BOOTS = [
         "a neighbour that writes": Case("program", command=[*BENCH, "-d32", "-w"]),
     },
     {FULL_RESYNC: Case("resync", GUESTS, warm_up=4, seconds=6)},
-    {"a resync after a crash": Case("checksums", 10, sizes=[512] * GUESTS, warm_up=4)},
+    {"a resync after a crash": AFTER_CRASH},
     {"a comparison": Case("comparison", warm_up=4)},
 ]
 WHOLE = Case("resync", sizes=[1024], warm_up=0, seconds=0)
@@ -64,7 +65,7 @@ RESYNCS = {
     "one idle disk": WHOLE._replace(pause=0),
     "one busy disk": WHOLE._replace(pause=0.005),
     "twenty unlike disks": WHOLE._replace(concerned=GUESTS, sizes=[512, 256, 128, *range(16, 84, 4)]),
-    "ten disks with checksums": WHOLE._replace(job="checksums", concerned=10, sizes=[256] * 10),
+    "ten disks with checksums": AFTER_CRASH,
     "twenty on a hard disk": Case("resync", GUESTS, sizes=[256] * GUESTS, rotating=True, pause=1, warm_up=6, seconds=8),
 }
 DEFAULTS = "common { net { connect-int 1; } }"

@@ -51,6 +51,8 @@ def test_upgrade_from_a_release_keeps_guests_and_configuration(commit: str, tmp_
         make_healthy(pair)
         for node in NODES:
             pair.run(node, f"{ADD_FENCE_COMMANDS} && systemctl restart kc-heartbeat")
+            pair.run(node, f"sed -i 's/# c-plan-ahead .*/c-fill-target 1M;/' {drbd_common.PATH}")
+            pair.write(node, "/usr/local/sbin/lsblk", "#!/bin/sh\necho 0\n", 0o755)  # it reports SSDs
         pair.run("node2", f"sed -i 's/# disk-drain .*/al-extents 3389;/' {drbd_common.PATH}")
         control = prepare_for_upgrade(pair, tmp_path)
         control.wait_until_healthy(HEALTH_TIME)
@@ -62,7 +64,8 @@ def test_upgrade_from_a_release_keeps_guests_and_configuration(commit: str, tmp_
                                                  kisscluster_resync_checksums="always")
         for node, extents in zip(NODES, ("6433", "3389"), strict=True):
             speed = {"common disk al-extents": extents, "common net max-buffers": "6400",
-                     "common net csums-alg": "sha256"}
+                     "common net csums-alg": "sha256", "common disk c-fill-target": "160k",
+                     "common disk c-plan-ahead": "2", "common disk resync-rate": "30M"}
             assert drbd_config.options(pair.read(node, drbd_common.PATH)) == common[node] | speed
             del files[node][drbd_common.PATH[1:]]
             assert version(control, node, "kisscluster") == VERSION

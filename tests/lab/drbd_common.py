@@ -13,9 +13,14 @@ def _module():
     return modules()["drbd_common"]
 
 
-def installed(cable: int = 125, agreed: dict[str, str] | None = None, text: str = "", ssds: bool = False) -> str:
+def installed(cable: int = 125, agreed: dict[str, str] | None = None, text: str = "") -> str:
     """`cable`: MiB/s of the storage link. `text`: the file before."""
-    return str(_module().installed(text, cable, agreed or {}, ssds))
+    return str(_module().installed(text, cable, agreed or {}))
+
+
+def on_ssds() -> str:
+    """With the short queue for resyncs."""
+    return str(modules()["drbd_queue"].with_queue(installed(), ssds=True))
 
 
 def with_secret(secret: str) -> str:

@@ -32,7 +32,7 @@ def test_limited_guest_is_slowed_but_not_taken_for_a_hung_disk_and_keeps_its_lim
     status = pair.run("node2", "kc-status", 60, check=False).stdout
     print(output, status)
     assert 0.9 < float(re.search(r"completed in ([\d.]+)", output)[1]) / SECONDS < 1.3
-    assert "hangs" not in status + pair.run("node1", "journalctl -t kc-heartbeat", 60).stdout
+    assert "web1" in status and "hangs" not in status + pair.run("node1", "journalctl -t kc-heartbeat", 60).stdout
     assert pair.boots("node1") == 1 and not pair.dots("web1").after(began, "node2")
 
     pair.run("node1", "kc-migrate web1", 120)

@@ -6,7 +6,7 @@ from tests.bench import guest_latency
 from tests.lab import counted_machine, drbd_common
 
 pytestmark = pytest.mark.hours
-OLD, NEW = guest_latency.OF_0_7, drbd_common.installed(ssds=True)
+OLD, NEW = guest_latency.OF_0_7, drbd_common.on_ssds()
 RESOURCE = """resource web1 {
   device minor 1; disk /dev/ram0; meta-disk internal;
   on node1 { address 127.0.0.1:7000; }
@@ -14,7 +14,7 @@ RESOURCE = """resource web1 {
 }"""
 
 
-@pytest.mark.parametrize("nodes", [(OLD, NEW), (NEW, OLD)], ids=["to the new node", "to the old node"])
+@pytest.mark.parametrize("nodes", [(OLD, NEW), (NEW, OLD)], ids=["old primary", "new primary"])
 def test_mixed_pair_resyncs(nodes):
     (result,) = guest_latency.measure([guest_latency.WHOLE._replace(sizes=[128])], *nodes)
     assert result.speed > 15, result

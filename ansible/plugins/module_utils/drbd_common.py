@@ -38,11 +38,6 @@ GUESSED = {
     12: {"c-max-rate": "12M", "c-min-rate": "4M", "max-buffers": "2048"},
     1: {"c-max-rate": "1M", "c-min-rate": "1M", "max-buffers": "2048"},
 }
-# A guest's write waits behind its disk's resync data. A hard disk needs a long queue of that, or it mostly seeks.
-# Each set is ours only as a whole. "rate" is the old name of resync-rate. See docs/drbd.md, "Resync".
-LONG_QUEUE = {"c-fill-target": "1M"}
-SHORT_QUEUE = {"c-fill-target": "160k", "c-plan-ahead": "2", "resync-rate": "30M"}
-QUEUE_OPTIONS = (*SHORT_QUEUE, "rate")
 
 
 def mib_per_second(rate: str) -> float | None:
@@ -57,26 +52,17 @@ def _with_defaults(text: str, defaults: Mapping[str, object]) -> str:
     return text
 
 
-def _with_queue(text: str, wanted: Mapping[str, str]) -> str:
-    present = {name: value for name, value in common_options(text).items() if name in QUEUE_OPTIONS}
-    if present in (LONG_QUEUE, SHORT_QUEUE):
-        for name in SHORT_QUEUE:
-            text = with_option(text, f"disk {name}", wanted.get(name))
-    return text
-
-
-def with_speed(text: str, ssds: bool = False) -> str:
+def with_speed(text: str) -> str:
     """Ten times a second DRBD requests at most half of max-buffers, so each MiB/s of a resync needs 52 pages.
 
-    The upper limit is 128 MiB for each disk. `ssds`: neither node has a guest's disk on a hard disk.
+    The upper limit is 128 MiB for each disk.
     """
     rate = mib_per_second(common_options(text).get("c-max-rate", "")) or DEFAULT_RATE
     buffers = min(max(int(rate * 64), 2048), 32768)
-    text = _with_queue(text, SHORT_QUEUE if ssds and rate <= GIGABIT else LONG_QUEUE)
     return _with_defaults(text, {"net max-buffers": buffers, "disk al-extents": EXTENTS})
 
 
-def installed(text: str, cable: int, agreed: Mapping[str, str], ssds: bool = False) -> str:
+def installed(text: str, cable: int, agreed: Mapping[str, str]) -> str:
     """`cable`: MiB/s of the storage link. `agreed`: the pair's values of AGREED."""
     if options(text).keys() <= OF_DEBIAN:
         text = NEW_FILE
@@ -90,8 +76,8 @@ def installed(text: str, cable: int, agreed: Mapping[str, str], ssds: bool = Fal
         text = with_option(text, key, value)
     limit = mib_per_second(common_options(text).get("c-max-rate", "")) or cable
     busy = max(min(int(limit) // 3, 100), 1)  # while the guest uses its disk
-    rates = {**LONG_QUEUE, "c-min-rate": f"{busy}M", "c-max-rate": f"{cable}M"}
-    return with_speed(_with_defaults(text, {f"disk {name}": value for name, value in rates.items()}), ssds)
+    rates = {"disk c-fill-target": "1M", "disk c-min-rate": f"{busy}M", "disk c-max-rate": f"{cable}M"}
+    return with_speed(_with_defaults(text, rates))
 
 
 def overruled(text: str) -> list[str]:

@@ -22,10 +22,6 @@ options:
     description: The options on which the nodes must agree, such as the secret. Those that it lacks are removed.
     type: dict
     default: {}
-  ssds:
-    description: Both nodes have the guests' disks on SSDs.
-    type: bool
-    default: false
 author: KISScluster maintainers
 """
 
@@ -66,7 +62,7 @@ def has_disks(folder: Path) -> bool:
 
 def install(module: AnsibleModule, file: Path) -> bool:
     before = read(file)
-    after = installed(before, module.params["cable"], module.params["agreed"], module.params["ssds"])
+    after = installed(before, module.params["cable"], module.params["agreed"])
     is_exposed = SECRET in common_options(after) and (not file.exists() or file.stat().st_mode & 0o077 != 0)
     if names := overruled(before):
         module.warn(f"{file}: KISScluster needs its own value of {', '.join(names)}, so yours is replaced")
@@ -83,7 +79,6 @@ def main() -> None:
         "path": {"type": "path", "required": True},
         "cable": {"type": "int"},
         "agreed": {"type": "dict", "default": {}, "no_log": True},
-        "ssds": {"type": "bool", "default": False},
     }
     module = AnsibleModule(argument_spec=arguments, supports_check_mode=True)
     file = Path(module.params["path"])

@@ -1,5 +1,5 @@
 #!/usr/bin/python
-"""Add the options for speed to DRBD's common options, and keep the administrator's."""
+"""Add the options for speed to DRBD's common options, and keep all that is there."""
 
 from __future__ import annotations
 
@@ -8,8 +8,7 @@ module: drbd_speed
 short_description: Add the options for speed to DRBD's common options (internal)
 description:
   - Internal to the roles of this collection. Do not use it in your own playbooks.
-  - Adds al-extents and max-buffers to the section common, unless it has them.
-  - Adapts the resync's queue to the disks, if its options are as installed. Every other byte of the file stays.
+  - Adds al-extents and max-buffers to the section common, unless it has them. Every other byte of the file stays.
   - Leaves a file without that section alone, because DRBD refuses all its files if another one has the section, too.
   - Does not apply the options.
 options:
@@ -17,10 +16,6 @@ options:
     description: The file.
     type: path
     required: true
-  ssds:
-    description: Both nodes have the guests' disks on SSDs.
-    type: bool
-    default: false
 author: KISScluster maintainers
 """
 
@@ -54,15 +49,14 @@ from ..module_utils.drbd_config import common_options, has_common
 
 
 def main() -> None:
-    arguments = {"path": {"type": "path", "required": True}, "ssds": {"type": "bool", "default": False}}
-    module = AnsibleModule(argument_spec=arguments, supports_check_mode=True)
+    module = AnsibleModule(argument_spec={"path": {"type": "path", "required": True}}, supports_check_mode=True)
     file = Path(module.params["path"]).resolve()
     try:
         before = read(file)
         kept = {key.replace("-", "_"): common_options(before).get(key, "") for key in ("al-extents", "csums-alg")}
         if not has_common(before):
             module.exit_json(changed=False, skipped_because=f"{file} has no section common", **kept)
-        after = with_speed(before, module.params["ssds"])
+        after = with_speed(before)
         if after != before and not module.check_mode:
             write(module, file, after)
     except OSError as error:

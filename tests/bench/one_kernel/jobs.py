@@ -50,13 +50,12 @@ def resync():
 
 def checksums():
     """A quarter of the extents differ."""
-    block, dice = mmap.mmap(-1, 4096), random.Random(1)
-    block.write(b"changed")
+    block, dice = mmap.mmap(-1, 4 * MIB), random.Random(1)
+    block.write(b"x" * len(block))
     for number in concerned:
         disk, extents = os.open(mirror.volume(number), os.O_WRONLY | os.O_DIRECT), case.sizes[number] // 4
         for extent in dice.sample(range(extents), extents // 4):
-            for offset in range(extent * 4 * MIB, (extent + 1) * 4 * MIB, MIB // 4):
-                os.pwrite(disk, block, offset)
+            os.pwrite(disk, block, extent * len(block))
     return resync()
 
 

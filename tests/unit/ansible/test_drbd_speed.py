@@ -63,26 +63,6 @@ def test_upgrade_keeps_drbd_speed_options_that_the_administrator_has_set(section
     assert SPEED.with_speed(own) == own
 
 
-def test_upgrade_shortens_the_resyncs_queue_on_ssds_and_changes_nothing_else() -> None:
-    short = {"c-fill-target": "160k", "c-plan-ahead": "2", "resync-rate": "30M"}
-    new = SPEED.with_speed(installed(), ssds=True)
-    assert common_options(new) == common_options(installed()) | short
-    assert new == installed(ssds=True) == installed(text=new, ssds=True) == SPEED.with_speed(new, ssds=True)
-
-
-def test_hard_disks_and_faster_links_get_the_long_queue_back() -> None:
-    assert installed(text=installed(ssds=True)) == installed()
-    assert options(installed(1250, text=installed(ssds=True), ssds=True)) == options(installed(1250))
-
-
-@pytest.mark.parametrize("ssds", [False, True])
-@pytest.mark.parametrize("own", ["c-fill-target 1024k;", "c-fill-target 1M; c-plan-ahead 0;", "c-fill-target 160k;",
-                                 "c-fill-target 160k; c-plan-ahead 2; resync-rate 5M;", "c-fill-target 1M; rate 9M;"])
-def test_playbooks_keep_a_queue_that_the_administrator_has_changed(own: str, ssds: bool) -> None:
-    text = installed().replace("c-fill-target 1M;", own)
-    assert SPEED.with_speed(text, ssds) == installed(text=text, ssds=ssds) == text
-
-
 def test_installation_replaces_debians_file_and_is_then_at_rest() -> None:
     assert installed(text=DEBIAN) == installed() == installed(text=installed())
     rates = [options(installed(1250))[f"common disk c-{name}"] for name in ("max-rate", "min-rate", "fill-target")]
@@ -128,7 +108,7 @@ def test_installation_sets_the_needed_and_the_agreed_options_in_a_hand_written_f
 
 def run(file: Path, check_mode: bool = False, refusal: str = "") -> dict[str, Any]:
     """The module's result. `refusal`: drbdadm's message."""
-    module = mock.Mock(params={"path": str(file), "ssds": False}, check_mode=check_mode, atomic_move=os.rename)
+    module = mock.Mock(params={"path": str(file)}, check_mode=check_mode, atomic_move=os.rename)
     module.run_command.return_value = (10 if refusal else 0, "", refusal)
     module.exit_json.side_effect = module.fail_json.side_effect = SystemExit
     with mock.patch.object(SPEED, "AnsibleModule", return_value=module), pytest.raises(SystemExit):

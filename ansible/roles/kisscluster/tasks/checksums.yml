@@ -28,3 +28,6 @@
       ansible.builtin.debug:
         msg: "The checksums of resyncs stay as they are for now: {{ kisscluster_obstacles | join('; ') }}."
       when: kisscluster_obstacles | length > 0
+
+- name: Keep the guests fast during resyncs
+  ansible.builtin.import_tasks: queue.yml

@@ -11,16 +11,11 @@
 - name: Choose DRBD's secret
   ansible.builtin.import_tasks: drbd_secret.yml
 
-- name: Look at the disks of both nodes
-  ansible.builtin.import_tasks: ssds.yml
-  when: kisscluster_absent | length == 0
-
 - name: Write DRBD's global and common options
   kisscluster.pair.drbd_common:
     path: /etc/drbd.d/global_common.conf
     cable: "{{ kisscluster_cable }}"
     agreed: "{{ kisscluster_agreed }}"
-    ssds: "{{ kisscluster_absent | length == 0 and kisscluster_disk_kinds.results | map(attribute='ssds') is all }}"
   notify: Apply DRBD's options
 
 - name: Use checksums for resyncs where they are faster

@@ -7,9 +7,6 @@
   ansible.builtin.import_tasks: look.yml
 - name: Download the packages
   ansible.builtin.import_tasks: download.yml
-- name: Give DRBD the options of a new installation, also if nothing needs an upgrade
-  ansible.builtin.import_tasks: drbd.yml
-  when: not upgrade_has_work | bool
 - name: Use checksums for resyncs where they are faster, also if nothing needs an upgrade
   ansible.builtin.import_tasks: ../../kisscluster/tasks/checksums.yml
   when: not upgrade_has_work | bool

@@ -1,0 +1,87 @@
+#!/usr/bin/python
+"""Choose how much resync data DRBD keeps in transit. See docs/drbd.md, "The resync's queue"."""
+
+from __future__ import annotations
+
+DOCUMENTATION = r"""
+module: drbd_queue
+short_description: Adapt the queue of DRBD's resyncs to the disks (internal)
+description:
+  - Internal to the roles of this collection. Do not use it in your own playbooks.
+  - Changes c-fill-target, c-plan-ahead and resync-rate in /etc/drbd.d/global_common.conf, and in the kernel.
+options:
+  ssds:
+    description: Both nodes have the guests' disks on SSDs.
+    type: bool
+    required: true
+author: KISScluster maintainers
+"""
+
+EXAMPLES = r"""
+- name: Shorten the queue of resyncs
+  kisscluster.pair.drbd_queue:
+    ssds: true
+"""
+
+RETURN = r"""
+ours:
+  description: The options are as the playbooks have set them. Otherwise they stay.
+  type: bool
+  returned: success
+outdated:
+  description: They are ours, and did not suit the disks and the link.
+  type: bool
+  returned: success
+"""
+
+from pathlib import Path
+
+from ansible.module_utils.basic import AnsibleModule
+
+from ..module_utils.drbd_common import DEFAULT_RATE, GIGABIT, mib_per_second, read, write
+from ..module_utils.drbd_config import common_options, with_option
+
+FILE = "/etc/drbd.d/global_common.conf"
+# A guest's write waits behind its disk's resync data. But a hard disk needs a long queue, or it mostly seeks.
+LONG = {"c-fill-target": "1M"}
+SHORT = {"c-fill-target": "160k", "c-plan-ahead": "2", "resync-rate": "30M"}
+NAMES = (*SHORT, "rate")  # the last is the old name of resync-rate
+
+
+def is_ours(text: str) -> bool:
+    return {name: value for name, value in common_options(text).items() if name in NAMES} in (LONG, SHORT)
+
+
+def with_queue(text: str, ssds: bool) -> str:
+    """The short queue is not measured on faster links."""
+    rate = mib_per_second(common_options(text).get("c-max-rate", "")) or DEFAULT_RATE
+    wanted = SHORT if ssds and rate <= GIGABIT else LONG
+    if is_ours(text):
+        for name in SHORT:
+            text = with_option(text, f"disk {name}", wanted.get(name))
+    return text
+
+
+def apply(module: AnsibleModule) -> None:
+    """Unlike `adjust`, this disturbs no migration. It fails for a detached disk, which reads the file later."""
+    drbdadm = module.get_bin_path("drbdadm", required=True)
+    for name in module.run_command([drbdadm, "sh-resources"])[1].split():
+        module.run_command([drbdadm, "disk-options", name])
+
+
+def main() -> None:
+    module = AnsibleModule(argument_spec={"ssds": {"type": "bool", "required": True}}, supports_check_mode=True)
+    file = Path(FILE).resolve()
+    try:
+        before = read(file)
+        after = with_queue(before, module.params["ssds"])
+        if after != before and not module.check_mode:
+            write(module, file, after)
+            apply(module)
+    except OSError as error:
+        module.fail_json(msg=f"{file}: {error}")
+    module.exit_json(changed=after != before, outdated=after != before, ours=is_ours(before))
+
+
+if __name__ == "__main__":
+    main()

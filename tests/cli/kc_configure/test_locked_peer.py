@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from kisscluster.toolkit import peer_ssh
+from kisscluster.toolkit import peer_lock
 from tests.cli.configure_pair import ConfigurePair
 
 pytestmark = pytest.mark.long
@@ -57,7 +57,7 @@ def test_configure_fails_if_the_peer_is_alive_but_ssh_fails(pair: ConfigurePair)
 def test_configure_fails_if_ssh_to_the_peer_connects_and_hangs(
         pair: ConfigurePair, monkeypatch: pytest.MonkeyPatch) -> None:
     """That happens when the peer's system disk hangs."""
-    monkeypatch.setattr(peer_ssh, "PEER_TIMEOUT", 0.5)
+    monkeypatch.setattr(peer_lock, "PEER_TIMEOUT", 0.5)
     (pair.base / "bin/ssh").write_text("#!/bin/sh\nexec sleep 1000\n")
     done = pair.call("kc-configure")
     assert done.returncode == 69 and "node2 is alive, but ssh to it fails: ssh connects, but hangs\n" in done.stderr

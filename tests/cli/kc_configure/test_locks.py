@@ -8,7 +8,7 @@ import pytest
 
 from kisscluster.base.exits import Failure
 from kisscluster.base.state import State
-from kisscluster.toolkit import peer_ssh
+from kisscluster.toolkit import peer_lock
 from tests.cli.configure_pair import ConfigurePair
 from tests.cli.node import until
 from tests.lab.pair import slowness
@@ -39,11 +39,11 @@ def test_playbook_ends_when_kc_configure_is_killed(pair: ConfigurePair) -> None:
 def test_configure_lock_on_the_peer_does_not_expire_while_held_and_is_released_afterwards(
         pair: ConfigurePair, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", f"{pair.base}/bin:/usr/bin:/bin")
-    monkeypatch.setattr(peer_ssh, "KEEPALIVE", 1)
-    monkeypatch.setattr(peer_ssh, "LOCK_EXPIRY", round(3 * slowness()))
+    monkeypatch.setattr(peer_lock, "KEEPALIVE", 1)
+    monkeypatch.setattr(peer_lock, "LOCK_EXPIRY", round(3 * slowness()))
     lock, there = State(str(pair.run)).path("lock/configure"), State(str(pair.base / "peer/run"))
-    with peer_ssh.peer_lock("10.0.0.2", lock, "kc-configure on node1") as (program, _):
-        end = time.monotonic() + 2 * peer_ssh.LOCK_EXPIRY
+    with peer_lock.peer_lock("10.0.0.2", lock, "kc-configure on node1") as (program, _):
+        end = time.monotonic() + 2 * peer_lock.LOCK_EXPIRY
         while time.monotonic() < end:
             assert there.locked("lock/configure") and program.status is None
             time.sleep(0.1)

@@ -14,7 +14,7 @@ from kisscluster.backup.store import reader
 from kisscluster.backup.store.disk_image import Progress
 from kisscluster.base import clock
 from kisscluster.base.state import State
-from kisscluster.toolkit import peer_ssh
+from kisscluster.toolkit import peer_lock
 from tests.cli.drbd_states import DISCONNECTED
 from tests.cli.kc_restore.sample_backup import SIZES, is_restored
 from tests.cli.node import ISOLATED, FakeNode, is_waited_for, until
@@ -187,7 +187,7 @@ def test_only_one_of_two_simultaneous_restores_runs(
 def test_restore_succeeds_if_ssh_to_the_peer_connects_and_hangs(
         node: FakeNode, disks: dict[int, Path], backup: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """That happens when the peer's system disk hangs."""
-    monkeypatch.setattr(peer_ssh, "PEER_TIMEOUT", 0.5)
+    monkeypatch.setattr(peer_lock, "PEER_TIMEOUT", 0.5)
     (node.base / "bin/ssh").write_text(f"#!/bin/sh\necho $$ >> {node.base}/hangs\nexec sleep 1000\n")
     node.facts({"local/stopped/web1": "yes 1"})
     done = node.call("kc-restore", "--yes", str(backup))

@@ -12,7 +12,7 @@ READER = """\
 import mmap, os
 disk, block = os.open("/dev/sda", os.O_RDONLY | os.O_DIRECT), mmap.mmap(-1, 4096)
 while True:
-    os.preadv(disk, [block], (170 << 20) + (os.getpid() << 13))
+    os.preadv(disk, [block], (260 << 20) + (os.getpid() << 13))
 """
 TRIAL = """\
 import types
@@ -23,9 +23,9 @@ exit(attempt(runner, vm, "/run/kisscluster", [], [], 1).why or 0)
 """
 # QEMU, its libraries and the hook's program are on a disk whose requests take 5 ms, and not in the page cache.
 BUSY_DISK = """\
-modprobe sd_mod; modprobe scsi_debug dev_size_mb=200 ndelay=5000000; until test -b /dev/sda; do sleep 1; done
+modprobe sd_mod; modprobe scsi_debug dev_size_mb=300 ndelay=5000000; until test -b /dev/sda; do sleep 1; done
 grep -F '[mq-deadline]' /sys/block/sda/queue/scheduler
-busybox mke2fs -b 4096 -i 262144 /dev/sda 40000 >/dev/null; mount /dev/sda /mnt; mkdir /mnt/lib kisscluster
+busybox mke2fs -b 4096 -i 262144 /dev/sda 250000 >/dev/null; mount /dev/sda /mnt; mkdir /mnt/lib kisscluster
 libraries() { ldd "$@" | grep -o '/lib/[^ ]*' | sort -u; }
 libraries /usr/bin/python3 /usr/lib/systemd/systemd /usr/bin/ip > cached
 cp -L $(libraries /usr/bin/qemu-system-x86_64 | comm -23 - cached) /mnt/lib
@@ -79,9 +79,9 @@ with tempfile.TemporaryFile(dir="/var/tmp") as file:
 
 
 def test_backup_through_the_page_cache_leaves_an_idle_guest_in_memory():
-    """With both of Linux's ways to reclaim pages."""
+    """With Debian 13's defaults, and with the older way to reclaim pages and the advice of docs/busy-guests.md."""
     script = """fallocate -l 300M /swap; chmod 600 /swap; mkswap -q /swap; swapon /swap
-                for generations in y n; do echo $generations > /sys/kernel/mm/lru_gen/enabled; python3 guest; done"""
+                python3 guest; echo n > /sys/kernel/mm/lru_gen/enabled; sysctl vm.swappiness=0; python3 guest"""
     lines = counted_machine.run(script, {"guest": IDLE_GUEST, "backup": BACKUP}, package.deb(), memory="600M")
     swapped = [int(line.split()[1]) / 1024 for line in lines if line.startswith("VmSwap")]
     print("MiB swapped out:", swapped)

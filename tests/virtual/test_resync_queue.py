@@ -4,6 +4,7 @@ import pytest
 
 from tests.bench import guest_latency
 from tests.lab import counted_machine, drbd_common
+from tests.released.offer import modules
 
 pytestmark = pytest.mark.hours
 OLD, NEW = guest_latency.OF_0_7, drbd_common.on_ssds()
@@ -24,7 +25,7 @@ def test_disk_takes_either_queue_while_it_is_up_and_then_matches_its_files():
     script = f"""busybox hostname node1; modprobe -a drbd brd; cp web1.res /etc/drbd.d; cp long {drbd_common.PATH}
         drbdadm create-md --force web1; drbdadm up web1
         for queue in short long; do
-            cp $queue {drbd_common.PATH}; drbdadm disk-options web1
+            cp $queue {drbd_common.PATH}; {modules()["drbd_queue"].APPLY}
             echo $queue $(drbdsetup show web1 | grep -Eo '(c-fill|c-plan|resync-rate).*;') $(drbdadm -d adjust web1)
         done"""
     lines = counted_machine.run(script, {"web1.res": RESOURCE, "short": NEW, "long": drbd_common.installed()})

@@ -46,6 +46,8 @@ FILE = "/etc/drbd.d/global_common.conf"
 LONG = {"c-fill-target": "1M"}
 SHORT = {"c-fill-target": "160k", "c-plan-ahead": "2", "resync-rate": "30M"}
 NAMES = (*SHORT, "rate")  # the last is the old name of resync-rate
+# All of `adjust` could disturb a migration, and `drbdadm disk-options` does not apply the file's values.
+APPLY = "drbdadm --dry-run adjust all | grep '^drbdsetup[^ ]* disk-options ' | PATH=$PATH:/lib/drbd sh"
 
 
 def is_ours(text: str) -> bool:
@@ -62,13 +64,6 @@ def with_queue(text: str, ssds: bool) -> str:
     return text
 
 
-def apply(module: AnsibleModule) -> None:
-    """Unlike `adjust`, this disturbs no migration. It fails for a detached disk, which reads the file later."""
-    drbdadm = module.get_bin_path("drbdadm", required=True)
-    for name in module.run_command([drbdadm, "sh-resources"])[1].split():
-        module.run_command([drbdadm, "disk-options", name])
-
-
 def main() -> None:
     module = AnsibleModule(argument_spec={"ssds": {"type": "bool", "required": True}}, supports_check_mode=True)
     file = Path(FILE).resolve()
@@ -77,7 +72,7 @@ def main() -> None:
         after = with_queue(before, module.params["ssds"])
         if after != before and not module.check_mode:
             write(module, file, after)
-            apply(module)
+            module.run_command(["sh", "-c", APPLY])  # kc-doctor reports what is left
     except OSError as error:
         module.fail_json(msg=f"{file}: {error}")
     module.exit_json(changed=after != before, outdated=after != before, ours=is_ours(before))

@@ -18,7 +18,8 @@ TRIAL = """\
 import types
 from kisscluster.base.config import Vm
 from kisscluster.hypervisor.trial_start import attempt
-runner, vm = types.SimpleNamespace(timeout=60, announce=bool), Vm("web1", "node1", memory=16, bridge=(), accel="tcg")
+runner = types.SimpleNamespace(timeout=60, announce=bool)
+vm = Vm("web1", "node1", memory=16, cpus=1, bridge=(), accel="tcg")
 exit(attempt(runner, vm, "/run/kisscluster", [], [], 1).why or 0)
 """
 # QEMU, its libraries and the hook's program are on a disk whose requests take 5 ms, and not in the page cache.

@@ -202,7 +202,7 @@ def test_cloud_guest_of_0_7_keeps_its_devices_and_seed_and_migrates_both_ways_in
     """mail is created while the versions differ, and wiki afterwards. The guests boot no system."""
     def create(vm: str, address: str) -> set[str]:
         entry = f"cloud_init: {{address: {address}/24, ssh_keys: []}}"
-        text = f"node: node1\ndisks: [4M, 1M]\nimport:\n- /root/image.raw\n- {entry}\n"
+        text = f"node: node1\ndisks: [4M, 1M]\nimport:\n- {{file: /root/image.raw, format: raw}}\n- {entry}\n"
         pair.write("node1", f"{DEFINITIONS}/vm/{vm}.yml", text)
         assert "runs on node1" in configure(pair, "node1")
         return hardware(pair, vm, "node1")

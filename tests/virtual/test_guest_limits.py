@@ -36,7 +36,8 @@ def test_limited_guest_is_slowed_but_not_taken_for_a_hung_disk_and_keeps_its_lim
     assert pair.run("node1", "stat -Lc %Hr:%Lr /dev/vg0/web1").stdout.strip() in limits(pair, "node1").split()
 
     began = time.monotonic()
-    output = pair.run("node1", f"{IN_CGROUP} && echo 0 > cgroup.procs && exec {WRITER}", 2 * SECONDS * pair.slower).stdout
+    as_guest = f"{IN_CGROUP} && echo 0 > cgroup.procs && exec {WRITER}"
+    output = pair.run("node1", as_guest, 2 * SECONDS * pair.slower).stdout
     status = pair.run("node2", "kc-status", 60, check=False).stdout
     assert 0.9 < float(re.search(r"completed in ([\d.]+)", output)[1]) / SECONDS < 1.3
     assert "web1" in status and "disk" not in status

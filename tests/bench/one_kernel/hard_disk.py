@@ -42,6 +42,6 @@ def serve(kernel):
         request = min([request for request in waiting if request[0] >= head] or waiting)
         waiting.remove(request)
         offset, length, kind, handle, arrived = request
-        done, head = max(done, arrived) + SEEK * (offset != head) + length / SPEED, offset + length
+        done, head = max(done, arrived) + (0 if offset == head else SEEK) + length / SPEED, offset + length
         time.sleep(max(0, done - time.monotonic()))
-        kernel.sendmsg([REPLY.pack(REPLY_MAGIC, handle), zeroes[: length * (kind == READ)]])
+        kernel.sendmsg([REPLY.pack(REPLY_MAGIC, handle), zeroes[:length] if kind == READ else b""])

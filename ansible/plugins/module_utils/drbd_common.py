@@ -45,6 +45,11 @@ def mib_per_second(rate: str) -> float | None:
     return int(found[1]) * MIB_PER_UNIT[found[2]] if found else None
 
 
+def max_rate(text: str, default: float = DEFAULT_RATE) -> float:
+    """The limit of a resync, in MiB/s."""
+    return mib_per_second(common_options(text).get("c-max-rate", "")) or default
+
+
 def _with_defaults(text: str, defaults: Mapping[str, object]) -> str:
     for key, value in defaults.items():
         if key.split()[-1] not in common_options(text):
@@ -57,8 +62,7 @@ def with_speed(text: str) -> str:
 
     The upper limit is 128 MiB for each disk.
     """
-    rate = mib_per_second(common_options(text).get("c-max-rate", "")) or DEFAULT_RATE
-    buffers = min(max(int(rate * 64), 2048), 32768)
+    buffers = min(max(int(max_rate(text) * 64), 2048), 32768)
     return _with_defaults(text, {"net max-buffers": buffers, "disk al-extents": EXTENTS})
 
 
@@ -74,8 +78,7 @@ def installed(text: str, cable: int, agreed: Mapping[str, str]) -> str:
         text = with_option(text, name, None)
     for key, value in (NEEDED | {f"net {name}": agreed.get(name) for name in AGREED}).items():
         text = with_option(text, key, value)
-    limit = mib_per_second(common_options(text).get("c-max-rate", "")) or cable
-    busy = max(min(int(limit) // 3, 100), 1)  # while the guest uses its disk
+    busy = max(min(int(max_rate(text, cable)) // 3, 100), 1)  # while the guest uses its disk
     rates = {"disk c-fill-target": "1M", "disk c-min-rate": f"{busy}M", "disk c-max-rate": f"{cable}M"}
     return with_speed(_with_defaults(text, rates))
 

@@ -38,7 +38,7 @@ from pathlib import Path
 
 from ansible.module_utils.basic import AnsibleModule
 
-from ..module_utils.drbd_common import DEFAULT_RATE, GIGABIT, mib_per_second, read, write
+from ..module_utils.drbd_common import GIGABIT, max_rate, read, write
 from ..module_utils.drbd_config import common_options, with_option
 
 FILE = "/etc/drbd.d/global_common.conf"
@@ -56,8 +56,7 @@ def is_ours(text: str) -> bool:
 
 def with_queue(text: str, ssds: bool) -> str:
     """The short queue is not measured on faster links."""
-    rate = mib_per_second(common_options(text).get("c-max-rate", "")) or DEFAULT_RATE
-    wanted = SHORT if ssds and rate <= GIGABIT else LONG
+    wanted = SHORT if ssds and max_rate(text) <= GIGABIT else LONG
     if is_ours(text):
         for name in SHORT:
             text = with_option(text, f"disk {name}", wanted.get(name))

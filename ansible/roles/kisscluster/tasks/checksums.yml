@@ -1,5 +1,5 @@
 ---
-# The nodes must agree on checksums, so one host changes both, also with --limit. The role upgrade imports this file.
+# The nodes must agree on checksums, so one host changes both, also with --limit.
 - name: Find out whether checksums would shorten resyncs
   kisscluster.pair.drbd_checksums:
     volume_group: "{{ hostvars[item].kisscluster_volume_group | default('vg0') }}"
@@ -28,6 +28,3 @@
       ansible.builtin.debug:
         msg: "The checksums of resyncs stay as they are for now: {{ kisscluster_obstacles | join('; ') }}."
       when: kisscluster_obstacles | length > 0
-
-- name: Keep the guests fast during resyncs
-  ansible.builtin.import_tasks: queue.yml

@@ -18,8 +18,8 @@
     agreed: "{{ kisscluster_agreed }}"
   notify: Apply DRBD's options
 
-- name: Use checksums for resyncs where they are faster
-  ansible.builtin.import_tasks: checksums.yml
+- name: Adapt the resyncs to the hardware
+  ansible.builtin.import_tasks: resyncs.yml
   when:
     - kisscluster_absent | length == 0
     - inventory_hostname == ansible_play_batch | first

@@ -7,8 +7,8 @@
   ansible.builtin.import_tasks: look.yml
 - name: Download the packages
   ansible.builtin.import_tasks: download.yml
-- name: Use checksums for resyncs where they are faster, also if nothing needs an upgrade
-  ansible.builtin.import_tasks: ../../kisscluster/tasks/checksums.yml
+- name: Adapt the resyncs to the hardware, also if nothing needs an upgrade
+  ansible.builtin.import_tasks: ../../kisscluster/tasks/resyncs.yml
   when: not upgrade_has_work | bool
 - name: Empty, upgrade and reboot the node
   ansible.builtin.include_tasks: node.yml

@@ -5,8 +5,8 @@
     upgrade_tries: "{{ upgrade_returning }}"
 
 # Now the disks are in sync, and no guest fails back yet
-- name: Use checksums for resyncs where they are faster, once both nodes are upgraded
-  ansible.builtin.import_tasks: ../../kisscluster/tasks/checksums.yml
+- name: Adapt the resyncs to the hardware, once both nodes are upgraded
+  ansible.builtin.import_tasks: ../../kisscluster/tasks/resyncs.yml
 
 - name: End the standby
   ansible.builtin.command: kc-standby off

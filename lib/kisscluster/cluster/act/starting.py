@@ -57,7 +57,7 @@ def came_up_on_peer(call: Call, local: LocalNode, vm: Vm, timeout: float) -> boo
     return True
 
 
-def wait_for_peer_start(call: Call, local: LocalNode, vm: Vm, had_ended: bool) -> int:
+def wait_for_peer_start(call: Call, local: LocalNode, vm: Vm, may_pass_on: bool) -> int:
     """The guest belongs to the peer, which sees the cleared flag within an interval and starts it."""
     end = clock.monotonic() + call.timeout
     while True:
@@ -68,7 +68,7 @@ def wait_for_peer_start(call: Call, local: LocalNode, vm: Vm, had_ended: bool) -
         elif peer.failed or peer.off:
             there = local.config.peer.name
             ended = f"{vm.name} ended on {there}; to start it, type: "
-            if had_ended and call.program == "kc-vm-start":  # the peer must not repeat this start, or a rollback
+            if may_pass_on:
                 raise PeerCanDoIt(local, ended + call.typed_on(there))
             call.error(f"{ended}ssh -t {there} kc-vm-start {vm.name}")
             return Exit.NO
@@ -104,8 +104,11 @@ def check_promotion(node: NodeFacts, facts: VmFacts) -> None:
         raise Failure(status, f"{facts.name}: {reason}")
 
 
-def start_guest(call: Call, local: LocalNode, vm: Vm) -> int:
-    """Clear whatever keeps the guest down. Then start its unit, if the guest belongs here."""
+def start_guest(call: Call, local: LocalNode, vm: Vm, may_pass_on: bool = False) -> int:
+    """Clear whatever keeps the guest down. Then start its unit, if the guest belongs here.
+
+    `may_pass_on`: the whole command may run again on the peer, if the guest had ended there before this start.
+    """
     call.progress(f"{vm.name}: waiting for its start")
     node, facts = facts_of(local, vm)
     had_ended = bool(facts.peer.failed or facts.peer.off)
@@ -125,7 +128,7 @@ def start_guest(call: Call, local: LocalNode, vm: Vm) -> int:
         call.warn(f"{vm.name}: the start ends its snapshot, because it cannot run on the snapshot's node now")
     if node.alive and is_for_peer and not facts.me.running:
         call.explain(f"{vm.name}: it {'runs' if facts.peer.running else 'belongs'} on the peer")
-        return wait_for_peer_start(call, local, vm, had_ended)
+        return wait_for_peer_start(call, local, vm, may_pass_on and had_ended)
     name = unit("vm", vm.name)
     ended = wait_for(call.runner, "start", name)
     if call.dry:

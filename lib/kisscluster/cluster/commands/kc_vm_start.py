@@ -179,7 +179,7 @@ def work(call: Call) -> int:
         return exec_with_retry(call, local, vm)
     vm = edited_vm(call, local)
     call.note_typed()
-    status = start_guest(call, local, vm)
+    status = start_guest(call, local, vm, may_pass_on=True)
     if status in (Exit.AGAIN, Exit.TIMEOUT) or kernel.is_frozen(vm.name):
         from kisscluster.cluster.for_tools.outages import find_outages, report_outages  # a failover needs neither
 

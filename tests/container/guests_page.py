@@ -2,6 +2,7 @@
 
 import re
 import subprocess
+from pathlib import Path
 
 from tests.container.definitions import DEFINITIONS
 from tests.lab import build, cloud_guest, container_root
@@ -34,12 +35,12 @@ def wait_for_ssh(pair: ContainerPair, address: str) -> None:
     pair.wait(lambda: not pair.run("node1", login, timeout=60, check=False).returncode, BOOT, f"{address} accepts ssh")
 
 
-def start_cloud_guest(pair: ContainerPair, size: str = "", standard_kernel: bool = False) -> None:
+def start_cloud_guest(pair: ContainerPair, size: str = "", image: Path | None = None) -> None:
     """Follow the page until ssh works. `size` replaces that of the first disk."""
     (definition,) = blocks("With cloud-init")
     images = pair.nodes["node1"].root / IMAGES.lstrip("/")
     images.mkdir(parents=True, exist_ok=True)
-    image = cloud_guest.disk(standard_kernel)
+    image = image or cloud_guest.disk()
     qcow2 = images / re.findall(r"/srv/images/([\w.-]*qcow2)", definition)[0]
     subprocess.run(["qemu-img", "convert", "-O", "qcow2", image, qcow2], check=True)
     pair.run("node1", ADD_KEY)

@@ -9,7 +9,7 @@ from tests.container.conftest import make_healthy
 from tests.container.definitions import DEFINITIONS
 from tests.container.guests_page import BOOT, KEY, SHOP, blocks, ssh_lines, start_cloud_guest, wait_for_ssh
 from tests.container.preparation import set_up_ssh
-from tests.lab import package
+from tests.lab import cloud_guest, package
 from tests.lab.container import ContainerPair
 
 pytestmark = pytest.mark.by_name
@@ -23,7 +23,7 @@ def test_guest_whose_systemd_has_stopped_is_reset_by_its_watchdog() -> None:
         make_healthy(pair)
         set_up_ssh(pair)
         subprocess.run(["mount", "-o", "remount,size=128g", pair.base], check=True)  # the page's disks stay sparse
-        start_cloud_guest(pair, standard_kernel=True)
+        start_cloud_guest(pair, image=cloud_guest.disk(standard_kernel=True))
         change = f"echo 'watchdog: yes' >> {DEFINITIONS}/vm/shop.yml && kc-configure"
         pair.run("node1", f"{change} && kc-vm-stop shop && kc-vm-start shop", timeout=BOOT)
         wait_for_ssh(pair, SHOP)

@@ -24,14 +24,14 @@ exec /busybox switch_root /root /usr/lib/systemd/systemd
 """
 COMMAND = "console=ttyS0 console=tty0 quiet mitigations=off"
 # With the terminals that the package grub-cloud-amd64 sets
-MENU = f"""serial --speed=115200
+MENU = """serial --speed=115200
 if loadfont /usr/share/grub/unicode.pf2; then set gfxmode=auto; insmod all_video; insmod gfxterm; fi
 terminal_output gfxterm serial
 set timeout=1
 menuentry 'Debian GNU/Linux' {{
     insmod all_video
     echo 'Loading Linux ...'
-    linux /boot/vmlinuz {COMMAND}
+    linux /boot/vmlinuz {command}
     initrd /boot/initrd
 }}
 """
@@ -41,20 +41,21 @@ NEEDED = ("systemd-udev-trigger.service", "systemd-logind.service", "systemd-use
 START = 1 << 20  # bytes before the first partition
 
 
-def disk(standard_kernel: bool = False) -> Path:
+def disk(standard_kernel: bool = False, command: str = COMMAND) -> Path:
     """A raw image that BIOS starts through GRUB, and UEFI directly. The standard kernel has more drivers."""
     packages = [name.replace("-cloud-amd64", "-amd64") for name in PACKAGES] if standard_kernel else PACKAGES
     modules = [*MODULES, "crc32c_generic", "ext4"] if standard_kernel else MODULES
-    key = build.digest(SUITE, *packages, *TOOLS, *OPTIONS, *MASKED, *NEEDED, *modules, INIT, MENU)
-    return build.cached("cloud-guest", key, lambda work: _build(work, packages, modules)) / "disk.raw"
+    menu = MENU.format(command=command)
+    key = build.digest(SUITE, *packages, *TOOLS, *OPTIONS, *MASKED, *NEEDED, *modules, INIT, menu)
+    return build.cached("cloud-guest", key, lambda work: _build(work, packages, modules, command)) / "disk.raw"
 
 
-def _build(work: Path, packages: list[str], modules: list[str]) -> None:
+def _build(work: Path, packages: list[str], modules: list[str], command: str) -> None:
     root = work / "root"
     words = ["mmdebstrap", *OPTIONS, f"--include={','.join(packages + TOOLS)}", SUITE, root]
     run_logged([str(word) for word in words], work / "log", "cloud guest")
-    loader(root, work / "start.raw", INIT, COMMAND)
-    grub = _install_grub(root, modules)
+    loader(root, work / "start.raw", INIT, command)
+    grub = _install_grub(root, modules, command)
     for path in ("var/lib/apt", "var/cache", "usr/share/i18n"):
         shutil.rmtree(root / path, ignore_errors=True)
     for name in MASKED:
@@ -70,13 +71,13 @@ def _build(work: Path, packages: list[str], modules: list[str]) -> None:
     shutil.rmtree(root)
 
 
-def _install_grub(root: Path, modules: list[str]) -> bytes:
+def _install_grub(root: Path, modules: list[str], command: str) -> bytes:
     """Fill /boot, and return the disk's first sectors. grub-install would need a device."""
     boot = root / "boot"
     (boot / "initrd").write_bytes(initrd(root, modules, init=INIT))
     next(boot.glob("vmlinuz-*")).rename(boot / "vmlinuz")
     shutil.copytree(root / "usr/lib/grub/i386-pc", boot / "grub/i386-pc")
-    (boot / "grub/grub.cfg").write_text(MENU)
+    (boot / "grub/grub.cfg").write_text(MENU.format(command=command))
     run("chroot", root, "grub-mkimage", "-O", "i386-pc", "-p", "(hd0,msdos2)/boot/grub", "-o", "/boot/grub/core.img",
         "biosdisk", "part_msdos", "ext2")
     return (boot / "grub/i386-pc/boot.img").read_bytes() + (boot / "grub/core.img").read_bytes()

@@ -15,8 +15,8 @@ from tests.lab.progress import LabError
 
 TIMEOUT = 3600  # seconds of the host
 QEMU = "qemu-system-x86_64 -M pc -cpu Westmere -icount shift=0,sleep=off -nodefaults -display none -no-reboot"
-KERNEL = ("console=ttyS0 quiet loglevel=1 rdinit=/counted panic=-1 nokaslr norandmaps mitigations=off init_on_alloc=0 "
-          "hardened_usercopy=off cryptomgr.notests tsc=reliable no_timer_check nosoftlockup")
+KERNEL = ("console=ttyS0 quiet loglevel=1 rdinit=/counted panic=-1 "
+          f"{virtual_image.EMULATED} hardened_usercopy=off nosoftlockup")
 INIT = """#!/busybox sh
 /busybox mount -t devtmpfs dev /dev
 for module in /modules/*; do /busybox insmod $module; case $module in *virtio_blk*) break; esac; done

@@ -10,8 +10,8 @@ from tests.lab.cloud_guest import NEEDED
 from tests.lab.pair import SWITCH
 from tests.lab.progress import run_logged
 from tests.lab.stock import StockPair
-from tests.lab.stock_image import EMULATED, inside, make_bootable
-from tests.lab.virtual_image import MASKED, OPTIONS, SUITE, run
+from tests.lab.stock_image import inside, make_bootable
+from tests.lab.virtual_image import EMULATED, MASKED, OPTIONS, SUITE, run
 from tests.lab.virtual_node import FAKETIME
 
 PACKAGES = ("systemd systemd-sysv udev dbus iproute2 e2fsprogs linux-image-cloud-amd64 initramfs-tools zstd grub-pc "

@@ -10,7 +10,7 @@ from pathlib import Path
 from tests.lab import build
 from tests.lab.pair import PRODUCTION, SWITCH
 from tests.lab.progress import run_logged
-from tests.lab.virtual_image import OVERLAY, run
+from tests.lab.virtual_image import EMULATED, OVERLAY, run
 
 SUITES = {12: "bookworm", 13: "trixie"}
 PACKAGES = "linux-image-amd64 initramfs-tools busybox zstd apparmor grub-pc openssh-server".split()
@@ -46,8 +46,6 @@ ff02::1 ip6-allnodes
 ff02::2 ip6-allrouters
 """
 SOURCES = f"deb [trusted=yes] http://{SWITCH}/ ./\n"
-# The emulator translates code anew for each randomised address, and its timers fail the kernel's checks
-EMULATED = "tsc=reliable no_timer_check nokaslr norandmaps mitigations=off init_on_alloc=0 cryptomgr.notests"
 AGENT = "usr/local/sbin/lab-agent"
 AGENT_UNIT = f"""\
 [Service]

@@ -13,6 +13,8 @@ from pathlib import Path
 from tests.lab import build
 from tests.lab.progress import LabError, run_logged
 
+# The emulator translates code anew for each randomised address, and its timers fail the kernel's checks
+EMULATED = "tsc=reliable no_timer_check nokaslr norandmaps mitigations=off init_on_alloc=0 cryptomgr.notests"
 OVERLAY = Path(__file__).with_name("virtual_root")
 SUITE = "trixie"
 PACKAGES = (

@@ -20,7 +20,7 @@ from typing import Any
 from tests.lab import build, isolate
 from tests.lab.pair import NETWORKS, Network, wait
 from tests.lab.progress import LabError
-from tests.lab.virtual_image import PROBED, Base
+from tests.lab.virtual_image import EMULATED, PROBED, Base
 
 OnDots = Callable[[str, int, str], None]  # the guest, how many dots, and the text before the last one
 MEMORY = 1024
@@ -34,12 +34,10 @@ QEMU_SECONDS = 600.0  # for its start and its answers; only a QEMU that hangs re
 PROBE_SECONDS = 20.0  # a kernel on a working KVM needs one
 RESET_ONCE = 5.0  # seconds; SeaBIOS resets once more after a reset of the kernel
 NETWORK_BYTE: dict[Network, int] = {"production": 1, "storage": 2}
-# Kernel hardening is off, because tcg translates code anew for each randomised address
 CMDLINE = (
     "console=ttyS0 quiet loglevel=4 net.ifnames=0 systemd.show_status=0 systemd.hostname={name} "
     "systemd.machine_id={machine:032x} "
-    "tsc=reliable no_timer_check nokaslr norandmaps mitigations=off init_on_alloc=0 hardened_usercopy=off "
-    "randomize_kstack_offset=off audit=0 apparmor=0 cryptomgr.notests oops=panic panic=5"
+    f"{EMULATED} hardened_usercopy=off randomize_kstack_offset=off audit=0 apparmor=0 oops=panic panic=5"
 )
 
 

@@ -125,6 +125,13 @@ def may_continue_on_peer(call: Call) -> bool:
     return call.options.anywhere or is_typed_at_prompt(call.environment)
 
 
+def pass_on_if_running_on_peer(call: Call, local: LocalNode, vm: Vm) -> None:
+    """Raise PeerCanDoIt before the checks of this node. A script still gets their exit status."""
+    node, facts = state_files.facts_of(local, vm)
+    if node.alive and facts.peer.running and not facts.me.running and may_continue_on_peer(call):
+        raise not_here(call, local, facts)
+
+
 def on_either_node(
     command: Command,
     names_file: Callable[[argparse.Namespace], bool] = lambda _: False,

@@ -15,7 +15,7 @@ from kisscluster.base.run import Completed, Running
 from kisscluster.base.signals import ENDS
 from kisscluster.base.ssh import MARK, after_delimiter
 from kisscluster.cluster.observe.state_files import LocalNode
-from kisscluster.cluster.peer_ssh import SSH_COMMAND, SSH_FAILED, reach_peer
+from kisscluster.cluster.peer_ssh import SSH_COMMAND, SSH_FAILED, log_in
 
 LOGIN_TIMEOUT = 8.0  # seconds for all addresses together
 INTERRUPTED = 128 + signal.SIGINT
@@ -38,7 +38,7 @@ def continue_on_peer(call: Call, local: LocalNode, question: str, is_console: bo
         confirm(call.named(f"{vm} {question}"))
     call.log(f"{vm}: continuing on {peer}")
     # Only this login tries several addresses. The command gets one attempt, because it may act before ssh fails.
-    address, login = reach_peer(local, "true", clock.monotonic() + LOGIN_TIMEOUT)
+    address, login = log_in(local, clock.monotonic() + LOGIN_TIMEOUT)
     if login.status:
         why = f"no answer within {LOGIN_TIMEOUT:g} s" if login.status == Exit.TIMEOUT else login.message
         raise Failure(Exit.UNAVAILABLE, f"{vm}: cannot log in to {peer} as root, so type the command there: {why}")

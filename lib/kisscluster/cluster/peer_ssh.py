@@ -31,15 +31,29 @@ def addresses(local: LocalNode) -> list[str]:
 
 def ask_peer(local: LocalNode, line: str, end: float, given: str = "") -> Completed:
     """Run `line` on the peer, with `given` on its stdin. If no address works, the result lists the errors."""
-    return reach_peer(local, line, end, given)[1]
+    return _try_addresses(local, line, end, given)[1]
 
 
-def reach_peer(local: LocalNode, line: str, end: float, given: str = "") -> tuple[str, Completed]:
-    """Like ask_peer(), and also return the address that gave the result."""
+def ask_peer_once(local: LocalNode, line: str, end: float) -> Completed:
+    """Like ask_peer(), but a broken connection does not repeat `line` at the next address."""
+    address, login = log_in(local, end)
+    return login if login.status else _ask_at(address, line, end)
+
+
+def log_in(local: LocalNode, end: float) -> tuple[str, Completed]:
+    """Return the first address that allows a login, and ssh's result."""
+    return _try_addresses(local, "true", end)
+
+
+def _try_addresses(local: LocalNode, line: str, end: float, given: str = "") -> tuple[str, Completed]:
     why = dict[str, None]()
     for address in addresses(local):
-        result = ask([*SSH_COMMAND, f"root@{address}", line], round(end - clock.monotonic(), 1), given)
+        result = _ask_at(address, line, end, given)
         if result.status != SSH_FAILED:
             return address, result
-        why[result.message] = None
+        why[result.message or f"ssh exited with {SSH_FAILED}"] = None
     return "", Completed(SSH_FAILED, "", "; ".join(why) or "not installed yet")
+
+
+def _ask_at(address: str, line: str, end: float, given: str = "") -> Completed:
+    return ask([*SSH_COMMAND, f"root@{address}", line], round(end - clock.monotonic(), 1), given)

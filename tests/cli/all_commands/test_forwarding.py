@@ -204,6 +204,12 @@ def test_command_is_not_repeated_after_a_broken_connection(node: FakeNode) -> No
     assert (done.returncode, len(on_peer(node))) == (69, 1) and "is unknown" in json.loads(done.stdout)["error"]
 
 
+def test_backup_of_all_guests_repeats_none_after_a_broken_connection(node: FakeNode) -> None:
+    add_peer(node, "kc-backup", "exit 255")
+    done = in_script(node, "kc-backup --all")
+    assert done.returncode and [line.split()[-1] for line in on_peer(node)].count("web2") == 1, done
+
+
 def test_command_takes_the_first_address_that_allows_a_login(node: FakeNode) -> None:
     for address, status in (("10.0.0.2", 42), ("192.0.2.12", 42), ("node2", 69)):
         node.answer("ssh", f"root@{address}", "echo Permission denied >&2; exit 255")

@@ -19,7 +19,7 @@ def add_peers_guest(pair: SmallPair, answer: str) -> None:
     pair.create("web2", "order = 1")
     pair.node.drbd("web2", SECONDARY)
     pair.node.facts({"local/stopped/web2": None, "peer/local/running/web2": ""})
-    pair.program("ssh", f'#!/bin/sh\ncase $* in *"kc-backup "*" web2") {answer} ;; *) exit 255 ;; esac')
+    pair.program("ssh", f'#!/bin/sh\ncase $* in *"kc-backup "*" web2") {answer} ;; *"; true") ;; *) exit 255 ;; esac')
 
 
 def test_all_backs_up_the_guests_of_both_nodes_except_those_without_a_store(pair: SmallPair, store: Path) -> None:

@@ -30,6 +30,11 @@ def test_unreachable_peer_gives_the_ssh_error_of_each_address(
     assert ask(node1, monkeypatch, "nothing", "true") == Completed(255, "", errors)
 
 
+def test_ssh_that_fails_silently_gives_its_exit_status(node1: FilesNode, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(peer_ssh, "SSH_COMMAND", ["sh", "-c", "exit 255"])
+    assert peer_ssh.ask_peer(node1.local, "true", clock.monotonic() + 60).message == "ssh exited with 255"
+
+
 def test_ssh_tries_the_lan_first_while_only_it_carries_heartbeats(node1: FilesNode) -> None:
     node1.facts({"links": str(Links(storage=False))})
     assert peer_ssh.addresses(node1.local) == ["192.0.2.12", "10.0.0.2", "node2"]
@@ -38,7 +43,7 @@ def test_ssh_tries_the_lan_first_while_only_it_carries_heartbeats(node1: FilesNo
 def test_peers_store_is_read_over_the_lan_if_the_storage_link_is_down(
         node1: FilesNode, monkeypatch: pytest.MonkeyPatch) -> None:
     node1.facts({"links": str(Links(storage=False))})
-    monkeypatch.setattr(contents, "SSH_COMMAND", ["true"])
+    monkeypatch.setattr(peer_ssh, "SSH_COMMAND", ["true"])
     assert contents.of_peer(node1.local, Mock(on_peer=str)) == "192.0.2.12"
 
 

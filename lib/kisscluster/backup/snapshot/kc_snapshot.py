@@ -22,6 +22,7 @@ from kisscluster.cluster.arguments import (
     named_vm,
     not_here,
     on_either_node,
+    pass_on_if_running_on_peer,
     unit_option,
     vm_argument,
 )
@@ -111,8 +112,7 @@ def delete(call: Call, local: LocalNode, vm: Vm) -> int:
     node, found = facts_of(local, vm)
     if snapshot is None and found.peer.running:
         raise not_here(call, local, found, lacks="snapshot")
-    if node.alive and found.peer.running and not found.me.running and may_continue_on_peer(call):
-        raise not_here(call, local, found)  # ours is void, and the peer deletes both
+    pass_on_if_running_on_peer(call, local, vm)  # ours is void, and the peer deletes both
     if ROLLBACK in found.unfinished:
         raise Failure(Exit.UNSAFE, f"{vm.name} has an unfinished rollback: kc-rollback {vm.name}")
     if not call.runner.announce(f"systemctl stop {unit('snapshot', vm.name)}"):

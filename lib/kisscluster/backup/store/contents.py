@@ -23,12 +23,11 @@ from kisscluster.base.definition_yaml import read_keys
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import run
 from kisscluster.base.signals import Signalled
-from kisscluster.base.ssh import ask
 from kisscluster.base.state import is_vm_name
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.last_good_config import known_vms
 from kisscluster.cluster.observe.state_files import LocalNode
-from kisscluster.cluster.peer_ssh import SSH_COMMAND, addresses
+from kisscluster.cluster.peer_ssh import log_in
 from kisscluster.hypervisor.hardware import identity
 
 CLOCK_TIMEOUT = 30.0
@@ -92,15 +91,9 @@ def store_of(local: LocalNode, own: Vm | None, advice: str) -> Store:
 
 
 def of_peer(local: LocalNode, where: Store) -> Store:
-    why, known = "", addresses(local)
-    if not state_files.node_facts(local).links.storage:
-        known = [address for address in known if address != local.config.peer.storage]
-    for address in known:
-        tried = ask([*SSH_COMMAND, address, "true"], COMMAND_TIMEOUT)
-        if not tried.status:
-            return where.on_peer(address) or where
-        why = why or tried.message or f"ssh exited with {tried.status}"
-    raise Failure(Exit.UNAVAILABLE, f"{local.config.peer.name}: {why}")
+    address, login = log_in(local, clock.monotonic() + COMMAND_TIMEOUT)
+    login.checked(local.config.peer.name)
+    return where.on_peer(address) or where
 
 
 def labelled(name: str, label: Label, protected: bool = False) -> Backup:

@@ -62,6 +62,7 @@ def test_typed_command_continues_on_the_peer(node: FakeNode, prompt: Terminal, l
 @pytest.mark.parametrize(("line", "times"), [
     (f"for i in 1 2; do {RESET}; done", 2), (f"{RESET} | cat", 1),
     (f"bash -c '{RESET}'", 1),  # bash replaces itself, and leaves no trace
+    (f"f() {{ {RESET}; }}; f", 1), (f"f() {{ env {RESET}; }}; f", 0), (f"bash -c 'env {RESET}'", 0),
     (f"bash -c '{RESET}; exit $?'", 0), (f"sh -c '{RESET}'", 0), (f"echo | {RESET}", 0), (f"out=$({RESET})", 0),
     (f"{RESET} & wait", 0), (f"timeout 100 {RESET}", 0), (f"echo '{RESET}' | bash", 0),
     pytest.param(f"script -qc 'exec {RESET}' /dev/null", 0, id="with its own terminal, as under sudo"),
@@ -80,6 +81,24 @@ def test_script_that_is_started_at_a_prompt_is_refused(node: FakeNode, prompt: T
     put(node.base / "job", f"#!/bin/{shell}\n{text}")
     prompt.enter("chmod +x job; ./job")
     assert (prompt.status(), on_peer(node)) == (1, []) and f"web2 runs on node2: ssh -t node2 {RESET}" in prompt.read()
+
+
+@pytest.mark.parametrize("text", [RESET, f"set -m\n{RESET}\nexit"])
+def test_script_that_names_no_interpreter_is_refused(node: FakeNode, prompt: Terminal, text: str) -> None:
+    put(node.base / "job", text)
+    prompt.enter("chmod +x job; ./job")
+    assert (prompt.status(), on_peer(node)) == (1, []) and "runs on node2" in prompt.read()
+
+
+def test_script_that_is_fed_into_a_prompt_is_refused_and_keeps_its_next_lines(node: FakeNode, prompt: Terminal) -> None:
+    prompt.type(f"{RESET}\necho status=$?.\n")  # as by ssh -tt node1 < job
+    prompt.expect("runs on node2|continuing")
+    assert "continuing" not in prompt.read() and (prompt.status(), on_peer(node)) == (1, [])
+
+
+def test_pasted_lines_count_as_typed(node: FakeNode, prompt: Terminal) -> None:
+    prompt.enter(f"\x1b[200~{RESET}\n{RESET}\x1b[201~")  # a terminal marks a paste like this
+    assert (prompt.status(), on_peer(node)) == (42, [RESET, RESET])
 
 
 def test_command_of_ssh_with_a_terminal_is_refused(node: FakeNode) -> None:

@@ -248,6 +248,15 @@ def test_rollback_of_a_stopped_guest_continues_where_its_snapshot_is(node: FakeN
     assert in_script(node, "kc-rollback --anywhere web2").returncode == 42
 
 
+@pytest.mark.parametrize(("ssh", "status"), [("exit 0", 0), ("exit 75", 69), ("exit 255", 69)])
+def test_deletion_fails_if_a_stopped_guests_snapshot_stays_on_the_peer(node: FakeNode, ssh: str, status: int) -> None:
+    node.facts({"peer/local/running/web2": None, Run.SENT_SNAPSHOT.peer / "web2": ""})
+    put(node.base / "bin/ssh", f"#!/bin/sh\n{ssh}")
+    (node.base / "bin/ssh").chmod(0o755)
+    done = node.call("kc-snapshot", "--delete", "web2")
+    assert (done.returncode, "snapshot=no" in done.stdout) == (status, not status), done
+
+
 def test_void_snapshot_on_this_node_does_not_hide_the_peers(node: FakeNode) -> None:
     put(node.lib / "snapshot/web2", f"{int(time.time())} void the guest has left")
     node.facts({Run.SENT_SNAPSHOT.peer / "web2": ""})

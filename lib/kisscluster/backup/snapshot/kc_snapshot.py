@@ -127,18 +127,20 @@ def delete(call: Call, local: LocalNode, vm: Vm) -> int:
             shutil.rmtree(snapshot_service.sealed_folder(snapshot.text, vm.name), ignore_errors=True)
         call.remove(call.state, Var.SNAPSHOT / vm.name)
     if node.alive and (found.me.running or snapshot is None or may_continue_on_peer(call)):
-        delete_on_peer(call, local, vm.name)
+        delete_on_peer(call, local, vm.name, is_valid=found.peer.snapshot and not found.me.running)
     elif found.peer.snapshot:
         call.warn(f"{vm.name}: only this node's old snapshot was deleted, and the one on the peer is kept")
     call.answer(vm=vm.name, snapshot="no")
     return Exit.OK
 
 
-def delete_on_peer(call: Call, local: LocalNode, name: str) -> None:
+def delete_on_peer(call: Call, local: LocalNode, name: str, is_valid: bool) -> None:
     """Delete a snapshot on the peer: either the only one, or one that is void because the guest runs here."""
     file = shlex.quote(local.state.path(Var.SNAPSHOT / name))
     done = ask_peer(local, f"test ! -e {file} || kc-snapshot --delete {name}", clock.monotonic() + PEER_TIMEOUT)
-    if done.status not in (Exit.OK, Exit.NO):  # NO: its snapshot expired long ago
+    if is_valid:
+        done.checked(f"{name}: could not delete its snapshot on {local.config.peer.name}")
+    elif done.status not in (Exit.OK, Exit.NO):  # NO: its snapshot expired long ago
         call.warn(f"{name}: could not check {local.config.peer.name} for a void snapshot: {done.message}")
 
 

@@ -1,6 +1,7 @@
 """Run commands on the peer by ssh, as root, over whichever network answers."""
 
 from kisscluster.base import clock
+from kisscluster.base.exits import Exit
 from kisscluster.base.run import Completed
 from kisscluster.base.ssh import SSH, ask
 from kisscluster.cluster.observe import state_files
@@ -9,6 +10,7 @@ from kisscluster.cluster.observe.state_files import LocalNode
 # do not wait long for a dead node; ssh uses the first occurrence of an option
 SSH_COMMAND = [SSH[0], "-oConnectTimeout=3", *SSH[1:]]
 SSH_FAILED = 255  # ssh's exit status when it cannot connect
+LOGIN = "true"  # a command that takes no time
 PEER_TIMEOUT = 30.0  # seconds for the peer to answer or to run a short command
 
 
@@ -35,20 +37,23 @@ def ask_peer(local: LocalNode, line: str, end: float, given: str = "") -> Comple
 
 
 def ask_peer_once(local: LocalNode, line: str, end: float) -> Completed:
-    """Like ask_peer(), but a broken connection does not repeat `line` at the next address."""
+    """Like ask_peer(), but only a login tries several addresses. So a broken connection does not repeat `line`."""
     address, login = log_in(local, end)
     return login if login.status else _ask_at(address, line, end)
 
 
 def log_in(local: LocalNode, end: float) -> tuple[str, Completed]:
     """Return the first address that allows a login, and ssh's result."""
-    return _try_addresses(local, "true", end)
+    return _try_addresses(local, LOGIN, end)
 
 
 def _try_addresses(local: LocalNode, line: str, end: float, given: str = "") -> tuple[str, Completed]:
     why = dict[str, None]()
     for address in addresses(local):
         result = _ask_at(address, line, end, given)
+        if line == LOGIN and result.status == Exit.TIMEOUT and why:  # a hang must not hide the earlier errors
+            why[f"no answer from {address}"] = None
+            break
         if result.status != SSH_FAILED:
             return address, result
         why[result.message or f"ssh exited with {SSH_FAILED}"] = None

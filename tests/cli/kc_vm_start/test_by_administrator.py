@@ -4,6 +4,8 @@ import pytest
 
 from tests.cli.node import FakeNode
 
+ACCEPT_LOGIN = 'case $* in *"; true") exit ;; esac'
+
 
 def test_vm_start_clears_the_stopped_and_failed_flags_and_starts_the_guests_systemd_unit(node: FakeNode) -> None:
     with node.qemu():
@@ -52,7 +54,7 @@ def launched_on_peer(node: FakeNode, ssh: str) -> None:
 
 @pytest.mark.parametrize("status", [1, 69])
 def test_vm_start_waits_until_qemu_answers_on_the_peer(node: FakeNode, status: int) -> None:
-    launched_on_peer(node, f"echo >> asked; test $(wc -l < asked) = 3 || exit {status}")
+    launched_on_peer(node, f"{ACCEPT_LOGIN}; echo >> asked; test $(wc -l < asked) = 3 || exit {status}")
     done = node.call("kc-vm-start", "web2")
     assert (done.returncode, done.stdout, done.stderr) == (0, "vm=web2 running=node2\n", "")
     assert (node.run / "asked").read_text() == "\n" * 3
@@ -67,7 +69,7 @@ def test_vm_start_fails_if_qemu_ends_on_the_peer_before_it_answers(node: FakeNod
 
 @pytest.mark.parametrize("ssh", ["exit 69", pytest.param("exec sleep 3600", marks=pytest.mark.long)])
 def test_vm_start_times_out_if_qemu_never_answers_on_the_peer(node: FakeNode, ssh: str) -> None:
-    launched_on_peer(node, ssh)
+    launched_on_peer(node, f"{ACCEPT_LOGIN}; {ssh}")
     done = node.call("kc-vm-start", "--timeout", "0.3", "web2")
     assert done.returncode == 124 and "web2 does not answer on node2" in done.stderr
 
@@ -77,6 +79,14 @@ def test_vm_start_succeeds_with_a_warning_if_ssh_to_the_peer_fails(node: FakeNod
     done = node.call("kc-vm-start", "web2")
     assert (done.returncode, done.stdout) == (0, "vm=web2 running=node2\n")
     assert "warning: web2: node2 has launched it, but the check by ssh failed (Permission denied)" in done.stderr
+
+
+@pytest.mark.long
+def test_vm_start_succeeds_if_the_login_is_refused_and_hangs_at_another_address(node: FakeNode) -> None:
+    launched_on_peer(node, "case $* in *root@node2*) exec sleep 3600 ;; esac; echo Permission denied >&2; exit 255")
+    with node.beating():
+        done = node.call("kc-vm-start", "--timeout", "3", "web2")
+    assert done.returncode == 0 and "failed (Permission denied; no answer from node2)" in done.stderr, done
 
 
 @pytest.mark.parametrize("mark", ["failed", "off"])

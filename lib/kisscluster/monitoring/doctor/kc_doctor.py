@@ -19,7 +19,7 @@ from kisscluster.cluster.for_tools.fence_check import faults
 from kisscluster.cluster.migration.scheduling import Forecast, forecast
 from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.state_files import LocalNode
-from kisscluster.cluster.peer_ssh import ask_peer
+from kisscluster.cluster.peer_ssh import log_in
 from kisscluster.monitoring.doctor import judge_firewall, judge_setup, lvm_filter, open_mirror, unconfined
 from kisscluster.monitoring.doctor.carrier import address_lost
 from kisscluster.monitoring.doctor.deprecations import find_deprecations
@@ -55,7 +55,7 @@ def reaches(call: Call, local: LocalNode) -> tuple[list[Problem], list[str]]:
     node = state_files.node_facts(local)
     if node.stale or not node.alive:
         return [], [] if node.missing else ["ssh"]
-    results = ask_peer(local, "true", clock.monotonic() + call.timeout)
+    _, results = log_in(local, clock.monotonic() + call.timeout)
     if not results.status:
         return [], []
     if os.geteuid():  # only root needs it

@@ -67,9 +67,13 @@ def test_vm_start_fails_if_qemu_ends_on_the_peer_before_it_answers(node: FakeNod
     assert done.returncode == 1 and "web2 ended on node2" in done.stderr
 
 
-@pytest.mark.parametrize("ssh", ["exit 69", pytest.param("exec sleep 3600", marks=pytest.mark.long)])
+@pytest.mark.parametrize("ssh", [
+    pytest.param(f"{ACCEPT_LOGIN}; exit 69", id="the monitor fails"),
+    pytest.param(f"{ACCEPT_LOGIN}; exec sleep 3600", id="the monitor hangs", marks=pytest.mark.long),
+    pytest.param("exec sleep 3600", id="the first login hangs", marks=pytest.mark.long),
+])
 def test_vm_start_times_out_if_qemu_never_answers_on_the_peer(node: FakeNode, ssh: str) -> None:
-    launched_on_peer(node, f"{ACCEPT_LOGIN}; {ssh}")
+    launched_on_peer(node, ssh)
     done = node.call("kc-vm-start", "--timeout", "0.3", "web2")
     assert done.returncode == 124 and "web2 does not answer on node2" in done.stderr
 

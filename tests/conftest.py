@@ -18,7 +18,7 @@ RUNNER = os.getppid()
 
 # A failed assert in a helper module shows its values too. The simulator is left out: its messages are its findings
 pytest.register_assert_rewrite("tests.cli", "tests.container", "tests.lab", "tests.net", "tests.unit", "tests.virtual")
-pytest_plugins = [f"tests.plugins.{name}" for name in ("fake_clock", "needs", "scratch", "selection")]
+pytest_plugins = [f"tests.plugins.{name}" for name in ("fake_clock", "needs", "scratch", "selection", "signals")]
 
 
 @atexit.register  # before the laboratories register, so it runs after their tidying

@@ -15,7 +15,7 @@ from functools import partial
 from tests.bench.container_failover import crowd, crowded, power_loss_seconds
 from tests.bench.processor_time import idle_share
 from tests.bench.virtual_failover import BEFORE
-from tests.lab import container, package, setup, virtual
+from tests.lab import container, healthy_pair, package, setup, virtual
 from tests.lab.container import ContainerPair
 from tests.lab.pair import NODES, PRODUCTION, STORAGE, SWITCH, VMS, Dot, Pair, longest_pause, wait
 
@@ -144,14 +144,14 @@ def container_pair(prepare: Callable[[Pair], None], *more: str) -> AbstractConte
 @contextmanager
 def ours() -> Iterator[Pair]:
     """Two virtual machines, with real DRBD."""
-    with closing(virtual.restored(virtual.ready(**setup.SLOW))) as pair:
+    with closing(healthy_pair.boot(emulated=True, volumes=1, slowed=False)) as pair:
         time.sleep(BEFORE)
         yield pair
 
 
 @contextmanager
 def theirs() -> Iterator[Pair]:
-    """Two virtual machines with Pacemaker. They boot each time, because a restored node would be reset."""
+    """Two virtual machines with Pacemaker."""
     with virtual.booted_pair(None, PACKAGES) as pair:
         start_pacemaker({VM: virtual.DISKS[VM]}, "kvm", pair)
         yield pair

@@ -9,7 +9,7 @@ import sys
 import time
 from collections.abc import Iterator
 
-from tests.lab import setup, virtual
+from tests.lab import healthy_pair, package
 from tests.lab.pair import NODES, VMS, other
 from tests.lab.virtual import VirtualPair
 
@@ -19,8 +19,9 @@ GIVE_UP = 60.0
 
 def power_losses(release: str = "") -> Iterator[tuple[str, float]]:
     """Each node as the victim, and the seconds its guest was away."""
+    deb = package.released(release) if release else None
     for victim in NODES:
-        nodes = virtual.restored(virtual.ready(release, **setup.SLOW))
+        nodes = healthy_pair.boot(deb, emulated=True, volumes=1, slowed=False)
         try:
             yield victim, _power_loss(nodes, victim)
         finally:
@@ -29,7 +30,7 @@ def power_losses(release: str = "") -> Iterator[tuple[str, float]]:
 
 def _power_loss(nodes: VirtualPair, victim: str) -> float:
     vm = next(name for name, facts in VMS.items() if facts.home == victim)
-    time.sleep(BEFORE)                               # a node just woken has more to do than one that idles
+    time.sleep(BEFORE)  # a node that has just started has more to do than one that idles
     dots, start = nodes.dots(vm), time.monotonic()
     nodes.power_off(victim)
     nodes.wait(lambda: dots.after(start, other(victim)), GIVE_UP, f"{vm} counts on {other(victim)}")

@@ -102,7 +102,7 @@ class Site:
 @contextlib.contextmanager
 def running_site(seed: int, plant: str = "true") -> Iterator[Site]:
     """With an odd seed, resyncs use checksums. `plant`: a command for both nodes, before DRBD and the cluster start."""
-    nodes = CutPair(deb=package.deb(), more=PACKAGES, slower=real.clock_factor(), forgets=seed)
+    nodes = CutPair(deb=package.deb(), more=PACKAGES, slower=virtual.clock_factor(), forgets=seed)
     try:
         for node in NODES:
             nodes.booted(node)

@@ -51,7 +51,7 @@ def on_virtual_machines(log: Path) -> None:
     print(REAL.format(processors=" with their processors" if emulated else ""))
     with ExitStack() as stack:
         with step("Booting both nodes"):
-            nodes = stack.enter_context(virtual.booted_pair(deb, report=log.write_text, slower=real.clock_factor()))
+            nodes = stack.enter_context(virtual.booted_pair(deb, report=log.write_text, slower=virtual.clock_factor()))
         narrator = story.Narrator(real.prepare(nodes))
         story.play(narrator)
         if emulated:

@@ -5,13 +5,12 @@ from __future__ import annotations
 import math
 import time
 from concurrent.futures import ThreadPoolExecutor
-from statistics import median
 
 from kisscluster.base.config import HARDWARE
 from tests.demo import events
 from tests.demo.events import Files
 from tests.demo.story import Write
-from tests.lab import setup, speed, virtual, virtual_image
+from tests.lab import setup, speed, virtual
 from tests.lab.pair import NODES, VMS, command_seconds, other
 from tests.lab.virtual import VirtualPair
 
@@ -20,17 +19,9 @@ PATIENCE = 120.0  # seconds without an event, and for one command, on a quick an
 DEADTIME, LONGEST_DEADTIME = 3, 60  # the default and the limit in kisscluster.conf(5)
 COMMANDS_PER_DEADTIME = 5
 PROBE = "kc-status --help"  # its duration is that of a command's start
-# At speed.REFERENCE. With a true clock, an idle node with two guests would be busy all the time.
-CLOCK_FACTOR = 4
 # web1 has its node's processor, and web2 a level and Windows' clock
 GUESTS: dict[str, dict[str, object]] = {"web1": {}, "web2": {"clock": "localtime", "cpu": "x86-64-v2"}}
 ZONE = "Europe/Berlin"  # in UTC, kc-status would warn about Windows' clock
-
-
-def clock_factor(suite: str = virtual_image.SUITE) -> int:
-    """How many times slower the nodes' clocks must run, so that periodic work leaves them most of their time."""
-    virtual_image.base(suite=suite)  # its build takes minutes, in which the load may change
-    return max(1, round(CLOCK_FACTOR * median(speed.slowdown() for _ in range(3))))
 
 
 def deadtime_for(command: float) -> int:
@@ -57,7 +48,7 @@ def prepare(nodes: VirtualPair, **changes: object) -> RealStage:
     print("Configuring both nodes, and mirroring the guests' disks", flush=True)
     nodes.both(f"ln -sf /usr/share/zoneinfo/{ZONE} /etc/localtime", PATIENCE)
     common = {**setup.KVM_GUESTS, "disk": "scsi"}
-    setup.write_config(nodes, virtual.DISKS, common, GUESTS, **settings(deadtime) | changes)
+    setup.write_config(nodes, virtual.DISKS, common, GUESTS, volumes=nodes.volumes, **settings(deadtime) | changes)
     virtual.mirror(nodes)
     return RealStage(nodes)
 

@@ -20,6 +20,7 @@ LOSETUP = "/usr/local/sbin/losetup", '#!/bin/sh\ntest "$1" != --find || echo "$3
 # For scenarios. Under tcg the peer needs some seconds to notice that a LAN is back
 SETTINGS: dict[str, object] = {"settle": 3}
 SLOW: dict[str, object] = {"settle": 10}
+MINOR_STEP = 100  # from one volume of a guest to its next
 GUESTS: dict[str, object] = {"stop_timeout": 1}  # the guest of one sector knows no power button
 KVM_GUESTS: dict[str, object] = {**GUESTS, "accel": "kvm"}  # on the virtual pair
 
@@ -39,7 +40,7 @@ resource {vm} {{
     local-io-error "touch /run/kisscluster/wake/failover";
     before-resync-target "test ! -e /var/lib/kisscluster/ahead/$DRBD_RESOURCE";
   }}
-  volume 0 {{ device minor {minor}; disk {disk}; meta-disk internal; }}
+{volumes}
   on node1 {{ address {address1}:{port}; }}
   on node2 {{ address {address2}:{port}; }}
 }}
@@ -69,16 +70,23 @@ def vm_conf(vm: str, **changes: object) -> str:
     return "".join(f"{key} = {value}\n" for key, value in settings.items())
 
 
-def drbd_resource(vm: str, disk: str) -> str:
+def backing_disk(first: str, volume: int) -> str:
+    """`first`: that of volume 0."""
+    return f"{first}_{volume}" if volume else first
+
+
+def drbd_resource(vm: str, disk: str, volumes: int = 1) -> str:
     """The text of /etc/drbd.d/VM.res."""
-    return RESOURCE.format(vm=vm, disk=disk, minor=VMS[vm].minor, port=VMS[vm].port,
+    lines = [f"  volume {number} {{ device minor {VMS[vm].minor + number * MINOR_STEP}; "
+             f"disk {backing_disk(disk, number)}; meta-disk internal; }}" for number in range(volumes)]
+    return RESOURCE.format(vm=vm, volumes="\n".join(lines), port=VMS[vm].port,
                            address1=STORAGE["node1"], address2=STORAGE["node2"])
 
 
 @cache
-def guest(ticks: int = 2) -> bytes:
+def guest(ticks: int = 2, disks: int = 1) -> bytes:
     """The boot sector of the guest that counts on its disk (guest.s); `ticks`: of 55 ms, from one write to the next."""
-    return boot_sector("guest.s", ticks=ticks)
+    return boot_sector("guest.s", ticks=ticks, disks=disks)
 
 
 def boot_sector(name: str, **symbols: int) -> bytes:
@@ -102,13 +110,13 @@ def count_on(sectors: bytes) -> int:
 
 
 def write_config(pair: Pair, disks: Mapping[str, str], guest: Mapping[str, object] = GUESTS,
-                 own: Mapping[str, Mapping[str, object]] = {}, /, **changes: object) -> None:
+                 own: Mapping[str, Mapping[str, object]] = {}, /, *, volumes: int = 1, **changes: object) -> None:
     """Write /etc/kisscluster and /etc/drbd.d on both nodes.
 
     `disks`: each guest's backing device. `guest`: the keys of every guest. `own`: further keys, by guest.
     """
     secret = _secret(pair)
-    write_resources(pair, disks)
+    write_resources(pair, disks, volumes=volumes)
     for node in NODES:
         pair.run(node, "install -d -m 0755 /etc/kisscluster/vm")
         pair.write(node, "/etc/lvm/lvmlocal.conf", LVM)
@@ -124,11 +132,11 @@ def start(pair: Pair) -> None:
         pair.run(node, "systemctl enable --now --no-block kisscluster.target")
 
 
-def write_resources(pair: Pair, disks: Mapping[str, str], handler: str = HANDLER) -> None:
+def write_resources(pair: Pair, disks: Mapping[str, str], handler: str = HANDLER, volumes: int = 1) -> None:
     """Write only /etc/drbd.d, with that fence-peer handler."""
     for node in NODES:
         for vm, disk in disks.items():
-            text = drbd_resource(vm, disk).replace(HANDLER, handler)
+            text = drbd_resource(vm, disk, volumes).replace(HANDLER, handler)
             pair.write(node, f"/etc/drbd.d/{vm}.res", text)
 
 

@@ -1,10 +1,9 @@
-"""The virtual pair: two QEMU machines with the real kernel, DRBD, LVM and KVM; booted, or restored in seconds."""
+"""The virtual pair: two machines with the real kernel, DRBD, LVM and KVM. uml.py has a quicker kind of node."""
 
 from __future__ import annotations
 
 import base64
 import contextlib
-import json
 import os
 import shutil
 import subprocess
@@ -14,25 +13,25 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
+from statistics import median
 
-from tests.lab import build, isolate, net, package, pair, setup, speed
+from tests.lab import build, isolate, net, pair, setup, speed
 from tests.lab.forgetting import ForgettingDisks
 from tests.lab.pair import NETWORKS, NODES, VMS, Dots, Network
-from tests.lab.progress import LabError, report_progress
+from tests.lab.progress import report_progress
 from tests.lab.virtual_image import SUITE, base, root_disk, run
-from tests.lab.virtual_node import CMDLINE, Qemu, accelerator, devices, direct_boot, machine, slow_clock
+from tests.lab.virtual_node import Node, Qemu, accelerator, devices, direct_boot, slow_clock
 
 GUEST_MIB = 4
 TICKS = 9  # two writes a second; each costs an emulated node many switches into KVM and back
 DISKS = {vm: f"/dev/vg0/{vm}" for vm in VMS}
-# Each guest's volume has a disk of its own, so that a test can fail it, and can read it while the node is off.
-PHYSICAL = {vm: f"/dev/vd{'bcdefg'[position]}" for position, vm in enumerate(VMS)}
+SEVERAL, WRITTEN = 3, 2  # a guest with several volumes writes the first two, and leaves the last idle
+METADATA = 40 << 10  # bytes at the end of such a small volume
 VOLUME_OFFSET = 1 << 20  # LVM's data begin there
 BOOT = 120.0
 KEEP = 86400.0
-STATE = "memory"
-DOTS = "dots"
-SWITCH_MAC = "52:54:00:00:01:fe"  # restored nodes have it in their ARP cache
+# At speed.REFERENCE. With a true clock, an idle emulated node with two guests would be busy all the time.
+CLOCK_FACTOR = 4
 STEADY = {"storage=up", "production=up", "ping=up", "trace=up", "unbroken=yes", "steady=yes"}
 DIAGNOSIS = (
     "kc-status; cat /run/kisscluster/links /proc/drbd; systemctl --failed --no-legend; "
@@ -40,43 +39,54 @@ DIAGNOSIS = (
 )
 
 
+def clock_factor(suite: str = SUITE) -> int:
+    """How many times slower emulated clocks must run, so that periodic work leaves the nodes most of their time."""
+    base(suite=suite)  # its build takes minutes, in which the load may change
+    return max(1, round(CLOCK_FACTOR * median(speed.slowdown() for _ in range(3))))
+
+
 class VirtualPair:
     """Two nodes; see pair.Pair. Whatever they write lies in memory and vanishes with this process."""
 
-    disks: Mapping[str, int] = dict.fromkeys(VMS, 2 * GUEST_MIB)  # MiB of each, beside the system disk
+    # MiB of each. A guest has a disk of its own, so that a test can fail it, and can read it while the node is off.
+    disks: Mapping[str, int] = dict.fromkeys(VMS, (SEVERAL + 1) * GUEST_MIB)
+    disk_prefix = "/dev/vd"
+    guests: Mapping[str, object] = setup.KVM_GUESTS
     nodes: Sequence[str] = NODES
     boot_seconds = BOOT
 
-    def __init__(self, snapshot: Path | None = None, deb: Path | None = None, more: Sequence[str] = (),
-                 slower: int = 1, forgets: int | None = None, suite: str = SUITE) -> None:
+    def __init__(self, deb: Path | None = None, more: Sequence[str] = (), slower: int = 1, forgets: int | None = None,
+                 suite: str = SUITE, volumes: int = 1) -> None:
         """`slower`: how many times slower the nodes' clocks run. Only emulated clocks can.
 
-        `forgets`: a seed. With it, a power loss costs each disk some of its unflushed writes. Not for a snapshot.
+        `forgets`: a seed. With it, a power loss costs each disk some of its unflushed writes.
+        `volumes`: how many each guest has.
         """
         self.forgets, self.caches = forgets, dict[str, ForgettingDisks]()
         self.forgotten: Counter[str] = Counter()  # blocks, by disk
         self.base = base(more, suite)
         self.slower, self.created = slower if accelerator(self.base) == "tcg" else 1, time.monotonic()
         self.slowdown = max(1.0, speed.slowdown())
-        self.snapshot = snapshot
-        self.roots = {node: snapshot or self._root(node, deb) for node in self.nodes}
+        self.volumes, self.written = volumes, min(volumes, WRITTEN)
+        self.roots = {node: self._root(node, deb) for node in self.nodes}
         self.directory = _memory_disk()
         self.net = net.Net("virtual")
         isolate.on_exit(self.close)
-        net.ip("link", "set", "prod", "address", SWITCH_MAC, netns=self.net.netns)
         self.printed: dict[str, Dots] = defaultdict(Dots)
         self.reports: dict[str, list[str]] = defaultdict(list)  # by guest: what it printed between its dots
-        self.before: dict[str, int] = json.loads((snapshot / DOTS).read_text()) if snapshot else dict.fromkeys(VMS, 0)
+        self.before = dict.fromkeys(VMS, 0)
         self.taps = {node: {network: self.net.plug_tap(node, network) for network in NETWORKS} for node in self.nodes}
-        self.machines: dict[str, Qemu] = {}
+        self.machines: dict[str, Node] = {}
         self.unplugged: set[tuple[str, Network]] = set()
+        self.failed: set[tuple[str, str]] = set()  # emulated disks, by node and guest
         self.paused: set[str] = set()
         self.started = dict.fromkeys(NODES, 0)
         try:
             for node in self.nodes:
                 self._make_disks(node)
-                self._start(node, restore=snapshot is not None)
-            self._settle()
+                self._start(node)
+            for node in self.nodes:
+                self._wait_for_agent(node)
         except BaseException:
             self.close()
             raise
@@ -91,22 +101,20 @@ class VirtualPair:
         with path.open("wb") as disk:
             disk.truncate(self.disks[path.stem] << 20)
 
-    def _make_disks(self, node: str) -> None:
-        directory = self.directory / node
-        directory.mkdir()
-        frozen = self.snapshot / node if self.snapshot else None
-        below, kind = (frozen / "root.qcow2", "qcow2") if frozen else (self.roots[node], "raw")
+    def _make_root(self, node: str) -> None:
+        directory, root = self.directory / node, self.roots[node]
         if self.forgets is None:
-            run("qemu-img", "create", "-q", "-f", "qcow2", "-b", below, "-F", kind, directory / "root.qcow2")
+            run("qemu-img", "create", "-q", "-f", "qcow2", "-b", root, "-F", "raw", directory / "root.qcow2")
         else:
-            run("cp", "--sparse=always", below, directory / "root.raw")
-        for name in self.disks:
-            if frozen:
-                shutil.copy(frozen / f"{name}.raw", directory)
-            else:
-                self._make_disk(directory / f"{name}.raw")
+            run("cp", "--sparse=always", root, directory / "root.raw")
 
-    def _start(self, node: str, restore: bool = False) -> None:
+    def _make_disks(self, node: str) -> None:
+        (self.directory / node).mkdir()
+        self._make_root(node)
+        for name in self.disks:
+            self._make_disk(self.directory / node / f"{name}.raw")
+
+    def _launch(self, node: str) -> Node:
         directory = self.directory / node
         disks = [*directory.glob("root.*"), *(directory / f"{name}.raw" for name in self.disks)]
         address: Callable[[Path], str] = str
@@ -115,29 +123,26 @@ class VirtualPair:
             address = self.caches[node].address
         command = self._machine(node) + devices(node, NODES.index(node) + 1, directory, disks, self.taps[node], address)
         command[:0] = slow_clock(self.slower, time.monotonic() - self.created)
-        if restore and self.snapshot:
-            command += ["-S", "-incoming", f"exec:cat {self.snapshot / node / STATE}"]
-        self.machines[node] = Qemu(node, directory, self.net.enter(*command), partial(self._note_dots, node))
+        return Qemu(node, directory, self.net.enter(*command), partial(self._note_dots, node))
+
+    def _qemu(self, node: str) -> Qemu:
+        machine = self.machines[node]
+        assert isinstance(machine, Qemu), "only an emulated node can do that"
+        return machine
+
+    def _start(self, node: str) -> None:
+        self.machines[node] = self._launch(node)
         self.started[node] += 1
         for network in NETWORKS:
             if (node, network) in self.unplugged:
                 self.cable(node, network, False)
+        for vm in VMS:
+            if (node, vm) in self.failed:
+                self._qemu(node).fail_disk(vm, True)
 
     def _note_dots(self, node: str, vm: str, count: int, report: str) -> None:
         self.reports[vm].append(report)
         self.printed[vm].add(node, count)
-
-    def _settle(self) -> None:
-        """Let both nodes run at the same moment, and wait until both answer."""
-        for node in self.nodes:
-            self.wait(partial(_loaded, self.machines[node]), 60, f"memory of {node}")
-        for node in self.nodes:
-            self.machines[node].qmp("cont")
-        for node in self.nodes:
-            self._wait_for_agent(node)
-        if self.snapshot:
-            for node in self.nodes:
-                self.run(node, f"date -s @{time.time():.3f}")
 
     def _wait_for_agent(self, node: str) -> None:
         self.wait(self.machines[node].answers, self.boot_seconds, f"{node} answers")
@@ -174,12 +179,12 @@ class VirtualPair:
     def power_off(self, node: str, *more: str) -> None:
         """Pull the plug, of all these nodes at the same moment."""
         machines = {name: self.machines.pop(name) for name in (node, *more)}
-        for qemu in machines.values():
-            qemu.process.kill()
-        for name, qemu in machines.items():
-            qemu.kill()
+        for machine in machines.values():
+            machine.cut_power()
+        for name, machine in machines.items():
+            machine.close()
             self.paused.discard(name)
-            self.started[name] += qemu.resets
+            self.started[name] += machine.resets
             if name in self.caches:
                 self.forgotten.update(self.caches.pop(name).lose_power())
 
@@ -203,20 +208,20 @@ class VirtualPair:
         return self.started[node] + (self.machines[node].resets if node in self.machines else 0)
 
     def pause(self, node: str) -> None:
-        """The whole node stands still, its clocks too."""
+        """The whole node stands still."""
         self.paused.add(node)
-        self.machines[node].qmp("stop")
+        self.machines[node].pause(True)
 
     def resume(self, node: str) -> None:
         """End a pause."""
-        self.machines[node].qmp("cont")
+        self.machines[node].pause(False)
         self.paused.discard(node)
 
     def cable(self, node: str, network: Network, up: bool) -> None:
         """Pull a cable out (the node sees its carrier go) or put it back; a node that is off finds it so."""
         (self.unplugged.discard if up else self.unplugged.add)((node, network))
         if self.is_on(node):
-            self.machines[node].qmp("set_link", name=f"nic-{network}", up=up)
+            self._qemu(node).qmp("set_link", name=f"nic-{network}", up=up)
 
     def silence(self, node: str, network: Network, on: bool) -> None:
         """Drop the packets of that link while its carrier stays up, or stop doing so."""
@@ -228,20 +233,31 @@ class VirtualPair:
 
     def fail_disk(self, node: str, vm: str, failed: bool, empty: bool = False) -> None:
         """Make every read and write of the guest's disk fail, or attach the disk again."""
-        self.machines[node].fail_disk(vm, failed)
+        attaches = not failed and self.is_on(node)
+        if attaches:
+            self.booted(node)
         if empty:
+            self.run(node, f"drbdadm detach {vm}", check=False)  # it may be down
             with (self.directory / node / f"{vm}.raw").open("r+b") as disk:
                 disk.seek(VOLUME_OFFSET)
-                disk.write(bytes(GUEST_MIB << 20))
-            self.run(node, f"drbdadm create-md --force {vm}")
-        if not failed:
-            self.run(node, f"drbdadm attach {vm}")
+                disk.write(bytes(self.volumes * GUEST_MIB << 20))
+        self._set_errors(node, vm, failed)
+        if attaches:
+            create = f"drbdadm create-md --force {vm} && " if empty else ""
+            self.run(node, f"vgchange --activate y vg0 && lvchange --refresh vg0/{vm} && "
+                     f"flock /run/kisscluster/lock/{vm} sh -c '{create}drbdadm adjust {vm}'", BOOT)
+
+    def _set_errors(self, node: str, vm: str, failed: bool) -> None:
+        """All volumes of the guest fail. DRBD notices that only for those that are used."""
+        if self.is_on(node) and failed != ((node, vm) in self.failed):
+            self._qemu(node).fail_disk(vm, failed)
+        (self.failed.add if failed else self.failed.discard)((node, vm))
 
     def hang_disks(self, node: str, vm: str, hang: bool) -> None:
         """The guest's disk, or without `vm` all disks of the node, stop answering or answer again."""
         for position, name in enumerate(("root", *self.disks)):
             if vm in ("", name):
-                self.machines[node].hang_disk(position, hang)
+                self._qemu(node).hang_disk(position, hang)
 
     def console(self, node: str) -> str:
         """What its kernel has printed since the power came on."""
@@ -267,31 +283,23 @@ class VirtualPair:
         """The guest is stopped, and its disk has gone back to so many writes."""
         self.before[vm] = writes - len(self.printed[vm])
 
-    def counter(self, node: str, vm: str) -> int:
-        """The counter on that node's copy of the guest's disk, in whatever state the node is."""
+    def data(self, node: str, vm: str, volume: int, size: int = (GUEST_MIB << 20) - METADATA) -> bytes:
+        """The start of that node's copy of a volume, in whatever state the node is."""
         with (self.directory / node / f"{vm}.raw").open("rb") as disk:
-            disk.seek(VOLUME_OFFSET)
-            return setup.count_on(disk.read(1024))
+            disk.seek(VOLUME_OFFSET + (volume * GUEST_MIB << 20))
+            return disk.read(size)
+
+    def counter(self, node: str, vm: str) -> int:
+        """The lowest counter on that node's copies of the volumes that the guest writes."""
+        return min(setup.count_on(self.data(node, vm, volume, 1024)) for volume in range(self.written))
+
+    def has_equal_copies(self, vm: str) -> bool:
+        """A running guest's copies differ while a write is on its way."""
+        return all(len({self.data(node, vm, volume) for node in NODES}) == 1 for volume in range(self.volumes))
 
     def wait(self, predicate: Callable[[], object], timeout: float, what: str) -> float:
         """Wait until a predicate holds. The timeout grows if the machine has become slower since the pair's start."""
         return pair.wait(predicate, timeout * self.slowdown, what, factor=lambda: speed.slowdown() / self.slowdown)
-
-    def freeze(self, target: Path) -> None:
-        """Save both nodes as they are at one moment, connections between them included; ends this pair."""
-        for qemu in self.machines.values():
-            qemu.qmp("stop")
-        for node, qemu in self.machines.items():
-            (target / node).mkdir()
-            qemu.qmp("migrate-set-parameters", max_bandwidth=1 << 40)
-            qemu.qmp("migrate", uri=f"exec:cat > {target / node / STATE}")
-        for node, qemu in self.machines.items():
-            pair.wait(partial(_migrated, qemu), 120, f"memory of {node} saved")
-            qemu.quit()
-            for disk in ("root.qcow2", *(f"{name}.raw" for name in self.disks)):
-                run("cp", "--sparse=always", self.directory / node / disk, target / node)
-        (target / DOTS).write_text(json.dumps({vm: self.acknowledged(vm) for vm in VMS}))
-        self.close()
 
     def close(self) -> None:
         """Leave nothing behind."""
@@ -306,17 +314,6 @@ class VirtualPair:
         self.net.close()
         if self.directory.is_mount():
             run("umount", "-l", self.directory)
-
-
-def _loaded(qemu: Qemu) -> bool:
-    return bool(qemu.qmp("query-status")["status"] != "inmigrate")
-
-
-def _migrated(qemu: Qemu) -> bool:
-    status = qemu.qmp("query-migrate").get("status")
-    if status == "failed":
-        raise LabError(f"the memory of {qemu.name} could not be saved")
-    return bool(status == "completed")
 
 
 def _memory_disk() -> Path:
@@ -338,18 +335,20 @@ ExecStart=/usr/bin/python3 {REHEARSAL}
 
 
 def make_volumes(nodes: VirtualPair, guest: bytes = b"", mebibytes: int = GUEST_MIB) -> None:
-    """Create each guest's logical volume as the playbook `vms` does, and put the guest on it."""
-    lines = [f"vgcreate vg0 {' '.join(PHYSICAL.values())}"]
+    """Create each guest's logical volumes as the playbook `vms` does. Each begins with the guest, so none is empty."""
+    physical = {vm: nodes.disk_prefix + "bcdefg"[position] for position, vm in enumerate(VMS)}
+    sector = base64.b64encode(guest or setup.guest(TICKS, nodes.written)).decode()
+    lines = [f"vgcreate vg0 {' '.join(physical.values())}"]
     for vm in VMS:
-        sector = base64.b64encode(guest or setup.guest(TICKS)).decode()
-        lines += [f"lvcreate --yes --wipesignatures=y --addtag=kisscluster --size={mebibytes}m --name={vm} vg0 "
-                  f"{PHYSICAL[vm]}", f"echo {sector} | base64 -d | dd of={DISKS[vm]} conv=fsync status=none"]
+        for name in (setup.backing_disk(vm, number) for number in range(nodes.volumes)):
+            lines += [f"lvcreate --yes --wipesignatures=y --addtag=kisscluster --size={mebibytes}m --name={name} vg0 "
+                      f"{physical[vm]}", f"echo {sector} | base64 -d | dd of=/dev/vg0/{name} conv=fsync status=none"]
     nodes.both(" && ".join(lines), BOOT)
 
 
 def write_config(nodes: VirtualPair, guest: Mapping[str, object] = {}, /, **changes: object) -> None:
     """Write the configuration for scenarios. No rehearsal runs on that pair."""
-    setup.write_config(nodes, DISKS, {**setup.KVM_GUESTS, **guest}, **changes)
+    setup.write_config(nodes, DISKS, {**nodes.guests, **guest}, volumes=nodes.volumes, **changes)
     skip_rehearsals(nodes)
 
 
@@ -360,8 +359,9 @@ def skip_rehearsals(nodes: VirtualPair) -> None:
     nodes.both("systemctl daemon-reload")
 
 
-def mirror(nodes: VirtualPair, disks: Sequence[str] = tuple(f"{vm}/0" for vm in VMS)) -> None:
-    """Bring DRBD up, and declare both copies of every disk equal."""
+def mirror(nodes: VirtualPair, disks: Sequence[str] = ()) -> None:
+    """Bring DRBD up, and declare both copies of these volumes equal, by default of all."""
+    disks = disks or [f"{vm}/{number}" for vm in VMS for number in range(nodes.volumes)]
     names = " ".join(sorted({disk.partition("/")[0] for disk in disks}))
 
     def all_are(state: str) -> bool:
@@ -379,73 +379,33 @@ def mirror(nodes: VirtualPair, disks: Sequence[str] = tuple(f"{vm}/0" for vm in 
 def all_up_to_date(nodes: VirtualPair, node: str) -> bool:
     """Does DRBD on that node see every guest's two copies good and connected?"""
     text = nodes.read(node, "/proc/drbd")
-    return text.count("cs:Connected") == len(VMS) == text.count("ds:UpToDate/UpToDate")
+    return text.count("cs:Connected") == len(VMS) * nodes.volumes == text.count("ds:UpToDate/UpToDate")
 
 
 def start(nodes: VirtualPair) -> None:
     """Start the cluster on both nodes and wait until every guest counts at home."""
     nodes.both("systemctl enable --now kisscluster.target")
     for vm in VMS:
-        nodes.wait(partial(counts, nodes, vm, VMS[vm].home), 90, f"{vm} counts on {VMS[vm].home}")
+        nodes.wait(partial(counts, nodes, vm, VMS[vm].home), 90 * nodes.slower, f"{vm} counts on {VMS[vm].home}")
 
 
 def counts(nodes: VirtualPair, vm: str, node: str) -> bool:
-    """Did that guest print something on that node within the last two seconds?"""
-    return bool(nodes.dots(vm).after(time.monotonic() - 2, node))
+    """Did that guest print something on that node within its last two seconds?"""
+    return bool(nodes.dots(vm).after(time.monotonic() - 2 * nodes.slower, node))
 
 
 def settled(nodes: VirtualPair) -> bool:
-    """Does every guest write at home, and is each node ready for a failover?
-
-    Restored nodes resume some tenths of a second apart, so DRBD may have lost its peer for a moment.
-    """
-    marks = "cd /run/kisscluster" + "".join(f" && test -e even/{vm} -a ! -e yields/{vm}" for vm in VMS)
+    """Does every guest write at home, and is each node ready for a failover?"""
+    even, yields = ([f"/run/kisscluster/{folder}/{vm}" for vm in VMS] for folder in ("even", "yields"))
     return all(counts(nodes, vm, VMS[vm].home) for vm in VMS) and all(
-        is_steady(nodes, node) and all_up_to_date(nodes, node)
-        and nodes.run(node, marks, check=False).returncode == 0 for node in NODES)
+        is_steady(nodes, node) and list(nodes.files(node, even + yields) or ()) == even and all_up_to_date(nodes, node)
+        for node in NODES)
 
 
-def restored(snapshot: Path) -> VirtualPair:
-    """Restore a pair from a snapshot, and wait until it has settled."""
-    nodes = VirtualPair(snapshot)
-    try:
-        # frequent polling would keep a node from settling
-        pair.wait(lambda: settled(nodes), 60, "the restored pair has settled", 0.5)
-    except BaseException as error:
-        if isinstance(error, AssertionError):
-            report_progress(story(nodes))
-        nodes.close()
-        raise
-    return nodes
-
-
-def ready(release: str = "", /, **changes: object) -> Path:
-    """A snapshot of a healthy pair whose guests count, built once for each state of the sources, or of a release."""
-    debian, deb = base(), package.released(release) if release else package.deb()
-    root = root_disk(debian, deb)
-    code = [Path(module.__file__).read_bytes() for module in (setup, pair) if module.__file__]
-    beside = ("virtual.py", "virtual_node.py", "virtual_rehearsal.py")
-    code += [Path(__file__).with_name(file).read_bytes() for file in beside]
-    parts = [str(root), CMDLINE, *machine(accelerator(debian)), repr(sorted(changes.items()))]
-
-    def make(work: Path) -> None:
-        with booted_pair(deb) as nodes:
-            write_config(nodes, **changes)
-            mirror(nodes)
-            start(nodes)
-            steady(nodes)
-            nodes.freeze(work)
-
-    found = build.cached("virtual-ready", build.digest(*parts, *code), make)
-    _forget_old(found, root.parent)
-    return found
-
-
-def _forget_old(*used: Path) -> None:
+def _forget_old(used: Path) -> None:
     """Each state of the sources costs a gigabyte: keep what was used within a day."""
     now = time.time()
-    for path in used:
-        os.utime(path)
+    os.utime(used)
     for path in build.lab_dir().glob("virtual-r*-*"):
         if path.stat().st_mtime < now - KEEP:
             shutil.rmtree(path, ignore_errors=True)
@@ -459,25 +419,30 @@ def steady(nodes: VirtualPair) -> None:
 
 def is_steady(nodes: VirtualPair, node: str) -> bool:
     """Does that node see every link up, for long enough?"""
-    links = nodes.run(node, "cat /run/kisscluster/links", check=False).stdout.split()
-    return set(links) >= STEADY
+    found = nodes.files(node, ["/run/kisscluster/links"]) or {}
+    return any(set(links.split()) >= STEADY for links in found.values())
+
+
+def prepare(nodes: VirtualPair) -> None:
+    """Wait for the boot of both nodes, and create the guests' volumes."""
+    _forget_old(nodes.roots[NODES[0]].parent)
+    for node in NODES:
+        nodes.booted(node)
+    report_progress(f"both nodes booted in {time.monotonic() - nodes.created:.0f} s")
+    make_volumes(nodes)
 
 
 @contextlib.contextmanager
 def booted_pair(deb: Path | None, more: Sequence[str] = (), report: Callable[[str], object] = report_progress,
-                slower: int = 1, forgets: int | None = None, suite: str = SUITE) -> Iterator[VirtualPair]:
+                slower: int = 1, forgets: int | None = None, suite: str = SUITE, volumes: int = 1
+                ) -> Iterator[VirtualPair]:
     """Both nodes booted from nothing. They have the guests' volumes, and no configuration.
 
     `report` gets the nodes' story if something fails.
     """
-    started = time.monotonic()
-    nodes = VirtualPair(deb=deb, more=more, slower=slower, forgets=forgets, suite=suite)
+    nodes = VirtualPair(deb, more, slower, forgets, suite, volumes)
     try:
-        _forget_old(nodes.roots[NODES[0]].parent)
-        for node in NODES:
-            nodes.booted(node)
-        report_progress(f"both nodes booted in {time.monotonic() - started:.0f} s")
-        make_volumes(nodes)
+        prepare(nodes)
         yield nodes
     except (AssertionError, subprocess.TimeoutExpired):
         report(story(nodes))
@@ -489,9 +454,9 @@ def booted_pair(deb: Path | None, more: Sequence[str] = (), report: Callable[[st
 def story(nodes: VirtualPair) -> str:
     """Both nodes' status and journal, for the report of a failure."""
     reports = []
-    for node, qemu in nodes.machines.items():
+    for node, machine in nodes.machines.items():
         try:
-            done = qemu.run(DIAGNOSIS, 30 * nodes.slowdown)
+            done = machine.run(DIAGNOSIS, 30 * nodes.slowdown)
             reports.append(f"--- {node}\n{done.stdout}{done.stderr}")
         except (subprocess.TimeoutExpired, OSError):
             reports.append(f"--- {node} does not answer; the end of its console:\n{nodes.console(node)[-2000:]}")

@@ -167,9 +167,14 @@ def _cpio(name: str, content: bytes, mode: int) -> bytes:
     return entry + b"\0" * (-len(entry) % 4)
 
 
-def root_disk(debian: Base, deb: Path | None) -> Path:
-    """A raw disk image of the base with the package installed; the same for both nodes."""
+def root_disk(debian: Base, deb: Path | None, overlays: Mapping[str, Path] = {}) -> Path:
+    """A raw disk image of the base with the package installed; the same for both nodes.
+
+    `overlays`: further folders of this machine, by their place in the image.
+    """
     def furnish(root: Path) -> None:
+        for place, folder in overlays.items():
+            run("cp", "-rT", "--no-preserve=mode", folder, root / place)
         _furnish(root, NODE_MASKED, ENABLED)
         (root / "etc/hosts").write_text("127.0.0.1 localhost\n192.0.2.11 node1\n192.0.2.12 node2\n")
         (root / "var/log/journal").mkdir(exist_ok=True)
@@ -184,7 +189,8 @@ def root_disk(debian: Base, deb: Path | None) -> Path:
             run("chroot", root, "env", "DEBIAN_FRONTEND=noninteractive", "dpkg", "-i", "/tmp/package.deb")
             (root / "tmp/package.deb").unlink()
 
-    return _image(debian, furnish, *NODE_MASKED, *DISABLED, *ENABLED, deb.read_bytes() if deb else b"")
+    added = [build.digest_files(folder, folder.rglob("*")) for folder in overlays.values()]
+    return _image(debian, furnish, *NODE_MASKED, *DISABLED, *ENABLED, *added, deb.read_bytes() if deb else b"")
 
 
 def _trust_each_other(root: Path) -> None:

@@ -1,4 +1,4 @@
-"""One virtual node: a QEMU process, its monitor, and the agent inside that runs commands and reports dots."""
+"""One virtual node: its process, and the agent inside that runs commands and reports dots."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ import socket
 import subprocess
 import threading
 import time
+from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Future
 from concurrent.futures import TimeoutError as FutureTimeout
@@ -77,18 +78,18 @@ def slow_clock(factor: int, age: float) -> list[str]:
 
 
 def machine(accel: str, memory: int = MEMORY) -> list[str]:
-    """What both nodes have in common, and what a snapshot depends on."""
+    """What both nodes have in common."""
     fast = ["-accel", "kvm", "-cpu", "host"] if accel == "kvm" else ["-accel", "tcg", "-cpu", TCG_CPU]
     return ["qemu-system-x86_64", "-M", "pc", *fast, "-smp", CPUS[accel], "-m", str(memory), "-display", "none",
             "-vga", "none", "-nodefaults", "-no-user-config"]
 
 
 class Channel:
-    """A line-oriented unix stream socket of QEMU, read by a thread of its own."""
+    """A line-oriented unix stream socket, read by a thread of its own."""
 
-    def __init__(self, path: Path, on_line: Callable[[str], None], on_end: Callable[[], None] = lambda: None) -> None:
-        self.socket = socket.socket(socket.AF_UNIX)
-        self.socket.connect(str(path))
+    def __init__(self, connected: socket.socket, on_line: Callable[[str], None],
+                 on_end: Callable[[], None] = lambda: None) -> None:
+        self.socket = connected
         self.on_line, self.on_end, self.sending = on_line, on_end, threading.Lock()
         threading.Thread(target=self._read, daemon=True).start()
 
@@ -112,54 +113,31 @@ class Channel:
         self.socket.close()
 
 
-class Qemu:
-    """A running node. It dies with this process."""
+class Node(ABC):
+    """A running node of either kind. It dies with this process."""
 
-    def __init__(self, name: str, directory: Path, command: Sequence[str], on_dots: OnDots) -> None:
-        self.name, self.on_dots = name, on_dots
+    process: subprocess.Popen[bytes]
+
+    def __init__(self, name: str, log: Path, on_dots: OnDots) -> None:
+        self.name, self.log, self.on_dots = name, log, on_dots
         self.pending: dict[str, Future[dict[str, Any]]] = {}
         self.numbers = itertools.count()
-        self.resets, self.last_reset = 0, -RESET_ONCE  # by itself: a reboot, a panic, sysrq
-        self.stopped = 0.0  # when the latest pause began
-        for path in directory.glob("*.sock"):
-            path.unlink()
-        self.log = directory / "qemu.log"
-        with self.log.open("ab") as log:
-            self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
-                                            preexec_fn=isolate.die_with_parent)
-        sockets = {kind: directory / f"{kind}.sock" for kind in ("qmp", "run", "dots")}
-        wait(lambda: self._alive() and all(map(Path.exists, sockets.values())), QEMU_SECONDS, f"QEMU of {name}")
-        self.qmp_channel = Channel(sockets["qmp"], self._qmp_line)
-        self.run_channel = Channel(sockets["run"], self._run_line, lambda: self._end_commands("the node is off"))
-        self.dots_channel = Channel(sockets["dots"], self._dots_line)
-        self.qmp("qmp_capabilities")
+        self.resets = 0  # by itself: a reboot, a panic, sysrq
+        self.channels: list[Channel] = []
+
+    def _connect(self, run: socket.socket, dots: socket.socket) -> None:
+        self.run_channel = Channel(run, self._run_line, lambda: self._end_commands("the node is off"))
+        self.channels += [self.run_channel, Channel(dots, self._dots_line)]
 
     def _alive(self) -> bool:
         if self.process.poll() is not None:
-            raise LabError(f"QEMU of {self.name} ended: {self.log.read_text()[-1000:]}")
+            raise LabError(f"{self.name} has crashed: {self.log.read_text()[-1000:]}")
         return True
 
     def check_crash(self) -> None:
-        """A node that switches itself off ends QEMU with 0."""
+        """A node that switches itself off exits with 0."""
         if self.process.poll():
             self._alive()
-
-    def _qmp_line(self, line: str) -> None:
-        message = json.loads(line)
-        if "id" in message:
-            self._fulfil(message)
-        elif message.get("event") == "RESET":
-            self._note_reset(message["data"]["guest"])
-        elif message.get("event") == "STOP":
-            self.stopped = time.monotonic()
-        elif message.get("event") == "RESUME" and self.stopped:
-            self.last_reset += time.monotonic() - self.stopped  # SeaBIOS has stood still too
-
-    def _note_reset(self, by_guest: bool) -> None:
-        now = time.monotonic()
-        if by_guest and now > self.last_reset + RESET_ONCE:
-            self.resets, self.last_reset = self.resets + 1, now
-        self._end_commands("the node was reset")
 
     def _end_commands(self, why: str) -> None:
         """The agent has died with its node."""
@@ -172,7 +150,8 @@ class Qemu:
             message = json.loads(line)
         except ValueError:
             return
-        self._fulfil(message)
+        if "code" in message or "files" in message:  # a serial line echoes requests until the agent has set it up
+            self._fulfil(message)
 
     def _fulfil(self, message: dict[str, Any]) -> None:
         future = self.pending.pop(message["id"], None)
@@ -184,7 +163,7 @@ class Qemu:
             self.on_dots(found[1], int(found[2]), bytes.fromhex(found[3]).decode(errors="replace"))
 
     def _ask(self, channel: Channel, message: dict[str, Any], timeout: float) -> dict[str, Any]:
-        name = f"{'qmp' if channel is self.qmp_channel else 'run'}-{next(self.numbers)}"
+        name = f"{'run' if channel is self.run_channel else 'qmp'}-{next(self.numbers)}"
         future: Future[dict[str, Any]] = Future()
         self.pending[name] = future
         channel.send({**message, "id": name})
@@ -192,14 +171,6 @@ class Qemu:
             return future.result(timeout)
         finally:
             self.pending.pop(name, None)
-
-    def qmp(self, execute: str, timeout: float = QEMU_SECONDS, **arguments: object) -> Any:
-        """Ask QEMU for something."""
-        named = {name.replace("_", "-"): value for name, value in arguments.items()}
-        answer = self._ask(self.qmp_channel, {"execute": execute, "arguments": named}, timeout)
-        if "error" in answer:
-            raise LabError(f"{self.name}: {execute}: {answer['error']['desc']}")
-        return answer["return"]
 
     def run(self, command: str, timeout: float, data: str | None = None) -> subprocess.CompletedProcess[str]:
         """Run a shell command inside; TimeoutExpired if there is no answer."""
@@ -226,6 +197,74 @@ class Qemu:
         """Does the agent inside answer?"""
         return self.files([], timeout) is not None
 
+    def queue(self, command: str) -> None:
+        """A paused node runs this command when it wakes."""
+        self.run_channel.send({"command": command, "timeout": None, "id": "queued"})
+
+    @abstractmethod
+    def pause(self, paused: bool) -> None:
+        """Let the whole node stand still, or continue."""
+
+    def cut_power(self) -> None:
+        self.process.kill()
+
+    def close(self) -> None:
+        """Call this after cut_power()."""
+        self.process.wait()
+        for channel in self.channels:
+            channel.close()
+
+
+def _connected(path: Path) -> socket.socket:
+    connection = socket.socket(socket.AF_UNIX)
+    connection.connect(str(path))
+    return connection
+
+
+class Qemu(Node):
+    """An emulated node, with QEMU's monitor."""
+
+    def __init__(self, name: str, directory: Path, command: Sequence[str], on_dots: OnDots) -> None:
+        super().__init__(name, directory / "qemu.log", on_dots)
+        self.last_reset = -RESET_ONCE
+        self.stopped = 0.0  # when the latest pause began
+        for path in directory.glob("*.sock"):
+            path.unlink()
+        with self.log.open("ab") as log:
+            self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
+                                            preexec_fn=isolate.die_with_parent)
+        sockets = {kind: directory / f"{kind}.sock" for kind in ("qmp", "run", "dots")}
+        wait(lambda: self._alive() and all(map(Path.exists, sockets.values())), QEMU_SECONDS, f"QEMU of {name}")
+        self.qmp_channel = Channel(_connected(sockets["qmp"]), self._qmp_line)
+        self.channels.append(self.qmp_channel)
+        self._connect(_connected(sockets["run"]), _connected(sockets["dots"]))
+        self.qmp("qmp_capabilities")
+
+    def _qmp_line(self, line: str) -> None:
+        message = json.loads(line)
+        if "id" in message:
+            self._fulfil(message)
+        elif message.get("event") == "RESET":
+            self._note_reset(message["data"]["guest"])
+        elif message.get("event") == "STOP":
+            self.stopped = time.monotonic()
+        elif message.get("event") == "RESUME" and self.stopped:
+            self.last_reset += time.monotonic() - self.stopped  # SeaBIOS has stood still too
+
+    def _note_reset(self, by_guest: bool) -> None:
+        now = time.monotonic()
+        if by_guest and now > self.last_reset + RESET_ONCE:
+            self.resets, self.last_reset = self.resets + 1, now
+        self._end_commands("the node was reset")
+
+    def qmp(self, execute: str, timeout: float = QEMU_SECONDS, **arguments: object) -> Any:
+        """Ask QEMU for something."""
+        named = {name.replace("_", "-"): value for name, value in arguments.items()}
+        answer = self._ask(self.qmp_channel, {"execute": execute, "arguments": named}, timeout)
+        if "error" in answer:
+            raise LabError(f"{self.name}: {execute}: {answer['error']['desc']}")
+        return answer["return"]
+
     def fail_disk(self, name: str, failed: bool) -> None:
         """From now on every read and write of a raw disk fails, or none any more."""
         broken, file = f"{name}-broken", f"{name}-file"
@@ -243,19 +282,19 @@ class Qemu:
         self._ask(self.qmp_channel, {"execute": "block_set_io_throttle",
                                      "arguments": {"device": f"disk{position}", **limits}}, QEMU_SECONDS)["return"]
 
-    def quit(self) -> None:
-        """End QEMU so that its disks are complete."""
-        self.qmp("quit")
-        self.process.wait(30)
+    def pause(self, paused: bool) -> None:
+        """Its clocks stand still too."""
+        self.qmp("stop" if paused else "cont")
 
-    def kill(self) -> None:
-        """Pull the plug."""
-        self.process.kill()
-        self.process.wait()
-        for channel in (self.qmp_channel, self.run_channel, self.dots_channel):
-            channel.close()
+    def close(self) -> None:
+        super().close()
         for name in (f"faketime_shm_{self.process.pid}", f"sem.faketime_sem_{self.process.pid}"):
             Path("/dev/shm", name).unlink(missing_ok=True)  # libfaketime removes them only at a normal exit
+
+
+def mac(number: int, network: Network) -> str:
+    """lab-net finds the node's cards by it."""
+    return f"52:54:00:00:{NETWORK_BYTE[network]:02}:{number:02}"
 
 
 def direct_boot(name: str, number: int, base: Base) -> list[str]:
@@ -266,7 +305,7 @@ def direct_boot(name: str, number: int, base: Base) -> list[str]:
 
 def devices(name: str, number: int, directory: Path, disks: Sequence[Path], taps: Mapping[Network, str],
             address: Callable[[Path], str] = str) -> list[str]:
-    """QEMU's arguments for one node; its state in memory fits only the same arguments."""
+    """QEMU's arguments for one node."""
     words = ["-name", name, "-serial", f"file:{directory / 'console.log'}",
              "-qmp", f"unix:{directory / 'qmp.sock'},server=on,wait=off", "-device", "virtio-serial-pci"]
     for kind in ("run", "dots"):
@@ -281,7 +320,6 @@ def devices(name: str, number: int, directory: Path, disks: Sequence[Path], taps
         words += ["-drive", f"{source},if=none,id=disk{position},discard=unmap,{nodes}",
                   "-device", f"virtio-blk-pci,drive=disk{position},serial={disk.stem}"]
     for network in NETWORKS:
-        mac = f"52:54:00:00:{NETWORK_BYTE[network]:02}:{number:02}"
         words += ["-netdev", f"tap,id={network},ifname={taps[network]},script=no,downscript=no",
-                  "-device", f"virtio-net-pci,netdev={network},id=nic-{network},mac={mac},romfile="]
+                  "-device", f"virtio-net-pci,netdev={network},id=nic-{network},mac={mac(number, network)},romfile="]
     return words

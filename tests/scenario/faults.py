@@ -185,6 +185,9 @@ class Faults:
             **{name: f"pid=$(systemctl show -P {which} {name}@{vm}) && test \"$pid\" != 0 && kill -{SIGNALS[verb]} $pid"
                for name, which in (("kc-migrate", "MainPID"), ("kc-promote", "ControlPID"))},
             "kc-fence-peer": HANDLER.format(vm=vm, signal=SIGNALS[verb])}
+        if node in self.view.hung and isinstance(self.pair, VirtualPair):
+            self.pair.machines[node].queue(commands[process])
+            return
         bound = self.view.world.bound(APPEARS)
         wait(self._runs(node, commands[process]), bound, f"{process} {vm} runs on {node}", 0.05)
 

@@ -9,6 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
 from tests.lab.pair import NODES, VMS, Pair, command_seconds, longest_pause, wait
+from tests.lab.virtual import VirtualPair
 from tests.scenario.language import Scenario
 from tests.scenario.view import Look, View
 
@@ -108,10 +109,14 @@ class Invariants:
         for node, (failed, _) in logs.items():
             if failed and not all(look.code for look in looks):
                 # what failed for a reason that is over is well again with the next tick
-                wait(partial(self._is_well, node), TICK, f"{node}: kc-status is content with {failed}")
+                wait(partial(self._is_well, node), TICK * self.view.world.slower,
+                     f"{node}: kc-status is content with {failed}")
             for vm in VMS:
                 if not self.data_given_up:
                     self._has_all_writes(vm, [node])
+        if isinstance(self.pair, VirtualPair):
+            for vm in VMS:
+                wait(partial(self.pair.has_equal_copies, vm), TICK, f"both copies of each volume of {vm} are equal")
 
     def _no_split_brain(self, node: str, look: Look | None, journal: str) -> None:
         if self.scenario.header["survived"] != "no" and not self.data_given_up:

@@ -14,6 +14,7 @@ import pytest
 from tests.lab import setup
 from tests.lab.fence_device import COMMANDS, PowerStrip
 from tests.lab.pair import NODES, VMS, Pair, longest_pause, start_seconds
+from tests.lab.virtual import VirtualPair
 from tests.scenario.faults import Faults
 from tests.scenario.invariants import Invariants
 from tests.scenario.language import Scenario, Step, load_all
@@ -145,9 +146,8 @@ class Runner:
         invariants.check_end(only_storage and any(step.changes for step in self.scenario.steps))
         self.note("end")
 
-    @staticmethod
-    def _wait(step: Step) -> None:
-        time.sleep(step.seconds)
+    def _wait(self, step: Step) -> None:
+        time.sleep(step.seconds * self.world.slower)
 
     def _within(self, step: Step) -> None:
         assert step.condition
@@ -161,7 +161,7 @@ class Runner:
         what = f"line {step.line}: {step}"
         self._until(holds, self.world.bound(0), what)
         since, written = time.monotonic(), self._written(step)
-        while time.monotonic() < since + step.seconds:
+        while time.monotonic() < since + step.seconds * self.world.slower:
             if exact(step):
                 time.sleep(self.world.poll)
                 check_dots(self.view, step, since)
@@ -191,7 +191,7 @@ class Runner:
 
 def run(scenario: Scenario, pair: Pair, world: str) -> str:
     """Return the timeline. If a condition fails, the AssertionError holds the timeline."""
-    return Runner(scenario, pair, WORLDS[world]).run()
+    return Runner(scenario, pair, WORLDS[world].on(pair) if isinstance(pair, VirtualPair) else WORLDS[world]).run()
 
 
 def marked(world: str) -> list[Any]:
@@ -241,4 +241,4 @@ def _await_config(pair: Pair, view: View) -> None:
         return (len(set(sum(found, []))) == 1 and all(len(each) == 2 for each in found) and len(looks) == len(NODES)
                 and all(look.code == 0 and look.sees("steady=yes,unbroken=yes") for look in looks))
 
-    pair.wait(same, READY, "both nodes go by the scenario's configuration")
+    pair.wait(same, READY * view.world.slower, "both nodes go by the scenario's configuration")

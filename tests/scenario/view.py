@@ -10,6 +10,8 @@ from dataclasses import dataclass, field
 
 from tests.lab.pair import NODES, VMS, Dot, Pair, other
 from tests.lab.progress import LabError
+from tests.lab.setup import MINOR_STEP
+from tests.lab.virtual import VirtualPair
 from tests.scenario.language import Condition
 from tests.scenario.worlds import World
 
@@ -23,9 +25,17 @@ echo marks even/* yields/* claim/* pending/* local/leavin[g]
 echo moving $(grep -ls ^moving migration/*)
 cd /var/lib/kisscluster && echo marks ahead/* split-brain/*
 """
+# The same as files, which a virtual node's agent reads without any process
+RUN, VAR, BOOT_ID = "/run/kisscluster/", "/var/lib/kisscluster/", "/proc/sys/kernel/random/boot_id"
+MARKS = {f"{top}{folder}/{vm}": f"{folder}/{vm}" for vm in VMS
+         for top, folders in ((RUN, "even yields claim pending"), (VAR, "ahead split-brain"))
+         for folder in folders.split()} | {f"{RUN}local/leaving": "local/leaving"}
+FILES = ["/proc/drbd", BOOT_ID, f"{RUN}links", f"{RUN}decision", *MARKS, *(f"{RUN}migration/{vm}" for vm in VMS)]
 STATUS = "kc-status; echo status $?"
 DEVICE = re.compile(r"\s*(\d+): cs:(\w+) ro:(\w+)/(\w+) ds:(\w+)/(\w+) . ([rs])")
+RESYNCING = ("SyncSource", "SyncTarget", "Inconsistent")  # only these states may differ between a guest's volumes
 FOLDERS = {"even": "even", "yielded": "yields", "claimed": "claim", "pending": "pending", "ahead": "ahead"}
+Volume = tuple[str, ...]  # its connection, roles, disks and flag
 LATE_DOTS, LATE = 2, 5.0
 SILENT = (subprocess.SubprocessError, OSError, LabError, KeyError)  # a node that is off, boots or stands still
 
@@ -38,7 +48,7 @@ class Look:
     links: str = ""
     decision: str = ""
     marks: set[str] = field(default_factory=set)
-    disks: dict[str, tuple[str, ...]] = field(default_factory=dict)  # VM: connection, roles, disks, flag
+    disks: dict[str, list[Volume]] = field(default_factory=dict)  # by guest
     moving: set[str] = field(default_factory=set)  # VMs whose memory is on its way
     status: str = ""
     code: int | None = None
@@ -51,7 +61,7 @@ class Look:
         for line in text.splitlines():
             word, _, rest = line.partition(" ")
             if match := DEVICE.match(line):
-                look.disks[minors[int(match[1])]] = match.groups()[1:]
+                look.disks.setdefault(minors[int(match[1]) % MINOR_STEP], []).append(match.groups()[1:])
             elif word in ("boot", "links"):
                 setattr(look, word, rest)
             elif word == "moving":
@@ -66,6 +76,15 @@ class Look:
                 look._take_status(line)
         return look
 
+    @classmethod
+    def of_files(cls, files: dict[str, str]) -> Look:
+        look = cls.parse(files.get("/proc/drbd", ""))
+        look.boot, look.links = files.get(BOOT_ID, "").strip(), files.get(f"{RUN}links", "")
+        look.decision = files.get(f"{RUN}decision", "").partition(" ")[0]
+        look.marks = {mark for path, mark in MARKS.items() if path in files}
+        look.moving = {vm for vm in VMS if files.get(f"{RUN}migration/{vm}", "").startswith("moving")}
+        return look
+
     def _take_status(self, line: str) -> None:
         self.status += f"{line}\n"
         if match := re.match(r"  decision  (\w+):", line):
@@ -78,7 +97,8 @@ class Look:
     def even(self) -> bool:
         """Are both copies of every disk good and connected, as far as this node sees?"""
         return len(self.disks) == len(VMS) and all(
-            disk[0] == "Connected" and disk[3:5] == ("UpToDate", "UpToDate") for disk in self.disks.values())
+            disk[0] == "Connected" and disk[3:5] == ("UpToDate", "UpToDate")
+            for volumes in self.disks.values() for disk in volumes)
 
 
 class View:
@@ -97,10 +117,13 @@ class View:
         if node in self.hung or not self.pair.is_on(node):
             return None
         try:
-            text = self.pair.run(node, LOOK + (STATUS if status else ""), self.world.patience, check=False).stdout
+            if isinstance(self.pair, VirtualPair) and not status:
+                found = Look.of_files(self.pair.machines[node].files(FILES, self.world.patience) or {})
+            else:
+                command = LOOK + (STATUS if status else "")
+                found = Look.parse(self.pair.run(node, command, self.world.patience, check=False).stdout)
         except SILENT:
             return None
-        found = Look.parse(text)
         return found if found.boot else None
 
     def look_at_both(self, status: bool = False) -> list[Look]:
@@ -148,16 +171,16 @@ class View:
         return where in self.running(vm) if count is None else len(self.running(vm)) == count
 
     def _frozen(self, words: tuple[str, ...], _cheap: bool) -> bool:
-        return self._disk_of(words)[-1:] == ("s",)
+        return any(volume[-1] == "s" for volume in self._volumes(words))
 
     def _disk(self, words: tuple[str, ...], _cheap: bool) -> bool:
         vm, word, node = words
-        disk = self._disk_of((vm, node))
-        return bool(disk) and word in (disk[0], disk[1], disk[3])
+        found = [word in (volume[0], volume[1], volume[3]) for volume in self._volumes((vm, node))]
+        return any(found) and (word in RESYNCING or all(found))
 
-    def _disk_of(self, words: tuple[str, ...]) -> tuple[str, ...]:
+    def _volumes(self, words: tuple[str, ...]) -> list[Volume]:
         look = self.look(words[1])
-        return look.disks.get(words[0], ()) if look else ()
+        return look.disks.get(words[0], []) if look else []
 
     def _moves(self, words: tuple[str, ...], _cheap: bool) -> bool:
         vm, node = words
@@ -189,12 +212,13 @@ class View:
         return not self.pair.is_on(words[0])
 
     def _healthy(self, _words: tuple[str, ...], _cheap: bool) -> bool:
+        if not self._whole(status=False):  # this look does not keep the nodes from their resync
+            return False
         if not all(len(self.running(vm)) == 1 for vm in VMS):  # costs nothing
             stopped = self._stopped()
             if not all(vm in stopped or len(self.running(vm)) == 1 for vm in VMS):
                 return False
-        # a mirror that is not whole yet is seen without keeping the nodes from mending it
-        return self._whole(status=False) and self._whole(status=True)
+        return self._whole(status=True)
 
     def _whole(self, status: bool) -> bool:
         looks = self.look_at_both(status)

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from tests.lab import setup
+from tests.lab.virtual import VirtualPair
 
 
 @dataclass(frozen=True)
@@ -24,10 +25,16 @@ class World:
     asks: bool  # what a node decides is asked anew; where that takes seconds, its last decision is read
     settings: Mapping[str, object]  # of kisscluster.conf, unless a scenario sets others
     guests: Mapping[str, object]  # the same for each guest
+    slower: int = 1  # one second of the nodes lasts so many of ours
 
     def bound(self, seconds: float) -> float:
         """How long `within SECONDS` may take here."""
-        return seconds * self.factor + self.lag
+        return (seconds * self.factor + self.lag) * self.slower
+
+    def on(self, pair: VirtualPair) -> World:
+        """Adapted to that pair's kind of node, and to its clocks."""
+        times = {name: getattr(self, name) * pair.slower for name in ("window", "calm", "poll", "every", "patience")}
+        return replace(self, guests=pair.guests, slower=pair.slower, **times)
 
 
 WORLDS = {

@@ -1,36 +1,36 @@
-"""A healthy virtual pair. It is restored from a snapshot unless the previous test has left it healthy."""
+"""A healthy virtual pair. It boots anew unless the previous test has left it healthy."""
 
 from __future__ import annotations
 
 from collections.abc import Generator, Iterator
-from pathlib import Path
 from typing import Any
 
 import pytest
 
-from tests.lab import setup, virtual
+from tests.lab import healthy_pair, virtual
 from tests.lab.pair import NODES, has_all_writes, wait
-from tests.lab.virtual import VirtualPair
+from tests.lab.virtual import SEVERAL, VirtualPair
 
 CONFIG = "cat /etc/kisscluster/kisscluster.conf /etc/kisscluster/vm/*"
-PATIENCE = 5.0  # seconds; to restore one takes as long
+PATIENCE = 5.0  # seconds
 
 
 class SharedPair:
     """The pair that the previous test has left, and its original configuration."""
 
-    def __init__(self, snapshot: Path) -> None:
-        self.snapshot = snapshot
+    def __init__(self) -> None:
         self.pair: VirtualPair | None = None
         self.config: list[str] = []
         self.spoiled = False
 
-    def take(self) -> VirtualPair:
+    def take(self, emulated: bool = False, volumes: int = SEVERAL) -> VirtualPair:
         """Return a healthy pair with its guests at home."""
-        if self.pair and (self.spoiled or not self._is_healthy(self.pair)):
-            self.close()
+        if self.pair:
+            fits = type(self.pair) is healthy_pair.kind(emulated) and self.pair.volumes == volumes
+            if self.spoiled or not fits or not self._is_healthy(self.pair):
+                self.close()
         if not self.pair:
-            self.pair = virtual.restored(self.snapshot)
+            self.pair = healthy_pair.boot(emulated=emulated, volumes=volumes)
             self.config, self.spoiled = self.pair.both(CONFIG), False
         return self.pair
 
@@ -52,8 +52,7 @@ class SharedPair:
 
 @pytest.fixture(scope="session")
 def shared() -> Iterator[SharedPair]:
-    """Builds the snapshot of a healthy pair, or finds it in the cache."""
-    owner = SharedPair(virtual.ready(**setup.SLOW))
+    owner = SharedPair()
     yield owner
     owner.close()
 

@@ -6,7 +6,6 @@ import time
 import pytest
 
 from kisscluster.base.config import HUNG_AFTER
-from tests.demo.real import clock_factor
 from tests.lab import manual_steps, package, setup, virtual
 
 LIMIT, LIFT = manual_steps.steps(manual_steps.section("busy-guests", "Limit a guest"))
@@ -19,7 +18,7 @@ WRITER = (f"qemu-img bench -w -n -tnone -d64 -s10240 -c{RATE * SECONDS // 10240}
 
 @pytest.fixture
 def pair():
-    with virtual.booted_pair(package.deb(), slower=clock_factor()) as nodes:
+    with virtual.booted_pair(package.deb(), slower=virtual.clock_factor()) as nodes:
         virtual.write_config(nodes, **setup.SLOW)
         virtual.mirror(nodes)
         virtual.start(nodes)

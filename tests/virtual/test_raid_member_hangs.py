@@ -13,7 +13,7 @@ SCSI = "/sys/bus/pseudo/drivers/scsi_debug"
 HANG_TIMEOUT = 60  # seconds; Linux needs only three more than the default, which a slow node could miss
 ONTO_RAID = """set -e
 dd if=/dev/vg0/web1 of=/run/web1 bs=1M; lvremove --yes vg0/web1; vgreduce vg0 /dev/vdb; pvremove /dev/vdb
-modprobe -a sd_mod raid1; modprobe scsi_debug dev_size_mb=8 delay=0; until test -b /dev/sda; do sleep 1; done
+modprobe -a sd_mod raid1; modprobe scsi_debug dev_size_mb=16 delay=0; until test -b /dev/sda; do sleep 1; done
 mdadm --create /dev/md1 --run --level=1 --raid-devices=2 --assume-clean --bitmap=none /dev/vdb /dev/sda
 vgextend --yes vg0 /dev/md1; lvcreate --yes --addtag=kisscluster --size=4m --name=web1 vg0 /dev/md1
 dd if=/run/web1 of=/dev/vg0/web1 bs=1M conv=fsync

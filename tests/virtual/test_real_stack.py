@@ -14,6 +14,7 @@ from tests.demo.story import Narrator
 from tests.lab import package, setup, virtual
 from tests.lab.memory_mark import mark, marked
 from tests.lab.pair import NODES, VMS, other
+from tests.lab.virtual import SEVERAL
 
 WINDOWS = "web2"  # it has Windows' clock and a CPU level
 STORE = "/var/backups/guests"
@@ -161,7 +162,7 @@ class Acts:
 @pytest.mark.long
 def test_kvm_guest_migrates_and_fails_over_on_real_drbd() -> None:
     """The shortest way through both. An emulated node needs minutes for its return."""
-    with virtual.booted_pair(package.deb(), slower=real.clock_factor(), forgets=1) as nodes:
+    with virtual.booted_pair(package.deb(), slower=virtual.clock_factor(), forgets=1, volumes=SEVERAL) as nodes:
         acts = Acts(real.prepare(nodes, failback="manual"))
         virtual.skip_rehearsals(nodes)
         acts.stage.start()
@@ -170,6 +171,7 @@ def test_kvm_guest_migrates_and_fails_over_on_real_drbd() -> None:
         mark(nodes, "node2", WINDOWS)
         acts.migrate(WINDOWS)
         assert marked(nodes, "node1", WINDOWS), "it has booted"
+        nodes.wait(lambda: all(map(nodes.has_equal_copies, VMS)), PATIENCE, "the copies of all volumes are equal")
         acts.narrator.power("node1", False)
         acts.narrator.wait_for_writes(dict.fromkeys(VMS, "node2"))
         assert not acts.stage.lost_writes()
@@ -184,7 +186,7 @@ def test_kvm_guest_migrates_and_fails_over_on_real_drbd() -> None:
 ])
 def test_kvm_guests_survive_power_loss_migration_restore_and_hang_on_real_drbd(
         suite: str, kernel: str, hardware: int) -> None:
-    with virtual.booted_pair(package.deb(), slower=real.clock_factor(suite), forgets=1, suite=suite) as nodes:
+    with virtual.booted_pair(package.deb(), slower=virtual.clock_factor(suite), forgets=1, suite=suite) as nodes:
         assert all(release.startswith(kernel) for release in nodes.both("uname -r"))
         acts = Acts(real.prepare(nodes, failback="manual", hardware=hardware))
         checks = (acts.stack, acts.flags, acts.rehearsal)

@@ -11,13 +11,13 @@ from collections.abc import Callable
 
 import pytest
 
-from tests.demo.real import clock_factor
 from tests.lab import database_clients, speed, stock_guest, virtual
 from tests.lab.database_clients import Client
 from tests.lab.manual_steps import CONTROL_MACHINE, section, steps
 from tests.lab.pair import NODES, PRODUCTION, SWITCH, wait
 from tests.lab.stock import StockPair
 from tests.lab.stock_desk import Desk
+from tests.lab.virtual import clock_factor
 
 GUEST, ADDRESS = "shop", "192.0.2.30"
 CLOCK_FACTOR = 4  # at least, because the pair has the default time limits

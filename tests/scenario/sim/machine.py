@@ -303,7 +303,7 @@ class Machine:
 
     def execute(self, argv: tuple[str, ...], timeout: float) -> Completed:
         """A child of the current process, waited for."""
-        if argv[0] == "drbdadm" and argv[1] in ("sh-dev", "sh-ll-dev", "dump"):
+        if argv[0] == "drbdadm" and argv[1] in ("sh-dev", "sh-ll-dev", "dump", "role"):
             return Completed(0, "", "")  # its files are good, and have one volume
         if argv[0] == "drbdadm":
             argv = (*argv[:-1], argv[-1].removesuffix("/0"))

@@ -20,7 +20,10 @@ class Names(NamedTuple):
 
 def quoted(text: str) -> str:
     """Quote text from another program or a user, so that no names are inserted into it, and shorten it."""
-    return f'"{text[:MAX_QUOTE_LENGTH].replace(chr(34), chr(39))}"'
+    if len(text) > MAX_QUOTE_LENGTH:  # an error ends with its cause
+        start = f"{text[: MAX_QUOTE_LENGTH // 3]}..."
+        text = start + text[len(start) - MAX_QUOTE_LENGTH :]
+    return f'"{text.replace(chr(34), chr(39))}"'
 
 
 def from_peer(text: str) -> str:

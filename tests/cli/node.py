@@ -14,6 +14,7 @@ from tempfile import TemporaryFile
 from unittest.mock import patch
 
 from kisscluster.base.cli import NO_REASON
+from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.decide.facts import Links
 from kisscluster.cluster.housekeeping import running_guests
 from tests.cli import forked
@@ -121,20 +122,28 @@ class FakeNode:
         self._disk(vm, line, oos)
         self._kernel()
 
+    def volume_states(self, vm: str, *lines: str) -> None:
+        """The same for a guest with several volumes."""
+        for volume, line in enumerate(lines):
+            self._disk(vm, line, volume=volume)
+        self.facts({f"drbd/{vm}": str(Drbd.worst([Drbd.parse(line) for line in lines]))})
+        self._kernel()
+
     def progress(self, vm: str, done: str, finish: str) -> None:
         """Add the lines of a running resync to what drbd() has written."""
         with (self.base / f"proc.{vm}").open("a") as stream:
             stream.write(f"\t[====>...............] sync'ed: {done}\n\tfinish: {finish}\n")
         self._kernel()
 
-    def _disk(self, vm: str, line: str, oos: int = 0) -> None:
+    def _disk(self, vm: str, line: str, oos: int = 0, volume: int = 0) -> None:
         self.facts({f"drbd/{vm}": line})
-        minor = 10 + int(re.sub(r"\D", "", vm))
+        minor = 10 + int(re.sub(r"\D", "", vm)) + 100 * volume
         connection, roles, disks, flag = line.split()
         device = f"{minor}: cs:{connection} ro:{roles} ds:{disks} C {flag}-----\n"
-        put(self.base / f"proc.{vm}", f"{device}    ns:0 nr:0 dw:0 dr:0 lo:0 pe:0 ua:0 ap:0 ep:1 wo:f oos:{oos}")
+        put(self.base / f"proc.{vm}{'+' * volume}",
+            f"{device}    ns:0 nr:0 dw:0 dr:0 lo:0 pe:0 ua:0 ap:0 ep:1 wo:f oos:{oos}")
         (self.base / "by-res" / vm).mkdir(exist_ok=True)
-        link = self.base / "by-res" / vm / "0"
+        link = self.base / "by-res" / vm / str(volume)
         if not link.is_symlink():
             link.symlink_to(f"../../../drbd{minor}")
 

@@ -163,7 +163,7 @@ def promote_disk(call: Call, local: LocalNode, vm: Vm) -> None:
             if call.dry and (node.alive or found.kind != Promotion.CLAIM):  # only a living peer can yield
                 drbd.primary(call.runner, vm.name)
                 return
-            if found.kind == Promotion.DONE:  # left primary by a killed command
+            if facts.primary:  # left primary by a killed command
                 status = drbd.REFUSED if demote(call, vm.name, end).status else 0
                 why = "its disk is still in use on this node"
             elif found.kind in (Promotion.GO, Promotion.GO_ALONE):

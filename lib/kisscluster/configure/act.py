@@ -160,7 +160,8 @@ class Actor:
             self._down(name)
         close_ports(call.runner, self.local.config)
         cut_resync.begin_anew(call, name).checked(f"drbdadm invalidate {name}")
-        change(call, "drbdadm", "adjust", name)
+        with call.locked(Lock.GUEST.of(name)):  # between two volumes, kc-outdate would detach the first again
+            change(call, "drbdadm", "adjust", name)
         self.local.run.remove(note)
 
     def _down(self, name: str) -> None:

@@ -76,7 +76,8 @@ def test_adjust_runs_drbdadm_disconnects_a_frozen_disk_first_and_refuses_a_split
     node.answer("drbdadm", "adjust", "exit 1")  # a disk that failed cannot be attached, and nothing after that is tried
     assert node.call("kc-adjust", "web1").returncode == 69
     assert node.called() == [
-        "drbdadm disconnect --force web1", "drbdadm adjust web1", "drbdadm sh-dev web1", "drbdadm connect web1"]
+        "drbdadm disconnect --force web1", "drbdadm adjust web1", "drbdadm sh-dev web1", "drbdadm role web1",
+        "drbdadm connect web1"]
     node.drbd("web1", "StandAlone Secondary/Unknown UpToDate/DUnknown r")
     (node.lib / "split-brain").mkdir()
     (node.lib / "split-brain/web1").touch()

@@ -9,6 +9,7 @@ from kisscluster.base.run import Completed
 from kisscluster.base.state_names import Var
 from kisscluster.cluster.act import drbd
 from kisscluster.cluster.act.markers import clear_ahead, mark_ahead
+from kisscluster.cluster.observe import kernel, state_files
 from kisscluster.cluster.observe.state_files import LocalNode
 
 PROMOTE_TIMEOUT = 40.0  # seconds for drbdadm and its handler; if interrupted, both would start over
@@ -20,7 +21,7 @@ def promote_once(call: Call, local: LocalNode, vm: Vm, alone: bool) -> int:
     if alone and not mark_ahead(call, local, vm):
         call.refuse(f"{vm.name}: not promoted: the state of the pair has just changed")
         return Exit.AGAIN
-    ended = drbd.primary(call.runner, vm.name)
+    ended = promote_alone(call, local, vm) if alone else drbd.primary(call.runner, vm.name)
     if ended.status:
         why = "no good copy of its disk is reachable: " if ended.status == drbd.NO_GOOD_COPY else ""
         call.error(f"{vm.name}: {why}drbdadm primary: {ended.status}: {ended.message}")
@@ -28,6 +29,25 @@ def promote_once(call: Call, local: LocalNode, vm: Vm, alone: bool) -> int:
         # a definite refusal: nothing was written, so this copy is not ahead
         clear_ahead(call, local, vm.name)
     return ended.status
+
+
+def promote_alone(call: Call, local: LocalNode, vm: Vm) -> Completed:
+    """Keep a living peer from connecting between two volumes: DRBD could then resync them in opposite directions."""
+    disk = kernel.read().get(vm.name)
+    is_waiting = disk is not None and not disk.connected and disk.connection != "StandAlone"
+    if not (disk and disk.has_several_volumes and is_waiting and state_files.node_facts(local).alive):
+        return drbd.primary(call.runner, vm.name)
+    drbd.disconnect_from_primary(call.runner, vm.name)  # no force: a peer that has just become primary must win
+    ended = drbd.primary(call.runner, vm.name)
+    drbd.connect(call.runner, vm.name)  # if this fails, the next tick connects
+    return ended
+
+
+def take_back_half_promotion(call: Call, name: str) -> None:
+    """It would keep the peer from starting the guest. If this fails, the next tick tries the promotion again."""
+    disk = kernel.read().get(name)
+    if disk is not None and disk.partly_primary and not disk.frozen:
+        drbd.secondary(call.runner, name)
 
 
 def demote(call: Call, name: str, end: float) -> Completed:

@@ -44,8 +44,26 @@ def adjust(runner: Runner, name: str, fire_again: bool) -> Completed:
         _do(runner, "disconnect", "--force", name)
     ended = _do(runner, "adjust", name)
     if ended.status:  # adjust first tries to attach a failed disk, and then skips the remaining steps
+        _detach_part(runner, name)
         connect(runner, name)
     return ended
+
+
+def _detach_part(runner: Runner, name: str) -> None:
+    """A secondary connects with all volumes or with none. Otherwise it could overwrite a part of the peer's copy."""
+    roles = set(_call(runner, runner.query, "role", name).stdout.split())
+    if roles == {"Secondary/Unknown", "Unconfigured"}:
+        detach(runner, name)
+
+
+def detach(runner: Runner, name: str) -> Completed:
+    """DRBD refuses if a primary would lose its last good copy of a volume."""
+    return _do(runner, "detach", name)
+
+
+def mark_inconsistent(runner: Runner, volume: str) -> Completed:
+    """Clear the flags `consistent` and `up to date` of a detached volume. Unlike `invalidate`, it keeps the bitmap."""
+    return _do(runner, "--", "--force", "::::0:0", "set-gi", volume)
 
 
 def connect(runner: Runner, name: str, discard: bool = False) -> Completed:

@@ -14,7 +14,7 @@ from kisscluster.cluster.act.closed_ports import close_ports
 from kisscluster.cluster.act.reset import reset
 from kisscluster.cluster.act.resync_checksums import agree_with_peer
 from kisscluster.cluster.arguments import checked_vm_name, load_node, named_vm, vm_argument
-from kisscluster.cluster.decide.drbd_state import FAILED_DISK
+from kisscluster.cluster.decide.drbd_state import GOOD_DISK
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.plan import may_reconnect
 from kisscluster.cluster.decide.safety_rules import overtaken
@@ -31,12 +31,12 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def kernel_refuses(call: Call, name: str) -> bool:
-    """True if the kernel drops a new connection at once. It does if this disk failed and the peer continued alone."""
+    """True if the kernel drops a new connection at once. It does if a volume is bad here and the peer ran alone."""
     begun = drbd.connect(call.runner, name).status == 0 and not call.dry
     end = clock.monotonic() + REFUSAL_TIMEOUT
     while True:
         state = kernel.read().get(name)
-        if state is None or state.disk not in FAILED_DISK or state.connected or clock.monotonic() >= end:
+        if state is None or state.disk in GOOD_DISK or state.connected or clock.monotonic() >= end:
             return False
         if state.connection == "StandAlone":
             return begun
@@ -81,7 +81,7 @@ def work(call: Call) -> int:
         mine = facts.me.drbd
         behind = facts.deaf and overtaken(node, facts)
         if behind and facts.peer_primary:
-            # the kernel calls no handler for a failed disk
+            # no handler waits for a failed disk
             reset_node(call, vm.name)
         if mine is not None and mine.connection == "StandAlone":
             if not may_reconnect(node, facts):

@@ -89,7 +89,10 @@ def mark_only_copy(call: Call, local: LocalNode, vm: Vm) -> None:
     if not only_copy(node, facts):  # it may have been demoted since the plan was made
         return
     if facts.primary or not facts.me.same:
-        drop_obsolete_ahead(call, local, vm, fresh=markers.set_ahead(call, local, vm.name))
+        fresh = markers.set_ahead(call, local, vm.name)
+        if fresh and facts.has_several_volumes and not facts.primary:
+            markers.set_serving(call, local, vm.name)
+        drop_obsolete_ahead(call, local, vm, fresh)
         return
     with suppress(Failure), call.locked(Lock.GUEST.of(vm.name), 0):  # after a promotion, the next run sets it
         if markers.set_ahead(call, local, vm.name) and not only_copy(*facts_of(local, vm)):

@@ -77,7 +77,7 @@ def work(call: Call) -> int:
         vm = vm_or_unknown(call)
         node, facts = facts_of(local, vm)
         mine = facts.me.drbd
-        promoting = mine is None or not mine.primary
+        promoting = fence_peer.is_promoting(facts)
         with call.locked(Lock.HANDLER.of(name), LOCK_TIMEOUT):
             is_connected = mine is not None and mine.connected
             level = journal.DEBUG if promoting or is_connected else journal.WARNING
@@ -89,7 +89,9 @@ def work(call: Call) -> int:
     except Failure as failure:
         call.syslog(f"{name}: {failure}")
         raise
-    if code == DrbdAnswer.REFUSED:
+    if code == DrbdAnswer.REFUSED and fence_peer.is_incomplete(facts):
+        call.refuse(f"{name}: {REASONS[code]}: a volume on this node has failed, or is incomplete")
+    elif code == DrbdAnswer.REFUSED:
         is_asked = promoting or (call.dry and facts.frozen)  # a real run waits for as long as the writes are frozen
         doubt = node.stale or "the peer may use its copy, or have newer data"
         call.refuse(f"{name}: {REASONS[code]}: {doubt if is_asked else 'its writes are not frozen'}")

@@ -1,11 +1,11 @@
-"""kc-outdate: mark this node's copy as outdated in DRBD's metadata, after this node has yielded it."""
+"""kc-outdate: take this node's copy out of use, after this node has yielded it or one of its volumes has failed."""
 
 from kisscluster.base.cli import Call, Command
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.state_names import Lock
 from kisscluster.cluster.act import drbd
 from kisscluster.cluster.arguments import load_node, named_vm, vm_argument
-from kisscluster.cluster.decide.safety_rules import outdate_refusal
+from kisscluster.cluster.decide.safety_rules import must_detach, outdate_refusal
 from kisscluster.cluster.observe import disk_requests
 from kisscluster.cluster.observe.state_files import facts_of
 
@@ -15,6 +15,11 @@ def work(call: Call) -> int:
     vm = named_vm(call, local)
     with call.locked(Lock.GUEST.of(vm.name)):
         node, facts = facts_of(local, vm)
+        if must_detach(facts):
+            call.log(f"{vm.name}: one of its volumes has failed on this node: detaching the others")
+            drbd.detach(call.runner, vm.name).checked(f"{vm.name}: drbdadm detach")
+            call.answer(vm=vm.name, outdated=True)
+            return Exit.OK
         if facts.me.disk == "Outdated" and not facts.connected:
             call.answer(vm=vm.name, outdated=True)
             return Exit.OK

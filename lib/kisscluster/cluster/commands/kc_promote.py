@@ -6,7 +6,7 @@ from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit
 from kisscluster.base.state_names import Lock, Run
 from kisscluster.cluster.act import drbd
-from kisscluster.cluster.act.disk_role import PROMOTE_TIMEOUT, promote_once
+from kisscluster.cluster.act.disk_role import PROMOTE_TIMEOUT, promote_once, take_back_half_promotion
 from kisscluster.cluster.act.markers import request_promotion
 from kisscluster.cluster.act.snapshot_warning import warn_of_peers_snapshots
 from kisscluster.cluster.arguments import load_node, named_vm, vm_argument
@@ -57,6 +57,7 @@ def work(call: Call) -> int:
             is_away = vm.node != local.config.me.name
             pause = RETRY_DELAY_AWAY if found.kind == Promotion.GO and is_away else RETRY_DELAY
             if status not in (drbd.REFUSED, Exit.AGAIN) or clock.monotonic() + pause > end:
+                take_back_half_promotion(call, vm.name)
                 reason = f"DRBD refuses its disk: drbdadm answered {status}"
                 call.write(local.run, Run.PENDING / vm.name, reason)
                 call.answer(vm=vm.name, promoted=False, reason=reason)

@@ -176,6 +176,9 @@ def work(call: Call) -> int:
         if read_flag(local, Flags.UNFINISHED / vm.name).yes:  # the disk may have been promoted before the flag
             call.refuse(f"{vm.name}: not started: a restore or rollback of its disks is unfinished")
             return Exit.AGAIN
+        if (disk := kernel.read().get(vm.name)) and disk.partly_primary:  # the next start promotes it anew
+            call.refuse(f"{vm.name}: not started: only some of its volumes are primary")
+            return Exit.AGAIN
         return exec_with_retry(call, local, vm)
     vm = edited_vm(call, local)
     call.note_typed()

@@ -12,6 +12,7 @@ CONNECTIONS = (
 ROLES = ("Primary", "Secondary", "Unknown")
 DISKS = "Diskless Attaching Failed Negotiating Inconsistent Outdated DUnknown Consistent UpToDate".split()
 FAILED_DISK = ("Diskless", "Failed")
+GOOD_DISK = ("UpToDate", "Consistent")
 JUST_CREATED = 4  # the identifier of a volume that has never held data (docs/dev/drbd.md, "Identifiers")
 
 
@@ -46,7 +47,7 @@ class Drbd(NamedTuple):
             return volumes[0]
         disconnected = [v.connection for v in volumes if not v.connected]
         connected = [v.connection for v in volumes if v.connected]
-        return cls(
+        combined = _Combined(
             min(disconnected, key=CONNECTIONS.index) if disconnected else max(connected, key=CONNECTIONS.index),
             min((v.role for v in volumes), key=ROLES.index),
             min((v.peer_role for v in volumes), key=ROLES.index),
@@ -54,10 +55,30 @@ class Drbd(NamedTuple):
             min((v.peer_disk for v in volumes), key=DISKS.index),
             any(v.frozen for v in volumes),
         )
+        combined.parts = volumes
+        return combined
 
     def __str__(self) -> str:
         flag = "s" if self.frozen else "r"
         return f"{self.connection} {self.role}/{self.peer_role} {self.disk}/{self.peer_disk} {flag}"
+
+    @property
+    def volumes(self) -> "list[Drbd]":
+        """The state of each volume. A state file, and so the peer's report, has only their combination."""
+        return [self]
+
+    @property
+    def has_several_volumes(self) -> bool:
+        return len(self.volumes) > 1
+
+    @property
+    def partly_primary(self) -> bool:
+        """drbdadm has stopped between two volumes, or one was added. It counts as primary, but no guest can start."""
+        return self.primary and not all(volume.primary for volume in self.volumes)
+
+    @property
+    def partly_failed(self) -> bool:
+        return self.disk in FAILED_DISK and any(volume.disk not in FAILED_DISK for volume in self.volumes)
 
     @property
     def connected(self) -> bool:
@@ -91,6 +112,16 @@ class Drbd(NamedTuple):
         peer_disk_failed = self.connected and self.disk == "UpToDate" and self.peer_disk in FAILED_DISK
         in_use = "Primary" in (self.role, self.peer_role)
         return self.running_alone or (peer_disk_failed and in_use)
+
+
+class _Combined(Drbd):
+    """It remembers its volumes, and still equals its line in a state file."""
+
+    parts: list[Drbd]
+
+    @property
+    def volumes(self) -> list[Drbd]:
+        return self.parts
 
 
 def was_cut_in_resync(generation: str) -> bool:

@@ -211,6 +211,14 @@ class VmFacts(NamedTuple):
         return self.me.primary
 
     @property
+    def partly_primary(self) -> bool:
+        return self.me.drbd is not None and self.me.drbd.partly_primary
+
+    @property
+    def has_several_volumes(self) -> bool:
+        return self.me.drbd is not None and self.me.drbd.has_several_volumes
+
+    @property
     def split_brain(self) -> bool:
         """Both copies were written to: DRBD has detected it, or both nodes are ahead."""
         both_ahead = self.me.ahead and self.peer.ahead

@@ -2,6 +2,7 @@
 
 from enum import Enum, IntEnum, auto
 
+from kisscluster.cluster.decide.drbd_state import GOOD_DISK
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.safety_rules import may_go_alone, overtaken, peer_yielded
 
@@ -23,9 +24,21 @@ class Step(Enum):
     OVER = auto()  # the disk is no longer frozen
 
 
+def is_promoting(vm: VmFacts) -> bool:
+    """True if DRBD asks for a promotion, and not for a frozen primary. It may ask again for each volume."""
+    return not vm.primary or (vm.partly_primary and not vm.frozen)
+
+
+def is_incomplete(vm: VmFacts) -> bool:
+    """DRBD asks about a frozen disk while any volume is good. But the guest needs all, so only the peer can help."""
+    return vm.has_several_volumes and vm.frozen and vm.me.disk not in GOOD_DISK
+
+
 def answer(node: NodeFacts, vm: VmFacts, promoting: bool) -> DrbdAnswer | Step:
     if not promoting and vm.me.drbd is not None and not vm.frozen:
         return Step.OVER
+    if is_incomplete(vm):
+        return DrbdAnswer.REFUSED
     if overtaken(node, vm):
         return DrbdAnswer.REFUSED if promoting else Step.RESET
     if may_go_alone(node, vm):

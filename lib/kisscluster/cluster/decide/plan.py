@@ -5,6 +5,7 @@ from typing import NamedTuple
 
 from kisscluster.base.state_names import Run
 from kisscluster.base.state_types import RunFolder
+from kisscluster.cluster.decide.drbd_state import GOOD_DISK
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.migration.protocol import LEFT, SENDING, in_progress, offered, should_move
 from kisscluster.cluster.decide.promote import Promotion, may_promote, verdict
@@ -14,6 +15,7 @@ from kisscluster.cluster.decide.safety_rules import (
     both_ahead,
     is_mirrored,
     may_give_up,
+    must_detach,
     must_end,
     only_copy,
     outdate_refusal,
@@ -133,7 +135,9 @@ def _storage(decision: Decision, node: NodeFacts, vm: VmFacts, max_freeze: float
     is_left_behind = node.me.leaving and not vm.primary  # the shutdown disconnects it on purpose
     if mine.connection == "StandAlone" and may_reconnect(node, vm) and not is_left_behind:
         return [Action(Verb.ADJUST, vm.name, "StandAlone, and the peer is alive")]
-    looks_good = mine.disk in ("UpToDate", "Consistent")
+    if must_detach(vm):
+        return [Action(Verb.OUTDATE, vm.name, "one of its volumes has failed here, and the peer has all")]
+    looks_good = mine.disk in GOOD_DISK
     peer_has_reported = vm.peer.drbd is not None
     if looks_good and peer_has_reported and not outdate_refusal(node, vm):
         return [Action(Verb.OUTDATE, vm.name, "this node has yielded, and the peer continues without this copy")]

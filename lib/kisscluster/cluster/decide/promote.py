@@ -4,7 +4,7 @@ from enum import StrEnum
 from typing import NamedTuple
 
 from kisscluster.base import decision_reasons as reasons
-from kisscluster.cluster.decide.drbd_state import FAILED_DISK
+from kisscluster.cluster.decide.drbd_state import FAILED_DISK, GOOD_DISK
 from kisscluster.cluster.decide.facts import PING, STALL, START, Links, NodeFacts, VmFacts
 from kisscluster.cluster.decide.migration.protocol import SENDING
 from kisscluster.cluster.decide.quorum import DUPLICATE
@@ -33,6 +33,10 @@ def verdict(node: NodeFacts, vm: VmFacts) -> Verdict:
     drbd = vm.me.drbd
     if vm.unfinished:
         return Verdict(Promotion.WAIT, UNFINISHED)
+    if vm.partly_primary and vm.frozen:
+        return Verdict(Promotion.WAIT, "only some of its volumes are primary here, and they are frozen")
+    if vm.partly_primary:  # DRBD asks kc-fence-peer if it needs a permission
+        return Verdict(Promotion.GO, "some of its volumes are already primary here")
     if vm.primary:
         return Verdict(Promotion.DONE, "already primary here")
     if node.stale or node.links.starting:
@@ -57,7 +61,7 @@ def _connected(vm: VmFacts) -> Verdict:
 
 def _disconnected(node: NodeFacts, vm: VmFacts, disk: str) -> Verdict:
     """A living peer must have reported since the last change here: it may be primary, or also ahead."""
-    if disk not in ("UpToDate", "Consistent"):
+    if disk not in GOOD_DISK:
         state = "has failed" if disk in FAILED_DISK else "lacks what the peer wrote last"
         return Verdict(Promotion.STALE_COPY, f"its disk on this node {state}")
     if vm.peer_primary and node.alive:

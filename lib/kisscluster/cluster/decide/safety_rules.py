@@ -109,6 +109,14 @@ def outdate_refusal(node: NodeFacts, vm: VmFacts) -> str:
     return "the peer does not report that it is primary and disconnected"
 
 
+def must_detach(vm: VmFacts) -> bool:
+    """True if one volume has failed here, and the others must follow ("A copy fails as a whole")."""
+    drbd = vm.me.drbd
+    if drbd is None or not drbd.partly_failed or drbd.frozen:
+        return False
+    return drbd.connected and drbd.peer_disk == "UpToDate"
+
+
 def peer_yielded(node: NodeFacts, vm: VmFacts) -> bool:
     """The peer has promised not to use its copy, and this node has made no such promise."""
     return node.alive and vm.peer.yields and not vm.me.yields

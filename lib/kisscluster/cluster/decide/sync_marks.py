@@ -58,7 +58,13 @@ def is_only_copy(me: Copy, peer: Copy, leaving: bool) -> bool:
     peer_gave_up_its_copy = leaving and peer.drbd is not None and not peer.even
     is_unused = drbd.peer_role == "Secondary" and me.even
     soon_alone = peer_gave_up_its_copy and drbd.even and (drbd.primary or is_unused)
-    return drbd.only_copy or soon_alone or peer_lost_disk(me, peer)
+    return drbd.only_copy or soon_alone or peer_lost_disk(me, peer) or resync_was_cut(drbd, peer)
+
+
+def resync_was_cut(drbd: Drbd, peer: Copy) -> bool:
+    """True if the source of a resync froze only because one volume had finished. Otherwise DRBD continues unasked."""
+    peer_is_incomplete = drbd.peer_disk in ("Inconsistent", "Outdated")
+    return drbd.waiting and drbd.disk == "UpToDate" and peer_is_incomplete and not peer.ahead
 
 
 def peer_lost_disk(me: Copy, peer: Copy) -> bool:
@@ -82,7 +88,8 @@ def is_replaced(drbd: Drbd | None) -> bool:
     if drbd is None:
         return False
     writes_to_peer = drbd.writable and drbd.connected and drbd.disk in FAILED_DISK and drbd.peer_disk == "UpToDate"
-    return drbd.disk == "Inconsistent" or writes_to_peer
+    peer_needs_a_volume = drbd.has_several_volumes and drbd.connected and drbd.peer_disk != "UpToDate"
+    return (drbd.disk == "Inconsistent" and not peer_needs_a_volume) or writes_to_peer
 
 
 def ahead_lags(me: Copy, peer: Copy, leaving: bool) -> bool:

@@ -1,0 +1,115 @@
+"""A second fault while the volumes of a guest are in different states. The simulator's DRBD has no volumes."""
+
+import random
+import time
+
+import pytest
+
+from tests.lab import setup, virtual
+from tests.lab.pair import NODES, VMS
+from tests.scenario import language, real
+
+pytestmark = pytest.mark.hours
+HEAD = """title: Unequal volumes
+group: Disks
+happens: the guest continues, or boots
+admin: nothing
+survived: yes
+
+never node1 resets
+never node2 resets
+"""
+FAIL = "fail disk node1 web1\nwithin 2 web1 is ahead on node2\n"
+ONE_RESYNCS = """type {} until test "$(drbdadm dstate web1 | cut -c1 | xargs)" = "I U U"; do sleep 2; done\n"""
+RESUME = "type {} drbdadm resume-sync web1/0 || true\n"  # a boot has done so
+# How web1 gets into each state, and out of it
+STATES = {
+    "failed": (f"{FAIL}within 2 web1 is Diskless on node1\n", "mend disk node1 web1\n"),
+    "not detached yet": (
+        f"type node1 systemctl mask kc-outdate@web1 && sync\n{FAIL}",
+        "mend disk node1 web1\ntype node1 systemctl unmask kc-outdate@web1\n"),
+    "own copy resyncs": (
+        f"{FAIL}within 2 web1 is Diskless on node1\ntype node2 drbdadm pause-sync web1/0\nmend disk node1 web1\n"
+        + ONE_RESYNCS.format("node1"), RESUME.format("node2")),
+    "second copy resyncs": (
+        "type node1 drbdadm pause-sync web1/0\ntype node2 drbdadm invalidate web1/0\n" + ONE_RESYNCS.format("node2"),
+        RESUME.format("node1")),
+}
+FAULTS = {
+    "cable": ("unplug node1 storage\n", "plug node1 storage\n"),
+    "node1": ("power off node1\n", "power on node1\n"),
+    "node2": ("power off node2\n", "power on node2\n"),
+    "both": ("power off node1\npower off node2\n", "power on node1\npower on node2\n"),
+}
+# Where web1 runs during the fault, by the node with the whole copy
+MEANWHILE = {"node1": {"cable": "node1", "node2": "node1"}, "node2": {"node1": "node2"}}
+# Scenarios have the other faults after a detach
+CASES = [(state, fault) for state in STATES for fault in FAULTS if state != "failed" or fault == "both"]
+
+
+@pytest.fixture
+def play(tmp_path):
+    def run(pair, steps):
+        (file := tmp_path / "volumes.scenario").write_text(HEAD + steps)
+        print(real.run(language.load(file), pair, "virtual"))
+    return run
+
+
+@pytest.mark.parametrize(("state", "fault"), CASES)
+def test_guest_survives_a_second_fault(shared, play, state, fault):
+    (begin, end), (harm, repair) = STATES[state], FAULTS[fault]
+    where = MEANWHILE["node1" if state == "second copy resyncs" else "node2"].get(fault, "none")
+    play(shared.take(), f"{begin}for 1 web1 runs on node1\n{harm}wait 4\nfor 5 web1 runs on {where}\n{repair}"
+                        f"within 20 web1 runs on one\nwithin 20 node1 sees storage=up,starting=no\n"
+                        f"{end}within 30 healthy\n")
+
+
+def test_failover_completes_a_promotion_that_is_killed_after_the_first_volume(shared, play):
+    pair = shared.take()
+    pair.write("node2", "/usr/local/sbin/drbdadm", """#!/bin/sh
+        [ "$*" = "primary web1" ] || exec /usr/sbin/drbdadm "$@"
+        /usr/sbin/drbdadm primary web1/0 && rm $0 && kill -KILL $PPID""", 0o755)
+    play(pair, "power off node1\nwithin 10 web1 runs on node2\ntype node2 test ! -e /usr/local/sbin/drbdadm\n"
+               "power on node1\nwithin 30 healthy\n")
+
+
+def test_guest_with_an_added_volume_survives_a_pulled_cable_and_a_crash_of_its_qemu(shared, play):
+    """The new volume is secondary until the guest's next start."""
+    pair = shared.take(volumes=2)
+    shared.spoiled = True
+    setup.write_resources(pair, {"web1": virtual.DISKS["web1"]}, volumes=3)
+    pair.both("lvcreate --yes --size=4m --name=web1_2 vg0 && drbdadm create-md --force web1/2")
+    pair.run("node1", "kc-adjust web1")
+    pair.run("node2", "drbdadm disconnect --force web1 && kc-adjust web1")
+    play(pair, """
+within 10 web1 is Connected on node1
+type node1 drbdadm new-current-uuid --clear-bitmap web1/2
+within 10 healthy
+unplug node1 storage
+within 4 web1 is Outdated on node2
+for 3 web1 runs on node1
+plug node1 storage
+within 20 healthy
+within 0 not web1 is Primary on node1
+kill node1 qemu web1
+within 10 web1 is Primary on node1
+for 3 web1 runs on node1
+within 10 healthy
+""")
+
+
+def test_every_guest_returns_after_each_of_ten_power_cuts(shared, play):
+    pair, rng = shared.take(), random.Random(1)
+    shared.spoiled = True
+    for number, delay in enumerate((0, 0.5, 1, 2, 3, 4, 6, 9, 15, 30)):
+        if number % 3 == 1:  # its home node then starts a guest whose disk was primary on the peer
+            vm = rng.choice(list(VMS))
+            pair.run(pair.dots(vm).last().node, f"kc-migrate {vm}", virtual.BOOT)
+        pair.power_off(*NODES)
+        first, second = rng.sample(NODES, 2)
+        pair.switch_on(first)
+        time.sleep(delay * pair.slower)
+        pair.switch_on(second)
+        for node in NODES:
+            pair.booted(node)
+        play(pair, "within 30 healthy\n")

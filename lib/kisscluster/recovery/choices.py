@@ -3,8 +3,10 @@
 from enum import StrEnum
 from typing import NamedTuple
 
+from kisscluster.base.node_names import ME, PEER
 from kisscluster.base.problem import Problem
 from kisscluster.base.problem_list import NEXT_WAY
+from kisscluster.cluster.decide.drbd_state import FAILED_DISK, Drbd
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.for_tools.problems import vm_problems
 
@@ -19,6 +21,9 @@ KINDS = {"split:both": Dispute.SPLIT, "split:disputed": Dispute.OLDER}  # by the
 KINDS |= dict.fromkeys(("down:old_copy", "down:cut_off", "down:newest_failed", "frozen:old_copy"), Dispute.STALE)
 KINDS |= dict.fromkeys(("down:unsure", "frozen:unsure"), Dispute.STALE)
 NEED_PROOF = ("down:peer_may_run", "frozen:peer_may_run")  # a choice may follow once the peer is known to be off
+INCOMPLETE = ("Inconsistent", *FAILED_DISK)
+# Their kc-resolve lets DRBD choose a copy for each volume. 0.1 reports no version
+MIXING_RELEASES = ("", "0.2", "0.3", "0.4", "0.5", "0.6", "0.7", "0.8")
 FORCED = ("Outdated", "Inconsistent")
 
 
@@ -30,6 +35,7 @@ class Side(NamedTuple):
     mib: int | None = None
     running: bool = False
     reached: bool = True
+    crossed: bool = False  # see is_crossed()
 
     def __str__(self) -> str:
         if not self.reached:
@@ -47,15 +53,41 @@ def question(node: NodeFacts, vm: VmFacts) -> Problem | None:
     return next((item for item in vm_problems(node, vm, "") if item.key in KINDS), None)
 
 
-def refusal(kind: Dispute, node: NodeFacts, vm: VmFacts, keep_mine: bool) -> str:
+def is_crossed(vm: VmFacts) -> bool:
+    """True if this copy has refused a resync of some volumes, while the others may have overwritten the peer's."""
+    outdated = [volume.disk == "Outdated" for volume in vm.me.drbd.volumes] if vm.me.drbd else []
+    return vm.me.ahead and not vm.peer.ahead and any(outdated) and not all(outdated)
+
+
+def refusal(kind: Dispute, node: NodeFacts, vm: VmFacts, keep_mine: bool, peer_crossed: bool = False) -> str:
     """Why the chosen copy cannot be kept, if so."""
-    if kind == Dispute.STALE and not keep_mine:
-        return "to keep the peer's copy, just bring the peer back"
-    if kind in (Dispute.SPLIT, Dispute.OLDER) and not node.alive:
+    if kind == Dispute.STALE:
+        return "" if keep_mine else "to keep the peer's copy, just bring the peer back"
+    if not node.alive:
         return "both nodes must be on for that"
-    if kind == Dispute.OLDER and keep_mine == vm.me.ahead:
-        return "DRBD knows the other copy as the newer one: only that can stay"
+    kept, where = (vm.me, ME) if keep_mine else (vm.peer, PEER)
+    if kept.disk in INCOMPLETE:
+        return f"the copy on {where} is not whole: it has failed, was discarded, or is partly overwritten"
+    if not vm.has_several_volumes:
+        is_older = kind == Dispute.OLDER and keep_mine == vm.me.ahead
+        return "DRBD knows the other copy as the newer one: only that can stay" if is_older else ""
+    if not kept.disk:
+        return f"{where} has not reported its copy: see kc-status"
+    if peer_crossed if keep_mine else is_crossed(vm):
+        return f"the copy on {where} is not whole: some of its volumes may already have the other node's data"
     return ""
+
+
+def release_refusal(kind: Dispute, vm: VmFacts, peer_version: str) -> str:
+    """Why the peer cannot discard its copy, if so."""
+    if kind != Dispute.STALE and vm.has_several_volumes and peer_version in MIXING_RELEASES:
+        return "the peer's older KISScluster could mix the volumes of both copies: first install the new package there"
+    return ""
+
+
+def is_kept(drbd: Drbd | None, keep_mine: bool) -> bool:
+    """True if all volumes are connected, and none of the chosen copy is being overwritten."""
+    return drbd is not None and drbd.connected and (drbd.disk if keep_mine else drbd.peer_disk) == "UpToDate"
 
 
 def must_force(vm: VmFacts) -> bool:
@@ -77,18 +109,19 @@ def describe_stale(asked: list[Problem], sides: dict[str, Side]) -> list[str]:
     return out
 
 
-def describe_copies(name: str, kind: Dispute, sides: tuple[Side, Side]) -> list[str]:
+def describe_copies(name: str, kind: Dispute, sides: tuple[Side, Side], refusals: list[str]) -> list[str]:
     """Describe both copies and the commands to choose from. This node comes first."""
-    me, other = sides
     heads = {
         Dispute.SPLIT: "both copies were written to while the nodes did not reach each other",
-        Dispute.OLDER: f"{me.node if me.mib else other.node} continued alone, "
-        "but DRBD reports its copy as the older one",
+        Dispute.OLDER: "DRBD and KISScluster disagree about which copy is newer",
     }
     out = [f"{name}: {heads[kind]}"]
     out += [f"  {side}" for side in sides]
-    out.append("  One copy stays; what was written only to the other one is lost. Choose:")
-    out += [f"    kc-resolve {name} --keep {side.node}" for side in sides]
+    choices = list(zip(sides, refusals, strict=True))
+    out += [f"  {side.node}'s copy cannot be kept: {why}" for side, why in choices if why]
+    if not all(refusals):
+        out.append("  One copy stays; what was written only to the other one is lost. Choose:")
+    out += [f"    kc-resolve {name} --keep {side.node}" for side, why in choices if not why]
     return [
         *out,
         "  To look into a copy first, on its node, while no guest runs there:",

@@ -35,15 +35,17 @@ from kisscluster.recovery.choices import (
     Side,
     describe_copies,
     describe_stale,
+    is_crossed,
+    is_kept,
     must_force,
     question,
     refusal,
+    release_refusal,
 )
+from kisscluster.recovery.split_brain import offer_copy, take_peers_copy
 
-TRIES = 3
-STOP_MARGIN = 30.0  # seconds in addition to the guest's stop_timeout
+CONNECT_TIMEOUT = 30.0  # seconds; DRBD needs up to four
 UDEV_TIME = 3.0  # seconds for which udev may keep a new primary open
-DONE = (0, drbd.NOT_UP)  # it may already be disconnected
 
 
 class Case(NamedTuple):
@@ -60,31 +62,49 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--here", action="store_true", help="look and act on this node only")
 
 
+def reported_facts(local: LocalNode, vms: list[Vm]) -> list[tuple[Vm, NodeFacts, VmFacts]]:
+    """Each attempt of DRBD to connect voids the peer's report for a moment. Wait for the next one."""
+    found: dict[str, tuple[Vm, NodeFacts, VmFacts]] = {}
+    end = clock.monotonic() + 2 * local.config.deadtime
+    while True:
+        found |= {vm.name: (vm, node, facts) for vm, node, facts in facts_of_all(local, vms)}
+        vms = [vm for vm, node, facts in found.values() if node.alive and lacks_report(facts)]
+        if not vms or clock.monotonic() > end:
+            return list(found.values())
+        clock.sleep(clock.POLL_INTERVAL)
+
+
+def lacks_report(facts: VmFacts) -> bool:
+    return facts.has_several_volumes and facts.peer.drbd is None
+
+
 def cases(call: Call, local: LocalNode) -> list[Case]:
     vms, _ = known_vms(local)
     if unknown := set(call.options.vms) - {vm.name for vm in vms}:
         raise Failure(Exit.USAGE, f"{', '.join(sorted(unknown))}: no such VM")
     out = []
     asked = [vm for vm in vms if not call.options.vms or vm.name in call.options.vms]
-    for vm, node, facts in facts_of_all(local, asked):
+    for vm, node, facts in reported_facts(local, asked):
         if node.stale:
             raise Failure(Exit.AGAIN, node.stale)
         item = question(node, facts)
         kind = KINDS[item.key] if item else None
-        called_by_peer = call.options.here and call.options.keep
+        # DRBD discards a single volume only in a split brain, but several are discarded in any case
+        called_by_peer = call.options.here and (call.options.vms or not facts.has_several_volumes)
+        is_half_done = facts.me.disk == "Inconsistent" and facts.peer.ahead and call.options.vms
         is_apart = node.alive and not facts.connected
-        if not kind and called_by_peer and is_apart:
+        if not kind and call.options.keep and is_apart and (called_by_peer or is_half_done):
             kind = Dispute.SPLIT  # this node may not have noticed the split brain
         if kind:
             out.append(Case(vm, node, facts, kind))
     return out
 
 
-def side(local: LocalNode, name: str, lacking: int | None) -> Side:
+def side(local: LocalNode, name: str, lacking: int | None, crossed: bool) -> Side:
     """Describe this node's copy. `lacking` is the MiB that the peer's copy lacks."""
     known = (changed_at(local.state, marker / name) for marker in (Var.AHEAD, Var.SPLIT_BRAIN, Var.SAME))
     running = local.run.has(Run.RUNNING / name)
-    return Side(local.config.me.name, next(filter(None, known), ""), lacking, running)
+    return Side(local.config.me.name, next(filter(None, known), ""), lacking, running, crossed=crossed)
 
 
 def there(call: Call, local: LocalNode, *args: str) -> Completed:
@@ -104,62 +124,37 @@ def peer_sides(call: Call, local: LocalNode, names: list[str]) -> dict[str, Side
         for name, report in json.loads(ended.stdout).items():
             if name in out:
                 mib = report["mib"] if isinstance(report["mib"], int) else None
-                out[name] = Side(other.name, str(report["since"])[:16], mib, report["running"] is True)
+                running, crossed = report["running"] is True, report.get("crossed") is True
+                out[name] = Side(other.name, str(report["since"])[:16], mib, running, crossed=crossed)
     except (ValueError, KeyError, TypeError, AttributeError):
         pass  # the peer has an older release, or none
     return out
 
 
+def why_not(call: Call, local: LocalNode, case: Case, keep_mine: bool, peer_crossed: bool = False) -> str:
+    """Why this choice is impossible, if so. An older peer that calls with --here has already done its half."""
+    why = refusal(case.kind, case.node, case.facts, keep_mine, peer_crossed)
+    if keep_mine and not why and not call.options.here:
+        why = release_refusal(case.kind, case.facts, local.run.read(Run.VERSION.peer) or "")
+    return local.config.names.put(why)
+
+
 def print_copies(call: Call, local: LocalNode, found: list[Case]) -> None:
     names = call.options.vms or [case.vm.name for case in found]
     lacking = kernel.out_of_sync()
-    mine = {name: side(local, name, lacking.get(name)) for name in names}
+    crossed = {case.vm.name for case in found if is_crossed(case.facts)}
+    mine = {name: side(local, name, lacking.get(name), name in crossed) for name in names}
     if call.options.json:
         call.result = {name: one._asdict() for name, one in mine.items()}
         return
     stale = [question(case.node, case.facts) for case in found if case.kind == Dispute.STALE]
     report = describe_stale([item.named(local.config.names) for item in stale if item], mine)
-    disputed = {case.vm.name: case.kind for case in found if case.kind != Dispute.STALE}
+    disputed = {case.vm.name: case for case in found if case.kind != Dispute.STALE}
     theirs = peer_sides(call, local, names) if disputed else {}
-    for name, kind in disputed.items():
-        report += describe_copies(name, kind, (mine[name], theirs[name]))
+    for name, case in disputed.items():
+        refusals = [why_not(call, local, case, keep_mine, theirs[name].crossed) for keep_mine in (True, False)]
+        report += describe_copies(name, case.kind, (mine[name], theirs[name]), refusals)
     print(printable("\n".join(report)))
-
-
-def take_peers_copy(call: Call, local: LocalNode, vm: Vm) -> None:
-    """Discard our copy. The lock keeps kc-failover from starting the guest on it again."""
-    for _ in range(TRIES):
-        for kind in ("vm", "promote"):
-            wait_for(call.runner, "stop", unit(kind, vm.name), vm.stop_timeout + STOP_MARGIN)
-        if try_to_take(call, local, vm):
-            return
-    raise Failure(Exit.AGAIN, f"{vm.name}: its disk is still in use here: try again")
-
-
-def try_to_take(call: Call, local: LocalNode, vm: Vm) -> bool:
-    """Return false if the disk is in use again."""
-    with call.locked(Lock.GUEST.of(vm.name)):
-        disk = kernel.read().get(vm.name)
-        if not call.dry and disk is not None and disk.primary:
-            return False
-        parted = drbd.disconnect_from_primary(call.runner, vm.name)
-        if parted.status not in DONE:
-            raise Failure(Exit.UNAVAILABLE, f"{vm.name}: drbdadm disconnect: {parted.status}: {parted.message}")
-        call.remove(local.state, Var.SPLIT_BRAIN / vm.name)
-        markers.drop_ahead(call, local, vm.name)
-        ended = drbd.connect(call.runner, vm.name, discard=True)
-        if ended.status not in DONE:
-            raise Failure(Exit.UNAVAILABLE, f"{vm.name}: drbdadm connect: {ended.status}: {ended.message}")
-    return True
-
-
-def offer_copy(call: Call, local: LocalNode, vm: Vm) -> None:
-    """Let the peer resync from this copy."""
-    with call.locked(Lock.GUEST.of(vm.name)):
-        call.remove(local.state, Var.SPLIT_BRAIN / vm.name)
-        disk = kernel.read().get(vm.name)
-        if call.dry or disk is None or not disk.connected:
-            drbd.connect(call.runner, vm.name)
 
 
 def await_end_of_yield(call: Call, local: LocalNode, name: str) -> None:
@@ -182,6 +177,10 @@ def accept_loss(call: Call, local: LocalNode, case: Case) -> None:
             call.warn(f"{name}: it keeps its VM generation ID: {error_text(error)}")
         markers.set_ahead(call, local, name)
         await_end_of_yield(call, local, name)
+        if must_force(case.facts) and case.facts.has_several_volumes:
+            # DRBD forgets the shared identifier of the first volume that is forced, which later costs a full resync
+            sizes = kernel.sizes(name)
+            drbd.primary(call.runner, f"{name}/{min(sizes, key=sizes.__getitem__)}", force=True)
         ended = drbd.primary(call.runner, name, force=must_force(case.facts))  # only this shows DRBD the choice
         if ended.status:
             clear_ahead(call, local, name)
@@ -194,13 +193,53 @@ def accept_loss(call: Call, local: LocalNode, case: Case) -> None:
         call.error(f"{name}: its copy is kept, but it did not start: {started.message}")
 
 
+def end_split_brains(call: Call, local: LocalNode, vms: list[Vm], mine: bool) -> None:
+    """One node discards its copies, and only then the other connects. Otherwise DRBD could choose by itself."""
+    peer, acts_on_both = local.config.peer.name, not (call.options.here or call.dry)
+    args = ["--yes", "--keep", call.options.keep, *(vm.name for vm in vms)]
+    if not mine:
+        for vm in vms:
+            take_peers_copy(call, local, vm)
+    ended = there(call, local, *args) if acts_on_both else Completed(0, "", "")
+    if mine and ended.status == Exit.UNSAFE:
+        raise Failure(Exit.UNSAFE, f"{peer} refuses: {ended.message}")
+    if mine:
+        for vm in vms:
+            offer_copy(call, local, vm)
+    call.wake("failover")
+    # An older peer refuses to keep a copy that DRBD has outdated, but it reconnects by itself
+    if ended.status not in (Exit.OK, Exit.UNSAFE):
+        why = f"{peer} has not done its part ({ended.message or ended.status})"
+        raise Failure(Exit.AGAIN, f"{why}; type on {peer}: kc-resolve --here {' '.join(args)}")
+    if acts_on_both:
+        await_connection(call, [vm.name for vm in vms], mine)
+
+
+def await_connection(call: Call, names: list[str], mine: bool) -> None:
+    call.progress("waiting until DRBD has connected every volume")
+    end = clock.monotonic() + min(call.timeout, CONNECT_TIMEOUT)
+    while True:
+        disks = kernel.read()
+        names = [name for name in names if not is_kept(disks.get(name), mine)]
+        if not names:
+            return
+        if clock.monotonic() > end:
+            why = f"DRBD has not begun to resync from {call.options.keep}"
+            raise Failure(Exit.AGAIN, f"{', '.join(names)}: {why}: check the storage link, and see kc-status")
+        clock.sleep(clock.POLL_INTERVAL)
+
+
+def check_choice(call: Call, local: LocalNode, found: list[Case], mine: bool) -> None:
+    for case in found:
+        if why := why_not(call, local, case, mine):
+            raise Failure(Exit.UNSAFE, f"{case.vm.name}: {why}")
+
+
 def apply_choice(call: Call, local: LocalNode, found: list[Case]) -> int:
     """If the choice is impossible for any guest, raise Failure before anything is changed."""
     me, other = local.config.me.name, local.config.peer
     mine = call.options.keep == me
-    for case in found:
-        if why := refusal(case.kind, case.node, case.facts, mine):
-            raise Failure(Exit.UNSAFE, f"{case.vm.name}: {why}")
+    check_choice(call, local, found, mine)
     names = [case.vm.name for case in found]
     for case in found:
         if (case.facts.peer if mine else case.facts.me).snapshot:
@@ -210,27 +249,18 @@ def apply_choice(call: Call, local: LocalNode, found: list[Case]) -> int:
         asked, found = found, cases(call, local)  # the peer may have returned while the question was open
         if [(case.vm.name, case.kind) for case in found] != [(case.vm.name, case.kind) for case in asked]:
             raise Failure(Exit.AGAIN, "the guests' state has changed meanwhile, so nothing was done: see kc-status")
+        check_choice(call, local, found, mine)
     call.progress(f"keeping the copies of {call.options.keep}")
     for case in sorted(found, key=lambda case: not case.facts.frozen):  # these need not wait for another's start
         if case.kind == Dispute.STALE:
             accept_loss(call, local, case)
-        elif mine:
-            offer_copy(call, local, case.vm)
-        else:
-            take_peers_copy(call, local, case.vm)
     call.wake("failover")
     if not call.options.here:
         call.note_typed()
-    both = [case.vm.name for case in found if case.kind != Dispute.STALE]
-    if both and not (call.options.here or call.dry):
-        args = ["--yes", "--keep", call.options.keep, *both]
-        ended = there(call, local, *args)
-        if ended.status:
-            line = f"kc-resolve --here {' '.join(args)}"
-            why = f"{other.name} has not done its part ({ended.message or ended.status})"
-            raise Failure(Exit.AGAIN, f"{why}; type on {other.name}: {line}")
+    if split := [case.vm for case in found if case.kind != Dispute.STALE]:
+        end_split_brains(call, local, split, mine)
     call.answer(kept=call.options.keep, vms=" ".join(names))
-    if both != names and not call.dry:
+    if len(split) < len(found) and not call.dry:
         starts = "the guests continue, or start in their order as far as the memory allows: see kc-status"
         call.log(SHUTDOWN_CONTINUES if found[0].node.me.leaving else starts)
     return Exit.OK

@@ -118,6 +118,10 @@ def split_brain(shell: Shell) -> None:
             put(shell.node.lib / marker / vm, "")
 
 
+def drbd_connects(shell: Shell) -> None:
+    shell.node.answer("drbdadm", "connect", f"sed -i s/StandAlone/SyncSource/ {shell.node.base}/proc")
+
+
 def secret(shell: Shell) -> None:
     shell.node.call("kc-keygen")
 

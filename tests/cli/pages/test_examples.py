@@ -103,7 +103,7 @@ CASES = [
     Case("kc-quorum", "ping=down", out="decision=home .*no node takes over.*"),
     Case("kc-rehearse", "", [], 1, "ready='' unready=web1\n", "br0"),
     Case("kc-resolve", "", [s.split_brain], 1, ".*kc-resolve web1 --keep node1.*"),
-    Case("kc-resolve", "--keep", [s.split_brain, s.stub("ssh")], out="kept=node1 vms='web1 web2'\n"),
+    Case("kc-resolve", "--keep", [s.split_brain, s.stub("ssh"), s.drbd_connects], out="kept=node1 vms='web1 web2'\n"),
     Case("kc-restore", "", [s.two_backups], out="vm=web1 running=no\n", after="grep -q 2nd by-res/web1/0"),
     Case("kc-restore", "oldest", [s.two_backups], after="grep -q 1st by-res/web3/0 && grep -q lost by-res/web1/0"),
     Case("kc-rollback", "", [s.snapshot], out=f"vm=web1 back_to=.*\n{RUNS}"),

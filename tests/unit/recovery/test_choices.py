@@ -56,6 +56,6 @@ def test_resolve_forces_the_promotion_only_of_a_disk_in_drbds_state_outdated(lin
 
 def test_resolve_describes_both_nodes_disks_and_the_possible_choices() -> None:
     sides = Side("node1", "2026-12-21 03:12", 120, running=True), Side("node2", "2026-12-21 03:13", 4)
-    text = "\n".join(describe_copies("web1", Dispute.SPLIT, sides))
+    text = "\n".join(describe_copies("web1", Dispute.SPLIT, sides, ["", ""]))
     assert "node1: has 120 MiB that the other copy lacks, since 2026-12-21 03:12; its guest runs" in text
     assert "node2: has 4 MiB" in text and "--keep node1" in text and "--keep node2" in text

@@ -1,0 +1,161 @@
+"""The commands keep a guest's volumes together. tests/virtual plays the same on the kernel."""
+
+import subprocess
+
+import pytest
+
+from tests.cli.drbd_states import BOTH_SECONDARY, DISCONNECTED, FAILED_FROZEN, FROZEN, PRIMARY, PRIMARY_ALONE, SECONDARY
+from tests.cli.node import DEAD, DRBDADM_WRAPPER, put
+
+FAILED = "Connected Primary/Secondary Diskless/UpToDate r"
+APART = "StandAlone Secondary/Unknown {}/DUnknown r".format
+DISCARD = ["disconnect web1", "detach web1", "-- --force ::::0:0 set-gi web1/0", "-- --force ::::0:0 set-gi web1/1",
+           "adjust web1"]
+
+
+def changes(node):
+    calls = [line.removeprefix("drbdadm ") for line in node.called() if line.startswith("drbdadm")]
+    return [line for line in calls if not line.startswith(("dump", "role", "get-gi", "sh-"))]
+
+
+def test_promote_completes_a_half_promotion(node):
+    node.volume_states("web1", PRIMARY, BOTH_SECONDARY)
+    assert (node.call("kc-promote", "web1").returncode, changes(node)) == (0, ["primary web1"])
+
+
+def test_promote_takes_back_what_it_cannot_complete(node):
+    node.volume_states("web1", PRIMARY, BOTH_SECONDARY)
+    node.answer("drbdadm", "primary", "exit 17")
+    assert (node.call("kc-promote", "web1").returncode, changes(node)) == (107, ["primary web1", "secondary web1"])
+
+
+@pytest.mark.parametrize("alive", [True, False])
+def test_living_peer_cannot_connect_during_a_promotion(node, alive):
+    node.volume_states("web1", DISCONNECTED, DISCONNECTED)
+    node.facts({"peer/yields/web1": ""} if alive else {"links": DEAD, "even/web1": ""})
+    assert node.call("kc-promote", "web1").returncode == 0
+    assert changes(node) == (["disconnect web1", "primary web1", "connect web1"] if alive else ["primary web1"])
+
+
+def test_qemu_does_not_start_on_a_half_promotion(node):
+    node.volume_states("web1", PRIMARY, BOTH_SECONDARY)
+    with node.started("kc-vm-start", "--direct", "web1") as start:
+        assert start.wait() == 75
+    assert not (node.run / "local/running/web1").exists()
+
+
+def test_handler_permits_the_second_volume_after_a_boot(node):
+    node.volume_states("web1", PRIMARY_ALONE, "WFConnection Secondary/Unknown Consistent/Outdated r")
+    node.ahead("web1").touch()
+    assert node.call("kc-fence-peer", "web1").returncode == 4
+
+
+@pytest.mark.parametrize("bad", [FAILED_FROZEN, FAILED_FROZEN.replace("Diskless", "Inconsistent")])
+@pytest.mark.parametrize("facts", [{"peer/ahead/web1": ""}, {"peer/yields/web1": ""}])
+def test_incomplete_copy_neither_continues_alone_nor_resets_its_node(node, bad, facts):
+    node.volume_states("web1", bad, FROZEN)
+    node.facts(facts | {"peer/drbd/web1": DISCONNECTED})
+    done = node.call("kc-fence-peer", "--dry-run", "web1")
+    assert done.returncode == 1 and "sysrq" not in done.stdout and "is incomplete" in done.stderr
+
+
+@pytest.mark.parametrize(("volumes", "detaches"), [
+    ((FAILED, PRIMARY), True),
+    ((SECONDARY, "Connected Secondary/Primary Diskless/UpToDate r"), True),
+    ((FAILED, FAILED), False),
+    ((FAILED, "SyncSource Primary/Secondary UpToDate/Inconsistent r"), False),
+    ((FAILED, "Connected Primary/Secondary UpToDate/Diskless r"), False),
+    ((FAILED_FROZEN, FROZEN), False),
+])
+def test_healthy_volumes_follow_a_failed_one_only_while_the_peer_has_all(node, volumes, detaches):
+    node.volume_states("web1", *volumes)
+    assert ("kc-outdate@web1" in node.call("kc-failover", "--dry-run").stdout) == detaches
+    node.call("kc-outdate", "web1")
+    assert changes(node) == ["detach web1"] * detaches
+
+
+@pytest.mark.parametrize(("roles", "detaches"), [
+    ("Secondary/Unknown Unconfigured", True), ("Secondary/Unknown " * 2, False), ("Primary/Unknown " * 2, False)])
+def test_secondary_connects_with_all_volumes_or_with_none(node, roles, detaches):
+    node.answer("drbdadm", "adjust", "exit 1")
+    node.answer("drbdadm", "role", f"echo {roles}")
+    assert node.call("kc-adjust", "web1").returncode == 69
+    assert changes(node) == ["adjust web1", *["detach web1"] * detaches, "connect web1"]
+
+
+def test_source_of_a_half_finished_resync_continues_without_its_peer(node):
+    node.links(DEAD)
+    node.volume_states("web1", FROZEN.replace("DUnknown", "Inconsistent"), FROZEN)
+    node.call("kc-failover")
+    assert node.call("kc-fence-peer", "--dry-run", "web1").returncode == 5
+
+
+def test_copy_that_serves_the_peers_guest_accepts_a_resync_until_drbd_finds_a_split_brain(node):
+    put(node.base / "sbin/drbdadm", '#!/bin/sh\ntest "$1" != before-resync-target')
+    (node.base / "sbin/drbdadm").chmod(0o755)
+
+    def handler(name="before-resync-target"):
+        environment = node.environment() | {"KC_ROOT": str(node.base)}
+        return subprocess.run([DRBDADM_WRAPPER, name, "minor-111"], env=environment, check=False).returncode
+
+    serves = "Connected Secondary/Primary UpToDate/Diskless r"
+    node.volume_states("web1", serves, SECONDARY)
+    assert handler() == 1
+    node.call("kc-failover")
+    assert handler() == 0
+    node.volume_states("web1", serves, "SyncTarget Secondary/Primary Inconsistent/UpToDate r")
+    node.call("kc-failover")
+    assert node.ahead("web1").exists()
+    handler("initial-split-brain")
+    assert handler() == 1
+
+
+@pytest.fixture
+def split(node):
+    node.volume_states("web1", APART("UpToDate"), APART("UpToDate"))
+    node.ahead("web1").touch()
+    node.facts({"peer/ahead/web1": "", "peer/drbd/web1": APART("UpToDate"), "peer/local/version": "0.9"})
+    node.answer("drbdadm", "dump", r"printf 'volume 0 {\nvolume 1 {\n'")
+    return node
+
+
+def test_resolve_discards_every_volume(split):
+    assert split.call("kc-resolve", "--here", "--yes", "--keep", "node2").returncode == 0
+    assert changes(split) == DISCARD and not split.ahead("web1").exists()
+
+
+def test_resolve_stays_disconnected_and_ahead_if_a_volume_cannot_be_discarded(split):
+    split.answer("drbdadm", "--", "exit 20")
+    assert split.call("kc-resolve", "--yes", "--keep", "node2").returncode == 69
+    assert changes(split) == DISCARD[:3] and split.ahead("web1").exists()
+
+
+def test_half_without_names_discards_no_copy_that_is_merely_disconnected(split):
+    split.facts({"peer/ahead/web1": None})
+    split.call("kc-resolve", "--here", "--yes", "--keep", "node2")
+    assert not changes(split) and split.ahead("web1").exists()
+
+
+def test_resolve_fails_unless_it_sees_the_volumes_connect(split):
+    put(split.base / "bin/ssh", "#!/bin/sh")
+    (split.base / "bin/ssh").chmod(0o755)
+    done = split.call("kc-resolve", "--yes", "--keep", "node1", "--timeout", "2")
+    assert done.returncode == 75 and "DRBD has not begun to resync from node1" in done.stderr
+
+
+@pytest.mark.parametrize(("mine", "facts", "offered"), [
+    (("UpToDate", "UpToDate"), {"peer/local/version": "0.8"}, ["node2"]),
+    (("UpToDate", "Outdated"), {"peer/ahead/web1": None}, ["node1"]),
+    (("Outdated", "Outdated"), {"peer/ahead/web1": None}, ["node1", "node2"]),
+    (("UpToDate", "UpToDate"), {"peer/drbd/web1": APART("Inconsistent")}, ["node1"]),
+    (("UpToDate", "Inconsistent"), {"peer/drbd/web1": APART("Inconsistent")}, []),
+], ids=["old peer", "crossed", "all refused", "already discarded", "no whole copy"])
+def test_resolve_offers_only_choices_that_work_and_refuses_the_others(split, mine, facts, offered):
+    split.volume_states("web1", *map(APART, mine))
+    split.facts(facts)
+    shown = split.call("kc-resolve", "web1").stdout
+    for name in ("node1", "node2"):
+        assert (f"--keep {name}" in shown) == (name in offered) != (f"{name}'s copy cannot be kept" in shown)
+        if name not in offered:
+            assert split.call("kc-resolve", "web1", "--yes", "--keep", name).returncode == 107
+    assert not changes(split)

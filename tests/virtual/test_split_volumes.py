@@ -1,0 +1,148 @@
+"""kc-resolve for guests with several volumes, on a whole pair; and that pair during its upgrade from 0.8."""
+
+import base64
+from functools import partial
+
+import pytest
+
+from tests.lab import healthy_pair, package, virtual
+from tests.lab.memory_mark import mark, marked
+from tests.lab.pair import NODES, VMS, has_all_writes, other
+
+pytestmark = pytest.mark.hours
+RELEASE = "ef8c5f74"  # 0.8
+SLOW = 120  # seconds of the nodes
+BLOCK, PLACE = 4096, 100
+IDLE = virtual.SEVERAL - 1
+
+
+class Site:
+    def __init__(self, pair):
+        self.pair, self.splits = pair, 0
+        self.written = {}  # by node and guest: a block of each volume, as it was at the end of the split
+        pair.both("systemctl enable --now ssh.service", SLOW)
+
+    def type(self, node, line, status=0):
+        done = self.pair.run(node, line, SLOW * self.pair.slower, check=False)
+        print(f"{node}# {line}\n{done.stdout}{done.stderr}")
+        assert status in (None, done.returncode), done
+        return done.stdout + done.stderr
+
+    def wait(self, condition, what):
+        self.pair.wait(condition, SLOW * self.pair.slower, what)
+
+    def until(self, line, nodes=NODES):
+        for node in nodes:
+            self.type(node, f"until {line}; do sleep 2; done > /dev/null 2>&1")
+
+    def blocks(self, node, vm):
+        return [self.pair.data(node, vm, volume)[PLACE * BLOCK:][:20] for volume in range(virtual.SEVERAL)]
+
+    def await_health(self):
+        self.until("cd /run/kisscluster; ls even/web1 even/web2 && grep -q steady=yes links && kc-status -q")
+
+    def split(self, losers):
+        """Only the node that is to lose writes the last volume. So DRBD itself would choose that node for it."""
+        self.await_health()
+        self.splits += 1
+        self.pair.net.part("production", True)
+        self.pair.cable("node1", "storage", False)
+        self.until("test $(grep -c 'ro:Primary/Unknown.* r-' /proc/drbd) = 6")
+        for node in NODES:
+            for vm in VMS:
+                self.wait(partial(virtual.counts, self.pair, vm, node), f"{vm} runs on {node}")
+                for volume in range(virtual.SEVERAL if node == losers[vm] else IDLE):
+                    self.pair.run(node, f"echo {node} {self.splits} | dd of=/dev/drbd/by-res/{vm}/{volume} "
+                                        f"bs={BLOCK} seek={PLACE} conv=sync oflag=direct")
+                self.written[node, vm] = self.blocks(node, vm)
+        self.pair.net.part("production", False)
+        self.until("test $(grep -c ro:Primary /proc/drbd) = 3")
+        self.pair.cable("node1", "storage", True)
+        self.until("grep -q storage=up /run/kisscluster/links")
+
+    def keep(self, typed, vm, kept):
+        self.type(typed, f"kc-resolve {vm} --keep {kept} --yes")
+        self.until(f"! drbdadm dstate {vm} | grep -qv UpToDate/UpToDate")
+        assert [self.blocks(node, vm) for node in NODES] == 2 * [self.written[kept, vm]]
+        self.wait(partial(self.pair.has_equal_copies, vm), "equal copies")
+
+    def refuses(self, typed, vm, kept, why):
+        state = partial(self.pair.both, "ls /var/lib/kisscluster/ahead /run/kisscluster/local/running")
+        before = state(), self.blocks(other(kept), vm)
+        assert f"--keep {kept}" not in self.type(typed, f"kc-resolve {vm}", 1)
+        assert why in self.type(typed, f"kc-resolve {vm} --keep {kept} --yes", 107)
+        assert (state(), self.blocks(other(kept), vm)) == before
+
+    def upgrade(self, node):
+        self.pair.write(node, "/root/new", base64.b64encode(package.deb().read_bytes()).decode())
+        self.type(node, "base64 -d /root/new > /root/new.deb && dpkg --force-confold -i /root/new.deb && sync")
+        self.until("! grep -qx 0.8 /run/kisscluster/peer/local/version", [other(node)])
+        self.until("grep -q starting=no /run/kisscluster/links")
+
+
+@pytest.fixture
+def old(shared):
+    """A pair of 0.8."""
+    shared.close()
+    shared.pair, shared.spoiled = healthy_pair.boot(package.released(RELEASE)), True
+    return Site(shared.pair)
+
+
+@pytest.mark.parametrize("stopped", [False, True], ids=["running", "stopped"])
+def test_all_volumes_get_the_chosen_copy_for_either_node_typed_on_either_node(shared, stopped):
+    """Each round keeps one guest's copy at home, and the other's away from home."""
+    site = Site(shared.take())
+    shared.spoiled = True
+    for kept in NODES:
+        for typed in NODES:
+            site.split(dict.fromkeys(VMS, other(kept)))
+            for vm in VMS:
+                if stopped:
+                    site.type(VMS[vm].home, f"kc-vm-stop {vm}")
+                site.keep(typed, vm, kept)
+                if stopped:
+                    site.type(VMS[vm].home, f"kc-vm-start {vm}")
+    site.await_health()
+
+
+def test_choice_beside_an_old_peer_is_right_or_refused(old):
+    old.upgrade("node1")
+    old.split(dict.fromkeys(VMS, "node1"))
+    old.refuses("node1", "web2", "node1", "first install the new package")
+    old.keep("node1", "web1", "node2")
+    old.type("node2", "kc-vm-stop web2")
+    old.keep("node2", "web2", "node2")
+    old.await_health()
+
+
+def test_volumes_that_an_old_release_has_crossed_end_with_the_copy_that_was_chosen(old):
+    chosen = {"web1": "node2", "web2": "node1"}
+    old.split({vm: other(kept) for vm, kept in chosen.items()})
+    for vm, kept in chosen.items():
+        old.type(other(kept), f"kc-vm-stop {vm}")
+        old.type(other(kept), f"kc-resolve {vm} --keep {kept} --yes")
+        old.until(f"drbdadm dstate {vm}/{IDLE} | grep -q ^Outdated", [kept])
+    old.upgrade("node1")
+    old.keep("node1", "web1", "node2")
+    old.upgrade("node2")
+    for typed in NODES:
+        old.refuses(typed, "web2", "node2", "not whole")
+    old.keep("node1", "web2", "node1")
+    old.await_health()
+
+
+def test_upgrade_restarts_no_guest_and_either_node_can_reboot_half_way(old):
+    pair = old.pair
+    for vm, facts in VMS.items():
+        mark(pair, facts.home, vm)
+    old.upgrade("node1")
+    for node in NODES:
+        old.await_health()
+        boots = pair.boots(node)
+        old.type(node, "systemctl --no-block reboot", None)
+        old.wait(lambda node=node, boots=boots: pair.boots(node) > boots, f"{node} boots")
+        pair.booted(node)
+    old.await_health()
+    old.upgrade("node2")
+    old.await_health()
+    assert all(marked(pair, pair.dots(vm).last().node, vm) for vm in VMS) and has_all_writes(pair)

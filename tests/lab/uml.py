@@ -17,7 +17,7 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 from tests.lab import isolate, setup, virtual_image
-from tests.lab.pair import NETWORKS, NODES, Network
+from tests.lab.pair import NETWORKS, NODES, VMS, Network
 from tests.lab.virtual import VirtualPair
 from tests.lab.virtual_node import MEMORY, Channel, Node, OnDots, mac
 
@@ -130,8 +130,8 @@ class UmlPair(VirtualPair):
         self.net.run("ip", "link", "set", self.taps[node][network], "up" if up else "down")
 
     def _set_errors(self, node: str, vm: str, failed: bool) -> None:
-        """Only the guest's first volume fails, as after a bad sector."""
-        file = self.directory / node / FAILED / vm
+        """Only one volume fails, as after a bad sector: web1's first, and web2's second."""
+        file = self.directory / node / FAILED / setup.backing_disk(vm, list(VMS).index(vm) % self.written)
         if not failed:
             file.unlink(missing_ok=True)
             return

@@ -244,7 +244,7 @@ class VirtualPair:
         self._set_errors(node, vm, failed)
         if attaches:
             create = f"drbdadm create-md --force {vm} && " if empty else ""
-            self.run(node, f"vgchange --activate y vg0 && lvchange --refresh vg0/{vm} && "
+            self.run(node, f"vgchange --activate y vg0 && lvchange --refresh /dev/vg0/{vm}* && "
                      f"flock /run/kisscluster/lock/{vm} sh -c '{create}drbdadm adjust {vm}'", BOOT)
 
     def _set_errors(self, node: str, vm: str, failed: bool) -> None:

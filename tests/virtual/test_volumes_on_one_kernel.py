@@ -53,3 +53,13 @@ def test_promotion_makes_all_volumes_primary_or_none():
     """
     promoted, refused = ["exit 0", "roles Primary Primary"], ["exit 107", "roles Secondary Secondary"]
     assert one_kernel.run(script) == 2 * promoted + 2 * refused
+
+
+@pytest.mark.hours
+def test_newest_copy_with_a_failed_volume_overwrites_no_part_of_the_older_one():
+    script = """
+        fresh; drbdadm primary r1; drbdadm disconnect r2; touch $VAR/ahead/r1; write 1 0 1; drbdadm down r1
+        dd if=/dev/zero of=/dev/ram11 bs=1M count=1 oflag=direct; drbdadm connect r2
+        for attempt in boot rescue; do kc 1 kc-adjust; await 4 cs:Connected; data 2; done
+    """
+    assert one_kernel.run(script) == 2 * ["exit 69", "data none none"]

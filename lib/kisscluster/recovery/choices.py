@@ -59,8 +59,16 @@ def is_crossed(vm: VmFacts) -> bool:
     return vm.me.ahead and not vm.peer.ahead and any(outdated) and not all(outdated)
 
 
+def is_half_done(vm: VmFacts) -> bool:
+    """True if one node may have discarded its copy."""
+    pairs = ((vm.me, vm.peer), (vm.peer, vm.me))
+    return vm.has_several_volumes and any(kept.ahead and lost.disk == "Inconsistent" for kept, lost in pairs)
+
+
 def refusal(kind: Dispute, node: NodeFacts, vm: VmFacts, keep_mine: bool, peer_crossed: bool = False) -> str:
     """Why the chosen copy cannot be kept, if so."""
+    if kind == Dispute.STALE and keep_mine and vm.frozen and vm.me.disk in INCOMPLETE:
+        return "DRBD cannot unfreeze an incomplete copy: bring the peer back, or reset this node and choose again"
     if kind == Dispute.STALE:
         return "" if keep_mine else "to keep the peer's copy, just bring the peer back"
     if not node.alive:
@@ -73,6 +81,8 @@ def refusal(kind: Dispute, node: NodeFacts, vm: VmFacts, keep_mine: bool, peer_c
         return "DRBD knows the other copy as the newer one: only that can stay" if is_older else ""
     if not kept.disk:
         return f"{where} has not reported its copy: see kc-status"
+    if not keep_mine and vm.me.ahead and not question(node, vm):
+        return "there is no split brain, and this node has the newest copy"
     if peer_crossed if keep_mine else is_crossed(vm):
         return f"the copy on {where} is not whole: some of its volumes may already have the other node's data"
     return ""

@@ -36,6 +36,7 @@ from kisscluster.recovery.choices import (
     describe_copies,
     describe_stale,
     is_crossed,
+    is_half_done,
     is_kept,
     must_force,
     question,
@@ -91,9 +92,9 @@ def cases(call: Call, local: LocalNode) -> list[Case]:
         kind = KINDS[item.key] if item else None
         # DRBD discards a single volume only in a split brain, but several are discarded in any case
         called_by_peer = call.options.here and (call.options.vms or not facts.has_several_volumes)
-        is_half_done = facts.me.disk == "Inconsistent" and facts.peer.ahead and call.options.vms
+        is_repeated = call.options.vms and is_half_done(facts)
         is_apart = node.alive and not facts.connected
-        if not kind and call.options.keep and is_apart and (called_by_peer or is_half_done):
+        if not kind and call.options.keep and is_apart and (called_by_peer or is_repeated):
             kind = Dispute.SPLIT  # this node may not have noticed the split brain
         if kind:
             out.append(Case(vm, node, facts, kind))

@@ -39,7 +39,7 @@ def _discard(call: Call, local: LocalNode, name: str) -> bool:
     call.remove(local.state, Var.SPLIT_BRAIN / name)
     markers.drop_ahead(call, local, name)
     if disk.has_several_volumes:
-        ended = drbd.adjust(call.runner, name, fire_again=False)
+        ended = drbd.adjust(call.runner, name)
         if disk.disk not in FAILED_DISK:
             ended.checked(f"{name}: drbdadm adjust")
     else:

@@ -74,6 +74,18 @@ def test_healthy_volumes_follow_a_failed_one_only_while_the_peer_has_all(node, v
     assert changes(node) == ["detach web1"] * detaches
 
 
+def test_volume_that_does_not_answer_is_not_detached(node):
+    node.volume_states("web1", PRIMARY, FAILED)
+    put(node.base / "proc", (node.base / "proc").read_text().replace("lo:0", "lo:2", 1))
+    assert (node.call("kc-outdate", "web1").returncode, changes(node)) == (75, [])
+
+
+def test_resolve_does_not_claim_to_unfreeze_an_incomplete_copy(node):
+    node.links(DEAD)
+    node.volume_states("web1", FAILED_FROZEN.replace("Diskless", "Inconsistent"), FROZEN)
+    assert node.call("kc-resolve", "web1", "--yes", "--keep", "node1").returncode == 107
+
+
 @pytest.mark.parametrize(("roles", "detaches"), [
     ("Secondary/Unknown Unconfigured", True), ("Secondary/Unknown " * 2, False), ("Primary/Unknown " * 2, False)])
 def test_secondary_connects_with_all_volumes_or_with_none(node, roles, detaches):
@@ -130,9 +142,10 @@ def test_resolve_stays_disconnected_and_ahead_if_a_volume_cannot_be_discarded(sp
     assert changes(split) == DISCARD[:3] and split.ahead("web1").exists()
 
 
-def test_half_without_names_discards_no_copy_that_is_merely_disconnected(split):
+@pytest.mark.parametrize("names", [[], ["web1"]])
+def test_half_never_discards_the_newest_copy_without_a_split_brain(split, names):
     split.facts({"peer/ahead/web1": None})
-    split.call("kc-resolve", "--here", "--yes", "--keep", "node2")
+    split.call("kc-resolve", "--here", "--yes", "--keep", "node2", *names)
     assert not changes(split) and split.ahead("web1").exists()
 
 

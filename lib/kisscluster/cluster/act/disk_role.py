@@ -39,7 +39,8 @@ def promote_alone(call: Call, local: LocalNode, vm: Vm) -> Completed:
         return drbd.primary(call.runner, vm.name)
     drbd.disconnect_from_primary(call.runner, vm.name)  # no force: a peer that has just become primary must win
     ended = drbd.primary(call.runner, vm.name)
-    drbd.connect(call.runner, vm.name)  # if this fails, the next tick connects
+    if not ended.status:  # otherwise the caller tries again, and the next tick connects
+        drbd.connect(call.runner, vm.name)
     return ended
 
 

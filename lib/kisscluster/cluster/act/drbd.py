@@ -38,9 +38,9 @@ def down(runner: Runner, name: str) -> Completed:
     return _do(runner, "down", name)
 
 
-def adjust(runner: Runner, name: str, fire_again: bool) -> Completed:
-    """Apply the resource's file. `fire_again` makes the kernel call its fence handler once more."""
-    if fire_again:
+def adjust(runner: Runner, name: str, disconnect: bool = False) -> Completed:
+    """Apply the resource's file. `disconnect`: do that first."""
+    if disconnect:
         _do(runner, "disconnect", "--force", name)
     ended = _do(runner, "adjust", name)
     if ended.status:  # adjust first tries to attach a failed disk, and then skips the remaining steps

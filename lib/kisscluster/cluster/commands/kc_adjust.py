@@ -14,7 +14,7 @@ from kisscluster.cluster.act.closed_ports import close_ports
 from kisscluster.cluster.act.reset import reset
 from kisscluster.cluster.act.resync_checksums import agree_with_peer
 from kisscluster.cluster.arguments import checked_vm_name, load_node, named_vm, vm_argument
-from kisscluster.cluster.decide.drbd_state import GOOD_DISK
+from kisscluster.cluster.decide.drbd_state import FAILED_DISK, GOOD_DISK
 from kisscluster.cluster.decide.facts import NodeFacts, VmFacts
 from kisscluster.cluster.decide.plan import may_reconnect
 from kisscluster.cluster.decide.safety_rules import overtaken
@@ -59,11 +59,20 @@ def reset_node(call: Call, name: str) -> None:
     reset(call.runner, lambda: kernel.is_frozen(name))
 
 
+def must_disconnect(vm: VmFacts) -> bool:
+    """For a frozen disk, that makes the kernel call its fence handler again.
+
+    A failed copy with the newest data must not overwrite a part of the peer's, if only some volumes can be attached.
+    """
+    is_unused = not (vm.primary or vm.peer_primary)
+    return vm.deaf or (vm.has_several_volumes and vm.me.ahead and vm.me.disk in FAILED_DISK and is_unused)
+
+
 def adjust(call: Call, name: str, facts: VmFacts) -> Completed:
     if (ended := cut_resync.begin_anew(call, name)).status:
         drbd.connect(call.runner, name)  # a guest can still use the peer's copy
         call.error(f"{name}: not attached: the check for a cut resync failed: {ended.status}: {ended.message}")
-    elif (ended := drbd.adjust(call.runner, name, fire_again=facts.deaf)).status:
+    elif (ended := drbd.adjust(call.runner, name, disconnect=must_disconnect(facts))).status:
         call.error(f"{name}: drbdadm adjust: {ended.status}: {ended.message}")
     return ended
 

@@ -92,7 +92,8 @@ def mark_only_copy(call: Call, local: LocalNode, vm: Vm) -> None:
         fresh = markers.set_ahead(call, local, vm.name)
         if fresh and facts.has_several_volumes and not facts.primary:
             markers.set_serving(call, local, vm.name)
-        drop_obsolete_ahead(call, local, vm, fresh)
+        if not facts.frozen:  # its handler holds the lock, and checks again itself
+            drop_obsolete_ahead(call, local, vm, fresh)
         return
     with suppress(Failure), call.locked(Lock.GUEST.of(vm.name), 0):  # after a promotion, the next run sets it
         if markers.set_ahead(call, local, vm.name) and not only_copy(*facts_of(local, vm)):

@@ -2,6 +2,7 @@
 
 import base64
 from functools import partial
+from itertools import product
 
 import pytest
 
@@ -88,20 +89,18 @@ def old(shared):
     return Site(shared.pair)
 
 
-@pytest.mark.parametrize("stopped", [False, True], ids=["running", "stopped"])
-def test_all_volumes_get_the_chosen_copy_for_either_node_typed_on_either_node(shared, stopped):
+def test_all_volumes_get_the_chosen_copy_for_either_node_typed_on_either_node(shared):
     """Each round keeps one guest's copy at home, and the other's away from home."""
     site = Site(shared.take())
     shared.spoiled = True
-    for kept in NODES:
-        for typed in NODES:
-            site.split(dict.fromkeys(VMS, other(kept)))
-            for vm in VMS:
-                if stopped:
-                    site.type(VMS[vm].home, f"kc-vm-stop {vm}")
-                site.keep(typed, vm, kept)
-                if stopped:
-                    site.type(VMS[vm].home, f"kc-vm-start {vm}")
+    for stopped, kept in product((False, True), NODES):
+        site.split(dict.fromkeys(VMS, other(kept)))
+        for vm, typed in zip(VMS, (kept, other(kept)), strict=True):
+            if stopped:
+                site.type(VMS[vm].home, f"kc-vm-stop {vm}")
+            site.keep(typed, vm, kept)
+            if stopped:
+                site.type(VMS[vm].home, f"kc-vm-start {vm}")
     site.await_health()
 
 

@@ -12,6 +12,7 @@ from contextlib import suppress
 from typing import NamedTuple, TextIO
 
 from kisscluster.base.exits import Exit, Failure
+from kisscluster.base.signals import is_under_nohup
 from kisscluster.base.state import printable
 
 SYSTEM_PATH = "/usr/sbin:/usr/bin:/sbin:/bin"
@@ -163,7 +164,7 @@ def run(
     """Run a program as Running does, and return its failures instead of raising. Use `group` for users' programs."""
     end = time.monotonic() + timeout
     try:
-        with Running(argv, given, facts, group, out, errors=out) as program:
+        with Running(argv, given, facts, group or is_under_nohup(), out, errors=out) as program:
             while not program.ended(min(0.1, end - time.monotonic())):
                 if time.monotonic() >= end:
                     return Completed(124, "", f"{argv[0]}: did not end within {timeout:g} s")

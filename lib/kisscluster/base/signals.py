@@ -1,6 +1,7 @@
 """End a command cleanly when a signal asks it to."""
 
 import signal
+from collections.abc import Callable
 from types import FrameType
 
 from kisscluster.base.exits import Exit, Failure
@@ -10,6 +11,18 @@ ENDS = (signal.SIGTERM, signal.SIGHUP, signal.SIGINT, signal.SIGQUIT)
 
 class Signalled(Failure):
     """One of the signals in ENDS has arrived."""
+
+
+def is_under_nohup() -> bool:
+    """Children then need their own process group: the shell sends SIGHUP to ours, and git and ssh handle it anyway."""
+    return signal.getsignal(signal.SIGHUP) == signal.SIG_IGN
+
+
+def handle_ends(handler: Callable[[int, FrameType | None], object]) -> None:
+    """A terminal's signal stays ignored if our caller has set it so, as nohup does."""
+    for number in ENDS:
+        if number == signal.SIGTERM or signal.getsignal(number) != signal.SIG_IGN:
+            signal.signal(number, handler)
 
 
 def _end(number: int, _: FrameType | None) -> None:
@@ -25,5 +38,4 @@ def was_signalled() -> bool:
 
 def fail_by_signals() -> None:
     """Turn termination signals into a Failure, so that cleanup code runs."""
-    for number in ENDS:
-        signal.signal(number, _end)
+    handle_ends(_end)

@@ -5,14 +5,13 @@ import os
 import shlex
 import signal
 from collections.abc import Callable
-from types import FrameType
 
 from kisscluster.base import clock, prompt
 from kisscluster.base.cli import Call
 from kisscluster.base.confirmation import confirm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import Completed, Running
-from kisscluster.base.signals import ENDS
+from kisscluster.base.signals import handle_ends
 from kisscluster.base.ssh import MARK, after_delimiter
 from kisscluster.cluster.observe.state_files import LocalNode
 from kisscluster.cluster.peer_ssh import SSH_COMMAND, SSH_FAILED, log_in
@@ -33,7 +32,7 @@ def continue_on_peer(call: Call, local: LocalNode, question: str, is_console: bo
     vm, peer = call.options.vm, local.config.peer.name
     if call.progress_line:
         call.progress_line.close()
-    _handle_signals(signal.default_int_handler)  # the command's own handler may only take note
+    handle_ends(signal.default_int_handler)  # the command's own handler may only take note
     if question and not (call.options.anywhere or call.dry):
         confirm(call.named(f"{vm} {question}"))
     call.log(f"{vm}: continuing on {peer}")
@@ -74,12 +73,6 @@ def _run_detached(ssh: list[str], command: str) -> Completed:
 
 
 def _wait(program: Running, interrupt: Callable[[], None]) -> Completed:
-    _handle_signals(lambda *_: interrupt())
+    handle_ends(lambda *_: interrupt())
     program.ended(math.inf)
     return program.result()
-
-
-def _handle_signals(handler: Callable[[int, FrameType | None], object]) -> None:
-    for number in ENDS:
-        if signal.getsignal(number) != signal.SIG_IGN:  # as under nohup
-            signal.signal(number, handler)

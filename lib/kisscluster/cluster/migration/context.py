@@ -1,6 +1,5 @@
 """What both sides of a live migration share: the loop, its facts, access to QEMU, and the cleanup."""
 
-import signal
 from collections.abc import Callable
 from contextlib import suppress
 from enum import Enum
@@ -11,7 +10,7 @@ from kisscluster.base.cli import Call
 from kisscluster.base.clock import POLL_INTERVAL
 from kisscluster.base.config import Vm
 from kisscluster.base.exits import Exit, Failure
-from kisscluster.base.signals import ENDS
+from kisscluster.base.signals import handle_ends
 from kisscluster.base.state_names import Run
 from kisscluster.base.state_types import RunFolder
 from kisscluster.base.systemd import enqueue, unit, wait_for
@@ -55,8 +54,7 @@ def run_phases(
 
 
 def on_signal(act: Callable[[], None]) -> None:
-    for number in ENDS:
-        signal.signal(number, lambda *_: act())
+    handle_ends(lambda *_: act())
 
 
 class Migration:

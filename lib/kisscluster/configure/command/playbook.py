@@ -17,6 +17,7 @@ from kisscluster.base.definition_text import DEFAULTS, NUMBERS
 from kisscluster.base.definition_yaml import read_keys
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import WITH_US, Running
+from kisscluster.base.signals import is_under_nohup
 from kisscluster.base.ssh import SSH, STREAM
 from kisscluster.base.state import system_path
 from kisscluster.base.state_names import Run
@@ -115,7 +116,7 @@ def wait_for_ansible(call: Call, argv: list[str], limit: float) -> int:
     end = clock.monotonic() + limit
     with (
         relayed_output(call) if call.progress_line else nullcontext((2, lambda: None)) as (out, relay),
-        Running([*WITH_US, *argv], group=False, out=out, errors=out) as ansible,
+        Running([*WITH_US, *argv], group=is_under_nohup(), out=out, errors=out) as ansible,
     ):
         try:
             while not ansible.ended(clock.POLL_INTERVAL):

@@ -8,7 +8,7 @@ import pytest
 
 from kisscluster.base.config import digest, load
 from tests.cli.drbd_states import PRIMARY
-from tests.cli.node import BIN, FakeNode, is_root
+from tests.cli.node import BIN, LOG_IN, FakeNode, is_root
 
 BY_HAND = (BIN.parent / "docs/install-by-hand.md").read_text()
 SPEED = "disk { al-extents 6433; } net { max-buffers 8000; }"
@@ -49,7 +49,7 @@ class DoctorNode(FakeNode):
         (self.etc / "secret").write_text("0123456789abcdef" * 4)
         (self.etc / "secret").chmod(0o600)
         (base / "bin/qemu-system-x86_64").symlink_to("/bin/true")
-        self.ssh("exit 0")
+        self.ssh(LOG_IN)
         self.answer("systemctl", "show", SYSTEMCTL_SHOW)
         self.answer("timedatectl", "show", "echo yes")
         self.answer("ping", "-nq", "echo 24 packets transmitted, 24 received")

@@ -14,6 +14,7 @@ from tempfile import TemporaryFile
 from unittest.mock import patch
 
 from kisscluster.base.cli import NO_REASON
+from kisscluster.base.ssh import MARK
 from kisscluster.cluster.decide.drbd_state import Drbd
 from kisscluster.cluster.decide.facts import Links
 from kisscluster.cluster.housekeeping import running_guests
@@ -40,6 +41,8 @@ ping = 192.0.2.1
 SILENCE = Links(storage=False, production=False, trace=False, storage_ip=False, production_ip=False)
 HEALTHY, DEAD = str(Links()), str(SILENCE)
 ISOLATED = str(SILENCE._replace(ping=False, unbroken=False, lan="lost"))
+# For a stub of ssh that answers without running the command
+LOG_IN = f"case $* in *{MARK}*) echo {MARK} ;; esac"
 STUB = """\
 #!/bin/sh
 printf '%s\\n' "${{0##*/}} $*" >> "{log}"

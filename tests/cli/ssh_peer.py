@@ -5,11 +5,12 @@ from tests.lab.host import require
 
 SSH = """#!/bin/sh
 for word; do host=$line line=$word; done
+shell=/bin/bash
 test -f "{base}/answers/ssh.$host" && . "{base}/answers/ssh.$host"
 PATH={base}/peer:$PATH
-case " $* " in *" -t "*) SHELL=/bin/bash exec script --quiet --return --command "$line" /dev/null ;; esac
+case " $* " in *" -t "*) SHELL=$shell exec script --quiet --return --command "$line" /dev/null ;; esac
 echo "a greeting from .bashrc"
-exec setsid --wait bash -c "$line"
+exec setsid --wait $shell -c "$line"
 """
 LAUNCHER = """#!/usr/bin/python3 -IS
 import sys

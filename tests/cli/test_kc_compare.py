@@ -7,7 +7,7 @@ import pytest
 from kisscluster.base.state import State
 from tests.cli.drbd_states import PRIMARY
 from tests.cli.forked import LONGEST
-from tests.cli.node import SILENCE, FakeNode
+from tests.cli.node import LOG_IN, SILENCE, FakeNode
 from tests.lab.pair import slowness
 
 pytestmark = pytest.mark.long
@@ -31,12 +31,12 @@ class Comparison:
         link.unlink()
         link.symlink_to(disk)
         self.set_compared(f"0:{SECTORS}")
-        self.ssh("exit 0")
+        self.ssh("")
         self.kernel_logs(f"echo '6,1,1,-;{DONE}'")
 
     def ssh(self, script: str) -> None:
-        logged = f'for line; do :; done; echo "there: ${{line##*>&2?; }}" >> {self.node.log}'
-        (self.node.base / "bin/ssh").write_text(f"#!/bin/sh\n{logged}\n{script}\n")
+        logged = f'for line; do :; done; line=${{line%?}}; echo "there: ${{line##*>&2; }}" >> {self.node.log}'
+        (self.node.base / "bin/ssh").write_text(f"#!/bin/sh\n{logged}\n{script}\n{LOG_IN}\n")
 
     def kernel_logs(self, script: str) -> None:
         """Set the script that writes the kernel's log for each portion."""

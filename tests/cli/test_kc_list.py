@@ -11,7 +11,7 @@ import pytest
 from tests.cli.busy_process import busy_guest
 from tests.cli.drbd_states import PRIMARY, SECONDARY
 from tests.cli.forked import LONGEST
-from tests.cli.node import DEAD, FakeNode
+from tests.cli.node import DEAD, LOG_IN, FakeNode
 from tests.unit.hypervisor.fake_agent import card, reply, serving, with_sync
 from tests.unit.hypervisor.fake_qemu import serving_qmp
 
@@ -39,7 +39,7 @@ def vgs(node: FakeNode, script: str) -> None:
 
 def peer_answers(node: FakeNode, script: str) -> None:
     """Set the script that answers an ssh to the peer."""
-    (node.base / "bin/ssh").write_text(f"#!/bin/sh\necho \"$*\" >> {node.base}/asked\n{script}\n")
+    (node.base / "bin/ssh").write_text(f"#!/bin/sh\necho \"$*\" >> {node.base}/asked\n{LOG_IN}\n{script}\n")
 
 
 def test_list_shows_the_guests_of_both_nodes_with_their_addresses(pair: FakeNode) -> None:

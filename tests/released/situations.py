@@ -15,7 +15,7 @@ from tests.cli.drbd_guest import drbd_guest, take_snapshot
 from tests.cli.drbd_states import DISCONNECTED, FROZEN, PRIMARY, SECONDARY
 from tests.cli.kc_power.ups import with_ups
 from tests.cli.kc_prove.bootable_backup import Backup
-from tests.cli.node import DEAD, ISOLATED, FakeNode, put
+from tests.cli.node import DEAD, ISOLATED, LOG_IN, FakeNode, put
 from tests.cli.serial_guest import TIMEOUT, vm_folder
 from tests.cli.situations import make_healthy
 from tests.cli.stores import Site
@@ -78,7 +78,7 @@ def equal_copies(node: FakeNode) -> None:
     node.volumes("web1", {0: 1 << 20}, 11)
     make_healthy(node)
     node.facts({"peer/local/version": "0.2"})
-    program(node, "ssh", "exit 0")
+    program(node, "ssh", LOG_IN)
     (node.base / "kmsg").touch()
     done = "6,1,1,-;drbd web1/0 drbd11: Online verify done (total 1 sec; paused 0 sec; 4 K/sec)"
     node.answer("drbdadm", "--", f"echo '{done}' >> {node.base}/kmsg")
@@ -146,7 +146,7 @@ def much_to_report(node: FakeNode) -> Iterator[None]:
     node.progress("web1", "25.1% (768000/1024000)K", "0:00:15 speed: 51,200 (50,112) K/sec")
     program(node, "vgs", f"echo '  vg0|{500 << 30}'")
     of_peer = {"vms": [{"name": "web2", "addresses": ["192.0.2.32"]}]}
-    program(node, "ssh", f"echo '{json.dumps(of_peer)}'")
+    program(node, "ssh", f"{LOG_IN}; echo '{json.dumps(of_peer)}'")
     with busy_guest(node, "web1"):
         yield
 

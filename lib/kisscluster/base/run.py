@@ -160,16 +160,24 @@ def run(
     facts: Mapping[str, str] | None = None,
     group: bool = False,
     out: int | None = None,
+    *,
+    partial: bool = False,
 ) -> Completed:
-    """Run a program as Running does, and return its failures instead of raising. Use `group` for users' programs."""
+    """Run a program as Running does, and return its failures instead of raising. Use `group` for users' programs.
+
+    `partial`: also return the stdout of a program that had to be killed.
+    """
     end = time.monotonic() + timeout
     try:
         with Running(argv, given, facts, group or is_under_nohup(), out, errors=out) as program:
             while not program.ended(min(0.1, end - time.monotonic())):
                 if time.monotonic() >= end:
-                    return Completed(124, "", f"{argv[0]}: did not end within {timeout:g} s")
-                if program.output_size() >= MAX_OUTPUT:
-                    return Completed(124, "", f"{argv[0]}: printed more than {MAX_OUTPUT >> 20} MiB")
+                    why = f"did not end within {timeout:g} s"
+                elif program.output_size() >= MAX_OUTPUT:
+                    why = f"printed more than {MAX_OUTPUT >> 20} MiB"
+                else:
+                    continue
+                return Completed(124, program.printed(1, MAX_OUTPUT) if partial else "", f"{argv[0]}: {why}")
             return program.result()
     except OSError as error:
         return Completed(127, "", f"{argv[0]}: {error.strerror}")

@@ -12,18 +12,20 @@ from kisscluster.base.confirmation import confirm
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import Completed, Running
 from kisscluster.base.signals import handle_ends
-from kisscluster.base.ssh import MARK, after_delimiter
+from kisscluster.base.ssh import MARK, NOT_RUN, SSH_FAILED, after_delimiter, in_sh
 from kisscluster.cluster.observe.state_files import LocalNode
-from kisscluster.cluster.peer_ssh import SSH_COMMAND, SSH_FAILED, log_in
+from kisscluster.cluster.peer_ssh import SSH_COMMAND, log_in
 
 LOGIN_TIMEOUT = 8.0  # seconds for all addresses together
 INTERRUPTED = 128 + signal.SIGINT
+# Stands for 0 on the way back. A login script that replaces its shell, as by `exec tmux`, also exits with 0.
+SUCCEEDED = 250
 # The peer's shell outlives the command: ssh would report an end by a signal like a broken connection.
-ATTACHED = "trap : INT QUIT; {command}; exit $?"
+ATTACHED = "trap : INT QUIT; {command} || exit; exit {succeeded}"
 # ssh passes no signal on. So without a terminal, the end of the input stands for Ctrl-C.
 DETACHED = (
     "trap : INT; exec 3<&0; (read -r line <&3; kill -INT 0) >/dev/null 2>&1 & "
-    "echo {mark}; {command} </dev/null 3<&-; code=$?; kill $! 2>/dev/null; exit $code"
+    "echo {mark}; code={succeeded}; {command} </dev/null 3<&- || code=$?; kill $! 2>/dev/null; exit $code"
 )
 
 
@@ -49,24 +51,27 @@ def continue_on_peer(call: Call, local: LocalNode, question: str, is_console: bo
     if done.status == SSH_FAILED:
         text = f"the connection to {peer} has ended, and the result is unknown: see kc-status and kc-log {vm}"
         raise Failure(Exit.UNAVAILABLE, f"{vm}: {text}")
+    if not done.status:
+        raise Failure(Exit.UNAVAILABLE, f"{vm}: {peer}: {NOT_RUN}")
     call.has_peer_reported = True
     print(after_delimiter(done.stdout), end="", flush=True)
     if done.status == INTERRUPTED:
         signal.signal(signal.SIGINT, signal.SIG_DFL)
         os.kill(0 if has_terminal else os.getpid(), signal.SIGINT)  # ssh has kept that key from a calling script
-    return done.status
+    return Exit.OK if done.status == SUCCEEDED else done.status
 
 
 def _run_attached(ssh: list[str], command: str) -> Completed:
     """ssh gets our input and output."""
-    argv, terminal = [*ssh, ATTACHED.format(command=command)], {"TERM": os.environ.get("TERM", "dumb")}
+    argv = [*ssh, in_sh(ATTACHED.format(command=command, succeeded=SUCCEEDED))]
+    terminal = {"TERM": os.environ.get("TERM", "dumb")}
     with Running(argv, facts=terminal, group=False, source=0, out=1, errors=2) as program:
         return _wait(program, program.end)
 
 
 def _run_detached(ssh: list[str], command: str) -> Completed:
     """Our input stays unread, because it may feed a script's loop. After Ctrl-C, ssh still waits for the cleanup."""
-    argv = [*ssh, DETACHED.format(command=command, mark=MARK)]
+    argv = [*ssh, in_sh(DETACHED.format(command=command, mark=MARK, succeeded=SUCCEEDED))]
     source, sink = os.pipe()
     with open(source), open(sink, "w") as pipe, Running(argv, source=source, errors=2, session=True) as program:
         return _wait(program, pipe.close)

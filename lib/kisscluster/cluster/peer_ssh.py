@@ -3,14 +3,12 @@
 from kisscluster.base import clock
 from kisscluster.base.exits import Exit
 from kisscluster.base.run import Completed
-from kisscluster.base.ssh import SSH, ask
+from kisscluster.base.ssh import SSH, SSH_FAILED, ask
 from kisscluster.cluster.observe import state_files
 from kisscluster.cluster.observe.state_files import LocalNode
 
 # do not wait long for a dead node; ssh uses the first occurrence of an option
 SSH_COMMAND = [SSH[0], "-oConnectTimeout=3", *SSH[1:]]
-SSH_FAILED = 255  # ssh's exit status when it cannot connect
-LOGIN = "true"  # a command that takes no time
 PEER_TIMEOUT = 30.0  # seconds for the peer to answer or to run a short command
 
 
@@ -36,29 +34,21 @@ def ask_peer(local: LocalNode, line: str, end: float, given: str = "") -> Comple
     return _try_addresses(local, line, end, given)[1]
 
 
-def ask_peer_once(local: LocalNode, line: str, end: float) -> Completed:
-    """Like ask_peer(), but only a login tries several addresses. So a broken connection does not repeat `line`."""
-    address, login = log_in(local, end)
-    return login if login.status else _ask_at(address, line, end)
-
-
 def log_in(local: LocalNode, end: float) -> tuple[str, Completed]:
     """Return the first address that allows a login, and ssh's result."""
-    return _try_addresses(local, LOGIN, end)
+    return _try_addresses(local, "true", end)
 
 
 def _try_addresses(local: LocalNode, line: str, end: float, given: str = "") -> tuple[str, Completed]:
+    """Only a failed login leads to the next address. A command that has begun is not repeated."""
     why = dict[str, None]()
     for address in addresses(local):
-        result = _ask_at(address, line, end, given)
-        if line == LOGIN and result.status == Exit.TIMEOUT and why:  # a hang must not hide the earlier errors
+        result, has_begun = ask([*SSH_COMMAND, f"root@{address}"], line, round(end - clock.monotonic(), 1), given)
+        is_late = result.status == Exit.TIMEOUT
+        if has_begun or (is_late and not why):
+            return address, result
+        if is_late:  # a hang must not hide the earlier errors
             why[f"no answer from {address}"] = None
             break
-        if result.status != SSH_FAILED:
-            return address, result
-        why[result.message or f"ssh exited with {SSH_FAILED}"] = None
+        why[result.message] = None
     return "", Completed(SSH_FAILED, "", "; ".join(why) or "not installed yet")
-
-
-def _ask_at(address: str, line: str, end: float, given: str = "") -> Completed:
-    return ask([*SSH_COMMAND, f"root@{address}", line], round(end - clock.monotonic(), 1), given)

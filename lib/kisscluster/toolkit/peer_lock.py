@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from kisscluster.base import clock
 from kisscluster.base.exits import Exit
 from kisscluster.base.run import Running
-from kisscluster.base.ssh import MARK
+from kisscluster.base.ssh import MARK, in_sh
 from kisscluster.cluster.peer_ssh import PEER_TIMEOUT, SSH_COMMAND
 
 # sshd needs two hours to notice that its client has lost power. So the holder of a lock sends a line every few
@@ -32,7 +32,7 @@ def peer_lock(address: str, lock: str, owner: str, wait: int = 0, look: str = ""
     sender = f'exec "$@" < <(while read -rt{KEEPALIVE}; test $? -gt 128; do echo; done)'
     end = clock.monotonic() + PEER_TIMEOUT
     source, ours = os.pipe()
-    command = ["bash", "-c", sender, "bash", *SSH_COMMAND, f"root@{address}", line]
+    command = ["bash", "-c", sender, "bash", *SSH_COMMAND, f"root@{address}", in_sh(line)]
     with open(source), open(ours, "w"), Running(command, source=source) as program:
         stdout = program.files[1].fileno()
         while True:

@@ -10,9 +10,10 @@ import pytest
 
 from kisscluster.base.state_names import Run
 from tests.cli.drbd_states import SECONDARY
-from tests.cli.node import DEAD, FakeNode, put, until
+from tests.cli.node import DEAD, LOG_IN, FakeNode, put, until
 from tests.cli.ssh_peer import add_peer
 from tests.cli.terminal import Terminal, on_terminal
+from tests.lab.host import require
 
 RESET = "kc-monitor web2 reset"
 WAITS = "trap 'echo cleaned up; exit 7' INT; echo working >&2; while :; do sleep 0.05; done"
@@ -237,6 +238,25 @@ def test_command_takes_the_first_address_that_allows_a_login(node: FakeNode) -> 
     assert "cannot log in to node2 as root, so type the command there: Permission denied" in done.stderr
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("shell", ["fish", "tcsh"])
+@pytest.mark.parametrize("status", [0, 42])
+def test_command_runs_on_a_peer_with_another_login_shell(
+        node: FakeNode, prompt: Terminal, shell: str, status: int) -> None:
+    require(shell)
+    add_peer(node, "kc-monitor", f"exit {status}")
+    node.answer("ssh", "root@10.0.0.2", f"shell=/usr/bin/{shell}; export HOME={node.base}")
+    assert (in_script(node, f"{RESET} --anywhere").returncode, on_peer(node)) == (status, [RESET])
+    prompt.enter(RESET)
+    assert (prompt.status(), on_peer(node)) == (status, [RESET])
+
+
+def test_command_fails_if_a_login_script_replaces_the_shell_on_a_terminal(node: FakeNode, prompt: Terminal) -> None:
+    node.answer("ssh", "root@10.0.0.2", 'line="test -t 0 && exec true; $line"')
+    prompt.enter(RESET)
+    assert (prompt.status(), on_peer(node)) == (69, []) and "did not run the command" in prompt.read()
+
+
 def test_command_does_not_try_a_dead_peer(node: FakeNode) -> None:
     node.links(DEAD)
     assert (in_script(node, f"{RESET} --anywhere").returncode, on_peer(node)) == (1, [])
@@ -251,7 +271,7 @@ def test_rollback_of_a_stopped_guest_continues_where_its_snapshot_is(node: FakeN
 @pytest.mark.parametrize(("ssh", "status"), [("exit 0", 0), ("exit 75", 69), ("exit 255", 69)])
 def test_deletion_fails_if_a_stopped_guests_snapshot_stays_on_the_peer(node: FakeNode, ssh: str, status: int) -> None:
     node.facts({"peer/local/running/web2": None, Run.SENT_SNAPSHOT.peer / "web2": ""})
-    put(node.base / "bin/ssh", f"#!/bin/sh\n{ssh}")
+    put(node.base / "bin/ssh", f"#!/bin/sh\n{LOG_IN}; {ssh}")
     (node.base / "bin/ssh").chmod(0o755)
     done = node.call("kc-snapshot", "--delete", "web2")
     assert (done.returncode, "snapshot=no" in done.stdout) == (status, not status), done

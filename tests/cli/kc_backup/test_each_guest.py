@@ -10,6 +10,7 @@ import pytest
 from kisscluster.backup.pair import save
 from tests.cli.drbd_states import SECONDARY
 from tests.cli.marks import needs_root
+from tests.cli.node import LOG_IN
 from tests.cli.small_pair import SmallPair
 
 pytestmark = [pytest.mark.needs("qemu-system-x86_64"), needs_root]
@@ -19,7 +20,7 @@ def add_peers_guest(pair: SmallPair, answer: str) -> None:
     pair.create("web2", "order = 1")
     pair.node.drbd("web2", SECONDARY)
     pair.node.facts({"local/stopped/web2": None, "peer/local/running/web2": ""})
-    pair.program("ssh", f'#!/bin/sh\ncase $* in *"kc-backup "*" web2") {answer} ;; *"; true") ;; *) exit 255 ;; esac')
+    pair.program("ssh", f'#!/bin/sh\ncase $* in *"kc-backup "*" web2"?) {LOG_IN}; {answer} ;; *) exit 255 ;; esac')
 
 
 def test_all_backs_up_the_guests_of_both_nodes_except_those_without_a_store(pair: SmallPair, store: Path) -> None:
@@ -60,7 +61,7 @@ def test_dry_run_names_the_deletions_of_both_nodes_and_of_the_saved_pair(
     monkeypatch.setattr(save, "KEPT", save.KEPT._replace(keep=1, periods=()))
     add_peers_guest(pair, "echo {}")
     ssh = (pair.node.base / "bin/ssh").read_text()
-    pair.program("ssh", ssh.replace(" in ", ' in *"web2 --dry-run") echo would delete /there >&2 ;; '))
+    pair.program("ssh", ssh.replace(" in ", f' in *"web2 --dry-run"?) {LOG_IN}; echo would delete /there >&2 ;; ', 1))
     named = re.findall("would delete (.*)", pair.must("kc-backup", "--all", "--dry-run").stderr)
     assert set(map(Path, named)) == {*first, Path("/there")} and first < (before := set(store.iterdir()))
     pair.must("kc-backup", "--all")

@@ -8,7 +8,7 @@ import pytest
 
 from kisscluster.backup.store.listing import DAY, HOUR, age_text
 from tests.cli.kc_restore.two_stores import TwoStores
-from tests.cli.node import DEAD
+from tests.cli.node import DEAD, LOG_IN
 from tests.cli.qemu_guest import MIB
 
 
@@ -41,6 +41,6 @@ def test_backups_are_listed_with_an_error_if_their_sizes_take_too_long(
     program = stores.node.base / "bin/du"
     program.write_text("#!/bin/sh\nexec sleep 200\n")
     program.chmod(0o755)
-    (stores.node.base / "bin/ssh").write_text("#!/bin/sh\n")
+    (stores.node.base / "bin/ssh").write_text(f"#!/bin/sh\n{LOG_IN}\n")
     done = stores.node.call("kc-restore")
     assert backup.name in done.stdout and done.returncode == 69 and "the sizes are not known" in done.stderr

@@ -17,7 +17,7 @@ from tests.cli.qemu_guest import MIB, bytes_in_image, is_copying, start_backup
 # On node2 the state files are in another folder
 PEER_SSH = """#!/bin/sh
 for line; do :; done
-echo "$line" | sed 's,{lib},{there},; s,kc-snapshot.*,echo & >> {there}/log; rm {there}/snapshot/web1,' | sh
+echo "$line" | sed 's,{lib},{there},; s,kc-snapshot.* web1,echo & >> {there}/log; rm {there}/snapshot/web1,' | sh
 """
 
 

@@ -2,9 +2,8 @@
 
 import pytest
 
-from tests.cli.node import FakeNode
+from tests.cli.node import LOG_IN, FakeNode
 
-ACCEPT_LOGIN = 'case $* in *"; true") exit ;; esac'
 
 
 def test_vm_start_clears_the_stopped_and_failed_flags_and_starts_the_guests_systemd_unit(node: FakeNode) -> None:
@@ -54,22 +53,22 @@ def launched_on_peer(node: FakeNode, ssh: str) -> None:
 
 @pytest.mark.parametrize("status", [1, 69])
 def test_vm_start_waits_until_qemu_answers_on_the_peer(node: FakeNode, status: int) -> None:
-    launched_on_peer(node, f"{ACCEPT_LOGIN}; echo >> asked; test $(wc -l < asked) = 3 || exit {status}")
+    launched_on_peer(node, f"{LOG_IN}; echo >> asked; test $(wc -l < asked) = 3 || exit {status}")
     done = node.call("kc-vm-start", "web2")
     assert (done.returncode, done.stdout, done.stderr) == (0, "vm=web2 running=node2\n", "")
     assert (node.run / "asked").read_text() == "\n" * 3
 
 
-@pytest.mark.parametrize("status", [69, 255], ids=["with ssh", "without ssh"])
-def test_vm_start_fails_if_qemu_ends_on_the_peer_before_it_answers(node: FakeNode, status: int) -> None:
-    launched_on_peer(node, f"cd peer/local; mkdir -p failed; mv running/web2 failed; exit {status}")
+@pytest.mark.parametrize("ssh", [f"{LOG_IN}; exit 69", "exit 255"], ids=["with ssh", "without ssh"])
+def test_vm_start_fails_if_qemu_ends_on_the_peer_before_it_answers(node: FakeNode, ssh: str) -> None:
+    launched_on_peer(node, f"cd peer/local; mkdir -p failed; mv running/web2 failed; {ssh}")
     done = node.call("kc-vm-start", "web2")
     assert done.returncode == 1 and "web2 ended on node2" in done.stderr
 
 
 @pytest.mark.parametrize("ssh", [
-    pytest.param(f"{ACCEPT_LOGIN}; exit 69", id="the monitor fails"),
-    pytest.param(f"{ACCEPT_LOGIN}; exec sleep 3600", id="the monitor hangs", marks=pytest.mark.long),
+    pytest.param(f"{LOG_IN}; exit 69", id="the monitor fails"),
+    pytest.param(f"{LOG_IN}; exec sleep 3600", id="the monitor hangs", marks=pytest.mark.long),
     pytest.param("exec sleep 3600", id="the first login hangs", marks=pytest.mark.long),
 ])
 def test_vm_start_times_out_if_qemu_never_answers_on_the_peer(node: FakeNode, ssh: str) -> None:
@@ -78,8 +77,9 @@ def test_vm_start_times_out_if_qemu_never_answers_on_the_peer(node: FakeNode, ss
     assert done.returncode == 124 and "web2 does not answer on node2" in done.stderr
 
 
-def test_vm_start_succeeds_with_a_warning_if_ssh_to_the_peer_fails(node: FakeNode) -> None:
-    launched_on_peer(node, "echo Permission denied >&2; exit 255")
+@pytest.mark.parametrize("status", [255, 1], ids=["no key", "expired password"])
+def test_vm_start_succeeds_with_a_warning_if_ssh_to_the_peer_fails(node: FakeNode, status: int) -> None:
+    launched_on_peer(node, f"echo Permission denied >&2; exit {status}")
     done = node.call("kc-vm-start", "web2")
     assert (done.returncode, done.stdout) == (0, "vm=web2 running=node2\n")
     assert "warning: web2: node2 has launched it, but the check by ssh failed (Permission denied)" in done.stderr

@@ -12,7 +12,7 @@ from tests.cli.drbd_states import BOTH_SECONDARY, DISCONNECTED, FROZEN, PEER_TOO
 from tests.cli.kc_power.ups import with_ups
 from tests.cli.kc_prove.bootable_backup import Backup
 from tests.cli.night import Night
-from tests.cli.node import DEAD, put
+from tests.cli.node import DEAD, LOG_IN, put
 from tests.cli.pages.shell import Shell
 from tests.cli.serial_guest import vm_folder
 from tests.cli.small_pair import SmallPair
@@ -34,6 +34,10 @@ def fails(program: str, verb: str, status: int = 1) -> Scene:
 
 def stub(program: str) -> Scene:
     return lambda shell: shell.program(program)
+
+
+def peer_accepts_commands(shell: Shell) -> None:
+    shell.program("ssh", f"#!/bin/sh\n{LOG_IN}")
 
 
 def fact(name: str, value: str = "") -> Scene:
@@ -143,7 +147,7 @@ def journal(shell: Shell) -> None:
 def comparable(shell: Shell) -> None:
     node, log = shell.node, shell.node.base / "kmsg"
     shell.use_store()
-    shell.program("ssh")
+    peer_accepts_commands(shell)
     log.touch()
     shell.variables["KC_KMSG"] = str(log)
     node.facts({"peer/local/version": "0.5"})

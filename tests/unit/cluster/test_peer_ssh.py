@@ -43,7 +43,7 @@ def test_ssh_tries_the_lan_first_while_only_it_carries_heartbeats(node1: FilesNo
 def test_peers_store_is_read_over_the_lan_if_the_storage_link_is_down(
         node1: FilesNode, monkeypatch: pytest.MonkeyPatch) -> None:
     node1.facts({"links": str(Links(storage=False))})
-    monkeypatch.setattr(peer_ssh, "SSH_COMMAND", ["true"])
+    monkeypatch.setattr(peer_ssh, "SSH_COMMAND", ["sh", "-c", 'eval "$1"'])
     assert contents.of_peer(node1.local, Mock(on_peer=str)) == "192.0.2.12"
 
 

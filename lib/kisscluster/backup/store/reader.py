@@ -22,7 +22,7 @@ from kisscluster.base.config_text import LARGEST, as_text
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import MAX_OUTPUT, WITH_US, Running, cause_first, environment
 from kisscluster.base.scratch import leaves_room, own_folder
-from kisscluster.base.ssh import SSH, STREAM
+from kisscluster.base.ssh import SSH, STREAM, in_sh
 from kisscluster.images.api import RAW, max_file_size
 
 DISK = re.compile(r"disk([0-9]{1,2})\.(qcow2|raw)")
@@ -342,7 +342,7 @@ def opened(name: str, scratch: str, vm: str = "", ending: str = "") -> Source:
     """
     host, colon, path = name.partition(":")
     if colon and "/" not in host and not os.path.exists(name):
-        command = [*STREAM, *SSH, host, shlex.join(["sh", "-c", _send_script(path, bool(vm))])]
+        command = [*STREAM, *SSH, host, in_sh(_send_script(path, bool(vm)))]
         return Archive(name, vm, command, scratch, ending)
     path = os.path.abspath(name) if vm else os.path.realpath(name)
     if os.path.isdir(path):

@@ -18,7 +18,7 @@ from kisscluster.backup.store.names import ARCHIVE, DATE, PLAIN, guest
 from kisscluster.backup.store.writer import Pipe, Target
 from kisscluster.base.exits import Exit, Failure
 from kisscluster.base.run import Completed, Running, cause_first, run
-from kisscluster.base.ssh import SSH, STREAM, ask
+from kisscluster.base.ssh import SSH, STREAM, ask, in_sh
 from kisscluster.hypervisor.block_filters import Disk
 
 ODD_NAME = "*[!A-Za-z0-9._/-]*"  # a shell pattern; a newline in a name would look like another backup
@@ -55,11 +55,14 @@ class SshStore(Store):
         super().__init__(f"{host}:{folder}")
         self.host, self.folder, self.advice = host, folder, advice
 
+    def _in_folder(self, script: str) -> str:
+        return f"cd {shlex.quote(self.folder)} || exit; {script}"
+
     def line(self, script: str) -> list[str]:
-        return [*SSH, self.host, f"cd {shlex.quote(self.folder)} && {script}"]
+        return [*SSH, self.host, in_sh(self._in_folder(script))]
 
     def ask(self, script: str, timeout: float = COMMAND_TIMEOUT, given: str = "") -> Completed:
-        done = ask(self.line(script), timeout, given)
+        done = ask([*SSH, self.host], self._in_folder(script), timeout, given).result
         if done.status:
             raise Failure(Exit.UNAVAILABLE, f"{self}: {done.message or f'ssh exited with {done.status}'}{self.advice}")
         return done
@@ -69,14 +72,14 @@ class SshStore(Store):
         self.ask(f"if test ! -w .; then echo {why} >&2; false; fi", timeout)
 
     def ends(self, script: str) -> dict[str, str]:
-        return parse_ends(self.ask(shlex.join(["sh", "-c", script]), untrusted.STALL_TIMEOUT).stdout)
+        return parse_ends(self.ask(script, untrusted.STALL_TIMEOUT).stdout)
 
     def entries(self) -> dict[str, Entry]:
         ends = self.ends(ENDS.format(files="*", end="tail"))
         return {name: found for name in filter(PLAIN.fullmatch, ends) if (found := Entry.of(name, ends[name], ARCHIVE))}
 
     def sizes(self, names: Sequence[str]) -> dict[str, int]:
-        return parse_sizes(self.ask(shlex.join(["sh", "-c", SIZES]), untrusted.STALL_TIMEOUT, "\n".join(names)).stdout)
+        return parse_sizes(self.ask(SIZES, untrusted.STALL_TIMEOUT, "\n".join(names)).stdout)
 
     def target(self, vm: str) -> Target:
         return Archive(self, vm)

@@ -43,10 +43,10 @@ def came_up_on_peer(call: Call, local: LocalNode, vm: Vm, timeout: float) -> boo
 
     A start needs no ssh. If QEMU cannot be asked, the heartbeat counts, with a warning.
     """
-    from kisscluster.cluster.peer_ssh import ask_peer_once  # not for a failover
+    from kisscluster.cluster.peer_ssh import ask_peer  # not for a failover
 
     peer, end = local.config.peer, clock.monotonic() + max(timeout, MIN_SSH_TIMEOUT)
-    done = ask_peer_once(local, f"kc-monitor -q {vm.name} qmp query-status", end)
+    done = ask_peer(local, f"kc-monitor -q {vm.name} qmp query-status", end)
     if done.status in (Exit.OK, Exit.NO, Exit.UNAVAILABLE, Exit.TIMEOUT):
         return done.status == Exit.OK
     node, facts = facts_of(local, vm)  # ssh may have taken seconds to fail

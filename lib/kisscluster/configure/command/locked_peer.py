@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from kisscluster.base.cli import Call
 from kisscluster.base.exits import Exit, Failure
-from kisscluster.base.ssh import SSH
+from kisscluster.base.ssh import NOT_RUN, SSH, in_sh
 from kisscluster.base.state_names import Lock, Var
 from kisscluster.cluster.decide.quorum import MISSING
 from kisscluster.cluster.observe import state_files
@@ -21,7 +21,7 @@ class Peer(NamedTuple):
     has_repository: bool = False
 
     def ssh(self, line: str) -> list[str]:
-        return [*SSH, f"root@{self.address}", line]
+        return [*SSH, f"root@{self.address}", in_sh(line)]
 
 
 @contextmanager
@@ -40,7 +40,7 @@ def connect_peer(call: Call, local: LocalNode) -> Iterator[Peer | None]:
             if answer:
                 yield peer._replace(has_repository=answer == "stocked")
                 return
-            errors.append("ssh connects, but hangs" if there.status is None else there.result().stderr)
+            errors.append("ssh connects, but hangs" if there.status is None else there.result().stderr or NOT_RUN)
         if there.status == Exit.AGAIN:
             raise Failure(Exit.AGAIN, f"kc-configure is running on {other.name}: try again later")
     why = "; ".join(dict.fromkeys(" ".join(error.split()) for error in errors))

@@ -7,7 +7,7 @@ import pytest
 from kisscluster.backup.nightly import job_history
 from kisscluster.backup.nightly.job_history import CLOCKS, Record, newest
 from kisscluster.base.state_names import Past
-from tests.cli.node import FakeNode
+from tests.cli.node import LOG_IN, FakeNode
 from tests.cli.situations import call_and_node
 
 LONG_AGO = 1_700_000_000
@@ -51,7 +51,7 @@ def test_job_records_are_sent_to_the_peer_only_after_a_change_or_its_reboot(
     with node.beating():
         job_history.write(call, local, Past.BACKUP, "web1", "first")
         assert not job_history.sync(call, local)  # the peer is unreachable
-        ssh.write_text(f"#!/bin/sh\ncat >> {log}\necho 'backup/web2 {LONG_AGO} theirs'\n")
+        ssh.write_text(f"#!/bin/sh\n{LOG_IN}\ncat >> {log}\necho 'backup/web2 {LONG_AGO} theirs'\n")
         assert job_history.sync(call, local) and "backup/web1" in log.read_text()
         assert job_history.read(local, "backup", "web2") == Record(LONG_AGO, "theirs")
         log.unlink()
